@@ -24,63 +24,146 @@ const leaveMs = 5_000
 const usage = { exitCode: 2, code: 'karst.usage' }
 
 const specials: readonly Special[] = [
-  { name: 'failover', about: 'time to the next write after the leader is killed',
-    run: async (...of) => await (await import('./scenarios/failover.js')).runFailover(...of) },
-  { name: 'freeze', about: 'time to the next write after the leader hangs (SIGSTOP)',
-    run: async (...of) => await (await import('./scenarios/failover.js')).runFreeze(...of) },
-  { name: 'startup', about: 'time from starting PD and 3 stores to the first write; idle memory and CPU',
-    run: async (...of) => await (await import('./scenarios/startup.js')).runStartup(...of) },
-  { name: 'idle', about: 'CPU use of 1,000 idle regions, with and without safe timestamps',
-    run: async (...of) => await (await import('./scenarios/idle.js')).runIdle(...of) },
-  { name: 'regions', about: 'cost of --regions regions: memory, idle CPU, first write, store failure, full restart',
-    run: async (...of) => await (await import('./scenarios/region-cost.js')).runRegionCost(...of) },
-  { name: 'mass-start', about: 'time to elect leaders for 5,000 regions after all stores restart, one of them 20 s late',
-    run: async (...of) => await (await import('./scenarios/mass-start.js')).runMassStart(...of) },
-  { name: 'pd', about: 'three PD members with a million regions: heartbeat rate, memory, leader failover',
-    run: async (...of) => await (await import('./scenarios/pd-scale.js')).runPdScale(...of) },
-  { name: 'loop', about: 'event-loop delay of the stores under 50 MB/s of writes',
-    run: async (...of) => await (await import('./scenarios/loop.js')).runLoop(...of) },
-  { name: 'cold', about: 'how long engine calls block the event loop, with 5 GiB of data and an empty page cache',
-    run: async (...of) => await (await import('./scenarios/cold.js')).runCold(...of) },
-  { name: 'strangers', about: 'latency and memory under flooding clients and 10,000 unauthenticated connections',
-    run: async (...of) => await (await import('./scenarios/unauthenticated.js')).runUnauthenticated(...of) },
-  { name: 'rebalance', about: 'add and remove a store under YCSB-B; the data size is --records times --value-bytes',
-    run: async (...of) => await (await import('./scenarios/scheduling.js')).runRebalance(...of) },
-  { name: 'scale', about: 'load 10 GiB with a small cache and few open files, add and remove a store under load, and restart',
-    run: async (...of) => await (await import('./scenarios/scale.js')).runScale(...of) },
-  { name: 'shrink', about: 'delete and rewrite 90% of the data under a checked load, so that regions merge and split',
-    run: async (...of) => await (await import('./scenarios/shrink.js')).runShrink(...of) },
-  { name: 'rolling', about: 'rolling restart of the stores and three PD members under load',
-    run: async (...of) => await (await import('./scenarios/scheduling.js')).runRolling(...of) },
-  { name: 'hot-spot', about: 'Zipf load on adjacent keys of one store, before and after PD spreads it',
-    run: async (...of) => await (await import('./scenarios/scheduling.js')).runHotSpot(...of) },
-  { name: 'slow-store', about: 'add 50 ms to one store\'s syncs: time to evict its leaders, then latency for --seconds',
-    run: async (...of) => await (await import('./scenarios/scheduling.js')).runSlowStore(...of) },
-  { name: 'tso', about: 'timestamp rate for 1,000 callers of one client, 64 clients, and a single caller',
-    run: async (...of) => await (await import('./scenarios/tso.js')).runTso(...of) },
-  { name: 'locks', about: 'scan latency after 100,000 locks were released, compared with an untouched range',
-    run: async (...of) => await (await import('./scenarios/locks.js')).runLocks(...of) },
-  { name: 'crowd', about: 'throughput and errors under tenfold transaction overload',
-    run: async (...of) => await (await import('./scenarios/overload.js')).runOverload(...of) },
-  { name: 'deadlock', about: 'time to detect a five-transaction deadlock, also when the detecting store is killed',
-    run: async (...of) => await (await import('./scenarios/deadlock.js')).runDeadlock(...of) },
-  { name: 'large', about: 'client and store memory during a 2 GiB transaction',
-    run: async (...of) => await (await import('./scenarios/large.js')).runLarge(...of) },
-  { name: 'watch', about: 'event delay and event rate for 1, 100 and 1,000 watchers of a prefix',
-    run: async (...of) => await (await import('./scenarios/watchers.js')).runWatch(...of) },
-  { name: 'coprocessor', about: 'six push-down queries over --rows rows, uncached and cached; takes --vs postgres',
-    run: async (...of) => await (await import('./coprocessor/queries.js')).runQueries(...of) },
-  { name: 'coprocessor-gets', about: 'point-get latency on an idle store, and with eight push-down scans queued',
-    run: async (...of) => await (await import('./coprocessor/gets.js')).runGets(...of) },
-  { name: 'coprocessor-scale', about: 'time and store memory for a push-down scan of a tenth of --rows rows, and of all of them',
-    run: async (...of) => await (await import('./coprocessor/scale.js')).runScale(...of) },
-  { name: 'readers', about: 'leader, replica and stale reads; writes with 1,000 watchers',
-    run: async (...of) => await (await import('./scenarios/readers.js')).runReaders(...of) },
-  { name: 'soak', about: 'TPC-C through TiDB on three nodes with TLS for --minutes; fails unless memory, open files and p99 stay level',
-    run: async (...of) => await (await import('./soak/run.js')).runSoak(...of) },
+  {
+    name: 'failover',
+    about: 'time to the next write after the leader is killed',
+    run: async (...of) => await (await import('./scenarios/failover.js')).runFailover(...of),
+  },
+  {
+    name: 'freeze',
+    about: 'time to the next write after the leader hangs (SIGSTOP)',
+    run: async (...of) => await (await import('./scenarios/failover.js')).runFreeze(...of),
+  },
+  {
+    name: 'startup',
+    about: 'time from starting PD and 3 stores to the first write; idle memory and CPU',
+    run: async (...of) => await (await import('./scenarios/startup.js')).runStartup(...of),
+  },
+  {
+    name: 'idle',
+    about: 'CPU use of 1,000 idle regions, with and without safe timestamps',
+    run: async (...of) => await (await import('./scenarios/idle.js')).runIdle(...of),
+  },
+  {
+    name: 'regions',
+    about: 'cost of --regions regions: memory, idle CPU, first write, store failure, full restart',
+    run: async (...of) => await (await import('./scenarios/region-cost.js')).runRegionCost(...of),
+  },
+  {
+    name: 'mass-start',
+    about: 'time to elect leaders for 5,000 regions after all stores restart, one of them 20 s late',
+    run: async (...of) => await (await import('./scenarios/mass-start.js')).runMassStart(...of),
+  },
+  {
+    name: 'pd',
+    about: 'three PD members with a million regions: heartbeat rate, memory, leader failover',
+    run: async (...of) => await (await import('./scenarios/pd-scale.js')).runPdScale(...of),
+  },
+  {
+    name: 'loop',
+    about: 'event-loop delay of the stores under 50 MB/s of writes',
+    run: async (...of) => await (await import('./scenarios/loop.js')).runLoop(...of),
+  },
+  {
+    name: 'cold',
+    about: 'how long engine calls block the event loop, with 5 GiB of data and an empty page cache',
+    run: async (...of) => await (await import('./scenarios/cold.js')).runCold(...of),
+  },
+  {
+    name: 'strangers',
+    about: 'latency and memory under flooding clients and 10,000 unauthenticated connections',
+    run: async (...of) => await (await import('./scenarios/unauthenticated.js')).runUnauthenticated(...of),
+  },
+  {
+    name: 'rebalance',
+    about: 'add and remove a store under YCSB-B; the data size is --records times --value-bytes',
+    run: async (...of) => await (await import('./scenarios/scheduling.js')).runRebalance(...of),
+  },
+  {
+    name: 'scale',
+    about: 'load 10 GiB with a small cache and few open files, add and remove a store under load, and restart',
+    run: async (...of) => await (await import('./scenarios/scale.js')).runScale(...of),
+  },
+  {
+    name: 'shrink',
+    about: 'delete and rewrite 90% of the data under a checked load, so that regions merge and split',
+    run: async (...of) => await (await import('./scenarios/shrink.js')).runShrink(...of),
+  },
+  {
+    name: 'rolling',
+    about: 'rolling restart of the stores and three PD members under load',
+    run: async (...of) => await (await import('./scenarios/scheduling.js')).runRolling(...of),
+  },
+  {
+    name: 'hot-spot',
+    about: 'Zipf load on adjacent keys of one store, before and after PD spreads it',
+    run: async (...of) => await (await import('./scenarios/scheduling.js')).runHotSpot(...of),
+  },
+  {
+    name: 'slow-store',
+    about: "add 50 ms to one store's syncs: time to evict its leaders, then latency for --seconds",
+    run: async (...of) => await (await import('./scenarios/scheduling.js')).runSlowStore(...of),
+  },
+  {
+    name: 'tso',
+    about: 'timestamp rate for 1,000 callers of one client, 64 clients, and a single caller',
+    run: async (...of) => await (await import('./scenarios/tso.js')).runTso(...of),
+  },
+  {
+    name: 'locks',
+    about: 'scan latency after 100,000 locks were released, compared with an untouched range',
+    run: async (...of) => await (await import('./scenarios/locks.js')).runLocks(...of),
+  },
+  {
+    name: 'crowd',
+    about: 'throughput and errors under tenfold transaction overload',
+    run: async (...of) => await (await import('./scenarios/overload.js')).runOverload(...of),
+  },
+  {
+    name: 'deadlock',
+    about: 'time to detect a five-transaction deadlock, also when the detecting store is killed',
+    run: async (...of) => await (await import('./scenarios/deadlock.js')).runDeadlock(...of),
+  },
+  {
+    name: 'large',
+    about: 'client and store memory during a 2 GiB transaction',
+    run: async (...of) => await (await import('./scenarios/large.js')).runLarge(...of),
+  },
+  {
+    name: 'watch',
+    about: 'event delay and event rate for 1, 100 and 1,000 watchers of a prefix',
+    run: async (...of) => await (await import('./scenarios/watchers.js')).runWatch(...of),
+  },
+  {
+    name: 'coprocessor',
+    about: 'six push-down queries over --rows rows, uncached and cached; takes --vs postgres',
+    run: async (...of) => await (await import('./coprocessor/queries.js')).runQueries(...of),
+  },
+  {
+    name: 'coprocessor-gets',
+    about: 'point-get latency on an idle store, and with eight push-down scans queued',
+    run: async (...of) => await (await import('./coprocessor/gets.js')).runGets(...of),
+  },
+  {
+    name: 'coprocessor-scale',
+    about: 'time and store memory for a push-down scan of a tenth of --rows rows, and of all of them',
+    run: async (...of) => await (await import('./coprocessor/scale.js')).runScale(...of),
+  },
+  {
+    name: 'readers',
+    about: 'leader, replica and stale reads; writes with 1,000 watchers',
+    run: async (...of) => await (await import('./scenarios/readers.js')).runReaders(...of),
+  },
+  {
+    name: 'soak',
+    about:
+      'TPC-C through TiDB on three nodes with TLS for --minutes; fails unless memory, open files and p99 stay level',
+    run: async (...of) => await (await import('./soak/run.js')).runSoak(...of),
+  },
 ]
 
-const wordList = (): string => [...workloads, ...specials].map(({ name, about }) => `  ${name.padEnd(12)} ${about}`).join('\n')
+const wordList = (): string =>
+  [...workloads, ...specials].map(({ name, about }) => `  ${name.padEnd(12)} ${about}`).join('\n')
 
 const help = (): string => `
 Workloads (default: put get; txn selects all txn-* workloads, and commit all commit-* workloads):
@@ -131,13 +214,14 @@ Examples:
 
 /** `karst bench` */
 export function register(program: Command): void {
-  program.command('bench')
+  program
+    .command('bench')
     .description('measure throughput, latency and CPU per operation, optionally against TiKV or etcd')
     .argument('[workload...]', 'workloads to run (listed below)', [])
     .option('--in-flight <list>', 'numbers of concurrent requests, comma-separated', parse.inFlight, [1, 64, 256])
     .option('--rate <n>', 'open loop: operations per second, sent without waiting for responses', parse.rate, 0)
     .option('--seconds <n>', 'duration of each run', parse.seconds, 5)
-    .option('--warm-up <n>', 'seconds of unmeasured load before each client\'s first round', parse.warmUp, 1)
+    .option('--warm-up <n>', "seconds of unmeasured load before each client's first round", parse.warmUp, 1)
     .option('--rounds <n>', 'runs of each configuration; the table shows medians', parse.rounds, 3)
     .option('--records <n>', 'number of keys to preload', parse.records, 100_000)
     .option('--rows <n>', 'coprocessor, bulk: rows in the table', parse.records, 1_000_000)
@@ -147,40 +231,87 @@ export function register(program: Command): void {
     .option('--scan-rows <n>', 'rows per scan', parse.scanRows, 100)
     .option('--theta <n>', 'skew of the zipf workloads', parse.theta, 0.99)
     .option('--seed <n>', 'random seed for keys and values', parse.seed, 1)
-    .option('--client <list>', 'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC', parse.client, [])
+    .option(
+      '--client <list>',
+      'typescript, native, 1 or n (connections); default: all of these. go: client-go over gRPC',
+      parse.client,
+      [],
+    )
     .option('--regions <n>', 'split the raw keys into this many regions', parse.regions, 1)
     .option('--random-order', 'scale: load the keys in random order, with values of 1 KiB by default')
-    .option('--store-cpu <share>', 'hot-spot, scale-out, bulk: limit each store to this fraction of a core', parse.storeCpu)
-    .addOption(new Option('--cap-with <method>', 'scale-out, bulk: how to limit the stores; default: cgroup if it is writable, else signals')
-      .choices(['cgroup', 'signals', 'none']))
-    .option('--pd <addresses>', 'PD addresses of an existing cluster to measure; for client-go it may be TiKV', parse.address)
-    .option('--api <version>', 'TiKV API version that client-go uses with --pd; 2 uses the keyspace DEFAULT', parse.api, 1)
-    .option('--keyspace <id>', 'keyspace for the benchmark\'s keys', parse.keyspace, 1_000)
-    .option('--set <key=value>', 'store setting for the workloads\' temporary cluster; repeatable',
-      (text, before: string[] = []) => [...before, text])
-    .option('--dir <folder>', 'data folder of the temporary clusters; put it on the disk to measure', 'karst-data/bench')
+    .option(
+      '--store-cpu <share>',
+      'hot-spot, scale-out, bulk: limit each store to this fraction of a core',
+      parse.storeCpu,
+    )
+    .addOption(
+      new Option(
+        '--cap-with <method>',
+        'scale-out, bulk: how to limit the stores; default: cgroup if it is writable, else signals',
+      ).choices(['cgroup', 'signals', 'none']),
+    )
+    .option(
+      '--pd <addresses>',
+      'PD addresses of an existing cluster to measure; for client-go it may be TiKV',
+      parse.address,
+    )
+    .option(
+      '--api <version>',
+      'TiKV API version that client-go uses with --pd; 2 uses the keyspace DEFAULT',
+      parse.api,
+      1,
+    )
+    .option('--keyspace <id>', "keyspace for the benchmark's keys", parse.keyspace, 1_000)
+    .option(
+      '--set <key=value>',
+      "store setting for the workloads' temporary cluster; repeatable",
+      (text, before: string[] = []) => [...before, text],
+    )
+    .option(
+      '--dir <folder>',
+      'data folder of the temporary clusters; put it on the disk to measure',
+      'karst-data/bench',
+    )
     .option('--warehouses <n>', 'tpcc, soak: the size of TPC-C', parse.warehouses, 2)
     .option('--minutes <n>', 'soak: its duration', parse.minutes, 60)
     .option('--tikv-dir <folder>', 'for --vs tikv: the folder that holds pd-server and tikv-server')
     .option('--svg <file>', 'for --vs tikv and chart: draw the ratios to this file')
     .option('--scale-out <file>', 'for --svg: also draw the curve in this --json file of scale-out')
-    .option('--vs <system>', 'compare with: tikv, etcd, postgres (coprocessor), ws (the ws package), tls (mutual TLS and ws), '
-      + 'keep (no MVCC garbage collection), one (one region), untimed (no latency histograms), or the folder of another checkout', parse.vs)
+    .option(
+      '--vs <system>',
+      'compare with: tikv, etcd, postgres (coprocessor), ws (the ws package), tls (mutual TLS and ws), ' +
+        'keep (no MVCC garbage collection), one (one region), untimed (no latency histograms), or the folder of another checkout',
+      parse.vs,
+    )
     .option('--with-tls', 'targets: also run the client-go rows with mutual TLS')
-    .option('--with-node <path>', 'targets: also run the client-go rows with the servers on this Node.js binary', parse.node)
+    .option(
+      '--with-node <path>',
+      'targets: also run the client-go rows with the servers on this Node.js binary',
+      parse.node,
+    )
     .option('--json <file>', 'write all runs, the medians and a description of the machine to a file')
     .option('--markdown', 'also print the result as Markdown')
     .addHelpText('after', help())
-    .action(async (names: readonly string[], options: BenchOptions, command: Command) => { await main(names, options, command) })
+    .action(async (names: readonly string[], options: BenchOptions, command: Command) => {
+      await main(names, options, command)
+    })
 }
 
 async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
-  const special = options.vs === 'tikv' || options.tikvDir !== undefined ? tikvOf(names, options, command)
-    : names[0] === 'chart' ? chartOf(names.slice(1), options, command)
-    : names[0] === 'targets' ? targetsOf(names.slice(1), options, command)
-    : names[0] === 'scale-out' ? scaleOutOf(names.slice(1), options, command)
-    : names[0] === 'bulk' ? bulkOf(names.slice(1), options, command)
-    : names[0] === 'geo' ? geoOf(names.slice(1), options, command) : specialOf(names, options, command)
+  const special =
+    options.vs === 'tikv' || options.tikvDir !== undefined
+      ? tikvOf(names, options, command)
+      : names[0] === 'chart'
+        ? chartOf(names.slice(1), options, command)
+        : names[0] === 'targets'
+          ? targetsOf(names.slice(1), options, command)
+          : names[0] === 'scale-out'
+            ? scaleOutOf(names.slice(1), options, command)
+            : names[0] === 'bulk'
+              ? bulkOf(names.slice(1), options, command)
+              : names[0] === 'geo'
+                ? geoOf(names.slice(1), options, command)
+                : specialOf(names, options, command)
   const chosen = special ? [] : workloadsOf(names, command)
   if (options.vs === 'postgres' && special?.name !== 'coprocessor') {
     command.error('error: --vs postgres needs the workload coprocessor', { exitCode: 2, code: 'karst.usage' })
@@ -191,7 +322,8 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
   if (options.svg !== undefined && special?.name !== 'tikv' && special?.name !== 'chart') {
     command.error('error: --svg needs --vs tikv, or the workload chart', usage)
   }
-  if (options.scaleOut !== undefined && options.svg === undefined) command.error('error: --scale-out needs --svg', usage)
+  if (options.scaleOut !== undefined && options.svg === undefined)
+    command.error('error: --scale-out needs --svg', usage)
   const stop = new AbortController()
   const onSignal = (): void => {
     if (stop.signal.aborted) process.exit(interrupted)
@@ -200,11 +332,17 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
   }
   process.on('SIGINT', onSignal).on('SIGTERM', onSignal)
   const context: RunContext = {
-    command: typedCommand(), signal: stop.signal, print: text => { process.stdout.write(`${text}\n`) },
+    command: typedCommand(),
+    signal: stop.signal,
+    print: text => {
+      process.stdout.write(`${text}\n`)
+    },
     isGiven: option => command.getOptionValueSource(option) !== 'default',
   }
   try {
-    const work = special ? special.run(options, context) : (await import('./harness/run.js')).runWorkloads(chosen, options, context)
+    const work = special
+      ? special.run(options, context)
+      : (await import('./harness/run.js')).runWorkloads(chosen, options, context)
     await Promise.race([work, leaveAfterAbort(stop.signal)])
     if (stop.signal.aborted) process.exitCode = interrupted
   } catch (error) {
@@ -219,34 +357,60 @@ async function main(names: readonly string[], options: BenchOptions, command: Co
 
 function specialOf(names: readonly string[], options: BenchOptions, command: Command): Special | undefined {
   const special = specials.find(one => one.name === names[0])
-  if (special && names.length > 1) command.error(`error: ${special.name} cannot be combined with other workloads`, usage)
+  if (special && names.length > 1)
+    command.error(`error: ${special.name} cannot be combined with other workloads`, usage)
   if (special && options.pd) command.error(`error: ${special.name} starts its own cluster; remove --pd`, usage)
   return special
 }
 
-function tikvOf(names: readonly string[], { vs, tikvDir, pd, client, rate }: BenchOptions, command: Command): Omit<Special, 'about'> {
+function tikvOf(
+  names: readonly string[],
+  { vs, tikvDir, pd, client, rate }: BenchOptions,
+  command: Command,
+): Omit<Special, 'about'> {
   if (vs !== 'tikv' || tikvDir === undefined) command.error('error: --vs tikv and --tikv-dir need each other', usage)
-  const rows = names.length === 0 ? tikvRows : [...new Set(names)].map(name => findTikvRow(name)
-    ?? command.error(`error: --vs tikv has no row ${name}; choose from ${tikvRows.map(row => row.name).join(' ')}`, usage))
+  const rows =
+    names.length === 0
+      ? tikvRows
+      : [...new Set(names)].map(
+          name =>
+            findTikvRow(name) ??
+            command.error(
+              `error: --vs tikv has no row ${name}; choose from ${tikvRows.map(row => row.name).join(' ')}`,
+              usage,
+            ),
+        )
   if (pd !== undefined) command.error('error: --vs tikv starts both clusters; remove --pd', usage)
   if (client.some(name => name !== 'Go')) command.error('error: --vs tikv uses client-go; remove --client', usage)
   if (rate > 0) command.error('error: --vs tikv runs closed loops; remove --rate', usage)
   const missing = missingForTikv(tikvDir)
-  if (missing.length > 0) command.error(`error: ${tikvDir} has no executable ${missing.join(' or ')}; check --tikv-dir`, usage)
+  if (missing.length > 0)
+    command.error(`error: ${tikvDir} has no executable ${missing.join(' or ')}; check --tikv-dir`, usage)
   return { name: 'tikv', run: async (...of) => await (await import('./tikv/run.js')).runBesideTikv(rows, ...of) }
 }
 
-function chartOf([file, ...more]: readonly string[], { svg, scaleOut }: BenchOptions, command: Command): Omit<Special, 'about'> {
+function chartOf(
+  [file, ...more]: readonly string[],
+  { svg, scaleOut }: BenchOptions,
+  command: Command,
+): Omit<Special, 'about'> {
   if ((file ?? scaleOut) === undefined || more.length > 0 || svg === undefined) {
     command.error('error: chart needs one --json file of --vs tikv or --scale-out, and --svg', usage)
   }
-  return { name: 'chart', run: async () => { (await import('./tikv/chart-files.js')).redraw(file, scaleOut, svg) } }
+  return {
+    name: 'chart',
+    run: async () => {
+      ;(await import('./tikv/chart-files.js')).redraw(file, scaleOut, svg)
+    },
+  }
 }
 
 function targetsOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
   const unknown = names.find(name => !targets.some(row => row.name === name))
-  if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${targets.map(row => row.name).join(' ')}`, usage)
-  if (options.vs !== undefined && !isAbsolute(options.vs)) command.error('error: targets takes only a checkout as --vs', usage)
+  if (unknown !== undefined)
+    command.error(`error: unknown row ${unknown}; choose from ${targets.map(row => row.name).join(' ')}`, usage)
+  if (options.vs !== undefined && !isAbsolute(options.vs))
+    command.error('error: targets takes only a checkout as --vs', usage)
   const rows = targets.filter(row => names.length === 0 || names.includes(row.name))
   return { name: 'targets', run: async (...of) => await (await import('./targets/run.js')).runTargets(rows, ...of) }
 }
@@ -255,7 +419,8 @@ function geoOf(names: readonly string[], options: BenchOptions, command: Command
   const known = [...geoRows, ...geoClients].map(row => row.name)
   const unknown = names.find(name => !known.includes(name))
   if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${known.join(' ')}`, usage)
-  if (options.pd || options.vs !== undefined) command.error('error: geo starts its own cluster; remove --pd and --vs', usage)
+  if (options.pd || options.vs !== undefined)
+    command.error('error: geo starts its own cluster; remove --pd and --vs', usage)
   const isChosen = ({ name }: { readonly name: string }): boolean => names.length === 0 || names.includes(name)
   const [rows, clients] = [geoRows.filter(isChosen), geoClients.filter(isChosen)]
   return { name: 'geo', run: async (...of) => await (await import('./geo/run.js')).runGeo(rows, clients, ...of) }
@@ -265,9 +430,13 @@ function scaleOutOf(names: readonly string[], options: BenchOptions, command: Co
   const known = scaleOutParts.map(part => part.name)
   const unknown = names.find(name => !known.includes(name))
   if (unknown !== undefined) command.error(`error: unknown part ${unknown}; choose from ${known.join(' ')}`, usage)
-  if (options.pd || options.vs !== undefined) command.error('error: scale-out starts its own clusters; remove --pd and --vs', usage)
+  if (options.pd || options.vs !== undefined)
+    command.error('error: scale-out starts its own clusters; remove --pd and --vs', usage)
   const parts = names.length === 0 ? known : names
-  return { name: 'scale-out', run: async (...of) => await (await import('./scale-out/run.js')).runScaleOut(parts, ...of) }
+  return {
+    name: 'scale-out',
+    run: async (...of) => await (await import('./scale-out/run.js')).runScaleOut(parts, ...of),
+  }
 }
 
 function bulkOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
@@ -275,21 +444,29 @@ function bulkOf(names: readonly string[], options: BenchOptions, command: Comman
   const unknown = names.find(name => !known.some(one => one === name))
   if (unknown !== undefined) command.error(`error: unknown part ${unknown}; choose from ${known.join(' ')}`, usage)
   if (options.pd) command.error('error: bulk starts its own clusters; remove --pd', usage)
-  if (options.vs !== undefined && !isAbsolute(options.vs)) command.error('error: bulk takes only a checkout as --vs', usage)
-  if (options.vs === undefined && names.includes('command')) command.error('error: the part command needs a checkout as --vs', usage)
-  const parts = known.filter(name => names.length > 0 ? names.includes(name) : name !== 'command' || options.vs !== undefined)
+  if (options.vs !== undefined && !isAbsolute(options.vs))
+    command.error('error: bulk takes only a checkout as --vs', usage)
+  if (options.vs === undefined && names.includes('command'))
+    command.error('error: the part command needs a checkout as --vs', usage)
+  const parts = known.filter(name =>
+    names.length > 0 ? names.includes(name) : name !== 'command' || options.vs !== undefined,
+  )
   return { name: 'bulk', run: async (...of) => await (await import('./bulk/run.js')).runBulk(parts, ...of) }
 }
 
 /** Never resolves. After Ctrl-C the work has some seconds to end by itself; then we leave, and our processes and data with us. */
 function leaveAfterAbort(signal: AbortSignal): Promise<never> {
   return new Promise(() => {
-    signal.addEventListener('abort', () => { setTimeout(() => process.exit(interrupted), leaveMs).unref() })
+    signal.addEventListener('abort', () => {
+      setTimeout(() => process.exit(interrupted), leaveMs).unref()
+    })
   })
 }
 
 function workloadsOf(names: readonly string[], command: Command): Workload[] {
-  const all = names.flatMap(name => families.includes(name) ? workloads.filter(work => isOf(name, work)).map(work => work.name) : [name])
+  const all = names.flatMap(name =>
+    families.includes(name) ? workloads.filter(work => isOf(name, work)).map(work => work.name) : [name],
+  )
   return (all.length === 0 ? ['put', 'get'] : all).map(name => {
     const found = findWorkload(name)
     if (found) return found

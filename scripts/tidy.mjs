@@ -8,11 +8,14 @@ import ts from 'typescript'
 import { ownPlants, readPlants } from './plants.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
-const fileLinesMax = 500
-/** The aim is 110 (STYLE); these are the walls. */
+const fileLinesMax = 750
+const nativeLinesMax = 500
+/** The formatter wraps code at 120 columns. These limits are for comments and strings, which it leaves alone. */
 const lineCharsMax = 140
 const lineCharsMaxOutside = 160
-const functionLinesMax = 70
+const functionLinesMax = 105
+/** Files with one longer function, which only wires components together. These numbers may shrink, but not grow. */
+const longFunctions = { 'store/store.ts': 163, 'pd/leadership.ts': 124, 'server/store/store-node.ts': 114, 'verify/verify-command.ts': 112 }
 const findings = []
 const find = (path, line, text) => findings.push(`${relative(root, path)}:${line}  ${text}`)
 
@@ -28,7 +31,7 @@ const worldly = ['engine/rocks-ingest-files.ts',
   'engine/native', 'engine/rocks-engine', 'engine/native-raft-log', 'dashboard/page/',
 ]
 const world = [
-  [/\bDate\b/, 'Date'], [/\bperformance\b/, 'performance'], [/\bMath\.random\b/, 'Math.random'],
+  [/\bDate\b(?!:)/, 'Date'], [/\bperformance\b/, 'performance'], [/\bMath\.random\b/, 'Math.random'],
   [/\bset(Timeout|Interval|Immediate)\b/, 'a timer'], [/\bprocess\.(hrtime|nextTick|env|pid|exit)\b/, 'process'],
   [/\bqueueMicrotask\b/, 'queueMicrotask'], [/\bcrypto\b/, 'crypto'], [/\bWeakRef\b|\bFinalizationRegistry\b/, 'weak references'],
   [/\blocaleCompare\b|\bIntl\b/, 'locale'],
@@ -152,11 +155,12 @@ function checkSizes(path, text, source, isSource) {
   if (isSource && lines.length - 1 > fileLinesMax) find(path, 1, `${lines.length - 1} lines; a file is one idea, at most ${fileLinesMax} lines`)
   lines.forEach((line, at) => { if (line.length > (isSource ? lineCharsMax : lineCharsMaxOutside)) find(path, at + 1, `${line.length} characters`) })
   if (!isSource) return
+  const linesMax = longFunctions[relative(join(root, 'src'), path)] ?? functionLinesMax
   const visit = node => {
     if (ts.isFunctionLike(node) && node.body) {
       const from = source.getLineAndCharacterOfPosition(node.getStart()).line
       const to = source.getLineAndCharacterOfPosition(node.end).line
-      if (to - from + 1 > functionLinesMax) find(path, from + 1, `function of ${to - from + 1} lines; the wall is ${functionLinesMax}`)
+      if (to - from + 1 > linesMax) find(path, from + 1, `function of ${to - from + 1} lines; the wall is ${linesMax}`)
     }
     ts.forEachChild(node, visit)
   }
@@ -183,7 +187,7 @@ function checkNative() {
     const lines = text.length
     const unchecked = name === 'engine/checked_iterator.cc' ? -1 : text.findIndex(line => line.includes('->NewIterator('))
     if (unchecked >= 0) find(join(root, 'native', name), unchecked + 1, 'iterators of the DB come from NewCheckedIterator')
-    if (lines - 1 > fileLinesMax) find(join(root, 'native', name), 1, `${lines - 1} lines, at most ${fileLinesMax}`)
+    if (lines - 1 > nativeLinesMax) find(join(root, 'native', name), 1, `${lines - 1} lines, at most ${nativeLinesMax}`)
   }
 }
 

@@ -2,5 +2,11 @@ import { Identity } from '../src/common/roles.js'
 import type { Role } from '../src/common/roles.js'
 
 /** A client whose certificate has been verified. */
-export const certified = (name: string, role: Role, remote = name): { readonly remote: string; readonly identity: Identity } =>
-  ({ remote, identity: new Identity(name, role, () => {}) })
+export const certified = (
+  name: string,
+  role: Role,
+  remote = name,
+): { readonly remote: string; readonly identity: Identity } => ({
+  remote,
+  identity: new Identity(name, role, () => {}),
+})

@@ -8,14 +8,26 @@ import { t } from './untracked-tap.js'
 /** Of this process and of the children that it has waited for. */
 function cpuMs(): number {
   const stat = readFileSync('/proc/self/stat', 'utf8')
-  return 10 * stat.slice(stat.lastIndexOf(')') + 2).split(' ').slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0)
+  return (
+    10 *
+    stat
+      .slice(stat.lastIndexOf(')') + 2)
+      .split(' ')
+      .slice(11, 15)
+      .reduce((sum, ticks) => sum + Number(ticks), 0)
+  )
 }
 
 // A file's top-level teardown runs when that file is done, and not when the process ends.
 const teardowns: (() => unknown)[] = []
-t.teardown = t.after = (run: () => unknown) => { teardowns.push(run) }
+t.teardown = t.after = (run: () => unknown) => {
+  teardowns.push(run)
+}
 
-const failure = (step: string) => (error: unknown) => t.test(step, () => { throw error })
+const failure = (step: string) => (error: unknown) =>
+  t.test(step, () => {
+    throw error
+  })
 
 let [startMs, startCpuMs] = [0, 0]
 for (const file of process.argv.slice(2).filter(word => !word.startsWith('--'))) {
@@ -31,6 +43,6 @@ for (const file of process.argv.slice(2).filter(word => !word.startsWith('--')))
   for (const run of teardowns.splice(0).reverse()) await Promise.resolve().then(run).catch(failure('the teardown'))
   const [ms, cpu] = [performance.now(), process.platform === 'linux' ? cpuMs() : 0]
   // scripts/test.mjs reads this line.
-  t.comment(`file done: ${Math.round(ms - startMs)} ms, ${cpu - startCpuMs} ms CPU`);
-  [startMs, startCpuMs] = [ms, cpu]
+  t.comment(`file done: ${Math.round(ms - startMs)} ms, ${cpu - startCpuMs} ms CPU`)
+  ;[startMs, startCpuMs] = [ms, cpu]
 }

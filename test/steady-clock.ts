@@ -11,7 +11,14 @@ const stepMsMax = 4
 /** What counts of a sync. */
 const diskMsMax = 10
 
-const real = { nowMs: performance.now.bind(performance), wallMs: Date.now, bootMs: addon.bootTimeMs, setTimeout, clearTimeout, fetch }
+const real = {
+  nowMs: performance.now.bind(performance),
+  wallMs: Date.now,
+  bootMs: addon.bootTimeMs,
+  setTimeout,
+  clearTimeout,
+  fetch,
+}
 let readAtMs = real.nowMs()
 let steadyMs = readAtMs
 let isDiskLate = false

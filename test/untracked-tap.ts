@@ -21,4 +21,6 @@ function innermost(test: Test): Test {
 }
 
 // Node also reports an unhandled rejection here.
-process.on('uncaughtException', error => { innermost(t).threw(error) })
+process.on('uncaughtException', error => {
+  innermost(t).threw(error)
+})

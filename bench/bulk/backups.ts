@@ -13,9 +13,17 @@ const commandSecondsMax = 3_600
 
 /** @param program  the `bin/karst.mjs` of another checkout @throws BenchError, also if the command warns that it took its slow path */
 export async function backupCommand(
-  { pdAddress }: NodeCluster, args: readonly string[], signal: AbortSignal, program = programPath,
+  { pdAddress }: NodeCluster,
+  args: readonly string[],
+  signal: AbortSignal,
+  program = programPath,
 ): Promise<void> {
-  const output = await run(process.execPath, [program, 'backup', ...args, '--pd', pdAddress, '--json'], commandSecondsMax, signal)
+  const output = await run(
+    process.execPath,
+    [program, 'backup', ...args, '--pd', pdAddress, '--json'],
+    commandSecondsMax,
+    signal,
+  )
   const [warning] = (JSON.parse(output) as { readonly warnings?: readonly string[] }).warnings ?? []
   if (warning !== undefined) throw new BenchError(`karst backup ${args[0]}: ${warning}`)
 }

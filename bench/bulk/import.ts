@@ -28,13 +28,19 @@ const columns = '(id BIGINT PRIMARY KEY, k INT, s VARCHAR(40), KEY k (k))'
 const [factor, modulus] = [7_919, 1_000_003]
 
 /** The rows of one LOAD DATA statement. Both offsets are inclusive. */
-interface Slice { readonly path: string; readonly start: number; readonly end: number }
+interface Slice {
+  readonly path: string
+  readonly start: number
+  readonly end: number
+}
 
 function writeFiles(folder: string, rows: number): Slice[] {
   const slices: Slice[] = []
   for (let first = 0; first < rows; first += rowsPerLoad) {
     const ids = Array.from({ length: Math.min(rowsPerLoad, rows - first) }, (_, at) => first + at)
-    const text = ids.map(id => `${id},${id * factor % modulus},${createHash('md5').update(String(id)).digest('hex')}\n`).join('')
+    const text = ids
+      .map(id => `${id},${(id * factor) % modulus},${createHash('md5').update(String(id)).digest('hex')}\n`)
+      .join('')
     const path = join(folder, `rows.${String(Math.floor(first / rowsPerFile)).padStart(6, '0')}.csv`)
     const start = first % rowsPerFile === 0 ? 0 : slices.at(-1)!.end + 1
     appendFileSync(path, text)
@@ -45,43 +51,74 @@ function writeFiles(folder: string, rows: number): Slice[] {
 
 /** Checks every row against the formula that produced it, through the table and through its index. @throws BenchError */
 async function checkTable(sql: Connection, table: string, rows: number): Promise<void> {
-  const expected = [rows, BigInt(rows) * BigInt(rows - 1) / 2n, rows].join()
+  const expected = [rows, (BigInt(rows) * BigInt(rows - 1)) / 2n, rows].join()
   const isRight = `k = id * ${factor} % ${modulus}`
-  for (const [hint, condition] of [['USE INDEX ()', `${isRight} AND s = MD5(id)`], ['USE INDEX (k)', isRight]]) {
+  for (const [hint, condition] of [
+    ['USE INDEX ()', `${isRight} AND s = MD5(id)`],
+    ['USE INDEX (k)', isRight],
+  ]) {
     const [found] = await sql.query(`SELECT COUNT(*), SUM(id), SUM(${condition}) FROM ${table} ${hint}`)
-    if (String(found) !== expected) throw new BenchError(`table ${table} with ${hint} has the totals ${String(found)}, not ${expected}`)
+    if (String(found) !== expected)
+      throw new BenchError(`table ${table} with ${hint} has the totals ${String(found)}, not ${expected}`)
   }
 }
 
 /** @returns how many of the slices it has loaded, from the first on */
 async function load(sessions: readonly Connection[], slices: readonly Slice[], secondsMax: number): Promise<number> {
-  const sql = 'LOAD DATA LOCAL INFILE \'rows.csv\' INTO TABLE loaded FIELDS TERMINATED BY \',\''
+  const sql = "LOAD DATA LOCAL INFILE 'rows.csv' INTO TABLE loaded FIELDS TERMINATED BY ','"
   const untilMs = performance.now() + 1_000 * secondsMax
   let next = 0
-  await Promise.all(sessions.map(async session => {
-    while (next < slices.length && performance.now() < untilMs) {
-      const { path, start, end } = slices[next++]!
-      await session.query({ sql, infileStreamFactory: () => createReadStream(path, { start, end }) })
-    }
-  }))
+  await Promise.all(
+    sessions.map(async session => {
+      while (next < slices.length && performance.now() < untilMs) {
+        const { path, start, end } = slices[next++]!
+        await session.query({ sql, infileStreamFactory: () => createReadStream(path, { start, end }) })
+      }
+    }),
+  )
   return next
 }
 
-export async function measureImport({ cluster, folder, rows, signal, step }: ImportPlan): Promise<readonly [Moved, Moved]> {
-  const mysql = await import('mysql2/promise').then(module => module.default, () => undefined)
+export async function measureImport({
+  cluster,
+  folder,
+  rows,
+  signal,
+  step,
+}: ImportPlan): Promise<readonly [Moved, Moved]> {
+  const mysql = await import('mysql2/promise').then(
+    module => module.default,
+    () => undefined,
+  )
   if (mysql === undefined) throw new BenchError('the part import needs the package mysql2')
   // IMPORT INTO must not look for the metadata service of a cloud.
   process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
-  const tidb = await TidbProcess.spawn({ program: await tidbProgram(), pd: [cluster.pdAddress], folder: join(folder, 'tidb') })
+  const tidb = await TidbProcess.spawn({
+    program: await tidbProgram(),
+    pd: [cluster.pdAddress],
+    folder: join(folder, 'tidb'),
+  })
   const sessions: Connection[] = []
-  const kill = (): void => { void tidb.kill() }
+  const kill = (): void => {
+    void tidb.kill()
+  }
   signal.addEventListener('abort', kill)
   try {
     const slices = writeFiles(folder, rows)
     await step('starting TiDB', () => tidb.ready())
     while (sessions.length < loadSessions()) {
-      const session = await mysql.createConnection({ host: '127.0.0.1', port: tidb.port, user: 'root', database: 'test', rowsAsArray: true })
-      sessions.push(session.on('error', () => { /* A lost connection also fails the next query. */ }))
+      const session = await mysql.createConnection({
+        host: '127.0.0.1',
+        port: tidb.port,
+        user: 'root',
+        database: 'test',
+        rowsAsArray: true,
+      })
+      sessions.push(
+        session.on('error', () => {
+          /* A lost connection also fails the next query. */
+        }),
+      )
     }
     const sql = sessions[0]!
     // Otherwise the statistics of the first table would be collected while the second one is measured.
@@ -89,16 +126,28 @@ export async function measureImport({ cluster, folder, rows, signal, step }: Imp
     const measure = async (what: string, table: string, work: () => Promise<number>): Promise<Moved> => {
       await sql.query(`CREATE TABLE ${table} ${columns}`)
       let amount = 0
-      const timing = await step(what, () => timed(cluster, folder, async () => { amount = await work() }, [tidb.pid!]))
+      const timing = await step(what, () =>
+        timed(
+          cluster,
+          folder,
+          async () => {
+            amount = await work()
+          },
+          [tidb.pid!],
+        ),
+      )
       await step('checking the table', () => checkTable(sql, table, amount))
       return { ...timing, amount }
     }
     const imported = await measure('IMPORT INTO', 'imported', async () => {
-      await sql.query(`IMPORT INTO imported FROM ${sql.escape(join(folder, 'rows.*.csv'))} WITH thread = ${Math.ceil(usableCores())}`)
+      await sql.query(
+        `IMPORT INTO imported FROM ${sql.escape(join(folder, 'rows.*.csv'))} WITH thread = ${Math.ceil(usableCores())}`,
+      )
       return rows
     })
     const loaded = await measure('LOAD DATA', 'loaded', async () =>
-      Math.min(rows, rowsPerLoad * await load(sessions, slices, loadTimeFactor * imported.seconds)))
+      Math.min(rows, rowsPerLoad * (await load(sessions, slices, loadTimeFactor * imported.seconds))),
+    )
     return [loaded, imported]
   } finally {
     signal.removeEventListener('abort', kill)

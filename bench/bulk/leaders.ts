@@ -18,20 +18,24 @@ const passes = 5
  * @returns the largest share that a store leads
  */
 export async function spreadLeaders(cluster: NodeCluster, rows: Rows): Promise<number> {
-  const { admin, admin: { connection, keyspace } } = cluster
+  const {
+    admin,
+    admin: { connection, keyspace },
+  } = cluster
   const keyAt = (share: number): Uint8Array => engineKeyOf(toTxnKey(keyspace, rows.key(Math.floor(share * rows.count))))
   await connection.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-  await until('PD\'s operators have ended', async () => await cluster.admin.runningOperators() === 0)
+  await until("PD's operators have ended", async () => (await cluster.admin.runningOperators()) === 0)
   for (let at = 1; at < slices; at++) {
-    const index = Math.floor(at * rows.count / slices)
+    const index = Math.floor((at * rows.count) / slices)
     const key = engineKeyOf(toTxnKey(keyspace, rows.key(index)))
-    if (compareBytes((await connection.pd.getRegion(key))!.region.startKey, key) < 0) await admin.splitTxns([rows.key(index)])
+    if (compareBytes((await connection.pd.getRegion(key))!.region.startKey, key) < 0)
+      await admin.splitTxns([rows.key(index)])
   }
   const regions = new Map<number, { readonly key: Uint8Array; readonly stores: readonly StoreId[]; share: number }>()
   for (let at = 0, last: { regionId: number; endKey: Uint8Array } | undefined; at < samples; at++) {
     const key = keyAt((at + 0.5) / samples)
     if (last === undefined || (last.endKey.length > 0 && compareBytes(key, last.endKey) >= 0)) {
-      await until('PD knows the region', async () => await connection.pd.getRegion(key) !== undefined)
+      await until('PD knows the region', async () => (await connection.pd.getRegion(key)) !== undefined)
       const { region } = (await connection.pd.getRegion(key))!
       last = region
       regions.set(region.regionId, { key, stores: region.peers.map(({ storeId }) => storeId), share: 0 })
@@ -46,7 +50,7 @@ export async function spreadLeaders(cluster: NodeCluster, rows: Rows): Promise<n
     for (const { key, stores, share } of [...regions.values()].sort((left, right) => right.share - left.share)) {
       const before = leaders.get(key)
       if (before !== undefined) led.set(before, shareOf(before) - share)
-      const chosen = stores.reduce((least, storeId) => shareOf(storeId) < shareOf(least) ? storeId : least)
+      const chosen = stores.reduce((least, storeId) => (shareOf(storeId) < shareOf(least) ? storeId : least))
       led.set(chosen, shareOf(chosen) + share)
       leaders.set(key, chosen)
     }

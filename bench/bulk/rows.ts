@@ -20,7 +20,7 @@ export class Rows {
 
   constructor(mib: number, valueBytes: number, seed: number) {
     const rowBytes = this.key(0).length + valueBytes
-    this.count = Math.ceil(mib * 2 ** 20 / rowBytes)
+    this.count = Math.ceil((mib * 2 ** 20) / rowBytes)
     this.bytes = this.count * rowBytes
     this.#valueBytes = valueBytes
     const random = createCipheriv('aes-256-ctr', createHash('sha256').update(String(seed)).digest(), Buffer.alloc(16))
@@ -28,10 +28,12 @@ export class Rows {
     this.#pool = Buffer.from(random.update(Buffer.alloc(poolBytes / 2 + valueBytes)).toString('hex'), 'latin1')
   }
 
-  key(index: number): string { return prefix + String(index).padStart(10, '0') }
+  key(index: number): string {
+    return prefix + String(index).padStart(10, '0')
+  }
 
   #value(index: number): Buffer {
-    const at = index * this.#valueBytes % (poolBytes - 1)
+    const at = (index * this.#valueBytes) % (poolBytes - 1)
     return this.#pool.subarray(at, at + this.#valueBytes)
   }
 
@@ -40,7 +42,8 @@ export class Rows {
     return inParallel(Math.ceil(this.count / rowsPerTxn), writers, async batch => {
       signal.throwIfAborted()
       await client.transact(txn => {
-        for (let at = batch * rowsPerTxn; at < Math.min(this.count, (batch + 1) * rowsPerTxn); at++) txn.put(this.key(at), this.#value(at))
+        for (let at = batch * rowsPerTxn; at < Math.min(this.count, (batch + 1) * rowsPerTxn); at++)
+          txn.put(this.key(at), this.#value(at))
       })
     })
   }

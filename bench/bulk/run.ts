@@ -25,9 +25,15 @@ const shareMax = 0.5
 /** The comparison of sizes counts only if the stores of the small cluster are at their caps, and the machine limits neither cluster. */
 const validity = { usedShareMin: 0.85, idleMin: 0.1 }
 
-export async function runBulk(parts: readonly BulkPart[], options: ScaleOutOptions, context: RunContext): Promise<void> {
+export async function runBulk(
+  parts: readonly BulkPart[],
+  options: ScaleOutOptions,
+  context: RunContext,
+): Promise<void> {
   const facts = describe(machineFacts(resolve(options.dir)))
-  const given = (['rows', 'valueBytes', 'rounds'] as const).filter(name => context.isGiven(name)).map(name => [name, options[name]] as const)
+  const given = (['rows', 'valueBytes', 'rounds'] as const)
+    .filter(name => context.isGiven(name))
+    .map(name => [name, options[name]] as const)
   const run = new Bulk({ ...options, ...defaults, ...Object.fromEntries(given) }, context.signal)
   try {
     await run.run(parts)
@@ -61,7 +67,9 @@ class Bulk {
     this.#rows = new Rows(options.mib, options.valueBytes, options.seed)
     mkdirSync(this.#folder, { recursive: true })
     const data = temporaryFolder(this.#folder)
-    this.close = () => { data.remove() }
+    this.close = () => {
+      data.remove()
+    }
   }
 
   async run(parts: readonly BulkPart[]): Promise<void> {
@@ -79,15 +87,27 @@ class Bulk {
   }
 
   async #timed(what: string, cluster: NodeCluster, work: () => Promise<unknown>): Promise<Moved> {
-    return { ...await this.#step(what, () => timed(cluster, this.#folder, work)), amount: this.#rows.bytes / 2 ** 20 }
+    return { ...(await this.#step(what, () => timed(cluster, this.#folder, work))), amount: this.#rows.bytes / 2 ** 20 }
   }
 
   /** Runs `use` on a new, empty cluster of three nodes. */
-  async #onCluster<T>(storesPerNode: number, settings: readonly string[], use: (cluster: NodeCluster) => Promise<T>): Promise<T> {
+  async #onCluster<T>(
+    storesPerNode: number,
+    settings: readonly string[],
+    use: (cluster: NodeCluster) => Promise<T>,
+  ): Promise<T> {
     const { set = [], keyspace, seed, valueBytes } = this.#options
-    const cluster = await this.#step(`starting ${3 * storesPerNode} stores`, () => NodeCluster.start({
-      folder: join(this.#folder, 'cluster'), storesPerNode, keyspace, seed, valueBytes, settings: [...settings, ...set], clients: 0,
-    }))
+    const cluster = await this.#step(`starting ${3 * storesPerNode} stores`, () =>
+      NodeCluster.start({
+        folder: join(this.#folder, 'cluster'),
+        storesPerNode,
+        keyspace,
+        seed,
+        valueBytes,
+        settings: [...settings, ...set],
+        clients: 0,
+      }),
+    )
     try {
       // The readiness probe has written a key.
       await cluster.admin.connection.client.raw.deleteRange({ prefix: '' })
@@ -98,11 +118,15 @@ class Bulk {
   }
 
   #create(what: string, cluster: NodeCluster, location: string, program?: string): Promise<Moved> {
-    return this.#timed(what, cluster, () => backupCommand(cluster, ['create', location, '--rate', '0'], this.#signal, program))
+    return this.#timed(what, cluster, () =>
+      backupCommand(cluster, ['create', location, '--rate', '0'], this.#signal, program),
+    )
   }
 
   #checkBackup(location: string): Promise<void> {
-    return this.#step('checking the backup', () => checkBackup(location, this.#rows, this.#options.keyspace, this.#signal))
+    return this.#step('checking the backup', () =>
+      checkBackup(location, this.#rows, this.#options.keyspace, this.#signal),
+    )
   }
 
   #restore(cluster: NodeCluster): Promise<Moved> {
@@ -111,17 +135,27 @@ class Bulk {
 
   /** @returns the timing of the transactions */
   async #writeAndBackUp(cluster: NodeCluster, comparesCommand: boolean): Promise<Moved> {
-    const written = await this.#timed('writing the rows', cluster, () => this.#rows.write(cluster.admin.connection.client, this.#signal))
+    const written = await this.#timed('writing the rows', cluster, () =>
+      this.#rows.write(cluster.admin.connection.client, this.#signal),
+    )
     const own = await this.#create('backing up', cluster, this.#location)
     await this.#checkBackup(this.#location)
     if (!comparesCommand) return written
     const location = join(this.#folder, 'other')
-    const other = await this.#create('backing up with the other checkout', cluster, location, programOf(this.#options.vs!))
+    const other = await this.#create(
+      'backing up with the other checkout',
+      cluster,
+      location,
+      programOf(this.#options.vs!),
+    )
     await this.#checkBackup(location)
     rmSync(location, { recursive: true })
-    const perGib = [other, own].map(({ commandCpu }) => (commandCpu * 2 ** 30 / this.#rows.bytes).toPrecision(3))
+    const perGib = [other, own].map(({ commandCpu }) => ((commandCpu * 2 ** 30) / this.#rows.bytes).toPrecision(3))
     this.results.push({
-      part: 'command', names: ['backup, other checkout', 'backup'], timings: [other, own], unit: 'MiB',
+      part: 'command',
+      names: ['backup, other checkout', 'backup'],
+      timings: [other, own],
+      unit: 'MiB',
       note: `The commands used ${perGib.join(' and ')} s of CPU time for each GiB, including their start.`,
     })
     return written
@@ -131,9 +165,13 @@ class Bulk {
     const restored = await this.#restore(cluster)
     await this.#step('checking the rows', () => this.#rows.check(cluster.admin.connection.client, this.#signal))
     this.results.push({
-      part: 'restore', names: ['transactions', 'restore'], timings: [written, restored], unit: 'MiB',
-      note: `${this.#rows.count.toLocaleString('en')} rows, written in ${writers} transactions of ${rowsPerTxn} at a time. The restore `
-        + 'includes its comparison of the cluster with the backup.',
+      part: 'restore',
+      names: ['transactions', 'restore'],
+      timings: [written, restored],
+      unit: 'MiB',
+      note:
+        `${this.#rows.count.toLocaleString('en')} rows, written in ${writers} transactions of ${rowsPerTxn} at a time. The restore ` +
+        'includes its comparison of the cluster with the backup.',
     })
   }
 
@@ -166,13 +204,23 @@ class Bulk {
       const [small, large] = [await this.#onCluster(1, settings, measure), await this.#onCluster(2, settings, measure)]
       const used = small.timing.storesCpu / (3 * share * small.timing.seconds)
       const percent = (part: number): string => `${Math.round(100 * part)}%`
-      const flaw = caps === undefined ? undefined
-        : used < validity.usedShareMin ? `the three stores used only ${percent(used)} of their caps`
-        : Math.min(small.timing.idleShare, large.timing.idleShare) < validity.idleMin ? 'the machine had no idle time' : undefined
+      const flaw =
+        caps === undefined
+          ? undefined
+          : used < validity.usedShareMin
+            ? `the three stores used only ${percent(used)} of their caps`
+            : Math.min(small.timing.idleShare, large.timing.idleShare) < validity.idleMin
+              ? 'the machine had no idle time'
+              : undefined
       this.results.push({
-        part: 'stores', names: ['backup, 3 stores', 'backup, 6 stores'], timings: [small.timing, large.timing], unit: 'MiB', flaw,
-        note: `${caps === undefined ? 'The stores ran without caps' : `Each store had ${share} of a core for all its threads (${caps.method})`}`
-          + `, and led at most ${percent(small.led)} and ${percent(large.led)} of the rows.`,
+        part: 'stores',
+        names: ['backup, 3 stores', 'backup, 6 stores'],
+        timings: [small.timing, large.timing],
+        unit: 'MiB',
+        flaw,
+        note:
+          `${caps === undefined ? 'The stores ran without caps' : `Each store had ${share} of a core for all its threads (${caps.method})`}` +
+          `, and led at most ${percent(small.led)} and ${percent(large.led)} of the rows.`,
       })
     } finally {
       caps?.close()
@@ -183,9 +231,14 @@ class Bulk {
     const { rows } = this.#options
     const timings = await measureImport({ cluster, folder: this.#folder, rows, signal: this.#signal, step: this.#step })
     this.results.push({
-      part: 'import', names: ['LOAD DATA', 'IMPORT INTO'], timings, unit: 'rows',
-      note: `IMPORT INTO wrote ${rows.toLocaleString('en')} rows. LOAD DATA wrote ${timings[0].amount.toLocaleString('en')}, in ${
-        loadSessions()} transactions of ${rowsPerLoad.toLocaleString('en')} at a time. TiDB counts as the client.`,
+      part: 'import',
+      names: ['LOAD DATA', 'IMPORT INTO'],
+      timings,
+      unit: 'rows',
+      note:
+        `IMPORT INTO wrote ${rows.toLocaleString('en')} rows. ` +
+        `LOAD DATA wrote ${timings[0].amount.toLocaleString('en')}, ` +
+        `in ${loadSessions()} transactions of ${rowsPerLoad.toLocaleString('en')} at a time. TiDB counts as the client.`,
     })
   }
 }

@@ -19,29 +19,57 @@ export interface Timing {
 }
 
 /** `amount` is in MiB or in rows. */
-export interface Moved extends Timing { readonly amount: number }
+export interface Moved extends Timing {
+  readonly amount: number
+}
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 
 /** The CPU time of this process's children that have exited. */
 function exitedCpuSeconds(): number {
   const text = readFileSync('/proc/self/stat', 'utf8')
-  return sum(text.substring(text.lastIndexOf(')') + 2).split(' ').slice(13, 15).map(Number)) / 100
+  return (
+    sum(
+      text
+        .substring(text.lastIndexOf(')') + 2)
+        .split(' ')
+        .slice(13, 15)
+        .map(Number),
+    ) / 100
+  )
 }
 
 /** @param folder  its file system is synced first, so that earlier writes do not slow the work @param clients  pids */
 export async function timed(
-  { storePids }: NodeCluster, folder: string, work: () => Promise<unknown>, clients: readonly number[] = [],
+  { storePids }: NodeCluster,
+  folder: string,
+  work: () => Promise<unknown>,
+  clients: readonly number[] = [],
 ): Promise<Timing> {
   spawnSync('sync', ['-f', folder])
   const sample = (): number[] => {
     const { idle, all } = machineTicks()
-    return [performance.now() / 1_000, sum(storePids.map(cpuSeconds)), sum(storePids.map(eventLoopCpuMs)) / 1_000,
-      sum([process.pid, ...clients].map(cpuSeconds)), exitedCpuSeconds(), idle, all]
+    return [
+      performance.now() / 1_000,
+      sum(storePids.map(cpuSeconds)),
+      sum(storePids.map(eventLoopCpuMs)) / 1_000,
+      sum([process.pid, ...clients].map(cpuSeconds)),
+      exitedCpuSeconds(),
+      idle,
+      all,
+    ]
   }
   const before = sample()
   await work()
-  const [seconds = 0, storesCpu = 0, eventLoopsCpu = 0, ownCpu = 0, commandCpu = 0, idle = 0, all = 0] =
-    sample().map((value, at) => value - before[at]!)
-  return { seconds, storesCpu, eventLoopsCpu, clientCpu: ownCpu + commandCpu, commandCpu, idleShare: idle / Math.max(1, all) }
+  const [seconds = 0, storesCpu = 0, eventLoopsCpu = 0, ownCpu = 0, commandCpu = 0, idle = 0, all = 0] = sample().map(
+    (value, at) => value - before[at]!,
+  )
+  return {
+    seconds,
+    storesCpu,
+    eventLoopsCpu,
+    clientCpu: ownCpu + commandCpu,
+    commandCpu,
+    idleShare: idle / Math.max(1, all),
+  }
 }

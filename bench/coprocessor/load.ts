@@ -26,8 +26,15 @@ export interface Load {
 /** The rows or the index entries of some sales, in key order. */
 function entriesOf({ keyspace, layout }: Load, order: KeyOrder, sales: readonly Sale[]): Row[] {
   // The notes are ASCII, so each value is its own cell.
-  const cellOf = (sale: Sale) => ({ name }: Column) => sale[name as keyof Sale]
-  if (order !== layout.rows) return sales.map(sale => order.keyOf(cellOf(sale))).sort().map(key => ({ key: wireKeyOf(keyspace, key), value: present }))
+  const cellOf =
+    (sale: Sale) =>
+    ({ name }: Column) =>
+      sale[name as keyof Sale]
+  if (order !== layout.rows)
+    return sales
+      .map(sale => order.keyOf(cellOf(sale)))
+      .sort()
+      .map(key => ({ key: wireKeyOf(keyspace, key), value: present }))
   return sales.map(sale => {
     const [row, cell] = [new StoredRow(), cellOf(sale)]
     for (const column of layout.columns) row.set(column, cell(column))
@@ -51,5 +58,7 @@ export async function loadSales(load: Load): Promise<void> {
         bar.end(sales.length)
       })
     }
-  }).finally(() => { bar.close() })
+  }).finally(() => {
+    bar.close()
+  })
 }

@@ -40,17 +40,28 @@ export function cpuMs(pid: number): number {
 export class LoadedStore {
   readonly sales: Table<Sale, 'id'>
 
-  private constructor(readonly processes: ProcessCluster, readonly cluster: KarstCluster, readonly layout: Layout) {
+  private constructor(
+    readonly processes: ProcessCluster,
+    readonly cluster: KarstCluster,
+    readonly layout: Layout,
+  ) {
     this.sales = new Table(cluster.connection.client, layout)
   }
 
   static async use<T>(
-    options: BenchOptions, { signal, withIndex }: { signal: AbortSignal; withIndex: boolean }, run: (store: LoadedStore) => Promise<T>,
+    options: BenchOptions,
+    { signal, withIndex }: { signal: AbortSignal; withIndex: boolean },
+    run: (store: LoadedStore) => Promise<T>,
   ): Promise<T> {
     const folder = join(resolve(options.dir), `karst-${process.pid}`)
     const data = temporaryFolder(folder)
     const flags = (options.set ?? []).flatMap(one => ['--set', one])
-    const processes = await ProcessCluster.start({ folder, stores: 1, flags, pdFlags: ['--set', 'replication.max-replicas=1'] })
+    const processes = await ProcessCluster.start({
+      folder,
+      stores: 1,
+      flags,
+      pdFlags: ['--set', 'replication.max-replicas=1'],
+    })
     let cluster: KarstCluster | undefined
     try {
       cluster = await KarstCluster.open({ pd: [processes.pd.address], folder, keyspace: options.keyspace })
@@ -59,7 +70,11 @@ export class LoadedStore {
       const store = new LoadedStore(processes, cluster, layoutOf(schema))
       await loadSales({ pd: cluster.pd, keyspace: cluster.keyspace, layout: store.layout, rows: options.rows, signal })
       // As PostgreSQL's table is vacuumed, so that no background work runs beside the queries.
-      await promisify(execFile)(process.execPath, [processes.program, 'ctl', 'compact', '--all', '--pd', processes.pd.address], { signal })
+      await promisify(execFile)(
+        process.execPath,
+        [processes.program, 'ctl', 'compact', '--all', '--pd', processes.pd.address],
+        { signal },
+      )
       return await run(store)
     } finally {
       // Its data is deleted with the folder.
@@ -69,17 +84,23 @@ export class LoadedStore {
     }
   }
 
-  get pid(): number { return this.processes.stores[0]!.child!.pid! }
+  get pid(): number {
+    return this.processes.stores[0]!.child!.pid!
+  }
 
   /** Filter + sum without push-down: the client scans the rows, and decodes two columns. */
   async sumInClient(quantityBelow: number): Promise<number> {
-    const [quantity, amount] = ['quantity', 'amount'].map(name => this.layout.columns.find(column => column.name === name)!)
-    const scan = this.cluster.connection.client.snapshot().scan({ prefix: bytesOf(this.layout.rows.prefix) }, { ...patient, pageRows: 8_192 })
+    const [quantity, amount] = ['quantity', 'amount'].map(
+      name => this.layout.columns.find(column => column.name === name)!,
+    )
+    const scan = this.cluster.connection.client
+      .snapshot()
+      .scan({ prefix: bytesOf(this.layout.rows.prefix) }, { ...patient, pageRows: 8_192 })
     let total = 0
     for await (const page of scan.pages()) {
       for (const { value } of page) {
         const row = StoredRow.decode(value)
-        if (row.get(quantity!) as number < quantityBelow) total += row.get(amount!) as number
+        if ((row.get(quantity!) as number) < quantityBelow) total += row.get(amount!) as number
       }
     }
     return total

@@ -13,8 +13,12 @@ const endOfReply = '--end--\n'
 
 /** @returns the folder of the newest installed server's programs */
 export function findPostgres(): string {
-  const folders = (existsSync(installed) ? readdirSync(installed) : []).sort((left, right) => Number(right) - Number(left))
-  const found = folders.map(version => join(installed, version, 'bin')).find(folder => existsSync(join(folder, 'postgres')))
+  const folders = (existsSync(installed) ? readdirSync(installed) : []).sort(
+    (left, right) => Number(right) - Number(left),
+  )
+  const found = folders
+    .map(version => join(installed, version, 'bin'))
+    .find(folder => existsSync(join(folder, 'postgres')))
   if (found === undefined) throw new BenchError(`--vs postgres needs PostgreSQL in ${installed} (Debian: postgresql)`)
   return found
 }
@@ -31,31 +35,75 @@ export class Postgres {
   pid = 0
   version = ''
 
-  private constructor(readonly session: ChildProcessWithoutNullStreams, readonly stop: () => Promise<void>) {}
+  private constructor(
+    readonly session: ChildProcessWithoutNullStreams,
+    readonly stop: () => Promise<void>,
+  ) {}
 
   /** @param bufferBytes  enough for all data */
   static async start(bufferBytes: number): Promise<Postgres> {
-    const [programs, user, [port], password] = [findPostgres(), serverUser(), await freePorts(1), randomBytes(16).toString('hex')]
+    const [programs, user, [port], password] = [
+      findPostgres(),
+      serverUser(),
+      await freePorts(1),
+      randomBytes(16).toString('hex'),
+    ]
     // Not under --dir, which another user may be unable to enter. The queries read only shared buffers.
     const folder = mkdtempSync(join(tmpdir(), 'karst-postgres-'))
     const temporary = temporaryFolder(folder)
     const [data, passwordFile] = [join(folder, 'data'), join(folder, 'password')]
     writeFileSync(passwordFile, password, { mode: 0o600 })
     if (user.uid !== undefined) for (const path of [folder, passwordFile]) chownSync(path, user.uid, user.gid!)
-    execFileSync(join(programs, 'initdb'), ['-D', data, '-U', 'bench', '-A', 'scram-sha-256', `--pwfile=${passwordFile}`, '--no-sync',
-      '--no-locale', '-E', 'UTF8'], { ...user, cwd: folder, stdio: 'pipe' })
-    const settings = ['listen_addresses=127.0.0.1', `port=${port!}`, 'unix_socket_directories=', 'max_parallel_workers_per_gather=0',
-      `shared_buffers=${Math.ceil(bufferBytes / 2 ** 20)}MB`, 'work_mem=256MB', 'autovacuum=off', 'fsync=off', 'max_wal_size=8GB']
-    const server = spawn(join(programs, 'postgres'), ['-D', data, ...settings.flatMap(one => ['-c', one])], { ...user, cwd: folder })
-    const kill = (): void => { server.kill('SIGQUIT') }
+    execFileSync(
+      join(programs, 'initdb'),
+      [
+        '-D',
+        data,
+        '-U',
+        'bench',
+        '-A',
+        'scram-sha-256',
+        `--pwfile=${passwordFile}`,
+        '--no-sync',
+        '--no-locale',
+        '-E',
+        'UTF8',
+      ],
+      { ...user, cwd: folder, stdio: 'pipe' },
+    )
+    const settings = [
+      'listen_addresses=127.0.0.1',
+      `port=${port!}`,
+      'unix_socket_directories=',
+      'max_parallel_workers_per_gather=0',
+      `shared_buffers=${Math.ceil(bufferBytes / 2 ** 20)}MB`,
+      'work_mem=256MB',
+      'autovacuum=off',
+      'fsync=off',
+      'max_wal_size=8GB',
+    ]
+    const server = spawn(join(programs, 'postgres'), ['-D', data, ...settings.flatMap(one => ['-c', one])], {
+      ...user,
+      cwd: folder,
+    })
+    const kill = (): void => {
+      server.kill('SIGQUIT')
+    }
     process.prependListener('exit', kill)
     await new Promise<void>((resolve, reject) => {
       let log = ''
-      server.stderr.on('data', (text: Buffer) => { if ((log += text.toString()).includes('ready to accept connections')) resolve() })
-      server.on('exit', () => { reject(new BenchError(`PostgreSQL did not start:\n${log}`)) })
+      server.stderr.on('data', (text: Buffer) => {
+        if ((log += text.toString()).includes('ready to accept connections')) resolve()
+      })
+      server.on('exit', () => {
+        reject(new BenchError(`PostgreSQL did not start:\n${log}`))
+      })
     })
-    const session = spawn(join(programs, 'psql'), ['-XAtq', '-v', 'ON_ERROR_STOP=1', '-h', '127.0.0.1', '-p', String(port), '-U', 'bench',
-      'postgres'], { env: { ...process.env, PGPASSWORD: password, LC_ALL: 'C' } })
+    const session = spawn(
+      join(programs, 'psql'),
+      ['-XAtq', '-v', 'ON_ERROR_STOP=1', '-h', '127.0.0.1', '-p', String(port), '-U', 'bench', 'postgres'],
+      { env: { ...process.env, PGPASSWORD: password, LC_ALL: 'C' } },
+    )
     const postgres = new Postgres(session, async () => {
       await Promise.all([stopProcess(session), stopProcess(server, 'SIGQUIT')])
       process.off('exit', kill)
@@ -71,8 +119,12 @@ export class Postgres {
     return new Promise((resolve, reject) => {
       const parts: string[] = []
       let [tail, problem] = ['', '']
-      const onProblem = (more: Buffer): void => { problem += more.toString() }
-      const onClose = (): void => { reject(new BenchError(`psql exited: ${problem}`)) }
+      const onProblem = (more: Buffer): void => {
+        problem += more.toString()
+      }
+      const onClose = (): void => {
+        reject(new BenchError(`psql exited: ${problem}`))
+      }
       const onData = (more: Buffer): void => {
         parts.push(more.toString())
         if (!(tail = tail.slice(-endOfReply.length) + parts.at(-1)!).endsWith(endOfReply)) return

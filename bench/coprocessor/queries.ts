@@ -15,7 +15,12 @@ import { cpuMs, LoadedStore, patient } from './loaded-store.js'
 import { findPostgres, Postgres } from './postgres.js'
 
 const runsPerRound = 3
-const [peer, cached, inClient, bare] = ['postgres', 'karst, cached', 'karst, scan in the client', 'RocksDB, bare iteration']
+const [peer, cached, inClient, bare] = [
+  'postgres',
+  'karst, cached',
+  'karst, scan in the client',
+  'RocksDB, bare iteration',
+]
 
 /** A way to run a query. */
 interface Contender {
@@ -28,25 +33,38 @@ interface Contender {
 
 function contendersOf(work: Work, store: LoadedStore, postgres: Postgres | undefined): Contender[] {
   const pushed = (system: string, cache: boolean): Contender => ({
-    system, pid: store.pid, run: async run => {
+    system,
+    pid: store.pid,
+    run: async run => {
       const rows = await work.query(store.sales.query(), run).toArray({ ...patient, cache })
       return { lines: () => rows.map(row => Object.values(row).join('|')) }
     },
   })
   const contenders = [pushed('karst', false), pushed(cached, true)]
   if (postgres !== undefined) {
-    contenders.push({ system: peer, pid: postgres.pid, run: run => postgres.query(work.sql(run)).then(({ rows, ms }) => ({ lines: () => rows, ms })) })
+    contenders.push({
+      system: peer,
+      pid: postgres.pid,
+      run: run => postgres.query(work.sql(run)).then(({ rows, ms }) => ({ lines: () => rows, ms })),
+    })
   }
   if (work === filterSum) {
     contenders.push({
-      system: inClient, pid: store.pid, run: run => store.sumInClient(quantityOf(run)).then(total => ({ lines: () => [String(total)] })),
+      system: inClient,
+      pid: store.pid,
+      run: run => store.sumInClient(quantityOf(run)).then(total => ({ lines: () => [String(total)] })),
     })
   }
   return contenders
 }
 
 /** Runs the contenders in turn, and checks that their results are equal. */
-async function measure(work: string, contenders: readonly Contender[], options: BenchOptions, signal: AbortSignal): Promise<Measurement[]> {
+async function measure(
+  work: string,
+  contenders: readonly Contender[],
+  options: BenchOptions,
+  signal: AbortSignal,
+): Promise<Measurement[]> {
   const measurements: Measurement[] = []
   let first = 0
   // A short query needs more runs than a long one until its code is compiled.
@@ -63,21 +81,40 @@ async function measure(work: string, contenders: readonly Contender[], options: 
       // One scan through the client takes as long as many of the others.
       for (const at of system === inClient ? runs.slice(0, 1) : runs) {
         signal.throwIfAborted()
-        const [serverBefore, before, startMs] = [pid === undefined ? 0 : cpuMs(pid), process.cpuUsage(), performance.now()]
+        const [serverBefore, before, startMs] = [
+          pid === undefined ? 0 : cpuMs(pid),
+          process.cpuUsage(),
+          performance.now(),
+        ]
         const { lines, ms = performance.now() - startMs } = await run(at)
         const { user, system: kernel } = process.cpuUsage(before)
         times.push(ms)
         serverMs.push(pid === undefined ? 0 : cpuMs(pid) - serverBefore)
         clientMs.push(system === peer ? 0 : (user + kernel) / 1_000)
         const result = lines().sort().join()
-        if (result !== (expected.get(at) ?? result)) throw new BenchError(`${work}: ${system} and ${contenders[0]!.system} differ`)
+        if (result !== (expected.get(at) ?? result))
+          throw new BenchError(`${work}: ${system} and ${contenders[0]!.system} differ`)
         expected.set(at, result)
       }
       const [seconds, slowest] = [times.reduce((sum, ms) => sum + ms) / 1_000, Math.max(...times)]
       measurements.push({
-        system, client: 'one query at a time', sharing: 'shared', work, inFlight: 1, rate: 0, round, operations: times.length, failed: 0, seconds,
-        perSecond: times.length / seconds, p50: median(times), p99: slowest, p999: slowest, firstError: undefined,
-        serverCpuUs: median(serverMs) * 1_000, clientCpuUs: median(clientMs) * 1_000,
+        system,
+        client: 'one query at a time',
+        sharing: 'shared',
+        work,
+        inFlight: 1,
+        rate: 0,
+        round,
+        operations: times.length,
+        failed: 0,
+        seconds,
+        perSecond: times.length / seconds,
+        p50: median(times),
+        p99: slowest,
+        p999: slowest,
+        firstError: undefined,
+        serverCpuUs: median(serverMs) * 1_000,
+        clientCpuUs: median(clientMs) * 1_000,
       })
     }
   }
@@ -88,23 +125,39 @@ const heads = ['query', 'system', 'ms', 'server CPU ms', 'client CPU ms', 'speed
 const left = new Set(['query', 'system'])
 const cpuUs = ({ serverCpuUs, clientCpuUs }: Summary): number => serverCpuUs + clientCpuUs
 
-function report(measurements: readonly Measurement[], notes: string[], machine: Machine, options: BenchOptions, context: RunContext): void {
+function report(
+  measurements: readonly Measurement[],
+  notes: string[],
+  machine: Machine,
+  options: BenchOptions,
+  context: RunContext,
+): void {
   const summaries = summarize(measurements, peer)
-  const find = (work: string, system: string): Summary | undefined => summaries.find(one => one.work === work && one.system === system)
-  const summary = works.flatMap(({ name }) => summaries.filter(({ work }) => work === name)).map(one => {
-    const other = one.system === peer ? undefined : find(one.work, peer)
-    return { ...one, cpuRatio: other && cpuUs(other) / cpuUs(one) }
-  })
+  const find = (work: string, system: string): Summary | undefined =>
+    summaries.find(one => one.work === work && one.system === system)
+  const summary = works
+    .flatMap(({ name }) => summaries.filter(({ work }) => work === name))
+    .map(one => {
+      const other = one.system === peer ? undefined : find(one.work, peer)
+      return { ...one, cpuRatio: other && cpuUs(other) / cpuUs(one) }
+    })
   const [pushed, scanned] = [find(filterSum.name, 'karst')!, find(filterSum.name, inClient)!]
-  notes.push(`uncached push-down is ${(pushed.perSecond / scanned.perSecond).toFixed(1)}× as fast as scanning through the client, `
-    + `and ${(cpuUs(scanned) / cpuUs(pushed)).toFixed(1)}× by CPU time`)
+  notes.push(
+    `uncached push-down is ${(pushed.perSecond / scanned.perSecond).toFixed(1)}× as fast as scanning through the client, ` +
+      `and ${(cpuUs(scanned) / cpuUs(pushed)).toFixed(1)}× by CPU time`,
+  )
   const rows = summary.map(one => [
-    one.work, one.system, ...[1e6 / one.perSecond, one.serverCpuUs, one.clientCpuUs].map(us => (us / 1_000).toFixed(1)),
+    one.work,
+    one.system,
+    ...[1e6 / one.perSecond, one.serverCpuUs, one.clientCpuUs].map(us => (us / 1_000).toFixed(1)),
     ...[one.rateRatio, one.cpuRatio].map(ratio => ratio?.toFixed(2) ?? '–'),
   ])
   const list = notes.map(note => `- ${note}`).join('\n')
   context.print(`${asTable(heads, rows, left)}\n${list}\n${describe(machine)}`)
-  if (options.markdown) context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n\n${list}\n`)
+  if (options.markdown)
+    context.print(
+      `\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n\n${list}\n`,
+    )
   if (options.json === undefined) return
   mkdirSync(resolve(options.json, '..'), { recursive: true })
   const figures = { command: context.command, machine, options, summary, pairs: [], notes, measurements }
@@ -123,7 +176,8 @@ export async function runQueries(options: BenchOptions, context: RunContext): Pr
     const loadedBytes = residentBytes(store.pid)
     try {
       await postgres?.send(loadSql(rows))
-      for (const work of works) measurements.push(...await measure(work.name, contendersOf(work, store, postgres), options, signal))
+      for (const work of works)
+        measurements.push(...(await measure(work.name, contendersOf(work, store, postgres), options, signal)))
     } finally {
       await postgres?.stop()
     }
@@ -132,7 +186,9 @@ export async function runQueries(options: BenchOptions, context: RunContext): Pr
       `${rows.toLocaleString('en')} rows on one store; constants change with each run; the index range covers a tenth of the rows`,
       'karst divides the region among its workers, except to group; "by CPU" compares the CPU time of all threads',
       'karst bypasses the column cache, and "karst, cached" uses it; the results of all systems were equal',
-      ...postgres === undefined ? [] : [`ratios are against PostgreSQL ${postgres.version}, warm and without parallel workers`],
+      ...(postgres === undefined
+        ? []
+        : [`ratios are against PostgreSQL ${postgres.version}, warm and without parallel workers`]),
       `the store had ${mib(loadedBytes)} MiB resident after loading, and ${mib(residentBytes(store.pid))} MiB after the queries`,
     ]
     await store.iterateBare(async iterate => {
@@ -141,7 +197,7 @@ export async function runQueries(options: BenchOptions, context: RunContext): Pr
         if (found < rows) throw new BenchError(`the bare iteration found ${found} of ${rows} rows`)
         return Promise.resolve({ lines: () => [] })
       }
-      measurements.push(...await measure(filterSum.name, [{ system: bare, pid: undefined, run }], options, signal))
+      measurements.push(...(await measure(filterSum.name, [{ system: bare, pid: undefined, run }], options, signal)))
     })
     report(measurements, notes, machine, options, context)
   })

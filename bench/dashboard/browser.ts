@@ -26,25 +26,39 @@ export class Viewer {
 
   private constructor(readonly page: Page) {
     page.setDefaultTimeout(patienceMs)
-    page.on('console', message => { if (message.type() === 'error') this.errors.push(`${message.text()} ${message.location().url}`) })
+    page.on('console', message => {
+      if (message.type() === 'error') this.errors.push(`${message.text()} ${message.location().url}`)
+    })
     page.on('pageerror', error => this.errors.push(String(error.stack)))
     page.on('request', request => this.origins.add(new URL(request.url()).origin))
   }
 
   static async open(browser: Browser, url: string, options: BrowserContextOptions = {}): Promise<Viewer> {
-    const viewer = new Viewer(await browser.newPage({ viewport: { width: 1_400, height: 900 }, reducedMotion: 'reduce', ...options }))
+    const viewer = new Viewer(
+      await browser.newPage({ viewport: { width: 1_400, height: 900 }, reducedMotion: 'reduce', ...options }),
+    )
     await viewer.page.goto(url)
     return viewer
   }
 
-  button(name: string, within: Page | Locator = this.page): Locator { return within.getByRole('button', { name, exact: true }) }
-  card(storeId: number): Locator { return this.page.locator(`.store[aria-label="store ${storeId}"]`) }
-  texts(selector: string): Promise<string[]> { return this.page.locator(selector).allTextContents() }
-  async shows(selector: string, hasText: string | RegExp): Promise<void> { await this.page.locator(selector, { hasText }).first().waitFor() }
+  button(name: string, within: Page | Locator = this.page): Locator {
+    return within.getByRole('button', { name, exact: true })
+  }
+  card(storeId: number): Locator {
+    return this.page.locator(`.store[aria-label="store ${storeId}"]`)
+  }
+  texts(selector: string): Promise<string[]> {
+    return this.page.locator(selector).allTextContents()
+  }
+  async shows(selector: string, hasText: string | RegExp): Promise<void> {
+    await this.page.locator(selector, { hasText }).first().waitFor()
+  }
 
   /** The cells of a panel's table. */
   rows(panel: string): Promise<string[][]> {
-    return this.page.evaluate(`[...document.querySelectorAll('#${panel} tbody tr')].map(row => [...row.cells].map(cell => cell.textContent))`)
+    return this.page.evaluate(
+      `[...document.querySelectorAll('#${panel} tbody tr')].map(row => [...row.cells].map(cell => cell.textContent))`,
+    )
   }
 
   /** Of the page and of the first answer to each question, as they travelled. */
@@ -63,21 +77,33 @@ export interface Ground {
 }
 
 export async function playground(owner: Owner, ...flags: readonly string[]): Promise<Ground> {
-  const ready = await serve(owner, ['playground', '--json', '--pd-port', '0', '--data-dir', folder(owner), ...flags]).line as unknown as Ground
+  const ready = (await serve(owner, ['playground', '--json', '--pd-port', '0', '--data-dir', folder(owner), ...flags])
+    .line) as unknown as Ground
   const connection = openConnection({ name: 'viewer', log: noLog, pdAddresses: ready.endpoints })
-  owner.teardown(() => { connection.close() })
+  owner.teardown(() => {
+    connection.close()
+  })
   return { ...ready, connection }
 }
 
 export async function splitAt({ connection }: Ground, keys: readonly string[]): Promise<void> {
-  for (const key of keys) await waitFor(`a region from ${key}`, patienceMs, () => regionFrom(connection, engineKeyOf(wireKeyOfText(0, key))))
+  for (const key of keys)
+    await waitFor(`a region from ${key}`, patienceMs, () => regionFrom(connection, engineKeyOf(wireKeyOfText(0, key))))
 }
 
 /** Does it again and again, until its owner ends. */
 export function repeat(owner: Owner, pauseMs: number, work: (isOver: () => boolean) => Promise<unknown>): void {
   let isOver = false
-  owner.teardown(() => { isOver = true })
+  owner.teardown(() => {
+    isOver = true
+  })
   void (async () => {
-    while (!isOver) await Promise.all([sleep(pauseMs), work(() => isOver).catch((error: unknown) => { ignore(error, 'stores are harmed on purpose') })])
+    while (!isOver)
+      await Promise.all([
+        sleep(pauseMs),
+        work(() => isOver).catch((error: unknown) => {
+          ignore(error, 'stores are harmed on purpose')
+        }),
+      ])
   })()
 }

@@ -18,12 +18,13 @@ async function secondsOf(work: () => Promise<unknown>): Promise<number> {
 }
 
 async function noteOpening(trial: Trial, viewer: Viewer): Promise<void> {
-  const msOf = (script: string): Promise<number> => waitFor(script, patienceMs, () => viewer.page.evaluate<number | undefined>(script))
+  const msOf = (script: string): Promise<number> =>
+    waitFor(script, patienceMs, () => viewer.page.evaluate<number | undefined>(script))
   const drawn = await msOf('document.querySelectorAll("canvas")[4] && performance.now()')
   const painted = await msOf('performance.getEntriesByName("first-contentful-paint")[0]?.startTime')
   trial.note('first paint, ms', painted, 1_000)
   trial.note('all charts drawn, ms', drawn)
-  trial.note('size of page and data, KiB', await viewer.weightBytes() / 1_024, 600)
+  trial.note('size of page and data, KiB', (await viewer.weightBytes()) / 1_024, 600)
 }
 
 export async function measureTimes(trial: Trial): Promise<void> {
@@ -34,11 +35,16 @@ export async function measureTimes(trial: Trial): Promise<void> {
   const viewer = await Viewer.open(browser, ground.dashboard)
   await noteOpening(trial, viewer)
   repeat(trial, 100, () => Promise.all(Array.from({ length: 20 }, () => raw.get('k3/hot'))))
-  trial.note('a hot range is the peak of the heat map, s', await secondsOf(() => viewer.shows('#heat-cell', /^Peak.*raw k3 … k4$/)), 60)
-  const seen = (store: number, button: string, condition: string): Promise<number> => secondsOf(async () => {
-    await viewer.button(button, viewer.card(store)).click()
-    await viewer.card(store).getByText(condition, { exact: true }).waitFor()
-  })
+  trial.note(
+    'a hot range is the peak of the heat map, s',
+    await secondsOf(() => viewer.shows('#heat-cell', /^Peak.*raw k3 … k4$/)),
+    60,
+  )
+  const seen = (store: number, button: string, condition: string): Promise<number> =>
+    secondsOf(async () => {
+      await viewer.button(button, viewer.card(store)).click()
+      await viewer.card(store).getByText(condition, { exact: true }).waitFor()
+    })
   for (const { storeId } of ground.stores) {
     trial.note(`the kill of store ${storeId} is seen, s`, await seen(storeId, 'Kill', 'no answer'), 5)
     await seen(storeId, 'Restart', 'up')
@@ -48,24 +54,36 @@ export async function measureTimes(trial: Trial): Promise<void> {
 
 /** Under 100 gets a second over up to 100 regions. */
 export async function measureCpu(trial: Trial, regions: number): Promise<void> {
-  const [browser, ground] = [await launch(trial), await playground(trial, ...noMerge, '--set', 'schedule.move-cooldown=1s')]
+  const [browser, ground] = [
+    await launch(trial),
+    await playground(trial, ...noMerge, '--set', 'schedule.move-cooldown=1s'),
+  ]
   const cluster = await KarstCluster.open({ pd: ground.endpoints, folder: '', keyspace: 0 })
   trial.teardown(() => cluster.stop({ isUnused: true }))
   await cluster.split(Array.from({ length: regions - 1 }, (_, at) => keyOf(1 + at)))
   await cluster.leadersSpread()
   // While regions change PD walks over all of them each second, with or without a page.
-  await waitFor('PD is idle', 5 * patienceMs, async () => {
-    const { pd } = ground.connection
-    const [operators, { problemCount }] = await Promise.all([pd.getOperators(), pd.getHealth()])
-    return (problemCount === 0 && operators.every(one => one.startedMsAgo > 10_000)) || undefined
-  }, 2_000)
-  repeat(trial, 1_000, () => Promise.all(Array.from({ length: 100 }, (_, at) => ground.connection.client.raw.get(keyOf(Math.floor(at * regions / 100))))))
+  await waitFor(
+    'PD is idle',
+    5 * patienceMs,
+    async () => {
+      const { pd } = ground.connection
+      const [operators, { problemCount }] = await Promise.all([pd.getOperators(), pd.getHealth()])
+      return (problemCount === 0 && operators.every(one => one.startedMsAgo > 10_000)) || undefined
+    },
+    2_000,
+  )
+  repeat(trial, 1_000, () =>
+    Promise.all(
+      Array.from({ length: 100 }, (_, at) => ground.connection.client.raw.get(keyOf(Math.floor((at * regions) / 100)))),
+    ),
+  )
   const percent = async (): Promise<number> => {
     await pause(cpuMs / 2)
     const { pid } = ground.pd[0]!
     const before = cpuSeconds(pid)
     const seconds = await secondsOf(() => pause(cpuMs))
-    return 100 * (cpuSeconds(pid) - before) / seconds
+    return (100 * (cpuSeconds(pid) - before)) / seconds
   }
   trial.note('PD without a page, % of a core', await percent())
   await noteOpening(trial, await Viewer.open(browser, ground.dashboard))
@@ -82,7 +100,9 @@ export async function takeScreenshots(trial: Trial): Promise<void> {
   await viewer.shows('.store.warn', 'leads 0')
   await pause(8_000)
   // The picture ends below the Zones panel.
-  const height = await viewer.page.evaluate<number>('Math.ceil(document.getElementById("zones").getBoundingClientRect().bottom) + 12')
+  const height = await viewer.page.evaluate<number>(
+    'Math.ceil(document.getElementById("zones").getBoundingClientRect().bottom) + 12',
+  )
   await viewer.page.setViewportSize({ width: 1_400, height })
   mkdirSync(pictures, { recursive: true })
   for (const colorScheme of ['light', 'dark'] as const) {

@@ -19,7 +19,12 @@ export class ModelBoard {
 
   constructor(readonly model: PdModel) {
     this.dashboard = new Dashboard({
-      env: model.pd.env, pd: model.pd, members: () => [], tsoBuckets: () => [], openChannel: this.#open, sampleMember: async () => undefined,
+      env: model.pd.env,
+      pd: model.pd,
+      members: () => [],
+      tsoBuckets: () => [],
+      openChannel: this.#open,
+      sampleMember: async () => undefined,
     })
   }
 
@@ -33,11 +38,20 @@ export class ModelBoard {
       return { answered: true, result: ok({ uptimeMs: this.model.time.now, requests, slow: [] }) }
     }
     this.channelsOpen++
-    return { call: call as StoreChannel['call'], close: () => { this.channelsOpen-- } }
+    return {
+      call: call as StoreChannel['call'],
+      close: () => {
+        this.channelsOpen--
+      },
+    }
   }
 
-  async bytes(path: string, query = ''): Promise<Uint8Array> { return (await this.dashboard.answer(path, new URLSearchParams(query)))! }
-  async ask<P extends keyof Answers>(path: P, query = ''): Promise<Answers[P]> { return JSON.parse(fromUtf8(await this.bytes(path, query))) as Answers[P] }
+  async bytes(path: string, query = ''): Promise<Uint8Array> {
+    return (await this.dashboard.answer(path, new URLSearchParams(query)))!
+  }
+  async ask<P extends keyof Answers>(path: P, query = ''): Promise<Answers[P]> {
+    return JSON.parse(fromUtf8(await this.bytes(path, query))) as Answers[P]
+  }
 
   /** @param each  before each second */
   async run(seconds: number, each = (): void => {}): Promise<void> {

@@ -5,8 +5,12 @@ import type { Owner } from '../harness/cli-service.js'
 export class Trial implements Owner {
   readonly #ends: (() => unknown)[] = []
 
-  teardown(end: () => unknown): void { this.#ends.unshift(end) }
-  async end(): Promise<void> { for (const end of this.#ends) await end() }
+  teardown(end: () => unknown): void {
+    this.#ends.unshift(end)
+  }
+  async end(): Promise<void> {
+    for (const end of this.#ends) await end()
+  }
 
   note(what: string, value: number, bound = Infinity): void {
     const isKept = value <= bound

@@ -13,8 +13,10 @@ export interface BulkPut {
   readonly timeoutMs: number
 }
 
-process.on('disconnect', () => { process.exit(0) })
-const [{ pdAddresses, key, value, timeoutMs }] = await once(process, 'message') as [BulkPut]
+process.on('disconnect', () => {
+  process.exit(0)
+})
+const [{ pdAddresses, key, value, timeoutMs }] = (await once(process, 'message')) as [BulkPut]
 const { client } = openConnection({ name: 'bulk', log: noLog, labels: { zone: 'a' }, pdAddresses, timeoutMs })
 await client.raw.get(key)
 process.send?.('connected')

@@ -23,11 +23,16 @@ function narrowLinksToC({ cluster: { network } }: Trial): void {
 
 export async function largeValue(trial: Trial): Promise<Outcome> {
   const [key, value] = ['value/large', randomBytes(valueBytes)]
-  const [writer, reader] = [await trial.client('a', { timeoutMs }), await trial.client('c', { timeoutMs, readFrom: 'nearest' })]
+  const [writer, reader] = [
+    await trial.client('a', { timeoutMs }),
+    await trial.client('c', { timeoutMs, readFrom: 'nearest' }),
+  ]
   narrowLinksToC(trial)
   const before = trial.bytesInto('c')
   const tookMs = await timed(async () => {
-    await writer.transact(txn => { txn.put(key, value) })
+    await writer.transact(txn => {
+      txn.put(key, value)
+    })
     await trial.caughtUp(timeoutMs)
   })
   // The bytes include this read, so it passes only if the replica in c serves it.
@@ -47,7 +52,9 @@ export async function largeClient(trial: Trial): Promise<Outcome> {
   const putMs = await timed(() => client.raw.put(key, value))
   await trial.caughtUp(timeoutMs)
   const [sent, inBefore] = [trial.bytesOutOf('c') - outBefore, trial.bytesInto('c')]
-  const getMs = await timed(async () => { expectValue(key, await client.raw.get(key), value) })
+  const getMs = await timed(async () => {
+    expectValue(key, await client.raw.get(key), value)
+  })
   const received = trial.bytesInto('c') - inBefore
   return {
     measured: `put ${secondsText(putMs)}, ${megabytesText(sent)}; get ${secondsText(getMs)}, ${megabytesText(received)}`,
@@ -58,13 +65,25 @@ export async function largeClient(trial: Trial): Promise<Outcome> {
 /** Starts a client process in a. @returns a function that has it write the value; the process then exits */
 async function bulkWriter({ cluster, signal }: Trial, key: string, value: Uint8Array): Promise<() => Promise<void>> {
   const child = fork(new URL('./bulk-writer-main.js', import.meta.url), { serialization: 'advanced', signal })
-  const ask = (message: Serializable): Promise<void> => new Promise((resolve, reject) => {
-    child.once('message', () => { resolve() }).once('error', reject)
-    child.once('exit', () => { reject(new BenchError('the client that writes the large value failed')) }).send(message)
-  })
+  const ask = (message: Serializable): Promise<void> =>
+    new Promise((resolve, reject) => {
+      child
+        .once('message', () => {
+          resolve()
+        })
+        .once('error', reject)
+      child
+        .once('exit', () => {
+          reject(new BenchError('the client that writes the large value failed'))
+        })
+        .send(message)
+    })
   cluster.network.place(child.pid!, 'a')
   await ask({ pdAddresses: cluster.processes.pdAddresses, key, value, timeoutMs } satisfies BulkPut)
-  return () => ask('write').then(() => { child.disconnect() })
+  return () =>
+    ask('write').then(() => {
+      child.disconnect()
+    })
 }
 
 export async function besideBulk(trial: Trial): Promise<Outcome> {
@@ -72,7 +91,12 @@ export async function besideBulk(trial: Trial): Promise<Outcome> {
   const shape = { rttMs: 60, mbitPerS: 20 }
   const [key, value] = ['z/bulk', randomBytes(valueBytes)]
   const [writeBulk, client] = [await bulkWriter(trial, key, value), await trial.client('a')]
-  for (const [one, other] of [['a', 'b'], ['a', 'c'], ['b', 'c']] as const) network.shape(one, other, shape)
+  for (const [one, other] of [
+    ['a', 'b'],
+    ['a', 'c'],
+    ['b', 'c'],
+  ] as const)
+    network.shape(one, other, shape)
   // Stores take the lowest of their last pings as a path's round-trip time, and until then mistake the new delay for a queue.
   await trial.pause(10_000)
   let writes = 0
@@ -80,21 +104,28 @@ export async function besideBulk(trial: Trial): Promise<Outcome> {
   const usualMs = median(await sample(write))
   const regions = await pd.scanRegions(emptyBytes, emptyBytes, 0)
   const terms = async (): Promise<number> =>
-    (await Promise.all([trial.pdLeader(), ...regions.map(({ region }) => trial.regionLeader(region.regionId))]))
-      .reduce((sum, { term }) => sum + term, 0)
+    (await Promise.all([trial.pdLeader(), ...regions.map(({ region }) => trial.regionLeader(region.regionId))])).reduce(
+      (sum, { term }) => sum + term,
+      0,
+    )
   const termsBefore = await terms()
   const latencies: number[] = []
   let isOver = false
   const [tookMs] = await Promise.all([
-    timed(() => writeBulk().then(() => trial.caughtUp(timeoutMs))).finally(() => { isOver = true }),
-    (async (): Promise<void> => { while (!isOver) latencies.push(await timed(write)) })(),
+    timed(() => writeBulk().then(() => trial.caughtUp(timeoutMs))).finally(() => {
+      isOver = true
+    }),
+    (async (): Promise<void> => {
+      while (!isOver) latencies.push(await timed(write))
+    })(),
   ])
-  const [elections, slowestMs] = [await terms() - termsBefore, Math.max(...latencies)]
+  const [elections, slowestMs] = [(await terms()) - termsBefore, Math.max(...latencies)]
   expectValue(key, await client.raw.get(key), value)
   expectValue('small', await client.raw.get('small'), String(writes))
   return {
-    measured: `replicated in ${secondsText(tookMs)}; ${counted(elections, 'election')}; other writes take `
-      + `${median(latencies).toFixed(0)} ms, at worst ${slowestMs.toFixed(0)}, and ${usualMs.toFixed(0)} before`,
+    measured:
+      `replicated in ${secondsText(tookMs)}; ${counted(elections, 'election')}; other writes take ` +
+      `${median(latencies).toFixed(0)} ms, at worst ${slowestMs.toFixed(0)}, and ${usualMs.toFixed(0)} before`,
     isMet: elections === 0 && slowestMs <= usualMs + shape.rttMs,
   }
 }

@@ -12,8 +12,15 @@ import { sample, secondsText, tripsText, WrongDataError } from './trial.js'
 import type { Trial } from './trial.js'
 
 /** The requests of test/compat/client-go/geo, in an order in which each finds the data that it reads. */
-const requests = ['raw put', 'raw get', 'transaction: write', 'snapshot read', 'snapshot read, nearest replica',
-  'stale read, nearest replica', 'transaction: read, write']
+const requests = [
+  'raw put',
+  'raw get',
+  'transaction: write',
+  'snapshot read',
+  'snapshot read, nearest replica',
+  'stale read, nearest replica',
+  'transaction: read, write',
+]
 const staleMs = 5_000
 const forwardingMsMax = 60_000
 
@@ -54,24 +61,35 @@ async function forwarding(trial: Trial, request: Request): Promise<string> {
     }
   }
   const firstMs = performance.now() - cutAtMs
-  return `${situation}: served after ${secondsText(firstMs)}; a transaction that reads and writes then takes `
-    + tripsText(await sample(() => request('transaction: read, write')))
+  return (
+    `${situation}: served after ${secondsText(firstMs)}; a transaction that reads and writes then takes ` +
+    tripsText(await sample(() => request('transaction: read, write')))
+  )
 }
 
-async function withClient<T>(trial: Trial, program: string, zone: Zone, use: (request: Request) => Promise<T>): Promise<T> {
+async function withClient<T>(
+  trial: Trial,
+  program: string,
+  zone: Zone,
+  use: (request: Request) => Promise<T>,
+): Promise<T> {
   const { network, processes } = trial.cluster
   const child = spawn(program, [processes.pdAddresses.join(), zone, `${staleMs}ms`], { stdio: 'pipe' })
   // Its etcd client logs every retry, so the output matters only if the program exits.
   let lastLog = ''
-  createInterface({ input: child.stderr }).on('line', line => { lastLog = line })
+  createInterface({ input: child.stderr }).on('line', line => {
+    lastLog = line
+  })
   await once(child, 'spawn')
   network.place(child.pid!, zone)
-  child.stdin.on('error', () => { /* It has exited, which the end of its output shows. */ })
+  child.stdin.on('error', () => {
+    /* It has exited, which the end of its output shows. */
+  })
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
   try {
     return await use(async name => {
       child.stdin.write(`${name}\n`)
-      const { value = `the program has exited: ${lastLog}` } = await lines.next() as { readonly value?: string }
+      const { value = `the program has exited: ${lastLog}` } = (await lines.next()) as { readonly value?: string }
       if (value !== 'ok') throw new (value.startsWith('wrong data') ? WrongDataError : BenchError)(`${name}: ${value}`)
     })
   } finally {

@@ -13,17 +13,26 @@ const withoutCompression = ['--set', 'server.zone-compression=false']
 const pick = (words: string): string => words.split(' ')[randomInt(words.split(' ').length)]!
 
 /** An order of about 450 bytes. Its ids, amounts and times are random. */
-const jsonRow = (): string => JSON.stringify({
-  id: randomUUID(), customerId: randomInt(1e7), status: pick('created paid packed shipped delivered returned'),
-  createdAt: new Date(1.7e12 + randomInt(1e11)).toISOString(), currency: pick('EUR USD GBP JPY'),
-  address: {
-    name: `${pick('Ada Ben Chen Dana Emil Fatima Goran Hana')} ${pick('Ito Jones Khan Lopez Meyer Novak Okafor Park')}`,
-    street: `${randomInt(999)} ${pick('Mill Park Station Church Lake Hill')} Road`, city: pick('Berlin Dublin Lyon Osaka Austin Leeds'),
-    postalCode: String(randomInt(1e4, 1e5)),
-  },
-  items: Array.from({ length: randomInt(1, 6) }, () =>
-    ({ sku: `SKU-${randomInt(1e6)}`, quantity: randomInt(1, 9), unitPrice: randomInt(1e5) / 100, giftWrap: randomInt(9) === 0 })),
-})
+const jsonRow = (): string =>
+  JSON.stringify({
+    id: randomUUID(),
+    customerId: randomInt(1e7),
+    status: pick('created paid packed shipped delivered returned'),
+    createdAt: new Date(1.7e12 + randomInt(1e11)).toISOString(),
+    currency: pick('EUR USD GBP JPY'),
+    address: {
+      name: `${pick('Ada Ben Chen Dana Emil Fatima Goran Hana')} ${pick('Ito Jones Khan Lopez Meyer Novak Okafor Park')}`,
+      street: `${randomInt(999)} ${pick('Mill Park Station Church Lake Hill')} Road`,
+      city: pick('Berlin Dublin Lyon Osaka Austin Leeds'),
+      postalCode: String(randomInt(1e4, 1e5)),
+    },
+    items: Array.from({ length: randomInt(1, 6) }, () => ({
+      sku: `SKU-${randomInt(1e6)}`,
+      quantity: randomInt(1, 9),
+      unitPrice: randomInt(1e5) / 100,
+      giftWrap: randomInt(9) === 0,
+    })),
+  })
 
 /** Writes the rows from zone a, and reads them back. @returns all bytes that crossed between zones until every replica had them */
 async function bytesFor(trial: Trial, prefix: string, rows: readonly string[], size: number): Promise<number> {
@@ -31,13 +40,17 @@ async function bytesFor(trial: Trial, prefix: string, rows: readonly string[], s
   const keys = rows.map((_, at) => `${prefix}/${String(at).padStart(6, '0')}`)
   const total = (): number => threeZones.reduce((sum, zone) => sum + trial.bytesInto(zone), 0)
   const before = total()
-  await inParallel(rows.length / size, writers, batch => client.transact(txn => {
-    for (let at = batch * size; at < (batch + 1) * size; at++) txn.put(keys[at]!, rows[at]!)
-  }))
+  await inParallel(rows.length / size, writers, batch =>
+    client.transact(txn => {
+      for (let at = batch * size; at < (batch + 1) * size; at++) txn.put(keys[at]!, rows[at]!)
+    }),
+  )
   await trial.caughtUp()
   const bytes = total() - before
   const found = await (await trial.client('c', { readFrom: 'nearest' })).snapshot().batchGet(keys)
-  keys.forEach((key, at) => { expectValue(key, found[at], rows[at]!) })
+  keys.forEach((key, at) => {
+    expectValue(key, found[at], rows[at]!)
+  })
   return bytes
 }
 
@@ -61,8 +74,13 @@ export async function compression(trial: Trial): Promise<Outcome> {
   const plain = await measure('0').finally(() => restartStores(trial, []))
   const shares = compressed.map((bytes, at) => bytes / plain[at]!)
   return {
-    measured: rowsPerTransaction.map((size, at) => `${size} per transaction: ${megabytesText(compressed[at]!)} of `
-      + `${megabytesText(plain[at]!)} (${(100 * shares[at]!).toFixed(0)} %)`).join('; '),
+    measured: rowsPerTransaction
+      .map(
+        (size, at) =>
+          `${size} per transaction: ${megabytesText(compressed[at]!)} of ` +
+          `${megabytesText(plain[at]!)} (${(100 * shares[at]!).toFixed(0)} %)`,
+      )
+      .join('; '),
     isMet: shares.every(share => share <= 0.5),
   }
 }

@@ -12,8 +12,11 @@ const lookMs = 250
 const returnMsMax = 120_000
 
 /** @returns how long it took until a led all the groups; undefined if it did not happen in time */
-async function untilLedByA(trial: Trial, groups: readonly (() => Promise<Leadership>)[], onSeen?: (zone: Zone) => void):
-  Promise<number | undefined> {
+async function untilLedByA(
+  trial: Trial,
+  groups: readonly (() => Promise<Leadership>)[],
+  onSeen?: (zone: Zone) => void,
+): Promise<number | undefined> {
   for (const startMs = performance.now(); performance.now() - startMs < returnMsMax; await trial.pause(lookMs)) {
     const zones = (await Promise.all(groups.map(leader => leader()))).map(({ zone }) => zone)
     for (const zone of zones) if (zone !== undefined) onSeen?.(zone)
@@ -26,18 +29,24 @@ const returnText = (ms: number | undefined): string =>
   ms === undefined ? `not back in a after ${secondsText(returnMsMax)}` : `back in a after ${secondsText(ms)}`
 
 export async function pdRestart(trial: Trial): Promise<Outcome> {
-  const { cluster, cluster: { processes } } = trial
+  const {
+    cluster,
+    cluster: { processes },
+  } = trial
   const [client, counter] = [await trial.client('a'), new Counter('restart/counter')]
   const before = await sample(() => counter.increment(client))
   await processes.stop(cluster.member('a'))
   processes.launch(cluster.member('a'))
   const others = new Set<Zone>()
-  const backMs = await untilLedByA(trial, [() => trial.pdLeader()], zone => { if (zone !== 'a') others.add(zone) })
+  const backMs = await untilLedByA(trial, [() => trial.pdLeader()], zone => {
+    if (zone !== 'a') others.add(zone)
+  })
   const after = await sample(() => counter.increment(client))
   await counter.check(client)
   return {
-    measured: `led by ${[...others].join(' and ') || 'no other zone'}, ${returnText(backMs)}; `
-      + `a transaction takes ${median(after).toFixed(0)} ms, before ${median(before).toFixed(0)}`,
+    measured:
+      `led by ${[...others].join(' and ') || 'no other zone'}, ${returnText(backMs)}; ` +
+      `a transaction takes ${median(after).toFixed(0)} ms, before ${median(before).toFixed(0)}`,
     isMet: backMs !== undefined && longRoundTrips(after) === 0,
   }
 }
@@ -49,26 +58,33 @@ export async function oneWay(trial: Trial): Promise<Outcome> {
   trial.cluster.network.drop('a', 'b')
   const cutAtMs = performance.now()
   // A read finds the new path, because a write that is lost on the old one would have an unknown outcome.
-  while (!await isServed(counter.check(client))) {
-    if (performance.now() - cutAtMs > limitMs) return { measured: `nothing is served in ${secondsText(limitMs)}`, isMet: false }
+  while (!(await isServed(counter.check(client)))) {
+    if (performance.now() - cutAtMs > limitMs)
+      return { measured: `nothing is served in ${secondsText(limitMs)}`, isMet: false }
   }
   const firstMs = performance.now() - cutAtMs
   const latencies = await sample(() => counter.increment(client))
-  const isNewServed = await isServed(trial.client('b').then(async fresh => {
-    await counter.check(fresh)
-    await fresh.raw.put('way', 'through c')
-    expectValue('way', await client.raw.get('way'), 'through c')
-  }))
+  const isNewServed = await isServed(
+    trial.client('b').then(async fresh => {
+      await counter.check(fresh)
+      await fresh.raw.put('way', 'through c')
+      expectValue('way', await client.raw.get('way'), 'through c')
+    }),
+  )
   await counter.check(await trial.client('c'))
   return {
-    measured: `served after ${secondsText(firstMs)}; a transaction takes ${tripsText(latencies)}; `
-      + `new client ${isNewServed ? 'served' : 'fails'}`,
+    measured:
+      `served after ${secondsText(firstMs)}; a transaction takes ${tripsText(latencies)}; ` +
+      `new client ${isNewServed ? 'served' : 'fails'}`,
     isMet: isNewServed,
   }
 }
 
 /** An interval between acknowledged writes. `fromMs` counts from the first write. */
-interface Gap { readonly fromMs: number; readonly ms: number }
+interface Gap {
+  readonly fromMs: number
+  readonly ms: number
+}
 
 /** Writes new keys until `isOver`, and checks them. */
 async function writeUntil(trial: Trial, client: KarstClient, isOver: () => boolean): Promise<Gap[]> {
@@ -90,7 +106,9 @@ async function writeUntil(trial: Trial, client: KarstClient, isOver: () => boole
   }
   endGap()
   const values = keys.length === 0 ? [] : await client.raw.batchGet(keys)
-  keys.forEach((key, at) => { expectValue(key, values[at], key) })
+  keys.forEach((key, at) => {
+    expectValue(key, values[at], key)
+  })
   return gaps
 }
 
@@ -103,7 +121,7 @@ export async function flapping(trial: Trial): Promise<Outcome> {
   const leaders = await Promise.all(groups.map(leader => leader()))
   let returns = 0
   const watch = async (): Promise<void> => {
-    for (const untilMs = performance.now() + phaseMs; performance.now() < untilMs;) {
+    for (const untilMs = performance.now() + phaseMs; performance.now() < untilMs; ) {
       await trial.pause(Math.min(lookMs, untilMs - performance.now()))
       for (const [at, now] of (await Promise.all(groups.map(leader => leader()))).entries()) {
         if (now.zone === undefined) continue
@@ -121,13 +139,22 @@ export async function flapping(trial: Trial): Promise<Outcome> {
       await watch()
     }
   }
-  const [gaps] = await Promise.all([writeUntil(trial, client, () => isOver), flap().finally(() => { isOver = true })])
+  const [gaps] = await Promise.all([
+    writeUntil(trial, client, () => isOver),
+    flap().finally(() => {
+      isOver = true
+    }),
+  ])
   const [stalls, backMs] = [gaps.filter(({ ms }) => ms > stallMs), await untilLedByA(trial, groups)]
-  const stallsText = stalls.map(({ fromMs, ms }) => `${secondsText(ms)} in cut ${Math.floor(fromMs / (2 * phaseMs)) + 1}`).join(', ')
+  const stallsText = stalls
+    .map(({ fromMs, ms }) => `${secondsText(ms)} in cut ${Math.floor(fromMs / (2 * phaseMs)) + 1}`)
+    .join(', ')
   return {
-    measured: `${counted(returns, 'early return')}; writes in b stall ${stallsText || 'never'}; `
-      + returnText(backMs === undefined ? undefined : backMs + phaseMs),
-    isMet: returns === 0 && stalls.every(({ fromMs }) => fromMs < phaseMs) && stalls.length <= 1 && backMs !== undefined,
+    measured:
+      `${counted(returns, 'early return')}; writes in b stall ${stallsText || 'never'}; ` +
+      returnText(backMs === undefined ? undefined : backMs + phaseMs),
+    isMet:
+      returns === 0 && stalls.every(({ fromMs }) => fromMs < phaseMs) && stalls.length <= 1 && backMs !== undefined,
   }
 }
 
@@ -135,7 +162,11 @@ export async function zoneLoss(trial: Trial): Promise<Outcome> {
   const limitMs = 10_000
   const counter = new Counter('loss/counter')
   const [texts, times]: [string[], number[]] = [[], []]
-  for (const [lost, from] of [['c', 'a'], ['a', 'b'], ['b', 'a']] as const) {
+  for (const [lost, from] of [
+    ['c', 'a'],
+    ['a', 'b'],
+    ['b', 'a'],
+  ] as const) {
     await trial.reset()
     const client = await trial.client(from, { timeoutMs: 3 * limitMs })
     await counter.increment(client)

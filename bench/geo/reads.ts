@@ -5,7 +5,17 @@ import { peersOn, storeIdOf } from '../../src/verify/cluster-access.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { farRttMs } from '../../src/verify/zones/three-zones.js'
 import type { Outcome } from './outcomes.js'
-import { Counter, engineKeyOfTxn, expectValue, longRoundTrips, oldKey, sample, secondsText, timed, tripsText } from './trial.js'
+import {
+  Counter,
+  engineKeyOfTxn,
+  expectValue,
+  longRoundTrips,
+  oldKey,
+  sample,
+  secondsText,
+  timed,
+  tripsText,
+} from './trial.js'
 import type { Trial } from './trial.js'
 
 export async function freshRead(trial: Trial): Promise<Outcome> {
@@ -31,15 +41,23 @@ export async function transaction(trial: Trial): Promise<Outcome> {
 export async function staleReader(trial: Trial, agoMs: number): Promise<(client: KarstClient) => Promise<void>> {
   await trial.pause(trial.oldKeyAtMs + agoMs + 1_000 - performance.now())
   return async client => {
-    expectValue(oldKey.key, await client.snapshot(undefined, { agoMs, readFrom: 'nearest' }).get(oldKey.key), oldKey.value)
+    expectValue(
+      oldKey.key,
+      await client.snapshot(undefined, { agoMs, readFrom: 'nearest' }).get(oldKey.key),
+      oldKey.value,
+    )
   }
 }
 
 /** False if the cluster did not serve the request. Wrong data is still an error. */
-export const isServed = (request: Promise<unknown>): Promise<boolean> => request.then(() => true, (error: unknown) => {
-  if (error instanceof KarstError || (error as Error).name === 'PdUnavailableError') return false
-  throw error
-})
+export const isServed = (request: Promise<unknown>): Promise<boolean> =>
+  request.then(
+    () => true,
+    (error: unknown) => {
+      if (error instanceof KarstError || (error as Error).name === 'PdUnavailableError') return false
+      throw error
+    },
+  )
 
 export async function staleRead(trial: Trial): Promise<Outcome> {
   const agoMs = 20_000
@@ -53,7 +71,11 @@ export async function staleRead(trial: Trial): Promise<Outcome> {
   const newClient = trial.pause(5_000).then(() => isServed(trial.client('c').then(read)))
   let servedMs = 0
   const whileServed = async (): Promise<void> => {
-    for (let sinceMs = 0; sinceMs < agoMs + 2_000 && await isServed(read(client)); sinceMs = performance.now() - cutAtMs) {
+    for (
+      let sinceMs = 0;
+      sinceMs < agoMs + 2_000 && (await isServed(read(client)));
+      sinceMs = performance.now() - cutAtMs
+    ) {
       servedMs = sinceMs
       await trial.pause(250)
     }
@@ -68,30 +90,45 @@ export async function staleRead(trial: Trial): Promise<Outcome> {
 }
 
 export async function rebuild(trial: Trial): Promise<Outcome> {
-  const { cluster, cluster: { admin, pd } } = trial
+  const {
+    cluster,
+    cluster: { admin, pd },
+  } = trial
   const [requiredMs, limitMs] = [10_000, 20_000]
   const [read, client] = [await staleReader(trial, 5_000), await trial.client('c')]
   await read(client)
   const storeId = await storeIdOf(admin, cluster.store('c'))
-  const { region: { regionId, epoch, peers } } = await waitFor('a region', patienceMs, () => pd.getRegion(engineKeyOfTxn(oldKey.key)))
+  const {
+    region: { regionId, epoch, peers },
+  } = await waitFor('a region', patienceMs, () => pd.getRegion(engineKeyOfTxn(oldKey.key)))
   const peer = peers.find(one => one.storeId === storeId)!
   const replicaInC = async () => (await peersOn(admin, cluster.store('c'), regionId))[0]
   // With repairs disabled, the client is sure to learn a route without a replica in its zone.
   await pd.configure(JSON.stringify({ 'schedule.replica-schedule-limit': 0 }))
   try {
     await pd.addOperator({ kind: 'removePeer', regionId, epoch, peer })
-    await waitFor('the replica in c is removed', patienceMs, async () => (await replicaInC())?.peerId !== peer.peerId || undefined, 100)
+    await waitFor(
+      'the replica in c is removed',
+      patienceMs,
+      async () => (await replicaInC())?.peerId !== peer.peerId || undefined,
+      100,
+    )
     await sample(() => read(client))
   } finally {
     await pd.configure(JSON.stringify({ 'schedule.replica-schedule-limit': 64 }))
   }
-  await waitFor('a new replica in c', patienceMs, async () => {
-    await read(client)
-    return ((await replicaInC())?.applied ?? 0) > 0 || undefined
-  }, 100)
+  await waitFor(
+    'a new replica in c',
+    patienceMs,
+    async () => {
+      await read(client)
+      return ((await replicaInC())?.applied ?? 0) > 0 || undefined
+    },
+    100,
+  )
   const rebuiltAtMs = performance.now()
   for (let sinceMs = 0; sinceMs < limitMs; sinceMs = performance.now() - rebuiltAtMs) {
-    if (await timed(() => read(client)) < farRttMs && longRoundTrips(await sample(() => read(client))) === 0) {
+    if ((await timed(() => read(client))) < farRttMs && longRoundTrips(await sample(() => read(client))) === 0) {
       return { measured: `local again after ${secondsText(sinceMs)}`, isMet: sinceMs <= requiredMs }
     }
     await trial.pause(100)

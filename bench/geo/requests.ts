@@ -13,24 +13,38 @@ export async function ownClient(trial: Trial): Promise<ClientReport> {
 
 async function requestsFrom(trial: Trial, zone: Zone): Promise<Latencies> {
   const [client, readStale] = [await trial.client(zone), await staleReader(trial, 5_000)]
-  const [key, otherRegionKey, counter] = [`request/${zone}`, `z/request/${zone}`, new Counter(`request/counter/${zone}`)]
+  const [key, otherRegionKey, counter] = [
+    `request/${zone}`,
+    `z/request/${zone}`,
+    new Counter(`request/counter/${zone}`),
+  ]
   let writes = 0
-  const check = async (read: Promise<Uint8Array | undefined>): Promise<void> => { expectValue(key, await read, String(writes)) }
+  const check = async (read: Promise<Uint8Array | undefined>): Promise<void> => {
+    expectValue(key, await read, String(writes))
+  }
   const write = async (...keys: readonly string[]): Promise<void> => {
     const value = String(++writes)
-    await client.transact(txn => { for (const one of keys) txn.put(one, value) })
+    await client.transact(txn => {
+      for (const one of keys) txn.put(one, value)
+    })
   }
   const latencies = {
     'raw put': await sample(() => client.raw.put(key, String(++writes))),
     'raw get': await sample(() => check(client.raw.get(key))),
     'transaction: write': await sample(() => write(key)),
     'snapshot read': await sample(() => check(client.snapshot().get(key))),
-    'snapshot read, nearest replica': await sample(() => check(client.snapshot(undefined, { readFrom: 'nearest' }).get(key))),
+    'snapshot read, nearest replica': await sample(() =>
+      check(client.snapshot(undefined, { readFrom: 'nearest' }).get(key)),
+    ),
     'stale read, nearest replica': await sample(() => readStale(client)),
     'transaction: write two regions': await sample(() => write(key, otherRegionKey)),
     'transaction: read, write': await sample(() => counter.increment(client)),
     'transaction: lock, write': await sample(() => counter.increment(client, true)),
   }
-  await Promise.all([counter.check(client), check(client.snapshot().get(key)), check(client.snapshot().get(otherRegionKey))])
+  await Promise.all([
+    counter.check(client),
+    check(client.snapshot().get(key)),
+    check(client.snapshot().get(otherRegionKey)),
+  ])
   return latencies
 }

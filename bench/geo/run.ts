@@ -23,8 +23,12 @@ export interface GeoResults {
 }
 
 /** `karst bench geo`. @throws BenchError, after printing the tables, if a row missed its required value or anything failed */
-export async function runGeo(rows: readonly GeoRow[], clients: readonly GeoClient[], options: BenchOptions, context: RunContext):
-  Promise<void> {
+export async function runGeo(
+  rows: readonly GeoRow[],
+  clients: readonly GeoClient[],
+  options: BenchOptions,
+  context: RunContext,
+): Promise<void> {
   const facts = describe(machineFacts(resolve(options.dir)))
   const path = join(resolve(options.dir), `geo-${process.pid}`)
   const [folder, loadBefore] = [temporaryFolder(path), loadavg()[0]!]
@@ -47,10 +51,15 @@ export async function runGeo(rows: readonly GeoRow[], clients: readonly GeoClien
 
 export function problemsOf({ rows, errors }: GeoResults): string[] {
   const missed = rows.filter(row => !row.isMet).map(row => row.name)
-  return [...missed.length === 0 ? [] : [`rows that miss their required value: ${missed.join(', ')}`], ...errors]
+  return [...(missed.length === 0 ? [] : [`rows that miss their required value: ${missed.join(', ')}`]), ...errors]
 }
 
-async function measure(trial: Trial, rows: readonly GeoRow[], clients: readonly GeoClient[], results: GeoResults): Promise<void> {
+async function measure(
+  trial: Trial,
+  rows: readonly GeoRow[],
+  clients: readonly GeoClient[],
+  results: GeoResults,
+): Promise<void> {
   const begin = async (name: string): Promise<void> => {
     trial.signal.throwIfAborted()
     process.stderr.write(`${name} …\n`)
@@ -60,7 +69,7 @@ async function measure(trial: Trial, rows: readonly GeoRow[], clients: readonly 
   for (const { run, ...row } of rows) {
     await begin(row.name)
     const failed = (error: unknown): Outcome => ({ measured: `failed: ${(error as Error).message}`, isMet: false })
-    results.rows.push({ ...row, ...await run(trial).catch(failed) })
+    results.rows.push({ ...row, ...(await run(trial).catch(failed)) })
   }
   for (const { name, run } of clients) {
     await begin(name)
@@ -76,23 +85,39 @@ async function measure(trial: Trial, rows: readonly GeoRow[], clients: readonly 
 }
 
 /** A row for each request of each client, with the long round trips and the median latency from each zone. */
-export const roundTripRows = (clients: GeoResults['clients']): string[][] => clients.flatMap(({ name, byZone }) =>
-  Object.keys(Object.values(byZone)[0] ?? {}).map(request => [name, request, ...threeZones.map(zone => {
-    const latencies = byZone[zone]?.[request]
-    return latencies === undefined ? '–' : `${longRoundTrips(latencies)} (${median(latencies).toFixed(0)} ms)`
-  })]))
+export const roundTripRows = (clients: GeoResults['clients']): string[][] =>
+  clients.flatMap(({ name, byZone }) =>
+    Object.keys(Object.values(byZone)[0] ?? {}).map(request => [
+      name,
+      request,
+      ...threeZones.map(zone => {
+        const latencies = byZone[zone]?.[request]
+        return latencies === undefined ? '–' : `${longRoundTrips(latencies)} (${median(latencies).toFixed(0)} ms)`
+      }),
+    ]),
+  )
 
 function print(results: GeoResults, facts: string, options: BenchOptions, context: RunContext): void {
   const required = {
     heads: ['row', 'situation', 'measured', 'required', 'met'],
-    rows: results.rows.map(({ name, situation, measured, required, isMet }) => [name, situation, measured, required, isMet ? 'yes' : 'NO']),
+    rows: results.rows.map(({ name, situation, measured, required, isMet }) => [
+      name,
+      situation,
+      measured,
+      required,
+      isMet ? 'yes' : 'NO',
+    ]),
   }
-  const trips = { heads: ['client', 'request', ...threeZones.map(zone => `from ${zone}`)], rows: roundTripRows(results.clients) }
+  const trips = {
+    heads: ['client', 'request', ...threeZones.map(zone => `from ${zone}`)],
+    rows: roundTripRows(results.clients),
+  }
   const left = new Set([...required.heads, 'client', 'request'])
   const notes = [
     `Zones a and b are ${nearRttMs} ms apart, and c is ${farRttMs} ms from both, unless a row says otherwise. All leaders are in a.`,
     `Long round trips are the median latency divided by ${farRttMs} ms, rounded down. A busy machine can only raise them.`,
-    ...results.clients.flatMap(client => client.notes), ...results.skipped,
+    ...results.clients.flatMap(client => client.notes),
+    ...results.skipped,
   ]
   // Sentences do not fit side by side in a terminal, so each cell has its own lines there.
   const wrapped = required.rows.map(cells => cells.map(cell => cell.replace(/(.{1,38})(?: |$)/g, '$1\n').trimEnd()))

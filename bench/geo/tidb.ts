@@ -13,7 +13,10 @@ const staleSeconds = 5
 export async function tidb(trial: Trial): Promise<ClientReport | string> {
   const path = process.env['KARST_TIDB'] ?? cachedTidb()
   if (path === undefined) return 'set KARST_TIDB to a tidb-server, or let karst playground --tidb build one'
-  const mysql = await import('mysql2/promise').then(module => module.default, () => undefined)
+  const mysql = await import('mysql2/promise').then(
+    module => module.default,
+    () => undefined,
+  )
   if (mysql === undefined) return 'it needs the package mysql2'
   const { network, processes } = trial.cluster
   // TiDB's first start makes thousands of requests in sequence, so the delays begin after it.
@@ -21,19 +24,37 @@ export async function tidb(trial: Trial): Promise<ClientReport | string> {
   const config = join(processes.folder, 'tidb.toml')
   writeFileSync(config, '[labels]\nzone = "c"\n')
   const server = await TidbProcess.spawn({
-    program: await tidbProgram(path), pd: processes.pdAddresses, folder: join(processes.folder, 'tidb'), flags: [`--config=${config}`],
+    program: await tidbProgram(path),
+    pd: processes.pdAddresses,
+    folder: join(processes.folder, 'tidb'),
+    flags: [`--config=${config}`],
   })
   try {
     network.place(server.pid!, 'c')
     await server.ready()
-    const sql = await mysql.createConnection({ host: '127.0.0.1', port: server.port, user: 'root', database: 'test', rowsAsArray: true })
-    sql.on('error', () => { /* A lost connection also fails the next query. */ })
+    const sql = await mysql.createConnection({
+      host: '127.0.0.1',
+      port: server.port,
+      user: 'root',
+      database: 'test',
+      rowsAsArray: true,
+    })
+    sql.on('error', () => {
+      /* A lost connection also fails the next query. */
+    })
     await sql.query('CREATE TABLE geo (id INT PRIMARY KEY, n INT)')
     await sql.query('INSERT INTO geo VALUES (1, 0), (2, 0)')
     await trial.pause(1_000 * (staleSeconds + 1))
     await trial.cluster.settle()
     shapeTwoCities(network)
-    return { byZone: { c: await statements(sql).finally(() => { sql.destroy() }) }, notes: [] }
+    return {
+      byZone: {
+        c: await statements(sql).finally(() => {
+          sql.destroy()
+        }),
+      },
+      notes: [],
+    }
   } finally {
     await server.kill()
   }
@@ -43,7 +64,8 @@ async function statements(sql: Connection): Promise<Latencies> {
   let updates = 0
   const select = async (query: string, expected: number): Promise<void> => {
     const [rows] = await sql.query(query)
-    if (String(rows) !== String(expected)) throw new WrongDataError(`wrong data: ${query} returned ${String(rows)}, not ${expected}`)
+    if (String(rows) !== String(expected))
+      throw new WrongDataError(`wrong data: ${query} returned ${String(rows)}, not ${expected}`)
   }
   const update = async (): Promise<void> => {
     await sql.query('UPDATE geo SET n = n + 1 WHERE id = 1')
@@ -52,15 +74,22 @@ async function statements(sql: Connection): Promise<Latencies> {
   const [point, range] = ['SELECT n FROM geo WHERE id = 1', 'SELECT SUM(n) FROM geo']
   const latencies: Record<string, number[]> = {
     'UPDATE of one row': await sample(update),
-    'BEGIN, UPDATE, COMMIT': await sample(() => sql.query('BEGIN').then(update).then(() => sql.query('COMMIT'))),
+    'BEGIN, UPDATE, COMMIT': await sample(() =>
+      sql
+        .query('BEGIN')
+        .then(update)
+        .then(() => sql.query('COMMIT')),
+    ),
     'point SELECT': await sample(() => select(point, updates)),
     'range SELECT': await sample(() => select(range, updates)),
   }
-  await sql.query('SET tidb_replica_read = \'closest-replicas\'')
+  await sql.query("SET tidb_replica_read = 'closest-replicas'")
   latencies['point SELECT, closest-replicas'] = await sample(() => select(point, updates))
   latencies['range SELECT, closest-replicas'] = await sample(() => select(range, updates))
   const unchangedRow = (asOf: string): Promise<void> => select(`SELECT n FROM geo ${asOf} WHERE id = 2`, 0)
-  latencies['point SELECT, AS OF TIMESTAMP'] = await sample(() => unchangedRow(`AS OF TIMESTAMP NOW(3) - INTERVAL ${staleSeconds} SECOND`))
+  latencies['point SELECT, AS OF TIMESTAMP'] = await sample(() =>
+    unchangedRow(`AS OF TIMESTAMP NOW(3) - INTERVAL ${staleSeconds} SECOND`),
+  )
   await sql.query(`SET tidb_read_staleness = -${staleSeconds}`)
   latencies['point SELECT, tidb_read_staleness'] = await sample(() => unchangedRow(''))
   return latencies

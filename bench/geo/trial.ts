@@ -37,7 +37,9 @@ export class WrongDataError extends BenchError {}
 /** @throws WrongDataError */
 export function expectValue(what: string, found: Uint8Array | undefined, written: string | Uint8Array): void {
   if (found !== undefined && equalBytes(found, typeof written === 'string' ? utf8(written) : written)) return
-  throw new WrongDataError(`wrong data: ${what} ${found === undefined ? 'is missing' : 'differs from what was written'}`)
+  throw new WrongDataError(
+    `wrong data: ${what} ${found === undefined ? 'is missing' : 'differs from what was written'}`,
+  )
 }
 
 export async function timed(work: () => Promise<unknown>): Promise<number> {
@@ -60,15 +62,20 @@ export class Counter {
   constructor(readonly key: string) {}
 
   async increment(client: KarstClient, pessimistic = false): Promise<void> {
-    await client.transact(async txn => {
-      const found = await (pessimistic ? txn.getForUpdate(this.key) : txn.get(this.key))
-      expectValue(this.key, found ?? utf8('0'), String(this.#count))
-      txn.put(this.key, String(this.#count + 1))
-    }, { pessimistic })
+    await client.transact(
+      async txn => {
+        const found = await (pessimistic ? txn.getForUpdate(this.key) : txn.get(this.key))
+        expectValue(this.key, found ?? utf8('0'), String(this.#count))
+        txn.put(this.key, String(this.#count + 1))
+      },
+      { pessimistic },
+    )
     this.#count++
   }
 
-  async check(client: KarstClient): Promise<void> { expectValue(this.key, await client.snapshot().get(this.key), String(this.#count)) }
+  async check(client: KarstClient): Promise<void> {
+    expectValue(this.key, await client.snapshot().get(this.key), String(this.#count))
+  }
 }
 
 /** The node that leads a Raft group, according to the nodes themselves, and the highest term among them. */
@@ -82,18 +89,26 @@ export class Trial {
   /** When `oldKey` was committed. */
   oldKeyAtMs = NaN
 
-  constructor(readonly cluster: ZoneCluster, readonly signal: AbortSignal) {}
+  constructor(
+    readonly cluster: ZoneCluster,
+    readonly signal: AbortSignal,
+  ) {}
 
   async prepare(): Promise<void> {
     const { admin } = this.cluster
     for (const key of [engineKeyOfText(secondRegion), engineKeyOfTxn(secondRegion)]) await regionFrom(admin, key)
-    await admin.client.transact(txn => { txn.put(oldKey.key, oldKey.value) })
+    await admin.client.transact(txn => {
+      txn.put(oldKey.key, oldKey.value)
+    })
     this.oldKeyAtMs = performance.now()
   }
 
   /** Undoes the faults of a row, and waits until the leaders are in a and all replicas have caught up. */
   async reset(): Promise<void> {
-    const { cluster, cluster: { network, processes } } = this
+    const {
+      cluster,
+      cluster: { network, processes },
+    } = this
     cluster.closeClients()
     network.heal()
     shapeTwoCities(network)
@@ -102,10 +117,14 @@ export class Trial {
     await this.caughtUp()
   }
 
-  caughtUp(timeoutMs = patienceMs): Promise<void> { return waitCaughtUp(this.cluster.processes, this.cluster.admin, timeoutMs) }
+  caughtUp(timeoutMs = patienceMs): Promise<void> {
+    return waitCaughtUp(this.cluster.processes, this.cluster.admin, timeoutMs)
+  }
 
   /** Rejects after Ctrl-C. */
-  pause(ms: number): Promise<void> { return sleep(Math.max(0, ms), undefined, { signal: this.signal }) }
+  pause(ms: number): Promise<void> {
+    return sleep(Math.max(0, ms), undefined, { signal: this.signal })
+  }
 
   /** A client that has connected, as `connect` returns it. */
   async client(...of: Parameters<ZoneCluster['client']>): Promise<KarstClient> {
@@ -115,34 +134,57 @@ export class Trial {
   }
 
   bytesInto(zone: Zone): number {
-    return threeZones.reduce((sum, from) => from === zone ? sum : sum + this.cluster.network.bytes(from, zone), 0)
+    return threeZones.reduce((sum, from) => (from === zone ? sum : sum + this.cluster.network.bytes(from, zone)), 0)
   }
 
   bytesOutOf(zone: Zone): number {
-    return threeZones.reduce((sum, to) => to === zone ? sum : sum + this.cluster.network.bytes(zone, to), 0)
+    return threeZones.reduce((sum, to) => (to === zone ? sum : sum + this.cluster.network.bytes(zone, to)), 0)
   }
 
   regionOf(engineKey: Uint8Array): Promise<RegionId> {
-    return waitFor('the region of a key', patienceMs, async () => (await this.cluster.pd.getRegion(engineKey))?.region.regionId)
+    return waitFor(
+      'the region of a key',
+      patienceMs,
+      async () => (await this.cluster.pd.getRegion(engineKey))?.region.regionId,
+    )
   }
 
   async regionLeader(regionId: RegionId): Promise<Leadership> {
-    return leadershipOf(await Promise.all(threeZones.map(async zone => {
-      const [peer] = await peersOn(this.cluster.admin, this.cluster.store(zone), regionId)
-      return { zone, term: peer?.term ?? 0, isLeader: peer?.role === 'leader' }
-    })))
+    return leadershipOf(
+      await Promise.all(
+        threeZones.map(async zone => {
+          const [peer] = await peersOn(this.cluster.admin, this.cluster.store(zone), regionId)
+          return { zone, term: peer?.term ?? 0, isLeader: peer?.role === 'leader' }
+        }),
+      ),
+    )
   }
 
   async pdLeader(): Promise<Leadership> {
-    return leadershipOf(await Promise.all(threeZones.filter(zone => isAlive(this.cluster.member(zone))).map(async zone => {
-      // A member that is starting does not listen yet.
-      const page = await fetch(`http://${this.cluster.member(zone).statusAddress}/metrics`).then(response => response.text(), () => '')
-      return { zone, term: metric(page, 'karst_pd_raft_term', '') ?? 0, isLeader: metric(page, 'karst_pd_is_leader', '') === 1 }
-    })))
+    return leadershipOf(
+      await Promise.all(
+        threeZones
+          .filter(zone => isAlive(this.cluster.member(zone)))
+          .map(async zone => {
+            // A member that is starting does not listen yet.
+            const page = await fetch(`http://${this.cluster.member(zone).statusAddress}/metrics`).then(
+              response => response.text(),
+              () => '',
+            )
+            return {
+              zone,
+              term: metric(page, 'karst_pd_raft_term', '') ?? 0,
+              isLeader: metric(page, 'karst_pd_is_leader', '') === 1,
+            }
+          }),
+      ),
+    )
   }
 }
 
-function leadershipOf(nodes: readonly { readonly zone: Zone; readonly term: number; readonly isLeader: boolean }[]): Leadership {
+function leadershipOf(
+  nodes: readonly { readonly zone: Zone; readonly term: number; readonly isLeader: boolean }[],
+): Leadership {
   const term = Math.max(...nodes.map(node => node.term))
   return { zone: nodes.find(node => node.isLeader && node.term === term)?.zone, term }
 }

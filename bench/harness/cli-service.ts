@@ -6,7 +6,9 @@ import { join } from 'node:path'
 import { programPath } from '#package'
 
 /** A test or a benchmark. When it ends, it runs its teardown functions in reverse order. */
-export interface Owner { teardown(end: () => unknown): void }
+export interface Owner {
+  teardown(end: () => unknown): void
+}
 
 export interface Service {
   readonly pid: number
@@ -18,12 +20,20 @@ export interface Service {
 }
 
 /** Starts a long-running command, and stops it by pid when its owner ends. */
-export function serve(t: Owner, args: readonly string[], options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {}): Service {
+export function serve(
+  t: Owner,
+  args: readonly string[],
+  options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {},
+): Service {
   const child = spawn(process.execPath, [programPath, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
   const text = { out: '', err: '' }
-  child.stderr.setEncoding('utf8').on('data', (chunk: string) => { text.err += chunk })
+  child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
+    text.err += chunk
+  })
   const ended = new Promise<{ code: number | null; signal: NodeJS.Signals | null }>(resolve => {
-    child.on('close', (code, signal) => { resolve({ code, signal }) })
+    child.on('close', (code, signal) => {
+      resolve({ code, signal })
+    })
   })
   const line = new Promise<Record<string, unknown>>((resolve, reject) => {
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
@@ -31,7 +41,9 @@ export function serve(t: Owner, args: readonly string[], options: { readonly cwd
       const end = text.out.indexOf('\n')
       if (end >= 0) resolve(JSON.parse(text.out.substring(0, end)) as Record<string, unknown>)
     })
-    void ended.then(({ code, signal }) => { reject(new Error(`exited with ${code ?? signal}: ${text.out}${text.err}`)) })
+    void ended.then(({ code, signal }) => {
+      reject(new Error(`exited with ${code ?? signal}: ${text.out}${text.err}`))
+    })
   })
   line.catch(() => {})
   t.teardown(async () => {
@@ -40,11 +52,21 @@ export function serve(t: Owner, args: readonly string[], options: { readonly cwd
     await ended
     clearTimeout(timer)
   })
-  return { pid: child.pid ?? 0, line, text, ended, signal: signal => { child.kill(signal) } }
+  return {
+    pid: child.pid ?? 0,
+    line,
+    text,
+    ended,
+    signal: signal => {
+      child.kill(signal)
+    },
+  }
 }
 
 export function folder(t: Owner): string {
   const path = mkdtempSync(join(tmpdir(), 'karst-cli-'))
-  t.teardown(() => { rmSync(path, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(path, { recursive: true, force: true })
+  })
   return path
 }

@@ -32,7 +32,11 @@ export class Comparison {
   readonly notes = new Set<string>()
   #runs = 0
 
-  constructor(readonly plan: Plan, readonly settings: Settings, readonly progress: Progress) {}
+  constructor(
+    readonly plan: Plan,
+    readonly settings: Settings,
+    readonly progress: Progress,
+  ) {}
 
   async run(): Promise<void> {
     for (const cell of this.plan.cells) {
@@ -44,7 +48,8 @@ export class Comparison {
       }
       for (let round = 1; round <= this.plan.rounds; round++) {
         // Every other round runs backwards: who comes first has no advantage.
-        for (const turn of round % 2 === 1 ? turns : [...turns].reverse()) await this.#one(cell, turn, round, this.plan.seconds)
+        for (const turn of round % 2 === 1 ? turns : [...turns].reverse())
+          await this.#one(cell, turn, round, this.plan.seconds)
       }
     }
   }
@@ -62,7 +67,7 @@ export class Comparison {
       const cpu = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
       const before = cpu()
       const figures = await driver.run(cell, settings)
-      const serverCpuUs = pids.length === 0 ? NaN : (cpu() - before) * 1e6 / Math.max(1, figures.operations)
+      const serverCpuUs = pids.length === 0 ? NaN : ((cpu() - before) * 1e6) / Math.max(1, figures.operations)
       if (!signal.aborted) await this.#account({ cell, system, driver, round, settings, figures, serverCpuUs })
     } catch (error) {
       if (!(error instanceof BenchError) || signal.aborted) {
@@ -75,28 +80,46 @@ export class Comparison {
     }
   }
 
-  async #account(one: Turn & { readonly cell: Cell; readonly round: number; readonly settings: RunSettings
-    readonly figures: LoadFigures; readonly serverCpuUs: number }): Promise<void> {
+  async #account(
+    one: Turn & {
+      readonly cell: Cell
+      readonly round: number
+      readonly settings: RunSettings
+      readonly figures: LoadFigures
+      readonly serverCpuUs: number
+    },
+  ): Promise<void> {
     const { cell, system, driver, round, settings, figures, serverCpuUs } = one
     const wrong = await system.audit(cell, settings, figures)
     if (wrong !== undefined) throw new BenchError(wrong)
     if (round === 0) return
     this.measurements.push({
-      ...figures, system: system.name, client: driver.client, sharing: driver.sharing, work: cell.work.name, inFlight: cell.inFlight,
-      rate: cell.rate, round, serverCpuUs, ...system.serverMib && { serverMib: system.serverMib() },
+      ...figures,
+      system: system.name,
+      client: driver.client,
+      sharing: driver.sharing,
+      work: cell.work.name,
+      inFlight: cell.inFlight,
+      rate: cell.rate,
+      round,
+      serverCpuUs,
+      ...(system.serverMib && { serverMib: system.serverMib() }),
     })
   }
 }
 
 /** karst, etcd, karst, …: clients of one system do not follow each other while the other has some left. */
 function turnsOf(plan: Plan, cell: Cell, note: (text: string) => void): Turn[] {
-  const wanted = (driver: Driver): boolean => plan.clients.length === 0 ? driver.sharing !== 'go' : plan.clients.some(name => driver.client.includes(name))
-  const lists = plan.systems.map(system => system.drivers.flatMap(driver => {
-    if (!wanted(driver)) return []
-    const reason = driver.skips(cell)
-    if (reason !== undefined && reason !== '') note(`${cell.work.name}: ${system.name}, ${driver.client}: ${reason}`)
-    return reason === undefined ? [{ system, driver }] : []
-  }))
+  const wanted = (driver: Driver): boolean =>
+    plan.clients.length === 0 ? driver.sharing !== 'go' : plan.clients.some(name => driver.client.includes(name))
+  const lists = plan.systems.map(system =>
+    system.drivers.flatMap(driver => {
+      if (!wanted(driver)) return []
+      const reason = driver.skips(cell)
+      if (reason !== undefined && reason !== '') note(`${cell.work.name}: ${system.name}, ${driver.client}: ${reason}`)
+      return reason === undefined ? [{ system, driver }] : []
+    }),
+  )
   const longest = Math.max(0, ...lists.map(list => list.length))
   return Array.from({ length: longest }, (_, at) => lists.flatMap(list => list[at] ?? [])).flat()
 }

@@ -15,16 +15,29 @@ export interface LoadFigures {
 }
 
 /** @param microseconds sorted */
-export function figuresOf(microseconds: Uint32Array | Float64Array, run: {
-  readonly operations: number; readonly failed: number; readonly seconds: number; readonly cpuSeconds: number; readonly firstError?: string | undefined
-}): LoadFigures {
+export function figuresOf(
+  microseconds: Uint32Array | Float64Array,
+  run: {
+    readonly operations: number
+    readonly failed: number
+    readonly seconds: number
+    readonly cpuSeconds: number
+    readonly firstError?: string | undefined
+  },
+): LoadFigures {
   const at = (share: number): number => {
     const index = Math.min(microseconds.length - 1, Math.ceil(microseconds.length * share) - 1)
     return (microseconds[Math.max(0, index)] ?? NaN) / 1_000
   }
   return {
-    operations: run.operations, failed: run.failed, seconds: run.seconds, perSecond: run.operations / run.seconds,
-    p50: at(0.5), p99: at(0.99), p999: at(0.999), clientCpuUs: run.cpuSeconds * 1e6 / Math.max(1, run.operations),
+    operations: run.operations,
+    failed: run.failed,
+    seconds: run.seconds,
+    perSecond: run.operations / run.seconds,
+    p50: at(0.5),
+    p99: at(0.99),
+    p999: at(0.999),
+    clientCpuUs: (run.cpuSeconds * 1e6) / Math.max(1, run.operations),
     firstError: run.firstError === '' ? undefined : run.firstError,
   }
 }
@@ -43,6 +56,8 @@ export class BenchError extends Error {
 
 /** One figure of a Prometheus page. */
 export function metric(text: string, name: string, label: string): number | undefined {
-  const line = text.split('\n').find(one => one.startsWith(name) && /[{ ]/.test(one.charAt(name.length)) && one.includes(label))
+  const line = text
+    .split('\n')
+    .find(one => one.startsWith(name) && /[{ ]/.test(one.charAt(name.length)) && one.includes(label))
   return line === undefined ? undefined : Number(line.substring(line.lastIndexOf(' ') + 1))
 }

@@ -29,9 +29,16 @@ export function machineFacts(folder: string): Machine {
   mkdirSync(folder, { recursive: true })
   refuseTakenNames(folder)
   return {
-    date: new Date().toISOString().substring(0, 16).replace('T', ' '), commit: commitId(), cores: availableParallelism(),
-    cpu: cpus()[0]?.model.trim() ?? 'unknown', memoryGib: Math.round(totalmem() / 2 ** 30), kernel: `Linux ${release()}`, node: process.version,
-    sockets: socketLibraryStatus(), syncMs: probeSync(folder), isMemoryDisk: statfsSync(folder).type === tmpfsMagic,
+    date: new Date().toISOString().substring(0, 16).replace('T', ' '),
+    commit: commitId(),
+    cores: availableParallelism(),
+    cpu: cpus()[0]?.model.trim() ?? 'unknown',
+    memoryGib: Math.round(totalmem() / 2 ** 30),
+    kernel: `Linux ${release()}`,
+    node: process.version,
+    sockets: socketLibraryStatus(),
+    syncMs: probeSync(folder),
+    isMemoryDisk: statfsSync(folder).type === tmpfsMagic,
   }
 }
 
@@ -40,21 +47,27 @@ function refuseTakenNames(folder: string): void {
   const own = new RegExp(`^[a-z0-9-]+-${process.pid}(-|$)`)
   const taken = readdirSync(folder).find(name => own.test(name))
   if (taken === undefined) return
-  throw new BenchError(`${join(folder, taken)} exists already, and this run would delete it: move it away, or choose another --dir`)
+  throw new BenchError(
+    `${join(folder, taken)} exists already, and this run would delete it: move it away, or choose another --dir`,
+  )
 }
 
 export function describe(machine: Machine): string {
-  return `${machine.date} UTC, commit ${machine.commit}, ${machine.cores} cores (${machine.cpu}), ${machine.memoryGib} GiB, ${machine.kernel}, ` +
+  return (
+    `${machine.date} UTC, commit ${machine.commit}, ${machine.cores} cores (${machine.cpu}), ${machine.memoryGib} GiB, ${machine.kernel}, ` +
     `Node ${machine.node}, fdatasync ${machine.syncMs.toFixed(2)} ms${machine.isMemoryDisk ? ' (IN MEMORY: no durability is measured)' : ''}` +
-    (machine.sockets.fallback ? `, sockets ws (FALLBACK: ${machine.sockets.reason})` : `, sockets ${machine.sockets.library}`)
+    (machine.sockets.fallback
+      ? `, sockets ws (FALLBACK: ${machine.sockets.reason})`
+      : `, sockets ${machine.sockets.library}`)
+  )
 }
 
 function commitId(): string {
   // Around an installed package, git would find the user's own repository.
   if (!isCheckout()) return `unknown (release ${manifest.version})`
   try {
-    const git = (...args: string[]): string => execFileSync('git', ['-C', packageRoot, ...args],
-      { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] })
+    const git = (...args: string[]): string =>
+      execFileSync('git', ['-C', packageRoot, ...args], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] })
     const isChanged = git('status', '--porcelain', '--untracked-files=no').trim() !== ''
     return `${git('rev-parse', '--short=10', 'HEAD').trim()}${isChanged ? ' with changes' : ''}`
   } catch (error) {

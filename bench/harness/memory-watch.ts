@@ -11,10 +11,14 @@ export class MemoryWatch {
 
   constructor(readonly pids: readonly number[]) {
     this.#peaks = pids.map(residentMib)
-    this.#timer = setInterval(() => { this.#sample() }, sampleMs)
+    this.#timer = setInterval(() => {
+      this.#sample()
+    }, sampleMs)
   }
 
-  #sample(): void { for (const [at, pid] of this.pids.entries()) this.#peaks[at] = Math.max(this.#peaks[at]!, residentMib(pid)) }
+  #sample(): void {
+    for (const [at, pid] of this.pids.entries()) this.#peaks[at] = Math.max(this.#peaks[at]!, residentMib(pid))
+  }
 
   stop(): readonly number[] {
     clearInterval(this.#timer)
@@ -33,9 +37,11 @@ export function residentMib(pid: number): number {
 
 /** Elections that the stores of ours have won since they started. */
 export async function electionsOf({ processes }: KarstCluster): Promise<number> {
-  const counts = await Promise.all((processes?.stores ?? []).map(async ({ statusAddress }) => {
-    const page = await fetch(`http://${statusAddress}/metrics`, { signal: AbortSignal.timeout(20_000) })
-    return metric(await page.text(), 'karst_raft_elections_total', '') ?? NaN
-  }))
+  const counts = await Promise.all(
+    (processes?.stores ?? []).map(async ({ statusAddress }) => {
+      const page = await fetch(`http://${statusAddress}/metrics`, { signal: AbortSignal.timeout(20_000) })
+      return metric(await page.text(), 'karst_raft_elections_total', '') ?? NaN
+    }),
+  )
   return counts.reduce((sum, count) => sum + count, 0)
 }

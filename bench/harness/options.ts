@@ -55,7 +55,12 @@ export interface BenchOptions {
 }
 
 /** Figures of a run with fewer are not worth the name; sums of memory with more are not either. */
-export const optionLimits = { inFlightMax: 4_096, recordsMax: 100_000_000, valueBytesMax: 512 << 10, batchKeysMax: 1_000 } as const
+export const optionLimits = {
+  inFlightMax: 4_096,
+  recordsMax: 100_000_000,
+  valueBytesMax: 512 << 10,
+  batchKeysMax: 1_000,
+} as const
 
 /** What is started of another checkout. */
 export const programOf = (folder: string): string => join(folder, 'bin/karst.mjs')
@@ -68,7 +73,9 @@ export function whole(min: number, max: number): (text: string) => number {
   return text => {
     const value = Number(text)
     if (text.trim() === '' || !Number.isSafeInteger(value) || value < min || value > max) {
-      throw new InvalidArgumentError(`Expected a whole number from ${min.toLocaleString('en')} to ${max.toLocaleString('en')}`)
+      throw new InvalidArgumentError(
+        `Expected a whole number from ${min.toLocaleString('en')} to ${max.toLocaleString('en')}`,
+      )
     }
     return value
   }
@@ -78,8 +85,10 @@ export function whole(min: number, max: number): (text: string) => number {
 export function bytes(min: number, max: number): (text: string) => number {
   return text => {
     const match = /^(\d+)(k|m)?$/i.exec(text)
-    const value = match === null ? NaN : Number(match[1]) * ({ k: 1 << 10, m: 1 << 20 }[match[2]?.toLowerCase() ?? ''] ?? 1)
-    if (!(value >= min && value <= max)) throw new InvalidArgumentError(`Expected bytes from ${min} to ${max}, such as 256 or 4k`)
+    const value =
+      match === null ? NaN : Number(match[1]) * ({ k: 1 << 10, m: 1 << 20 }[match[2]?.toLowerCase() ?? ''] ?? 1)
+    if (!(value >= min && value <= max))
+      throw new InvalidArgumentError(`Expected bytes from ${min} to ${max}, such as 256 or 4k`)
     return value
   }
 }
@@ -87,7 +96,8 @@ export function bytes(min: number, max: number): (text: string) => number {
 export function positive(max: number): (text: string) => number {
   return text => {
     const value = Number(text)
-    if (text.trim() === '' || !(value > 0) || value > max) throw new InvalidArgumentError(`Expected a number above 0, up to ${max.toLocaleString('en')}`)
+    if (text.trim() === '' || !(value > 0) || value > max)
+      throw new InvalidArgumentError(`Expected a number above 0, up to ${max.toLocaleString('en')}`)
     return value
   }
 }
@@ -100,7 +110,7 @@ export const parse = {
   inFlight: listOf(whole(1, optionLimits.inFlightMax)),
   rate: positive(10_000_000),
   seconds: positive(3_600),
-  warmUp: (text: string): number => text === '0' ? 0 : positive(600)(text),
+  warmUp: (text: string): number => (text === '0' ? 0 : positive(600)(text)),
   minutes: positive(7 * 24 * 60),
   warehouses: whole(1, 10_000),
   rounds: whole(1, 1_000),
@@ -116,15 +126,18 @@ export const parse = {
   keyspace: whole(0, keyspaceMax),
   theta: (text: string): number => {
     const value = Number(text)
-    if (!(value > 0 && value < 1)) throw new InvalidArgumentError('Expected a number above 0 and below 1; YCSB uses 0.99')
+    if (!(value > 0 && value < 1))
+      throw new InvalidArgumentError('Expected a number above 0 and below 1; YCSB uses 0.99')
     return value
   },
   vs: (text: string): string => {
     if (['etcd', 'tikv', 'postgres', 'ws', 'tls', 'keep', 'one', 'untimed'].includes(text)) return text
     const folder = resolve(text)
     if (existsSync(programOf(folder)) && existsSync(join(folder, 'dist/src/cli/main.js'))) return folder
-    throw new InvalidArgumentError('Expected tikv, etcd, postgres, ws, tls, keep, one, untimed, or the folder of another checkout, '
-      + 'built with npm run bootstrap')
+    throw new InvalidArgumentError(
+      'Expected tikv, etcd, postgres, ws, tls, keep, one, untimed, or the folder of another checkout, ' +
+        'built with npm run bootstrap',
+    )
   },
   node: (text: string): string => {
     const path = resolve(text)
@@ -132,9 +145,18 @@ export const parse = {
     throw new InvalidArgumentError('Expected the path of a Node.js binary')
   },
   client: listOf(text => {
-    const known: Readonly<Record<string, string>> = { typescript: 'TypeScript', native: 'native', go: 'Go', '1': '1 connection', n: 'N connections' }
+    const known: Readonly<Record<string, string>> = {
+      typescript: 'TypeScript',
+      native: 'native',
+      go: 'Go',
+      '1': '1 connection',
+      n: 'N connections',
+    }
     const name = known[text.toLowerCase()]
-    if (name === undefined) throw new InvalidArgumentError('Expected typescript, native, go, 1 (one connection) or n (one connection per request in flight)')
+    if (name === undefined)
+      throw new InvalidArgumentError(
+        'Expected typescript, native, go, 1 (one connection) or n (one connection per request in flight)',
+      )
     return name
   }),
   address: listOf(text => {

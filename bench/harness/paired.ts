@@ -40,11 +40,19 @@ export function pairRounds(measurements: readonly Measurement[], now: string, be
     })
     const [first] = pairs[0] ?? []
     if (first === undefined) return []
-    const of = (figure: (one: Measurement) => number): Ratio => ratioOf(pairs.map(([one, other]) => figure(one) / figure(other)))
-    return [{
-      work: first.work, inFlight: first.inFlight, client: first.client, rounds: pairs.length,
-      rate: of(one => one.perSecond), p99: of(one => one.p99), cpu: of(one => one.serverCpuUs + one.clientCpuUs),
-    }]
+    const of = (figure: (one: Measurement) => number): Ratio =>
+      ratioOf(pairs.map(([one, other]) => figure(one) / figure(other)))
+    return [
+      {
+        work: first.work,
+        inFlight: first.inFlight,
+        client: first.client,
+        rounds: pairs.length,
+        rate: of(one => one.perSecond),
+        p99: of(one => one.p99),
+        cpu: of(one => one.serverCpuUs + one.clientCpuUs),
+      },
+    ]
   })
 }
 
@@ -52,15 +60,28 @@ export function pairRounds(measurements: readonly Measurement[], now: string, be
 export function ratioOf(ratios: readonly number[]): Ratio {
   const rng = new Rng(ratios.length)
   const medians = Array.from({ length: resamples }, () =>
-    median(Array.from({ length: ratios.length }, () => ratios[rng.below(ratios.length)] ?? NaN))).sort((left, right) => left - right)
-  return { median: median(ratios), low: medians[Math.floor(resamples * 0.025)] ?? NaN, high: medians[Math.ceil(resamples * 0.975) - 1] ?? NaN }
+    median(Array.from({ length: ratios.length }, () => ratios[rng.below(ratios.length)] ?? NaN)),
+  ).sort((left, right) => left - right)
+  return {
+    median: median(ratios),
+    low: medians[Math.floor(resamples * 0.025)] ?? NaN,
+    high: medians[Math.ceil(resamples * 0.975) - 1] ?? NaN,
+  }
 }
 
 const heads = ['work', 'in flight', 'client', 'rounds', 'rate ×', '95 %', 'p99 ×', '95 %', 'CPU/op ×', '95 %']
 const interval = ({ low, high }: Ratio): string => `${low.toFixed(2)}–${high.toFixed(2)}`
 const cells = (one: Paired): string[] => [
-  one.work, String(one.inFlight), one.client, String(one.rounds), one.rate.median.toFixed(3), interval(one.rate), one.p99.median.toFixed(2),
-  interval(one.p99), one.cpu.median.toFixed(3), interval(one.cpu),
+  one.work,
+  String(one.inFlight),
+  one.client,
+  String(one.rounds),
+  one.rate.median.toFixed(3),
+  interval(one.rate),
+  one.p99.median.toFixed(2),
+  interval(one.p99),
+  one.cpu.median.toFixed(3),
+  interval(one.cpu),
 ]
 
 export const pairedTable = (pairs: readonly Paired[]): string => asTable(heads, pairs.map(cells))

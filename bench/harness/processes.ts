@@ -23,18 +23,28 @@ export function temporaryFolder(path: string): { remove(): void } {
 }
 
 /** A child of ours whose output goes to a file. */
-export function startProcess(command: string, args: readonly string[], logPath: string,
-  env?: Readonly<Record<string, string>>): ChildProcess {
+export function startProcess(
+  command: string,
+  args: readonly string[],
+  logPath: string,
+  env?: Readonly<Record<string, string>>,
+): ChildProcess {
   const log = openSync(logPath, 'a')
   const child = spawn(command, [...args], { stdio: ['ignore', log, log], env: { ...process.env, ...env } })
   running.add(child)
   child.on('exit', () => running.delete(child))
-  child.on('error', error => { throw new Error(`${command} did not start: ${error.message}`) })
+  child.on('error', error => {
+    throw new Error(`${command} did not start: ${error.message}`)
+  })
   closeSync(log)
   return child
 }
 
-export function stopProcess(child: ChildProcess, signal: NodeJS.Signals = 'SIGTERM', killAfterMs = 10_000): Promise<void> {
+export function stopProcess(
+  child: ChildProcess,
+  signal: NodeJS.Signals = 'SIGTERM',
+  killAfterMs = 10_000,
+): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve()
   return new Promise(resolve => {
     const timer = setTimeout(() => child.kill('SIGKILL'), killAfterMs)
@@ -67,20 +77,21 @@ export function residentBytes(pid: number, of: 'VmRSS' | 'VmHWM' = 'VmRSS'): num
   return match ? Number(match[1]) * 1024 : 0
 }
 
-
 export const pause = (ms: number): Promise<void> => new Promise(resolve => setTimeout(resolve, ms))
 
 /** Runs `one` for 0 .. count - 1, at most `lanes` at a time. */
 export async function inParallel(count: number, lanes: number, one: (at: number) => Promise<void>): Promise<void> {
   let next = 0
-  await Promise.all(Array.from({ length: Math.min(lanes, count) }, async () => {
-    while (next < count) await one(next++)
-  }))
+  await Promise.all(
+    Array.from({ length: Math.min(lanes, count) }, async () => {
+      while (next < count) await one(next++)
+    }),
+  )
 }
 
 /** @throws BenchError after ten minutes */
 export async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  for (const untilMs = performance.now() + 600_000; !await isSo(); await pause(250)) {
+  for (const untilMs = performance.now() + 600_000; !(await isSo()); await pause(250)) {
     if (performance.now() > untilMs) throw new BenchError(`timed out after ten minutes waiting for: ${what}`)
   }
 }

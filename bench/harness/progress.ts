@@ -6,10 +6,18 @@ export class Progress {
   #done = 0
   #timer: NodeJS.Timeout | undefined
 
-  constructor(readonly total: number, isShown = process.stderr.isTTY) {
+  constructor(
+    readonly total: number,
+    isShown = process.stderr.isTTY,
+  ) {
     if (!isShown) return
     this.#bar = new SingleBar({
-      format: '{bar} {percentage} %  {text}', barsize: 24, hideCursor: true, clearOnComplete: true, stream: process.stderr, fps: 5,
+      format: '{bar} {percentage} %  {text}',
+      barsize: 24,
+      hideCursor: true,
+      clearOnComplete: true,
+      stream: process.stderr,
+      fps: 5,
       linewrap: false,
     })
     this.#bar.start(total, 0, { text: '' })
@@ -20,7 +28,9 @@ export class Progress {
     clearInterval(this.#timer)
     const started = performance.now()
     this.#bar?.update(this.#done, { text })
-    const tick = (): void => { this.#bar?.update(this.#done + Math.min(seconds, (performance.now() - started) / 1_000), { text }) }
+    const tick = (): void => {
+      this.#bar?.update(this.#done + Math.min(seconds, (performance.now() - started) / 1_000), { text })
+    }
     if (this.#bar) this.#timer = setInterval(tick, 250)
   }
 

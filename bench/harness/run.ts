@@ -23,7 +23,8 @@ import { isTxn, type Workload } from '../workloads/workloads.js'
 /** In flight at most in an open loop. */
 const openLoopInFlight = 1_024
 /** What is compared with is called so in tables. */
-const peerOf = (vs: string): string => vs === 'etcd' || vs === 'untimed' || vs === 'tls' || vs in variants ? vs : 'before'
+const peerOf = (vs: string): string =>
+  vs === 'etcd' || vs === 'untimed' || vs === 'tls' || vs in variants ? vs : 'before'
 
 const wantsGo = ({ client }: BenchOptions): boolean => client.includes('Go')
 
@@ -38,12 +39,19 @@ const variants: Readonly<Record<string, { readonly own: Variant; readonly other:
   one: { own: {}, other: { regions: 1 } },
   // Life times of seconds: in the time of a run as much is collected as is written.
   keep: {
-    own: { flags: ['--set', 'gc.check-interval=1s', '--set', 'raftstore.pd-store-heartbeat-tick-interval=1s'], pdFlags: ['--set', 'gc.life-time=5s'] },
+    own: {
+      flags: ['--set', 'gc.check-interval=1s', '--set', 'raftstore.pd-store-heartbeat-tick-interval=1s'],
+      pdFlags: ['--set', 'gc.life-time=5s'],
+    },
     other: { pdFlags: ['--set', 'gc.life-time=0s'] },
   },
 }
 
-export async function runWorkloads(works: readonly Workload[], options: BenchOptions, context: RunContext): Promise<void> {
+export async function runWorkloads(
+  works: readonly Workload[],
+  options: BenchOptions,
+  context: RunContext,
+): Promise<void> {
   const missing = options.vs === 'etcd' ? missingForEtcd() : []
   if (missing.length > 0) throw new BenchError(`--vs etcd needs ${missing.join(' and ')}`)
   if (options.vs === 'tls' && (options.pd !== undefined || wantsGo(options))) {
@@ -58,17 +66,24 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
   const systems: System[] = []
   const own = variants[options.vs ?? '']?.own
   const common = works.some(isTxn) ? [] : unsplit
-  const flags = [...common, ...own?.flags ?? [], ...(options.set ?? []).flatMap(one => ['--set', one])]
+  const flags = [...common, ...(own?.flags ?? []), ...(options.set ?? []).flatMap(one => ['--set', one])]
   const ours: SystemOptions = {
-    pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, hasGrpc: wantsGo(options),
-    regions: options.regions, ...own, flags,
+    pd: options.pd ?? [],
+    folder: join(folder, `karst-${process.pid}`),
+    keyspace: options.keyspace,
+    hasGrpc: wantsGo(options),
+    regions: options.regions,
+    ...own,
+    flags,
   }
   try {
     if (options.pd !== undefined && wantsGo(options)) systems.push(GrpcSystem.at(options.pd, options, 'karst'))
-    else systems.push(...options.vs === 'untimed' ? await startTimedAndUntimed(ours) : [await KarstSystem.start(ours)])
+    else
+      systems.push(...(options.vs === 'untimed' ? await startTimedAndUntimed(ours) : [await KarstSystem.start(ours)]))
     if (options.vs === 'etcd') systems.push(await EtcdSystem.start(join(folder, `etcd-${process.pid}`)))
     else if (options.vs === 'tls') await addTlsSystems(systems, ours)
-    else if (options.vs !== undefined && options.vs !== 'untimed') systems.push(await startOther(options.vs, folder, options, common))
+    else if (options.vs !== undefined && options.vs !== 'untimed')
+      systems.push(await startOther(options.vs, folder, options, common))
     const comparison = await measure(works, systems, options, context)
     report(comparison, { machine, options, context })
   } finally {
@@ -78,26 +93,48 @@ export async function runWorkloads(works: readonly Workload[], options: BenchOpt
 
 /** TLS always uses `ws`, so plaintext `ws` runs too. That separates the cost of TLS from the cost of the library. */
 async function addTlsSystems(systems: System[], ours: SystemOptions): Promise<void> {
-  const flags = [...ours.flags ?? [], '--set', 'server.sockets=ws']
+  const flags = [...(ours.flags ?? []), '--set', 'server.sockets=ws']
   systems.push(await KarstSystem.start({ ...ours, folder: `${ours.folder}-ws`, flags }, 'ws'))
   systems.push(await KarstSystem.start(withTls({ ...ours, folder: `${ours.folder}-tls` }), 'tls'))
 }
 
 /** Another karst: started in the same way, on the same disk, asked by the same clients. */
-async function startOther(vs: string, folder: string, options: BenchOptions, common: readonly string[]): Promise<System> {
+async function startOther(
+  vs: string,
+  folder: string,
+  options: BenchOptions,
+  common: readonly string[],
+): Promise<System> {
   const [{ keyspace, regions }, hasGrpc] = [options, wantsGo(options)]
   const variant = variants[vs]?.other
   // Another checkout may not know the setting.
-  const other = variant === undefined ? { program: programOf(vs) } : { ...variant, flags: [...common, ...variant.flags ?? []] }
-  return await KarstSystem.start({ pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasGrpc, regions, ...other }, peerOf(vs))
+  const other =
+    variant === undefined ? { program: programOf(vs) } : { ...variant, flags: [...common, ...(variant.flags ?? [])] }
+  return await KarstSystem.start(
+    { pd: [], folder: join(folder, `${peerOf(vs)}-${process.pid}`), keyspace, hasGrpc, regions, ...other },
+    peerOf(vs),
+  )
 }
 
-async function measure(works: readonly Workload[], systems: readonly System[], options: BenchOptions, { signal }: RunContext): Promise<Comparison> {
+async function measure(
+  works: readonly Workload[],
+  systems: readonly System[],
+  options: BenchOptions,
+  { signal }: RunContext,
+): Promise<Comparison> {
   const { records, theta, seed, batchKeys, scanRows, valueBytes, rate, rounds, seconds, warmUp } = options
   const inFlights = rate > 0 ? [openLoopInFlight] : options.inFlight
   const cells: Cell[] = works.flatMap(work => inFlights.map(inFlight => ({ work, inFlight, rate })))
   const plan: Plan = { cells, systems, rounds, seconds, warmUpSeconds: warmUp, clients: options.client }
-  const settings: Omit<RunSettings, 'seconds' | 'stamp'> = { records, theta, seed, batchKeys, scanRows, valueBytes, signal }
+  const settings: Omit<RunSettings, 'seconds' | 'stamp'> = {
+    records,
+    theta,
+    seed,
+    batchKeys,
+    scanRows,
+    valueBytes,
+    signal,
+  }
   await preload(systems, { ...settings, seconds: 0, stamp: stampOf(0) })
   const progress = new Progress(secondsOf(plan))
   const comparison = new Comparison(plan, settings, progress)
@@ -122,25 +159,47 @@ export async function preload(systems: readonly System[], settings: RunSettings)
   }
 }
 
-function report(comparison: Comparison, { machine, options, context }: {
-  readonly machine: Machine; readonly options: BenchOptions; readonly context: RunContext
-}): void {
+function report(
+  comparison: Comparison,
+  {
+    machine,
+    options,
+    context,
+  }: {
+    readonly machine: Machine
+    readonly options: BenchOptions
+    readonly context: RunContext
+  },
+): void {
   const { measurements } = comparison
   const peer = options.vs === undefined ? undefined : peerOf(options.vs)
   const summary = summarize(measurements, peer === 'tls' ? 'ws' : peer)
-  const pairs = peer === undefined || peer === 'etcd' ? [] : peer !== 'tls' ? pairRounds(measurements, 'karst', peer)
-    : ['ws', 'karst'].flatMap(other => pairRounds(measurements, 'tls', other).map(pair => ({ ...pair, work: `${pair.work}, tls/${other}` })))
+  const pairs =
+    peer === undefined || peer === 'etcd'
+      ? []
+      : peer !== 'tls'
+        ? pairRounds(measurements, 'karst', peer)
+        : ['ws', 'karst'].flatMap(other =>
+            pairRounds(measurements, 'tls', other).map(pair => ({ ...pair, work: `${pair.work}, tls/${other}` })),
+          )
   const notes = [...comparison.notes, ...remarks(summary, availableParallelism())]
   if (summary.length > 0) context.print(summaryTable(summary))
   if (pairs.length > 0) context.print(`\n${pairedTable(pairs)}`)
   for (const note of notes) context.print(`- ${note}`)
   context.print(describe(machine))
   if (options.markdown) {
-    const tables = [summaryMarkdown(summary), ...pairs.length > 0 ? [pairedMarkdown(pairs)] : [], notes.map(note => `- ${note}`).join('\n')]
+    const tables = [
+      summaryMarkdown(summary),
+      ...(pairs.length > 0 ? [pairedMarkdown(pairs)] : []),
+      notes.map(note => `- ${note}`).join('\n'),
+    ]
     context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${tables.join('\n\n')}\n`)
   }
   if (options.json !== undefined) {
     mkdirSync(resolve(options.json, '..'), { recursive: true })
-    writeFileSync(options.json, `${JSON.stringify({ command: context.command, machine, options, summary, pairs, notes, measurements }, undefined, 1)}\n`)
+    writeFileSync(
+      options.json,
+      `${JSON.stringify({ command: context.command, machine, options, summary, pairs, notes, measurements }, undefined, 1)}\n`,
+    )
   }
 }

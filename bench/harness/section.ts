@@ -19,13 +19,20 @@ export interface Section {
 }
 
 /** A table for people, and what `--markdown` and `--json` ask for. */
-export function printSection({ heads, rows, left, notes, figures }: Section, facts: string, options: BenchOptions, context: RunContext): void {
+export function printSection(
+  { heads, rows, left, notes, figures }: Section,
+  facts: string,
+  options: BenchOptions,
+  context: RunContext,
+): void {
   if (rows.length > 0) context.print(asTable(heads, rows, left))
   for (const note of notes) context.print(`- ${note}`)
   context.print(facts)
   if (options.markdown) {
     const list = notes.length === 0 ? '' : `\n${notes.map(note => `- ${note}`).join('\n')}\n`
-    context.print(`\n### ${facts}\n\n    ${context.command}\n\n${rows.length === 0 ? '' : markdownTable(heads, rows, left)}\n${list}`)
+    context.print(
+      `\n### ${facts}\n\n    ${context.command}\n\n${rows.length === 0 ? '' : markdownTable(heads, rows, left)}\n${list}`,
+    )
   }
   if (options.json !== undefined) {
     mkdirSync(resolve(options.json, '..'), { recursive: true })
@@ -34,11 +41,20 @@ export function printSection({ heads, rows, left, notes, figures }: Section, fac
 }
 
 /** PD and three stores of our own for one benchmark; `run` begins when the first region is on all three. */
-export async function onOwnCluster(options: BenchOptions, context: RunContext, flags: readonly string[],
-  run: (cluster: KarstCluster) => Promise<Section>): Promise<void> {
+export async function onOwnCluster(
+  options: BenchOptions,
+  context: RunContext,
+  flags: readonly string[],
+  run: (cluster: KarstCluster) => Promise<Section>,
+): Promise<void> {
   const folder = resolve(options.dir)
   const facts = describe(machineFacts(folder))
-  const cluster = await KarstCluster.open({ pd: [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace, flags })
+  const cluster = await KarstCluster.open({
+    pd: [],
+    folder: join(folder, `karst-${process.pid}`),
+    keyspace: options.keyspace,
+    flags,
+  })
   try {
     await cluster.replicated('')
     printSection(await run(cluster), facts, options, context)

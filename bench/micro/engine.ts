@@ -13,8 +13,7 @@ import type { MicroCase, MicroFigure, MicroSuite } from './micro-case.js'
 const rows = 200_000
 const valueBytes = 256
 const value = Buffer.alloc(valueBytes, 7)
-const keyOf = (i: number): Buffer =>
-  Buffer.from(`user${String((i * 2_654_435_761) % 4_294_967_296).padStart(12, '0')}`)
+const keyOf = (i: number): Buffer => Buffer.from(`user${String((i * 2_654_435_761) % 4_294_967_296).padStart(12, '0')}`)
 
 function fill(engine: RocksEngine): Promise<void> {
   for (let i = 0; i < rows; i += 1000) {
@@ -27,23 +26,55 @@ function fill(engine: RocksEngine): Promise<void> {
 
 function engineCases(engine: RocksEngine): MicroCase[] {
   let next = 0
-  const random = (): Buffer => keyOf(next = (next * 1_103_515_245 + 12_345) % rows)
+  const random = (): Buffer => keyOf((next = (next * 1_103_515_245 + 12_345) % rows))
   const put = (count: number) => (): void => {
     const batch = new BatchWriter()
     for (let i = 0; i < count; i++) batch.put(Cf.Default, random(), value)
     engine.write(batch.finish())
   }
-  const many = (count: number) => (): void => { engine.multiGet(Cf.Default, Array.from({ length: count }, random), 1e9) }
+  const many = (count: number) => (): void => {
+    engine.multiGet(Cf.Default, Array.from({ length: count }, random), 1e9)
+  }
   const scan = (count: number, reverse: boolean) => (): void => {
-    engine.scan({ cf: Cf.Default, start: reverse ? Buffer.alloc(0) : random(), end: reverse ? random() : Buffer.alloc(0),
-      rowsMax: count, bytesMax: 1e9, reverse })
+    engine.scan({
+      cf: Cf.Default,
+      start: reverse ? Buffer.alloc(0) : random(),
+      end: reverse ? random() : Buffer.alloc(0),
+      rowsMax: count,
+      bytesMax: 1e9,
+      reverse,
+    })
   }
   const hot = keyOf(1)
   return [
-    { name: 'get, random', operations: 1, run: () => { engine.get(Cf.Default, random()) } },
-    { name: 'get, random, caches only', operations: 1, run: () => { engine.tryGet(Cf.Default, random()) } },
-    { name: 'get, one hot key, caches only', operations: 1, run: () => { engine.tryGet(Cf.Default, hot) } },
-    { name: 'get, one hot key', operations: 1, run: () => { engine.get(Cf.Default, hot) } },
+    {
+      name: 'get, random',
+      operations: 1,
+      run: () => {
+        engine.get(Cf.Default, random())
+      },
+    },
+    {
+      name: 'get, random, caches only',
+      operations: 1,
+      run: () => {
+        engine.tryGet(Cf.Default, random())
+      },
+    },
+    {
+      name: 'get, one hot key, caches only',
+      operations: 1,
+      run: () => {
+        engine.tryGet(Cf.Default, hot)
+      },
+    },
+    {
+      name: 'get, one hot key',
+      operations: 1,
+      run: () => {
+        engine.get(Cf.Default, hot)
+      },
+    },
     { name: 'multiGet 16, per key', operations: 16, run: many(16) },
     { name: 'multiGet 64, per key', operations: 64, run: many(64) },
     { name: 'scan 100, per row', operations: 100, run: scan(100, false) },
@@ -56,7 +87,8 @@ function engineCases(engine: RocksEngine): MicroCase[] {
 }
 
 export const engine: MicroSuite = {
-  name: 'engine', about: 'RocksDB through the addon, 200,000 rows of 256 bytes',
+  name: 'engine',
+  about: 'RocksDB through the addon, 200,000 rows of 256 bytes',
   cases: async folder => {
     const opened = openRocksEngine({ path: join(folder, 'db') })
     await fill(opened)
@@ -95,13 +127,22 @@ export async function logFigures(folder: string): Promise<MicroFigure[]> {
   const log = openNativeRaftLog({ dir: join(folder, 'log') })
   const figures: MicroFigure[] = []
   await appends(log, 64, 5_000)
-  for (const [inFlight, total] of [[1, 1_000], [64, 30_000], [256, 60_000]] as const) {
+  for (const [inFlight, total] of [
+    [1, 1_000],
+    [64, 30_000],
+    [256, 60_000],
+  ] as const) {
     const began = performance.now()
     const latencies = await appends(log, inFlight, total)
-    const us = (performance.now() - began) * 1_000 / total
+    const us = ((performance.now() - began) * 1_000) / total
     figures.push({ suite: 'raft-log', name: `durable append, ${inFlight} in flight`, us, errorPercent: NaN })
     figures.push({ suite: 'raft-log', name: `  its latency, p50`, us: latencies[total >> 1] ?? NaN, errorPercent: NaN })
-    figures.push({ suite: 'raft-log', name: `  its latency, p99`, us: latencies[Math.floor(total * 0.99)] ?? NaN, errorPercent: NaN })
+    figures.push({
+      suite: 'raft-log',
+      name: `  its latency, p99`,
+      us: latencies[Math.floor(total * 0.99)] ?? NaN,
+      errorPercent: NaN,
+    })
   }
   await log.close()
   return figures

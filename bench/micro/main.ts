@@ -16,7 +16,11 @@ import { wire } from './wire.js'
 const suites = [codecs, wire, raft, txn, records, regionCache, load, engine]
 const names = [...suites.map(suite => suite.name), 'raft-log']
 
-interface Flags { readonly seconds: number; readonly dir: string; readonly json?: string }
+interface Flags {
+  readonly seconds: number
+  readonly dir: string
+  readonly json?: string
+}
 
 async function main(wanted: readonly string[], flags: Flags, command: Command): Promise<void> {
   const unknown = wanted.find(name => !names.includes(name))
@@ -32,12 +36,19 @@ async function main(wanted: readonly string[], flags: Flags, command: Command): 
       for (const one of cases) figures.push(measureCase(suite.name, one, flags.seconds))
       await close()
     }
-    if (isWanted('raft-log')) figures.push(...await logFigures(folder))
+    if (isWanted('raft-log')) figures.push(...(await logFigures(folder)))
     const machine = machineFacts(folder)
-    const error = (value: number): string => Number.isNaN(value) ? '' : `±${value.toFixed(0)} %`
-    const rows = figures.map(({ suite, name, us, errorPercent }, at) =>
-      [figures[at - 1]?.suite === suite ? '' : suite, name, us.toFixed(3), Math.round(1e6 / us).toLocaleString('en'), error(errorPercent)])
-    process.stdout.write(`${asTable(['suite', 'what', 'µs', 'per second', ''], rows, new Set(['suite', 'what']))}\n${describe(machine)}\n`)
+    const error = (value: number): string => (Number.isNaN(value) ? '' : `±${value.toFixed(0)} %`)
+    const rows = figures.map(({ suite, name, us, errorPercent }, at) => [
+      figures[at - 1]?.suite === suite ? '' : suite,
+      name,
+      us.toFixed(3),
+      Math.round(1e6 / us).toLocaleString('en'),
+      error(errorPercent),
+    ])
+    process.stdout.write(
+      `${asTable(['suite', 'what', 'µs', 'per second', ''], rows, new Set(['suite', 'what']))}\n${describe(machine)}\n`,
+    )
     if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify({ machine, figures }, undefined, 1)}\n`)
   } finally {
     rmSync(folder, { recursive: true, force: true })
@@ -45,8 +56,13 @@ async function main(wanted: readonly string[], flags: Flags, command: Command): 
   if (sink.value === undefined && wanted.length === 0) throw new Error('nothing was computed')
 }
 
-await new Command('bench:micro').description('measure the cost of single calls').argument('[suite...]', names.join(', '), [])
+await new Command('bench:micro')
+  .description('measure the cost of single calls')
+  .argument('[suite...]', names.join(', '), [])
   .option('--seconds <n>', 'duration of each case', parse.seconds, 0.4)
   .option('--dir <folder>', 'data folder; put it on the disk to measure', 'karst-data/bench')
   .option('--json <file>', 'write the figures to a file')
-  .action(async (wanted: readonly string[], flags: Flags, command: Command) => { await main(wanted, flags, command) }).parseAsync()
+  .action(async (wanted: readonly string[], flags: Flags, command: Command) => {
+    await main(wanted, flags, command)
+  })
+  .parseAsync()

@@ -19,14 +19,16 @@ export interface MicroFigure {
 export interface MicroSuite {
   readonly name: string
   readonly about: string
-  readonly cases: (folder: string) => Promise<{ readonly cases: readonly MicroCase[]; readonly close: () => Promise<void> }>
+  readonly cases: (
+    folder: string,
+  ) => Promise<{ readonly cases: readonly MicroCase[]; readonly close: () => Promise<void> }>
 }
 
 export function measureCase(suite: string, one: MicroCase, seconds: number): MicroFigure {
   const bench = new Benchmark(one.name, one.run, { maxTime: seconds, minSamples: 5 })
   bench.run()
   if (bench.error !== undefined) throw new Error(`${suite}, ${one.name}: ${String(bench.error)}`)
-  return { suite, name: one.name, us: bench.stats.mean * 1e6 / one.operations, errorPercent: bench.stats.rme }
+  return { suite, name: one.name, us: (bench.stats.mean * 1e6) / one.operations, errorPercent: bench.stats.rme }
 }
 
 /** Results land here, so that no call is optimised away. */

@@ -15,15 +15,34 @@ class Group {
 
   constructor() {
     const rng = new Rng(1)
-    const random = { float: () => rng.next(), below: (bound: number) => rng.below(bound), bytes: (count: number) => new Uint8Array(count) }
+    const random = {
+      float: () => rng.next(),
+      below: (bound: number) => rng.below(bound),
+      bytes: (count: number) => new Uint8Array(count),
+    }
     for (const id of ids) {
       const storage = new MemoryStorage()
       const confState = { voters: ids, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
       storage.applySnapshot({ meta: { index: logIndex(5), term: 1 as never, confState }, data: new Uint8Array(0) })
       const node = new RawNode({
-        id, electionTicks: 15, heartbeatTicks: 2, storage, applied: logIndex(5), preVote: true, checkQuorum: true, readOnly: 'leaseBased',
-        maxSizePerMessage: 1 << 20, maxCommittedSizePerReady: 1 << 20, maxUncommittedEntriesSize: 0, maxInflightMessages: 256, maxInflightBytes: 0,
-        asyncStorageWrites: false, disableConfChangeValidation: false, stepDownOnRemoval: true, random, forwardProposals: false,
+        id,
+        electionTicks: 15,
+        heartbeatTicks: 2,
+        storage,
+        applied: logIndex(5),
+        preVote: true,
+        checkQuorum: true,
+        readOnly: 'leaseBased',
+        maxSizePerMessage: 1 << 20,
+        maxCommittedSizePerReady: 1 << 20,
+        maxUncommittedEntriesSize: 0,
+        maxInflightMessages: 256,
+        maxInflightBytes: 0,
+        asyncStorageWrites: false,
+        disableConfChangeValidation: false,
+        stepDownOnRemoval: true,
+        random,
+        forwardProposals: false,
       })
       this.#nodes.set(id, { node, storage })
     }
@@ -40,7 +59,8 @@ class Group {
     const before = leader.committed
     for (let i = 0; i < entries; i++) leader.propose(data)
     this.#settle()
-    if (leader.committed !== before + entries) throw new Error(`committed ${before} to ${leader.committed}, not ${entries} more`)
+    if (leader.committed !== before + entries)
+      throw new Error(`committed ${before} to ${leader.committed}, not ${entries} more`)
   }
 
   tick(): void {
@@ -49,7 +69,7 @@ class Group {
   }
 
   #settle(): void {
-    for (let isBusy = true; isBusy;) {
+    for (let isBusy = true; isBusy; ) {
       isBusy = false
       for (const { node, storage } of this.#nodes.values()) {
         if (!node.hasReady()) continue
@@ -59,16 +79,20 @@ class Group {
         storage.append(ready.entries)
         for (const message of ready.messages) this.#deliver(message)
         node.advance()
-        if (node.applied - storage.firstIndex() > compactEvery * 2) storage.compact(logIndex(node.applied - compactEvery))
+        if (node.applied - storage.firstIndex() > compactEvery * 2)
+          storage.compact(logIndex(node.applied - compactEvery))
       }
     }
   }
 
-  #deliver(message: Message): void { this.#nodes.get(message.to)?.node.step(message) }
+  #deliver(message: Message): void {
+    this.#nodes.get(message.to)?.node.step(message)
+  }
 }
 
 export const raft: MicroSuite = {
-  name: 'raft', about: 'three nodes in memory: propose, replicate, commit, apply; all three nodes are in the figure',
+  name: 'raft',
+  about: 'three nodes in memory: propose, replicate, commit, apply; all three nodes are in the figure',
   cases: () => {
     const data = new Uint8Array(300).fill(7)
     const group = new Group()

@@ -24,7 +24,14 @@ import { sink, type MicroCase, type MicroSuite } from './micro-case.js'
 const rows = 100_000
 const value = Buffer.alloc(100, 7)
 const at = (ms: number): Ts => ts(BigInt(ms) << 18n)
-const reader: ReadAt = { ts: at(40), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
+const reader: ReadAt = {
+  ts: at(40),
+  isolation: 'SI',
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+}
 
 /** Each key has two versions. One flush: what it writes is in the cache, and no compaction takes it away. */
 function fill(engine: RocksEngine): Promise<void> {
@@ -33,7 +40,11 @@ function fill(engine: RocksEngine): Promise<void> {
     for (let row = from; row < from + 1000; row++) {
       const engineKey = encodeBytes(Buffer.from(keyOf(row)))
       for (const ms of [10, 20]) {
-        batch.put(Cf.Write, versionKey(engineKey, at(ms)), encodeWrite(newWrite(WriteType.Put, at(ms - 1), value, unknownChange, 0n)))
+        batch.put(
+          Cf.Write,
+          versionKey(engineKey, at(ms)),
+          encodeWrite(newWrite(WriteType.Put, at(ms - 1), value, unknownChange, 0n)),
+        )
       }
     }
     engine.write(batch.finish())
@@ -48,23 +59,42 @@ function cached<T>(answer: Hot<T>): T {
 
 function cases(engine: RocksEngine): MicroCase[] {
   let last = 1
-  const random = (): Uint8Array => Buffer.from(keyOf(last = (last * 1_103_515 + 12_345) % rows))
+  const random = (): Uint8Array => Buffer.from(keyOf((last = (last * 1_103_515 + 12_345) % rows)))
   const source: RecordSource = {
-    get: (cf, key) => cached(engine.tryGet(cf, key)), scan: options => cached(engine.tryScan(options)),
+    get: (cf, key) => cached(engine.tryGet(cf, key)),
+    scan: options => cached(engine.tryScan(options)),
   }
   const both = (name: string, operations: number, read: () => PackedRead<unknown>): MicroCase[] => [
-    { name: `${name}, one call`, operations, run: () => {
-      const asked = read()
-      sink.value = asked.decode(cached(engine.records.tryRead(asked.request())))
-    } },
-    { name: `${name}, reference`, operations, run: () => { sink.value = read().reference(source) } },
+    {
+      name: `${name}, one call`,
+      operations,
+      run: () => {
+        const asked = read()
+        sink.value = asked.decode(cached(engine.records.tryRead(asked.request())))
+      },
+    },
+    {
+      name: `${name}, reference`,
+      operations,
+      run: () => {
+        sink.value = read().reference(source)
+      },
+    },
   ]
   const get = (count: number): GetRead => getRead(reader, Array.from({ length: count }, random), 1 << 20)
   const scan = (isReverse: boolean): ScanRead => {
     const bound = encodeBytes(random())
     return {
-      ...reader, kind: 'scan', start: isReverse ? emptyBytes : bound, end: isReverse ? bound : emptyBytes, isReverse, rowsMax: 100,
-      bytesMax: 1 << 20, keysMax: 512, keysOnly: false, sampleStep: 0,
+      ...reader,
+      kind: 'scan',
+      start: isReverse ? emptyBytes : bound,
+      end: isReverse ? bound : emptyBytes,
+      isReverse,
+      rowsMax: 100,
+      bytesMax: 1 << 20,
+      keysMax: 512,
+      keysOnly: false,
+      sampleStep: 0,
     }
   }
   const keyRead = (): KeyRead => {
@@ -72,16 +102,23 @@ function cases(engine: RocksEngine): MicroCase[] {
     return { key, engineKey: encodeBytes(key), startTs: at(30), withVersions: true, value: 'none' }
   }
   return [
-    ...both('get', 1, () => packedRows(get(1))), ...both('get of 64, a key', 64, () => packedRows(get(64))),
-    ...both('scan of 100', 1, () => packedRows(scan(false))), ...both('scan of 100 downwards', 1, () => packedRows(scan(true))),
+    ...both('get', 1, () => packedRows(get(1))),
+    ...both('get of 64, a key', 64, () => packedRows(get(64))),
+    ...both('scan of 100', 1, () => packedRows(scan(false))),
+    ...both('scan of 100 downwards', 1, () => packedRows(scan(true))),
     ...both('prefetch of 2 keys', 1, () => packedPrefetch([keyRead(), keyRead()])),
   ]
 }
 
 export const records: MicroSuite = {
-  name: 'records', about: 'reads of transactions on RocksDB, 100,000 keys with two versions each',
+  name: 'records',
+  about: 'reads of transactions on RocksDB, 100,000 keys with two versions each',
   cases: async folder => {
-    const engine = openRocksEngine({ path: join(folder, 'records'), memtableBytes: 256 << 20, blockCacheBytes: 256 << 20 })
+    const engine = openRocksEngine({
+      path: join(folder, 'records'),
+      memtableBytes: 256 << 20,
+      blockCacheBytes: 256 << 20,
+    })
     await fill(engine)
     return { cases: cases(engine), close: () => engine.close() }
   },

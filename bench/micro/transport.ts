@@ -26,9 +26,18 @@ const warmUpMs = 1_000
 function node(name: string, sockets: ListenerLimits['sockets'] = 'auto'): { readonly env: Env; close(): void } {
   let network: (Network & { close(): void }) | undefined
   const env = new RealEnv({
-    name, log: () => {}, clock: bootClock(), network: of => network = createWsNetwork(of, { ...defaultListenerLimits, sockets }),
+    name,
+    log: () => {},
+    clock: bootClock(),
+    network: of => (network = createWsNetwork(of, { ...defaultListenerLimits, sockets })),
   })
-  return { env, close: () => { network?.close(); env.close() } }
+  return {
+    env,
+    close: () => {
+      network?.close()
+      env.close()
+    },
+  }
 }
 
 const hello = (role: Hello['role']): Hello => ({ protocolVersion: 1, clusterId: 0n, role, nodeId: 0 })
@@ -37,7 +46,11 @@ async function serve(sockets: string | undefined): Promise<void> {
   const { env } = node('server', sockets === 'ws' ? 'ws' : 'auto')
   const value = new Uint8Array(valueBytes).fill(7)
   const rpc = await listenRpc({
-    env, address: '127.0.0.1:0', secret: drawClusterSecret(), hello: () => hello('store'), handlers: {
+    env,
+    address: '127.0.0.1:0',
+    secret: drawClusterSecret(),
+    hello: () => hello('store'),
+    handlers: {
       RawGet: (request, respond) => respond(ok({ value: request.key.length === keyBytes ? value : undefined })),
     },
   })
@@ -45,7 +58,12 @@ async function serve(sockets: string | undefined): Promise<void> {
   process.on('disconnect', () => process.exit(0))
 }
 
-interface Load { readonly rate: number; readonly p50: number; readonly p99: number; readonly cpuMicroseconds: number }
+interface Load {
+  readonly rate: number
+  readonly p50: number
+  readonly p99: number
+  readonly cpuMicroseconds: number
+}
 
 /** Keeps `inFlight` calls under way on each channel. */
 function load(env: Env, channels: readonly RpcChannel[], inFlight: number, ms: number): Promise<Load> {
@@ -75,7 +93,9 @@ function load(env: Env, channels: readonly RpcChannel[], inFlight: number, ms: n
       latencies.sort((left, right) => left - right)
       const at = (share: number): number => latencies[Math.floor(latencies.length * share)] ?? 0
       return {
-        rate: latencies.length / tookMs * 1000, p50: at(0.5), p99: at(0.99),
+        rate: (latencies.length / tookMs) * 1000,
+        p50: at(0.5),
+        p99: at(0.99),
         cpuMicroseconds: (used.user + used.system) / latencies.length,
       }
     }
@@ -91,15 +111,30 @@ async function main(): Promise<void> {
     child.once('exit', code => reject(new Error(`the server ended with ${code}`)))
   })
   const client = node('client')
-  const rows = [[1, 1], [1, 64], [1, 256], [64, 1], [64, 4]] as const
+  const rows = [
+    [1, 1],
+    [1, 64],
+    [1, 256],
+    [64, 1],
+    [64, 4],
+  ] as const
   console.log('channels  in flight    requests/s    p50 ms    p99 ms   client CPU us')
   for (const [channelCount, inFlight] of rows) {
-    const channels = Array.from({ length: channelCount },
-      () => openChannel({ env: client.env, address, hello: () => hello('client') }))
+    const channels = Array.from({ length: channelCount }, () =>
+      openChannel({ env: client.env, address, hello: () => hello('client') }),
+    )
     await load(client.env, channels, inFlight, Math.min(warmUpMs, seconds * 500))
     const { rate, p50, p99, cpuMicroseconds } = await load(client.env, channels, inFlight, seconds * 1000)
-    console.log([String(channelCount).padStart(8), String(inFlight).padStart(9), rate.toFixed(0).padStart(12),
-      p50.toFixed(3).padStart(8), p99.toFixed(3).padStart(8), cpuMicroseconds.toFixed(2).padStart(14)].join('  '))
+    console.log(
+      [
+        String(channelCount).padStart(8),
+        String(inFlight).padStart(9),
+        rate.toFixed(0).padStart(12),
+        p50.toFixed(3).padStart(8),
+        p99.toFixed(3).padStart(8),
+        cpuMicroseconds.toFixed(2).padStart(14),
+      ].join('  '),
+    )
     for (const channel of channels) channel.close()
   }
   child.disconnect()

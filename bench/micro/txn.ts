@@ -34,7 +34,11 @@ function filledEngine(locked: number): MemEngine {
   for (const [index, key] of keys.entries()) {
     const engineKey = encodeBytes(key)
     for (const ms of [10, 20]) {
-      batch.put(Cf.Write, versionKey(engineKey, at(ms)), encodeWrite(newWrite(WriteType.Put, at(ms - 1), value, unknownChange, 0n)))
+      batch.put(
+        Cf.Write,
+        versionKey(engineKey, at(ms)),
+        encodeWrite(newWrite(WriteType.Put, at(ms - 1), value, unknownChange, 0n)),
+      )
     }
     const lock = newLock({ type: LockType.Put, primary: keys[0]!, startTs: at(30), ttl: 3_000n, shortValue: value })
     if (index < locked) batch.put(Cf.Lock, engineKey, encodeLock(lock))
@@ -45,40 +49,83 @@ function filledEngine(locked: number): MemEngine {
 
 const prewriteOf = (count: number): PrewriteRequest => ({
   mutations: keys.slice(0, count).map(key => ({
-    op: 'Put', key, value, assertion: 'None', pessimisticAction: 'SkipPessimisticCheck', expectedForUpdateTs: undefined,
+    op: 'Put',
+    key,
+    value,
+    assertion: 'None',
+    pessimisticAction: 'SkipPessimisticCheck',
+    expectedForUpdateTs: undefined,
   })),
-  primary: keys[0]!, startTs: at(30), lockTtl: 3_000n, txnSize: BigInt(count), minCommitTs: tsZero, maxCommitTs: tsZero, secondaries: undefined,
-  tryOnePc: false, txnSource: 0n, forUpdateTs: tsZero, skipConstraintCheck: false, isRetryRequest: false, assertionLevel: 'Off', generation: 0n,
+  primary: keys[0]!,
+  startTs: at(30),
+  lockTtl: 3_000n,
+  txnSize: BigInt(count),
+  minCommitTs: tsZero,
+  maxCommitTs: tsZero,
+  secondaries: undefined,
+  tryOnePc: false,
+  txnSource: 0n,
+  forUpdateTs: tsZero,
+  skipConstraintCheck: false,
+  isRetryRequest: false,
+  assertionLevel: 'Off',
+  generation: 0n,
 })
 
 /** The decision alone: what it needs has been fetched. */
-function decision<Request>(name: string, operations: number, engine: MemEngine, action: Action<Request, unknown>, request: Request): MicroCase {
+function decision<Request>(
+  name: string,
+  operations: number,
+  engine: MemEngine,
+  action: Action<Request, unknown>,
+  request: Request,
+): MicroCase {
   const concurrency = new ConcurrencyManager()
   const memory = prefetch(engine, action.reads(request))
-  return { name, operations, run: () => {
-    const decided = decide(action, request, { reads: action.reads(request), memory }, concurrency)
-    if (decided.kind !== 'decided' || !decided.outcome.ok) throw new Error('not decided')
-    for (const lock of decided.memoryLocks) concurrency.unlock(lock)
-    sink.value = decided
-  } }
+  return {
+    name,
+    operations,
+    run: () => {
+      const decided = decide(action, request, { reads: action.reads(request), memory }, concurrency)
+      if (decided.kind !== 'decided' || !decided.outcome.ok) throw new Error('not decided')
+      for (const lock of decided.memoryLocks) concurrency.unlock(lock)
+      sink.value = decided
+    },
+  }
 }
 
 export const txn: MicroSuite = {
-  name: 'txn', about: 'transactions: decisions on fetched memory, and the reference reader on an engine in memory',
+  name: 'txn',
+  about: 'transactions: decisions on fetched memory, and the reference reader on an engine in memory',
   cases: () => {
     const [free, locked] = [filledEngine(0), filledEngine(10)]
     const get = parseRead(`get ts=${at(40)} keys=${bytesText(keys[50]!)}`) as GetRead
     const scan = parseRead(`scan ts=${at(40)} rowsMax=100`) as ScanRead
     const commitOf = (count: number) => ({ keys: keys.slice(0, count), startTs: at(30), commitTs: at(40) })
-    return Promise.resolve({ close: () => Promise.resolve(), cases: [
-      decision('prewrite 1 key', 1, free, prewrite, prewriteOf(1)),
-      decision('prewrite 10 keys, a key', 10, free, prewrite, prewriteOf(10)),
-      decision('1PC of 2 keys, a key', 2, free, prewrite, { ...prewriteOf(2), tryOnePc: true }),
-      decision('async commit of 2 keys, a key', 2, free, prewrite, { ...prewriteOf(2), secondaries: [keys[1]!] }),
-      decision('commit 1 key', 1, locked, commit, commitOf(1)),
-      decision('commit 10 keys, a key', 10, locked, commit, commitOf(10)),
-      { name: 'reference get', operations: 1, run: () => { sink.value = readKeys(free, get) } },
-      { name: 'reference scan of 100, a row', operations: 100, run: () => { sink.value = scanKeys(free, scan) } },
-    ] })
+    return Promise.resolve({
+      close: () => Promise.resolve(),
+      cases: [
+        decision('prewrite 1 key', 1, free, prewrite, prewriteOf(1)),
+        decision('prewrite 10 keys, a key', 10, free, prewrite, prewriteOf(10)),
+        decision('1PC of 2 keys, a key', 2, free, prewrite, { ...prewriteOf(2), tryOnePc: true }),
+        decision('async commit of 2 keys, a key', 2, free, prewrite, { ...prewriteOf(2), secondaries: [keys[1]!] }),
+        decision('commit 1 key', 1, locked, commit, commitOf(1)),
+        decision('commit 10 keys, a key', 10, locked, commit, commitOf(10)),
+        {
+          name: 'reference get',
+          operations: 1,
+          run: () => {
+            sink.value = readKeys(free, get)
+          },
+        },
+        {
+          name: 'reference scan of 100, a row',
+          operations: 100,
+          run: () => {
+            sink.value = scanKeys(free, scan)
+          },
+        },
+      ],
+    })
   },
 }

@@ -10,7 +10,8 @@ export interface LoadJob {
   readonly inFlight: number
 }
 
-export type LoadCommand = { readonly kind: 'fill' | 'start'; readonly job: LoadJob } | { readonly kind: 'stop' | 'count' }
+export type LoadCommand =
+  { readonly kind: 'fill' | 'start'; readonly job: LoadJob } | { readonly kind: 'stop' | 'count' }
 
 /** Operations since the clients started. */
 export interface LoadCounts {
@@ -31,25 +32,41 @@ export class Clients {
 
   constructor(pd: string, count: number, seed: number, valueBytes: number) {
     this.#children = Array.from({ length: count }, (_, at) =>
-      fork(program, [pd, String(seed + at), String(valueBytes)], { execArgv, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }))
+      fork(program, [pd, String(seed + at), String(valueBytes)], {
+        execArgv,
+        stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+      }),
+    )
   }
 
-  get pids(): readonly number[] { return this.#children.flatMap(child => child.pid ?? []) }
+  get pids(): readonly number[] {
+    return this.#children.flatMap(child => child.pid ?? [])
+  }
 
-  async fill(job: LoadJob): Promise<void> { await send(this.#children[0]!, { kind: 'fill', job }) }
+  async fill(job: LoadJob): Promise<void> {
+    await send(this.#children[0]!, { kind: 'fill', job })
+  }
   async start(job: LoadJob): Promise<void> {
     await this.#toAll({ kind: 'start', job: { ...job, inFlight: Math.ceil(job.inFlight / this.#children.length) } })
   }
 
   /** Resolves when no operation is in flight. */
-  stop(): Promise<LoadCounts> { return this.#toAll({ kind: 'stop' }) }
-  count(): Promise<LoadCounts> { return this.#toAll({ kind: 'count' }) }
-  close(): void { for (const child of this.#children) child.kill('SIGKILL') }
+  stop(): Promise<LoadCounts> {
+    return this.#toAll({ kind: 'stop' })
+  }
+  count(): Promise<LoadCounts> {
+    return this.#toAll({ kind: 'count' })
+  }
+  close(): void {
+    for (const child of this.#children) child.kill('SIGKILL')
+  }
 
   async #toAll(command: LoadCommand): Promise<LoadCounts> {
     const all = await Promise.all(this.#children.map(child => send(child, command)))
     return all.reduce((sum, one) => ({
-      done: sum.done + one.done, failed: sum.failed + one.failed, firstError: sum.firstError ?? one.firstError,
+      done: sum.done + one.done,
+      failed: sum.failed + one.failed,
+      firstError: sum.firstError ?? one.firstError,
       p99Ms: Math.max(sum.p99Ms, one.p99Ms),
     }))
   }
@@ -57,7 +74,9 @@ export class Clients {
 
 function send(child: ChildProcess, command: LoadCommand): Promise<LoadCounts> {
   return new Promise((resolve, reject) => {
-    const onExit = (): void => { reject(new BenchError(`a client process exited with ${child.exitCode ?? child.signalCode}`)) }
+    const onExit = (): void => {
+      reject(new BenchError(`a client process exited with ${child.exitCode ?? child.signalCode}`))
+    }
     if (!child.connected) return onExit()
     child.once('exit', onExit).once('message', response => {
       child.off('exit', onExit)

@@ -35,11 +35,14 @@ export function processCpuMs(pid: number): number {
  * a thread on another core could wait for many periods. Does nothing without `taskset`.
  */
 export function pinToCores(pids: readonly number[], first: number): void {
-  const cores = (/^Cpus_allowed_list:\s*(\S+)/m.exec(textOf('/proc/self/status'))?.[1] ?? '').split(',').flatMap(span => {
-    const [from = 0, to = from] = span.split('-').map(Number)
-    return Array.from({ length: to - from + 1 }, (_, at) => from + at)
-  })
-  for (const [at, pid] of pids.entries()) spawnSync('taskset', ['-a', '-p', '-c', String(cores[(first + at) % cores.length]), String(pid)])
+  const cores = (/^Cpus_allowed_list:\s*(\S+)/m.exec(textOf('/proc/self/status'))?.[1] ?? '')
+    .split(',')
+    .flatMap(span => {
+      const [from = 0, to = from] = span.split('-').map(Number)
+      return Array.from({ length: to - from + 1 }, (_, at) => from + at)
+    })
+  for (const [at, pid] of pids.entries())
+    spawnSync('taskset', ['-a', '-p', '-c', String(cores[(first + at) % cores.length]), String(pid)])
 }
 
 /**
@@ -49,7 +52,9 @@ export function pinToCores(pids: readonly number[], first: number): void {
 export function openCpuCaps(leastShare: number, wanted: 'cgroup' | 'signals' | undefined, root = '/'): CpuCaps {
   const groups = wanted === 'signals' ? undefined : cgroupCaps(leastShare, root)
   if (groups === undefined && wanted === 'cgroup') {
-    throw new BenchError('cannot create a cgroup with the cpu controller below this process\'s own; use --cap-with signals')
+    throw new BenchError(
+      "cannot create a cgroup with the cpu controller below this process's own; use --cap-with signals",
+    )
   }
   return groups ?? signalCaps()
 }
@@ -58,7 +63,9 @@ export function openCpuCaps(leastShare: number, wanted: 'cgroup' | 'signals' | u
 function cgroupCaps(leastShare: number, root: string): CpuCaps | undefined {
   const folders = cgroupFolders('cpu', root)
   const v1 = folders.findLast(folder => existsSync(join(folder, 'cpu.cfs_quota_us')))
-  const v2 = folders.slice(-1).find(folder => textOf(join(folder, 'cgroup.subtree_control')).split(/\s/).includes('cpu'))
+  const v2 = folders
+    .slice(-1)
+    .find(folder => textOf(join(folder, 'cgroup.subtree_control')).split(/\s/).includes('cpu'))
   const parent = v1 ?? v2
   if (parent === undefined) return undefined
   const folderOf = (pid: number): string => join(parent, `karst-bench-${process.pid}-${pid}`)
@@ -77,11 +84,14 @@ function cgroupCaps(leastShare: number, root: string): CpuCaps | undefined {
   }
   process.on('exit', close)
   return {
-    method: `cgroup v${v1 === undefined ? 2 : 1}, a period of ${periodUs / 1_000} ms`, close,
+    method: `cgroup v${v1 === undefined ? 2 : 1}, a period of ${periodUs / 1_000} ms`,
+    close,
     set(pids, share) {
       const quotaUs = share === undefined ? undefined : Math.round(share * periodUs)
       for (const pid of pids) {
-        const write = (name: string, value: number | string): void => { writeFileSync(join(folderOf(pid), name), String(value)) }
+        const write = (name: string, value: number | string): void => {
+          writeFileSync(join(folderOf(pid), name), String(value))
+        }
         if (!created.has(folderOf(pid))) {
           mkdirSync(folderOf(pid))
           created.add(folderOf(pid))
@@ -109,8 +119,13 @@ function removeGroup(folder: string): void {
 
 /** Stops a process with SIGSTOP while it is over its share. */
 function signalCaps(): CpuCaps {
-  const accounts = new Map<number, { readonly share: number; allowedMs: number; othersMs: number; isStopped: boolean }>()
-  const send = (pid: number, signal: NodeJS.Signals): void => { if (existsSync(`/proc/${pid}`)) process.kill(pid, signal) }
+  const accounts = new Map<
+    number,
+    { readonly share: number; allowedMs: number; othersMs: number; isStopped: boolean }
+  >()
+  const send = (pid: number, signal: NodeJS.Signals): void => {
+    if (existsSync(`/proc/${pid}`)) process.kill(pid, signal)
+  }
   let [lookedAtMs, looks] = [performance.now(), 0]
   const timer = setInterval(() => {
     const passedMs = performance.now() - lookedAtMs
@@ -119,7 +134,8 @@ function signalCaps(): CpuCaps {
     for (const [pid, account] of accounts) {
       const { share } = account
       const loopMs = eventLoopCpuMs(pid)
-      if ((looks + pid) % signals.allThreadsEvery === 0) account.othersMs = Math.max(account.othersMs, processCpuMs(pid) - loopMs)
+      if ((looks + pid) % signals.allThreadsEvery === 0)
+        account.othersMs = Math.max(account.othersMs, processCpuMs(pid) - loopMs)
       const usedMs = loopMs + account.othersMs
       account.allowedMs = Math.min(account.allowedMs + share * passedMs, usedMs + signals.savedMsMax + share * passedMs)
       const isOver = usedMs > account.allowedMs
@@ -131,11 +147,13 @@ function signalCaps(): CpuCaps {
     for (const pid of pids) {
       if (accounts.delete(pid)) send(pid, 'SIGCONT')
       const usedMs = processCpuMs(pid)
-      if (share !== undefined) accounts.set(pid, { share, allowedMs: usedMs, othersMs: usedMs - eventLoopCpuMs(pid), isStopped: false })
+      if (share !== undefined)
+        accounts.set(pid, { share, allowedMs: usedMs, othersMs: usedMs - eventLoopCpuMs(pid), isStopped: false })
     }
   }
   return {
-    method: 'SIGSTOP and SIGCONT', set,
+    method: 'SIGSTOP and SIGCONT',
+    set,
     close() {
       clearInterval(timer)
       set([...accounts.keys()], undefined)
@@ -145,7 +163,13 @@ function signalCaps(): CpuCaps {
 
 /** Cumulative ticks of all cores: those in which a core had nothing to run, and all. */
 export function machineTicks(): { readonly idle: number; readonly all: number } {
-  const [user = 0, nice = 0, system = 0, idle = 0, iowait = 0, irq = 0, softirq = 0, steal = 0] =
-    readFileSync('/proc/stat', 'latin1').split('\n', 1)[0]!.split(/\s+/).slice(1).map(Number)
+  const [user = 0, nice = 0, system = 0, idle = 0, iowait = 0, irq = 0, softirq = 0, steal = 0] = readFileSync(
+    '/proc/stat',
+    'latin1',
+  )
+    .split('\n', 1)[0]!
+    .split(/\s+/)
+    .slice(1)
+    .map(Number)
   return { idle: idle + iowait, all: user + nice + system + idle + iowait + irq + softirq + steal }
 }

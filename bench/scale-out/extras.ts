@@ -23,7 +23,11 @@ export async function idleCost({ storePids }: NodeCluster, signal: AbortSignal):
   await sleep(1_000 * idle.seconds, undefined, { signal })
   const cpuPercent = median(storePids.map((pid, at) => (processCpuMs(pid) - before[at]!) / idle.seconds / 10))
   const mibOf = (name: string): number =>
-    median(storePids.map(pid => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(textOf(`/proc/${pid}/smaps_rollup`))?.[1]) / 1_024))
+    median(
+      storePids.map(
+        pid => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(textOf(`/proc/${pid}/smaps_rollup`))?.[1]) / 1_024,
+      ),
+    )
   return { rssMib: mibOf('Rss'), pssMib: mibOf('Pss'), cpuPercent }
 }
 
@@ -49,11 +53,16 @@ interface RateWindow {
 
 /** The end of the first window that reached `higher`, unless a later one fell below `before`: that was a swing before the moves. */
 export function gainedAt(windows: readonly RateWindow[], before: number, higher: number): number | undefined {
-  return windows.slice(windows.findLastIndex(({ rate }) => rate < before) + 1).find(({ rate }) => rate >= higher)?.seconds
+  return windows.slice(windows.findLastIndex(({ rate }) => rate < before) + 1).find(({ rate }) => rate >= higher)
+    ?.seconds
 }
 
 /** Adds a node to a cluster that is under load. @param cap  limits the new stores like the others */
-export async function addNode(cluster: NodeCluster, cap: (pids: readonly number[]) => void, signal: AbortSignal): Promise<Growth> {
+export async function addNode(
+  cluster: NodeCluster,
+  cap: (pids: readonly number[]) => void,
+  signal: AbortSignal,
+): Promise<Growth> {
   const marks: { readonly done: number; readonly atMs: number }[] = []
   const mark = async (): Promise<void> => {
     await sleep(1_000, undefined, { signal })
@@ -61,13 +70,13 @@ export async function addNode(cluster: NodeCluster, cap: (pids: readonly number[
   }
   const rateOf = (seconds: number): number => {
     const [first, last] = [marks.at(-1 - seconds)!, marks.at(-1)!]
-    return 1_000 * (last.done - first.done) / (last.atMs - first.atMs)
+    return (1_000 * (last.done - first.done)) / (last.atMs - first.atMs)
   }
   while (marks.length <= growth.windowSeconds) await mark()
   const [before, storesBefore, startedMs] = [rateOf(growth.windowSeconds), cluster.stores.length, performance.now()]
   const pids = (await cluster.addNode()).map(store => store.pid)
   cap(pids)
-  const higher = before * (1 + cluster.stores.length / storesBefore) / 2
+  const higher = (before * (1 + cluster.stores.length / storesBefore)) / 2
   const rates: number[] = []
   const windows: RateWindow[] = []
   let passed = 0
@@ -80,7 +89,14 @@ export async function addNode(cluster: NodeCluster, cap: (pids: readonly number[
     seconds = gainedAt(windows, before, higher)
   }
   const lowest = Math.min(...windows.map(({ rate }) => rate))
-  return { stores: [storesBefore, cluster.stores.length], before, lowest, after: rateOf(growth.windowSeconds), seconds, rates }
+  return {
+    stores: [storesBefore, cluster.stores.length],
+    before,
+    lowest,
+    after: rateOf(growth.windowSeconds),
+    seconds,
+    rates,
+  }
 }
 
 export interface TsoCeiling {
@@ -96,14 +112,41 @@ const tso = { streams: 64, warmUpSeconds: 2, seconds: 3, responseBytesMin: 20 }
 /** Each stream has a connection of its own and one request for one timestamp in flight, like a client that has nothing to batch. */
 export async function tsoCeiling({ pdAddress, pdPid, admin }: NodeCluster, signal: AbortSignal): Promise<TsoCeiling> {
   const bytes = frame(message(bytesField(1, numberField(1, admin.connection.pd.clusterId)), numberField(2, 1)))
-  const template = { share: 1, answerMin: tso.responseBytesMin, bytes, digits: 0, keys: [], values: { bytes: 0, at: [] }, path: '/pdpb.PD/Tso' }
-  const run = (seconds: number): ReturnType<typeof runNative> => runNative({
-    program: 'etcd', address: pdAddress, connections: tso.streams, window: 1, seconds, rate: 0, keys: 1, records: 1, theta: 0, seed: 1,
-    isStreaming: true, templates: [template],
-  }, signal)
+  const template = {
+    share: 1,
+    answerMin: tso.responseBytesMin,
+    bytes,
+    digits: 0,
+    keys: [],
+    values: { bytes: 0, at: [] },
+    path: '/pdpb.PD/Tso',
+  }
+  const run = (seconds: number): ReturnType<typeof runNative> =>
+    runNative(
+      {
+        program: 'etcd',
+        address: pdAddress,
+        connections: tso.streams,
+        window: 1,
+        seconds,
+        rate: 0,
+        keys: 1,
+        records: 1,
+        theta: 0,
+        seed: 1,
+        isStreaming: true,
+        templates: [template],
+      },
+      signal,
+    )
   await run(tso.warmUpSeconds)
   const beforeMs = processCpuMs(pdPid)
   const { perSecond, p99, seconds, failed, firstError } = await run(tso.seconds)
   if (failed > 0) throw new BenchError(`${failed} timestamp requests failed: ${firstError ?? ''}`)
-  return { streams: tso.streams, requestsPerSecond: perSecond, p99Ms: p99, pdShare: (processCpuMs(pdPid) - beforeMs) / seconds / 1_000 }
+  return {
+    streams: tso.streams,
+    requestsPerSecond: perSecond,
+    p99Ms: p99,
+    pdShare: (processCpuMs(pdPid) - beforeMs) / seconds / 1_000,
+  }
 }

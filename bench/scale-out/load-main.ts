@@ -17,12 +17,18 @@ const fill = { batchKeys: 200, lanes: 4 }
 const makeValue = valueMaker(Number(valueBytes), 'scale-out', Number(seed))
 const clients = new Map<number, KarstClient>()
 const latenciesUs = build({ numberOfSignificantValueDigits: 2 })
-const counts: { done: number; failed: number; firstError: string | undefined } = { done: 0, failed: 0, firstError: undefined }
+const counts: { done: number; failed: number; firstError: string | undefined } = {
+  done: 0,
+  failed: 0,
+  firstError: undefined,
+}
 const load = { isRunning: false, lanes: [] as Promise<void>[] }
 let jobs = 0
 
 function clientOf(keyspace: number): KarstClient {
-  const client = clients.get(keyspace) ?? openConnection({ name: 'bench', log: noLog, pdAddresses: [pd], keyspace, tls: commandTls() }).client
+  const client =
+    clients.get(keyspace) ??
+    openConnection({ name: 'bench', log: noLog, pdAddresses: [pd], keyspace, tls: commandTls() }).client
   clients.set(keyspace, client)
   return client
 }
@@ -40,25 +46,34 @@ async function writeRecords({ row, keyspace, records }: LoadJob): Promise<void> 
 function start({ row, keyspace, records, inFlight }: LoadJob): void {
   const client = clientOf(keyspace)
   const target = clientTarget(client, makeValue)
-  const next = workloadOf(row).make({ records, seed: 1_000 * Number(seed) + jobs++, theta: 0, batchKeys: 1, scanRows: 1 })
+  const next = workloadOf(row).make({
+    records,
+    seed: 1_000 * Number(seed) + jobs++,
+    theta: 0,
+    batchKeys: 1,
+    scanRows: 1,
+  })
   // The client of gets takes as much CPU time as the stores, so it draws its keys beforehand and calls the library directly.
-  const keys = row === 'get' ? Array.from({ length: records }, () => Buffer.from((next() as { readonly key: string }).key)) : []
+  const keys =
+    row === 'get' ? Array.from({ length: records }, () => Buffer.from((next() as { readonly key: string }).key)) : []
   let drawn = 0
   load.isRunning = true
-  load.lanes.push(...Array.from({ length: inFlight - load.lanes.length }, async () => {
-    while (load.isRunning) {
-      const startedMs = performance.now()
-      try {
-        if (row !== 'get') await target.run(next())
-        else if (await client.raw.get(keys[drawn++ % records]!) === undefined) throw new Error('a key is missing')
-        counts.done++
-        latenciesUs.recordValue(Math.ceil(1_000 * (performance.now() - startedMs)))
-      } catch (error) {
-        counts.failed++
-        counts.firstError ??= `${String(error)} (${process.uptime().toFixed(0)} s after the cluster's start)`
+  load.lanes.push(
+    ...Array.from({ length: inFlight - load.lanes.length }, async () => {
+      while (load.isRunning) {
+        const startedMs = performance.now()
+        try {
+          if (row !== 'get') await target.run(next())
+          else if ((await client.raw.get(keys[drawn++ % records]!)) === undefined) throw new Error('a key is missing')
+          counts.done++
+          latenciesUs.recordValue(Math.ceil(1_000 * (performance.now() - startedMs)))
+        } catch (error) {
+          counts.failed++
+          counts.firstError ??= `${String(error)} (${process.uptime().toFixed(0)} s after the cluster's start)`
+        }
       }
-    }
-  }))
+    }),
+  )
 }
 
 async function obey(command: LoadCommand): Promise<LoadCounts> {
@@ -74,7 +89,12 @@ async function obey(command: LoadCommand): Promise<LoadCounts> {
 }
 
 process.on('SIGINT', () => {}) // The benchmark stops this process; Ctrl-C reaches the whole group.
-process.on('disconnect', () => { process.exit(0) })
+process.on('disconnect', () => {
+  process.exit(0)
+})
 process.on('message', (command: LoadCommand) => {
-  obey(command).then(now => process.send?.(now), (error: unknown) => process.send?.(String(error)))
+  obey(command).then(
+    now => process.send?.(now),
+    (error: unknown) => process.send?.(String(error)),
+  )
 })

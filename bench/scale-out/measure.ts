@@ -33,7 +33,9 @@ export interface StartedOperator {
 }
 
 const counters = {
-  requests: 'transport_requests_total', raftMessages: 'raft_messages_sent_total', raftFrames: 'transport_raft_frames_sent_total',
+  requests: 'transport_requests_total',
+  raftMessages: 'raft_messages_sent_total',
+  raftFrames: 'transport_raft_frames_sent_total',
   syncs: 'raft_log_syncs_total',
 } as const
 type Counter = keyof typeof counters
@@ -42,8 +44,13 @@ const sumOf = (values: readonly number[]): number => values.reduce((sum, value) 
 /** Includes threads that have exited. */
 const cpuMs = (pid: number): number => 1_000 * cpuSeconds(pid)
 
-async function readCounters({ stores, clients }: NodeCluster): Promise<{ readonly done: number; readonly of: (name: Counter) => number }> {
-  const pages = await Promise.all(stores.map(async store => await (await fetch(`http://${store.statusAddress}/metrics`)).text()))
+async function readCounters({
+  stores,
+  clients,
+}: NodeCluster): Promise<{ readonly done: number; readonly of: (name: Counter) => number }> {
+  const pages = await Promise.all(
+    stores.map(async store => await (await fetch(`http://${store.statusAddress}/metrics`)).text()),
+  )
   const of = (name: Counter): number => sumOf(pages.map(page => metric(page, `karst_${counters[name]}`, '') ?? NaN))
   return { done: (await clients.count()).done, of }
 }
@@ -53,12 +60,20 @@ const afterMetricsSeconds = 8
 
 /** Measures consecutive windows. The stores' counters are read before the first and after the last, so all windows share their means. */
 export async function measure(
-  cluster: NodeCluster, { rounds, seconds }: Pick<BenchOptions, 'rounds' | 'seconds'>, cap: number | undefined, signal: AbortSignal,
+  cluster: NodeCluster,
+  { rounds, seconds }: Pick<BenchOptions, 'rounds' | 'seconds'>,
+  cap: number | undefined,
+  signal: AbortSignal,
 ): Promise<Window[]> {
   const { clients, storePids, pdPid } = cluster
   const read = async () => ({
-    ...await clients.count(), atMs: performance.now(), ticks: machineTicks(), storesMs: storePids.map(cpuMs),
-    loopsMs: storePids.map(eventLoopCpuMs), pdMs: cpuMs(pdPid), clientsMs: sumOf(clients.pids.map(cpuMs)),
+    ...(await clients.count()),
+    atMs: performance.now(),
+    ticks: machineTicks(),
+    storesMs: storePids.map(cpuMs),
+    loopsMs: storePids.map(eventLoopCpuMs),
+    pdMs: cpuMs(pdPid),
+    clientsMs: sumOf(clients.pids.map(cpuMs)),
   })
   const first = await readCounters(cluster)
   const readings: Awaited<ReturnType<typeof read>>[] = []
@@ -71,15 +86,21 @@ export async function measure(
   return readings.slice(1).map((after, round) => {
     const before = readings[round]!
     const [done, ms] = [after.done - before.done, after.atMs - before.atMs]
-    if (done === 0) throw new BenchError(`no operation completed in ${seconds} s: ${after.firstError ?? 'none failed either'}`)
+    if (done === 0)
+      throw new BenchError(`no operation completed in ${seconds} s: ${after.firstError ?? 'none failed either'}`)
     const usedMs = (of: 'storesMs' | 'loopsMs'): number[] => after[of].map((total, at) => total - before[of][at]!)
     return {
-      perSecond: 1_000 * done / ms, p99Ms: after.p99Ms,
+      perSecond: (1_000 * done) / ms,
+      p99Ms: after.p99Ms,
       storeShares: usedMs(cap === undefined ? 'loopsMs' : 'storesMs').map(used => used / ms / (cap ?? 1)),
       idleShare: (after.ticks.idle - before.ticks.idle) / (after.ticks.all - before.ticks.all),
-      storeCpuUs: 1_000 * sumOf(usedMs('storesMs')) / done, pdCpuUs: 1_000 * (after.pdMs - before.pdMs) / done,
-      clientCpuUs: 1_000 * (after.clientsMs - before.clientsMs) / done,
-      requests: each('requests'), raftMessages: each('raftMessages'), raftFrames: each('raftFrames'), syncs: each('syncs'),
+      storeCpuUs: (1_000 * sumOf(usedMs('storesMs'))) / done,
+      pdCpuUs: (1_000 * (after.pdMs - before.pdMs)) / done,
+      clientCpuUs: (1_000 * (after.clientsMs - before.clientsMs)) / done,
+      requests: each('requests'),
+      raftMessages: each('raftMessages'),
+      raftFrames: each('raftFrames'),
+      syncs: each('syncs'),
     }
   })
 }
@@ -89,9 +110,13 @@ const placementSecondsMax = 90
 const reportSeconds = 6
 
 /** The regions under load, and the requests per second that each store leads. */
-export async function placementOf(cluster: NodeCluster): Promise<{ readonly regions: number; readonly requests: readonly number[] }> {
+export async function placementOf(
+  cluster: NodeCluster,
+): Promise<{ readonly regions: number; readonly requests: readonly number[] }> {
   const hot = await cluster.admin.connection.pd.getHotRegions()
-  const requests = cluster.stores.map(({ storeId }) => sumOf(hot.filter(one => one.storeId === storeId).map(one => one.reads + one.writes)))
+  const requests = cluster.stores.map(({ storeId }) =>
+    sumOf(hot.filter(one => one.storeId === storeId).map(one => one.reads + one.writes)),
+  )
   return { regions: hot.length, requests }
 }
 
@@ -101,7 +126,8 @@ export async function placementOf(cluster: NodeCluster): Promise<{ readonly regi
  * @returns the seconds that this took; undefined if it did not happen
  */
 export async function spreadLoad(cluster: NodeCluster, job: LoadJob, signal: AbortSignal): Promise<number | undefined> {
-  const loadFor = (stores: number): Promise<void> => cluster.clients.start({ ...job, inFlight: job.inFlight * stores / cluster.stores.length })
+  const loadFor = (stores: number): Promise<void> =>
+    cluster.clients.start({ ...job, inFlight: (job.inFlight * stores) / cluster.stores.length })
   const startedMs = performance.now()
   await loadFor(1)
   await sleep(1_000 * (reportSeconds - 1), undefined, { signal })
@@ -119,14 +145,21 @@ export async function spreadLoad(cluster: NodeCluster, job: LoadJob, signal: Abo
 export async function operatorsSince({ admin }: NodeCluster, sinceMs: number): Promise<readonly StartedOperator[]> {
   const records = await admin.connection.pd.getOperators([])
   const passedMs = performance.now() - sinceMs
-  return records.map(({ name, by, startedMsAgo }) => ({ name, by, seconds: Math.round((passedMs - startedMsAgo) / 1_000) }))
-    .filter(({ seconds }) => seconds >= 0).sort((left, right) => left.seconds - right.seconds)
+  return records
+    .map(({ name, by, startedMsAgo }) => ({ name, by, seconds: Math.round((passedMs - startedMsAgo) / 1_000) }))
+    .filter(({ seconds }) => seconds >= 0)
+    .sort((left, right) => left.seconds - right.seconds)
 }
 
 /** Waits until PD has had no operator for `restSeconds`, or for `secondsMax` in all. */
-export async function awaitRest(cluster: NodeCluster, restSeconds: number, secondsMax: number, signal: AbortSignal): Promise<void> {
+export async function awaitRest(
+  cluster: NodeCluster,
+  restSeconds: number,
+  secondsMax: number,
+  signal: AbortSignal,
+): Promise<void> {
   for (let [seconds, rested] = [0, 0]; rested < restSeconds && seconds < secondsMax; seconds++) {
     await sleep(1_000, undefined, { signal })
-    rested = await cluster.admin.runningOperators() > 0 ? 0 : rested + 1
+    rested = (await cluster.admin.runningOperators()) > 0 ? 0 : rested + 1
   }
 }

@@ -38,7 +38,9 @@ export class NodeCluster {
   readonly #pd: ProcessCluster
   readonly #nodes: ChildProcess[] = []
   readonly #data: { remove(): void }
-  readonly #kill = (): void => { for (const node of this.#nodes) node.kill('SIGKILL') }
+  readonly #kill = (): void => {
+    for (const node of this.#nodes) node.kill('SIGKILL')
+  }
   #admin: KarstCluster | undefined
 
   private constructor(plan: NodePlan, pd: ProcessCluster) {
@@ -53,8 +55,15 @@ export class NodeCluster {
     const cluster = new NodeCluster(plan, await ProcessCluster.start({ folder: plan.folder, stores: 0 }))
     try {
       await Promise.all(Array.from({ length: firstNodes }, () => cluster.addNode()))
-      cluster.#admin = await KarstCluster.open({ pd: [cluster.pdAddress], folder: plan.folder, keyspace: plan.keyspace })
-      await until('the first region has three replicas', async () => (await cluster.admin.route('', '')).voters.length === firstNodes)
+      cluster.#admin = await KarstCluster.open({
+        pd: [cluster.pdAddress],
+        folder: plan.folder,
+        keyspace: plan.keyspace,
+      })
+      await until(
+        'the first region has three replicas',
+        async () => (await cluster.admin.route('', '')).voters.length === firstNodes,
+      )
     } catch (error) {
       await cluster.stop()
       throw error
@@ -62,25 +71,55 @@ export class NodeCluster {
     return cluster
   }
 
-  get admin(): KarstCluster { return this.#admin! }
-  get pdAddress(): string { return this.#pd.pd.address }
-  get pdPid(): number { return this.#pd.pd.child!.pid! }
-  get storePids(): readonly number[] { return this.stores.map(store => store.pid) }
+  get admin(): KarstCluster {
+    return this.#admin!
+  }
+  get pdAddress(): string {
+    return this.#pd.pd.address
+  }
+  get pdPid(): number {
+    return this.#pd.pd.child!.pid!
+  }
+  get storePids(): readonly number[] {
+    return this.stores.map(store => store.pid)
+  }
 
   /** @returns its stores, once they serve */
   async addNode(): Promise<readonly StoreProcess[]> {
     const { folder, storesPerNode, settings } = this.#plan
     const dataDir = join(folder, `node-${this.#nodes.length}`)
     const log = openSync(`${dataDir}.log`, 'a')
-    const node = spawn(process.execPath, [programPath, 'node', '--pd', this.pdAddress, '--data-dir', dataDir, '--addr', '127.0.0.1:0',
-      '--stores', String(storesPerNode), '--json', '--stop-with-stdin', ...[capacity, ...settings].flatMap(setting => ['--set', setting])],
-    { stdio: ['pipe', 'pipe', log], env: { ...process.env, HOME: folder } })
+    const node = spawn(
+      process.execPath,
+      [
+        programPath,
+        'node',
+        '--pd',
+        this.pdAddress,
+        '--data-dir',
+        dataDir,
+        '--addr',
+        '127.0.0.1:0',
+        '--stores',
+        String(storesPerNode),
+        '--json',
+        '--stop-with-stdin',
+        ...[capacity, ...settings].flatMap(setting => ['--set', setting]),
+      ],
+      { stdio: ['pipe', 'pipe', log], env: { ...process.env, HOME: folder } },
+    )
     closeSync(log)
     this.#nodes.push(node)
     const line = await new Promise<string>((resolve, reject) => {
-      createInterface(node.stdout!).once('line', resolve).once('close', () => {
-        reject(new BenchError(`a node did not start; the end of its log:\n${readFileSync(`${dataDir}.log`, 'utf8').slice(-2_000)}`))
-      })
+      createInterface(node.stdout!)
+        .once('line', resolve)
+        .once('close', () => {
+          reject(
+            new BenchError(
+              `a node did not start; the end of its log:\n${readFileSync(`${dataDir}.log`, 'utf8').slice(-2_000)}`,
+            ),
+          )
+        })
     })
     const { stores } = JSON.parse(line) as { readonly stores: readonly StoreProcess[] }
     this.stores.push(...stores)

@@ -39,7 +39,7 @@ export interface Results {
  * rate for each store of the large cluster means that something disturbed the small one.
  */
 const validity = { busiestMin: 0.9, idleMin: 0.1, perStoreMax: 1.1 }
-const ratioMaxOf = ([small, large]: RowResult['sizes']): number => validity.perStoreMax * large.stores / small.stores
+const ratioMaxOf = ([small, large]: RowResult['sizes']): number => (validity.perStoreMax * large.stores) / small.stores
 const idleMax = { mib: 80, cpuPercent: 0.3 }
 const timestampsPerTxn = 2
 
@@ -61,23 +61,66 @@ export interface Verdict {
 
 export function verdictOf({ row: { name, required }, sizes: [small, large] }: RowResult): Verdict {
   const ratio = median(large.windows.map((window, round) => window.perSecond / small.windows[round]!.perSecond))
-  const isValid = busiestOf(small) >= validity.busiestMin && Math.min(idleOf(small), idleOf(large)) >= validity.idleMin
-    && ratio <= ratioMaxOf([small, large])
+  const isValid =
+    busiestOf(small) >= validity.busiestMin &&
+    Math.min(idleOf(small), idleOf(large)) >= validity.idleMin &&
+    ratio <= ratioMaxOf([small, large])
   return { name, ratio, required, isValid, isMet: isValid && ratio >= required }
 }
 
 export function sectionOf(results: Results): Section {
-  const heads = ['workload', 'stores', 'regions', 'spread s', 'ops/s', 'ratio', 'p99 ms', 'busiest', 'mean', 'idle', 'store µs', 'PD µs',
-    'client µs', 'requests', 'messages', 'frames', 'syncs']
-  const rows = results.rows.flatMap(result => result.sizes.map((size, at) => {
-    const of = (field: Exclude<keyof Window, 'storeShares'>, digits: number): string => middleOf(size, window => window[field]).toFixed(digits)
-    const mean = middleOf(size, window => window.storeShares.reduce((sum, share) => sum + share, 0) / size.stores)
-    return [at === 0 ? result.row.about : '', String(size.stores), String(size.placement.regions),
-      size.spreadSeconds?.toFixed(0) ?? 'never', whole(rateOf(size)), at === 0 ? '' : verdictOf(result).ratio.toFixed(2),
-      of('p99Ms', 0), percent(busiestOf(size)), percent(mean), percent(idleOf(size)), of('storeCpuUs', 1), of('pdCpuUs', 1),
-      of('clientCpuUs', 1), of('requests', 2), of('raftMessages', 2), of('raftFrames', 3), of('syncs', 3)]
-  }))
-  return { heads, rows, left: new Set(['workload']), notes: notesOf(results), figures: { ...results, verdicts: results.rows.map(verdictOf) } }
+  const heads = [
+    'workload',
+    'stores',
+    'regions',
+    'spread s',
+    'ops/s',
+    'ratio',
+    'p99 ms',
+    'busiest',
+    'mean',
+    'idle',
+    'store µs',
+    'PD µs',
+    'client µs',
+    'requests',
+    'messages',
+    'frames',
+    'syncs',
+  ]
+  const rows = results.rows.flatMap(result =>
+    result.sizes.map((size, at) => {
+      const of = (field: Exclude<keyof Window, 'storeShares'>, digits: number): string =>
+        middleOf(size, window => window[field]).toFixed(digits)
+      const mean = middleOf(size, window => window.storeShares.reduce((sum, share) => sum + share, 0) / size.stores)
+      return [
+        at === 0 ? result.row.about : '',
+        String(size.stores),
+        String(size.placement.regions),
+        size.spreadSeconds?.toFixed(0) ?? 'never',
+        whole(rateOf(size)),
+        at === 0 ? '' : verdictOf(result).ratio.toFixed(2),
+        of('p99Ms', 0),
+        percent(busiestOf(size)),
+        percent(mean),
+        percent(idleOf(size)),
+        of('storeCpuUs', 1),
+        of('pdCpuUs', 1),
+        of('clientCpuUs', 1),
+        of('requests', 2),
+        of('raftMessages', 2),
+        of('raftFrames', 3),
+        of('syncs', 3),
+      ]
+    }),
+  )
+  return {
+    heads,
+    rows,
+    left: new Set(['workload']),
+    notes: notesOf(results),
+    figures: { ...results, verdicts: results.rows.map(verdictOf) },
+  }
 }
 
 function notesOf(results: Results): readonly string[] {
@@ -85,40 +128,62 @@ function notesOf(results: Results): readonly string[] {
   const unit = cap === undefined ? 'of a core on its event loop' : 'of its cap'
   const notes = rows.map(result => {
     const [{ ratio, required, isValid, isMet }, [small, large]] = [verdictOf(result), result.sizes]
-    return `${result.row.about}: ${ratio.toFixed(2)} times (required: ${required.toFixed(1)}; plausible: up to `
-      + `${ratioMaxOf(result.sizes).toFixed(1)}): ${isValid ? isMet ? 'met' : 'MISSED' : 'INVALID'}. `
-      + `The small cluster's busiest store used ${percent(busiestOf(small))} ${unit} (at least ${percent(validity.busiestMin)}), and the `
-      + `machine was ${percent(Math.min(idleOf(small), idleOf(large)))} idle (at least ${percent(validity.idleMin)}).`
+    return (
+      `${result.row.about}: ${ratio.toFixed(2)} times (required: ${required.toFixed(1)}; plausible: up to ` +
+      `${ratioMaxOf(result.sizes).toFixed(1)}): ${isValid ? (isMet ? 'met' : 'MISSED') : 'INVALID'}. ` +
+      `The small cluster's busiest store used ${percent(busiestOf(small))} ${unit} (at least ${percent(validity.busiestMin)}), and the ` +
+      `machine was ${percent(Math.min(idleOf(small), idleOf(large)))} idle (at least ${percent(validity.idleMin)}).`
+    )
   })
   for (const { row, sizes } of rows) {
     for (const { stores, operators } of sizes.filter(size => size.operators.length > 0)) {
-      notes.push(`${row.about}, ${stores} stores: operators that PD started during the measurement: ${operators.length}.`)
+      notes.push(
+        `${row.about}, ${stores} stores: operators that PD started during the measurement: ${operators.length}.`,
+      )
     }
   }
-  if (rows.length > 0) notes.push('The columns from "store µs" on are per operation. Messages and frames are Raft\'s, and syncs the Raft log\'s.')
+  if (rows.length > 0)
+    notes.push(
+      'The columns from "store µs" on are per operation. Messages and frames are Raft\'s, and syncs the Raft log\'s.',
+    )
   if (rows.length > 0 || growth !== undefined) {
-    notes.push(cap === undefined ? 'The stores ran without caps.' : `Each store had ${cap.share} of a core for all its threads (${cap.method})${
-      growth === undefined ? '' : `, and ${Number((growthCapFactor * cap.share).toFixed(3))} for add-node`}.`)
-    notes.push(failed === 0 ? 'No operation failed.' : `${failed} operations FAILED, the first with: ${firstError ?? ''}`)
+    notes.push(
+      cap === undefined
+        ? 'The stores ran without caps.'
+        : `Each store had ${cap.share} of a core for all its threads (${cap.method})${
+            growth === undefined ? '' : `, and ${Number((growthCapFactor * cap.share).toFixed(3))} for add-node`
+          }.`,
+    )
+    notes.push(
+      failed === 0 ? 'No operation failed.' : `${failed} operations FAILED, the first with: ${firstError ?? ''}`,
+    )
   }
   if (growth !== undefined) {
-    const time = growth.seconds === undefined ? 'NOT reached' : `reached ${growth.seconds.toFixed(0)} s after the node's start`
-    notes.push(`Adding a node, from ${growth.stores.join(' to ')} stores: ${whole(growth.before)} puts/s before, ${whole(growth.lowest)} at `
-      + `the lowest and ${whole(growth.after)} at the end. Half of the possible gain was ${time}.`)
+    const time =
+      growth.seconds === undefined ? 'NOT reached' : `reached ${growth.seconds.toFixed(0)} s after the node's start`
+    notes.push(
+      `Adding a node, from ${growth.stores.join(' to ')} stores: ${whole(growth.before)} puts/s before, ${whole(growth.lowest)} at ` +
+        `the lowest and ${whole(growth.after)} at the end. Half of the possible gain was ${time}.`,
+    )
   }
   if (idle !== undefined) {
-    notes.push(`An idle store: ${idle.pssMib.toFixed(0)} MiB PSS, ${idle.rssMib.toFixed(0)} MiB RSS, and ${idle.cpuPercent.toFixed(2)}% of a `
-      + `core (target: under ${idleMax.mib} MiB PSS and ${idleMax.cpuPercent}%).`)
+    notes.push(
+      `An idle store: ${idle.pssMib.toFixed(0)} MiB PSS, ${idle.rssMib.toFixed(0)} MiB RSS, and ${idle.cpuPercent.toFixed(2)}% of a ` +
+        `core (target: under ${idleMax.mib} MiB PSS and ${idleMax.cpuPercent}%).`,
+    )
   }
   return tso === undefined ? notes : [...notes, tsoNote(tso, results)]
 }
 
 function tsoNote({ streams, requestsPerSecond, p99Ms, pdShare }: TsoCeiling, { rows, cap }: Results): string {
-  const ceiling = `PD served ${whole(requestsPerSecond)} timestamp requests/s on ${streams} gRPC streams, with ${percent(pdShare)} of a core `
-    + `and a p99 of ${p99Ms.toFixed(1)} ms.`
+  const ceiling =
+    `PD served ${whole(requestsPerSecond)} timestamp requests/s on ${streams} gRPC streams, with ${percent(pdShare)} of a core ` +
+    `and a p99 of ${p99Ms.toFixed(1)} ms.`
   const large = rows.find(({ row }) => row.name === 'txn')?.sizes[1]
   if (large === undefined) return ceiling
   const perStore = rateOf(large) / large.stores / (cap?.share ?? 1)
-  return `${ceiling} A store with a whole core runs ${whole(perStore)} transactions/s, with ${timestampsPerTxn} timestamps each. If clients `
-    + `batch none, PD limits a cluster of ${whole(requestsPerSecond / timestampsPerTxn / perStore)} stores; batches of n multiply that by n.`
+  return (
+    `${ceiling} A store with a whole core runs ${whole(perStore)} transactions/s, with ${timestampsPerTxn} timestamps each. If clients ` +
+    `batch none, PD limits a cluster of ${whole(requestsPerSecond / timestampsPerTxn / perStore)} stores; batches of n multiply that by n.`
+  )
 }

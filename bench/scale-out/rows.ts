@@ -28,7 +28,7 @@ export const scaleOutParts: readonly { readonly name: string; readonly about: st
   ...rows,
   { name: 'add-node', about: 'add a fourth node to the small cluster under puts' },
   { name: 'idle', about: 'memory and CPU time of an idle store' },
-  { name: 'tso', about: 'PD\'s greatest rate of timestamp requests through gRPC' },
+  { name: 'tso', about: "PD's greatest rate of timestamp requests through gRPC" },
 ]
 
-export const workloadOf = (name: RowName): Workload => name === 'txn' ? uniformTxn(2) : findWorkload(name)!
+export const workloadOf = (name: RowName): Workload => (name === 'txn' ? uniformTxn(2) : findWorkload(name)!)

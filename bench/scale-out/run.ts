@@ -37,9 +37,15 @@ export const patientElections = 'raftstore.raft-election-timeout-ticks=50'
 export type ScaleOutOptions = BenchOptions & { readonly capWith?: 'cgroup' | 'signals' | 'none' }
 
 /** @param parts  names from `scaleOutParts` */
-export async function runScaleOut(parts: readonly string[], options: ScaleOutOptions, context: RunContext): Promise<void> {
+export async function runScaleOut(
+  parts: readonly string[],
+  options: ScaleOutOptions,
+  context: RunContext,
+): Promise<void> {
   const facts = describe(machineFacts(resolve(options.dir)))
-  const given = (['seconds', 'rounds', 'records'] as const).filter(name => context.isGiven(name)).map(name => [name, options[name]] as const)
+  const given = (['seconds', 'rounds', 'records'] as const)
+    .filter(name => context.isGiven(name))
+    .map(name => [name, options[name]] as const)
   const run = new ScaleOut({ ...options, ...defaults, ...Object.fromEntries(given) }, context)
   const { results } = run
   try {
@@ -71,7 +77,8 @@ class ScaleOut {
     this.#options = options
     this.#context = context
     const share = shareOf(options)
-    const caps = this.#caps = share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share, options.capWith)
+    const caps = (this.#caps =
+      share === undefined || options.capWith === 'none' ? undefined : openCpuCaps(share, options.capWith))
     this.results = { cap: caps && { share: share!, method: caps.method }, rows: [], failed: 0 }
   }
 
@@ -93,7 +100,8 @@ class ScaleOut {
     const failedBefore = this.results.failed
     this.results.failed = counts.reduce((sum, { failed }) => sum + failed, 0)
     this.results.firstError = counts.find(({ failed }) => failed > 0)?.firstError
-    if (this.results.failed > failedBefore) process.stderr.write(`${this.results.failed - failedBefore} operations failed\n`)
+    if (this.results.failed > failedBefore)
+      process.stderr.write(`${this.results.failed - failedBefore} operations failed\n`)
   }
 
   async close(): Promise<void> {
@@ -109,16 +117,26 @@ class ScaleOut {
     return work()
   }
 
-  #cap(pids: readonly number[], factor = 1): void { this.#caps?.set(pids, factor * this.results.cap!.share) }
-  #pin(pids: readonly number[], first = 0): void { if (this.#caps !== undefined) pinToCores(pids, first) }
-  #sleep(seconds: number): Promise<void> { return sleep(1_000 * seconds, undefined, { signal: this.#context.signal }) }
+  #cap(pids: readonly number[], factor = 1): void {
+    this.#caps?.set(pids, factor * this.results.cap!.share)
+  }
+  #pin(pids: readonly number[], first = 0): void {
+    if (this.#caps !== undefined) pinToCores(pids, first)
+  }
+  #sleep(seconds: number): Promise<void> {
+    return sleep(1_000 * seconds, undefined, { signal: this.#context.signal })
+  }
 
   #start(stores: number): Promise<NodeCluster> {
     const { dir, set = [], keyspace, seed, valueBytes } = this.#options
     return this.#step(`starting ${3 * stores} stores`, async () => {
       const cluster = await NodeCluster.start({
-        folder: join(resolve(dir), `karst-${process.pid}-${stores}`), storesPerNode: stores, keyspace, seed, valueBytes,
-        settings: [...this.#caps === undefined ? [] : [patientElections], ...set],
+        folder: join(resolve(dir), `karst-${process.pid}-${stores}`),
+        storesPerNode: stores,
+        keyspace,
+        seed,
+        valueBytes,
+        settings: [...(this.#caps === undefined ? [] : [patientElections]), ...set],
         clients: Math.ceil(3 * stores * (this.results.cap?.share ?? 1)),
       })
       this.#clusters.push(cluster)
@@ -142,8 +160,12 @@ class ScaleOut {
     if (!hasRecords) await cluster.clients.fill(job)
     this.#cap(cluster.storePids, hasRecords ? 1 : coldCapFactor)
     // With the larger caps the machine can be the limit, so that no store is busy enough for PD to continue.
-    const timer = setTimeout(() => { this.#cap(cluster.storePids) }, 1_000 * coldSecondsMax)
-    const seconds = await spreadLoad(cluster, job, signal).finally(() => { clearTimeout(timer) })
+    const timer = setTimeout(() => {
+      this.#cap(cluster.storePids)
+    }, 1_000 * coldSecondsMax)
+    const seconds = await spreadLoad(cluster, job, signal).finally(() => {
+      clearTimeout(timer)
+    })
     if (!hasRecords) await awaitRest(cluster, 2, firstMovesSecondsMax, signal)
     this.#cap(cluster.storePids)
     return seconds
@@ -157,7 +179,7 @@ class ScaleOut {
     await this.#schedule(cluster, 'pause')
     this.#caps?.set(cluster.storePids, undefined)
     const seconds = this.#context.isGiven('warmUp') ? this.#options.warmUp : row.warmUpSeconds
-    await this.#sleep(seconds * cluster.stores.length / (3 * storesPerNode.large))
+    await this.#sleep((seconds * cluster.stores.length) / (3 * storesPerNode.large))
     this.#cap(cluster.storePids)
     if (this.#caps !== undefined) await this.#sleep(staleReportSeconds)
     await this.#schedule(cluster, 'resume')
@@ -173,19 +195,28 @@ class ScaleOut {
    */
   async #compare(row: Row, small: NodeCluster, large: NodeCluster): Promise<readonly [SizeResult, SizeResult]> {
     const { signal } = this.#context
-    const both = <T>(work: (cluster: NodeCluster) => Promise<T>): Promise<[T, T]> => Promise.all([work(small), work(large)])
+    const both = <T>(work: (cluster: NodeCluster) => Promise<T>): Promise<[T, T]> =>
+      Promise.all([work(small), work(large)])
     const spread = await this.#step(`${row.about}: PD spreads the load`, () => both(one => this.#spread(one, row)))
     await this.#step(`${row.about}: warming up`, () => this.#warmUp(large, row).then(() => this.#warmUp(small, row)))
     await this.#step(`${row.about}: PD settles`, async () => {
-      if (this.#caps !== undefined) await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : cappedWarmUpSeconds)
+      if (this.#caps !== undefined)
+        await this.#sleep(this.#context.isGiven('warmUp') ? this.#options.warmUp : cappedWarmUpSeconds)
       await both(cluster => awaitRest(cluster, rest.seconds, rest.secondsMax, signal))
     })
     const startedMs = performance.now()
-    const sizes = await this.#step(`${row.about}: measuring`, () => both(async (cluster): Promise<SizeResult> => ({
-      stores: cluster.stores.length, inFlight: this.#job(cluster, row).inFlight, spreadSeconds: spread[cluster === small ? 0 : 1],
-      placement: await placementOf(cluster), windows: await measure(cluster, this.#options, this.results.cap?.share, signal),
-      operators: await operatorsSince(cluster, startedMs),
-    })))
+    const sizes = await this.#step(`${row.about}: measuring`, () =>
+      both(
+        async (cluster): Promise<SizeResult> => ({
+          stores: cluster.stores.length,
+          inFlight: this.#job(cluster, row).inFlight,
+          spreadSeconds: spread[cluster === small ? 0 : 1],
+          placement: await placementOf(cluster),
+          windows: await measure(cluster, this.#options, this.results.cap?.share, signal),
+          operators: await operatorsSince(cluster, startedMs),
+        }),
+      ),
+    )
     await this.#stopLoads()
     return sizes
   }
@@ -203,10 +234,16 @@ class ScaleOut {
       this.#cap(cluster.storePids, growthCapFactor)
       await awaitRest(cluster, rest.seconds, rest.secondsMax, signal)
     })
-    this.results.growth = await this.#step('adding a node', () => addNode(cluster, pids => {
-      this.#pin(pids, cluster.stores.length - pids.length)
-      this.#cap(pids, growthCapFactor)
-    }, signal))
+    this.results.growth = await this.#step('adding a node', () =>
+      addNode(
+        cluster,
+        pids => {
+          this.#pin(pids, cluster.stores.length - pids.length)
+          this.#cap(pids, growthCapFactor)
+        },
+        signal,
+      ),
+    )
     await this.#stopLoads()
   }
 }

@@ -24,8 +24,12 @@ const phaseKinds = [
   { name: 'cold gets under 50 MB/s of writes', getsPerSecond: 0, isWritten: true },
 ] as const
 const counters = [
-  'engine_loop_calls_total', 'engine_loop_calls_over_1ms_total', 'engine_loop_calls_over_4ms_total', 'engine_loop_calls_over_33ms_total',
-  'store_cold_reads_total', 'raft_elections_total',
+  'engine_loop_calls_total',
+  'engine_loop_calls_over_1ms_total',
+  'engine_loop_calls_over_4ms_total',
+  'engine_loop_calls_over_33ms_total',
+  'store_cold_reads_total',
+  'raft_elections_total',
 ] as const
 
 type Counts = Readonly<Record<(typeof counters)[number], number>>
@@ -47,7 +51,17 @@ export async function runCold(options: BenchOptions, context: RunContext): Promi
   const records = context.isGiven('records') ? options.records : Math.ceil(dataBytesDefault / valueBytes)
   const seconds = context.isGiven('seconds') ? options.seconds : secondsDefault
   const { theta, seed, batchKeys, scanRows, keyspace } = options
-  const settings = { records, theta, seed, batchKeys, scanRows, valueBytes, seconds, stamp: stampOf(1), signal: context.signal }
+  const settings = {
+    records,
+    theta,
+    seed,
+    batchKeys,
+    scanRows,
+    valueBytes,
+    seconds,
+    stamp: stampOf(1),
+    signal: context.signal,
+  }
   const data = join(folder, `karst-${process.pid}`)
   const system = await KarstSystem.start({ pd: [], folder: data, keyspace, flags: smallCache })
   try {
@@ -55,7 +69,7 @@ export async function runCold(options: BenchOptions, context: RunContext): Promi
     await system.preload(settings, done => {
       if (done - reported < records / 10 && done !== records) return
       reported = done
-      context.print(`written: ${(done * valueBytes / 2 ** 30).toFixed(1)} GiB`)
+      context.print(`written: ${((done * valueBytes) / 2 ** 30).toFixed(1)} GiB`)
     })
     const [writer, reader] = system.drivers
     const [get, put] = [findWorkload('get'), findWorkload('put')]
@@ -68,7 +82,10 @@ export async function runCold(options: BenchOptions, context: RunContext): Promi
       const before = await countsOf(system)
       const load = reader.run({ work: get, inFlight: getsInFlight, rate: getsPerSecond }, settings)
       const writes = isWritten
-        ? writer.run({ work: put, inFlight: 1024, rate: writesPerSecond / valueBytes }, { ...settings, records: Math.min(records, writtenRecordsMax) })
+        ? writer.run(
+            { work: put, inFlight: 1024, rate: writesPerSecond / valueBytes },
+            { ...settings, records: Math.min(records, writtenRecordsMax) },
+          )
         : undefined
       const [gets] = await Promise.all([load, writes])
       const after = await countsOf(system)
@@ -82,7 +99,9 @@ export async function runCold(options: BenchOptions, context: RunContext): Promi
 
 /** The kernel forgets what it has cached of each file; no rights are needed for files of one's own. */
 function dropPageCache(folder: string): number {
-  const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter(entry => entry.isFile() && entry.name.endsWith('.sst'))
+  const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter(
+    entry => entry.isFile() && entry.name.endsWith('.sst'),
+  )
   for (const file of files) {
     const path = join(file.parentPath, file.name)
     spawnSync('dd', [`of=${path}`, 'oflag=nocache', 'conv=notrunc,fdatasync', 'count=0'], { stdio: 'ignore' })
@@ -92,30 +111,67 @@ function dropPageCache(folder: string): number {
 
 async function countsOf(system: KarstSystem): Promise<Counts[]> {
   const nodes = system.cluster.processes?.stores ?? []
-  return Promise.all(nodes.map(async node => {
-    const asked = fetch(`http://${node.statusAddress}/metrics`, { headers: { connection: 'close' }, signal: AbortSignal.timeout(20_000) })
-    const text = await asked.then(answer => answer.text(), error => {
-      const dead = system.cluster.processes?.dead[0]
-      throw new BenchError(dead === undefined ? `store ${node.index} returned no metrics: ${String(error)}`
-        : `${dead.kind} ${dead.index} exited; last lines of its log:\n${system.cluster.processes?.tail(dead) ?? ''}`)
-    })
-    return Object.fromEntries(counters.map(name => [name, metric(text, `karst_${name}`, '') ?? NaN])) as unknown as Counts
-  }))
+  return Promise.all(
+    nodes.map(async node => {
+      const asked = fetch(`http://${node.statusAddress}/metrics`, {
+        headers: { connection: 'close' },
+        signal: AbortSignal.timeout(20_000),
+      })
+      const text = await asked.then(
+        answer => answer.text(),
+        error => {
+          const dead = system.cluster.processes?.dead[0]
+          throw new BenchError(
+            dead === undefined
+              ? `store ${node.index} returned no metrics: ${String(error)}`
+              : `${dead.kind} ${dead.index} exited; last lines of its log:\n${system.cluster.processes?.tail(dead) ?? ''}`,
+          )
+        },
+      )
+      return Object.fromEntries(
+        counters.map(name => [name, metric(text, `karst_${name}`, '') ?? NaN]),
+      ) as unknown as Counts
+    }),
+  )
 }
 
 const difference = (after: Counts, before: Counts): Counts =>
   Object.fromEntries(counters.map(name => [name, after[name] - before[name]])) as unknown as Counts
 
 function show(phases: readonly Phase[], facts: string, options: BenchOptions, context: RunContext): void {
-  const heads = ['phase', 'gets/s', 'p50 ms', 'p99 ms', 'failed', 'store', 'engine calls', '> 1 ms', '> 4 ms', '> 33 ms', 'cold reads', 'elections']
-  const rows = phases.flatMap(({ name, gets, stores }) => stores.map((store, at) => {
-    const once = (text: string): string => at === 0 ? text : ''
-    return [once(name), once(gets.perSecond.toFixed(0)), once(gets.p50.toFixed(1)), once(gets.p99.toFixed(1)), once(String(gets.failed)),
-      String(at + 1), ...counters.map(counter => String(store[counter]))]
-  }))
+  const heads = [
+    'phase',
+    'gets/s',
+    'p50 ms',
+    'p99 ms',
+    'failed',
+    'store',
+    'engine calls',
+    '> 1 ms',
+    '> 4 ms',
+    '> 33 ms',
+    'cold reads',
+    'elections',
+  ]
+  const rows = phases.flatMap(({ name, gets, stores }) =>
+    stores.map((store, at) => {
+      const once = (text: string): string => (at === 0 ? text : '')
+      return [
+        once(name),
+        once(gets.perSecond.toFixed(0)),
+        once(gets.p50.toFixed(1)),
+        once(gets.p99.toFixed(1)),
+        once(String(gets.failed)),
+        String(at + 1),
+        ...counters.map(counter => String(store[counter])),
+      ]
+    }),
+  )
   const left = new Set(['phase'])
   context.print(asTable(heads, rows, left))
   context.print(facts)
-  if (options.markdown) context.print(`\n### ${facts}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n`)
-  if (options.json !== undefined) writeFileSync(options.json, `${JSON.stringify({ command: context.command, facts, phases }, undefined, 1)}\n`)
+  if (options.markdown)
+    context.print(`\n### ${facts}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n`)
+  if (options.json !== undefined)
+    writeFileSync(options.json, `${JSON.stringify({ command: context.command, facts, phases }, undefined, 1)}\n`)
 }

@@ -16,7 +16,11 @@ const killsDefault = 3
 const knownMs = 100
 const waitMs = 20_000
 
-interface Found { readonly ms: number; readonly victims: number; readonly keys: string }
+interface Found {
+  readonly ms: number
+  readonly victims: number
+  readonly keys: string
+}
 
 /** Five transactions, each of which wants what the next one has. */
 export async function runDeadlock(options: BenchOptions, context: RunContext): Promise<void> {
@@ -29,7 +33,10 @@ export async function runDeadlock(options: BenchOptions, context: RunContext): P
       if (round > 0) plain.push(found)
     }
     for (let round = 0; round < killsDefault && !context.signal.aborted; round++) killed.push(await besideKill(cluster))
-    return sectionOf([{ name: 'all stores live', found: plain }, { name: 'its finder is killed when three wait', found: killed }])
+    return sectionOf([
+      { name: 'all stores live', found: plain },
+      { name: 'its finder is killed when three wait', found: killed },
+    ])
   })
 }
 
@@ -69,16 +76,28 @@ async function ring({ connection: { client } }: KarstCluster, between: () => Pro
   await Promise.all([...first, ...txns.slice(3).map((txn, at) => one(txn, at + 3))])
   const [victim] = errors
   if (victim === undefined) throw new BenchError('no transaction received a deadlock error')
-  return { ms: victim.atMs - closedAtMs, victims: errors.length, keys: victim.error.circle.map(({ key }) => fromUtf8(key)).join(' ') }
+  return {
+    ms: victim.atMs - closedAtMs,
+    victims: errors.length,
+    keys: victim.error.circle.map(({ key }) => fromUtf8(key)).join(' '),
+  }
 }
 
 function sectionOf(kinds: readonly { readonly name: string; readonly found: readonly Found[] }[]): Section {
   return {
-    heads: ['cycle of five', 'rounds', 'detected after ms', 'max ms', 'victims', 'keys in the error'], left: new Set(['cycle of five', 'keys in the error']),
-    rows: kinds.filter(({ found }) => found.length > 0).map(({ name, found }) => [
-      name, String(found.length), median(found.map(({ ms }) => ms)).toFixed(0), Math.max(...found.map(({ ms }) => ms)).toFixed(0),
-      [...new Set(found.map(({ victims }) => victims))].join(' or '), found[0]!.keys,
-    ]),
-    notes: ['target: within a second, one transaction fails with an error that lists the whole cycle'], figures: { kinds },
+    heads: ['cycle of five', 'rounds', 'detected after ms', 'max ms', 'victims', 'keys in the error'],
+    left: new Set(['cycle of five', 'keys in the error']),
+    rows: kinds
+      .filter(({ found }) => found.length > 0)
+      .map(({ name, found }) => [
+        name,
+        String(found.length),
+        median(found.map(({ ms }) => ms)).toFixed(0),
+        Math.max(...found.map(({ ms }) => ms)).toFixed(0),
+        [...new Set(found.map(({ victims }) => victims))].join(' or '),
+        found[0]!.keys,
+      ]),
+    notes: ['target: within a second, one transaction fails with an error that lists the whole cycle'],
+    figures: { kinds },
   }
 }

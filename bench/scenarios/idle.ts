@@ -19,8 +19,16 @@ export async function runIdle(options: BenchOptions, context: RunContext): Promi
   const regions = context.isGiven('regions') ? options.regions : 1_000
   const open: { readonly name: string; readonly cluster: KarstCluster; readonly percents: number[] }[] = []
   try {
-    for (const [name, flags] of [['every 900 ms', []], ['never', silent]] as const) {
-      const cluster = await KarstCluster.open({ pd: [], folder: join(folder, `karst-${process.pid}-${open.length}`), keyspace: options.keyspace, flags })
+    for (const [name, flags] of [
+      ['every 900 ms', []],
+      ['never', silent],
+    ] as const) {
+      const cluster = await KarstCluster.open({
+        pd: [],
+        folder: join(folder, `karst-${process.pid}-${open.length}`),
+        keyspace: options.keyspace,
+        flags,
+      })
       open.push({ name, cluster, percents: [] })
       await cluster.replicated(keyOf(0))
       await cluster.split(Array.from({ length: regions - 1 }, (_, at) => keyOf(at + 1)))
@@ -31,15 +39,20 @@ export async function runIdle(options: BenchOptions, context: RunContext): Promi
       const [before, startMs] = [used(), performance.now()]
       await pause(options.seconds * 1_000)
       const seconds = (performance.now() - startMs) / 1_000
-      for (const [at, after] of used().entries()) open[at]!.percents.push((after - before[at]!) * 100 / seconds)
+      for (const [at, after] of used().entries()) open[at]!.percents.push(((after - before[at]!) * 100) / seconds)
     }
   } finally {
     for (const { cluster } of open) await cluster.stop()
   }
   const heads = ['safe timestamps', 'regions', 'PD and 3 stores, % of a core', 'all rounds']
-  const table = open.map(({ name, percents }) =>
-    [name, String(regions), median(percents).toFixed(2), percents.map(percent => percent.toFixed(2)).join(' ')])
+  const table = open.map(({ name, percents }) => [
+    name,
+    String(regions),
+    median(percents).toFixed(2),
+    percents.map(percent => percent.toFixed(2)).join(' '),
+  ])
   context.print(asTable(heads, table))
   context.print(describe(machine))
-  if (options.markdown) context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, table)}\n`)
+  if (options.markdown)
+    context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, table)}\n`)
 }

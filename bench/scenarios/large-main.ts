@@ -8,7 +8,9 @@ import { keyOf } from '../workloads/workloads.js'
 
 process.on('disconnect', () => process.exit(0))
 const { pd, keyspace, records, valueBytes, seed } = JSON.parse(process.argv[2] ?? '{}') as LargeJob
-const say = (answer: LargeAnswer): void => { process.send?.(answer) }
+const say = (answer: LargeAnswer): void => {
+  process.send?.(answer)
+}
 const { client, close } = openConnection({ name: 'bench', log: noLog, pdAddresses: pd, keyspace, timeoutMs: 60_000 })
 const makeValue = valueMaker(valueBytes, stampOf(1), seed)
 

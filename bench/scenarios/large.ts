@@ -37,15 +37,24 @@ export async function runLarge(options: BenchOptions, context: RunContext): Prom
     const records = context.isGiven('records') ? options.records : Math.ceil(totalBytes / valueBytes)
     const job: LargeJob = { pd: cluster.pd, keyspace: options.keyspace, records, valueBytes, seed: options.seed }
     const child = fork(fileURLToPath(new URL('large-main.js', import.meta.url)), [JSON.stringify(job)])
-    const stop = (): void => { child.kill('SIGKILL') }
+    const stop = (): void => {
+      child.kill('SIGKILL')
+    }
     context.signal.addEventListener('abort', stop)
     try {
       const before = await electionsOf(cluster)
       const pids = [child.pid ?? 0, ...cluster.pids]
-      const phases = [await phase('writing', pids, () => answer(child, 'written')), await phase('commit', pids, () => answer(child, 'committed'))]
+      const phases = [
+        await phase('writing', pids, () => answer(child, 'written')),
+        await phase('commit', pids, () => answer(child, 'committed')),
+      ]
       phases.push(await phase('until all can be read', pids, () => readBack(cluster, records)))
       child.send('close')
-      return sectionOf(phases, { job, nodes: cluster.named().map(({ name }) => name), elections: await electionsOf(cluster) - before })
+      return sectionOf(phases, {
+        job,
+        nodes: cluster.named().map(({ name }) => name),
+        elections: (await electionsOf(cluster)) - before,
+      })
     } finally {
       context.signal.removeEventListener('abort', stop)
       stop()
@@ -66,7 +75,9 @@ async function phase(name: string, pids: readonly number[], run: () => Promise<v
 
 function answer(child: ChildProcess, wanted: LargeAnswer): Promise<void> {
   return new Promise((resolve, reject) => {
-    const onExit = (code: number | null): void => { reject(new BenchError(`the client exited with ${code}`)) }
+    const onExit = (code: number | null): void => {
+      reject(new BenchError(`the client exited with ${code}`))
+    }
     child.once('exit', onExit)
     child.once('message', said => {
       child.off('exit', onExit)
@@ -83,16 +94,32 @@ async function readBack({ connection: { client } }: KarstCluster, records: numbe
   if (rows !== records) throw new BenchError(`${records} rows were committed, but ${rows} were read back`)
 }
 
-function sectionOf(phases: readonly Phase[], { job, nodes, elections }: {
-  readonly job: LargeJob; readonly nodes: readonly string[]; readonly elections: number
-}): Section {
-  const mib = job.records * job.valueBytes / 2 ** 20
+function sectionOf(
+  phases: readonly Phase[],
+  {
+    job,
+    nodes,
+    elections,
+  }: {
+    readonly job: LargeJob
+    readonly nodes: readonly string[]
+    readonly elections: number
+  },
+): Section {
+  const mib = (job.records * job.valueBytes) / 2 ** 20
   return {
-    heads: ['phase', 'seconds', 'MiB/s', 'client MiB', ...nodes.map(name => `${name} MiB`)], left: new Set(['phase']),
-    rows: phases.map(({ name, seconds, peakMib }, at) =>
-      [name, seconds.toFixed(1), at === 0 ? (mib / seconds).toFixed(1) : '', ...peakMib.map(peak => peak.toFixed(0))]),
-    notes: [`${job.records.toLocaleString('en')} values of ${job.valueBytes} bytes, ${mib.toFixed(0)} MiB in one transaction; ${elections} elections`,
-      'target: client memory below 300 MiB, and store memory independent of the transaction size'],
+    heads: ['phase', 'seconds', 'MiB/s', 'client MiB', ...nodes.map(name => `${name} MiB`)],
+    left: new Set(['phase']),
+    rows: phases.map(({ name, seconds, peakMib }, at) => [
+      name,
+      seconds.toFixed(1),
+      at === 0 ? (mib / seconds).toFixed(1) : '',
+      ...peakMib.map(peak => peak.toFixed(0)),
+    ]),
+    notes: [
+      `${job.records.toLocaleString('en')} values of ${job.valueBytes} bytes, ${mib.toFixed(0)} MiB in one transaction; ${elections} elections`,
+      'target: client memory below 300 MiB, and store memory independent of the transaction size',
+    ],
     figures: { job, phases, elections },
   }
 }

@@ -38,7 +38,9 @@ const ranges: readonly Range[] = [
 export async function runLocks(options: BenchOptions, context: RunContext): Promise<void> {
   await onOwnCluster(options, context, [], async ({ connection: { client } }) => {
     for (const { name } of ranges) {
-      await client.transact(txn => { for (let row = 0; row < rowCount; row++) txn.put(keyOf(name, row), new Uint8Array(valueBytes)) })
+      await client.transact(txn => {
+        for (let row = 0; row < rowCount; row++) txn.put(keyOf(name, row), new Uint8Array(valueBytes))
+      })
     }
     const results: Result[] = []
     for (const range of ranges) {
@@ -46,9 +48,10 @@ export async function runLocks(options: BenchOptions, context: RunContext): Prom
       const startedAt = performance.now()
       await range.disturb(client, range.name)
       const tookSeconds = (performance.now() - startedAt) / 1_000
-      if (tookSeconds > recentSeconds) context.print(`${range.name}: acquiring and releasing the locks took ${tookSeconds.toFixed(1)} s`)
+      if (tookSeconds > recentSeconds)
+        context.print(`${range.name}: acquiring and releasing the locks took ${tookSeconds.toFixed(1)} s`)
       const seconds = Math.max(1, Math.min(options.seconds, recentSeconds - tookSeconds))
-      results.push({ range, tookSeconds, ...await scans(client, range.name, seconds) })
+      results.push({ range, tookSeconds, ...(await scans(client, range.name, seconds)) })
     }
     return sectionOf(results)
   })
@@ -58,7 +61,9 @@ async function lockBetween(client: KarstClient, name: string): Promise<void> {
   const perRow = lockCount / rowCount
   await inParallel(lockCount / locksPerTxn, lanes, async at => {
     const txn = client.begin({ pessimistic: true })
-    await txn.lock(Array.from({ length: locksPerTxn }, (_, i) => `${keyOf(name, at)}/${String(i % perRow).padStart(6, '0')}`))
+    await txn.lock(
+      Array.from({ length: locksPerTxn }, (_, i) => `${keyOf(name, at)}/${String(i % perRow).padStart(6, '0')}`),
+    )
     await pause(heldMs)
     await txn.rollback()
   })
@@ -66,39 +71,65 @@ async function lockBetween(client: KarstClient, name: string): Promise<void> {
 
 async function writeRows(client: KarstClient, name: string): Promise<void> {
   for (let turn = 0; turn < lockCount / rowCount; turn++) {
-    await client.transact(txn => {
-      for (let row = 0; row < rowCount; row++) txn.put(keyOf(name, row), new Uint8Array(valueBytes))
-    }, { onePc: false })
+    await client.transact(
+      txn => {
+        for (let row = 0; row < rowCount; row++) txn.put(keyOf(name, row), new Uint8Array(valueBytes))
+      },
+      { onePc: false },
+    )
   }
 }
 
-interface Result { readonly range: Range; readonly tookSeconds: number; readonly clean: LoadFigures; readonly disturbed: LoadFigures }
+interface Result {
+  readonly range: Range
+  readonly tookSeconds: number
+  readonly clean: LoadFigures
+  readonly disturbed: LoadFigures
+}
 
 /** By turns of the range and of the clean one, so that both meet the same cluster. */
 async function scans(client: KarstClient, name: string, seconds: number): Promise<Pick<Result, 'clean' | 'disturbed'>> {
   const taken = { clean: [] as number[], disturbed: [] as number[] }
   const scan = async (range: string, microseconds: number[]): Promise<void> => {
     const startedAt = performance.now()
-    const rows = await client.snapshot().scan({ start: `${range}/`, end: `${range}0` }, { limit: rowCount }).toArray()
+    const rows = await client
+      .snapshot()
+      .scan({ start: `${range}/`, end: `${range}0` }, { limit: rowCount })
+      .toArray()
     microseconds.push((performance.now() - startedAt) * 1_000)
     if (rows.length !== rowCount) throw new BenchError(`a scan of ${range} found ${rows.length} rows, not ${rowCount}`)
     await pause(restMs)
   }
-  for (const end = performance.now() + seconds * 1_000; performance.now() < end;) {
+  for (const end = performance.now() + seconds * 1_000; performance.now() < end; ) {
     await scan('clean', taken.clean)
     await scan(name, taken.disturbed)
   }
-  const figures = (microseconds: readonly number[]): LoadFigures => figuresOf(Float64Array.from(microseconds).sort(),
-    { operations: microseconds.length, failed: 0, seconds, cpuSeconds: NaN })
+  const figures = (microseconds: readonly number[]): LoadFigures =>
+    figuresOf(Float64Array.from(microseconds).sort(), {
+      operations: microseconds.length,
+      failed: 0,
+      seconds,
+      cpuSeconds: NaN,
+    })
   return { clean: figures(taken.clean), disturbed: figures(taken.disturbed) }
 }
 
 function sectionOf(results: readonly Result[]): Section {
   const ms = (value: number): string => value.toFixed(2)
   return {
-    heads: ['range', 'locks took s', 'scans', 'p50 ms', 'p99 ms', 'clean p50 ms', 'clean p99 ms', 'p50 ×', 'p99 ×'], left: new Set(['range']),
-    rows: results.map(({ range, tookSeconds, clean, disturbed }) => [range.about, tookSeconds.toFixed(1), String(disturbed.operations), ms(disturbed.p50),
-      ms(disturbed.p99), ms(clean.p50), ms(clean.p99), ms(disturbed.p50 / clean.p50), ms(disturbed.p99 / clean.p99)]),
+    heads: ['range', 'locks took s', 'scans', 'p50 ms', 'p99 ms', 'clean p50 ms', 'clean p99 ms', 'p50 ×', 'p99 ×'],
+    left: new Set(['range']),
+    rows: results.map(({ range, tookSeconds, clean, disturbed }) => [
+      range.about,
+      tookSeconds.toFixed(1),
+      String(disturbed.operations),
+      ms(disturbed.p50),
+      ms(disturbed.p99),
+      ms(clean.p50),
+      ms(clean.p99),
+      ms(disturbed.p50 / clean.p50),
+      ms(disturbed.p99 / clean.p99),
+    ]),
     notes: ['target: at most twice the latency of a clean range'],
     figures: { results: results.map(({ range, ...rest }) => ({ range: range.name, ...rest })) },
   }

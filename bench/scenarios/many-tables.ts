@@ -24,17 +24,28 @@ const tables = Number(values.tables)
 if (!Number.isInteger(tables) || tables < 0 || tables % 500 !== 0) throw new Error('--tables takes a multiple of 500')
 
 const mib = 1 << 20
-const say = (line: string): void => { process.stdout.write(`${line}\n`) }
+const say = (line: string): void => {
+  process.stdout.write(`${line}\n`)
+}
 const keyOf = (row: number): Uint8Array => utf8(String(1e9 + row).padEnd(36, 'k'))
 const tablesIn = (path: string): string[] => readdirSync(path).filter(name => name.endsWith('.sst'))
-const flush = (engine: Engine): Promise<void> => new Promise(resolve => { engine.flush(resolve) })
+const flush = (engine: Engine): Promise<void> =>
+  new Promise(resolve => {
+    engine.flush(resolve)
+  })
 const awaited = <T>(start: (done: FileDone<T>) => void): Promise<T> =>
-  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(result.error) }) })
+  new Promise((resolve, reject) => {
+    start(result => {
+      if (result.ok) resolve(result.value)
+      else reject(result.error)
+    })
+  })
 
 /** Rows of 1 KiB that do not compress. */
 function rowsOf(first: number, count: number, step = 1): Uint8Array {
   const [writer, bytes] = [new BatchWriter(), randomBytes(count << 10)]
-  for (let at = 0; at < count; at++) writer.put(Cf.Default, keyOf(first + at * step), bytes.subarray(at << 10, at + 1 << 10))
+  for (let at = 0; at < count; at++)
+    writer.put(Cf.Default, keyOf(first + at * step), bytes.subarray(at << 10, (at + 1) << 10))
   return writer.finish()
 }
 
@@ -42,16 +53,26 @@ function rowsOf(first: number, count: number, step = 1): Uint8Array {
 async function ingestTables(engine: Engine, firstTable: number, count: number, rows: number): Promise<void> {
   const files: StagedFile[] = []
   let next = firstTable
-  await Promise.all(Array.from({ length: 16 }, async () => {
-    while (next < firstTable + count) {
-      const [writer, first] = [engine.ingestFiles.create(), next++ * rows]
-      for (let at = 0; at < rows; at += 1_024) {
-        await awaited<undefined>(done => { writer.add(rowsOf(first + at, Math.min(1_024, rows - at)), done) })
+  await Promise.all(
+    Array.from({ length: 16 }, async () => {
+      while (next < firstTable + count) {
+        const [writer, first] = [engine.ingestFiles.create(), next++ * rows]
+        for (let at = 0; at < rows; at += 1_024) {
+          await awaited<undefined>(done => {
+            writer.add(rowsOf(first + at, Math.min(1_024, rows - at)), done)
+          })
+        }
+        files.push(
+          await awaited<StagedFile>(done => {
+            writer.seal(emptyBytes, done)
+          }),
+        )
       }
-      files.push(await awaited<StagedFile>(done => { writer.seal(emptyBytes, done) }))
-    }
-  }))
-  await awaited<undefined>(done => { engine.ingestFiles.ingest(files, done) })
+    }),
+  )
+  await awaited<undefined>(done => {
+    engine.ingestFiles.ingest(files, done)
+  })
   for (const file of files) engine.ingestFiles.remove(file)
 }
 
@@ -66,16 +87,20 @@ async function timed(run: () => unknown): Promise<string> {
 async function measureOpen(path: string): Promise<void> {
   const [count, before] = [tablesIn(path).length, process.memoryUsage.rss()]
   let engine!: Engine
-  const opening = await timed(() => engine = openRocksEngine({ path }))
+  const opening = await timed(() => (engine = openRocksEngine({ path })))
   const grown = (process.memoryUsage.rss() - before) / mib
   if (count > 0 && engine.get(Cf.Default, keyOf(count - 1)) === undefined) throw new Error('the last table has no row')
   engine.write(rowsOf(0, 1))
   const flushing = await timed(() => flush(engine))
-  say(`${count} tables: open ${opening}, ${grown.toFixed(0)} MiB more memory; a flush ${flushing}; close ${await timed(() => engine.close())}`)
+  say(
+    `${count} tables: open ${opening}, ${grown.toFixed(0)} MiB more memory; a flush ${flushing}; close ${await timed(() => engine.close())}`,
+  )
 }
 
 async function measureTables(path: string): Promise<void> {
-  const open = (folder: string): void => { execFileSync(process.execPath, [process.argv[1]!, '--open', folder], { stdio: 'inherit' }) }
+  const open = (folder: string): void => {
+    execFileSync(process.execPath, [process.argv[1]!, '--open', folder], { stdio: 'inherit' })
+  }
   for (const count of [0, tables]) {
     const folder = join(path, String(count))
     const engine = openRocksEngine({ path: folder })
@@ -103,8 +128,12 @@ async function measureLevels(path: string): Promise<void> {
     await sleep(3_000)
     return (engine.stats().rangeCompactions?.pending === 0 && names === tablesIn(path).join()) || undefined
   })
-  const sizes = tablesIn(path).filter(name => !before.has(name)).map(name => Math.round(statSync(join(path, name)).size / mib))
-  say(`files that compactions wrote to a last level of 1.5 GiB, in MiB: ${sizes.sort((left, right) => right - left).join(' ')}`)
+  const sizes = tablesIn(path)
+    .filter(name => !before.has(name))
+    .map(name => Math.round(statSync(join(path, name)).size / mib))
+  say(
+    `files that compactions wrote to a last level of 1.5 GiB, in MiB: ${sizes.sort((left, right) => right - left).join(' ')}`,
+  )
   await engine.close()
 }
 

@@ -24,23 +24,35 @@ export async function runMassStart(options: BenchOptions, context: RunContext): 
     await Promise.all(processes.stores.map(node => processes.kill(node)))
     const startMs = performance.now()
     for (const node of early) processes.launch(node)
-    await until('99 % of the regions are led', async () =>
-      (await Promise.all(early.map(node => figureOf(node, 'store_leaders')))).reduce((sum, count) => sum + count) >= 0.99 * keys.length)
+    await until(
+      '99 % of the regions are led',
+      async () =>
+        (await Promise.all(early.map(node => figureOf(node, 'store_leaders')))).reduce((sum, count) => sum + count) >=
+        0.99 * keys.length,
+    )
     const ledMs = performance.now() - startMs
     await pause(Math.max(0, lateMs - ledMs))
     processes.launch(late)
     await untilReady(late)
     await writeEach(cluster, keys)
-    const elections = [...await termsOf(cluster)].reduce((most, [id, term]) => Math.max(most, term - (before.get(id) ?? term)), 0)
+    const elections = [...(await termsOf(cluster))].reduce(
+      (most, [id, term]) => Math.max(most, term - (before.get(id) ?? term)),
+      0,
+    )
     return {
-      heads: ['regions', 's until 99 % are led', 'most elections of a region'], left: new Set(), notes: [], figures: { ledMs, elections },
+      heads: ['regions', 's until 99 % are led', 'most elections of a region'],
+      left: new Set(),
+      notes: [],
+      figures: { ledMs, elections },
       rows: [[String(keys.length), (ledMs / 1_000).toFixed(1), String(elections)]],
     }
   })
 }
 
 async function termsOf({ connection, processes }: KarstCluster): Promise<ReadonlyMap<number, number>> {
-  const answer = await connection.channel(processes!.stores[0]!.address).call('ListPeers', { regionId: regionId(0) }, { timeoutMs: 30_000 })
+  const answer = await connection
+    .channel(processes!.stores[0]!.address)
+    .call('ListPeers', { regionId: regionId(0) }, { timeoutMs: 30_000 })
   if (!answer.answered || !answer.result.ok) throw new BenchError('the first store does not list its replicas')
   return new Map(answer.result.value.peers.map(({ region, term }) => [region.regionId, term]))
 }

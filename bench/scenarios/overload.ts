@@ -41,14 +41,18 @@ export async function runOverload(options: BenchOptions, context: RunContext): P
     } finally {
       await client.close()
     }
-    return sectionOf(phases, cluster.named().map(({ name }) => name))
+    return sectionOf(
+      phases,
+      cluster.named().map(({ name }) => name),
+    )
   })
 }
 
 async function preload({ connection: { client } }: KarstCluster, records: number, valueBytes: number): Promise<void> {
   for (let first = 0; first < records; first += preloadBatch) {
     await client.transact(txn => {
-      for (let at = first; at < Math.min(records, first + preloadBatch); at++) txn.put(keyOf(at), new Uint8Array(valueBytes))
+      for (let at = first; at < Math.min(records, first + preloadBatch); at++)
+        txn.put(keyOf(at), new Uint8Array(valueBytes))
     })
   }
 }
@@ -61,7 +65,11 @@ interface Run {
   readonly signal: AbortSignal
 }
 
-async function phase(cluster: KarstCluster, client: ClientProcess, { inFlight, records, seconds, options, signal }: Run): Promise<Phase> {
+async function phase(
+  cluster: KarstCluster,
+  client: ClientProcess,
+  { inFlight, records, seconds, options, signal }: Run,
+): Promise<Phase> {
   const work = findWorkload(workName)
   if (work === undefined) throw new BenchError(`no workload ${workName}`)
   const { theta, seed, batchKeys, scanRows, valueBytes } = options
@@ -70,7 +78,7 @@ async function phase(cluster: KarstCluster, client: ClientProcess, { inFlight, r
   const watch = new MemoryWatch(cluster.pids)
   try {
     const figures = await client.run(jobOf({ work, inFlight, rate: 0 }, settings), signal)
-    return { inFlight, figures, elections: await electionsOf(cluster) - before, peakMib: watch.stop() }
+    return { inFlight, figures, elections: (await electionsOf(cluster)) - before, peakMib: watch.stop() }
   } finally {
     watch.stop()
   }
@@ -81,14 +89,32 @@ function sectionOf(phases: readonly Phase[], nodes: readonly string[]): Section 
   const answers = ({ figures: { operations, errors = {} } }: Phase): string =>
     [`${operations} done`, ...Object.entries(errors).map(([name, count]) => `${count} ${name}`)].join(', ')
   return {
-    heads: ['in flight', 'txn/s', 'of best rate', 'p50 ms', 'p99 ms', 'client CPU', 'answers', 'elections', ...nodes.map(name => `${name} MiB`)],
+    heads: [
+      'in flight',
+      'txn/s',
+      'of best rate',
+      'p50 ms',
+      'p99 ms',
+      'client CPU',
+      'answers',
+      'elections',
+      ...nodes.map(name => `${name} MiB`),
+    ],
     rows: phases.map(one => [
-      one.inFlight.toLocaleString('en'), one.figures.perSecond.toFixed(0), `${(100 * one.figures.perSecond / best).toFixed(0)} %`,
-      one.figures.p50.toFixed(1), one.figures.p99.toFixed(0),
-      `${(one.figures.perSecond * one.figures.clientCpuUs / 1e4).toFixed(0)} %`, answers(one), String(one.elections), ...one.peakMib.map(mib => mib.toFixed(0)),
+      one.inFlight.toLocaleString('en'),
+      one.figures.perSecond.toFixed(0),
+      `${((100 * one.figures.perSecond) / best).toFixed(0)} %`,
+      one.figures.p50.toFixed(1),
+      one.figures.p99.toFixed(0),
+      `${((one.figures.perSecond * one.figures.clientCpuUs) / 1e4).toFixed(0)} %`,
+      answers(one),
+      String(one.elections),
+      ...one.peakMib.map(mib => mib.toFixed(0)),
     ]),
     left: new Set(['answers']),
-    notes: ['target at ten times the saturating concurrency: no election, 70 % of the best rate, and a response to every request'],
+    notes: [
+      'target at ten times the saturating concurrency: no election, 70 % of the best rate, and a response to every request',
+    ],
     figures: { phases },
   }
 }

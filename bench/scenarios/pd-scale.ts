@@ -32,13 +32,27 @@ export async function runPdScale(options: BenchOptions, context: RunContext): Pr
   try {
     await pd.tso(1)
     const regions = context.isGiven('regions') ? options.regions : 1_000_000
-    const storeCount = Math.min(Math.max(Math.ceil(regions / storeCounts.regionsEach), storeCounts.min), storeCounts.max)
-    const cluster = { env: node.env, secret: readClusterSecret(defaultClusterSecretFile(folder)), pdAddresses, stores: storeCount, regions }
+    const storeCount = Math.min(
+      Math.max(Math.ceil(regions / storeCounts.regionsEach), storeCounts.min),
+      storeCounts.max,
+    )
+    const cluster = {
+      env: node.env,
+      secret: readClusterSecret(defaultClusterSecretFile(folder)),
+      pdAddresses,
+      stores: storeCount,
+      regions,
+    }
     for (let index = 0; index < storeCount; index++) stores.push(new ModelledStore(cluster, index))
     for (const store of stores) await store.join()
-    const rows = [...await hearAll(processes, pd, stores, regions), ...await killLeader(processes, pd, cluster)]
+    const rows = [...(await hearAll(processes, pd, stores, regions)), ...(await killLeader(processes, pd, cluster))]
     const heads = [`${regions} regions on ${storeCount} stores`, 'measured']
-    printSection({ heads, rows, left: new Set(heads.slice(0, 1)), notes: [], figures: Object.fromEntries(rows) }, facts, options, context)
+    printSection(
+      { heads, rows, left: new Set(heads.slice(0, 1)), notes: [], figures: Object.fromEntries(rows) },
+      facts,
+      options,
+      context,
+    )
   } finally {
     for (const one of [...stores, { close }, node]) one.close()
     await processes.close()
@@ -53,7 +67,12 @@ async function leaderOf({ members }: ProcessCluster, pd: PdClient): Promise<Node
   return leader
 }
 
-async function hearAll(processes: ProcessCluster, pd: PdClient, stores: readonly ModelledStore[], regions: number): Promise<Row[]> {
+async function hearAll(
+  processes: ProcessCluster,
+  pd: PdClient,
+  stores: readonly ModelledStore[],
+  regions: number,
+): Promise<Row[]> {
   const leader = await leaderOf(processes, pd)
   const pid = leader.child!.pid!
   const rate = async (): Promise<string> => {
@@ -63,12 +82,13 @@ async function hearAll(processes: ProcessCluster, pd: PdClient, stores: readonly
   }
   const first = await rate()
   for (const member of processes.members.filter(one => one !== leader)) {
-    await until('a member has all regions', async () => await figureOf(member, 'pd_region_sync_regions') === regions)
+    await until('a member has all regions', async () => (await figureOf(member, 'pd_region_sync_regions')) === regions)
   }
   const again = await rate()
   await pause(3_000)
   return [
-    ['new regions a second of the leader\'s processor time, while two members copy them', first], ['heartbeats of known ones', again],
+    ["new regions a second of the leader's processor time, while two members copy them", first],
+    ['heartbeats of known ones', again],
     ['peak RSS of the members, MiB', processes.members.map(peakMib).join(', ')],
   ]
 }
@@ -80,14 +100,21 @@ async function killLeader(processes: ProcessCluster, pd: PdClient, cluster: Mode
   const killedAtMs = performance.now()
   const since = (): string => (performance.now() - killedAtMs).toFixed(0)
   await processes.kill(leader)
-  await firstSuccess(async () => { await pd.tso(1) })
+  await firstSuccess(async () => {
+    await pd.tso(1)
+  })
   const timestamp = since()
-  const asked = Array.from({ length: routesAsked }, (_, at) => modelledBeat(cluster, Math.floor(at * cluster.regions / routesAsked)))
-  const found = await Promise.all(asked.map(async beat => (await pd.getRegion(beat.region.startKey))?.leader?.peerId === beat.leader.peerId))
+  const asked = Array.from({ length: routesAsked }, (_, at) =>
+    modelledBeat(cluster, Math.floor((at * cluster.regions) / routesAsked)),
+  )
+  const found = await Promise.all(
+    asked.map(async beat => (await pd.getRegion(beat.region.startKey))?.leader?.peerId === beat.leader.peerId),
+  )
   const routes = since()
   await until('the stores have confirmed their regions', async () => (await pd.getScheduling()).unknown === '')
   return [
-    ['the leader is killed: ms to a timestamp', timestamp], [`to ${found.filter(Boolean).length} right routes of ${routesAsked}`, routes],
+    ['the leader is killed: ms to a timestamp', timestamp],
+    [`to ${found.filter(Boolean).length} right routes of ${routesAsked}`, routes],
     ['to scheduling', since()],
   ]
 }

@@ -31,7 +31,11 @@ const keyOf = (at: number): string => `row/${at % rows}`
 export async function runReaders(options: BenchOptions, context: RunContext): Promise<void> {
   const folder = resolve(options.dir)
   const machine = machineFacts(folder)
-  const cluster = await KarstCluster.open({ pd: options.pd ?? [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace })
+  const cluster = await KarstCluster.open({
+    pd: options.pd ?? [],
+    folder: join(folder, `karst-${process.pid}`),
+    keyspace: options.keyspace,
+  })
   const results = new Map<string, Figures[]>()
   let load: ClientProcess | undefined
   try {
@@ -50,7 +54,7 @@ export async function runReaders(options: BenchOptions, context: RunContext): Pr
     for (let round = 0; round < options.rounds && !context.signal.aborted; round++) {
       for (const { name, run } of round % 2 === 0 ? plans : plans.toReversed()) {
         const figures = await run()
-        results.set(name, [...results.get(name) ?? [], figures])
+        results.set(name, [...(results.get(name) ?? []), figures])
         context.print(`${name}: ${figures.perSecond.toFixed(0)}/s, ${figures.serverUs.toFixed(0)} server µs/op`)
       }
     }
@@ -61,11 +65,18 @@ export async function runReaders(options: BenchOptions, context: RunContext): Pr
   const heads = ['work, 64 in flight', 'ops/s', 'p50 ms', 'p99 ms', 'server µs/op']
   const table = [...results].map(([name, runs]) => {
     const text = (pick: (one: Figures) => number, digits: number): string => median(runs.map(pick)).toFixed(digits)
-    return [name, text(one => one.perSecond, 0), text(one => one.p50Ms, 2), text(one => one.p99Ms, 2), text(one => one.serverUs, 0)]
+    return [
+      name,
+      text(one => one.perSecond, 0),
+      text(one => one.p50Ms, 2),
+      text(one => one.p99Ms, 2),
+      text(one => one.serverUs, 0),
+    ]
   })
   context.print(asTable(heads, table))
   context.print(describe(machine))
-  if (options.markdown) context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, table)}\n`)
+  if (options.markdown)
+    context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, table)}\n`)
 }
 
 const serverSeconds = ({ pids }: KarstCluster): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
@@ -73,7 +84,9 @@ const serverSeconds = ({ pids }: KarstCluster): number => pids.reduce((sum, pid)
 /** They are old enough to be read as of 5 s ago. */
 async function fill({ connection: { client } }: KarstCluster): Promise<void> {
   for (let first = 0; first < rows; first += 500) {
-    await client.transact(txn => { for (let at = first; at < first + 500; at++) txn.put(keyOf(at), 'v'.repeat(256)) })
+    await client.transact(txn => {
+      for (let at = first; at < first + 500; at++) txn.put(keyOf(at), 'v'.repeat(256))
+    })
   }
   await pause(6_000)
 }
@@ -87,48 +100,79 @@ async function reads({ cluster, seconds }: Place, options: SnapshotOptions): Pro
   const { client } = cluster.connection
   const times: number[] = []
   const [cpuBefore, startMs] = [serverSeconds(cluster), performance.now()]
-  await Promise.all(Array.from({ length: writers }, async (_, from) => {
-    for (let at = from * 71; performance.now() < startMs + seconds * 1_000; at += 7) {
-      const beganMs = performance.now()
-      if (await client.snapshot(undefined, options).get(keyOf(at)) === undefined) throw new BenchError(`${keyOf(at)} is missing`)
-      times.push(performance.now() - beganMs)
-    }
-  }))
+  await Promise.all(
+    Array.from({ length: writers }, async (_, from) => {
+      for (let at = from * 71; performance.now() < startMs + seconds * 1_000; at += 7) {
+        const beganMs = performance.now()
+        if ((await client.snapshot(undefined, options).get(keyOf(at))) === undefined)
+          throw new BenchError(`${keyOf(at)} is missing`)
+        times.push(performance.now() - beganMs)
+      }
+    }),
+  )
   const tookSeconds = (performance.now() - startMs) / 1_000
   times.sort((left, right) => left - right)
   return {
-    perSecond: times.length / tookSeconds, p50Ms: times[times.length >> 1]!, p99Ms: times[Math.floor(times.length * 0.99)]!,
-    serverUs: (serverSeconds(cluster) - cpuBefore) * 1e6 / times.length,
+    perSecond: times.length / tookSeconds,
+    p50Ms: times[times.length >> 1]!,
+    p99Ms: times[Math.floor(times.length * 0.99)]!,
+    serverUs: ((serverSeconds(cluster) - cpuBefore) * 1e6) / times.length,
   }
 }
 
 /** A process of its own writes as fast as it can; this one watches other keys, and writes them. */
-async function besideWatchers({ cluster, seconds, load, signal }: Place & { load: ClientProcess; signal: AbortSignal }, count: number): Promise<Figures> {
+async function besideWatchers(
+  { cluster, seconds, load, signal }: Place & { load: ClientProcess; signal: AbortSignal },
+  count: number,
+): Promise<Figures> {
   const { client } = cluster.connection
   const stop = new AbortController()
   let events = 0
-  const watching = Promise.allSettled(Array.from({ length: count }, async () => {
-    for await (const change of client.watch({ prefix: 'watched/', signal: stop.signal })) if (change.value !== undefined) events++
-  }))
+  const watching = Promise.allSettled(
+    Array.from({ length: count }, async () => {
+      for await (const change of client.watch({ prefix: 'watched/', signal: stop.signal }))
+        if (change.value !== undefined) events++
+    }),
+  )
   await pause(500)
   let writes = 0
   const under: Promise<void>[] = []
   const writer = setInterval(() => {
     const key = `watched/${writes++ % 100}`
-    under.push(client.transact(txn => { txn.put(key, 'v'.repeat(100)) }))
+    under.push(
+      client.transact(txn => {
+        txn.put(key, 'v'.repeat(100))
+      }),
+    )
   }, 1_000 / watchedRate)
   const cpuBefore = serverSeconds(cluster)
   const job = {
-    work: 'put', inFlight: writers, rate: 0, seconds, valueBytes: 256, stamp: 'beside', records: 50_000, theta: 0.99, seed: 1, batchKeys: 1, scanRows: 1,
+    work: 'put',
+    inFlight: writers,
+    rate: 0,
+    seconds,
+    valueBytes: 256,
+    stamp: 'beside',
+    records: 50_000,
+    theta: 0.99,
+    seed: 1,
+    batchKeys: 1,
+    scanRows: 1,
   }
   const figures = await load.run(job, signal)
   const cpu = serverSeconds(cluster) - cpuBefore
   clearInterval(writer)
   await Promise.all(under)
-  for (const untilMs = performance.now() + 5_000; events < writes * count && performance.now() < untilMs;) await pause(5)
+  for (const untilMs = performance.now() + 5_000; events < writes * count && performance.now() < untilMs; )
+    await pause(5)
   stop.abort()
   await watching
   if (figures.failed > 0) throw new BenchError(figures.firstError ?? 'puts failed')
   if (events !== writes * count) throw new BenchError(`${events} events of ${writes * count}`)
-  return { perSecond: figures.perSecond, p50Ms: figures.p50, p99Ms: figures.p99, serverUs: cpu * 1e6 / figures.operations }
+  return {
+    perSecond: figures.perSecond,
+    p50Ms: figures.p50,
+    p99Ms: figures.p99,
+    serverUs: (cpu * 1e6) / figures.operations,
+  }
 }

@@ -21,12 +21,21 @@ export async function runRegionCost(options: BenchOptions, context: RunContext):
   const folder = resolve(options.dir)
   const machine = describe(machineFacts(folder))
   const cells = new Map([['regions', String(options.regions)]])
-  const cluster = await KarstCluster.open({ pd: [], folder: join(folder, `karst-${process.pid}`), keyspace: options.keyspace })
+  const cluster = await KarstCluster.open({
+    pd: [],
+    folder: join(folder, `karst-${process.pid}`),
+    keyspace: options.keyspace,
+  })
   try {
-    await measure(cluster, Array.from({ length: options.regions }, (_, at) => keyOf(at)), context.signal, (head, value) => {
-      cells.set(head, value)
-      process.stderr.write(`${head}: ${value}\n`)
-    })
+    await measure(
+      cluster,
+      Array.from({ length: options.regions }, (_, at) => keyOf(at)),
+      context.signal,
+      (head, value) => {
+        cells.set(head, value)
+        process.stderr.write(`${head}: ${value}\n`)
+      },
+    )
   } finally {
     await cluster.stop()
   }

@@ -20,24 +20,40 @@ const restMs = 20_000
 
 export async function runShrink(options: BenchOptions, context: RunContext): Promise<void> {
   const kept = Math.ceil(options.records / 10)
-  const borders = Array.from({ length: stretches + 1 }, (_, at) => kept + Math.floor(at * (options.records - kept) / stretches))
+  const borders = Array.from(
+    { length: stretches + 1 },
+    (_, at) => kept + Math.floor((at * (options.records - kept)) / stretches),
+  )
   const plan = {
-    ...ycsbB(options), nextRecord: ycsbB({ ...options, records: kept }).nextRecord, pdFlags: ['--set', 'schedule.split-merge-interval=30s'],
+    ...ycsbB(options),
+    nextRecord: ycsbB({ ...options, records: kept }).nextRecord,
+    pdFlags: ['--set', 'schedule.split-merge-interval=30s'],
   }
   await MovingCluster.run(options, context, plan, async cluster => {
-    const checked = await withRegisters(cluster, borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`), async () => {
-      const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
-      await cluster.phase('90 % are deleted', () => deleteStretches(cluster, borders))
-      await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / 5))
-      await cluster.phase('written again', () => cluster.fill(kept))
-      await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
-    })
+    const checked = await withRegisters(
+      cluster,
+      borders.slice(0, -1).map(border => `${keyOf(border - 1)}/register`),
+      async () => {
+        const whole = await cluster.phase('all data', () => regionsAtRest(cluster, () => true))
+        await cluster.phase('90 % are deleted', () => deleteStretches(cluster, borders))
+        await cluster.phase('regions merge', () => regionsAtRest(cluster, count => count <= whole / 5))
+        await cluster.phase('written again', () => cluster.fill(kept))
+        await cluster.phase('regions split', () => regionsAtRest(cluster, count => count >= whole / 2))
+      },
+    )
     return [checked, await cluster.audit()]
   })
 }
 
 /** Every other one as a range, the others key by key. */
-async function deleteStretches({ connection: { client: { raw } } }: MovingCluster, borders: readonly number[]): Promise<void> {
+async function deleteStretches(
+  {
+    connection: {
+      client: { raw },
+    },
+  }: MovingCluster,
+  borders: readonly number[],
+): Promise<void> {
   for (let at = 0; at < stretches; at++) {
     const [from, to] = [borders[at]!, borders[at + 1]!]
     if (at % 2 === 0) {
@@ -45,7 +61,9 @@ async function deleteStretches({ connection: { client: { raw } } }: MovingCluste
       continue
     }
     for (let first = from; first < to; first += deleteBatchKeys) {
-      await raw.batchDelete(Array.from({ length: Math.min(deleteBatchKeys, to - first) }, (_, next) => keyOf(first + next)))
+      await raw.batchDelete(
+        Array.from({ length: Math.min(deleteBatchKeys, to - first) }, (_, next) => keyOf(first + next)),
+      )
     }
   }
 }
@@ -61,11 +79,25 @@ async function regionsAtRest(cluster: MovingCluster, isFarEnough: (count: number
 }
 
 /** @returns the verdict in words @throws BenchError */
-async function withRegisters({ connection, options }: MovingCluster, keys: readonly string[], work: () => Promise<void>): Promise<string> {
+async function withRegisters(
+  { connection, options }: MovingCluster,
+  keys: readonly string[],
+  work: () => Promise<void>,
+): Promise<string> {
   const [recorder, stop] = [new HistoryRecorder(undefined), new AbortController()]
   const clients = Array.from({ length: 8 }, () => registerClient(connection))
-  const workload = runRegister({ clients, keys, recorder, classify, random: seededRandom(options.seed), signal: stop.signal, thinkMs: 10 })
-  await work().finally(() => { stop.abort() })
+  const workload = runRegister({
+    clients,
+    keys,
+    recorder,
+    classify,
+    random: seededRandom(options.seed),
+    signal: stop.signal,
+    thinkMs: 10,
+  })
+  await work().finally(() => {
+    stop.abort()
+  })
   const { ok, info } = await workload
   const check = checkRegister(recorder.lines)
   if (check.verdict !== 'linearizable') throw new BenchError(`the registers: ${JSON.stringify(check)}`)

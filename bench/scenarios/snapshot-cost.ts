@@ -24,35 +24,58 @@ const settleMs = 5_000
 
 const folder = mkdtempSync(join(tmpdir(), 'karst-snapshots-'))
 const cluster = await ProcessCluster.prepare({
-  folder, stores: 2, program: values.program, pdFlags: ['--set', 'schedule.store-limit=6000', '--set', 'replication.max-replicas=1'],
+  folder,
+  stores: 2,
+  program: values.program,
+  pdFlags: ['--set', 'schedule.store-limit=6000', '--set', 'replication.max-replicas=1'],
   flags: ['--set', 'coprocessor.region-split-size=16MiB', '--set', 'raftstore.split-region-check-tick-interval=500ms'],
 })
 const connection = connectTo(cluster.pdAddresses, patienceMs)
 const { pd, client } = connection
-const spent = (): { loopMs: number; allMs: number }[] => cluster.stores.map(({ child }) => ({
-  loopMs: Number.parseInt(readFileSync(`/proc/${child!.pid}/schedstat`, 'utf8')) / 1e6, allMs: 1_000 * cpuSeconds(child!.pid!),
-}))
+const spent = (): { loopMs: number; allMs: number }[] =>
+  cluster.stores.map(({ child }) => ({
+    loopMs: Number.parseInt(readFileSync(`/proc/${child!.pid}/schedstat`, 'utf8')) / 1e6,
+    allMs: 1_000 * cpuSeconds(child!.pid!),
+  }))
 
 try {
   for (const node of cluster.nodes.slice(0, -1)) cluster.launch(node)
   await waitServing(connection, patienceMs)
-  await waitFor('the end of balance', patienceMs, () => pd.changeScheduling({ action: 'remove', scheduler: 'balance-region' }).then(() => true))
+  await waitFor('the end of balance', patienceMs, () =>
+    pd.changeScheduling({ action: 'remove', scheduler: 'balance-region' }).then(() => true),
+  )
   for (let at = 0; at < mib; at++) {
     const bytes = randomBytes(1 << 20)
-    await client.raw.batchPut(Array.from({ length: 1_024 }, (_, row) =>
-      ({ key: String(1e9 + (at << 10) + row), value: bytes.subarray(row << 10, (row + 1) << 10) })), { retryUndetermined: true })
+    await client.raw.batchPut(
+      Array.from({ length: 1_024 }, (_, row) => ({
+        key: String(1e9 + (at << 10) + row),
+        value: bytes.subarray(row << 10, (row + 1) << 10),
+      })),
+      { retryUndetermined: true },
+    )
   }
   cluster.launch(cluster.stores[1]!)
   await untilReady(cluster.stores[1]!)
   await sleep(settleMs)
   const before = spent()
-  await pd.setPlacement(JSON.stringify({ group_id: 'pd', id: 'default', start_key: '', end_key: '', role: 'voter', count: 2 }))
-  await waitFor('two voters of each region', patienceMs, async () => (await pd.scanRegions(emptyBytes, emptyBytes, 0))
-    .every(({ region }) => region.peers.filter(peer => peer.role === 'voter').length === 2) || undefined, 200)
+  await pd.setPlacement(
+    JSON.stringify({ group_id: 'pd', id: 'default', start_key: '', end_key: '', role: 'voter', count: 2 }),
+  )
+  await waitFor(
+    'two voters of each region',
+    patienceMs,
+    async () =>
+      (await pd.scanRegions(emptyBytes, emptyBytes, 0)).every(
+        ({ region }) => region.peers.filter(peer => peer.role === 'voter').length === 2,
+      ) || undefined,
+    200,
+  )
   await sleep(settleMs)
   for (const [at, after] of spent().entries()) {
-    const each = (of: keyof typeof after): string => ((after[of] - before[at]![of]) * 16 / mib).toFixed(0)
-    process.stdout.write(`${at === 0 ? 'sender  ' : 'receiver'}  event loop ${each('loopMs')} ms, process ${each('allMs')} ms for 16 MiB\n`)
+    const each = (of: keyof typeof after): string => (((after[of] - before[at]![of]) * 16) / mib).toFixed(0)
+    process.stdout.write(
+      `${at === 0 ? 'sender  ' : 'receiver'}  event loop ${each('loopMs')} ms, process ${each('allMs')} ms for 16 MiB\n`,
+    )
   }
 } finally {
   connection.close()

@@ -39,18 +39,39 @@ export async function runStartup(options: BenchOptions, context: RunContext): Pr
   const folder = resolve(options.dir)
   const machine = machineFacts(folder)
   const results = [await karstStartup(join(folder, `karst-${process.pid}`), options, context)]
-  if (options.vs === 'etcd') results.push(await etcdStartup(join(folder, `etcd-${process.pid}`), options.rounds, context.signal))
-  const heads = ['system', 'regions', 'cold start, ms', 'on 3 stores, ms', 'after kill of all, ms', 'process', 'idle RSS MiB', 'idle CPU %']
-  const rows = results.flatMap(one => one.idle.map((idle, at) => [
-    ...at > 0 ? ['', '', '', '', ''] : [one.system, one.system === 'karst' ? String(options.regions) : '–',
-      ...[one.coldMs, one.replicatedMs, one.warmMs].map(list => median(list).toFixed(0))],
-    idle.process, idle.residentMib.toFixed(0), idle.cpuPercent.toFixed(2),
-  ]))
+  if (options.vs === 'etcd')
+    results.push(await etcdStartup(join(folder, `etcd-${process.pid}`), options.rounds, context.signal))
+  const heads = [
+    'system',
+    'regions',
+    'cold start, ms',
+    'on 3 stores, ms',
+    'after kill of all, ms',
+    'process',
+    'idle RSS MiB',
+    'idle CPU %',
+  ]
+  const rows = results.flatMap(one =>
+    one.idle.map((idle, at) => [
+      ...(at > 0
+        ? ['', '', '', '', '']
+        : [
+            one.system,
+            one.system === 'karst' ? String(options.regions) : '–',
+            ...[one.coldMs, one.replicatedMs, one.warmMs].map(list => median(list).toFixed(0)),
+          ]),
+      idle.process,
+      idle.residentMib.toFixed(0),
+      idle.cpuPercent.toFixed(2),
+    ]),
+  )
   const left = new Set(['system', 'process'])
   context.print(asTable(heads, rows, left))
   context.print(describe(machine))
-  if (options.markdown) context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n`)
-  if (options.json !== undefined) writeFileSync(options.json, `${JSON.stringify({ command: context.command, machine, results }, undefined, 1)}\n`)
+  if (options.markdown)
+    context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows, left)}\n`)
+  if (options.json !== undefined)
+    writeFileSync(options.json, `${JSON.stringify({ command: context.command, machine, results }, undefined, 1)}\n`)
 }
 
 async function karstStartup(folder: string, options: BenchOptions, context: RunContext): Promise<Startup> {
@@ -87,7 +108,12 @@ async function etcdStartup(folder: string, rounds: number, signal: AbortSignal):
     const started = performance.now()
     const cluster = await EtcdCluster.start(folder)
     const put = async (): Promise<void> => {
-      await gateway((await cluster.leader()).url, 'kv/put', { key: Buffer.from('ready').toString('base64'), value: '' }, 10_000)
+      await gateway(
+        (await cluster.leader()).url,
+        'kv/put',
+        { key: Buffer.from('ready').toString('base64'), value: '' },
+        10_000,
+      )
     }
     try {
       await put()
@@ -99,7 +125,11 @@ async function etcdStartup(folder: string, rounds: number, signal: AbortSignal):
       for (const node of cluster.nodes) cluster.relaunch(node)
       await put()
       warmMs.push(performance.now() - again)
-      if (round === rounds) idle = await idleOf(cluster.nodes.map(node => ({ name: node.name, pid: node.child.pid ?? 0 })), signal)
+      if (round === rounds)
+        idle = await idleOf(
+          cluster.nodes.map(node => ({ name: node.name, pid: node.child.pid ?? 0 })),
+          signal,
+        )
     } finally {
       await cluster.stop()
     }
@@ -107,14 +137,22 @@ async function etcdStartup(folder: string, rounds: number, signal: AbortSignal):
   return { system: 'etcd', coldMs, replicatedMs, warmMs, idle }
 }
 
-export async function idleOf(processes: readonly { readonly name: string; readonly pid: number }[], signal: AbortSignal, afterMs = settleMs): Promise<Idle[]> {
-  const wait = async (ms: number): Promise<void> => { for (let left = ms; left > 0 && !signal.aborted; left -= 250) await pause(250) }
+export async function idleOf(
+  processes: readonly { readonly name: string; readonly pid: number }[],
+  signal: AbortSignal,
+  afterMs = settleMs,
+): Promise<Idle[]> {
+  const wait = async (ms: number): Promise<void> => {
+    for (let left = ms; left > 0 && !signal.aborted; left -= 250) await pause(250)
+  }
   await wait(afterMs)
   const before = processes.map(({ pid }) => cpuSeconds(pid))
   const started = performance.now()
   await wait(idleSeconds * 1_000)
   const seconds = (performance.now() - started) / 1_000
   return processes.map(({ name, pid }, at) => ({
-    process: name, residentMib: residentBytes(pid) / 2 ** 20, cpuPercent: (cpuSeconds(pid) - (before[at] ?? 0)) * 100 / Math.max(0.001, seconds),
+    process: name,
+    residentMib: residentBytes(pid) / 2 ** 20,
+    cpuPercent: ((cpuSeconds(pid) - (before[at] ?? 0)) * 100) / Math.max(0.001, seconds),
   }))
 }

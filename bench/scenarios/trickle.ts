@@ -21,12 +21,20 @@ interface Ready {
 }
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../../..')
-const { values } = parseArgs({ options: {
-  seconds: { type: 'string', default: '60' }, rate: { type: 'string', default: '10' },
-  'load-mib': { type: 'string', default: '0' }, away: { type: 'string', default: '0' },
-} })
-const [seconds, rate, loadMib, away] = [values.seconds, values.rate, values['load-mib'], values.away].map(Number) as
-  [number, number, number, number]
+const { values } = parseArgs({
+  options: {
+    seconds: { type: 'string', default: '60' },
+    rate: { type: 'string', default: '10' },
+    'load-mib': { type: 'string', default: '0' },
+    away: { type: 'string', default: '0' },
+  },
+})
+const [seconds, rate, loadMib, away] = [values.seconds, values.rate, values['load-mib'], values.away].map(Number) as [
+  number,
+  number,
+  number,
+  number,
+]
 
 function io(pid: number): { readonly logical: number; readonly physical: number } {
   const text = readFileSync(`/proc/${pid}/io`, 'utf8')
@@ -50,7 +58,7 @@ async function trickle(client: KarstClient): Promise<void> {
   const startedAt = performance.now()
   for (let i = 0; i < seconds * rate; i++) {
     await client.raw.put(Buffer.from(`trickle${i % 100}`), Buffer.alloc(100, 'x'))
-    await sleep(Math.max(0, startedAt + (i + 1) * 1000 / rate - performance.now()))
+    await sleep(Math.max(0, startedAt + ((i + 1) * 1000) / rate - performance.now()))
   }
 }
 
@@ -67,7 +75,9 @@ async function measure({ endpoints, stores }: Ready): Promise<void> {
   const away1 = stores[0]!
   if (away > 0) {
     process.kill(away1.pid, 'SIGSTOP')
-    setTimeout(() => { process.kill(away1.pid, 'SIGCONT') }, away * 1000)
+    setTimeout(() => {
+      process.kill(away1.pid, 'SIGCONT')
+    }, away * 1000)
   }
   await trickle(client)
   await sleep(3_000)
@@ -75,10 +85,12 @@ async function measure({ endpoints, stores }: Ready): Promise<void> {
   for (const [i, { name, pid, statusAddress }] of stores.entries()) {
     const now = io(pid)
     const mib = (to: number, from: number): string => ((to - from) / (1 << 20)).toFixed(2)
-    const received = await metric(statusAddress, 'snapshots_received_total') - snapshots[i]!
+    const received = (await metric(statusAddress, 'snapshots_received_total')) - snapshots[i]!
     const written = mib(now.logical - sent[i]!, before[i]!.logical - sentBefore[i]!)
-    console.log(`${name}  to disk ${mib(now.physical, before[i]!.physical)} MiB  by write ${written} MiB  ` +
-      `log pinned ${await metric(statusAddress, 'raft_log_pinned_bytes')}  snapshots received ${received}`)
+    console.log(
+      `${name}  to disk ${mib(now.physical, before[i]!.physical)} MiB  by write ${written} MiB  ` +
+        `log pinned ${await metric(statusAddress, 'raft_log_pinned_bytes')}  snapshots received ${received}`,
+    )
   }
   await client.close()
 }
@@ -93,9 +105,13 @@ const ready = await new Promise<Ready>((resolve, reject) => {
     const line = output.split('\n').find(text => text.startsWith('{"ready"'))
     if (line !== undefined) resolve(JSON.parse(line) as Ready)
   })
-  cluster.on('exit', code => { reject(new Error(`the playground exited with ${code}`)) })
+  cluster.on('exit', code => {
+    reject(new Error(`the playground exited with ${code}`))
+  })
 })
-console.log(`${rate} writes a second for ${seconds} s after ${loadMib} MiB${away > 0 ? `, store 1 away for ${away} s` : ''}`)
+console.log(
+  `${rate} writes a second for ${seconds} s after ${loadMib} MiB${away > 0 ? `, store 1 away for ${away} s` : ''}`,
+)
 try {
   await measure(ready)
 } finally {

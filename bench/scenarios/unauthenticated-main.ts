@@ -17,8 +17,10 @@ process.on('disconnect', () => process.exit(0))
 setPriority(constants.priority.PRIORITY_LOW)
 const siege = JSON.parse(process.argv[2] ?? '{}') as Siege
 const [host = '', port = ''] = siege.address.split(':')
-const upgrade = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${
-  Buffer.alloc(16, 1).toString('base64')}\r\nSec-WebSocket-Version: 13\r\n\r\n`
+const upgrade = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${Buffer.alloc(
+  16,
+  1,
+).toString('base64')}\r\nSec-WebSocket-Version: 13\r\n\r\n`
 const mib = 1 << 20
 const unreadScans = 300
 const eagerScans = 20
@@ -34,19 +36,28 @@ function frames(count: number, write: (w: FrameWriter, id: number) => void): Uin
   return messagesToServer(w.view())
 }
 
-const request = <N extends RpcName>(name: N, body: Requests[N]) => (w: FrameWriter, id: number): void => { encodeRequest(name, id, body, w) }
+const request =
+  <N extends RpcName>(name: N, body: Requests[N]) =>
+  (w: FrameWriter, id: number): void => {
+    encodeRequest(name, id, body, w)
+  }
 const hello = frames(1, w => encodeHello({ protocolVersion: 1, clusterId: 0n, role: 'client', nodeId: 0 }, w))
 const [start, end] = [Buffer.from(siege.start, 'hex'), Buffer.from(siege.end, 'hex')]
-const read = siege.context === undefined ? request('ScanRegions', { start: utf8(''), end: utf8(''), limit: 0 })
-  : request('RawScan', { context: siege.context, start, end, rowsMax: 10_000, keysOnly: false, reverse: false })
+const read =
+  siege.context === undefined
+    ? request('ScanRegions', { start: utf8(''), end: utf8(''), limit: 0 })
+    : request('RawScan', { context: siege.context, start, end, rowsMax: 10_000, keysOnly: false, reverse: false })
 const noContext: Requests['RawPut']['context'] = {
-  regionId: regionId(1), epoch: { confVer: 1, version: 1 }, peerId: peerId(1), timeoutMs: 1_000,
+  regionId: regionId(1),
+  epoch: { confVer: 1, version: 1 },
+  peerId: peerId(1),
+  timeoutMs: 1_000,
 }
 const put = { context: siege.context ?? noContext, key: utf8('k'), value: new Uint8Array(mib), ttlSeconds: 0 }
 /** A whole message of an unfinished frame, and most of the next message. It is built once, because ten thousand copies would slow the flood. */
 const unfinished = Buffer.from(frames(1, request('RawPut', put)).subarray(0, 32_000))
 const garbage = messagesToServer(utf8('this is no frame, but long enough for a header'))
-const tiny = frames(Math.floor(16 * mib / 48), request('Ping', { sentAtMs: 1 }))
+const tiny = frames(Math.floor((16 * mib) / 48), request('Ping', { sentAtMs: 1 }))
 
 /** Upgraded and greeted. Others have addresses of their own, as real clients do. */
 function greeted(at: number): Promise<Socket> {
@@ -63,7 +74,7 @@ function greeted(at: number): Promise<Socket> {
 }
 
 function dial(at: number): Socket {
-  const socket = connect({ host, port: Number(port), localAddress: `127.0.0.${2 + at % 8}` })
+  const socket = connect({ host, port: Number(port), localAddress: `127.0.0.${2 + (at % 8)}` })
   return socket.on('error', () => socket.destroy())
 }
 
@@ -91,7 +102,9 @@ async function eager(at: number): Promise<void> {
 async function chatty(at: number): Promise<void> {
   const socket = await greeted(at)
   socket.resume()
-  const go = (): void => { while (!socket.destroyed && socket.write(tiny)); }
+  const go = (): void => {
+    while (!socket.destroyed && socket.write(tiny));
+  }
   socket.on('drain', go)
   go()
 }
@@ -118,7 +131,14 @@ const connectors: readonly ((at: number) => Promise<Socket> | Socket)[] = [
 /** One connection of the flood, which reconnects when it is closed. */
 async function stay(at: number): Promise<void> {
   const socket = await Promise.resolve(connectors[at % connectors.length]!(at)).catch(() => undefined)
-  const again = (): void => { setTimeout(() => { void stay(at) }, redialMs * (0.5 + Math.random())) }
+  const again = (): void => {
+    setTimeout(
+      () => {
+        void stay(at)
+      },
+      redialMs * (0.5 + Math.random()),
+    )
+  }
   if (socket === undefined || socket.destroyed) return again()
   socket.resume()
   socket.once('close', again)
@@ -130,11 +150,14 @@ async function neighbour(): Promise<string> {
   const server = createServer(socket => {
     const isGarbage = accepted++ % connectors.length === connectors.length - 1
     let isUpgraded = false
-    socket.on('error', () => socket.destroy()).on('data', () => {
-      if (isUpgraded && isGarbage) socket.end()
-      else if (!isUpgraded) socket.write('HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n')
-      isUpgraded = true
-    })
+    socket
+      .on('error', () => socket.destroy())
+      .on('data', () => {
+        if (isUpgraded && isGarbage) socket.end()
+        else if (!isUpgraded)
+          socket.write('HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n')
+        isUpgraded = true
+      })
   })
   await once(server.listen({ host, port: 0, backlog: 4_096 }), 'listening')
   return `${host}:${(server.address() as AddressInfo).port}`

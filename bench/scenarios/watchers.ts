@@ -62,8 +62,12 @@ export async function runWatch(options: BenchOptions, context: RunContext): Prom
   const machine = machineFacts(folder)
   const rate = options.rate === 0 ? defaultRate : options.rate
   const plans: readonly Plan[] = [
-    { watchers: 1, connections: 1, rate }, { watchers: 100, connections: 1, rate }, { watchers: 1_000, connections: 1, rate },
-    { watchers: 100, connections: 100, rate }, { watchers: 1, connections: 1, rate: 0 }, { watchers: 100, connections: 1, rate: 0 },
+    { watchers: 1, connections: 1, rate },
+    { watchers: 100, connections: 1, rate },
+    { watchers: 1_000, connections: 1, rate },
+    { watchers: 100, connections: 100, rate },
+    { watchers: 1, connections: 1, rate: 0 },
+    { watchers: 100, connections: 1, rate: 0 },
     { watchers: 1_000, connections: 1, rate: 0 },
   ]
   const systems: WatchedSystem[] = []
@@ -76,8 +80,10 @@ export async function runWatch(options: BenchOptions, context: RunContext): Prom
         for (const system of round % 2 === 0 ? systems : systems.toReversed()) {
           const figures = await measure(system, plan, options.seconds)
           const name = rowName(plan, system)
-          results.set(name, [...results.get(name) ?? [], figures])
-          context.print(`${name}: ${figures.events.toFixed(0)} events/s, p50 ${figures.p50Ms.toFixed(1)} ms, p99 ${figures.p99Ms.toFixed(1)} ms`)
+          results.set(name, [...(results.get(name) ?? []), figures])
+          context.print(
+            `${name}: ${figures.events.toFixed(0)} events/s, p50 ${figures.p50Ms.toFixed(1)} ms, p99 ${figures.p99Ms.toFixed(1)} ms`,
+          )
         }
       }
     }
@@ -85,16 +91,29 @@ export async function runWatch(options: BenchOptions, context: RunContext): Prom
     await Promise.all(systems.map(system => system.stop()))
   }
   const heads = ['watchers', 'writes/s', 'events/s', 'p50 ms', 'p99 ms', 'server cores', 'client cores']
-  const rows = [...results].sort(([left], [right]) => left < right ? -1 : 1).map(([name, runs]) => {
-    const of = (pick: (one: Figures) => number, digits: number): string => median(runs.map(pick)).toFixed(digits)
-    return [name, of(one => one.writes, 0), of(one => one.events, 0), of(one => one.p50Ms, 1), of(one => one.p99Ms, 1),
-      of(one => one.serverCores, 2), of(one => one.clientCores, 2)]
-  })
+  const rows = [...results]
+    .sort(([left], [right]) => (left < right ? -1 : 1))
+    .map(([name, runs]) => {
+      const of = (pick: (one: Figures) => number, digits: number): string => median(runs.map(pick)).toFixed(digits)
+      return [
+        name,
+        of(one => one.writes, 0),
+        of(one => one.events, 0),
+        of(one => one.p50Ms, 1),
+        of(one => one.p99Ms, 1),
+        of(one => one.serverCores, 2),
+        of(one => one.clientCores, 2),
+      ]
+    })
   context.print(asTable(heads, rows))
   context.print(describe(machine))
-  if (options.markdown) context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows)}\n`)
+  if (options.markdown)
+    context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${markdownTable(heads, rows)}\n`)
   if (options.json !== undefined) {
-    writeFileSync(options.json, `${JSON.stringify({ command: context.command, machine, runs: Object.fromEntries(results) }, undefined, 1)}\n`)
+    writeFileSync(
+      options.json,
+      `${JSON.stringify({ command: context.command, machine, runs: Object.fromEntries(results) }, undefined, 1)}\n`,
+    )
   }
 }
 
@@ -132,7 +151,12 @@ async function measure(system: WatchedSystem, plan: Plan, seconds: number): Prom
     for (let count = early.get(at) ?? 0; count > 0; count--) delays.push(0)
   }
   const endMs = startMs + seconds * 1_000
-  if (plan.rate === 0) await Promise.all(Array.from({ length: writers }, async () => { while (performance.now() < endMs) await write() }))
+  if (plan.rate === 0)
+    await Promise.all(
+      Array.from({ length: writers }, async () => {
+        while (performance.now() < endMs) await write()
+      }),
+    )
   else {
     const writes: Promise<void>[] = []
     for (let due = startMs; due < endMs; due += 1_000 / plan.rate) {
@@ -142,15 +166,23 @@ async function measure(system: WatchedSystem, plan: Plan, seconds: number): Prom
     await Promise.all(writes)
   }
   const tookSeconds = (performance.now() - startMs) / 1_000
-  for (const untilMs = performance.now() + lastMsMax; seen.events < next * plan.watchers && performance.now() < untilMs;) await pause(5)
+  for (
+    const untilMs = performance.now() + lastMsMax;
+    seen.events < next * plan.watchers && performance.now() < untilMs;
+  )
+    await pause(5)
   const allSeconds = (performance.now() - startMs) / 1_000
   const [serverSeconds, client] = [cpu() - serverBefore, process.cpuUsage(clientBefore)]
   await watching.stop()
-  if (seen.events !== next * plan.watchers) throw new BenchError(`${system.name}: ${seen.events} events of ${next * plan.watchers}`)
+  if (seen.events !== next * plan.watchers)
+    throw new BenchError(`${system.name}: ${seen.events} events of ${next * plan.watchers}`)
   const sorted = Float64Array.from(delays).sort()
   return {
-    writes: next / tookSeconds, events: seen.events / allSeconds, p50Ms: sorted[Math.floor(delays.length / 2)]!,
-    p99Ms: sorted[Math.floor(delays.length * 0.99)]!, serverCores: serverSeconds / allSeconds,
+    writes: next / tookSeconds,
+    events: seen.events / allSeconds,
+    p50Ms: sorted[Math.floor(delays.length / 2)]!,
+    p99Ms: sorted[Math.floor(delays.length * 0.99)]!,
+    serverCores: serverSeconds / allSeconds,
     clientCores: (client.user + client.system) / 1e6 / allSeconds,
   }
 }
@@ -160,23 +192,31 @@ async function karst(folder: string, { keyspace, pd }: BenchOptions): Promise<Wa
   await cluster.replicated(prefix)
   const { client } = cluster.connection
   return {
-    name: 'karst', pids: cluster.pids,
-    put: async (key, value) => { await client.transact(txn => { txn.put(key, value) }) },
+    name: 'karst',
+    pids: cluster.pids,
+    put: async (key, value) => {
+      await client.transact(txn => {
+        txn.put(key, value)
+      })
+    },
     watch: async (watchers, connections, hear) => {
       const others: Connection[] = Array.from({ length: connections - 1 }, () =>
-        openConnection({ name: 'bench', log: noLog, pdAddresses: cluster.pd, keyspace }))
+        openConnection({ name: 'bench', log: noLog, pdAddresses: cluster.pd, keyspace }),
+      )
       const stop = new AbortController()
       const all = Array.from({ length: watchers }, async (_, at) => {
-        const of = at % connections === 0 ? client : others[at % connections - 1]!.client
+        const of = at % connections === 0 ? client : others[(at % connections) - 1]!.client
         for await (const { value } of of.watch({ prefix, signal: stop.signal })) hear(value!)
       })
       const ended = Promise.allSettled(all)
       await pause(settleMs)
-      return { stop: async () => {
-        stop.abort()
-        await ended
-        for (const other of others) other.close()
-      } }
+      return {
+        stop: async () => {
+          stop.abort()
+          await ended
+          for (const other of others) other.close()
+        },
+      }
     },
     stop: () => cluster.stop(),
   }
@@ -188,25 +228,35 @@ async function etcd(folder: string): Promise<WatchedSystem> {
   const { url } = await cluster.leader()
   const writer = openSession(url)
   return {
-    name: 'etcd', pids: cluster.pids(),
-    put: (key, value) => new Promise((done, reject) => {
-      const stream = request(writer, 'etcdserverpb.KV/Put')
-      stream.on('error', reject).on('data', () => undefined).on('end', done)
-      stream.end(frame(etcdPut(utf8(key), utf8(value))))
-    }),
+    name: 'etcd',
+    pids: cluster.pids(),
+    put: (key, value) =>
+      new Promise((done, reject) => {
+        const stream = request(writer, 'etcdserverpb.KV/Put')
+        stream
+          .on('error', reject)
+          .on('data', () => undefined)
+          .on('end', done)
+        stream.end(frame(etcdPut(utf8(key), utf8(value))))
+      }),
     watch: async (watchers, connections, hear) => {
       const sessions = Array.from({ length: connections }, () => openSession(url))
       const streams = sessions.map(session => request(session, 'etcdserverpb.Watch/Watch'))
-      for (const stream of streams) readFrames(stream, body => { hearEvents(body, hear) })
+      for (const stream of streams)
+        readFrames(stream, body => {
+          hearEvents(body, hear)
+        })
       const [start, end] = [utf8(prefix), utf8('watched0')]
       // WatchRequest: 1 create_request; WatchCreateRequest: 1 key, 2 range_end.
       const create = frame(message(bytesField(1, message(bytesField(1, start), bytesField(2, end)))))
       for (let at = 0; at < watchers; at++) streams[at % connections]!.write(create)
       await pause(settleMs)
-      return { stop: () => {
-        for (const session of sessions) session.destroy()
-        return Promise.resolve()
-      } }
+      return {
+        stop: () => {
+          for (const session of sessions) session.destroy()
+          return Promise.resolve()
+        },
+      }
     },
     stop: async () => {
       writer.close()
@@ -218,14 +268,19 @@ async function etcd(folder: string): Promise<WatchedSystem> {
 function openSession(url: string): ClientHttp2Session {
   // A window as etcd's own client has it: else the default of 64 KiB is what is measured.
   const session = connect(url, { settings: { initialWindowSize: 16 << 20 } })
-  session.on('connect', () => { session.setLocalWindowSize(16 << 20) })
+  session.on('connect', () => {
+    session.setLocalWindowSize(16 << 20)
+  })
   session.on('error', () => undefined) // Each request under way says so itself.
   return session
 }
 
 const request = (session: ClientHttp2Session, path: string): ReturnType<ClientHttp2Session['request']> => {
   const stream = session.request({
-    [constants.HTTP2_HEADER_METHOD]: 'POST', [constants.HTTP2_HEADER_PATH]: `/${path}`, 'content-type': 'application/grpc', te: 'trailers',
+    [constants.HTTP2_HEADER_METHOD]: 'POST',
+    [constants.HTTP2_HEADER_PATH]: `/${path}`,
+    'content-type': 'application/grpc',
+    te: 'trailers',
   })
   stream.on('error', () => undefined)
   return stream

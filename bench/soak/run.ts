@@ -19,7 +19,11 @@ const intervalSecondsMin = 2
 /** TiDB collects every ten minutes, and keeps ten minutes of versions. Its safe point may stay before the start of a shorter run. */
 const gcMinutesMin = 25
 /** The caches must be full after the warm-up, or their filling would look like a leak. The capacity keeps PD from seeing a full disk. */
-const settings = ['storage.block-cache.capacity=64MiB', 'coprocessor.column-cache-capacity=16MiB', 'raftstore.capacity=64GiB']
+const settings = [
+  'storage.block-cache.capacity=64MiB',
+  'coprocessor.column-cache-capacity=16MiB',
+  'raftstore.capacity=64GiB',
+]
 
 export async function runSoak(options: BenchOptions, context: RunContext): Promise<void> {
   const { signal } = context
@@ -27,13 +31,25 @@ export async function runSoak(options: BenchOptions, context: RunContext): Promi
   await buildGoTpc(signal)
   const facts = describe(machineFacts(resolve(options.dir)))
   const folder = join(resolve(options.dir), `karst-${process.pid}`)
-  const cluster = await TlsNodes.start(folder, [...settings, ...options.set ?? []], signal)
+  const cluster = await TlsNodes.start(folder, [...settings, ...(options.set ?? [])], signal)
   let soak: Soak | undefined
   try {
-    soak = new Soak(cluster, await TidbProcess.spawn({ program, folder: join(folder, 'tidb'), pd: cluster.processes.pdAddresses, tls: cluster.tls }), options)
+    soak = new Soak(
+      cluster,
+      await TidbProcess.spawn({
+        program,
+        folder: join(folder, 'tidb'),
+        pd: cluster.processes.pdAddresses,
+        tls: cluster.tls,
+      }),
+      options,
+    )
     const { problems } = soak
-    await soak.run(context.isGiven('inFlight') ? options.inFlight[0]! : defaultThreads, signal)
-      .catch((error: Error) => { problems.push(signal.aborted ? 'the run was interrupted' : error.message) })
+    await soak
+      .run(context.isGiven('inFlight') ? options.inFlight[0]! : defaultThreads, signal)
+      .catch((error: Error) => {
+        problems.push(signal.aborted ? 'the run was interrupted' : error.message)
+      })
     printSection(soak.section(), facts, options, context)
     if (!soak.hasPassed) throw new BenchError('the soak failed; see above')
   } finally {
@@ -51,9 +67,17 @@ class Soak {
   readonly #seconds: number
   #figures: LoadFigures | undefined
 
-  constructor(readonly cluster: TlsNodes, readonly tidb: TidbProcess, readonly options: BenchOptions) { this.#seconds = 60 * options.minutes }
+  constructor(
+    readonly cluster: TlsNodes,
+    readonly tidb: TidbProcess,
+    readonly options: BenchOptions,
+  ) {
+    this.#seconds = 60 * options.minutes
+  }
 
-  get hasPassed(): boolean { return this.problems.length === 0 && trendsOf(this.#samples, this.#seconds).every(trend => trend.isLevel) }
+  get hasPassed(): boolean {
+    return this.problems.length === 0 && trendsOf(this.#samples, this.#seconds).every(trend => trend.isLevel)
+  }
 
   async run(threads: number, signal: AbortSignal): Promise<void> {
     const { port } = await this.tidb.ready()
@@ -66,19 +90,21 @@ class Soak {
     const wrong = await tpcc.check()
     if (wrong !== undefined) throw new BenchError(`the consistency check: ${wrong}`)
     await querySql(port, `admin check table ${tpccTables.join()}`, signal)
-    this.#notes.push('TPC-C\'s consistency conditions hold, and ADMIN CHECK TABLE passes.')
+    this.#notes.push("TPC-C's consistency conditions hold, and ADMIN CHECK TABLE passes.")
   }
 
   /** A store that restarts gets another pid, so the next sample fails the run. */
   async #load(tpcc: Tpcc, threads: number): Promise<void> {
     const { cluster } = this
     const pids = Object.entries<number>({
-      PD: cluster.processes.pd.child!.pid!, ...Object.fromEntries(cluster.nodes.map(({ index, child }) => [`node ${index + 1}`, child!.pid!])),
-      ...Object.fromEntries((await cluster.stores()).map(({ storeId, pid }) => [`store ${storeId}`, pid!])), [tidbName]: this.tidb.pid!,
+      PD: cluster.processes.pd.child!.pid!,
+      ...Object.fromEntries(cluster.nodes.map(({ index, child }) => [`node ${index + 1}`, child!.pid!])),
+      ...Object.fromEntries((await cluster.stores()).map(({ storeId, pid }) => [`store ${storeId}`, pid!])),
+      [tidbName]: this.tidb.pid!,
     })
     const interval = Math.max(intervalSecondsMin, this.#seconds / sampleCount)
     const startedMs = performance.now()
-    const figures = this.#figures = await tpcc.run(threads, this.#seconds, {
+    const figures = (this.#figures = await tpcc.run(threads, this.#seconds, {
       seconds: interval,
       report: ({ perSecond, p99 }) => {
         cluster.throwIfCrashed()
@@ -87,38 +113,58 @@ class Soak {
         this.#samples.push(sample)
         process.stderr.write(`${lineOf(sample)}\n`)
       },
-    })
-    this.#notes.push(`${this.options.minutes} minutes, ${this.options.warehouses} warehouses, ${threads} threads: `
-      + `${figures.operations.toLocaleString('en')} new orders, ${Math.round(60 * figures.perSecond).toLocaleString('en')} tpmC, p99 ${figures.p99} ms.`)
-    if (figures.failed > 0) this.problems.push(`${figures.failed} transactions failed, the first with: ${figures.firstError}`)
+    }))
+    this.#notes.push(
+      `${this.options.minutes} minutes, ${this.options.warehouses} warehouses, ${threads} threads: ` +
+        `${figures.operations.toLocaleString('en')} new orders, ${Math.round(60 * figures.perSecond).toLocaleString('en')} tpmC, p99 ${figures.p99} ms.`,
+    )
+    if (figures.failed > 0)
+      this.problems.push(`${figures.failed} transactions failed, the first with: ${figures.firstError}`)
     // go-tpc prints nothing for an interval without a new order, and may not print the last interval.
     const silent = Math.floor(this.#seconds / interval) - 1 - this.#samples.length
     if (silent > 0) this.problems.push(`${silent} intervals of ${interval} s had no new order`)
   }
 
   async #checkGc(startedMs: number): Promise<void> {
-    const pages = await Promise.all((await this.cluster.stores()).map(store => this.cluster.page(store.statusAddress, '/metrics')))
+    const pages = await Promise.all(
+      (await this.cluster.stores()).map(store => this.cluster.page(store.statusAddress, '/metrics')),
+    )
     const safePoint = Math.min(...pages.map(page => metric(page, 'karst_gc_safe_point_seconds', '') ?? NaN))
     const minutes = (safePoint - startedMs / 1_000) / 60
     if (minutes > 0) this.#notes.push(`Every store's GC safe point reached minute ${minutes.toFixed(0)} of the run.`)
-    else if (this.options.minutes < gcMinutesMin) this.#notes.push(`GC was not tested: that takes ${gcMinutesMin} minutes.`)
+    else if (this.options.minutes < gcMinutesMin)
+      this.#notes.push(`GC was not tested: that takes ${gcMinutesMin} minutes.`)
     else this.problems.push(`a store's GC safe point is ${safePoint} s, which is before the run began`)
   }
 
   section(): Section {
     const trends = trendsOf(this.#samples, this.#seconds)
-    const whole = (value: number): string => Number.isNaN(value) ? '–' : Math.round(value).toLocaleString('en')
+    const whole = (value: number): string => (Number.isNaN(value) ? '–' : Math.round(value).toLocaleString('en'))
     return {
-      heads: ['figure', 'second quarter', 'last quarter', 'limit', 'level'], left: new Set(['figure']),
-      rows: trends.map(({ name, early, late, limit, isLevel }) => [name, whole(early), whole(late), whole(limit), isLevel ? 'yes' : 'NO']),
+      heads: ['figure', 'second quarter', 'last quarter', 'limit', 'level'],
+      left: new Set(['figure']),
+      rows: trends.map(({ name, early, late, limit, isLevel }) => [
+        name,
+        whole(early),
+        whole(late),
+        whole(limit),
+        isLevel ? 'yes' : 'NO',
+      ]),
       notes: [...this.#notes, ...this.problems.map(problem => `FAILED: ${problem}`)],
-      figures: { hasPassed: this.hasPassed, problems: this.problems, trends, load: this.#figures, samples: this.#samples },
+      figures: {
+        hasPassed: this.hasPassed,
+        problems: this.problems,
+        trends,
+        load: this.#figures,
+        samples: this.#samples,
+      },
     }
   }
 }
 
 function lineOf({ seconds, perSecond, p99, processes }: Sample): string {
-  const usage = Object.entries(processes).filter(([name]) => !name.startsWith('node'))
+  const usage = Object.entries(processes)
+    .filter(([name]) => !name.startsWith('node'))
     .map(([name, { mib, files }]) => `${name} ${Math.round(mib)} MiB, ${files} files`)
   return `${seconds.toFixed(0).padStart(5)} s  ${Math.round(60 * perSecond)} tpmC, p99 ${p99} ms; ${usage.join('; ')}`
 }

@@ -22,7 +22,11 @@ const settleMsMax = 300_000
 export class TlsNodes {
   readonly #data: { remove(): void }
 
-  private constructor(readonly processes: ProcessCluster, readonly nodes: readonly NodeProcess[], readonly tls: CertificateFiles) {
+  private constructor(
+    readonly processes: ProcessCluster,
+    readonly nodes: readonly NodeProcess[],
+    readonly tls: CertificateFiles,
+  ) {
     this.#data = temporaryFolder(processes.folder)
   }
 
@@ -33,18 +37,37 @@ export class TlsNodes {
     const processes = await ProcessCluster.start({ folder, stores: 0, pdFlags: tlsFlags })
     const nodes = (await freePorts(nodeCount)).map((port, index): NodeProcess => {
       const [address, statusAddress, dataDir] = ['127.0.0.1:0', `127.0.0.1:${port}`, join(folder, `node-${index}`)]
-      const args = ['node', '--pd', processes.pd.address, '--addr', address, '--status-addr', statusAddress, '--data-dir', dataDir, ...tlsFlags,
-        ...settings.flatMap(setting => ['--set', setting])]
+      const args = [
+        'node',
+        '--pd',
+        processes.pd.address,
+        '--addr',
+        address,
+        '--status-addr',
+        statusAddress,
+        '--data-dir',
+        dataDir,
+        ...tlsFlags,
+        ...settings.flatMap(setting => ['--set', setting]),
+      ]
       return { kind: 'store', index, address, statusAddress, dataDir, args, child: undefined, isEnding: false }
     })
     const cluster = new TlsNodes(processes, nodes, tls)
-    const connection = openConnection({ name: 'soak', log: noLog, pdAddresses: processes.pdAddresses, tls: commandTls(tls) })
+    const connection = openConnection({
+      name: 'soak',
+      log: noLog,
+      pdAddresses: processes.pdAddresses,
+      tls: commandTls(tls),
+    })
     try {
       for (const node of nodes) processes.launch(node)
       await until('the nodes are ready', async () => {
         signal.throwIfAborted()
         cluster.throwIfCrashed()
-        return await Promise.all(nodes.map(node => cluster.page(node.statusAddress, '/ready'))).then(() => true, () => false)
+        return await Promise.all(nodes.map(node => cluster.page(node.statusAddress, '/ready'))).then(
+          () => true,
+          () => false,
+        )
       })
       await untilSettled(connection.pd, nodeCount, settleMsMax)
     } catch (error) {
@@ -63,9 +86,13 @@ export class TlsNodes {
 
   /** @throws unless the status is 200 */
   async page(address: string, path: string): Promise<string> {
-    const request = httpGet(address, path, commandTls(this.tls), { signal: AbortSignal.timeout(replyMsMax) })
-      .on('error', () => { /* It also fails the wait for the response, or the reading of its body. */ })
-    const [response] = await once(request, 'response') as [IncomingMessage]
+    const request = httpGet(address, path, commandTls(this.tls), { signal: AbortSignal.timeout(replyMsMax) }).on(
+      'error',
+      () => {
+        /* It also fails the wait for the response, or the reading of its body. */
+      },
+    )
+    const [response] = (await once(request, 'response')) as [IncomingMessage]
     const body = await text(response)
     if (response.statusCode !== 200) throw new BenchError(`${address}${path}: ${response.statusCode} ${body.trim()}`)
     return body

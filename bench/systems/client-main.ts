@@ -15,43 +15,60 @@ let stop = new AbortController()
 
 function karst(): { target: (makeValue: () => Uint8Array) => LoadTarget; close: () => void } {
   const { client, close } = openConnection({
-    name: 'bench', log: noLog, pdAddresses: address.split(','), keyspace: Number(keyspace), tls: commandTls(),
+    name: 'bench',
+    log: noLog,
+    pdAddresses: address.split(','),
+    keyspace: Number(keyspace),
+    tls: commandTls(),
   })
   return { target: makeValue => clientTarget(client, makeValue), close }
 }
 
 function etcd(): ReturnType<typeof karst> {
   let open: EtcdTarget | undefined
-  const close = (): void => { open?.close() }
+  const close = (): void => {
+    open?.close()
+  }
   return {
     target: makeValue => {
       close()
-      return open = new EtcdTarget(address, makeValue)
+      return (open = new EtcdTarget(address, makeValue))
     },
     close,
   }
 }
 
-const say = (answer: ClientAnswer): void => { process.send?.(answer) }
+const say = (answer: ClientAnswer): void => {
+  process.send?.(answer)
+}
 
 async function work(job: ClientJob): Promise<void> {
   const workload = findWorkload(job.work)
   if (workload === undefined) throw new Error(`no workload ${job.work}`)
   stop = new AbortController()
   const figures = await runLoad({
-    next: workload.make(job), target: target(valueMaker(job.valueBytes, job.stamp, job.seed)), seconds: job.seconds,
-    inFlight: job.inFlight, rate: job.rate, signal: stop.signal,
+    next: workload.make(job),
+    target: target(valueMaker(job.valueBytes, job.stamp, job.seed)),
+    seconds: job.seconds,
+    inFlight: job.inFlight,
+    rate: job.rate,
+    signal: stop.signal,
   })
   say({ kind: 'done', figures })
 }
 
 process.on('SIGINT', () => {}) // The benchmark decides when we stop; Ctrl-C reaches the whole group.
-process.on('disconnect', () => { process.exit(0) })
+process.on('disconnect', () => {
+  process.exit(0)
+})
 process.on('message', (message: ClientJob | 'stop' | 'close') => {
   if (message === 'stop') stop.abort()
   else if (message === 'close') {
     close()
     process.disconnect()
-  } else work(message).catch((error: unknown) => { say({ kind: 'failed', reason: String(error) }) })
+  } else
+    work(message).catch((error: unknown) => {
+      say({ kind: 'failed', reason: String(error) })
+    })
 })
 say({ kind: 'ready' })

@@ -34,12 +34,22 @@ const closeMsMax = 3_000
 export class ClientProcess {
   readonly #child: ChildProcess
 
-  private constructor(child: ChildProcess) { this.#child = child }
+  private constructor(child: ChildProcess) {
+    this.#child = child
+  }
 
   /** @param address  of PD, or the URL of etcd's leader */
-  static async start(system: 'karst' | 'etcd', address: string, keyspace = 0, tls?: CertificateFiles): Promise<ClientProcess> {
+  static async start(
+    system: 'karst' | 'etcd',
+    address: string,
+    keyspace = 0,
+    tls?: CertificateFiles,
+  ): Promise<ClientProcess> {
     const env = { ...process.env, ...(tls && tlsEnvironment(tls)) }
-    const child = fork(program, [system, address, String(keyspace)], { env, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
+    const child = fork(program, [system, address, String(keyspace)], {
+      env,
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    })
     const client = new ClientProcess(child)
     const answer = await client.#answer(readyMsMax)
     if (answer.kind !== 'ready') throw new BenchError('the client process did not start')
@@ -47,7 +57,9 @@ export class ClientProcess {
   }
 
   async run(job: ClientJob, signal: AbortSignal): Promise<LoadFigures> {
-    const onAbort = (): void => { this.#child.send('stop') }
+    const onAbort = (): void => {
+      this.#child.send('stop')
+    }
     signal.addEventListener('abort', onAbort)
     try {
       const answered = this.#answer(job.seconds * 1_000 + graceMs)

@@ -16,7 +16,7 @@ export function valueMaker(valueBytes: number, stamp: string, seed: number): () 
   return () => {
     const value = Buffer.allocUnsafe(valueBytes)
     const from = rng.below(Math.max(1, poolBytes - valueBytes))
-    for (let at = 0; at < valueBytes;) at += pool.copy(value, at, from, from + valueBytes - at)
+    for (let at = 0; at < valueBytes; ) at += pool.copy(value, at, from, from + valueBytes - at)
     head.copy(value, 0, 0, stampBytes)
     return value
   }
@@ -26,7 +26,7 @@ export function valueMaker(valueBytes: number, stamp: string, seed: number): () 
 export function clientTarget(client: KarstClient, makeValue: () => Uint8Array): LoadTarget {
   const { raw } = client
   const get = async (key: string): Promise<void> => {
-    if (await raw.get(key) === undefined) throw new Error(`key ${key} is missing`)
+    if ((await raw.get(key)) === undefined) throw new Error(`key ${key} is missing`)
   }
   const scan = async (key: string, rows: number): Promise<void> => {
     const found = await raw.scan({ start: key }, { limit: rows, pageRows: Math.min(rows, 1024) }).toArray()
@@ -43,11 +43,14 @@ export function clientTarget(client: KarstClient, makeValue: () => Uint8Array): 
       if (missing >= 0) throw new Error(`key ${keys[missing]} is missing`)
     }
     if (does === 'read') return check(await client.snapshot().batchGet(keys))
-    await client.transact(async txn => {
-      if (does === 'lock') await txn.lock(keys)
-      if (does !== 'write') check(await txn.batchGet(keys))
-      for (const key of keys) txn.put(key, makeValue())
-    }, { pessimistic: does === 'lock', ...commit })
+    await client.transact(
+      async txn => {
+        if (does === 'lock') await txn.lock(keys)
+        if (does !== 'write') check(await txn.batchGet(keys))
+        for (const key of keys) txn.put(key, makeValue())
+      },
+      { pessimistic: does === 'lock', ...commit },
+    )
   }
   return {
     run: operation => runOperation(operation),
@@ -55,16 +58,24 @@ export function clientTarget(client: KarstClient, makeValue: () => Uint8Array): 
 
   async function runOperation(operation: Operation): Promise<void> {
     switch (operation.kind) {
-      case 'get': return await get(operation.key)
-      case 'put': case 'insert': return await raw.put(operation.key, makeValue())
+      case 'get':
+        return await get(operation.key)
+      case 'put':
+      case 'insert':
+        return await raw.put(operation.key, makeValue())
       case 'readModifyWrite':
         await get(operation.key)
         return await raw.put(operation.key, makeValue())
-      case 'scan': return await scan(operation.key, operation.rows)
-      case 'batchPut': return await raw.batchPut(operation.keys.map(key => [key, makeValue()] as const))
-      case 'batchGet': return await batchGet(operation.keys)
-      case 'txn': return await transaction(operation)
-      default: return unreachable(operation, 'operation')
+      case 'scan':
+        return await scan(operation.key, operation.rows)
+      case 'batchPut':
+        return await raw.batchPut(operation.keys.map(key => [key, makeValue()] as const))
+      case 'batchGet':
+        return await batchGet(operation.keys)
+      case 'txn':
+        return await transaction(operation)
+      default:
+        return unreachable(operation, 'operation')
     }
   }
 }

@@ -28,25 +28,45 @@ export class EtcdSystem implements System {
 
   private constructor(readonly cluster: EtcdCluster) {
     const connections = (name: string, sharing: Driver['sharing'], count: (inFlight: number) => number): Driver => ({
-      client: name, sharing,
-      skips: cell => isTxn(cell.work) ? '' : cell.work.mix === undefined ? 'no etcd client supports this workload'
-        : (sharing === 'separate' || name.startsWith('4')) && cell.inFlight < 4 ? '' : undefined,
+      client: name,
+      sharing,
+      skips: cell =>
+        isTxn(cell.work)
+          ? ''
+          : cell.work.mix === undefined
+            ? 'no etcd client supports this workload'
+            : (sharing === 'separate' || name.startsWith('4')) && cell.inFlight < 4
+              ? ''
+              : undefined,
       run: (cell, settings) => this.#native(cell, settings, count(cell.inFlight)),
     })
     this.drivers = [
       connections('1 connection, native', 'shared', () => 1),
       connections('4 connections, native', 'shared', () => 4),
       connections('N connections, native', 'separate', inFlight => inFlight),
-      { client: '1 process, TypeScript', sharing: 'shared', skips: cell => isTxn(cell.work) ? undefined : '',
-        run: (cell, settings) => this.#typescript(cell, settings) },
+      {
+        client: '1 process, TypeScript',
+        sharing: 'shared',
+        skips: cell => (isTxn(cell.work) ? undefined : ''),
+        run: (cell, settings) => this.#typescript(cell, settings),
+      },
       goDriver('etcd', async () => (await cluster.leader()).url),
-      { client: '4 connections, h2load', sharing: 'shared', skips: skipsH2load, run: (cell, settings) => this.#h2load(cell, settings) },
+      {
+        client: '4 connections, h2load',
+        sharing: 'shared',
+        skips: skipsH2load,
+        run: (cell, settings) => this.#h2load(cell, settings),
+      },
     ]
   }
 
-  static async start(folder: string): Promise<EtcdSystem> { return new EtcdSystem(await EtcdCluster.start(folder)) }
+  static async start(folder: string): Promise<EtcdSystem> {
+    return new EtcdSystem(await EtcdCluster.start(folder))
+  }
 
-  serverPids(): readonly number[] { return this.cluster.pids() }
+  serverPids(): readonly number[] {
+    return this.cluster.pids()
+  }
 
   async preload(settings: RunSettings, onProgress: (done: number) => void): Promise<void> {
     const { url } = await this.cluster.leader()
@@ -57,10 +77,13 @@ export class EtcdSystem implements System {
     await inParallel(batches, preloadLanes, async batch => {
       if (settings.signal.aborted) return
       const first = batch * batchKeys
-      const success = Array.from({ length: Math.min(batchKeys, settings.records - first) }, (_, at) =>
-        ({ request_put: { key: Buffer.from(keyOf(first + at)).toString('base64'), value } }))
-      await withRetries(async () => { await gateway(url, 'kv/txn', { success }, 20_000) })
-      onProgress(done += success.length)
+      const success = Array.from({ length: Math.min(batchKeys, settings.records - first) }, (_, at) => ({
+        request_put: { key: Buffer.from(keyOf(first + at)).toString('base64'), value },
+      }))
+      await withRetries(async () => {
+        await gateway(url, 'kv/txn', { success }, 20_000)
+      })
+      onProgress((done += success.length))
     })
     this.#revision = await this.cluster.revision()
   }
@@ -74,7 +97,9 @@ export class EtcdSystem implements System {
     const expected = figures.operations * share
     // Shares are drawn: leave room for six deviations.
     const least = share === 1 ? expected : expected - 6 * Math.sqrt(expected)
-    return written < least ? `etcd's revision grew by ${written}, its client counted about ${Math.round(expected)} writes` : undefined
+    return written < least
+      ? `etcd's revision grew by ${written}, its client counted about ${Math.round(expected)} writes`
+      : undefined
   }
 
   async stop(): Promise<void> {
@@ -96,11 +121,22 @@ export class EtcdSystem implements System {
     const { work, inFlight, rate } = cell
     if (!work.mix) throw new BenchError(`${work.name} has no prepared requests`)
     const address = (await this.cluster.leader()).url.replace('http://', '')
-    return await runNative({
-      program: 'etcd', address, connections, window: Math.max(1, Math.floor(inFlight / connections)), seconds: settings.seconds, rate,
-      keys: work.mix.keys(settings), records: settings.records, theta: work.mix.isZipf ? settings.theta : 0, seed: settings.seed,
-      templates: etcdTemplates(work.mix, settings),
-    }, settings.signal)
+    return await runNative(
+      {
+        program: 'etcd',
+        address,
+        connections,
+        window: Math.max(1, Math.floor(inFlight / connections)),
+        seconds: settings.seconds,
+        rate,
+        keys: work.mix.keys(settings),
+        records: settings.records,
+        theta: work.mix.isZipf ? settings.theta : 0,
+        seed: settings.seed,
+        templates: etcdTemplates(work.mix, settings),
+      },
+      settings.signal,
+    )
   }
 
   /** A second opinion: a client that is not ours. Every request repeats one key, which costs etcd no more than many. */
@@ -115,11 +151,30 @@ export class EtcdSystem implements System {
       const key = utf8(keyOf(42))
       const body = isPut ? etcdPut(key, new Uint8Array(settings.valueBytes).fill(0x61)) : etcdRange(key)
       writeFileSync(join(folder, 'body'), frame(body))
-      const args = ['-D', String(seconds), '-c', '4', '-m', String(cell.inFlight / 4), '-t', '1', '-d', join(folder, 'body'),
-        '-H', 'content-type: application/grpc', '-H', 'te: trailers', `--log-file=${join(folder, 'log')}`,
-        `${url}/etcdserverpb.KV/${isPut ? 'Put' : 'Range'}`]
-      const output = await run('bash', ['-c', 'TIMEFORMAT="cpu %U %S"; { time h2load "$@"; } 2>&1', 'h2load', ...args], seconds + 30,
-        settings.signal)
+      const args = [
+        '-D',
+        String(seconds),
+        '-c',
+        '4',
+        '-m',
+        String(cell.inFlight / 4),
+        '-t',
+        '1',
+        '-d',
+        join(folder, 'body'),
+        '-H',
+        'content-type: application/grpc',
+        '-H',
+        'te: trailers',
+        `--log-file=${join(folder, 'log')}`,
+        `${url}/etcdserverpb.KV/${isPut ? 'Put' : 'Range'}`,
+      ]
+      const output = await run(
+        'bash',
+        ['-c', 'TIMEFORMAT="cpu %U %S"; { time h2load "$@"; } 2>&1', 'h2load', ...args],
+        seconds + 30,
+        settings.signal,
+      )
       return readH2load(output, readLog(join(folder, 'log')), seconds)
     } finally {
       scratch.remove()
@@ -149,7 +204,12 @@ export function readH2load(output: string, latencies: Float64Array, seconds: num
   const cpu = /cpu ([\d.]+) ([\d.]+)/.exec(output)
   if (!requests || !cpu) throw new BenchError(`cannot parse the output of h2load:\n${output}`)
   const operations = Number(requests[3])
-  return figuresOf(latencies, { operations, failed: Number(requests[1]) - operations, seconds, cpuSeconds: Number(cpu[1]) + Number(cpu[2]) })
+  return figuresOf(latencies, {
+    operations,
+    failed: Number(requests[1]) - operations,
+    seconds,
+    cpuSeconds: Number(cpu[1]) + Number(cpu[2]),
+  })
 }
 
 /** h2load's log: start time, HTTP status, microseconds, one request a line. */

@@ -28,13 +28,17 @@ export class EtcdTarget implements LoadTarget {
     this.#makeValue = makeValue
   }
 
-  close(): void { this.#session.close() }
+  close(): void {
+    this.#session.close()
+  }
 
   async run(operation: { readonly kind: string }): Promise<void> {
-    if (operation.kind !== 'txn') throw new Error(`etcd's TypeScript client supports only transactions, not ${operation.kind}`)
+    if (operation.kind !== 'txn')
+      throw new Error(`etcd's TypeScript client supports only transactions, not ${operation.kind}`)
     const { does, keys: names } = operation as TxnOperation
     const keys = names.map(name => utf8(name))
-    const puts = (): Uint8Array[] => keys.map(key => bytesField(2, message(bytesField(2, etcdPut(key, this.#makeValue())))))
+    const puts = (): Uint8Array[] =>
+      keys.map(key => bytesField(2, message(bytesField(2, etcdPut(key, this.#makeValue())))))
     if (does === 'write') {
       await this.#txn(message(...puts()))
       return
@@ -45,7 +49,9 @@ export class EtcdTarget implements LoadTarget {
       if (revisions.length !== keys.length || revisions.includes(0)) throw new Error('a key is missing')
       if (does === 'read') return
       // Compare: result EQUAL (0, left out), 2 target MOD (2), 3 key, 6 mod_revision.
-      const compares = keys.map((key, at) => bytesField(1, message(numberField(2, 2), bytesField(3, key), numberField(6, revisions[at]!))))
+      const compares = keys.map((key, at) =>
+        bytesField(1, message(numberField(2, 2), bytesField(3, key), numberField(6, revisions[at]!))),
+      )
       if ((await this.#txn(message(...compares, ...puts()))).succeeded) return
     }
   }
@@ -53,14 +59,23 @@ export class EtcdTarget implements LoadTarget {
   #txn(body: Uint8Array): Promise<TxnAnswer> {
     return new Promise((resolve, reject) => {
       const stream = this.#session.request({
-        [constants.HTTP2_HEADER_METHOD]: 'POST', [constants.HTTP2_HEADER_PATH]: '/etcdserverpb.KV/Txn', 'content-type': 'application/grpc',
+        [constants.HTTP2_HEADER_METHOD]: 'POST',
+        [constants.HTTP2_HEADER_PATH]: '/etcdserverpb.KV/Txn',
+        'content-type': 'application/grpc',
         te: 'trailers',
       })
       const chunks: Buffer[] = []
       let status = 'no status'
-      const onStatus = (headers: Record<string, unknown>): void => { status = String(headers['grpc-status'] ?? status) }
-      stream.on('response', onStatus).on('trailers', onStatus).on('error', reject)
-        .on('data', (chunk: Buffer) => { chunks.push(chunk) })
+      const onStatus = (headers: Record<string, unknown>): void => {
+        status = String(headers['grpc-status'] ?? status)
+      }
+      stream
+        .on('response', onStatus)
+        .on('trailers', onStatus)
+        .on('error', reject)
+        .on('data', (chunk: Buffer) => {
+          chunks.push(chunk)
+        })
         .on('end', () => {
           if (status === '0') resolve(answerOf(Buffer.concat(chunks).subarray(grpcPrefixBytes)))
           else reject(new Error(`etcd: grpc-status ${status}`))
@@ -77,7 +92,8 @@ function answerOf(body: Uint8Array): TxnAnswer {
   for (const [field, value] of fieldsOf(body)) {
     if (field === 2) succeeded = value === 1
     if (field !== 3 || typeof value === 'number') continue
-    for (const [kind, range] of fieldsOf(value)) if (kind === 1 && typeof range !== 'number') revisions.push(revisionOf(range))
+    for (const [kind, range] of fieldsOf(value))
+      if (kind === 1 && typeof range !== 'number') revisions.push(revisionOf(range))
   }
   return { succeeded, revisions }
 }

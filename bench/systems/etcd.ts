@@ -25,7 +25,11 @@ const electionWaitMs = 15_000
 export class EtcdCluster {
   readonly #data: { remove(): void }
 
-  private constructor(readonly folder: string, readonly nodes: readonly EtcdNode[], readonly launch: (at: number) => ChildProcess) {
+  private constructor(
+    readonly folder: string,
+    readonly nodes: readonly EtcdNode[],
+    readonly launch: (at: number) => ChildProcess,
+  ) {
     this.#data = temporaryFolder(folder)
   }
 
@@ -33,13 +37,39 @@ export class EtcdCluster {
     const ports = await freePorts(6)
     const peers = [0, 1, 2].map(i => `n${i}=http://127.0.0.1:${ports[i + 3]}`).join(',')
     mkdirSync(folder, { recursive: true })
-    const launch = (i: number): ChildProcess => startProcess('etcd', [
-      '--name', `n${i}`, '--data-dir', join(folder, `n${i}`), '--log-level', 'error',
-      '--listen-client-urls', `http://127.0.0.1:${ports[i]}`, '--advertise-client-urls', `http://127.0.0.1:${ports[i]}`,
-      '--listen-peer-urls', `http://127.0.0.1:${ports[i + 3]}`, '--initial-advertise-peer-urls', `http://127.0.0.1:${ports[i + 3]}`,
-      '--initial-cluster', peers, '--initial-cluster-state', 'new', '--initial-cluster-token', 'karst-bench',
-      '--max-txn-ops', '10240', '--max-request-bytes', String(64 << 20), '--quota-backend-bytes', String(16 * 2 ** 30),
-    ], join(folder, `n${i}.log`))
+    const launch = (i: number): ChildProcess =>
+      startProcess(
+        'etcd',
+        [
+          '--name',
+          `n${i}`,
+          '--data-dir',
+          join(folder, `n${i}`),
+          '--log-level',
+          'error',
+          '--listen-client-urls',
+          `http://127.0.0.1:${ports[i]}`,
+          '--advertise-client-urls',
+          `http://127.0.0.1:${ports[i]}`,
+          '--listen-peer-urls',
+          `http://127.0.0.1:${ports[i + 3]}`,
+          '--initial-advertise-peer-urls',
+          `http://127.0.0.1:${ports[i + 3]}`,
+          '--initial-cluster',
+          peers,
+          '--initial-cluster-state',
+          'new',
+          '--initial-cluster-token',
+          'karst-bench',
+          '--max-txn-ops',
+          '10240',
+          '--max-request-bytes',
+          String(64 << 20),
+          '--quota-backend-bytes',
+          String(16 * 2 ** 30),
+        ],
+        join(folder, `n${i}.log`),
+      )
     const nodes = [0, 1, 2].map(i => ({ name: `n${i}`, url: `http://127.0.0.1:${ports[i]}`, child: launch(i) }))
     const cluster = new EtcdCluster(folder, nodes, launch)
     try {
@@ -52,7 +82,9 @@ export class EtcdCluster {
   }
 
   pids(): number[] {
-    return this.nodes.flatMap(node => node.child.exitCode === null && node.child.signalCode === null ? node.child.pid ?? [] : [])
+    return this.nodes.flatMap(node =>
+      node.child.exitCode === null && node.child.signalCode === null ? (node.child.pid ?? []) : [],
+    )
   }
 
   /** The load goes to the leader, which is etcd's best case. */
@@ -69,11 +101,17 @@ export class EtcdCluster {
   }
 
   /** Grows by one a put or transaction that writes: it proves that a load really wrote. */
-  async revision(): Promise<number> { return Number((await statusOf(await this.leader())).header.revision) }
+  async revision(): Promise<number> {
+    return Number((await statusOf(await this.leader())).header.revision)
+  }
 
-  async kill(node: EtcdNode): Promise<void> { await stopProcess(node.child, 'SIGKILL') }
+  async kill(node: EtcdNode): Promise<void> {
+    await stopProcess(node.child, 'SIGKILL')
+  }
 
-  relaunch(node: EtcdNode): void { node.child = this.launch(this.nodes.indexOf(node)) }
+  relaunch(node: EtcdNode): void {
+    node.child = this.launch(this.nodes.indexOf(node))
+  }
 
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map(node => stopProcess(node.child)))
@@ -83,11 +121,15 @@ export class EtcdCluster {
 
 /** etcd's JSON gateway; bytes are base64. */
 export async function gateway(url: string, path: string, body: unknown, timeoutMs: number): Promise<unknown> {
-  const answer = await fetch(`${url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(timeoutMs) })
+  const answer = await fetch(`${url}/v3/${path}`, {
+    method: 'POST',
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(timeoutMs),
+  })
   if (!answer.ok) throw new BenchError(`etcd ${path}: ${answer.status} ${await answer.text()}`)
   return await answer.json()
 }
 
 async function statusOf(node: EtcdNode): Promise<EtcdStatus> {
-  return await gateway(node.url, 'maintenance/status', {}, 2_000) as EtcdStatus
+  return (await gateway(node.url, 'maintenance/status', {}, 2_000)) as EtcdStatus
 }

@@ -23,7 +23,9 @@ export async function buildGoProgram(name: 'load' | 'geo', signal: AbortSignal):
   return programPath(name)
 }
 
-export async function buildGoLoader(signal: AbortSignal): Promise<void> { await buildGoProgram('load', signal) }
+export async function buildGoLoader(signal: AbortSignal): Promise<void> {
+  await buildGoProgram('load', signal)
+}
 
 export interface GoOperation {
   readonly does: string
@@ -48,10 +50,15 @@ export interface GoPlan {
 }
 
 export async function runGo(plan: GoPlan, signal?: AbortSignal): Promise<LoadFigures> {
-  return await runLoader(program, folder => {
-    writeFileSync(join(folder, 'plan'), JSON.stringify({ ...plan, latencies: join(folder, 'latencies') }))
-    return [join(folder, 'plan')]
-  }, plan.seconds, signal)
+  return await runLoader(
+    program,
+    folder => {
+      writeFileSync(join(folder, 'plan'), JSON.stringify({ ...plan, latencies: join(folder, 'latencies') }))
+      return [join(folder, 'plan')]
+    },
+    plan.seconds,
+    signal,
+  )
 }
 
 export const goRunsTxns = ({ work, rate }: Cell): boolean => isTxn(work) && work.name !== 'txn-row' && rate === 0
@@ -59,18 +66,23 @@ export const goRunsTxns = ({ work, rate }: Cell): boolean => isTxn(work) && work
 export function drawOperations({ work }: Cell, settings: RunSettings): GoOperation[] {
   return Array.from({ length: operationsDrawn }, work.make(settings)).map(one => {
     if (one.kind === 'txn') return one
-    if (one.kind === 'put' || one.kind === 'get') return { does: one.kind === 'put' ? 'write' : 'read', keys: [one.key] }
+    if (one.kind === 'put' || one.kind === 'get')
+      return { does: one.kind === 'put' ? 'write' : 'read', keys: [one.key] }
     throw new BenchError(`the Go client has no operation ${one.kind}`)
   })
 }
 
 /** Transactions by client-go on karst's gRPC ports, or by etcd's Go client on etcd. */
 export const goDriver = (system: 'karst' | 'etcd', address: () => Promise<string>): Driver => ({
-  client: '1 process, Go', sharing: 'go',
-  skips: cell => goRunsTxns(cell) ? undefined : 'Go runs only optimistic transactions in a closed loop',
+  client: '1 process, Go',
+  sharing: 'go',
+  skips: cell => (goRunsTxns(cell) ? undefined : 'Go runs only optimistic transactions in a closed loop'),
   run: async (cell, settings) => {
     const { seconds, valueBytes, signal } = settings
     const operations = drawOperations(cell, settings)
-    return await runGo({ system, address: await address(), seconds, inFlight: cell.inFlight, valueBytes, operations }, signal)
+    return await runGo(
+      { system, address: await address(), seconds, inFlight: cell.inFlight, valueBytes, operations },
+      signal,
+    )
   },
 })

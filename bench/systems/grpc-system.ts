@@ -16,48 +16,66 @@ const regionsMax = 36 ** 2
 /** As in the transactional workloads on the benchmark's own cluster. */
 const txnRegionsMin = 3
 
-const modeOf = ({ work }: Cell): Mode => isTxn(work) ? 'txn' : 'raw'
+const modeOf = ({ work }: Cell): Mode => (isTxn(work) ? 'txn' : 'raw')
 
 /** Eight bytes, which is one group of the key encoding: an encoded boundary then also separates API V1's raw keys. */
 const prefixOf = (mode: Mode, region: number): string => `bench${mode.charAt(0)}${region.toString(36).padStart(2, '0')}`
 
 /** A cluster that is loaded and measured through client-go alone, so it may be TiKV. */
 export class GrpcSystem implements System {
-  readonly drivers: readonly Driver[] = [{
-    client: '1 process, Go', sharing: 'go',
-    skips: cell => goRunsTxns(cell) || (['put', 'get'].includes(cell.work.name) && cell.rate === 0) ? undefined
-      : 'Go runs only put, get and optimistic transactions in a closed loop',
-    run: async (cell, settings) => {
-      const mode = modeOf(cell)
-      const operations = drawOperations(cell, settings)
-        .map(one => ({ ...one, keys: one.keys.map(key => this.#key(mode, Number(key.slice(-keyDigits)), settings.records)) }))
-      return await runGo({ ...this.#plan(mode, settings), inFlight: cell.inFlight, operations }, settings.signal)
+  readonly drivers: readonly Driver[] = [
+    {
+      client: '1 process, Go',
+      sharing: 'go',
+      skips: cell =>
+        goRunsTxns(cell) || (['put', 'get'].includes(cell.work.name) && cell.rate === 0)
+          ? undefined
+          : 'Go runs only put, get and optimistic transactions in a closed loop',
+      run: async (cell, settings) => {
+        const mode = modeOf(cell)
+        const operations = drawOperations(cell, settings).map(one => ({
+          ...one,
+          keys: one.keys.map(key => this.#key(mode, Number(key.slice(-keyDigits)), settings.records)),
+        }))
+        return await runGo({ ...this.#plan(mode, settings), inFlight: cell.inFlight, operations }, settings.signal)
+      },
     },
-  }]
+  ]
 
   readonly #loaded = new Map<Mode, RunSettings>()
 
-  private constructor(readonly name: string, readonly address: string, readonly isV1: boolean, readonly regions: number,
-    readonly cluster?: KarstCluster, readonly tls?: KarstOptions['tls']) {}
+  private constructor(
+    readonly name: string,
+    readonly address: string,
+    readonly isV1: boolean,
+    readonly regions: number,
+    readonly cluster?: KarstCluster,
+    readonly tls?: KarstOptions['tls'],
+  ) {}
 
   static at(pd: readonly string[], { api, regions }: Pick<BenchOptions, 'api' | 'regions'>, name: string): GrpcSystem {
-    if (regions > regionsMax) throw new BenchError(`client-go supports at most ${regionsMax} regions, not ${regions}; lower --regions`)
+    if (regions > regionsMax)
+      throw new BenchError(`client-go supports at most ${regionsMax} regions, not ${regions}; lower --regions`)
     return new GrpcSystem(name, pd.join(','), api === 1, regions)
   }
 
   /** Uses API V2 on the `--grpc-addr` ports, which every release serves. */
   static async start(options: KarstOptions, regions: number, name: string): Promise<GrpcSystem> {
     const address = `127.0.0.1:${(await freePorts(1))[0]}`
-    const flags = [...options.flags ?? [], '--grpc-addr', '127.0.0.1:0']
-    const pdFlags = [...options.pdFlags ?? [], '--grpc-addr', address]
+    const flags = [...(options.flags ?? []), '--grpc-addr', '127.0.0.1:0']
+    const pdFlags = [...(options.pdFlags ?? []), '--grpc-addr', address]
     const cluster = await KarstCluster.open({ ...options, keyspace: 0, flags, pdFlags })
     return new GrpcSystem(name, address, false, regions, cluster, options.tls)
   }
 
-  serverPids(): readonly number[] { return this.cluster?.pids ?? [] }
+  serverPids(): readonly number[] {
+    return this.cluster?.pids ?? []
+  }
 
   /** The records are written by `prepare`, which knows whether they are raw or transactional. */
-  async preload(): Promise<void> { await this.cluster?.replicated('') }
+  async preload(): Promise<void> {
+    await this.cluster?.replicated('')
+  }
 
   async prepare(cell: Cell, settings: RunSettings): Promise<void> {
     const mode = modeOf(cell)
@@ -71,7 +89,9 @@ export class GrpcSystem implements System {
   }
 
   /** A get without its value already counts as a failure. */
-  audit(): Promise<undefined> { return Promise.resolve(undefined) }
+  audit(): Promise<undefined> {
+    return Promise.resolve(undefined)
+  }
 
   async stop(): Promise<void> {
     if (this.cluster) return await this.cluster.stop()
@@ -79,24 +99,52 @@ export class GrpcSystem implements System {
     for (const [mode, settings] of this.#loaded) await this.#onAllRecords('delete', mode, { ...settings, signal }, [])
   }
 
-  #regionsOf(mode: Mode): number { return mode === 'txn' ? Math.max(txnRegionsMin, this.regions) : this.regions }
+  #regionsOf(mode: Mode): number {
+    return mode === 'txn' ? Math.max(txnRegionsMin, this.regions) : this.regions
+  }
 
   #key(mode: Mode, number: number, records: number): string {
-    return `${prefixOf(mode, Math.floor(number * this.#regionsOf(mode) / records))}${String(number).padStart(12, '0')}`
+    return `${prefixOf(mode, Math.floor((number * this.#regionsOf(mode)) / records))}${String(number).padStart(12, '0')}`
   }
 
   #plan(mode: Mode, { seconds, valueBytes }: RunSettings): Omit<GoPlan, 'inFlight' | 'operations'> {
-    return { system: 'karst', address: this.address, tls: this.tls, isV1: this.isV1, isRaw: mode === 'raw', seconds, valueBytes }
+    return {
+      system: 'karst',
+      address: this.address,
+      tls: this.tls,
+      isV1: this.isV1,
+      isRaw: mode === 'raw',
+      seconds,
+      valueBytes,
+    }
   }
 
-  async #onAllRecords(does: 'write' | 'delete', mode: Mode, settings: RunSettings, splitKeys: readonly string[]): Promise<void> {
+  async #onAllRecords(
+    does: 'write' | 'delete',
+    mode: Mode,
+    settings: RunSettings,
+    splitKeys: readonly string[],
+  ): Promise<void> {
     const { records, signal } = settings
     const operations = Array.from({ length: Math.ceil(records / batchKeys) }, (_, batch) => {
       const first = batch * batchKeys
-      return { does, keys: Array.from({ length: Math.min(batchKeys, records - first) }, (_, at) => this.#key(mode, first + at, records)) }
+      return {
+        does,
+        keys: Array.from({ length: Math.min(batchKeys, records - first) }, (_, at) =>
+          this.#key(mode, first + at, records),
+        ),
+      }
     })
-    const plan = { ...this.#plan(mode, settings), seconds: loadSecondsMax, isOnce: true, inFlight: loadLanes, operations, splitKeys }
+    const plan = {
+      ...this.#plan(mode, settings),
+      seconds: loadSecondsMax,
+      isOnce: true,
+      inFlight: loadLanes,
+      operations,
+      splitKeys,
+    }
     const { failed, firstError } = await runGo(plan, signal)
-    if (failed > 0) throw new BenchError(`cannot ${does} the records at ${this.address}: ${firstError ?? 'no reason given'}`)
+    if (failed > 0)
+      throw new BenchError(`cannot ${does} the records at ${this.address}: ${firstError ?? 'no reason given'}`)
   }
 }

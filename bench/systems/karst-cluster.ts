@@ -54,7 +54,12 @@ export interface KarstOptions {
 export function withTls<Options extends KarstOptions>(options: Options): Options {
   const tls = new TestAuthority(join(options.folder, 'certificates')).create().issue('node')
   const flags = ['--ca-path', tls.caPath, '--cert-path', tls.certPath, '--key-path', tls.keyPath]
-  return { ...options, tls, flags: [...options.flags ?? [], ...flags], pdFlags: [...options.pdFlags ?? [], ...flags] }
+  return {
+    ...options,
+    tls,
+    flags: [...(options.flags ?? []), ...flags],
+    pdFlags: [...(options.pdFlags ?? []), ...flags],
+  }
 }
 
 /** For figures about memory and disks, which a machine with more memory would change. */
@@ -64,8 +69,12 @@ export const smallCache: readonly string[] = ['--set', 'storage.block-cache.capa
 export class KarstCluster {
   #data: { remove(): void } | undefined
 
-  private constructor(readonly pd: readonly string[], readonly keyspace: number, readonly processes: ProcessCluster | undefined,
-    readonly connection: Connection) {
+  private constructor(
+    readonly pd: readonly string[],
+    readonly keyspace: number,
+    readonly processes: ProcessCluster | undefined,
+    readonly connection: Connection,
+  ) {
     if (processes) this.#data = temporaryFolder(processes.folder)
   }
 
@@ -76,7 +85,13 @@ export class KarstCluster {
     const own = { folder, stores: ownStores, environment, program, runtime, flags, pdFlags }
     const processes = isOwn ? await ProcessCluster.start(own) : undefined
     const pd = processes ? [processes.pd.address] : options.pd
-    const connection = openConnection({ name: 'bench', log: noLog, pdAddresses: pd, keyspace, tls: commandTls(options.tls) })
+    const connection = openConnection({
+      name: 'bench',
+      log: noLog,
+      pdAddresses: pd,
+      keyspace,
+      tls: commandTls(options.tls),
+    })
     const cluster = new KarstCluster(pd, keyspace, processes, connection)
     try {
       await cluster.ready()
@@ -87,7 +102,9 @@ export class KarstCluster {
     return cluster
   }
 
-  get pids(): readonly number[] { return this.processes?.pids ?? [] }
+  get pids(): readonly number[] {
+    return this.processes?.pids ?? []
+  }
 
   /** Waits for the first write. @returns milliseconds it took from now on */
   async ready(withinMs = readyMsMax): Promise<number> {
@@ -95,12 +112,18 @@ export class KarstCluster {
     let reason = ''
     while (performance.now() - started < withinMs) {
       try {
-        await this.connection.client.raw.put('bench/ready', 'yes', { timeoutMs: probeTimeoutMs, retryUndetermined: true })
+        await this.connection.client.raw.put('bench/ready', 'yes', {
+          timeoutMs: probeTimeoutMs,
+          retryUndetermined: true,
+        })
         return performance.now() - started
       } catch (error) {
         reason = String(error)
         const dead = this.processes?.dead[0]
-        if (dead) throw new BenchError(`${dead.kind} ${dead.index} exited; last lines of its log:\n${this.processes?.tail(dead) ?? ''}`)
+        if (dead)
+          throw new BenchError(
+            `${dead.kind} ${dead.index} exited; last lines of its log:\n${this.processes?.tail(dead) ?? ''}`,
+          )
       }
       await pause(50)
     }
@@ -114,21 +137,30 @@ export class KarstCluster {
   async replicated(key: string): Promise<number> {
     const started = performance.now()
     for (;;) {
-      const { voters: { length: voters } } = await this.route(key, key)
+      const {
+        voters: { length: voters },
+      } = await this.route(key, key)
       if (voters >= ownStores || this.processes === undefined) return performance.now() - started
-      if (performance.now() - started > replicatedMsMax) throw new BenchError(`the region still has ${voters} of ${ownStores} replicas`)
+      if (performance.now() - started > replicatedMsMax)
+        throw new BenchError(`the region still has ${voters} of ${ownStores} replicas`)
       await pause(100)
     }
   }
 
   /** Where the region of `first` is led, asked anew: leaders move. */
-  route(first: string, last: string): Promise<LeaderRoute> { return this.#routeOf(this.#engineKey(first), this.#engineKey(last)) }
+  route(first: string, last: string): Promise<LeaderRoute> {
+    return this.#routeOf(this.#engineKey(first), this.#engineKey(last))
+  }
 
   async #routeOf(first: Uint8Array, last: Uint8Array): Promise<LeaderRoute> {
     const { pd } = this.connection
     let found = await pd.getRegion(first)
     // Clients find a leader before PD has heard of it.
-    for (const untilMs = performance.now() + splitMsMax; !found?.leader && performance.now() < untilMs; await pause(50)) {
+    for (
+      const untilMs = performance.now() + splitMsMax;
+      !found?.leader && performance.now() < untilMs;
+      await pause(50)
+    ) {
       found = await pd.getRegion(first)
     }
     const leader = found?.leader
@@ -137,7 +169,8 @@ export class KarstCluster {
     if (!store) throw new BenchError(`PD does not know store ${leader.storeId}`)
     const { region } = found
     return {
-      address: store.address, storeId: leader.storeId,
+      address: store.address,
+      storeId: leader.storeId,
       context: { regionId: region.regionId, epoch: region.epoch, peerId: leader.peerId, timeoutMs: 10_000 },
       voters: region.peers.filter(peer => peer.role === 'voter').map(peer => peer.storeId),
       coversAll: regionCovers(region, first, last),
@@ -145,7 +178,9 @@ export class KarstCluster {
   }
 
   /** Cuts the region of the keys. They are user keys; a child is led where its parent is. */
-  async split(keys: readonly string[]): Promise<void> { await this.#split(keys.map(key => this.#engineKey(key))) }
+  async split(keys: readonly string[]): Promise<void> {
+    await this.#split(keys.map(key => this.#engineKey(key)))
+  }
 
   /** As split, for keys of transactions. */
   async splitTxns(keys: readonly string[]): Promise<void> {
@@ -170,10 +205,12 @@ export class KarstCluster {
    * that, so it is repeated until they have ended, for at most `dealsMax` seconds.
    */
   async dealLeaders(keys: readonly string[], mode: 'raw' | 'txn' = 'raw'): Promise<void> {
-    const engineKeys = keys.map(key => mode === 'raw' ? this.#engineKey(key) : engineKeyOf(toTxnKey(this.keyspace, key)))
+    const engineKeys = keys.map(key =>
+      mode === 'raw' ? this.#engineKey(key) : engineKeyOf(toTxnKey(this.keyspace, key)),
+    )
     for (let deals = 0; deals < dealsMax; deals++, await pause(1_000)) {
       // The first release does not list its operators.
-      let isDealt = await this.runningOperators().catch(() => 0) === 0
+      let isDealt = (await this.runningOperators().catch(() => 0)) === 0
       await inParallel(keys.length, 16, async at => {
         if (await this.moveLeader(engineKeys[at]!, voters => voters[at % voters.length]!)) isDealt = false
       })
@@ -197,7 +234,8 @@ export class KarstCluster {
       const { address, storeId, context, voters } = await this.#routeOf(key, key)
       const toStoreId = choose(voters)
       if (storeId === toStoreId) return tries > 0
-      if (performance.now() > untilMs) throw new BenchError(`store ${toStoreId} did not become the leader of region ${context.regionId}`)
+      if (performance.now() > untilMs)
+        throw new BenchError(`store ${toStoreId} did not become the leader of region ${context.regionId}`)
       await this.connection.channel(address).call('TransferLeader', { context, toStoreId }, context)
     }
   }
@@ -223,7 +261,9 @@ export class KarstCluster {
     }
   }
 
-  #engineKey(key: string): Uint8Array { return engineKeyOf(wireKeyOfText(this.keyspace, key)) }
+  #engineKey(key: string): Uint8Array {
+    return engineKeyOf(wireKeyOfText(this.keyspace, key))
+  }
 
   /** SIGKILL of all, start of all. @returns ms from the first start to the first write */
   async restart(): Promise<number> {
@@ -244,7 +284,12 @@ export class KarstCluster {
 
   named(): { readonly name: string; readonly pid: number }[] {
     const { processes } = this
-    return processes ? [processes.pd, ...processes.stores].map(node => ({ name: `${node.kind} ${node.index}`, pid: node.child?.pid ?? 0 })) : []
+    return processes
+      ? [processes.pd, ...processes.stores].map(node => ({
+          name: `${node.kind} ${node.index}`,
+          pid: node.child?.pid ?? 0,
+        }))
+      : []
   }
 
   /** The process of a store of ours. */
@@ -269,13 +314,21 @@ export class KarstCluster {
 /** As a load balancer or a rolling restart asks it. @throws BenchError */
 export async function untilReady(node: NodeProcess): Promise<void> {
   for (const untilMs = performance.now() + readyMsMax; performance.now() < untilMs; await pause(100)) {
-    if (await fetch(`http://${node.statusAddress}/ready`, { signal: AbortSignal.timeout(1_000) }).then(answer => answer.ok, () => false)) return
+    if (
+      await fetch(`http://${node.statusAddress}/ready`, { signal: AbortSignal.timeout(1_000) }).then(
+        answer => answer.ok,
+        () => false,
+      )
+    )
+      return
   }
   throw new BenchError(`${node.kind} ${node.index} is not ready ${readyMsMax / 1_000} s after its restart`)
 }
 
 /** @param name  of a figure without labels in /metrics, behind `karst_` @returns 0 while the node does not tell it */
 export async function figureOf({ statusAddress }: NodeProcess, name: string): Promise<number> {
-  const text = await fetch(`http://${statusAddress}/metrics`).then(answer => answer.text()).catch(() => '')
+  const text = await fetch(`http://${statusAddress}/metrics`)
+    .then(answer => answer.text())
+    .catch(() => '')
   return metric(text, `karst_${name}`, '') ?? 0
 }

@@ -21,7 +21,12 @@ const auditKeys = 1_000
 /** TiKV's clients come through gRPC, and know the keyspace DEFAULT alone. */
 function withGrpc(options: KarstOptions, pdServices: string): KarstOptions {
   const { flags = [], pdFlags = [] } = options
-  return { ...options, keyspace: 0, flags: [...flags, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...pdFlags, '--grpc-addr', pdServices] }
+  return {
+    ...options,
+    keyspace: 0,
+    flags: [...flags, '--grpc-addr', '127.0.0.1:0'],
+    pdFlags: [...pdFlags, '--grpc-addr', pdServices],
+  }
 }
 
 export interface SystemOptions extends KarstOptions {
@@ -34,19 +39,35 @@ export class KarstSystem implements System {
   readonly drivers: readonly Driver[]
   #hasTxnRecords = false
 
-  private constructor(readonly name: string, readonly cluster: KarstCluster, readonly client: ClientProcess, grpcAddress: string | undefined,
-    readonly regions: number, hasTls: boolean) {
+  private constructor(
+    readonly name: string,
+    readonly cluster: KarstCluster,
+    readonly client: ClientProcess,
+    grpcAddress: string | undefined,
+    readonly regions: number,
+    hasTls: boolean,
+  ) {
     const native = (name: string, sharing: Driver['sharing'], isWide: boolean): Driver => ({
-      client: name, sharing,
-      skips: cell => cell.work.mix === undefined || regions > 1 || hasTls ? 'only the TypeScript client runs it'
-        : isWide && cell.inFlight === 1 ? '' : undefined,
+      client: name,
+      sharing,
+      skips: cell =>
+        cell.work.mix === undefined || regions > 1 || hasTls
+          ? 'only the TypeScript client runs it'
+          : isWide && cell.inFlight === 1
+            ? ''
+            : undefined,
       run: (cell, settings) => this.#native(cell, settings, isWide ? cell.inFlight : 1),
     })
     this.drivers = [
-      { client: '1 process, TypeScript', sharing: 'shared', skips: () => undefined, run: (cell, settings) => this.#typescript(cell, settings) },
+      {
+        client: '1 process, TypeScript',
+        sharing: 'shared',
+        skips: () => undefined,
+        run: (cell, settings) => this.#typescript(cell, settings),
+      },
       native('1 connection, native', 'shared', false),
       native('N connections, native', 'separate', true),
-      ...grpcAddress === undefined ? [] : [goDriver('karst', () => Promise.resolve(grpcAddress))],
+      ...(grpcAddress === undefined ? [] : [goDriver('karst', () => Promise.resolve(grpcAddress))]),
     ]
   }
 
@@ -57,14 +78,23 @@ export class KarstSystem implements System {
     try {
       await cluster.replicated(keyOf(0))
       const client = await ClientProcess.start('karst', cluster.pd.join(','), options.keyspace, options.tls)
-      return new KarstSystem(name, cluster, client, grpcAddress, given.regions ?? 1, commandTls(options.tls) !== undefined)
+      return new KarstSystem(
+        name,
+        cluster,
+        client,
+        grpcAddress,
+        given.regions ?? 1,
+        commandTls(options.tls) !== undefined,
+      )
     } catch (error) {
       await cluster.stop()
       throw error
     }
   }
 
-  serverPids(): readonly number[] { return this.cluster.pids }
+  serverPids(): readonly number[] {
+    return this.cluster.pids
+  }
 
   async preload(settings: RunSettings, onProgress: (done: number) => void): Promise<void> {
     const { records, valueBytes, stamp, seed, signal } = settings
@@ -74,12 +104,15 @@ export class KarstSystem implements System {
     await inParallel(Math.ceil(records / batchKeys), preloadLanes, async batch => {
       if (signal.aborted) return
       const first = batch * batchKeys
-      const pairs = Array.from({ length: Math.min(batchKeys, records - first) }, (_, at) => [keyOf(first + at), makeValue()] as const)
+      const pairs = Array.from(
+        { length: Math.min(batchKeys, records - first) },
+        (_, at) => [keyOf(first + at), makeValue()] as const,
+      )
       await this.cluster.connection.client.raw.batchPut(pairs, { timeoutMs: 30_000, retryUndetermined: true })
-      onProgress(done += pairs.length)
+      onProgress((done += pairs.length))
     })
     if (this.regions === 1) return
-    const starts = Array.from({ length: this.regions }, (_, at) => keyOf(Math.floor(at * records / this.regions)))
+    const starts = Array.from({ length: this.regions }, (_, at) => keyOf(Math.floor((at * records) / this.regions)))
     await this.cluster.split(starts.slice(1))
     await this.cluster.dealLeaders(starts)
   }
@@ -95,7 +128,8 @@ export class KarstSystem implements System {
     const stamp = utf8(settings.stamp)
     const hits = values.filter(value => value !== undefined && equalBytes(value.subarray(0, stampBytes), stamp)).length
     const written = figures.operations * (kind === 'batchPut' ? settings.batchKeys : 1)
-    return hitsAreEnough(hits, keys.length, written, records) ? undefined
+    return hitsAreEnough(hits, keys.length, written, records)
+      ? undefined
       : `${figures.operations} puts were acknowledged, but of ${keys.length} keys read back only ${hits} carry their value`
   }
 
@@ -114,16 +148,19 @@ export class KarstSystem implements System {
     await inParallel(Math.ceil(records / batchKeys), preloadLanes, async batch => {
       if (signal.aborted) return
       const first = batch * batchKeys
-      await client.transact(txn => {
-        for (let at = first; at < Math.min(first + batchKeys, records); at++) txn.put(keyOf(at), makeValue())
-      }, { withinMs: 60_000 })
+      await client.transact(
+        txn => {
+          for (let at = first; at < Math.min(first + batchKeys, records); at++) txn.put(keyOf(at), makeValue())
+        },
+        { withinMs: 60_000 },
+      )
     })
-    await this.cluster.splitTxns([keyOf(Math.floor(records / 3)), keyOf(Math.floor(records * 2 / 3))])
+    await this.cluster.splitTxns([keyOf(Math.floor(records / 3)), keyOf(Math.floor((records * 2) / 3))])
   }
 
   async #removeTxnRecords(): Promise<void> {
     const { client } = this.cluster.connection
-    for (let isDone = false; !isDone;) {
+    for (let isDone = false; !isDone; ) {
       await client.transact(async txn => {
         const rows = await txn.scan({ prefix: 'user' }, { limit: preloadBatchKeys, keysOnly: true }).toArray()
         for (const { key } of rows) txn.delete(key)
@@ -146,14 +183,29 @@ export class KarstSystem implements System {
     const { cluster } = this
     const route = await cluster.route(keyOf(0), keyOf(settings.records))
     const voters = route.voters.length
-    if (cluster.processes && voters < 3) throw new BenchError(`the region has ${voters} replicas, so durability would differ between the systems`)
-    if (!route.coversAll) throw new BenchError('the keys span several regions, but the native client supports only one; use --client typescript')
-    return await runNative({
-      program: 'karst', address: route.address, connections, window: Math.max(1, Math.floor(inFlight / connections)),
-      seconds: settings.seconds, rate, keys: work.mix.keys(settings), records: settings.records, theta: work.mix.isZipf ? settings.theta : 0,
-      seed: settings.seed, hello: helloFrame(cluster.connection.pd.clusterId),
-      templates: karstTemplates(work.mix, settings, { context: route.context, keyspace: cluster.keyspace }),
-    }, settings.signal)
+    if (cluster.processes && voters < 3)
+      throw new BenchError(`the region has ${voters} replicas, so durability would differ between the systems`)
+    if (!route.coversAll)
+      throw new BenchError(
+        'the keys span several regions, but the native client supports only one; use --client typescript',
+      )
+    return await runNative(
+      {
+        program: 'karst',
+        address: route.address,
+        connections,
+        window: Math.max(1, Math.floor(inFlight / connections)),
+        seconds: settings.seconds,
+        rate,
+        keys: work.mix.keys(settings),
+        records: settings.records,
+        theta: work.mix.isZipf ? settings.theta : 0,
+        seed: settings.seed,
+        hello: helloFrame(cluster.connection.pd.clusterId),
+        templates: karstTemplates(work.mix, settings, { context: route.context, keyspace: cluster.keyspace }),
+      },
+      settings.signal,
+    )
   }
 }
 

@@ -26,11 +26,28 @@ const beatsPerRequest = 256
 /** Region `at` is led by store `at` modulo their number, and has replicas on the next two. */
 export function modelledBeat({ stores, regions }: ModelledCluster, at: number): RegionBeat {
   const id = stores + 1 + 4 * at
-  const peers = [0, 1, 2].map(one => ({ peerId: peerId(id + 1 + one), storeId: storeId(1 + (at + one) % stores), role: 'voter' as const }))
+  const peers = [0, 1, 2].map(one => ({
+    peerId: peerId(id + 1 + one),
+    storeId: storeId(1 + ((at + one) % stores)),
+    role: 'voter' as const,
+  }))
   return {
-    region: { regionId: regionId(id), startKey: keyOf(at), endKey: keyOf((at + 1) % regions), epoch: { confVer: 1, version: 2 }, peers },
-    leader: peers[0]!, term: 1, pendingPeers: [], downPeers: [], approximateBytes: regionBytes, approximateKeys: 1_000_000,
-    unknownOperator: false, requestsPerSecond: 0, pendingProgress: 0,
+    region: {
+      regionId: regionId(id),
+      startKey: keyOf(at),
+      endKey: keyOf((at + 1) % regions),
+      epoch: { confVer: 1, version: 2 },
+      peers,
+    },
+    leader: peers[0]!,
+    term: 1,
+    pendingPeers: [],
+    downPeers: [],
+    approximateBytes: regionBytes,
+    approximateKeys: 1_000_000,
+    unknownOperator: false,
+    requestsPerSecond: 0,
+    pendingProgress: 0,
   }
 }
 
@@ -42,18 +59,34 @@ export class ModelledStore {
   readonly #adapter: StorePdAdapter
   #led: LedSummary | undefined
 
-  constructor(cluster: ModelledCluster, readonly index: number) {
-    const { env, secret, pdAddresses } = this.#cluster = cluster
-    const { storeId: id } = this.#model = new ModelStore(storeId(1 + index), {}, 2 ** 50)
+  constructor(
+    cluster: ModelledCluster,
+    readonly index: number,
+  ) {
+    const { env, secret, pdAddresses } = (this.#cluster = cluster)
+    const { storeId: id } = (this.#model = new ModelStore(storeId(1 + index), {}, 2 ** 50))
     const hello = (): Hello => ({ ...spoken, clusterId: 0n, role: 'store', nodeId: id })
     this.#pd = createPdClient({
-      env, addresses: pdAddresses, channelFor: address => openChannel({ env, address, hello, secret }),
-      onLeaderFound: () => { this.#report(resentPerReport) },
+      env,
+      addresses: pdAddresses,
+      channelFor: address => openChannel({ env, address, hello, secret }),
+      onLeaderFound: () => {
+        this.#report(resentPerReport)
+      },
     })
     const nothing = (): void => {}
     this.#adapter = new StorePdAdapter({
-      env, pd: this.#pd, storeId: id, onStores: nothing, onShortOfSpace: nothing, onSafePoint: nothing, onFeatures: nothing,
-      onNewStore: nothing, onRefused: error => { throw error },
+      env,
+      pd: this.#pd,
+      storeId: id,
+      onStores: nothing,
+      onShortOfSpace: nothing,
+      onSafePoint: nothing,
+      onFeatures: nothing,
+      onNewStore: nothing,
+      onRefused: error => {
+        throw error
+      },
     })
   }
 
@@ -61,24 +94,37 @@ export class ModelledStore {
   async join(): Promise<void> {
     // Nobody listens there.
     const address = `127.1.${this.index >> 8}.${this.index & 255}:1`
-    const meta: StoreMeta = { storeId: this.#model.storeId, address, statusAddress: '', labels: {}, version: '', state: 'up', startedAtWallMs: 0 }
+    const meta: StoreMeta = {
+      storeId: this.#model.storeId,
+      address,
+      statusAddress: '',
+      labels: {},
+      version: '',
+      state: 'up',
+      startedAtWallMs: 0,
+    }
     if (this.index === 0) {
       const { region, leader } = modelledBeat({ ...this.#cluster, regions: 1 }, 0)
       await this.#pd.allocIds(this.#cluster.stores + 4)
       await this.#pd.bootstrap(meta, { ...region, epoch: { confVer: 1, version: 1 }, peers: [leader] })
     }
     await this.#pd.putStore(meta)
-    this.#every(defaultStoreConfig.storeHeartbeatMs, () => { this.#adapter.storeHeartbeat(this.#model.stats(() => 1)) })
-    this.#every(reportMs, () => { this.#report() })
+    this.#every(defaultStoreConfig.storeHeartbeatMs, () => {
+      this.#adapter.storeHeartbeat(this.#model.stats(() => 1))
+    })
+    this.#every(reportMs, () => {
+      this.#report()
+    })
   }
 
   async tellAll(): Promise<void> {
     const { stores, regions } = this.#cluster
     const led = { count: 0, digest: 0 }
-    for (let at = this.index; at < regions;) {
+    for (let at = this.index; at < regions; ) {
       const beats: RegionBeat[] = []
       for (; at < regions && beats.length < beatsPerRequest; at += stores) beats.push(modelledBeat(this.#cluster, at))
-      for (const { region, leader, term } of beats) led.digest = (led.digest ^ markOf(region.regionId, region.epoch, leader.peerId, term)) >>> 0
+      for (const { region, leader, term } of beats)
+        led.digest = (led.digest ^ markOf(region.regionId, region.epoch, leader.peerId, term)) >>> 0
       led.count += beats.length
       await this.#pd.regionHeartbeat(beats)
     }
@@ -90,14 +136,24 @@ export class ModelledStore {
   #report(resent = 0): void {
     const led = this.#led
     if (led === undefined) return
-    const beats = Array.from({ length: Math.min(resent, led.count) }, (_, at) => modelledBeat(this.#cluster, this.index + at * this.#cluster.stores))
-    this.#adapter.regionHeartbeat(beats, (_operators, isKnown) => { if (isKnown === false) this.#report(Infinity) }, () => led)
+    const beats = Array.from({ length: Math.min(resent, led.count) }, (_, at) =>
+      modelledBeat(this.#cluster, this.index + at * this.#cluster.stores),
+    )
+    this.#adapter.regionHeartbeat(
+      beats,
+      (_operators, isKnown) => {
+        if (isKnown === false) this.#report(Infinity)
+      },
+      () => led,
+    )
   }
 
   /** Stores are not in step. */
-  #every(ms: number, run: () => void, nextMs = ms * this.index / this.#cluster.stores): void {
+  #every(ms: number, run: () => void, nextMs = (ms * this.index) / this.#cluster.stores): void {
     run()
-    this.#cluster.env.setTimer(nextMs, () => { this.#every(ms, run, ms) })
+    this.#cluster.env.setTimer(nextMs, () => {
+      this.#every(ms, run, ms)
+    })
   }
 
   close(): void {

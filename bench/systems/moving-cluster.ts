@@ -37,31 +37,64 @@ export class MovingCluster {
   readonly #rows: string[][] = []
   readonly #noise: Buffer
 
-  private constructor(readonly processes: ProcessCluster, readonly connection: Connection, readonly plan: MovingPlan,
-    readonly options: BenchOptions, readonly context: RunContext) {
+  private constructor(
+    readonly processes: ProcessCluster,
+    readonly connection: Connection,
+    readonly plan: MovingPlan,
+    readonly options: BenchOptions,
+    readonly context: RunContext,
+  ) {
     this.#noise = randomBytes((1 << 20) + options.valueBytes)
   }
 
   /** Prints the phases, and the lines that `story` returns. */
-  static async run(options: BenchOptions, context: RunContext, plan: MovingPlan,
-    story: (cluster: MovingCluster) => Promise<readonly string[]>): Promise<void> {
+  static async run(
+    options: BenchOptions,
+    context: RunContext,
+    plan: MovingPlan,
+    story: (cluster: MovingCluster) => Promise<readonly string[]>,
+  ): Promise<void> {
     const machine = describe(machineFacts(resolve(options.dir)))
     const folder = join(resolve(options.dir), `karst-${process.pid}`)
     // All stores share one disk, whose other contents are not what is measured.
-    const pdFlags = ['--set', 'schedule.low-space-ratio=1', '--set', 'schedule.high-space-ratio=1', ...plan.pdFlags ?? []]
-    const processes = await ProcessCluster.prepare({ folder, stores: 4, members: plan.members ?? 1, flags: plan.flags, pdFlags })
+    const pdFlags = [
+      '--set',
+      'schedule.low-space-ratio=1',
+      '--set',
+      'schedule.high-space-ratio=1',
+      ...(plan.pdFlags ?? []),
+    ]
+    const processes = await ProcessCluster.prepare({
+      folder,
+      stores: 4,
+      members: plan.members ?? 1,
+      flags: plan.flags,
+      pdFlags,
+    })
     const data = temporaryFolder(folder)
-    const connection = openConnection({ name: 'bench', log: noLog, pdAddresses: processes.pdAddresses, keyspace: options.keyspace })
+    const connection = openConnection({
+      name: 'bench',
+      log: noLog,
+      pdAddresses: processes.pdAddresses,
+      keyspace: options.keyspace,
+    })
     try {
       for (const member of processes.members) processes.launch(member)
-      for (const node of processes.stores.slice(0, 3)) processes.launch(node, node.index === 0 ? plan.firstStore?.(folder) : undefined)
+      for (const node of processes.stores.slice(0, 3))
+        processes.launch(node, node.index === 0 ? plan.firstStore?.(folder) : undefined)
       await untilReady(processes.pd)
       const cluster = new MovingCluster(processes, connection, plan, options, context)
-      await cluster.until('three stores have the region', stores => stores.filter(store => store.regions > 0).length === 3)
+      await cluster.until(
+        'three stores have the region',
+        stores => stores.filter(store => store.regions > 0).length === 3,
+      )
       if (plan.startsEmpty !== true) await cluster.fill(0)
       const lines = (await story(cluster)).join('\n')
       context.print(`${asTable(heads, cluster.#rows)}\n${lines}\n${machine}`)
-      if (options.markdown) context.print(`\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, cluster.#rows)}\n\n${lines}\n`)
+      if (options.markdown)
+        context.print(
+          `\n### ${machine}\n\n    ${context.command}\n\n${markdownTable(heads, cluster.#rows)}\n\n${lines}\n`,
+        )
     } finally {
       connection.close()
       await processes.close()
@@ -71,7 +104,7 @@ export class MovingCluster {
 
   /** Always the same for a record, so that the load does not change the data. */
   #valueOf(record: number): Uint8Array {
-    const from = record * 7_919 % (1 << 20)
+    const from = (record * 7_919) % (1 << 20)
     return this.#noise.subarray(from, from + this.options.valueBytes)
   }
 
@@ -80,7 +113,11 @@ export class MovingCluster {
    * @param order  the record to write at each position; default: ascending
    * @returns the latency of the slowest batch, and when each tenth of the records was written, in ms
    */
-  async fill(from: number, inFlight = 1, order = (position: number): number => position): Promise<{ slowestMs: number; tenthsMs: number[] }> {
+  async fill(
+    from: number,
+    inFlight = 1,
+    order = (position: number): number => position,
+  ): Promise<{ slowestMs: number; tenthsMs: number[] }> {
     const { records, valueBytes } = this.options
     const batch = Math.min(1_000, Math.ceil(fillBatchBytes / valueBytes))
     const [fromMs, tenthsMs] = [performance.now(), [] as number[]]
@@ -88,8 +125,9 @@ export class MovingCluster {
     await inParallel(Math.ceil((records - from) / batch), inFlight, async index => {
       if (this.context.signal.aborted) return
       const [first, startMs] = [from + index * batch, performance.now()]
-      const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => order(first + at))
-        .map(record => ({ key: keyOf(record), value: this.#valueOf(record) }))
+      const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => order(first + at)).map(
+        record => ({ key: keyOf(record), value: this.#valueOf(record) }),
+      )
       await this.connection.client.raw.batchPut(pairs, { timeoutMs: 60_000, retryUndetermined: true })
       slowestMs = Math.max(slowestMs, performance.now() - startMs)
       written += pairs.length
@@ -103,7 +141,8 @@ export class MovingCluster {
     let record = 0
     for await (const { key, value } of this.connection.client.raw.scan()) {
       const isSame = Buffer.from(key).toString() === keyOf(record) && Buffer.compare(value, this.#valueOf(record)) === 0
-      if (!isSame) throw new BenchError(`the data has changed at ${keyOf(record)}: found ${Buffer.from(key).toString()}`)
+      if (!isSame)
+        throw new BenchError(`the data has changed at ${keyOf(record)}: found ${Buffer.from(key).toString()}`)
       record++
     }
     if (record !== this.options.records) throw new BenchError(`${record} of ${this.options.records} rows are left`)
@@ -111,42 +150,72 @@ export class MovingCluster {
   }
 
   async storeIdAt(index: number): Promise<number | undefined> {
-    return (await this.connection.pd.getStores()).find(store => store.address === this.processes.stores[index]?.address)?.storeId
+    return (await this.connection.pd.getStores()).find(store => store.address === this.processes.stores[index]?.address)
+      ?.storeId
   }
 
   /** @throws BenchError */
   async until(what: string, isSo: (stores: readonly StoreStatus[]) => boolean): Promise<void> {
     for (const untilMs = performance.now() + waitMsMax; ; await pause(250)) {
       if (isSo((await this.connection.pd.getScheduling()).stores.filter(store => store.state !== 'removed'))) return
-      if (this.context.signal.aborted || performance.now() > untilMs) throw new BenchError(`timed out after an hour waiting for: ${what}`)
+      if (this.context.signal.aborted || performance.now() > untilMs)
+        throw new BenchError(`timed out after an hour waiting for: ${what}`)
     }
   }
 
   /** Runs the load for as long as `work` takes: a row of the table. */
   async phase<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const { options, plan, connection: { client: { raw }, pd } } = this
+    const {
+      options,
+      plan,
+      connection: {
+        client: { raw },
+        pd,
+      },
+    } = this
     const [microseconds, errors, startMs] = [[] as number[], [] as string[], performance.now()]
     let isOver = false
     const loop = async (): Promise<void> => {
       while (!isOver) {
         const [record, fromMs] = [plan.nextRecord(), performance.now()]
-        const request = Math.random() < plan.writeShare ? raw.put(keyOf(record), this.#valueOf(record)) : raw.get(keyOf(record))
-        await request.then(() => microseconds.push(1_000 * (performance.now() - fromMs)), (error: unknown) => errors.push(String(error)))
+        const request =
+          Math.random() < plan.writeShare ? raw.put(keyOf(record), this.#valueOf(record)) : raw.get(keyOf(record))
+        await request.then(
+          () => microseconds.push(1_000 * (performance.now() - fromMs)),
+          (error: unknown) => errors.push(String(error)),
+        )
       }
     }
     const loops = Array.from({ length: this.context.isGiven('inFlight') ? options.inFlight[0]! : 16 }, loop)
-    const result = await work().finally(() => { isOver = true })
+    const result = await work().finally(() => {
+      isOver = true
+    })
     await Promise.all(loops)
-    const run = { operations: microseconds.length, failed: errors.length, seconds: (performance.now() - startMs) / 1_000, cpuSeconds: 0 }
+    const run = {
+      operations: microseconds.length,
+      failed: errors.length,
+      seconds: (performance.now() - startMs) / 1_000,
+      cpuSeconds: 0,
+    }
     const { seconds, perSecond, p50, p99 } = figuresOf(Float64Array.from(microseconds).sort(), run)
     const stores = (await pd.getScheduling()).stores.filter(store => store.state !== 'removed')
-    const row = [name, seconds.toFixed(1), perSecond.toFixed(0), p50.toFixed(2), p99.toFixed(2), String(errors.length),
-      stores.map(store => store.leaders).join('/'), stores.map(store => store.regions).join('/'),
-      `±${(100 * spreadOf(stores.map(store => store.regionBytes))).toFixed(1)} %`]
+    const row = [
+      name,
+      seconds.toFixed(1),
+      perSecond.toFixed(0),
+      p50.toFixed(2),
+      p99.toFixed(2),
+      String(errors.length),
+      stores.map(store => store.leaders).join('/'),
+      stores.map(store => store.regions).join('/'),
+      `±${(100 * spreadOf(stores.map(store => store.regionBytes))).toFixed(1)} %`,
+    ]
     this.#rows.push(row)
     process.stderr.write(`${[...row, ...errors.slice(0, 1)].join('  ')}\n`)
     return result
   }
 
-  async steady(name: string): Promise<void> { await this.phase(name, () => pause(1_000 * this.options.seconds)) }
+  async steady(name: string): Promise<void> {
+    await this.phase(name, () => pause(1_000 * this.options.seconds))
+  }
 }

@@ -1,6 +1,15 @@
 import { execFile, execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { accessSync, constants, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -84,14 +93,26 @@ function writePlan(plan: NativePlan, folder: string): string {
     writeFileSync(join(folder, name), bytes)
     return join(folder, name)
   }
-  const lines = [`seconds ${plan.seconds}`, `connections ${plan.connections}`, `window ${plan.window}`, `rate ${plan.rate}`,
-    `keys ${plan.keys}`, `records ${plan.records}`, `theta ${plan.theta}`, `seed ${plan.seed}`, `latencies ${join(folder, 'latencies')}`]
+  const lines = [
+    `seconds ${plan.seconds}`,
+    `connections ${plan.connections}`,
+    `window ${plan.window}`,
+    `rate ${plan.rate}`,
+    `keys ${plan.keys}`,
+    `records ${plan.records}`,
+    `theta ${plan.theta}`,
+    `seed ${plan.seed}`,
+    `latencies ${join(folder, 'latencies')}`,
+  ]
   if (plan.isStreaming === true) lines.push('streaming 1')
   if (plan.hello) lines.push(`hello ${file('hello', plan.hello)}`)
   plan.templates.forEach((template, at) => {
     const places = template.keys.map(key => `${key.at}+${key.delta}`).join(' ')
-    lines.push(`template ${template.share} ${template.answerMin} ${template.digits} ${file(`template-${at}`, template.bytes)} ${places}`)
-    if (template.values.at.length > 0 && template.values.bytes > 0) lines.push(`values ${template.values.bytes} ${template.values.at.join(' ')}`)
+    lines.push(
+      `template ${template.share} ${template.answerMin} ${template.digits} ${file(`template-${at}`, template.bytes)} ${places}`,
+    )
+    if (template.values.at.length > 0 && template.values.bytes > 0)
+      lines.push(`values ${template.values.bytes} ${template.values.at.join(' ')}`)
     if (template.path !== undefined) lines.push(`path ${template.path}`)
   })
   return file('plan', Buffer.from(`${lines.join('\n')}\n`))
@@ -103,19 +124,33 @@ const graceSeconds = 30
 /** One run of a native client. Rejects with BenchError when the client gives up. */
 export async function runNative(plan: NativePlan, signal?: AbortSignal): Promise<LoadFigures> {
   const [host = '', port = ''] = plan.address.split(':')
-  return await runLoader(buildLoader(plan.program), folder => [host, port, writePlan(plan, folder)], plan.seconds, signal)
+  return await runLoader(
+    buildLoader(plan.program),
+    folder => [host, port, writePlan(plan, folder)],
+    plan.seconds,
+    signal,
+  )
 }
 
 /** @param prepare  writes the plan into a folder, where the program leaves `latencies`; returns its arguments */
 export async function runLoader(
-  program: string, prepare: (folder: string) => readonly string[], seconds: number, signal?: AbortSignal,
+  program: string,
+  prepare: (folder: string) => readonly string[],
+  seconds: number,
+  signal?: AbortSignal,
 ): Promise<LoadFigures> {
   const scratch = scratchFolder()
   const folder = scratch.path
   try {
     const output = await run(program, prepare(folder), seconds + graceSeconds, signal)
     if (output === '') throw new BenchError(`${basename(program)} exited without output`)
-    const said = JSON.parse(output) as { operations: number; failed: number; seconds: number; cpuSeconds: number; firstError: string }
+    const said = JSON.parse(output) as {
+      operations: number
+      failed: number
+      seconds: number
+      cpuSeconds: number
+      firstError: string
+    }
     const bytes = readFileSync(join(folder, 'latencies'))
     return figuresOf(new Uint32Array(bytes.buffer, bytes.byteOffset, bytes.length >> 2).slice().sort(), said)
   } finally {
@@ -123,12 +158,22 @@ export async function runLoader(
   }
 }
 
-export function run(program: string, args: readonly string[], secondsMax: number, signal?: AbortSignal): Promise<string> {
+export function run(
+  program: string,
+  args: readonly string[],
+  secondsMax: number,
+  signal?: AbortSignal,
+): Promise<string> {
   return new Promise((resolve, reject) => {
-    execFile(program, [...args], { timeout: Math.ceil(secondsMax * 1_000), maxBuffer: 1 << 26, ...(signal && { signal }) }, (error, stdout, stderr) => {
-      if (!error) resolve(stdout)
-      else if (signal?.aborted) reject(new BenchError('stopped'))
-      else reject(new BenchError(`${program.split('/').at(-1)}: ${stderr.trim() || error.message}`))
-    })
+    execFile(
+      program,
+      [...args],
+      { timeout: Math.ceil(secondsMax * 1_000), maxBuffer: 1 << 26, ...(signal && { signal }) },
+      (error, stdout, stderr) => {
+        if (!error) resolve(stdout)
+        else if (signal?.aborted) reject(new BenchError('stopped'))
+        else reject(new BenchError(`${program.split('/').at(-1)}: ${stderr.trim() || error.message}`))
+      },
+    )
   })
 }

@@ -11,7 +11,8 @@ function varint(value: number | bigint): number[] {
 export const bytesField = (field: number, value: Uint8Array): Uint8Array =>
   Buffer.concat([Buffer.from([...varint(field * 8 + 2), ...varint(value.length)]), value])
 
-export const numberField = (field: number, value: number | bigint): Uint8Array => Buffer.from([...varint(field * 8), ...varint(value)])
+export const numberField = (field: number, value: number | bigint): Uint8Array =>
+  Buffer.from([...varint(field * 8), ...varint(value)])
 
 export const message = (...fields: readonly Uint8Array[]): Uint8Array => Buffer.concat(fields)
 
@@ -37,7 +38,7 @@ export function* fieldsOf(body: Uint8Array): Generator<readonly [field: number, 
     if (tag % 8 === 0) yield [tag >>> 3, number()]
     else if (tag % 8 === 2) {
       const length = number()
-      yield [tag >>> 3, body.subarray(at, at += length)]
+      yield [tag >>> 3, body.subarray(at, (at += length))]
     } else throw new Error(`protobuf: wire type ${tag % 8}`)
   }
 }

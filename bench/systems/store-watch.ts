@@ -21,14 +21,26 @@ export interface Usage {
 
 /** Samples the nodes' metrics while `work` runs. Nodes may start and stop meanwhile. */
 export async function watchUsage(processes: ProcessCluster, work: () => Promise<unknown>): Promise<Usage> {
-  const usage: Usage = { stalledShare: 0, refused: 0, storeBytes: 0, pdBytes: 0, openFiles: 0, diskBytes: 0, compactionBytes: 0 }
+  const usage: Usage = {
+    stalledShare: 0,
+    refused: 0,
+    storeBytes: 0,
+    pdBytes: 0,
+    openFiles: 0,
+    diskBytes: 0,
+    compactionBytes: 0,
+  }
   const refusedByPid = new Map<number, number>()
   let [samples, stalled, isOver] = [0, 0, false]
   const sample = async (node: NodeProcess): Promise<void> => {
     const pid = node.child!.pid!
-    const page = await (await fetch(`http://${node.statusAddress}/metrics`, { signal: AbortSignal.timeout(5_000) })).text()
+    const page = await (
+      await fetch(`http://${node.statusAddress}/metrics`, { signal: AbortSignal.timeout(5_000) })
+    ).text()
     const figure = (name: string, label = ''): number => metric(page, `karst_${name}`, label) ?? 0
-    const peak = (field: keyof Usage, value: number): void => { usage[field] = Math.max(usage[field], value) }
+    const peak = (field: keyof Usage, value: number): void => {
+      usage[field] = Math.max(usage[field], value)
+    }
     peak(node.kind === 'pd' ? 'pdBytes' : 'storeBytes', figure('process_resident_memory_bytes'))
     if (node.kind === 'pd') return
     peak('openFiles', readdirSync(`/proc/${pid}/fd`).length)
@@ -40,11 +52,24 @@ export async function watchUsage(processes: ProcessCluster, work: () => Promise<
     usage.refused += refused - (refusedByPid.get(pid) ?? refused)
     refusedByPid.set(pid, refused)
   }
-  const sampleAll = (): Promise<unknown> => Promise.all(processes.nodes.filter(isAlive)
-    .map(node => sample(node).catch((error: unknown) => { ignore(error, 'the node is starting or stopping') })))
-  const keepSampling = async (): Promise<void> => { for (await pause(sampleMs); !isOver; await pause(sampleMs)) await sampleAll() }
+  const sampleAll = (): Promise<unknown> =>
+    Promise.all(
+      processes.nodes.filter(isAlive).map(node =>
+        sample(node).catch((error: unknown) => {
+          ignore(error, 'the node is starting or stopping')
+        }),
+      ),
+    )
+  const keepSampling = async (): Promise<void> => {
+    for (await pause(sampleMs); !isOver; await pause(sampleMs)) await sampleAll()
+  }
   await sampleAll()
-  await Promise.all([work().finally(() => { isOver = true }), keepSampling()])
+  await Promise.all([
+    work().finally(() => {
+      isOver = true
+    }),
+    keepSampling(),
+  ])
   await sampleAll()
   return { ...usage, stalledShare: stalled / Math.max(1, samples) }
 }

@@ -13,8 +13,12 @@ const graceSeconds = 60
 export class TidbSystem implements System {
   readonly drivers: readonly Driver[]
 
-  private constructor(readonly name: string, readonly tidb: TidbProcess, readonly folder: { remove(): void },
-    readonly cluster: KarstCluster | undefined) {
+  private constructor(
+    readonly name: string,
+    readonly tidb: TidbProcess,
+    readonly folder: { remove(): void },
+    readonly cluster: KarstCluster | undefined,
+  ) {
     this.drivers = [sysbenchDriver(tidb.port)]
   }
 
@@ -22,12 +26,18 @@ export class TidbSystem implements System {
     const program = await tidbProgram()
     const cluster = name === 'karst' ? await KarstCluster.open(options) : undefined
     await cluster?.replicated('')
-    const tidb = await TidbProcess.spawn({ program, folder: join(options.folder, 'tidb'), ...(cluster && { pd: cluster.pd }) })
+    const tidb = await TidbProcess.spawn({
+      program,
+      folder: join(options.folder, 'tidb'),
+      ...(cluster && { pd: cluster.pd }),
+    })
     return new TidbSystem(name, tidb, temporaryFolder(options.folder), cluster)
   }
 
   /** With TiDB, because unistore runs inside it. */
-  serverPids(): readonly number[] { return [this.tidb.pid ?? 0, ...this.cluster?.pids ?? []] }
+  serverPids(): readonly number[] {
+    return [this.tidb.pid ?? 0, ...(this.cluster?.pids ?? [])]
+  }
 
   async preload(settings: RunSettings): Promise<void> {
     await this.tidb.ready()
@@ -35,7 +45,9 @@ export class TidbSystem implements System {
   }
 
   /** sysbench exits at the first error that is not a conflict. */
-  audit(): Promise<undefined> { return Promise.resolve(undefined) }
+  audit(): Promise<undefined> {
+    return Promise.resolve(undefined)
+  }
 
   async stop(): Promise<void> {
     await this.tidb.kill()
@@ -46,11 +58,20 @@ export class TidbSystem implements System {
 
 /** A workload's name is that of a sysbench script. */
 export const sysbenchDriver = (port: number): Driver => ({
-  client: 'sysbench', sharing: 'separate', skips: () => undefined,
+  client: 'sysbench',
+  sharing: 'separate',
+  skips: () => undefined,
   run: async ({ work, inFlight }, settings) => {
     // It takes whole seconds only.
     const seconds = Math.ceil(settings.seconds)
-    const args = [work.name, `--time=${seconds}`, `--threads=${inFlight}`, `--rand-seed=${settings.seed}`, '--percentile=99', 'run']
+    const args = [
+      work.name,
+      `--time=${seconds}`,
+      `--threads=${inFlight}`,
+      `--rand-seed=${settings.seed}`,
+      '--percentile=99',
+      'run',
+    ]
     return readSysbench(await sysbench(port, args, settings, seconds + graceSeconds))
   },
 })
@@ -61,9 +82,26 @@ export async function loadSysbench(port: number, settings: RunSettings): Promise
   await sysbench(port, ['oltp_read_write', '--auto_inc=off', 'prepare'], settings, prepareSecondsMax)
 }
 
-function sysbench(port: number, args: readonly string[], { records, signal }: RunSettings, secondsMax: number): Promise<string> {
-  return run('sysbench', ['--mysql-host=127.0.0.1', `--mysql-port=${port}`, '--mysql-user=root', '--mysql-db=test',
-    `--table-size=${records}`, '--rand-type=uniform', ...args], secondsMax, signal)
+function sysbench(
+  port: number,
+  args: readonly string[],
+  { records, signal }: RunSettings,
+  secondsMax: number,
+): Promise<string> {
+  return run(
+    'sysbench',
+    [
+      '--mysql-host=127.0.0.1',
+      `--mysql-port=${port}`,
+      '--mysql-user=root',
+      '--mysql-db=test',
+      `--table-size=${records}`,
+      '--rand-type=uniform',
+      ...args,
+    ],
+    secondsMax,
+    signal,
+  )
 }
 
 /** sysbench reports one percentile, and not its own CPU time. */
@@ -75,7 +113,14 @@ export function readSysbench(output: string): LoadFigures {
   }
   const [operations, seconds] = [number(/transactions:\s+(\d+)/), number(/total time:\s+([\d.]+)s/)]
   return {
-    operations, seconds, perSecond: operations / seconds, p99: number(/99th percentile:\s+([\d.]+)/), p50: NaN, p999: NaN,
-    failed: 0, clientCpuUs: NaN, firstError: undefined,
+    operations,
+    seconds,
+    perSecond: operations / seconds,
+    p99: number(/99th percentile:\s+([\d.]+)/),
+    p50: NaN,
+    p999: NaN,
+    failed: 0,
+    clientCpuUs: NaN,
+    firstError: undefined,
   }
 }

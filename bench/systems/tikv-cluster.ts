@@ -36,7 +36,11 @@ export class TikvCluster {
   readonly #nodes: { readonly name: string; readonly child: ChildProcess }[] = []
   readonly #data: { remove(): void }
 
-  private constructor(readonly programs: string, readonly folder: string, readonly pd: readonly [string]) {
+  private constructor(
+    readonly programs: string,
+    readonly folder: string,
+    readonly pd: readonly [string],
+  ) {
     mkdirSync(folder, { recursive: true })
     this.#data = temporaryFolder(folder)
   }
@@ -47,15 +51,27 @@ export class TikvCluster {
     const cluster = new TikvCluster(programs, folder, [client!])
     try {
       cluster.#launch('pd-server', 'pd', ['--name=pd', `--client-urls=http://${client}`, `--peer-urls=http://${peer}`])
-      await cluster.#waitFor('PD has no leader', 'members', body => (body as { leader?: unknown }).leader !== undefined, signal)
+      await cluster.#waitFor(
+        'PD has no leader',
+        'members',
+        body => (body as { leader?: unknown }).leader !== undefined,
+        signal,
+      )
       const config = join(folder, 'tikv.toml')
       writeFileSync(config, storeConfig)
       for (let at = 0; at < storeCount; at++) {
-        const flags = [`--addr=${addresses[2 * at]}`, `--status-addr=${addresses[2 * at + 1]}`, `--pd-endpoints=${client}`, `--config=${config}`]
+        const flags = [
+          `--addr=${addresses[2 * at]}`,
+          `--status-addr=${addresses[2 * at + 1]}`,
+          `--pd-endpoints=${client}`,
+          `--config=${config}`,
+        ]
         cluster.#launch('tikv-server', `tikv-${at}`, flags)
       }
-      const areUp = (body: unknown): boolean => (body as { stores?: { store: { state_name: string } }[] }).stores
-        ?.filter(({ store }) => store.state_name === 'Up').length === storeCount
+      const areUp = (body: unknown): boolean =>
+        (body as { stores?: { store: { state_name: string } }[] }).stores?.filter(
+          ({ store }) => store.state_name === 'Up',
+        ).length === storeCount
       await cluster.#waitFor(`PD does not list ${storeCount} stores as up`, 'stores', areUp, signal)
     } catch (error) {
       await cluster.stop()
@@ -64,7 +80,9 @@ export class TikvCluster {
     return cluster
   }
 
-  get pids(): readonly number[] { return this.#nodes.flatMap(({ child }) => hasExited(child) ? [] : child.pid ?? []) }
+  get pids(): readonly number[] {
+    return this.#nodes.flatMap(({ child }) => (hasExited(child) ? [] : (child.pid ?? [])))
+  }
 
   /** Kills the processes, because their data is deleted anyway. */
   async stop(): Promise<void> {
@@ -74,23 +92,40 @@ export class TikvCluster {
 
   #launch(program: string, name: string, flags: readonly string[]): void {
     const args = [...flags, `--data-dir=${join(this.folder, name)}`]
-    this.#nodes.push({ name, child: startProcess(join(this.programs, program), args, join(this.folder, `${name}.log`)) })
+    this.#nodes.push({
+      name,
+      child: startProcess(join(this.programs, program), args, join(this.folder, `${name}.log`)),
+    })
   }
 
   /** Polls a path of PD's HTTP API. @throws BenchError if a process exits first, or after two minutes */
-  async #waitFor(failure: string, path: string, isReady: (body: unknown) => boolean, signal: AbortSignal): Promise<void> {
+  async #waitFor(
+    failure: string,
+    path: string,
+    isReady: (body: unknown) => boolean,
+    signal: AbortSignal,
+  ): Promise<void> {
     for (const untilMs = performance.now() + startMsMax; performance.now() < untilMs; await pause(200)) {
       signal.throwIfAborted()
       const dead = this.#nodes.find(({ child }) => hasExited(child))
-      if (dead !== undefined) throw new BenchError(`${dead.name} exited; last lines of its log:\n${this.#tail(dead.name)}`)
+      if (dead !== undefined)
+        throw new BenchError(`${dead.name} exited; last lines of its log:\n${this.#tail(dead.name)}`)
       const body = await callPd(this.pd[0], path).catch(() => undefined)
       if (body !== undefined && isReady(body)) return
     }
     const { name } = this.#nodes.at(-1)!
-    throw new BenchError(`${failure} after ${startMsMax / 1_000} s; last lines of the log of ${name}:\n${this.#tail(name)}`)
+    throw new BenchError(
+      `${failure} after ${startMsMax / 1_000} s; last lines of the log of ${name}:\n${this.#tail(name)}`,
+    )
   }
 
-  #tail(name: string): string { return readFileSync(join(this.folder, `${name}.log`), 'utf8').trimEnd().split('\n').slice(-logLinesShown).join('\n') }
+  #tail(name: string): string {
+    return readFileSync(join(this.folder, `${name}.log`), 'utf8')
+      .trimEnd()
+      .split('\n')
+      .slice(-logLinesShown)
+      .join('\n')
+  }
 }
 
 const hasExited = (child: ChildProcess): boolean => child.exitCode !== null || child.signalCode !== null
@@ -99,6 +134,7 @@ const hasExited = (child: ChildProcess): boolean => child.exitCode !== null || c
 export async function callPd(address: string, path: string, body?: object): Promise<unknown> {
   const post = body && { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
   const response = await fetch(`http://${address}/pd/api/v1/${path}`, { ...post, signal: AbortSignal.timeout(10_000) })
-  if (!response.ok) throw new BenchError(`PD at ${address}, ${path}: ${response.status} ${(await response.text()).trim()}`)
+  if (!response.ok)
+    throw new BenchError(`PD at ${address}, ${path}: ${response.status} ${(await response.text()).trim()}`)
   return await response.json()
 }

@@ -15,8 +15,17 @@ const loadThreadsMax = 8
 /** go-tpc checks conditions 1 to 10 and 12 of clause 3.3.2. The 11th holds only until the first delivery. */
 const conditionCount = 11
 
-export const tpccTables = ['warehouse', 'district', 'customer', 'history', 'new_order', 'orders', 'order_line', 'stock', 'item']
-  .map(name => `tpcc.${name}`)
+export const tpccTables = [
+  'warehouse',
+  'district',
+  'customer',
+  'history',
+  'new_order',
+  'orders',
+  'order_line',
+  'stock',
+  'item',
+].map(name => `tpcc.${name}`)
 
 /** The New-Order transactions of one interval, or of a whole run. */
 export interface NewOrders {
@@ -30,7 +39,12 @@ export interface NewOrders {
 
 export async function buildGoTpc(signal: AbortSignal): Promise<void> {
   if (!hasCommand('go')) throw new BenchError('TPC-C needs Go 1.24 or later: https://go.dev/dl')
-  await run('go', ['build', '-C', moduleFolder, '-o', program, 'github.com/pingcap/go-tpc/cmd/go-tpc'], buildSecondsMax, signal)
+  await run(
+    'go',
+    ['build', '-C', moduleFolder, '-o', program, 'github.com/pingcap/go-tpc/cmd/go-tpc'],
+    buildSecondsMax,
+    signal,
+  )
 }
 
 /** @returns undefined for any other line of go-tpc's output */
@@ -43,8 +57,12 @@ export function readNewOrders(line: string): NewOrders | undefined {
     return value
   }
   return {
-    isSummary: kind === 'Summary', count: field('Count'), perSecond: field('TPM') / 60,
-    p50: field('50th(ms)'), p99: field('99th(ms)'), p999: field('99.9th(ms)'),
+    isSummary: kind === 'Summary',
+    count: field('Count'),
+    perSecond: field('TPM') / 60,
+    p50: field('50th(ms)'),
+    p99: field('99th(ms)'),
+    p999: field('99.9th(ms)'),
   }
 }
 
@@ -52,28 +70,61 @@ export function readNewOrders(line: string): NewOrders | undefined {
 export function readCheck(output: string, warehouses: number): string | undefined {
   const failure = output.split('\n').find(line => /fail|error/i.test(line))
   const checked = output.match(/^begin to check warehouse/gm)?.length ?? 0
-  return failure ?? (checked < conditionCount * warehouses ? `go-tpc checked ${checked} of ${conditionCount * warehouses} conditions` : undefined)
+  return (
+    failure ??
+    (checked < conditionCount * warehouses
+      ? `go-tpc checked ${checked} of ${conditionCount * warehouses} conditions`
+      : undefined)
+  )
 }
 
 export class Tpcc {
-  constructor(readonly port: number, readonly warehouses: number, readonly signal: AbortSignal) {}
+  constructor(
+    readonly port: number,
+    readonly warehouses: number,
+    readonly signal: AbortSignal,
+  ) {}
 
-  async load(): Promise<void> { await this.#toEnd('prepare', '--no-check', `--threads=${Math.min(this.warehouses + 1, loadThreadsMax)}`) }
+  async load(): Promise<void> {
+    await this.#toEnd('prepare', '--no-check', `--threads=${Math.min(this.warehouses + 1, loadThreadsMax)}`)
+  }
 
   /** The consistency conditions of the specification. @returns what is wrong */
-  async check(): Promise<string | undefined> { return readCheck(await this.#toEnd('check'), this.warehouses) }
+  async check(): Promise<string | undefined> {
+    return readCheck(await this.#toEnd('check'), this.warehouses)
+  }
 
   /**
    * Runs the whole mix without think times. The operations and latencies are those of New-Order, as in tpmC. A transaction of any kind that
    * returns an error counts as failed, unless it lost a deadlock.
    */
-  async run(threads: number, seconds: number, intervals?: { readonly seconds: number; report(orders: NewOrders): void }): Promise<LoadFigures> {
-    const args = this.#args('run', `--threads=${threads}`, `--time=${seconds}s`, `--interval=${intervals?.seconds ?? 2 * seconds}s`, '--ignore-error')
-    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'], signal: this.signal, timeout: Math.ceil(1_000 * (seconds + graceSeconds)) })
+  async run(
+    threads: number,
+    seconds: number,
+    intervals?: { readonly seconds: number; report(orders: NewOrders): void },
+  ): Promise<LoadFigures> {
+    const args = this.#args(
+      'run',
+      `--threads=${threads}`,
+      `--time=${seconds}s`,
+      `--interval=${intervals?.seconds ?? 2 * seconds}s`,
+      '--ignore-error',
+    )
+    const child = spawn(program, args, {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      signal: this.signal,
+      timeout: Math.ceil(1_000 * (seconds + graceSeconds)),
+    })
     let errorText = ''
-    child.stderr.setEncoding('utf8').on('data', (text: string) => { errorText = (errorText + text).slice(0, 2_000) })
-    child.on('error', error => { errorText += error.message })
-    const closed = new Promise(resolve => { child.once('close', resolve) })
+    child.stderr.setEncoding('utf8').on('data', (text: string) => {
+      errorText = (errorText + text).slice(0, 2_000)
+    })
+    child.on('error', error => {
+      errorText += error.message
+    })
+    const closed = new Promise(resolve => {
+      child.once('close', resolve)
+    })
     let summary: NewOrders | undefined
     let firstError: string | undefined
     let failed = 0
@@ -82,7 +133,8 @@ export class Tpcc {
         const orders = readNewOrders(line)
         if (orders?.isSummary === true) summary = orders
         else if (orders !== undefined) intervals?.report(orders)
-        else if (line.includes('execute run failed') && !line.includes('Deadlock found') && failed++ === 0) firstError = line
+        else if (line.includes('execute run failed') && !line.includes('Deadlock found') && failed++ === 0)
+          firstError = line
       }
     } finally {
       child.kill('SIGKILL')
@@ -94,7 +146,11 @@ export class Tpcc {
     return { operations, failed, seconds, perSecond, p50, p99, p999, clientCpuUs: NaN, firstError }
   }
 
-  #toEnd(...args: string[]): Promise<string> { return run(program, this.#args(...args), secondsMaxPerWarehouse * this.warehouses, this.signal) }
+  #toEnd(...args: string[]): Promise<string> {
+    return run(program, this.#args(...args), secondsMaxPerWarehouse * this.warehouses, this.signal)
+  }
 
-  #args(...args: string[]): string[] { return ['tpcc', ...args, `--warehouses=${this.warehouses}`, '--host=127.0.0.1', `--port=${this.port}`, '--db=tpcc'] }
+  #args(...args: string[]): string[] {
+    return ['tpcc', ...args, `--warehouses=${this.warehouses}`, '--host=127.0.0.1', `--port=${this.port}`, '--db=tpcc']
+  }
 }

@@ -37,8 +37,11 @@ const leftColumns = new Set(['row', 'peer', 'guard', 'variant'])
 
 /** Parts of the names of the clients that run. A native client skips karst when it has several regions. */
 const clients: Readonly<Record<SetUp, readonly string[]>> = {
-  'client-go': ['Go'], 'many-regions': ['TypeScript', '1 connection', '4 connections, native'], transactions: ['TypeScript'],
-  tidb: ['sysbench'], 'one-region': ['1 connection'],
+  'client-go': ['Go'],
+  'many-regions': ['TypeScript', '1 connection', '4 connections, native'],
+  transactions: ['TypeScript'],
+  tidb: ['sysbench'],
+  'one-region': ['1 connection'],
 }
 
 /** `karst bench targets`. A set-up that cannot run is reported and skipped, and the command then fails. */
@@ -51,29 +54,49 @@ export async function runTargets(rows: readonly Target[], given: BenchOptions, c
     if (context.signal.aborted) break
     const rounds = setUp === 'one-region' && !context.isGiven('rounds') ? guardRounds : options.rounds
     try {
-      await measure(setUp, rows.filter(row => row.setUp === setUp), { ...options, rounds }, context, results)
+      await measure(
+        setUp,
+        rows.filter(row => row.setUp === setUp),
+        { ...options, rounds },
+        context,
+        results,
+      )
     } catch (error) {
       results.notes.push(`${setUp} was not measured: ${(error as Error).message}`)
     }
   }
-  if (options.withNode !== undefined) results.notes.push(`node: the servers run on Node ${nodeVersionOf(options.withNode)}`)
+  if (options.withNode !== undefined)
+    results.notes.push(`node: the servers run on Node ${nodeVersionOf(options.withNode)}`)
   const tables = tablesOf(results.outcomes, results.memory)
   const notes = results.notes.map(note => `- ${note}`)
-  context.print([...tables.map(table => `${asTable(table.heads, table.rows, leftColumns)}\n`), ...notes, describe(machine)].join('\n'))
+  context.print(
+    [...tables.map(table => `${asTable(table.heads, table.rows, leftColumns)}\n`), ...notes, describe(machine)].join(
+      '\n',
+    ),
+  )
   if (options.markdown) {
     const parts = [...tables.map(table => markdownTable(table.heads, table.rows, leftColumns)), notes.join('\n')]
     context.print(`\n### ${describe(machine)}\n\n    ${context.command}\n\n${parts.join('\n\n')}\n`)
   }
   if (options.json !== undefined) {
     mkdirSync(resolve(options.json, '..'), { recursive: true })
-    writeFileSync(options.json, `${JSON.stringify({ command: context.command, machine, options, ...results }, undefined, 1)}\n`)
+    writeFileSync(
+      options.json,
+      `${JSON.stringify({ command: context.command, machine, options, ...results }, undefined, 1)}\n`,
+    )
   }
   const missing = rows.filter(row => !results.outcomes.some(one => one.name === row.name && 'karst' in one.systems))
-  if (missing.length > 0) throw new BenchError(`no result for ${missing.map(row => row.name).join(', ')}; see the notes above`)
+  if (missing.length > 0)
+    throw new BenchError(`no result for ${missing.map(row => row.name).join(', ')}; see the notes above`)
 }
 
-async function measure(setUp: SetUp, rows: readonly Target[], options: BenchOptions, { signal, isGiven }: RunContext,
-  results: Results): Promise<void> {
+async function measure(
+  setUp: SetUp,
+  rows: readonly Target[],
+  options: BenchOptions,
+  { signal, isGiven }: RunContext,
+  results: Results,
+): Promise<void> {
   const { records, theta, seed, batchKeys, scanRows, valueBytes, rounds, seconds, warmUp } = options
   const settings = { records, theta, seed, batchKeys, scanRows, valueBytes, signal }
   const systems: Subject[] = []
@@ -81,15 +104,23 @@ async function measure(setUp: SetUp, rows: readonly Target[], options: BenchOpti
   try {
     for (const start of await startersOf(setUp, options, signal)) systems.push(await start())
     await preload(systems, { ...settings, seconds: 0, stamp: stampOf(0) })
-    const cells = rows.map(({ work, inFlight }) => ({ work, inFlight: isGiven('inFlight') ? options.inFlight[0]! : inFlight, rate: 0 }))
+    const cells = rows.map(({ work, inFlight }) => ({
+      work,
+      inFlight: isGiven('inFlight') ? options.inFlight[0]! : inFlight,
+      rate: 0,
+    }))
     const plan = { cells, systems, rounds, seconds, warmUpSeconds: warmUp, clients: clients[setUp] }
-    const comparison = new Comparison(plan, settings, progress = new Progress(secondsOf(plan)))
+    const comparison = new Comparison(plan, settings, (progress = new Progress(secondsOf(plan))))
     await comparison.run()
     const { measurements, notes } = comparison
     results.outcomes.push(...rows.map(row => outcomeOf(row, measurements)))
     results.measurements.push(...measurements.map(one => ({ ...one, setUp })))
-    results.notes.push(...[...notes].filter(note => !note.endsWith('only the TypeScript client runs it')), ...measurements
-      .filter(one => one.failed > 0).map(one => `${one.work}, ${one.system}: ${one.failed} failed in round ${one.round}: ${one.firstError}`))
+    results.notes.push(
+      ...[...notes].filter(note => !note.endsWith('only the TypeScript client runs it')),
+      ...measurements
+        .filter(one => one.failed > 0)
+        .map(one => `${one.work}, ${one.system}: ${one.failed} failed in round ${one.round}: ${one.firstError}`),
+    )
     const [karst, before] = ['karst', 'before'].map(name => peakStoreMib(systems.find(system => system.name === name)))
     if (karst !== undefined && before !== undefined) results.memory.push({ setUp, karst, before })
   } finally {
@@ -98,19 +129,28 @@ async function measure(setUp: SetUp, rows: readonly Target[], options: BenchOpti
   }
 }
 
-async function startersOf(setUp: SetUp, options: BenchOptions, signal: AbortSignal): Promise<(() => Promise<Subject>)[]> {
+async function startersOf(
+  setUp: SetUp,
+  options: BenchOptions,
+  signal: AbortSignal,
+): Promise<(() => Promise<Subject>)[]> {
   const { vs, pd, keyspace, api, set = [] } = options
   const folder = (name: string): string => join(resolve(options.dir), `${setUp}-${name}-${process.pid}`)
   // The guards measure one region, which a store would split after ten seconds of their load.
   const flags = setUp === 'one-region' ? unsplit : []
   const cluster = (name: string): KarstOptions => ({
-    pd: [], folder: folder(name), keyspace,
-    ...name === 'before' ? { program: programOf(vs!), flags } : { flags: [...flags, ...set.flatMap(one => ['--set', one])] },
+    pd: [],
+    folder: folder(name),
+    keyspace,
+    ...(name === 'before'
+      ? { program: programOf(vs!), flags }
+      : { flags: [...flags, ...set.flatMap(one => ['--set', one])] }),
   })
   const versions = vs === undefined ? ['karst'] : ['karst', 'before']
   if (setUp === 'client-go') {
     await buildGoLoader(signal)
-    const other = pd === undefined ? [] : [() => Promise.resolve(GrpcSystem.at(pd, { api, regions: goRegions }, external))]
+    const other =
+      pd === undefined ? [] : [() => Promise.resolve(GrpcSystem.at(pd, { api, regions: goRegions }, external))]
     const variants = variantNames.flatMap(name => {
       const [hasTls, hasNode] = [name !== 'node', name !== 'tls']
       if ((hasTls && options.withTls !== true) || (hasNode && options.withNode === undefined)) return []
@@ -123,7 +163,9 @@ async function startersOf(setUp: SetUp, options: BenchOptions, signal: AbortSign
     if (!hasCommand('sysbench')) throw new BenchError('it needs sysbench (Debian: sysbench)')
     return (['karst', 'unistore'] as const).map(name => () => TidbSystem.start(cluster(name), name))
   }
-  const own = versions.map(name => () => KarstSystem.start({ ...cluster(name), regions: setUp === 'many-regions' ? manyRegions : 1 }, name))
+  const own = versions.map(
+    name => () => KarstSystem.start({ ...cluster(name), regions: setUp === 'many-regions' ? manyRegions : 1 }, name),
+  )
   if (setUp === 'one-region') {
     if (vs === undefined) throw new BenchError('the guards compare with another checkout; pass its folder with --vs')
     return own

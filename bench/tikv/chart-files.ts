@@ -11,7 +11,9 @@ function readResult<Json, Result>(path: string, command: string, read: (json: Js
   try {
     return read(JSON.parse(readFileSync(path, 'utf8')) as Json)
   } catch (error) {
-    throw new BenchError(`cannot draw ${path} (${(error as Error).message}); pass the file that ${command} --json wrote`)
+    throw new BenchError(
+      `cannot draw ${path} (${(error as Error).message}); pass the file that ${command} --json wrote`,
+    )
   }
 }
 
@@ -20,26 +22,32 @@ function requireFigures(figures: readonly unknown[]): void {
   if (!figures.every(figure => Number.isFinite(figure))) throw new Error('a figure is missing')
 }
 
-export const readCurves = (path: string): Curve[] => readResult(path, 'karst bench scale-out', ({ rows, cap }: Results) => {
-  const curves = rows.map(result => ({
-    title: `${result.row.about}${verdictOf(result).isValid ? '' : ' (invalid run)'}`, cpuShare: cap?.share,
-    points: result.sizes.map(({ stores, windows }) => ({
-      stores, ratio: median(windows.map((window, round) => window.perSecond / result.sizes[0].windows[round]!.perSecond)),
-    })),
-  }))
-  requireFigures(curves.flatMap(({ points }) => points.flatMap(({ stores, ratio }) => [stores, ratio])))
-  return curves
-})
+export const readCurves = (path: string): Curve[] =>
+  readResult(path, 'karst bench scale-out', ({ rows, cap }: Results) => {
+    const curves = rows.map(result => ({
+      title: `${result.row.about}${verdictOf(result).isValid ? '' : ' (invalid run)'}`,
+      cpuShare: cap?.share,
+      points: result.sizes.map(({ stores, windows }) => ({
+        stores,
+        ratio: median(windows.map((window, round) => window.perSecond / result.sizes[0].windows[round]!.perSecond)),
+      })),
+    }))
+    requireFigures(curves.flatMap(({ points }) => points.flatMap(({ stores, ratio }) => [stores, ratio])))
+    return curves
+  })
 
 export function writeChart(path: string, data: ChartData): void {
   mkdirSync(dirname(path), { recursive: true })
   writeFileSync(path, drawChart(data))
 }
 
-const readComparison = (path: string): Omit<ChartData, 'curves'> => readResult(path, 'karst bench --vs tikv', ({ subject, outcomes }: ChartData) => {
-  requireFigures(outcomes.flatMap(outcome => figureNames.flatMap(name => [outcome[name].ratio.median, outcome[name].ratio.high])))
-  return { subject, outcomes }
-})
+const readComparison = (path: string): Omit<ChartData, 'curves'> =>
+  readResult(path, 'karst bench --vs tikv', ({ subject, outcomes }: ChartData) => {
+    requireFigures(
+      outcomes.flatMap(outcome => figureNames.flatMap(name => [outcome[name].ratio.median, outcome[name].ratio.high])),
+    )
+    return { subject, outcomes }
+  })
 
 /** `karst bench chart` */
 export function redraw(comparisonPath: string | undefined, scaleOutPath: string | undefined, svgPath: string): void {

@@ -27,10 +27,20 @@ const rowHeight = 22
 const plot = { left: margin + labelWidth, width: 400, top: 44, height: 200, bottom: 50 }
 const labelHeight = 16
 
-const colors = { better: '#0b6fb8', worse: '#d1600a', unclear: '#8c959f', text: '#1f2328', muted: '#59636e', grid: '#e4e8ec' }
+const colors = {
+  better: '#0b6fb8',
+  worse: '#d1600a',
+  unclear: '#8c959f',
+  text: '#1f2328',
+  muted: '#59636e',
+  grid: '#e4e8ec',
+}
 const curveColors = ['#0b6fb8', '#1a7f37', '#8250df']
 const panelTitles: Readonly<Record<FigureName, string>> = {
-  perSecond: 'Throughput', p99: 'p99 latency', serverCpuUs: 'CPU per operation', serverMib: 'Memory',
+  perSecond: 'Throughput',
+  p99: 'p99 latency',
+  serverCpuUs: 'CPU per operation',
+  serverMib: 'Memory',
 }
 
 type Attributes = Readonly<Record<string, string | number>>
@@ -38,11 +48,14 @@ type Attributes = Readonly<Record<string, string | number>>
 const escapeXml = (text: string): string => text.replace(/[&<>"']/g, char => `&#${char.charCodeAt(0)};`)
 
 function element(name: string, attributes: Attributes, content = ''): string {
-  const pairs = Object.entries(attributes).map(([key, value]) => ` ${key}="${typeof value === 'number' ? Number(value.toFixed(1)) : escapeXml(value)}"`)
+  const pairs = Object.entries(attributes).map(
+    ([key, value]) => ` ${key}="${typeof value === 'number' ? Number(value.toFixed(1)) : escapeXml(value)}"`,
+  )
   return `<${name}${pairs.join('')}>${content}</${name}>`
 }
 
-const text = (x: number, y: number, words: string, more: Attributes = {}): string => element('text', { x, y, ...more }, escapeXml(words))
+const text = (x: number, y: number, words: string, more: Attributes = {}): string =>
+  element('text', { x, y, ...more }, escapeXml(words))
 const line = (x1: number, y1: number, x2: number, y2: number, stroke: string, more: Attributes = {}): string =>
   element('line', { x1, y1, x2, y2, stroke, ...more })
 
@@ -55,20 +68,35 @@ export function drawChart({ subject, outcomes, curves }: ChartData): string {
   const height = barsBottom + (curves.length === 0 ? 0 : plot.top + plot.height + plot.bottom)
   const title = outcomes.length === 0 ? 'Scale-out of karst' : `karst ÷ ${subject}`
   const parts = [
-    element('title', {}, escapeXml(title)), element('rect', { width, height, fill: '#fff' }),
-    ...outcomes.length === 0 ? [] : drawRatios(title, outcomes), ...curves.length === 0 ? [] : drawCurves(curves, barsBottom),
+    element('title', {}, escapeXml(title)),
+    element('rect', { width, height, fill: '#fff' }),
+    ...(outcomes.length === 0 ? [] : drawRatios(title, outcomes)),
+    ...(curves.length === 0 ? [] : drawCurves(curves, barsBottom)),
   ]
   const root = {
-    xmlns: 'http://www.w3.org/2000/svg', viewBox: `0 0 ${width} ${height}`, width, height, role: 'img', fill: colors.text,
-    'font-family': 'Helvetica, Arial, sans-serif', 'font-size': 12,
+    xmlns: 'http://www.w3.org/2000/svg',
+    viewBox: `0 0 ${width} ${height}`,
+    width,
+    height,
+    role: 'img',
+    fill: colors.text,
+    'font-family': 'Helvetica, Arial, sans-serif',
+    'font-size': 12,
   }
   return `${element('svg', root, `\n${parts.join('\n')}\n`)}\n`
 }
 
 const drawRatios = (title: string, outcomes: readonly Outcome[]): string[] => [
   text(margin, 28, title, heading),
-  text(margin, 48, 'Blue: karst is better. Orange: TiKV is better. Grey: the 95% interval includes the dashed line, where they are equal.', muted),
-  ...outcomes.map((outcome, row) => text(margin, barsTop + rowHeight * row + 15, `${outcome.title}, ${outcome.inFlight} in flight`)),
+  text(
+    margin,
+    48,
+    'Blue: karst is better. Orange: TiKV is better. Grey: the 95% interval includes the dashed line, where they are equal.',
+    muted,
+  ),
+  ...outcomes.map((outcome, row) =>
+    text(margin, barsTop + rowHeight * row + 15, `${outcome.title}, ${outcome.inFlight} in flight`),
+  ),
   ...figureNames.flatMap((name, at) => drawPanel(name, outcomes, margin + labelWidth + panelWidth * at)),
 ]
 
@@ -85,8 +113,10 @@ function drawPanel(name: FigureName, outcomes: readonly Outcome[], left: number)
     ]
   })
   return [
-    text(left, barsTop - 26, panelTitles[name], { 'font-weight': 600 }), text(left, barsTop - 10, `${isHigherBetter ? 'higher' : 'lower'} is better`, muted),
-    ...bars, line(left + scale, barsTop, left + scale, barsTop + rowHeight * outcomes.length, colors.text, dashed),
+    text(left, barsTop - 26, panelTitles[name], { 'font-weight': 600 }),
+    text(left, barsTop - 10, `${isHigherBetter ? 'higher' : 'lower'} is better`, muted),
+    ...bars,
+    line(left + scale, barsTop, left + scale, barsTop + rowHeight * outcomes.length, colors.text, dashed),
   ]
 }
 
@@ -95,12 +125,16 @@ function drawCurves(curves: readonly Curve[], top: number): string[] {
   const sizes = [...new Set(points.map(point => point.stores))]
   const [smallest, largest] = [Math.min(...sizes), Math.max(...sizes)]
   const ratioMax = Math.ceil(Math.max(largest / smallest, ...points.map(point => point.ratio)))
-  const x = (stores: number): number => plot.left + plot.width * stores / largest
+  const x = (stores: number): number => plot.left + (plot.width * stores) / largest
   const y = (ratio: number): number => top + plot.top + plot.height * (1 - ratio / ratioMax)
-  const ticks = Array.from({ length: 5 }, (_, at) => at * ratioMax / 4)
+  const ticks = Array.from({ length: 5 }, (_, at) => (at * ratioMax) / 4)
   const ends = [
     { title: 'linear', ratio: largest / smallest, fill: colors.muted },
-    ...curves.map((curve, at) => ({ title: curve.title, ratio: curve.points.at(-1)!.ratio, fill: curveColors[at % curveColors.length]! })),
+    ...curves.map((curve, at) => ({
+      title: curve.title,
+      ratio: curve.points.at(-1)!.ratio,
+      fill: curveColors[at % curveColors.length]!,
+    })),
   ].sort((left, right) => right.ratio - left.ratio)
   const { cpuShare } = curves[0]!
   const limit = cpuShare === undefined ? '' : `, each store limited to ${cpuShare} of a core`
@@ -108,7 +142,8 @@ function drawCurves(curves: readonly Curve[], top: number): string[] {
   return [
     text(margin, top + 18, `Scale-out: karst's throughput ÷ that with ${smallest} stores${limit}`, heading),
     ...ticks.flatMap(tick => [
-      line(x(0), y(tick), x(largest), y(tick), colors.grid), text(x(0) - 8, y(tick) + 4, `${tick}×`, { ...muted, 'text-anchor': 'end' }),
+      line(x(0), y(tick), x(largest), y(tick), colors.grid),
+      text(x(0) - 8, y(tick) + 4, `${tick}×`, { ...muted, 'text-anchor': 'end' }),
     ]),
     ...sizes.map(stores => text(x(stores), y(0) + 18, `${stores} stores`, { ...muted, 'text-anchor': 'middle' })),
     line(x(0), y(0), x(largest), y(largest / smallest), colors.muted, dashed),
@@ -117,7 +152,9 @@ function drawCurves(curves: readonly Curve[], top: number): string[] {
       const path = curve.points.map(({ stores, ratio }) => `${x(stores).toFixed(1)},${y(ratio).toFixed(1)}`).join(' ')
       return [
         element('polyline', { points: path, fill: 'none', stroke: color, 'stroke-width': 2 }),
-        ...curve.points.map(({ stores, ratio }) => element('circle', { cx: x(stores), cy: y(ratio), r: 3.5, fill: color })),
+        ...curve.points.map(({ stores, ratio }) =>
+          element('circle', { cx: x(stores), cy: y(ratio), r: 3.5, fill: color }),
+        ),
       ]
     }),
     ...ends.map(({ title, ratio, fill }) => {

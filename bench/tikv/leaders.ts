@@ -21,18 +21,26 @@ export async function spreadLeaders(address: string, signal: AbortSignal): Promi
   let pending = 'PD lists no region'
   for (const untilMs = performance.now() + settleMsMax; performance.now() < untilMs; await pause(500)) {
     signal.throwIfAborted()
-    const { regions } = await callPd(address, 'regions') as { readonly regions?: readonly Region[] | null }
-    const sorted = (regions ?? []).toSorted((left, right) => left.start_key < right.start_key ? -1 : 1)
+    const { regions } = (await callPd(address, 'regions')) as { readonly regions?: readonly Region[] | null }
+    const sorted = (regions ?? []).toSorted((left, right) => (left.start_key < right.start_key ? -1 : 1))
     let isSettled = sorted.length > 0
     for (const [at, { id, peers = [], pending_peers: behind, leader }] of sorted.entries()) {
-      const voters = peers.filter(peer => peer.role_name === 'Voter').map(peer => peer.store_id).sort((left, right) => left - right)
+      const voters = peers
+        .filter(peer => peer.role_name === 'Voter')
+        .map(peer => peer.store_id)
+        .sort((left, right) => left - right)
       const target = voters.length === storeCount && !behind?.length ? voters[at % storeCount] : undefined
       if (target !== undefined && leader?.store_id === target) continue
       isSettled = false
-      pending = target === undefined ? `region ${id} does not have ${storeCount} up-to-date voters` : `store ${target} does not lead region ${id}`
+      pending =
+        target === undefined
+          ? `region ${id} does not have ${storeCount} up-to-date voters`
+          : `store ${target} does not lead region ${id}`
       if (target === undefined) continue
       // PD refuses a second operator while the first one runs.
-      await callPd(address, 'operators', { name: 'transfer-leader', region_id: id, to_store_id: target }).catch(() => undefined)
+      await callPd(address, 'operators', { name: 'transfer-leader', region_id: id, to_store_id: target }).catch(
+        () => undefined,
+      )
     }
     if (isSettled) return
   }

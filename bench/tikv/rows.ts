@@ -14,24 +14,50 @@ export interface TikvRow {
 
 function goRow(work: Workload): TikvRow {
   const { name, about } = work
-  return { name, about: `client-go: ${about}`, title: `client-go ${name}`, client: 'client-go', work, inFlight: [1, 64], seconds: 3 }
+  return {
+    name,
+    about: `client-go: ${about}`,
+    title: `client-go ${name}`,
+    client: 'client-go',
+    work,
+    inFlight: [1, 64],
+    seconds: 3,
+  }
 }
 
 function sysbenchRow(name: string): TikvRow {
   const script = `oltp_${name.replace('-', '_')}`
-  return { name, about: `TiDB: sysbench ${script}`, title: `sysbench ${name}`, client: 'sysbench', work: sqlWorkload(script), inFlight: [16], seconds: 5 }
+  return {
+    name,
+    about: `TiDB: sysbench ${script}`,
+    title: `sysbench ${name}`,
+    client: 'sysbench',
+    work: sqlWorkload(script),
+    inFlight: [16],
+    seconds: 5,
+  }
 }
 
 /** The default rows of `--vs tikv`. */
 export const tikvRows: readonly TikvRow[] = [
   ...['put', 'get', 'txn-2', 'txn-10'].map(name => goRow(findWorkload(name)!)),
   ...['point-select', 'write-only', 'read-write'].map(sysbenchRow),
-  { name: 'tpcc', about: 'TiDB: TPC-C on --warehouses, without think times; an operation is a New-Order transaction',
-    title: 'TPC-C new orders', client: 'go-tpc', work: sqlWorkload('tpcc'), inFlight: [8], seconds: 10 },
+  {
+    name: 'tpcc',
+    about: 'TiDB: TPC-C on --warehouses, without think times; an operation is a New-Order transaction',
+    title: 'TPC-C new orders',
+    client: 'go-tpc',
+    work: sqlWorkload('tpcc'),
+    inFlight: [8],
+    seconds: 10,
+  },
 ]
 
 export function findTikvRow(name: string): TikvRow | undefined {
   const work = findWorkload(name)
   // The Go loader has no pessimistic transactions.
-  return tikvRows.find(row => row.name === name) ?? (work !== undefined && isTxn(work) && name !== 'txn-row' ? goRow(work) : undefined)
+  return (
+    tikvRows.find(row => row.name === name) ??
+    (work !== undefined && isTxn(work) && name !== 'txn-row' ? goRow(work) : undefined)
+  )
 }

@@ -31,25 +31,41 @@ export async function runBesideTikv(rows: readonly TikvRow[], given: BenchOption
   const options: BenchOptions = { ...given, ...Object.fromEntries(unset) }
   const curves = options.scaleOut === undefined ? [] : readCurves(options.scaleOut)
   await buildClients(rows, context.signal)
-  const version = /Release Version:\s*(\S+)/.exec(await run(join(resolve(options.tikvDir!), 'tikv-server'), ['--version'], 60))?.[1]
+  const version = /Release Version:\s*(\S+)/.exec(
+    await run(join(resolve(options.tikvDir!), 'tikv-server'), ['--version'], 60),
+  )?.[1]
   const machine = machineFacts(resolve(options.dir))
   const trial = new Trial(options, context)
   // Raw keys and TiDB's do not share a cluster.
-  await trial.measure('go', rows.filter(row => row.client === 'client-go'))
-  await trial.measure('sql', rows.filter(row => row.client !== 'client-go'))
+  await trial.measure(
+    'go',
+    rows.filter(row => row.client === 'client-go'),
+  )
+  await trial.measure(
+    'sql',
+    rows.filter(row => row.client !== 'client-go'),
+  )
   const { outcomes, measurements, problems } = trial
   const peer = `TiKV ${version ?? '(unknown version)'}`
-  const notes = [`${peer}. Medians of ${options.rounds} interleaved rounds. CPU and resident memory are the sums over PD and three stores.`,
-    ...problems]
+  const notes = [
+    `${peer}. Medians of ${options.rounds} interleaved rounds. CPU and resident memory are the sums over PD and three stores.`,
+    ...problems,
+  ]
   const subject = `${peer}, three stores each, on one machine with ${machine.cores} cores`
-  printSection({ ...tableOf(outcomes), notes, figures: { machine, options, subject, outcomes, notes, measurements } }, describe(machine), options, context)
+  printSection(
+    { ...tableOf(outcomes), notes, figures: { machine, options, subject, outcomes, notes, measurements } },
+    describe(machine),
+    options,
+    context,
+  )
   if (options.svg !== undefined && outcomes.length > 0) writeChart(options.svg, { subject, outcomes, curves })
   if (problems.length > 0) throw new BenchError('the comparison is incomplete or had failures; see the notes above')
 }
 
 async function buildClients(rows: readonly TikvRow[], signal: AbortSignal): Promise<void> {
   const clients = new Set(rows.map(row => row.client))
-  if (clients.has('sysbench') && !hasCommand('sysbench')) throw new BenchError('the sysbench rows need sysbench (Debian: sysbench)')
+  if (clients.has('sysbench') && !hasCommand('sysbench'))
+    throw new BenchError('the sysbench rows need sysbench (Debian: sysbench)')
   if (clients.has('client-go')) await buildGoLoader(signal)
   if (clients.has('go-tpc')) await buildGoTpc(signal)
 }
@@ -59,7 +75,10 @@ class Trial {
   readonly measurements: Measurement[] = []
   readonly problems: string[] = []
 
-  constructor(readonly options: BenchOptions, readonly context: RunContext) {}
+  constructor(
+    readonly options: BenchOptions,
+    readonly context: RunContext,
+  ) {}
 
   /** Runs the rows on a new pair of clusters. */
   async measure(kind: 'go' | 'sql', rows: readonly TikvRow[]): Promise<void> {
@@ -69,7 +88,10 @@ class Trial {
       for (const name of ['karst', 'tikv'] as const) sides.push(await this.#start(kind, name))
       for (const row of rows) await this.#compare(row, sides)
     } catch (error) {
-      if (!this.context.signal.aborted) this.problems.push(`not all ${kind === 'go' ? 'client-go' : 'SQL'} rows were measured: ${(error as Error).message}`)
+      if (!this.context.signal.aborted)
+        this.problems.push(
+          `not all ${kind === 'go' ? 'client-go' : 'SQL'} rows were measured: ${(error as Error).message}`,
+        )
     } finally {
       await Promise.all(sides.map(side => side.stop()))
     }
@@ -80,8 +102,15 @@ class Trial {
     const { signal } = this.context
     const folder = join(resolve(dir), `${name}-${process.pid}-${kind}`)
     const program = kind === 'sql' ? await tidbProgram() : undefined
-    const cluster: Cluster = name === 'tikv' ? await TikvCluster.start(resolve(tikvDir!), folder, signal)
-      : await KarstCluster.open({ pd: [], folder, keyspace, flags: [...unsplit, ...set.flatMap(one => ['--set', one])] })
+    const cluster: Cluster =
+      name === 'tikv'
+        ? await TikvCluster.start(resolve(tikvDir!), folder, signal)
+        : await KarstCluster.open({
+            pd: [],
+            folder,
+            keyspace,
+            flags: [...unsplit, ...set.flatMap(one => ['--set', one])],
+          })
     try {
       // Regions that split from the first one inherit its three replicas.
       await spreadLeaders(cluster.pd[0]!, signal)
@@ -102,27 +131,47 @@ class Trial {
     const settings = { records, theta, seed, batchKeys, scanRows, valueBytes, signal }
     const cells = inFlights.map(inFlight => ({ work: row.work, inFlight, rate: 0 }))
     for (const side of systems) {
-      await side.prepare(cells[0]!, { ...settings, seconds: 0, stamp: stampOf(0) })
-        .catch((error: Error) => { throw new BenchError(`${row.name}, ${side.name}: ${error.message}`) })
+      await side.prepare(cells[0]!, { ...settings, seconds: 0, stamp: stampOf(0) }).catch((error: Error) => {
+        throw new BenchError(`${row.name}, ${side.name}: ${error.message}`)
+      })
     }
     // The highest concurrency runs first, because it warms up the servers' code fastest.
     const plan = {
-      cells: cells.toSorted((left, right) => right.inFlight - left.inFlight), systems, rounds, seconds, warmUpSeconds: warmUp,
+      cells: cells.toSorted((left, right) => right.inFlight - left.inFlight),
+      systems,
+      rounds,
+      seconds,
+      warmUpSeconds: warmUp,
       clients: ['Go', 'sysbench', 'go-tpc'],
     }
     const progress = new Progress(secondsOf(plan))
     const comparison = new Comparison(plan, settings, progress)
-    await comparison.run().finally(() => { progress.close() })
+    await comparison.run().finally(() => {
+      progress.close()
+    })
     const { measurements, notes } = comparison
     this.measurements.push(...measurements)
-    const outcomes = inFlights.flatMap(inFlight => outcomeOf(row.title, measurements.filter(one => one.inFlight === inFlight)) ?? [])
+    const outcomes = inFlights.flatMap(
+      inFlight =>
+        outcomeOf(
+          row.title,
+          measurements.filter(one => one.inFlight === inFlight),
+        ) ?? [],
+    )
     this.outcomes.push(...outcomes)
     // A forced exit skips the final report, so each row is also printed as it finishes.
     const { heads, rows, left } = tableOf(outcomes)
     if (rows.length > 0) process.stderr.write(`${asTable(heads, rows, left)}\n`)
-    this.problems.push(...notes, ...measurements.filter(one => one.failed > 0)
-      .map(one => `${row.name} ×${one.inFlight}, ${one.system}: ${one.failed} failed in round ${one.round}: ${one.firstError}`))
-    for (const side of row.client === 'go-tpc' ? systems as readonly SqlSide[] : []) {
+    this.problems.push(
+      ...notes,
+      ...measurements
+        .filter(one => one.failed > 0)
+        .map(
+          one =>
+            `${row.name} ×${one.inFlight}, ${one.system}: ${one.failed} failed in round ${one.round}: ${one.firstError}`,
+        ),
+    )
+    for (const side of row.client === 'go-tpc' ? (systems as readonly SqlSide[]) : []) {
       const wrong = await side.tpcc.check()
       if (wrong !== undefined) this.problems.push(`tpcc, ${side.name}: the consistency check failed: ${wrong}`)
     }

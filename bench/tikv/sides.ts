@@ -21,14 +21,21 @@ export abstract class Side implements System {
   abstract readonly drivers: readonly Driver[]
   readonly #loaded = new Set<string>()
 
-  constructor(readonly name: string, readonly cluster: Cluster) {}
+  constructor(
+    readonly name: string,
+    readonly cluster: Cluster,
+  ) {}
 
   /** Cells with the same name use the same data. */
   protected abstract dataOf(cell: Cell): string
   protected abstract load(cell: Cell, settings: RunSettings): Promise<void>
 
-  serverPids(): readonly number[] { return this.cluster.pids }
-  serverMib(): number { return this.cluster.pids.reduce((sum, pid) => sum + residentMib(pid), 0) }
+  serverPids(): readonly number[] {
+    return this.cluster.pids
+  }
+  serverMib(): number {
+    return this.cluster.pids.reduce((sum, pid) => sum + residentMib(pid), 0)
+  }
 
   /** Loads the data of a cell, unless an earlier cell has. */
   async prepare(cell: Cell, settings: RunSettings): Promise<void> {
@@ -39,12 +46,18 @@ export abstract class Side implements System {
   }
 
   /** The data is written by `prepare`, which knows the cell. */
-  preload(): Promise<void> { return Promise.resolve() }
+  preload(): Promise<void> {
+    return Promise.resolve()
+  }
 
   /** The clients count a missing value as a failure. */
-  audit(): Promise<undefined> { return Promise.resolve(undefined) }
+  audit(): Promise<undefined> {
+    return Promise.resolve(undefined)
+  }
 
-  async stop(): Promise<void> { await this.cluster.stop() }
+  async stop(): Promise<void> {
+    await this.cluster.stop()
+  }
 }
 
 /** client-go with API V1. */
@@ -58,8 +71,12 @@ export class GoSide extends Side {
     this.drivers = this.#client.drivers
   }
 
-  protected dataOf({ work }: Cell): string { return isTxn(work) ? 'txn' : 'raw' }
-  protected async load(cell: Cell, settings: RunSettings): Promise<void> { await this.#client.prepare(cell, settings) }
+  protected dataOf({ work }: Cell): string {
+    return isTxn(work) ? 'txn' : 'raw'
+  }
+  protected async load(cell: Cell, settings: RunSettings): Promise<void> {
+    await this.#client.prepare(cell, settings)
+  }
 }
 
 const isTpcc = ({ work }: Cell): boolean => work.name === 'tpcc'
@@ -68,15 +85,27 @@ const isTpcc = ({ work }: Cell): boolean => work.name === 'tpcc'
 export class SqlSide extends Side {
   readonly drivers: readonly Driver[]
 
-  constructor(name: string, cluster: Cluster, readonly tidb: TidbProcess, readonly tpcc: Tpcc) {
+  constructor(
+    name: string,
+    cluster: Cluster,
+    readonly tidb: TidbProcess,
+    readonly tpcc: Tpcc,
+  ) {
     super(name, cluster)
     this.drivers = [
-      { ...sysbenchDriver(tidb.port), skips: cell => isTpcc(cell) ? '' : undefined },
-      { client: 'go-tpc', sharing: 'separate', skips: cell => isTpcc(cell) ? undefined : '', run: (cell, { seconds }) => tpcc.run(cell.inFlight, seconds) },
+      { ...sysbenchDriver(tidb.port), skips: cell => (isTpcc(cell) ? '' : undefined) },
+      {
+        client: 'go-tpc',
+        sharing: 'separate',
+        skips: cell => (isTpcc(cell) ? undefined : ''),
+        run: (cell, { seconds }) => tpcc.run(cell.inFlight, seconds),
+      },
     ]
   }
 
-  protected dataOf(cell: Cell): string { return isTpcc(cell) ? 'tpcc' : 'sysbench' }
+  protected dataOf(cell: Cell): string {
+    return isTpcc(cell) ? 'tpcc' : 'sysbench'
+  }
 
   protected async load(cell: Cell, settings: RunSettings): Promise<void> {
     const { port } = await this.tidb.ready()

@@ -4,7 +4,7 @@ import type { Measurement } from '../harness/report.js'
 import type { Section } from '../harness/section.js'
 
 export const figureNames = ['perSecond', 'p99', 'serverCpuUs', 'serverMib'] as const
-export type FigureName = typeof figureNames[number]
+export type FigureName = (typeof figureNames)[number]
 
 /** The medians of both systems, and the median of the rounds' ratios of karst to TiKV. */
 export interface Compared {
@@ -22,31 +22,62 @@ export interface Outcome extends Readonly<Record<FigureName, Compared>> {
 
 /** Only the rounds that both systems finished count. @returns undefined if there is none */
 export function outcomeOf(title: string, measurements: readonly Measurement[]): Outcome | undefined {
-  const pairs = measurements.filter(one => one.system === 'karst').flatMap(own =>
-    measurements.filter(one => one.system === 'tikv' && one.round === own.round).map(peer => ({ own, peer })))
+  const pairs = measurements
+    .filter(one => one.system === 'karst')
+    .flatMap(own =>
+      measurements.filter(one => one.system === 'tikv' && one.round === own.round).map(peer => ({ own, peer })),
+    )
   if (pairs[0] === undefined) return undefined
   const compare = (name: FigureName): Compared => {
     const values = pairs.map(({ own, peer }) => [own[name] ?? NaN, peer[name] ?? NaN] as const)
     return {
-      karst: median(values.map(([own]) => own)), tikv: median(values.map(([, peer]) => peer)), ratio: ratioOf(values.map(([own, peer]) => own / peer)),
+      karst: median(values.map(([own]) => own)),
+      tikv: median(values.map(([, peer]) => peer)),
+      ratio: ratioOf(values.map(([own, peer]) => own / peer)),
     }
   }
   return {
-    title, inFlight: pairs[0].own.inFlight, rounds: pairs.length,
-    perSecond: compare('perSecond'), p99: compare('p99'), serverCpuUs: compare('serverCpuUs'), serverMib: compare('serverMib'),
+    title,
+    inFlight: pairs[0].own.inFlight,
+    rounds: pairs.length,
+    perSecond: compare('perSecond'),
+    p99: compare('p99'),
+    serverCpuUs: compare('serverCpuUs'),
+    serverMib: compare('serverMib'),
   }
 }
 
-const fixed = (value: number, digits: number): string => value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
+const fixed = (value: number, digits: number): string =>
+  value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
 
 export function tableOf(outcomes: readonly Outcome[]): Pick<Section, 'heads' | 'rows' | 'left'> {
-  const heads = ['workload', 'in flight', 'karst ops/s', 'TiKV ops/s', 'ratio', '95%', 'karst p99 ms', 'TiKV p99 ms', 'karst CPU µs/op',
-    'TiKV CPU µs/op', 'karst MiB', 'TiKV MiB']
+  const heads = [
+    'workload',
+    'in flight',
+    'karst ops/s',
+    'TiKV ops/s',
+    'ratio',
+    '95%',
+    'karst p99 ms',
+    'TiKV p99 ms',
+    'karst CPU µs/op',
+    'TiKV CPU µs/op',
+    'karst MiB',
+    'TiKV MiB',
+  ]
   const both = ({ karst, tikv }: Compared, digits: number): string[] => [fixed(karst, digits), fixed(tikv, digits)]
   const rows = outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib }) => {
     const { median: ratio, low, high } = perSecond.ratio
-    return [title, String(inFlight), ...both(perSecond, perSecond.tikv < 100 ? 1 : 0), fixed(ratio, 2), `${fixed(low, 2)}–${fixed(high, 2)}`,
-      ...both(p99, p99.tikv < 10 ? 2 : 1), ...both(serverCpuUs, 0), ...both(serverMib, 0)]
+    return [
+      title,
+      String(inFlight),
+      ...both(perSecond, perSecond.tikv < 100 ? 1 : 0),
+      fixed(ratio, 2),
+      `${fixed(low, 2)}–${fixed(high, 2)}`,
+      ...both(p99, p99.tikv < 10 ? 2 : 1),
+      ...both(serverCpuUs, 0),
+      ...both(serverMib, 0),
+    ]
   })
   return { heads, rows, left: new Set(['workload']) }
 }

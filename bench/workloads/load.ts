@@ -40,12 +40,22 @@ interface Account {
  */
 export async function runLoad(options: LoadOptions): Promise<LoadFigures> {
   const account: Account = {
-    histogram: build({ lowestDiscernibleValue: 1, highestTrackableValue: microsecondsMax, numberOfSignificantValueDigits: 3 }),
-    done: 0, failed: 0, firstError: undefined, errors: {},
+    histogram: build({
+      lowestDiscernibleValue: 1,
+      highestTrackableValue: microsecondsMax,
+      numberOfSignificantValueDigits: 3,
+    }),
+    done: 0,
+    failed: 0,
+    firstError: undefined,
+    errors: {},
   }
   const started = performance.now()
   const cpu = process.cpuUsage()
-  const ticker = setInterval(() => options.onProgress?.(account.done, (performance.now() - started) / 1_000), progressMs)
+  const ticker = setInterval(
+    () => options.onProgress?.(account.done, (performance.now() - started) / 1_000),
+    progressMs,
+  )
   const measure = async (intendedAt: number): Promise<void> => {
     try {
       await options.target.run(options.next())
@@ -63,25 +73,32 @@ export async function runLoad(options: LoadOptions): Promise<LoadFigures> {
   const isAborted = (): boolean => options.signal?.aborted === true
   if (options.rate > 0) await openLoop(options, measure, started, account)
   else {
-    await Promise.all(Array.from({ length: options.inFlight }, async () => {
-      // One at least: a busy machine may be late to begin.
-      do await measure(performance.now())
-      while (performance.now() < end && !isAborted())
-    }))
+    await Promise.all(
+      Array.from({ length: options.inFlight }, async () => {
+        // One at least: a busy machine may be late to begin.
+        do await measure(performance.now())
+        while (performance.now() < end && !isAborted())
+      }),
+    )
   }
   clearInterval(ticker)
   const used = process.cpuUsage(cpu)
   return summaryOf(account, (performance.now() - started) / 1_000, (used.user + used.system) / 1e6)
 }
 
-async function openLoop(options: LoadOptions, measure: (at: number) => Promise<void>, started: number, account: Account): Promise<void> {
+async function openLoop(
+  options: LoadOptions,
+  measure: (at: number) => Promise<void>,
+  started: number,
+  account: Account,
+): Promise<void> {
   const { rate, seconds, inFlight, signal, drainSeconds = drainSecondsDefault } = options
   const total = Math.floor(rate * seconds)
   const giveUp = started + (seconds + drainSeconds) * 1_000
   const slots = new Slots(inFlight)
   let sent = 0
   while (sent < total && performance.now() < giveUp && signal?.aborted !== true) {
-    const due = started + sent * 1_000 / rate
+    const due = started + (sent * 1_000) / rate
     if (due > performance.now()) await new Promise(resolve => setTimeout(resolve, 1))
     else if (!slots.take()) await slots.freed(giveUp - performance.now())
     else {
@@ -132,9 +149,17 @@ class Slots {
 
 function summaryOf(account: Account, seconds: number, cpuSeconds: number): LoadFigures {
   const { histogram, done, failed, firstError, errors } = account
-  const at = (percentile: number): number => done === 0 ? NaN : histogram.getValueAtPercentile(percentile) / 1_000
+  const at = (percentile: number): number => (done === 0 ? NaN : histogram.getValueAtPercentile(percentile) / 1_000)
   return {
-    operations: done, failed, seconds, perSecond: done / seconds, p50: at(50), p99: at(99), p999: at(99.9),
-    clientCpuUs: cpuSeconds * 1e6 / Math.max(1, done), firstError, errors,
+    operations: done,
+    failed,
+    seconds,
+    perSecond: done / seconds,
+    p50: at(50),
+    p99: at(99),
+    p999: at(99.9),
+    clientCpuUs: (cpuSeconds * 1e6) / Math.max(1, done),
+    firstError,
+    errors,
   }
 }

@@ -52,7 +52,8 @@ export const keyDigits = 16
 export const keyOf = (number: number): string => `user${String(number).padStart(keyDigits, '0')}`
 
 /** The keys of a batch: spread evenly over all records, so that none comes twice. */
-export const batchDelta = (at: number, settings: WorkloadSettings): number => at * Math.floor(settings.records / settings.batchKeys)
+export const batchDelta = (at: number, settings: WorkloadSettings): number =>
+  at * Math.floor(settings.records / settings.batchKeys)
 
 type Mix = readonly (readonly [kind: 'get' | 'put' | 'readModifyWrite' | 'insert' | 'scan', share: number])[]
 
@@ -60,9 +61,12 @@ const allKeys = (settings: WorkloadSettings): number => settings.records
 
 /** YCSB core workloads (Cooper et al., SoCC 2010, table 2). */
 function ycsb(mix: Mix, distribution: 'zipf' | 'latest'): Pick<Workload, 'make' | 'mix'> {
-  const parts = mix.flatMap(([kind, share]) => kind === 'get' || kind === 'put' ? [{ kind, share }] : [])
+  const parts = mix.flatMap(([kind, share]) => (kind === 'get' || kind === 'put' ? [{ kind, share }] : []))
   const isPlain = parts.length === mix.length && distribution === 'zipf'
-  return { make: settings => ycsbOperations(mix, distribution, settings), mix: isPlain ? { parts, keys: allKeys, isZipf: true } : undefined }
+  return {
+    make: settings => ycsbOperations(mix, distribution, settings),
+    mix: isPlain ? { parts, keys: allKeys, isZipf: true } : undefined,
+  }
 }
 
 function ycsbOperations(mix: Mix, distribution: 'zipf' | 'latest', settings: WorkloadSettings): () => Operation {
@@ -82,8 +86,11 @@ function ycsbOperations(mix: Mix, distribution: 'zipf' | 'latest', settings: Wor
   }
 }
 
-function single(kind: RequestKind, keys: RequestMix['keys'], operation: (number: number, settings: WorkloadSettings) => Operation):
-Pick<Workload, 'make' | 'mix'> {
+function single(
+  kind: RequestKind,
+  keys: RequestMix['keys'],
+  operation: (number: number, settings: WorkloadSettings) => Operation,
+): Pick<Workload, 'make' | 'mix'> {
   return {
     make: settings => {
       const rng = new Rng(settings.seed)
@@ -97,23 +104,34 @@ const batchKeys = (first: number, settings: WorkloadSettings): string[] =>
   Array.from({ length: settings.batchKeys }, (_, at) => keyOf((first + batchDelta(at, settings)) % settings.records))
 
 /** Beside each other: they are in one region, but for a few. */
-const neighbours = (count: number) => (first: number): string[] => Array.from({ length: count }, (_, at) => keyOf(first + at))
+const neighbours =
+  (count: number) =>
+  (first: number): string[] =>
+    Array.from({ length: count }, (_, at) => keyOf(first + at))
 /** Over all records, and so over all regions. */
-const spread = (count: number) => (first: number, { records }: WorkloadSettings): string[] =>
-  Array.from({ length: count }, (_, at) => keyOf((first + at * Math.floor(records / count)) % records))
+const spread =
+  (count: number) =>
+  (first: number, { records }: WorkloadSettings): string[] =>
+    Array.from({ length: count }, (_, at) => keyOf((first + at * Math.floor(records / count)) % records))
 
 const hotKeys = 1_000
 
-interface TxnShape { readonly isHot?: boolean; readonly commit?: CommitOptions }
+interface TxnShape {
+  readonly isHot?: boolean
+  readonly commit?: CommitOptions
+}
 
-function txns(does: TxnOperation['does'], keys: (first: number, settings: WorkloadSettings) => string[], { isHot = false, commit = {} }: TxnShape = {}):
-Pick<Workload, 'make' | 'mix'> {
+function txns(
+  does: TxnOperation['does'],
+  keys: (first: number, settings: WorkloadSettings) => string[],
+  { isHot = false, commit = {} }: TxnShape = {},
+): Pick<Workload, 'make' | 'mix'> {
   return {
     mix: undefined,
     make: settings => {
       const rng = new Rng(settings.seed)
       const zipf = new ScrambledZipf(Math.min(hotKeys, settings.records), settings.theta, rng)
-      const first = (): number => isHot ? zipf.next() : rng.below(Math.max(1, settings.records - 2))
+      const first = (): number => (isHot ? zipf.next() : rng.below(Math.max(1, settings.records - 2)))
       return () => ({ kind: 'txn', does, keys: keys(first(), settings), commit })
     },
   }
@@ -121,7 +139,9 @@ Pick<Workload, 'make' | 'mix'> {
 
 /** Reads and writes keys that are drawn independently, with async commit even if they share a region. */
 export const uniformTxn = (count: number): Workload => ({
-  name: `txn-uniform-${count}`, about: `transactions that read and write ${count} uniform keys`, mix: undefined,
+  name: `txn-uniform-${count}`,
+  about: `transactions that read and write ${count} uniform keys`,
+  mix: undefined,
   make: ({ seed, records }) => {
     const rng = new Rng(seed)
     return () => {
@@ -134,44 +154,145 @@ export const uniformTxn = (count: number): Workload => ({
 
 /** A workload of sysbench or go-tpc. Only its name is used. */
 export const sqlWorkload = (name: string): Workload => ({
-  name, about: name, mix: undefined, make: () => { throw new Error(`${name} generates its own operations`) },
+  name,
+  about: name,
+  mix: undefined,
+  make: () => {
+    throw new Error(`${name} generates its own operations`)
+  },
 })
 
 const txnWorkloads: readonly Workload[] = [
   { name: 'txn-2', about: 'transactions that read and write 2 adjacent keys', ...txns('update', neighbours(2)) },
   { name: 'txn-10', about: 'transactions that read and write 10 keys in 3 regions', ...txns('update', spread(10)) },
   { name: 'txn-write-2', about: 'transactions that write 2 keys without reading', ...txns('write', neighbours(2)) },
-  { name: 'txn-write-10', about: 'transactions that write 10 keys in 3 regions without reading', ...txns('write', spread(10)) },
+  {
+    name: 'txn-write-10',
+    about: 'transactions that write 10 keys in 3 regions without reading',
+    ...txns('write', spread(10)),
+  },
   { name: 'txn-read', about: 'snapshot reads of 10 keys in 3 regions', ...txns('read', spread(10)) },
-  { name: 'txn-hot', about: 'like txn-2, zipf over 1,000 keys: many conflicts', ...txns('update', neighbours(2), { isHot: true }) },
+  {
+    name: 'txn-hot',
+    about: 'like txn-2, zipf over 1,000 keys: many conflicts',
+    ...txns('update', neighbours(2), { isHot: true }),
+  },
   { name: 'txn-row', about: 'all transactions lock, read and write one row', ...txns('lock', () => [keyOf(0)]) },
   { name: 'commit-1pc', about: 'txn-write-2 with one-phase commit', ...txns('write', neighbours(2)) },
-  { name: 'commit-async', about: 'txn-write-2 with async commit', ...txns('write', neighbours(2), { commit: { onePc: false } }) },
-  { name: 'commit-2pc', about: 'txn-write-2 with two-phase commit', ...txns('write', neighbours(2), { commit: { onePc: false, asyncCommit: false } }) },
+  {
+    name: 'commit-async',
+    about: 'txn-write-2 with async commit',
+    ...txns('write', neighbours(2), { commit: { onePc: false } }),
+  },
+  {
+    name: 'commit-2pc',
+    about: 'txn-write-2 with two-phase commit',
+    ...txns('write', neighbours(2), { commit: { onePc: false, asyncCommit: false } }),
+  },
 ]
 
 export const workloads: readonly Workload[] = [
-  { name: 'put', about: 'point puts, uniform keys', ...single('put', allKeys, number => ({ kind: 'put', key: keyOf(number) })) },
-  { name: 'get', about: 'linearizable point gets, uniform keys', ...single('get', allKeys, number => ({ kind: 'get', key: keyOf(number) })) },
-  { name: 'batch-put', about: 'batches of --batch-keys puts',
-    ...single('batchPut', allKeys, (number, settings) => ({ kind: 'batchPut', keys: batchKeys(number, settings) })) },
-  { name: 'batch-get', about: 'batches of --batch-keys gets',
-    ...single('batchGet', allKeys, (number, settings) => ({ kind: 'batchGet', keys: batchKeys(number, settings) })) },
-  { name: 'scan', about: 'scans of --scan-rows rows from a random key',
-    ...single('scan', settings => Math.max(1, settings.records - settings.scanRows),
-      (number, settings) => ({ kind: 'scan', key: keyOf(number), rows: settings.scanRows })) },
-  { name: 'hot', about: '50 % put, 50 % get, on a single key',
+  {
+    name: 'put',
+    about: 'point puts, uniform keys',
+    ...single('put', allKeys, number => ({ kind: 'put', key: keyOf(number) })),
+  },
+  {
+    name: 'get',
+    about: 'linearizable point gets, uniform keys',
+    ...single('get', allKeys, number => ({ kind: 'get', key: keyOf(number) })),
+  },
+  {
+    name: 'batch-put',
+    about: 'batches of --batch-keys puts',
+    ...single('batchPut', allKeys, (number, settings) => ({ kind: 'batchPut', keys: batchKeys(number, settings) })),
+  },
+  {
+    name: 'batch-get',
+    about: 'batches of --batch-keys gets',
+    ...single('batchGet', allKeys, (number, settings) => ({ kind: 'batchGet', keys: batchKeys(number, settings) })),
+  },
+  {
+    name: 'scan',
+    about: 'scans of --scan-rows rows from a random key',
+    ...single(
+      'scan',
+      settings => Math.max(1, settings.records - settings.scanRows),
+      (number, settings) => ({ kind: 'scan', key: keyOf(number), rows: settings.scanRows }),
+    ),
+  },
+  {
+    name: 'hot',
+    about: '50 % put, 50 % get, on a single key',
     make: settings => {
       const rng = new Rng(settings.seed)
       return () => ({ kind: rng.next() < 0.5 ? 'get' : 'put', key: keyOf(0) })
     },
-    mix: { parts: [{ kind: 'get', share: 0.5 }, { kind: 'put', share: 0.5 }], keys: () => 1, isZipf: false } },
-  { name: 'ycsb-a', about: '50 % read, 50 % update, zipf', ...ycsb([['get', 0.5], ['put', 0.5]], 'zipf') },
-  { name: 'ycsb-b', about: '95 % read, 5 % update, zipf', ...ycsb([['get', 0.95], ['put', 0.05]], 'zipf') },
+    mix: {
+      parts: [
+        { kind: 'get', share: 0.5 },
+        { kind: 'put', share: 0.5 },
+      ],
+      keys: () => 1,
+      isZipf: false,
+    },
+  },
+  {
+    name: 'ycsb-a',
+    about: '50 % read, 50 % update, zipf',
+    ...ycsb(
+      [
+        ['get', 0.5],
+        ['put', 0.5],
+      ],
+      'zipf',
+    ),
+  },
+  {
+    name: 'ycsb-b',
+    about: '95 % read, 5 % update, zipf',
+    ...ycsb(
+      [
+        ['get', 0.95],
+        ['put', 0.05],
+      ],
+      'zipf',
+    ),
+  },
   { name: 'ycsb-c', about: 'read only, zipf', ...ycsb([['get', 1]], 'zipf') },
-  { name: 'ycsb-d', about: '95 % read, 5 % insert, latest', ...ycsb([['get', 0.95], ['insert', 0.05]], 'latest') },
-  { name: 'ycsb-e', about: '95 % scan, 5 % insert, zipf', ...ycsb([['scan', 0.95], ['insert', 0.05]], 'zipf') },
-  { name: 'ycsb-f', about: '50 % read, 50 % read-modify-write, zipf', ...ycsb([['get', 0.5], ['readModifyWrite', 0.5]], 'zipf') },
+  {
+    name: 'ycsb-d',
+    about: '95 % read, 5 % insert, latest',
+    ...ycsb(
+      [
+        ['get', 0.95],
+        ['insert', 0.05],
+      ],
+      'latest',
+    ),
+  },
+  {
+    name: 'ycsb-e',
+    about: '95 % scan, 5 % insert, zipf',
+    ...ycsb(
+      [
+        ['scan', 0.95],
+        ['insert', 0.05],
+      ],
+      'zipf',
+    ),
+  },
+  {
+    name: 'ycsb-f',
+    about: '50 % read, 50 % read-modify-write, zipf',
+    ...ycsb(
+      [
+        ['get', 0.5],
+        ['readModifyWrite', 0.5],
+      ],
+      'zipf',
+    ),
+  },
   ...txnWorkloads,
 ]
 

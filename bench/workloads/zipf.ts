@@ -6,7 +6,7 @@ export class Rng {
   #d = 0xb7e15162
 
   constructor(seed: number) {
-    this.#a = (seed | 0) || 1
+    this.#a = seed | 0 || 1
     for (let i = 0; i < 16; i++) this.next()
   }
 
@@ -35,7 +35,11 @@ export class ScrambledZipf {
   readonly #eta: number
   readonly #half: number
 
-  constructor(readonly count: number, readonly theta: number, readonly rng: Rng) {
+  constructor(
+    readonly count: number,
+    readonly theta: number,
+    readonly rng: Rng,
+  ) {
     let zetan = 0
     for (let i = 1; i <= count; i++) zetan += 1 / i ** theta
     const zeta2 = 1 + 1 / 2 ** theta

@@ -1624,7 +1624,7 @@ interface TxnResponses {
     };
     /** The transaction's flushed writes. A deleted key has an empty value. */
     KvBufferGet: {
-        readonly rows: PackedRows; /** Keys examined. */
+        readonly rows: PackedRows /** Keys examined. */;
         readonly keysRead: number;
     };
     /** `at`: an index into `began`. `chain`: the cycle, from the transaction that it waits for back to itself. */

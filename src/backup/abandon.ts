@@ -30,7 +30,8 @@ const keepAdvice = 'To end the restore and keep all rows, pass --keep-data'
 
 async function unfinished(state: RestoreState): Promise<RestoreRecord> {
   const record = await state.read()
-  if (record === undefined) throw new BackupError('NoRestore', 'the cluster has no unfinished restore. Nothing was changed')
+  if (record === undefined)
+    throw new BackupError('NoRestore', 'the cluster has no unfinished restore. Nothing was changed')
   return record
 }
 
@@ -43,7 +44,11 @@ export async function forgetRestore(link: ClusterLink): Promise<Abandoned> {
 }
 
 /** Deletes the restored rows, and then the restore record. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
-export async function abandonRestore(link: ClusterLink, storage: BackupStorage, options: AbandonOptions): Promise<Abandoned> {
+export async function abandonRestore(
+  link: ClusterLink,
+  storage: BackupStorage,
+  options: AbandonOptions,
+): Promise<Abandoned> {
   const state = new RestoreState(link)
   const record = await unfinished(state)
   const contents = await contentsFor(record, storage)
@@ -56,8 +61,11 @@ export async function abandonRestore(link: ClusterLink, storage: BackupStorage, 
   for (const { kind, prefix } of contents.spaces) {
     const key = await firstKeyIn(link, kind, prefixRange(prefix))
     if (key === undefined) continue
-    throw new BackupError('TargetNotEmpty', `${describeKey(kind, key)} was written during the deletion. Stop the restore and all clients, `
-      + 'and run the command again')
+    throw new BackupError(
+      'TargetNotEmpty',
+      `${describeKey(kind, key)} was written during the deletion. Stop the restore and all clients, ` +
+        'and run the command again',
+    )
   }
   await state.clear()
   return { name: record.name, emptied: [...new Set(contents.spaces.map(({ prefix }) => describeSpace(prefix)))] }
@@ -71,18 +79,35 @@ async function contentsFor({ name, clusterId, ts }: RestoreRecord, storage: Back
     throw new BackupError('LocationMismatch', `${folder.describe('')} is not the backup that was being restored`)
   } catch (cause) {
     if (!(cause instanceof BackupError)) throw cause
-    throw new BackupError(cause.code, `${cause.message}. Only the manifest tells which keyspaces to empty. ${keepAdvice}`, { cause })
+    throw new BackupError(
+      cause.code,
+      `${cause.message}. Only the manifest tells which keyspaces to empty. ${keepAdvice}`,
+      { cause },
+    )
   }
 }
 
-async function checkOnlyRestored(link: ClusterLink, contents: Contents, { firstTs }: RestoreRecord, options: WorkOptions): Promise<void> {
+async function checkOnlyRestored(
+  link: ClusterLink,
+  contents: Contents,
+  { firstTs }: RestoreRecord,
+  options: WorkOptions,
+): Promise<void> {
   const advice = `Nothing was deleted. To delete all rows of the backup's keyspaces anyway, pass --force. ${keepAdvice}`
-  const { foreign } = await compareTarget(link, contents, { ...options, firstTs: BigInt(firstTs) as Ts, isFinal: false })
-    .catch((cause: unknown) => {
-      if (!isDamage(cause)) throw cause
-      throw new BackupError(cause.code, `cannot compare the cluster's rows with the backup: ${cause.message}. ${advice}`, { cause })
-    })
-  if (foreign !== undefined) throw new BackupError('TargetMismatch', `${foreign} in the cluster is not from the backup. ${advice}`)
+  const { foreign } = await compareTarget(link, contents, {
+    ...options,
+    firstTs: BigInt(firstTs) as Ts,
+    isFinal: false,
+  }).catch((cause: unknown) => {
+    if (!isDamage(cause)) throw cause
+    throw new BackupError(
+      cause.code,
+      `cannot compare the cluster's rows with the backup: ${cause.message}. ${advice}`,
+      { cause },
+    )
+  })
+  if (foreign !== undefined)
+    throw new BackupError('TargetMismatch', `${foreign} in the cluster is not from the backup. ${advice}`)
 }
 
 async function deleteSpace(link: ClusterLink, { kind, prefix }: Space): Promise<void> {
@@ -92,5 +117,6 @@ async function deleteSpace(link: ClusterLink, { kind, prefix }: Space): Promise<
   const raw = new RawClient(router, keyspace, timeoutMs)
   if (keyspace !== keyspaceMax) return await raw.deleteRange({ prefix: '' }, { retryUndetermined: true })
   // Delete key by key, because this keyspace also holds the cluster's own records, which `rawPages` leaves out.
-  for await (const { rows } of link.rawPages(prefixRange(prefix))) await raw.batchDelete(rows.map(({ key }) => userKeyOf(key)))
+  for await (const { rows } of link.rawPages(prefixRange(prefix)))
+    await raw.batchDelete(rows.map(({ key }) => userKeyOf(key)))
 }

@@ -11,7 +11,10 @@ import type { WorkOptions } from './tasks.js'
 export const planPath = 'plan.json'
 export const manifestPath = 'manifest.json'
 
-export interface Backup { readonly folder: BackupFolder; readonly manifest: Manifest }
+export interface Backup {
+  readonly folder: BackupFolder
+  readonly manifest: Manifest
+}
 
 export interface Summary {
   readonly name: string
@@ -26,17 +29,28 @@ export interface Summary {
 }
 
 /** A backup's name: its timestamp as UTC time, so that names sort by age: `20260131-235959-123`. */
-export const nameOf = (ts: Ts): string => new Date(physicalOf(ts)).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-')
+export const nameOf = (ts: Ts): string =>
+  new Date(physicalOf(ts)).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-')
 
 /** The backup folders of a location, newest first. */
 export const backupFolders = async (storage: BackupStorage): Promise<BackupFolder[]> =>
-  (await storage.folders()).filter(name => /^\d{8}-\d{6}-\d{3}$/.test(name)).sort().reverse().map(name => new BackupFolder(storage, name))
+  (await storage.folders())
+    .filter(name => /^\d{8}-\d{6}-\d{3}$/.test(name))
+    .sort()
+    .reverse()
+    .map(name => new BackupFolder(storage, name))
 
 export function summaryOf({ folder, manifest: { ts, clusterId, base, files } }: Backup): Summary {
   const data = files.filter(({ kind }) => kind !== 'etcd')
   const total = (field: 'rows' | 'bytes'): number => data.reduce((sum, file) => sum + file[field], 0)
   return {
-    name: folder.name, status: 'complete', ts, clusterId, base: base?.name, rows: total('rows'), bytes: total('bytes'),
+    name: folder.name,
+    status: 'complete',
+    ts,
+    clusterId,
+    base: base?.name,
+    rows: total('rows'),
+    bytes: total('bytes'),
     storedBytes: data.flatMap(storedFiles).reduce((sum, file) => sum + file.storedBytes, 0),
   }
 }
@@ -53,10 +67,14 @@ export async function listBackups(storage: BackupStorage): Promise<Summary[]> {
         continue
       }
       const { base, files } = manifest
-      const baseStatus = base === undefined ? 'complete' : found.get(base.name)?.status ?? 'missing'
-      const problem = (await folder.checkSizes(files))[0]?.message
-        ?? (baseStatus === 'complete' ? undefined : `its base ${base!.name} is ${baseStatus}`)
-      found.set(name, { ...summaryOf({ folder, manifest }), ...(problem !== undefined && { status: 'damaged', problem }) })
+      const baseStatus = base === undefined ? 'complete' : (found.get(base.name)?.status ?? 'missing')
+      const problem =
+        (await folder.checkSizes(files))[0]?.message ??
+        (baseStatus === 'complete' ? undefined : `its base ${base!.name} is ${baseStatus}`)
+      found.set(name, {
+        ...summaryOf({ folder, manifest }),
+        ...(problem !== undefined && { status: 'damaged', problem }),
+      })
     } catch (error) {
       if (!isDamage(error)) throw error
       found.set(name, { name, status: 'damaged', problem: error.message })
@@ -80,12 +98,17 @@ async function findBackup(storage: BackupStorage, name: string | undefined): Pro
   const folder = (await backupFolders(storage)).find(one => name === undefined || one.name === name)
   if (folder === undefined) {
     const wanted = name === undefined ? 'backup' : `backup "${name}"`
-    throw new BackupError('NoBackup', `${storage.describe('')} has no ${wanted}: give the location that \`karst backup create\` was given`)
+    throw new BackupError(
+      'NoBackup',
+      `${storage.describe('')} has no ${wanted}: give the location that \`karst backup create\` was given`,
+    )
   }
   const manifest = await folder.readDocument<Manifest>(manifestPath)
   if (manifest !== undefined) return { folder, manifest }
-  throw new BackupError('BackupIncomplete',
-    `backup ${folder.name} is incomplete: ${folder.describe(manifestPath)} is missing. Run \`karst backup create\` again to finish it`)
+  throw new BackupError(
+    'BackupIncomplete',
+    `backup ${folder.name} is incomplete: ${folder.describe(manifestPath)} is missing. Run \`karst backup create\` again to finish it`,
+  )
 }
 
 /**
@@ -100,7 +123,10 @@ export async function chainOf(storage: BackupStorage, name: string | undefined):
     if (manifest === undefined) throw missing(folder.describe(manifestPath))
     const { clusterId, ts } = chain[0]!.manifest
     if (manifest.clusterId !== clusterId || manifest.ts !== base.ts || BigInt(base.ts) >= BigInt(ts)) {
-      throw new BackupError('BaseUnusable', `${folder.describe('')} is not the base of ${chain[0]!.folder.name}: put the original back`)
+      throw new BackupError(
+        'BaseUnusable',
+        `${folder.describe('')} is not the base of ${chain[0]!.folder.name}: put the original back`,
+      )
     }
     chain.unshift({ folder, manifest })
   }
@@ -111,13 +137,15 @@ export async function chainOf(storage: BackupStorage, name: string | undefined):
 export async function verifyChain(chain: readonly Backup[], options: WorkOptions): Promise<BackupError[]> {
   const files = chain.flatMap(({ folder, manifest }) => manifest.files.map(file => ({ folder, file })))
   const tasks = new Tasks(options, files.length)
-  return (await tasks.run(files, async ({ folder, file }) => {
-    try {
-      await tasks.pace((await folder.readData(file)).bytes.length)
-      return []
-    } catch (error) {
-      if (!isDamage(error)) throw error
-      return [error]
-    }
-  })).flat()
+  return (
+    await tasks.run(files, async ({ folder, file }) => {
+      try {
+        await tasks.pace((await folder.readData(file)).bytes.length)
+        return []
+      } catch (error) {
+        if (!isDamage(error)) throw error
+        return [error]
+      }
+    })
+  ).flat()
 }

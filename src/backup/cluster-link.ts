@@ -41,20 +41,32 @@ export interface LinkParts {
   readonly timeoutMs: number
 }
 
-export interface Page { readonly rows: readonly Row[]; readonly commitTs: readonly Ts[]; readonly bytes: number }
+export interface Page {
+  readonly rows: readonly Row[]
+  readonly commitTs: readonly Ts[]
+  readonly bytes: number
+}
 
 /** `latest`: each page is read at a new timestamp, so that GC cannot overtake a long read. */
 export type ReadTs = Ts | 'latest'
 
 /** `storeId` is that of the leader, or 0 if PD knows none. */
-export interface LedRegion { readonly endKey: Uint8Array; readonly storeId: number }
+export interface LedRegion {
+  readonly endKey: Uint8Array
+  readonly storeId: number
+}
 
-export interface Leader { readonly region: Region; readonly storeId: StoreId }
+export interface Leader {
+  readonly region: Region
+  readonly storeId: StoreId
+}
 
 type Done<N extends RpcName> = Outcome<N> & { kind: 'done' }
 type AskedRange = Omit<ExportRange, 'context' | 'ts' | 'resolvedLocks'>
 type ReadAt = Requests['KvGet']['at']
-interface ReadResult { readonly value: Pick<Responses['KvGet'], 'errors'> }
+interface ReadResult {
+  readonly value: Pick<Responses['KvGet'], 'errors'>
+}
 
 const pageRows = 512
 /** A store that is silent for this long may be dead, so the request goes to another replica. */
@@ -72,7 +84,7 @@ export function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number
 }
 
 export const refusalCodeOf = (error: unknown): RefusalCode | undefined =>
-  error instanceof InvalidArgumentError ? error.cause as RefusalCode | undefined : undefined
+  error instanceof InvalidArgumentError ? (error.cause as RefusalCode | undefined) : undefined
 
 export class ClusterLink {
   readonly pd: PdClient
@@ -87,7 +99,7 @@ export class ClusterLink {
   readonly #resolver: LockResolver
 
   constructor(parts: LinkParts) {
-    const { env, pd, timeoutMs } = this.#parts = parts
+    const { env, pd, timeoutMs } = (this.#parts = parts)
     const [aborts, background] = [new AbortWatch(), new Background()]
     const { pool, router } = openRouter({ ...parts, aborts })
     this.pd = pd
@@ -102,10 +114,18 @@ export class ClusterLink {
     }
   }
 
-  #deadline(): Deadline { return this.#calls.deadline(this.#parts.timeoutMs) }
+  #deadline(): Deadline {
+    return this.#calls.deadline(this.#parts.timeoutMs)
+  }
 
   /** Sends a request that may be repeated to the region of an engine key. @throws KarstError */
-  async call<N extends RpcName>(name: N, kind: CallKind, key: Uint8Array, build: Build<N>, silentMs = attemptMs): Promise<Done<N>> {
+  async call<N extends RpcName>(
+    name: N,
+    kind: CallKind,
+    key: Uint8Array,
+    build: Build<N>,
+    silentMs = attemptMs,
+  ): Promise<Done<N>> {
     const settings = { kind, timeoutMs: this.#parts.timeoutMs, signal: undefined, attemptMs: silentMs }
     const outcome = await this.router.call(name, { key, isBefore: false }, build, settings)
     if (outcome.kind !== 'done') throw outcomeError(outcome)
@@ -113,16 +133,30 @@ export class ClusterLink {
   }
 
   /** Sends a request to one store, once. undefined: it did not respond. */
-  async callStore<N extends RpcName>(address: string, name: N, request: Requests[N]): Promise<RpcResult<N> | undefined> {
+  async callStore<N extends RpcName>(
+    address: string,
+    name: N,
+    request: Requests[N],
+  ): Promise<RpcResult<N> | undefined> {
     const channel = this.#parts.openChannel(address)
-    const called = await channel.call(name, request, { timeoutMs: Math.min(this.timeoutMs, attemptMs) }).finally(() => { channel.close() })
+    const called = await channel.call(name, request, { timeoutMs: Math.min(this.timeoutMs, attemptMs) }).finally(() => {
+      channel.close()
+    })
     return called.answered ? called.result : undefined
   }
 
   /** Like `callStore`, over the store's standing connection and with the whole time limit. */
-  async callStoreById<N extends RpcName>(storeId: StoreId, name: N, request: Requests[N]): Promise<RpcResult<N> | undefined> {
+  async callStoreById<N extends RpcName>(
+    storeId: StoreId,
+    name: N,
+    request: Requests[N],
+  ): Promise<RpcResult<N> | undefined> {
     const { pool } = this.router
-    const channel = pool.ready(storeId) ?? await new Promise<RpcChannel | undefined>(resolve => { pool.connect(storeId, resolve) })
+    const channel =
+      pool.ready(storeId) ??
+      (await new Promise<RpcChannel | undefined>(resolve => {
+        pool.connect(storeId, resolve)
+      }))
     const called = await channel?.call(name, request, { timeoutMs: this.timeoutMs })
     return called?.answered === true ? called.result : undefined
   }
@@ -130,7 +164,9 @@ export class ClusterLink {
   /** The region of an engine key, as its leader has just confirmed it. @throws KarstError */
   async leaderOf(key: Uint8Array): Promise<Leader> {
     let leaderId = 0
-    const { route: { region } } = await this.call('KvIngest', 'read', key, context => {
+    const {
+      route: { region },
+    } = await this.call('KvIngest', 'read', key, context => {
       leaderId = context.peerId
       return { context, commitTs: tsZero, rows: PackedRows.of([]), deletes: [] }
     })
@@ -145,8 +181,16 @@ export class ClusterLink {
     const read = this.#reader(ts, true)
     // Allow a longer silence, because the request includes an upload.
     const silentMs = Math.max(attemptMs, Math.ceil(this.timeoutMs / 2))
-    return (target, range) => read(({ ts: at, resolvedLocks }) =>
-      this.call('Export', 'read', range.start, context => ({ target, range: { ...range, context, ts: at, resolvedLocks } }), silentMs))
+    return (target, range) =>
+      read(({ ts: at, resolvedLocks }) =>
+        this.call(
+          'Export',
+          'read',
+          range.start,
+          context => ({ target, range: { ...range, context, ts: at, resolvedLocks } }),
+          silentMs,
+        ),
+      )
   }
 
   /** Sends a request that may be repeated to the PD leader. */
@@ -156,7 +200,9 @@ export class ClusterLink {
       const url = (await this.pd.getMembers()).find(({ isLeader }) => isLeader)?.clientUrls[0]
       const channel = url === undefined ? undefined : this.#parts.openChannel(addressOf(url))
       const options = { timeoutMs: Math.min(timeoutMs, attemptMs), limitMs: atMs - this.router.nowMs }
-      const called = await channel?.call(name, request, options).finally(() => { channel.close() })
+      const called = await channel?.call(name, request, options).finally(() => {
+        channel.close()
+      })
       if (called?.answered === true) {
         const { result } = called
         if (result.ok) return result.value
@@ -167,12 +213,14 @@ export class ClusterLink {
     throw new PdUnreachableError(`the PD leader did not respond to ${name} within ${timeoutMs} ms`)
   }
 
-  async keyView(): Promise<string> { return viewOf('standard', await this.pd.getStores()) }
+  async keyView(): Promise<string> {
+    return viewOf('standard', await this.pd.getStores())
+  }
 
   /** All regions, in key order. */
   async regions(): Promise<LedRegion[]> {
     const regions: LedRegion[] = []
-    for (let from: Uint8Array = new Uint8Array(); ;) {
+    for (let from: Uint8Array = new Uint8Array(); ; ) {
       const page = await this.pd.scanRegions(from, new Uint8Array(), 0)
       regions.push(...page.map(({ region, leader }) => ({ endKey: region.endKey, storeId: leader?.storeId ?? 0 })))
       if (!page.at(-1)?.region.endKey.length) return regions
@@ -181,25 +229,39 @@ export class ClusterLink {
   }
 
   /** The transactional rows of a range, with wire keys. A page may be empty. */
-  async* txnPages({ start, end }: EngineRange, ts: ReadTs, { keysOnly = false, needCommitTs = false } = {}): AsyncGenerator<Page, void> {
+  async *txnPages(
+    { start, end }: EngineRange,
+    ts: ReadTs,
+    { keysOnly = false, needCommitTs = false } = {},
+  ): AsyncGenerator<Page, void> {
     const read = this.#reader(ts, needCommitTs)
-    for (let from = start; compareBytes(from, end) < 0;) {
+    for (let from = start; compareBytes(from, end) < 0; ) {
       const scan = { start: from, end, isReverse: false, rowsMax: pageRows, keysOnly, sampleStep: 0 }
-      const { value: { rows, commitTs, resume }, route } =
-        await read(at => this.call('KvScan', 'read', scan.start, context => ({ context, at, ...scan })))
+      const {
+        value: { rows, commitTs, resume },
+        route,
+      } = await read(at => this.call('KvScan', 'read', scan.start, context => ({ context, at, ...scan })))
       yield { rows: rows.unpack(), commitTs, bytes: rows.bytes.length }
       from = resume ?? (route.region.endKey.length > 0 ? route.region.endKey : end)
     }
   }
 
   /** The transactional rows that exist among ascending wire keys. A store ends a page at `responseBytesMax`, or after one larger row. */
-  async* txnRows(keys: readonly Uint8Array[], ts: ReadTs): AsyncGenerator<Page, void> {
+  async *txnRows(keys: readonly Uint8Array[], ts: ReadTs): AsyncGenerator<Page, void> {
     const read = this.#reader(ts, true)
-    for (let from = 0; from < keys.length;) {
+    for (let from = 0; from < keys.length; ) {
       const wanted = keys.slice(from, from + pageRows)
-      const below = (end: Uint8Array): Uint8Array[] => wanted.filter(key => end.length === 0 || compareBytes(encodeBytes(key), end) < 0)
-      const { value: { rows, commitTs, keysRead } } = await read(at =>
-        this.call('KvGet', 'read', encodeBytes(wanted[0]!), (context, { region }) => ({ context, at, keys: below(region.endKey) })))
+      const below = (end: Uint8Array): Uint8Array[] =>
+        wanted.filter(key => end.length === 0 || compareBytes(encodeBytes(key), end) < 0)
+      const {
+        value: { rows, commitTs, keysRead },
+      } = await read(at =>
+        this.call('KvGet', 'read', encodeBytes(wanted[0]!), (context, { region }) => ({
+          context,
+          at,
+          keys: below(region.endKey),
+        })),
+      )
       // Copy the rows, so that a few of them do not keep a larger receive buffer alive.
       yield { rows: new PackedRows(copyBytes(rows.bytes), rows.length).unpack(), commitTs, bytes: rows.bytes.length }
       from += keysRead
@@ -207,13 +269,23 @@ export class ClusterLink {
   }
 
   /** Returns a function that sends one read, and sends it again after resolving the locks that it met. */
-  #reader(ts: ReadTs, needCommitTs: boolean): <Sent extends ReadResult>(send: (at: ReadAt) => Promise<Sent>) => Promise<Sent> {
+  #reader(
+    ts: ReadTs,
+    needCommitTs: boolean,
+  ): <Sent extends ReadResult>(send: (at: ReadAt) => Promise<Sent>) => Promise<Sent> {
     const fixed: Passes | undefined = ts === 'latest' ? undefined : { ts, resolved: [], committed: [] }
     return async send => {
       const passes: Passes = fixed ?? { ts: await this.pd.tso(1), resolved: [], committed: [] }
-      for (const [deadline, backoff] = [this.#deadline(), this.#calls.backoff()]; ;) {
+      for (const [deadline, backoff] = [this.#deadline(), this.#calls.backoff()]; ; ) {
         const { resolved: resolvedLocks, committed: committedLocks } = passes
-        const sent = await send({ ts: passes.ts, isolation: 'SI', resolvedLocks, committedLocks, isReplicaRead: false, needCommitTs })
+        const sent = await send({
+          ts: passes.ts,
+          isolation: 'SI',
+          resolvedLocks,
+          committedLocks,
+          isReplicaRead: false,
+          needCommitTs,
+        })
         if (sent.value.errors.length === 0) return sent
         await this.#resolver.pass(sent.value.errors, passes, deadline, backoff)
       }
@@ -221,15 +293,23 @@ export class ClusterLink {
   }
 
   /** Pages through the etcd keys that belong in a backup, starting above `after`. No page is empty. */
-  async* etcdPages(after: Uint8Array = emptyBytes): AsyncGenerator<readonly Row[], void> {
-    for (let rows; (rows = (await this.callPd('PdExport', { after })).rows.unpack()).length > 0; after = rows.at(-1)!.key) yield rows
+  async *etcdPages(after: Uint8Array = emptyBytes): AsyncGenerator<readonly Row[], void> {
+    for (
+      let rows;
+      (rows = (await this.callPd('PdExport', { after })).rows.unpack()).length > 0;
+      after = rows.at(-1)!.key
+    )
+      yield rows
   }
 
   /** The live raw rows in their stored form, with wire keys. A page may be empty. */
-  async* rawPages({ start, end }: EngineRange): AsyncGenerator<Page, void> {
-    for (let from = start; compareBytes(from, end) < 0;) {
+  async *rawPages({ start, end }: EngineRange): AsyncGenerator<Page, void> {
+    for (let from = start; compareBytes(from, end) < 0; ) {
       const page = { start: from, end }
-      const { value: { rows, resume }, route } = await this.call('RawExport', 'read', from, context => ({ context, ...page }))
+      const {
+        value: { rows, resume },
+        route,
+      } = await this.call('RawExport', 'read', from, context => ({ context, ...page }))
       yield { rows: rows.unpack().filter(({ key }) => !isInternal(key)), commitTs: [], bytes: rows.bytes.length }
       from = resume ?? (route.region.endKey.length > 0 ? route.region.endKey : end)
     }

@@ -59,7 +59,11 @@ interface Segment {
 }
 
 /** A file of an incremental backup. */
-interface Change { readonly step: number; readonly folder: BackupFolder; readonly file: DataFile }
+interface Change {
+  readonly step: number
+  readonly folder: BackupFolder
+  readonly file: DataFile
+}
 
 /** Covers the time that a store's heartbeat takes to report its clock. */
 const expirySlackMs = 2_000
@@ -67,7 +71,12 @@ const expirySlackMs = 2_000
 function segmentsOf({ kind, prefix, files }: Space, { folder }: FileSet): Segment[] {
   const { start, end } = prefixRange(prefix)
   const starts = [start, ...files.slice(1).map(({ firstKey }) => encodeBytes(Buffer.from(firstKey, 'hex')))]
-  return starts.map((from, at) => ({ kind, range: { start: from, end: starts[at + 1] ?? end }, folder, file: files[at] }))
+  return starts.map((from, at) => ({
+    kind,
+    range: { start: from, end: starts[at + 1] ?? end },
+    folder,
+    file: files[at],
+  }))
 }
 
 interface Digests {
@@ -80,12 +89,16 @@ interface Digests {
 }
 
 /** Has the leaders compute a segment's digests. undefined: the file has no digest, or a store cannot compute one. */
-async function digestsOf(link: ClusterLink, { kind, range: { start, end }, file }: Segment, commitTs: Ts): Promise<Digests | undefined> {
+async function digestsOf(
+  link: ClusterLink,
+  { kind, range: { start, end }, file }: Segment,
+  commitTs: Ts,
+): Promise<Digests | undefined> {
   if (file?.rowSum === undefined) return undefined
   const send = link.exporter('latest')
   const asked = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs }
   let [keys, rows] = [emptyDigest(), emptyDigest()]
-  for (let from = start; compareBytes(from, end) < 0;) {
+  for (let from = start; compareBytes(from, end) < 0; ) {
     const sent = await send(undefined, { ...asked, start: from }).catch((error: unknown) => {
       if (error instanceof KarstError && error.code === 'Unsupported') return undefined
       throw error
@@ -105,30 +118,47 @@ async function digestsOf(link: ClusterLink, { kind, range: { start, end }, file 
  * @returns the files that the target holds exactly
  */
 export async function verifyFirstStep(
-  link: ClusterLink, { steps, spaces }: Contents, options: WorkOptions, firstTs: Ts,
+  link: ClusterLink,
+  { steps, spaces }: Contents,
+  options: WorkOptions,
+  firstTs: Ts,
 ): Promise<Set<DataFile>> {
   const segments = spaces.filter(({ kind }) => kind === 'txn').flatMap(space => segmentsOf(space, steps[0]!))
   const regions = await link.regions()
   const tasks = new Tasks(options, segments.length, new Set(regions.map(({ storeId }) => storeId)).size)
-  const whole = await tasks.run(segments, async segment =>
-    (await digestsOf(link, segment, firstTs))?.isWhole === true ? [segment.file!] : [], ({ range }) => leaderAt(regions, range.start))
+  const whole = await tasks.run(
+    segments,
+    async segment => ((await digestsOf(link, segment, firstTs))?.isWhole === true ? [segment.file!] : []),
+    ({ range }) => leaderAt(regions, range.start),
+  )
   return new Set(whole.flat())
 }
 
 /** @throws BackupError, KarstError, PdUnavailableError */
-export async function compareTarget(link: ClusterLink, contents: Contents, options: CompareOptions): Promise<Comparison> {
+export async function compareTarget(
+  link: ClusterLink,
+  contents: Contents,
+  options: CompareOptions,
+): Promise<Comparison> {
   const { steps, raw, spaces } = contents
   const segments = spaces.flatMap(space => segmentsOf(space, space.kind === 'raw' ? raw : steps[0]!))
-  const changes = steps.flatMap(({ folder, files }, step) => step === 0 ? [] : files.map(file => ({ step, folder, file })))
+  const changes = steps.flatMap(({ folder, files }, step) =>
+    step === 0 ? [] : files.map(file => ({ step, folder, file })),
+  )
   const { stores } = await link.pd.getHealth()
   const tasks = new Tasks(options, segments.length + changes.length, stores.length)
   // Get the stores' clock offsets, because a row expires by the clock of its store.
-  const clockAheadMs = Math.max(0, ...stores.map(({ stats, silentMs }) => stats.wallMs + silentMs - Date.now())) + expirySlackMs
+  const clockAheadMs =
+    Math.max(0, ...stores.map(({ stats, silentMs }) => stats.wallMs + silentMs - Date.now())) + expirySlackMs
   const comparer = new Comparer(link, tasks, { ...options, steps: steps.length, clockAheadMs })
   const regions = await link.regions()
-  await tasks.run(segments, async segment => {
-    if (!await comparer.settle(segment)) await tasks.inCommand(() => comparer.scan(segment))
-  }, ({ range }) => leaderAt(regions, range.start))
+  await tasks.run(
+    segments,
+    async segment => {
+      if (!(await comparer.settle(segment))) await tasks.inCommand(() => comparer.scan(segment))
+    },
+    ({ range }) => leaderAt(regions, range.start),
+  )
   await tasks.run(changes, change => tasks.inCommand(() => comparer.lookUp(change)))
   return comparer.result(contents)
 }
@@ -157,7 +187,9 @@ class Comparer {
     this.#settings = settings
   }
 
-  #stepOf(commitTs: Ts): number { return Number(commitTs - this.#settings.firstTs) }
+  #stepOf(commitTs: Ts): number {
+    return Number(commitTs - this.#settings.firstTs)
+  }
 
   /** Compares a range by its digests. false: it has to be scanned. */
   async settle(segment: Segment): Promise<boolean> {
@@ -174,10 +206,11 @@ class Comparer {
   }
 
   async scan({ kind, range, folder, file }: Segment): Promise<void> {
-    const read = async (): Promise<readonly Row[]> => file === undefined ? [] : (await folder.readData(file)).unpack()
+    const read = async (): Promise<readonly Row[]> => (file === undefined ? [] : (await folder.readData(file)).unpack())
     let expected = kind === 'raw' && this.#settings.isFinal ? await read() : undefined
     let next = 0
-    const pages = kind === 'raw' ? this.#link.rawPages(range) : this.#link.txnPages(range, 'latest', { needCommitTs: true })
+    const pages =
+      kind === 'raw' ? this.#link.rawPages(range) : this.#link.txnPages(range, 'latest', { needCommitTs: true })
     for await (const { rows, commitTs, bytes } of pages) {
       for (const [at, { key, value }] of rows.entries()) {
         const step = kind === 'raw' ? 0 : this.#stepOf(commitTs[at]!)
@@ -185,12 +218,17 @@ class Comparer {
         else addKey(this.#digest, key)
         if (step === 0) expected ??= await read()
         let order = 1
-        while (expected !== undefined && next < expected.length && (order = compareBytes(expected[next]!.key, key)) < 0) {
+        while (
+          expected !== undefined &&
+          next < expected.length &&
+          (order = compareBytes(expected[next]!.key, key)) < 0
+        ) {
           this.#absent(file!, expected[next++]!)
         }
         const wanted = order === 0 ? expected![next++] : undefined
         if (step > 0 && step < this.#settings.steps) this.#unaccounted++
-        else if (step !== 0 || wanted === undefined || !equalBytes(wanted.value, value)) this.#foreign ??= describeKey(kind, key)
+        else if (step !== 0 || wanted === undefined || !equalBytes(wanted.value, value))
+          this.#foreign ??= describeKey(kind, key)
       }
       await this.#tasks.pace(bytes)
     }
@@ -209,12 +247,18 @@ class Comparer {
   }
 
   async lookUp({ step, folder, file }: Change): Promise<void> {
-    const expected = await folder.readData(file).then(rows => rows.unpack(), (error: unknown) => {
-      if (this.#settings.isFinal || !isDamage(error)) throw error
-      return []
-    })
+    const expected = await folder.readData(file).then(
+      rows => rows.unpack(),
+      (error: unknown) => {
+        if (this.#settings.isFinal || !isDamage(error)) throw error
+        return []
+      },
+    )
     let [next, current] = [0, 0]
-    for await (const { rows, commitTs, bytes } of this.#link.txnRows(expected.map(({ key }) => key), 'latest')) {
+    for await (const { rows, commitTs, bytes } of this.#link.txnRows(
+      expected.map(({ key }) => key),
+      'latest',
+    )) {
       for (const [at, { key, value }] of rows.entries()) {
         while (!equalBytes(expected[next]!.key, key)) next++
         const found = this.#stepOf(commitTs[at]!)
@@ -222,7 +266,8 @@ class Comparer {
         else this.#lacking ??= `${describeKey('txn', key)} lacks the change of backup ${folder.name}`
         if (found !== step) continue
         this.#unaccounted--
-        if (file.kind === 'delete' || !equalBytes(expected[next]!.value, value)) this.#foreign ??= describeKey('txn', key)
+        if (file.kind === 'delete' || !equalBytes(expected[next]!.value, value))
+          this.#foreign ??= describeKey('txn', key)
       }
       await this.#tasks.pace(bytes)
     }
@@ -233,9 +278,14 @@ class Comparer {
     const { keys } = this.#digest
     return {
       foreign: this.#foreign ?? (this.#unaccounted === 0 ? undefined : 'a transactional row'),
-      lacking: this.#lacking
-        ?? (sameDigest(this.#digest, digest) ? undefined : `its ${keys} transactional keys are not the backup's ${digest.keys}`),
-      incomplete: this.#incomplete, keys: { txn: keys, raw: this.#rawKeys }, expired: this.#expired,
+      lacking:
+        this.#lacking ??
+        (sameDigest(this.#digest, digest)
+          ? undefined
+          : `its ${keys} transactional keys are not the backup's ${digest.keys}`),
+      incomplete: this.#incomplete,
+      keys: { txn: keys, raw: this.#rawKeys },
+      expired: this.#expired,
     }
   }
 }

@@ -8,7 +8,10 @@ import type { BackupFolder, DataFile, FileKind } from './format.js'
 import type { KeyDigest } from './key-digest.js'
 import type { RowKind } from './spaces.js'
 
-export interface FileSet { readonly folder: BackupFolder; readonly files: readonly DataFile[] }
+export interface FileSet {
+  readonly folder: BackupFolder
+  readonly files: readonly DataFile[]
+}
 
 export interface Contents {
   /** The transactional files of each backup, starting with the full one. */
@@ -32,7 +35,9 @@ export interface Space {
 function spacesOf(kind: RowKind, sets: readonly FileSet[]): Space[] {
   const first = new Set(sets[0]!.files)
   const spaces: (Space & { files: DataFile[] })[] = []
-  for (const file of sets.flatMap(({ files }) => files).sort((left, right) => left.firstKey < right.firstKey ? -1 : 1)) {
+  for (const file of sets
+    .flatMap(({ files }) => files)
+    .sort((left, right) => (left.firstKey < right.firstKey ? -1 : 1))) {
     const prefix = spaceOfFile(file)
     if (spaces.length === 0 || !startsWith(prefix, spaces.at(-1)!.prefix)) spaces.push({ kind, prefix, files: [] })
     if (first.has(file)) spaces.at(-1)!.files.push(file)
@@ -41,8 +46,10 @@ function spacesOf(kind: RowKind, sets: readonly FileSet[]): Space[] {
 }
 
 export function contentsOf(chain: readonly Backup[]): Contents {
-  const filesOf = ({ folder, manifest }: Backup, ...kinds: FileKind[]): FileSet =>
-    ({ folder, files: manifest.files.filter(({ kind }) => kinds.includes(kind)) })
+  const filesOf = ({ folder, manifest }: Backup, ...kinds: FileKind[]): FileSet => ({
+    folder,
+    files: manifest.files.filter(({ kind }) => kinds.includes(kind)),
+  })
   const last = chain.at(-1)!
   const [steps, raw] = [chain.map(backup => filesOf(backup, 'put', 'delete')), filesOf(last, 'raw')]
   const spaces = [...spacesOf('txn', steps), ...spacesOf('raw', [raw])]
@@ -50,8 +57,14 @@ export function contentsOf(chain: readonly Backup[]): Contents {
 }
 
 /** The first key that the cluster has in a range. */
-export async function firstKeyIn(link: ClusterLink, kind: RowKind, range: EngineRange): Promise<Uint8Array | undefined> {
-  for await (const { rows: [row] } of kind === 'raw' ? link.rawPages(range) : link.txnPages(range, 'latest', { keysOnly: true })) {
+export async function firstKeyIn(
+  link: ClusterLink,
+  kind: RowKind,
+  range: EngineRange,
+): Promise<Uint8Array | undefined> {
+  for await (const {
+    rows: [row],
+  } of kind === 'raw' ? link.rawPages(range) : link.txnPages(range, 'latest', { keysOnly: true })) {
     if (row !== undefined) return row.key
   }
   return undefined

@@ -9,7 +9,12 @@ import type { BackupFolder, Part } from './format.js'
 import { addKey, emptyDigest } from './key-digest.js'
 import type { Tasks } from './tasks.js'
 
-export interface Copy { readonly link: ClusterLink; readonly folder: BackupFolder; readonly tasks: Tasks; readonly ts: Ts }
+export interface Copy {
+  readonly link: ClusterLink
+  readonly folder: BackupFolder
+  readonly tasks: Tasks
+  readonly ts: Ts
+}
 
 export async function copyRaw({ link, folder, tasks }: Copy, range: EngineRange): Promise<Part> {
   const writer = new FileWriter(folder, 'raw')
@@ -63,7 +68,7 @@ export async function copyChanges({ link, folder, tasks, ts }: Copy, range: Engi
       addKey(digest, key, commitTs[at])
       await passBase(key)
     }
-    const changed = rows.flatMap(({ key }, at) => commitTs[at]! > baseTs ? [copyBytes(key)] : [])
+    const changed = rows.flatMap(({ key }, at) => (commitTs[at]! > baseTs ? [copyBytes(key)] : []))
     let found = 0
     for await (const values of link.txnRows(changed, ts)) {
       found += values.rows.length
@@ -72,10 +77,13 @@ export async function copyChanges({ link, folder, tasks, ts }: Copy, range: Engi
     }
     // Fail if a changed row is missing, because the digest would count keys that the backup does not hold.
     if (found < changed.length) {
-      throw new BackupError('BaseUnusable', 'keys were destroyed outside transactions while they were being read. Run the command again')
+      throw new BackupError(
+        'BaseUnusable',
+        'keys were destroyed outside transactions while they were being read. Run the command again',
+      )
     }
     await tasks.pace(bytes)
   }
   await passBase(undefined)
-  return { files: [...await puts.finish(), ...await deletes.finish()], digest, baseDigest }
+  return { files: [...(await puts.finish()), ...(await deletes.finish())], digest, baseDigest }
 }

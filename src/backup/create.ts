@@ -30,49 +30,72 @@ export interface CreateOptions extends WorkOptions {
   readonly isDirect?: boolean
 }
 
-export interface Created extends Summary { readonly isResumed: boolean; readonly warnings: readonly string[] }
+export interface Created extends Summary {
+  readonly isResumed: boolean
+  readonly warnings: readonly string[]
+}
 
 const tsOf = (text: string): Ts => BigInt(text) as Ts
 const fullAdvice = 'Take a full backup'
 
 /** Takes a backup, or finishes the one that was interrupted. @throws BackupError, KarstError, PdUnavailableError, PdRefusedError */
-export async function createBackup(link: ClusterLink, storage: BackupStorage, options: CreateOptions): Promise<Created> {
+export async function createBackup(
+  link: ClusterLink,
+  storage: BackupStorage,
+  options: CreateOptions,
+): Promise<Created> {
   const now = await link.pd.tso(1)
   const clusterId = String(link.pd.clusterId)
   // This check needs the admin role, so a command without that role fails before any work or GC barrier.
   await checkNotRestoring(link)
   const identity = await checkOwner(storage, clusterId)
   const base = options.isIncremental ? await baseOf(storage, clusterId) : undefined
-  const barrier = new GcBarriers(link.pd, storage, identity ?? await writeIdentity(storage, clusterId))
+  const barrier = new GcBarriers(link.pd, storage, identity ?? (await writeIdentity(storage, clusterId)))
   try {
     const unfinished = await unfinishedPlan(storage, clusterId, base)
-    const isResumed = unfinished !== undefined && await barrier.resume(unfinished)
+    const isResumed = unfinished !== undefined && (await barrier.resume(unfinished))
     const plan = isResumed ? unfinished : await newPlan(link, now, base)
-    if (!isResumed && !await barrier.set(plan)) {
-      throw new BackupError('BaseUnusable', `GC has passed the timestamp ${(plan.base ?? plan).ts}, so the changes since are unknown. `
-        + `${fullAdvice}, with --hold for as long as it takes until the next incremental one`)
+    if (!isResumed && !(await barrier.set(plan))) {
+      throw new BackupError(
+        'BaseUnusable',
+        `GC has passed the timestamp ${(plan.base ?? plan).ts}, so the changes since are unknown. ` +
+          `${fullAdvice}, with --hold for as long as it takes until the next incremental one`,
+      )
     }
     const folder = new BackupFolder(storage, nameOf(tsOf(plan.ts)))
     if (!isResumed) await writePlan(folder, plan).catch((error: unknown) => barrier.dropAndThrow(error))
     const access = options.isDirect === false ? undefined : await StoreAccess.open(link, 'Export', folder)
     const parts = await copyRanges({ link, folder, access }, plan, options)
     if (base !== undefined && !sameVersions(sumDigests(parts.map(part => part.baseDigest)), base.manifest.digest)) {
-      await barrier.dropAndThrow(new BackupError('BaseUnusable', `keys were destroyed or ingested outside transactions since backup ${
-        base.folder.name}, for example when GC removed a dropped table. ${fullAdvice}`))
+      await barrier.dropAndThrow(
+        new BackupError(
+          'BaseUnusable',
+          `keys were destroyed or ingested outside transactions since backup ${
+            base.folder.name
+          }, for example when GC removed a dropped table. ${fullAdvice}`,
+        ),
+      )
     }
     const manifest: Manifest = {
-      ts: plan.ts, clusterId, ...(plan.base && { base: plan.base }), karstVersion: options.karstVersion, keyView: await link.keyView(),
-      placement: await link.pd.getPlacement(), digest: sumDigests(parts.map(part => part.digest)),
-      files: [...parts.flatMap(part => part.files), ...await copyEtcdKeys(link, folder)],
+      ts: plan.ts,
+      clusterId,
+      ...(plan.base && { base: plan.base }),
+      karstVersion: options.karstVersion,
+      keyView: await link.keyView(),
+      placement: await link.pd.getPlacement(),
+      digest: sumDigests(parts.map(part => part.digest)),
+      files: [...parts.flatMap(part => part.files), ...(await copyEtcdKeys(link, folder))],
     }
     const [problem] = await folder.checkSizes(manifest.files)
     if (problem !== undefined) throw problem
     // Check again: if a restore has begun or another cluster has taken the location meanwhile, the files must not be used.
-    await checkNotRestoring(link).then(() => checkOwner(storage, clusterId)).catch((error: unknown) => {
-      const isFinal = error instanceof BackupError && ['RestoreUnfinished', 'LocationMismatch'].includes(error.code)
-      if (isFinal) return barrier.dropAndThrow(error)
-      throw error
-    })
+    await checkNotRestoring(link)
+      .then(() => checkOwner(storage, clusterId))
+      .catch((error: unknown) => {
+        const isFinal = error instanceof BackupError && ['RestoreUnfinished', 'LocationMismatch'].includes(error.code)
+        if (isFinal) return barrier.dropAndThrow(error)
+        throw error
+      })
     await folder.writeDocument(manifestPath, manifest)
     // Move the GC hold only now. Until here the previous backup was the newest, and the next incremental one needed its hold.
     if (options.holdMs > 0) await barrier.hold(tsOf(plan.ts), options.holdMs)
@@ -85,21 +108,26 @@ export async function createBackup(link: ClusterLink, storage: BackupStorage, op
 
 async function checkNotRestoring(link: ClusterLink): Promise<void> {
   const record = await new RestoreState(link).read()
-  if (record !== undefined) throw new BackupError('RestoreUnfinished', `cannot back up: ${unfinishedRestoreText(record)}`)
+  if (record !== undefined)
+    throw new BackupError('RestoreUnfinished', `cannot back up: ${unfinishedRestoreText(record)}`)
 }
 
 /** Writes the plan, and checks that the location lists what it has stored, before any data is sent there. */
 async function writePlan(folder: BackupFolder, plan: Plan): Promise<void> {
   await folder.writeDocument(planPath, plan)
   if ((await folder.storage.sizes(folder.name)).has(planPath)) return
-  throw new BackupError('StorageRefused', `${folder.describe(planPath)} was written, but its folder does not list it. Check the location`)
+  throw new BackupError(
+    'StorageRefused',
+    `${folder.describe(planPath)} was written, but its folder does not list it. Check the location`,
+  )
 }
 
 async function baseOf(storage: BackupStorage, clusterId: string): Promise<Backup> {
   try {
     const chain = await chainOf(storage, undefined)
     const { folder, manifest } = chain.at(-1)!
-    if (manifest.clusterId !== clusterId) throw new BackupError('NoBackup', `backup ${folder.name} is of another cluster`)
+    if (manifest.clusterId !== clusterId)
+      throw new BackupError('NoBackup', `backup ${folder.name} is of another cluster`)
     for (const one of chain) {
       const [problem] = await one.folder.checkSizes(one.manifest.files)
       if (problem !== undefined) throw problem
@@ -113,9 +141,13 @@ async function baseOf(storage: BackupStorage, clusterId: string): Promise<Backup
 }
 
 /** The plan of the newest backup, if that is unfinished and of the kind that is wanted now. */
-async function unfinishedPlan(storage: BackupStorage, clusterId: string, base: Backup | undefined): Promise<Plan | undefined> {
+async function unfinishedPlan(
+  storage: BackupStorage,
+  clusterId: string,
+  base: Backup | undefined,
+): Promise<Plan | undefined> {
   const [folder] = await backupFolders(storage)
-  if (folder === undefined || await storage.read(`${folder.name}/${manifestPath}`) !== undefined) return undefined
+  if (folder === undefined || (await storage.read(`${folder.name}/${manifestPath}`)) !== undefined) return undefined
   const plan = await folder.readDocument<Plan>(planPath).catch(undefinedIfDamaged)
   return plan?.clusterId === clusterId && plan.base?.name === base?.folder.name ? plan : undefined
 }
@@ -127,13 +159,20 @@ function undefinedIfDamaged(error: unknown): undefined {
 
 async function newPlan(link: ClusterLink, ts: Ts, base: Backup | undefined): Promise<Plan> {
   const boundaries = (await link.regions()).map(({ endKey }) => endKey).filter(key => key.length > 0)
-  const ranges = (['txn', 'raw'] as const).flatMap(kind => dataRanges[kind].flatMap(range => cutRange(range, boundaries))
-    .map(({ start, end }) => ({ kind, start: toHex(start), end: toHex(end) })))
+  const ranges = (['txn', 'raw'] as const).flatMap(kind =>
+    dataRanges[kind]
+      .flatMap(range => cutRange(range, boundaries))
+      .map(({ start, end }) => ({ kind, start: toHex(start), end: toHex(end) })),
+  )
   const plan = { ts: String(ts), clusterId: String(link.pd.clusterId), ranges }
   return base === undefined ? plan : { ...plan, base: { name: base.folder.name, ts: base.manifest.ts } }
 }
 
-interface Route { readonly link: ClusterLink; readonly folder: BackupFolder; readonly access: StoreAccess | undefined }
+interface Route {
+  readonly link: ClusterLink
+  readonly folder: BackupFolder
+  readonly access: StoreAccess | undefined
+}
 
 async function copyRanges({ link, folder, access }: Route, plan: Plan, options: WorkOptions): Promise<Part[]> {
   const tasks = new Tasks(options, plan.ranges.length, access?.stores)
@@ -141,18 +180,32 @@ async function copyRanges({ link, folder, access }: Route, plan: Plan, options: 
   const baseTs = plan.base && tsOf(plan.base.ts)
   const finished = await folder.storage.sizes(`${folder.name}/parts`)
   const regions = await link.regions()
-  return await tasks.run(plan.ranges, async ({ kind, start, end }, index) => {
-    const name = `${index}.json`
-    const earlier = finished.has(name) ? await folder.readDocument<Part>(`parts/${name}`).catch(undefinedIfDamaged) : undefined
-    if (earlier !== undefined && await tasks.inCommand(() => areIntact(folder, earlier.files))) return earlier
-    const range = { start: Buffer.from(start, 'hex'), end: Buffer.from(end, 'hex') }
-    const stream = (rest: EngineRange): Promise<Part> => tasks.inCommand(() =>
-      kind === 'raw' ? copyRaw(copy, rest) : baseTs === undefined ? copyAll(copy, rest) : copyChanges(copy, rest, baseTs))
-    const part = await (access === undefined ? stream(range) : exportDirectly({ ...copy, access, sinceTs: baseTs }, kind, range, stream))
-    // An empty range is quicker to read again than to record.
-    if (part.files.length + part.digest.keys > 0) await folder.writeDocument(`parts/${name}`, part)
-    return part
-  }, ({ start }) => leaderAt(regions, Buffer.from(start, 'hex')))
+  return await tasks.run(
+    plan.ranges,
+    async ({ kind, start, end }, index) => {
+      const name = `${index}.json`
+      const earlier = finished.has(name)
+        ? await folder.readDocument<Part>(`parts/${name}`).catch(undefinedIfDamaged)
+        : undefined
+      if (earlier !== undefined && (await tasks.inCommand(() => areIntact(folder, earlier.files)))) return earlier
+      const range = { start: Buffer.from(start, 'hex'), end: Buffer.from(end, 'hex') }
+      const stream = (rest: EngineRange): Promise<Part> =>
+        tasks.inCommand(() =>
+          kind === 'raw'
+            ? copyRaw(copy, rest)
+            : baseTs === undefined
+              ? copyAll(copy, rest)
+              : copyChanges(copy, rest, baseTs),
+        )
+      const part = await (access === undefined
+        ? stream(range)
+        : exportDirectly({ ...copy, access, sinceTs: baseTs }, kind, range, stream))
+      // An empty range is quicker to read again than to record.
+      if (part.files.length + part.digest.keys > 0) await folder.writeDocument(`parts/${name}`, part)
+      return part
+    },
+    ({ start }) => leaderAt(regions, Buffer.from(start, 'hex')),
+  )
 }
 
 async function areIntact(folder: BackupFolder, files: readonly DataFile[]): Promise<boolean> {

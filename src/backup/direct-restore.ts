@@ -14,7 +14,11 @@ import type { BackupFolder, DataFile } from './format.js'
 import { reasonOf } from './store-access.js'
 import type { StoreAccess } from './store-access.js'
 
-export interface DirectRestore { readonly link: ClusterLink; readonly access: StoreAccess; readonly folder: BackupFolder }
+export interface DirectRestore {
+  readonly link: ClusterLink
+  readonly access: StoreAccess
+  readonly folder: BackupFolder
+}
 
 const retryMs = 200
 /** The least time to wait for the followers' downloads after the leader's. A follower that is still not ready fetches the leader's file. */
@@ -24,11 +28,20 @@ const followersMsMin = 2_000
 export async function ingestDirectly(direct: DirectRestore, file: DataFile, commitTs: Ts): Promise<boolean> {
   const { link, access } = direct
   if (access.stores === 0 || file.format !== 'sst') return false
-  const files = storedFiles(file).map(({ sha256, storedBytes }) => ({ sha256: Buffer.from(sha256, 'hex'), storedBytes }))
+  const files = storedFiles(file).map(({ sha256, storedBytes }) => ({
+    sha256: Buffer.from(sha256, 'hex'),
+    storedBytes,
+  }))
   let start = encodeBytes(Buffer.from(file.firstKey, 'hex'))
-  for (let untilMs = link.router.nowMs + link.timeoutMs; ;) {
+  for (let untilMs = link.router.nowMs + link.timeoutMs; ; ) {
     const leader = await link.leaderOf(start)
-    const range = { fileId: randomBytes(16), files, commitTs: file.kind === 'raw' ? tsZero : commitTs, start, end: leader.region.endKey }
+    const range = {
+      fileId: randomBytes(16),
+      files,
+      commitTs: file.kind === 'raw' ? tsZero : commitTs,
+      start,
+      end: leader.region.endKey,
+    }
     const outcome = await ingestRange(direct, leader, range)
     if ('resume' in outcome) {
       if (outcome.resume === undefined) return true
@@ -45,14 +58,22 @@ export async function ingestDirectly(direct: DirectRestore, file: DataFile, comm
 
 type Outcome = { readonly resume: Uint8Array | undefined } | { readonly failure: string; readonly isPassing: boolean }
 
-async function ingestRange(direct: DirectRestore, leader: Leader, range: Omit<BackupRange, 'context'>): Promise<Outcome> {
+async function ingestRange(
+  direct: DirectRestore,
+  leader: Leader,
+  range: Omit<BackupRange, 'context'>,
+): Promise<Outcome> {
   const staged = await stage(direct, leader, range)
   if (staged === undefined) return { failure: 'it did not respond', isPassing: true }
   if (!staged.ok) return { failure: reasonOf(staged.error), isPassing: staged.error.kind === 'ServerIsBusy' }
   const { failure, isEmpty, resume } = staged.value
   if (failure !== '') return { failure, isPassing: false }
   try {
-    if (!isEmpty) await direct.link.call('IngestFiles', 'idempotentWrite', range.start, context => ({ context, fileIds: [range.fileId] }))
+    if (!isEmpty)
+      await direct.link.call('IngestFiles', 'idempotentWrite', range.start, context => ({
+        context,
+        fileIds: [range.fileId],
+      }))
     return { resume }
   } catch (error) {
     const code = refusalCodeOf(error)
@@ -63,15 +84,23 @@ async function ingestRange(direct: DirectRestore, leader: Leader, range: Omit<Ba
 
 /** @returns the leader's response */
 async function stage(
-  { link, access, folder }: DirectRestore, { region, storeId }: Leader, range: Omit<BackupRange, 'context'>,
+  { link, access, folder }: DirectRestore,
+  { region, storeId }: Leader,
+  range: Omit<BackupRange, 'context'>,
 ): Promise<RpcResult<'StageBackup'> | undefined> {
   const [target, startedMs] = [await access.target(folder), link.router.nowMs]
   const { regionId, epoch, peers } = region
-  const calls = peers.map(peer => link.callStoreById(peer.storeId, 'StageBackup',
-    { target, range: { ...range, context: { regionId, epoch, peerId: peer.peerId, timeoutMs: link.timeoutMs } } }))
+  const calls = peers.map(peer =>
+    link.callStoreById(peer.storeId, 'StageBackup', {
+      target,
+      range: { ...range, context: { regionId, epoch, peerId: peer.peerId, timeoutMs: link.timeoutMs } },
+    }),
+  )
   const staged = await calls[peers.findIndex(peer => peer.storeId === storeId)]
   const timer = new AbortController()
   const patience = sleep(Math.max(followersMsMin, link.router.nowMs - startedMs), undefined, { signal: timer.signal })
-  await Promise.race([Promise.all(calls), patience]).finally(() => { timer.abort() })
+  await Promise.race([Promise.all(calls), patience]).finally(() => {
+    timer.abort()
+  })
   return staged
 }

@@ -21,8 +21,13 @@ type Exported = Responses['Export']['files'][number]
 function dataFile(kind: FileKind, keys: Exported, values?: Exported): DataFile {
   const rows = keys.rows + (values?.rows ?? 0)
   return {
-    kind, format: 'sst', sha256: toHex(keys.sha256), storedBytes: keys.storedBytes, firstKey: toHex(keys.firstKey),
-    rows, bytes: rows * rowHeaderBytes + keys.rowBytes + (values?.rowBytes ?? 0),
+    kind,
+    format: 'sst',
+    sha256: toHex(keys.sha256),
+    storedBytes: keys.storedBytes,
+    firstKey: toHex(keys.firstKey),
+    rows,
+    bytes: rows * rowHeaderBytes + keys.rowBytes + (values?.rowBytes ?? 0),
     ...(values && { values: { sha256: toHex(values.sha256), storedBytes: values.storedBytes } }),
   }
 }
@@ -30,13 +35,17 @@ function dataFile(kind: FileKind, keys: Exported, values?: Exported): DataFile {
 function dataFiles(kind: RowKind, files: readonly Exported[], rowSum: number | undefined): DataFile[] {
   const [values, puts, deletes] = ['default', 'write', 'deletes'].map(name => files.find(({ part }) => part === name))
   const rows = kind === 'raw' ? values && dataFile('raw', values) : puts && dataFile('put', puts, values)
-  return [rows && { ...rows, ...rowSum !== undefined && { rowSum } }, deletes && dataFile('delete', deletes)]
-    .filter(file => file !== undefined)
+  return [rows && { ...rows, ...(rowSum !== undefined && { rowSum }) }, deletes && dataFile('delete', deletes)].filter(
+    file => file !== undefined,
+  )
 }
 
 const joined = (parts: readonly Part[]): Part => ({
-  files: parts.flatMap(part => part.files).sort((left, right) => Number(left.kind === 'delete') - Number(right.kind === 'delete')),
-  digest: sumDigests(parts.map(part => part.digest)), baseDigest: sumDigests(parts.map(part => part.baseDigest)),
+  files: parts
+    .flatMap(part => part.files)
+    .sort((left, right) => Number(left.kind === 'delete') - Number(right.kind === 'delete')),
+  digest: sumDigests(parts.map(part => part.digest)),
+  baseDigest: sumDigests(parts.map(part => part.baseDigest)),
 })
 
 export interface DirectExport extends Copy {
@@ -47,23 +56,32 @@ export interface DirectExport extends Copy {
 
 /** @param stream  copies through the command what the stores cannot write */
 export async function exportDirectly(
-  { link, folder, access, tasks, ts, sinceTs = tsZero }: DirectExport, kind: RowKind, range: EngineRange,
+  { link, folder, access, tasks, ts, sinceTs = tsZero }: DirectExport,
+  kind: RowKind,
+  range: EngineRange,
   stream: (rest: EngineRange) => Promise<Part>,
 ): Promise<Part> {
   // Only the command knows which keys of the last raw keyspace belong into a backup.
-  const hasInternal = compareBytes(range.start, internalRange.end) < 0 && compareBytes(range.end, internalRange.start) > 0
+  const hasInternal =
+    compareBytes(range.start, internalRange.end) < 0 && compareBytes(range.end, internalRange.start) > 0
   const end = hasInternal ? internalRange.start : range.end
   const send = link.exporter(ts)
   const parts: Part[] = []
   let from = range.start
   while (access.stores > 0 && compareBytes(from, end) < 0) {
     const asked = { isRaw: kind === 'raw', start: from, end, sinceTs, fileBytes: sstFileBytes, commitTs: tsZero }
-    const { value: { failure, files, digests, resume }, route: { region } } = await send((await access.target(folder))!, asked)
+    const {
+      value: { failure, files, digests, resume },
+      route: { region },
+    } = await send((await access.target(folder))!, asked)
     if (failure !== '') {
       access.obstacle ??= `the leader of region ${region.regionId} failed: ${failure}`
       break
     }
-    const at = (index: number): KeyDigest => ({ ...digests[index] ?? emptyDigest(), versions: digests[index + 3]?.sum })
+    const at = (index: number): KeyDigest => ({
+      ...(digests[index] ?? emptyDigest()),
+      versions: digests[index + 3]?.sum,
+    })
     const [digest, baseDigest, rowDigest] = [at(0), at(1), digests[2]]
     const part = { files: dataFiles(kind, files, rowDigest?.sum), digest, baseDigest }
     parts.push(part)

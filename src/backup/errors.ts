@@ -1,11 +1,29 @@
 export type BackupErrorCode =
-  | 'ChecksumMismatch' | 'FileMissing' | 'DiskFull' | 'StorageUnavailable' | 'StorageRefused' | 'InvalidLocation' | 'UnsupportedFormat'
-  | 'NoBackup' | 'BackupIncomplete' | 'BaseUnusable' | 'TargetNotEmpty' | 'TargetMismatch' | 'LocationMismatch' | 'RestoreUnfinished'
+  | 'ChecksumMismatch'
+  | 'FileMissing'
+  | 'DiskFull'
+  | 'StorageUnavailable'
+  | 'StorageRefused'
+  | 'InvalidLocation'
+  | 'UnsupportedFormat'
+  | 'NoBackup'
+  | 'BackupIncomplete'
+  | 'BaseUnusable'
+  | 'TargetNotEmpty'
+  | 'TargetMismatch'
+  | 'LocationMismatch'
+  | 'RestoreUnfinished'
   | 'NoRestore'
 
 export class BackupError extends Error {
   override readonly name = 'BackupError'
-  constructor(readonly code: BackupErrorCode, message: string, options?: ErrorOptions) { super(message, options) }
+  constructor(
+    readonly code: BackupErrorCode,
+    message: string,
+    options?: ErrorOptions,
+  ) {
+    super(message, options)
+  }
 }
 
 /** Whether a file of a backup is unusable, as opposed to out of reach. */

@@ -59,7 +59,11 @@ export interface Plan extends Header {
 }
 
 /** The record of one finished range of a backup. The digests cover its transactional keys at `ts` and at the base's timestamp. */
-export interface Part { readonly files: readonly DataFile[]; readonly digest: KeyDigest; readonly baseDigest: KeyDigest }
+export interface Part {
+  readonly files: readonly DataFile[]
+  readonly digest: KeyDigest
+  readonly baseDigest: KeyDigest
+}
 
 /** The manifest of a backup, which is written last. A backup without it is incomplete. */
 export interface Manifest extends Header {
@@ -73,44 +77,71 @@ export interface Manifest extends Header {
 }
 
 /** The identity record at the top of a location. */
-export interface LocationIdentity { readonly id: string; readonly clusterId: string }
+export interface LocationIdentity {
+  readonly id: string
+  readonly clusterId: string
+}
 
 type Document = Plan | Part | Manifest | LocationIdentity
 
 const sha256 = (bytes: Uint8Array | string): string => createHash('sha256').update(bytes).digest('hex')
 const damaged = (path: string): BackupError =>
-  new BackupError('ChecksumMismatch', `${path} is damaged: its checksum does not match. Replace it with a good copy, or use another backup`)
+  new BackupError(
+    'ChecksumMismatch',
+    `${path} is damaged: its checksum does not match. Replace it with a good copy, or use another backup`,
+  )
 export const missing = (path: string): BackupError =>
   new BackupError('FileMissing', `${path} is missing. Put it back, or use another backup`)
 
-export const dataName = ({ sha256: hash, format }: Omit<StoredFile, 'storedBytes'>): string => `${hash}.${format ?? 'gz'}`
-export const storedFiles = (file: DataFile): StoredFile[] => file.values === undefined ? [file] : [file, { ...file.values, format: 'sst' }]
+export const dataName = ({ sha256: hash, format }: Omit<StoredFile, 'storedBytes'>): string =>
+  `${hash}.${format ?? 'gz'}`
+export const storedFiles = (file: DataFile): StoredFile[] =>
+  file.values === undefined ? [file] : [file, { ...file.values, format: 'sst' }]
 export const spaceOfFile = ({ firstKey }: DataFile): Uint8Array => spaceOf(Buffer.from(firstKey, 'hex'))
 
 export async function writeDocument(storage: BackupStorage, path: string, content: Document): Promise<void> {
-  const checked = { version: 'files' in content && content.files.some(({ format }) => format === 'sst') ? formatVersion : 1, content }
+  const checked = {
+    version: 'files' in content && content.files.some(({ format }) => format === 'sst') ? formatVersion : 1,
+    content,
+  }
   await storage.write(path, Buffer.from(JSON.stringify({ ...checked, sha256: sha256(JSON.stringify(checked)) })))
 }
 
 /** Reads a JSON file of a backup. @returns undefined if there is no such file @throws BackupError */
-export async function readDocument<Content extends Document>(storage: BackupStorage, path: string): Promise<Content | undefined> {
+export async function readDocument<Content extends Document>(
+  storage: BackupStorage,
+  path: string,
+): Promise<Content | undefined> {
   const bytes = await storage.read(path)
   if (bytes === undefined) return undefined
   const parsed = parseJson(String(bytes))
-  const { version, content, sha256: hash } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
+  const {
+    version,
+    content,
+    sha256: hash,
+  } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
   if (hash !== sha256(JSON.stringify({ version, content }))) throw damaged(storage.describe(path))
   if (version === 1 || version === formatVersion) return content as Content
-  throw new BackupError('UnsupportedFormat',
-    `${storage.describe(path)} has format version ${String(version)}, and this karst reads up to ${formatVersion}: use a newer karst`)
+  throw new BackupError(
+    'UnsupportedFormat',
+    `${storage.describe(path)} has format version ${String(version)}, and this karst reads up to ${formatVersion}: use a newer karst`,
+  )
 }
 
 /** The folder of one backup. */
 export class BackupFolder {
-  constructor(readonly storage: BackupStorage, readonly name: string) {}
+  constructor(
+    readonly storage: BackupStorage,
+    readonly name: string,
+  ) {}
 
-  describe(path: string): string { return this.storage.describe(`${this.name}/${path}`) }
+  describe(path: string): string {
+    return this.storage.describe(`${this.name}/${path}`)
+  }
 
-  writeDocument(path: string, content: Document): Promise<void> { return writeDocument(this.storage, `${this.name}/${path}`, content) }
+  writeDocument(path: string, content: Document): Promise<void> {
+    return writeDocument(this.storage, `${this.name}/${path}`, content)
+  }
 
   /** Reads a JSON file of the backup. @returns undefined if there is no such file @throws BackupError */
   readDocument<Content extends Document>(path: string): Promise<Content | undefined> {
@@ -121,7 +152,12 @@ export class BackupFolder {
     const { bytes } = PackedRows.of(rows)
     const stored = await promisify(gzip)(bytes, { level: 1, chunkSize: 1 << 20 })
     const file = {
-      kind, sha256: sha256(stored), storedBytes: stored.length, bytes: bytes.length, rows: rows.length, firstKey: toHex(rows[0]!.key),
+      kind,
+      sha256: sha256(stored),
+      storedBytes: stored.length,
+      bytes: bytes.length,
+      rows: rows.length,
+      firstKey: toHex(rows[0]!.key),
     }
     await this.storage.write(`${this.name}/data/${dataName(file)}`, stored)
     return file
@@ -145,15 +181,20 @@ export class BackupFolder {
     }
     return await readSstFiles({ kind, keys: keys!, values, rows, bytes }).catch((cause: unknown) => {
       if (!(cause instanceof StorageError)) throw cause
-      throw new BackupError('ChecksumMismatch',
-        `${this.describe(`data/${dataName(file)}`)} cannot be read: ${cause.message}. Use another backup`, { cause })
+      throw new BackupError(
+        'ChecksumMismatch',
+        `${this.describe(`data/${dataName(file)}`)} cannot be read: ${cause.message}. Use another backup`,
+        { cause },
+      )
     })
   }
 
   /** Checks that the files exist with the right sizes, without reading them. @returns the problems */
   async checkSizes(files: readonly DataFile[]): Promise<BackupError[]> {
     const sizes = await this.storage.sizes(`${this.name}/data`)
-    return files.flatMap(storedFiles).filter(file => sizes.get(dataName(file)) !== file.storedBytes)
+    return files
+      .flatMap(storedFiles)
+      .filter(file => sizes.get(dataName(file)) !== file.storedBytes)
       .map(file => (sizes.has(dataName(file)) ? damaged : missing)(this.describe(`data/${dataName(file)}`)))
   }
 }
@@ -165,7 +206,10 @@ export class FileWriter {
   #bytes = 0
   #space: Uint8Array = new Uint8Array()
 
-  constructor(readonly folder: BackupFolder, readonly kind: FileKind) {}
+  constructor(
+    readonly folder: BackupFolder,
+    readonly kind: FileKind,
+  ) {}
 
   async add(rows: readonly Row[]): Promise<void> {
     for (const row of rows) {

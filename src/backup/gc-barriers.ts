@@ -37,14 +37,19 @@ export class GcBarriers {
   async resume(plan: Plan): Promise<boolean> {
     const { barriers } = await this.#pd.getGcStatus()
     const isOld = barriers.some(({ owner, ts }) => owner === this.#pathOwner && ts === oldestTs(plan))
-    if (!(isOld || barriers.some(({ owner }) => owner === this.#owner)) || !await this.set(plan)) return false
+    if (!(isOld || barriers.some(({ owner }) => owner === this.#owner)) || !(await this.set(plan))) return false
     if (isOld) await this.#drop(this.#pathOwner)
     return true
   }
 
   /** Sets the barrier of a running backup, and keeps renewing it. @returns false if GC has passed the plan's timestamps */
   async set(plan: Plan): Promise<boolean> {
-    const barrier = { owner: this.#owner, ts: oldestTs(plan), ttlMs: barrierTtlMs, reason: `backup to ${this.#location}` }
+    const barrier = {
+      owner: this.#owner,
+      ts: oldestTs(plan),
+      ttlMs: barrierTtlMs,
+      reason: `backup to ${this.#location}`,
+    }
     try {
       await this.#pd.setGcBarrier(barrier)
     } catch (error) {
@@ -52,7 +57,9 @@ export class GcBarriers {
       throw error
     }
     this.#timer = setInterval(() => {
-      this.#pd.setGcBarrier(barrier).catch((error: unknown) => { ignore(error, 'the next renewal comes in time') })
+      this.#pd.setGcBarrier(barrier).catch((error: unknown) => {
+        ignore(error, 'the next renewal comes in time')
+      })
     }, renewMs)
     return true
   }
@@ -65,7 +72,9 @@ export class GcBarriers {
     if (old !== undefined && (await this.#storage.folders()).includes(nameOf(old.ts))) await this.#drop(old.owner)
   }
 
-  stopRenewing(): void { clearInterval(this.#timer) }
+  stopRenewing(): void {
+    clearInterval(this.#timer)
+  }
 
   /** Drops the barrier of the running backup. */
   async drop(): Promise<void> {
@@ -74,7 +83,9 @@ export class GcBarriers {
   }
 
   async #drop(owner: string): Promise<void> {
-    await this.#pd.dropGcBarrier(owner).catch((error: unknown) => { ignore(error, 'it expires') })
+    await this.#pd.dropGcBarrier(owner).catch((error: unknown) => {
+      ignore(error, 'it expires')
+    })
   }
 
   /** Drops the barrier and throws, after a failure that leaves nothing to resume. */

@@ -34,7 +34,9 @@ class SortedRows {
     }
   }
 
-  get length(): number { return this.#offsets.length - 1 }
+  get length(): number {
+    return this.#offsets.length - 1
+  }
 
   engineKey(row: number): Uint8Array {
     const at = this.#offsets[row]!
@@ -45,7 +47,8 @@ class SortedRows {
   batch(first: number, { region: { endKey } }: Route): PackedRows {
     const offsets = this.#offsets
     const fits = (row: number): boolean =>
-      offsets[row + 1]! - offsets[first]! <= batchBytesMax && (endKey.length === 0 || compareBytes(this.engineKey(row), endKey) < 0)
+      offsets[row + 1]! - offsets[first]! <= batchBytesMax &&
+      (endKey.length === 0 || compareBytes(this.engineKey(row), endKey) < 0)
     let [end, limit] = [first + 1, Math.min(first + batchRowsMax, offsets.length - 1)]
     while (end < limit) {
       const middle = (end + limit) >>> 1
@@ -56,12 +59,16 @@ class SortedRows {
   }
 }
 
-export interface Ingest { readonly link: ClusterLink; readonly tasks: Tasks; readonly commitTs: Ts }
+export interface Ingest {
+  readonly link: ClusterLink
+  readonly tasks: Tasks
+  readonly commitTs: Ts
+}
 
 export async function ingestFile(ingest: Ingest, kind: FileKind, packed: PackedRows): Promise<void> {
   const { link } = ingest
   const sorted = new SortedRows(packed)
-  for (let first = 0, untilMs = link.router.nowMs + link.timeoutMs; first < packed.length;) {
+  for (let first = 0, untilMs = link.router.nowMs + link.timeoutMs; first < packed.length; ) {
     try {
       first = await ingestRegion(ingest, kind, sorted, first)
       untilMs = link.router.nowMs + link.timeoutMs
@@ -70,7 +77,8 @@ export async function ingestFile(ingest: Ingest, kind: FileKind, packed: PackedR
       const code = refusalCodeOf(error)
       // A store of an earlier release has no staged files. A resumed restore writes old versions under its own deletes, which an ingest
       // refuses once GC has passed them: it is safe here, because the deletes are written again.
-      if (error.code === 'Unsupported' || code === 'UnderCollectedDelete') return await writeThroughLog(ingest, kind, sorted, first)
+      if (error.code === 'Unsupported' || code === 'UnderCollectedDelete')
+        return await writeThroughLog(ingest, kind, sorted, first)
       if (!(error instanceof StartAgain || code === 'FileNotStaged') || link.router.nowMs >= untilMs) throw error
       await link.router.sleep(50, undefined)
     }
@@ -78,29 +86,40 @@ export async function ingestFile(ingest: Ingest, kind: FileKind, packed: PackedR
 }
 
 class StartAgain extends KarstError {
-  constructor() { super('Timeout', 'the leader of a region changed, or was busy, whenever a file was sent to it') }
+  constructor() {
+    super('Timeout', 'the leader of a region changed, or was busy, whenever a file was sent to it')
+  }
 }
 
 /** Stages the rows from `first` on that are in one region, on its leader, and ingests them. @returns the first row after them */
-async function ingestRegion({ link, tasks, commitTs }: Ingest, kind: FileKind, sorted: SortedRows, first: number): Promise<number> {
+async function ingestRegion(
+  { link, tasks, commitTs }: Ingest,
+  kind: FileKind,
+  sorted: SortedRows,
+  first: number,
+): Promise<number> {
   const [fileId, key] = [randomBytes(16), sorted.engineKey(first)]
   let end = first
   let target: Route | undefined
   for (let sequence = 0, isLast = false; !isLast; sequence++) {
     let rows = noRows
     let isRepeated = false
-    await link.call('StageRows', 'idempotentWrite', key, (context, route) => {
-      // Only the first request can be repeated, or go to another store.
-      isRepeated = sequence > 0 && rows !== noRows
-      if (isRepeated) return undefined
-      if (sequence === 0) target = route
-      const { endKey } = target!.region
-      rows = sorted.batch(end, target!)
-      const next = end + rows.length
-      isLast = next === sorted.length || (endKey.length > 0 && compareBytes(sorted.engineKey(next), endKey) >= 0)
-      const isDelete = kind === 'delete' ? new Uint8Array(rows.length).fill(1) : emptyBytes
-      return { context, fileId, sequence, commitTs: kind === 'raw' ? tsZero : commitTs, rows, isDelete, isLast }
-    }).catch((error: unknown) => { throw isRepeated ? new StartAgain() : error })
+    await link
+      .call('StageRows', 'idempotentWrite', key, (context, route) => {
+        // Only the first request can be repeated, or go to another store.
+        isRepeated = sequence > 0 && rows !== noRows
+        if (isRepeated) return undefined
+        if (sequence === 0) target = route
+        const { endKey } = target!.region
+        rows = sorted.batch(end, target!)
+        const next = end + rows.length
+        isLast = next === sorted.length || (endKey.length > 0 && compareBytes(sorted.engineKey(next), endKey) >= 0)
+        const isDelete = kind === 'delete' ? new Uint8Array(rows.length).fill(1) : emptyBytes
+        return { context, fileId, sequence, commitTs: kind === 'raw' ? tsZero : commitTs, rows, isDelete, isLast }
+      })
+      .catch((error: unknown) => {
+        throw isRepeated ? new StartAgain() : error
+      })
     end += rows.length
     await tasks.pace(rows.bytes.length)
   }
@@ -108,17 +127,36 @@ async function ingestRegion({ link, tasks, commitTs }: Ingest, kind: FileKind, s
   return end
 }
 
-async function writeThroughLog({ link, tasks, commitTs }: Ingest, kind: FileKind, sorted: SortedRows, from: number): Promise<void> {
+async function writeThroughLog(
+  { link, tasks, commitTs }: Ingest,
+  kind: FileKind,
+  sorted: SortedRows,
+  from: number,
+): Promise<void> {
   let rows = noRows
   for (let first = from; first < sorted.length; first += rows.length) {
     const key = sorted.engineKey(first)
     // A retry may find another region, so each attempt cuts its own batch.
-    const batch = (route: Route): PackedRows => rows = sorted.batch(first, route)
-    if (kind === 'raw') await link.call('RawIngest', 'idempotentWrite', key, (context, route) => ({ context, rows: batch(route) }))
+    const batch = (route: Route): PackedRows => (rows = sorted.batch(first, route))
+    if (kind === 'raw')
+      await link.call('RawIngest', 'idempotentWrite', key, (context, route) => ({ context, rows: batch(route) }))
     else {
-      const { value: { errors: [error] } } = await link.call('KvIngest', 'idempotentWrite', key, (context, route) => kind === 'put'
-        ? { context, commitTs, rows: batch(route), deletes: [], isRangeUnused: true }
-        : { context, commitTs, rows: noRows, deletes: batch(route).unpack().map(row => row.key) })
+      const {
+        value: {
+          errors: [error],
+        },
+      } = await link.call('KvIngest', 'idempotentWrite', key, (context, route) =>
+        kind === 'put'
+          ? { context, commitTs, rows: batch(route), deletes: [], isRangeUnused: true }
+          : {
+              context,
+              commitTs,
+              rows: noRows,
+              deletes: batch(route)
+                .unpack()
+                .map(row => row.key),
+            },
+      )
       const reason = error?.kind === 'Abort' ? error.detail : error?.kind
       if (reason !== undefined) throw new BackupError('TargetMismatch', `a store refused the backup's rows: ${reason}`)
     }

@@ -19,8 +19,8 @@ function fnv(seed: number, bytes: Uint8Array): number {
 
 /** A final mix, so that the sum depends on every byte. */
 function withHash(sum: number, hash: number): number {
-  const mixed = Math.imul(hash ^ hash >>> 16, 0x85ebca6b)
-  return sum + (mixed ^ mixed >>> 13) >>> 0
+  const mixed = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
+  return (sum + (mixed ^ (mixed >>> 13))) >>> 0
 }
 
 export function addKey(digest: KeyDigest, key: Uint8Array, commitTs?: Ts): void {
@@ -35,12 +35,18 @@ export function addKey(digest: KeyDigest, key: Uint8Array, commitTs?: Ts): void 
   }
 }
 
-export const sumDigests = (digests: readonly KeyDigest[]): KeyDigest => digests.reduce((total, { keys, sum, versions }) => ({
-  keys: total.keys + keys, sum: total.sum + sum >>> 0,
-  versions: total.versions === undefined || versions === undefined ? undefined : total.versions + versions >>> 0,
-}), emptyDigest())
+export const sumDigests = (digests: readonly KeyDigest[]): KeyDigest =>
+  digests.reduce(
+    (total, { keys, sum, versions }) => ({
+      keys: total.keys + keys,
+      sum: (total.sum + sum) >>> 0,
+      versions: total.versions === undefined || versions === undefined ? undefined : (total.versions + versions) >>> 0,
+    }),
+    emptyDigest(),
+  )
 
-export const sameDigest = (left: KeyDigest, right: KeyDigest): boolean => left.keys === right.keys && left.sum === right.sum
+export const sameDigest = (left: KeyDigest, right: KeyDigest): boolean =>
+  left.keys === right.keys && left.sum === right.sum
 
 /** Compares two digests. If both cover the versions, this also detects a value that an ingest has replaced. */
 export const sameVersions = (left: KeyDigest, right: KeyDigest): boolean =>

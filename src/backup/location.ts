@@ -14,7 +14,9 @@ async function newestByCluster(storage: BackupStorage): Promise<Map<string, stri
   for (const folder of await backupFolders(storage)) {
     const header = await folder.readDocument<Manifest>(manifestPath).catch(async (error: unknown) => {
       if (!isDamage(error)) throw error
-      return await folder.readDocument<Plan>(planPath).catch((second: unknown) => { if (!isDamage(second)) throw second })
+      return await folder.readDocument<Plan>(planPath).catch((second: unknown) => {
+        if (!isDamage(second)) throw second
+      })
     })
     if (header && !newest.has(header.clusterId)) newest.set(header.clusterId, folder.name)
   }
@@ -26,8 +28,11 @@ export async function checkOneCluster(storage: BackupStorage): Promise<void> {
   const newest = await newestByCluster(storage)
   if (newest.size <= 1) return
   const choices = [...newest].map(([clusterId, name]) => `${name} of cluster ${clusterId}`).join(', ')
-  throw new BackupError('LocationMismatch', `${storage.describe('')} holds backups of ${newest.size} clusters. Give the name of the backup `
-    + `after the location; the newest are ${choices}`)
+  throw new BackupError(
+    'LocationMismatch',
+    `${storage.describe('')} holds backups of ${newest.size} clusters. Give the name of the backup ` +
+      `after the location; the newest are ${choices}`,
+  )
 }
 
 /**
@@ -42,8 +47,11 @@ export async function checkOwner(storage: BackupStorage, clusterId: string): Pro
   })
   const owners = identity === undefined ? [...(await newestByCluster(storage)).keys()] : [identity.clusterId]
   if (owners.length === 0 || owners.includes(clusterId)) return identity
-  throw new BackupError('LocationMismatch', `${storage.describe('')} belongs to cluster ${owners[0]}, and this is cluster ${clusterId}. `
-    + 'Check --pd, or give this cluster a location of its own')
+  throw new BackupError(
+    'LocationMismatch',
+    `${storage.describe('')} belongs to cluster ${owners[0]}, and this is cluster ${clusterId}. ` +
+      'Check --pd, or give this cluster a location of its own',
+  )
 }
 
 export async function writeIdentity(storage: BackupStorage, clusterId: string): Promise<LocationIdentity> {

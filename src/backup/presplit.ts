@@ -17,8 +17,10 @@ const splitKeysMax = 128
 const scatterMsMax = 60_000
 
 export function splitKeys(files: readonly DataFile[], stores: number): Uint8Array[] {
-  const keyed = files.filter(({ kind }) => kind === 'put' || kind === 'raw')
-    .map(({ kind, firstKey, bytes }) => ({ kind, bytes, key: Buffer.from(firstKey, 'hex') })).sort((a, b) => compareBytes(a.key, b.key))
+  const keyed = files
+    .filter(({ kind }) => kind === 'put' || kind === 'raw')
+    .map(({ kind, firstKey, bytes }) => ({ kind, bytes, key: Buffer.from(firstKey, 'hex') }))
+    .sort((a, b) => compareBytes(a.key, b.key))
   const total = keyed.reduce((sum, { bytes }) => sum + bytes, 0)
   const regionBytes = Math.max(fileBytes, Math.min(regionBytesMax, total / (regionsPerStore * stores)))
   // Whether the backup has API V1 transactions, whose clients break on a region boundary at a raw key.
@@ -39,18 +41,29 @@ export function splitKeys(files: readonly DataFile[], stores: number): Uint8Arra
  * Pre-splits and scatters the target's regions. Stores and PD also do that by themselves, so a failure only slows the restore. @returns a
  * warning
  */
-export async function presplit(link: ClusterLink, stores: number, files: readonly DataFile[]): Promise<string | undefined> {
+export async function presplit(
+  link: ClusterLink,
+  stores: number,
+  files: readonly DataFile[],
+): Promise<string | undefined> {
   const created = new Set<RegionId>()
   try {
-    for (let keys = splitKeys(files, stores); keys.length > 0;) {
+    for (let keys = splitKeys(files, stores); keys.length > 0; ) {
       const settings = { kind: 'idempotentWrite', timeoutMs: 30_000, signal: undefined } as const
       let covered = 1
-      const outcome = await link.router.call('SplitRegion', { key: keys[0]!, isBefore: false }, (context, { region }) => {
-        const inside = keys.slice(0, splitKeysMax).filter(key => region.endKey.length === 0 || compareBytes(key, region.endKey) < 0)
-        const wanted = inside.filter(key => compareBytes(key, region.startKey) > 0)
-        covered = inside.length
-        return wanted.length === 0 ? undefined : { context, keys: wanted }
-      }, settings)
+      const outcome = await link.router.call(
+        'SplitRegion',
+        { key: keys[0]!, isBefore: false },
+        (context, { region }) => {
+          const inside = keys
+            .slice(0, splitKeysMax)
+            .filter(key => region.endKey.length === 0 || compareBytes(key, region.endKey) < 0)
+          const wanted = inside.filter(key => compareBytes(key, region.startKey) > 0)
+          covered = inside.length
+          return wanted.length === 0 ? undefined : { context, keys: wanted }
+        },
+        settings,
+      )
       if (outcome.kind === 'failed') throw outcome.error
       for (const { regionId } of outcome.kind === 'done' ? outcome.value.regions : []) created.add(regionId)
       keys = keys.slice(Math.max(1, covered))
@@ -75,6 +88,6 @@ async function scatter({ pd }: ClusterLink, regionIds: readonly RegionId[]): Pro
     }
     const isMoving = async (): Promise<boolean> =>
       (await pd.getOperators(batch)).some(({ status }) => ['waiting', 'running'].includes(status))
-    while (performance.now() < untilMs && await isMoving()) await sleep(50)
+    while (performance.now() < untilMs && (await isMoving())) await sleep(50)
   }
 }

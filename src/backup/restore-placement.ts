@@ -23,47 +23,82 @@ const nameOf = (rule: RuleJson): string => `${rule.group_id}/${rule.id}`
 const isDefault = (rule: RuleJson): boolean => rule.group_id === defaultGroup && rule.id === defaultRuleId
 const isSame = (left: unknown, right: unknown): boolean => JSON.stringify(left) === JSON.stringify(right)
 
-const voterRules = (groups: readonly BundleJson[]): RuleJson[] => groups.flatMap(group => group.rules.filter(rule => isDefault(rule)
-  || (rule.role !== 'learner' && !(group.group_id === defaultGroup ? rule.override : group.group_override))))
+const voterRules = (groups: readonly BundleJson[]): RuleJson[] =>
+  groups.flatMap(group =>
+    group.rules.filter(
+      rule =>
+        isDefault(rule) ||
+        (rule.role !== 'learner' && !(group.group_id === defaultGroup ? rule.override : group.group_override)),
+    ),
+  )
 
 /** Whether the rules only set a number of replicas, as the configuration does. */
-const isPlain = ([rule, other]: readonly RuleJson[]): boolean => rule !== undefined && other === undefined && isDefault(rule)
-  && rule.start_key + rule.end_key === '' && rule.role === 'voter' && rule.label_constraints === undefined
+const isPlain = ([rule, other]: readonly RuleJson[]): boolean =>
+  rule !== undefined &&
+  other === undefined &&
+  isDefault(rule) &&
+  rule.start_key + rule.end_key === '' &&
+  rule.role === 'voter' &&
+  rule.label_constraints === undefined
 
 function hasStoresFor(rules: readonly RuleJson[], stores: readonly Store[]): boolean {
   return rules.every(({ count, start_key: start, label_constraints: given = [] }) => {
     const constraints = given.map(({ key, op, values = [] }) => ({ key, op: op as ConstraintOp, values }))
     const together = rules.filter(rule => rule.start_key <= start && (rule.end_key === '' || start < rule.end_key))
-    return count <= stores.filter(({ labels }) => matches(labels, constraints)).length
-      && together.reduce((sum, rule) => sum + rule.count, 0) <= stores.length
+    return (
+      count <= stores.filter(({ labels }) => matches(labels, constraints)).length &&
+      together.reduce((sum, rule) => sum + rule.count, 0) <= stores.length
+    )
   })
 }
 
 /** @param stores  those of the target that are up */
-export function planPlacement(source: readonly BundleJson[], target: readonly BundleJson[], stores: readonly Store[]): PlacementPlan {
+export function planPlacement(
+  source: readonly BundleJson[],
+  target: readonly BundleJson[],
+  stores: readonly Store[],
+): PlacementPlan {
   const [wanted, present] = [voterRules(source), voterRules(target)]
   const names = wanted.map(nameOf).join(', ') || 'none'
   const changesDefault = !isPlain(wanted) && !isSame(wanted.find(isDefault), present.find(isDefault))
-  const obstacle = isPlain(wanted) || isSame(wanted, present) ? undefined
-    : !isPlain(present) ? 'the target has voter rules of its own'
-      : changesDefault && !hasStoresFor(wanted, stores) ? 'the target has too few stores that match them' : undefined
+  const obstacle =
+    isPlain(wanted) || isSame(wanted, present)
+      ? undefined
+      : !isPlain(present)
+        ? 'the target has voter rules of its own'
+        : changesDefault && !hasStoresFor(wanted, stores)
+          ? 'the target has too few stores that match them'
+          : undefined
   const setsDefault = changesDefault && obstacle === undefined
   const skipped = new Set(obstacle !== undefined ? wanted : setsDefault ? [] : wanted.filter(isDefault))
   // A group in a request replaces the target's group of that name, so it has to repeat the rules that stay.
   const kept = new Set(obstacle !== undefined || isPlain(wanted) ? present : [])
-  const changes = source.filter(({ group_id: id }) => id !== defaultGroup).map((group): object => {
-    const own = [...kept].filter(rule => rule.group_id === group.group_id)
-    return { ...group, rules: [...group.rules.filter(rule => !skipped.has(rule) && !own.some(({ id }) => id === rule.id)), ...own] }
-  })
-  const { rules, ...settings } = source.find(({ group_id: id }) => id === defaultGroup) ?? { group_id: defaultGroup, rules: [] }
+  const changes = source
+    .filter(({ group_id: id }) => id !== defaultGroup)
+    .map((group): object => {
+      const own = [...kept].filter(rule => rule.group_id === group.group_id)
+      return {
+        ...group,
+        rules: [...group.rules.filter(rule => !skipped.has(rule) && !own.some(({ id }) => id === rule.id)), ...own],
+      }
+    })
+  const { rules, ...settings } = source.find(({ group_id: id }) => id === defaultGroup) ?? {
+    group_id: defaultGroup,
+    rules: [],
+  }
   if (setsDefault) changes.push({ ...settings, rules })
   else {
     // A default rule that is not set explicitly keeps following `max-replicas`.
     changes.push(...rules.filter(rule => !skipped.has(rule)))
-    if ('group_index' in settings && (settings.group_index > 0 || settings.group_override)) changes.push({ action: 'group', ...settings })
+    if ('group_index' in settings && (settings.group_index > 0 || settings.group_override))
+      changes.push({ action: 'group', ...settings })
   }
-  const warnings = obstacle !== undefined ? [`the backup's voter rules (${names}) were not restored, because ${obstacle}`]
-    : setsDefault ? [`the backup's voter rules (${names}) have replaced the target's default placement rule`] : []
+  const warnings =
+    obstacle !== undefined
+      ? [`the backup's voter rules (${names}) were not restored, because ${obstacle}`]
+      : setsDefault
+        ? [`the backup's voter rules (${names}) have replaced the target's default placement rule`]
+        : []
   return { changes, warnings }
 }
 

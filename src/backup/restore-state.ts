@@ -22,22 +22,29 @@ const etcdKey = utf8(restoreRecordKey)
 const checkpointKey = new RegExp(`^${restorePrefix}(\\d+)/(\\d+)/ts$`)
 
 export const locationArguments = (storage: BackupStorage): string =>
-  [storage.describe(''), ...storage.endpoint === '' ? [] : ['--s3-endpoint', storage.endpoint]].map(shellWord).join(' ')
+  [storage.describe(''), ...(storage.endpoint === '' ? [] : ['--s3-endpoint', storage.endpoint])]
+    .map(shellWord)
+    .join(' ')
 
 const displaced = (): BackupError =>
-  new BackupError('TargetMismatch', 'another `karst backup` command has taken over or ended this restore. Run only one at a time')
+  new BackupError(
+    'TargetMismatch',
+    'another `karst backup` command has taken over or ended this restore. Run only one at a time',
+  )
 
 export class RestoreState {
   readonly #link: ClusterLink
   /** The raw copy, as this command last read or wrote it. */
   #stored: Uint8Array | undefined
 
-  constructor(link: ClusterLink) { this.#link = link }
+  constructor(link: ClusterLink) {
+    this.#link = link
+  }
 
   /** The record of the unfinished restore, if there is one. */
   async read(): Promise<RestoreRecord | undefined> {
     this.#stored = await this.#link.metadata.get(rawKey)
-    return parseRestoreRecord(this.#stored) ?? await this.#readCheckpoint() ?? await this.#readFromPd()
+    return parseRestoreRecord(this.#stored) ?? (await this.#readCheckpoint()) ?? (await this.#readFromPd())
   }
 
   async #readCheckpoint(): Promise<RestoreRecord | undefined> {
@@ -58,7 +65,7 @@ export class RestoreState {
   async claim(fields: Omit<RestoreRecord, 'run'>): Promise<RestoreRecord> {
     const record = { ...fields, run: randomUUID() }
     const value = utf8(JSON.stringify(record))
-    if (!await this.#swap(this.#stored, value)) throw displaced()
+    if (!(await this.#swap(this.#stored, value))) throw displaced()
     this.#stored = value
     await this.#sendToPd(value)
     return record
@@ -71,7 +78,7 @@ export class RestoreState {
   async confirm(): Promise<void> {
     const found = await this.#link.metadata.get(rawKey)
     if (isSame(found, this.#stored)) return
-    if (found === undefined && await this.#swap(undefined, this.#stored)) await this.#sendToPd(this.#stored!)
+    if (found === undefined && (await this.#swap(undefined, this.#stored))) await this.#sendToPd(this.#stored!)
     throw displaced()
   }
 
@@ -80,7 +87,7 @@ export class RestoreState {
     await this.confirm()
     // Delete the checkpoint keys, which start with a digit.
     await this.#link.metadata.deleteRange({ start: `${restorePrefix}0`, end: `${restorePrefix}:` })
-    if (!await this.#swap(this.#stored, undefined)) throw displaced()
+    if (!(await this.#swap(this.#stored, undefined))) throw displaced()
     await this.#sendToPd(emptyBytes)
   }
 
@@ -95,8 +102,10 @@ export class RestoreState {
   async #swap(expected: Uint8Array | undefined, value: Uint8Array | undefined, attemptsLeft = 3): Promise<boolean> {
     const { metadata } = this.#link
     try {
-      const swap = value === undefined ? await metadata.compareAndDelete(rawKey, expected!)
-        : await metadata.compareAndSwap(rawKey, expected, value)
+      const swap =
+        value === undefined
+          ? await metadata.compareAndDelete(rawKey, expected!)
+          : await metadata.compareAndSwap(rawKey, expected, value)
       return swap.swapped || isSame(swap.previous, value)
     } catch (error) {
       if (!(error instanceof KarstError && error.isUndetermined) || attemptsLeft === 1) throw error

@@ -56,12 +56,16 @@ const noRows = PackedRows.of([])
  * Restores a backup, or finishes its interrupted restore. It resolves only if the target holds the backup.
  * @throws BackupError, KarstError, PdUnavailableError, PdRefusedError
  */
-export async function restoreBackup(link: ClusterLink, storage: BackupStorage, options: RestoreOptions): Promise<Restored> {
+export async function restoreBackup(
+  link: ClusterLink,
+  storage: BackupStorage,
+  options: RestoreOptions,
+): Promise<Restored> {
   const chain = await chainOf(storage, options.name)
   const backup = chain.at(-1)!
   const warnings = options.name === undefined ? await checkDefaultChoice(storage, backup) : []
   const contents = contentsOf(chain)
-  for (const { folder, files } of [...contents.steps, contents.raw, ...options.withMetadata ? [contents.etcd] : []]) {
+  for (const { folder, files } of [...contents.steps, contents.raw, ...(options.withMetadata ? [contents.etcd] : [])]) {
     const [problem] = await folder.checkSizes(files)
     if (problem !== undefined) throw problem
   }
@@ -72,11 +76,14 @@ export async function restoreBackup(link: ClusterLink, storage: BackupStorage, o
     const { keys, warnings: more } = await restore.finish(isResumed)
     const files = [...contents.steps, contents.raw].flatMap(set => set.files)
     const total = (field: 'rows' | 'bytes'): number => files.reduce((sum, file) => sum + file[field], 0)
-    const { folder: { name }, manifest: { ts } } = backup
+    const {
+      folder: { name },
+      manifest: { ts },
+    } = backup
     return { name, ts, rows: total('rows'), bytes: total('bytes'), keys, isResumed, warnings: [...warnings, ...more] }
   } catch (error) {
     if ([BackupError, KarstError, PdUnavailableError, PdRefusedError].some(type => error instanceof type)) {
-      (error as Error).message += `\n${unfinishedRestoreText(restore.record)}`
+      ;(error as Error).message += `\n${unfinishedRestoreText(restore.record)}`
     }
     throw error
   }
@@ -86,14 +93,19 @@ export async function restoreBackup(link: ClusterLink, storage: BackupStorage, o
 async function checkDefaultChoice(storage: BackupStorage, { folder }: Backup): Promise<string[]> {
   await checkOneCluster(storage)
   const [newest] = await backupFolders(storage)
-  return newest === undefined || newest.name === folder.name ? [] : [`the newer backup ${newest.name} is incomplete, and was not used`]
+  return newest === undefined || newest.name === folder.name
+    ? []
+    : [`the newer backup ${newest.name} is incomplete, and was not used`]
 }
 
 async function checkKeyView(link: ClusterLink, { spaces }: Contents, { keyView }: Manifest): Promise<void> {
   const targetView = await link.keyView()
   if (targetView === keyView || !spaces.some(({ prefix }) => dependsOnView(prefix))) return
-  throw new BackupError('TargetMismatch', `the backup's cluster served API version ${keyView} on its standard ports, and the target `
-    + `serves ${targetView}, so clients would not find their keys. Create it with the same storage.api-version and storage.enable-ttl`)
+  throw new BackupError(
+    'TargetMismatch',
+    `the backup's cluster served API version ${keyView} on its standard ports, and the target ` +
+      `serves ${targetView}, so clients would not find their keys. Create it with the same storage.api-version and storage.enable-ttl`,
+  )
 }
 
 class Restore {
@@ -114,8 +126,12 @@ class Restore {
     this.#state = new RestoreState(link)
   }
 
-  get #comparing(): WorkOptions { return { ...this.#options, onProgress: this.#options.onCompareProgress } }
-  get #firstTs(): Ts { return BigInt(this.record.firstTs) as Ts }
+  get #comparing(): WorkOptions {
+    return { ...this.#options, onProgress: this.#options.onCompareProgress }
+  }
+  get #firstTs(): Ts {
+    return BigInt(this.record.firstTs) as Ts
+  }
 
   /** Marks the target as unfinished. @returns whether it was marked for this backup before */
   async begin(): Promise<boolean> {
@@ -125,7 +141,8 @@ class Restore {
       await this.#claim(earlier.firstTs)
       return true
     }
-    if (earlier !== undefined && await this.#hasAnyRow()) throw new BackupError('TargetNotEmpty', unfinishedRestoreText(earlier))
+    if (earlier !== undefined && (await this.#hasAnyRow()))
+      throw new BackupError('TargetNotEmpty', unfinishedRestoreText(earlier))
     await this.#checkEmpty()
     await this.#claim(await this.#newTimestamps())
     return false
@@ -136,8 +153,12 @@ class Restore {
     const writeWarnings = await this.#write(isResumed ? await this.#filesLeft() : () => true)
     const { foreign, lacking, keys, expired } = await this.#compare(true)
     if (foreign !== undefined || lacking !== undefined) {
-      throw new BackupError('TargetMismatch', `the target was changed while it was being restored: ${
-        foreign === undefined ? lacking : `${foreign} is not from the backup`}`)
+      throw new BackupError(
+        'TargetMismatch',
+        `the target was changed while it was being restored: ${
+          foreign === undefined ? lacking : `${foreign} is not from the backup`
+        }`,
+      )
     }
     await this.#state.confirm()
     if (withMetadata) await restoreEtcdKeys(this.#link, this.#contents.etcd)
@@ -149,13 +170,16 @@ class Restore {
   }
 
   async #claim(firstTs: string): Promise<void> {
-    const { folder: { name, storage }, manifest: { clusterId, ts } } = this.#backup
+    const {
+      folder: { name, storage },
+      manifest: { clusterId, ts },
+    } = this.#backup
     this.record = await this.#state.claim({ clusterId, ts, name, location: locationArguments(storage), firstTs })
   }
 
   async #hasAnyRow(): Promise<boolean> {
     for (const kind of ['txn', 'raw'] as const) {
-      for (const range of dataRanges[kind]) if (await firstKeyIn(this.#link, kind, range) !== undefined) return true
+      for (const range of dataRanges[kind]) if ((await firstKeyIn(this.#link, kind, range)) !== undefined) return true
     }
     return false
   }
@@ -164,9 +188,13 @@ class Restore {
     for (const { kind, prefix } of this.#contents.spaces) {
       const key = await firstKeyIn(this.#link, kind, prefixRange(prefix))
       if (key === undefined) continue
-      throw new BackupError('TargetNotEmpty', `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${
-        describeSpace(prefix)} (${describeKey(kind, key)}). Nothing was written. Restore into a new cluster, before TiDB or any `
-        + 'application starts on it')
+      throw new BackupError(
+        'TargetNotEmpty',
+        `the target already has ${kind === 'raw' ? kind : 'transactional'} data in ${describeSpace(
+          prefix,
+        )} (${describeKey(kind, key)}). Nothing was written. Restore into a new cluster, before TiDB or any ` +
+          'application starts on it',
+      )
     }
   }
 
@@ -177,12 +205,17 @@ class Restore {
     do {
       await this.#link.callPd('PdIngest', { afterTs, rows: noRows })
       await sleep(10)
-    } while (await this.#link.pd.tso(1) <= afterTs)
+    } while ((await this.#link.pd.tso(1)) <= afterTs)
     return String(await this.#link.pd.tso(this.#contents.steps.length))
   }
 
   #compare(isFinal: boolean): Promise<Comparison> {
-    return compareTarget(this.#link, this.#contents, { ...this.#comparing, firstTs: this.#firstTs, isFinal, verified: this.#verified })
+    return compareTarget(this.#link, this.#contents, {
+      ...this.#comparing,
+      firstTs: this.#firstTs,
+      isFinal,
+      verified: this.#verified,
+    })
   }
 
   /**
@@ -191,8 +224,11 @@ class Restore {
   async #filesLeft(): Promise<(file: DataFile) => boolean> {
     const { foreign, incomplete, keys } = await this.#compare(false)
     if (foreign !== undefined) {
-      throw new BackupError('TargetMismatch', `the target was changed while the restore was interrupted: ${foreign} is not from the `
-        + 'backup. Nothing more was written')
+      throw new BackupError(
+        'TargetMismatch',
+        `the target was changed while the restore was interrupted: ${foreign} is not from the ` +
+          'backup. Nothing more was written',
+      )
     }
     // If a client has deleted the rows, its deletes would hide rows at the earlier timestamps.
     if (keys.txn === 0) await this.#claim(await this.#newTimestamps())
@@ -206,11 +242,16 @@ class Restore {
     const stores = (await link.pd.getStores()).filter(({ state }) => state === 'up').length
     const warning = await presplit(link, stores, [...steps[0]!.files, ...raw.files])
     const sets = [...steps, raw].map(({ folder, files }) => ({ folder, files: files.filter(isWanted) }))
-    const isDirect = this.#options.isDirect !== false && sets.some(({ files }) => files.some(({ format }) => format === 'sst'))
+    const isDirect =
+      this.#options.isDirect !== false && sets.some(({ files }) => files.some(({ format }) => format === 'sst'))
     const access = isDirect ? await StoreAccess.open(link, 'StageBackup', this.#backup.folder) : undefined
-    const tasks = new Tasks(this.#options, sets.reduce((sum, { files }) => sum + files.length, 0), access?.stores)
+    const tasks = new Tasks(
+      this.#options,
+      sets.reduce((sum, { files }) => sum + files.length, 0),
+      access?.stores,
+    )
     for (const [step, { folder, files }] of sets.entries()) {
-      const commitTs = this.#firstTs + BigInt(step) as Ts
+      const commitTs = (this.#firstTs + BigInt(step)) as Ts
       await tasks.run(interleaved(files, tasks.lanes), async file => {
         if (access !== undefined) {
           await this.#state.confirm()
@@ -222,16 +263,19 @@ class Restore {
           await ingestFile({ link, tasks, commitTs }, file.kind, rows)
         })
       })
-      if (step === 0 && steps.length > 1) this.#verified = await verifyFirstStep(link, this.#contents, this.#comparing, this.#firstTs)
+      if (step === 0 && steps.length > 1)
+        this.#verified = await verifyFirstStep(link, this.#contents, this.#comparing, this.#firstTs)
     }
-    return [warning, ...access?.warnings ?? []]
+    return [warning, ...(access?.warnings ?? [])]
   }
 }
 
 /** Interleaves files as `lanes` ascending runs, so that parallel tasks use different regions: a region ingests one file at a time. */
 function interleaved(files: readonly DataFile[], lanes: number): DataFile[] {
   const laneLength = Math.ceil(files.length / lanes)
-  return [...files.entries()].sort(([left], [right]) => left % laneLength - right % laneLength).map(([, file]) => file)
+  return [...files.entries()]
+    .sort(([left], [right]) => (left % laneLength) - (right % laneLength))
+    .map(([, file]) => file)
 }
 
 /** Puts the keys and reads them back. The target may have other etcd keys too. */
@@ -242,11 +286,15 @@ async function restoreEtcdKeys(link: ClusterLink, { folder, files }: FileSet): P
     await link.callPd('PdIngest', { afterTs: 0n as Ts, rows: PackedRows.of(rows) })
     const unseen = new Map(rows.map(({ key, value }) => [textKey(key), value]))
     for await (const page of link.etcdPages(rows[0]!.key.subarray(0, -1))) {
-      for (const { key, value } of page) if (equalBytes(unseen.get(textKey(key)) ?? value, value)) unseen.delete(textKey(key))
+      for (const { key, value } of page)
+        if (equalBytes(unseen.get(textKey(key)) ?? value, value)) unseen.delete(textKey(key))
       if (unseen.size === 0) break
     }
     for (const key of unseen.keys()) {
-      throw new BackupError('TargetMismatch', `the target was changed while it was being restored: etcd key ${JSON.stringify(key)} differs`)
+      throw new BackupError(
+        'TargetMismatch',
+        `the target was changed while it was being restored: etcd key ${JSON.stringify(key)} differs`,
+      )
     }
   }
 }

@@ -8,7 +8,10 @@ import { keyspaceMax, wireKey } from '../rawkv/codec.js'
 
 export type RowKind = 'txn' | 'raw'
 
-export const prefixRange = (prefix: Uint8Array): EngineRange => ({ start: encodeBytes(prefix), end: encodeBytes(prefixEnd(prefix)) })
+export const prefixRange = (prefix: Uint8Array): EngineRange => ({
+  start: encodeBytes(prefix),
+  end: encodeBytes(prefixEnd(prefix)),
+})
 
 /** API V1 keeps both kinds in one space. */
 export const dataRanges: Readonly<Record<RowKind, readonly EngineRange[]>> = {
@@ -26,15 +29,17 @@ const internalPrefixes = [restorePrefix, ...metadataPrefixes].map(prefix => wire
 export const internalRange = prefixRange(wireKey(keyspaceMax, utf8('')))
 
 /** Whether a raw key describes its own cluster, and must not be copied to another. */
-export const isInternal = (key: Uint8Array): boolean => key[3] === 0xff && internalPrefixes.some(prefix => startsWith(key, prefix))
+export const isInternal = (key: Uint8Array): boolean =>
+  key[3] === 0xff && internalPrefixes.some(prefix => startsWith(key, prefix))
 
 /** Whether clients reach the keys of a space only through a certain key view (docs/design/key-views.md). */
-export const dependsOnView = (space: Uint8Array): boolean => space.length === 1 || startsWith(space.subarray(1), sharedSpace.subarray(1))
+export const dependsOnView = (space: Uint8Array): boolean =>
+  space.length === 1 || startsWith(space.subarray(1), sharedSpace.subarray(1))
 
 export function describeSpace(space: Uint8Array): string {
   if (space.length === 1) return `TiDB's \`${String.fromCharCode(space[0]!)}\` keys`
   if (dependsOnView(space)) return 'the keys of API V1 clients and TiDB'
-  return `keyspace ${space[1]! << 16 | space[2]! << 8 | space[3]!}`
+  return `keyspace ${(space[1]! << 16) | (space[2]! << 8) | space[3]!}`
 }
 
 export const describeKey = (kind: RowKind, key: Uint8Array): string =>

@@ -16,7 +16,9 @@ class Cursor {
 
   constructor(readonly bytes: Buffer) {}
 
-  get isAtEnd(): boolean { return this.end === this.bytes.length }
+  get isAtEnd(): boolean {
+    return this.end === this.bytes.length
+  }
 
   next(): void {
     if (this.isAtEnd) throw new BadRecordError('it has too few rows')

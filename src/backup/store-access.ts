@@ -56,7 +56,10 @@ export class StoreAccess {
     const { storage } = folder
     const { tokenPath, token } = this.#token
     // This comes first, so that no credentials go to a cluster that has no use for them.
-    const able = await this.#ask((await this.#link.pd.getStores()).filter(({ state }) => state !== 'tombstone'), undefined)
+    const able = await this.#ask(
+      (await this.#link.pd.getStores()).filter(({ state }) => state !== 'tombstone'),
+      undefined,
+    )
     if (typeof able === 'string') return able
     const target = await this.target(folder)
     if (target === undefined) return 'the S3 endpoint comes from a profile: pass it with --s3-endpoint'
@@ -64,7 +67,8 @@ export class StoreAccess {
       await storage.write(`${tokenPath}.token`, Buffer.from(token))
     } catch (error) {
       // A restore needs no write access.
-      if (this.#use === 'StageBackup' && error instanceof BackupError) return `it cannot write a token for the stores: ${error.message}`
+      if (this.#use === 'StageBackup' && error instanceof BackupError)
+        return `it cannot write a token for the stores: ${error.message}`
       throw error
     }
     const checked = await this.#ask(able, target)
@@ -78,7 +82,9 @@ export class StoreAccess {
 
   /** @returns the stores that responded, or the first failure */
   async #ask(stores: readonly StoreMeta[], target: ExportTarget | undefined): Promise<readonly StoreMeta[] | string> {
-    const results = await Promise.all(stores.map(store => this.#link.callStore(store.address, this.#use, { target, range: undefined })))
+    const results = await Promise.all(
+      stores.map(store => this.#link.callStore(store.address, this.#use, { target, range: undefined })),
+    )
     for (const [at, result] of results.entries()) {
       const failure = result === undefined ? '' : result.ok ? result.value.failure : reasonOf(result.error)
       if (failure !== '') return `store ${stores[at]!.storeId}: ${failure}`

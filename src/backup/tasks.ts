@@ -13,10 +13,17 @@ export interface WorkOptions {
   readonly signal?: AbortSignal
 }
 
-export interface Progress { readonly done: number; readonly total: number; readonly bytes: number }
+export interface Progress {
+  readonly done: number
+  readonly total: number
+  readonly bytes: number
+}
 
 /** One store's waiting work items, with the next one last, and its number of running tasks. */
-interface Queue { readonly waiting: number[]; running: number }
+interface Queue {
+  readonly waiting: number[]
+  running: number
+}
 
 function queuesOf(stores: readonly number[]): Queue[] {
   const queues = new Map([...new Set(stores)].map((store): [number, Queue] => [store, { waiting: [], running: 0 }]))
@@ -28,8 +35,10 @@ function queuesOf(stores: readonly number[]): Queue[] {
  * The queue of the store with the fewest tasks. Among equally busy stores, the one with the most work left goes first, so that they
  * finish together.
  */
-const idlest = (queues: readonly Queue[]): Queue | undefined => queues.filter(({ waiting }) => waiting.length > 0)
-  .sort((left, right) => left.running - right.running || right.waiting.length - left.waiting.length)[0]
+const idlest = (queues: readonly Queue[]): Queue | undefined =>
+  queues
+    .filter(({ waiting }) => waiting.length > 0)
+    .sort((left, right) => left.running - right.running || right.waiting.length - left.waiting.length)[0]
 
 /** Runs tasks in parallel at a limited rate. The first failure stops the others at their next `pace`. */
 export class Tasks {
@@ -54,24 +63,28 @@ export class Tasks {
    * @param storeOf  the store that an item keeps busy. The next item is one of the store that has the fewest tasks.
    */
   async run<Item, Value>(
-    items: readonly Item[], task: (item: Item, index: number) => Promise<Value>, storeOf: (item: Item) => number = () => 0,
+    items: readonly Item[],
+    task: (item: Item, index: number) => Promise<Value>,
+    storeOf: (item: Item) => number = () => 0,
   ): Promise<Value[]> {
     const values = new Array<Value>(items.length)
     const queues = queuesOf(items.map(storeOf))
-    await Promise.all(Array.from({ length: this.lanes }, async () => {
-      try {
-        for (let queue; (queue = idlest(queues)) !== undefined; queue.running--) {
-          const index = queue.waiting.pop()!
-          queue.running++
-          await this.pace(0)
-          values[index] = await task(items[index]!, index)
-          this.#progress.done++
-          this.#options.onProgress?.(this.#progress)
+    await Promise.all(
+      Array.from({ length: this.lanes }, async () => {
+        try {
+          for (let queue; (queue = idlest(queues)) !== undefined; queue.running--) {
+            const index = queue.waiting.pop()!
+            queue.running++
+            await this.pace(0)
+            values[index] = await task(items[index]!, index)
+            this.#progress.done++
+            this.#options.onProgress?.(this.#progress)
+          }
+        } catch (error) {
+          this.#failure ??= { error }
         }
-      } catch (error) {
-        this.#failure ??= { error }
-      }
-    }))
+      }),
+    )
     if (this.#failure !== undefined) throw this.#failure.error
     return values
   }
@@ -79,7 +92,10 @@ export class Tasks {
   /** Runs the part of a task that holds rows in the command's memory. */
   async inCommand<Value>(work: () => Promise<Value>): Promise<Value> {
     if (this.#inCommand < this.#options.concurrency) this.#inCommand++
-    else await new Promise<void>(resolve => { this.#waiting.push(resolve) })
+    else
+      await new Promise<void>(resolve => {
+        this.#waiting.push(resolve)
+      })
     try {
       await this.pace(0)
       return await work()
@@ -104,8 +120,10 @@ export class Tasks {
     onProgress?.(this.#progress)
     if (bytesPerSecond > 0) {
       // Catch up on at most 100 ms of unused time, so that timer delays do not lower the rate.
-      const untilMs = this.#nextMs = Math.max(this.#nextMs, performance.now() - 100) + bytes / bytesPerSecond * 1_000
-      while (untilMs > performance.now() && signal?.aborted !== true) await sleep(Math.min(200, untilMs - performance.now()))
+      const untilMs = (this.#nextMs =
+        Math.max(this.#nextMs, performance.now() - 100) + (bytes / bytesPerSecond) * 1_000)
+      while (untilMs > performance.now() && signal?.aborted !== true)
+        await sleep(Math.min(200, untilMs - performance.now()))
     }
     signal?.throwIfAborted()
     if (this.#failure !== undefined) throw this.#failure.error

@@ -16,7 +16,10 @@ export function durationOption(text: string): number {
 }
 
 export function addressesOption(text: string): readonly string[] {
-  const addresses = text.split(',').map(part => withoutScheme(part.trim())).filter(part => part !== '')
+  const addresses = text
+    .split(',')
+    .map(part => withoutScheme(part.trim()))
+    .filter(part => part !== '')
   const bad = addresses.find(address => !isAddress(address))
   if (bad !== undefined || addresses.length === 0) {
     throw new InvalidArgumentError(`${bad === undefined ? 'nothing' : `"${bad}"`} is not host:port.`)
@@ -25,11 +28,14 @@ export function addressesOption(text: string): readonly string[] {
 }
 
 /** @param min, max inclusive */
-export const integerOption = (min: number, max: number) => (text: string): number => {
-  const value = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN
-  if (!(value >= min && value <= max)) throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}.`)
-  return value
-}
+export const integerOption =
+  (min: number, max: number) =>
+  (text: string): number => {
+    const value = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN
+    if (!(value >= min && value <= max))
+      throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}.`)
+    return value
+  }
 
 /** A value from the command line: text, or hex with --hex. @throws CommandError */
 export function bytesArgument(text: string, isHex: boolean): Uint8Array {
@@ -49,5 +55,7 @@ export function refuseGarbledArguments(args: readonly string[]): void {
   if (garbled === undefined) return
   const original = '/proc/self/cmdline'
   if (process.env['npm_command'] !== 'exec' && existsSync(original) && isUtf8(readFileSync(original))) return
-  throw usageError(`the argument "${garbled.substring(0, 80)}" is not valid UTF-8. Pass binary keys and values with --hex`)
+  throw usageError(
+    `the argument "${garbled.substring(0, 80)}" is not valid UTF-8. Pass binary keys and values with --hex`,
+  )
 }

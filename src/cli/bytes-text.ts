@@ -12,7 +12,9 @@ const spelled = (bytes: Uint8Array): string => `x'${bufferOf(bytes).toString('he
 /** A key for people: printable text as it is, anything else as `x'6b00'`. `keyArgument` reads both. */
 export function showKey(key: Uint8Array): string {
   const text = bufferOf(key).toString()
-  return isUtf8(key) && printable(text) === text && text.trim() === text && text !== '' && !spelling.test(text) ? text : spelled(key)
+  return isUtf8(key) && printable(text) === text && text.trim() === text && text !== '' && !spelling.test(text)
+    ? text
+    : spelled(key)
 }
 
 /** A key from the command line: text or `x'6b00'`, or hex digits with --hex. @throws CommandError */

@@ -29,14 +29,28 @@ export interface ConnectOptions {
 }
 
 /** Opens a connection for one command and always closes it afterwards. */
-export async function withConnection<T>(options: ConnectOptions, run: (connection: Connection) => Promise<T>): Promise<T> {
+export async function withConnection<T>(
+  options: ConnectOptions,
+  run: (connection: Connection) => Promise<T>,
+): Promise<T> {
   const { keyspace, timeoutMs, secret } = options
-  const connection = openConnection({ name: 'cli', log: quietLog(), pdAddresses: options.pd, timeoutMs, tls: commandTls(),
-    ...(keyspace !== undefined && { keyspace }), ...(secret && { secret }) })
+  const connection = openConnection({
+    name: 'cli',
+    log: quietLog(),
+    pdAddresses: options.pd,
+    timeoutMs,
+    tls: commandTls(),
+    ...(keyspace !== undefined && { keyspace }),
+    ...(secret && { secret }),
+  })
   if (options.isTotal === true) startTimeLimit(timeoutMs)
   let storeAddress: Promise<string | undefined> | undefined
-  const probe = (): Promise<string | undefined> => storeAddress ??= findStore(connection, options.pd)
-  const timers = [setTimeout(() => { if (connection.pd.clusterId === 0n) void probe() }, probeAfterMs)]
+  const probe = (): Promise<string | undefined> => (storeAddress ??= findStore(connection, options.pd))
+  const timers = [
+    setTimeout(() => {
+      if (connection.pd.clusterId === 0n) void probe()
+    }, probeAfterMs),
+  ]
   let isCutOff = false
   const cutOff = (): void => {
     isCutOff = true
@@ -52,7 +66,9 @@ export async function withConnection<T>(options: ConnectOptions, run: (connectio
     if (error instanceof PdUnavailableError && connection.pd.clusterId === 0n) {
       const address = await (isCutOff ? storeAddress : probe())
       if (address !== undefined) throw notPd(address)
-      throw isCutOff ? new PdUnavailableError(`no response from ${options.pd.join(', ')} within ${timeoutMs} ms`) : error
+      throw isCutOff
+        ? new PdUnavailableError(`no response from ${options.pd.join(', ')} within ${timeoutMs} ms`)
+        : error
     }
     const isClosedError = error instanceof PdUnavailableError || (error instanceof KarstError && !error.isUndetermined)
     throw isCutOff && isClosedError ? timeoutError() : error
@@ -64,11 +80,14 @@ export async function withConnection<T>(options: ConnectOptions, run: (connectio
 
 /** Ends a failed command that still waits after its time limit, for example to roll back on a store that does not answer. */
 function exitSoon(): NodeJS.Timeout {
-  return setTimeout(() => {
-    if (process.exitCode !== undefined) process.exit()
-    reportFailure(timeoutError(), process.argv.includes('--json'))
-    process.exit(exitCodes.undetermined)
-  }, timeLeftMs() + 2 * graceMs)
+  return setTimeout(
+    () => {
+      if (process.exitCode !== undefined) process.exit()
+      reportFailure(timeoutError(), process.argv.includes('--json'))
+      process.exit(exitCodes.undetermined)
+    },
+    timeLeftMs() + 2 * graceMs,
+  )
 }
 
 /** Shortens each call to the time that the command has left. @throws CommandError when there is none */
@@ -80,22 +99,32 @@ export function withinTimeLimit(channel: RpcChannel): RpcChannel {
   }
   return {
     address: channel.address,
-    get isConnected() { return channel.isConnected },
+    get isConnected() {
+      return channel.isConnected
+    },
     call: async (name, request, options) => await channel.call(name, request, limited(options)),
     send: (name, request, options, done) => channel.send(name, request, limited(options), done),
-    close: () => { channel.close() },
+    close: () => {
+      channel.close()
+    },
   }
 }
 
 /** @returns the first of `addresses` at which a store responds */
 async function findStore(connection: Connection, addresses: readonly string[]): Promise<string | undefined> {
-  const answers = await Promise.all(addresses.map(address =>
-    connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, attemptOf(probeMsMax))))
+  const answers = await Promise.all(
+    addresses.map(address =>
+      connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, attemptOf(probeMsMax)),
+    ),
+  )
   return addresses[answers.findIndex(answer => answer.answered && answer.result.ok)]
 }
 
-const notPd = (address: string): CommandError => new CommandError('NotPd',
-  `${address} is a store, not a member of PD: pass a PD client address to --pd (port 2379 by default)`)
+const notPd = (address: string): CommandError =>
+  new CommandError(
+    'NotPd',
+    `${address} is a store, not a member of PD: pass a PD client address to --pd (port 2379 by default)`,
+  )
 
 export async function withClient<T>(options: ConnectOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {
   return await withConnection(options, async ({ client }) => {

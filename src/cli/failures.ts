@@ -27,7 +27,8 @@ export function failureOf(error: unknown): Failure {
     return { code: error.code, message: error.message, exitCode, details }
   }
   if (error instanceof PdUnavailableError) {
-    const message = isSecretMismatch(error.message) ? `cannot authenticate with PD: ${wrongSecretHint}`
+    const message = isSecretMismatch(error.message)
+      ? `cannot authenticate with PD: ${wrongSecretHint}`
       : `PD is unavailable (${error.message}). Check --pd and that the cluster is running. \`karst playground\` starts a local one.`
     return { code: 'PdUnavailable', message, exitCode: exitCodes.failed }
   }
@@ -35,7 +36,11 @@ export function failureOf(error: unknown): Failure {
     return { code: error.error.kind, message: error.message, exitCode: exitCodes.failed, details: { ...error.error } }
   }
   if (error instanceof StartupError) {
-    return { code: error.code, message: error.message, exitCode: error.code === 'config' ? exitCodes.usage : exitCodes.failed }
+    return {
+      code: error.code,
+      message: error.message,
+      exitCode: error.code === 'config' ? exitCodes.usage : exitCodes.failed,
+    }
   }
   if (error instanceof TextFileError) return { code: 'Usage', message: error.message, exitCode: exitCodes.usage }
   if (error instanceof SetupError) return { code: error.code, message: error.message, exitCode: exitCodes.failed }
@@ -45,7 +50,7 @@ export function failureOf(error: unknown): Failure {
     const message = 'too many open files: raise the limit with `ulimit -n 65536`, or LimitNOFILE= in the systemd unit'
     return { code: 'openFiles', message, exitCode: exitCodes.failed }
   }
-  const bug = error instanceof Error ? error.stack ?? error.message : String(error)
+  const bug = error instanceof Error ? (error.stack ?? error.message) : String(error)
   return { code: 'Internal', message: `internal error (this is a bug in karst): ${bug}`, exitCode: exitCodes.failed }
 }
 

@@ -28,14 +28,29 @@ export const v1Keyspace = keyspaceMax - 1
 const txnMode = 0x78
 
 /** @param modes  the first is the default */
-export const withKeyOptions = (command: Command, modes: readonly KeyMode[], hexHelp = 'keys are hex-encoded'): Command => command
-  .addOption(new Option('--mode <mode>', 'kind of keys; v1- is TiKV\'s API V1, which TiDB uses').choices(modes).default(modes[0]))
-  .option('--keyspace <id>', 'keyspace of the keys; keyspaces are isolated from each other', integerOption(0, keyspaceMax), 0)
-  .option('--hex', hexHelp)
-  .hook('preAction', (_command, action) => {
-    const { mode, keyspace } = action.optsWithGlobals<KeyOptions>()
-    if (keyspace !== 0 && mode !== 'raw' && mode !== 'txn') throw usageError(`--mode ${mode} has no keyspaces: remove --keyspace`)
-  })
+export const withKeyOptions = (
+  command: Command,
+  modes: readonly KeyMode[],
+  hexHelp = 'keys are hex-encoded',
+): Command =>
+  command
+    .addOption(
+      new Option('--mode <mode>', "kind of keys; v1- is TiKV's API V1, which TiDB uses")
+        .choices(modes)
+        .default(modes[0]),
+    )
+    .option(
+      '--keyspace <id>',
+      'keyspace of the keys; keyspaces are isolated from each other',
+      integerOption(0, keyspaceMax),
+      0,
+    )
+    .option('--hex', hexHelp)
+    .hook('preAction', (_command, action) => {
+      const { mode, keyspace } = action.optsWithGlobals<KeyOptions>()
+      if (keyspace !== 0 && mode !== 'raw' && mode !== 'txn')
+        throw usageError(`--mode ${mode} has no keyspaces: remove --keyspace`)
+    })
 
 /** A cluster that was created with `storage.enable-ttl` keeps its V1 keys among the raw keys of `v1Keyspace`. */
 export const hasV1Ttl = async (pd: PdClient): Promise<boolean> => viewOf('standard', await pd.getStores()) === '1ttl'
@@ -48,7 +63,7 @@ export const storedTxnKey = (codec: KeyCodec, key: Uint8Array): Uint8Array =>
   codec.layout.isEncoded ? codec.toStored(key) : concatBytes(codec.layout.prefix, key)
 
 const rawPrefixOf = async ({ mode, keyspace }: KeyOptions, pd: PdClient): Promise<Uint8Array> =>
-  mode === 'raw' ? wireKey(keyspace, emptyBytes) : await hasV1Ttl(pd) ? wireKey(v1Keyspace, emptyBytes) : sharedSpace
+  mode === 'raw' ? wireKey(keyspace, emptyBytes) : (await hasV1Ttl(pd)) ? wireKey(v1Keyspace, emptyBytes) : sharedSpace
 
 /** @returns a function that converts a key of this mode to an engine key, the form that region boundaries use */
 export async function engineKeysOf(options: KeyOptions, pd: PdClient): Promise<(key: Uint8Array) => Uint8Array> {
@@ -60,7 +75,10 @@ export async function engineKeysOf(options: KeyOptions, pd: PdClient): Promise<(
 }
 
 /** The range of engine keys that covers this mode. */
-export async function engineSpaceOf(options: KeyOptions, pd: PdClient): Promise<{ readonly start: Uint8Array; readonly end: Uint8Array }> {
+export async function engineSpaceOf(
+  options: KeyOptions,
+  pd: PdClient,
+): Promise<{ readonly start: Uint8Array; readonly end: Uint8Array }> {
   if (options.mode === 'engine') return { start: emptyBytes, end: emptyBytes }
   if (options.mode !== 'raw' && options.mode !== 'v1-raw') return txnCodecOf(options).space
   const prefix = await rawPrefixOf(options, pd)
@@ -72,10 +90,16 @@ function parts(stored: Uint8Array): { readonly mode: KeyMode; readonly keyspace:
   const hasPrefix = stored.length >= wirePrefixBytes && (stored[0] === rawMode || stored[0] === txnMode)
   if (!hasPrefix) return { mode: 'unprefixed', keyspace: 0, key: stored }
   if (!isInSharedSpace(stored)) {
-    return { mode: stored[0] === rawMode ? 'raw' : 'txn', keyspace: stored[1]! << 16 | stored[2]! << 8 | stored[3]!, key }
+    return {
+      mode: stored[0] === rawMode ? 'raw' : 'txn',
+      keyspace: (stored[1]! << 16) | (stored[2]! << 8) | stored[3]!,
+      key,
+    }
   }
   const decoded = decodeBytes(key)
-  return decoded?.taken === key.length ? { mode: 'v1-txn', keyspace: 0, key: decoded.plain } : { mode: 'v1-raw', keyspace: 0, key }
+  return decoded?.taken === key.length
+    ? { mode: 'v1-txn', keyspace: 0, key: decoded.plain }
+    : { mode: 'v1-raw', keyspace: 0, key }
 }
 
 /**
@@ -84,7 +108,7 @@ function parts(stored: Uint8Array): { readonly mode: KeyMode; readonly keyspace:
  */
 export function storedKeyText(stored: Uint8Array, implied: readonly KeyMode[] = ['raw', 'txn']): string {
   const { mode, keyspace, key } = parts(stored)
-  const notes = [...implied.includes(mode) ? [] : [mode], ...keyspace === 0 ? [] : [`keyspace ${keyspace}`]]
+  const notes = [...(implied.includes(mode) ? [] : [mode]), ...(keyspace === 0 ? [] : [`keyspace ${keyspace}`])]
   return notes.length === 0 ? showKey(key) : `${showKey(key)} (${notes.join(', ')})`
 }
 

@@ -8,8 +8,12 @@ export const exitCodes = { ok: 0, failed: 1, usage: 2, undetermined: 3 } as cons
 /** Ends a command with a message and a machine-readable code. No stack is printed. */
 export class CommandError extends Error {
   override readonly name = 'CommandError'
-  constructor(readonly code: string, message: string, readonly exitCode: number = exitCodes.failed,
-    readonly details?: Readonly<Record<string, unknown>>) {
+  constructor(
+    readonly code: string,
+    message: string,
+    readonly exitCode: number = exitCodes.failed,
+    readonly details?: Readonly<Record<string, unknown>>,
+  ) {
     super(message)
   }
 }
@@ -17,43 +21,67 @@ export class CommandError extends Error {
 export const usageError = (message: string): CommandError => new CommandError('Usage', message, exitCodes.usage)
 
 /** A name or message from the cluster, as part of a line. A terminal gets its control characters as `\x1b`. */
-export const safe = (text: string): string => process.stdout.isTTY ? printable(text) : text
+export const safe = (text: string): string => (process.stdout.isTTY ? printable(text) : text)
 /** Escapes control characters for a terminal, except newlines and tabs, which are the command's own layout. */
-const safeLines = (text: string, { isTTY }: NodeJS.WriteStream): string => isTTY ? text.replace(/[^\n\t]+/g, printable) : text
+const safeLines = (text: string, { isTTY }: NodeJS.WriteStream): string =>
+  isTTY ? text.replace(/[^\n\t]+/g, printable) : text
 
-export const printLine = (text: string): void => { process.stdout.write(`${safeLines(text, process.stdout)}\n`) }
+export const printLine = (text: string): void => {
+  process.stdout.write(`${safeLines(text, process.stdout)}\n`)
+}
 /** Prints a line that may suggest a `karst ctl` command, adding the current connection flags to it. */
-export const printAdvice = (text: string): void => { printLine(withConnectionFlags(safe(text))) }
+export const printAdvice = (text: string): void => {
+  printLine(withConnectionFlags(safe(text)))
+}
 /** Prints a line on standard error. */
-export const printNote = (text: string): void => { process.stderr.write(`karst: ${safeLines(text, process.stderr)}\n`) }
+export const printNote = (text: string): void => {
+  process.stderr.write(`karst: ${safeLines(text, process.stderr)}\n`)
+}
 
 /**
  * Writes with backpressure, for output of unbounded size. The caller escapes the text.
  * @returns false if the reader has closed the output, as `head` does
  */
 export const writeSlowly = (text: string): Promise<boolean> =>
-  new Promise(resolve => { process.stdout.write(text, error => { resolve(!error) }) })
+  new Promise(resolve => {
+    process.stdout.write(text, error => {
+      resolve(!error)
+    })
+  })
 
 /** On a terminal, also escapes DEL, C1 controls and format characters, which JSON.stringify leaves as they are. */
 export function jsonText(value: unknown): string {
-  const escaped = (sign: string): string => sign.replace(/[^]/g, unit => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  const escaped = (sign: string): string =>
+    sign.replace(/[^]/g, unit => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
   return process.stdout.isTTY ? toJson(value).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, escaped) : toJson(value)
 }
-export const printJson = (value: unknown): void => { process.stdout.write(`${jsonText(value)}\n`) }
+export const printJson = (value: unknown): void => {
+  process.stdout.write(`${jsonText(value)}\n`)
+}
 
-const wide = /[\p{Emoji_Presentation}\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}]/gu
+const wide =
+  /[\p{Emoji_Presentation}\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}]/gu
 
 /** The number of terminal columns that the text occupies. */
 export const widthOf = (text: string): number =>
   /^[ -~]*$/.test(text) ? text.length : [...text.replace(/\p{M}/gu, '').replace(wide, '  ')].length
 export const padded = (text: string, width: number): string => text + ' '.repeat(Math.max(0, width - widthOf(text)))
 
-export const printTable = (...table: Parameters<typeof tableLines>): void => { printLine(tableLines(...table).join('\n')) }
+export const printTable = (...table: Parameters<typeof tableLines>): void => {
+  printLine(tableLines(...table).join('\n'))
+}
 
 /** Borderless, with two spaces between columns. */
 export function tableLines(head: readonly string[], rows: readonly (readonly unknown[])[]): string[] {
-  const cells = [...head.length > 0 ? [head] : [], ...rows].map(row => row.map(cell => cell === undefined ? '' : safe(String(cell))))
+  const cells = [...(head.length > 0 ? [head] : []), ...rows].map(row =>
+    row.map(cell => (cell === undefined ? '' : safe(String(cell)))),
+  )
   const widths: number[] = []
   for (const row of cells) for (const [at, cell] of row.entries()) widths[at] = Math.max(widths[at] ?? 0, widthOf(cell))
-  return cells.map(row => row.map((cell, at) => padded(cell, widths[at]!)).join('  ').trimEnd())
+  return cells.map(row =>
+    row
+      .map((cell, at) => padded(cell, widths[at]!))
+      .join('  ')
+      .trimEnd(),
+  )
 }

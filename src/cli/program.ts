@@ -6,23 +6,63 @@ import { reportFailure } from './failures.js'
 import { addTlsOptions } from './tls-options.js'
 
 /** Commands with a module each; only the one that is asked for is loaded. */
-interface CommandModule { readonly register: (program: Command) => void }
+interface CommandModule {
+  readonly register: (program: Command) => void
+}
 
-const commands: readonly { readonly name: string; readonly about: string; readonly load: () => Promise<CommandModule> }[] = [
-  { name: 'playground', about: 'run a local cluster: PD and 3 stores',
-    load: () => import('./playground/playground-command.js') },
-  { name: 'kv', about: 'read, write, scan and watch keys, and run transactions', load: () => import('./kv/kv-command.js') },
-  { name: 'ctl', about: 'inspect and manage a cluster: stores, regions, PD members', load: () => import('./ctl/ctl-command.js') },
-  { name: 'top', about: 'show a live view of stores, hot ranges, slow requests and lock waits',
-    load: () => import('./top/top-command.js') },
-  { name: 'backup', about: 'create, list, verify and restore backups', load: () => import('./backup/backup-command.js') },
+const commands: readonly {
+  readonly name: string
+  readonly about: string
+  readonly load: () => Promise<CommandModule>
+}[] = [
+  {
+    name: 'playground',
+    about: 'run a local cluster: PD and 3 stores',
+    load: () => import('./playground/playground-command.js'),
+  },
+  {
+    name: 'kv',
+    about: 'read, write, scan and watch keys, and run transactions',
+    load: () => import('./kv/kv-command.js'),
+  },
+  {
+    name: 'ctl',
+    about: 'inspect and manage a cluster: stores, regions, PD members',
+    load: () => import('./ctl/ctl-command.js'),
+  },
+  {
+    name: 'top',
+    about: 'show a live view of stores, hot ranges, slow requests and lock waits',
+    load: () => import('./top/top-command.js'),
+  },
+  {
+    name: 'backup',
+    about: 'create, list, verify and restore backups',
+    load: () => import('./backup/backup-command.js'),
+  },
   { name: 'pd', about: 'run a Placement Driver (PD) member', load: () => import('./node/pd-command.js') },
   { name: 'node', about: 'run the stores of one host', load: () => import('./node/node-command.js') },
   { name: 'store', about: 'run a single store', load: () => import('./node/store-command.js') },
-  { name: 'setup', about: 'compile the storage addon ahead of the first start', load: () => import('./node/setup-command.js') },
-  { name: 'bench', about: 'benchmark a cluster, or compare it with etcd', load: () => optional('bench', '../../bench/bench-command.js') },
-  { name: 'verify', about: 'check consistency while nodes are killed', load: () => optional('verify', '../verify/verify-command.js') },
-  { name: 'sim', about: 'simulate clusters under faults, or replay a seed', load: () => optional('sim', '../sim/cli.js') },
+  {
+    name: 'setup',
+    about: 'compile the storage addon ahead of the first start',
+    load: () => import('./node/setup-command.js'),
+  },
+  {
+    name: 'bench',
+    about: 'benchmark a cluster, or compare it with etcd',
+    load: () => optional('bench', '../../bench/bench-command.js'),
+  },
+  {
+    name: 'verify',
+    about: 'check consistency while nodes are killed',
+    load: () => optional('verify', '../verify/verify-command.js'),
+  },
+  {
+    name: 'sim',
+    about: 'simulate clusters under faults, or replay a seed',
+    load: () => optional('sim', '../sim/cli.js'),
+  },
 ]
 
 const examples = `
@@ -40,9 +80,10 @@ Exit codes: 0 success, 1 failed or not found, 2 usage error, 3 a write may or ma
 
 async function optional(name: string, specifier: string): Promise<CommandModule> {
   try {
-    return await import(specifier) as CommandModule
+    return (await import(specifier)) as CommandModule
   } catch (error) {
-    const isAbsent = (error as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND' && String(error).includes(specifier.substring(5))
+    const isAbsent =
+      (error as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND' && String(error).includes(specifier.substring(5))
     if (!isAbsent) throw error
     throw usageError(`karst ${name} is not part of this build`)
   }
@@ -50,7 +91,10 @@ async function optional(name: string, specifier: string): Promise<CommandModule>
 
 /** Commander writes its own errors; with --json they become one JSON object instead. */
 function prepare(command: Command, isJson: boolean): void {
-  command.exitOverride().showHelpAfterError(`(run karst ${pathOf(command)}--help for usage)`).showSuggestionAfterError()
+  command
+    .exitOverride()
+    .showHelpAfterError(`(run karst ${pathOf(command)}--help for usage)`)
+    .showSuggestionAfterError()
   command.configureOutput({ writeOut: text => process.stdout.write(commentExamples(text)) })
   if (isJson) command.configureOutput({ writeErr: () => {} })
   addTlsOptions(command)
@@ -66,11 +110,16 @@ function pathOf(command: Command): string {
 /** Runs a command line. @returns the exit code. The caller must not exit at once, because output may still be on its way to a pipe. */
 export async function main(args: readonly string[]): Promise<number> {
   for (const stream of [process.stdout, process.stderr]) {
-    stream.on('error', (error: NodeJS.ErrnoException) => { if (error.code !== 'EPIPE') throw error })
+    stream.on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EPIPE') throw error
+    })
   }
   const isJson = args.includes('--json') || args.some(arg => arg.startsWith('--json='))
-  const program = new Command('karst').description('karst: a distributed transactional key-value database')
-    .version(karstVersion(), '-V, --version').helpOption('-h, --help').addHelpText('after', examples)
+  const program = new Command('karst')
+    .description('karst: a distributed transactional key-value database')
+    .version(karstVersion(), '-V, --version')
+    .helpOption('-h, --help')
+    .addHelpText('after', examples)
   const words = args.filter(arg => !arg.startsWith('-'))
   const wanted = commands.find(({ name }) => name === (words[0] === 'help' ? words[1] : words[0]))
   try {

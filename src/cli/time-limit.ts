@@ -12,15 +12,21 @@ export function hasTimeout(command: Command): boolean {
   return command.getOptionValueSource('timeout') === 'cli' || (command.parent !== null && hasTimeout(command.parent))
 }
 
-export function startTimeLimit(timeoutMs: number): void { limit = { timeoutMs, endMs: performance.now() + timeoutMs } }
+export function startTimeLimit(timeoutMs: number): void {
+  limit = { timeoutMs, endMs: performance.now() + timeoutMs }
+}
 
 /** The time until the command's deadline; Infinity if it has none. */
-export const timeLeftMs = (): number => limit === undefined ? Infinity : Math.max(0, Math.floor(limit.endMs - performance.now()))
+export const timeLeftMs = (): number =>
+  limit === undefined ? Infinity : Math.max(0, Math.floor(limit.endMs - performance.now()))
 
 /** @param reason  what the command was waiting for */
 export function timeoutError(reason = ''): CommandError {
-  return new CommandError('Timeout', `not done within --timeout ${limit?.timeoutMs} ms${reason && `: ${reason}`}. `
-    + 'A change that was already requested may still take effect; check, or try again with a longer --timeout')
+  return new CommandError(
+    'Timeout',
+    `not done within --timeout ${limit?.timeoutMs} ms${reason && `: ${reason}`}. ` +
+      'A change that was already requested may still take effect; check, or try again with a longer --timeout',
+  )
 }
 
 /** Waits between two attempts. @throws CommandError when the command's time runs out meanwhile */

@@ -24,7 +24,8 @@ export function addTlsOptions(command: Command): void {
     const isOwnCluster = has('--pd') && options.pd === undefined
     for (const name of names) {
       const isFlag = command.getOptionValueSource(name) === 'cli'
-      if (isOwnCluster && isFlag) throw usageError(`${flags[name][0].split(' ')[0]} is for an existing cluster: add --pd`)
+      if (isOwnCluster && isFlag)
+        throw usageError(`${flags[name][0].split(' ')[0]} is for an existing cluster: add --pd`)
       if (isOwnCluster || isFlag) process.env[tlsVariables[name]] = isOwnCluster ? '' : options[name]
     }
   })

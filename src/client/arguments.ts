@@ -30,17 +30,20 @@ export const timeoutMsMax = 2 ** 31 - 1
 /** Names a value's type for an error message: `an ArrayBuffer`, `a number`, `null`. */
 function describe(input: unknown): string {
   if (input === null || input === undefined) return String(input)
-  const name = typeof input === 'object' ? Object.prototype.toString.call(input).slice('[object '.length, -1) : typeof input
+  const name =
+    typeof input === 'object' ? Object.prototype.toString.call(input).slice('[object '.length, -1) : typeof input
   return `${/^[AEIOUaeiou]/.test(name) ? 'an' : 'a'} ${name}`
 }
 
 /** Accepts Buffers, and Uint8Arrays from another realm, but no other typed arrays. */
 const isByteArray = (input: unknown): input is Uint8Array =>
-  input instanceof Uint8Array || (ArrayBuffer.isView(input) && Object.prototype.toString.call(input) === '[object Uint8Array]')
+  input instanceof Uint8Array ||
+  (ArrayBuffer.isView(input) && Object.prototype.toString.call(input) === '[object Uint8Array]')
 
 function checkText(text: string, what: string): void {
   // TextEncoder writes U+FFFD for a lone surrogate, so two different strings would become the same key.
-  if (!isWellFormed(text)) throw new InvalidArgumentError(`${what} contains half of a surrogate pair, which UTF-8 cannot encode`)
+  if (!isWellFormed(text))
+    throw new InvalidArgumentError(`${what} contains half of a surrogate pair, which UTF-8 cannot encode`)
 }
 
 /** `isWellFormed` exists since Node 20, but not in this project's TypeScript lib. It costs nothing for one-byte strings. */
@@ -60,8 +63,11 @@ export function toBytes(input: Bytes, what: string, slab?: ByteSlab): Uint8Array
 }
 
 function notBytes(input: unknown, what: string): InvalidArgumentError {
-  const hint = ArrayBuffer.isView(input) ? ': wrap its buffer, byteOffset and byteLength in a Uint8Array'
-    : Object.prototype.toString.call(input).endsWith('ArrayBuffer]') ? ': wrap it in a Uint8Array' : ''
+  const hint = ArrayBuffer.isView(input)
+    ? ': wrap its buffer, byteOffset and byteLength in a Uint8Array'
+    : Object.prototype.toString.call(input).endsWith('ArrayBuffer]')
+      ? ': wrap it in a Uint8Array'
+      : ''
   return new InvalidArgumentError(`${what} must be a string or a Uint8Array, not ${describe(input)}${hint}`)
 }
 
@@ -71,7 +77,12 @@ function checkKeyInput(input: Bytes, what: string): void {
   // A string has at least one byte per character, so one that is too long is rejected without encoding it.
   if (input.length <= limits.keyBytesMax) return
   const start = input.slice(0, limits.keyBytesMax)
-  throw new LimitExceededError('keyBytesMax', input.length, limits.keyBytesMax, typeof start === 'string' ? utf8(start) : start)
+  throw new LimitExceededError(
+    'keyBytesMax',
+    input.length,
+    limits.keyBytesMax,
+    typeof start === 'string' ? utf8(start) : start,
+  )
 }
 
 /** @throws InvalidArgumentError, LimitExceededError. The servers repeat these checks. */
@@ -127,7 +138,8 @@ function checkRangeShape(range: KeyRangeInput): void {
     throw new InvalidArgumentError(`a range must be { start, end } or { prefix }, not ${describe(range)}`)
   }
   const unknown = Object.keys(range).find(field => !rangeFields.has(field))
-  if (unknown !== undefined) throw new InvalidArgumentError(`a range has no field ${unknown}: use start and end, or prefix`)
+  if (unknown !== undefined)
+    throw new InvalidArgumentError(`a range has no field ${unknown}: use start and end, or prefix`)
   if (range.prefix !== undefined && ((range.start ?? range.end) as unknown) !== undefined) {
     throw new InvalidArgumentError('a range must have either a prefix or start and end')
   }
@@ -193,7 +205,10 @@ export function checkPriority(priority: unknown): void {
  * first. `nearest` tries the replica whose store shares the most labels with the client. Raw reads always go to the leader.
  */
 export type ReadFrom = 'leader' | 'follower' | 'nearest'
-const readFroms: readonly unknown[] = [undefined, 'leader', 'follower', 'nearest'] satisfies readonly (ReadFrom | undefined)[]
+const readFroms: readonly unknown[] = [undefined, 'leader', 'follower', 'nearest'] satisfies readonly (
+  | ReadFrom
+  | undefined
+)[]
 
 /** @param labels  the client's location */
 export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): ReadFrom | undefined {
@@ -201,7 +216,9 @@ export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): Read
     throw new InvalidArgumentError(`readFrom must be leader, follower or nearest, not ${describe(readFrom)}`)
   }
   if (readFrom === 'nearest' && Object.keys(labels).length === 0) {
-    throw new InvalidArgumentError('readFrom nearest needs the client\'s labels: pass labels such as { zone: \'dc1\' } to connect()')
+    throw new InvalidArgumentError(
+      "readFrom nearest needs the client's labels: pass labels such as { zone: 'dc1' } to connect()",
+    )
   }
   return readFrom
 }
@@ -210,11 +227,17 @@ export function toReadFrom(readFrom: ReadFrom | undefined, labels: Labels): Read
 export function toLabels(labels: Labels): Labels {
   const isObject = typeof labels === 'object' && (labels as unknown) !== null && !Array.isArray(labels)
   if (isObject && Object.values(labels).every(value => typeof value === 'string' && value !== '')) return { ...labels }
-  throw new InvalidArgumentError(`labels must be an object of non-empty strings, such as { zone: 'dc1' }, not ${describe(labels)}`)
+  throw new InvalidArgumentError(
+    `labels must be an object of non-empty strings, such as { zone: 'dc1' }, not ${describe(labels)}`,
+  )
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {
-  if (signal === undefined || (typeof signal === 'object' && typeof (signal as AbortSignal | null)?.addEventListener === 'function')) return
+  if (
+    signal === undefined ||
+    (typeof signal === 'object' && typeof (signal as AbortSignal | null)?.addEventListener === 'function')
+  )
+    return
   throw new InvalidArgumentError(`signal must be an AbortSignal, not ${describe(signal)}`)
 }
 

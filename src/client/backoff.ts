@@ -36,7 +36,9 @@ export class Backoff {
   }
 
   /** How often `nextMs` was called for this kind. */
-  times(kind: BackoffKind): number { return this.#times.get(kind) ?? 0 }
+  times(kind: BackoffKind): number {
+    return this.#times.get(kind) ?? 0
+  }
 
   /** Records a retry without a delay. */
   atOnce(kind: BackoffKind): 0 {
@@ -50,8 +52,8 @@ export class Backoff {
     const times = this.times(kind)
     this.#times.set(kind, times + 1)
     const fullMs = Math.min(capMs, baseMs * 2 ** Math.min(times, 20))
-    const waitMs = jitter === 'none' ? fullMs : fullMs / 2 + this.#random.float() * fullMs / 2
-    const pauseMs = Math.max(waitMs, leastMs + (leastMs > 0 ? this.#random.float() * leastMs / 2 : 0))
+    const waitMs = jitter === 'none' ? fullMs : fullMs / 2 + (this.#random.float() * fullMs) / 2
+    const pauseMs = Math.max(waitMs, leastMs + (leastMs > 0 ? (this.#random.float() * leastMs) / 2 : 0))
     this.#retries?.add(kind, pauseMs)
     return pauseMs
   }

@@ -30,26 +30,38 @@ function getTogether(router: Router, keys: PackedKeys, settings: CallSettings): 
     const last = engineKeyOf(largest)
     const known = router.find(place)
     if (known === undefined || !regionContains(known.region, last)) return resolve([])
-    router.request('RawBatchGet', place,
-      (context, route) => regionContains(route.region, last) ? { context, keys, prefixWelcome: true } : undefined,
-      settings, outcome => {
+    router.request(
+      'RawBatchGet',
+      place,
+      (context, route) => (regionContains(route.region, last) ? { context, keys, prefixWelcome: true } : undefined),
+      settings,
+      outcome => {
         if (outcome.kind === 'failed') reject(outcomeError(outcome))
         else resolve(outcome.kind === 'done' ? outcome.value.values : [])
-      })
+      },
+    )
   })
 }
 
 async function getApart(router: Router, keys: readonly Uint8Array[], settings: CallSettings): Promise<Values> {
   const values: Values = new Array<undefined>(keys.length).fill(undefined)
-  await new Batch(router, {
-    name: 'RawBatchGet',
-    keys,
-    valueBytes: () => 0,
-    request: (context, part) => ({ context, keys: PackedKeys.of(part.map(index => keys[index]!)), prefixWelcome: true }),
-    take: (part, { values: found }) => {
-      for (let at = 0; at < found.length; at++) values[part[at]!] = found[at]
-      return found.length
+  await new Batch(
+    router,
+    {
+      name: 'RawBatchGet',
+      keys,
+      valueBytes: () => 0,
+      request: (context, part) => ({
+        context,
+        keys: PackedKeys.of(part.map(index => keys[index]!)),
+        prefixWelcome: true,
+      }),
+      take: (part, { values: found }) => {
+        for (let at = 0; at < found.length; at++) values[part[at]!] = found[at]
+        return found.length
+      },
     },
-  }, settings).run()
+    settings,
+  ).run()
   return values
 }

@@ -72,17 +72,22 @@ export class Batch<N extends RpcName> {
       const { keys } = this.#shape
       if (keys.length === 0) return resolve()
       this.#reject = reject
-      this.#split(keys.map((_, index) => index), () => {
-        if (this.#failures.length === 0) resolve()
-        else reject(this.#error(this.#failures[0]!))
-      })
+      this.#split(
+        keys.map((_, index) => index),
+        () => {
+          if (this.#failures.length === 0) resolve()
+          else reject(this.#error(this.#failures[0]!))
+        },
+      )
     })
   }
 
   #error(first: KarstError): KarstError {
     const open = this.#failures.find(error => error.isUndetermined)
     if (open !== undefined && this.#succeeded > 0) {
-      return new UndeterminedError(`part of a batch of ${this.#shape.keys.length} keys: ${open.message}`, { cause: open })
+      return new UndeterminedError(`part of a batch of ${this.#shape.keys.length} keys: ${open.message}`, {
+        cause: open,
+      })
     }
     if (open !== undefined) return open
     if (this.#mayHaveHappened) return new UndeterminedError(first.message, { cause: first })
@@ -132,11 +137,16 @@ export class Batch<N extends RpcName> {
       const key = this.#shape.keys[index]!
       const keyBytes = this.#bytesOf(index)
       const isHere = route?.holds(key) === true
-      if (group === undefined || !isHere || group.part.length === requestKeysMax || bytes + keyBytes > requestBytesMax) {
+      if (
+        group === undefined ||
+        !isHere ||
+        group.part.length === requestKeysMax ||
+        bytes + keyBytes > requestBytesMax
+      ) {
         const first = engineKeyOf(key)
         if (!isHere) route = this.#router.find({ key: first, isBefore: false })
         if (route === undefined) return void this.#locate(plan, at, first).catch(this.#reject)
-        groups.push(group = { part: [], first, last: key })
+        groups.push((group = { part: [], first, last: key }))
         bytes = 0
       }
       group.part.push(index)
@@ -144,7 +154,9 @@ export class Batch<N extends RpcName> {
       bytes += keyBytes
     }
     let left = groups.length
-    const sent = (): void => { if (--left === 0) plan.done() }
+    const sent = (): void => {
+      if (--left === 0) plan.done()
+    }
     for (const one of groups) this.#send(one, sent)
   }
 
@@ -166,14 +178,19 @@ export class Batch<N extends RpcName> {
     } catch (error) {
       return this.#fail(part, error, done)
     }
-    this.#router.request(this.#shape.name, { key: first, isBefore: false },
-      (context, route) => route.holds(last) ? this.#shape.request(context, part) : undefined, settings, outcome => {
+    this.#router.request(
+      this.#shape.name,
+      { key: first, isBefore: false },
+      (context, route) => (route.holds(last) ? this.#shape.request(context, part) : undefined),
+      settings,
+      outcome => {
         try {
           this.#take(group, outcome, done)
         } catch (error) {
           this.#reject(error as Error)
         }
-      })
+      },
+    )
   }
 
   #take({ part, first, last }: Group, outcome: Outcome<N>, done: () => void): void {
@@ -190,10 +207,14 @@ export class Batch<N extends RpcName> {
     if (!isTooLarge(outcome.error) || part.length === 1) return this.#fail(part, outcome.error, done)
     const middle = part.length >>> 1
     // Send the halves one after the other, because each response may be as large as a frame.
-    this.#send({ part: part.slice(0, middle), first, last }, () => { this.#send({ part: part.slice(middle), first, last }, done) })
+    this.#send({ part: part.slice(0, middle), first, last }, () => {
+      this.#send({ part: part.slice(middle), first, last }, done)
+    })
   }
 
-  #bytesOf(index: number): number { return this.#shape.keys[index]!.length + this.#shape.valueBytes(index) }
+  #bytesOf(index: number): number {
+    return this.#shape.keys[index]!.length + this.#shape.valueBytes(index)
+  }
 
   #left(): CallSettings {
     const timeoutMs = Math.ceil(this.#deadlineMs - this.#router.nowMs)

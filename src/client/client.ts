@@ -74,7 +74,7 @@ export class KarstClient {
     if (!Number.isInteger(keyspace) || keyspace < 0 || keyspace > keyspaceMax) {
       throw new InvalidArgumentError(`keyspace must be a whole number from 0 to ${keyspaceMax}`)
     }
-    const wholeMs = this.#timeoutMs = toTimeoutMs(timeoutMs)
+    const wholeMs = (this.#timeoutMs = toTimeoutMs(timeoutMs))
     // Commits and rollbacks use the connections for a while after `close`. The program's own calls must not.
     const isClosed = (): boolean => this.#isClosed
     this.#pd = pd
@@ -85,15 +85,21 @@ export class KarstClient {
     this.#pool = pool
     this.#router = router.until(isClosed)
     this.raw = new RawClient(this.#router, keyspace, wholeMs)
-    this.#txn = new TxnClient({ env, router, pd, aborts, prefersStoreTimestamps },
-      { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels })
+    this.#txn = new TxnClient(
+      { env, router, pd, aborts, prefersStoreTimestamps },
+      { keyspace, timeoutMs: wholeMs, readFrom: toReadFrom(readFrom, labels), labels },
+    )
   }
 
   /** Starts a transaction. End it with `commit` or `rollback`. Transactional keys are separate from the keys of `raw`. */
-  begin(options?: TxnOptions): Transaction { return this.#txn.begin(options) }
+  begin(options?: TxnOptions): Transaction {
+    return this.#txn.begin(options)
+  }
 
   /** Starts a transaction whose writes need not fit into memory, for bulk loads and migrations. */
-  beginLarge(options?: LargeTxnOptions): LargeTransaction { return this.#txn.beginLarge(options) }
+  beginLarge(options?: LargeTxnOptions): LargeTransaction {
+    return this.#txn.beginLarge(options)
+  }
 
   /**
    * Runs `body` in a transaction and commits it. After a retryable error `body` runs again from the start, so it must be safe to
@@ -108,10 +114,14 @@ export class KarstClient {
    * Returns a consistent, read-only view of the transactional keys.
    * @param ts  a timestamp of this cluster. Default: the time of the first read
    */
-  snapshot(ts?: bigint, options?: SnapshotOptions): Snapshot { return this.#txn.snapshot(ts, options) }
+  snapshot(ts?: bigint, options?: SnapshotOptions): Snapshot {
+    return this.#txn.snapshot(ts, options)
+  }
 
   /** Streams the changes that transactions commit in a range: `for await (const change of client.watch({ prefix: 'user/' }))`. */
-  watch(options: WatchOptions): Watch { return this.#txn.watch(options) }
+  watch(options: WatchOptions): Watch {
+    return this.#txn.watch(options)
+  }
 
   /**
    * Returns the outcome of a transaction whose `commit` rejected with CommitUndeterminedError. Pass the error, or its `startTs` and
@@ -120,7 +130,9 @@ export class KarstClient {
    * Call it within `gc.life-time`. After that, GC may have deleted the commit record, and the call rejects with TooOldError if it finds
    * none.
    */
-  fateOf(txn: TxnTicket, options?: ReadOptions): Promise<TxnFate> { return this.#txn.fateOf(txn, options) }
+  fateOf(txn: TxnTicket, options?: ReadOptions): Promise<TxnFate> {
+    return this.#txn.fateOf(txn, options)
+  }
 
   /**
    * Permanently deletes everything between two engine keys: raw and transactional keys of every keyspace, with all their versions. It
@@ -136,11 +148,17 @@ export class KarstClient {
   metrics(): Readonly<Record<string, number>> {
     const forwarded = this.#pd.path?.forwardedRequests ?? 0
     const { retries, counts } = this.#router
-    return { ...retries.metrics(), ...counts.metrics(), ...forwarded > 0 && { 'client_forwarded_requests_total{to="pd"}': forwarded } }
+    return {
+      ...retries.metrics(),
+      ...counts.metrics(),
+      ...(forwarded > 0 && { 'client_forwarded_requests_total{to="pd"}': forwarded }),
+    }
   }
 
   /** Fetches the store addresses from PD ahead of the first request. Rejects with ClosedError or the errors of PdClient. */
-  warmUp(): Promise<void> { return this.#isClosed ? Promise.reject(new ClosedError()) : this.#pool.refresh() }
+  warmUp(): Promise<void> {
+    return this.#isClosed ? Promise.reject(new ClosedError()) : this.#pool.refresh()
+  }
 
   /**
    * Rolls back open transactions and lets running commits finish, for at most a second. Requests that are still running then reject
@@ -151,7 +169,10 @@ export class KarstClient {
     this.#isClosed = true
     const cleanup = this.#txn.close()
     if (cleanup === undefined) this.#leave()
-    else void cleanup.then(() => { this.#leave() })
+    else
+      void cleanup.then(() => {
+        this.#leave()
+      })
   }
 
   #leave(): void {

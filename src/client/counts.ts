@@ -2,6 +2,10 @@
 export class Counts {
   readonly #counts = new Map<string, number>()
 
-  add(series: string): void { this.#counts.set(series, (this.#counts.get(series) ?? 0) + 1) }
-  metrics(): Record<string, number> { return Object.fromEntries(this.#counts) }
+  add(series: string): void {
+    this.#counts.set(series, (this.#counts.get(series) ?? 0) + 1)
+  }
+  metrics(): Record<string, number> {
+    return Object.fromEntries(this.#counts)
+  }
 }

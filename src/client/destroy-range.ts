@@ -10,7 +10,10 @@ import { outcomeError } from './raw-scan.js'
 import type { Router } from './router.js'
 
 /** A range of engine keys, the encoding that region boundaries use. An empty `end` means no upper bound. */
-export interface EngineRange { readonly start: Uint8Array; readonly end: Uint8Array }
+export interface EngineRange {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
 
 interface Progress {
   readonly timeoutMs: number
@@ -39,9 +42,10 @@ export async function destroyRange(router: Router, pd: PdClient, given: EngineRa
   checkOptions(given)
   const range = { start: toBound(given.start, 'a start'), end: toBound(given.end, 'an end') }
   const progress: Progress = { timeoutMs, deadlineMs: router.nowMs + timeoutMs, regions: 0 }
-  const cuts = await router.orTimeout(boundariesIn(pd, range), timeoutMs / 2).catch((error: unknown) => {
-    ignore(error, 'without boundaries the regions are emptied one after the other')
-  }) ?? []
+  const cuts =
+    (await router.orTimeout(boundariesIn(pd, range), timeoutMs / 2).catch((error: unknown) => {
+      ignore(error, 'without boundaries the regions are emptied one after the other')
+    })) ?? []
   const parts = [range.start, ...cuts].map((start, at) => ({ start, end: cuts[at] ?? range.end })).values()
   const failures: KarstError[] = []
   const next = async (): Promise<void> => {
@@ -60,7 +64,7 @@ export async function destroyRange(router: Router, pd: PdClient, given: EngineRa
 /** The region boundaries inside the range, according to PD. */
 async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<readonly Uint8Array[]> {
   const cuts: Uint8Array[] = []
-  for (let from = start; ;) {
+  for (let from = start; ; ) {
     const page = await pd.scanRegions(from, end, 0)
     cuts.push(...page.map(({ region }) => region.startKey).filter(key => compareBytes(key, start) > 0))
     const last = page.at(-1)?.region.endKey
@@ -70,13 +74,21 @@ async function boundariesIn(pd: PdClient, { start, end }: EngineRange): Promise<
 }
 
 /** Deletes one part of the range: a single region, unless that has split in the meantime. @returns the failure, if any */
-async function destroyPart(router: Router, { start, end }: EngineRange, progress: Progress): Promise<KarstError | undefined> {
-  for (let from = start; end.length === 0 || compareBytes(from, end) < 0;) {
+async function destroyPart(
+  router: Router,
+  { start, end }: EngineRange,
+  progress: Progress,
+): Promise<KarstError | undefined> {
+  for (let from = start; end.length === 0 || compareBytes(from, end) < 0; ) {
     const leftMs = Math.ceil(progress.deadlineMs - router.nowMs)
     if (leftMs <= 0) return new TimeoutError(progress.timeoutMs, 'regions remain to be deleted')
     const at = from
-    const outcome = await router.call('KvDeleteRange', { key: at, isBefore: false }, context => ({ context, start: at, end }),
-      { kind: 'idempotentWrite', timeoutMs: leftMs, signal: undefined })
+    const outcome = await router.call(
+      'KvDeleteRange',
+      { key: at, isBefore: false },
+      context => ({ context, start: at, end }),
+      { kind: 'idempotentWrite', timeoutMs: leftMs, signal: undefined },
+    )
     if (outcome.kind !== 'done') return outcomeError(outcome)
     progress.regions++
     from = outcome.route.region.endKey

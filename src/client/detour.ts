@@ -36,9 +36,13 @@ export class Detour {
   /** Incremented when a search has its result, so that later responses to it are ignored. */
   #round = 0
 
-  constructor(parts: DetourParts) { this.#parts = parts }
+  constructor(parts: DetourParts) {
+    this.#parts = parts
+  }
 
-  get #nowMs(): number { return this.#parts.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#parts.env.clock.monotonicMs()
+  }
 
   /** The channel to use instead of the direct one, if any. */
   get channel(): RpcChannel | undefined {
@@ -60,15 +64,21 @@ export class Detour {
       this.#searchAtMs = this.#nowMs + againMs
       for (const tunnel of tunnels) if (tunnel !== winner) this.#drop(tunnel)
       if (winner === undefined) return
-      this.#tunnel = new TunnelChannel(this.#parts, winner, () => { this.#drop(winner) })
+      this.#tunnel = new TunnelChannel(this.#parts, winner, () => {
+        this.#drop(winner)
+      })
       this.#parts.onFound()
     }
     this.#searchAtMs = Infinity
     let left = tunnels.length
-    this.#ping(direct, isUp => { if (isUp) decide(undefined) })
+    this.#ping(direct, isUp => {
+      if (isUp) decide(undefined)
+    })
     for (const tunnel of tunnels) {
       this.#open.add(tunnel)
-      this.#ping(tunnel, isUp => { if (isUp || --left === 0) decide(isUp ? tunnel : undefined) })
+      this.#ping(tunnel, isUp => {
+        if (isUp || --left === 0) decide(isUp ? tunnel : undefined)
+      })
     }
   }
 
@@ -88,7 +98,9 @@ export class Detour {
   }
 
   #ping(channel: RpcChannel, done: (isUp: boolean) => void): void {
-    channel.send('Ping', { sentAtMs: this.#nowMs }, attemptOf(searchMsMax), result => { done(result.answered) })
+    channel.send('Ping', { sentAtMs: this.#nowMs }, attemptOf(searchMsMax), result => {
+      done(result.answered)
+    })
   }
 
   #retire(): void {
@@ -96,7 +108,9 @@ export class Detour {
     this.#tunnel = undefined
   }
 
-  #drop(tunnel: RpcChannel): void { if (this.#open.delete(tunnel)) tunnel.close() }
+  #drop(tunnel: RpcChannel): void {
+    if (this.#open.delete(tunnel)) tunnel.close()
+  }
 }
 
 /** A tunnel in use. It closes only after its last response, because closing would leave the outcome of writes unknown. */
@@ -113,17 +127,31 @@ class TunnelChannel implements RpcChannel {
     this.#onIdle = onIdle
   }
 
-  get address(): string { return this.#parts.direct.address }
-  get isConnected(): boolean { return this.#tunnel.isConnected }
-  breakOff(reason: string): void { this.#tunnel.breakOff?.(reason) }
-
-  call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>> {
-    return new Promise(resolve => { this.send(name, request, options, resolve) })
+  get address(): string {
+    return this.#parts.direct.address
+  }
+  get isConnected(): boolean {
+    return this.#tunnel.isConnected
+  }
+  breakOff(reason: string): void {
+    this.#tunnel.breakOff?.(reason)
   }
 
-  send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void {
+  call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>> {
+    return new Promise(resolve => {
+      this.send(name, request, options, resolve)
+    })
+  }
+
+  send<N extends RpcName>(
+    name: N,
+    request: Requests[N],
+    options: CallOptions,
+    done: (result: CallResult<N>) => void,
+  ): void {
     // Send admin requests directly. Without TLS they are allowed only over the client's own loopback connection.
-    if (this.#parts.isNode !== true && listedRole(name) === 'admin') return this.#parts.direct.send(name, request, options, done)
+    if (this.#parts.isNode !== true && listedRole(name) === 'admin')
+      return this.#parts.direct.send(name, request, options, done)
     this.#calls++
     this.#parts.onRequest()
     this.#tunnel.send(name, request, options, result => {

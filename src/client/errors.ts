@@ -7,15 +7,35 @@ import { fromUtf8, toHex } from '../common/bytes.js'
  * - true: the write may have been applied, or may still be. Read the key to find out.
  */
 export type KarstErrorCode =
-  | 'Undetermined' | 'Timeout' | 'Aborted' | 'LimitExceeded' | 'InvalidArgument' | 'PartialWrite'
-  | 'PdUnavailable' | 'ClusterMismatch' | 'Unsupported' | 'PermissionDenied' | 'Refused' | 'Closed'
-  | 'TooOld' | 'WriteConflict' | 'Deadlock' | 'LockTimeout' | 'KeyExists' | 'TxnLost' | 'TxnEnded'
+  | 'Undetermined'
+  | 'Timeout'
+  | 'Aborted'
+  | 'LimitExceeded'
+  | 'InvalidArgument'
+  | 'PartialWrite'
+  | 'PdUnavailable'
+  | 'ClusterMismatch'
+  | 'Unsupported'
+  | 'PermissionDenied'
+  | 'Refused'
+  | 'Closed'
+  | 'TooOld'
+  | 'WriteConflict'
+  | 'Deadlock'
+  | 'LockTimeout'
+  | 'KeyExists'
+  | 'TxnLost'
+  | 'TxnEnded'
 
 /** The base class of the errors that the client throws. */
 export class KarstError extends Error {
   override readonly name: string = 'KarstError'
   readonly isUndetermined: boolean = false
-  constructor(readonly code: KarstErrorCode, message: string, options?: ErrorOptions) {
+  constructor(
+    readonly code: KarstErrorCode,
+    message: string,
+    options?: ErrorOptions,
+  ) {
     super(message, options)
   }
 }
@@ -32,7 +52,10 @@ export class UndeterminedError extends KarstError {
 /** The timeout expired. A write that fails with this error was not applied. `waitedFor` is the last cause of delay. */
 export class TimeoutError extends KarstError {
   override readonly name = 'TimeoutError'
-  constructor(readonly timeoutMs: number, readonly waitedFor: string) {
+  constructor(
+    readonly timeoutMs: number,
+    readonly waitedFor: string,
+  ) {
     super('Timeout', `not done within ${timeoutMs} ms: ${waitedFor}`)
   }
 }
@@ -40,7 +63,9 @@ export class TimeoutError extends KarstError {
 /** The caller's signal was aborted. A write that fails with this error was not applied. */
 export class AbortedError extends KarstError {
   override readonly name = 'AbortedError'
-  constructor(options?: ErrorOptions) { super('Aborted', 'aborted by the caller', options) }
+  constructor(options?: ErrorOptions) {
+    super('Aborted', 'aborted by the caller', options)
+  }
 }
 
 const shownBytesMax = 64
@@ -56,7 +81,12 @@ export function keyText(key: Uint8Array): string {
 export class LimitExceededError extends KarstError {
   override readonly name = 'LimitExceededError'
   /** @param key  the key that is too long or whose value is too large; the message shows its beginning */
-  constructor(readonly limit: string, readonly actual: number, readonly max: number, key?: Uint8Array) {
+  constructor(
+    readonly limit: string,
+    readonly actual: number,
+    readonly max: number,
+    key?: Uint8Array,
+  ) {
     const where = key === undefined ? '' : `, at the key that begins with ${keyText(key.subarray(0, shownBytesMax))}`
     super('LimitExceeded', `${limit}: ${actual}, at most ${max}${where}`)
   }
@@ -65,13 +95,20 @@ export class LimitExceededError extends KarstError {
 /** An argument is invalid. Nothing was written. */
 export class InvalidArgumentError extends KarstError {
   override readonly name = 'InvalidArgumentError'
-  constructor(reason: string, options?: ErrorOptions) { super('InvalidArgument', reason, options) }
+  constructor(reason: string, options?: ErrorOptions) {
+    super('InvalidArgument', reason, options)
+  }
 }
 
 /** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */
 export class PartialWriteError extends KarstError {
   override readonly name = 'PartialWriteError'
-  constructor(readonly written: number, readonly failed: number, readonly unit: 'keys' | 'regions', options: ErrorOptions) {
+  constructor(
+    readonly written: number,
+    readonly failed: number,
+    readonly unit: 'keys' | 'regions',
+    options: ErrorOptions,
+  ) {
     super('PartialWrite', `${written} ${unit} were written, ${failed} were not`, options)
   }
 }
@@ -79,35 +116,50 @@ export class PartialWriteError extends KarstError {
 /** PD did not respond in time to a request for a region, a timestamp or the list of stores. */
 export class PdUnreachableError extends KarstError {
   override readonly name = 'PdUnreachableError'
-  constructor(reason: string, options?: ErrorOptions) { super('PdUnavailable', reason, options) }
+  constructor(reason: string, options?: ErrorOptions) {
+    super('PdUnavailable', reason, options)
+  }
 }
 
 /** The timestamp is below the GC safe point, so its versions may have been deleted. Reads at `safeTs` or later are possible. */
 export class TooOldError extends KarstError {
   override readonly name = 'TooOldError'
   constructor(readonly safeTs: bigint) {
-    super('TooOld', `the timestamp is below the GC safe point ${safeTs}, so its versions may have been deleted: use a newer timestamp`)
+    super(
+      'TooOld',
+      `the timestamp is below the GC safe point ${safeTs}, so its versions may have been deleted: use a newer timestamp`,
+    )
   }
 }
 
 /** The server at this address belongs to a different cluster. */
 export class ClusterMismatchError extends KarstError {
   override readonly name = 'ClusterMismatchError'
-  constructor(readonly requested: string, readonly actual: string) {
-    super('ClusterMismatch', `expected cluster ${requested}, but the server belongs to cluster ${actual}: check the PD addresses`)
+  constructor(
+    readonly requested: string,
+    readonly actual: string,
+  ) {
+    super(
+      'ClusterMismatch',
+      `expected cluster ${requested}, but the server belongs to cluster ${actual}: check the PD addresses`,
+    )
   }
 }
 
 /** The server is older than the client and does not support this request. */
 export class UnsupportedError extends KarstError {
   override readonly name = 'UnsupportedError'
-  constructor(what: string) { super('Unsupported', `the server does not support ${what}`) }
+  constructor(what: string) {
+    super('Unsupported', `the server does not support ${what}`)
+  }
 }
 
 /** The client is not allowed to make this request. */
 export class PermissionDeniedError extends KarstError {
   override readonly name = 'PermissionDeniedError'
-  constructor(reason: string) { super('PermissionDenied', reason) }
+  constructor(reason: string) {
+    super('PermissionDenied', reason)
+  }
 }
 
 /** The request failed on the server and changed nothing. Also stands for errors of a newer server that this client does not know. */
@@ -121,5 +173,7 @@ export class RefusedError extends KarstError {
 /** The client was closed. A write that fails with this error was not applied. */
 export class ClosedError extends KarstError {
   override readonly name = 'ClosedError'
-  constructor() { super('Closed', 'the client is closed') }
+  constructor() {
+    super('Closed', 'the client is closed')
+  }
 }

@@ -21,5 +21,7 @@ export function wantsExplanation(options: object | undefined): boolean {
   return explain
 }
 
-export const explaining = (context: RequestContext): RequestContext =>
-  ({ ...context, extras: { ...context.extras ?? noExtras, explain: true } })
+export const explaining = (context: RequestContext): RequestContext => ({
+  ...context,
+  extras: { ...(context.extras ?? noExtras), explain: true },
+})

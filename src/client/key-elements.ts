@@ -61,7 +61,8 @@ function pushInteger(value: bigint, into: number[]): void {
   while (from < integerBytesMax && scratch.getUint8(from) === 0) from++
   const count = integerBytesMax - from
   into.push(value < 0n ? codes.zero - count : codes.zero + count)
-  for (let at = from; at < integerBytesMax; at++) into.push(value < 0n ? scratch.getUint8(at) ^ 0xff : scratch.getUint8(at))
+  for (let at = from; at < integerBytesMax; at++)
+    into.push(value < 0n ? scratch.getUint8(at) ^ 0xff : scratch.getUint8(at))
 }
 
 function readInteger(from: KeyCursor): bigint | undefined {
@@ -69,7 +70,8 @@ function readInteger(from: KeyCursor): bigint | undefined {
   const count = Math.abs(size)
   if (count > integerBytesMax || from.at + 1 + count > from.bytes.length) return undefined
   let magnitude = 0n
-  for (let at = 1; at <= count; at++) magnitude = magnitude << 8n | BigInt(from.bytes[from.at + at]! ^ (size < 0 ? 0xff : 0))
+  for (let at = 1; at <= count; at++)
+    magnitude = (magnitude << 8n) | BigInt(from.bytes[from.at + at]! ^ (size < 0 ? 0xff : 0))
   from.at += 1 + count
   return size < 0 ? -magnitude : magnitude
 }
@@ -103,18 +105,23 @@ export const bytes: KeyElement<Uint8Array> = {
 /** An integer from -(2^53 - 1) to 2^53 - 1. `bigInteger` has a wider range and the same encoding. */
 export const integer: KeyElement<number> = {
   noun: 'a whole number of less than 2^53',
-  encode: (value, into) => { pushInteger(Number.isSafeInteger(value) ? BigInt(value) : refuse(integer.noun, value), into) },
+  encode: (value, into) => {
+    pushInteger(Number.isSafeInteger(value) ? BigInt(value) : refuse(integer.noun, value), into)
+  },
   decode: from => {
     const value = readInteger(from)
     return value !== undefined && Number.isSafeInteger(Number(value)) ? Number(value) : undefined
   },
 }
 
-const isBigInteger = (value: unknown): value is bigint => typeof value === 'bigint' && value < 2n ** 64n && value > -(2n ** 64n)
+const isBigInteger = (value: unknown): value is bigint =>
+  typeof value === 'bigint' && value < 2n ** 64n && value > -(2n ** 64n)
 /** An integer from -(2^64 - 1) to 2^64 - 1. */
 export const bigInteger: KeyElement<bigint> = {
   noun: 'a bigint of less than 2^64',
-  encode: (value, into) => { pushInteger(isBigInteger(value) ? value : refuse(bigInteger.noun, value), into) },
+  encode: (value, into) => {
+    pushInteger(isBigInteger(value) ? value : refuse(bigInteger.noun, value), into)
+  },
   decode: readInteger,
 }
 
@@ -132,7 +139,8 @@ export const double: KeyElement<number> = {
   decode: from => {
     if (from.bytes[from.at] !== codes.double || from.at + 9 > from.bytes.length) return undefined
     const isNegative = from.bytes[from.at + 1]! < 0x80
-    for (let at = 0; at < 8; at++) scratch.setUint8(at, from.bytes[from.at + 1 + at]! ^ (isNegative ? 0xff : at === 0 ? 0x80 : 0))
+    for (let at = 0; at < 8; at++)
+      scratch.setUint8(at, from.bytes[from.at + 1 + at]! ^ (isNegative ? 0xff : at === 0 ? 0x80 : 0))
     from.at += 9
     return scratch.getFloat64(0)
   },
@@ -141,7 +149,9 @@ export const double: KeyElement<number> = {
 /** `false` sorts before `true`. */
 export const boolean: KeyElement<boolean> = {
   noun: 'true or false',
-  encode: (value, into) => { into.push(typeof value === 'boolean' ? (value ? codes.true : codes.false) : refuse(boolean.noun, value)) },
+  encode: (value, into) => {
+    into.push(typeof value === 'boolean' ? (value ? codes.true : codes.false) : refuse(boolean.noun, value))
+  },
   decode: from => {
     const code = from.bytes[from.at]
     if (code !== codes.true && code !== codes.false) return undefined

@@ -10,7 +10,9 @@ const timeoutMs = 1_000
 export class LocalStores {
   readonly #pool: StorePool
 
-  constructor(pool: StorePool) { this.#pool = pool }
+  constructor(pool: StorePool) {
+    this.#pool = pool
+  }
 
   /** Finds a route through the local stores; undefined if none of them has a replica there. */
   route({ key, isBefore }: Place): Promise<RegionRoute | undefined> {
@@ -18,13 +20,20 @@ export class LocalStores {
   }
 
   /** A store's estimate of PD's time. */
-  time(): Promise<Ts | undefined> { return this.#first('Ping', { sentAtMs: 0 }, ({ pdTime }) => pdTime) }
+  time(): Promise<Ts | undefined> {
+    return this.#first('Ping', { sentAtMs: 0 }, ({ pdTime }) => pdTime)
+  }
 
   /** Queries all local stores. Never rejects. @returns the first result, or undefined if no store has one */
   async #first<N extends RpcName, T>(
-    name: N, request: Requests[N], pick: (response: Responses[N]) => T | undefined,
+    name: N,
+    request: Requests[N],
+    pick: (response: Responses[N]) => T | undefined,
   ): Promise<T | undefined> {
-    if (this.#pool.isEmpty) await this.#pool.refresh().catch((error: unknown) => { ignore(error, 'the caller turns to PD') })
+    if (this.#pool.isEmpty)
+      await this.#pool.refresh().catch((error: unknown) => {
+        ignore(error, 'the caller turns to PD')
+      })
     const channels = this.#pool.localChannels()
     return await new Promise(resolve => {
       let left = channels.length

@@ -9,8 +9,21 @@ import { tsZero } from '../common/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { GcBarrierRequest, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
 import type {
-  ClusterHealth, GcStatus, LedRegions, Member, Operator, PlacementReport, RegionBeat, RegionRoute, Requests, Responses, RouteAnswer,
-  PdPosition, RpcName, StoreMeta, StoreStats,
+  ClusterHealth,
+  GcStatus,
+  LedRegions,
+  Member,
+  Operator,
+  PlacementReport,
+  RegionBeat,
+  RegionRoute,
+  Requests,
+  Responses,
+  RouteAnswer,
+  PdPosition,
+  RpcName,
+  StoreMeta,
+  StoreStats,
 } from '../wire/messages.js'
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
 import { PdLeader, searchMsMax } from './pd-leader.js'
@@ -39,7 +52,9 @@ interface TsoWaiter {
   readonly reject: (error: Error) => void
 }
 
-export function createPdClient(options: PdClientOptions): PdClient { return new RemotePdClient(options) }
+export function createPdClient(options: PdClientOptions): PdClient {
+  return new RemotePdClient(options)
+}
 
 /**
  * A PdClient over RPC. Every request is safe to repeat, so failures are retried at the current leader, with jittered back-off,
@@ -63,35 +78,48 @@ class RemotePdClient implements PdClient {
     this.#leader = new PdLeader(options)
   }
 
-  get clusterId(): bigint { return this.#leader.clusterId }
-  get path(): PdPath { return this.#leader }
-  answering(clusterId: bigint): Promise<readonly string[]> { return this.#leader.answering(clusterId) }
-  obey(generation: number): void { this.#leader.obey(generation) }
+  get clusterId(): bigint {
+    return this.#leader.clusterId
+  }
+  get path(): PdPath {
+    return this.#leader
+  }
+  answering(clusterId: bigint): Promise<readonly string[]> {
+    return this.#leader.answering(clusterId)
+  }
+  obey(generation: number): void {
+    this.#leader.obey(generation)
+  }
 
-  get #nowMs(): number { return this.#env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#env.clock.monotonicMs()
+  }
 
   // --- retries -----------------------------------------------------------------------------------------------------
 
   async #call<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
     const deadlineMs = this.#nowMs + this.#deadlineMs
     let reason: string | undefined
-    for (let failures = 0; !this.#isClosed;) {
+    for (let failures = 0; !this.#isClosed; ) {
       const leader = this.#leader.address
-      const attempt: Attempt<N> = leader === undefined
-        ? { kind: 'retry', reason: '', lostLeader: false }
-        : await this.#attempt(leader, name, request, deadlineMs)
+      const attempt: Attempt<N> =
+        leader === undefined
+          ? { kind: 'retry', reason: '', lostLeader: false }
+          : await this.#attempt(leader, name, request, deadlineMs)
       if (attempt.kind === 'answer') return attempt.value
       if (attempt.kind === 'refused') throw new PdRefusedError(name, attempt.error)
       if (leader !== undefined) reason = attempt.reason
       if (attempt.lostLeader) this.#leader.forget(leader)
       if (this.#isClosed || this.#nowMs >= deadlineMs) break
-      if (this.#leader.address === undefined && await this.#findLeader(deadlineMs) && failures === 0) {
+      if (this.#leader.address === undefined && (await this.#findLeader(deadlineMs)) && failures === 0) {
         failures++
         continue
       }
       await this.#sleep(Math.min(this.#backoffMs(failures++), deadlineMs - this.#nowMs))
     }
-    throw new PdUnavailableError(this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#leader.whyNone}`)
+    throw new PdUnavailableError(
+      this.#isClosed ? `${name}: the PD client is closed` : `${name}: ${reason ?? this.#leader.whyNone}`,
+    )
   }
 
   /** Waits for the search for PD's leader, at most until the deadline. The search is shared with other calls, and has its own timeout. */
@@ -100,7 +128,9 @@ class RemotePdClient implements PdClient {
     const leftMs = deadlineMs - this.#nowMs
     if (leftMs >= searchMsMax) return search
     return new Promise(resolve => {
-      const timer = this.#env.setTimer(leftMs, () => { resolve(false) })
+      const timer = this.#env.setTimer(leftMs, () => {
+        resolve(false)
+      })
       void search.then(isFound => {
         timer.cancel()
         resolve(isFound)
@@ -109,11 +139,16 @@ class RemotePdClient implements PdClient {
   }
 
   async #attempt<N extends RpcName>(
-    address: string, name: N, request: Requests[N], deadlineMs: number,
+    address: string,
+    name: N,
+    request: Requests[N],
+    deadlineMs: number,
   ): Promise<Attempt<N>> {
     const timeoutMs = Math.max(1, Math.min(this.#attemptMs, deadlineMs - this.#nowMs))
     const sentAtMs = this.#nowMs
-    const answer = await this.#leader.begin(address).call(name, request, { timeoutMs, limitMs: deadlineMs - this.#nowMs })
+    const answer = await this.#leader
+      .begin(address)
+      .call(name, request, { timeoutMs, limitMs: deadlineMs - this.#nowMs })
     this.#leader.end(answer.answered, sentAtMs)
     if (!answer.answered) {
       return { kind: 'retry', reason: `${address}: ${answer.failure.kind} ${answer.failure.reason}`, lostLeader: true }
@@ -165,7 +200,7 @@ class RemotePdClient implements PdClient {
   #sendTso(): void {
     const waiting = this.#tsoWaiting
     this.#tsoWaiting = []
-    for (let at = 0; at < waiting.length;) {
+    for (let at = 0; at < waiting.length; ) {
       const batch: TsoWaiter[] = []
       let count = 0
       while (at < waiting.length && count + waiting[at]!.count <= tsoBatchMax) {
@@ -201,22 +236,33 @@ class RemotePdClient implements PdClient {
     return (await this.#call('GetMembers', {})).members
   }
 
-  async isBootstrapped(): Promise<boolean> { return (await this.#call('IsBootstrapped', {})).bootstrapped }
+  async isBootstrapped(): Promise<boolean> {
+    return (await this.#call('IsBootstrapped', {})).bootstrapped
+  }
 
   async bootstrap(store: StoreMeta, region: Region): Promise<boolean> {
     return (await this.#call('Bootstrap', { store, region })).bootstrapped
   }
 
-  async allocIds(count: number): Promise<number> { return (await this.#call('AllocId', { count })).first }
+  async allocIds(count: number): Promise<number> {
+    return (await this.#call('AllocId', { count })).first
+  }
 
   async putStore(store: StoreMeta, force = false, instance?: StoreIncarnation): Promise<void> {
     const { incarnation = 0, previous = [], position } = instance ?? {}
     await this.#call('PutStore', { store, force, incarnation, previous, position })
   }
 
-  async getStores(): Promise<readonly StoreMeta[]> { return (await this.#call('GetStores', {})).stores }
+  async getStores(): Promise<readonly StoreMeta[]> {
+    return (await this.#call('GetStores', {})).stores
+  }
 
-  async storeHeartbeat(stats: StoreStats, incarnation = 0, tsoBoundMs = 0, position?: PdPosition): Promise<Responses['StoreHeartbeat']> {
+  async storeHeartbeat(
+    stats: StoreStats,
+    incarnation = 0,
+    tsoBoundMs = 0,
+    position?: PdPosition,
+  ): Promise<Responses['StoreHeartbeat']> {
     return await this.#call('StoreHeartbeat', { stats, incarnation, tsoBoundMs, position })
   }
 
@@ -245,7 +291,11 @@ class RemotePdClient implements PdClient {
   }
 
   async scanRegions(start: Uint8Array, end: Uint8Array, limit: number): Promise<Responses['ScanRegions']['routes']> {
-    const { routes, heardStoreIds, heardMsAgo } = await this.#call('ScanRegions', { start: copyBytes(start), end: copyBytes(end), limit })
+    const { routes, heardStoreIds, heardMsAgo } = await this.#call('ScanRegions', {
+      start: copyBytes(start),
+      end: copyBytes(end),
+      limit,
+    })
     return routes.map((route, at) => withHeard(route, heardStoreIds[at] ?? 0, heardMsAgo[at] ?? 0))
   }
 
@@ -253,45 +303,86 @@ class RemotePdClient implements PdClient {
     return (await this.#call('ReplaceMember', { name, peerUrls })).memberId
   }
 
-  async addMember(name: string): Promise<number> { return (await this.#call('AddMember', { name })).memberId }
-  async removeMember(memberId: number): Promise<void> { await this.#call('RemoveMember', { memberId }) }
-  async transferPdLeader(memberId: number): Promise<void> { await this.#call('TransferPdLeader', { memberId }) }
+  async addMember(name: string): Promise<number> {
+    return (await this.#call('AddMember', { name })).memberId
+  }
+  async removeMember(memberId: number): Promise<void> {
+    await this.#call('RemoveMember', { memberId })
+  }
+  async transferPdLeader(memberId: number): Promise<void> {
+    await this.#call('TransferPdLeader', { memberId })
+  }
   async setLeaderPriority(memberId: number, priority: number): Promise<void> {
     await this.#call('SetLeaderPriority', { memberId, priority })
   }
 
-  async addOperator(operator: Operator): Promise<void> { await this.#call('AddOperator', { operator }) }
+  async addOperator(operator: Operator): Promise<void> {
+    await this.#call('AddOperator', { operator })
+  }
 
-  async pollOperators(): Promise<Responses['PollOperators']> { return await this.#call('PollOperators', {}) }
+  async pollOperators(): Promise<Responses['PollOperators']> {
+    return await this.#call('PollOperators', {})
+  }
   async getOperators(regionIds: readonly RegionId[] = []): Promise<readonly OperatorRecord[]> {
     return (await this.#call('GetOperators', { regionIds })).operators
   }
-  async getScheduling(): Promise<SchedulingStatus> { return await this.#call('GetScheduling', {}) }
-  async changeScheduling(request: Parameters<PdClient['changeScheduling']>[0]): Promise<void> {
-    await this.#call('ChangeScheduling', { scheduler: '', start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...request })
+  async getScheduling(): Promise<SchedulingStatus> {
+    return await this.#call('GetScheduling', {})
   }
-  async explain(subject: string, name: string): Promise<Explanation> { return await this.#call('Explain', { subject, name }) }
+  async changeScheduling(request: Parameters<PdClient['changeScheduling']>[0]): Promise<void> {
+    await this.#call('ChangeScheduling', {
+      scheduler: '',
+      start: emptyBytes,
+      end: emptyBytes,
+      storeId: 0,
+      limit: 0,
+      ...request,
+    })
+  }
+  async explain(subject: string, name: string): Promise<Explanation> {
+    return await this.#call('Explain', { subject, name })
+  }
   async scatterRegions(regionIds: readonly RegionId[], group = '', holder?: string): Promise<readonly Rejection[]> {
     return (await this.#call('ScatterRegions', { regionIds, group, holder })).refused
   }
-  async getHotRegions(): Promise<readonly HotRegion[]> { return (await this.#call('GetHotRegions', {})).regions }
+  async getHotRegions(): Promise<readonly HotRegion[]> {
+    return (await this.#call('GetHotRegions', {})).regions
+  }
 
-  async getHealth(): Promise<ClusterHealth> { return await this.#call('GetHealth', {}) }
+  async getHealth(): Promise<ClusterHealth> {
+    return await this.#call('GetHealth', {})
+  }
 
-  async getGcStatus(isPoll = false): Promise<GcStatus> { return await this.#call('GetGcStatus', { isPoll }) }
-  async setGcBarrier(barrier: GcBarrierRequest): Promise<GcStatus> { return await this.#call('SetGcBarrier', barrier) }
+  async getGcStatus(isPoll = false): Promise<GcStatus> {
+    return await this.#call('GetGcStatus', { isPoll })
+  }
+  async setGcBarrier(barrier: GcBarrierRequest): Promise<GcStatus> {
+    return await this.#call('SetGcBarrier', barrier)
+  }
   async dropGcBarrier(owner: string): Promise<GcStatus> {
     return await this.#call('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
   }
-  async getPlacement(): Promise<string> { return (await this.#call('GetPlacement', {})).rules }
-  async setPlacement(rules: string): Promise<void> { await this.#call('SetPlacement', { rules }) }
-  async checkPlacement(): Promise<PlacementReport> { return await this.#call('CheckPlacement', {}) }
+  async getPlacement(): Promise<string> {
+    return (await this.#call('GetPlacement', {})).rules
+  }
+  async setPlacement(rules: string): Promise<void> {
+    await this.#call('SetPlacement', { rules })
+  }
+  async checkPlacement(): Promise<PlacementReport> {
+    return await this.#call('CheckPlacement', {})
+  }
   async setStoreLabels(storeId: StoreId, labels: Readonly<Record<string, string>>): Promise<void> {
     await this.#call('SetStoreLabels', { storeId, labels })
   }
-  async raiseSafePoint(safePoint: Ts): Promise<GcStatus> { return await this.#call('RaiseSafePoint', { safePoint }) }
-  async configure(changes: string): Promise<Responses['Configure']> { return await this.#call('Configure', { changes }) }
-  async resetGcAge(): Promise<GcStatus> { return await this.#call('RaiseSafePoint', { safePoint: tsZero, resetsAge: true }) }
+  async raiseSafePoint(safePoint: Ts): Promise<GcStatus> {
+    return await this.#call('RaiseSafePoint', { safePoint })
+  }
+  async configure(changes: string): Promise<Responses['Configure']> {
+    return await this.#call('Configure', { changes })
+  }
+  async resetGcAge(): Promise<GcStatus> {
+    return await this.#call('RaiseSafePoint', { safePoint: tsZero, resetsAge: true })
+  }
 
   /** Rejects the calls in progress. Idempotent. */
   close(): void {
@@ -309,22 +400,46 @@ function withHeard(route: RegionRoute, storeId: StoreId | 0, msAgo: number): Reg
   return storeId === 0 ? route : { ...route, heard: { storeId, msAgo } }
 }
 
-function classify(address: string, error: ServerError): { kind: 'refused'; error: ServerError }
-  | { kind: 'retry'; reason: string; lostLeader: boolean } {
+function classify(
+  address: string,
+  error: ServerError,
+): { kind: 'refused'; error: ServerError } | { kind: 'retry'; reason: string; lostLeader: boolean } {
   switch (error.kind) {
-    case 'NotLeader': return { kind: 'retry', reason: `${address} is not the PD leader`, lostLeader: true }
-    case 'ServerIsBusy': return { kind: 'retry', reason: `${address} is busy: ${error.reason}`, lostLeader: false }
+    case 'NotLeader':
+      return { kind: 'retry', reason: `${address} is not the PD leader`, lostLeader: true }
+    case 'ServerIsBusy':
+      return { kind: 'retry', reason: `${address} is busy: ${error.reason}`, lostLeader: false }
     case 'DeadlineExceeded':
     case 'Undetermined':
     case 'OtherRegionError':
       return { kind: 'retry', reason: `${address}: ${error.kind}`, lostLeader: false }
-    case 'RegionNotFound': case 'KeyNotInRegion': case 'EpochNotMatch': case 'StaleCommand': case 'StoreNotMatch':
-    case 'RaftEntryTooLarge': case 'ReadIndexNotReady': case 'RegionNotInitialized': case 'MismatchPeerId':
-    case 'DataIsNotReady': case 'MaxTimestampNotSynced': case 'ProposalInMergingMode': case 'RecoveryInProgress':
-    case 'FlashbackInProgress': case 'FlashbackNotPrepared': case 'IsWitness': case 'BucketVersionNotMatch':
-    case 'DiskFull': case 'LimitExceeded': case 'InvalidArgument': case 'ClusterIdMismatch': case 'Unimplemented':
-    case 'PermissionDenied': case 'BelowSafePoint': case 'OtherFailure':
+    case 'RegionNotFound':
+    case 'KeyNotInRegion':
+    case 'EpochNotMatch':
+    case 'StaleCommand':
+    case 'StoreNotMatch':
+    case 'RaftEntryTooLarge':
+    case 'ReadIndexNotReady':
+    case 'RegionNotInitialized':
+    case 'MismatchPeerId':
+    case 'DataIsNotReady':
+    case 'MaxTimestampNotSynced':
+    case 'ProposalInMergingMode':
+    case 'RecoveryInProgress':
+    case 'FlashbackInProgress':
+    case 'FlashbackNotPrepared':
+    case 'IsWitness':
+    case 'BucketVersionNotMatch':
+    case 'DiskFull':
+    case 'LimitExceeded':
+    case 'InvalidArgument':
+    case 'ClusterIdMismatch':
+    case 'Unimplemented':
+    case 'PermissionDenied':
+    case 'BelowSafePoint':
+    case 'OtherFailure':
       return { kind: 'refused', error }
-    default: return unreachable(error, 'PD error')
+    default:
+      return unreachable(error, 'PD error')
   }
 }

@@ -95,23 +95,35 @@ export class PdLeader {
     if (this.#addresses.length === 0) throw new Error('no PD address was given')
   }
 
-  get clusterId(): bigint { return this.#clusterId }
+  get clusterId(): bigint {
+    return this.#clusterId
+  }
   /** Undefined until `find` has found a leader. */
-  get address(): string | undefined { return this.#leader }
-  get #nowMs(): number { return this.#env.clock.monotonicMs() }
+  get address(): string | undefined {
+    return this.#leader
+  }
+  get #nowMs(): number {
+    return this.#env.clock.monotonicMs()
+  }
 
-  get roundTripMs(): number | undefined { return this.#samples < samplesMin ? undefined : this.#roundTrip.ms }
+  get roundTripMs(): number | undefined {
+    return this.#samples < samplesMin ? undefined : this.#roundTrip.ms
+  }
 
   get whyNone(): string {
     if (this.#authFailure !== undefined) return this.#authFailure
-    return this.#answering.size === 0 ? 'no PD member answers' : `${[...this.#answering].join(', ')} answers, but no member of PD leads`
+    return this.#answering.size === 0
+      ? 'no PD member answers'
+      : `${[...this.#answering].join(', ')} answers, but no member of PD leads`
   }
 
-  #channel(address: string): RpcChannel { return this.#detours.get(address)?.channel ?? this.#direct(address) }
+  #channel(address: string): RpcChannel {
+    return this.#detours.get(address)?.channel ?? this.#direct(address)
+  }
 
   #direct(address: string): RpcChannel {
     let channel = this.#channels.get(address)
-    if (channel === undefined) this.#channels.set(address, channel = this.#options.channelFor(address))
+    if (channel === undefined) this.#channels.set(address, (channel = this.#options.channelFor(address)))
     return channel
   }
 
@@ -120,11 +132,22 @@ export class PdLeader {
     const { openTunnel, isNode } = this.#options
     if (openTunnel === undefined || this.#isClosed) return
     const direct = this.#direct(address)
-    const detour = this.#detours.get(address) ?? new Detour({
-      env: this.#env, direct, openTunnel, isNode, vias: () => this.#addresses.filter(other => other !== address),
-      // Pending requests can be resent through the tunnel, because all requests to PD are safe to repeat.
-      onFound: () => { direct.breakOff?.('it responds through another member') }, onRequest: () => { this.forwardedRequests++ },
-    })
+    const detour =
+      this.#detours.get(address) ??
+      new Detour({
+        env: this.#env,
+        direct,
+        openTunnel,
+        isNode,
+        vias: () => this.#addresses.filter(other => other !== address),
+        // Pending requests can be resent through the tunnel, because all requests to PD are safe to repeat.
+        onFound: () => {
+          direct.breakOff?.('it responds through another member')
+        },
+        onRequest: () => {
+          this.forwardedRequests++
+        },
+      })
     this.#detours.set(address, detour)
     detour.search()
   }
@@ -151,54 +174,70 @@ export class PdLeader {
   /** A paused or partitioned leader keeps its connections open, so pending requests are failed as soon as another member leads. */
   #watchSilence(afterMs = silentMsMax): void {
     const answered = this.#requestsAnswered
-    this.#silenceTimer = this.#env.setTimer(afterMs, () => {
-      this.#silenceTimer = undefined
-      if (this.#requestsOpen === 0) return
-      this.#watchSilence(answered === this.#requestsAnswered ? silentAgainMs : silentMsMax)
-      const silent = this.#leader
-      if (silent === undefined || answered !== this.#requestsAnswered) return
-      for (const address of this.#addresses) {
-        this.#ask(address, named => {
-          if (named === address && named !== silent && this.#leader === silent) this.#channel(silent).breakOff?.('another member leads')
-          if (named === silent && address !== silent && answered === this.#requestsAnswered) this.#goAround(silent)
-        })
-      }
-    }, true)
+    this.#silenceTimer = this.#env.setTimer(
+      afterMs,
+      () => {
+        this.#silenceTimer = undefined
+        if (this.#requestsOpen === 0) return
+        this.#watchSilence(answered === this.#requestsAnswered ? silentAgainMs : silentMsMax)
+        const silent = this.#leader
+        if (silent === undefined || answered !== this.#requestsAnswered) return
+        for (const address of this.#addresses) {
+          this.#ask(address, named => {
+            if (named === address && named !== silent && this.#leader === silent)
+              this.#channel(silent).breakOff?.('another member leads')
+            if (named === silent && address !== silent && answered === this.#requestsAnswered) this.#goAround(silent)
+          })
+        }
+      },
+      true,
+    )
   }
 
   /** Refreshes the member list periodically, because all members may be replaced while a client is idle. */
   #refreshLater(): void {
-    this.#refreshTimer = this.#env.setTimer(memberRefreshMs, () => {
-      this.#refreshLater()
-      const leader = this.#leader
-      if (leader === undefined) return void this.find()
-      const sentAtMs = this.#nowMs
-      this.#ask(leader, named => {
-        if (named === leader) this.#sample(sentAtMs)
-        if (named === leader || this.#isClosed) return
-        this.forget(leader)
-        void this.find()
-      })
-    }, true)
+    this.#refreshTimer = this.#env.setTimer(
+      memberRefreshMs,
+      () => {
+        this.#refreshLater()
+        const leader = this.#leader
+        if (leader === undefined) return void this.find()
+        const sentAtMs = this.#nowMs
+        this.#ask(leader, named => {
+          if (named === leader) this.#sample(sentAtMs)
+          if (named === leader || this.#isClosed) return
+          this.forget(leader)
+          void this.find()
+        })
+      },
+      true,
+    )
   }
 
   #reconnectLater(): void {
     const { reconnectMs } = this.#options
     if (reconnectMs === undefined) return
-    this.#reconnectTimer = this.#env.setTimer(reconnectMs, () => {
-      this.#reconnectLater()
-      const leader = this.#leader
-      if (this.#requestsOpen > 0 || (leader !== undefined && this.#channel(leader).isConnected)) return
-      if (leader !== undefined) this.forget(leader)
-      void this.find()
-    }, true)
+    this.#reconnectTimer = this.#env.setTimer(
+      reconnectMs,
+      () => {
+        this.#reconnectLater()
+        const leader = this.#leader
+        if (this.#requestsOpen > 0 || (leader !== undefined && this.#channel(leader).isConnected)) return
+        if (leader !== undefined) this.forget(leader)
+        void this.find()
+      },
+      true,
+    )
   }
 
   /** @param done  receives the leader's address according to that member */
   #ask(address: string, done: (named: string | undefined, answer: CallResult<'GetMembers'>) => void): void {
     const timeoutMs = Math.min(this.#options.attemptMs ?? askMs, askMs)
     this.#channel(address).send('GetMembers', {}, { timeoutMs, limitMs: searchMsMax }, answer => {
-      done(!this.#isClosed && answer.answered && answer.result.ok ? this.#learn(address, answer.result.value) : undefined, answer)
+      done(
+        !this.#isClosed && answer.answered && answer.result.ok ? this.#learn(address, answer.result.value) : undefined,
+        answer,
+      )
     })
   }
 
@@ -211,15 +250,17 @@ export class PdLeader {
 
   /** Concurrent callers share one search. @returns true if a leader was found */
   find(): Promise<boolean> {
-    this.#search ??= this.#searchLeader().finally(() => { this.#search = undefined })
+    this.#search ??= this.#searchLeader().finally(() => {
+      this.#search = undefined
+    })
     return this.#search
   }
 
   /** Asks all known members at once, and follows the first leader that is named, subject to `#failedLeader`. */
   async #searchLeader(): Promise<boolean> {
-    const remembered = this.#hasSearched && this.#clusterId === 0n ? this.#options.remembered?.addresses ?? [] : []
+    const remembered = this.#hasSearched && this.#clusterId === 0n ? (this.#options.remembered?.addresses ?? []) : []
     const asked = [...new Set([...this.#addresses, ...remembered])]
-    const answering = this.#answering = new Set()
+    const answering = (this.#answering = new Set())
     return await new Promise<boolean>(resolve => {
       let left = asked.length
       let grace: Timer | undefined
@@ -227,14 +268,18 @@ export class PdLeader {
         this.#ask(address, (named, answer) => {
           if (answer.answered) answering.add(address)
           if (answer.answered) this.#authFailure = undefined
-          else if (/cluster secret|TLS/.test(answer.failure.reason)) this.#authFailure = `${address}: ${answer.failure.reason}`
+          else if (/cluster secret|TLS/.test(answer.failure.reason))
+            this.#authFailure = `${address}: ${answer.failure.reason}`
           if (named !== undefined && (named !== this.#failedLeader || named === address)) this.#follow(named)
           else if (named !== undefined && this.#leader === undefined) this.#goAround(named)
           if (--left === 0) this.#hasSearched = true
           if (this.#leader !== undefined || left === 0) {
             grace?.cancel()
             resolve(this.#leader !== undefined)
-          } else if (answer.answered) grace ??= this.#env.setTimer(searchGraceMs, () => { resolve(false) })
+          } else if (answer.answered)
+            grace ??= this.#env.setTimer(searchGraceMs, () => {
+              resolve(false)
+            })
         })
       }
     })
@@ -254,7 +299,8 @@ export class PdLeader {
   #learn(from: string, answer: Responses['GetMembers']): string | undefined {
     // A group without an id has not had a leader yet.
     if (answer.clusterId === 0n) return undefined
-    const ours = this.#clusterId !== 0n || this.#addresses.includes(from) ? this.#clusterId : this.#options.remembered?.clusterId
+    const ours =
+      this.#clusterId !== 0n || this.#addresses.includes(from) ? this.#clusterId : this.#options.remembered?.clusterId
     if (ours !== 0n && ours !== answer.clusterId) {
       this.#warnOther(from, 'pd-client.other-cluster', { ours, theirs: answer.clusterId })
       return undefined
@@ -270,14 +316,16 @@ export class PdLeader {
     if (leader === undefined) return undefined
     const urls = leader.clientUrls.map(addressOf)
     // A sole member without a recorded address is at the address that responded.
-    return urls.includes(from) ? from : urls[0] ?? (answer.members.length === 1 ? from : undefined)
+    return urls.includes(from) ? from : (urls[0] ?? (answer.members.length === 1 ? from : undefined))
   }
 
   /** Any member's list adds addresses. Only the leader's list removes some, and never the configured ones. */
   #learnAddresses(from: string, members: readonly Member[]): void {
     const listed = members.flatMap(member => member.clientUrls.map(addressOf))
     const isOfLeader = members.some(member => member.isLeader && member.clientUrls.map(addressOf).includes(from))
-    this.#addresses = [...new Set([...isOfLeader ? this.#options.addresses.map(addressOf) : this.#addresses, ...listed])]
+    this.#addresses = [
+      ...new Set([...(isOfLeader ? this.#options.addresses.map(addressOf) : this.#addresses), ...listed]),
+    ]
     if (!isOfLeader) return
     for (const [address, channel] of this.#channels) {
       if (this.#addresses.includes(address)) continue
@@ -297,11 +345,13 @@ export class PdLeader {
   }
 
   async answering(clusterId: bigint): Promise<readonly string[]> {
-    const answers = await Promise.all(this.#addresses.map(async address => {
-      const answer = await this.#channel(address).call('GetMembers', {}, askOptions)
-      const found = answer.answered && answer.result.ok ? answer.result.value : undefined
-      return found?.clusterId === clusterId && found.generation >= this.#generation ? [address] : []
-    }))
+    const answers = await Promise.all(
+      this.#addresses.map(async address => {
+        const answer = await this.#channel(address).call('GetMembers', {}, askOptions)
+        const found = answer.answered && answer.result.ok ? answer.result.value : undefined
+        return found?.clusterId === clusterId && found.generation >= this.#generation ? [address] : []
+      }),
+    )
     return answers.flat()
   }
 

@@ -10,8 +10,10 @@ export function pdUntil(pd: PdClient, isClosed: () => boolean): PdClient {
     get: (_, name) => {
       const member: unknown = Reflect.get(pd, name)
       if (typeof member !== 'function' || name in Object.prototype) return member
-      return (...given: unknown[]): unknown => isClosed() && !localMethods.has(name)
-        ? Promise.reject(new PdUnavailableError(`${String(name)}: the PD client is closed`)) : Reflect.apply(member, pd, given)
+      return (...given: unknown[]): unknown =>
+        isClosed() && !localMethods.has(name)
+          ? Promise.reject(new PdUnavailableError(`${String(name)}: the PD client is closed`))
+          : Reflect.apply(member, pd, given)
     },
   })
 }

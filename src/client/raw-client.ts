@@ -4,7 +4,16 @@ import { extend } from '../common/extend.js'
 import { engineKeyOf, sharedKeyspace } from '../rawkv/codec.js'
 import type { RawPair, RpcName } from '../wire/messages.js'
 import {
-  checkEntry, checkList, checkOptions, checkSignal, checkTtl, toBytes, toTimeoutMs, toWireKey, toWireKeys, toWireRange,
+  checkEntry,
+  checkList,
+  checkOptions,
+  checkSignal,
+  checkTtl,
+  toBytes,
+  toTimeoutMs,
+  toWireKey,
+  toWireKeys,
+  toWireRange,
 } from './arguments.js'
 import type { Bytes, KeyRangeInput, RawKeyInput } from './arguments.js'
 import { getBatch } from './batch-get.js'
@@ -54,8 +63,9 @@ export interface Swap {
   readonly previous: Uint8Array | undefined
 }
 
-export type PutPair = readonly [key: RawKeyInput, value: Bytes] |
-  { readonly key: RawKeyInput; readonly value: Bytes; readonly ttlSeconds?: number }
+export type PutPair =
+  | readonly [key: RawKeyInput, value: Bytes]
+  | { readonly key: RawKeyInput; readonly value: Bytes; readonly ttlSeconds?: number }
 
 const defaultPageRows = 1024
 /** Holds the copies of values in flight. Allocating a buffer for each would cost more than encoding the request. */
@@ -89,7 +99,9 @@ export class RawClient {
   }
 
   /** @internal The same connection, for the raw keys of API V1. `karst kv` uses it. */
-  static overSharedSpace(raw: RawClient): RawClient { return new RawClient(raw.#router, sharedKeyspace, raw.#timeoutMs) }
+  static overSharedSpace(raw: RawClient): RawClient {
+    return new RawClient(raw.#router, sharedKeyspace, raw.#timeoutMs)
+  }
 
   /** @returns undefined if the key does not exist or has expired */
   get(key: RawKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
@@ -98,12 +110,17 @@ export class RawClient {
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
       const isExplained = wantsExplanation(options)
-      this.#request('RawGet', wire, context => ({ context: isExplained ? explaining(context) : context, key: wire }),
-        this.#settings('read', options), outcome => {
+      this.#request(
+        'RawGet',
+        wire,
+        context => ({ context: isExplained ? explaining(context) : context, key: wire }),
+        this.#settings('read', options),
+        outcome => {
           if (outcome.kind !== 'done') return reject(outcomeError(outcome))
           const value = ownValue(outcome.value.value)
           resolve(isExplained ? { value, waterfall: outcome.value.waterfall } : value)
-        })
+        },
+      )
     })
   }
 
@@ -116,21 +133,29 @@ export class RawClient {
       checkOptions(options)
       const ttlSeconds = this.#checked(wire, bytes, options?.ttlSeconds)
       const isExplained = wantsExplanation(options)
-      this.#request('RawPut', wire,
+      this.#request(
+        'RawPut',
+        wire,
         context => ({ context: isExplained ? explaining(context) : context, key: wire, value: bytes, ttlSeconds }),
-        this.#settings(writeKind(options), options), outcome => {
+        this.#settings(writeKind(options), options),
+        outcome => {
           if (outcome.kind !== 'done') return reject(outcomeError(outcome))
           resolve(isExplained ? { value: undefined, waterfall: outcome.value.waterfall } : undefined)
-        })
+        },
+      )
     })
   }
 
   delete(key: RawKeyInput, options?: WriteOptions): Promise<void> {
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
-      this.#request('RawDelete', wire, context => ({ context, key: wire }),
-        this.#settings(writeKind(options), options), outcome =>
-          outcome.kind === 'done' ? resolve() : reject(outcomeError(outcome)))
+      this.#request(
+        'RawDelete',
+        wire,
+        context => ({ context, key: wire }),
+        this.#settings(writeKind(options), options),
+        outcome => (outcome.kind === 'done' ? resolve() : reject(outcomeError(outcome))),
+      )
     })
   }
 
@@ -138,8 +163,13 @@ export class RawClient {
   getTtl(key: RawKeyInput, options?: ReadOptions): Promise<number | undefined> {
     return new Promise((resolve, reject) => {
       const wire = toWireKey(this.#keyspace, key)
-      this.#request('RawGetTtl', wire, context => ({ context, key: wire }), this.#settings('read', options), outcome =>
-        outcome.kind === 'done' ? resolve(outcome.value.ttlSeconds) : reject(outcomeError(outcome)))
+      this.#request(
+        'RawGetTtl',
+        wire,
+        context => ({ context, key: wire }),
+        this.#settings('read', options),
+        outcome => (outcome.kind === 'done' ? resolve(outcome.value.ttlSeconds) : reject(outcomeError(outcome))),
+      )
     })
   }
 
@@ -175,26 +205,34 @@ export class RawClient {
     checkList(pairs, 'pairs')
     checkOptions(options)
     const rows = lastOfEach(pairs.map(pair => this.#pair(pair, options?.ttlSeconds)))
-    await new Batch(this.#router, {
-      name: 'RawBatchPut',
-      keys: rows.map(row => row.key),
-      valueBytes: index => rows[index]!.value.length,
-      request: (context, part) => ({ context, pairs: part.map(index => rows[index]!) }),
-      take: part => part.length,
-    }, this.#settings(writeKind(options), options)).run()
+    await new Batch(
+      this.#router,
+      {
+        name: 'RawBatchPut',
+        keys: rows.map(row => row.key),
+        valueBytes: index => rows[index]!.value.length,
+        request: (context, part) => ({ context, pairs: part.map(index => rows[index]!) }),
+        take: part => part.length,
+      },
+      this.#settings(writeKind(options), options),
+    ).run()
   }
 
   /** Deletes many keys. Like `batchPut`, it is not atomic across requests. */
   async batchDelete(keys: readonly RawKeyInput[], options?: WriteOptions): Promise<void> {
     checkList(keys, 'keys')
     const wireKeys = keys.map(key => toWireKey(this.#keyspace, key))
-    await new Batch(this.#router, {
-      name: 'RawBatchDelete',
-      keys: wireKeys,
-      valueBytes: () => 0,
-      request: (context, part) => ({ context, keys: part.map(index => wireKeys[index]!) }),
-      take: part => part.length,
-    }, this.#settings(writeKind(options), options)).run()
+    await new Batch(
+      this.#router,
+      {
+        name: 'RawBatchDelete',
+        keys: wireKeys,
+        valueBytes: () => 0,
+        request: (context, part) => ({ context, keys: part.map(index => wireKeys[index]!) }),
+        take: part => part.length,
+      },
+      this.#settings(writeKind(options), options),
+    ).run()
   }
 
   /** Scans in ascending key order: `for await (const { key, value } of raw.scan({ prefix: 'user/' }))`, or `.toArray()`. */
@@ -215,18 +253,24 @@ export class RawClient {
     const { start: first, end } = toWireRange(this.#keyspace, range)
     let start = first
     const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
-    if (!isBounded) throw new InvalidArgumentError('a delete range needs a bound; use prefix: \'\' to delete all keys')
+    if (!isBounded) throw new InvalidArgumentError("a delete range needs a bound; use prefix: '' to delete all keys")
     const whole = this.#settings(writeKind(options), options)
     const deadlineMs = this.#router.nowMs + whole.timeoutMs
     for (let regions = 0; compareBytes(start, end) < 0; regions++) {
       const from = start
       const timeoutMs = Math.ceil(deadlineMs - this.#router.nowMs)
       if (timeoutMs <= 0) {
-        throw new PartialWriteError(regions, 1, 'regions', { cause: new TimeoutError(whole.timeoutMs, 'regions remain to be deleted') })
+        throw new PartialWriteError(regions, 1, 'regions', {
+          cause: new TimeoutError(whole.timeoutMs, 'regions remain to be deleted'),
+        })
       }
       const settings = regions === 0 ? whole : { ...whole, timeoutMs }
-      const outcome = await this.#router.call('RawDeleteRange', { key: engineKeyOf(from), isBefore: false },
-        context => ({ context, start: from, end }), settings)
+      const outcome = await this.#router.call(
+        'RawDeleteRange',
+        { key: engineKeyOf(from), isBefore: false },
+        context => ({ context, start: from, end }),
+        settings,
+      )
       if (outcome.kind === 'done') {
         start = upper(start, end, outcome.route.region.endKey)
         continue
@@ -247,26 +291,39 @@ export class RawClient {
       checkOptions(options)
       const ttlSeconds = options?.ttlSeconds ?? 0
       checkTtl(ttlSeconds)
-      this.#request('RawCas', wire, context => ({ context, key: wire, expected: before, value: after, ttlSeconds }),
-        this.#settings('write', options), outcome =>
+      this.#request(
+        'RawCas',
+        wire,
+        context => ({ context, key: wire, expected: before, value: after, ttlSeconds }),
+        this.#settings('write', options),
+        outcome =>
           outcome.kind === 'done'
             ? resolve({ swapped: outcome.value.swapped, previous: ownValue(outcome.value.previous) })
-            : reject(outcomeError(outcome)))
+            : reject(outcomeError(outcome)),
+      )
     })
   }
 
   #scan(range: KeyRangeInput<RawKeyInput>, options: ScanOptions, isReverse: boolean): RawScan {
     checkOptions(options)
-    return new RawScan(this.#router, extend(toWireRange(this.#keyspace, range), {
-      rowsMax: options.limit ?? Infinity,
-      keysOnly: options.keysOnly ?? false,
-      isReverse,
-      pageRows: options.pageRows ?? defaultPageRows,
-    }), this.#settings('read', options))
+    return new RawScan(
+      this.#router,
+      extend(toWireRange(this.#keyspace, range), {
+        rowsMax: options.limit ?? Infinity,
+        keysOnly: options.keysOnly ?? false,
+        isReverse,
+        pageRows: options.pageRows ?? defaultPageRows,
+      }),
+      this.#settings('read', options),
+    )
   }
 
   #request<N extends RpcName>(
-    name: N, key: Uint8Array, build: Build<N>, settings: CallSettings, done: (outcome: Outcome<N>) => void,
+    name: N,
+    key: Uint8Array,
+    build: Build<N>,
+    settings: CallSettings,
+    done: (outcome: Outcome<N>) => void,
   ): void {
     this.#router.request(name, { key: engineKeyOf(key), isBefore: false }, build, settings, done)
   }
@@ -275,7 +332,11 @@ export class RawClient {
     if (typeof pair !== 'object' || (pair as object | null) === null) {
       throw new InvalidArgumentError('a pair must be [key, value] or { key, value }')
     }
-    const { key, value, ttlSeconds: own } = isTuple(pair) ? { key: pair[0], value: pair[1], ttlSeconds: undefined } : pair
+    const {
+      key,
+      value,
+      ttlSeconds: own,
+    } = isTuple(pair) ? { key: pair[0], value: pair[1], ttlSeconds: undefined } : pair
     const wire = toWireKey(this.#keyspace, key)
     const bytes = toBytes(value, 'a value')
     return { key: wire, value: bytes, ttlSeconds: this.#checked(wire, bytes, own ?? ttlSeconds) }

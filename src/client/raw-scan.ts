@@ -50,12 +50,16 @@ export class RawScan implements AsyncIterable<Row> {
   }
 
   /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-  toArray(): Promise<Row[]> { return allRows(new Pages(this.#router, this.#shape, this.#settings)) }
+  toArray(): Promise<Row[]> {
+    return allRows(new Pages(this.#router, this.#shape, this.#settings))
+  }
 
-  [Symbol.asyncIterator](): AsyncIterableIterator<Row> { return new RowIterator(this.pages()) }
+  [Symbol.asyncIterator](): AsyncIterableIterator<Row> {
+    return new RowIterator(this.pages())
+  }
 
   /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-  async* pages(): AsyncGenerator<Row[], void, undefined> {
+  async *pages(): AsyncGenerator<Row[], void, undefined> {
     yield* new Pages(this.#router, this.#shape, this.#settings)
   }
 }
@@ -81,12 +85,15 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
     this.#left = shape.rowsMax
   }
 
-  [Symbol.asyncIterator](): this { return this }
+  [Symbol.asyncIterator](): this {
+    return this
+  }
 
   /** Fetches the next non-empty page. Calls must not overlap. */
   async next(): Promise<IteratorResult<Row[], undefined>> {
     while (this.#left > 0 && compareBytes(this.#start, this.#end) < 0) {
-      const rows = this.#shape.isReverse ? await this.#down()
+      const rows = this.#shape.isReverse
+        ? await this.#down()
         : await this.#page({ key: engineKeyOf(this.#start), isBefore: false }, () => this.#start)
       // A page can be empty at the end of a region.
       if (rows.length > 0) return { done: false, value: rows }
@@ -105,7 +112,11 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
       const { region } = await this.#router.locate({ key, isBefore: true }, this.#settings)
       if (compareBytes(engineKeyOf(lower(this.#start, this.#end, region.startKey)), key) < 0) {
         const settings = { ...this.#settings, timeoutMs: Math.max(1, Math.ceil(deadlineMs - this.#router.nowMs)) }
-        return await this.#page({ key, isBefore: true }, route => lower(this.#start, this.#end, route.region.startKey), settings)
+        return await this.#page(
+          { key, isBefore: true },
+          route => lower(this.#start, this.#end, route.region.startKey),
+          settings,
+        )
       }
       if (compareBytes(region.startKey, engineKeyOf(this.#start)) <= 0) {
         this.#end = this.#start
@@ -118,8 +129,12 @@ class Pages implements AsyncIterableIterator<Row[], undefined> {
   async #page(place: Place, startIn: (route: Route) => Uint8Array, settings = this.#settings): Promise<Row[]> {
     const { keysOnly, isReverse, pageRows } = this.#shape
     const rowsMax = Math.min(this.#left, pageRows)
-    const outcome = await this.#router.call('RawScan', place, (context, route) =>
-      ({ context, start: startIn(route), end: this.#end, rowsMax, keysOnly, reverse: isReverse }), settings)
+    const outcome = await this.#router.call(
+      'RawScan',
+      place,
+      (context, route) => ({ context, start: startIn(route), end: this.#end, rowsMax, keysOnly, reverse: isReverse }),
+      settings,
+    )
     if (outcome.kind === 'done') return this.#take(outcome.value, outcome.route)
     throw outcomeError(outcome)
   }
@@ -167,7 +182,9 @@ export class RowIterator implements AsyncIterableIterator<Row> {
     this.#onRow = onRow
   }
 
-  [Symbol.asyncIterator](): this { return this }
+  [Symbol.asyncIterator](): this {
+    return this
+  }
 
   next(): Promise<IteratorResult<Row, undefined>> {
     const row = this.#rows[this.#at]
@@ -186,7 +203,7 @@ export class RowIterator implements AsyncIterableIterator<Row> {
   /** Concurrent calls share the page request in flight. */
   async #nextPage(): Promise<IteratorResult<Row, undefined>> {
     this.#turning ??= this.#turn()
-    return await this.#turning ? this.next() : { done: true, value: undefined }
+    return (await this.#turning) ? this.next() : { done: true, value: undefined }
   }
 
   /** @returns false after the last page */
@@ -209,7 +226,9 @@ const sharedBytesMax = 128 << 10
 export const ownValue = (value: Uint8Array | undefined): Uint8Array | undefined =>
   value !== undefined && value.buffer.byteLength - value.length > sharedBytesMax ? copyBytes(value) : value
 
-export function outcomeError(outcome: { kind: 'failed'; error: KarstError } | { kind: 'reroute'; mayHaveHappened: boolean }): KarstError {
+export function outcomeError(
+  outcome: { kind: 'failed'; error: KarstError } | { kind: 'reroute'; mayHaveHappened: boolean },
+): KarstError {
   assert(outcome.kind === 'failed', 'only batches refuse routes')
   return outcome.error
 }
@@ -235,6 +254,8 @@ function firstKey(start: Uint8Array, end: Uint8Array, boundary: Uint8Array): Uin
     key = key.slice(0, length)
     key[length - 1]!++
   }
-  const isOurs = key.length >= wirePrefixBytes && compareBytes(key.subarray(0, wirePrefixBytes), start.subarray(0, wirePrefixBytes)) === 0
+  const isOurs =
+    key.length >= wirePrefixBytes &&
+    compareBytes(key.subarray(0, wirePrefixBytes), start.subarray(0, wirePrefixBytes)) === 0
   return isOurs && compareBytes(key, end) < 0 ? key : end
 }

@@ -29,12 +29,17 @@ export class Route {
     this.#leader = leader
   }
 
-  get leader(): PeerRef | undefined { return this.#leader }
+  get leader(): PeerRef | undefined {
+    return this.#leader
+  }
 
   /** Whether the region contains a wire key. It saves encoding the key. */
   holds(key: Uint8Array): boolean {
     const { startKey, endKey } = this.region
-    const { start, end } = this.#bounds ??= { start: ceilDecoded(startKey), end: endKey.length === 0 ? undefined : ceilDecoded(endKey) }
+    const { start, end } = (this.#bounds ??= {
+      start: ceilDecoded(startKey),
+      end: endKey.length === 0 ? undefined : ceilDecoded(endKey),
+    })
     return (end === undefined || compareBytes(key, end) < 0) && compareBytes(key, start) >= 0
   }
 
@@ -125,11 +130,19 @@ export class RegionCache {
   readonly #doubted = new Map<RegionId, Epoch>()
 
   /** @param routesMax  above this size the cache is cleared, which only costs lookups */
-  constructor(routesMax = 100_000) { this.#routesMax = routesMax }
+  constructor(routesMax = 100_000) {
+    this.#routesMax = routesMax
+  }
 
-  get size(): number { return this.#routes.length }
-  get(regionId: RegionId): Route | undefined { return this.#byId.get(regionId) }
-  all(): readonly Route[] { return this.#routes }
+  get size(): number {
+    return this.#routes.length
+  }
+  get(regionId: RegionId): Route | undefined {
+    return this.#byId.get(regionId)
+  }
+  all(): readonly Route[] {
+    return this.#routes
+  }
 
   /** The route whose region contains `key`. */
   // Hot path: measure changes with bench client-put.

@@ -13,8 +13,18 @@ import type { Priority, ReadFrom } from './arguments.js'
 import { Backoff } from './backoff.js'
 import type { BackoffKind } from './backoff.js'
 import {
-  AbortedError, ClosedError, ClusterMismatchError, InvalidArgumentError, LimitExceededError, PdUnreachableError, TimeoutError,
-  PermissionDeniedError, RefusedError, TooOldError, UndeterminedError, UnsupportedError,
+  AbortedError,
+  ClosedError,
+  ClusterMismatchError,
+  InvalidArgumentError,
+  LimitExceededError,
+  PdUnreachableError,
+  TimeoutError,
+  PermissionDeniedError,
+  RefusedError,
+  TooOldError,
+  UndeterminedError,
+  UnsupportedError,
 } from './errors.js'
 import type { KarstError } from './errors.js'
 import type { Counts } from './counts.js'
@@ -74,11 +84,19 @@ const queuedRequestMs = 1
 /** Nothing is sent with less time left than this, because a write would most likely end undetermined. */
 const attemptMsMin = 10
 const ofReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
-const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> =
-  { normal: undefined, low: { ...noExtras, priority: 'low' }, high: { ...noExtras, priority: 'high' } }
+const ofPriority: Readonly<Record<Priority, RequestExtras | undefined>> = {
+  normal: undefined,
+  low: { ...noExtras, priority: 'low' },
+  high: { ...noExtras, priority: 'high' },
+}
 /** Errors that mean only that this replica cannot serve the read now. They say nothing about the route. */
 const replicaTroubles: ReadonlySet<ServerError['kind']> = new Set<ServerError['kind']>([
-  'ReadIndexNotReady', 'DataIsNotReady', 'ServerIsBusy', 'RegionNotInitialized', 'StaleCommand', 'MaxTimestampNotSynced',
+  'ReadIndexNotReady',
+  'DataIsNotReady',
+  'ServerIsBusy',
+  'RegionNotInitialized',
+  'StaleCommand',
+  'MaxTimestampNotSynced',
   'DeadlineExceeded',
 ])
 /** A replica that takes this long to fail a read has probably waited for a leader that it cannot reach. */
@@ -116,7 +134,11 @@ export class RegionCall<N extends RpcName> {
   #onClose: (() => void) | undefined
 
   constructor(
-    parts: CallParts, name: N, place: Place, build: Build<N>, settings: CallSettings,
+    parts: CallParts,
+    name: N,
+    place: Place,
+    build: Build<N>,
+    settings: CallSettings,
     done: (outcome: Outcome<N>) => void,
   ) {
     this.#parts = parts
@@ -128,7 +150,9 @@ export class RegionCall<N extends RpcName> {
     this.#deadlineMs = parts.env.clock.monotonicMs() + settings.timeoutMs
   }
 
-  get #attemptMs(): number { return this.#settings.attemptMs ?? (this.#settings.kind === 'read' ? readAttemptMs : Infinity) }
+  get #attemptMs(): number {
+    return this.#settings.attemptMs ?? (this.#settings.kind === 'read' ? readAttemptMs : Infinity)
+  }
 
   /** `done` runs once. It runs synchronously only if `build` rejects the first route or the signal is already aborted. */
   start(): void {
@@ -186,14 +210,18 @@ export class RegionCall<N extends RpcName> {
 
   #load(): void {
     this.#arm()
-    this.#parts.finder.load(this.#place, (route, error) => {
-      if (this.#isFinished) return
-      this.#pdError = error
-      if (route !== undefined) return this.#approach(route)
-      if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
-      if (error === undefined) this.#wait('pd', 'no region holds the key yet')
-      else this.#wait('pd', error instanceof Error ? error.message : 'PD does not answer')
-    }, this.#settings.readFrom === 'local')
+    this.#parts.finder.load(
+      this.#place,
+      (route, error) => {
+        if (this.#isFinished) return
+        this.#pdError = error
+        if (route !== undefined) return this.#approach(route)
+        if (this.#parts.pool.isClosed) return this.#fail(new ClosedError())
+        if (error === undefined) this.#wait('pd', 'no region holds the key yet')
+        else this.#wait('pd', error instanceof Error ? error.message : 'PD does not answer')
+      },
+      this.#settings.readFrom === 'local',
+    )
   }
 
   #send(channel: RpcChannel, route: Route, peer: PeerRef): void {
@@ -201,7 +229,9 @@ export class RegionCall<N extends RpcName> {
     if (window.isFull) {
       this.#obstacle = `too many requests to store ${peer.storeId} are in flight`
       this.#arm()
-      return window.wait(() => { if (!this.#isFinished) this.#attempt() })
+      return window.wait(() => {
+        if (!this.#isFinished) this.#attempt()
+      })
     }
     const { signal } = this.#settings
     let timeoutMs = this.#settings.timeoutMs
@@ -250,7 +280,8 @@ export class RegionCall<N extends RpcName> {
 
   #onError(error: ServerError, route: Route, peer: PeerRef): void {
     const isReplicaRead = this.#replica !== undefined
-    if (isReplicaRead && this.#isOfReplica(error, route, peer)) return this.#hop('readIndex', `${error.kind} at store ${peer.storeId}`)
+    if (isReplicaRead && this.#isOfReplica(error, route, peer))
+      return this.#hop('readIndex', `${error.kind} at store ${peer.storeId}`)
     if (isRegionError(error)) {
       const reaction = reactTo(error, route, peer, this.#parts, isReplicaRead)
       // The cached route was stale and the replica is not at fault, so try replica reads again.
@@ -278,7 +309,10 @@ export class RegionCall<N extends RpcName> {
       return true
     }
     if (error.kind === 'ReadIndexNotReady' && nowMs - this.#replicaAtMs >= slowReplicaMs) pool.doubt(peer.storeId)
-    return replicaTroubles.has(error.kind) || (error.kind === 'NotLeader' && error.leader === undefined && peer !== route.leader)
+    return (
+      replicaTroubles.has(error.kind) ||
+      (error.kind === 'NotLeader' && error.leader === undefined && peer !== route.leader)
+    )
   }
 
   #react(reaction: Reaction): void {
@@ -332,15 +366,21 @@ export class RegionCall<N extends RpcName> {
     this.#timer = env.setTimer(Math.max(0, this.#deadlineMs - env.clock.monotonicMs()), () => {
       if (!this.#isSent && !this.#isFinished) this.#expire()
     })
-    this.#onClose = () => { if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError()) }
+    this.#onClose = () => {
+      if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError())
+    }
     this.#parts.pool.onClose.add(this.#onClose)
     const { signal } = this.#settings
     if (signal === undefined) return
-    this.#onAbort = () => { if (!this.#isSent && !this.#isFinished) this.#abort() }
+    this.#onAbort = () => {
+      if (!this.#isSent && !this.#isFinished) this.#abort()
+    }
     this.#parts.aborts.add(signal, this.#onAbort)
   }
 
-  #abort(): void { this.#fail(new AbortedError({ cause: this.#settings.signal?.reason })) }
+  #abort(): void {
+    this.#fail(new AbortedError({ cause: this.#settings.signal?.reason }))
+  }
 
   #expire(): void {
     if (this.#pdError !== undefined) {
@@ -366,14 +406,23 @@ export class RegionCall<N extends RpcName> {
 
 function errorOf(error: RequestError, timeoutMs: number, obstacle: string): KarstError {
   switch (error.kind) {
-    case 'LimitExceeded': return new LimitExceededError(error.limit, error.actual, error.max)
-    case 'InvalidArgument': return new InvalidArgumentError(error.reason, error.code && { cause: error.code })
-    case 'ClusterIdMismatch': return new ClusterMismatchError(error.requested, error.actual)
-    case 'DeadlineExceeded': return new TimeoutError(timeoutMs, obstacle)
-    case 'Unimplemented': return new UnsupportedError(error.what)
-    case 'PermissionDenied': return new PermissionDeniedError(error.reason)
-    case 'BelowSafePoint': return new TooOldError(error.safeTs)
-    case 'OtherFailure': return new RefusedError(error.reason)
-    default: return unreachable(error, 'request error')
+    case 'LimitExceeded':
+      return new LimitExceededError(error.limit, error.actual, error.max)
+    case 'InvalidArgument':
+      return new InvalidArgumentError(error.reason, error.code && { cause: error.code })
+    case 'ClusterIdMismatch':
+      return new ClusterMismatchError(error.requested, error.actual)
+    case 'DeadlineExceeded':
+      return new TimeoutError(timeoutMs, obstacle)
+    case 'Unimplemented':
+      return new UnsupportedError(error.what)
+    case 'PermissionDenied':
+      return new PermissionDeniedError(error.reason)
+    case 'BelowSafePoint':
+      return new TooOldError(error.safeTs)
+    case 'OtherFailure':
+      return new RefusedError(error.reason)
+    default:
+      return unreachable(error, 'request error')
   }
 }

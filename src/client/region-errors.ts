@@ -30,13 +30,22 @@ type Of<Kind extends RegionError['kind']> = Extract<RegionError, { kind: Kind }>
  * Updates the cache from a region error, and decides how to continue, as client-go does (region_request.go). None of these
  * errors leaves a write's outcome unknown, so all except RaftEntryTooLarge are retried.
  */
-export function reactTo(error: RegionError, route: Route, peer: PeerRef, known: Knowledge, isReplicaRead = false): Reaction {
+export function reactTo(
+  error: RegionError,
+  route: Route,
+  peer: PeerRef,
+  known: Knowledge,
+  isReplicaRead = false,
+): Reaction {
   const reason = `${error.kind} at store ${peer.storeId}, region ${route.region.regionId}`
   switch (error.kind) {
-    case 'NotLeader': return onNotLeader(error, route, peer, known, reason)
-    case 'EpochNotMatch': return onEpochNotMatch(error, route, isReplicaRead ? route.leader : peer, known.cache, reason)
+    case 'NotLeader':
+      return onNotLeader(error, route, peer, known, reason)
+    case 'EpochNotMatch':
+      return onEpochNotMatch(error, route, isReplicaRead ? route.leader : peer, known.cache, reason)
     case 'RegionNotFound':
-    case 'MismatchPeerId': return onReplicaGone(route, known, reason)
+    case 'MismatchPeerId':
+      return onReplicaGone(route, known, reason)
     // For an unknown region error, fetch the route again, which may help whatever the cause.
     case 'OtherRegionError':
     case 'KeyNotInRegion':
@@ -48,34 +57,42 @@ export function reactTo(error: RegionError, route: Route, peer: PeerRef, known: 
       known.cache.invalidate(route)
       known.pool.refresh().catch(failure => ignore(failure, 'the pause and the next answer bring us back here'))
       return wait('regionMiss', reason)
-    case 'ServerIsBusy': return wait('busy', `${reason}: ${error.reason}`, error.backoffMs)
-    case 'StaleCommand': return wait('stale', reason)
-    case 'ReadIndexNotReady': return wait('readIndex', `${reason}: ${error.reason}`)
+    case 'ServerIsBusy':
+      return wait('busy', `${reason}: ${error.reason}`, error.backoffMs)
+    case 'StaleCommand':
+      return wait('stale', reason)
+    case 'ReadIndexNotReady':
+      return wait('readIndex', `${reason}: ${error.reason}`)
     case 'DataIsNotReady':
     case 'MaxTimestampNotSynced':
-    case 'ProposalInMergingMode': return wait('readIndex', reason)
+    case 'ProposalInMergingMode':
+      return wait('readIndex', reason)
     case 'RecoveryInProgress':
     case 'FlashbackInProgress':
-    case 'FlashbackNotPrepared': return wait('busy', reason)
-    case 'RegionNotInitialized': return wait('notInitialized', reason)
-    case 'DiskFull': return wait('diskFull', `${reason}: ${error.reason}`)
+    case 'FlashbackNotPrepared':
+      return wait('busy', reason)
+    case 'RegionNotInitialized':
+      return wait('notInitialized', reason)
+    case 'DiskFull':
+      return wait('diskFull', `${reason}: ${error.reason}`)
     case 'RaftEntryTooLarge':
       return { then: 'fail', error: new LimitExceededError('entryBytesMax', error.entryBytes, error.limitBytes) }
-    default: return unreachable(error, 'region error')
+    default:
+      return unreachable(error, 'region error')
   }
 }
 
-function onNotLeader(
-  error: Of<'NotLeader'>, route: Route, peer: PeerRef, known: Knowledge, reason: string,
-): Reaction {
+function onNotLeader(error: Of<'NotLeader'>, route: Route, peer: PeerRef, known: Knowledge, reason: string): Reaction {
   const { leader } = error
   if (leader === undefined || leader.peerId === peer.peerId) {
     return leaderless(route, known, `${reason}, which knows no leader`)
   }
   const isMember = peerOnStore(route.region, leader.storeId)?.peerId === leader.peerId
-  if (!isMember && known.cache.doubt(route)) return hop('regionMiss', `${reason}: its leader is not in the client's cached route`)
+  if (!isMember && known.cache.doubt(route))
+    return hop('regionMiss', `${reason}: its leader is not in the client's cached route`)
   // Followers keep naming a dead leader until they have elected another.
-  if (known.pool.isSuspect(leader.storeId)) return leaderless(route, known, `${reason}: store ${leader.storeId} is unreachable`)
+  if (known.pool.isSuspect(leader.storeId))
+    return leaderless(route, known, `${reason}: store ${leader.storeId} is unreachable`)
   if (!known.cache.switchLeader(route, leader)) route.setLeader(leader)
   return hop('noLeader', reason)
 }
@@ -97,7 +114,11 @@ function leaderless(route: Route, known: Knowledge, reason: string): Reaction {
 }
 
 function onEpochNotMatch(
-  error: Of<'EpochNotMatch'>, route: Route, leader: PeerRef | undefined, cache: RegionCache, reason: string,
+  error: Of<'EpochNotMatch'>,
+  route: Route,
+  leader: PeerRef | undefined,
+  cache: RegionCache,
+  reason: string,
 ): Reaction {
   const theirs = error.currentRegions.find(region => region.regionId === route.region.regionId)
   if (theirs !== undefined && epochIsStale(theirs.epoch, route.region.epoch)) {

@@ -12,6 +12,8 @@ export class RetryPauses {
   }
 
   metrics(): Record<string, number> {
-    return mergeMetrics(Array.from(this.#byCause, ([cause, histogram]) => histogram.metrics('client_retry_seconds', `cause="${cause}"`)))
+    return mergeMetrics(
+      Array.from(this.#byCause, ([cause, histogram]) => histogram.metrics('client_retry_seconds', `cause="${cause}"`)),
+    )
   }
 }

@@ -38,7 +38,12 @@ export class RouteFinder {
   #reviewing = 0
 
   /** @param local  looks a route up in the stores of the client's zone */
-  constructor(pd: PdClient, cache: RegionCache, local: (place: Place) => Promise<RegionRoute | undefined>, counts: Counts) {
+  constructor(
+    pd: PdClient,
+    cache: RegionCache,
+    local: (place: Place) => Promise<RegionRoute | undefined>,
+    counts: Counts,
+  ) {
     this.#local = local
     this.#counts = counts
     this.#pd = pd
@@ -60,11 +65,13 @@ export class RouteFinder {
   }
 
   #loadLocally(place: Place, done: Search['done']): void {
-    this.#local(place).then(found => {
-      if (found === undefined) return this.load(place, done)
-      this.#counts.add('client_local_routes_total')
-      done(this.#take(place, found), undefined)
-    }).catch(this.#broken)
+    this.#local(place)
+      .then(found => {
+        if (found === undefined) return this.load(place, done)
+        this.#counts.add('client_local_routes_total')
+        done(this.#take(place, found), undefined)
+      })
+      .catch(this.#broken)
   }
 
   /**
@@ -84,8 +91,11 @@ export class RouteFinder {
     if (isLocalToo) this.#local({ key, isBefore: false }).then(take).catch(this.#broken)
     if (!asksPd) return
     this.#reviewing++
-    this.#pd.getRegion(key).then(take, error => ignore(error, 'a later read asks again'))
-      .finally(() => this.#reviewing--).catch(this.#broken)
+    this.#pd
+      .getRegion(key)
+      .then(take, error => ignore(error, 'a later read asks again'))
+      .finally(() => this.#reviewing--)
+      .catch(this.#broken)
   }
 
   /** Fetches a region's replicas from PD when no leader can be found. The route stays until PD responds, because PD may be down too. */
@@ -93,10 +103,16 @@ export class RouteFinder {
     const { regionId, startKey } = route.region
     if (this.#refreshing.has(regionId)) return
     this.#refreshing.add(regionId)
-    this.#pd.getRegion(startKey).then(
-      found => { if (found !== undefined && !sameReplicas(found.region, route.region)) this.#replace(route, found) },
-      error => ignore(error, 'the next round through the replicas asks again'),
-    ).finally(() => this.#refreshing.delete(regionId)).catch(this.#broken)
+    this.#pd
+      .getRegion(startKey)
+      .then(
+        found => {
+          if (found !== undefined && !sameReplicas(found.region, route.region)) this.#replace(route, found)
+        },
+        error => ignore(error, 'the next round through the replicas asks again'),
+      )
+      .finally(() => this.#refreshing.delete(regionId))
+      .catch(this.#broken)
   }
 
   /** Whether PD reports a new leader for a region that this store leads according to the cache. */
@@ -123,9 +139,12 @@ export class RouteFinder {
         continue
       }
       const answer = place.isBefore ? this.#pd.getPreviousRegion(place.key) : this.#pd.getRegion(place.key)
-      answer.then(
-        route => this.#answer(() => done(this.#take(place, route), undefined)),
-        error => this.#answer(() => done(undefined, error))).catch(this.#broken)
+      answer
+        .then(
+          route => this.#answer(() => done(this.#take(place, route), undefined)),
+          error => this.#answer(() => done(undefined, error)),
+        )
+        .catch(this.#broken)
     }
   }
 
@@ -136,7 +155,9 @@ export class RouteFinder {
   }
 
   /** Rethrows an exception from a callback. It is a bug in the client, and must not be swallowed. */
-  readonly #broken = (error: unknown): void => { throw error }
+  readonly #broken = (error: unknown): void => {
+    throw error
+  }
 
   /**
    * PD may lag behind the stores. A stale route is returned without being cached, because the store's error is the quickest way
@@ -151,13 +172,15 @@ export class RouteFinder {
 }
 
 const sameReplicas = (left: Region, right: Region): boolean =>
-  sameEpoch(left.epoch, right.epoch) && left.peers.length === right.peers.length &&
+  sameEpoch(left.epoch, right.epoch) &&
+  left.peers.length === right.peers.length &&
   left.peers.every((peer, at) => peer.peerId === right.peers[at]?.peerId)
 
 function holds(route: Route, place: Place): boolean {
   const { region } = route
   if (!place.isBefore) return regionContains(region, place.key)
   if (region.endKey.length === 0) return place.key.length === 0 || compareBytes(region.startKey, place.key) < 0
-  return place.key.length > 0 && compareBytes(place.key, region.endKey) <= 0 &&
-    compareBytes(region.startKey, place.key) < 0
+  return (
+    place.key.length > 0 && compareBytes(place.key, region.endKey) <= 0 && compareBytes(region.startKey, place.key) < 0
+  )
 }

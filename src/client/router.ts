@@ -35,11 +35,24 @@ export function openRouter(parts: RouterParts): { readonly pool: StorePool; read
   const counts = new Counts()
   const finder: RouteFinder = new RouteFinder(pd, cache, place => localStores.route(place), counts)
   const pool = new StorePool({
-    env, pd, openChannel, onLost: storeId => { cache.storeLost(storeId) }, isSucceeded: storeId => finder.isSucceeded(storeId), labels,
-    openTunnel, onForwarded: () => { counts.add('client_forwarded_requests_total{to="store"}') },
+    env,
+    pd,
+    openChannel,
+    onLost: storeId => {
+      cache.storeLost(storeId)
+    },
+    isSucceeded: storeId => finder.isSucceeded(storeId),
+    labels,
+    openTunnel,
+    onForwarded: () => {
+      counts.add('client_forwarded_requests_total{to="store"}')
+    },
   })
   const localStores = new LocalStores(pool)
-  return { pool, router: new Router({ env, cache, finder, pool, localStores, aborts, counts, retries: new RetryPauses() }) }
+  return {
+    pool,
+    router: new Router({ env, cache, finder, pool, localStores, aborts, counts, retries: new RetryPauses() }),
+  }
 }
 
 /** Sends each request to the region that contains its key. */
@@ -53,17 +66,33 @@ export class Router {
   }
 
   /** A router with the same routes and connections, whose new requests fail with ClosedError once `isClosed` returns true. */
-  until(isClosed: () => boolean): Router { return new Router(this.#parts, isClosed) }
+  until(isClosed: () => boolean): Router {
+    return new Router(this.#parts, isClosed)
+  }
 
-  get retries(): RetryPauses { return this.#parts.retries }
-  get counts(): Counts { return this.#parts.counts }
-  get pool(): StorePool { return this.#parts.pool }
-  get localStores(): LocalStores { return this.#parts.localStores }
-  get nowMs(): number { return this.#parts.env.clock.monotonicMs() }
+  get retries(): RetryPauses {
+    return this.#parts.retries
+  }
+  get counts(): Counts {
+    return this.#parts.counts
+  }
+  get pool(): StorePool {
+    return this.#parts.pool
+  }
+  get localStores(): LocalStores {
+    return this.#parts.localStores
+  }
+  get nowMs(): number {
+    return this.#parts.env.clock.monotonicMs()
+  }
 
   /** The fast path, without a promise. `done` is called once. */
   request<N extends RpcName>(
-    name: N, place: Place, build: Build<N>, settings: CallSettings, done: (outcome: Outcome<N>) => void,
+    name: N,
+    place: Place,
+    build: Build<N>,
+    settings: CallSettings,
+    done: (outcome: Outcome<N>) => void,
   ): void {
     if (this.#isClosed?.() === true) done({ kind: 'failed', error: new ClosedError() })
     else new RegionCall(this.#parts, name, place, build, settings, done).start()
@@ -74,19 +103,23 @@ export class Router {
     return new Promise(resolve => this.request(name, place, build, settings, resolve))
   }
 
-  find(place: Place): Route | undefined { return this.#parts.finder.find(place) }
+  find(place: Place): Route | undefined {
+    return this.#parts.finder.find(place)
+  }
 
   /** Looks in the cache, then queries PD until the deadline. @throws KarstError */
   async locate(place: Place, settings: CallSettings): Promise<Route> {
     const deadlineMs = this.nowMs + settings.timeoutMs
     const backoff = new Backoff(this.#parts.env.random, this.retries)
-    for (let pdError: unknown; ;) {
+    for (let pdError: unknown; ; ) {
       if (this.#isClosed?.() === true) throw new ClosedError()
-      const route = this.find(place) ?? await this.#load(place, deadlineMs, settings).catch((error: unknown) => {
-        if (error instanceof KarstError) throw error
-        pdError = error
-        return undefined
-      })
+      const route =
+        this.find(place) ??
+        (await this.#load(place, deadlineMs, settings).catch((error: unknown) => {
+          if (error instanceof KarstError) throw error
+          pdError = error
+          return undefined
+        }))
       if (route !== undefined) return route
       if (this.#parts.pool.isClosed) throw new ClosedError()
       const leftMs = deadlineMs - this.nowMs
@@ -105,10 +138,16 @@ export class Router {
         run()
       }
       const onAbort = end(() => reject(new AbortedError({ cause: signal?.reason })))
-      const timer = this.#parts.env.setTimer(Math.max(0, deadlineMs - this.nowMs), end(() => resolve(undefined)))
+      const timer = this.#parts.env.setTimer(
+        Math.max(0, deadlineMs - this.nowMs),
+        end(() => resolve(undefined)),
+      )
       if (signal !== undefined) this.#parts.aborts.add(signal, onAbort)
-      this.#parts.finder.load(place, (route, error) =>
-        end(() => error === undefined ? resolve(route) : reject(error))(), readFrom === 'local')
+      this.#parts.finder.load(
+        place,
+        (route, error) => end(() => (error === undefined ? resolve(route) : reject(error)))(),
+        readFrom === 'local',
+      )
     })
   }
 
@@ -132,7 +171,13 @@ export class Router {
   /** @returns undefined if `work` has not resolved within `timeoutMs` */
   async orTimeout<T>(work: Promise<T>, timeoutMs: number): Promise<T | undefined> {
     let timer: Timer | undefined
-    const expired = new Promise<undefined>(resolve => { timer = this.#parts.env.setTimer(timeoutMs, () => { resolve(undefined) }) })
-    return await Promise.race([work, expired]).finally(() => { timer?.cancel() })
+    const expired = new Promise<undefined>(resolve => {
+      timer = this.#parts.env.setTimer(timeoutMs, () => {
+        resolve(undefined)
+      })
+    })
+    return await Promise.race([work, expired]).finally(() => {
+      timer?.cancel()
+    })
   }
 }

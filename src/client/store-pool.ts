@@ -80,11 +80,19 @@ export class StorePool {
   /** Callbacks of everything that waits on a timer. Closing the client stops its timers, so `close` calls these instead. */
   readonly onClose = new Set<() => void>()
 
-  constructor(options: StorePoolOptions) { this.#options = options }
+  constructor(options: StorePoolOptions) {
+    this.#options = options
+  }
 
-  get isClosed(): boolean { return this.#isClosed }
-  get isEmpty(): boolean { return this.#links.size === 0 }
-  get #nowMs(): number { return this.#options.env.clock.monotonicMs() }
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+  get isEmpty(): boolean {
+    return this.#links.size === 0
+  }
+  get #nowMs(): number {
+    return this.#options.env.clock.monotonicMs()
+  }
 
   /** The store's channel, if it is connected. This is the fast path. */
   ready(storeId: StoreId): RpcChannel | undefined {
@@ -94,7 +102,7 @@ export class StorePool {
 
   window(storeId: StoreId): StoreWindow {
     let window = this.#windows.get(storeId)
-    if (window === undefined) this.#windows.set(storeId, window = new StoreWindow())
+    if (window === undefined) this.#windows.set(storeId, (window = new StoreWindow()))
     return window
   }
 
@@ -116,14 +124,17 @@ export class StorePool {
 
   /** The channels to the usable stores that share at least the client's most general label. */
   localChannels(): RpcChannel[] {
-    return [...this.#links].flatMap(([storeId, { nearness, channel }]) => nearness > 0 && !this.isUnfit(storeId, true) ? [channel] : [])
+    return [...this.#links].flatMap(([storeId, { nearness, channel }]) =>
+      nearness > 0 && !this.isUnfit(storeId, true) ? [channel] : [],
+    )
   }
 
   /** A store's round-trip time to PD: Infinity if it cannot obtain timestamps, and 0 until it has been pinged. */
   pdRoundTripMs(storeId: StoreId): number {
     const link = this.#links.get(storeId)
     if (link === undefined) return 0
-    if (this.#nowMs - link.pingedAtMs > pingMsMax) this.#ping(link, this.ready(storeId) ?? link.channel, () => undefined)
+    if (this.#nowMs - link.pingedAtMs > pingMsMax)
+      this.#ping(link, this.ready(storeId) ?? link.channel, () => undefined)
     return link.pdRoundTripMs
   }
 
@@ -143,16 +154,18 @@ export class StorePool {
     const link = this.#links.get(storeId)
     if (link === undefined) {
       this.refresh().then(
-        () => this.#links.has(storeId) ? this.connect(storeId, done) : done(undefined),
-        () => done(undefined))
+        () => (this.#links.has(storeId) ? this.connect(storeId, done) : done(undefined)),
+        () => done(undefined),
+      )
       return
     }
-    const finish = (isUp: boolean): void => done(isUp && !this.#isClosed ? link.detour?.channel ?? link.channel : undefined)
+    const finish = (isUp: boolean): void =>
+      done(isUp && !this.#isClosed ? (link.detour?.channel ?? link.channel) : undefined)
     if (link.waiting !== undefined) {
       link.waiting.push(finish)
       return
     }
-    const waiting = link.waiting = [finish]
+    const waiting = (link.waiting = [finish])
     this.#ping(link, link.channel, isUp => {
       // The waiting calls may have been served through a tunnel meanwhile.
       if (link.waiting !== waiting) return
@@ -184,19 +197,31 @@ export class StorePool {
     const { env, openTunnel, onForwarded = () => undefined } = this.#options
     if (openTunnel === undefined) return
     link.detour ??= new Detour({
-      env, direct: link.channel, openTunnel, vias: () => this.#vias(link), onFound: () => { this.#reached(link) }, onRequest: onForwarded,
+      env,
+      direct: link.channel,
+      openTunnel,
+      vias: () => this.#vias(link),
+      onFound: () => {
+        this.#reached(link)
+      },
+      onRequest: onForwarded,
     })
     link.detour.search()
   }
 
   /** Stores in random order, from as many zones as possible, because partitions usually separate zones. */
   #vias(target: Link): string[] {
-    const others = [...this.#links.values()]
-      .filter(link => link !== target && (link.channel.isConnected || link.suspectUntilMs <= this.#nowMs))
+    const others = [...this.#links.values()].filter(
+      link => link !== target && (link.channel.isConnected || link.suspectUntilMs <= this.#nowMs),
+    )
     const turns = new Map<string, number>()
-    return others.map(link => ({ link, rank: this.#options.env.random.float() })).sort((left, right) => left.rank - right.rank)
+    return others
+      .map(link => ({ link, rank: this.#options.env.random.float() }))
+      .sort((left, right) => left.rank - right.rank)
       .map(({ link: { zone, channel } }) => ({ channel, turn: turns.set(zone, (turns.get(zone) ?? 0) + 1).get(zone)! }))
-      .sort((left, right) => left.turn - right.turn).slice(0, viasMax).map(({ channel }) => channel.address)
+      .sort((left, right) => left.turn - right.turn)
+      .slice(0, viasMax)
+      .map(({ channel }) => channel.address)
   }
 
   /** Records that the connection broke or that the store does not respond. */
@@ -231,7 +256,10 @@ export class StorePool {
   /** Whether any store is nearer to the client than this one. */
   hasNearer(storeId: StoreId): boolean {
     const nearness = this.#links.get(storeId)?.nearness ?? 0
-    if (this.#nowMs - this.#refreshedAtMs > farLabelsMsMax && nearness < Object.keys(this.#options.labels ?? {}).length) {
+    if (
+      this.#nowMs - this.#refreshedAtMs > farLabelsMsMax &&
+      nearness < Object.keys(this.#options.labels ?? {}).length
+    ) {
       this.refresh().catch(error => ignore(error, 'the known stores stay in use'))
     }
     return nearness < this.#bestNearness
@@ -243,13 +271,22 @@ export class StorePool {
     const { env } = this.#options
     if (env.clock.monotonicMs() - this.#refreshedAtMs < refreshMsMin) return Promise.resolve()
     this.#refreshedAtMs = env.clock.monotonicMs()
-    this.#refresh = this.#fetchStores().then(stores => this.#take(stores)).finally(() => { this.#refresh = undefined })
+    this.#refresh = this.#fetchStores()
+      .then(stores => this.#take(stores))
+      .finally(() => {
+        this.#refresh = undefined
+      })
     return this.#refresh
   }
 
   /** Fetches the store list. A new client with labels falls back to any PD member, so it can do stale reads without PD's leader. */
   #fetchStores(): Promise<readonly StoreMeta[]> {
-    const { env, pd, pd: { path }, labels = {} } = this.#options
+    const {
+      env,
+      pd,
+      pd: { path },
+      labels = {},
+    } = this.#options
     if (!this.isEmpty || path === undefined || Object.keys(labels).length === 0) return pd.getStores()
     let timer: Timer | undefined
     const fromMember = new Promise<readonly StoreMeta[]>(resolve => {
@@ -276,7 +313,9 @@ export class StorePool {
   async #whenSilent(storeId: StoreId, channel: RpcChannel): Promise<void> {
     while (!this.#isClosed && channel.isSilent === true) {
       if (await this.#options.isSucceeded(storeId)) channel.breakOff?.('no response, and its regions have a new leader')
-      await new Promise<void>(resolve => { this.#options.env.setTimer(successorPollMs, resolve) })
+      await new Promise<void>(resolve => {
+        this.#options.env.setTimer(successorPollMs, resolve)
+      })
     }
   }
 
@@ -295,7 +334,9 @@ export class StorePool {
       if (link !== undefined) this.#goAround(link)
       if (isLookedAfter) return
       isLookedAfter = true
-      const look = this.#whenSilent(storeId, channel).finally(() => { isLookedAfter = false })
+      const look = this.#whenSilent(storeId, channel).finally(() => {
+        isLookedAfter = false
+      })
       look.catch(error => ignore(error, 'the next silent second asks again'))
     }
     return channel
@@ -316,8 +357,16 @@ export class StorePool {
       } else if (known?.channel.address !== store.address) {
         const channel = this.#open(store)
         this.#links.set(store.storeId, {
-          channel, nearness, zone, suspectUntilMs: 0, doubtUntilMs: 0, wasLost: false, detour: undefined, pdRoundTripMs: 0,
-          pingedAtMs: -Infinity, waiting: undefined,
+          channel,
+          nearness,
+          zone,
+          suspectUntilMs: 0,
+          doubtUntilMs: 0,
+          wasLost: false,
+          detour: undefined,
+          pdRoundTripMs: 0,
+          pingedAtMs: -Infinity,
+          waiting: undefined,
         })
         if (known !== undefined) closeLink(known)
       }

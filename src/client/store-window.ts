@@ -12,13 +12,21 @@ export class StoreWindow {
   readonly #waiting = new Fifo<() => void>()
   #inFlight = 0
 
-  get inFlight(): number { return this.#inFlight }
-  get isFull(): boolean { return this.#inFlight >= inFlightMax }
+  get inFlight(): number {
+    return this.#inFlight
+  }
+  get isFull(): boolean {
+    return this.#inFlight >= inFlightMax
+  }
 
   /** @param resume  called when a slot is free; it need not use the slot */
-  wait(resume: () => void): void { this.#waiting.push(resume) }
+  wait(resume: () => void): void {
+    this.#waiting.push(resume)
+  }
 
-  enter(): void { this.#inFlight++ }
+  enter(): void {
+    this.#inFlight++
+  }
 
   leave(): void {
     this.#inFlight--

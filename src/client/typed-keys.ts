@@ -6,8 +6,9 @@ import type { KeyCursor, KeyElement } from './key-elements.js'
 
 type Elements<T extends readonly unknown[]> = { readonly [at in keyof T]: KeyElement<T[at]> }
 /** A prefix of the tuple `T`, possibly empty. */
-type Head<T extends readonly unknown[]> =
-  T extends readonly [infer First, ...infer Rest] ? readonly [] | readonly [First, ...Head<Rest>] : readonly []
+type Head<T extends readonly unknown[]> = T extends readonly [infer First, ...infer Rest]
+  ? readonly [] | readonly [First, ...Head<Rest>]
+  : readonly []
 
 /** The suffix that turns a key prefix into the end of its range: it sorts after every encoded element. */
 const afterAll = Uint8Array.of(0xff)
@@ -35,7 +36,9 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
   /** Encodes a key. @throws InvalidArgumentError */
   key(...values: T): K {
     if (values.length !== this.#elements.length) {
-      throw new InvalidArgumentError(`a key of ${this.#name} has ${this.#elements.length} elements, not ${values.length}`)
+      throw new InvalidArgumentError(
+        `a key of ${this.#name} has ${this.#elements.length} elements, not ${values.length}`,
+      )
     }
     return this.#encode(values) as K
   }
@@ -51,20 +54,25 @@ export class TypedKeys<K extends Uint8Array, T extends readonly unknown[]> {
 
   #encode(values: readonly unknown[]): Uint8Array {
     const into: number[] = []
-    values.forEach((value, at) => { this.#elements[at]!.encode(value, into) })
+    values.forEach((value, at) => {
+      this.#elements[at]!.encode(value, into)
+    })
     return concatBytes(this.#prefix, Uint8Array.from(into))
   }
 
   /** Decodes a key into its elements. @throws InvalidArgumentError if it is not a key of this family */
   parse(key: Uint8Array): T {
     const from: KeyCursor = { bytes: key, at: this.#prefix.length }
-    if (!equalBytes(key.subarray(0, from.at), this.#prefix)) throw new InvalidArgumentError(`this is not a key of ${this.#name}`)
+    if (!equalBytes(key.subarray(0, from.at), this.#prefix))
+      throw new InvalidArgumentError(`this is not a key of ${this.#name}`)
     const values = this.#elements.map((element, at) => {
       const value = element.decode(from)
-      if (value === undefined) throw new InvalidArgumentError(`element ${at + 1} of this key of ${this.#name} is not ${element.noun}`)
+      if (value === undefined)
+        throw new InvalidArgumentError(`element ${at + 1} of this key of ${this.#name} is not ${element.noun}`)
       return value
     })
-    if (from.at !== key.length) throw new InvalidArgumentError(`this key of ${this.#name} has more than ${this.#elements.length} elements`)
+    if (from.at !== key.length)
+      throw new InvalidArgumentError(`this key of ${this.#name} has more than ${this.#elements.length} elements`)
     return values as unknown as T
   }
 }

@@ -8,9 +8,14 @@ interface Failure {
 export class Backoffs<Key> {
   readonly #failures = new Map<Key, Failure>()
 
-  constructor(readonly msMin: number, readonly msMax: number) {}
+  constructor(
+    readonly msMin: number,
+    readonly msMax: number,
+  ) {}
 
-  get size(): number { return this.#failures.size }
+  get size(): number {
+    return this.#failures.size
+  }
 
   /** @param leastMs  the minimum wait that the other side requested */
   failed(key: Key, why: string, nowMs: number, leastMs = 0): void {
@@ -19,9 +24,13 @@ export class Backoffs<Key> {
     this.#failures.set(key, { count, untilMs: nowMs + waitMs, why })
   }
 
-  succeeded(key: Key): void { this.#failures.delete(key) }
+  succeeded(key: Key): void {
+    this.#failures.delete(key)
+  }
 
-  isPaused(key: Key, nowMs: number): boolean { return nowMs < (this.#failures.get(key)?.untilMs ?? -Infinity) }
+  isPaused(key: Key, nowMs: number): boolean {
+    return nowMs < (this.#failures.get(key)?.untilMs ?? -Infinity)
+  }
 
   /** Describes why the key is paused, for messages; undefined if it is not. */
   reason(key: Key, nowMs: number): string | undefined {

@@ -25,13 +25,15 @@ export function boundaryOf(row: Uint8Array, allowsTidb = false): Uint8Array | un
  */
 export function validateBoundary(engineKey: Uint8Array, allowsTidb = false): string | undefined {
   const decoded = decodeBytes(engineKey)
-  if (decoded === undefined || decoded.taken !== engineKey.length) return 'it is not memcomparable, as region boundaries are'
+  if (decoded === undefined || decoded.taken !== engineKey.length)
+    return 'it is not memcomparable, as region boundaries are'
   const { plain } = decoded
   if (!(allowsTidb && isTidbBoundary(plain)) && (!modes.has(plain[0] ?? 0) || plain.length < prefixBytes)) {
-    const upgrade = isTidbBoundary(plain) ? ', and not all nodes support TiDB\'s boundaries yet' : ''
+    const upgrade = isTidbBoundary(plain) ? ", and not all nodes support TiDB's boundaries yet" : ''
     return `it does not start with \`r\` or \`x\` and a keyspace of 3 bytes${upgrade}`
   }
-  if (plain.length > prefixBytes + limits.keyBytesMax) return `it is longer than a key may be (${limits.keyBytesMax} bytes)`
+  if (plain.length > prefixBytes + limits.keyBytesMax)
+    return `it is longer than a key may be (${limits.keyBytesMax} bytes)`
   return undefined
 }
 
@@ -53,5 +55,7 @@ export function txnBoundaryOf(engineKey: Uint8Array): Uint8Array {
 }
 
 /** Validates a region boundary while the API V1 key space holds transactional data. @returns the reason if it is invalid */
-export const validateTxnBoundary = (engineKey: Uint8Array): string | undefined => txnBoundaryOf(engineKey) === engineKey ? undefined
-  : 'the API V1 key space holds transactional data, whose clients fail on such a boundary: use a non-empty key in memcomparable encoding'
+export const validateTxnBoundary = (engineKey: Uint8Array): string | undefined =>
+  txnBoundaryOf(engineKey) === engineKey
+    ? undefined
+    : 'the API V1 key space holds transactional data, whose clients fail on such a boundary: use a non-empty key in memcomparable encoding'

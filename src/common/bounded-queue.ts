@@ -6,12 +6,20 @@ export class BoundedQueue<T> {
   #head = 0
   #bytes = 0
 
-  constructor(readonly name: string, readonly itemsMax: number, readonly bytesMax: number) {
+  constructor(
+    readonly name: string,
+    readonly itemsMax: number,
+    readonly bytesMax: number,
+  ) {
     assert(itemsMax > 0 && bytesMax > 0, () => `queue ${name} needs limits`)
   }
 
-  get length(): number { return this.#items.length - this.#head }
-  get bytes(): number { return this.#bytes }
+  get length(): number {
+    return this.#items.length - this.#head
+  }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   /** @returns false when full; the item was not taken. An empty queue takes one item of any size. */
   push(item: T, bytes: number): boolean {

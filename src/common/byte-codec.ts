@@ -19,7 +19,9 @@ export class ByteWriter {
   #bytes = new Uint8Array(128)
   #length = 0
 
-  constructor(numbers: NumberForm) { this.#isWide = numbers === 'wide' }
+  constructor(numbers: NumberForm) {
+    this.#isWide = numbers === 'wide'
+  }
 
   #reserve(count: number): void {
     const needed = this.#length + count
@@ -64,10 +66,14 @@ export class ByteWriter {
     return this
   }
 
-  text(value: string): this { return this.bytes(utf8(value)) }
+  text(value: string): this {
+    return this.bytes(utf8(value))
+  }
 
   /** @returns owned bytes */
-  finish(): Uint8Array { return copyBytes(this.#bytes.subarray(0, this.#length)) }
+  finish(): Uint8Array {
+    return copyBytes(this.#bytes.subarray(0, this.#length))
+  }
 }
 
 /** Decodes what ByteWriter wrote. Anything else throws StorageError('corruption') with a message that names `what`. */
@@ -125,7 +131,9 @@ export class ByteReader {
     return copyBytes(this.#source.subarray(this.#at - length, this.#at))
   }
 
-  text(): string { return fromUtf8(this.bytes()) }
+  text(): string {
+    return fromUtf8(this.bytes())
+  }
 
   /** @returns the version that was found, in [1, newest] */
   version(newest: number): number {

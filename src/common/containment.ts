@@ -6,7 +6,7 @@ import type { Result } from './result.js'
 /** Logs an exception that request code threw. @returns the reason to give the client */
 export function reportException(env: Pick<Env, 'log'>, thrown: unknown): string {
   const message = thrown instanceof Error ? thrown.message : String(thrown)
-  env.log('error', 'request.exception', { reason: thrown instanceof Error ? thrown.stack ?? message : message })
+  env.log('error', 'request.exception', { reason: thrown instanceof Error ? (thrown.stack ?? message) : message })
   return `the store failed to process this request (${message}); its log has the details under request.exception`
 }
 
@@ -21,7 +21,9 @@ export const undetermined = (reason: string): ServerError => ({ kind: 'Undetermi
  */
 // Hot path: measure changes with bench get, bench put.
 export function contain<T, E>(
-  env: Pick<Env, 'log'>, done: (result: Result<T, E>, extra?: number) => void, errorOf: (reason: string) => E,
+  env: Pick<Env, 'log'>,
+  done: (result: Result<T, E>, extra?: number) => void,
+  errorOf: (reason: string) => E,
 ): (result: Result<T, E>, extra?: number) => void {
   return (result, extra) => {
     try {
@@ -34,7 +36,10 @@ export function contain<T, E>(
 }
 
 /** For callbacks without an error path: an exception is logged and goes no further. */
-export function logging<Args extends unknown[]>(env: Pick<Env, 'log'>, run: (...args: Args) => void): (...args: Args) => void {
+export function logging<Args extends unknown[]>(
+  env: Pick<Env, 'log'>,
+  run: (...args: Args) => void,
+): (...args: Args) => void {
   return (...args) => {
     try {
       run(...args)

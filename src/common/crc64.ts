@@ -24,5 +24,5 @@ export function crc64(...parts: readonly Uint8Array[]): bigint {
       high = (high >>> 8) ^ highs[at]!
     }
   }
-  return BigInt(~high >>> 0) << 32n | BigInt(~low >>> 0)
+  return (BigInt(~high >>> 0) << 32n) | BigInt(~low >>> 0)
 }

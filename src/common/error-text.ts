@@ -8,7 +8,10 @@ const namedMax = 20
 export const listText = (all: readonly (string | number)[]): string =>
   all.length === 0 ? 'none' : `${all.slice(0, namedMax).join(', ')}${all.length > namedMax ? ', …' : ''}`
 
-export const noStoreText = (id: number, stores: Iterable<{ readonly storeId: number; readonly state: string }>): string =>
+export const noStoreText = (
+  id: number,
+  stores: Iterable<{ readonly storeId: number; readonly state: string }>,
+): string =>
   `there is no store ${id}; there are ${listText([...stores].filter(one => one.state !== 'tombstone').map(one => one.storeId))}`
 
 export const noReplicaText = ({ regionId, peers }: Region, store: number): string =>

@@ -8,13 +8,23 @@ import type { PeerId, RegionId, StoreId, Ts } from './ids.js'
 export type RegionError =
   | { readonly kind: 'NotLeader'; readonly regionId: RegionId; readonly leader: PeerRef | undefined }
   | { readonly kind: 'RegionNotFound'; readonly regionId: RegionId }
-  | { readonly kind: 'KeyNotInRegion'; readonly regionId: RegionId; readonly key: Uint8Array
-      readonly startKey: Uint8Array; readonly endKey: Uint8Array }
+  | {
+      readonly kind: 'KeyNotInRegion'
+      readonly regionId: RegionId
+      readonly key: Uint8Array
+      readonly startKey: Uint8Array
+      readonly endKey: Uint8Array
+    }
   | { readonly kind: 'EpochNotMatch'; readonly currentRegions: readonly Region[] }
   | { readonly kind: 'ServerIsBusy'; readonly reason: string; readonly backoffMs: number }
   | { readonly kind: 'StaleCommand' }
   | { readonly kind: 'StoreNotMatch'; readonly requestStoreId: StoreId; readonly actualStoreId: StoreId }
-  | { readonly kind: 'RaftEntryTooLarge'; readonly regionId: RegionId; readonly entryBytes: number; readonly limitBytes: number }
+  | {
+      readonly kind: 'RaftEntryTooLarge'
+      readonly regionId: RegionId
+      readonly entryBytes: number
+      readonly limitBytes: number
+    }
   | { readonly kind: 'ReadIndexNotReady'; readonly regionId: RegionId; readonly reason: string }
   | { readonly kind: 'RegionNotInitialized'; readonly regionId: RegionId }
   | { readonly kind: 'MismatchPeerId'; readonly requestPeerId: number; readonly storePeerId: number }
@@ -23,7 +33,10 @@ export type RegionError =
   | { readonly kind: 'DataIsNotReady'; readonly regionId: RegionId; readonly peerId: PeerId; readonly safeTs: Ts }
   // karst does not raise all of these. Each has a wire number and a gRPC translation.
   | { readonly kind: 'MaxTimestampNotSynced' }
-  | { readonly kind: 'ProposalInMergingMode' | 'RecoveryInProgress' | 'FlashbackNotPrepared' | 'IsWitness'; readonly regionId: RegionId }
+  | {
+      readonly kind: 'ProposalInMergingMode' | 'RecoveryInProgress' | 'FlashbackNotPrepared' | 'IsWitness'
+      readonly regionId: RegionId
+    }
   | { readonly kind: 'FlashbackInProgress'; readonly regionId: RegionId; readonly flashbackStartTs: Ts }
   | { readonly kind: 'BucketVersionNotMatch'; readonly version: number; readonly keys: readonly Uint8Array[] }
   /** A region error from a newer version. It is retryable, and a write was not applied. */
@@ -59,10 +72,27 @@ export type RequestError =
 export type ServerError = RegionError | UndeterminedError | RequestError
 
 export const regionErrorKinds: ReadonlySet<string> = new Set<RegionError['kind']>([
-  'NotLeader', 'RegionNotFound', 'KeyNotInRegion', 'EpochNotMatch', 'ServerIsBusy', 'StaleCommand', 'StoreNotMatch',
-  'RaftEntryTooLarge', 'ReadIndexNotReady', 'RegionNotInitialized', 'MismatchPeerId', 'DiskFull', 'DataIsNotReady',
-  'MaxTimestampNotSynced', 'ProposalInMergingMode', 'RecoveryInProgress', 'FlashbackInProgress', 'FlashbackNotPrepared', 'IsWitness',
-  'BucketVersionNotMatch', 'OtherRegionError',
+  'NotLeader',
+  'RegionNotFound',
+  'KeyNotInRegion',
+  'EpochNotMatch',
+  'ServerIsBusy',
+  'StaleCommand',
+  'StoreNotMatch',
+  'RaftEntryTooLarge',
+  'ReadIndexNotReady',
+  'RegionNotInitialized',
+  'MismatchPeerId',
+  'DiskFull',
+  'DataIsNotReady',
+  'MaxTimestampNotSynced',
+  'ProposalInMergingMode',
+  'RecoveryInProgress',
+  'FlashbackInProgress',
+  'FlashbackNotPrepared',
+  'IsWitness',
+  'BucketVersionNotMatch',
+  'OtherRegionError',
 ])
 
 export function isRegionError(error: ServerError): error is RegionError {
@@ -72,7 +102,11 @@ export function isRegionError(error: ServerError): error is RegionError {
 /** A storage failure, such as a disk error or corruption. It is handled only at the request boundary or the process boundary. */
 export class StorageError extends Error {
   override readonly name = 'StorageError'
-  constructor(readonly code: 'io' | 'corruption' | 'noSpace' | 'closed' | 'invalid' | 'tooLarge', message: string, options?: ErrorOptions) {
+  constructor(
+    readonly code: 'io' | 'corruption' | 'noSpace' | 'closed' | 'invalid' | 'tooLarge',
+    message: string,
+    options?: ErrorOptions,
+  ) {
     super(message, options)
   }
 }
@@ -82,7 +116,9 @@ export class StorageError extends Error {
  * same record, so this is no evidence that this replica is damaged.
  */
 export class BadRecordError extends StorageError {
-  constructor(message: string, options?: ErrorOptions) { super('corruption', message, options) }
+  constructor(message: string, options?: ErrorOptions) {
+    super('corruption', message, options)
+  }
 }
 
 /** A disk operation has not returned, so the thread that made it is stuck. */

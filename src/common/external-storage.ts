@@ -20,7 +20,8 @@ export interface S3Location {
 }
 
 /** `noop` discards what is written to it. Never log a location: it may hold credentials. */
-export type StorageLocation = { readonly kind: 'directory'; readonly path: string } | { readonly kind: 'noop' } | S3Location
+export type StorageLocation =
+  { readonly kind: 'directory'; readonly path: string } | { readonly kind: 'noop' } | S3Location
 
 /**
  * - `denied`: an access rule, the file system or S3 forbids it.
@@ -33,5 +34,10 @@ export type ExternalStorageErrorCode = 'denied' | 'invalid' | 'missing' | 'unava
 /** A failure of external storage. Neither its message nor its cause contains credentials. */
 export class ExternalStorageError extends Error {
   override readonly name = 'ExternalStorageError'
-  constructor(readonly code: ExternalStorageErrorCode, message: string) { super(message) }
+  constructor(
+    readonly code: ExternalStorageErrorCode,
+    message: string,
+  ) {
+    super(message)
+  }
 }

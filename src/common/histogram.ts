@@ -2,7 +2,10 @@ const firstBoundLog2Us = 4
 const boundCount = 22
 
 /** Upper bounds of the buckets of every latency histogram: 16 µs, doubling up to 33.6 s. Part of the protocol (`StoreVitals`). */
-export const bucketBoundsMs: readonly number[] = Array.from({ length: boundCount }, (_, at) => 2 ** (firstBoundLog2Us + at) / 1_000)
+export const bucketBoundsMs: readonly number[] = Array.from(
+  { length: boundCount },
+  (_, at) => 2 ** (firstBoundLog2Us + at) / 1_000,
+)
 const [firstBoundMs, lastBoundMs] = [bucketBoundsMs[0]!, bucketBoundsMs[boundCount - 1]!]
 const boundLabels = [...bucketBoundsMs.map(ms => String(Math.round(ms * 1_000) / 1e6)), '+Inf']
 
@@ -21,7 +24,12 @@ export class Histogram {
 
   // Hot path: measure changes with bench put.
   observe(ms: number, times = 1): void {
-    const at = ms <= firstBoundMs ? 0 : ms > lastBoundMs ? boundCount : 32 - firstBoundLog2Us - Math.clz32(Math.ceil(ms * 1_000) - 1)
+    const at =
+      ms <= firstBoundMs
+        ? 0
+        : ms > lastBoundMs
+          ? boundCount
+          : 32 - firstBoundLog2Us - Math.clz32(Math.ceil(ms * 1_000) - 1)
     this.#buckets[at]! += times
     this.#sumMs += ms * times
   }
@@ -74,7 +82,7 @@ export function quantileMs(buckets: readonly number[], quantile: number): number
   let rank = quantile * total
   for (const [at, upperMs] of bucketBoundsMs.entries()) {
     const [count = 0, lowerMs = 0] = [buckets[at], bucketBoundsMs[at - 1]]
-    if (count > 0 && rank <= count) return lowerMs + (upperMs - lowerMs) * rank / count
+    if (count > 0 && rank <= count) return lowerMs + ((upperMs - lowerMs) * rank) / count
     rank -= count
   }
   return lastBoundMs

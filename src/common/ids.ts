@@ -17,7 +17,7 @@ export type Ts = bigint & { readonly [brand]: 'Ts' }
  * Returns the same integer in the form that V8 stores inline. Results of floating-point arithmetic are boxed however small they are. One
  * boxed index in one entry changes the hidden class of all entries, and compiled code then converts each one that it creates.
  */
-export const unboxed = (value: number): number => (value | 0) === value ? value | 0 : value
+export const unboxed = (value: number): number => ((value | 0) === value ? value | 0 : value)
 
 function checked(value: number, name: string): number {
   if (!Number.isSafeInteger(value) || value < 0) throw new AssertionError(`${name} out of range: ${value}`)

@@ -5,7 +5,9 @@ import type { Result } from './result.js'
 const depthMax = 16
 
 const isDeeperThan = (depth: number, value: unknown): boolean =>
-  typeof value === 'object' && value !== null && (depth === 0 || Object.values(value).some(one => isDeeperThan(depth - 1, one)))
+  typeof value === 'object' &&
+  value !== null &&
+  (depth === 0 || Object.values(value).some(one => isDeeperThan(depth - 1, one)))
 
 /** Parses untrusted JSON. @returns the value, or the reason why the text is invalid */
 export function parseJson(text: string): Result<unknown, string> {

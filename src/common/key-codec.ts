@@ -20,7 +20,10 @@ export interface KeyLayout {
 }
 
 /** [start, end) in engine keys. Neither bound is empty. The range holds nothing if `start` is not below `end`. */
-export interface EngineRange { readonly start: Uint8Array; readonly end: Uint8Array }
+export interface EngineRange {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
 
 const txnMode = 0x78
 /** Unprefixed keys start with `m` or `t`. */
@@ -54,14 +57,18 @@ export class KeyCodec {
     return this.layout.isEncoded ? concatBytes(this.layout.prefix, encodeBytes(clientKey)) : clientKey
   }
 
-  toClient(storedKey: Uint8Array): Uint8Array { return this.layout.isEncoded ? this.toLogical(storedKey) : storedKey }
+  toClient(storedKey: Uint8Array): Uint8Array {
+    return this.layout.isEncoded ? this.toLogical(storedKey) : storedKey
+  }
 
-  toEngine(clientKey: Uint8Array): Uint8Array { return encodeBytes(this.toStored(clientKey)) }
+  toEngine(clientKey: Uint8Array): Uint8Array {
+    return encodeBytes(this.toStored(clientKey))
+  }
 
   /** The key that TiDB's table codec reads. */
   toLogical(storedKey: Uint8Array): Uint8Array {
     const rest = storedKey.subarray(this.layout.prefix.length)
-    return this.layout.isEncoded ? decodeBytes(rest)?.plain ?? rest : rest
+    return this.layout.isEncoded ? (decodeBytes(rest)?.plain ?? rest) : rest
   }
 
   /** Whether a stored key belongs to this layout. */
@@ -86,7 +93,9 @@ export class KeyCodec {
   clientBound(position: Uint8Array): Uint8Array {
     const clamped = this.#clamped(position)
     if (!this.layout.isEncoded) return ceilDecoded(clamped)
-    return compareBytes(clamped, this.space.end) === 0 ? emptyBytes : ceilDecoded(ceilDecoded(clamped).subarray(this.layout.prefix.length))
+    return compareBytes(clamped, this.space.end) === 0
+      ? emptyBytes
+      : ceilDecoded(ceilDecoded(clamped).subarray(this.layout.prefix.length))
   }
 
   /** Converts the keys in a lock from their stored form to the client's. */

@@ -50,19 +50,48 @@ export interface WaitForEntry {
  */
 export type KeyError =
   | { readonly kind: 'Locked'; readonly lock: LockInfo }
-  | { readonly kind: 'WriteConflict'; readonly startTs: Ts; readonly conflictTs: Ts; readonly conflictCommitTs: Ts
-      readonly key: Uint8Array; readonly primary: Uint8Array; readonly reason: WriteConflictReason }
+  | {
+      readonly kind: 'WriteConflict'
+      readonly startTs: Ts
+      readonly conflictTs: Ts
+      readonly conflictCommitTs: Ts
+      readonly key: Uint8Array
+      readonly primary: Uint8Array
+      readonly reason: WriteConflictReason
+    }
   | { readonly kind: 'AlreadyExist'; readonly key: Uint8Array }
-  | { readonly kind: 'CommitTsExpired'; readonly startTs: Ts; readonly attemptedCommitTs: Ts; readonly key: Uint8Array
-      readonly minCommitTs: Ts }
+  | {
+      readonly kind: 'CommitTsExpired'
+      readonly startTs: Ts
+      readonly attemptedCommitTs: Ts
+      readonly key: Uint8Array
+      readonly minCommitTs: Ts
+    }
   | { readonly kind: 'TxnNotFound'; readonly startTs: Ts; readonly primaryKey: Uint8Array }
   /** A commit found neither a lock nor a commit record. TiKV's protocol carries it as text in `retryable`. */
   | { readonly kind: 'TxnLockNotFound'; readonly startTs: Ts; readonly commitTs: Ts; readonly key: Uint8Array }
   /** A rollback found the transaction committed. TiKV's protocol carries it as text in `abort`, or as Cleanup's commit_version. */
   | { readonly kind: 'Committed'; readonly startTs: Ts; readonly commitTs: Ts; readonly key: Uint8Array }
-  | { readonly kind: 'AssertionFailed'; readonly startTs: Ts; readonly key: Uint8Array; readonly assertion: Assertion
-      readonly existingStartTs: Ts; readonly existingCommitTs: Ts }
+  | {
+      readonly kind: 'AssertionFailed'
+      readonly startTs: Ts
+      readonly key: Uint8Array
+      readonly assertion: Assertion
+      readonly existingStartTs: Ts
+      readonly existingCommitTs: Ts
+    }
   | { readonly kind: 'PrimaryMismatch'; readonly lock: LockInfo }
   /** Waiting would deadlock. `lock` is the lock to wait for, and `waitChain` is the rest of the cycle, starting at its holder. */
-  | { readonly kind: 'Deadlock'; readonly startTs: Ts; readonly lock: LockInfo; readonly waitChain: readonly WaitForEntry[] }
-  | { readonly kind: 'Abort'; readonly reason: AbortReason; readonly startTs: Ts; readonly key: Uint8Array; readonly detail: string }
+  | {
+      readonly kind: 'Deadlock'
+      readonly startTs: Ts
+      readonly lock: LockInfo
+      readonly waitChain: readonly WaitForEntry[]
+    }
+  | {
+      readonly kind: 'Abort'
+      readonly reason: AbortReason
+      readonly startTs: Ts
+      readonly key: Uint8Array
+      readonly detail: string
+    }

@@ -25,8 +25,11 @@ export function afterKey(key: Uint8Array): Uint8Array {
   return next
 }
 
-export const rangeBetween = (smallest: Uint8Array, largest: Uint8Array, keys: () => readonly Uint8Array[]): KeyRange =>
-  ({ start: smallest, end: afterKey(largest), single: false, last: largest, keys })
+export const rangeBetween = (
+  smallest: Uint8Array,
+  largest: Uint8Array,
+  keys: () => readonly Uint8Array[],
+): KeyRange => ({ start: smallest, end: afterKey(largest), single: false, last: largest, keys })
 
 /** The range from the smallest key to just after the largest. */
 export function rangeOfKeys(keys: readonly Uint8Array[]): KeyRange {

@@ -45,7 +45,8 @@ export function decodeBytes(encoded: Uint8Array): { plain: Uint8Array; taken: nu
 export function ceilDecoded(boundary: Uint8Array): Uint8Array {
   const groupLength = groupBytes + 1
   let groups = 0
-  while ((groups + 1) * groupLength <= boundary.length && boundary[groups * groupLength + groupBytes] === marker) groups++
+  while ((groups + 1) * groupLength <= boundary.length && boundary[groups * groupLength + groupBytes] === marker)
+    groups++
   const key = new Uint8Array((groups + 1) * groupBytes)
   for (let group = 0; group <= groups; group++) {
     key.set(boundary.subarray(group * groupLength, group * groupLength + groupBytes), group * groupBytes)

@@ -26,7 +26,8 @@ export interface StoreGroup<Store> {
   readonly stores: readonly Store[]
 }
 
-export const hasNodeIds = (stores: readonly Labelled[]): boolean => stores.some(store => labelOf(store.labels, nodeLabel) !== '')
+export const hasNodeIds = (stores: readonly Labelled[]): boolean =>
+  stores.some(store => labelOf(store.labels, nodeLabel) !== '')
 
 /**
  * Groups stores by node. Two stores are on one node if they share a node id or a `host` label, directly or through other stores. In a
@@ -36,7 +37,7 @@ export const hasNodeIds = (stores: readonly Labelled[]): boolean => stores.some(
 export function groupByNode<Store extends Labelled>(stores: readonly Store[]): readonly StoreGroup<Store>[] {
   if (!hasNodeIds(stores)) return stores.map(store => ({ name: `store-${store.storeId}`, stores: [store] }))
   const parents = stores.map((_store, at) => at)
-  const rootOf = (at: number): number => parents[at] === at ? at : parents[at] = rootOf(parents[at]!)
+  const rootOf = (at: number): number => (parents[at] === at ? at : (parents[at] = rootOf(parents[at]!)))
   for (const label of [nodeLabel, 'host']) {
     const firsts = new Map<string, number>()
     for (const [at, { labels }] of stores.entries()) {
@@ -54,6 +55,10 @@ export function groupByNode<Store extends Labelled>(stores: readonly Store[]): r
 }
 
 function nameOf(stores: readonly Labelled[]): string {
-  const least = (label: string): string | undefined => stores.map(store => labelOf(store.labels, label)).filter(Boolean).sort()[0]
+  const least = (label: string): string | undefined =>
+    stores
+      .map(store => labelOf(store.labels, label))
+      .filter(Boolean)
+      .sort()[0]
   return least('host') ?? least(nodeLabel) ?? `store-${stores[0]!.storeId}`
 }

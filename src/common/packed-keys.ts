@@ -7,7 +7,10 @@ export const keyHeaderBytes = 4
 // Hot path: measure changes with bench client-batch-get.
 export class PackedKeys {
   /** @param bytes  exactly `length` keys; the caller must have validated them */
-  constructor(readonly bytes: Uint8Array, readonly length: number) {}
+  constructor(
+    readonly bytes: Uint8Array,
+    readonly length: number,
+  ) {}
 
   static of(keys: readonly Uint8Array[]): PackedKeys {
     let size = 0
@@ -60,7 +63,7 @@ export function writeKeyLength(bytes: Uint8Array, at: number, length: number): v
 }
 
 export const keyLengthAt = (bytes: Uint8Array, at: number): number =>
-  (bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24) >>> 0
+  (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 
 const keyAt = (bytes: Uint8Array, at: number): Uint8Array =>
   copyBytes(bytes.subarray(at + keyHeaderBytes, at + keyHeaderBytes + keyLengthAt(bytes, at)))

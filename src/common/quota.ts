@@ -11,11 +11,13 @@ export interface Client {
 }
 
 /** All connections of a non-admin certificate count as one holder. Any other connection is a holder of its own. */
-export const isLimited = ({ identity }: Pick<Client, 'identity'>): boolean => identity !== undefined && identity.role !== 'admin'
-export const holderOf = (client: Client): string => isLimited(client) ? `CN=${client.identity!.commonName}` : client.remote
+export const isLimited = ({ identity }: Pick<Client, 'identity'>): boolean =>
+  identity !== undefined && identity.role !== 'admin'
+export const holderOf = (client: Client): string =>
+  isLimited(client) ? `CN=${client.identity!.commonName}` : client.remote
 
 /** A client may take 7/8 of the available quota, so a lone client gets nearly all of it and some is left for the next one. */
-export const shareOf = (available: number): number => Math.ceil(available * 7 / 8)
+export const shareOf = (available: number): number => Math.ceil((available * 7) / 8)
 
 export interface Usage {
   readonly total: number
@@ -35,7 +37,10 @@ export class Share {
   /** The number of open connections that use this share. */
   users = 0
 
-  constructor(readonly quota: Quota, readonly kind: 'limited' | 'connection' | 'node') {}
+  constructor(
+    readonly quota: Quota,
+    readonly kind: 'limited' | 'connection' | 'node',
+  ) {}
 
   /** Whether this holder may take `amount` more. What clients hold never counts against a store or PD member. */
   allows(amount: number): boolean {
@@ -50,7 +55,9 @@ export class Share {
     if (this.kind === 'limited') this.quota.limited += amount
   }
 
-  close(): void { this.users-- }
+  close(): void {
+    this.users--
+  }
 }
 
 const sweepSizeMin = 64
@@ -74,7 +81,9 @@ export class Quota implements Usage {
     return share
   }
 
-  release(client: Client, amount = 1): void { this.#shareOf(client).change(-amount) }
+  release(client: Client, amount = 1): void {
+    this.#shareOf(client).change(-amount)
+  }
 
   /** Opens a share for a connection, which closes it when it ends. */
   open(client: Client): Share {
@@ -90,7 +99,7 @@ export class Quota implements Usage {
     let share = shares.get(key)
     if (share !== undefined) return share
     if (this.#byName.size + this.#byConnection.size >= this.#sweepSize) this.#sweep()
-    shares.set(key, share = new Share(this, kindOf(client)))
+    shares.set(key, (share = new Share(this, kindOf(client))))
     return share
   }
 
@@ -108,5 +117,5 @@ const kindOf = (client: Client): Share['kind'] =>
 
 /** The reason for a refusal. @param what  plural, such as `open watch requests` */
 export const overQuota = (client: Client, what: string, max: number): string =>
-  `too many ${what}: ${isLimited(client) ? `the certificate "${client.identity!.commonName}"` : 'this client'} has used up its share of `
-  + `the limit of ${max}. Retry later, with fewer at a time`
+  `too many ${what}: ${isLimited(client) ? `the certificate "${client.identity!.commonName}"` : 'this client'} has used up its share of ` +
+  `the limit of ${max}. Retry later, with fewer at a time`

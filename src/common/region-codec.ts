@@ -14,8 +14,13 @@ export function readPeer(reader: ByteReader): PeerRef {
 }
 
 export function writeRegion(writer: ByteWriter, region: Region): ByteWriter {
-  writer.uint(region.regionId).bytes(region.startKey).bytes(region.endKey)
-    .uint(region.epoch.confVer).uint(region.epoch.version).uint(region.peers.length)
+  writer
+    .uint(region.regionId)
+    .bytes(region.startKey)
+    .bytes(region.endKey)
+    .uint(region.epoch.confVer)
+    .uint(region.epoch.version)
+    .uint(region.peers.length)
   for (const peer of region.peers) writePeer(writer, peer)
   return writer
 }

@@ -58,7 +58,10 @@ export function endWithin(end: Uint8Array, { endKey }: Region): Uint8Array {
   return endKey.length > 0 && compareBytes(endKey, end) < 0 ? endKey : end
 }
 
-export function regionsOverlap(left: Pick<Region, 'startKey' | 'endKey'>, right: Pick<Region, 'startKey' | 'endKey'>): boolean {
+export function regionsOverlap(
+  left: Pick<Region, 'startKey' | 'endKey'>,
+  right: Pick<Region, 'startKey' | 'endKey'>,
+): boolean {
   const leftBeforeEnd = right.endKey.length === 0 || compareBytes(left.startKey, right.endKey) < 0
   const rightBeforeEnd = left.endKey.length === 0 || compareBytes(right.startKey, left.endKey) < 0
   return leftBeforeEnd && rightBeforeEnd

@@ -2,7 +2,16 @@ import type { Clock } from './env.js'
 
 /** The stages of a request between its arrival at a store and its response. docs/metrics-and-alerts.md explains each. */
 export const Stage = {
-  queue: 0, prepare: 1, latch: 2, lock: 3, confirm: 4, read: 5, propose: 6, append: 7, replicate: 8, apply: 9,
+  queue: 0,
+  prepare: 1,
+  latch: 2,
+  lock: 3,
+  confirm: 4,
+  read: 5,
+  propose: 6,
+  append: 7,
+  replicate: 8,
+  apply: 9,
 } as const
 export type Stage = (typeof Stage)[keyof typeof Stage]
 export const stageNames = Object.keys(Stage)
@@ -37,7 +46,9 @@ export class RequestTrace {
     this.spentMs = [this.sinceMs - arrivedAtMs, 0, 0, 0, 0, 0, 0, 0, 0, 0]
   }
 
-  get stage(): Stage { return this.#stage }
+  get stage(): Stage {
+    return this.#stage
+  }
 
   /** @param nowMs  the current time, if the caller has just read the clock */
   enter(stage: Stage, nowMs = this.#clock.monotonicMs()): void {
@@ -47,7 +58,9 @@ export class RequestTrace {
   }
 
   /** Changes the stage without reading the clock. The time since the current stage began counts towards the new one. */
-  continueAs(stage: Stage): void { this.#stage = stage }
+  continueAs(stage: Stage): void {
+    this.#stage = stage
+  }
 
   /** Enters a stage after a deliberate delay, which counts towards no stage and not as the request's latency. */
   skipTo(stage: Stage, nowMs: number): void {
@@ -56,13 +69,22 @@ export class RequestTrace {
     this.sinceMs = nowMs
   }
 
-  addBlocks(count = 0): void { this.#blocksRead += count }
+  addBlocks(count = 0): void {
+    this.#blocksRead += count
+  }
 
-  end(nowMs: number): void { this.enter(this.#stage, nowMs) }
+  end(nowMs: number): void {
+    this.enter(this.#stage, nowMs)
+  }
 
   /** Returns the request's time per stage. Call it after `end`. */
   waterfall(versionsSkipped: number): Waterfall {
     const stages = stageNames.map((name, at) => ({ name, ms: this.spentMs[at]! })).filter(({ ms }) => ms > 0)
-    return { totalMs: stages.reduce((sum, { ms }) => sum + ms, 0), stages, blocksRead: this.#blocksRead, versionsSkipped }
+    return {
+      totalMs: stages.reduce((sum, { ms }) => sum + ms, 0),
+      stages,
+      blocksRead: this.#blocksRead,
+      versionsSkipped,
+    }
   }
 }

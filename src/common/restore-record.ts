@@ -19,7 +19,14 @@ export interface RestoreRecord {
   readonly run: string
 }
 
-const fields = ['clusterId', 'ts', 'name', 'location', 'firstTs', 'run'] as const satisfies readonly (keyof RestoreRecord)[]
+const fields = [
+  'clusterId',
+  'ts',
+  'name',
+  'location',
+  'firstTs',
+  'run',
+] as const satisfies readonly (keyof RestoreRecord)[]
 
 /** @returns undefined if the bytes are not a restore record */
 export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord | undefined {
@@ -27,9 +34,9 @@ export function parseRestoreRecord(bytes: Uint8Array | undefined): RestoreRecord
   const parsed = parseJson(fromUtf8(bytes))
   const value = parsed.ok && isObject(parsed.value) ? parsed.value : {}
   const isRecord = fields.every(field => typeof value[field] === 'string') && /^\d+$/.test(String(value['firstTs']))
-  return isRecord ? value as unknown as RestoreRecord : undefined
+  return isRecord ? (value as unknown as RestoreRecord) : undefined
 }
 
 export const unfinishedRestoreText = ({ name, location }: RestoreRecord): string =>
-  `the restore of backup ${name} is unfinished, so the cluster's data may be incomplete. If it is not running, finish it with `
-  + `\`karst backup restore ${location} ${shellWord(name)}\`, or delete its rows with \`karst backup abandon ${location}\``
+  `the restore of backup ${name} is unfinished, so the cluster's data may be incomplete. If it is not running, finish it with ` +
+  `\`karst backup restore ${location} ${shellWord(name)}\`, or delete its rows with \`karst backup abandon ${location}\``

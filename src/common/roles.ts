@@ -70,7 +70,8 @@ const table: Readonly<Record<Role, Routes>> = {
       SurveyStore GreetMember SyncRegions SyncHeat Bootstrap AllocId ForwardHttp PollOperators StoreHeartbeat RegionHeartbeat AskSplit
       ReportSplit DelegateSnapshot PrepareIngest ReadStagedFile RequestSnapshot`,
     grpc: {
-      'tikvpb.Tikv': 'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
+      'tikvpb.Tikv':
+        'KvDeleteRange UnsafeDestroyRange KvImport KvGC KvFlashbackToVersion KvPrepareFlashbackToVersion RawCoprocessor',
       'pdpb.PD': 'UpdateGCSafePoint AdvanceTxnSafePoint AdvanceGCSafePoint SetExternalTimestamp StoreGlobalConfig',
       'import_sstpb.ImportSST': `Write RawWrite Download SetDownloadSpeedLimit Ingest MultiIngest DuplicateDetect SwitchMode GetMode
         Compact`,
@@ -104,7 +105,8 @@ export const routeEntries: readonly (readonly [route: string, role: Role])[] = r
 })
 
 const byRoute: ReadonlyMap<string, Role> = new Map(routeEntries)
-const prefixes = routeEntries.flatMap(([route, role]) => route.endsWith('*') ? [[route.slice(0, -1), role] as const] : [])
+const prefixes = routeEntries
+  .flatMap(([route, role]) => (route.endsWith('*') ? [[route.slice(0, -1), role] as const] : []))
   .sort(([left], [right]) => right.length - left.length)
 
 /** The role that a route requires; undefined if the table does not list the route. */
@@ -127,7 +129,13 @@ export interface Denial {
 export class Identity {
   readonly #onDenied: (denial: Denial) => void
 
-  constructor(readonly commonName: string, readonly role: Role, onDenied: (denial: Denial) => void) { this.#onDenied = onDenied }
+  constructor(
+    readonly commonName: string,
+    readonly role: Role,
+    onDenied: (denial: Denial) => void,
+  ) {
+    this.#onDenied = onDenied
+  }
 
   /** A route that the table does not list needs admin. @returns why the client may not use the route; the denial is logged */
   denial(asked: string): string | undefined {
@@ -137,16 +145,22 @@ export class Identity {
     if (includesRole(role, needs)) return undefined
     const route = asked.substring(0, loggedRouteLengthMax)
     this.#onDenied({ commonName, role, route, needs })
-    return `permission denied: ${route} needs the role ${needs}, and the certificate "${commonName}" has ${role}. `
-      + `Use a certificate that security.${needs}-cn lists`
+    return (
+      `permission denied: ${route} needs the role ${needs}, and the certificate "${commonName}" has ${role}. ` +
+      `Use a certificate that security.${needs}-cn lists`
+    )
   }
 
   barrierDenial(ttlMs: number): string | undefined {
-    return ttlMs <= barrierTtlMsMax ? undefined : this.denial(`a GC barrier of more than ${barrierTtlMsMax / 3_600_000} h`)
+    return ttlMs <= barrierTtlMsMax
+      ? undefined
+      : this.denial(`a GC barrier of more than ${barrierTtlMsMax / 3_600_000} h`)
   }
 
   /** Gives each non-admin certificate its own namespace of GC barriers, so that it cannot move or drop another service's barrier. */
-  barrierOwner(owner: string): string { return this.role === 'admin' ? owner : `${this.commonName}/${owner}` }
+  barrierOwner(owner: string): string {
+    return this.role === 'admin' ? owner : `${this.commonName}/${owner}`
+  }
 
   /** The identity for a forwarded call: the original client's if the forwarder is an admin, and otherwise the forwarder's own. */
   actingFor(commonName: string, role: Role): Identity {
@@ -155,4 +169,5 @@ export class Identity {
 }
 
 /** The TLS listener sets `identity` on each socket that it admits. undefined: the port has no TLS. */
-export const identityOf = (socket: object): Identity | undefined => (socket as { readonly identity?: Identity }).identity
+export const identityOf = (socket: object): Identity | undefined =>
+  (socket as { readonly identity?: Identity }).identity

@@ -8,7 +8,9 @@ export class RoundTrip {
   #sinceMs = -Infinity
 
   /** The round-trip time; undefined before the first sample. */
-  get ms(): number | undefined { return this.#current === Infinity ? undefined : Math.min(this.#current, this.#previous) }
+  get ms(): number | undefined {
+    return this.#current === Infinity ? undefined : Math.min(this.#current, this.#previous)
+  }
 
   observe(sentAtMs: number, nowMs: number): void {
     if (nowMs - this.#sinceMs > windowMs) {
@@ -19,5 +21,7 @@ export class RoundTrip {
     this.#current = Math.min(this.#current, nowMs - sentAtMs)
   }
 
-  reset(): void { this.#current = this.#previous = Infinity }
+  reset(): void {
+    this.#current = this.#previous = Infinity
+  }
 }

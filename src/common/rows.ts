@@ -11,7 +11,10 @@ export const rowHeaderBytes = 8
 /** Rows packed into one buffer, in the format of the addon and the wire protocol, so that a scan page needs no object per row. */
 export class PackedRows {
   /** @param bytes  exactly `length` rows; the caller must have validated them */
-  constructor(readonly bytes: Uint8Array, readonly length: number) {}
+  constructor(
+    readonly bytes: Uint8Array,
+    readonly length: number,
+  ) {}
 
   static of(rows: readonly Row[]): PackedRows {
     let size = 0

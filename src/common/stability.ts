@@ -10,17 +10,25 @@ export class Stability {
 
   constructor(readonly stableMs: number) {}
 
-  get isFailing(): boolean { return this.#stableAtMs === Infinity }
-  isStable(nowMs: number): boolean { return nowMs >= this.#stableAtMs }
+  get isFailing(): boolean {
+    return this.#stableAtMs === Infinity
+  }
+  isStable(nowMs: number): boolean {
+    return nowMs >= this.#stableAtMs
+  }
 
   /** Records a failure. @param firstWaitMs  how long the node must then respond to count as stable, unless the failure is a relapse */
   failed(nowMs: number, firstWaitMs = this.stableMs): void {
     if (this.isStable(nowMs)) {
       const isRelapse = nowMs - this.#stableAtMs < relapseWaits * this.stableMs
-      this.#waitMs = isRelapse ? Math.min(waitsMax * this.stableMs, Math.max(this.stableMs, 2 * this.#waitMs)) : firstWaitMs
+      this.#waitMs = isRelapse
+        ? Math.min(waitsMax * this.stableMs, Math.max(this.stableMs, 2 * this.#waitMs))
+        : firstWaitMs
     }
     this.#stableAtMs = Infinity
   }
 
-  responded(nowMs: number): void { if (this.isFailing) this.#stableAtMs = nowMs + this.#waitMs }
+  responded(nowMs: number): void {
+    if (this.isFailing) this.#stableAtMs = nowMs + this.#waitMs
+  }
 }

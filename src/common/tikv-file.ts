@@ -27,4 +27,7 @@ export interface TikvFile {
 }
 
 /** The first and the last key that were kept, in the file's form. */
-export interface TikvRange { readonly start: Uint8Array; readonly end: Uint8Array }
+export interface TikvRange {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}

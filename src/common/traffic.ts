@@ -27,7 +27,9 @@ export class TrafficMeter {
   /** The totals of all reports so far. */
   readonly totals = { readBytes: 0, writtenBytes: 0 }
 
-  constructor(nowMs: number) { this.#sinceMs = nowMs }
+  constructor(nowMs: number) {
+    this.#sinceMs = nowMs
+  }
 
   // Hot path: measure changes with bench get.
   read(region: RegionId, bytes: number): void {
@@ -45,7 +47,7 @@ export class TrafficMeter {
 
   #of(region: RegionId): Counts {
     let counts = this.#counts.get(region)
-    if (counts === undefined) this.#counts.set(region, counts = [0, 0, 0, 0])
+    if (counts === undefined) this.#counts.set(region, (counts = [0, 0, 0, 0]))
     return counts
   }
 
@@ -73,15 +75,17 @@ const goldenRatio = 0.618_033_988_75
  * measure separately. Large counts are kept. Small ones are summed and attributed to one of their regions, a different one in each report.
  */
 export function sampleRows({ rows, sequence }: Traffic, rowsMax: number): readonly number[] {
-  const length = rows.length - rows.length % rowLength
+  const length = rows.length - (rows.length % rowLength)
   if (length <= rowsMax * rowLength) return rows
   const sample: number[] = []
   for (let field = 1; field < rowLength; field++) {
-    const book = (at: number, count: number): void => { sample[sample.push(rows[at]!, 0, 0, 0, 0) - rowLength + field] = count }
+    const book = (at: number, count: number): void => {
+      sample[sample.push(rows[at]!, 0, 0, 0, 0) - rowLength + field] = count
+    }
     let total = 0
     for (let at = 0; at < length; at += rowLength) total += rows[at + field]!
     const step = total / (Math.floor(rowsMax / measures.length) - 1)
-    let due = step * (1 - sequence * goldenRatio % 1)
+    let due = step * (1 - ((sequence * goldenRatio) % 1))
     let gathered = 0
     let last = 0
     for (let at = 0; at < length; at += rowLength) {

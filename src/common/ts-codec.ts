@@ -21,7 +21,7 @@ export const tsMax = ts(0xffff_ffff_ffff_ffffn)
 /** The next timestamp, saturating at tsMax. */
 export const tsNext = (value: Ts): Ts => (value === tsMax ? tsMax : value + 1n) as Ts
 export const tsPrevious = (value: Ts): Ts => (value === tsZero ? tsZero : value - 1n) as Ts
-export const laterTs = (left: Ts, right: Ts): Ts => left > right ? left : right
+export const laterTs = (left: Ts, right: Ts): Ts => (left > right ? left : right)
 
 /** @returns the offset after the timestamp */
 export function writeTs(target: Uint8Array, at: number, value: Ts): number {

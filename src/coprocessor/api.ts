@@ -40,7 +40,10 @@ export interface CoprocessorRequest {
 }
 
 /** The rows that a response does not cover: those from the engine position `key` on, or in a descending scan those below it. */
-export interface Resume { readonly key: Uint8Array; readonly descending: boolean }
+export interface Resume {
+  readonly key: Uint8Array
+  readonly descending: boolean
+}
 
 export interface ExecutionDetails {
   readonly waitMs: number
@@ -86,7 +89,10 @@ export interface CoprocessorSettings {
 }
 
 export const defaultCoprocessorSettings: CoprocessorSettings = {
-  workers: 0, tasksMax: 1_024, taskMemoryBytesMax: 256 << 20, cacheBytes: 64 << 20,
+  workers: 0,
+  tasksMax: 1_024,
+  taskMemoryBytesMax: 256 << 20,
+  cacheBytes: 64 << 20,
 }
 
 /** Key ranges in one request. TiDB sends at most 25,000. */

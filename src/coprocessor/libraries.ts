@@ -14,16 +14,24 @@ const require = createRequire(import.meta.url)
 export const loadIconv = (): typeof Iconv => require('iconv-lite') as typeof Iconv
 export const loadRe2 = (): typeof Re2 => require('re2js') as typeof Re2
 
-export const hexDigest = (algorithm: string, bytes: Uint8Array): string => createHash(algorithm).update(bytes).digest('hex')
+export const hexDigest = (algorithm: string, bytes: Uint8Array): string =>
+  createHash(algorithm).update(bytes).digest('hex')
 
 /** Where Go, and so TiDB, looks for zone files. */
-const zoneFolders = [process.env['ZONEINFO'], '/usr/share/zoneinfo', '/usr/share/lib/zoneinfo', '/usr/lib/locale/TZ', '/etc/zoneinfo']
+const zoneFolders = [
+  process.env['ZONEINFO'],
+  '/usr/share/zoneinfo',
+  '/usr/share/lib/zoneinfo',
+  '/usr/lib/locale/TZ',
+  '/etc/zoneinfo',
+]
 
 function readIfPresent(path: string): Buffer | undefined {
   try {
     return readFileSync(path)
   } catch (error) {
-    if (['ENOENT', 'ENOTDIR', 'EISDIR', 'ENAMETOOLONG'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined
+    if (['ENOENT', 'ENOTDIR', 'EISDIR', 'ENAMETOOLONG'].includes((error as NodeJS.ErrnoException).code ?? ''))
+      return undefined
     throw error
   }
 }

@@ -28,9 +28,13 @@ export class CoprocessorMetrics {
 
   metrics(): Record<string, number> {
     return {
-      ...Object.fromEntries(Object.entries(this.#outcomes).map(([name, sum]) => [`coprocessor_requests_total{outcome="${name}"}`, sum])),
-      ...this.#durations.metrics('coprocessor_request_seconds'), coprocessor_process_seconds_total: this.#processMs / 1_000,
-      coprocessor_scanned_rows_total: this.#rows, coprocessor_response_bytes_total: this.#responseBytes,
+      ...Object.fromEntries(
+        Object.entries(this.#outcomes).map(([name, sum]) => [`coprocessor_requests_total{outcome="${name}"}`, sum]),
+      ),
+      ...this.#durations.metrics('coprocessor_request_seconds'),
+      coprocessor_process_seconds_total: this.#processMs / 1_000,
+      coprocessor_scanned_rows_total: this.#rows,
+      coprocessor_response_bytes_total: this.#responseBytes,
     }
   }
 }

@@ -62,7 +62,11 @@ export class CoprocessorService implements Coprocessor {
     const { ranges, wasOrdered } = normalizeRanges(request.ranges.length > rangesMax ? [] : request.ranges)
     const running: Running = {
       // Page only if the ranges were sorted, because the client finds the rest of a page by searching its own ranges.
-      request, ranges, pagingSize: wasOrdered ? request.pagingSize : 0, startMs: clock.monotonicMs(), cleanups: [],
+      request,
+      ranges,
+      pagingSize: wasOrdered ? request.pagingSize : 0,
+      startMs: clock.monotonicMs(),
+      cleanups: [],
       finish: result => {
         if (!this.#running.delete(running)) return
         for (const cleanup of running.cleanups) cleanup()
@@ -71,8 +75,12 @@ export class CoprocessorService implements Coprocessor {
       },
     }
     this.#running.add(running)
-    this.#contained(running, () => { this.#admit(running) })
-    return () => { running.finish(late) }
+    this.#contained(running, () => {
+      this.#admit(running)
+    })
+    return () => {
+      running.finish(late)
+    }
   }
 
   /** Fails the requests in progress. Await it before closing the engine. */
@@ -97,24 +105,50 @@ export class CoprocessorService implements Coprocessor {
   }
 
   #admit(running: Running): void {
-    const { request: { context, at, deadlineAtMs, ranges: given }, ranges, startMs, finish } = running
+    const {
+      request: { context, at, deadlineAtMs, ranges: given },
+      ranges,
+      startMs,
+      finish,
+    } = running
     const reads = this.#options.reads()
     if (reads === undefined || this.#isClosed) return finish(stopping)
-    if (given.length > rangesMax) return finish(err({ kind: 'LimitExceeded', limit: 'rangesMax', actual: given.length, max: rangesMax }))
+    if (given.length > rangesMax)
+      return finish(err({ kind: 'LimitExceeded', limit: 'rangesMax', actual: given.length, max: rangesMax }))
     if (deadlineAtMs <= startMs) return finish(late)
-    const timer = this.#options.env.setTimer(deadlineAtMs - startMs, () => { finish(late) })
-    running.cleanups.push(() => { timer.cancel() })
-    reads.openRanges({ context, at, ranges }, {
-      refused: finish, blocked: ([error]) => { finish(ok({ kind: 'blocked', error: error! })) },
-      seen: (view, seenAt) => { if (this.#running.has(running)) this.#contained(running, () => { this.#submit(running, view, seenAt) }) },
+    const timer = this.#options.env.setTimer(deadlineAtMs - startMs, () => {
+      finish(late)
     })
+    running.cleanups.push(() => {
+      timer.cancel()
+    })
+    reads.openRanges(
+      { context, at, ranges },
+      {
+        refused: finish,
+        blocked: ([error]) => {
+          finish(ok({ kind: 'blocked', error: error! }))
+        },
+        seen: (view, seenAt) => {
+          if (this.#running.has(running))
+            this.#contained(running, () => {
+              this.#submit(running, view, seenAt)
+            })
+        },
+      },
+    )
   }
 
   #submit(running: Running, view: RegionView, at: ReadAt): void {
     const { ranges, pagingSize, cleanups, finish } = running
     const { codec, program, cachedVersion, deadlineAtMs, givenRows, skipsCache } = running.request
     if (!areInRegion(ranges, view.region, codec)) {
-      return finish(err({ kind: 'InvalidArgument', reason: `a key range is outside region ${view.region.regionId}: split it by region` }))
+      return finish(
+        err({
+          kind: 'InvalidArgument',
+          reason: `a key range is outside region ${view.region.regionId}: split it by region`,
+        }),
+      )
     }
     if (cachedVersion === view.visibleIndex) return finish(ok({ kind: 'cacheHit', dataVersion: cachedVersion }))
     const pinned = view.pin({ readTs: at.ts, forMs: deadlineAtMs - running.startMs })
@@ -122,16 +156,33 @@ export class CoprocessorService implements Coprocessor {
     const pin = pinned.value
     const snapshot = givenRows === undefined ? pin.shared : undefined
     const spec: TaskSpec = {
-      program: { ...program, bytes: new Uint8Array(program.bytes) }, at, layout: codec.layout, snapshot, pagingSize,
+      program: { ...program, bytes: new Uint8Array(program.bytes) },
+      at,
+      layout: codec.layout,
+      snapshot,
+      pagingSize,
       partsMax: this.#pool.workersMax,
-      ranges: packRanges(givenRows === undefined ? ranges : [codec.space]), memoryBytesMax: this.#options.settings.taskMemoryBytesMax,
-      cached: snapshot === undefined || skipsCache === true ? undefined : this.#cache.of(pin.region.regionId, pin.visibleIndex),
+      ranges: packRanges(givenRows === undefined ? ranges : [codec.space]),
+      memoryBytesMax: this.#options.settings.taskMemoryBytesMax,
+      cached:
+        snapshot === undefined || skipsCache === true
+          ? undefined
+          : this.#cache.of(pin.region.regionId, pin.visibleIndex),
     }
-    const pageOf = (request: PageRequest): RowPage => givenRows ? givenPage(givenRows) : this.#readPage(running, view, pin, at, request)
-    cleanups.push(() => { pin.release() })
+    const pageOf = (request: PageRequest): RowPage =>
+      givenRows ? givenPage(givenRows) : this.#readPage(running, view, pin, at, request)
+    cleanups.push(() => {
+      pin.release()
+    })
     const cancel = this.#pool.submit({
-      spec, client: running.request.client, readPage: snapshot === undefined ? pageOf : undefined,
-      done: outcome => { this.#contained(running, () => { finish(this.#resultOf(running, outcome, view, pin)) }) },
+      spec,
+      client: running.request.client,
+      readPage: snapshot === undefined ? pageOf : undefined,
+      done: outcome => {
+        this.#contained(running, () => {
+          finish(this.#resultOf(running, outcome, view, pin))
+        })
+      },
     })
     if (cancel === undefined) finish(busy('the coprocessor queue is full'))
     else cleanups.unshift(cancel)
@@ -139,13 +190,20 @@ export class CoprocessorService implements Coprocessor {
 
   /** If the read fails, the request ends here, and the worker gets a last page whose result nobody uses. */
   #readPage(running: Running, view: RegionView, pin: Pin, at: ReadAt, request: PageRequest): RowPage {
-    let page: RowPage = { rows: emptyBytes, rowRanges: [], next: { rangesDone: running.ranges.length, key: undefined }, blocked: undefined }
+    let page: RowPage = {
+      rows: emptyBytes,
+      rowRanges: [],
+      next: { rangesDone: running.ranges.length, key: undefined },
+      blocked: undefined,
+    }
     this.#contained(running, () => {
       try {
         page = readPage(pin, at, running.ranges, request)
       } catch (thrown) {
         if (!(thrown instanceof StorageError)) throw thrown
-        running.finish(this.#resultOf(running, { kind: 'storageError', code: thrown.code, reason: thrown.message }, view, pin))
+        running.finish(
+          this.#resultOf(running, { kind: 'storageError', code: thrown.code, reason: thrown.message }, view, pin),
+        )
       }
     })
     return page
@@ -158,17 +216,27 @@ export class CoprocessorService implements Coprocessor {
       case 'data':
         view.countRead(outcome.statistics.bytes)
         return this.#dataOf(running, outcome, pin)
-      case 'blocked': return ok(outcome)
-      case 'invalid': return err({ kind: 'InvalidArgument', reason: outcome.reason })
-      case 'failed': return err({ kind: 'OtherFailure', reason: outcome.reason })
+      case 'blocked':
+        return ok(outcome)
+      case 'invalid':
+        return err({ kind: 'InvalidArgument', reason: outcome.reason })
+      case 'failed':
+        return err({ kind: 'OtherFailure', reason: outcome.reason })
       // If the snapshot is closed and the store did not end it, it has timed out.
-      case 'storageError': return outcome.code === 'closed' ? late
-        : err(view.failed(view.region.regionId, new StorageError(outcome.code, outcome.reason)))
-      case 'exception': throw Object.assign(new Error(outcome.reason), { stack: outcome.stack })
+      case 'storageError':
+        return outcome.code === 'closed'
+          ? late
+          : err(view.failed(view.region.regionId, new StorageError(outcome.code, outcome.reason)))
+      case 'exception':
+        throw Object.assign(new Error(outcome.reason), { stack: outcome.stack })
     }
   }
 
-  #dataOf({ startMs }: Running, { data, resume, isCacheable, statistics, processMs }: TaskData, pin: Pin): CoprocessorResult {
+  #dataOf(
+    { startMs }: Running,
+    { data, resume, isCacheable, statistics, processMs }: TaskData,
+    pin: Pin,
+  ): CoprocessorResult {
     const { rows, bytes, versions } = statistics
     const waitMs = Math.max(0, this.#options.env.clock.monotonicMs() - startMs - processMs)
     const dataVersion = isCacheable ? pin.visibleIndex : undefined

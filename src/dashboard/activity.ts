@@ -6,7 +6,10 @@ import { rounded } from './format.js'
 
 export type Sample = Pick<StoreVitals, 'uptimeMs' | 'requests' | 'process' | 'coprocessor'>
 
-export interface MemberSample extends Sample { readonly version: string; readonly disk: Disk | null }
+export interface MemberSample extends Sample {
+  readonly version: string
+  readonly disk: Disk | null
+}
 
 export interface Outcomes {
   /** Latency buckets of all requests, and of the successful ones. */
@@ -19,13 +22,17 @@ export interface Outcomes {
 export const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0)
 
 /** A store of release 290b2f5 reports only the number of its failures, so its latencies include them. */
-const failuresOf = ({ failedBuckets, errors = 0 }: RequestLatencies): number => failedBuckets === undefined ? errors : sum(failedBuckets)
+const failuresOf = ({ failedBuckets, errors = 0 }: RequestLatencies): number =>
+  failedBuckets === undefined ? errors : sum(failedBuckets)
 
 function totals(sample: Sample | undefined, isWanted: (kind: string) => boolean): Omit<Outcomes, 'okCount'> {
   const requests = sample?.requests.filter(({ kind }) => isWanted(kind)) ?? []
   return {
-    all: mergeBuckets(requests.map(one => one.buckets)), failedCount: sum(requests.map(failuresOf)),
-    ok: mergeBuckets(requests.map(({ buckets, failedBuckets }) => buckets.map((count, at) => count - (failedBuckets?.[at] ?? 0)))),
+    all: mergeBuckets(requests.map(one => one.buckets)),
+    failedCount: sum(requests.map(failuresOf)),
+    ok: mergeBuckets(
+      requests.map(({ buckets, failedBuckets }) => buckets.map((count, at) => count - (failedBuckets?.[at] ?? 0))),
+    ),
   }
 }
 
@@ -39,7 +46,7 @@ export function outcomesSince(now: Sample, before: Sample | undefined, isWanted:
 }
 
 /** A counter that decreased means that the node restarted. */
-const countSince = (now: number, before = 0): number => now < before ? now : now - before
+const countSince = (now: number, before = 0): number => (now < before ? now : now - before)
 
 export interface CoprocessorRates {
   readonly coprocessorOk: number
@@ -49,15 +56,21 @@ export interface CoprocessorRates {
   readonly coprocessorRows: number
 }
 
-export function coprocessorRates(now: CoprocessorLoad | undefined, before: CoprocessorLoad | undefined, ms: number): CoprocessorRates {
+export function coprocessorRates(
+  now: CoprocessorLoad | undefined,
+  before: CoprocessorLoad | undefined,
+  ms: number,
+): CoprocessorRates {
   const rate = (name: keyof CoprocessorLoad): number => perSecond(countSince(now?.[name] ?? 0, before?.[name]), ms)
   return {
-    coprocessorOk: rate('succeeded'), coprocessorFailed: rate('failed'), coprocessorThreads: rate('processMs') / 1_000,
+    coprocessorOk: rate('succeeded'),
+    coprocessorFailed: rate('failed'),
+    coprocessorThreads: rate('processMs') / 1_000,
     coprocessorRows: rate('rows'),
   }
 }
 
-export const perSecond = (count: number, ms: number): number => 1_000 * count / Math.max(1, ms)
+export const perSecond = (count: number, ms: number): number => (1_000 * count) / Math.max(1, ms)
 
 export function quantile(buckets: readonly number[], share: number): number | null {
   const ms = quantileMs(buckets, share)

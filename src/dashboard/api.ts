@@ -14,7 +14,10 @@ export interface KeyLabel {
   readonly text: string
 }
 
-export interface RangeLabel { readonly start: KeyLabel; readonly end: KeyLabel }
+export interface RangeLabel {
+  readonly start: KeyLabel
+  readonly end: KeyLabel
+}
 
 export interface StoreRow extends StoreStatus {
   readonly address: string
@@ -33,10 +36,18 @@ export interface StoreRow extends StoreStatus {
   readonly served: { readonly ok: number; readonly failed: number } | null
 }
 
-export interface MemberRow { readonly name: string; readonly address: string; readonly role: string; readonly answers: boolean }
+export interface MemberRow {
+  readonly name: string
+  readonly address: string
+  readonly role: string
+  readonly answers: boolean
+}
 
 /** A transaction, identified by its start timestamp `txn`, and its age. */
-export interface TxnAge { readonly txn: string; readonly ageMs: number }
+export interface TxnAge {
+  readonly txn: string
+  readonly ageMs: number
+}
 
 export interface LockWaitRow {
   readonly storeId: number
@@ -47,7 +58,10 @@ export interface LockWaitRow {
   readonly waitedMs: number
 }
 
-export interface TransactionRow extends TxnAge { readonly storeId: number; readonly key: KeyLabel }
+export interface TransactionRow extends TxnAge {
+  readonly storeId: number
+  readonly key: KeyLabel
+}
 
 export interface SlowRow {
   readonly storeId: number
@@ -63,9 +77,26 @@ export interface SlowRow {
  * `coprocessorThreads` is worker time per second, and `coprocessorRows` the rows scanned per second.
  */
 export const seriesNames = [
-  'reads', 'writes', 'readP50', 'readP99', 'writeP50', 'writeP99', 'tsoP50', 'tsoP99',
-  'readsOk', 'readsFailed', 'writesOk', 'writesFailed', 'readOkP50', 'readOkP99', 'writeOkP50', 'writeOkP99',
-  'coprocessorOk', 'coprocessorFailed', 'coprocessorThreads', 'coprocessorRows',
+  'reads',
+  'writes',
+  'readP50',
+  'readP99',
+  'writeP50',
+  'writeP99',
+  'tsoP50',
+  'tsoP99',
+  'readsOk',
+  'readsFailed',
+  'writesOk',
+  'writesFailed',
+  'readOkP50',
+  'readOkP99',
+  'writeOkP50',
+  'writeOkP99',
+  'coprocessorOk',
+  'coprocessorFailed',
+  'coprocessorThreads',
+  'coprocessorRows',
 ] as const
 export type SeriesName = (typeof seriesNames)[number]
 /** One sample of each series. A value is null if there was nothing to measure. */
@@ -154,11 +185,19 @@ export interface RegionTile {
   readonly isAvailable: boolean
 }
 
-export interface RegionMap { readonly tiles: readonly RegionTile[]; readonly end: KeyLabel }
+export interface RegionMap {
+  readonly tiles: readonly RegionTile[]
+  readonly end: KeyLabel
+}
 
-export interface Explained extends Explanation { readonly range?: RangeLabel }
+export interface Explained extends Explanation {
+  readonly range?: RangeLabel
+}
 
-export interface Disk { readonly capacityBytes: number; readonly availableBytes: number }
+export interface Disk {
+  readonly capacityBytes: number
+  readonly availableBytes: number
+}
 
 /** Rates are per second, measured over the last second. Latencies are in ms, of successful requests. */
 export interface NodeStats {
@@ -216,9 +255,15 @@ export const faults = ['kill', 'pause', 'slow', 'cut'] as const
 export type Fault = (typeof faults)[number]
 /** Faults and `heal` take a store id, `split` and `scatter` a region id, and the others the id of a `PlaygroundZone`. */
 export const actions = [...faults, 'heal', 'split', 'scatter', 'cut-zone', 'heal-zone'] as const
-export interface Action { readonly action: (typeof actions)[number]; readonly id: number }
+export interface Action {
+  readonly action: (typeof actions)[number]
+  readonly id: number
+}
 
-export interface Note { readonly atMs: number; readonly text: string }
+export interface Note {
+  readonly atMs: number
+  readonly text: string
+}
 
 export interface PlaygroundZone {
   readonly id: number

@@ -22,19 +22,31 @@ export interface Availability {
  */
 export function isAvailable({ health }: Leadership, region: RegionRecord, silent: ReadonlySet<number>): boolean {
   const [leader, voters] = [health.leaderOf(region), region.peers().filter(keepsVote)]
-  return leader !== undefined && !silent.has(leader.storeId) && 2 * voters.filter(peer => !silent.has(peer.storeId)).length > voters.length
+  return (
+    leader !== undefined &&
+    !silent.has(leader.storeId) &&
+    2 * voters.filter(peer => !silent.has(peer.storeId)).length > voters.length
+  )
 }
 
-export function availabilityOf(leadership: Leadership, health: ClusterHealth, silent: ReadonlySet<number>): Availability {
+export function availabilityOf(
+  leadership: Leadership,
+  health: ClusterHealth,
+  silent: ReadonlySet<number>,
+): Availability {
   const { tree, config } = leadership
   const counted = Math.max(health.withMissingReplicas, health.withDownReplicas)
   if (tree.size > recountRegionsMax || silent.size + health.withoutLeader + counted === 0) {
-    const examples = health.problems.filter(one => one.kind === 'region-without-leader').slice(0, examplesMax).map(one => one.subject)
+    const examples = health.problems
+      .filter(one => one.kind === 'region-without-leader')
+      .slice(0, examplesMax)
+      .map(one => one.subject)
     return { unavailable: health.withoutLeader, underReplicated: counted, examples }
   }
   const found = { unavailable: 0, underReplicated: 0, examples: [] as number[] }
   tree.walkAfter(undefined, region => {
-    if (!isAvailable(leadership, region, silent) && ++found.unavailable <= examplesMax) found.examples.push(region.regionId)
+    if (!isAvailable(leadership, region, silent) && ++found.unavailable <= examplesMax)
+      found.examples.push(region.regionId)
     const wanted = rulesOf(config, region.peerCount).at(region.start).voters
     const isDown = (peerId: number): boolean => region.down.some(one => one.peerId === peerId)
     const live = region.peers().filter(peer => keepsVote(peer) && !silent.has(peer.storeId) && !isDown(peer.peerId))

@@ -8,13 +8,30 @@ const namesMax = 8
 
 /** PD's problem kinds about stores, worst first, with the text for several stores. */
 const storeKinds: Readonly<Record<string, string>> = {
-  'store-disk-full': 'have a full disk', 'store-slow': 'have a slow disk', 'store-low-space': 'are short of space',
-  'store-clock': 'have a clock that differs from PD\'s', 'store-unheard': 'have not reported since PD\'s election',
+  'store-disk-full': 'have a full disk',
+  'store-slow': 'have a slow disk',
+  'store-low-space': 'are short of space',
+  'store-clock': "have a clock that differs from PD's",
+  'store-unheard': "have not reported since PD's election",
   'store-offline': 'are offline: their replicas are being moved away',
 }
 /** Problem kinds that `Availability` and the stores' conditions already show. */
-const covered = ['store-down', 'store-disconnected', 'region-without-leader', 'region-missing-replicas', 'region-down-replicas', 'hole']
-const order = ['regions-unavailable', 'hole', 'stores-silent', 'members-silent', 'store-disk-full', 'regions-under-replicated']
+const covered = [
+  'store-down',
+  'store-disconnected',
+  'region-without-leader',
+  'region-missing-replicas',
+  'region-down-replicas',
+  'hole',
+]
+const order = [
+  'regions-unavailable',
+  'hole',
+  'stores-silent',
+  'members-silent',
+  'store-disk-full',
+  'regions-under-replicated',
+]
 
 const listed = (names: readonly (string | number)[]): string =>
   names.slice(0, namesMax).join(', ') + (names.length > namesMax ? ` and ${names.length - namesMax} more` : '')
@@ -27,13 +44,26 @@ interface Facts {
   readonly members: readonly MemberRow[]
 }
 
-export function causesOf({ health, availability: { unavailable, underReplicated, examples }, stores, members }: Facts): Cause[] {
+export function causesOf({
+  health,
+  availability: { unavailable, underReplicated, examples },
+  stores,
+  members,
+}: Facts): Cause[] {
   const silent = stores.filter(isSilent).map(one => one.storeId)
   const absent = members.filter(one => !one.answers).map(one => one.name)
-  const cause = (kind: string, count: number, text: string, isOutage = false): Cause => ({ kind, count, text, isOutage, regionIds: [] })
+  const cause = (kind: string, count: number, text: string, isOutage = false): Cause => ({
+    kind,
+    count,
+    text,
+    isOutage,
+    regionIds: [],
+  })
   const because = silent.length === 0 ? '' : ` without ${silent.length === 1 ? 'store' : 'stores'} ${listed(silent)}`
   const notResponding = (names: readonly (string | number)[], noun: string, total: number): string =>
-    names.length === 1 ? `${noun} ${names[0]} does not respond` : `${names.length} of ${total} ${noun}s do not respond: ${listed(names)}`
+    names.length === 1
+      ? `${noun} ${names[0]} does not respond`
+      : `${names.length} of ${total} ${noun}s do not respond: ${listed(names)}`
   const unavailableText = `${regionsAre(unavailable)} unavailable${because || ': no leader'}`
   const causes = [
     { ...cause('regions-unavailable', unavailable, unavailableText, true), regionIds: examples },
@@ -44,16 +74,22 @@ export function causesOf({ health, availability: { unavailable, underReplicated,
     ...otherCauses(health, new Set(silent)).map(([kind, count, text]) => cause(kind, count, text)),
   ]
   const ranks = [...order, ...Object.keys(storeKinds)]
-  const rankOf = ({ kind }: Cause): number => ranks.includes(kind) ? ranks.indexOf(kind) : ranks.length
+  const rankOf = ({ kind }: Cause): number => (ranks.includes(kind) ? ranks.indexOf(kind) : ranks.length)
   return causes.filter(one => one.count > 0).sort((left, right) => rankOf(left) - rankOf(right))
 }
 
-function otherCauses(health: ClusterHealth, silent: ReadonlySet<number>): (readonly [kind: string, count: number, text: string])[] {
+function otherCauses(
+  health: ClusterHealth,
+  silent: ReadonlySet<number>,
+): (readonly [kind: string, count: number, text: string])[] {
   // Drop the disk and clock problems of an unresponsive store, because its last report may be out of date.
-  const problems = health.problems.filter(({ kind, subject }) => !covered.includes(kind) && !(kind in storeKinds && silent.has(subject)))
+  const problems = health.problems.filter(
+    ({ kind, subject }) => !covered.includes(kind) && !(kind in storeKinds && silent.has(subject)),
+  )
   // PD lists only its first problems, but counts all regions.
   const counted: Readonly<Record<string, number>> = {
-    'region-pending-replicas': health.withPendingReplicas, 'region-extra-replicas': health.withExtraReplicas,
+    'region-pending-replicas': health.withPendingReplicas,
+    'region-extra-replicas': health.withExtraReplicas,
   }
   return [...new Set(problems.map(one => one.kind))].map(kind => {
     const ofKind = problems.filter(one => one.kind === kind)

@@ -35,8 +35,12 @@ export class Dashboard {
     this.#timer = port.env.setTimer(stepMs, this.#keepHistory, true)
   }
 
-  get #nowMs(): number { return this.#port.env.clock.monotonicMs() }
-  get #refreshMs(): number { return Math.max(refreshMsMin, refreshMsPerStore * (this.#survey?.probes.size ?? 0)) }
+  get #nowMs(): number {
+    return this.#port.env.clock.monotonicMs()
+  }
+  get #refreshMs(): number {
+    return Math.max(refreshMsMin, refreshMsPerStore * (this.#survey?.probes.size ?? 0))
+  }
 
   /** @returns JSON in the types of api.ts, or undefined if this member is not the leader. Rejects with ApiError. */
   async answer(path: string, query: URLSearchParams): Promise<Uint8Array | undefined> {
@@ -45,17 +49,29 @@ export class Dashboard {
     const { leadership } = survey
     const question = `${path}?${String(query)}`
     switch (path) {
-      case 'overview': return await this.#shared(path, () => this.#overview(survey))
-      case 'series': return await this.#shared(question, () => {
-        const { fromMs, toMs } = periodOf(query, leadership.heat.nowMs)
-        return this.#readings.series(fromMs, toMs)
-      })
-      case 'heat': return await this.#shared(`${question}@${leadership.heat.history.untilMs}`, () => heatMapOf(leadership, query), stepMs)
-      case 'regions': return await this.#shared(question, () => regionMapOf(leadership, survey.silentStores(), query))
-      case 'explain': return await this.#shared(question, () => explanationOf(leadership, query))
-      case 'node': return await this.#shared(question, () => nodeViewOf(this.#port, leadership, query), liveMs)
-      case 'locate': return await this.#shared(question, () => locate(this.#port, leadership, query), liveMs)
-      default: throw notFound('unknown path; there are overview, series, heat, regions, explain, node, locate and playground')
+      case 'overview':
+        return await this.#shared(path, () => this.#overview(survey))
+      case 'series':
+        return await this.#shared(question, () => {
+          const { fromMs, toMs } = periodOf(query, leadership.heat.nowMs)
+          return this.#readings.series(fromMs, toMs)
+        })
+      case 'heat':
+        return await this.#shared(
+          `${question}@${leadership.heat.history.untilMs}`,
+          () => heatMapOf(leadership, query),
+          stepMs,
+        )
+      case 'regions':
+        return await this.#shared(question, () => regionMapOf(leadership, survey.silentStores(), query))
+      case 'explain':
+        return await this.#shared(question, () => explanationOf(leadership, query))
+      case 'node':
+        return await this.#shared(question, () => nodeViewOf(this.#port, leadership, query), liveMs)
+      case 'locate':
+        return await this.#shared(question, () => locate(this.#port, leadership, query), liveMs)
+      default:
+        throw notFound('unknown path; there are overview, series, heat, regions, explain, node, locate and playground')
     }
   }
 
@@ -63,8 +79,11 @@ export class Dashboard {
     this.#expire()
     const known = this.#answers.get(question)
     if (known !== undefined) return known.json
-    const json = Promise.resolve(make()).then(value => utf8(JSON.stringify(value)))
-      .finally(() => { answer.untilMs = this.#nowMs + (forMs ?? this.#refreshMs) })
+    const json = Promise.resolve(make())
+      .then(value => utf8(JSON.stringify(value)))
+      .finally(() => {
+        answer.untilMs = this.#nowMs + (forMs ?? this.#refreshMs)
+      })
     const answer = { json, untilMs: Infinity }
     // Always cache the overview, because that is what limits how often stores are polled.
     if (this.#answers.size < answersMax || question === 'overview') this.#answers.set(question, answer)
@@ -84,8 +103,11 @@ export class Dashboard {
   /** Queues a polling round. Never rejects, because a failure in monitoring must not stop PD. */
   #nextRound(survey: Survey, purpose: 'viewer' | 'history'): Promise<void> {
     this.#roundAtMs = this.#nowMs
-    return this.#round = this.#round.then(() => survey === this.#survey ? survey.round(purpose) : undefined)
-      .catch((error: unknown) => { this.#port.env.log('error', 'dashboard.survey-failed', { reason: String(error) }) })
+    return (this.#round = this.#round
+      .then(() => (survey === this.#survey ? survey.round(purpose) : undefined))
+      .catch((error: unknown) => {
+        this.#port.env.log('error', 'dashboard.survey-failed', { reason: String(error) })
+      }))
   }
 
   readonly #keepHistory = (): void => {
@@ -100,7 +122,7 @@ export class Dashboard {
     if (this.#survey?.leadership === leadership) return this.#survey
     this.#survey?.close()
     this.#answers.clear()
-    return this.#survey = leadership && new Survey(this.#port, leadership, this.#readings)
+    return (this.#survey = leadership && new Survey(this.#port, leadership, this.#readings))
   }
 
   close(): void {

@@ -2,23 +2,28 @@
 import type { KeyLabel, Overview, RangeLabel, SlowRow, StoreRow } from './api.js'
 
 /** Rounds to three significant digits, or to an integer from 100 on. */
-export const rounded = (value: number): number => value >= 100 ? Math.round(value) : Number(value.toPrecision(3))
+export const rounded = (value: number): number => (value >= 100 ? Math.round(value) : Number(value.toPrecision(3)))
 
 function scaled(value: number, base: number, units: readonly string[]): string {
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, value)) / Math.log2(base)))
   return `${rounded(value / base ** power)}${units[power]}`
 }
 
-export const countText = (count: number | null = null): string => count === null ? '–' : scaled(count, 1_000, ['', 'k', 'M', 'G'])
+export const countText = (count: number | null = null): string =>
+  count === null ? '–' : scaled(count, 1_000, ['', 'k', 'M', 'G'])
 export const bytesText = (bytes: number): string => scaled(bytes, 1_024, [' B', ' KiB', ' MiB', ' GiB', ' TiB', ' PiB'])
 
 export function durationText(ms: number | null = null): string {
   if (ms === null) return '–'
   if (ms < 1) return ms <= 0 ? '0' : `${Math.round(1_000 * ms)} µs`
-  return ms < 1_000 ? `${rounded(ms)} ms` : ms < 120_000 ? `${Number((ms / 1_000).toFixed(1))} s` : `${Math.round(ms / 60_000)} min`
+  return ms < 1_000
+    ? `${rounded(ms)} ms`
+    : ms < 120_000
+      ? `${Number((ms / 1_000).toFixed(1))} s`
+      : `${Math.round(ms / 60_000)} min`
 }
 
-export const agoText = (ms: number): string => ms < 1_000 ? 'now' : `${durationText(ms - ms % 1_000)} ago`
+export const agoText = (ms: number): string => (ms < 1_000 ? 'now' : `${durationText(ms - (ms % 1_000))} ago`)
 export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
 
 /** Escapes control characters, which a terminal would interpret, and format characters, which can reorder or hide text. */
@@ -36,17 +41,23 @@ export const rangeText = ({ start, end }: RangeLabel): string =>
   `${labelText(start)} … ${end.space === start.space ? end.text : labelText(end)}`
 
 export const stagesText = ({ waterfall }: SlowRow): string =>
-  [...waterfall.stages].sort((left, right) => right.ms - left.ms).slice(0, 2).map(one => `${one.name} ${durationText(one.ms)}`).join(', ')
+  [...waterfall.stages]
+    .sort((left, right) => right.ms - left.ms)
+    .slice(0, 2)
+    .map(one => `${one.name} ${durationText(one.ms)}`)
+    .join(', ')
 
 export function movingText({ state, progress, snapshots }: StoreRow): string {
-  const left = progress !== undefined && progress.secondsLeft > 0 ? `${durationText(1_000 * progress.secondsLeft)} left` : ''
+  const left =
+    progress !== undefined && progress.secondsLeft > 0 ? `${durationText(1_000 * progress.secondsLeft)} left` : ''
   const stateText = progress === undefined ? state : `${state} ${progress.percent} %`
   const parts = [stateText, left, snapshots > 0 ? plural(snapshots, 'snapshot') : '']
   return parts.filter(text => text !== '' && text !== 'serving').join(', ') || '–'
 }
 
 /** Whether the store is not responding. Its figures are then those of its last heartbeat, and must not be shown as current. */
-export const isSilent = ({ condition }: Pick<StoreRow, 'condition'>): boolean => ['no answer', 'disconnected', 'down'].includes(condition)
+export const isSilent = ({ condition }: Pick<StoreRow, 'condition'>): boolean =>
+  ['no answer', 'disconnected', 'down'].includes(condition)
 
 export const leadersOf = ({ unavailableRegions }: Overview, { leaders, reportedLeaders }: StoreRow): number =>
   unavailableRegions > 0 ? Math.min(leaders, reportedLeaders) : leaders
@@ -65,12 +76,14 @@ export function withNewerFields(overview: Overview): Overview {
 }
 
 export function uptimeText(ms: number): string {
-  const [days = 0, hours = 0, minutes = 0] = [ms / 86_400_000, ms / 3_600_000 % 24, ms / 60_000 % 60].map(Math.floor)
+  const [days = 0, hours = 0, minutes = 0] = [ms / 86_400_000, (ms / 3_600_000) % 24, (ms / 60_000) % 60].map(
+    Math.floor,
+  )
   if (days + hours > 0) return days > 0 ? `${days} d ${hours} h` : `${hours} h ${minutes} min`
   return minutes > 0 ? `${minutes} min` : `${Math.floor(ms / 1_000)} s`
 }
 
-const troubleOf = ({ condition, state }: StoreRow): number => condition !== 'up' ? 2 : state !== 'serving' ? 1 : 0
+const troubleOf = ({ condition, state }: StoreRow): number => (condition !== 'up' ? 2 : state !== 'serving' ? 1 : 0)
 
 /** Sorts stores with problems first, so that they are shown when the list is cut short. */
 export const troubledFirst = <Row extends StoreRow>(stores: readonly Row[]): Row[] =>
@@ -94,19 +107,30 @@ export interface NodeRow {
 /** The rows of the nodes, sorted by name; empty for a cluster of plain stores. */
 export function nodeRows(overview: Overview): NodeRow[] {
   const byId = new Map<number, StoreRow>(overview.stores.map(store => [store.storeId, store]))
-  return (overview.nodes ?? []).map(({ name, state, storeIds, regions, regionBytes }) => {
-    const stores = storeIds.flatMap(id => byId.get(id) ?? [])
-    const responding = stores.filter(store => !isSilent(store))
-    const sum = (of: (store: StoreRow) => number): number => responding.reduce((total, store) => total + of(store), 0)
-    const [first = 'up', ...others] = new Set(stores.map(store => store.condition))
-    const condition = responding.length > 0 && others.length > 0 ? 'degraded' : first === 'up' && state !== 'serving' ? state : first
-    return {
-      name, condition, stores, storesUp: responding.length, leaders: sum(store => leadersOf(overview, store)), regions, regionBytes,
-      served: responding.some(store => store.served !== null)
-        ? { ok: sum(store => store.served?.ok ?? 0), failed: sum(store => store.served?.failed ?? 0) } : null,
-      capacityBytes: sum(store => store.capacityBytes), availableBytes: sum(store => store.availableBytes),
-    }
-  }).sort((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }))
+  return (overview.nodes ?? [])
+    .map(({ name, state, storeIds, regions, regionBytes }) => {
+      const stores = storeIds.flatMap(id => byId.get(id) ?? [])
+      const responding = stores.filter(store => !isSilent(store))
+      const sum = (of: (store: StoreRow) => number): number => responding.reduce((total, store) => total + of(store), 0)
+      const [first = 'up', ...others] = new Set(stores.map(store => store.condition))
+      const condition =
+        responding.length > 0 && others.length > 0 ? 'degraded' : first === 'up' && state !== 'serving' ? state : first
+      return {
+        name,
+        condition,
+        stores,
+        storesUp: responding.length,
+        leaders: sum(store => leadersOf(overview, store)),
+        regions,
+        regionBytes,
+        served: responding.some(store => store.served !== null)
+          ? { ok: sum(store => store.served?.ok ?? 0), failed: sum(store => store.served?.failed ?? 0) }
+          : null,
+        capacityBytes: sum(store => store.capacityBytes),
+        availableBytes: sum(store => store.availableBytes),
+      }
+    })
+    .sort((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }))
 }
 
 /** Orders stores by node, and gives each the name of its node: '' in a cluster of plain stores. */

@@ -24,7 +24,7 @@ export function borderLabel(border: string): KeyLabel {
 export function respelled(label: KeyLabel, spell: Spell): KeyLabel {
   const bytes = fromHex(label.hex)
   if (!bytes?.length || !label.text.includes('\\')) return label
-  return labelOf(bytes, bytes.length === labelBytesMax, part => part.length === 0 ? '' : spell(part))
+  return labelOf(bytes, bytes.length === labelBytesMax, part => (part.length === 0 ? '' : spell(part)))
 }
 
 function labelOf(bytes: Uint8Array, isCut: boolean, spell: Spell): KeyLabel {
@@ -33,11 +33,14 @@ function labelOf(bytes: Uint8Array, isCut: boolean, spell: Spell): KeyLabel {
   return { hex: toHex(bytes), space, text: clipped(text, textLengthMax) }
 }
 
-export const rangeLabel = ({ start, end }: RegionRecord): RangeLabel =>
-  ({ start: borderLabel(start), end: borderLabel(end || afterAllKeys) })
+export const rangeLabel = ({ start, end }: RegionRecord): RangeLabel => ({
+  start: borderLabel(start),
+  end: borderLabel(end || afterAllKeys),
+})
 
 /** @param key  a wire key, with its mode and keyspace prefix */
-export const keyLabel = (key: Uint8Array): KeyLabel => borderLabel(String.fromCharCode(...encodeBytes(key.subarray(0, labelBytesMax))))
+export const keyLabel = (key: Uint8Array): KeyLabel =>
+  borderLabel(String.fromCharCode(...encodeBytes(key.subarray(0, labelBytesMax))))
 
 function decode(key: Uint8Array, spell: Spell): Omit<KeyLabel, 'hex'> {
   const [mode, high = 0, middle = 0, low] = key
@@ -48,8 +51,8 @@ function decode(key: Uint8Array, spell: Spell): Omit<KeyLabel, 'hex'> {
   const rest = key.subarray(wirePrefixBytes)
   // API version 1 has one space, in which the keys of transactions are encoded once more (gateway/keys/v1-keys.ts).
   const isBare = equalBytes(key.subarray(0, wirePrefixBytes), sharedSpace)
-  const ofTxn = isBare ? decodeBytes(rest)?.plain ?? clippedTableKey(rest) : mode === txnMode ? rest : undefined
-  const keyspace = isBare ? 0 : high << 16 | middle << 8 | low
+  const ofTxn = isBare ? (decodeBytes(rest)?.plain ?? clippedTableKey(rest)) : mode === txnMode ? rest : undefined
+  const keyspace = isBare ? 0 : (high << 16) | (middle << 8) | low
   const ofTable = ofTxn && (tableText(ofTxn, spell) ?? metaText(ofTxn, spell))
   const kind = ofTable !== undefined ? 'TiDB' : ofTxn === undefined ? 'raw' : 'txn'
   return { space: keyspace === 0 ? kind : `${kind}:${keyspace}`, text: ofTable ?? spell(ofTxn ?? rest) }
@@ -64,7 +67,8 @@ function clippedTableKey(encoded: Uint8Array): Uint8Array | undefined {
 /** TiDB's schema and counters: `m`, a memcomparable name, then a type flag in 8 bytes and a field. */
 function metaText(key: Uint8Array, spell: Spell): string | undefined {
   const end = key.findIndex((byte, at) => at > 0 && at % 9 === 0 && byte !== 0xff) + 1
-  const name = key[0] === 0x6d && end > 0 && key.length >= end + 8 ? decodeBytes(key.subarray(1, end))?.plain : undefined
+  const name =
+    key[0] === 0x6d && end > 0 && key.length >= end + 8 ? decodeBytes(key.subarray(1, end))?.plain : undefined
   if (name === undefined) return undefined
   const field = key.subarray(end + 8)
   return `meta ${spell(name)} ${spell(decodeBytes(field)?.plain ?? field)}`.trimEnd()
@@ -74,7 +78,7 @@ function metaText(key: Uint8Array, spell: Spell): string | undefined {
 function tableText(key: Uint8Array, spell: Spell): string | undefined {
   if (key.length < 9 || key[0] !== 0x74 || key[1] !== 0x80) return undefined
   const numberAt = (at: number): bigint => new DataView(key.buffer, key.byteOffset).getBigUint64(at) - 2n ** 63n
-  const from = (at: number): string => at < key.length ? ` ${spell(key.subarray(at))}` : ''
+  const from = (at: number): string => (at < key.length ? ` ${spell(key.subarray(at))}` : '')
   const [table, marker] = [`table ${numberAt(1)}`, String.fromCharCode(...key.subarray(9, 11))]
   // A boundary just after a row ends in a zero byte. A clustered key with one integer column is as long, but starts with a type flag.
   const isIntHandle = key.length === 19 || (key.length === 20 && key[19] === 0 && key[11]! > 9)
@@ -85,6 +89,6 @@ function tableText(key: Uint8Array, spell: Spell): string | undefined {
 /** Text as it is; other bytes as `\xff`. */
 function escaped(bytes: Uint8Array): string {
   const text = utf8.decode(bytes)
-  const signOf = (byte: number): string => byte < 0x80 ? String.fromCharCode(byte) : `\\x${byte.toString(16)}`
+  const signOf = (byte: number): string => (byte < 0x80 ? String.fromCharCode(byte) : `\\x${byte.toString(16)}`)
   return printable(text.includes('\ufffd') ? Array.from(bytes, signOf).join('') : text)
 }

@@ -17,15 +17,23 @@ export function engineKeyOfQuery(kind: Exclude<KeyKind, 'region'>, query: URLSea
   if (text.length > textLengthMax) throw invalid(`the key has ${text.length} characters; the limit is ${textLengthMax}`)
   const given = parameter(query, 'keyspace')
   const keyspace = given.or(0).integer(0, keyspaceMax)
-  const ofKeyspace = (key: Uint8Array): Uint8Array => encodeBytes(concatBytes(KeyCodec.keyspace(keyspace).layout.prefix, key))
+  const ofKeyspace = (key: Uint8Array): Uint8Array =>
+    encodeBytes(concatBytes(KeyCodec.keyspace(keyspace).layout.prefix, key))
   switch (kind) {
-    case 'raw': return encodeBytes(wireKey(keyspace, bytesOf(text)))
-    case 'txn': return ofKeyspace(bytesOf(text))
-    case 'raw-v1': return encodeBytes(concatBytes(sharedSpace, bytesOf(text)))
-    case 'txn-v1': return KeyCodec.v1.toEngine(bytesOf(text))
-    case 'tidb': return KeyCodec.v1.toEngine(tableKeyOf(text))
-    case 'tidb-v2': return given.isGiven ? ofKeyspace(tableKeyOf(text)) : KeyCodec.unprefixed.toEngine(tableKeyOf(text))
-    case 'engine': return input.hex()
+    case 'raw':
+      return encodeBytes(wireKey(keyspace, bytesOf(text)))
+    case 'txn':
+      return ofKeyspace(bytesOf(text))
+    case 'raw-v1':
+      return encodeBytes(concatBytes(sharedSpace, bytesOf(text)))
+    case 'txn-v1':
+      return KeyCodec.v1.toEngine(bytesOf(text))
+    case 'tidb':
+      return KeyCodec.v1.toEngine(tableKeyOf(text))
+    case 'tidb-v2':
+      return given.isGiven ? ofKeyspace(tableKeyOf(text)) : KeyCodec.unprefixed.toEngine(tableKeyOf(text))
+    case 'engine':
+      return input.hex()
   }
 }
 
@@ -33,11 +41,13 @@ export function engineKeyOfQuery(kind: Exclude<KeyKind, 'region'>, query: URLSea
 function bytesOf(text: string): Uint8Array {
   const digits = /^x'((?:[0-9a-f]{2})*)'$/i.exec(text)?.[1]
   if (digits !== undefined) return fromHex(digits)!
-  return concatBytes(...text.split(/(\\x[0-9a-f]{2}|\\u\{(?:10|[0-9a-f])?[0-9a-f]{1,4}\})/i).map((part, at) => {
-    if (at % 2 === 0) return utf8(part)
-    const code = parseInt(part.replace(/^\\(x|u\{)/i, ''), 16)
-    return part.length === 4 ? Uint8Array.of(code) : utf8(String.fromCodePoint(code))
-  }))
+  return concatBytes(
+    ...text.split(/(\\x[0-9a-f]{2}|\\u\{(?:10|[0-9a-f])?[0-9a-f]{1,4}\})/i).map((part, at) => {
+      if (at % 2 === 0) return utf8(part)
+      const code = parseInt(part.replace(/^\\(x|u\{)/i, ''), 16)
+      return part.length === 4 ? Uint8Array.of(code) : utf8(String.fromCodePoint(code))
+    }),
+  )
 }
 
 function tableKeyOf(text: string): Uint8Array {

@@ -14,21 +14,29 @@ import type { DashboardPort } from './survey.js'
 const windowMs = 1_000
 
 /** Rejects with ApiError. */
-export async function nodeViewOf(port: DashboardPort, leadership: Leadership, query: URLSearchParams): Promise<NodeView> {
+export async function nodeViewOf(
+  port: DashboardPort,
+  leadership: Leadership,
+  query: URLSearchParams,
+): Promise<NodeView> {
   const role = parameter(query, 'role').choice(['store', 'pd'])
-  return role === 'store' ? await storeView(port, leadership, parameter(query, 'name').id())
+  return role === 'store'
+    ? await storeView(port, leadership, parameter(query, 'name').id())
     : await memberView(port, parameter(query, 'name').text())
 }
 
 async function storeView(port: DashboardPort, { liveness }: Leadership, id: number): Promise<NodeView> {
   const store = port.pd.state.stores.get(storeId(id))
-  if (store === undefined || store.state === 'tombstone') throw notFound(`PD knows no store ${id}, or it has been removed`)
+  if (store === undefined || store.state === 'tombstone')
+    throw notFound(`PD knows no store ${id}, or it has been removed`)
   const { address, version, labels } = store
   const channel = port.openChannel(address)
   const samples = await twice(port, async () => {
     const answer = await channel.call('StoreVitals', { slowMax: 0, slowWithinMs: 1 }, attemptOf(answerMsMax))
     return answer.answered && answer.result.ok ? answer.result.value : undefined
-  }).finally(() => { channel.close() })
+  }).finally(() => {
+    channel.close()
+  })
   const { capacityBytes = 0, availableBytes = 0 } = liveness.statsOf(store.storeId) ?? {}
   const disk = capacityBytes === 0 ? null : { capacityBytes, availableBytes }
   return { role: 'store', name: String(id), address, version, labels, figures: samples && statsOf(...samples, disk) }
@@ -47,7 +55,9 @@ async function memberView(port: DashboardPort, name: string): Promise<NodeView> 
 async function twice<T>({ env }: DashboardPort, sample: () => Promise<T | undefined>): Promise<readonly [T, T] | null> {
   const before = await sample()
   if (before === undefined) return null
-  await new Promise<void>(resolve => { env.setTimer(windowMs, resolve) })
+  await new Promise<void>(resolve => {
+    env.setTimer(windowMs, resolve)
+  })
   const now = await sample()
   return now === undefined ? null : [now, before]
 }
@@ -57,18 +67,35 @@ function statsOf(now: Sample, earlier: Sample, disk: Disk | null): NodeStats {
   const ms = now.uptimeMs - (before?.uptimeMs ?? 0)
   const { process, coprocessor } = now
   const requests = now.requests.map(({ kind }) => {
-    const [recent, ever] = [outcomesSince(now, before, one => one === kind), outcomesSince(now, undefined, one => one === kind)]
+    const [recent, ever] = [
+      outcomesSince(now, before, one => one === kind),
+      outcomesSince(now, undefined, one => one === kind),
+    ]
     return {
-      kind, ok: rounded(perSecond(recent.okCount, ms)), failed: rounded(perSecond(recent.failedCount, ms)),
-      p50: quantile(recent.ok, 0.5), p99: quantile(recent.ok, 0.99), p99SinceStart: quantile(ever.ok, 0.99),
+      kind,
+      ok: rounded(perSecond(recent.okCount, ms)),
+      failed: rounded(perSecond(recent.failedCount, ms)),
+      p50: quantile(recent.ok, 0.5),
+      p99: quantile(recent.ok, 0.99),
+      p99SinceStart: quantile(ever.ok, 0.99),
     }
   })
   return {
-    uptimeMs: now.uptimeMs, disk, requests: requests.sort((left, right) => left.kind.localeCompare(right.kind)),
-    process: process === undefined ? null : {
-      cores: process.cores, residentBytes: process.residentBytes, memoryBytes: process.memoryBytes,
-      coresBusy: rounded(perSecond(process.cpuMs - (before?.process?.cpuMs ?? 0), ms) / 1_000),
-    },
-    coprocessor: coprocessor === undefined ? null : { ...coprocessorRates(coprocessor, before?.coprocessor, ms), tasks: coprocessor.tasks },
+    uptimeMs: now.uptimeMs,
+    disk,
+    requests: requests.sort((left, right) => left.kind.localeCompare(right.kind)),
+    process:
+      process === undefined
+        ? null
+        : {
+            cores: process.cores,
+            residentBytes: process.residentBytes,
+            memoryBytes: process.memoryBytes,
+            coresBusy: rounded(perSecond(process.cpuMs - (before?.process?.cpuMs ?? 0), ms) / 1_000),
+          },
+    coprocessor:
+      coprocessor === undefined
+        ? null
+        : { ...coprocessorRates(coprocessor, before?.coprocessor, ms), tasks: coprocessor.tasks },
   }
 }

@@ -14,11 +14,15 @@ import type { DashboardPort, Survey } from './survey.js'
 
 const operatorsMax = 20
 
-const top = <T>(all: readonly T[], by: (one: T) => number): T[] => [...all].sort((left, right) => by(right) - by(left)).slice(0, rowsMax)
+const top = <T>(all: readonly T[], by: (one: T) => number): T[] =>
+  [...all].sort((left, right) => by(right) - by(left)).slice(0, rowsMax)
 
 /** The cluster as it is now, from the sources of `karst ctl`. */
 export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 'refreshMs' | 'latest'> {
-  const { leadership, leadership: { heat, tree, operators } } = survey
+  const {
+    leadership,
+    leadership: { heat, tree, operators },
+  } = survey
   const health = leadership.health.asCounted()
   const scheduling = schedulingStatus(leadership)
   const statuses = new Map(scheduling.stores.map(status => [status.storeId, status]))
@@ -26,21 +30,41 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
   const members = port.members()
   const silent = [
     ...members.filter(one => !one.answers).map(one => `PD member ${one.name} does not answer`),
-    ...stores.filter(one => one.condition === 'no answer').map(one => `store ${one.storeId} does not answer at ${one.address}`),
+    ...stores
+      .filter(one => one.condition === 'no answer')
+      .map(one => `store ${one.storeId} does not answer at ${one.address}`),
   ]
   const silentStores = survey.silentStores()
   const availability = availabilityOf(leadership, health, silentStores)
   stores.sort((left, right) => left.storeId - right.storeId)
   return {
-    clusterId: String(port.pd.state.clusterId), atMs: heat.nowMs, heatUntilMs: heat.history.untilMs, regions: tree.size,
-    problems: [...silent, ...health.problems.map(one => one.text)].slice(0, rowsMax), problemCount: silent.length + health.problemCount,
-    causes: causesOf({ health, availability, stores, members }), unavailableRegions: availability.unavailable,
-    underReplicatedRegions: availability.underReplicated, members, stores, hottest: hottest(leadership, silentStores),
+    clusterId: String(port.pd.state.clusterId),
+    atMs: heat.nowMs,
+    heatUntilMs: heat.history.untilMs,
+    regions: tree.size,
+    problems: [...silent, ...health.problems.map(one => one.text)].slice(0, rowsMax),
+    problemCount: silent.length + health.problemCount,
+    causes: causesOf({ health, availability, stores, members }),
+    unavailableRegions: availability.unavailable,
+    underReplicatedRegions: availability.underReplicated,
+    members,
+    stores,
+    hottest: hottest(leadership, silentStores),
     ...(leadership.nodes.hasIds && { nodes: nodeStatuses(leadership.nodes.all, scheduling, health.stores) }),
-    schedulers: scheduling.schedulers, operatorsRunning: operators.size, operators: operatorsOf(leadership),
-    zoneLinks: survey.zoneTraffic.rows, storesAsked: survey.storesAsked, lockWaits: top(survey.lockWaits, one => one.waiting),
-    transactions: oldestTransactions(survey, health.stores.filter(one => !silentStores.has(one.storeId))),
-    slowest: top([...survey.probes.values()].flatMap(probe => probe.slowest), one => one.waterfall.totalMs),
+    schedulers: scheduling.schedulers,
+    operatorsRunning: operators.size,
+    operators: operatorsOf(leadership),
+    zoneLinks: survey.zoneTraffic.rows,
+    storesAsked: survey.storesAsked,
+    lockWaits: top(survey.lockWaits, one => one.waiting),
+    transactions: oldestTransactions(
+      survey,
+      health.stores.filter(one => !silentStores.has(one.storeId)),
+    ),
+    slowest: top(
+      [...survey.probes.values()].flatMap(probe => probe.slowest),
+      one => one.waterfall.totalMs,
+    ),
   }
 }
 
@@ -49,10 +73,21 @@ function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, st
   const { capacityBytes, availableBytes, snapshotsReceiving, snapshotsSending } = health.stats
   const condition = conditionOf(survey, health)
   const rates = survey.probes.get(status.storeId)?.rates
-  const served = rates && { ok: rounded(rates.readsOk + rates.writesOk), failed: rounded(rates.readsFailed + rates.writesFailed) }
+  const served = rates && {
+    ok: rounded(rates.readsOk + rates.writesOk),
+    failed: rounded(rates.readsFailed + rates.writesFailed),
+  }
   return {
-    ...status, address, labels, condition, capacityBytes, availableBytes, snapshots: snapshotsReceiving + snapshotsSending,
-    silentMs: health.silentMs, reportedLeaders: health.stats.leaderCount, served: served ?? null,
+    ...status,
+    address,
+    labels,
+    condition,
+    capacityBytes,
+    availableBytes,
+    snapshots: snapshotsReceiving + snapshotsSending,
+    silentMs: health.silentMs,
+    reportedLeaders: health.stats.leaderCount,
+    served: served ?? null,
   }
 }
 
@@ -66,24 +101,42 @@ function conditionOf({ leadership, probes }: Survey, { storeId, liveness, isLowS
 
 /** The last rates of a region that has stopped serving are not current. */
 function hottest(leadership: Leadership, silent: ReadonlySet<number>): Overview['hottest'] {
-  return hotRegions(leadership).filter(flow => !silent.has(flow.storeId)).slice(0, 4 * rowsMax).flatMap(flow => {
-    const region = leadership.routes.tree.byId(flow.regionId)
-    return region === undefined || !isAvailable(leadership, region, silent) ? [] : { ...flow, ...rangeLabel(region) }
-  }).slice(0, rowsMax)
+  return hotRegions(leadership)
+    .filter(flow => !silent.has(flow.storeId))
+    .slice(0, 4 * rowsMax)
+    .flatMap(flow => {
+      const region = leadership.routes.tree.byId(flow.regionId)
+      return region === undefined || !isAvailable(leadership, region, silent) ? [] : { ...flow, ...rangeLabel(region) }
+    })
+    .slice(0, rowsMax)
 }
 
 function operatorsOf({ operators, coordinator: { history, nowMs } }: Leadership): readonly OperatorRecord[] {
-  const running = operators.all().slice(0, operatorsMax).map(one => recordOf(noteOf(one, 'running'), nowMs))
+  const running = operators
+    .all()
+    .slice(0, operatorsMax)
+    .map(one => recordOf(noteOf(one, 'running'), nowMs))
   return [...running, ...history.list(() => true, nowMs, operatorsMax)]
 }
 
 /** For each store, the transaction that holds back its resolved timestamp, and those that others wait for. */
-function oldestTransactions({ leadership: { heat: { nowMs } }, lockWaits }: Survey, stores: readonly StoreHealth[]): TransactionRow[] {
+function oldestTransactions(
+  {
+    leadership: {
+      heat: { nowMs },
+    },
+    lockWaits,
+  }: Survey,
+  stores: readonly StoreHealth[],
+): TransactionRow[] {
   const rows = [
     ...stores.flatMap(({ storeId, liveness, silentMs, stats: { heldBy } }) =>
       // Use its age at the time of the store's report, because it may have ended since.
-      heldBy === undefined || liveness !== 'up' ? [] : { storeId, key: keyLabel(heldBy.key), ...ageOf(heldBy.startTs, nowMs - silentMs) }),
-    ...lockWaits.flatMap(({ storeId, key, holder }) => holder === null ? [] : { storeId, key, ...holder }),
+      heldBy === undefined || liveness !== 'up'
+        ? []
+        : { storeId, key: keyLabel(heldBy.key), ...ageOf(heldBy.startTs, nowMs - silentMs) },
+    ),
+    ...lockWaits.flatMap(({ storeId, key, holder }) => (holder === null ? [] : { storeId, key, ...holder })),
   ]
   return top([...new Map(rows.map(row => [row.txn, row])).values()], row => row.ageMs)
 }

@@ -12,13 +12,18 @@ const byName = <T>(of: (name: SeriesName) => T): Record<SeriesName, T> =>
   Object.fromEntries(seriesNames.map(name => [name, of(name)])) as Record<SeriesName, T>
 const nothing: Reading = byName(() => null)
 
-interface Point { readonly atMs: number; readonly reading: Reading }
+interface Point {
+  readonly atMs: number
+  readonly reading: Reading
+}
 
 /** Rates and latencies of the last hour, for the periods in which this member led PD. */
 export class Readings {
   readonly #points: Point[] = []
 
-  get latest(): Reading { return this.#points.at(-1)?.reading ?? nothing }
+  get latest(): Reading {
+    return this.#points.at(-1)?.reading ?? nothing
+  }
 
   add(atMs: number, reading: Reading): void {
     const points = this.#points
@@ -33,7 +38,7 @@ export class Readings {
     const slots = new Map<number, Point[]>()
     for (const point of this.#points) {
       if (point.atMs < fromMs || point.atMs > toMs) continue
-      const slot = Math.floor(point.atMs * pointsMax / (toMs - fromMs))
+      const slot = Math.floor((point.atMs * pointsMax) / (toMs - fromMs))
       if (slots.get(slot)?.push(point) === undefined) slots.set(slot, [point])
     }
     const groups = [...slots.values()]
@@ -43,6 +48,9 @@ export class Readings {
 
 function highest(points: readonly Point[], name: SeriesName): number | null {
   let most: number | null = null
-  for (const { reading: { [name]: value } } of points) if (value !== null && (most === null || value > most)) most = value
+  for (const {
+    reading: { [name]: value },
+  } of points)
+    if (value !== null && (most === null || value > most)) most = value
   return most
 }

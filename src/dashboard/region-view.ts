@@ -21,33 +21,52 @@ export async function locate(port: DashboardPort, { tree }: Leadership, query: U
   const kind = parameter(query, 'kind').or('raw').choice(keyKinds)
   const key = kind === 'region' ? undefined : engineKeyOfQuery(kind, query)
   const region = key === undefined ? tree.byId(regionId(parameter(query, 'key').id())) : tree.byKey(key)
-  if (region === undefined) throw notFound(key === undefined ? `PD knows no region ${query.get('key')}` : 'PD knows no region for this key')
+  if (region === undefined)
+    throw notFound(key === undefined ? `PD knows no region ${query.get('key')}` : 'PD knows no region for this key')
   const peers = region.peers()
   const reports = await Promise.all(peers.map(peer => reportOf(port, region, peer)))
   const replicas = peers.map((peer, at) => replicaRow(region, peer, reports[at]!))
-  const voters = peers.flatMap((peer, at) => keepsVote(peer) ? [reports[at]!] : [])
+  const voters = peers.flatMap((peer, at) => (keepsVote(peer) ? [reports[at]!] : []))
   const hasQuorum = 2 * voters.filter(report => typeof report !== 'string').length > voters.length
   return {
-    key: key === undefined ? null : borderLabel(keyText(key)), regionId: region.regionId, ...rangeLabel(region), replicas,
-    approximateBytes: region.approximateBytes, approximateKeys: region.approximateKeys,
+    key: key === undefined ? null : borderLabel(keyText(key)),
+    regionId: region.regionId,
+    ...rangeLabel(region),
+    replicas,
+    approximateBytes: region.approximateBytes,
+    approximateKeys: region.approximateKeys,
     isAvailable: hasQuorum && replicas.some(one => one.state === 'leader'),
   }
 }
 
 type Report = PeerInfo | 'no answer' | 'missing'
 
-async function reportOf({ pd, openChannel }: DashboardPort, { regionId }: RegionRecord, { storeId }: PeerRef): Promise<Report> {
+async function reportOf(
+  { pd, openChannel }: DashboardPort,
+  { regionId }: RegionRecord,
+  { storeId }: PeerRef,
+): Promise<Report> {
   const store = pd.state.stores.get(storeId)
   if (store === undefined || store.state === 'tombstone') return 'missing'
   const channel = openChannel(store.address)
-  const answer = await channel.call('ListPeers', { regionId }, attemptOf(answerMsMax)).finally(() => { channel.close() })
-  return answer.answered && answer.result.ok ? answer.result.value.peers[0] ?? 'missing' : 'no answer'
+  const answer = await channel.call('ListPeers', { regionId }, attemptOf(answerMsMax)).finally(() => {
+    channel.close()
+  })
+  return answer.answered && answer.result.ok ? (answer.result.value.peers[0] ?? 'missing') : 'no answer'
 }
 
 function replicaRow(region: RegionRecord, { storeId, peerId, role }: PeerRef, report: Report): ReplicaRow {
   if (typeof report === 'string') return { storeId, peerId, role, state: report, raft: null }
   const { term, committed, applied } = report
-  const state = report.role === 'leader' ? 'leader' : report.leaderId === 0 ? 'no leader'
-    : region.down.some(one => one.peerId === peerId) ? 'down' : region.pending.includes(peerId) ? 'catching up' : 'follower'
+  const state =
+    report.role === 'leader'
+      ? 'leader'
+      : report.leaderId === 0
+        ? 'no leader'
+        : region.down.some(one => one.peerId === peerId)
+          ? 'down'
+          : region.pending.includes(peerId)
+            ? 'catching up'
+            : 'follower'
   return { storeId, peerId, role, state, raft: { term, committed, applied } }
 }

@@ -24,14 +24,22 @@ export const slowWithinMs = 300_000
 /**
  * Classifies requests as reads or writes. Those that may wait for a lock are neither, because their latency says nothing about the store.
  */
-const kinds = { reads: /^(Raw|Kv).*(Get|GetTtl|Scan)$/, writes: /^Raw.*(Put|Delete|DeleteRange|Cas)$|^Kv(Prewrite|Commit|Flush)$/ }
+const kinds = {
+  reads: /^(Raw|Kv).*(Get|GetTtl|Scan)$/,
+  writes: /^Raw.*(Put|Delete|DeleteRange|Cas)$|^Kv(Prewrite|Commit|Flush)$/,
+}
 type Pair<T> = { readonly reads: T; readonly writes: T }
 const both = <T>(of: (kind: keyof typeof kinds) => T): Pair<T> => ({ reads: of('reads'), writes: of('writes') })
 
 /** A store's rates, per second. */
-export interface Rates extends CoprocessorRates, Readonly<Record<`${keyof typeof kinds}${'' | 'Ok' | 'Failed'}`, number>> {}
+export interface Rates
+  extends CoprocessorRates,
+    Readonly<Record<`${keyof typeof kinds}${'' | 'Ok' | 'Failed'}`, number>> {}
 
-export const ageOf = (txn: Ts, nowMs: number): TxnAge => ({ txn: String(txn), ageMs: Math.max(0, nowMs - physicalOf(txn)) })
+export const ageOf = (txn: Ts, nowMs: number): TxnAge => ({
+  txn: String(txn),
+  ageMs: Math.max(0, nowMs - physicalOf(txn)),
+})
 
 /** Polls one store for what its heartbeats do not include, and keeps the last response. */
 export class StoreProbe {
@@ -46,14 +54,20 @@ export class StoreProbe {
   /** The store's request rates between its last two responses. Undefined if unknown, or if the store was idle. */
   rates: Rates | undefined
 
-  constructor(clock: Clock, readonly store: Pick<StoreMeta, 'storeId' | 'address'>, open: (address: string) => StoreChannel) {
+  constructor(
+    clock: Clock,
+    readonly store: Pick<StoreMeta, 'storeId' | 'address'>,
+    open: (address: string) => StoreChannel,
+  ) {
     this.#clock = clock
     this.#open = () => open(store.address)
   }
 
   get slowest(): readonly SlowRow[] {
     const sinceMs = Math.round(this.#clock.monotonicMs() - this.#slowest.atMs)
-    return this.#slowest.rows.map(row => ({ ...row, msAgo: row.msAgo + sinceMs })).filter(row => row.msAgo <= slowWithinMs)
+    return this.#slowest.rows
+      .map(row => ({ ...row, msAgo: row.msAgo + sinceMs }))
+      .filter(row => row.msAgo <= slowWithinMs)
   }
 
   /** @returns what the store has served since its last response, or undefined if that is unknown */
@@ -72,13 +86,20 @@ export class StoreProbe {
     const ok = both(of => perSecond(added[of].okCount, atMs - last.idleAtMs))
     const failed = both(of => perSecond(added[of].failedCount, atMs - last.atMs))
     this.rates = {
-      reads: ok.reads + failed.reads, writes: ok.writes + failed.writes, readsOk: ok.reads, writesOk: ok.writes, readsFailed: failed.reads,
-      writesFailed: failed.writes, ...coprocessorRates(sample.coprocessor, before?.coprocessor, atMs - last.idleAtMs),
+      reads: ok.reads + failed.reads,
+      writes: ok.writes + failed.writes,
+      readsOk: ok.reads,
+      writesOk: ok.writes,
+      readsFailed: failed.reads,
+      writesFailed: failed.writes,
+      ...coprocessorRates(sample.coprocessor, before?.coprocessor, atMs - last.idleAtMs),
     }
     return added
   }
 
-  get isFailing(): boolean { return this.rates !== undefined && this.rates.readsFailed + this.rates.writesFailed > 0 }
+  get isFailing(): boolean {
+    return this.rates !== undefined && this.rates.readsFailed + this.rates.writesFailed > 0
+  }
 
   /** Called instead of a poll when the store's heartbeats show that it has served nothing. */
   noteIdle(): void {
@@ -87,12 +108,16 @@ export class StoreProbe {
   }
 
   async askLockWaits(leadership: Leadership): Promise<LockWaitRow[]> {
-    const { queues = [] } = await this.#ask('ListLockWaits', { queuesMax: rowsMax, waitersMax: rowsMax }) ?? {}
-    return await Promise.all(queues.slice(0, rowsMax).map(async ({ key, waiting, waiters }) => ({
-      storeId: this.store.storeId, key: keyLabel(key), waiting,
-      waitedMs: Math.round(waiters.reduce((most, { waitedMs }) => Math.max(most, waitedMs), 0)),
-      holder: await this.#askHolder(leadership, key),
-    })))
+    const { queues = [] } = (await this.#ask('ListLockWaits', { queuesMax: rowsMax, waitersMax: rowsMax })) ?? {}
+    return await Promise.all(
+      queues.slice(0, rowsMax).map(async ({ key, waiting, waiters }) => ({
+        storeId: this.store.storeId,
+        key: keyLabel(key),
+        waiting,
+        waitedMs: Math.round(waiters.reduce((most, { waitedMs }) => Math.max(most, waitedMs), 0)),
+        holder: await this.#askHolder(leadership, key),
+      })),
+    )
   }
 
   async #askHolder(leadership: Leadership, key: Uint8Array): Promise<TxnAge | null> {
@@ -104,7 +129,12 @@ export class StoreProbe {
       })
     })
     if (region === undefined || maxTs === undefined || this.#channel === undefined) return null
-    const context = { regionId: region.regionId, epoch: region.region().epoch, peerId: region.leaderId, timeoutMs: answerMsMax }
+    const context = {
+      regionId: region.regionId,
+      epoch: region.region().epoch,
+      peerId: region.leaderId,
+      timeoutMs: answerMsMax,
+    }
     const lock = (await this.#ask('KvScanLock', { context, start, end, maxTs, locksMax: 1 }))?.locks[0]
     return lock === undefined ? null : ageOf(lock.lockVersion, physicalOf(maxTs))
   }
@@ -124,5 +154,11 @@ export class StoreProbe {
 }
 
 const slowRows = (storeId: number, { slow }: StoreVitals): readonly SlowRow[] =>
-  slow.slice(0, rowsMax).map(({ kind, msAgo, key, outcome, waterfall }) =>
-    ({ storeId, kind, msAgo, key: key.length === 0 ? null : keyLabel(key), outcome, waterfall }))
+  slow.slice(0, rowsMax).map(({ kind, msAgo, key, outcome, waterfall }) => ({
+    storeId,
+    kind,
+    msAgo,
+    key: key.length === 0 ? null : keyLabel(key),
+    outcome,
+    waterfall,
+  }))

@@ -39,7 +39,11 @@ export class Survey {
   lockWaits: readonly LockWaitRow[] = []
   storesAsked = 0
 
-  constructor(port: DashboardPort, readonly leadership: Leadership, readings: Readings) {
+  constructor(
+    port: DashboardPort,
+    readonly leadership: Leadership,
+    readings: Readings,
+  ) {
     this.#port = port
     this.#readings = readings
     this.#tsoBuckets = port.tsoBuckets()
@@ -60,29 +64,47 @@ export class Survey {
     const latency = (of: 'reads' | 'writes', which: 'all' | 'ok', share: number): number | null =>
       quantile(mergeBuckets(known.map(one => one[of][which])), share)
     const tsoBefore = this.#tsoBuckets
-    const tso = bucketsSince(this.#tsoBuckets = this.#port.tsoBuckets(), tsoBefore)
-    const rate = (of: keyof Rates): number | null => asked.length > 0 && known.length === 0 ? null
-      : rounded(sum([...this.probes.values()].map(({ rates }) => rates?.[of] ?? 0)))
+    const tso = bucketsSince((this.#tsoBuckets = this.#port.tsoBuckets()), tsoBefore)
+    const rate = (of: keyof Rates): number | null =>
+      asked.length > 0 && known.length === 0
+        ? null
+        : rounded(sum([...this.probes.values()].map(({ rates }) => rates?.[of] ?? 0)))
     this.#readings.add(leadership.heat.nowMs, {
-      reads: rate('reads'), readsOk: rate('readsOk'), readsFailed: rate('readsFailed'),
-      writes: rate('writes'), writesOk: rate('writesOk'), writesFailed: rate('writesFailed'),
-      readP50: latency('reads', 'all', 0.5), readP99: latency('reads', 'all', 0.99),
-      readOkP50: latency('reads', 'ok', 0.5), readOkP99: latency('reads', 'ok', 0.99),
-      writeP50: latency('writes', 'all', 0.5), writeP99: latency('writes', 'all', 0.99),
-      writeOkP50: latency('writes', 'ok', 0.5), writeOkP99: latency('writes', 'ok', 0.99),
-      tsoP50: quantile(tso, 0.5), tsoP99: quantile(tso, 0.99),
-      coprocessorOk: rate('coprocessorOk'), coprocessorFailed: rate('coprocessorFailed'),
-      coprocessorThreads: rate('coprocessorThreads'), coprocessorRows: rate('coprocessorRows'),
+      reads: rate('reads'),
+      readsOk: rate('readsOk'),
+      readsFailed: rate('readsFailed'),
+      writes: rate('writes'),
+      writesOk: rate('writesOk'),
+      writesFailed: rate('writesFailed'),
+      readP50: latency('reads', 'all', 0.5),
+      readP99: latency('reads', 'all', 0.99),
+      readOkP50: latency('reads', 'ok', 0.5),
+      readOkP99: latency('reads', 'ok', 0.99),
+      writeP50: latency('writes', 'all', 0.5),
+      writeP99: latency('writes', 'all', 0.99),
+      writeOkP50: latency('writes', 'ok', 0.5),
+      writeOkP99: latency('writes', 'ok', 0.99),
+      tsoP50: quantile(tso, 0.5),
+      tsoP99: quantile(tso, 0.99),
+      coprocessorOk: rate('coprocessorOk'),
+      coprocessorFailed: rate('coprocessorFailed'),
+      coprocessorThreads: rate('coprocessorThreads'),
+      coprocessorRows: rate('coprocessorRows'),
     })
   }
 
   /** The stores that missed their heartbeats or did not respond to the last poll. */
   silentStores(): ReadonlySet<StoreId> {
-    return new Set([...this.probes].filter(([id, probe]) => !probe.answers || this.#hasMissedHeartbeats(id)).map(([id]) => id))
+    return new Set(
+      [...this.probes].filter(([id, probe]) => !probe.answers || this.#hasMissedHeartbeats(id)).map(([id]) => id),
+    )
   }
 
   #zonedStores(): ZonedStore[] {
-    const { env, pd: { state } } = this.#port
+    const {
+      env,
+      pd: { state },
+    } = this.#port
     const [{ liveness }, silent, nowMs] = [this.leadership, this.silentStores(), env.clock.monotonicMs()]
     return [...this.probes.keys()].flatMap(storeId => {
       const zone = state.stores.get(storeId)?.labels['zone']
@@ -98,7 +120,12 @@ export class Survey {
   /** Picks the stores that were polled longest ago, and closes the connections to the others. */
   #choose(purpose: 'viewer' | 'history'): readonly StoreProbe[] {
     this.#followStores()
-    const { liveness, health, heat, heat: { nowMs } } = this.leadership
+    const {
+      liveness,
+      health,
+      heat,
+      heat: { nowMs },
+    } = this.leadership
     const asked: StoreProbe[] = []
     // Refused requests are not in the heartbeats, so in an outage no store counts as idle.
     const isCalm = purpose === 'history' && health.counts.withoutLeader === 0
@@ -107,7 +134,8 @@ export class Survey {
       if (isIdle) probe.noteIdle()
       else if (this.#hasMissedHeartbeats(probe.store.storeId)) probe.rates = undefined
       // The next poll of this store may be minutes away, so take a heartbeat since the last poll as proof that it is back.
-      if (liveness.silentMs(probe.store.storeId, this.#port.env.clock.monotonicMs()) < nowMs - probe.askedAtMs) probe.answers = true
+      if (liveness.silentMs(probe.store.storeId, this.#port.env.clock.monotonicMs()) < nowMs - probe.askedAtMs)
+        probe.answers = true
       if (isIdle || asked.length === roundStoresMax) probe.hangUp()
       else asked.push(probe)
     }
@@ -116,7 +144,13 @@ export class Survey {
   }
 
   #followStores(): void {
-    const { env, pd: { state: { stores } }, openChannel } = this.#port
+    const {
+      env,
+      pd: {
+        state: { stores },
+      },
+      openChannel,
+    } = this.#port
     for (const [id, probe] of this.probes) {
       const store = stores.get(id)
       if (store?.address === probe.store.address && store.state !== 'tombstone') continue
@@ -124,9 +158,12 @@ export class Survey {
       this.probes.delete(id)
     }
     for (const [id, store] of stores) {
-      if (store.state !== 'tombstone' && !this.probes.has(id)) this.probes.set(id, new StoreProbe(env.clock, store, openChannel))
+      if (store.state !== 'tombstone' && !this.probes.has(id))
+        this.probes.set(id, new StoreProbe(env.clock, store, openChannel))
     }
   }
 
-  close(): void { for (const probe of this.probes.values()) probe.hangUp() }
+  close(): void {
+    for (const probe of this.probes.values()) probe.hangUp()
+  }
 }

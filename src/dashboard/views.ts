@@ -18,7 +18,9 @@ const tilesMax = 240
 /** Reads the period from the query: `seconds` long, and ending at `until`. */
 export function periodOf(query: URLSearchParams, latestMs: number): { readonly fromMs: number; readonly toMs: number } {
   const toMs = Math.min(latestMs, parameter(query, 'until').or(latestMs).integer(0))
-  const seconds = parameter(query, 'seconds').or(stepsKeptMs / 1_000).integer(stepMs / 1_000, minutesKeptMs / 1_000)
+  const seconds = parameter(query, 'seconds')
+    .or(stepsKeptMs / 1_000)
+    .integer(stepMs / 1_000, minutesKeptMs / 1_000)
   return { fromMs: toMs - 1_000 * seconds, toMs }
 }
 
@@ -33,14 +35,25 @@ function keysOf(query: URLSearchParams): { readonly start: string; readonly end:
 export function heatMapOf({ heat, routes: { tree } }: Leadership, query: URLSearchParams): HeatMap {
   const measure = parameter(query, 'measure').choice(measures)
   const period = periodOf(query, heat.history.untilMs || floorTo(heat.nowMs, stepMs))
-  const { borders, columns, ...time } = heatMatrix(heat.history, tree, { measure, ...keysOf(query), ...period, rowsMax: heatRowsMax })
+  const { borders, columns, ...time } = heatMatrix(heat.history, tree, {
+    measure,
+    ...keysOf(query),
+    ...period,
+    rowsMax: heatRowsMax,
+  })
   const regionIds = borders.slice(1).map((end, row) => {
     const region = tree.byKey(keyBytes(borders[row]!))
     return region !== undefined && (region.end || afterAllKeys) >= end ? region.regionId : 0
   })
   return {
-    measure, borders: borders.map(borderLabel), regionIds, ...time,
-    columns: columns.map(({ coveredMs, counts }) => ({ coveredMs, counts: counts.map(count => Math.round(10 * count) / 10) })),
+    measure,
+    borders: borders.map(borderLabel),
+    regionIds,
+    ...time,
+    columns: columns.map(({ coveredMs, counts }) => ({
+      coveredMs,
+      counts: counts.map(count => Math.round(10 * count) / 10),
+    })),
   }
 }
 
@@ -48,15 +61,25 @@ export function regionMapOf(leadership: Leadership, silent: ReadonlySet<number>,
   const { tree, health } = leadership
   const { start, end } = keysOf(query)
   const tiles = tree.sample(start, end, tilesMax).map(({ first, count }) => ({
-    regionId: first.regionId, count, start: borderLabel(first.start), leader: health.leaderOf(first)?.storeId ?? 0,
-    stores: first.peers().map(peer => peer.storeId), isAvailable: isAvailable(leadership, first, silent),
+    regionId: first.regionId,
+    count,
+    start: borderLabel(first.start),
+    leader: health.leaderOf(first)?.storeId ?? 0,
+    stores: first.peers().map(peer => peer.storeId),
+    isAvailable: isAvailable(leadership, first, silent),
   }))
   return { tiles, end: borderLabel(end) }
 }
 
 export function explanationOf(leadership: Leadership, query: URLSearchParams): Explained {
-  const [subject, name] = [parameter(query, 'subject').choice(['region', 'store', 'scheduler']), query.get('name') ?? '']
+  const [subject, name] = [
+    parameter(query, 'subject').choice(['region', 'store', 'scheduler']),
+    query.get('name') ?? '',
+  ]
   const found = explain(leadership, subject, name)
-  if (!found.ok) throw 'reason' in found.error ? invalid(found.error.reason) : notFound(`PD knows no ${subject} ${name}`)
-  return subject === 'region' ? { ...found.value, range: rangeLabel(leadership.tree.byId(regionId(Number(name)))!) } : found.value
+  if (!found.ok)
+    throw 'reason' in found.error ? invalid(found.error.reason) : notFound(`PD knows no ${subject} ${name}`)
+  return subject === 'region'
+    ? { ...found.value, range: rangeLabel(leadership.tree.byId(regionId(Number(name)))!) }
+    : found.value
 }

@@ -14,7 +14,11 @@ export interface ZonedStore {
 }
 
 /** Bytes per second on the connections that a store dialled into one zone. */
-interface Rates { sent: number; received: number; saved: number }
+interface Rates {
+  sent: number
+  received: number
+  saved: number
+}
 
 interface Report {
   readonly links: readonly PeerLink[]
@@ -41,7 +45,8 @@ export class ZoneTraffic {
     this.#reports = new Map()
     for (const store of stores) {
       const last = before.get(store.storeId)
-      if (store.links !== undefined) this.#reports.set(store.storeId, last?.links === store.links ? last : reportOf(store, last, zones))
+      if (store.links !== undefined)
+        this.#reports.set(store.storeId, last?.links === store.links ? last : reportOf(store, last, zones))
     }
     const byZone = new Map<string, Report[]>()
     const pairs = new Map<string, readonly [string, string]>()
@@ -50,16 +55,26 @@ export class ZoneTraffic {
       if (byZone.get(zone)?.push(report) === undefined) byZone.set(zone, [report])
       for (const other of new Set(report.links.map(link => zones.get(link.storeId)))) {
         if (other === undefined || other === zone) continue
-        for (const pair of [[zone, other], [other, zone]] as const) pairs.set(JSON.stringify(pair), pair)
+        for (const pair of [
+          [zone, other],
+          [other, zone],
+        ] as const)
+          pairs.set(JSON.stringify(pair), pair)
       }
     }
-    this.rows = [...pairs.values()].map(([from, to]) => rowOf(from, to, byZone.get(from) ?? [], byZone.get(to) ?? []))
-      .sort((left, right) => (right.bytesPerSecond ?? 0) - (left.bytesPerSecond ?? 0)).slice(0, zoneLinksMax)
+    this.rows = [...pairs.values()]
+      .map(([from, to]) => rowOf(from, to, byZone.get(from) ?? [], byZone.get(to) ?? []))
+      .sort((left, right) => (right.bytesPerSecond ?? 0) - (left.bytesPerSecond ?? 0))
+      .slice(0, zoneLinksMax)
       .sort((left, right) => compare(left.from, right.from) || compare(left.to, right.to))
   }
 }
 
-function reportOf({ links = [], reportedAtMs }: ZonedStore, last: Report | undefined, zones: ReadonlyMap<StoreId, string>): Report {
+function reportOf(
+  { links = [], reportedAtMs }: ZonedStore,
+  last: Report | undefined,
+  zones: ReadonlyMap<StoreId, string>,
+): Report {
   const [rates, rttsMs] = [new Map<string, Rates>(), new Map<string, number>()]
   const earlier = new Map(last?.links.map(link => [link.storeId, link]))
   const seconds = (reportedAtMs - (last?.atMs ?? NaN)) / 1_000
@@ -81,7 +96,9 @@ function reportOf({ links = [], reportedAtMs }: ZonedStore, last: Report | undef
 }
 
 function rowOf(from: string, to: string, senders: readonly Report[], receivers: readonly Report[]): ZoneLinkRow {
-  const rttsMs = [...senders.map(one => one.rttsMs.get(to)), ...receivers.map(one => one.rttsMs.get(from))].filter(ms => ms !== undefined)
+  const rttsMs = [...senders.map(one => one.rttsMs.get(to)), ...receivers.map(one => one.rttsMs.get(from))].filter(
+    ms => ms !== undefined,
+  )
   const isReported = senders.length > 0 && receivers.length > 0
   const isConnected = isReported && rttsMs.length > 0
   const rttMs = rttsMs.reduce((least, ms) => Math.min(least, ms), Infinity)
@@ -89,7 +106,10 @@ function rowOf(from: string, to: string, senders: readonly Report[], receivers: 
   const total = (reports: readonly Report[], zone: string, of: keyof Rates): number =>
     reports.reduce((sum, one) => sum + (one.rates?.get(zone)?.[of] ?? 0), 0)
   return {
-    from, to, isConnected, rttMs: isConnected && rttMs < Infinity ? rounded(rttMs) : null,
+    from,
+    to,
+    isConnected,
+    rttMs: isConnected && rttMs < Infinity ? rounded(rttMs) : null,
     bytesPerSecond: hasRates ? Math.round(total(senders, to, 'sent') + total(receivers, from, 'received')) : null,
     savedBytesPerSecond: hasRates ? Math.round(total(senders, to, 'saved')) : null,
   }

@@ -110,7 +110,10 @@ export interface RecordReader {
 export const wholeValue = 0x7fff_ffff
 
 /** How another thread of the process finds a snapshot: the engine's folder, and the snapshot's number. */
-export interface SharedSnapshot { readonly path: string; readonly id: number }
+export interface SharedSnapshot {
+  readonly path: string
+  readonly id: number
+}
 
 export interface EngineSnapshot extends EngineReader {
   /** The handle by which other threads read this snapshot; undefined if only this thread can read the engine. */
@@ -236,7 +239,11 @@ export interface StagedFileWriter {
   /** Adds the rows of the SST file at `scratchPath`. */
   convert(file: TikvFile, bytesMax: number, done: FileDone<TikvRange>): void
   /** Adds the rows of ImportSST write batches. `fileBytes` is the size of the file so far, as packed records. */
-  addBatches(input: WriteBatches, rules: StagedRowRules, done: FileDone<WrittenRows & { readonly fileBytes: number }>): void
+  addBatches(
+    input: WriteBatches,
+    rules: StagedRowRules,
+    done: FileDone<WrittenRows & { readonly fileBytes: number }>,
+  ): void
   /** Adds rows of the SST files at the scratch paths. The result is their first engine key beyond the range, if there is one. */
   addBackup(file: BackupFile, rules: StagedRowRules, bytesMax: number, done: FileDone<Uint8Array | undefined>): void
   /** The file is durable when `done` runs. */
@@ -250,8 +257,12 @@ export interface IngestFiles {
   list(): readonly StagedFile[]
   create(): StagedFileWriter
   /** A page of packed records, with at least one. CF default comes before CF write. @param position  empty, or the last page's `next` */
-  read(file: StagedFile, position: Uint8Array, bytesMax: number,
-    done: FileDone<{ readonly records: Uint8Array; readonly next: Uint8Array | undefined }>): void
+  read(
+    file: StagedFile,
+    position: Uint8Array,
+    bytesMax: number,
+    done: FileDone<{ readonly records: Uint8Array; readonly next: Uint8Array | undefined }>,
+  ): void
   /** Adds the rows of non-empty files atomically, and keeps the files. Like `StagedRows.ingest`, **it is outside the write order**. */
   ingest(files: readonly StagedFile[], done: FileDone<undefined>): void
   /** Deletes a staged file. The deletion is not durable: the file may reappear after a crash. */

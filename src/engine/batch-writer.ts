@@ -16,14 +16,24 @@ export class BatchWriter {
   #count = 0
 
   /** The size of the batch so far. */
-  get bytes(): number { return this.#length }
+  get bytes(): number {
+    return this.#length
+  }
   /** The number of operations so far. */
-  get count(): number { return this.#count }
+  get count(): number {
+    return this.#count
+  }
 
-  put(cf: Cf, key: Uint8Array, value: Uint8Array): this { return this.add(BatchOp.Put, cf, key, value) }
-  del(cf: Cf, key: Uint8Array): this { return this.add(BatchOp.Delete, cf, key, emptyBytes) }
+  put(cf: Cf, key: Uint8Array, value: Uint8Array): this {
+    return this.add(BatchOp.Put, cf, key, value)
+  }
+  del(cf: Cf, key: Uint8Array): this {
+    return this.add(BatchOp.Delete, cf, key, emptyBytes)
+  }
   /** Deletes [start, end). An empty end is unbounded. */
-  deleteRange(cf: Cf, start: Uint8Array, end: Uint8Array): this { return this.add(BatchOp.DeleteRange, cf, start, end) }
+  deleteRange(cf: Cf, start: Uint8Array, end: Uint8Array): this {
+    return this.add(BatchOp.DeleteRange, cf, start, end)
+  }
 
   /** Adds a record with any op, including the state machine's (16 and up). It copies the key and the value. */
   add(op: number, cf: Cf, key: Uint8Array, value: Uint8Array): this {
@@ -60,7 +70,9 @@ export class BatchWriter {
   }
 
   /** The batch, borrowed until the next change. It avoids a copy for callers that consume it at once. */
-  view(): Uint8Array { return this.#buffer.subarray(0, this.#length) }
+  view(): Uint8Array {
+    return this.#buffer.subarray(0, this.#length)
+  }
 
   /** Empties the writer. It keeps its buffer unless that has grown too large. */
   clear(): void {
@@ -103,7 +115,7 @@ export function putsOf(cf: Cf, rows: PackedRows): { readonly batch: Uint8Array; 
   batch.set(rows.bytes, from)
   let keyAt = 0
   let keyBytes = 0
-  for (let to = 0; from < batch.length;) {
+  for (let to = 0; from < batch.length; ) {
     keyAt = to + batchRecordHeaderBytes
     keyBytes = view.getUint32(from, true)
     const rowBytes = rowHeaderBytes + keyBytes + view.getUint32(from + 4, true)

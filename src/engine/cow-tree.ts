@@ -70,7 +70,9 @@ export class TreeView {
   constructor(public root: Node) {}
 
   /** The total size of all keys and values. */
-  get bytes(): number { return this.root.bytes }
+  get bytes(): number {
+    return this.root.bytes
+  }
 
   get(key: Uint8Array): Uint8Array | undefined {
     let node = this.root
@@ -172,10 +174,16 @@ export class CowTree extends TreeView {
   set(key: Uint8Array, value: Uint8Array): void {
     const root = this.#own(this.root)
     const right = this.#set(root, key, value)
-    this.root = right === undefined ? root : {
-      owner: this.#owner, kind: 'inner', lows: [key, right.low], children: [root, right.node],
-      bytes: root.bytes + right.node.bytes,
-    }
+    this.root =
+      right === undefined
+        ? root
+        : {
+            owner: this.#owner,
+            kind: 'inner',
+            lows: [key, right.low],
+            children: [root, right.node],
+            bytes: root.bytes + right.node.bytes,
+          }
   }
 
   delete(key: Uint8Array): void {
@@ -259,10 +267,19 @@ export class CowTree extends TreeView {
   }
 
   /** @param low, high  the known bounds of the node's keys: [low, high) */
-  #deleteRange(node: Node, start: Uint8Array, end: Uint8Array,
-    low: Uint8Array | undefined, high: Uint8Array | undefined): Node | undefined {
-    if (low !== undefined && compareBytes(low, start) >= 0 &&
-      (end.length === 0 || (high !== undefined && compareBytes(high, end) <= 0))) return undefined
+  #deleteRange(
+    node: Node,
+    start: Uint8Array,
+    end: Uint8Array,
+    low: Uint8Array | undefined,
+    high: Uint8Array | undefined,
+  ): Node | undefined {
+    if (
+      low !== undefined &&
+      compareBytes(low, start) >= 0 &&
+      (end.length === 0 || (high !== undefined && compareBytes(high, end) <= 0))
+    )
+      return undefined
     if (node.kind === 'leaf') return this.#deleteInLeaf(node, start, end)
     const first = childAt(node, start)
     const last = end.length === 0 ? node.children.length - 1 : childAt(node, end)

@@ -12,9 +12,13 @@ export class OpBatch implements LogBatch {
   #bytes = 0
   #used = false
 
-  get isEmpty(): boolean { return this.ops.length === 0 }
+  get isEmpty(): boolean {
+    return this.ops.length === 0
+  }
   /** The size of the batch on disk. */
-  get bytes(): number { return this.#bytes }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   /** The entries are not copied, so their data must never change. */
   entries(regionId: RegionId, entries: readonly Entry[]): void {
@@ -43,7 +47,9 @@ export class OpBatch implements LogBatch {
     this.#add({ kind: 'reset', regionId, index, term }, 0)
   }
 
-  remove(regionId: RegionId): void { this.#add({ kind: 'remove', regionId }, 0) }
+  remove(regionId: RegionId): void {
+    this.#add({ kind: 'remove', regionId }, 0)
+  }
 
   /** Hands the operations to the log. It may be called only once. */
   take(): readonly LogOp[] {

@@ -8,8 +8,12 @@ import type { LogStateKind } from './api.js'
 export type LogOp =
   | { readonly kind: 'entries'; readonly regionId: RegionId; readonly entries: readonly Entry[] }
   | { readonly kind: 'hardState'; readonly regionId: RegionId; readonly hardState: HardState }
-  | { readonly kind: 'state'; readonly regionId: RegionId; readonly stateKind: LogStateKind
-      readonly bytes: Uint8Array }
+  | {
+      readonly kind: 'state'
+      readonly regionId: RegionId
+      readonly stateKind: LogStateKind
+      readonly bytes: Uint8Array
+    }
   | { readonly kind: 'compact'; readonly regionId: RegionId; readonly index: LogIndex; readonly term: Term }
   | { readonly kind: 'reset'; readonly regionId: RegionId; readonly index: LogIndex; readonly term: Term }
   | { readonly kind: 'remove'; readonly regionId: RegionId }
@@ -50,11 +54,21 @@ export class RecordWriter {
             this.#record(Kind.Entry, type, op.regionId, term, index, data)
           }
           break
-        case 'hardState': this.#hardState(op.regionId, op.hardState); break
-        case 'state': this.#record(Kind.State, op.stateKind, op.regionId, 0, 0, op.bytes); break
-        case 'compact': this.#record(Kind.Compact, 0, op.regionId, op.term, op.index, undefined); break
-        case 'reset': this.#record(Kind.Reset, 0, op.regionId, op.term, op.index, undefined); break
-        case 'remove': this.#record(Kind.Remove, 0, op.regionId, 0, 0, undefined); break
+        case 'hardState':
+          this.#hardState(op.regionId, op.hardState)
+          break
+        case 'state':
+          this.#record(Kind.State, op.stateKind, op.regionId, 0, 0, op.bytes)
+          break
+        case 'compact':
+          this.#record(Kind.Compact, 0, op.regionId, op.term, op.index, undefined)
+          break
+        case 'reset':
+          this.#record(Kind.Reset, 0, op.regionId, op.term, op.index, undefined)
+          break
+        case 'remove':
+          this.#record(Kind.Remove, 0, op.regionId, 0, 0, undefined)
+          break
       }
     }
     assert(this.length === bytesMax, 'a batch is as long as it said')
@@ -70,8 +84,14 @@ export class RecordWriter {
     this.#u64(at, hardState.vote)
   }
 
-  #record(kind: number, type: number, regionId: number, term: number, index: number,
-    payload: Uint8Array | undefined): void {
+  #record(
+    kind: number,
+    type: number,
+    regionId: number,
+    term: number,
+    index: number,
+    payload: Uint8Array | undefined,
+  ): void {
     const length = payload === undefined ? 0 : payload.length
     const at = this.#header(kind, type, regionId, term, index, length)
     if (payload === undefined) return
@@ -113,7 +133,7 @@ function readU64(view: DataView, at: number): number {
 export function decodeEntries(bytes: Uint8Array): Entry[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const entries: Entry[] = []
-  for (let at = 0; at < bytes.length;) {
+  for (let at = 0; at < bytes.length; ) {
     const length = view.getUint32(at + 4, true)
     assert(bytes[at + 12] === Kind.Entry, 'the index points at entries')
     entries.push({
@@ -159,10 +179,14 @@ export function decodeDump(bytes: Uint8Array): RegionDump[] {
     const termRuns: RegionDump['termRuns'][number][] = []
     for (let count = next(); count > 0; count--) termRuns.push({ index: next() as LogIndex, term: next() as Term })
     regions.push({
-      regionId: regionId as RegionId, truncatedIndex: truncatedIndex as LogIndex, truncatedTerm: truncatedTerm as Term,
-      lastIndex: lastIndex as LogIndex, states, termRuns,
-      hardState: has === 0 ? undefined
-        : { term: term as Term, vote: vote as HardState['vote'], commit: commit as LogIndex },
+      regionId: regionId as RegionId,
+      truncatedIndex: truncatedIndex as LogIndex,
+      truncatedTerm: truncatedTerm as Term,
+      lastIndex: lastIndex as LogIndex,
+      states,
+      termRuns,
+      hardState:
+        has === 0 ? undefined : { term: term as Term, vote: vote as HardState['vote'], commit: commit as LogIndex },
     })
   }
   return regions

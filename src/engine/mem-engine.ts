@@ -6,8 +6,20 @@ import type { PackedKeys } from '../common/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import { BatchOp, Cf, wholeValue } from './api.js'
 import type {
-  Engine, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, ScanOptions, ScanPage, StagedRows,
-  StageDone, ValuesPage, VersionGarbage,
+  Engine,
+  EngineDamage,
+  EngineSnapshot,
+  EngineStats,
+  ExpiryEstimate,
+  Hot,
+  PendingRead,
+  ReadDone,
+  ScanOptions,
+  ScanPage,
+  StagedRows,
+  StageDone,
+  ValuesPage,
+  VersionGarbage,
 } from './api.js'
 import { isBatch, readBatch } from './batch-writer.js'
 import type { BatchRecord } from './batch-writer.js'
@@ -101,7 +113,9 @@ export class MemEngine implements Engine {
   }
   readonly #reader = new MemReader(this.#trees, this.#readPort, () => this.#freeze())
   readonly ingestFiles = new MemIngestFiles({
-    later: run => { this.#later(this.#options.deferFlush ?? this.#options.defer, run) },
+    later: run => {
+      this.#later(this.#options.deferFlush ?? this.#options.defer, run)
+    },
     ingest: rows => {
       this.#options.onIngest?.(rows[0]!.key)
       this.#ingest(rows)
@@ -114,25 +128,42 @@ export class MemEngine implements Engine {
     this.#versions = options.versions && new MemVersions(options.versions)
   }
 
-  get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.#now.get(cf, key) }
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.#now.get(cf, key)
+  }
   getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined {
     this.#assertOpen()
     return readOne(this.#flushed[cf]!, key, wholeValue)
   }
-  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage { return this.#now.multiGet(cf, keys, bytesMax) }
-  scan(options: ScanOptions): ScanPage { return this.#now.scan(options) }
-  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> { return this.#now.tryGet(cf, key, tailBytes) }
+  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
+    return this.#now.multiGet(cf, keys, bytesMax)
+  }
+  scan(options: ScanOptions): ScanPage {
+    return this.#now.scan(options)
+  }
+  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> {
+    return this.#now.tryGet(cf, key, tailBytes)
+  }
   tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
     return this.#now.tryMultiGet(cf, keys, bytesMax)
   }
-  tryScan(options: ScanOptions): Hot<ScanPage> { return this.#now.tryScan(options) }
-  getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
+  tryScan(options: ScanOptions): Hot<ScanPage> {
+    return this.#now.tryScan(options)
+  }
+  getLater(
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
     return this.#now.getLater(cf, key, tailBytes, done)
   }
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
     return this.#now.multiGetLater(cf, keys, bytesMax, done)
   }
-  scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined { return this.#now.scanLater(options, done) }
+  scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
+    return this.#now.scanLater(options, done)
+  }
 
   snapshot(): EngineSnapshot {
     this.#assertOpen()
@@ -154,7 +185,9 @@ export class MemEngine implements Engine {
     return true
   }
 
-  get #inlineBytesMax(): number { return this.#options.inlineBytesMax ?? 64 << 10 }
+  get #inlineBytesMax(): number {
+    return this.#options.inlineBytesMax ?? 64 << 10
+  }
 
   submit(records: Uint8Array, onDone: () => void, lead?: Uint8Array): void {
     this.#assertOpen()
@@ -189,29 +222,42 @@ export class MemEngine implements Engine {
 
   stage(start: Uint8Array, end: Uint8Array): StagedRows {
     this.#assertOpen()
-    const staged: StagedRows = new MemStagedRows({
-      later: run => { this.#later(this.#options.defer, run) },
-      ingest: rows => { this.#ingest(rows) },
-      onGone: () => { this.#staged.delete(staged) },
-    }, start, end)
+    const staged: StagedRows = new MemStagedRows(
+      {
+        later: run => {
+          this.#later(this.#options.defer, run)
+        },
+        ingest: rows => {
+          this.#ingest(rows)
+        },
+        onGone: () => {
+          this.#staged.delete(staged)
+        },
+      },
+      start,
+      end,
+    )
     this.#staged.add(staged)
     return staged
   }
 
   /** Sets of staged rows that are neither ingested nor discarded. */
-  get stagedCount(): number { return this.#staged.size }
+  get stagedCount(): number {
+    return this.#staged.size
+  }
 
   /** Simulates the worst case that the contract allows: the rows are durable at once, but no earlier write is. */
   #ingest(rows: readonly BatchRecord[]): void {
-    const withRows = (views: readonly TreeView[]): readonly TreeView[] => views.map((view, cf) => {
-      const tree = new CowTree()
-      tree.restore(view)
-      for (const row of rows.filter(one => one.cf === cf)) {
-        if (row.op === BatchOp.Put) tree.set(row.key, row.value)
-        else tree.delete(row.key)
-      }
-      return tree.freeze()
-    })
+    const withRows = (views: readonly TreeView[]): readonly TreeView[] =>
+      views.map((view, cf) => {
+        const tree = new CowTree()
+        tree.restore(view)
+        for (const row of rows.filter(one => one.cf === cf)) {
+          if (row.op === BatchOp.Put) tree.set(row.key, row.value)
+          else tree.delete(row.key)
+        }
+        return tree.freeze()
+      })
     this.#changes++
     this.#flushed = withRows(this.#flushed)
     for (const flush of this.#flushes) flush.views = flush.views && withRows(flush.views)
@@ -222,7 +268,9 @@ export class MemEngine implements Engine {
   }
 
   /** Makes everything applied so far durable, like the automatic flush of a full memtable. */
-  persist(): void { this.#settle(this.#freeze(), this.#applied) }
+  persist(): void {
+    this.#settle(this.#freeze(), this.#applied)
+  }
 
   #settle(views: readonly TreeView[], at: number): void {
     this.#flushed = views
@@ -252,10 +300,14 @@ export class MemEngine implements Engine {
   }
 
   /** A counter that grows with every change, so equal values mean equal contents. */
-  get changes(): number { return this.#changes }
+  get changes(): number {
+    return this.#changes
+  }
 
   /** A cheap ascending scan for checkers that often read everything. The bytes are borrowed. */
-  walk(cf: Cf, start: Uint8Array, end: Uint8Array, visit: Visit): void { this.#trees[cf]!.walk(start, end, false, visit) }
+  walk(cf: Cf, start: Uint8Array, end: Uint8Array, visit: Visit): void {
+    this.#trees[cf]!.walk(start, end, false, visit)
+  }
 
   approximateBytes(cf: Cf, start: Uint8Array, end: Uint8Array): number {
     this.#assertOpen()
@@ -308,15 +360,23 @@ export class MemEngine implements Engine {
     return sum
   }
 
-  compact(): boolean { return true }
+  compact(): boolean {
+    return true
+  }
 
-  setHorizon(horizon: Ts): void { if (this.#versions !== undefined) this.#versions.horizon = horizon }
-  takeGarbage(): VersionGarbage | undefined { return this.#versions?.take() }
+  setHorizon(horizon: Ts): void {
+    if (this.#versions !== undefined) this.#versions.horizon = horizon
+  }
+  takeGarbage(): VersionGarbage | undefined {
+    return this.#versions?.take()
+  }
 
   tidy(): boolean {
     const versions = this.#versions
     if (versions === undefined || versions.horizon === tsZero) return false
-    this.#later(this.#options.deferFlush ?? this.#options.defer, () => { this.#compactVersions(versions) })
+    this.#later(this.#options.deferFlush ?? this.#options.defer, () => {
+      this.#compactVersions(versions)
+    })
     return true
   }
 
@@ -326,7 +386,7 @@ export class MemEngine implements Engine {
     for (const snapshot of this.#snapshots) if (snapshot.isReleased) this.#snapshots.delete(snapshot)
     if (gone.length === 0) return
     const strip = (views: readonly TreeView[]): readonly TreeView[] =>
-      views.map((view, cf) => cf === Cf.Write ? without(view, gone) : view)
+      views.map((view, cf) => (cf === Cf.Write ? without(view, gone) : view))
     this.#flushed = strip(this.#flushed)
     for (const flush of this.#flushes) flush.views = flush.views && strip(flush.views)
     for (const snapshot of this.#snapshots) snapshot.replace(strip)
@@ -340,16 +400,27 @@ export class MemEngine implements Engine {
     for (const view of this.#flushed) diskBytes += view.bytes
     let bytes = 0
     for (const tree of this.#trees) bytes += tree.bytes
-    return { diskBytes, memtableBytes: Math.max(0, bytes - diskBytes),
-      pendingCompactionBytes: 0, stalled: false,
-      readsWaiting: this.#reads.size, rangeTombstones: 0, isOutOfSpace: false, calls: undefined }
+    return {
+      diskBytes,
+      memtableBytes: Math.max(0, bytes - diskBytes),
+      pendingCompactionBytes: 0,
+      stalled: false,
+      readsWaiting: this.#reads.size,
+      rangeTombstones: 0,
+      isOutOfSpace: false,
+      calls: undefined,
+    }
   }
 
-  damages(): readonly EngineDamage[] { return [] }
+  damages(): readonly EngineDamage[] {
+    return []
+  }
   dropFiles(): void {}
 
   dropFilesLater(_start: Uint8Array, _end: Uint8Array, done: StageDone): void {
-    this.#later(this.#options.defer, () => { done(undefined) })
+    this.#later(this.#options.defer, () => {
+      done(undefined)
+    })
   }
 
   close(): Promise<void> {
@@ -382,7 +453,11 @@ export class MemEngine implements Engine {
     this.#later(this.#options.deferRead ?? this.#options.defer, () => {
       if (this.#reads.delete(done)) done(ok(read()))
     })
-    return { cancel: () => { this.#reads.delete(done) } }
+    return {
+      cancel: () => {
+        this.#reads.delete(done)
+      },
+    }
   }
 
   #assertOpen(): void {
@@ -391,7 +466,9 @@ export class MemEngine implements Engine {
 
   #later(defer: (run: () => void) => void, run: () => void): void {
     const incarnation = this.#incarnation
-    defer(() => { if (this.#incarnation === incarnation) run() })
+    defer(() => {
+      if (this.#incarnation === incarnation) run()
+    })
   }
 
   #applyThrough(ordinal: number): void {
@@ -404,7 +481,9 @@ export class MemEngine implements Engine {
     }
   }
 
-  #freeze(): readonly TreeView[] { return this.#trees.map(tree => tree.freeze()) }
+  #freeze(): readonly TreeView[] {
+    return this.#trees.map(tree => tree.freeze())
+  }
 
   #apply(batch: Uint8Array): void {
     this.#applied++

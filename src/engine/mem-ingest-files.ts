@@ -23,26 +23,41 @@ export class MemIngestFiles implements IngestFiles {
   readonly #sealed = new Map<StagedFile, readonly BatchRecord[]>()
   #jobs: (() => void)[] = []
 
-  constructor(port: IngestFilesPort) { this.#port = port }
+  constructor(port: IngestFilesPort) {
+    this.#port = port
+  }
 
   /** Called when the engine crashes or closes. Sealed files stay. */
-  dropJobs(): void { this.#jobs = [] }
+  dropJobs(): void {
+    this.#jobs = []
+  }
 
-  list(): readonly StagedFile[] { return [...this.#sealed.keys()] }
+  list(): readonly StagedFile[] {
+    return [...this.#sealed.keys()]
+  }
 
   create(): StagedFileWriter {
     const kinds: BatchRecord[][] = [[], [], []]
     let problem: string | undefined
-    const refuse = (done: FileDone<never>): void => { this.#queue(done, () => invalid('an in-memory store cannot convert files')) }
+    const refuse = (done: FileDone<never>): void => {
+      this.#queue(done, () => invalid('an in-memory store cannot convert files'))
+    }
     return {
-      scratchPath: undefined, valuesScratchPath: undefined,
+      scratchPath: undefined,
+      valuesScratchPath: undefined,
       add: (batch, done) => {
         const own = copyBytes(batch)
-        this.#queue(done, () => (problem ??= take(kinds, own)) === undefined ? ok(undefined) : invalid(problem!))
+        this.#queue(done, () => ((problem ??= take(kinds, own)) === undefined ? ok(undefined) : invalid(problem!)))
       },
-      convert: (_file, _bytesMax, done) => { refuse(done) },
-      addBatches: (_input, _rules, done) => { refuse(done) },
-      addBackup: (_file, _rules, _bytesMax, done) => { refuse(done) },
+      convert: (_file, _bytesMax, done) => {
+        refuse(done)
+      },
+      addBatches: (_input, _rules, done) => {
+        refuse(done)
+      },
+      addBackup: (_file, _rules, _bytesMax, done) => {
+        refuse(done)
+      },
       seal: (label, done) => {
         this.#queue(done, () => {
           if (problem !== undefined) return invalid(problem)
@@ -78,12 +93,18 @@ export class MemIngestFiles implements IngestFiles {
     })
   }
 
-  remove(file: StagedFile): void { this.#sealed.delete(file) }
+  remove(file: StagedFile): void {
+    this.#sealed.delete(file)
+  }
 
   /** Runs jobs in call order, whatever the order of the deferred runs. */
   #queue<T>(done: FileDone<T>, job: () => Result<T, StorageError>): void {
-    this.#jobs.push(() => { done(job()) })
-    this.#port.later(() => { this.#jobs.shift()?.() })
+    this.#jobs.push(() => {
+      done(job())
+    })
+    this.#port.later(() => {
+      this.#jobs.shift()?.()
+    })
   }
 }
 
@@ -93,7 +114,8 @@ function take(kinds: BatchRecord[][], batch: Uint8Array): string | undefined {
   for (const row of readBatch(batch)) {
     const { op, cf, key, value } = row
     const isPut = op === BatchOp.Put && (cf === Cf.Default || cf === Cf.Write)
-    if (!isPut && (op !== BatchOp.Delete || cf !== Cf.Default || value.length > 0)) return 'an operation cannot be staged'
+    if (!isPut && (op !== BatchOp.Delete || cf !== Cf.Default || value.length > 0))
+      return 'an operation cannot be staged'
     const rows = kinds[!isPut ? 1 : cf === Cf.Write ? 2 : 0]!
     if (compareBytes(key, rows.at(-1)?.key ?? emptyBytes) <= 0) return 'the keys are not ascending'
     if (cf === Cf.Write && key.length <= tsBytes) return 'a commit record has no timestamp'
@@ -104,14 +126,21 @@ function take(kinds: BatchRecord[][], batch: Uint8Array): string | undefined {
 }
 
 function summaryOf(kinds: readonly (readonly BatchRecord[])[], label: Uint8Array): StagedFile {
-  const batches = kinds.map(rows => rows.reduce((to, { op, cf, key, value }) => to.add(op, cf, key, value), new BatchWriter()).finish())
-  const ends = kinds.flatMap(rows => rows.length === 0 ? [] : [rows[0]!.key, rows.at(-1)!.key]).sort(compareBytes)
-  const timestamps = kinds[2]!.map(({ key }) => readTs(key, key.length - tsBytes)).sort((left, right) => Number(left - right))
+  const batches = kinds.map(rows =>
+    rows.reduce((to, { op, cf, key, value }) => to.add(op, cf, key, value), new BatchWriter()).finish(),
+  )
+  const ends = kinds.flatMap(rows => (rows.length === 0 ? [] : [rows[0]!.key, rows.at(-1)!.key])).sort(compareBytes)
+  const timestamps = kinds[2]!
+    .map(({ key }) => readTs(key, key.length - tsBytes))
+    .sort((left, right) => Number(left - right))
   return {
-    label, bytes: batches.reduce((sum, { length }) => sum + length, 0),
+    label,
+    bytes: batches.reduce((sum, { length }) => sum + length, 0),
     checksum: crc32c(concatBytes(...batches.map(batch => u32(crc32c(batch))))),
-    smallest: ends[0] ?? emptyBytes, largest: ends.at(-1) ?? emptyBytes,
-    oldestTs: timestamps[0] ?? tsZero, newestTs: timestamps.at(-1) ?? tsZero,
+    smallest: ends[0] ?? emptyBytes,
+    largest: ends.at(-1) ?? emptyBytes,
+    oldestTs: timestamps[0] ?? tsZero,
+    newestTs: timestamps.at(-1) ?? tsZero,
   }
 }
 
@@ -126,7 +155,7 @@ function crc32c(bytes: Uint8Array): number {
   let crc = -1
   for (const byte of bytes) {
     crc ^= byte
-    for (let bit = 0; bit < 8; bit++) crc = crc >>> 1 ^ (crc & 1) * 0x82f63b78
+    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ ((crc & 1) * 0x82f63b78)
   }
   return ~crc >>> 0
 }

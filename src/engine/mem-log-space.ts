@@ -48,15 +48,25 @@ export class MemLogSpace {
   #liveBytes = 0
   #appendedBytes = 0
 
-  constructor(segmentBytes: number) { this.#segmentBytes = segmentBytes }
+  constructor(segmentBytes: number) {
+    this.#segmentBytes = segmentBytes
+  }
 
   clone(): MemLogSpace {
     const twin = new MemLogSpace(this.#segmentBytes)
     twin.#segments = new Map([...this.#segments].map(([number, use]) => [number, { ...use }]))
-    twin.#regions = new Map([...this.#regions].map(([id, region]) => [id, {
-      first: region.first, entries: region.entries.map(entry => ({ ...entry })), base: copy(region.base),
-      hardState: copy(region.hardState), states: new Map([...region.states].map(([kind, state]) => [kind, { ...state }])),
-    }]))
+    twin.#regions = new Map(
+      [...this.#regions].map(([id, region]) => [
+        id,
+        {
+          first: region.first,
+          entries: region.entries.map(entry => ({ ...entry })),
+          base: copy(region.base),
+          hardState: copy(region.hardState),
+          states: new Map([...region.states].map(([kind, state]) => [kind, { ...state }])),
+        },
+      ]),
+    )
     twin.#oldest = this.#oldest
     twin.#active = this.#active
     twin.#place = this.#place
@@ -68,16 +78,20 @@ export class MemLogSpace {
     let diskBytes = 0
     for (const { used } of this.#segments.values()) diskBytes += used
     return {
-      diskBytes, liveBytes: this.#liveBytes, pinnedBytes: diskBytes - this.#segments.get(this.#active)!.used,
+      diskBytes,
+      liveBytes: this.#liveBytes,
+      pinnedBytes: diskBytes - this.#segments.get(this.#active)!.used,
       appendedBytes: this.#appendedBytes,
     }
   }
 
   /** Regions with entries, oldest entry first. */
   oldestRegions(limit: number): RegionId[] {
-    return [...this.#regions].filter(([, region]) => region.entries.length > 0)
+    return [...this.#regions]
+      .filter(([, region]) => region.entries.length > 0)
       .sort(([, left], [, right]) => left.entries[0]!.place - right.entries[0]!.place)
-      .slice(0, limit).map(([id]) => id)
+      .slice(0, limit)
+      .map(([id]) => id)
   }
 
   append(ops: readonly LogOp[], bytes: number): void {
@@ -103,7 +117,9 @@ export class MemLogSpace {
           region.entries.push({ ...this.#born(encodedEntryBytes(entry)), place: ++this.#place })
         }
         break
-      case 'hardState': region.hardState = this.#replace(region.hardState, recordBytes(8)); break
+      case 'hardState':
+        region.hardState = this.#replace(region.hardState, recordBytes(8))
+        break
       case 'state':
         this.#dead(region.states.get(op.stateKind))
         if (op.bytes.length === 0) region.states.delete(op.stateKind)
@@ -172,8 +188,9 @@ export class MemLogSpace {
   }
 
   #collect(): void {
-    for (let moved = true; moved;) {
-      while (this.#oldest < this.#active && this.#segments.get(this.#oldest)!.live === 0) this.#segments.delete(this.#oldest++)
+    for (let moved = true; moved; ) {
+      while (this.#oldest < this.#active && this.#segments.get(this.#oldest)!.live === 0)
+        this.#segments.delete(this.#oldest++)
       moved = this.#segments.size > youngSegments && this.#moveStragglers()
     }
   }
@@ -204,4 +221,6 @@ export class MemLogSpace {
   }
 }
 
-function copy(record: LiveRecord | undefined): LiveRecord | undefined { return record === undefined ? undefined : { ...record } }
+function copy(record: LiveRecord | undefined): LiveRecord | undefined {
+  return record === undefined ? undefined : { ...record }
+}

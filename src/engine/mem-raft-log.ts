@@ -51,7 +51,9 @@ export class MemRaftLog implements RaftLog {
     this.#durableSpace = new MemLogSpace(options.segmentBytes ?? 64 << 20)
   }
 
-  batch(): LogBatch { return new OpBatch() }
+  batch(): LogBatch {
+    return new OpBatch()
+  }
 
   append(batch: LogBatch, sync: boolean, onDurable: () => void): void {
     this.#assertOpen()
@@ -74,7 +76,9 @@ export class MemRaftLog implements RaftLog {
   }
 
   /** Batches that a crash may lose or keep. */
-  get pendingCount(): number { return this.#pending.length }
+  get pendingCount(): number {
+    return this.#pending.length
+  }
 
   /**
    * Simulates a power failure. The first `keep` pending batches survive, the others are lost, and no pending callback runs. The
@@ -99,10 +103,18 @@ export class MemRaftLog implements RaftLog {
     this.#closed = false
   }
 
-  regions(): readonly RegionLog[] { return this.#visible.regions() }
-  region(regionId: RegionId): RegionLog | undefined { return this.#visible.region(regionId) }
-  state(regionId: RegionId, kind: LogStateKind): Uint8Array | undefined { return this.#visible.state(regionId, kind) }
-  term(regionId: RegionId, index: LogIndex): Term | undefined { return this.#visible.term(regionId, index) }
+  regions(): readonly RegionLog[] {
+    return this.#visible.regions()
+  }
+  region(regionId: RegionId): RegionLog | undefined {
+    return this.#visible.region(regionId)
+  }
+  state(regionId: RegionId, kind: LogStateKind): Uint8Array | undefined {
+    return this.#visible.state(regionId, kind)
+  }
+  term(regionId: RegionId, index: LogIndex): Term | undefined {
+    return this.#visible.term(regionId, index)
+  }
 
   entries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[] {
     this.#assertOpen()
@@ -113,12 +125,18 @@ export class MemRaftLog implements RaftLog {
   }
 
   /** All entries are in memory. */
-  firstCached(regionId: RegionId): LogIndex { return logIndex((this.region(regionId)?.truncatedIndex ?? 0) + 1) }
+  firstCached(regionId: RegionId): LogIndex {
+    return logIndex((this.region(regionId)?.truncatedIndex ?? 0) + 1)
+  }
   cache(): void {}
   uncache(): void {}
 
-  oldestRegions(limit: number): readonly RegionId[] { return this.#visibleSpace.oldestRegions(limit) }
-  get space(): LogSpace { return this.#visibleSpace.usage }
+  oldestRegions(limit: number): readonly RegionId[] {
+    return this.#visibleSpace.oldestRegions(limit)
+  }
+  get space(): LogSpace {
+    return this.#visibleSpace.usage
+  }
 
   close(): Promise<void> {
     if (!this.#closed) {

@@ -41,9 +41,15 @@ export class MemReader implements EngineSnapshot {
     this.#freeze = freeze ?? (() => this.#held)
   }
 
-  get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return readOne(this.#held[cf]!, key, wholeValue) }
-  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage { return readMany(this.#held[cf]!, keys, bytesMax) }
-  scan(options: ScanOptions): ScanPage { return scanTree(this.#held[options.cf]!, options) }
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return readOne(this.#held[cf]!, key, wholeValue)
+  }
+  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
+    return readMany(this.#held[cf]!, keys, bytesMax)
+  }
+  scan(options: ScanOptions): ScanPage {
+    return scanTree(this.#held[options.cf]!, options)
+  }
 
   tryGet(cf: Cf, key: Uint8Array, tailBytes = wholeValue): Hot<Uint8Array | undefined> {
     this.#lent.end()
@@ -75,12 +81,18 @@ export class MemReader implements EngineSnapshot {
     return this.#port.later(() => scanTree(view, own), done)
   }
 
-  release(): void { this.#views = undefined }
+  release(): void {
+    this.#views = undefined
+  }
 
-  get isReleased(): boolean { return this.#views === undefined }
+  get isReleased(): boolean {
+    return this.#views === undefined
+  }
 
   /** Lets a compaction change what a snapshot shows, as RocksDB's compaction filters do. */
-  replace(change: (views: readonly TreeView[]) => readonly TreeView[]): void { this.#views = change(this.#held) }
+  replace(change: (views: readonly TreeView[]) => readonly TreeView[]): void {
+    this.#views = change(this.#held)
+  }
 
   #frozen(cf: Cf): TreeView {
     assert(this.#views !== undefined, 'engine snapshot is released')

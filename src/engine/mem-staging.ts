@@ -30,7 +30,7 @@ export class MemStagedRows implements StagedRows {
 
   add(batch: Uint8Array, done: StageDone): void {
     const own = copyBytes(batch)
-    this.#queue(done, () => this.#isSealed ? 'the rows are sealed' : this.#mistake = this.#take(own))
+    this.#queue(done, () => (this.#isSealed ? 'the rows are sealed' : (this.#mistake = this.#take(own))))
   }
 
   seal(done: StageDone): void {
@@ -49,7 +49,14 @@ export class MemStagedRows implements StagedRows {
     })
   }
 
-  discard(): void { this.#queue(() => { this.#go() }, () => undefined) }
+  discard(): void {
+    this.#queue(
+      () => {
+        this.#go()
+      },
+      () => undefined,
+    )
+  }
 
   #go(): void {
     this.#mistake = 'the rows are gone'
@@ -62,7 +69,9 @@ export class MemStagedRows implements StagedRows {
       const mistake = this.#mistake ?? job()
       done(mistake === undefined ? undefined : new StorageError('invalid', mistake))
     })
-    this.#port.later(() => { this.#jobs.shift()?.() })
+    this.#port.later(() => {
+      this.#jobs.shift()?.()
+    })
   }
 
   #take(batch: Uint8Array): string | undefined {

@@ -28,7 +28,9 @@ export class MemVersions {
   #count = 0
   horizon = tsZero
 
-  constructor(rules: VersionRules) { this.#rules = rules }
+  constructor(rules: VersionRules) {
+    this.#rules = rules
+  }
 
   /** @param meets  decides per record whether the compaction sees it @returns the rows of CF write to drop */
   compact(flushed: TreeView, meets: () => boolean): readonly Row[] {
@@ -42,7 +44,8 @@ export class MemVersions {
         const valueKey = this.#rules.longValueKey(row)
         if (valueKey === undefined) gone.push(row)
         else if (this.#count++ < garbageMax) this.#deletes.del(Cf.Default, valueKey).del(Cf.Write, key)
-      } else if (verdict === 'end' && this.#count++ < garbageMax) this.#ended.push(key.subarray(0, key.length - tsBytes))
+      } else if (verdict === 'end' && this.#count++ < garbageMax)
+        this.#ended.push(key.subarray(0, key.length - tsBytes))
       return true
     })
     return gone

@@ -73,8 +73,9 @@ export class NativeRaftLog implements RaftLog {
   constructor(options: NativeRaftLogOptions) {
     this.#index = new RegionIndex(options.cacheBytesMax ?? 32 << 20)
     try {
-      this.#handle = addon.logOpen(options.dir, options.segmentBytes ?? 64 << 20, options.idleMarkMs ?? 50,
-        sequence => this.#onDurable(sequence))
+      this.#handle = addon.logOpen(options.dir, options.segmentBytes ?? 64 << 20, options.idleMarkMs ?? 50, sequence =>
+        this.#onDurable(sequence),
+      )
       this.#index.load(decodeDump(addon.logDump(this.#handle)))
     } catch (error) {
       throw storageError(error)
@@ -92,15 +93,41 @@ export class NativeRaftLog implements RaftLog {
   }
 
   #nativeStats(): NativeStats {
-    const [diskBytes, spareBytes, liveBytes, pinnedBytes, liveEntries, nativeRegions, segments, rewrittenBytes, groupBytes,
-      zeroBytes, syncs, bufferBytes, files] = addon.logStats(this.#handle) as RawStats
+    const [
+      diskBytes,
+      spareBytes,
+      liveBytes,
+      pinnedBytes,
+      liveEntries,
+      nativeRegions,
+      segments,
+      rewrittenBytes,
+      groupBytes,
+      zeroBytes,
+      syncs,
+      bufferBytes,
+      files,
+    ] = addon.logStats(this.#handle) as RawStats
     return {
-      diskBytes, spareBytes, liveBytes, pinnedBytes, liveEntries, nativeRegions, segments, rewrittenBytes, groupBytes, zeroBytes,
-      syncs, bufferBytes, files,
+      diskBytes,
+      spareBytes,
+      liveBytes,
+      pinnedBytes,
+      liveEntries,
+      nativeRegions,
+      segments,
+      rewrittenBytes,
+      groupBytes,
+      zeroBytes,
+      syncs,
+      bufferBytes,
+      files,
     }
   }
 
-  batch(): LogBatch { return new OpBatch() }
+  batch(): LogBatch {
+    return new OpBatch()
+  }
 
   append(batch: LogBatch, sync: boolean, onDurable: () => void): void {
     this.#assertOpen()
@@ -110,8 +137,10 @@ export class NativeRaftLog implements RaftLog {
     this.#writer.encode(ops, batch.bytes)
     try {
       const { bytes, length, gap, gapAt } = this.#writer
-      const sequence = gap.length === 0 ? addon.logAppend(this.#handle, bytes, length, sync ? 1 : 0)
-        : addon.logAppend(this.#handle, bytes, length, sync ? 1 : 0, gap, gapAt)
+      const sequence =
+        gap.length === 0
+          ? addon.logAppend(this.#handle, bytes, length, sync ? 1 : 0)
+          : addon.logAppend(this.#handle, bytes, length, sync ? 1 : 0, gap, gapAt)
       this.#waiting.push({ sequence, onDurable })
       this.#appendedBytes += batch.bytes
     } catch (error) {
@@ -119,10 +148,18 @@ export class NativeRaftLog implements RaftLog {
     }
   }
 
-  regions(): readonly RegionLog[] { return this.#index.regions() }
-  region(regionId: RegionId): RegionLog | undefined { return this.#index.region(regionId) }
-  state(regionId: RegionId, kind: LogStateKind): Uint8Array | undefined { return this.#index.state(regionId, kind) }
-  term(regionId: RegionId, index: LogIndex): Term | undefined { return this.#index.term(regionId, index) }
+  regions(): readonly RegionLog[] {
+    return this.#index.regions()
+  }
+  region(regionId: RegionId): RegionLog | undefined {
+    return this.#index.region(regionId)
+  }
+  state(regionId: RegionId, kind: LogStateKind): Uint8Array | undefined {
+    return this.#index.state(regionId, kind)
+  }
+  term(regionId: RegionId, index: LogIndex): Term | undefined {
+    return this.#index.term(regionId, index)
+  }
 
   entries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[] {
     this.#assertOpen()
@@ -146,9 +183,15 @@ export class NativeRaftLog implements RaftLog {
     return entries
   }
 
-  firstCached(regionId: RegionId): LogIndex { return logIndex(this.#index.firstCached(regionId)) }
-  cache(regionId: RegionId, entries: readonly Entry[]): void { this.#index.cache(regionId, entries) }
-  uncache(regionId: RegionId, index: LogIndex): void { this.#index.uncache(regionId, index) }
+  firstCached(regionId: RegionId): LogIndex {
+    return logIndex(this.#index.firstCached(regionId))
+  }
+  cache(regionId: RegionId, entries: readonly Entry[]): void {
+    this.#index.cache(regionId, entries)
+  }
+  uncache(regionId: RegionId, index: LogIndex): void {
+    this.#index.uncache(regionId, index)
+  }
 
   oldestRegions(limit: number): readonly RegionId[] {
     this.#assertOpen()

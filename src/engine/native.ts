@@ -21,9 +21,15 @@ export interface Addon {
   collapseIntoHugePages(): void
   notify(address: string, message: string): number
 
-  engineOpen(path: string, memtableBytes: number, blockCacheBytes: number, backgroundJobs: number,
+  engineOpen(
+    path: string,
+    memtableBytes: number,
+    blockCacheBytes: number,
+    backgroundJobs: number,
     onDone: (applied: number, flushed: number, error: Error | undefined) => void,
-    onRead: (fields: readonly ReadField[]) => void, onStaged: (errors: readonly (Error | undefined)[]) => void): number
+    onRead: (fields: readonly ReadField[]) => void,
+    onStaged: (errors: readonly (Error | undefined)[]) => void,
+  ): number
   engineClose(engine: number): void
   engineWrite(engine: number, batch: Uint8Array): void
   engineTryWrite(engine: number, batch: Uint8Array): number
@@ -31,24 +37,76 @@ export interface Addon {
   engineStage(engine: number, kind: number, id: number, first: Uint8Array, second: Uint8Array): void
   engineFlush(engine: number): number
   engineGet(engine: number, snapshot: number, cf: number, keyBytes: number, tier: number, tailBytes: number): number
-  engineMultiGet(engine: number, snapshot: number, cf: number, count: number, requestBytes: number, bytesMax: number,
-    tier: number): number
-  engineReadLater(engine: number, snapshot: number, cf: number, kind: number, firstBytes: number, secondBytes: number,
-    count: number, flags: number, rowsMax: number, bytesMax: number, tailBytes: number, hiddenMax: number): number
+  engineMultiGet(
+    engine: number,
+    snapshot: number,
+    cf: number,
+    count: number,
+    requestBytes: number,
+    bytesMax: number,
+    tier: number,
+  ): number
+  engineReadLater(
+    engine: number,
+    snapshot: number,
+    cf: number,
+    kind: number,
+    firstBytes: number,
+    secondBytes: number,
+    count: number,
+    flags: number,
+    rowsMax: number,
+    bytesMax: number,
+    tailBytes: number,
+    hiddenMax: number,
+  ): number
   recordsRead(engine: number, snapshot: number, requestBytes: number, tier: number): number
-  scanColumns(engine: number, snapshot: number, read: Uint8Array, columns: Uint8Array, ranges: Uint8Array, previous: Uint8Array,
-    rowsMax: number, blocks: Uint8Array, heap: Uint8Array, cancelled: Uint8Array, cache: number, region: number, index: number): Uint8Array
+  scanColumns(
+    engine: number,
+    snapshot: number,
+    read: Uint8Array,
+    columns: Uint8Array,
+    ranges: Uint8Array,
+    previous: Uint8Array,
+    rowsMax: number,
+    blocks: Uint8Array,
+    heap: Uint8Array,
+    cancelled: Uint8Array,
+    cache: number,
+    region: number,
+    index: number,
+  ): Uint8Array
   countVersions(engine: number, snapshot: number, start: Uint8Array, end: Uint8Array): number
-  exportOpen(layout: number, compression: number, level: number, flags: number, timestamps: Uint8Array, nowSeconds: number,
-    bytesMax: number): object
-  exportStep(handle: object, path: string, snapshot: number, start: Uint8Array, end: Uint8Array, stepBytes: number,
-    isLast: number): Promise<Buffer[]>
+  exportOpen(
+    layout: number,
+    compression: number,
+    level: number,
+    flags: number,
+    timestamps: Uint8Array,
+    nowSeconds: number,
+    bytesMax: number,
+  ): object
+  exportStep(
+    handle: object,
+    path: string,
+    snapshot: number,
+    start: Uint8Array,
+    end: Uint8Array,
+    stepBytes: number,
+    isLast: number,
+  ): Promise<Buffer[]>
   exportClose(handle: object): void
   sstRows(file: Uint8Array, bytesMax: number): Promise<Buffer[]>
   columnCacheOpen(bytesMax: number): number
   columnCacheClose(cache: number): void
   columnCacheFigures(cache: number): Uint8Array
-  decodeColumns(columns: Uint8Array, rows: Uint8Array, rowsMax: number, blocks: Uint8Array, heap: Uint8Array): Uint8Array
+  decodeColumns(
+    columns: Uint8Array,
+    rows: Uint8Array,
+    rowsMax: number,
+    blocks: Uint8Array,
+    heap: Uint8Array,
+  ): Uint8Array
   lowerThreadPriority(steps: number): void
   engineReadCancel(engine: number, read: number): void
   engineCalls(engine: number): number[]
@@ -57,10 +115,28 @@ export interface Addon {
   engineDamages(engine: number): (string | Uint8Array)[]
   dropFiles(engine: number, cf: number, start: Uint8Array, end: Uint8Array): void
   engineStats(engine: number): number[]
-  scan(engine: number, snapshot: number, cf: number, flags: number, startBytes: number, endBytes: number,
-    rowsMax: number, bytesMax: number, tailBytes: number, tier: number, cancelToken: number): number
-  cursorOpen(engine: number, snapshot: number, cf: number, flags: number, startBytes: number, endBytes: number,
-    tailBytes: number): number
+  scan(
+    engine: number,
+    snapshot: number,
+    cf: number,
+    flags: number,
+    startBytes: number,
+    endBytes: number,
+    rowsMax: number,
+    bytesMax: number,
+    tailBytes: number,
+    tier: number,
+    cancelToken: number,
+  ): number
+  cursorOpen(
+    engine: number,
+    snapshot: number,
+    cf: number,
+    flags: number,
+    startBytes: number,
+    endBytes: number,
+    tailBytes: number,
+  ): number
   cursorNext(engine: number, cursor: number, rowsMax: number, bytesMax: number, cancelToken: number): number
   cursorClose(engine: number, cursor: number): void
   cancelToken(): number
@@ -69,7 +145,14 @@ export interface Addon {
   approximateBytes(engine: number, cf: number, start: Uint8Array, end: Uint8Array): number
   approximateRows(engine: number, cf: number, start: Uint8Array, end: Uint8Array): number
   middleKey(engine: number, cf: number, start: Uint8Array, end: Uint8Array): Uint8Array | undefined
-  estimateExpired(engine: number, cf: number, start: Uint8Array, end: Uint8Array, since: number, until: number): number[]
+  estimateExpired(
+    engine: number,
+    cf: number,
+    start: Uint8Array,
+    end: Uint8Array,
+    since: number,
+    until: number,
+  ): number[]
   compact(engine: number, cf: number, start: Uint8Array, end: Uint8Array): number
   versionsHorizon(engine: number, ts: Uint8Array): void
   versionsGarbage(engine: number): readonly [deletes: Uint8Array, ended: Uint8Array] | undefined
@@ -147,8 +230,14 @@ export function diskFreeBytes(path: string): number {
  * all of the store's) must neither vote nor lead, and are rebuilt from their peers.
  */
 export class LogCorruptionError extends StorageError {
-  constructor(message: string, readonly regions: readonly RegionId[], readonly everyRegion: boolean,
-    readonly segment: number, readonly offset: number, options?: ErrorOptions) {
+  constructor(
+    message: string,
+    readonly regions: readonly RegionId[],
+    readonly everyRegion: boolean,
+    readonly segment: number,
+    readonly offset: number,
+    options?: ErrorOptions,
+  ) {
     super('corruption', message, options)
   }
 }
@@ -166,8 +255,14 @@ export function storageError(thrown: unknown): unknown {
   if (!(thrown instanceof Error) || thrown instanceof StorageError) return thrown
   const error = thrown as NativeError
   if (error.regions !== undefined) {
-    return new LogCorruptionError(error.message, error.regions, error.everyRegion === true, error.segment ?? 0,
-      error.offset ?? 0, { cause: error })
+    return new LogCorruptionError(
+      error.message,
+      error.regions,
+      error.everyRegion === true,
+      error.segment ?? 0,
+      error.offset ?? 0,
+      { cause: error },
+    )
   }
   return error.code === undefined ? error : new StorageError(error.code, error.message, { cause: error })
 }

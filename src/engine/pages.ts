@@ -11,13 +11,21 @@ export class Page implements ScanPage {
   #rows: readonly Row[] | undefined
   #packed: PackedRows | undefined
 
-  constructor(rows: readonly Row[] | PackedRows, readonly more: boolean, readonly resume: Uint8Array | undefined = undefined) {
+  constructor(
+    rows: readonly Row[] | PackedRows,
+    readonly more: boolean,
+    readonly resume: Uint8Array | undefined = undefined,
+  ) {
     if (rows instanceof PackedRows) this.#packed = rows
     else this.#rows = rows
   }
 
-  get rows(): readonly Row[] { return this.#rows ??= this.packed.unpack() }
-  get packed(): PackedRows { return this.#packed ??= PackedRows.of(this.rows) }
+  get rows(): readonly Row[] {
+    return (this.#rows ??= this.packed.unpack())
+  }
+  get packed(): PackedRows {
+    return (this.#packed ??= PackedRows.of(this.rows))
+  }
 }
 
 /** @param bytes  an owned packed page (native/LAYOUT.md) */

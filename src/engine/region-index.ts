@@ -55,7 +55,9 @@ export class RegionIndex {
   /** @param cacheBytesMax  entries beyond it are evicted, and must be read from disk. Infinity keeps all. */
   constructor(readonly cacheBytesMax: number) {}
 
-  get cachedBytes(): number { return this.#cachedBytes }
+  get cachedBytes(): number {
+    return this.#cachedBytes
+  }
 
   sizes(): IndexSizes {
     let cacheSlots = 0
@@ -65,8 +67,12 @@ export class RegionIndex {
       termRuns += region.runs.length
     }
     return {
-      regions: this.#regions.size, cachedBytes: this.#cachedBytes, cachedEntries: this.#cachedEntries, cacheSlots,
-      evictionSlots: this.#appended.length, termRuns,
+      regions: this.#regions.size,
+      cachedBytes: this.#cachedBytes,
+      cachedEntries: this.#cachedEntries,
+      cacheSlots,
+      evictionSlots: this.#appended.length,
+      termRuns,
     }
   }
 
@@ -75,9 +81,15 @@ export class RegionIndex {
       // A reset to index 0 stays in the native log until its segment is deleted, and carries no information.
       if (dump.lastIndex === 0 && dump.hardState === undefined && dump.states.length === 0) continue
       this.#regions.set(dump.regionId, {
-        regionId: dump.regionId, truncatedIndex: dump.truncatedIndex, truncatedTerm: dump.truncatedTerm,
-        lastIndex: dump.lastIndex, runs: [...dump.termRuns], hardState: dump.hardState,
-        states: new Map(dump.states.map(state => [state.kind, state.bytes])), cached: [], head: 0,
+        regionId: dump.regionId,
+        truncatedIndex: dump.truncatedIndex,
+        truncatedTerm: dump.truncatedTerm,
+        lastIndex: dump.lastIndex,
+        runs: [...dump.termRuns],
+        hardState: dump.hardState,
+        states: new Map(dump.states.map(state => [state.kind, state.bytes])),
+        cached: [],
+        head: 0,
       })
     }
   }
@@ -87,8 +99,11 @@ export class RegionIndex {
     const twin = new RegionIndex(this.cacheBytesMax)
     for (const [id, region] of this.#regions) {
       twin.#regions.set(id, {
-        ...region, runs: [...region.runs], states: new Map(region.states),
-        cached: region.cached.slice(region.head), head: 0,
+        ...region,
+        runs: [...region.runs],
+        states: new Map(region.states),
+        cached: region.cached.slice(region.head),
+        head: 0,
       })
     }
     twin.#cachedBytes = this.#cachedBytes
@@ -164,8 +179,10 @@ export class RegionIndex {
 
   assertHas(regionId: RegionId, low: number, high: number): void {
     const region = this.#regions.get(regionId)
-    assert(region !== undefined && low > region.truncatedIndex && low < high && high <= region.lastIndex + 1,
-      () => `region ${regionId} has not all entries [${low}, ${high})`)
+    assert(
+      region !== undefined && low > region.truncatedIndex && low < high && high <= region.lastIndex + 1,
+      () => `region ${regionId} has not all entries [${low}, ${high})`,
+    )
   }
 
   /** The entries of [low, high) that fit into bytesMax, at least one; undefined unless the whole range is cached. */
@@ -200,18 +217,25 @@ export class RegionIndex {
   #applyOne(op: Exclude<LogOp, { kind: 'entries' }>): void {
     const region = this.#own(op.regionId)
     switch (op.kind) {
-      case 'hardState': region.hardState = op.hardState; break
+      case 'hardState':
+        region.hardState = op.hardState
+        break
       case 'state':
         if (op.bytes.length === 0) region.states.delete(op.stateKind)
         else region.states.set(op.stateKind, op.bytes)
         break
-      case 'compact': this.#compact(region, op.index, op.term); break
-      case 'reset': this.#reset(region, op.index, op.term); break
+      case 'compact':
+        this.#compact(region, op.index, op.term)
+        break
+      case 'reset':
+        this.#reset(region, op.index, op.term)
+        break
       case 'remove':
         this.#reset(region, 0, 0 as Term)
         region.hardState = undefined
         break
-      default: unreachable(op)
+      default:
+        unreachable(op)
     }
     const blank = region.lastIndex === 0 && region.truncatedIndex === 0 && region.hardState === undefined
     if (blank && region.states.size === 0) this.#regions.delete(op.regionId)
@@ -220,8 +244,17 @@ export class RegionIndex {
   #own(regionId: RegionId): RegionState {
     let region = this.#regions.get(regionId)
     if (region === undefined) {
-      region = { regionId, truncatedIndex: 0, truncatedTerm: 0 as Term, lastIndex: 0, runs: [], hardState: undefined,
-        states: new Map(), cached: [], head: 0 }
+      region = {
+        regionId,
+        truncatedIndex: 0,
+        truncatedTerm: 0 as Term,
+        lastIndex: 0,
+        runs: [],
+        hardState: undefined,
+        states: new Map(),
+        cached: [],
+        head: 0,
+      }
       this.#regions.set(regionId, region)
     }
     return region
@@ -229,8 +262,10 @@ export class RegionIndex {
 
   #append(region: RegionState, entries: readonly Entry[]): void {
     const first = entries[0]!.index
-    assert(first > region.truncatedIndex && first <= region.lastIndex + 1,
-      () => `region ${region.regionId}: entry ${first} does not follow (${region.truncatedIndex}, ${region.lastIndex}]`)
+    assert(
+      first > region.truncatedIndex && first <= region.lastIndex + 1,
+      () => `region ${region.regionId}: entry ${first} does not follow (${region.truncatedIndex}, ${region.lastIndex}]`,
+    )
     if (first <= region.lastIndex) this.#dropFrom(region, first)
     for (let at = 0; at < entries.length; at++) {
       const entry = entries[at]!

@@ -6,8 +6,23 @@ import { StorageError } from '../common/errors.js'
 import type { PackedKeys } from '../common/packed-keys.js'
 import { Cf, cfNames, wholeValue } from './api.js'
 import type {
-  Engine, EngineCalls, EngineDamage, EngineSnapshot, EngineStats, ExpiryEstimate, Hot, PendingRead, ReadDone, RecordReader, ScanOptions,
-  ScanPage, SharedSnapshot, StagedRows, StageDone, ValuesPage, VersionGarbage,
+  Engine,
+  EngineCalls,
+  EngineDamage,
+  EngineSnapshot,
+  EngineStats,
+  ExpiryEstimate,
+  Hot,
+  PendingRead,
+  ReadDone,
+  RecordReader,
+  ScanOptions,
+  ScanPage,
+  SharedSnapshot,
+  StagedRows,
+  StageDone,
+  ValuesPage,
+  VersionGarbage,
 } from './api.js'
 import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
@@ -70,10 +85,15 @@ export class RocksEngine implements Engine {
     this.path = options.path
     this.#onError = options.onError
     try {
-      this.#handle = addon.engineOpen(options.path, options.memtableBytes ?? 32 << 20,
-        options.blockCacheBytes ?? 64 << 20, options.backgroundJobs ?? 2,
-        (applied, flushed, error) => this.#onProgress(applied, flushed, error), fields => this.reads.onRead(fields),
-        errors => this.#staging.onDone(errors))
+      this.#handle = addon.engineOpen(
+        options.path,
+        options.memtableBytes ?? 32 << 20,
+        options.blockCacheBytes ?? 64 << 20,
+        options.backgroundJobs ?? 2,
+        (applied, flushed, error) => this.#onProgress(applied, flushed, error),
+        fields => this.reads.onRead(fields),
+        errors => this.#staging.onDone(errors),
+      )
     } catch (error) {
       throw storageError(error)
     }
@@ -84,22 +104,37 @@ export class RocksEngine implements Engine {
   }
 
   /** The engine's handle for this thread's calls to the addon. */
-  get handle(): number { return this.#handle }
+  get handle(): number {
+    return this.#handle
+  }
 
-  get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.reads.getAt(now, cf, key) }
-  getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.reads.getPersisted(cf, key) }
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.reads.getAt(now, cf, key)
+  }
+  getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.reads.getPersisted(cf, key)
+  }
   multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
     return this.reads.multiGetAt(now, cf, keys, bytesMax)
   }
-  scan(options: ScanOptions): ScanPage { return this.reads.scanAt(now, options, 0) }
+  scan(options: ScanOptions): ScanPage {
+    return this.reads.scanAt(now, options, 0)
+  }
   tryGet(cf: Cf, key: Uint8Array, tailBytes = wholeValue): Hot<Uint8Array | undefined> {
     return this.reads.tryGetAt(now, cf, key, tailBytes)
   }
   tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
     return this.reads.tryMultiGetAt(now, cf, keys, bytesMax)
   }
-  tryScan(options: ScanOptions): Hot<ScanPage> { return this.reads.tryScanAt(now, options) }
-  getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
+  tryScan(options: ScanOptions): Hot<ScanPage> {
+    return this.reads.tryScanAt(now, options)
+  }
+  getLater(
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
     return this.reads.getLaterAt(now, cf, key, tailBytes, done)
   }
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
@@ -110,7 +145,9 @@ export class RocksEngine implements Engine {
   }
 
   /** @param snapshot a RocksSnapshot.id, which may come from another thread; 0 for the current state */
-  getAt(snapshot: number, cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.reads.getAt(snapshot, cf, key) }
+  getAt(snapshot: number, cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.reads.getAt(snapshot, cf, key)
+  }
   multiGetAt(snapshot: number, cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
     return this.reads.multiGetAt(snapshot, cf, keys, bytesMax)
   }
@@ -120,7 +157,9 @@ export class RocksEngine implements Engine {
   }
 
   /** Whether submitted batches are pending. It uses only progress reported to the event loop, so thread timing affects no result. */
-  get #hasQueued(): boolean { return this.#queued > this.#applied && !this.#failed }
+  get #hasQueued(): boolean {
+    return this.#queued > this.#applied && !this.#failed
+  }
 
   write(batch: Uint8Array): void {
     if (this.#hasQueued) throw new StorageError('invalid', 'write while submits are pending')
@@ -158,8 +197,12 @@ export class RocksEngine implements Engine {
     this.#flush(onDone)
   }
 
-  stage(start: Uint8Array, end: Uint8Array): StagedRows { return this.#staging.stage(start, end) }
-  dropFilesLater(start: Uint8Array, end: Uint8Array, done: StageDone): void { this.#staging.dropFiles(start, end, done) }
+  stage(start: Uint8Array, end: Uint8Array): StagedRows {
+    return this.#staging.stage(start, end)
+  }
+  dropFilesLater(start: Uint8Array, end: Uint8Array, done: StageDone): void {
+    this.#staging.dropFiles(start, end, done)
+  }
 
   snapshot(): RocksSnapshot {
     try {
@@ -197,7 +240,14 @@ export class RocksEngine implements Engine {
     const seconds = (ms: number): number => Math.max(0, Math.floor(ms / 1000))
     try {
       const estimate = addon.estimateExpired(this.#handle, Cf.Default, start, end, seconds(sinceMs), seconds(untilMs))
-      const [rows, bytes, deletions, expiredRows, expiredBytes, freshBytes] = estimate as [number, number, number, number, number, number]
+      const [rows, bytes, deletions, expiredRows, expiredBytes, freshBytes] = estimate as [
+        number,
+        number,
+        number,
+        number,
+        number,
+        number,
+      ]
       return { rows, bytes, deletions, expiredRows, expiredBytes, freshBytes }
     } catch (error) {
       throw storageError(error)
@@ -225,17 +275,36 @@ export class RocksEngine implements Engine {
   }
 
   tidy(restMs: number): boolean {
-    return this.#horizon !== tsZero && addon.tidy(this.#handle, physicalOf(this.#horizon), Math.ceil(restMs / 1_000)) !== 0
+    return (
+      this.#horizon !== tsZero && addon.tidy(this.#handle, physicalOf(this.#horizon), Math.ceil(restMs / 1_000)) !== 0
+    )
   }
 
   stats(): EngineStats {
     try {
-      const [diskBytes, memtableBytes, pendingCompactionBytes, stalled, , , rangeTombstones, outOfSpace, pending, failed, level0Files]
-        = addon.engineStats(this.#handle)
+      const [
+        diskBytes,
+        memtableBytes,
+        pendingCompactionBytes,
+        stalled,
+        ,
+        ,
+        rangeTombstones,
+        outOfSpace,
+        pending,
+        failed,
+        level0Files,
+      ] = addon.engineStats(this.#handle)
       return {
-        diskBytes: diskBytes!, memtableBytes: memtableBytes!, pendingCompactionBytes: pendingCompactionBytes!, level0Files: level0Files!,
-        stalled: stalled !== 0, readsWaiting: this.reads.waiting, rangeTombstones: rangeTombstones!,
-        isOutOfSpace: outOfSpace !== 0, rangeCompactions: { pending: pending!, failed: failed! },
+        diskBytes: diskBytes!,
+        memtableBytes: memtableBytes!,
+        pendingCompactionBytes: pendingCompactionBytes!,
+        level0Files: level0Files!,
+        stalled: stalled !== 0,
+        readsWaiting: this.reads.waiting,
+        rangeTombstones: rangeTombstones!,
+        isOutOfSpace: outOfSpace !== 0,
+        rangeCompactions: { pending: pending!, failed: failed! },
         calls: callsOf(addon.engineCalls(this.#handle), this.reads.left),
       }
     } catch (error) {
@@ -269,7 +338,9 @@ export class RocksEngine implements Engine {
         return
       }
       // Do not wait for space on a full disk. The Raft log has everything that is not flushed.
-      const patience = setInterval(() => { if (this.stats().isOutOfSpace) end() }, closePatienceMs)
+      const patience = setInterval(() => {
+        if (this.stats().isOutOfSpace) end()
+      }, closePatienceMs)
       const end = (): void => {
         clearInterval(patience)
         this.#failed = true
@@ -345,21 +416,35 @@ export class RocksEngine implements Engine {
 export class RocksSnapshot implements EngineSnapshot {
   #released = false
 
-  constructor(readonly engine: RocksEngine, readonly id: number) {}
+  constructor(
+    readonly engine: RocksEngine,
+    readonly id: number,
+  ) {}
 
-  get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.#reads.getAt(this.id, cf, key) }
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.#reads.getAt(this.id, cf, key)
+  }
   multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
     return this.#reads.multiGetAt(this.id, cf, keys, bytesMax)
   }
-  scan(options: ScanOptions): ScanPage { return this.#reads.scanAt(this.id, options, 0) }
+  scan(options: ScanOptions): ScanPage {
+    return this.#reads.scanAt(this.id, options, 0)
+  }
   tryGet(cf: Cf, key: Uint8Array, tailBytes = wholeValue): Hot<Uint8Array | undefined> {
     return this.#reads.tryGetAt(this.id, cf, key, tailBytes)
   }
   tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
     return this.#reads.tryMultiGetAt(this.id, cf, keys, bytesMax)
   }
-  tryScan(options: ScanOptions): Hot<ScanPage> { return this.#reads.tryScanAt(this.id, options) }
-  getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
+  tryScan(options: ScanOptions): Hot<ScanPage> {
+    return this.#reads.tryScanAt(this.id, options)
+  }
+  getLater(
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
     return this.#reads.getLaterAt(this.id, cf, key, tailBytes, done)
   }
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
@@ -369,8 +454,12 @@ export class RocksSnapshot implements EngineSnapshot {
     return this.#reads.scanLaterAt(this.id, options, done)
   }
 
-  get records(): RecordReader { return this.#reads.recordsAt(this.id) }
-  get shared(): SharedSnapshot { return { path: this.engine.path, id: this.id } }
+  get records(): RecordReader {
+    return this.#reads.recordsAt(this.id)
+  }
+  get shared(): SharedSnapshot {
+    return { path: this.engine.path, id: this.id }
+  }
 
   release(): void {
     if (this.#released) return
@@ -388,7 +477,7 @@ export class RocksSnapshot implements EngineSnapshot {
 function lengthPrefixed(bytes: Uint8Array): Uint8Array[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const found: Uint8Array[] = []
-  for (let at = 0; at < bytes.length;) {
+  for (let at = 0; at < bytes.length; ) {
     const end = at + 4 + view.getUint32(at, true)
     found.push(bytes.subarray(at + 4, end))
     at = end

@@ -51,7 +51,8 @@ const numbers = (...values: readonly (number | bigint | boolean)[]): Uint8Array 
   new Uint8Array(BigUint64Array.from(values, value => BigInt(value)).buffer)
 const withRules = (rules: StagedRowRules, ...more: readonly (number | bigint | boolean)[]): Uint8Array =>
   numbers(rules.keyBytesMax, rules.valueBytesMax, rules.hasKilobyteValues, ...more)
-const partField = ({ kind, path }: DiskFile['parts'][number]): Uint8Array => concatBytes(Uint8Array.of(kind), utf8(path))
+const partField = ({ kind, path }: DiskFile['parts'][number]): Uint8Array =>
+  concatBytes(Uint8Array.of(kind), utf8(path))
 
 /** The staged files of one RocksEngine, in its folder `ingest`. A file exists once its description is durable (native/LAYOUT.md). */
 export class RocksIngestFiles implements IngestFiles {
@@ -75,32 +76,59 @@ export class RocksIngestFiles implements IngestFiles {
     for (const name of names) {
       const number = parseInt(name)
       this.#lastFile = Math.max(this.#lastFile, number)
-      const description = name.endsWith('.json') ? parseDescription(readFileSync(join(this.#folder, name), 'utf8')) : undefined
+      const description = name.endsWith('.json')
+        ? parseDescription(readFileSync(join(this.#folder, name), 'utf8'))
+        : undefined
       if (description !== undefined) files.set(number, fileOf(join(this.#folder, String(number)), description))
     }
-    for (const name of names) if (!files.has(parseInt(name)) || name.endsWith('.download')) rmSync(join(this.#folder, name))
+    for (const name of names)
+      if (!files.has(parseInt(name)) || name.endsWith('.download')) rmSync(join(this.#folder, name))
     return [...files].sort(([left], [right]) => left - right).map(([, file]) => file)
   }
 
   create(): StagedFileWriter {
     const stem = join(this.#folder, String(++this.#lastFile))
-    const thread = Thread.FirstWriter + this.#lastFile % writerThreads
+    const thread = Thread.FirstWriter + (this.#lastFile % writerThreads)
     const [scratchPath, valuesScratchPath] = [`${stem}.download`, `${stem}.values.download`]
     const run = (kind: number, fields: readonly Uint8Array[], done: FileDone<Uint8Array[]>): void => {
       this.#run(thread, kind, [utf8(stem), ...fields], done)
     }
     return {
-      scratchPath, valuesScratchPath,
-      add: (batch, done) => { run(Job.Add, [batch], result => { done(result.ok ? ok(undefined) : result) }) },
+      scratchPath,
+      valuesScratchPath,
+      add: (batch, done) => {
+        run(Job.Add, [batch], result => {
+          done(result.ok ? ok(undefined) : result)
+        })
+      },
       convert: (file, bytesMax, done) => {
         const { format, hasPlainKeys, isEndExclusive, newTs, keyBytesMax, valueBytesMax } = file
-        run(Job.Convert, [
-          utf8(scratchPath), file.oldPrefix, file.newPrefix, file.start, file.end, file.storedPrefix, file.reservedPrefix, file.regionEnd,
-          numbers(tikvFormats.indexOf(format), hasPlainKeys, isEndExclusive, newTs, keyBytesMax, valueBytesMax, bytesMax),
-        ], result => {
-          removeAll([scratchPath])
-          done(result.ok ? ok({ start: result.value[0]!, end: result.value[1]! }) : result)
-        })
+        run(
+          Job.Convert,
+          [
+            utf8(scratchPath),
+            file.oldPrefix,
+            file.newPrefix,
+            file.start,
+            file.end,
+            file.storedPrefix,
+            file.reservedPrefix,
+            file.regionEnd,
+            numbers(
+              tikvFormats.indexOf(format),
+              hasPlainKeys,
+              isEndExclusive,
+              newTs,
+              keyBytesMax,
+              valueBytesMax,
+              bytesMax,
+            ),
+          ],
+          result => {
+            removeAll([scratchPath])
+            done(result.ok ? ok({ start: result.value[0]!, end: result.value[1]! }) : result)
+          },
+        )
       },
       addBatches: ({ batches, layout }, rules, done) => {
         run(Job.AddBatches, [withRules(rules, layout.isEncoded), layout.prefix, ...batches], result => {
@@ -117,9 +145,16 @@ export class RocksIngestFiles implements IngestFiles {
         })
       },
       seal: (label, done) => {
-        run(Job.Seal, [], result => { if (result.ok) this.#describe(stem, descriptionOf(label, result.value), done); else done(result) })
+        run(Job.Seal, [], result => {
+          if (result.ok) this.#describe(stem, descriptionOf(label, result.value), done)
+          else done(result)
+        })
       },
-      discard: () => { run(Job.Discard, [], () => { removeAll([scratchPath, valuesScratchPath]) }) },
+      discard: () => {
+        run(Job.Discard, [], () => {
+          removeAll([scratchPath, valuesScratchPath])
+        })
+      },
     }
   }
 
@@ -128,33 +163,54 @@ export class RocksIngestFiles implements IngestFiles {
     const finish: FileDone<StagedFile> = result => {
       if (!result.ok) this.remove(file)
       // Call `done` outside the promise chain, so that an exception in it is not swallowed.
-      setImmediate(() => { if (!this.#isClosed) done(result) })
+      setImmediate(() => {
+        if (!this.#isClosed) done(result)
+      })
     }
     const text = JSON.stringify({ description, sha256: hashOf(description) })
-    writeDurably(`${stem}.json`, text).then(() => { finish(ok(file)) }, (error: unknown) => {
-      const { code, message } = error as NodeJS.ErrnoException
-      finish(err(new StorageError(code === 'ENOSPC' || code === 'EDQUOT' ? 'noSpace' : 'io', message, { cause: error })))
-    })
+    writeDurably(`${stem}.json`, text).then(
+      () => {
+        finish(ok(file))
+      },
+      (error: unknown) => {
+        const { code, message } = error as NodeJS.ErrnoException
+        finish(
+          err(new StorageError(code === 'ENOSPC' || code === 'EDQUOT' ? 'noSpace' : 'io', message, { cause: error })),
+        )
+      },
+    )
   }
 
   /** A position is the index of a part (u16), and the key at which to continue in it. */
   read(...[file, position, bytesMax, done]: Parameters<IngestFiles['read']>): void {
     const { parts } = file as DiskFile
-    const index = position.length < 2 ? 0 : position[0]! | position[1]! << 8
+    const index = position.length < 2 ? 0 : position[0]! | (position[1]! << 8)
     const part = parts[index] ?? { kind: 0, path: '' }
     const at = (number: number, key: Uint8Array): Uint8Array => concatBytes(Uint8Array.of(number, number >> 8), key)
     this.#run(Thread.Read, Job.Read, [partField(part), position.subarray(2), numbers(bytesMax)], result => {
       if (!result.ok) return done(result)
       const [records, key] = result.value as [Uint8Array, Uint8Array]
-      done(ok({ records, next: key.length > 0 ? at(index, key) : index + 1 < parts.length ? at(index + 1, emptyBytes) : undefined }))
+      done(
+        ok({
+          records,
+          next: key.length > 0 ? at(index, key) : index + 1 < parts.length ? at(index + 1, emptyBytes) : undefined,
+        }),
+      )
     })
   }
 
   ingest(files: readonly StagedFile[], done: FileDone<undefined>): void {
     const keys = files.flatMap(({ smallest, largest }) => [smallest, largest]).sort(compareBytes)
     const parts = (files as readonly DiskFile[]).flatMap(file => file.parts.map(partField))
-    const fields = [keys[0]!, afterKey(keys.at(-1)!), numbers(files.reduce((sum, { bytes }) => sum + bytes, 0)), ...parts]
-    this.#run(Thread.Ingest, Job.Ingest, fields, result => { done(result.ok ? ok(undefined) : result) })
+    const fields = [
+      keys[0]!,
+      afterKey(keys.at(-1)!),
+      numbers(files.reduce((sum, { bytes }) => sum + bytes, 0)),
+      ...parts,
+    ]
+    this.#run(Thread.Ingest, Job.Ingest, fields, result => {
+      done(result.ok ? ok(undefined) : result)
+    })
   }
 
   remove(file: StagedFile): void {
@@ -171,8 +227,10 @@ export class RocksIngestFiles implements IngestFiles {
 
   #run(thread: number, kind: number, fields: readonly Uint8Array[], done: FileDone<Uint8Array[]>): void {
     if (this.#isClosed) return
-    this.#handle ??= addon.ingestOpen(this.#enginePath, results => { this.#onDone(results) })
-    this.#lastJob = this.#lastJob + 1 | 0
+    this.#handle ??= addon.ingestOpen(this.#enginePath, results => {
+      this.#onDone(results)
+    })
+    this.#lastJob = (this.#lastJob + 1) | 0
     this.#waiting.set(this.#lastJob, done)
     addon.ingestRun(this.#handle, thread, this.#lastJob, kind, fields)
   }
@@ -187,29 +245,49 @@ export class RocksIngestFiles implements IngestFiles {
   }
 }
 
-const hashOf = (description: unknown): string => createHash('sha256').update(JSON.stringify([description])).digest('hex')
+const hashOf = (description: unknown): string =>
+  createHash('sha256')
+    .update(JSON.stringify([description]))
+    .digest('hex')
 
 /** @returns undefined if the description is torn or damaged. A wrong number of parts would lose rows on this replica alone. */
 function parseDescription(text: string): Description | undefined {
   const parsed = parseJson(text)
-  const { description, sha256 } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
-  return sha256 === hashOf(description) ? description as Description : undefined
+  const { description, sha256 } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
+  return sha256 === hashOf(description) ? (description as Description) : undefined
 }
 
 function descriptionOf(label: Uint8Array, [smallest, largest, packed]: readonly Uint8Array[]): Description {
   const [bytes, checksum, oldestTs, newestTs, ...parts] = new BigUint64Array(packed!.buffer)
   return {
-    label: toHex(label), bytes: Number(bytes), checksum: Number(checksum), smallest: toHex(smallest!), largest: toHex(largest!),
-    oldestTs: String(oldestTs), newestTs: String(newestTs), parts: parts.map(Number),
+    label: toHex(label),
+    bytes: Number(bytes),
+    checksum: Number(checksum),
+    smallest: toHex(smallest!),
+    largest: toHex(largest!),
+    oldestTs: String(oldestTs),
+    newestTs: String(newestTs),
+    parts: parts.map(Number),
   }
 }
 
-function fileOf(stem: string, { label, bytes, checksum, smallest, largest, oldestTs, newestTs, parts }: Description): DiskFile {
+function fileOf(
+  stem: string,
+  { label, bytes, checksum, smallest, largest, oldestTs, newestTs, parts }: Description,
+): DiskFile {
   const fromHex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
   return {
-    stem, label: fromHex(label), bytes, checksum, smallest: fromHex(smallest), largest: fromHex(largest),
-    oldestTs: BigInt(oldestTs) as Ts, newestTs: BigInt(newestTs) as Ts,
-    parts: parts.flatMap((length, kind) => Array.from({ length }, (_, number) => ({ kind, path: `${stem}-${kind}-${number}` }))),
+    stem,
+    label: fromHex(label),
+    bytes,
+    checksum,
+    smallest: fromHex(smallest),
+    largest: fromHex(largest),
+    oldestTs: BigInt(oldestTs) as Ts,
+    newestTs: BigInt(newestTs) as Ts,
+    parts: parts.flatMap((length, kind) =>
+      Array.from({ length }, (_, number) => ({ kind, path: `${stem}-${kind}-${number}` })),
+    ),
   }
 }
 
@@ -228,6 +306,9 @@ async function writeDurably(path: string, text: string): Promise<void> {
 
 /** Removes the files in order, so that a description is deleted before its parts. */
 function removeAll(paths: readonly string[]): void {
-  paths.reduce((before, path) => before.then(() => rm(path, { force: true })), Promise.resolve())
-    .catch((error: unknown) => { ignore(error, 'the next start finds the file again') })
+  paths
+    .reduce((before, path) => before.then(() => rm(path, { force: true })), Promise.resolve())
+    .catch((error: unknown) => {
+      ignore(error, 'the next start finds the file again')
+    })
 }

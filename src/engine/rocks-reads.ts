@@ -41,15 +41,21 @@ export class RocksReads {
   readonly #handle: number
   readonly #pending = new Map<number, Settle>()
 
-  constructor(handle: number) { this.#handle = handle }
+  constructor(handle: number) {
+    this.#handle = handle
+  }
 
   /** The number of reads that have been sent to a read thread so far. */
   left = 0
 
   /** The number of asynchronous reads whose callback has not run yet. */
-  get waiting(): number { return this.#pending.size }
+  get waiting(): number {
+    return this.#pending.size
+  }
 
-  getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined { return hot(this.#get(now, cf, key, wholeValue, persisted)) }
+  getPersisted(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return hot(this.#get(now, cf, key, wholeValue, persisted))
+  }
   getAt(snapshot: number, cf: Cf, key: Uint8Array): Uint8Array | undefined {
     return hot(this.#get(snapshot, cf, key, wholeValue, everywhere))
   }
@@ -65,21 +71,45 @@ export class RocksReads {
   tryMultiGetAt(snapshot: number, cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
     return this.#multiGet(snapshot, cf, keys, bytesMax, cached)
   }
-  tryScanAt(snapshot: number, options: ScanOptions): Hot<ScanPage> { return this.#scan(snapshot, options, cached, 0) }
-
-  getLaterAt(snapshot: number, cf: Cf, key: Uint8Array, tailBytes: number,
-    done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
-    arenaFor(key.length).set(key)
-    return this.#later(snapshot, cf, [readOne, key.length, 0, 0, 0, 1, 0, nativeTail(tailBytes), 1],
-      (answer, error, blocks) => { done(error === undefined ? ok(answer) : err(error), blocks) })
+  tryScanAt(snapshot: number, options: ScanOptions): Hot<ScanPage> {
+    return this.#scan(snapshot, options, cached, 0)
   }
 
-  multiGetLaterAt(snapshot: number, cf: Cf, keys: PackedKeys, bytesMax: number,
-    done: ReadDone<ValuesPage>): PendingRead | undefined {
+  getLaterAt(
+    snapshot: number,
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
+    arenaFor(key.length).set(key)
+    return this.#later(
+      snapshot,
+      cf,
+      [readOne, key.length, 0, 0, 0, 1, 0, nativeTail(tailBytes), 1],
+      (answer, error, blocks) => {
+        done(error === undefined ? ok(answer) : err(error), blocks)
+      },
+    )
+  }
+
+  multiGetLaterAt(
+    snapshot: number,
+    cf: Cf,
+    keys: PackedKeys,
+    bytesMax: number,
+    done: ReadDone<ValuesPage>,
+  ): PendingRead | undefined {
     const requestBytes = keys.bytes.length
     arenaFor(requestBytes).set(keys.bytes)
-    return this.#later(snapshot, cf, [readMany, requestBytes, 0, keys.length, 0, 1, Math.min(bytesMax, bytesUnlimited), -1, 1],
-      (answer, error, blocks) => { done(error === undefined ? ok(decodeValues(answer!)) : err(error), blocks) })
+    return this.#later(
+      snapshot,
+      cf,
+      [readMany, requestBytes, 0, keys.length, 0, 1, Math.min(bytesMax, bytesUnlimited), -1, 1],
+      (answer, error, blocks) => {
+        done(error === undefined ? ok(decodeValues(answer!)) : err(error), blocks)
+      },
+    )
   }
 
   scanLaterAt(snapshot: number, options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
@@ -89,9 +119,24 @@ export class RocksReads {
     arena.set(start)
     arena.set(end, start.length)
     const flags = (options.reverse === true ? scanReverse : 0) | (options.isOnce === true ? scanOnce : 0)
-    return this.#later(snapshot, cf, [readPage, start.length, end.length, 0, flags,
-      Math.min(rowsMax, rowsUnlimited), Math.min(bytesMax, bytesUnlimited), nativeTail(options.valueTailBytes), hiddenKeysMax],
-    (answer, error, blocks) => { done(error === undefined ? ok(decodePage(answer!)) : err(error), blocks) })
+    return this.#later(
+      snapshot,
+      cf,
+      [
+        readPage,
+        start.length,
+        end.length,
+        0,
+        flags,
+        Math.min(rowsMax, rowsUnlimited),
+        Math.min(bytesMax, bytesUnlimited),
+        nativeTail(options.valueTailBytes),
+        hiddenKeysMax,
+      ],
+      (answer, error, blocks) => {
+        done(error === undefined ? ok(decodePage(answer!)) : err(error), blocks)
+      },
+    )
   }
 
   recordsAt(snapshot: number): RecordReader {
@@ -100,8 +145,14 @@ export class RocksReads {
       tryRead: request => this.#records(snapshot, request, cached),
       readLater: (request, done) => {
         arenaFor(request.length).set(request)
-        return this.#later(snapshot, Cf.Write, [readRecords, request.length, 0, 0, 0, 1, 0, 0, 1],
-          (answer, error, blocks) => { done(error === undefined ? ok(answer!) : err(recordsError(error)), blocks) })
+        return this.#later(
+          snapshot,
+          Cf.Write,
+          [readRecords, request.length, 0, 0, 0, 1, 0, 0, 1],
+          (answer, error, blocks) => {
+            done(error === undefined ? ok(answer!) : err(recordsError(error)), blocks)
+          },
+        )
       },
     }
   }
@@ -117,7 +168,9 @@ export class RocksReads {
       throw recordsError(storageError(error))
     }
     if (length === cold) return 'cold'
-    return length === spilled ? addon.takeSpill() : this.#slab.copy(arena.subarray(request.length, request.length + length))
+    return length === spilled
+      ? addon.takeSpill()
+      : this.#slab.copy(arena.subarray(request.length, request.length + length))
   }
 
   // Hot path: measure changes with bench/micro/engine.
@@ -141,8 +194,15 @@ export class RocksReads {
     const arena = arenaFor(requestBytes)
     arena.set(keys.bytes)
     try {
-      const length = addon.engineMultiGet(this.#handle, snapshot, cf, keys.length, requestBytes,
-        Math.min(bytesMax, bytesUnlimited), tier)
+      const length = addon.engineMultiGet(
+        this.#handle,
+        snapshot,
+        cf,
+        keys.length,
+        requestBytes,
+        Math.min(bytesMax, bytesUnlimited),
+        tier,
+      )
       if (length === cold) return 'cold'
       return decodeValues(length === spilled ? addon.takeSpill() : copyOut(arena, length))
     } catch (error) {
@@ -159,8 +219,19 @@ export class RocksReads {
     arena.set(start)
     arena.set(end, start.length)
     try {
-      const length = addon.scan(this.#handle, snapshot, cf, options.reverse === true ? scanReverse : 0, start.length, end.length,
-        Math.min(rowsMax, rowsUnlimited), Math.min(bytesMax, bytesUnlimited), nativeTail(options.valueTailBytes), tier, cancelToken)
+      const length = addon.scan(
+        this.#handle,
+        snapshot,
+        cf,
+        options.reverse === true ? scanReverse : 0,
+        start.length,
+        end.length,
+        Math.min(rowsMax, rowsUnlimited),
+        Math.min(bytesMax, bytesUnlimited),
+        nativeTail(options.valueTailBytes),
+        tier,
+        cancelToken,
+      )
       if (length === cold) return 'cold'
       if (length === spilled) return decodePage(addon.takeSpill())
       return decodePage(isBorrowed ? arena.subarray(0, length) : copyOut(arena, length))
@@ -169,8 +240,22 @@ export class RocksReads {
     }
   }
 
-  #later(snapshot: number, cf: Cf, request: readonly [kind: number, firstBytes: number, secondBytes: number, count: number,
-    flags: number, rowsMax: number, bytesMax: number, tailBytes: number, hiddenMax: number], settle: Settle): PendingRead | undefined {
+  #later(
+    snapshot: number,
+    cf: Cf,
+    request: readonly [
+      kind: number,
+      firstBytes: number,
+      secondBytes: number,
+      count: number,
+      flags: number,
+      rowsMax: number,
+      bytesMax: number,
+      tailBytes: number,
+      hiddenMax: number,
+    ],
+    settle: Settle,
+  ): PendingRead | undefined {
     let id: number
     try {
       id = addon.engineReadLater(this.#handle, snapshot, cf, ...request)
@@ -181,7 +266,9 @@ export class RocksReads {
     this.left++
     this.#pending.set(id, settle)
     return {
-      cancel: () => { if (this.#pending.get(id) === settle && this.#pending.delete(id)) addon.engineReadCancel(this.#handle, id) },
+      cancel: () => {
+        if (this.#pending.get(id) === settle && this.#pending.delete(id)) addon.engineReadCancel(this.#handle, id)
+      },
     }
   }
 
@@ -193,7 +280,11 @@ export class RocksReads {
       if (settle === undefined) continue
       this.#pending.delete(id)
       const error = fields[i + 2] as Error | undefined
-      settle(fields[i + 1] as Uint8Array | undefined, error && storageError(error) as StorageError, fields[i + 3] as number)
+      settle(
+        fields[i + 1] as Uint8Array | undefined,
+        error && (storageError(error) as StorageError),
+        fields[i + 3] as number,
+      )
     }
   }
 

@@ -12,22 +12,40 @@ export class RocksStaging {
   readonly #waiting: (StageDone | undefined)[] = []
   #lastId = 0
 
-  constructor(handle: number) { this.#handle = handle }
+  constructor(handle: number) {
+    this.#handle = handle
+  }
 
   stage(start: Uint8Array, end: Uint8Array): StagedRows {
     const id = ++this.#lastId
     this.#queue(Job.Begin, id, undefined, start, end)
     return {
-      add: (batch, done) => { this.#queue(Job.Add, id, done, batch) },
-      seal: done => { this.#queue(Job.Seal, id, done) },
-      ingest: done => { this.#queue(Job.Ingest, id, done) },
-      discard: () => { this.#queue(Job.Discard, id) },
+      add: (batch, done) => {
+        this.#queue(Job.Add, id, done, batch)
+      },
+      seal: done => {
+        this.#queue(Job.Seal, id, done)
+      },
+      ingest: done => {
+        this.#queue(Job.Ingest, id, done)
+      },
+      discard: () => {
+        this.#queue(Job.Discard, id)
+      },
     }
   }
 
-  dropFiles(start: Uint8Array, end: Uint8Array, done: StageDone): void { this.#queue(Job.DropFiles, 0, done, start, end) }
+  dropFiles(start: Uint8Array, end: Uint8Array, done: StageDone): void {
+    this.#queue(Job.DropFiles, 0, done, start, end)
+  }
 
-  #queue(kind: number, id: number, done?: StageDone, first: Uint8Array = emptyBytes, second: Uint8Array = emptyBytes): void {
+  #queue(
+    kind: number,
+    id: number,
+    done?: StageDone,
+    first: Uint8Array = emptyBytes,
+    second: Uint8Array = emptyBytes,
+  ): void {
     try {
       addon.engineStage(this.#handle, kind, id, first, second)
     } catch (error) {
@@ -37,6 +55,6 @@ export class RocksStaging {
   }
 
   onDone(errors: readonly (Error | undefined)[]): void {
-    for (const error of errors) this.#waiting.shift()?.(error && storageError(error) as StorageError)
+    for (const error of errors) this.#waiting.shift()?.(error && (storageError(error) as StorageError))
   }
 }

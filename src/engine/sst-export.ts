@@ -80,25 +80,49 @@ export class FileSetBuilder {
     for (const [at, one] of [ts, sinceTs, digestTs ?? tsZero].entries()) writeTs(timestamps, at * tsBytes, one)
     const flags = (isNative ? 1 : 0) | (digestTs === undefined ? 0 : 2)
     this.#handle = addon.exportOpen(
-      layouts.indexOf(layout), compressions.indexOf(compression), level, flags, timestamps, Math.floor(nowMs / 1_000), bytesMax)
+      layouts.indexOf(layout),
+      compressions.indexOf(compression),
+      level,
+      flags,
+      timestamps,
+      Math.floor(nowMs / 1_000),
+      bytesMax,
+    )
   }
 
   /** Reads about `stepBytes` on another thread. One step may run at a time. @throws StorageError */
-  async step({ path, id }: SharedSnapshot, { start, end }: EngineRange, stepBytes: number, isLast: boolean): Promise<Step> {
-    const [read, resume, digests, firstPut, firstDelete, ...rest] =
-      await called(() => addon.exportStep(this.#handle, path, id, start, end, stepBytes, Number(isLast)))
+  async step(
+    { path, id }: SharedSnapshot,
+    { start, end }: EngineRange,
+    stepBytes: number,
+    isLast: boolean,
+  ): Promise<Step> {
+    const [read, resume, digests, firstPut, firstDelete, ...rest] = await called(() =>
+      addon.exportStep(this.#handle, path, id, start, end, stepBytes, Number(isLast)),
+    )
     const built = digests && {
       digests: [0, 2, 4, 6, 8].map(at => ({ keys: numberAt(digests, at), sum: numberAt(digests, at + 1) })),
-      files: (['default', 'write', 'deletes'] as const).map((part, at) => {
-        const [counts, bytes] = [rest[2 * at]!, rest[2 * at + 1]!]
-        const firstKey = part === 'deletes' ? firstDelete! : firstPut!
-        return { part, bytes, rows: numberAt(counts, 0), rowBytes: numberAt(counts, 1), crc64Xor: counts.readBigUInt64LE(16), firstKey }
-      }).filter(({ bytes }) => bytes.length > 0),
+      files: (['default', 'write', 'deletes'] as const)
+        .map((part, at) => {
+          const [counts, bytes] = [rest[2 * at]!, rest[2 * at + 1]!]
+          const firstKey = part === 'deletes' ? firstDelete! : firstPut!
+          return {
+            part,
+            bytes,
+            rows: numberAt(counts, 0),
+            rowBytes: numberAt(counts, 1),
+            crc64Xor: counts.readBigUInt64LE(16),
+            firstKey,
+          }
+        })
+        .filter(({ bytes }) => bytes.length > 0),
     }
     return { bytesRead: numberAt(read!, 0), resume: resume!.length > 0 ? resume : undefined, built }
   }
 
-  close(): void { addon.exportClose(this.#handle) }
+  close(): void {
+    addon.exportClose(this.#handle)
+  }
 }
 
 /** The keys and values of an SST file, in the form of PackedRows. @throws StorageError if it is malformed or exceeds `bytesMax` */

@@ -30,17 +30,24 @@ export interface Cursor {
 export const afterAll = (ts: Ts): Cursor => ({ ts, key: emptyBytes })
 
 /** Whether the change comes after the cursor, so that it has not been delivered yet. */
-export const isAfter = ({ commitTs, engineKey }: Pick<Change, 'commitTs' | 'engineKey'>, { ts, key }: Cursor): boolean =>
-  commitTs > ts || (commitTs === ts && key.length > 0 && compareBytes(engineKey, key) > 0)
+export const isAfter = (
+  { commitTs, engineKey }: Pick<Change, 'commitTs' | 'engineKey'>,
+  { ts, key }: Cursor,
+): boolean => commitTs > ts || (commitTs === ts && key.length > 0 && compareBytes(engineKey, key) > 0)
 
 /** The timestamp that must still be readable in order to deliver all changes after the cursor. */
-export const neededTs = ({ ts, key }: Cursor): Ts => key.length === 0 ? ts : tsPrevious(ts)
+export const neededTs = ({ ts, key }: Cursor): Ts => (key.length === 0 ? ts : tsPrevious(ts))
 
 export const compareChanges = (left: Change, right: Change): number =>
-  left.commitTs === right.commitTs ? compareBytes(left.engineKey, right.engineKey) : left.commitTs < right.commitTs ? -1 : 1
+  left.commitTs === right.commitTs
+    ? compareBytes(left.engineKey, right.engineKey)
+    : left.commitTs < right.commitTs
+      ? -1
+      : 1
 
 const overheadBytes = 64
-export const changeBytes = ({ engineKey, value }: Change): number => overheadBytes + engineKey.length + (value?.length ?? 0)
+export const changeBytes = ({ engineKey, value }: Change): number =>
+  overheadBytes + engineKey.length + (value?.length ?? 0)
 
 /** Decodes a row of CF write, without copying bytes. @returns undefined unless it is a Put or a Delete */
 export function changeOf(versionKey: Uint8Array, record: Uint8Array): Change | undefined {
@@ -49,8 +56,11 @@ export function changeOf(versionKey: Uint8Array, record: Uint8Array): Change | u
   if (!isData(write)) return undefined
   const { startTs, shortValue, type } = write
   return {
-    engineKey: engineKeyOfVersion(versionKey), commitTs: readTs(versionKey, versionKey.length - tsBytes), startTs,
-    value: type === WriteType.Delete ? emptyBytes : shortValue, isDelete: type === WriteType.Delete,
+    engineKey: engineKeyOfVersion(versionKey),
+    commitTs: readTs(versionKey, versionKey.length - tsBytes),
+    startTs,
+    value: type === WriteType.Delete ? emptyBytes : shortValue,
+    isDelete: type === WriteType.Delete,
   }
 }
 
@@ -59,13 +69,15 @@ export function changeOf(versionKey: Uint8Array, record: Uint8Array): Change | u
  * big-endian. The rows form one buffer, which watchers of the same changes can share.
  */
 export const packChanges = (changes: readonly Change[]): PackedRows =>
-  PackedRows.of(changes.map(({ engineKey, commitTs, value = emptyBytes, isDelete }) => {
-    const bytes = new Uint8Array(changeHeaderBytes + value.length)
-    bytes[0] = isDelete ? 2 : 1
-    writeU64(bytes, 1, commitTs)
-    bytes.set(value, changeHeaderBytes)
-    return { key: userKey(engineKey), value: bytes }
-  }))
+  PackedRows.of(
+    changes.map(({ engineKey, commitTs, value = emptyBytes, isDelete }) => {
+      const bytes = new Uint8Array(changeHeaderBytes + value.length)
+      bytes[0] = isDelete ? 2 : 1
+      writeU64(bytes, 1, commitTs)
+      bytes.set(value, changeHeaderBytes)
+      return { key: userKey(engineKey), value: bytes }
+    }),
+  )
 
 export const changeHeaderBytes = 9
 
@@ -80,7 +92,8 @@ export function firstPart(changes: readonly Change[], end: Cursor, bytesMax: num
   let bytes = 0
   for (const [at, change] of changes.entries()) {
     bytes += changeBytes(change)
-    if (bytes >= bytesMax) return { changes: changes.slice(0, at + 1), next: { ts: change.commitTs, key: change.engineKey } }
+    if (bytes >= bytesMax)
+      return { changes: changes.slice(0, at + 1), next: { ts: change.commitTs, key: change.engineKey } }
   }
   return { changes, next: end }
 }
@@ -100,23 +113,37 @@ export class ChangeLog {
   #floor: Cursor | undefined
   #mark = tsZero
 
-  constructor(bytesMax: number) { this.#bytesMax = bytesMax }
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax
+  }
 
-  get hasBegun(): boolean { return this.#floor !== undefined }
+  get hasBegun(): boolean {
+    return this.#floor !== undefined
+  }
   /** @param from  an upper bound of the commit timestamps of all changes that were applied before this buffer was created */
-  begin(from: Ts): void { this.#floor ??= afterAll(from) }
+  begin(from: Ts): void {
+    this.#floor ??= afterAll(from)
+  }
 
   /** All changes up to this timestamp are final. */
-  get mark(): Ts { return this.#mark }
+  get mark(): Ts {
+    return this.#mark
+  }
   /** Whether a committed change may not be final yet. Changes from before `begin` are unknown, so they count until the mark passes it. */
-  get isPending(): boolean { return this.#waiting.size > 0 || this.#floor === undefined || this.#mark < this.#floor.ts }
-  get bytes(): number { return this.#waitingBytes + this.#finalBytes }
+  get isPending(): boolean {
+    return this.#waiting.size > 0 || this.#floor === undefined || this.#mark < this.#floor.ts
+  }
+  get bytes(): number {
+    return this.#waitingBytes + this.#finalBytes
+  }
   /** Whether the changes that are not final exceed the size limit. The caller must then start a new buffer. */
-  get isOverfull(): boolean { return this.#waitingBytes > this.#bytesMax }
+  get isOverfull(): boolean {
+    return this.#waitingBytes > this.#bytesMax
+  }
 
   /** Adds the commits in a Raft entry's records. The bytes are borrowed. */
   apply(records: Uint8Array): void {
-    for (let at = 0; at < records.length;) {
+    for (let at = 0; at < records.length; ) {
       const keyAt = at + 12
       const valueAt = keyAt + readU32(records, at + 4)
       const end = valueAt + readU32(records, at + 8)
@@ -151,10 +178,12 @@ export class ChangeLog {
     }
     if (ts > this.#mark) this.#mark = ts
     let gone = 0
-    while (this.#finalBytes > this.#bytesMax && gone < this.#final.length) this.#finalBytes -= changeBytes(this.#final[gone++]!)
+    while (this.#finalBytes > this.#bytesMax && gone < this.#final.length)
+      this.#finalBytes -= changeBytes(this.#final[gone++]!)
     if (gone === 0) return due
     const { commitTs, engineKey } = this.#final[gone - 1]!
-    if (this.#floor !== undefined && isAfter({ commitTs, engineKey }, this.#floor)) this.#floor = { ts: commitTs, key: engineKey }
+    if (this.#floor !== undefined && isAfter({ commitTs, engineKey }, this.#floor))
+      this.#floor = { ts: commitTs, key: engineKey }
     this.#final = this.#final.slice(gone)
     return due
   }

@@ -135,7 +135,12 @@ export interface CheckTxnStatusRequest {
 }
 
 export type CheckTxnAction =
-  'NoAction' | 'TTLExpireRollback' | 'LockNotExistRollback' | 'MinCommitTSPushed' | 'TTLExpirePessimisticRollback' | 'LockNotExistDoNothing'
+  | 'NoAction'
+  | 'TTLExpireRollback'
+  | 'LockNotExistRollback'
+  | 'MinCommitTSPushed'
+  | 'TTLExpirePessimisticRollback'
+  | 'LockNotExistDoNothing'
 
 /** A transaction is alive if lockTtl > 0, else committed if commitTs > 0, else rolled back unless the action is `LockNotExistDoNothing`. */
 export interface TxnStatus {

@@ -30,16 +30,26 @@ export class ConcurrencyManager {
   readonly #locks: MemoryLock[] = []
 
   /** @param maxTs  a timestamp from PD, fetched after this store became able to write the keys */
-  constructor(maxTs: Ts = tsZero) { this.#maxTs = maxTs }
+  constructor(maxTs: Ts = tsZero) {
+    this.#maxTs = maxTs
+  }
 
-  get maxTs(): Ts { return this.#maxTs }
-  get memoryLocks(): number { return this.#locks.length }
+  get maxTs(): Ts {
+    return this.#maxTs
+  }
+  get memoryLocks(): number {
+    return this.#locks.length
+  }
 
   /** Sets the highest timestamp that requests may use. The caller advances it with PD's time, plus a margin for clock error. */
-  limitMaxTs(limit: Ts): void { this.#maxTsLimit = limit }
+  limitMaxTs(limit: Ts): void {
+    this.#maxTsLimit = limit
+  }
 
   /** Whether PD cannot have issued `ts` yet. A version at such a timestamp would block all other writers until PD reached it. */
-  isAhead(ts: Ts): boolean { return ts > this.#maxTsLimit || ts === tsMax }
+  isAhead(ts: Ts): boolean {
+    return ts > this.#maxTsLimit || ts === tsMax
+  }
 
   /**
    * Records a read at `ts`. A read of the latest version (tsMax) is not recorded.
@@ -68,13 +78,18 @@ export class ConcurrencyManager {
   }
 
   /** All memory locks, sorted by engine key. */
-  get held(): readonly MemoryLock[] { return this.#locks }
+  get held(): readonly MemoryLock[] {
+    return this.#locks
+  }
 
   /** The lowest possible commit timestamp of the memory locks in [start, end). An empty `end` is unbounded. */
   earliestCommitTs(start: Uint8Array, end: Uint8Array): Ts | undefined {
     let earliest: Ts | undefined
     for (let at = this.#locks.length === 0 ? 0 : this.#indexOf(start); at < this.#locks.length; at++) {
-      const { engineKey, lock: { minCommitTs } } = this.#locks[at]!
+      const {
+        engineKey,
+        lock: { minCommitTs },
+      } = this.#locks[at]!
       if (end.length > 0 && compareBytes(engineKey, end) >= 0) break
       if (earliest === undefined || minCommitTs < earliest) earliest = minCommitTs
     }

@@ -32,7 +32,9 @@ export class GcRule {
   #engineKey: Uint8Array | undefined
   #isCovered = false
 
-  constructor(horizon: Ts) { this.#horizon = horizon }
+  constructor(horizon: Ts) {
+    this.#horizon = horizon
+  }
 
   /** Classifies the next row. Rows of CF write must come in key order, and may have gaps. @throws StorageError corruption */
   classify({ key, value: record }: Row): Verdict {
@@ -60,11 +62,12 @@ export class GcRule {
 /** The key of a record's value in CF default; undefined if the value is inline or there is none. @returns owned bytes */
 export const longValueKey = ({ key, value: record }: Row): Uint8Array | undefined =>
   typeOf(record) === WriteType.Put && shortValueOf(record) === undefined
-    ? versionKeyOfBytes(engineKeyOfVersion(key), record, writeStartTsAt) : undefined
+    ? versionKeyOfBytes(engineKeyOfVersion(key), record, writeStartTsAt)
+    : undefined
 
 /** The GC rule for the in-memory engine, which mirrors the addon's compaction filter. */
 export const versionRules = {
-  classifierAt: (horizon: Ts): (row: Row) => Verdict => {
+  classifierAt: (horizon: Ts): ((row: Row) => Verdict) => {
     const rule = new GcRule(horizon)
     return row => rule.classify(row)
   },
@@ -72,8 +75,13 @@ export const versionRules = {
 }
 
 /** The range of CF write that holds a key's versions at or below `horizon`. */
-export const versionsAt = (engineKey: Uint8Array, horizon: Ts): { readonly start: Uint8Array; readonly end: Uint8Array } =>
-  ({ start: versionKey(engineKey, horizon), end: afterVersions(engineKey) })
+export const versionsAt = (
+  engineKey: Uint8Array,
+  horizon: Ts,
+): { readonly start: Uint8Array; readonly end: Uint8Array } => ({
+  start: versionKey(engineKey, horizon),
+  end: afterVersions(engineKey),
+})
 
 /** A row for GC to delete. The rows of one key are deleted in one batch. */
 export interface Garbage {
@@ -92,6 +100,6 @@ export function garbageOf(rows: readonly Row[], horizon: Ts, isAll = true): Garb
     const verdict = rule.classify(row)
     if (verdict === 'keep' || (verdict === 'end' && !isAll)) return []
     const value = longValueKey(row)
-    return [...value === undefined ? [] : [{ cf: Cf.Default, key: value }], { cf: Cf.Write, key: row.key }]
+    return [...(value === undefined ? [] : [{ cf: Cf.Default, key: value }]), { cf: Cf.Write, key: row.key }]
   })
 }

@@ -35,7 +35,12 @@ export interface StoredVersions {
 export function inspectKey(source: RecordSource, key: Uint8Array, versionsMax: number): KeyInspection {
   const engineKey = encodeBytes(key)
   const lock = source.get(Cf.Lock, engineKey)
-  const range = { start: versionKey(engineKey, tsMax), end: afterVersions(engineKey), rowsMax: versionsMax, bytesMax: pageBytes }
+  const range = {
+    start: versionKey(engineKey, tsMax),
+    end: afterVersions(engineKey),
+    rowsMax: versionsMax,
+    bytesMax: pageBytes,
+  }
   const writes = source.scan({ cf: Cf.Write, ...range })
   const values = source.scan({ cf: Cf.Default, ...range })
   return decodeInspection(key, { lock, writes: writes.rows, values: values.rows, more: writes.more || values.more })
@@ -44,8 +49,11 @@ export function inspectKey(source: RecordSource, key: Uint8Array, versionsMax: n
 export function decodeInspection(key: Uint8Array, { lock, writes, values, more }: StoredVersions): KeyInspection {
   const tsOf = (row: Row): Ts => readTs(row.key, row.key.length - tsBytes)
   return {
-    key, lock: lock && decodeLock(lock), writes: writes.map(row => ({ commitTs: tsOf(row), write: decodeWrite(row.value) })),
-    values: values.map(row => ({ startTs: tsOf(row), value: row.value })), more,
+    key,
+    lock: lock && decodeLock(lock),
+    writes: writes.map(row => ({ commitTs: tsOf(row), write: decodeWrite(row.value) })),
+    values: values.map(row => ({ startTs: tsOf(row), value: row.value })),
+    more,
   }
 }
 

@@ -17,9 +17,7 @@ export interface Version {
 
 /** A transaction's outcome according to the commit records of one key. */
 export type CommitRecord =
-  | { readonly kind: 'committed'; readonly commitTs: Ts }
-  | { readonly kind: 'rolledBack' }
-  | NoRecord
+  { readonly kind: 'committed'; readonly commitTs: Ts } | { readonly kind: 'rolledBack' } | NoRecord
 
 /** `overlapped`: another transaction's commit record at the position of this one's rollback. `gcFence`: the next newer change. */
 export interface NoRecord {
@@ -34,7 +32,10 @@ const noRecord: CommitRecord = { kind: 'none', overlapped: undefined, gcFence: t
 /** Thrown when a command needs records that were not prefetched. `decide` catches it and reports what to fetch. */
 export class Unread {
   /** @param what  the key's versions, or the long value with this start timestamp */
-  constructor(readonly view: KeyView, readonly what: 'versions' | Ts) {}
+  constructor(
+    readonly view: KeyView,
+    readonly what: 'versions' | Ts,
+  ) {}
 }
 
 /** One key's lock and versions as a transactional command sees them. All methods use prefetched records and do no I/O. */
@@ -53,13 +54,21 @@ export class KeyView {
     this.#memory = memory
   }
 
-  get newest(): Version | undefined { return this.#decode(this.#versions.newest) }
+  get newest(): Version | undefined {
+    return this.#decode(this.#versions.newest)
+  }
   /** The commit timestamp of the newest record, or 0. */
-  get newestTs(): Ts { return this.#commitTsOf(this.#versions.newest) }
+  get newestTs(): Ts {
+    return this.#commitTsOf(this.#versions.newest)
+  }
   /** The commit timestamp of the newest record that is not a Rollback, or 0. */
-  get newestCommitTs(): Ts { return this.#commitTsOf(this.#versions.newestCommit) }
+  get newestCommitTs(): Ts {
+    return this.#commitTsOf(this.#versions.newestCommit)
+  }
   /** The newest record at or below the transaction's start. */
-  get atStart(): Version | undefined { return this.#decode(this.#versions.atStart) }
+  get atStart(): Version | undefined {
+    return this.#decode(this.#versions.atStart)
+  }
 
   /** The newest Put or Delete. */
   get data(): Version | undefined {
@@ -75,10 +84,13 @@ export class KeyView {
 
   commitRecord(): CommitRecord {
     const { own, atStart, dataAfterStart } = this.#versions
-    if (own !== undefined) return own.value[0] === WriteType.Rollback ? rolledBack : { kind: 'committed', commitTs: this.#commitTsOf(own) }
+    if (own !== undefined)
+      return own.value[0] === WriteType.Rollback ? rolledBack : { kind: 'committed', commitTs: this.#commitTsOf(own) }
     if (this.#commitTsOf(atStart) !== this.#read.startTs) return noRecord
     const overlapped = this.#decode(atStart)!
-    return overlapped.write.hasOverlappedRollback ? rolledBack : { kind: 'none', overlapped, gcFence: this.#commitTsOf(dataAfterStart) }
+    return overlapped.write.hasOverlappedRollback
+      ? rolledBack
+      : { kind: 'none', overlapped, gcFence: this.#commitTsOf(dataAfterStart) }
   }
 
   /** The `lastChange` for a new Lock record that is newer than all existing records. */
@@ -87,7 +99,8 @@ export class KeyView {
     if (newest === undefined) return noChange
     if (isData(newest.write)) return changeAt(newest.commitTs, 1)
     const { lastChange } = newest.write
-    if (lastChange.versions > 0) return lastChange.ts === tsZero ? noChange : changeAt(lastChange.ts, lastChange.versions + 1)
+    if (lastChange.versions > 0)
+      return lastChange.ts === tsZero ? noChange : changeAt(lastChange.ts, lastChange.versions + 1)
     const { data } = this
     return data === undefined ? noChange : changeAt(data.commitTs, this.#versions.versionsToData)
   }
@@ -107,7 +120,9 @@ export class KeyView {
     return versions
   }
 
-  #commitTsOf(row: Row | undefined): Ts { return row === undefined ? tsZero : readTs(row.key, this.engineKey.length) }
+  #commitTsOf(row: Row | undefined): Ts {
+    return row === undefined ? tsZero : readTs(row.key, this.engineKey.length)
+  }
 
   #decode(row: Row | undefined): Version | undefined {
     return row && { commitTs: readTs(row.key, this.engineKey.length), write: decodeWrite(row.value) }

@@ -15,7 +15,11 @@ export interface WalkedKey {
   readonly hasVersions: boolean
 }
 
-interface Range { readonly start: Uint8Array; readonly end: Uint8Array; readonly isReverse: boolean }
+interface Range {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+  readonly isReverse: boolean
+}
 
 /** Iterates over the rows of one column family in one direction, reading a page at a time. */
 class Cursor {
@@ -23,7 +27,11 @@ class Cursor {
   #at = 0
   #more = true
 
-  constructor(readonly source: RecordSource, readonly cf: Cf, readonly range: Range) {}
+  constructor(
+    readonly source: RecordSource,
+    readonly cf: Cf,
+    readonly range: Range,
+  ) {}
 
   /** The next row at or above `position`, or below it in a reverse scan. */
   seek(position: Uint8Array): Row | undefined {
@@ -35,8 +43,13 @@ class Cursor {
       if (!this.#more) return undefined
       const { start, end, isReverse } = this.range
       const page = this.source.scan({
-        cf: this.cf, start: isReverse ? start : position, end: isReverse ? position : end, reverse: isReverse,
-        rowsMax: pageRows, bytesMax: pageBytes, valueTailBytes: this.cf === Cf.Write ? 0 : wholeValue,
+        cf: this.cf,
+        start: isReverse ? start : position,
+        end: isReverse ? position : end,
+        reverse: isReverse,
+        rowsMax: pageRows,
+        bytesMax: pageBytes,
+        valueTailBytes: this.cf === Cf.Write ? 0 : wholeValue,
       })
       this.#rows = page.rows
       this.#more = page.more
@@ -54,14 +67,20 @@ export class KeyWalk {
   readonly #versions: Cursor
   #position: Uint8Array
 
-  constructor(source: RecordSource, readonly range: Range, withLocks: boolean) {
+  constructor(
+    source: RecordSource,
+    readonly range: Range,
+    withLocks: boolean,
+  ) {
     this.#locks = withLocks ? new Cursor(source, Cf.Lock, range) : undefined
     this.#versions = new Cursor(source, Cf.Write, range)
     this.#position = range.isReverse ? range.end : range.start
   }
 
   /** The resume position: the next walk's start, or its end for a reverse walk. */
-  get position(): Uint8Array { return this.#position }
+  get position(): Uint8Array {
+    return this.#position
+  }
 
   next(): WalkedKey | undefined {
     const { start, end, isReverse } = this.range
@@ -70,7 +89,8 @@ export class KeyWalk {
     const version = this.#versions.seek(this.#position)
     if (lock === undefined && version === undefined) return undefined
     const versionOf = version && engineKeyOfVersion(version.key)
-    const order = lock === undefined ? 1 : versionOf === undefined ? -1 : compareBytes(lock.key, versionOf) * (isReverse ? -1 : 1)
+    const order =
+      lock === undefined ? 1 : versionOf === undefined ? -1 : compareBytes(lock.key, versionOf) * (isReverse ? -1 : 1)
     const engineKey = order <= 0 ? lock!.key : versionOf!
     this.#position = isReverse ? engineKey : afterVersions(engineKey)
     return { engineKey, lock: order <= 0 ? lock!.value : undefined, hasVersions: order >= 0 }

@@ -45,12 +45,22 @@ export class LockIndex {
   #goneRanges: { readonly start: string; readonly end: string }[] = []
 
   /** Whether the initial scan of existing locks has finished. */
-  get isComplete(): boolean { return this.#newer === undefined }
-  get oldest(): OpenTxn | undefined { return this.#open[0] }
+  get isComplete(): boolean {
+    return this.#newer === undefined
+  }
+  get oldest(): OpenTxn | undefined {
+    return this.#open[0]
+  }
   /** The open transactions, oldest first. */
-  get open(): readonly OpenTxn[] { return this.#open }
-  get size(): number { return this.#byKey.size }
-  get large(): readonly OpenTxn[] { return this.#open.filter(({ isLarge }) => isLarge) }
+  get open(): readonly OpenTxn[] {
+    return this.#open
+  }
+  get size(): number {
+    return this.#byKey.size
+  }
+  get large(): readonly OpenTxn[] {
+    return this.#open.filter(({ isLarge }) => isLarge)
+  }
 
   /**
    * Updates the index from a Raft entry's records, which are borrowed and packed as in engine/api.ts.
@@ -59,7 +69,7 @@ export class LockIndex {
   // Hot path: measure changes with bench put, bench txn.
   apply(records: Uint8Array): boolean {
     let isTxn = false
-    for (let at = 0; at < records.length;) {
+    for (let at = 0; at < records.length; ) {
       const keyAt = at + recordHeaderBytes
       const valueAt = keyAt + readU32(records, at + 4)
       const end = valueAt + readU32(records, at + 8)
@@ -83,7 +93,8 @@ export class LockIndex {
   /** Adds a lock from the initial scan, unless an entry applied since then supersedes it. */
   found(engineKey: Uint8Array, record: Uint8Array): void {
     const name = textKey(engineKey)
-    if (this.#newer?.has(name) !== false || this.#goneRanges.some(range => isIn(range, name)) || !hasData(record)) return
+    if (this.#newer?.has(name) !== false || this.#goneRanges.some(range => isIn(range, name)) || !hasData(record))
+      return
     this.#track(name, engineKey, record)
   }
 
@@ -136,7 +147,12 @@ export class LockIndex {
     const known = this.#open[at - 1]
     if (known?.startTs === startTs) return known
     const txn = {
-      startTs, sampleKey: copyBytes(engineKey), sampleLock: slab.copy(record), locks: 0, isLarge: false, more: 0,
+      startTs,
+      sampleKey: copyBytes(engineKey),
+      sampleLock: slab.copy(record),
+      locks: 0,
+      isLarge: false,
+      more: 0,
       commitsAbove: startTs,
     }
     this.#open.splice(at, 0, txn)
@@ -149,11 +165,12 @@ export class LockIndex {
   }
 }
 
-export const sampleOf = ({ sampleKey, sampleLock }: OpenTxn): { readonly key: Uint8Array; readonly lock: Lock } =>
-  ({ key: userKey(sampleKey), lock: decodeLock(sampleLock) })
+export const sampleOf = ({ sampleKey, sampleLock }: OpenTxn): { readonly key: Uint8Array; readonly lock: Lock } => ({
+  key: userKey(sampleKey),
+  lock: decodeLock(sampleLock),
+})
 
 const hasData = (lock: Uint8Array): boolean => typeOf(lock) === LockType.Put || typeOf(lock) === LockType.Delete
 
 const isIn = ({ start, end }: { readonly start: string; readonly end: string }, name: string): boolean =>
   name >= start && (end === '' || name < end)
-

@@ -49,14 +49,15 @@ export function scanLocks(source: RecordSource, scan: LockScan): LockPage {
   const isWanted = lockFilter(scan)
   const locks: FoundLock[] = []
   let [looked, bytes] = [0, 0]
-  for (let start = scan.start; ;) {
+  for (let start = scan.start; ; ) {
     const page = source.scan({ cf: Cf.Lock, start, end: scan.end, rowsMax: pageRows, bytesMax: pageBytes })
     for (const row of page.rows) {
       if (looked++ === lookedMax) return { locks, resume: row.key }
       const lock = decodeLock(row.value)
       if (!isWanted(lock)) continue
       bytes += row.value.length
-      if (locks.length === scan.locksMax || (locks.length > 0 && bytes > lockBytesMax)) return { locks, resume: row.key }
+      if (locks.length === scan.locksMax || (locks.length > 0 && bytes > lockBytesMax))
+        return { locks, resume: row.key }
       locks.push({ key: userKey(row.key), lock })
     }
     if (!page.more) return { locks, resume: undefined }
@@ -69,7 +70,9 @@ export function scanLocks(source: RecordSource, scan: LockScan): LockPage {
 /** The predicate that selects a scan's locks, apart from the key range. */
 export function lockFilter({ maxTs, startTs, forUpdateTsMax }: LockScan): (lock: Lock) => boolean {
   const txns = startTs && new TsSet(startTs)
-  return lock => lock.startTs <= maxTs && txns?.has(lock.startTs) !== false &&
+  return lock =>
+    lock.startTs <= maxTs &&
+    txns?.has(lock.startTs) !== false &&
     (forUpdateTsMax === undefined || (lock.type === LockType.Pessimistic && lock.forUpdateTs <= forUpdateTsMax))
 }
 
@@ -80,7 +83,8 @@ export function withUnwritten(page: LockPage, unwritten: readonly FoundLock[], l
   const found = new Map(page.locks.map(one => [toHex(one.key), one]))
   for (const one of unwritten) {
     const name = toHex(one.key)
-    if (!found.has(name) && (resume === undefined || compareBytes(encodeBytes(one.key), resume) < 0)) found.set(name, one)
+    if (!found.has(name) && (resume === undefined || compareBytes(encodeBytes(one.key), resume) < 0))
+      found.set(name, one)
   }
   const locks = [...found.values()].sort((left, right) => compareBytes(left.key, right.key))
   const next = locks[locksMax]

@@ -51,22 +51,40 @@ const minCommitTsAt = lockStartTsAt + tsBytes
 const valueAt = minCommitTsAt + tsBytes
 
 const flag = {
-  shortValue: 1, asyncCommit: 2, lockedWithConflict: 4, forUpdateTs: 8, txnSize: 16, lastChange: 32, rare: 64,
+  shortValue: 1,
+  asyncCommit: 2,
+  lockedWithConflict: 4,
+  forUpdateTs: 8,
+  txnSize: 16,
+  lastChange: 32,
+  rare: 64,
 } as const
 const flagsMax = 127
 
 const isRare = (lock: Lock): boolean => lock.txnSource !== 0n || lock.generation !== 0n || lock.rollbackTs.length > 0
 
 function flagsOf(lock: Lock): number {
-  return (lock.shortValue === undefined ? 0 : flag.shortValue) | (lock.useAsyncCommit ? flag.asyncCommit : 0) |
-    (lock.isLockedWithConflict ? flag.lockedWithConflict : 0) | (lock.forUpdateTs === tsZero ? 0 : flag.forUpdateTs) |
-    (lock.txnSize === 0n ? 0 : flag.txnSize) | (lock.lastChange.versions === 0 ? 0 : flag.lastChange) |
+  return (
+    (lock.shortValue === undefined ? 0 : flag.shortValue) |
+    (lock.useAsyncCommit ? flag.asyncCommit : 0) |
+    (lock.isLockedWithConflict ? flag.lockedWithConflict : 0) |
+    (lock.forUpdateTs === tsZero ? 0 : flag.forUpdateTs) |
+    (lock.txnSize === 0n ? 0 : flag.txnSize) |
+    (lock.lastChange.versions === 0 ? 0 : flag.lastChange) |
     (isRare(lock) ? flag.rare : 0)
+  )
 }
 
 function lockBytes(lock: Lock, flags: number): number {
-  let bytes = valueAt + (lock.shortValue?.length ?? 0) + 4 + lock.primary.length + 8 + (flags & flag.forUpdateTs ? tsBytes : 0) +
-    (flags & flag.txnSize ? 8 : 0) + (flags & flag.lastChange ? tsBytes + 4 : 0)
+  let bytes =
+    valueAt +
+    (lock.shortValue?.length ?? 0) +
+    4 +
+    lock.primary.length +
+    8 +
+    (flags & flag.forUpdateTs ? tsBytes : 0) +
+    (flags & flag.txnSize ? 8 : 0) +
+    (flags & flag.lastChange ? tsBytes + 4 : 0)
   if (flags & flag.rare) bytes += 8 + 8 + 4 + tsBytes * lock.rollbackTs.length
   if (flags & flag.asyncCommit) {
     bytes += 4
@@ -144,7 +162,9 @@ class LockReader {
     return count
   }
 
-  end(): void { if (this.#at !== this.record.length) throw notALock(this.record) }
+  end(): void {
+    if (this.#at !== this.record.length) throw notALock(this.record)
+  }
 }
 
 const notALock = (record: Uint8Array): BadRecordError =>
@@ -157,7 +177,8 @@ const noTs: readonly Ts[] = []
 export function decodeLock(record: Uint8Array): Lock {
   const type = typeOf(record)
   const flags = record[1] ?? 0
-  if (record.length < valueAt || type < LockType.Put || type > LockType.Pessimistic || flags > flagsMax) throw notALock(record)
+  if (record.length < valueAt || type < LockType.Put || type > LockType.Pessimistic || flags > flagsMax)
+    throw notALock(record)
   const reader = new LockReader(record)
   const valueBytes = shortValueBytesOf(record)
   const value = reader.take(valueBytes)
@@ -168,34 +189,65 @@ export function decodeLock(record: Uint8Array): Lock {
   const lastChange = flags & flag.lastChange ? readLastChange(record, reader.take(tsBytes + 4)) : unknownChange
   const txnSource = flags & flag.rare ? readU64(record, reader.take(8)) : 0n
   const generation = flags & flag.rare ? readU64(record, reader.take(8)) : 0n
-  const rollbackTs = flags & flag.rare ? Array.from({ length: reader.count(tsBytes) }, () => readTs(record, reader.take(tsBytes))) : noTs
+  const rollbackTs =
+    flags & flag.rare ? Array.from({ length: reader.count(tsBytes) }, () => readTs(record, reader.take(tsBytes))) : noTs
   const secondaries = flags & flag.asyncCommit ? reader.keys() : noKeys
   reader.end()
   return {
-    type: type as LockType, primary, startTs: readTs(record, lockStartTsAt), ttl,
+    type: type as LockType,
+    primary,
+    startTs: readTs(record, lockStartTsAt),
+    ttl,
     shortValue: flags & flag.shortValue ? record.subarray(value, value + valueBytes) : undefined,
-    forUpdateTs, txnSize, minCommitTs: readTs(record, minCommitTsAt), useAsyncCommit: (flags & flag.asyncCommit) !== 0,
-    useOnePc: false, secondaries, rollbackTs, lastChange, txnSource,
-    isLockedWithConflict: (flags & flag.lockedWithConflict) !== 0, generation,
+    forUpdateTs,
+    txnSize,
+    minCommitTs: readTs(record, minCommitTsAt),
+    useAsyncCommit: (flags & flag.asyncCommit) !== 0,
+    useOnePc: false,
+    secondaries,
+    rollbackTs,
+    lastChange,
+    txnSource,
+    isLockedWithConflict: (flags & flag.lockedWithConflict) !== 0,
+    generation,
   }
 }
 
 /** Creates a lock, with defaults for the optional fields. */
 export const newLock = (fields: Pick<Lock, 'type' | 'primary' | 'startTs' | 'ttl'> & Partial<Lock>): Lock => ({
-  type: fields.type, primary: fields.primary, startTs: fields.startTs, ttl: fields.ttl, shortValue: fields.shortValue,
-  forUpdateTs: fields.forUpdateTs ?? tsZero, txnSize: fields.txnSize ?? 0n, minCommitTs: fields.minCommitTs ?? tsZero,
-  useAsyncCommit: fields.useAsyncCommit ?? false, useOnePc: fields.useOnePc ?? false, secondaries: fields.secondaries ?? noKeys,
-  rollbackTs: fields.rollbackTs ?? noTs, lastChange: fields.lastChange ?? unknownChange, txnSource: fields.txnSource ?? 0n,
-  isLockedWithConflict: fields.isLockedWithConflict ?? false, generation: fields.generation ?? 0n,
+  type: fields.type,
+  primary: fields.primary,
+  startTs: fields.startTs,
+  ttl: fields.ttl,
+  shortValue: fields.shortValue,
+  forUpdateTs: fields.forUpdateTs ?? tsZero,
+  txnSize: fields.txnSize ?? 0n,
+  minCommitTs: fields.minCommitTs ?? tsZero,
+  useAsyncCommit: fields.useAsyncCommit ?? false,
+  useOnePc: fields.useOnePc ?? false,
+  secondaries: fields.secondaries ?? noKeys,
+  rollbackTs: fields.rollbackTs ?? noTs,
+  lastChange: fields.lastChange ?? unknownChange,
+  txnSource: fields.txnSource ?? 0n,
+  isLockedWithConflict: fields.isLockedWithConflict ?? false,
+  generation: fields.generation ?? 0n,
 })
 
-export const longerTtl = (left: bigint, right: bigint): bigint => left > right ? left : right
+export const longerTtl = (left: bigint, right: bigint): bigint => (left > right ? left : right)
 
 const infoTypes = { 1: 'Put', 2: 'Del', 3: 'Lock', 4: 'PessimisticLock' } as const
 
 export const lockInfo = (key: Uint8Array, lock: Lock): LockInfo => ({
-  primaryLock: lock.primary, lockVersion: lock.startTs, key, lockTtl: lock.ttl, txnSize: lock.txnSize, lockType: infoTypes[lock.type],
-  lockForUpdateTs: lock.forUpdateTs, useAsyncCommit: lock.useAsyncCommit, minCommitTs: lock.minCommitTs, secondaries: lock.secondaries,
+  primaryLock: lock.primary,
+  lockVersion: lock.startTs,
+  key,
+  lockTtl: lock.ttl,
+  txnSize: lock.txnSize,
+  lockType: infoTypes[lock.type],
+  lockForUpdateTs: lock.forUpdateTs,
+  useAsyncCommit: lock.useAsyncCommit,
+  minCommitTs: lock.minCommitTs,
+  secondaries: lock.secondaries,
 })
 
 /** The type of the commit record for a prewritten lock. */

@@ -43,11 +43,19 @@ export function decodeMemories(answer: Uint8Array, reads: readonly KeyRead[]): K
     at += Math.max(0, lockBytes)
     const rows: Row[] = []
     for (let left = answer[head + 14]!; left > 0; left--) rows.push(takeRow())
-    const rowOf = (role: number): Row | undefined => answer[head + 8 + role] === noRow ? undefined : rows[answer[head + 8 + role]!]
-    const versions: KeyVersions | undefined = read.withVersions ? {
-      newest: rowOf(0), newestCommit: rowOf(1), data: rowOf(2), versionsToData: readU32(answer, head + 4), own: rowOf(3),
-      atStart: rowOf(4), dataAfterStart: rowOf(5),
-    } : undefined
+    const rowOf = (role: number): Row | undefined =>
+      answer[head + 8 + role] === noRow ? undefined : rows[answer[head + 8 + role]!]
+    const versions: KeyVersions | undefined = read.withVersions
+      ? {
+          newest: rowOf(0),
+          newestCommit: rowOf(1),
+          data: rowOf(2),
+          versionsToData: readU32(answer, head + 4),
+          own: rowOf(3),
+          atStart: rowOf(4),
+          dataAfterStart: rowOf(5),
+        }
+      : undefined
     return { lock, versions, value: answer[head + 15] === 0 ? undefined : takeRow() }
   })
 }

@@ -43,22 +43,32 @@ export interface RowsAnswer {
 
 export const packedRows = (read: GetRead | ScanRead): PackedRead<RowsAnswer> => ({
   readTs: read.ts,
-  request: () => encodeRead(read), decode: answer => decodeRows(answer, read),
-  reference: source => read.kind === 'get' ? packRows(readKeys(source, read), read) : packRows(scanKeys(source, read), read),
+  request: () => encodeRead(read),
+  decode: answer => decodeRows(answer, read),
+  reference: source =>
+    read.kind === 'get' ? packRows(readKeys(source, read), read) : packRows(scanKeys(source, read), read),
 })
 
 export const packedPrefetch = (reads: readonly KeyRead[]): PackedRead<readonly KeyMemory[]> => ({
-  request: () => encodePrefetch(reads), decode: answer => decodeMemories(answer, reads), reference: source => prefetch(source, reads),
+  request: () => encodePrefetch(reads),
+  decode: answer => decodeMemories(answer, reads),
+  reference: source => prefetch(source, reads),
 })
 
 function packRows(answer: GetAnswer | ScanAnswer, at: ReadAt): RowsAnswer {
   const { statistics } = answer
-  const [keysRead, resume, error] = 'keysRead' in answer ? [answer.keysRead, undefined, undefined] : [0, answer.resume, answer.error]
-  if (error !== undefined) return { rows: PackedRows.of([]), commitTs: [], errors: [error], keysRead, resume, statistics }
+  const [keysRead, resume, error] =
+    'keysRead' in answer ? [answer.keysRead, undefined, undefined] : [0, answer.resume, answer.error]
+  if (error !== undefined)
+    return { rows: PackedRows.of([]), commitTs: [], errors: [error], keysRead, resume, statistics }
   const found = answer.rows.filter(row => row.error === undefined)
   return {
-    rows: PackedRows.of(found), commitTs: at.needCommitTs ? found.map(row => row.commitTs ?? tsZero) : [],
-    errors: answer.rows.flatMap(row => row.error ?? []), keysRead, resume, statistics,
+    rows: PackedRows.of(found),
+    commitTs: at.needCommitTs ? found.map(row => row.commitTs ?? tsZero) : [],
+    errors: answer.rows.flatMap(row => row.error ?? []),
+    keysRead,
+    resume,
+    statistics,
   }
 }
 
@@ -80,7 +90,7 @@ interface Header {
 }
 
 /** The transactions whose locks are read as committed. None if the read needs commit timestamps, which locks do not have. */
-const committedLocks = (at: ReadAt): readonly Ts[] => at.needCommitTs ? noTs : at.committedLocks
+const committedLocks = (at: ReadAt): readonly Ts[] => (at.needCommitTs ? noTs : at.committedLocks)
 
 const newRequest = (at: ReadAt, bodyBytes: number): Uint8Array =>
   recordBytes(headerBytes + tsBytes * (at.resolvedLocks.length + committedLocks(at).length) + bodyBytes)
@@ -118,20 +128,41 @@ function encodeRead(read: GetRead | ScanRead): Uint8Array {
   let bodyBytes = 0
   for (const key of read.keys) bodyBytes += 4 + key.length
   const request = newRequest(read, bodyBytes)
-  const header = { kind: kind.get, flags: 0, bytesMax: read.bytesMax, count: read.keys.length, keysMax: 0, sampleStep: 0 }
+  const header = {
+    kind: kind.get,
+    flags: 0,
+    bytesMax: read.bytesMax,
+    count: read.keys.length,
+    keysMax: 0,
+    sampleStep: 0,
+  }
   let at = writeHeader(request, read, header)
   for (const key of read.keys) at = writeSized(request, at, key)
   return request
 }
 
-const latestRead: ReadAt = { ts: tsMax, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
+const latestRead: ReadAt = {
+  ts: tsMax,
+  isolation: 'SI',
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+}
 
 // Hot path: measure changes with bench/micro/records.
 function encodePrefetch(reads: readonly KeyRead[]): Uint8Array {
   let bodyBytes = 0
   for (const { engineKey } of reads) bodyBytes += readEntryBytes + engineKey.length
   const request = newRequest(latestRead, bodyBytes)
-  let at = writeHeader(request, latestRead, { kind: kind.prefetch, flags: 0, bytesMax: 0, count: reads.length, keysMax: 0, sampleStep: 0 })
+  let at = writeHeader(request, latestRead, {
+    kind: kind.prefetch,
+    flags: 0,
+    bytesMax: 0,
+    count: reads.length,
+    keysMax: 0,
+    sampleStep: 0,
+  })
   for (const read of reads) at = writeReadEntry(request, at, read)
   return request
 }
@@ -145,7 +176,9 @@ function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
   const rowsEnd = answerHeaderBytes + readU32(answer, 4)
   const flags = readU32(answer, 20)
   const isConflict = (flags & answerFlag.conflict) !== 0
-  const commitTs = at.needCommitTs ? Array.from({ length: rows }, (_, row) => readTs(answer, rowsEnd + row * tsBytes)) : noTs
+  const commitTs = at.needCommitTs
+    ? Array.from({ length: rows }, (_, row) => readTs(answer, rowsEnd + row * tsBytes))
+    : noTs
   const errors: KeyError[] = []
   let position = rowsEnd + commitTs.length * tsBytes
   for (let left = readU32(answer, 8); left > 0; left--) {
@@ -157,10 +190,13 @@ function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
   return {
     // A conflict discards the rows read before it. They count only in the statistics.
     rows: isConflict ? PackedRows.of([]) : new PackedRows(answer.subarray(answerHeaderBytes, rowsEnd), rows),
-    commitTs: isConflict ? noTs : commitTs, errors, keysRead: readU32(answer, 12),
+    commitTs: isConflict ? noTs : commitTs,
+    errors,
+    keysRead: readU32(answer, 12),
     resume: flags & answerFlag.resume ? answer.subarray(position) : undefined,
     statistics: {
-      processedVersions: rows, processedVersionsSize: rowsEnd - answerHeaderBytes - rows * rowHeaderBytes,
+      processedVersions: rows,
+      processedVersionsSize: rowsEnd - answerHeaderBytes - rows * rowHeaderBytes,
       totalVersions: readU32(answer, 16),
     },
   }
@@ -168,7 +204,8 @@ function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
 
 /** The error for a key that could not be read. @param why  the blocking lock, or the commit timestamp of a newer version */
 export function blockedRead(at: ReadAt, key: Uint8Array, why: Uint8Array): KeyError {
-  if (why.length === tsBytes) return newerThanRead({ ts: at.ts, key, primary: emptyBytes, startTs: tsZero, commitTs: readTs(why, 0) })
+  if (why.length === tsBytes)
+    return newerThanRead({ ts: at.ts, key, primary: emptyBytes, startTs: tsZero, commitTs: readTs(why, 0) })
   const met = new Reader(at).meets(key, decodeLock(why))
   assert(typeof met === 'object', 'native code and visibility.ts agree on a lock')
   return met

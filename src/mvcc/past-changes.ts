@@ -27,7 +27,7 @@ function entryOf({ commitTs, engineKey, startTs, value, isDelete }: Change): Ent
   const bytes = new Uint8Array(tsBytes + engineKey.length + tailBytes)
   bytes.set(engineKey, writeU64(bytes, 0, commitTs))
   const at = writeU64(bytes, tsBytes + engineKey.length, startTs)
-  const size = isDelete ? deleted : value?.length ?? longValue
+  const size = isDelete ? deleted : (value?.length ?? longValue)
   bytes[at] = size >>> 8
   bytes[at + 1] = size & 0xff
   return textKey(bytes)
@@ -38,14 +38,18 @@ function changeAt(entry: Entry): Change {
   for (let at = 0; at < entry.length; at++) bytes[at] = entry.charCodeAt(at)
   const size = (bytes.at(-2)! << 8) | bytes.at(-1)!
   return {
-    commitTs: readU64(bytes, 0) as Ts, engineKey: bytes.subarray(tsBytes, -tailBytes),
-    startTs: readU64(bytes, bytes.length - tailBytes) as Ts, isDelete: size === deleted,
-    value: size === deleted ? bytes.subarray(0, 0) : undefined, ...(size < longValue && { shortValueBytes: size }),
+    commitTs: readU64(bytes, 0) as Ts,
+    engineKey: bytes.subarray(tsBytes, -tailBytes),
+    startTs: readU64(bytes, bytes.length - tailBytes) as Ts,
+    isDelete: size === deleted,
+    value: size === deleted ? bytes.subarray(0, 0) : undefined,
+    ...(size < longValue && { shortValueBytes: size }),
   }
 }
 
 const cursorAt = ({ commitTs, engineKey }: Change): Cursor => ({ ts: commitTs, key: engineKey })
-const bytesOf = (entries: readonly Entry[]): number => entries.reduce((sum, entry) => sum + entryOverheadBytes + entry.length, 0)
+const bytesOf = (entries: readonly Entry[]): number =>
+  entries.reduce((sum, entry) => sum + entryOverheadBytes + entry.length, 0)
 
 /** The leading entries that fit into `bytesMax`, and at least one. */
 function firstOf(entries: Entry[], bytesMax: number): Entry[] {
@@ -70,10 +74,14 @@ export class Backlog {
     this.#bytes = bytesOf(entries)
   }
 
-  get bytes(): number { return this.#bytes }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   /** Whether `after` can advance this cursor. */
-  covers(cursor: Cursor): boolean { return !isLater(this.#from, cursor) && isLater(this.#to, cursor) }
+  covers(cursor: Cursor): boolean {
+    return !isLater(this.#from, cursor) && isLater(this.#to, cursor)
+  }
 
   /** Drops the later half of the changes, to save memory. */
   halve(): void {
@@ -88,7 +96,7 @@ export class Backlog {
   after(cursor: Cursor, bytesMax: number): Part {
     const entries = this.#entries
     let at = 0
-    for (let high = entries.length; at < high;) {
+    for (let high = entries.length; at < high; ) {
       const middle = (at + high) >>> 1
       if (isAfter(changeAt(entries[middle]!), cursor)) high = middle
       else at = middle + 1
@@ -104,7 +112,9 @@ export class Backlog {
 }
 
 const isLater = (left: Cursor, right: Cursor): boolean =>
-  left.ts === right.ts && left.key.length === 0 ? right.key.length > 0 : isAfter({ commitTs: left.ts, engineKey: left.key }, right)
+  left.ts === right.ts && left.key.length === 0
+    ? right.key.length > 0
+    : isAfter({ commitTs: left.ts, engineKey: left.key }, right)
 
 /**
  * Builds a Backlog from the stored versions of a range. They are ordered by key, so the whole range is read. If its changes exceed
@@ -130,7 +140,9 @@ export class PastChanges {
     this.#bytesMax = bytesMax
   }
 
-  get isDone(): boolean { return this.#start === undefined }
+  get isDone(): boolean {
+    return this.#start === undefined
+  }
 
   /** Reads the next page of versions. It has no side effects, so it may run again on the same source. Pass the result to `take`. */
   look(source: RecordSource): { readonly found: readonly Entry[]; readonly next: Uint8Array | undefined } {
@@ -139,7 +151,8 @@ export class PastChanges {
     const found: Entry[] = []
     for (const { key, value } of page.rows) {
       const change = changeOf(key, value)
-      if (change !== undefined && change.commitTs <= this.#upTo && isAfter(change, this.#cursor)) found.push(entryOf(change))
+      if (change !== undefined && change.commitTs <= this.#upTo && isAfter(change, this.#cursor))
+        found.push(entryOf(change))
     }
     return { found, next: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }
   }
@@ -164,6 +177,10 @@ export class PastChanges {
 
   /** The backlog, which is valid once the scan is done. */
   get result(): Backlog {
-    return new Backlog(this.#cursor, this.#last === undefined ? afterAll(this.#upTo) : cursorAt(changeAt(this.#last)), this.#runs[0] ?? [])
+    return new Backlog(
+      this.#cursor,
+      this.#last === undefined ? afterAll(this.#upTo) : cursorAt(changeAt(this.#last)),
+      this.#runs[0] ?? [],
+    )
   }
 }

@@ -52,14 +52,22 @@ export interface KeyVersions {
   readonly dataAfterStart: Row | undefined
 }
 
-export const prefetch = (source: RecordSource, reads: readonly KeyRead[]): KeyMemory[] => reads.map(read => fetchKey(source, read))
+export const prefetch = (source: RecordSource, reads: readonly KeyRead[]): KeyMemory[] =>
+  reads.map(read => fetchKey(source, read))
 
 function fetchKey(source: RecordSource, read: KeyRead): KeyMemory {
   const { engineKey } = read
   const versions = read.withVersions ? fetchVersions(source, read) : undefined
-  const isLong = versions?.data !== undefined && versions.data.value[0] === WriteType.Put && shortValueOf(versions.data.value) === undefined
-  const valueKey = typeof read.value === 'bigint' ? versionKey(engineKey, read.value) :
-    read.value === 'newest' && isLong ? versionKeyOfBytes(engineKey, versions.data!.value, writeStartTsAt) : undefined
+  const isLong =
+    versions?.data !== undefined &&
+    versions.data.value[0] === WriteType.Put &&
+    shortValueOf(versions.data.value) === undefined
+  const valueKey =
+    typeof read.value === 'bigint'
+      ? versionKey(engineKey, read.value)
+      : read.value === 'newest' && isLong
+        ? versionKeyOfBytes(engineKey, versions.data!.value, writeStartTsAt)
+        : undefined
   return { lock: source.get(Cf.Lock, engineKey), versions, value: valueKey && rowAt(source, Cf.Default, valueKey) }
 }
 
@@ -67,7 +75,12 @@ type Mutable<T> = { -readonly [Name in keyof T]: T[Name] }
 
 function fetchVersions(source: RecordSource, { engineKey, startTs }: KeyRead): KeyVersions {
   const found: Mutable<KeyVersions> = {
-    newest: undefined, newestCommit: undefined, data: undefined, versionsToData: 0, own: undefined, atStart: undefined,
+    newest: undefined,
+    newestCommit: undefined,
+    data: undefined,
+    versionsToData: 0,
+    own: undefined,
+    atStart: undefined,
     dataAfterStart: undefined,
   }
   const start = versionKey(engineKey, startTs)

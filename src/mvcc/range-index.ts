@@ -44,11 +44,12 @@ export class RangeIndex<Item extends Range> {
     if (byPrefix.size === 0) this.#groups.delete(prefix.length)
   }
 
-  * containing(key: Uint8Array): Generator<RangeGroup<Item>, void, undefined> {
+  *containing(key: Uint8Array): Generator<RangeGroup<Item>, void, undefined> {
     const text = textKey(key)
     for (const [length, byPrefix] of this.#groups) {
       for (const group of byPrefix.get(text.slice(0, length))?.values() ?? []) {
-        if (compareBytes(key, group.start) >= 0 && (group.end.length === 0 || compareBytes(key, group.end) < 0)) yield group
+        if (compareBytes(key, group.start) >= 0 && (group.end.length === 0 || compareBytes(key, group.end) < 0))
+          yield group
       }
     }
   }
@@ -56,6 +57,6 @@ export class RangeIndex<Item extends Range> {
 
 function entryOf<Key, Value>(map: Map<Key, Value>, key: Key, create: () => Value): Value {
   let value = map.get(key)
-  if (value === undefined) map.set(key, value = create())
+  if (value === undefined) map.set(key, (value = create()))
   return value
 }

@@ -17,7 +17,12 @@ export function describeRead(read: GetRead | ScanRead): string {
     words.push(`keys=${read.keys.map(bytesText).join()}`)
     return words.join(' ')
   }
-  words.push(`start=${bytesText(read.start)}`, `end=${bytesText(read.end)}`, `rowsMax=${read.rowsMax}`, `keysMax=${read.keysMax}`)
+  words.push(
+    `start=${bytesText(read.start)}`,
+    `end=${bytesText(read.end)}`,
+    `rowsMax=${read.rowsMax}`,
+    `keysMax=${read.keysMax}`,
+  )
   if (read.isReverse) words.push('reverse')
   if (read.keysOnly) words.push('keysOnly')
   if (read.sampleStep > 1) words.push(`sampleStep=${read.sampleStep}`)
@@ -29,29 +34,49 @@ const isolations: readonly string[] = ['SI', 'RC', 'RcCheckTs'] satisfies readon
 /** The inverse of describeRead. Omitted fields default to SI, no limit and the whole range. @throws StorageError invalid */
 export function parseRead(text: string): GetRead | ScanRead {
   const [kind, ...words] = text.trim().split(/\s+/)
-  const facts = new Map(words.map(word => {
-    const equals = word.indexOf('=')
-    return equals < 0 ? [word, ''] : [word.slice(0, equals), word.slice(equals + 1)]
-  }))
-  const list = (name: string): readonly string[] => facts.get(name)?.split(',').filter(word => word !== '') ?? []
+  const facts = new Map(
+    words.map(word => {
+      const equals = word.indexOf('=')
+      return equals < 0 ? [word, ''] : [word.slice(0, equals), word.slice(equals + 1)]
+    }),
+  )
+  const list = (name: string): readonly string[] =>
+    facts
+      .get(name)
+      ?.split(',')
+      .filter(word => word !== '') ?? []
   const number = (name: string): number => Number(facts.get(name) ?? Number.MAX_SAFE_INTEGER)
   const isolation = facts.get('isolation') ?? 'SI'
-  if ((kind !== 'get' && kind !== 'scan') || !isolations.includes(isolation)) throw new StorageError('invalid', `not a read: ${text}`)
+  if ((kind !== 'get' && kind !== 'scan') || !isolations.includes(isolation))
+    throw new StorageError('invalid', `not a read: ${text}`)
   const at: ReadAt = {
-    ts: parseTs(facts.get('ts') ?? 'max'), isolation: isolation as Isolation, resolvedLocks: list('resolved').map(parseTs),
-    committedLocks: list('committed').map(parseTs), isReplicaRead: facts.has('replica'), needCommitTs: facts.has('commitTs'),
+    ts: parseTs(facts.get('ts') ?? 'max'),
+    isolation: isolation as Isolation,
+    resolvedLocks: list('resolved').map(parseTs),
+    committedLocks: list('committed').map(parseTs),
+    isReplicaRead: facts.has('replica'),
+    needCommitTs: facts.has('commitTs'),
   }
   const bytesMax = number('bytesMax')
   if (kind === 'get') return { ...at, kind, bytesMax, keys: list('keys').map(parseBytes) }
   return {
-    ...at, kind, bytesMax, start: parseBytes(facts.get('start') ?? '0x'), end: parseBytes(facts.get('end') ?? '0x'),
-    rowsMax: number('rowsMax'), keysMax: number('keysMax'), isReverse: facts.has('reverse'), keysOnly: facts.has('keysOnly'),
+    ...at,
+    kind,
+    bytesMax,
+    start: parseBytes(facts.get('start') ?? '0x'),
+    end: parseBytes(facts.get('end') ?? '0x'),
+    rowsMax: number('rowsMax'),
+    keysMax: number('keysMax'),
+    isReverse: facts.has('reverse'),
+    keysOnly: facts.has('keysOnly'),
     sampleStep: Number(facts.get('sampleStep') ?? 0),
   }
 }
 
-const describeRow = (row: ReadRow): string => row.error !== undefined ? `${bytesText(row.key)} ! ${describeKeyError(row.error)}` :
-  `${bytesText(row.key)} = ${bytesText(row.value)}${row.commitTs === undefined ? '' : ` @${row.commitTs}`}`
+const describeRow = (row: ReadRow): string =>
+  row.error !== undefined
+    ? `${bytesText(row.key)} ! ${describeKeyError(row.error)}`
+    : `${bytesText(row.key)} = ${bytesText(row.value)}${row.commitTs === undefined ? '' : ` @${row.commitTs}`}`
 
 /** Formats a result: one line per row, then the resume position and the statistics. */
 export function describeAnswer(answer: GetAnswer | ScanAnswer): string {

@@ -39,8 +39,15 @@ export interface GetRead extends ReadAt {
 
 /** Builds a GetRead field by field, because spreading `at` would cost a third of a get. */
 export const getRead = (at: ReadAt, keys: readonly Uint8Array[], bytesMax: number): GetRead => ({
-  ts: at.ts, isolation: at.isolation, resolvedLocks: at.resolvedLocks, committedLocks: at.committedLocks, isReplicaRead: at.isReplicaRead,
-  needCommitTs: at.needCommitTs, kind: 'get', keys, bytesMax,
+  ts: at.ts,
+  isolation: at.isolation,
+  resolvedLocks: at.resolvedLocks,
+  committedLocks: at.committedLocks,
+  isReplicaRead: at.isReplicaRead,
+  needCommitTs: at.needCommitTs,
+  kind: 'get',
+  keys,
+  bytesMax,
 })
 
 export interface ScanRead extends ReadAt {

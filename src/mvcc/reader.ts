@@ -57,12 +57,15 @@ export function scanKeys(source: RecordSource, read: ScanRead): ScanAnswer {
     if (keys === read.keysMax) return { rows, resume: from, error: undefined, statistics: reader.statistics }
     const row = reader.read(userKey(found.engineKey), found.engineKey, found.lock, found.hasVersions)
     if (row === undefined) continue
-    if (row.error?.kind === 'WriteConflict') return { rows: [], resume: undefined, error: row.error, statistics: reader.statistics }
+    if (row.error?.kind === 'WriteConflict')
+      return { rows: [], resume: undefined, error: row.error, statistics: reader.statistics }
     if (row.error === undefined && read.sampleStep > 1 && visible++ % read.sampleStep !== 0) continue
     bytes += row.bytes
-    if (rows.length > 0 && bytes > read.bytesMax) return { rows, resume: from, error: undefined, statistics: reader.statistics }
+    if (rows.length > 0 && bytes > read.bytesMax)
+      return { rows, resume: from, error: undefined, statistics: reader.statistics }
     rows.push(reader.count(row))
-    if (rows.length === read.rowsMax) return { rows, resume: walk.position, error: undefined, statistics: reader.statistics }
+    if (rows.length === read.rowsMax)
+      return { rows, resume: walk.position, error: undefined, statistics: reader.statistics }
   }
 }
 
@@ -75,14 +78,20 @@ class KeyReader {
   #processedVersionsSize = 0
   #totalVersions = 0
 
-  constructor(readonly source: RecordSource, readonly at: ReadAt, readonly keysOnly: boolean) {
+  constructor(
+    readonly source: RecordSource,
+    readonly at: ReadAt,
+    readonly keysOnly: boolean,
+  ) {
     this.#reader = new Reader(at)
     this.#tsBytes = versionKey(emptyBytes, at.ts)
   }
 
   get statistics(): ReadStatistics {
     return {
-      processedVersions: this.#processedVersions, processedVersionsSize: this.#processedVersionsSize, totalVersions: this.#totalVersions,
+      processedVersions: this.#processedVersions,
+      processedVersionsSize: this.#processedVersionsSize,
+      totalVersions: this.#totalVersions,
     }
   }
 
@@ -96,7 +105,12 @@ class KeyReader {
   }
 
   /** @returns undefined when nothing is visible */
-  read(key: Uint8Array, engineKey: Uint8Array, lockRecord: Uint8Array | undefined, hasVersions: boolean): ReadRow | undefined {
+  read(
+    key: Uint8Array,
+    engineKey: Uint8Array,
+    lockRecord: Uint8Array | undefined,
+    hasVersions: boolean,
+  ): ReadRow | undefined {
     if (lockRecord !== undefined) {
       const met = this.#reader.meets(key, decodeLock(lockRecord))
       if (met === 'committed') return this.#committedLock(key, engineKey, lockRecord)
@@ -108,14 +122,16 @@ class KeyReader {
     const version = this.#visibleVersion(engineKey)
     if (version === undefined) return undefined
     const commitTs = this.at.needCommitTs ? readTs(version.key, engineKey.length) : undefined
-    const value = this.keysOnly ? emptyBytes : shortValueOf(version.value) ?? this.#longValue(engineKey, version.value, writeStartTsAt)
+    const value = this.keysOnly
+      ? emptyBytes
+      : (shortValueOf(version.value) ?? this.#longValue(engineKey, version.value, writeStartTsAt))
     return { key, value, commitTs, error: undefined, bytes: key.length + value.length }
   }
 
   #committedLock(key: Uint8Array, engineKey: Uint8Array, record: Uint8Array): ReadRow | undefined {
     const lock = decodeLock(record)
     if (lock.type !== LockType.Put) return undefined
-    const value = this.keysOnly ? emptyBytes : lock.shortValue ?? this.#longValue(engineKey, record, lockStartTsAt)
+    const value = this.keysOnly ? emptyBytes : (lock.shortValue ?? this.#longValue(engineKey, record, lockStartTsAt))
     return { key, value, commitTs: undefined, error: undefined, bytes: key.length + value.length }
   }
 
@@ -123,8 +139,9 @@ class KeyReader {
     const newest = this.#versionFrom(versionKey(engineKey, tsMax), engineKey)
     if (newest === undefined) return undefined
     const commitTs = readTs(newest.key, engineKey.length)
-    return commitTs <= this.at.ts ? undefined :
-      newerThanRead({ ts: this.at.ts, key, primary: emptyBytes, startTs: tsZero, commitTs })
+    return commitTs <= this.at.ts
+      ? undefined
+      : newerThanRead({ ts: this.at.ts, key, primary: emptyBytes, startTs: tsZero, commitTs })
   }
 
   /** The newest Put at or below ts, unless a Delete or a fence comes before it. */
@@ -161,7 +178,13 @@ class KeyReader {
   }
 
   #versionFrom(start: Uint8Array, engineKey: Uint8Array): Row | undefined {
-    const page = this.source.scan({ cf: Cf.Write, start, end: afterVersions(engineKey), rowsMax: 1, bytesMax: versionsBytesMax })
+    const page = this.source.scan({
+      cf: Cf.Write,
+      start,
+      end: afterVersions(engineKey),
+      rowsMax: 1,
+      bytesMax: versionsBytesMax,
+    })
     return page.rows[0]
   }
 
@@ -183,8 +206,13 @@ class KeyReader {
   }
 }
 
-const failed = (key: Uint8Array, error: KeyError, errorBytes: number): ReadRow =>
-  ({ key, value: emptyBytes, commitTs: undefined, error, bytes: key.length + errorBytes })
+const failed = (key: Uint8Array, error: KeyError, errorBytes: number): ReadRow => ({
+  key,
+  value: emptyBytes,
+  commitTs: undefined,
+  error,
+  bytes: key.length + errorBytes,
+})
 
 export const missingValue = (engineKey: Uint8Array, startTs: Ts): BadRecordError =>
   new BadRecordError(`no value in CF default for ${toHex(engineKey)} at ${startTs}`)

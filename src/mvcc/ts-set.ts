@@ -8,7 +8,7 @@ export class TsSet {
 
   has(value: Ts): boolean {
     if (this.values.length === 0) return false
-    const sorted = this.#sorted ??= BigUint64Array.from(this.values).sort()
+    const sorted = (this.#sorted ??= BigUint64Array.from(this.values).sort())
     let low = 0
     let high = sorted.length
     while (low < high) {

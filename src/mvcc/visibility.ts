@@ -49,8 +49,20 @@ export class Reader {
   }
 }
 
-interface Newer { readonly ts: Ts; readonly key: Uint8Array; readonly primary: Uint8Array; readonly startTs: Ts; readonly commitTs: Ts }
+interface Newer {
+  readonly ts: Ts
+  readonly key: Uint8Array
+  readonly primary: Uint8Array
+  readonly startTs: Ts
+  readonly commitTs: Ts
+}
 
 export const newerThanRead = ({ ts, key, primary, startTs, commitTs }: Newer): KeyError => ({
-  kind: 'WriteConflict', startTs: ts, conflictTs: startTs, conflictCommitTs: commitTs, key, primary, reason: 'RcCheckTs',
+  kind: 'WriteConflict',
+  startTs: ts,
+  conflictTs: startTs,
+  conflictCommitTs: commitTs,
+  key,
+  primary,
+  reason: 'RcCheckTs',
 })

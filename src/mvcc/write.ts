@@ -47,16 +47,33 @@ const flag = { shortValue: 1, overlappedRollback: 2, protected: 4, gcFence: 8, l
 const flagsMax = 63
 
 export function newWrite(
-  type: WriteType, startTs: Ts, shortValue: Uint8Array | undefined, lastChange: LastChange, txnSource: bigint,
+  type: WriteType,
+  startTs: Ts,
+  shortValue: Uint8Array | undefined,
+  lastChange: LastChange,
+  txnSource: bigint,
 ): Write {
   return {
-    type, startTs, shortValue, isProtected: false, hasOverlappedRollback: false, gcFence: undefined, lastChange, txnSource,
+    type,
+    startTs,
+    shortValue,
+    isProtected: false,
+    hasOverlappedRollback: false,
+    gcFence: undefined,
+    lastChange,
+    txnSource,
   }
 }
 
 export const newRollback = (startTs: Ts, isProtected: boolean): Write => ({
-  type: WriteType.Rollback, startTs, shortValue: undefined, isProtected, hasOverlappedRollback: false, gcFence: undefined,
-  lastChange: unknownChange, txnSource: 0n,
+  type: WriteType.Rollback,
+  startTs,
+  shortValue: undefined,
+  isProtected,
+  hasOverlappedRollback: false,
+  gcFence: undefined,
+  lastChange: unknownChange,
+  txnSource: 0n,
 })
 
 /** Puts and Deletes change what a reader sees; Locks and Rollbacks do not. */
@@ -64,9 +81,14 @@ export const isDeleteRecord = (record: Uint8Array): boolean => record[0] === Wri
 export const isData = (write: Write): boolean => write.type === WriteType.Put || write.type === WriteType.Delete
 
 function flagsOf(write: Write): number {
-  return (write.shortValue === undefined ? 0 : flag.shortValue) | (write.hasOverlappedRollback ? flag.overlappedRollback : 0) |
-    (write.isProtected ? flag.protected : 0) | (write.gcFence === undefined ? 0 : flag.gcFence) |
-    (write.lastChange.versions === 0 ? 0 : flag.lastChange) | (write.txnSource === 0n ? 0 : flag.txnSource)
+  return (
+    (write.shortValue === undefined ? 0 : flag.shortValue) |
+    (write.hasOverlappedRollback ? flag.overlappedRollback : 0) |
+    (write.isProtected ? flag.protected : 0) |
+    (write.gcFence === undefined ? 0 : flag.gcFence) |
+    (write.lastChange.versions === 0 ? 0 : flag.lastChange) |
+    (write.txnSource === 0n ? 0 : flag.txnSource)
+  )
 }
 
 const tailBytes = (flags: number): number =>
@@ -94,7 +116,8 @@ export function writeLastChange(record: Uint8Array, at: number, change: LastChan
 }
 
 export const readLastChange = (record: Uint8Array, at: number): LastChange => ({
-  ts: readTs(record, at), versions: readBigU32(record, at + tsBytes),
+  ts: readTs(record, at),
+  versions: readBigU32(record, at + tsBytes),
 })
 
 /** Decodes a commit record. Its short value is a view of `record`. @throws BadRecordError */
@@ -114,10 +137,14 @@ export function decodeWrite(record: Uint8Array): Write {
     at += tsBytes + 4
   }
   return {
-    type: typeOf(record) as WriteType, startTs: readTs(record, writeStartTsAt),
+    type: typeOf(record) as WriteType,
+    startTs: readTs(record, writeStartTsAt),
     shortValue: flags & flag.shortValue ? record.subarray(writeValueAt, valueEnd) : undefined,
-    isProtected: (flags & flag.protected) !== 0, hasOverlappedRollback: (flags & flag.overlappedRollback) !== 0,
-    gcFence, lastChange, txnSource: flags & flag.txnSource ? readU64(record, at) : 0n,
+    isProtected: (flags & flag.protected) !== 0,
+    hasOverlappedRollback: (flags & flag.overlappedRollback) !== 0,
+    gcFence,
+    lastChange,
+    txnSource: flags & flag.txnSource ? readU64(record, at) : 0n,
   }
 }
 
@@ -125,7 +152,11 @@ export function decodeWrite(record: Uint8Array): Write {
 export function checkWrite(record: Uint8Array): void {
   const type = typeOf(record)
   const flags = record[1] ?? 0
-  const isSane = record.length >= writeValueAt && type >= WriteType.Put && type <= WriteType.Rollback && flags <= flagsMax &&
+  const isSane =
+    record.length >= writeValueAt &&
+    type >= WriteType.Put &&
+    type <= WriteType.Rollback &&
+    flags <= flagsMax &&
     record.length === writeValueAt + shortValueBytesOf(record) + tailBytes(flags)
   if (!isSane) throw new BadRecordError(`not a write record: ${toHex(record.subarray(0, 32))}`)
 }
@@ -144,8 +175,11 @@ export const shortValueOf = (record: Uint8Array): Uint8Array | undefined =>
   record[1]! & flag.shortValue ? record.subarray(writeValueAt, writeValueAt + shortValueBytesOf(record)) : undefined
 
 /** The offset of the GC fence, or -1. */
-export const gcFenceAt = (record: Uint8Array): number => record[1]! & flag.gcFence ? writeValueAt + shortValueBytesOf(record) : -1
+export const gcFenceAt = (record: Uint8Array): number =>
+  record[1]! & flag.gcFence ? writeValueAt + shortValueBytesOf(record) : -1
 
 /** The offset of the last-change pointer, or -1. */
 export const lastChangeAt = (record: Uint8Array): number =>
-  record[1]! & flag.lastChange ? writeValueAt + shortValueBytesOf(record) + (record[1]! & flag.gcFence ? tsBytes : 0) : -1
+  record[1]! & flag.lastChange
+    ? writeValueAt + shortValueBytesOf(record) + (record[1]! & flag.gcFence ? tsBytes : 0)
+    : -1

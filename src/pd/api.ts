@@ -3,10 +3,28 @@ import type { ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import type {
-  ClusterHealth, GcStatus, LedRegions, Member, Operator, PdPosition, PlacementReport, RegionBeat, RegionRoute, Responses, SplitIds,
-  StoreMeta, StoreStats,
+  ClusterHealth,
+  GcStatus,
+  LedRegions,
+  Member,
+  Operator,
+  PdPosition,
+  PlacementReport,
+  RegionBeat,
+  RegionRoute,
+  Responses,
+  SplitIds,
+  StoreMeta,
+  StoreStats,
 } from '../wire/messages.js'
-import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus, SchedulingRequest } from '../wire/schedule-messages.js'
+import type {
+  Explanation,
+  HotRegion,
+  OperatorRecord,
+  Rejection,
+  SchedulingStatus,
+  SchedulingRequest,
+} from '../wire/schedule-messages.js'
 
 /** How often a client refreshes the list of PD members, even when it is idle. */
 export const memberRefreshMs = 5_000
@@ -19,7 +37,10 @@ export class PdUnavailableError extends Error {
 /** PD rejected the request, and a retry will not help. Examples: an unknown store id, an address in use, a stale region epoch. */
 export class PdRefusedError extends Error {
   override readonly name = 'PdRefusedError'
-  constructor(readonly request: string, readonly error: ServerError) {
+  constructor(
+    readonly request: string,
+    readonly error: ServerError,
+  ) {
     super(`PD refuses ${request}: ${errorText(error)}`)
   }
 }
@@ -77,7 +98,12 @@ export interface PdClient {
    * @param tsoBoundMs  the highest bound from earlier heartbeat responses
    * @returns all stores except tombstones, and the ids of those whose disks are full
    */
-  storeHeartbeat(stats: StoreStats, incarnation?: number, tsoBoundMs?: number, position?: PdPosition): Promise<Responses['StoreHeartbeat']>
+  storeHeartbeat(
+    stats: StoreStats,
+    incarnation?: number,
+    tsoBoundMs?: number,
+    position?: PdPosition,
+  ): Promise<Responses['StoreHeartbeat']>
   /** @param led  a summary of the regions that the store leads, sent once all are reported, for PD to compare with its own */
   regionHeartbeat(beats: readonly RegionBeat[], led?: LedRegions): Promise<Responses['RegionHeartbeat']>
   /** Fetches the operators for the regions that the calling store leads. */

@@ -28,31 +28,47 @@ function errorOf(error: unknown): ServerError {
   return isBrief ? { kind: 'ServerIsBusy', reason, backoffMs: 100 } : { kind: 'OtherFailure', reason }
 }
 
-export const pdExport = (node: MemberNode): OfLeader<'PdExport'> => (_leadership, { after }, respond) => {
-  readKeys(node.etcd, { key: Uint8Array.from([...after, 0]), rangeEnd: Uint8Array.of(0) }).then(({ kvs }) => {
-    const kept: KeyValue[] = []
-    let bytes = 0
-    for (const kv of kvs) {
-      if (kv.lease !== 0n || runtimePrefixes.test(textKey(kv.key.subarray(0, 10)))) continue
-      bytes += kv.key.length + kv.value.length
-      if (kept.push(kv) === page.keys || bytes >= page.bytes) break
-    }
-    respond(ok({ rows: PackedRows.of(kept) }))
-  }, (error: unknown) => { respond(err(errorOf(error))) })
-}
+export const pdExport =
+  (node: MemberNode): OfLeader<'PdExport'> =>
+  (_leadership, { after }, respond) => {
+    readKeys(node.etcd, { key: Uint8Array.from([...after, 0]), rangeEnd: Uint8Array.of(0) }).then(
+      ({ kvs }) => {
+        const kept: KeyValue[] = []
+        let bytes = 0
+        for (const kv of kvs) {
+          if (kv.lease !== 0n || runtimePrefixes.test(textKey(kv.key.subarray(0, 10)))) continue
+          bytes += kv.key.length + kv.value.length
+          if (kept.push(kv) === page.keys || bytes >= page.bytes) break
+        }
+        respond(ok({ rows: PackedRows.of(kept) }))
+      },
+      (error: unknown) => {
+        respond(err(errorOf(error)))
+      },
+    )
+  }
 
-export const pdIngest = (node: MemberNode): OfLeader<'PdIngest'> => ({ tso }, { afterTs, rows }, respond) => {
-  const aheadMs = physicalOf(afterTs) - Math.max(node.env.clock.wallMs(), tso.physicalMs)
-  if (aheadMs > advanceMsMax) {
-    const reason = `timestamp ${afterTs} is ${Math.round(aheadMs / 3_600_000)} h ahead of PD, at most 24 h: check both clusters' clocks`
-    return respond(err({ kind: 'InvalidArgument', reason }))
-  }
-  tso.advanceTo(physicalOf(afterTs) + 1)
-  const putAll = async (): Promise<void> => {
-    for (const row of rows.unpack()) {
-      const endsRestore = row.value.length === 0 && textKey(row.key) === restoreRecordKey
-      await (endsRestore ? deleteKeys : putKey)(node.etcd, row)
+export const pdIngest =
+  (node: MemberNode): OfLeader<'PdIngest'> =>
+  ({ tso }, { afterTs, rows }, respond) => {
+    const aheadMs = physicalOf(afterTs) - Math.max(node.env.clock.wallMs(), tso.physicalMs)
+    if (aheadMs > advanceMsMax) {
+      const reason = `timestamp ${afterTs} is ${Math.round(aheadMs / 3_600_000)} h ahead of PD, at most 24 h: check both clusters' clocks`
+      return respond(err({ kind: 'InvalidArgument', reason }))
     }
+    tso.advanceTo(physicalOf(afterTs) + 1)
+    const putAll = async (): Promise<void> => {
+      for (const row of rows.unpack()) {
+        const endsRestore = row.value.length === 0 && textKey(row.key) === restoreRecordKey
+        await (endsRestore ? deleteKeys : putKey)(node.etcd, row)
+      }
+    }
+    putAll().then(
+      () => {
+        respond(ok({}))
+      },
+      (error: unknown) => {
+        respond(err(errorOf(error)))
+      },
+    )
   }
-  putAll().then(() => { respond(ok({})) }, (error: unknown) => { respond(err(errorOf(error))) })
-}

@@ -12,7 +12,14 @@ import type { ScheduleConfig } from './core/schedule/config.js'
 import type { TsoConfig } from './core/tso.js'
 
 /** PD's settings. Names in backticks are the configuration keys, which match those of TiKV's PD. Times are in ms and sizes in bytes. */
-export interface PdConfig extends TsoConfig, LivenessConfig, ReplicaConfig, OperatorConfig, MergeConfig, GcConfig, ScheduleConfig {
+export interface PdConfig
+  extends TsoConfig,
+    LivenessConfig,
+    ReplicaConfig,
+    OperatorConfig,
+    MergeConfig,
+    GcConfig,
+    ScheduleConfig {
   /** The setting `tick-interval`. */
   readonly tickMs: number
   /** The log level. PD only replicates a change of it, and each member's process applies it. */
@@ -90,22 +97,34 @@ export const defaultPdConfig: PdConfig = {
 /** @returns one message per invalid setting; empty if the configuration is valid */
 export function checkPdConfig(config: PdConfig): readonly string[] {
   const mistakes: string[] = []
-  const must = (condition: boolean, text: string): void => { if (!condition) mistakes.push(text) }
+  const must = (condition: boolean, text: string): void => {
+    if (!condition) mistakes.push(text)
+  }
   must(config.tickMs > 0, 'tick-interval must be positive')
   must(config.electionTicks > config.heartbeatTicks, 'election-interval must exceed the heartbeat interval')
   must(config.leaseTicks <= config.electionTicks, 'the vote guard must not exceed the election interval')
-  must((config.leaseTicks - 1) * config.tickMs >= config.leaseMs * 1.1,
-    'lease must be 10 % shorter than the vote guard')
+  must(
+    (config.leaseTicks - 1) * config.tickMs >= config.leaseMs * 1.1,
+    'lease must be 10 % shorter than the vote guard',
+  )
   must(config.saveIntervalMs >= 4 * config.tickMs, 'tso-save-interval must be at least four ticks')
   must(config.maxReplicas >= 1, 'max-replicas must be at least 1')
-  must(config.isolationLevel === '' || config.locationLabels.includes(config.isolationLevel),
-    `isolation-level must be one of location-labels: ${config.locationLabels.join(', ')}`)
+  must(
+    config.isolationLevel === '' || config.locationLabels.includes(config.isolationLevel),
+    `isolation-level must be one of location-labels: ${config.locationLabels.join(', ')}`,
+  )
   must(config.maxStoreDownMs >= config.storeDisconnectMs, 'max-store-down-time must be at least 20s')
-  must(config.compactEntries > config.compactKeepEntries, 'the log compaction threshold must exceed the number of entries that are kept')
+  must(
+    config.compactEntries > config.compactKeepEntries,
+    'the log compaction threshold must exceed the number of entries that are kept',
+  )
   must(config.lowSpaceRatio > 0 && config.lowSpaceRatio <= 1, 'low-space-ratio must be above 0 and at most 1')
   must(config.maxPendingPeers >= 1, 'max-pending-peer-count must be at least 1')
   must(config.mergeScheduleLimit >= 0, 'merge-schedule-limit must not be negative')
-  must(config.maxMergeRegionBytes >= 0 && config.maxMergeRegionKeys >= 0, 'max-merge-region-size and -keys must not be negative')
+  must(
+    config.maxMergeRegionBytes >= 0 && config.maxMergeRegionKeys >= 0,
+    'max-merge-region-size and -keys must not be negative',
+  )
   must(config.splitMergeIntervalMs >= 0, 'split-merge-interval must not be negative')
   must(config.learnerTimeoutMs > 0, 'learner-timeout must be positive')
   must(config.gcLifeTimeMs >= 0, 'gc.life-time must not be negative')
@@ -132,7 +151,7 @@ export function parseInitialCluster(text: string): Result<readonly PdMember[], s
     const at = part.indexOf('=')
     if (at <= 0 || at === part.length - 1) return err(`initial-cluster: "${part}" is not name=url`)
     const name = part.substring(0, at)
-    urls.set(name, [...urls.get(name) ?? [], part.substring(at + 1)])
+    urls.set(name, [...(urls.get(name) ?? []), part.substring(at + 1)])
   }
   const members = [...urls].map(([name, peerUrls]) => ({ name, memberId: memberIdOf(name), clientUrls: [], peerUrls }))
   if (new Set(members.map(member => member.memberId)).size !== members.length) {

@@ -14,22 +14,32 @@ export class FeatureSurvey {
   #registering = 0
 
   /** @param own  the features that this build supports */
-  constructor(own: bigint) { this.#own = own }
+  constructor(own: bigint) {
+    this.#own = own
+  }
 
-  heard(storeId: StoreId, features: bigint): void { this.#stores.set(storeId, features) }
-  forget(storeId: StoreId): void { this.#stores.delete(storeId) }
+  heard(storeId: StoreId, features: bigint): void {
+    this.#stores.set(storeId, features)
+  }
+  forget(storeId: StoreId): void {
+    this.#stores.delete(storeId)
+  }
 
   /** Blocks enabling features while a store's registration is in the log. @returns a function to call when it succeeds or fails */
   registers(): () => void {
     this.#registering++
-    return () => { this.#registering-- }
+    return () => {
+      this.#registering--
+    }
   }
 
   /** @returns why a node with these features is refused, if it is */
   refusal(node: string, features: bigint, state: ClusterState): string | undefined {
     const lacking = (state.features | this.#asked) & ~features
-    return lacking === 0n ? undefined : `${node} runs a version of karst that is too old for this cluster, which uses `
-      + `${describeFeatures(lacking)} since it was upgraded: start it with the version of the other nodes`
+    return lacking === 0n
+      ? undefined
+      : `${node} runs a version of karst that is too old for this cluster, which uses ` +
+          `${describeFeatures(lacking)} since it was upgraded: start it with the version of the other nodes`
   }
 
   /** @param members  the features of each PD member, undefined if not reported @returns the features to enable now */
@@ -47,5 +57,7 @@ export class FeatureSurvey {
   }
 
   /** Records that a proposal to enable features has an unknown outcome, so that `next` returns them again. */
-  failed(features: bigint): void { this.#asked &= ~features }
+  failed(features: bigint): void {
+    this.#asked &= ~features
+  }
 }

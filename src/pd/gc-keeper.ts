@@ -42,8 +42,10 @@ const requestedAge = 'gcRequestedAgeMs'
 const ahead: ServerError = { kind: 'InvalidArgument', reason: 'the timestamp is ahead of PD' }
 const off: ServerError = { kind: 'Unimplemented', what: 'GC safe points, until every node is upgraded' }
 
-const setRequestedAge = (ms: number): PdCommand =>
-  ({ kind: 'changeScheduling', change: { kind: 'configure', settings: { [requestedAge]: ms || null } } })
+const setRequestedAge = (ms: number): PdCommand => ({
+  kind: 'changeScheduling',
+  change: { kind: 'configure', settings: { [requestedAge]: ms || null } },
+})
 
 /** The PD leader's part of GC: computes the next safe point from the life time, and proposes safe points and barriers. */
 export class GcKeeper {
@@ -79,11 +81,17 @@ export class GcKeeper {
     return ms
   }
 
-  #isAhead(ts: Ts): boolean { return ts > composeTs(Math.ceil(this.#ports.tsoMs()) + 1, 0) }
-  get #isOn(): boolean { return hasFeature(this.#ports.state().features, 'gc') }
+  #isAhead(ts: Ts): boolean {
+    return ts > composeTs(Math.ceil(this.#ports.tsoMs()) + 1, 0)
+  }
+  get #isOn(): boolean {
+    return hasFeature(this.#ports.state().features, 'gc')
+  }
 
   /** How old the safe point was that an external collector requested last; 0: none is recorded. */
-  get #requestedAgeMs(): number { return Number(this.#ports.state().scheduling.tuning.settings[requestedAge] ?? 0) }
+  get #requestedAgeMs(): number {
+    return Number(this.#ports.state().scheduling.tuning.settings[requestedAge] ?? 0)
+  }
 
   /**
    * How long versions are kept: `gc.life-time`, or longer if an external collector requested that, so that it still finds its versions
@@ -107,7 +115,10 @@ export class GcKeeper {
 
   /** The next safe point, once the locks below it are resolved; undefined: there is nothing to do, or an external collector does it. */
   get target(): Ts | undefined {
-    const { config: { gcLifeTimeMs }, state } = this.#ports
+    const {
+      config: { gcLifeTimeMs },
+      state,
+    } = this.#ports
     const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs, state()]
     if (gcLifeTimeMs === 0 || expiredMs <= 0 || !this.#isOn || gc.isForeign(nowMs)) return undefined
     const byAge = composeTs(expiredMs, 0)
@@ -118,37 +129,58 @@ export class GcKeeper {
 
   /** How much longer than the life time versions are kept. Before the first safe point, counted from the start of this leadership. */
   get lagMs(): number {
-    const { config: { gcLifeTimeMs }, state, monotonicMs, tsoMs } = this.#ports
+    const {
+      config: { gcLifeTimeMs },
+      state,
+      monotonicMs,
+      tsoMs,
+    } = this.#ports
     const { safePoint } = state().gc
     const ageMs = safePoint === 0n ? monotonicMs() - this.#sinceMs : tsoMs() - physicalOf(safePoint)
     return gcLifeTimeMs === 0 ? 0 : Math.max(0, ageMs - this.#lifeTimeMs)
   }
 
   /** The longest time that an unlimited barrier has not moved; 0 when there is none. */
-  get unmovedMs(): number { return Math.max(0, ...this.#barriers().map(barrier => barrier.unmovedMs ?? 0)) }
+  get unmovedMs(): number {
+    return Math.max(0, ...this.#barriers().map(barrier => barrier.unmovedMs ?? 0))
+  }
 
-  get owners(): readonly string[] { return this.#barriers().map(({ owner }) => owner) }
+  get owners(): readonly string[] {
+    return this.#barriers().map(({ owner }) => owner)
+  }
 
   problems(): readonly HealthProblem[] {
-    return this.#barriers().flatMap(({ owner, unmovedMs = 0 }) => unmovedMs < unmovedMsMax ? [] : {
-      kind: 'gc-hold-stale', subject: 0,
-      text: `GC is held by ${owner}, which has no time limit and has not moved for ${Math.floor(unmovedMs / 3_600_000)} h. `
-        + `If its owner is gone, run: karst ctl gc drop ${owner.startsWith('-') ? '-- ' : ''}${shellWord(owner)}`,
-    })
+    return this.#barriers().flatMap(({ owner, unmovedMs = 0 }) =>
+      unmovedMs < unmovedMsMax
+        ? []
+        : {
+            kind: 'gc-hold-stale',
+            subject: 0,
+            text:
+              `GC is held by ${owner}, which has no time limit and has not moved for ${Math.floor(unmovedMs / 3_600_000)} h. ` +
+              `If its owner is gone, run: karst ctl gc drop ${owner.startsWith('-') ? '-- ' : ''}${shellWord(owner)}`,
+          },
+    )
   }
 
   /** The safe point for stores, which can follow the published one after a delay. */
-  enforced(): Ts { return this.#delay.enforced(this.#ports.state().gc.safePoint, this.#ports.monotonicMs()) }
+  enforced(): Ts {
+    return this.#delay.enforced(this.#ports.state().gc.safePoint, this.#ports.monotonicMs())
+  }
 
   /** Why `ts` cannot be a safe point or a barrier. */
-  refusal(ts: Ts): ServerError | undefined { return this.#isAhead(ts) ? ahead : this.#isOn ? undefined : off }
+  refusal(ts: Ts): ServerError | undefined {
+    return this.#isAhead(ts) ? ahead : this.#isOn ? undefined : off
+  }
 
   /**
    * Records the age of a safe point that an external collector requests. That is unnecessary while its barrier has no time limit, like
    * TiDB's. The raise that follows in the log reports whether both were applied.
    */
   recordRequest(safePoint: Ts): void {
-    const isInCharge = this.#barriers().some(({ owner, unmovedMs }) => owner === foreignCollector && unmovedMs !== undefined)
+    const isInCharge = this.#barriers().some(
+      ({ owner, unmovedMs }) => owner === foreignCollector && unmovedMs !== undefined,
+    )
     if (physicalOf(safePoint) === 0 || isInCharge || !hasFeature(this.#ports.state().features, 'tuning')) return
     this.#ports.propose(setRequestedAge(Math.max(0, Math.floor(this.#ports.tsoMs()) - physicalOf(safePoint))), () => {})
   }
@@ -160,7 +192,9 @@ export class GcKeeper {
 
   /** Proposes a higher GC safe point. The caller has resolved the locks up to `safePoint` in all keyspaces. */
   raise(safePoint: Ts, isForeign: boolean, done: Done): void {
-    const pauseMs = isForeign ? Math.max(this.#foreignMsAfter(safePoint), ...[...this.#proposed].map(({ leftMs }) => leftMs)) : 0
+    const pauseMs = isForeign
+      ? Math.max(this.#foreignMsAfter(safePoint), ...[...this.#proposed].map(({ leftMs }) => leftMs))
+      : 0
     this.#propose(safePoint, { kind: 'gcSafePoint', nowMs: this.#nowMs, safePoint, foreignMs: pauseMs }, done)
   }
 
@@ -173,12 +207,16 @@ export class GcKeeper {
     return isMoved ? this.#unlimitedLeftMs : own.leftMs
   }
 
-  get #unlimitedLeftMs(): number { return Math.floor(this.#ports.tsoMs()) + unlimitedMs - this.#nowMs }
+  get #unlimitedLeftMs(): number {
+    return Math.floor(this.#ports.tsoMs()) + unlimitedMs - this.#nowMs
+  }
 
   setBarrier({ owner, ts, ttlMs, reason }: Requests['SetGcBarrier'], done: Done): void {
     const known = this.#barriers().find(barrier => barrier.owner === owner)
     const isRenewal = known?.unmovedMs !== undefined && known.ts === laterTs(ts, this.#ports.state().gc.safePoint)
-    const proposed = { leftMs: !isUnlimited(ttlMs) ? Math.ceil(ttlMs) : isRenewal ? known.leftMs : this.#unlimitedLeftMs }
+    const proposed = {
+      leftMs: !isUnlimited(ttlMs) ? Math.ceil(ttlMs) : isRenewal ? known.leftMs : this.#unlimitedLeftMs,
+    }
     const nowMs = this.#nowMs
     const barrier = { owner, ts, reason, untilMs: ttlMs === 0 ? 0 : nowMs + proposed.leftMs }
     if (owner === foreignCollector) this.#proposed.add(proposed)
@@ -201,7 +239,12 @@ export class GcKeeper {
 
   /** @param isPoll  the caller checks its own reads against the safe point */
   status(isPoll = false): GcStatus {
-    const { config: { gcLifeTimeMs }, state, tsoMs, monotonicMs } = this.#ports
+    const {
+      config: { gcLifeTimeMs },
+      state,
+      tsoMs,
+      monotonicMs,
+    } = this.#ports
     if (isPoll) this.#delay.polled(monotonicMs())
     const [now, barriers] = [composeTs(Math.floor(tsoMs()), 0), this.#barriers()]
     const [{ safePoint }, requestedAgeMs] = [state().gc, this.#requestedAgeMs]
@@ -211,12 +254,21 @@ export class GcKeeper {
 
   #barriers(): readonly GcBarrier[] {
     const [nowMs, tsoMs] = [this.#nowMs, Math.floor(this.#ports.tsoMs())]
-    return this.#ports.state().gc.barriers(nowMs).map(barrier =>
-      isUnlimited(barrier.leftMs) ? { ...barrier, unmovedMs: Math.max(0, tsoMs + unlimitedMs - nowMs - barrier.leftMs) } : barrier)
+    return this.#ports
+      .state()
+      .gc.barriers(nowMs)
+      .map(barrier =>
+        isUnlimited(barrier.leftMs)
+          ? { ...barrier, unmovedMs: Math.max(0, tsoMs + unlimitedMs - nowMs - barrier.leftMs) }
+          : barrier,
+      )
   }
 
   #heldBy(barriers: readonly GcBarrier[]): string {
-    const { config: { gcLifeTimeMs }, tsoMs } = this.#ports
+    const {
+      config: { gcLifeTimeMs },
+      tsoMs,
+    } = this.#ports
     if (!this.#isOn) return 'not every node supports GC safe points yet'
     if (barriers.some(({ owner }) => owner === foreignCollector)) {
       return `${foreignCollector}: an external collector sets the safe point${this.obstacle && `; ${this.obstacle}`}`
@@ -226,7 +278,9 @@ export class GcKeeper {
     if (lowest !== undefined && physicalOf(lowest.ts) < expiredMs) return `${lowest.owner}: ${lowest.reason}`
     const jumpMs = tsoMs() - this.#lifeTimeMs - expiredMs
     if (this.obstacle !== '' || jumpMs <= Math.max(gcLifeTimeMs, jumpMsMin)) return this.obstacle
-    return `PD's clock is ${Math.round(jumpMs / 1_000)} s ahead of the time that GC has counted, after a downtime or a clock jump. `
-      + 'GC catches up once this PD leader has run for gc.life-time'
+    return (
+      `PD's clock is ${Math.round(jumpMs / 1_000)} s ahead of the time that GC has counted, after a downtime or a clock jump. ` +
+      'GC catches up once this PD leader has run for gc.life-time'
+    )
   }
 }

@@ -44,10 +44,16 @@ export class Health {
   readonly #census = new RegionCensus()
   readonly #pace = new PatrolPace(regionsPerStep)
 
-  constructor(port: HealthPort) { this.#port = port }
+  constructor(port: HealthPort) {
+    this.#port = port
+  }
 
-  get counts(): Readonly<RegionCounts> { return this.#census.counts }
-  get countedMsAgo(): number { return Math.max(0, Math.round(this.#port.nowMs() - this.#census.countedAtMs)) }
+  get counts(): Readonly<RegionCounts> {
+    return this.#census.counts
+  }
+  get countedMsAgo(): number {
+    return Math.max(0, Math.round(this.#port.nowMs() - this.#census.countedAtMs))
+  }
 
   onTick(): void {
     const { tree, nowMs, circumstances } = this.#port
@@ -57,8 +63,13 @@ export class Health {
 
   #count(regions = regionsPerStep): void {
     const stores = new Lazy(this.#port.stores)
-    this.#census.step(this.#port.tree, regions, this.#port.state().isBootstrapped, region => this.#classify(region, stores),
-      this.#port.nowMs())
+    this.#census.step(
+      this.#port.tree,
+      regions,
+      this.#port.state().isBootstrapped,
+      region => this.#classify(region, stores),
+      this.#port.nowMs(),
+    )
   }
 
   /** The region's leader; undefined if none is known, its store is a tombstone or disconnected, or its last report is too old. */
@@ -66,8 +77,10 @@ export class Health {
     const leader = region.leader
     if (leader === undefined || !this.#isThere(leader.storeId)) return undefined
     const intervalMs = this.#port.liveness.statsOf(leader.storeId)?.regionHeartbeatMs ?? 0
-    const msMax = Math.max(this.#port.config.storeDisconnectMs,
-      heartbeatsMissedMax * (intervalMs === 0 ? regionHeartbeatMsDefault : intervalMs))
+    const msMax = Math.max(
+      this.#port.config.storeDisconnectMs,
+      heartbeatsMissedMax * (intervalMs === 0 ? regionHeartbeatMsDefault : intervalMs),
+    )
     return this.#port.nowMs() - this.#port.tree.heardAtMs(region) < msMax ? leader : undefined
   }
 
@@ -88,11 +101,19 @@ export class Health {
     const rules = rulesOf(this.#port.config, peers.length)
     return {
       votersWanted: rules.at(region.start).voters,
-      violations: leader === undefined ? ['PD knows no leader for it'] : regionViolations(region, stores.value, this.#port.config, rules),
-      hasLeader: leader !== undefined, voters: peers.filter(keepsVote).length,
-      learners: peers.filter(peer => peer.role === 'learner').length, isPending: region.pending.length > 0,
+      violations:
+        leader === undefined
+          ? ['PD knows no leader for it']
+          : regionViolations(region, stores.value, this.#port.config, rules),
+      hasLeader: leader !== undefined,
+      voters: peers.filter(keepsVote).length,
+      learners: peers.filter(peer => peer.role === 'learner').length,
+      isPending: region.pending.length > 0,
       downStores: down.map(peer => peer.storeId),
-      leaderText: last === undefined ? 'none has reported' : `store ${last.storeId} was the last, ${Math.round(agoMs / 1_000)} s ago`,
+      leaderText:
+        last === undefined
+          ? 'none has reported'
+          : `store ${last.storeId} was the last, ${Math.round(agoMs / 1_000)} s ago`,
     }
   }
 
@@ -100,7 +121,10 @@ export class Health {
 
   placement(): PlacementReport {
     if (this.#port.tree.size <= regionsPerStep) this.#count()
-    const { counts: { regions, holes, misplaced }, violations } = this.#census
+    const {
+      counts: { regions, holes, misplaced },
+      violations,
+    } = this.#census
     return { regions, holes, countedMsAgo: this.countedMsAgo, violations, violationCount: misplaced }
   }
 
@@ -116,8 +140,11 @@ export class Health {
     const first = [...this.#restoreProblems(), ...this.#storeProblems(stores), ...this.#port.gcProblems()]
     const { counts, problems } = this.#census
     return {
-      ...counts, countedMsAgo: this.countedMsAgo, stores,
-      problems: [...first, ...problems].slice(0, problemsMax), problemCount: first.length + this.#census.problemCount,
+      ...counts,
+      countedMsAgo: this.countedMsAgo,
+      stores,
+      problems: [...first, ...problems].slice(0, problemsMax),
+      problemCount: first.length + this.#census.problemCount,
     }
   }
 
@@ -130,9 +157,16 @@ export class Health {
       if (state === 'tombstone') continue
       const stats = liveness.statsOf(storeId) ?? neverHeard(storeId)
       stores.push({
-        storeId, liveness: liveness.of(storeId, nowMs), silentMs: Math.round(liveness.silentMs(storeId, nowMs)),
-        isLowSpace: isLowSpace(this.#port.state().nodes.spaceOf(storeId, stats), tree.countsOf(storeId).regions, config),
-        clockAheadMs: liveness.clockAheadMs(storeId), stats,
+        storeId,
+        liveness: liveness.of(storeId, nowMs),
+        silentMs: Math.round(liveness.silentMs(storeId, nowMs)),
+        isLowSpace: isLowSpace(
+          this.#port.state().nodes.spaceOf(storeId, stats),
+          tree.countsOf(storeId).regions,
+          config,
+        ),
+        clockAheadMs: liveness.clockAheadMs(storeId),
+        stats,
       })
     }
     return stores
@@ -152,18 +186,25 @@ export class Health {
     const problems: HealthProblem[] = []
     const versions = new Map<string, StoreId[]>()
     for (const { storeId, liveness, silentMs, isLowSpace: isLow, clockAheadMs, stats } of stores) {
-      const add = (kind: string, text: string): void => { problems.push({ kind, subject: storeId, text: `store ${storeId} ${text}` }) }
+      const add = (kind: string, text: string): void => {
+        problems.push({ kind, subject: storeId, text: `store ${storeId} ${text}` })
+      }
       const meta = this.#port.state().stores.get(storeId)
-      versions.set(meta?.version ?? '', [...versions.get(meta?.version ?? '') ?? [], storeId])
+      versions.set(meta?.version ?? '', [...(versions.get(meta?.version ?? '') ?? []), storeId])
       if (meta?.state === 'offline') add('store-offline', 'is offline: its replicas are being moved away')
-      if (liveness === 'unheard') add('store-unheard', `has not reported since PD's election, ${Math.round(silentMs / 1_000)} s ago`)
-      else if (liveness !== 'up') add(`store-${liveness}`, `is ${liveness}: no heartbeat for ${Math.round(silentMs / 1_000)} s`)
+      if (liveness === 'unheard')
+        add('store-unheard', `has not reported since PD's election, ${Math.round(silentMs / 1_000)} s ago`)
+      else if (liveness !== 'up')
+        add(`store-${liveness}`, `is ${liveness}: no heartbeat for ${Math.round(silentMs / 1_000)} s`)
       const freeText = `${Math.round(stats.availableBytes / 2 ** 20)} MiB of ${Math.round(stats.capacityBytes / 2 ** 20)} MiB are free`
       if (stats.isDiskFull) add('store-disk-full', `has a full disk: ${freeText}`)
       else if (isLow) add('store-low-space', `is short of space: ${freeText}`)
       if (this.isSlow({ storeId, liveness })) {
         const { syncMs = 0, applyMs = 0 } = stats.load ?? {}
-        add('store-slow', `has a slow disk: ${Math.round(syncMs)} ms for a sync of its log, ${Math.round(applyMs)} ms for its engine`)
+        add(
+          'store-slow',
+          `has a slow disk: ${Math.round(syncMs)} ms for a sync of its log, ${Math.round(applyMs)} ms for its engine`,
+        )
       }
       if (Math.abs(clockAheadMs) > clockAheadMsMax) {
         const way = clockAheadMs > 0 ? 'ahead of' : 'behind'
@@ -179,7 +220,21 @@ export class Health {
 }
 
 const neverHeard = (storeId: StoreId): StoreStats => ({
-  storeId, capacityBytes: 0, availableBytes: 0, usedBytes: 0, regionCount: 0, leaderCount: 0, isBusy: false, snapshotsReceiving: 0,
-  snapshotsSending: 0, isDiskFull: false, reserveBytes: 0, wallMs: 0, regionHeartbeatMs: 0, regionSplitBytes: 0, regionSplitKeys: 0,
-  resolvedTs: tsZero, heldBy: undefined,
+  storeId,
+  capacityBytes: 0,
+  availableBytes: 0,
+  usedBytes: 0,
+  regionCount: 0,
+  leaderCount: 0,
+  isBusy: false,
+  snapshotsReceiving: 0,
+  snapshotsSending: 0,
+  isDiskFull: false,
+  reserveBytes: 0,
+  wallMs: 0,
+  regionHeartbeatMs: 0,
+  regionSplitBytes: 0,
+  regionSplitKeys: 0,
+  resolvedTs: tsZero,
+  heldBy: undefined,
 })

@@ -3,8 +3,10 @@ import type { Leadership } from './leadership.js'
 /** The PD leader's lag and latency metrics, for /metrics. */
 export function lagMetrics({ health, coordinator, gc }: Leadership): Record<string, number> {
   const metrics: Record<string, number> = {
-    pd_gc_lag_seconds: gc.lagMs / 1_000, pd_gc_hold_unmoved_seconds: gc.unmovedMs / 1_000,
-    ...coordinator.roundTimes.metrics('pd_scheduler_round_seconds'), ...coordinator.operatorTimes.metrics('pd_operator_seconds'),
+    pd_gc_lag_seconds: gc.lagMs / 1_000,
+    pd_gc_hold_unmoved_seconds: gc.unmovedMs / 1_000,
+    ...coordinator.roundTimes.metrics('pd_scheduler_round_seconds'),
+    ...coordinator.operatorTimes.metrics('pd_operator_seconds'),
   }
   for (const store of health.stores()) {
     metrics[`pd_store_silent_seconds{store="${store.storeId}"}`] = store.silentMs / 1_000

@@ -100,61 +100,124 @@ export class Leadership {
   #isOver = false
   #warnedJump = false
 
-  constructor(port: LeadershipPort, readonly term: Term, inherited?: RegionTree) {
+  constructor(
+    port: LeadershipPort,
+    readonly term: Term,
+    inherited?: RegionTree,
+  ) {
     this.routes = new Routes(port.env, term, { confirmed: this.tree, inherited })
     this.#port = port
     const nowMs = this.#nowMs
     const { env, state, notLeader, propose } = port
     this.guard = new RestoreGuard({ env, state, propose }, port.sinceHeardMs === undefined)
-    this.placement = new PlacementKeeper({ env, config: port.config, state, notLeader, propose, validateKey: this.validateKey })
-    const config = this.config = this.placement.config
+    this.placement = new PlacementKeeper({
+      env,
+      config: port.config,
+      state,
+      notLeader,
+      propose,
+      validateKey: this.validateKey,
+    })
+    const config = (this.config = this.placement.config)
     this.liveness = new StoreLiveness(config, nowMs)
     const { tree, liveness } = this
     this.scheduler = new ReplicaScheduler({
-      env, config, tree, liveness, stores: () => state().stores, idBound: () => state().idBound, takeId: () => this.#takeId(),
-      nodes: () => state().nodes, hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
-      settings: () => state().scheduling, leadsNot: store => this.coordinator.leaderBar(store),
+      env,
+      config,
+      tree,
+      liveness,
+      stores: () => state().stores,
+      idBound: () => state().idBound,
+      takeId: () => this.#takeId(),
+      nodes: () => state().nodes,
+      hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
+      settings: () => state().scheduling,
+      leadsNot: store => this.coordinator.leaderBar(store),
       onHeartbeat: (before, after) => {
         this.flows.onRegionHeartbeat(before, after)
         this.coordinator.onHeartbeat(before, after)
       },
     })
-    this.labels = new RegionLabels(() => state().etcd.history, () => env.clock.wallMs())
+    this.labels = new RegionLabels(
+      () => state().etcd.history,
+      () => env.clock.wallMs(),
+    )
     this.merger = new RegionMerger({
-      env, config, tree, labels: this.labels, operators: this.operators, takeId: () => this.#takeId(),
+      env,
+      config,
+      tree,
+      labels: this.labels,
+      operators: this.operators,
+      takeId: () => this.#takeId(),
       requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
       busyPercentOf: region => this.coordinator.cluster.heat.busyPercentOf(region),
-      isOverdue: store => liveness.isOverdue(store, this.#nowMs), nodeOf: store => state().nodes.of(store),
+      isOverdue: store => liveness.isOverdue(store, this.#nowMs),
+      nodeOf: store => state().nodes.of(store),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
     })
-    this.#repair = new BoundaryRepair({ env, tree, operators: this.operators, placement: this.placement, merger: this.merger })
+    this.#repair = new BoundaryRepair({
+      env,
+      tree,
+      operators: this.operators,
+      placement: this.placement,
+      merger: this.merger,
+    })
     this.health = new Health({
-      config, tree, liveness, state, stores: () => this.scheduler.storeViews(), nowMs: () => this.#nowMs,
-      circumstances: this.#circumstances, isSlow: store => this.coordinator.cluster.conditions.slow.isConfirmed(store),
+      config,
+      tree,
+      liveness,
+      state,
+      stores: () => this.scheduler.storeViews(),
+      nowMs: () => this.#nowMs,
+      circumstances: this.#circumstances,
+      isSlow: store => this.coordinator.cluster.conditions.slow.isConfirmed(store),
       gcProblems: () => this.gc.problems(),
     })
     this.silent = new SilentRegions(tree, this.scheduler, region => this.health.leaderOf(region) !== undefined)
     this.dispatch = new OperatorDispatch({ tree, scheduler: this.scheduler, storeCount: () => state().stores.size })
     this.coordinator = new Coordinator({
-      env, config, tree, liveness, state, propose, notLeader, checker: this.scheduler, merger: this.merger, takeId: () => this.#takeId(),
-      isLed: region => this.health.leaderOf(region) !== undefined, onChanged: () => { this.placement.reconfigure() }, labels: this.labels,
+      env,
+      config,
+      tree,
+      liveness,
+      state,
+      propose,
+      notLeader,
+      checker: this.scheduler,
+      merger: this.merger,
+      takeId: () => this.#takeId(),
+      isLed: region => this.health.leaderOf(region) !== undefined,
+      onChanged: () => {
+        this.placement.reconfigure()
+      },
+      labels: this.labels,
     })
     this.features = new FeatureSurvey(port.ownFeatures)
     this.#ids = new IdAllocator(port.config.idWindowIds)
     this.#tso = new TsoOracle(port.config)
     this.#waitingTso = new TsoQueue({
-      ...port.config, env, notLeader, issue: count => this.#issue(count), waitsForClock: () => port.hasLease() && this.#tso.hasWindow,
+      ...port.config,
+      env,
+      notLeader,
+      issue: count => this.#issue(count),
+      waitsForClock: () => port.hasLease() && this.#tso.hasWindow,
     })
     this.#waitingIds = new WaitQueue('pd.ids', port.config.waitingMax)
     this.#patrolAtMs = nowMs + port.config.patrolMs
     this.#tso.begin(port.state().tsoBoundMs, this.#now(), port.sinceHeardMs, port.state().tsoResumeMs)
     this.gc = new GcKeeper({
-      config, state, notLeader: port.notLeader, propose: port.propose, tsoMs: () => this.#tso.clockMs(this.#now()),
+      config,
+      state,
+      notLeader: port.notLeader,
+      propose: port.propose,
+      tsoMs: () => this.#tso.clockMs(this.#now()),
       monotonicMs: () => this.#nowMs,
     })
     this.heat = new HeatRecorder(port.heatHistory, {
-      tree: () => this.routes.tree, storeCount: () => state().stores.size, nowMs: () => this.#tso.clockMs(this.#now()),
+      tree: () => this.routes.tree,
+      storeCount: () => state().stores.size,
+      nowMs: () => this.#tso.clockMs(this.#now()),
     })
     this.#warnOfJump()
     this.#nameCluster()
@@ -162,18 +225,27 @@ export class Leadership {
     this.#askIds(0)
   }
 
-  get #nowMs(): number { return this.#port.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#port.env.clock.monotonicMs()
+  }
   #now(): TsoNow {
     const { clock } = this.#port.env
     return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
   }
 
-  get operators(): Operators { return this.scheduler.operators }
-  get nodes(): Nodes { return this.#port.state().nodes }
-  get tso(): TsoOracle { return this.#tso }
+  get operators(): Operators {
+    return this.scheduler.operators
+  }
+  get nodes(): Nodes {
+    return this.#port.state().nodes
+  }
+  get tso(): TsoOracle {
+    return this.#tso
+  }
 
   /** Why the data that the cluster holds now rules out a new boundary at this engine key. */
-  readonly validateKey = (key: Uint8Array): string | undefined => this.liveness.hasV1Transactions ? validateTxnBoundary(key) : undefined
+  readonly validateKey = (key: Uint8Array): string | undefined =>
+    this.liveness.hasV1Transactions ? validateTxnBoundary(key) : undefined
 
   #nameCluster(): void {
     if (this.#port.state().clusterId !== 0n) return
@@ -217,17 +289,22 @@ export class Leadership {
   }
 
   /** A fingerprint of everything that region checks depend on (core/patrol-pace.ts). */
-  readonly #circumstances = (): string => [this.tree.changes, this.#port.state().changes, this.scheduler.circumstances()].join()
+  readonly #circumstances = (): string =>
+    [this.tree.changes, this.#port.state().changes, this.scheduler.circumstances()].join()
 
   #enableFeatures(): void {
     const { env, state, memberFeatures, propose } = this.#port
     const features = this.features.next(state(), memberFeatures())
     if (features === 0n) return
     env.log('info', 'pd.features-on', { features: describeFeatures(features) })
-    propose({ kind: 'enableFeatures', features }, result => { if (result?.ok !== true) this.features.failed(features) })
+    propose({ kind: 'enableFeatures', features }, result => {
+      if (result?.ok !== true) this.features.failed(features)
+    })
   }
 
-  onLease(): void { this.#waitingTso.serve() }
+  onLease(): void {
+    this.#waitingTso.serve()
+  }
 
   // --- timestamps --------------------------------------------------------------------------------------------------
 
@@ -248,7 +325,8 @@ export class Leadership {
     this.#warnedJump = !this.#warnedJump
     const { forwardJumpMs, isWallRefused } = this.#tso
     const follows = isWallRefused ? 'the monotonic clock' : 'at twice the speed of time'
-    if (this.#warnedJump) this.#port.env.log('warn', 'pd.tso.clock-jumped-forward', { aheadMs: Math.round(forwardJumpMs), follows })
+    if (this.#warnedJump)
+      this.#port.env.log('warn', 'pd.tso.clock-jumped-forward', { aheadMs: Math.round(forwardJumpMs), follows })
     else this.#port.env.log('info', 'pd.tso.clock-believed-again')
   }
 
@@ -325,10 +403,14 @@ export class Leadership {
         return
       }
       const first = result.value
-      done(ok(Array.from({ length: count }, (_, i) => ({
-        regionId: regionId(first + i * each),
-        peerIds: region.peers.map((_peer, at) => peerId(first + i * each + 1 + at)),
-      }))))
+      done(
+        ok(
+          Array.from({ length: count }, (_, i) => ({
+            regionId: regionId(first + i * each),
+            peerIds: region.peers.map((_peer, at) => peerId(first + i * each + 1 + at)),
+          })),
+        ),
+      )
     })
   }
 
@@ -346,7 +428,9 @@ export class Leadership {
     }
   }
 
-  bootstrapped(region: Region): void { this.tree.putRegion(region, region.peers[0]!.peerId, this.#nowMs) }
+  bootstrapped(region: Region): void {
+    this.tree.putRegion(region, region.peers[0]!.peerId, this.#nowMs)
+  }
 
   storeHeartbeat(stats: StoreStats, incarnation: number): RequestError | undefined {
     const known = this.#port.state().stores.get(stats.storeId)
@@ -354,8 +438,10 @@ export class Leadership {
     if (known.state === 'tombstone') return invalid(`store ${stats.storeId} is a tombstone`)
     const registered = this.#port.state().incarnations.get(stats.storeId) ?? 0
     if (registered !== incarnation) {
-      return invalid(`store ${stats.storeId} is now run by another process, at ${known.address}, which was started from a copy `
-        + 'of this folder')
+      return invalid(
+        `store ${stats.storeId} is now run by another process, at ${known.address}, which was started from a copy ` +
+          'of this folder',
+      )
     }
     const { wallMs, monotonicMs } = this.#now()
     const { load, traffic, ...rest } = stats
@@ -392,17 +478,31 @@ export class Leadership {
   addOperator(asked: Operator, done: (result: Result<undefined, ServerError>) => void): void {
     const record = this.tree.byId(asked.regionId)
     if (record === undefined) {
-      done(err(this.routes.tree.byId(asked.regionId) === undefined ? { kind: 'RegionNotFound', regionId: asked.regionId }
-        : { kind: 'ServerIsBusy', reason: `no store has confirmed region ${asked.regionId} to this PD leader yet`, backoffMs: 100 }))
+      done(
+        err(
+          this.routes.tree.byId(asked.regionId) === undefined
+            ? { kind: 'RegionNotFound', regionId: asked.regionId }
+            : {
+                kind: 'ServerIsBusy',
+                reason: `no store has confirmed region ${asked.regionId} to this PD leader yet`,
+                backoffMs: 100,
+              },
+        ),
+      )
       return
     }
     const epoch = { confVer: record.confVer, version: record.version }
-    const isCurrent = (asked.epoch.confVer === epoch.confVer && asked.epoch.version === epoch.version)
-      || (asked.epoch.confVer === 0 && asked.epoch.version === 0)
+    const isCurrent =
+      (asked.epoch.confVer === epoch.confVer && asked.epoch.version === epoch.version) ||
+      (asked.epoch.confVer === 0 && asked.epoch.version === 0)
     const isForced = 'isForced' in asked && asked.isForced === true
-    const refusal = !isCurrent ? undefined
-      : asked.kind === 'mergeRegion' ? this.merger.refusal(record, asked) : this.scheduler.refusal(asked, record, isForced)
-    const mistake = asked.kind === 'splitRegion' ? asked.keys.map(this.validateKey).find(text => text !== undefined) : undefined
+    const refusal = !isCurrent
+      ? undefined
+      : asked.kind === 'mergeRegion'
+        ? this.merger.refusal(record, asked)
+        : this.scheduler.refusal(asked, record, isForced)
+    const mistake =
+      asked.kind === 'splitRegion' ? asked.keys.map(this.validateKey).find(text => text !== undefined) : undefined
     if (!isCurrent) done(err({ kind: 'EpochNotMatch', currentRegions: [record.region()] }))
     else if (mistake !== undefined) done(err(invalid(`a split key is not a valid region boundary: ${mistake}`)))
     else if (refusal !== undefined) done(err(refusal))
@@ -414,12 +514,16 @@ export class Leadership {
         this.#addManual(isMerge ? this.merger.planFor(asked, ids) : manualPlan(asked, epoch, firstId), done)
       }
       if (added === 0) add(0)
-      else this.allocIds(added, id => { if (id.ok) add(id.value); else done(id) })
+      else
+        this.allocIds(added, id => {
+          if (id.ok) add(id.value)
+          else done(id)
+        })
     }
   }
 
   #addManual(plan: OperatorPlan | undefined, done: (result: Result<undefined, ServerError>) => void): void {
-    const refusal = plan === undefined ? { kind: 'StaleCommand' } as const : this.scheduler.addManual(plan)
+    const refusal = plan === undefined ? ({ kind: 'StaleCommand' } as const) : this.scheduler.addManual(plan)
     done(refusal === undefined ? ok(undefined) : err(refusal))
   }
 

@@ -21,9 +21,20 @@ export interface MemberNode {
   readonly leadership: Leadership | undefined
   readonly isLeader: boolean
   readonly hasLease: boolean
-  readonly group: Pick<RaftGroup,
-    'isHeard' | 'answers' | 'isInStep' | 'handOver' | 'areMembersSettled' | 'stalledMs' | 'isStalled' | 'slackMs' | 'voterIds' | 'leaderId'
-    | 'transferee'>
+  readonly group: Pick<
+    RaftGroup,
+    | 'isHeard'
+    | 'answers'
+    | 'isInStep'
+    | 'handOver'
+    | 'areMembersSettled'
+    | 'stalledMs'
+    | 'isStalled'
+    | 'slackMs'
+    | 'voterIds'
+    | 'leaderId'
+    | 'transferee'
+  >
   readonly preference: LeaderPreference
   readonly directory: MemberDirectory
   readonly etcd: EtcdMember

@@ -50,10 +50,14 @@ export interface PdDependencies {
 }
 
 /** PD was started from an older copy of its data. */
-export class OutdatedPdError extends Error { override readonly name = 'OutdatedPdError' }
+export class OutdatedPdError extends Error {
+  override readonly name = 'OutdatedPdError'
+}
 
 /** This member was permanently removed from the group. */
-export class RemovedMemberError extends Error { override readonly name = 'RemovedMemberError' }
+export class RemovedMemberError extends Error {
+  override readonly name = 'RemovedMemberError'
+}
 
 interface Pending {
   readonly done: (result: Proposed) => void
@@ -65,7 +69,9 @@ const announceMs = 1_000
 const lingerMs = memberRefreshMs + 2_000
 
 /** @throws Error if the configuration is invalid, StorageError if the log is unreadable, OutdatedError if it needs a newer build */
-export function createPdNode(deps: PdDependencies): PdNode { return new PdNode(deps) }
+export function createPdNode(deps: PdDependencies): PdNode {
+  return new PdNode(deps)
+}
 
 /**
  * One PD member: the replicated state, its Raft group and, while this member leads, a Leadership. It does nothing before
@@ -110,19 +116,36 @@ export class PdNode implements MemberNode {
     if (mistakes.length > 0) throw new Error(`PD configuration: ${mistakes.join('; ')}`)
     this.#incarnation = 1 + deps.env.random.below(2 ** 32)
     this.etcd = new EtcdReplica({
-      env: deps.env, memberId: deps.memberId, state: () => this.#state, group: () => this.#group, append: command => this.#append(command),
+      env: deps.env,
+      memberId: deps.memberId,
+      state: () => this.#state,
+      group: () => this.#group,
+      append: command => this.#append(command),
       isReplicating: () => deps.peerLinks.isReplicating?.() === true,
     })
     this.preference = new LeaderPreference({
-      clock: deps.env.clock, config: this.config, memberId: deps.memberId, group: () => this.#group,
+      clock: deps.env.clock,
+      config: this.config,
+      memberId: deps.memberId,
+      group: () => this.#group,
       priorityOf: id => this.#state.leaderPriorityOf(id),
     })
     this.#group = new RaftGroup({
-      env: deps.env, memberId: deps.memberId, founderIds: deps.founderIds ?? deps.members.map(member => member.memberId),
-      raftLog: deps.raftLog, links: deps.peerLinks, config: this.config, machine: this.#machine(),
-      locality: this.preference, compare: this.preference.compare,
-      onChange: () => { this.#onChange() },
-      onTick: () => { this.#onTick() },
+      env: deps.env,
+      memberId: deps.memberId,
+      founderIds: deps.founderIds ?? deps.members.map(member => member.memberId),
+      raftLog: deps.raftLog,
+      links: deps.peerLinks,
+      config: this.config,
+      machine: this.#machine(),
+      locality: this.preference,
+      compare: this.preference.compare,
+      onChange: () => {
+        this.#onChange()
+      },
+      onTick: () => {
+        this.#onTick()
+      },
       onLease: () => {
         this.#leadership?.onLease()
         this.#retryAwaiting()
@@ -141,26 +164,50 @@ export class PdNode implements MemberNode {
     this.server = new PdServer(this, deps.origin ?? { name: deps.name, token: 0, tokens: new Map() }, this.#greetings)
   }
 
-  get group(): MemberNode['group'] { return this.#group }
-  get env(): Env { return this.#env }
-  get state(): ClusterState { return this.#state }
+  get group(): MemberNode['group'] {
+    return this.#group
+  }
+  get env(): Env {
+    return this.#env
+  }
+  get state(): ClusterState {
+    return this.#state
+  }
   /** The cluster id; 0n until the first leader has generated it. */
-  get clusterId(): bigint { return this.#state.clusterId }
+  get clusterId(): bigint {
+    return this.#state.clusterId
+  }
   /**
    * The leader's state, available only while this member leads, has applied every acknowledged write and holds the lease.
    * A partitioned leader must not serve, although it keeps its role until it steps down.
    */
-  get leadership(): Leadership | undefined { return this.hasLease ? this.#leadership : undefined }
-  get isLeader(): boolean { return this.leadership !== undefined }
-  get hasLease(): boolean { return this.#group.hasLease }
-  describe(): ReturnType<RaftGroup['describe']> { return this.#group.describe() }
+  get leadership(): Leadership | undefined {
+    return this.hasLease ? this.#leadership : undefined
+  }
+  get isLeader(): boolean {
+    return this.leadership !== undefined
+  }
+  get hasLease(): boolean {
+    return this.#group.hasLease
+  }
+  describe(): ReturnType<RaftGroup['describe']> {
+    return this.#group.describe()
+  }
 
-  start(): void { this.#group.start() }
+  start(): void {
+    this.#group.start()
+  }
 
-  onRaft(envelope: RaftEnvelope): void { this.#group.onMessage(envelope) }
+  onRaft(envelope: RaftEnvelope): void {
+    this.#group.onMessage(envelope)
+  }
   /** @param features  from the other member's Hello */
-  onLinkUp(memberId: number, features: bigint): void { this.#memberFeatures.set(memberId, features) }
-  featuresOf(memberId: number): bigint | undefined { return this.#memberFeatures.get(memberId) }
+  onLinkUp(memberId: number, features: bigint): void {
+    this.#memberFeatures.set(memberId, features)
+  }
+  featuresOf(memberId: number): bigint | undefined {
+    return this.#memberFeatures.get(memberId)
+  }
   onLinkDown(memberId: number): void {
     this.preference.onLost(memberId)
     this.#group.onLinkDown(memberId)
@@ -183,7 +230,9 @@ export class PdNode implements MemberNode {
     const waiting = this.#awaitingLease
     this.#awaitingLease = []
     // Retry outside the group's turn, in which an exception would stop the member.
-    this.#env.defer(() => { for (const retry of waiting) retry() })
+    this.#env.defer(() => {
+      for (const retry of waiting) retry()
+    })
   }
 
   /** Transfers leadership if another member can take it, waiting at most `timeoutMs`, and then stops all activity. */
@@ -217,9 +266,13 @@ export class PdNode implements MemberNode {
     this.#close()
     const { name } = this.#deps
     const address = this.#state.stores.get(storeId as StoreId)?.address ?? 'HOST:PORT'
-    this.#deps.onFatal(new OutdatedPdError(`store ${storeId} has seen ${missing}: the data of ${name} is an older copy, and would `
-      + 'hand out ids and timestamps twice. Start PD on its newest data. If that is gone, stop all PD members, move their data '
-      + `folders away and run \`karst ctl recover-pd --stores ${address}\`, which rebuilds PD from the stores`))
+    this.#deps.onFatal(
+      new OutdatedPdError(
+        `store ${storeId} has seen ${missing}: the data of ${name} is an older copy, and would ` +
+          'hand out ids and timestamps twice. Start PD on its newest data. If that is gone, stop all PD members, move their data ' +
+          `folders away and run \`karst ctl recover-pd --stores ${address}\`, which rebuilds PD from the stores`,
+      ),
+    )
   }
 
   #close(): void {
@@ -235,12 +288,11 @@ export class PdNode implements MemberNode {
   members(): readonly Member[] {
     const { leaderId } = this.#group
     const leader = leaderId === this.#deps.memberId && !this.hasLease && !this.#group.isRenewingLease ? 0 : leaderId
-    return [...new Set([...this.#group.memberIds, ...this.#state.awaitedMembers.keys()])]
-      .map(id => {
-        const leaderPriority = this.#state.leaderPriorityOf(id)
-        const member = { ...this.directory.describe(id), isLeader: id === leader, role: this.#roleOf(id) }
-        return leaderPriority === 0 ? member : { ...member, leaderPriority }
-      })
+    return [...new Set([...this.#group.memberIds, ...this.#state.awaitedMembers.keys()])].map(id => {
+      const leaderPriority = this.#state.leaderPriorityOf(id)
+      const member = { ...this.directory.describe(id), isLeader: id === leader, role: this.#roleOf(id) }
+      return leaderPriority === 0 ? member : { ...member, leaderPriority }
+    })
   }
 
   /** Voting rights are recorded only in the Raft configuration. */
@@ -255,7 +307,9 @@ export class PdNode implements MemberNode {
     return this.#isStopped || this.#group.isLeader ? undefined : this.#greetings.channelTo(this.#group.leaderId)
   }
 
-  channelTo(memberId: number): RpcChannel | undefined { return this.#isStopped ? undefined : this.#greetings.channelTo(memberId) }
+  channelTo(memberId: number): RpcChannel | undefined {
+    return this.#isStopped ? undefined : this.#greetings.channelTo(memberId)
+  }
 
   notLeader(): ServerError {
     const { leaderId } = this.#group
@@ -269,7 +323,10 @@ export class PdNode implements MemberNode {
    */
   propose(command: PdCommand, done: (result: Proposed) => void): void {
     const sequence = this.#append(command)
-    if (sequence === undefined) this.#env.defer(() => { done(undefined) })
+    if (sequence === undefined)
+      this.#env.defer(() => {
+        done(undefined)
+      })
     else this.#pending.set(sequence, { done })
   }
 
@@ -325,17 +382,31 @@ export class PdNode implements MemberNode {
 
   #beginLeadership(): void {
     this.preference.onElected()
-    this.#leadership = new Leadership({
-      env: this.#env, config: this.config, state: () => this.#state, heatHistory: this.heat.history,
-      hasLease: () => this.#group.hasLease, sinceHeardMs: this.#group.sinceHeardMs, notLeader: () => this.notLeader(),
-      ownFeatures: this.#features, memberFeatures: () => this.#membersFeatures(),
-      propose: (command, done) => { this.propose(command, done) },
-    }, this.#group.term, this.regions.take())
+    this.#leadership = new Leadership(
+      {
+        env: this.#env,
+        config: this.config,
+        state: () => this.#state,
+        heatHistory: this.heat.history,
+        hasLease: () => this.#group.hasLease,
+        sinceHeardMs: this.#group.sinceHeardMs,
+        notLeader: () => this.notLeader(),
+        ownFeatures: this.#features,
+        memberFeatures: () => this.#membersFeatures(),
+        propose: (command, done) => {
+          this.propose(command, done)
+        },
+      },
+      this.#group.term,
+      this.regions.take(),
+    )
   }
 
   #membersFeatures(): readonly (bigint | undefined)[] {
     // Skip members that have never started: their features are checked when they join.
-    return this.#group.memberIds.filter(id => this.#state.awaitedMembers.get(id) !== 0).map(id => this.#memberFeatures.get(id))
+    return this.#group.memberIds
+      .filter(id => this.#state.awaitedMembers.get(id) !== 0)
+      .map(id => this.#memberFeatures.get(id))
   }
 
   #endLeadership(): void {
@@ -352,7 +423,9 @@ export class PdNode implements MemberNode {
     for (const { done } of failed.values()) done(undefined)
   }
 
-  get memberId(): number { return this.#deps.memberId }
+  get memberId(): number {
+    return this.#deps.memberId
+  }
   get founderIds(): readonly number[] {
     return this.#deps.founderIds ?? this.#deps.members.map(member => member.memberId)
   }
@@ -370,7 +443,9 @@ export class PdNode implements MemberNode {
     this.regions.onTick(toLeader)
     this.heat.onTick(toLeader)
     if (this.#env.clock.monotonicMs() - (this.#greetings.removedAtMs ?? Infinity) < lingerMs) return
-    throw new RemovedMemberError(`${this.#deps.name} was removed from PD. To add it again, start it with --join and an empty --data-dir`)
+    throw new RemovedMemberError(
+      `${this.#deps.name} was removed from PD. To add it again, start it with --join and an empty --data-dir`,
+    )
   }
 
   /** Proposes this member's URLs, so that every member can direct clients to the leader. Raft forwards the proposal to the leader. */
@@ -379,8 +454,13 @@ export class PdNode implements MemberNode {
     if (own === undefined || own.clientUrls.length === 0 || this.#group.leaderId === 0) return
     if (this.#state.retiredMembers.has(own.memberId)) return
     const recorded = this.#state.members.get(own.memberId)
-    if (recorded !== undefined && recorded.name === own.name && sameUrls(recorded.clientUrls, own.clientUrls)
-      && sameUrls(recorded.peerUrls, own.peerUrls)) return
+    if (
+      recorded !== undefined &&
+      recorded.name === own.name &&
+      sameUrls(recorded.clientUrls, own.clientUrls) &&
+      sameUrls(recorded.peerUrls, own.peerUrls)
+    )
+      return
     const nowMs = this.#env.clock.monotonicMs()
     if (nowMs - this.#announcedAtMs < announceMs) return
     this.#announcedAtMs = nowMs

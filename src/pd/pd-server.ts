@@ -36,7 +36,8 @@ const unknownState: RequestError = { kind: 'Unimplemented', what: 'this store st
 const unknownOperator: RequestError = { kind: 'Unimplemented', what: 'this kind of operator' }
 
 const unverified: ServerError = {
-  kind: 'ServerIsBusy', reason: 'PD has restarted and waits for the stores to confirm that its data is current; start the stores',
+  kind: 'ServerIsBusy',
+  reason: 'PD has restarted and waits for the stores to confirm that its data is current; start the stores',
   backoffMs: 50,
 }
 
@@ -53,7 +54,10 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
   const confirmed = routes.confirmedOf(record)
   // An inherited leader is trusted until its store would count as disconnected.
   const isEarly = nowMs - liveness.sinceMs < liveness.config.storeDisconnectMs
-  const route = { region: record.region(), leader: confirmed ? health.leaderOf(confirmed) : isEarly ? record.leader : undefined }
+  const route = {
+    region: record.region(),
+    leader: confirmed ? health.leaderOf(confirmed) : isEarly ? record.leader : undefined,
+  }
   const heardMsAgo = Math.max(0, Math.round(nowMs - (confirmed ? tree.heardAtMs(confirmed) : record.heardAtMs)))
   return { route, heardStoreId: record.leaderStore ?? 0, heardMsAgo }
 }
@@ -70,12 +74,20 @@ export class PdServer {
   constructor(node: MemberNode, origin: PdOrigin, greetings: Greetings) {
     this.#node = node
     this.#membership = new Membership(node, origin, origin.tokens)
-    this.handlers = { ...this.#memberHandlers(greetings),
-      ...this.#clusterHandlers(), ...this.#storeHandlers(), ...this.#regionHandlers(), ...this.#gcHandlers(),
-      ...this.#placementHandlers(), ...scheduleHandlers(handle => this.#asLeader(handle)) }
+    this.handlers = {
+      ...this.#memberHandlers(greetings),
+      ...this.#clusterHandlers(),
+      ...this.#storeHandlers(),
+      ...this.#regionHandlers(),
+      ...this.#gcHandlers(),
+      ...this.#placementHandlers(),
+      ...scheduleHandlers(handle => this.#asLeader(handle)),
+    }
   }
 
-  get changes(): MemberChanges { return this.#membership.changes }
+  get changes(): MemberChanges {
+    return this.#membership.changes
+  }
 
   /** Wraps a handler that only the leader may run. */
   #asLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
@@ -83,9 +95,15 @@ export class PdServer {
       const { leadership } = this.#node
       // Nothing is served before the cluster has an id, because a caller could not tell which cluster had responded.
       if (leadership === undefined || !this.#node.hasLease || this.#node.clusterId === 0n) {
-        if (!this.#node.awaitLease(context.arrivedAtMs, () => { handler(request, respond, context) })) respond(err(this.#node.notLeader()))
+        if (
+          !this.#node.awaitLease(context.arrivedAtMs, () => {
+            handler(request, respond, context)
+          })
+        )
+          respond(err(this.#node.notLeader()))
       } else {
-        if (context.role === 'store') leadership.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs, context.isForwarded)
+        if (context.role === 'store')
+          leadership.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs, context.isForwarded)
         handle(leadership, request, respond, context)
       }
     }
@@ -96,7 +114,7 @@ export class PdServer {
   #asVerifiedLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
     return this.#asLeader<N>((leadership, request, respond, context) => {
       const { guard } = leadership
-      const store = context.role === 'store' && context.nodeId !== 0 ? context.nodeId as StoreId : undefined
+      const store = context.role === 'store' && context.nodeId !== 0 ? (context.nodeId as StoreId) : undefined
       // A store of an older version has no position to report.
       if (!guard.isOpen && store !== undefined && !hasFeature(context.features, 'pdEpochs')) guard.confirm(store)
       if (guard.isOpen) handle(leadership, request, respond, context)
@@ -106,13 +124,20 @@ export class PdServer {
   }
 
   /** Checks PD's state against what a store has seen, and stops this member if it is an old copy. Otherwise calls `next`. */
-  #verify({ guard }: Leadership, store: StoreId, seen: Seen, fail: (error: ServerError) => void, next: () => void): void {
+  #verify(
+    { guard }: Leadership,
+    store: StoreId,
+    seen: Seen,
+    fail: (error: ServerError) => void,
+    next: () => void,
+  ): void {
     // The epoch is committed first, so that the member that leads after this one also waits for the stores.
     guard.when(false, isLeading => {
       if (!isLeading) return fail(this.#node.notLeader())
       const { state } = this.#node
       const aheadMs = (seen.tsoBoundMs ?? 0) - state.tsoBoundMs
-      const missing = aheadMs > 0 ? `timestamps ${aheadMs} ms above all that PD knows` : seen.position && state.missing(seen.position)
+      const missing =
+        aheadMs > 0 ? `timestamps ${aheadMs} ms above all that PD knows` : seen.position && state.missing(seen.position)
       if (missing !== undefined) {
         fail(this.#node.notLeader())
         return this.#node.isOutdated(store, missing)
@@ -120,7 +145,10 @@ export class PdServer {
       guard.confirm(store)
       // Wait until the guard opens, because another store may still show that this PD is an old copy. A store that had registered with
       // it, or adopted its position, would then not match the real PD.
-      guard.when(true, isOpen => { if (isOpen) next(); else fail(this.#node.notLeader()) })
+      guard.when(true, isOpen => {
+        if (isOpen) next()
+        else fail(this.#node.notLeader())
+      })
     })
   }
 
@@ -137,30 +165,48 @@ export class PdServer {
     return {
       GetMembers: (_request, respond, { role, nodeId, isForwarded }) => {
         if (role === 'store') greetings.onSearch(nodeId, isForwarded)
-        respond(ok({ clusterId: this.#node.clusterId, members: this.#node.members(), generation: this.#node.state.generation }))
+        respond(
+          ok({
+            clusterId: this.#node.clusterId,
+            members: this.#node.members(),
+            generation: this.#node.state.generation,
+          }),
+        )
       },
-      JoinMember: (request, respond, context) => { this.#membership.join(request, respond, context) },
+      JoinMember: (request, respond, context) => {
+        this.#membership.join(request, respond, context)
+      },
       ReplaceMember: this.#asLeader<'ReplaceMember'>((_leadership, request, respond) => {
         this.#membership.replace(request, respond)
       }),
-      AddMember: this.#asLeader<'AddMember'>((_leadership, { name }, respond) => { changes.add(name, respond) }),
-      RemoveMember: this.#asLeader<'RemoveMember'>((_leadership, { memberId }, respond) => { changes.remove(memberId, respond) }),
+      AddMember: this.#asLeader<'AddMember'>((_leadership, { name }, respond) => {
+        changes.add(name, respond)
+      }),
+      RemoveMember: this.#asLeader<'RemoveMember'>((_leadership, { memberId }, respond) => {
+        changes.remove(memberId, respond)
+      }),
       TransferPdLeader: this.#asLeader<'TransferPdLeader'>((_leadership, { memberId }, respond) => {
         const error = changes.transfer(memberId)
         respond(error === undefined ? ok(empty) : err(error))
       }),
-      SetLeaderPriority: this.#asLeader<'SetLeaderPriority'>((_leadership, request, respond) => { changes.setPriority(request, respond) }),
+      SetLeaderPriority: this.#asLeader<'SetLeaderPriority'>((_leadership, request, respond) => {
+        changes.setPriority(request, respond)
+      }),
       GreetMember: greetings.answer,
       SyncHeat: this.#asLeader<'SyncHeat'>(({ heat }, { untilMs }, respond) => {
         respond(ok({ column: heat.history.after(untilMs)?.encode() }))
       }),
-      SyncRegions: this.#asLeader<'SyncRegions'>(({ routes }, asked, respond) => { respond(ok(routes.feed.read(routes.tree, asked))) }),
+      SyncRegions: this.#asLeader<'SyncRegions'>(({ routes }, asked, respond) => {
+        respond(ok(routes.feed.read(routes.tree, asked)))
+      }),
     }
   }
 
   #clusterHandlers(): RpcHandlers {
     return {
-      Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs, wallMs: this.#node.env.clock.wallMs() })) },
+      Ping: (request, respond) => {
+        respond(ok({ sentAtMs: request.sentAtMs, wallMs: this.#node.env.clock.wallMs() }))
+      },
       IsBootstrapped: this.#asLeader<'IsBootstrapped'>((_leadership, _request, respond) => {
         respond(ok({ bootstrapped: this.#node.state.isBootstrapped }))
       }),
@@ -169,17 +215,26 @@ export class PdServer {
           respond(err(unknownState))
           return
         }
-        this.#propose({ kind: 'bootstrap', store, region }, value => {
-          if (value === 1) this.#node.leadership?.bootstrapped(region)
-          respond(ok({ bootstrapped: value === 1 }))
-        }, error => { respond(err(error)) })
+        this.#propose(
+          { kind: 'bootstrap', store, region },
+          value => {
+            if (value === 1) this.#node.leadership?.bootstrapped(region)
+            respond(ok({ bootstrapped: value === 1 }))
+          },
+          error => {
+            respond(err(error))
+          },
+        )
       }),
       PdExport: this.#asLeader<'PdExport'>(pdExport(this.#node)),
       PdIngest: this.#asVerifiedLeader<'PdIngest'>(pdIngest(this.#node)),
       AllocId: this.#asVerifiedLeader<'AllocId'>((leadership, { count }, respond) => {
         const refusal = outside(count, 'idsPerRequestMax', idsPerRequestMax)
         if (refusal !== undefined) respond(err(refusal))
-        else leadership.allocIds(count, result => { respond(result.ok ? ok({ first: result.value }) : result) })
+        else
+          leadership.allocIds(count, result => {
+            respond(result.ok ? ok({ first: result.value }) : result)
+          })
       }),
       Tso: this.#asVerifiedLeader<'Tso'>((leadership, { count }, respond, context) => {
         const refusal = outside(count, 'tsoCountMax', logicalMax)
@@ -188,7 +243,9 @@ export class PdServer {
           return
         }
         leadership.tsoBatch(count, context, result => {
-          respond(result.ok ? ok({ physicalMs: result.value.physicalMs, logical: result.value.logical, count }) : result)
+          respond(
+            result.ok ? ok({ physicalMs: result.value.physicalMs, logical: result.value.logical, count }) : result,
+          )
         })
       }),
     }
@@ -197,22 +254,43 @@ export class PdServer {
   #storeHandlers(): RpcHandlers {
     return {
       PutStore: this.#asLeader<'PutStore'>((leadership, request, respond, context) => {
-        const put = (): void => { this.#putStore(leadership, request, respond, context) }
+        const put = (): void => {
+          this.#putStore(leadership, request, respond, context)
+        }
         if (request.incarnation === 0 || context.role !== 'store') put()
-        else this.#verify(leadership, request.store.storeId, request, error => { respond(err(error)) }, put)
+        else
+          this.#verify(
+            leadership,
+            request.store.storeId,
+            request,
+            error => {
+              respond(err(error))
+            },
+            put,
+          )
       }),
       GetStores: (request, respond, context) => {
-        const list = (): void => { respond(ok({ stores: [...this.#node.state.stores.values()] })) }
+        const list = (): void => {
+          respond(ok({ stores: [...this.#node.state.stores.values()] }))
+        }
         if (request.allowsFollower === true && this.#node.state.stores.size > 0) list()
         else this.#asLeader<'GetStores'>(list)(request, respond, context)
       },
       StoreHeartbeat: this.#asLeader<'StoreHeartbeat'>((leadership, request, respond, { features }) => {
         const { stats, incarnation } = request
-        this.#verify(leadership, stats.storeId, request, error => { respond(err(error)) }, () => {
-          const refusal = leadership.storeHeartbeat(stats, incarnation)
-          if (refusal === undefined) leadership.features.heard(stats.storeId, features)
-          respond(refusal === undefined ? ok(this.#storeAnswer(leadership)) : err(refusal))
-        })
+        this.#verify(
+          leadership,
+          stats.storeId,
+          request,
+          error => {
+            respond(err(error))
+          },
+          () => {
+            const refusal = leadership.storeHeartbeat(stats, incarnation)
+            if (refusal === undefined) leadership.features.heard(stats.storeId, features)
+            respond(refusal === undefined ? ok(this.#storeAnswer(leadership)) : err(refusal))
+          },
+        )
       }),
     }
   }
@@ -222,10 +300,12 @@ export class PdServer {
     const refusal = this.#storeRefusal(leadership, request, context)
     if (refusal !== undefined) return respond(err(refusal))
     // With force, an administrator brings an offline store back up. Without it, the store is registering.
-    const command: PdCommand = store.state === 'up' && force
-      ? { kind: 'setStoreState', storeId: store.storeId, state: 'up' }
-      : incarnation !== 0 && store.state === 'up' ? { kind: 'registerStore', store, incarnation, previous }
-        : { kind: 'putStore', store }
+    const command: PdCommand =
+      store.state === 'up' && force
+        ? { kind: 'setStoreState', storeId: store.storeId, state: 'up' }
+        : incarnation !== 0 && store.state === 'up'
+          ? { kind: 'registerStore', store, incarnation, previous }
+          : { kind: 'putStore', store }
     const isThere = leadership.features.registers()
     this.#node.propose(command, result => {
       isThere()
@@ -242,10 +322,14 @@ export class PdServer {
         respond(ok({ operators: answer.operators, knowsAll: answer.knowsAll || isInherited }))
       }),
       AskSplit: this.#asVerifiedLeader<'AskSplit'>((leadership, { region, count }, respond) => {
-        const refusal = outside(count, 'splitCountMax', config.splitCountMax)
-          ?? (region.peers.length === 0 ? invalid('a region without peers cannot be split') : undefined)
+        const refusal =
+          outside(count, 'splitCountMax', config.splitCountMax) ??
+          (region.peers.length === 0 ? invalid('a region without peers cannot be split') : undefined)
         if (refusal !== undefined) respond(err(refusal))
-        else leadership.askSplit(region, count, result => { respond(result.ok ? ok({ ids: result.value }) : result) })
+        else
+          leadership.askSplit(region, count, result => {
+            respond(result.ok ? ok({ ids: result.value }) : result)
+          })
       }),
       ReportSplit: this.#asLeader<'ReportSplit'>((leadership, { regions, isAutomatic }, respond) => {
         leadership.reportSplit(regions, isAutomatic)
@@ -278,53 +362,90 @@ export class PdServer {
         respond(ok({ routes, heardStoreIds, heardMsAgo }))
       }),
       AddOperator: this.#asVerifiedLeader<'AddOperator'>((leadership, { operator }, respond) => {
-        const refusal = operator.kind === 'splitRegion' && outside(Math.max(1, operator.keys.length), 'splitCountMax', config.splitCountMax)
+        const refusal =
+          operator.kind === 'splitRegion' &&
+          outside(Math.max(1, operator.keys.length), 'splitCountMax', config.splitCountMax)
         if (operator.kind === 'other') respond(err(unknownOperator))
         else if (refusal) respond(err(refusal))
-        else leadership.addOperator(operator, result => { respond(result.ok ? ok(empty) : result) })
+        else
+          leadership.addOperator(operator, result => {
+            respond(result.ok ? ok(empty) : result)
+          })
       }),
-      GetHealth: this.#asLeader<'GetHealth'>((leadership, _request, respond) => { respond(ok(leadership.health.describe())) }),
+      GetHealth: this.#asLeader<'GetHealth'>((leadership, _request, respond) => {
+        respond(ok(leadership.health.describe()))
+      }),
     }
   }
 
   /** RaiseSafePoint has to reach the stores, so server/pd/gc-requests.ts serves it. */
   #gcHandlers(): RpcHandlers {
     return {
-      GetGcStatus: this.#asLeader<'GetGcStatus'>(({ gc }, { isPoll }, respond) => { respond(ok(gc.status(isPoll))) }),
-      SetGcBarrier: this.#asLeader<'SetGcBarrier'>(({ gc }, request, respond) => { gc.setBarrier(request, respond) }),
+      GetGcStatus: this.#asLeader<'GetGcStatus'>(({ gc }, { isPoll }, respond) => {
+        respond(ok(gc.status(isPoll)))
+      }),
+      SetGcBarrier: this.#asLeader<'SetGcBarrier'>(({ gc }, request, respond) => {
+        gc.setBarrier(request, respond)
+      }),
     }
   }
 
   #placementHandlers(): RpcHandlers {
     return {
-      GetPlacement: this.#asLeader<'GetPlacement'>(({ placement }, _request, respond) => { respond(ok({ rules: placement.describe() })) }),
-      SetPlacement: this.#asLeader<'SetPlacement'>(({ placement }, request, respond) => { placement.change(request, respond) }),
-      CheckPlacement: this.#asLeader<'CheckPlacement'>(({ health }, _request, respond) => { respond(ok(health.placement())) }),
-      SetStoreLabels: this.#asLeader<'SetStoreLabels'>(({ placement }, request, respond) => { placement.labelStore(request, respond) }),
+      GetPlacement: this.#asLeader<'GetPlacement'>(({ placement }, _request, respond) => {
+        respond(ok({ rules: placement.describe() }))
+      }),
+      SetPlacement: this.#asLeader<'SetPlacement'>(({ placement }, request, respond) => {
+        placement.change(request, respond)
+      }),
+      CheckPlacement: this.#asLeader<'CheckPlacement'>(({ health }, _request, respond) => {
+        respond(ok(health.placement()))
+      }),
+      SetStoreLabels: this.#asLeader<'SetStoreLabels'>(({ placement }, request, respond) => {
+        placement.labelStore(request, respond)
+      }),
     }
   }
 
-  get #nowMs(): number { return this.#node.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#node.env.clock.monotonicMs()
+  }
 
   #storeAnswer({ liveness, dispatch, gc, placement, coordinator }: Leadership): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
     const { features, tsoBoundMs, position } = this.#node.state
     return {
-      stores: this.liveStores(), fullStoreIds: full, lowStoreIds: low, features, tsoBoundMs, position, safePoint: gc.enforced(),
-      pollMs: dispatch.pollMs, hasV1Transactions: liveness.hasV1Transactions, placementDigest: placement.digest,
-      barredStoreIds: this.liveStores().map(store => store.storeId).filter(id => coordinator.leaderBar(id) !== undefined),
+      stores: this.liveStores(),
+      fullStoreIds: full,
+      lowStoreIds: low,
+      features,
+      tsoBoundMs,
+      position,
+      safePoint: gc.enforced(),
+      pollMs: dispatch.pollMs,
+      hasV1Transactions: liveness.hasV1Transactions,
+      placementDigest: placement.digest,
+      barredStoreIds: this.liveStores()
+        .map(store => store.storeId)
+        .filter(id => coordinator.leaderBar(id) !== undefined),
     }
   }
 
   /** Checks what the state machine cannot know: the caller's role and features, and the replicas that a tombstone would lose. */
-  #storeRefusal(leadership: Leadership, { store, force }: Requests['PutStore'], from: RpcHandlerContext): RequestError | undefined {
+  #storeRefusal(
+    leadership: Leadership,
+    { store, force }: Requests['PutStore'],
+    from: RpcHandlerContext,
+  ): RequestError | undefined {
     const { storeId, state } = store
     const { stores } = this.#node.state
     if (state === 'other') return unknownState
-    if (state === 'tombstone' && !force && stores.get(storeId)?.state === 'offline') return leadership.tombstoneRefusal(storeId)
+    if (state === 'tombstone' && !force && stores.get(storeId)?.state === 'offline')
+      return leadership.tombstoneRefusal(storeId)
     if (from.role !== 'store') return undefined
-    const reason = leadership.features.refusal(`store ${storeId}`, from.features, this.#node.state)
-      ?? (state === 'up' ? leadership.placement.validateStrictLabels(store.labels) : undefined)
+    const reason =
+      leadership.features.refusal(`store ${storeId}`, from.features, this.#node.state) ??
+      (state === 'up' ? leadership.placement.validateStrictLabels(store.labels) : undefined)
     if (reason !== undefined) return invalid(reason)
     leadership.features.heard(storeId, from.features)
     return undefined

@@ -35,15 +35,22 @@ export class RestoreGuard {
   /** Create it before this leadership proposes anything else, so that its epoch starts at the inherited bounds. */
   constructor(ports: RestoreGuardPorts, isColdStart: boolean) {
     this.#ports = ports
-    const { env: { random }, state } = ports
+    const {
+      env: { random },
+      state,
+    } = ports
     this.#token = 1 + random.below(2 ** 26) * 2 ** 26 + random.below(2 ** 26)
     this.#isOpen = !isColdStart && state().epochs.isVerified
     this.onTick()
   }
 
   /** May PD hand out ids, timestamps and operators? */
-  get isOpen(): boolean { return this.#isOpen }
-  isConfirmedBy(store: StoreId): boolean { return this.#confirmed.has(store) }
+  get isOpen(): boolean {
+    return this.#isOpen
+  }
+  isConfirmedBy(store: StoreId): boolean {
+    return this.#confirmed.has(store)
+  }
 
   /** Records that a store has confirmed PD's state: the position that it last saw is part of this PD's history. */
   confirm(store: StoreId): void {
@@ -75,7 +82,9 @@ export class RestoreGuard {
     for (const { needsOpen, run } of this.#waiting.splice(0)) this.when(needsOpen, run)
   }
 
-  get #isRecording(): boolean { return hasFeature(this.#ports.state().features, 'pdEpochs') }
+  get #isRecording(): boolean {
+    return hasFeature(this.#ports.state().features, 'pdEpochs')
+  }
 
   #isReady(needsOpen: boolean): boolean {
     return (this.#isOpen || !needsOpen) && (!this.#isRecording || this.#ports.state().epochs.token === this.#token)
@@ -95,7 +104,8 @@ export class RestoreGuard {
 
   #record(): void {
     const { epochs } = this.#ports.state()
-    if (!this.#isRecording || this.#isProposing || (epochs.token === this.#token && epochs.isVerified === this.#isOpen)) return
+    if (!this.#isRecording || this.#isProposing || (epochs.token === this.#token && epochs.isVerified === this.#isOpen))
+      return
     this.#isProposing = true
     this.#ports.propose({ kind: 'recordEpoch', token: this.#token, isVerified: this.#isOpen }, result => {
       this.#isProposing = false

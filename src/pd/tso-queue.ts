@@ -82,7 +82,8 @@ export class TsoQueue {
       else this.#answer(holder, line, ok(batch))
     }
     const nowMs = env.clock.monotonicMs()
-    for (const [holder, line] of this.#lines) if (line[0]!.deadlineMs <= nowMs) this.#answer(holder, line, err(this.#lateError()))
+    for (const [holder, line] of this.#lines)
+      if (line[0]!.deadlineMs <= nowMs) this.#answer(holder, line, err(this.#lateError()))
     this.#leastCount = Infinity
     for (const [first] of this.#lines.values()) this.#leastCount = Math.min(this.#leastCount, first!.count)
     this.#isServing = false
@@ -95,7 +96,8 @@ export class TsoQueue {
   }
 
   #lateError(): ServerError {
-    return this.#ports.waitsForClock() ? busy('timestamps are requested faster than 262,143 a millisecond: request fewer')
+    return this.#ports.waitsForClock()
+      ? busy('timestamps are requested faster than 262,143 a millisecond: request fewer')
       : this.#ports.notLeader()
   }
 

@@ -9,10 +9,14 @@ export class WaitQueue<T> {
     this.#queue = new BoundedQueue(name, itemsMax, Number.MAX_SAFE_INTEGER)
   }
 
-  get length(): number { return this.#queue.length + (this.#head === undefined ? 0 : 1) }
+  get length(): number {
+    return this.#queue.length + (this.#head === undefined ? 0 : 1)
+  }
 
   /** @returns false when full; the item was not taken */
-  push(item: T): boolean { return this.#queue.push(item, 0) }
+  push(item: T): boolean {
+    return this.#queue.push(item, 0)
+  }
 
   peek(): T | undefined {
     this.#head ??= this.#queue.shift()

@@ -9,15 +9,36 @@ import type { ConfState, Entry, HardState, Message, RaftSnapshot, Role } from '.
 
 /** Indexed by MessageType. These are etcd's names, so that traces match the literature and etcd's data-driven tests. */
 export const messageNames = [
-  'MsgHup', 'MsgBeat', 'MsgProp', 'MsgApp', 'MsgAppResp', 'MsgVote', 'MsgVoteResp', 'MsgSnap',
-  'MsgHeartbeat', 'MsgHeartbeatResp', 'MsgUnreachable', 'MsgSnapStatus', 'MsgCheckQuorum',
-  'MsgTransferLeader', 'MsgTimeoutNow', 'MsgReadIndex', 'MsgReadIndexResp', 'MsgPreVote',
-  'MsgPreVoteResp', 'MsgStorageAppend', 'MsgStorageAppendResp', 'MsgStorageApply',
-  'MsgStorageApplyResp', 'MsgForgetLeader',
+  'MsgHup',
+  'MsgBeat',
+  'MsgProp',
+  'MsgApp',
+  'MsgAppResp',
+  'MsgVote',
+  'MsgVoteResp',
+  'MsgSnap',
+  'MsgHeartbeat',
+  'MsgHeartbeatResp',
+  'MsgUnreachable',
+  'MsgSnapStatus',
+  'MsgCheckQuorum',
+  'MsgTransferLeader',
+  'MsgTimeoutNow',
+  'MsgReadIndex',
+  'MsgReadIndexResp',
+  'MsgPreVote',
+  'MsgPreVoteResp',
+  'MsgStorageAppend',
+  'MsgStorageAppendResp',
+  'MsgStorageApply',
+  'MsgStorageApplyResp',
+  'MsgForgetLeader',
 ] as const
 
 const roleNames: Readonly<Record<Role, string>> = {
-  follower: 'StateFollower', preCandidate: 'StatePreCandidate', candidate: 'StateCandidate',
+  follower: 'StateFollower',
+  preCandidate: 'StatePreCandidate',
+  candidate: 'StateCandidate',
   leader: 'StateLeader',
 }
 export const describeRole = (role: Role): string => roleNames[role]
@@ -42,9 +63,11 @@ export function describeHardState(state: HardState): string {
 
 export function describeConfState(state: ConfState): string {
   const list = (ids: readonly number[]): string => `[${ids.join(' ')}]`
-  return `Voters:${list(state.voters)} VotersOutgoing:${list(state.votersOutgoing)}`
-    + ` Learners:${list(state.learners)} LearnersNext:${list(state.learnersNext)}`
-    + ` AutoLeave:${state.autoLeave}`
+  return (
+    `Voters:${list(state.voters)} VotersOutgoing:${list(state.votersOutgoing)}` +
+    ` Learners:${list(state.learners)} LearnersNext:${list(state.learnersNext)}` +
+    ` AutoLeave:${state.autoLeave}`
+  )
 }
 
 export function describeSnapshot(snapshot: RaftSnapshot): string {
@@ -60,8 +83,9 @@ function describeNode(id: number): string {
 
 /** `1->2 MsgApp Term:1 Log:1/10 Commit:10 Entries:[1/11 EntryNormal ""]`; Log is logTerm/index. */
 export function describeMessage(one: Message, indent = ''): string {
-  let text = `${indent}${describeNode(one.from)}->${describeNode(one.to)} ${messageNames[one.type]}`
-    + ` Term:${one.term} Log:${one.logTerm}/${one.index}`
+  let text =
+    `${indent}${describeNode(one.from)}->${describeNode(one.to)} ${messageNames[one.type]}` +
+    ` Term:${one.term} Log:${one.logTerm}/${one.index}`
   if (one.reject) text += ` Rejected (Hint: ${one.rejectHint})`
   if (one.commit !== 0) text += ` Commit:${one.commit}`
   if (one.vote !== noNode) text += ` Vote:${one.vote}`

@@ -7,7 +7,12 @@ import { Lease, ReadRounds } from './read-rounds.js'
 
 /** The Raft settings that all of karst's groups share. */
 const rules = {
-  preVote: true, checkQuorum: true, readOnly: 'safe', asyncStorageWrites: true, disableConfChangeValidation: false, stepDownOnRemoval: true,
+  preVote: true,
+  checkQuorum: true,
+  readOnly: 'safe',
+  asyncStorageWrites: true,
+  disableConfChangeValidation: false,
+  stepDownOnRemoval: true,
 } as const
 
 /** Where a node is relative to the rest of its group. It affects only when the node campaigns, never whom it votes for. */
@@ -69,10 +74,14 @@ export class Driver {
     this.#electionTicks = config.electionTicks
     this.#locality = config.locality ?? nearby
     // Not a spread: one that adds fields gives each copy its own hidden class, which costs 600 bytes per group and slows look-ups.
-    this.node = new RawNode(Object.assign({}, config, rules, { extraTicks: (ticks: number) => this.#extraTicks(ticks) }))
+    this.node = new RawNode(
+      Object.assign({}, config, rules, { extraTicks: (ticks: number) => this.#extraTicks(ticks) }),
+    )
   }
 
-  get isLeader(): boolean { return this.node.role === 'leader' }
+  get isLeader(): boolean {
+    return this.node.role === 'leader'
+  }
 
   // Elections
 
@@ -80,7 +89,9 @@ export class Driver {
    * The ticks that network distance adds to every timeout of this node. It is 0 if the round trip is below a quarter of a tick, as within
    * a data center.
    */
-  get slackTicks(): number { return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#locality.roundTripTicks())) }
+  get slackTicks(): number {
+    return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#locality.roundTripTicks()))
+  }
 
   /**
    * Extends the election timeout of a follower that is not the preferred leader, to just beyond the longest that another voter can have.
@@ -104,7 +115,9 @@ export class Driver {
   }
 
   /** Like RawNode.dueTick, but 0 while an early campaign is scheduled. */
-  get dueTick(): number { return this.#hurryTicks === undefined || this.isLeader ? this.node.dueTick : 0 }
+  get dueTick(): number {
+    return this.#hurryTicks === undefined || this.isLeader ? this.node.dueTick : 0
+  }
 
   /**
    * @param isPatient  cancels an early campaign: a replica with damaged data should lead only if no other does
@@ -114,7 +127,7 @@ export class Driver {
     this.node.tick()
     if (this.#hurryTicks === undefined || this.isLeader) return false
     // Messages from a dead leader can arrive for a short time. A later one proves that the leader is alive, even if it is slow.
-    const isSettled = isPatient || ++this.#hurrySince > lastWordsTicks && this.#hasHeardLeader
+    const isSettled = isPatient || (++this.#hurrySince > lastWordsTicks && this.#hasHeardLeader)
     if (isSettled || this.#hurryTries === 0 || !this.node.promotable) {
       this.#hurryTicks = undefined
       return false
@@ -140,12 +153,16 @@ export class Driver {
   }
 
   /** Whether a message from a leader has restarted the vote guard since the previous tick. Valid only right after a tick. */
-  get #hasHeardLeader(): boolean { return this.node.lead !== 0 && this.node.guardTicksLeft >= this.#leaseTicks - 1 }
+  get #hasHeardLeader(): boolean {
+    return this.node.lead !== 0 && this.node.guardTicksLeft >= this.#leaseTicks - 1
+  }
 
   // Reads
 
   /** The monotonic clock that the lease uses. */
-  now(): number { return this.#clock.monotonicMs() }
+  now(): number {
+    return this.#clock.monotonicMs()
+  }
 
   /** Starts a ReadIndex round for the queued reads. Without any, the round only renews the lease. */
   askQuorum(): void {
@@ -173,11 +190,17 @@ export class Driver {
   }
 
   /** Renews the lease because a quorum acknowledged some other message, sent in `term` at `sentAtMs`. */
-  renewLease(term: Term, sentAtMs: number): void { this.#lease.renew(term, sentAtMs) }
-  endLease(): void { this.#lease.clear() }
+  renewLease(term: Term, sentAtMs: number): void {
+    this.#lease.renew(term, sentAtMs)
+  }
+  endLease(): void {
+    this.#lease.clear()
+  }
 
   /** Whether the lease lasts for more than `marginMs`. */
-  hasLease(marginMs = 0): boolean { return this.#lease.isValid(this.node.term, this.now(), this.#leaseMs - marginMs) }
+  hasLease(marginMs = 0): boolean {
+    return this.#lease.isValid(this.node.term, this.now(), this.#leaseMs - marginMs)
+  }
 
   /** True if no other leader can have been elected. False once a transfer starts: its target bypasses the vote guard, however late. */
   leadsAlone(isSoleVoter: boolean): boolean {

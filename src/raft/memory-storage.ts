@@ -5,13 +5,20 @@ import { countWithin } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import type { ConfState, Entry, HardState, NodeId, RaftSnapshot, RaftStorage } from './types.js'
 
-export const emptyConfState: ConfState =
-  { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
+export const emptyConfState: ConfState = {
+  voters: [],
+  learners: [],
+  votersOutgoing: [],
+  learnersNext: [],
+  autoLeave: false,
+}
 
 const emptyHardState: HardState = { term: asTerm(0), vote: 0 as NodeId, commit: asIndex(0) }
 
-const emptySnapshot: RaftSnapshot =
-  { meta: { index: asIndex(0), term: asTerm(0), confState: emptyConfState }, data: emptyBytes }
+const emptySnapshot: RaftSnapshot = {
+  meta: { index: asIndex(0), term: asTerm(0), confState: emptyConfState },
+  data: emptyBytes,
+}
 
 /** An in-memory Raft log, for tests and for groups that persist their log elsewhere. */
 export class MemoryStorage implements RaftStorage {
@@ -27,8 +34,12 @@ export class MemoryStorage implements RaftStorage {
     return { hardState: this.#hardState, confState: this.#snapshot.meta.confState }
   }
 
-  firstIndex(): LogIndex { return asIndex(this.#before.index + 1) }
-  lastIndex(): LogIndex { return asIndex(this.#before.index + this.#entries.length) }
+  firstIndex(): LogIndex {
+    return asIndex(this.#before.index + 1)
+  }
+  lastIndex(): LogIndex {
+    return asIndex(this.#before.index + this.#entries.length)
+  }
 
   term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     if (index < this.#before.index) return 'compacted'

@@ -42,8 +42,20 @@ export type Draft = { -readonly [Field in keyof Message]: Message[Field] }
 // Hot path: measure changes with bench put --regions 100.
 export function draft(type: MessageType, from: NodeId, to: NodeId, term: number): Draft {
   return {
-    type, to, from, term: term as Term, logTerm: 0 as Term, index: 0 as LogIndex, entries: noEntries, commit: 0 as LogIndex, vote: noNode,
-    reject: false, rejectHint: 0 as LogIndex, context: emptyBytes, snapshot: undefined, responses: noResponses,
+    type,
+    to,
+    from,
+    term: term as Term,
+    logTerm: 0 as Term,
+    index: 0 as LogIndex,
+    entries: noEntries,
+    commit: 0 as LogIndex,
+    vote: noNode,
+    reject: false,
+    rejectHint: 0 as LogIndex,
+    context: emptyBytes,
+    snapshot: undefined,
+    responses: noResponses,
   }
 }
 
@@ -115,8 +127,9 @@ export function isLocalTarget(id: number): boolean {
 
 /** Whether this type promises that state is durable, so that it must wait for the preceding log writes. */
 export function promisesDurability(type: MessageType): boolean {
-  return type === MessageType.AppendResponse || type === MessageType.VoteResponse
-    || type === MessageType.PreVoteResponse
+  return (
+    type === MessageType.AppendResponse || type === MessageType.VoteResponse || type === MessageType.PreVoteResponse
+  )
 }
 
 export function isTransferCampaign(asked: Message): boolean {

@@ -10,12 +10,23 @@ const numberMax = 2 ** 52
 const termJumpMax = 2 ** 32
 
 const travelling: ReadonlySet<MessageType> = new Set<MessageType>([
-  MessageType.Append, MessageType.AppendResponse, MessageType.Vote, MessageType.VoteResponse, MessageType.Snapshot,
-  MessageType.Heartbeat, MessageType.HeartbeatResponse, MessageType.TimeoutNow, MessageType.PreVote, MessageType.PreVoteResponse,
+  MessageType.Append,
+  MessageType.AppendResponse,
+  MessageType.Vote,
+  MessageType.VoteResponse,
+  MessageType.Snapshot,
+  MessageType.Heartbeat,
+  MessageType.HeartbeatResponse,
+  MessageType.TimeoutNow,
+  MessageType.PreVote,
+  MessageType.PreVoteResponse,
 ])
 /** Requests that a follower forwards to its leader, and their responses. */
 const forwarded: ReadonlySet<MessageType> = new Set<MessageType>([
-  MessageType.Propose, MessageType.ReadIndex, MessageType.ReadIndexResponse, MessageType.TransferLeader,
+  MessageType.Propose,
+  MessageType.ReadIndex,
+  MessageType.ReadIndexResponse,
+  MessageType.TransferLeader,
 ])
 
 /**
@@ -46,8 +57,15 @@ export function isPlausibleSteady({ id, term, role, lead, log }: Raft, asked: Me
 }
 
 function areNumbers({ from, term, logTerm, index, commit, vote, rejectHint }: Message): boolean {
-  return isCount(from) && isCount(term) && isCount(logTerm) && isCount(index) && isCount(commit)
-    && isCount(vote) && isCount(rejectHint)
+  return (
+    isCount(from) &&
+    isCount(term) &&
+    isCount(logTerm) &&
+    isCount(index) &&
+    isCount(commit) &&
+    isCount(vote) &&
+    isCount(rejectHint)
+  )
 }
 
 const isCount = (value: number): boolean => Number.isInteger(value) && value >= 0 && value <= numberMax
@@ -59,7 +77,8 @@ function mistakeOf(raft: Raft, asked: Message): string | undefined {
       return validateLeader(raft, asked) ?? validateEntries(asked)
     case MessageType.Heartbeat:
       // A heartbeat from an older term is exempt: Raft ignores its contents and responds with the current term.
-      if (asked.term >= raft.term && asked.commit > raft.log.lastIndex()) return 'that commits what is not in our log: was it lost?'
+      if (asked.term >= raft.term && asked.commit > raft.log.lastIndex())
+        return 'that commits what is not in our log: was it lost?'
       return validateLeader(raft, asked)
     case MessageType.Snapshot:
       return validateLeader(raft, asked) ?? validateSnapshot(asked.snapshot, asked.term)
@@ -83,7 +102,8 @@ function validateEntries({ term, logTerm, index, entries }: Message): string | u
   for (let i = 0; i < entries.length; i++) {
     const entry: Entry = entries[i]!
     if (entry.index !== index + 1 + i || entry.index > numberMax) return 'with a hole between its entries'
-    if (!Number.isInteger(entry.term) || entry.term < Math.max(before, 1) || entry.term > term) return 'with terms out of order'
+    if (!Number.isInteger(entry.term) || entry.term < Math.max(before, 1) || entry.term > term)
+      return 'with terms out of order'
     if (entry.type < 0 || entry.type > 2) return 'with an entry of an unknown type'
     before = entry.term
   }
@@ -93,12 +113,17 @@ function validateEntries({ term, logTerm, index, entries }: Message): string | u
 function validateSnapshot(snapshot: RaftSnapshot | undefined, term: number): string | undefined {
   if (snapshot === undefined) return 'without the snapshot'
   const { index, term: snapshotTerm, confState } = snapshot.meta
-  if (!isCount(index) || !isCount(snapshotTerm) || index === 0 || snapshotTerm === 0 || snapshotTerm > term) return 'of an impossible place'
+  if (!isCount(index) || !isCount(snapshotTerm) || index === 0 || snapshotTerm === 0 || snapshotTerm > term)
+    return 'of an impossible place'
   const restored = restoreMembership(confState, index, { maxInflightMessages: 1, maxInflightBytes: 0 })
   if (!restored.ok || confState.voters.length === 0) return 'with members that cannot be'
   const { incoming, outgoing, learners, learnersNext, autoLeave } = restored.value.config
   const state = {
-    voters: incoming.ids, learners: learners.ids, votersOutgoing: outgoing.ids, learnersNext: learnersNext.ids, autoLeave,
+    voters: incoming.ids,
+    learners: learners.ids,
+    votersOutgoing: outgoing.ids,
+    learnersNext: learnersNext.ids,
+    autoLeave,
   }
   return sameConfState(state, confState) ? undefined : 'with members that cannot be'
 }

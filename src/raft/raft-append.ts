@@ -31,7 +31,11 @@ export function handleAppend(raft: Raft, asked: Message): StepResult {
   const hint = log.findConflictByTerm(Math.min(asked.index, log.lastIndex()), asked.logTerm)
   raft.trace?.({ kind: 'rejected', from: asked.from, index: asked.index, hint })
   raft.send({
-    type: MessageType.AppendResponse, to: asked.from, index: asked.index, reject: true, rejectHint: hint,
+    type: MessageType.AppendResponse,
+    to: asked.from,
+    index: asked.index,
+    reject: true,
+    rejectHint: hint,
     logTerm: log.termOrZero(hint),
   })
   return 'ok'
@@ -51,7 +55,8 @@ export function handleSnapshot(raft: Raft, asked: Message): StepResult {
   const restored = snapshot !== undefined && restore(raft, snapshot)
   raft.trace?.({
     kind: restored ? 'snapshotRestored' : 'snapshotIgnored',
-    peer: asked.from, index: snapshot?.meta.index ?? 0,
+    peer: asked.from,
+    index: snapshot?.meta.index ?? 0,
   })
   const index = restored ? raft.log.lastIndex() : raft.log.committed
   raft.acknowledge(asked.from, index)

@@ -26,9 +26,7 @@ interface CheckedProposal {
 }
 
 /** The reason why the change cannot be proposed now, or undefined if it can. */
-export function confChangeRefusal(
-  raft: Raft, change: ConfChangeV2 | undefined,
-): ConfChangeRefusal | undefined {
+export function confChangeRefusal(raft: Raft, change: ConfChangeV2 | undefined): ConfChangeRefusal | undefined {
   if (change === undefined) return 'malformed'
   if (raft.pendingConfIndex > raft.log.applied) return 'changePending'
   if (isJoint(raft.tracker.config) !== leavesJoint(change)) {

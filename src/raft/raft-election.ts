@@ -72,10 +72,13 @@ export function renewTerm(raft: Raft): void {
 /** A node that has not applied a committed configuration change must not campaign: it could win with an obsolete majority. */
 function hasUnappliedConfChange(raft: Raft): boolean {
   const pageBytes = Math.max(1 << 20, raft.config.maxSizePerMessage)
-  for (let low = raft.log.applied + 1; low <= raft.log.committed;) {
+  for (let low = raft.log.applied + 1; low <= raft.log.committed; ) {
     const page = raft.log.slice(low, raft.log.committed + 1, pageBytes)
-    assert(page !== 'compacted' && page.length > 0,
-      () => `entry ${low} is gone, unapplied: applied ${raft.log.applied}, committed ${raft.log.committed}, first ${raft.log.firstIndex()}`)
+    assert(
+      page !== 'compacted' && page.length > 0,
+      () =>
+        `entry ${low} is gone, unapplied: applied ${raft.log.applied}, committed ${raft.log.committed}, first ${raft.log.firstIndex()}`,
+    )
     for (const one of page) if (one.type !== EntryType.Normal) return true
     low += page.length
   }
@@ -109,9 +112,8 @@ function campaign(raft: Raft, kind: CampaignKind): void {
 export function handleVoteRequest(raft: Raft, asked: Message): StepResult {
   const pre = asked.type === MessageType.PreVote
   const type = pre ? MessageType.PreVoteResponse : MessageType.VoteResponse
-  const free = raft.vote === asked.from
-    || (raft.vote === noNode && raft.lead === noNode)
-    || (pre && asked.term > raft.term)
+  const free =
+    raft.vote === asked.from || (raft.vote === noNode && raft.lead === noNode) || (pre && asked.term > raft.term)
   const granted = free && raft.log.isUpToDate(asked.index, asked.logTerm)
   raft.trace?.({ kind: 'vote', pre, to: asked.from, term: asked.term, granted })
   if (!granted) {

@@ -9,7 +9,13 @@ import { renewTerm } from './raft-election.js'
 import { withCheckedConfChanges } from './raft-confchange.js'
 import { answerRead, answerConfirmedReads, onReadIndex } from './raft-reads.js'
 import {
-  appendEntries, broadcastAppend, broadcastHeartbeat, maybeCommit, maybeSendAppend, sendAppend, sendWithheld,
+  appendEntries,
+  broadcastAppend,
+  broadcastHeartbeat,
+  maybeCommit,
+  maybeSendAppend,
+  sendAppend,
+  sendWithheld,
 } from './raft-replication.js'
 
 export function tickLeader(raft: Raft): void {
@@ -52,7 +58,9 @@ function onPropose(raft: Raft, asked: Message): StepResult {
 // Hot path: measure changes with bench targets put-100.
 export function proposeData(raft: Raft, data: Uint8Array): 'ok' | 'dropped' {
   const reason = dropReason(raft)
-  return reason === undefined ? replicate(raft, [entry({ term: 0, index: 0 }, EntryType.Normal, data)]) : dropped(raft, reason)
+  return reason === undefined
+    ? replicate(raft, [entry({ term: 0, index: 0 }, EntryType.Normal, data)])
+    : dropped(raft, reason)
 }
 
 function replicate(raft: Raft, entries: readonly Entry[]): 'ok' | 'dropped' {
@@ -115,9 +123,7 @@ function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
  *   follower terms  1 1 1 1 2 2            so the next probe is at 1: one round trip per term, not per entry
  */
 function onAppendRejected(raft: Raft, answer: Message, from: Progress): void {
-  const probe = answer.logTerm > 0
-    ? raft.log.findConflictByTerm(answer.rejectHint, answer.logTerm)
-    : answer.rejectHint
+  const probe = answer.logTerm > 0 ? raft.log.findConflictByTerm(answer.rejectHint, answer.logTerm) : answer.rejectHint
   if (!from.maybeDecrease(answer.index, probe)) return
   if (from.state === 'replicate') from.becomeProbe()
   sendAppend(raft, from)

@@ -27,8 +27,12 @@ export class RaftLog {
     this.committed = this.applying = this.applied = storage.firstIndex() - 1
   }
 
-  firstIndex(): number { return this.unstable.firstIndex() ?? this.storage.firstIndex() }
-  lastIndex(): number { return this.unstable.endIndex }
+  firstIndex(): number {
+    return this.unstable.firstIndex() ?? this.storage.firstIndex()
+  }
+  lastIndex(): number {
+    return this.unstable.endIndex
+  }
   lastTerm(): number {
     const term = this.term(this.lastIndex())
     assert(typeof term === 'number', 'the last entry has no term')
@@ -51,7 +55,9 @@ export class RaftLog {
     return this.storage.term(asIndex(index))
   }
 
-  matchTerm(index: number, term: number): boolean { return this.term(index) === term }
+  matchTerm(index: number, term: number): boolean {
+    return this.term(index) === term
+  }
 
   /** Whether a log that ends at (index, term) is at least as up to date as this one (Ongaro §3.6.1). */
   isUpToDate(index: number, term: number): boolean {
@@ -64,9 +70,7 @@ export class RaftLog {
    * that ends before the end of this log truncates nothing unless it conflicts.
    * @returns the index of the append's last entry, or undefined if this log lacks the previous entry
    */
-  maybeAppend(
-    prevIndex: number, prevTerm: number, entries: readonly Entry[], committed: number,
-  ): number | undefined {
+  maybeAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[], committed: number): number | undefined {
     if (!this.matchTerm(prevIndex, prevTerm)) return undefined
     const last = prevIndex + entries.length
     for (let i = 0; i < entries.length; i++) {
@@ -120,7 +124,9 @@ export class RaftLog {
     return true
   }
 
-  get hasPendingSnapshot(): boolean { return this.unstable.snapshot !== undefined }
+  get hasPendingSnapshot(): boolean {
+    return this.unstable.snapshot !== undefined
+  }
 
   /** With asynchronous writes, an entry is applied only after it is durable on this node. */
   #appliableIndex(allowUnstable: boolean): number {
@@ -151,8 +157,10 @@ export class RaftLog {
   }
 
   appliedTo(index: number, bytes: number): void {
-    assert(index >= this.applied && index <= this.committed,
-      () => `applied ${index} is outside of [${this.applied}, ${this.committed}]`)
+    assert(
+      index >= this.applied && index <= this.committed,
+      () => `applied ${index} is outside of [${this.applied}, ${this.committed}]`,
+    )
     this.applied = index
     this.applying = Math.max(this.applying, index)
     this.#applyingBytes = Math.max(0, this.#applyingBytes - bytes)

@@ -20,9 +20,10 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
   const previousTerm = raft.log.term(previous)
   if (typeof previousTerm !== 'number') return maybeSendSnapshot(raft, to)
   // With a full window, send an empty append: it detects that all appends in flight were lost.
-  const entries = to.state === 'replicate' && to.inflights.full
-    ? noEntries
-    : raft.log.entriesFrom(to.next, raft.config.maxSizePerMessage)
+  const entries =
+    to.state === 'replicate' && to.inflights.full
+      ? noEntries
+      : raft.log.entriesFrom(to.next, raft.config.maxSizePerMessage)
   if (entries === 'compacted') return maybeSendSnapshot(raft, to)
   if (entries.length === 0 && !sendIfEmpty) return false
   const append = draft(MessageType.Append, raft.id, to.id, raft.term)
@@ -59,9 +60,17 @@ export function broadcastAppend(raft: Raft): void {
 /** Pauses appends to `ids`, but only if all other voters are replicating and no membership change or leader transfer is pending. */
 export function withhold(raft: Raft, ids: readonly NodeId[]): void {
   const { members, config } = raft.tracker
-  if (raft.role !== 'leader' || raft.leadTransferee !== 0 || raft.pendingConfIndex > raft.log.applied || isJoint(config)) return
-  for (const { id, state, isLearner, paused } of members) if (!isLearner && !ids.includes(id) && (state !== 'replicate' || paused)) return
-  for (const progress of members) if (progress.state === 'replicate' && ids.includes(progress.id)) progress.isWithheld = true
+  if (
+    raft.role !== 'leader' ||
+    raft.leadTransferee !== 0 ||
+    raft.pendingConfIndex > raft.log.applied ||
+    isJoint(config)
+  )
+    return
+  for (const { id, state, isLearner, paused } of members)
+    if (!isLearner && !ids.includes(id) && (state !== 'replicate' || paused)) return
+  for (const progress of members)
+    if (progress.state === 'replicate' && ids.includes(progress.id)) progress.isWithheld = true
 }
 
 export function sendWithheld(raft: Raft): void {

@@ -73,8 +73,7 @@ function acceptNewTerm(raft: Raft, asked: Message): void {
   const { type } = asked
   // A pre-vote changes no term. A granted pre-vote carries the requested term, which this node has not entered yet.
   if (type === MessageType.PreVote || (type === MessageType.PreVoteResponse && !asked.reject)) return
-  const fromLeader = type === MessageType.Append || type === MessageType.Heartbeat
-    || type === MessageType.Snapshot
+  const fromLeader = type === MessageType.Append || type === MessageType.Heartbeat || type === MessageType.Snapshot
   raft.becomeFollower(asked.term, fromLeader ? asked.from : noNode)
 }
 

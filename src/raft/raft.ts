@@ -116,9 +116,13 @@ export class Raft {
     if (config.guardVotesAtStart === true) this.guardUntil = this.ticks.now + this.leaseTicks
   }
 
-  get electionElapsed(): number { return this.ticks.now - this.electionSince }
+  get electionElapsed(): number {
+    return this.ticks.now - this.electionSince
+  }
   /** Strict guard only: ticks for which (pre-)votes are still refused. */
-  get guardTicksLeft(): number { return Math.max(0, this.guardUntil - this.ticks.now) }
+  get guardTicksLeft(): number {
+    return Math.max(0, this.guardUntil - this.ticks.now)
+  }
 
   /** Whether an election timer of this length has expired, including the caller's extension. */
   hasTimedOut(ticks: number): boolean {
@@ -126,12 +130,16 @@ export class Raft {
     return elapsed >= ticks && elapsed >= ticks + (this.config.extraTicks?.(ticks) ?? 0)
   }
 
-  countTick(): void { this.#ownTicks?.count() }
+  countTick(): void {
+    this.#ownTicks?.count()
+  }
 
   #load(hardState: HardState): void {
     if (hardState.term === 0 && hardState.vote === 0 && hardState.commit === 0) return
-    assert(hardState.commit >= this.log.committed && hardState.commit <= this.log.lastIndex(),
-      () => `stored commit ${hardState.commit} is not in [${this.log.committed}, ${this.log.lastIndex()}]`)
+    assert(
+      hardState.commit >= this.log.committed && hardState.commit <= this.log.lastIndex(),
+      () => `stored commit ${hardState.commit} is not in [${this.log.committed}, ${this.log.lastIndex()}]`,
+    )
     this.log.committed = hardState.commit
     this.term = hardState.term
     this.vote = hardState.vote
@@ -141,8 +149,11 @@ export class Raft {
   send(fields: MessageFields): void {
     const { type } = fields
     let term = fields.term ?? 0
-    const isVote = type === MessageType.Vote || type === MessageType.VoteResponse
-      || type === MessageType.PreVote || type === MessageType.PreVoteResponse
+    const isVote =
+      type === MessageType.Vote ||
+      type === MessageType.VoteResponse ||
+      type === MessageType.PreVote ||
+      type === MessageType.PreVoteResponse
     assert(isVote || term === 0, 'only votes bring their own term')
     if (!isVote && type !== MessageType.Propose && type !== MessageType.ReadIndex) term = this.term
     this.post(stamped(fields, fields.from || this.id, term))

@@ -4,7 +4,15 @@ import type { RaftConfig } from './config.js'
 import { encodeConfChange, encodeConfChangeV2, toConfChangeV2 } from './confchange/conf-change.js'
 import type { ConfChange, ConfChangeV2 } from './confchange/conf-change.js'
 import {
-  draft, entriesBytes, entry, isLocalMessage, isLocalTarget, isResponse, message, noEntries, noNode,
+  draft,
+  entriesBytes,
+  entry,
+  isLocalMessage,
+  isLocalTarget,
+  isResponse,
+  message,
+  noEntries,
+  noNode,
 } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import { implausibility, isPlausibleSteady } from './outside.js'
@@ -16,7 +24,11 @@ import { dueTick, resume, step, tick } from './raft-step.js'
 import { Raft } from './raft.js'
 import type { ReadState, StepResult } from './raft.js'
 import {
-  needsStorageAppend, storageAppend, storageAppendResponse, storageApply, storageApplyResponse,
+  needsStorageAppend,
+  storageAppend,
+  storageAppendResponse,
+  storageApply,
+  storageApplyResponse,
 } from './storage-messages.js'
 import type { StorageWrite } from './storage-messages.js'
 import { statusOf } from './status.js'
@@ -26,7 +38,11 @@ import type { ConfState, Entry, HardState, Message, NodeId, RaftSnapshot, Role }
 
 export type { RaftConfig, ReadOnlyOption } from './config.js'
 export type {
-  ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2,
+  ConfChange,
+  ConfChangeSingle,
+  ConfChangeTransition,
+  ConfChangeType,
+  ConfChangeV2,
 } from './confchange/conf-change.js'
 export type { ConfChangeRefusal } from './raft-confchange.js'
 export type { ReadState, StepResult } from './raft.js'
@@ -104,35 +120,73 @@ export class RawNode {
     this.#previousHard = this.#hardState()
   }
 
-  get id(): NodeId { return this.#raft.id }
-  get role(): Role { return this.#raft.role }
-  get term(): Term { return asTerm(this.#raft.term) }
-  get vote(): NodeId { return this.#raft.vote }
-  get lead(): NodeId { return this.#raft.lead }
-  get committed(): LogIndex { return asIndex(this.#raft.log.committed) }
-  get applied(): LogIndex { return asIndex(this.#raft.log.applied) }
-  get firstIndex(): LogIndex { return asIndex(this.#raft.log.firstIndex()) }
-  get lastIndex(): LogIndex { return asIndex(this.#raft.log.lastIndex()) }
-  get leadTransferee(): NodeId { return this.#raft.leadTransferee }
+  get id(): NodeId {
+    return this.#raft.id
+  }
+  get role(): Role {
+    return this.#raft.role
+  }
+  get term(): Term {
+    return asTerm(this.#raft.term)
+  }
+  get vote(): NodeId {
+    return this.#raft.vote
+  }
+  get lead(): NodeId {
+    return this.#raft.lead
+  }
+  get committed(): LogIndex {
+    return asIndex(this.#raft.log.committed)
+  }
+  get applied(): LogIndex {
+    return asIndex(this.#raft.log.applied)
+  }
+  get firstIndex(): LogIndex {
+    return asIndex(this.#raft.log.firstIndex())
+  }
+  get lastIndex(): LogIndex {
+    return asIndex(this.#raft.log.lastIndex())
+  }
+  get leadTransferee(): NodeId {
+    return this.#raft.leadTransferee
+  }
   /**
    * Whether this leader sent TimeoutNow in this term. The target may campaign much later and bypass the vote guard, so no lease
    * is safe for the rest of the term. With leaseTicks, the leader starts a new term after a failed transfer.
    */
-  get timeoutNowSent(): boolean { return this.#raft.timeoutNowSent }
-  get electionElapsed(): number { return this.#raft.electionElapsed }
+  get timeoutNowSent(): boolean {
+    return this.#raft.timeoutNowSent
+  }
+  get electionElapsed(): number {
+    return this.#raft.electionElapsed
+  }
   /** Configuration changes are rejected until this index is applied. */
-  get pendingConfIndex(): LogIndex { return asIndex(this.#raft.pendingConfIndex) }
-  get uncommittedBytes(): number { return this.#raft.uncommittedBytes }
+  get pendingConfIndex(): LogIndex {
+    return asIndex(this.#raft.pendingConfIndex)
+  }
+  get uncommittedBytes(): number {
+    return this.#raft.uncommittedBytes
+  }
   /**
    * Ticks for which this node neither votes nor campaigns; always 0 without leaseTicks or guardVotesAtStart.
    */
-  get guardTicksLeft(): number { return this.#raft.guardTicksLeft }
+  get guardTicksLeft(): number {
+    return this.#raft.guardTicksLeft
+  }
   /** The index of an accepted snapshot that is not durable yet, or 0. */
-  get pendingSnapshotIndex(): LogIndex { return asIndex(this.#raft.log.unstable.snapshot?.meta.index ?? 0) }
+  get pendingSnapshotIndex(): LogIndex {
+    return asIndex(this.#raft.log.unstable.snapshot?.meta.index ?? 0)
+  }
   /** Backpressure from the applier: while held, no committed entries are handed out. */
-  holdApply(isHeld: boolean): void { this.#raft.log.isApplyHeld = isHeld }
-  get promotable(): boolean { return this.#raft.promotable() }
-  get confState(): ConfState { return this.#raft.tracker.confState() }
+  holdApply(isHeld: boolean): void {
+    this.#raft.log.isApplyHeld = isHeld
+  }
+  get promotable(): boolean {
+    return this.#raft.promotable()
+  }
+  get confState(): ConfState {
+    return this.#raft.tracker.confState()
+  }
 
   /** The term of the entry at `index`, or undefined if it is outside the log. */
   termAt(index: LogIndex): Term | undefined {
@@ -140,15 +194,21 @@ export class RawNode {
     return typeof term === 'number' ? asTerm(term) : undefined
   }
 
-  tick(): void { tick(this.#raft) }
+  tick(): void {
+    tick(this.#raft)
+  }
   /** With a shared tick counter: the first tick at which tick() has work to do. Any other call may change it. */
-  get dueTick(): number { return dueTick(this.#raft) }
+  get dueTick(): number {
+    return dueTick(this.#raft)
+  }
 
   /**
    * Resumes after hibernation, during which all members agreed to stop ticking. The node continues as if it had just received
    * messages from them, and a leader sends heartbeats at the next tick.
    */
-  resume(): void { resume(this.#raft) }
+  resume(): void {
+    resume(this.#raft)
+  }
 
   /** Starts an election now, unless this node leads, is not promotable, has an unapplied configuration change or is in its vote guard. */
   campaign(): void {
@@ -267,17 +327,25 @@ export class RawNode {
     if (!isDeferred) sendWithheld(this.#raft)
   }
 
-  get defersCommits(): boolean { return this.#raft.defersCommits }
+  get defersCommits(): boolean {
+    return this.#raft.defersCommits
+  }
 
   /**
    * The leader sends no appends to these followers until `sendWithheld`, a leader transfer or a report of an unreachable node. To Raft
    * that is a delayed message. The other voters must be a quorum, or nothing commits meanwhile.
    */
-  withhold(ids: readonly NodeId[]): void { withhold(this.#raft, ids) }
-  sendWithheld(): void { sendWithheld(this.#raft) }
+  withhold(ids: readonly NodeId[]): void {
+    withhold(this.#raft, ids)
+  }
+  sendWithheld(): void {
+    sendWithheld(this.#raft)
+  }
 
   /** On a leader: the last index that this member has acknowledged. */
-  matchOf(id: NodeId): number { return this.#raft.tracker.get(id)?.match ?? 0 }
+  matchOf(id: NodeId): number {
+    return this.#raft.tracker.get(id)?.match ?? 0
+  }
 
   /** Entries up to this index are applied and, on a leader, replicated to all followers. Raft will not read them again in this role. */
   get unneededIndex(): LogIndex {
@@ -287,15 +355,24 @@ export class RawNode {
     return asIndex(index)
   }
 
-  status(): Status { return statusOf(this.#raft) }
+  status(): Status {
+    return statusOf(this.#raft)
+  }
 
   /** Whether ready() has work to return. Allocates nothing. */
   hasReady(): boolean {
     const raft = this.#raft
-    return raft.messages.length > 0 || raft.messagesAfterAppend.length > 0
-      || raft.log.unstable.hasNext || raft.log.hasNextCommitted(!this.#asyncWrites)
-      || raft.role !== this.#previousRole || raft.lead !== this.#previousLead || this.#hardStateChanged()
-      || raft.log.unstable.nextSnapshot() !== undefined || raft.readStates.length > 0
+    return (
+      raft.messages.length > 0 ||
+      raft.messagesAfterAppend.length > 0 ||
+      raft.log.unstable.hasNext ||
+      raft.log.hasNextCommitted(!this.#asyncWrites) ||
+      raft.role !== this.#previousRole ||
+      raft.lead !== this.#previousLead ||
+      this.#hardStateChanged() ||
+      raft.log.unstable.nextSnapshot() !== undefined ||
+      raft.readStates.length > 0
+    )
   }
 
   #hardState(): HardState {
@@ -305,8 +382,11 @@ export class RawNode {
 
   #hardStateChanged(): boolean {
     const previous = this.#previousHard
-    return this.#raft.term !== previous.term || this.#raft.vote !== previous.vote
-      || this.#raft.log.committed !== previous.commit
+    return (
+      this.#raft.term !== previous.term ||
+      this.#raft.vote !== previous.vote ||
+      this.#raft.log.committed !== previous.commit
+    )
   }
 
   /** Returns all pending work. With synchronous storage, advance() must be called before the next ready(). */
@@ -318,8 +398,8 @@ export class RawNode {
     const committedEntries = raft.log.nextCommitted(!this.#asyncWrites)
     const hardState = this.#hardStateChanged() ? this.#hardState() : undefined
     const softChanged = raft.role !== this.#previousRole || raft.lead !== this.#previousLead
-    const mustSync = entries.length > 0 || raft.term !== this.#previousHard.term
-      || raft.vote !== this.#previousHard.vote
+    const mustSync =
+      entries.length > 0 || raft.term !== this.#previousHard.term || raft.vote !== this.#previousHard.vote
     const write = { entries, snapshot, hardState }
     const ready: Ready = {
       softState: softChanged ? { lead: raft.lead, role: raft.role } : undefined,
@@ -328,9 +408,7 @@ export class RawNode {
       entries,
       snapshot,
       committedEntries,
-      messages: this.#asyncWrites
-        ? this.#messagesWithStorageWork(write, committedEntries)
-        : this.#messagesForOthers(),
+      messages: this.#asyncWrites ? this.#messagesWithStorageWork(write, committedEntries) : this.#messagesForOthers(),
       mustSync,
     }
     if (!this.#asyncWrites) this.#planAdvance(write, committedEntries)
@@ -348,8 +426,11 @@ export class RawNode {
     const { log, messages, messagesAfterAppend } = raft
     const { unstable } = log
     const previous = this.#previousHard
-    const isSame = raft.term === previous.term && raft.vote === previous.vote && raft.role === this.#previousRole
-      && raft.lead === this.#previousLead
+    const isSame =
+      raft.term === previous.term &&
+      raft.vote === previous.vote &&
+      raft.role === this.#previousRole &&
+      raft.lead === this.#previousLead
     if (!isSame || !this.#asyncWrites || unstable.snapshot !== undefined || raft.readStates.length > 0) return undefined
     let entries = noEntries
     let responses = noMessages
@@ -363,7 +444,13 @@ export class RawNode {
     if (messages.length > 0) raft.messages = []
     const isCommitNew = log.committed !== previous.commit
     previous.commit = asIndex(log.committed)
-    return { messages: messages.length > 0 ? messages : noMessages, entries, responses, isCommitNew, apply: this.#takeCommitted() }
+    return {
+      messages: messages.length > 0 ? messages : noMessages,
+      entries,
+      responses,
+      isCommitNew,
+      apply: this.#takeCommitted(),
+    }
   }
 
   #takeCommitted(): SteadyReady['apply'] {

@@ -19,7 +19,9 @@ export class ReadOnly implements AckedIndexes {
   /** The highest read number that each member acknowledged. Allocated on the first read, because followers never need it. */
   #acked: Map<number, number> | undefined
 
-  get waiting(): number { return this.#waiting.length }
+  get waiting(): number {
+    return this.#waiting.length
+  }
 
   add(asked: Message, commit: number): void {
     this.#acked ??= new Map()
@@ -46,7 +48,9 @@ export class ReadOnly implements AckedIndexes {
     this.#acked?.set(self, this.#confirmed + this.#waiting.length)
   }
 
-  ackedIndex(id: number): number | undefined { return this.#acked?.get(id) }
+  ackedIndex(id: number): number | undefined {
+    return this.#acked?.get(id)
+  }
 
   /** Removes and returns the reads that a quorum has confirmed, in order. */
   takeConfirmed(voters: JointVoters): readonly ReadIndexRequest[] {

@@ -30,10 +30,16 @@ export class ReadRounds {
   #queued: WaitingRead[] = []
   #rounds: Round[] = []
 
-  get isEmpty(): boolean { return this.#queued.length === 0 && this.#rounds.length === 0 }
-  get hasQueued(): boolean { return this.#queued.length > 0 }
+  get isEmpty(): boolean {
+    return this.#queued.length === 0 && this.#rounds.length === 0
+  }
+  get hasQueued(): boolean {
+    return this.#queued.length > 0
+  }
 
-  add(read: WaitingRead): void { this.#queued.push(read) }
+  add(read: WaitingRead): void {
+    this.#queued.push(read)
+  }
 
   /** Starts a round for the queued reads, or only to renew the lease. @returns the context for RawNode.readIndex */
   begin(term: Term, nowMs: number): Uint8Array {
@@ -95,7 +101,9 @@ export class Lease {
     } else if (sentAtMs > this.#from) this.#from = sentAtMs
   }
 
-  clear(): void { this.#term = undefined }
+  clear(): void {
+    this.#term = undefined
+  }
 
   isValid(term: Term, nowMs: number, leaseMs: number): boolean {
     return this.#term === term && nowMs >= this.#from && nowMs - this.#from < leaseMs

@@ -39,16 +39,30 @@ export function statusOf(raft: Raft): Status {
   if (raft.role === 'leader') {
     for (const one of raft.tracker.members) {
       progress.set(one.id, {
-        id: one.id, match: asIndex(one.match), next: asIndex(one.next), state: one.state, paused: one.paused,
-        pendingSnapshot: asIndex(one.pendingSnapshot), recentActive: one.recentActive,
-        isLearner: one.isLearner, inflights: one.inflights.count, inflightsFull: one.inflights.full,
+        id: one.id,
+        match: asIndex(one.match),
+        next: asIndex(one.next),
+        state: one.state,
+        paused: one.paused,
+        pendingSnapshot: asIndex(one.pendingSnapshot),
+        recentActive: one.recentActive,
+        isLearner: one.isLearner,
+        inflights: one.inflights.count,
+        inflightsFull: one.inflights.full,
       })
     }
   }
   return {
-    id: raft.id, role: raft.role, term: asTerm(raft.term), vote: raft.vote, lead: raft.lead,
-    commit: asIndex(raft.log.committed), applied: asIndex(raft.log.applied),
-    leadTransferee: raft.leadTransferee, electionElapsed: raft.electionElapsed,
-    config: raft.tracker.config, progress,
+    id: raft.id,
+    role: raft.role,
+    term: asTerm(raft.term),
+    vote: raft.vote,
+    lead: raft.lead,
+    commit: asIndex(raft.log.committed),
+    applied: asIndex(raft.log.applied),
+    leadTransferee: raft.leadTransferee,
+    electionElapsed: raft.electionElapsed,
+    config: raft.tracker.config,
+    progress,
   }
 }

@@ -13,8 +13,12 @@ export interface StorageWrite {
 
 /** Whether a StorageAppend is needed. Even an empty one is, if messages depend on earlier writes: it queues them behind those. */
 export function needsStorageAppend(raft: Raft, write: StorageWrite): boolean {
-  return write.entries.length > 0 || write.snapshot !== undefined || write.hardState !== undefined
-    || raft.messagesAfterAppend.length > 0
+  return (
+    write.entries.length > 0 ||
+    write.snapshot !== undefined ||
+    write.hardState !== undefined ||
+    raft.messagesAfterAppend.length > 0
+  )
 }
 
 /**

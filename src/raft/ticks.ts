@@ -8,6 +8,10 @@ export interface Ticks {
 
 export class TickCount implements Ticks {
   #now = 0
-  get now(): number { return this.#now }
-  count(): void { this.#now++ }
+  get now(): number {
+    return this.#now
+  }
+  count(): void {
+    this.#now++
+  }
 }

@@ -43,10 +43,30 @@ export interface RaftSnapshot {
 
 /** The numbers are those of etcd's raftpb.MessageType, so that etcd's data-driven tests print the same output. */
 export const MessageType = {
-  Hup: 0, Beat: 1, Propose: 2, Append: 3, AppendResponse: 4, Vote: 5, VoteResponse: 6, Snapshot: 7, Heartbeat: 8,
-  HeartbeatResponse: 9, Unreachable: 10, SnapshotStatus: 11, CheckQuorum: 12, TransferLeader: 13, TimeoutNow: 14,
-  ReadIndex: 15, ReadIndexResponse: 16, PreVote: 17, PreVoteResponse: 18,
-  StorageAppend: 19, StorageAppendResponse: 20, StorageApply: 21, StorageApplyResponse: 22, ForgetLeader: 23,
+  Hup: 0,
+  Beat: 1,
+  Propose: 2,
+  Append: 3,
+  AppendResponse: 4,
+  Vote: 5,
+  VoteResponse: 6,
+  Snapshot: 7,
+  Heartbeat: 8,
+  HeartbeatResponse: 9,
+  Unreachable: 10,
+  SnapshotStatus: 11,
+  CheckQuorum: 12,
+  TransferLeader: 13,
+  TimeoutNow: 14,
+  ReadIndex: 15,
+  ReadIndexResponse: 16,
+  PreVote: 17,
+  PreVoteResponse: 18,
+  StorageAppend: 19,
+  StorageAppendResponse: 20,
+  StorageApply: 21,
+  StorageApplyResponse: 22,
+  ForgetLeader: 23,
 } as const
 export type MessageType = (typeof MessageType)[keyof typeof MessageType]
 

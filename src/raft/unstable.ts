@@ -26,8 +26,12 @@ export class Unstable {
     this.offsetInProgress = offset
   }
 
-  get length(): number { return this.#entries.length }
-  get hasNext(): boolean { return this.offset + this.#entries.length > this.offsetInProgress }
+  get length(): number {
+    return this.#entries.length
+  }
+  get hasNext(): boolean {
+    return this.offset + this.#entries.length > this.offsetInProgress
+  }
 
   /** The first index after a pending snapshot. Without one it is undefined, and storage has the first index. */
   firstIndex(): number | undefined {
@@ -35,7 +39,9 @@ export class Unstable {
   }
 
   /** The last index of the whole log. That holds without unstable entries too, because storage then ends just before `offset`. */
-  get endIndex(): number { return this.offset + this.#entries.length - 1 }
+  get endIndex(): number {
+    return this.offset + this.#entries.length - 1
+  }
 
   lastIndex(): number | undefined {
     if (this.#entries.length > 0) return this.endIndex

@@ -19,8 +19,11 @@ import { checkKey } from './limits.js'
 const page = { rowsMax: 4_096, bytesMax: 1 << 20 } as const
 
 /** @param value  in its stored form; undefined for a delete */
-export const checkRawRow = (key: Uint8Array, value: Uint8Array | undefined): RequestError | undefined => checkKey(key)
-  ?? (value === undefined || isWellFormed(value) ? undefined : { kind: 'InvalidArgument', reason: 'a value is not in RawExport\'s format' })
+export const checkRawRow = (key: Uint8Array, value: Uint8Array | undefined): RequestError | undefined =>
+  checkKey(key) ??
+  (value === undefined || isWellFormed(value)
+    ? undefined
+    : { kind: 'InvalidArgument', reason: "a value is not in RawExport's format" })
 
 export const bulkRawHandlers = (store: RegionStore): RpcHandlers => ({
   RawExport: ({ context, start, end: wantedEnd }, respond) => {
@@ -28,18 +31,31 @@ export const bulkRawHandlers = (store: RegionStore): RpcHandlers => ({
       if (!viewed.ok) return respond(viewed)
       const view = viewed.value
       const end = endWithin(wantedEnd, view.region)
-      if (end.length > 0 && compareBytes(start, end) >= 0) return respond(ok({ rows: PackedRows.of([]), resume: undefined }))
-      readLater<ScanPage>(view, done => view.reader.scanLater({ cf: Cf.Default, start, end, ...page, isOnce: true }, done), found => {
-        const live = found.rows.filter(({ key, value }) => !isTxnValueKey(key.length) && !isExpired(value, view.nowMs))
-        const resume = !found.more ? undefined : found.resume === undefined ? afterKey(found.rows.at(-1)!.key) : copyBytes(found.resume)
-        respond(ok({ rows: PackedRows.of(live.map(({ key, value }) => ({ key: ceilDecoded(key), value }))), resume }))
-      }, respond)
+      if (end.length > 0 && compareBytes(start, end) >= 0)
+        return respond(ok({ rows: PackedRows.of([]), resume: undefined }))
+      readLater<ScanPage>(
+        view,
+        done => view.reader.scanLater({ cf: Cf.Default, start, end, ...page, isOnce: true }, done),
+        found => {
+          const live = found.rows.filter(
+            ({ key, value }) => !isTxnValueKey(key.length) && !isExpired(value, view.nowMs),
+          )
+          const resume = !found.more
+            ? undefined
+            : found.resume === undefined
+              ? afterKey(found.rows.at(-1)!.key)
+              : copyBytes(found.resume)
+          respond(ok({ rows: PackedRows.of(live.map(({ key, value }) => ({ key: ceilDecoded(key), value }))), resume }))
+        },
+        respond,
+      )
     })
   },
 
   RawIngest: ({ context, rows: packed }, respond) => {
     const { batchKeysMax: max, entryBytesMax } = limits
-    if (packed.length > max) return respond(err({ kind: 'LimitExceeded', limit: 'batchKeysMax', actual: packed.length, max }))
+    if (packed.length > max)
+      return respond(err({ kind: 'LimitExceeded', limit: 'batchKeysMax', actual: packed.length, max }))
     if (packed.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'the request has no rows' }))
     const rows = packed.unpack()
     for (const { key, value } of rows) {
@@ -48,7 +64,8 @@ export const bulkRawHandlers = (store: RegionStore): RpcHandlers => ({
     }
     const keys = rows.map(({ key }) => engineKeyOf(key))
     const bytes = rows.reduce((sum, { value }, at) => sum + batchRecordHeaderBytes + keys[at]!.length + value.length, 0)
-    if (bytes > entryBytesMax) return respond(err({ kind: 'LimitExceeded', limit: 'entryBytesMax', actual: bytes, max: entryBytesMax }))
+    if (bytes > entryBytesMax)
+      return respond(err({ kind: 'LimitExceeded', limit: 'entryBytesMax', actual: bytes, max: entryBytesMax }))
     const records = allocateRecords(bytes)
     const view = new DataView(records.buffer, records.byteOffset, bytes)
     let at = 0
@@ -57,10 +74,12 @@ export const bulkRawHandlers = (store: RegionStore): RpcHandlers => ({
       view.setUint32(at, BatchOp.Put | (Cf.Default << 8), true)
       view.setUint32(at + 4, key.length, true)
       view.setUint32(at + 8, value.length, true)
-      records.set(key, at += batchRecordHeaderBytes)
-      records.set(value, at += key.length)
+      records.set(key, (at += batchRecordHeaderBytes))
+      records.set(value, (at += key.length))
       at += value.length
     }
-    store.write(context, rangeOfKeys(keys), records, written => { respond(written.ok ? ok({}) : written) })
+    store.write(context, rangeOfKeys(keys), records, written => {
+      respond(written.ok ? ok({}) : written)
+    })
   },
 })

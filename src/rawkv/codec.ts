@@ -49,8 +49,10 @@ export function wireKeyOfText(keyspace: number, text: string): Uint8Array {
 
 /** @returns the offset after the prefix, where the user key goes */
 export function writeWirePrefix(target: Uint8Array, at: number, keyspace: number): number {
-  assert(Number.isInteger(keyspace) && keyspace >= 0 && (keyspace <= keyspaceMax || keyspace >>> 1 === sharedKeyspace >>> 1),
-    () => `keyspace ${keyspace}`)
+  assert(
+    Number.isInteger(keyspace) && keyspace >= 0 && (keyspace <= keyspaceMax || keyspace >>> 1 === sharedKeyspace >>> 1),
+    () => `keyspace ${keyspace}`,
+  )
   target[at] = keyspace > keyspaceMax ? sharedSpace[0]! : rawMode
   target[at + 1] = keyspace >>> 16
   target[at + 2] = keyspace >>> 8
@@ -64,7 +66,7 @@ export const userKeyOf = (key: Uint8Array): Uint8Array => key.subarray(wirePrefi
 /** @returns the keyspace of a wire key, or undefined when it has no raw prefix */
 export function keyspaceOf(key: Uint8Array): number | undefined {
   if (key.length < wirePrefixBytes || key[0] !== rawMode) return undefined
-  return key[1]! << 16 | key[2]! << 8 | key[3]!
+  return (key[1]! << 16) | (key[2]! << 8) | key[3]!
 }
 
 /** The first wire key after the keyspace. After the last keyspace it is the next mode byte, `s`. */
@@ -223,7 +225,9 @@ export const isExpired = (stored: Uint8Array, nowMs: number): boolean =>
 
 /** What a store needs to know to delete expired rows. */
 export const rawExpiring: ExpiringRows = {
-  start: Uint8Array.of(rawMode), end: Uint8Array.of(rawMode + 1), tailBytes: storedTailBytes,
+  start: Uint8Array.of(rawMode),
+  end: Uint8Array.of(rawMode + 1),
+  tailBytes: storedTailBytes,
   isExpired: ({ key, value }, nowMs) => key[0] === rawMode && !isTxnValueKey(key.length) && isExpired(value, nowMs),
 }
 
@@ -234,11 +238,16 @@ export const entryTtlMax = 0xf000_0000
  * Encodes, for a Raft entry, a TTL that counts from the start of the current second, as in TiKV. A TTL too large for that encoding is
  * shortened by a second instead.
  */
-export const roundedDown = (ttlSeconds: number): number => 2 ** 32 - ttlSeconds > entryTtlMax ? 2 ** 32 - ttlSeconds : ttlSeconds - 1
+export const roundedDown = (ttlSeconds: number): number =>
+  2 ** 32 - ttlSeconds > entryTtlMax ? 2 ** 32 - ttlSeconds : ttlSeconds - 1
 
 /** When a value written at `nowMs` expires. Unless the TTL is `roundedDown`, that is never early, and less than a second late. */
 export const expiryAt = (nowMs: number, ttlSeconds: number): number =>
-  ttlSeconds === 0 ? 0 : ttlSeconds > entryTtlMax ? Math.floor(nowMs / 1000) + 2 ** 32 - ttlSeconds : Math.ceil(nowMs / 1000) + ttlSeconds
+  ttlSeconds === 0
+    ? 0
+    : ttlSeconds > entryTtlMax
+      ? Math.floor(nowMs / 1000) + 2 ** 32 - ttlSeconds
+      : Math.ceil(nowMs / 1000) + ttlSeconds
 
 /** Whole seconds left of a live value, at least 1; 0 = no expiry. @param round  TiKV counts the current second as left */
 export function ttlLeft(stored: Uint8Array, nowMs: number, round = Math.floor): number {

@@ -86,7 +86,7 @@ function writeU32(target: Uint8Array, at: number, value: number): void {
 }
 
 const readU32 = (bytes: Uint8Array, at: number): number =>
-  (bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24) >>> 0
+  (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 
 function decodeCasOperand(operand: Uint8Array): CasOperand {
   const flags = operand.length >= casHeaderBytes ? operand[0]! : 0xff
@@ -104,11 +104,13 @@ type Evaluation = ReturnType<ApplyEvaluator['evaluate']>
 function compareAndSwap(operand: CasOperand, stored: Uint8Array | undefined, nowMs: number): Evaluation {
   // Report a malformed value in the result. Every replica has the same value, so an exception would stop all of them from applying the
   // log.
-  if (stored !== undefined && !isWellFormed(stored)) return { effect: 'keep', bytes: emptyBytes, result: Uint8Array.of(malformedFlag) }
+  if (stored !== undefined && !isWellFormed(stored))
+    return { effect: 'keep', bytes: emptyBytes, result: Uint8Array.of(malformedFlag) }
   const previous = stored && liveValue(stored, nowMs)
-  const matches = operand.expected === undefined
-    ? previous === undefined
-    : previous !== undefined && equalBytes(previous, operand.expected)
+  const matches =
+    operand.expected === undefined
+      ? previous === undefined
+      : previous !== undefined && equalBytes(previous, operand.expected)
   const result = encodeCasResult(matches, previous)
   if (!matches) return { effect: 'keep', bytes: emptyBytes, result }
   if (operand.value === undefined) return { effect: stored ? 'delete' : 'keep', bytes: emptyBytes, result }

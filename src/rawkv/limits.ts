@@ -21,8 +21,12 @@ export const turnKeysMax = 256
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
 
-const exceeded = (limit: string, actual: number, max: number): RequestError =>
-  ({ kind: 'LimitExceeded', limit, actual, max })
+const exceeded = (limit: string, actual: number, max: number): RequestError => ({
+  kind: 'LimitExceeded',
+  limit,
+  actual,
+  max,
+})
 
 /** Whether the user key is empty, which karst's own API could not tell from "unbounded". API V1's keyspaces allow it, as in TiKV. */
 export function isUnstorableEmptyKey(key: Uint8Array): boolean {
@@ -44,7 +48,8 @@ export function checkKeys({ bytes, length }: PackedKeys): RequestError | undefin
     const from = at + keyHeaderBytes
     const keyBytes = keyLengthAt(bytes, at)
     at = from + keyBytes
-    if (bytes[from] === rawMode && keyBytes > wirePrefixBytes && keyBytes <= wirePrefixBytes + limits.keyBytesMax) continue
+    if (bytes[from] === rawMode && keyBytes > wirePrefixBytes && keyBytes <= wirePrefixBytes + limits.keyBytesMax)
+      continue
     const refusal = checkKey(bytes.subarray(from, at))
     if (refusal) return refusal
   }

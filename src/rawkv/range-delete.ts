@@ -20,7 +20,12 @@ type Done = (result: Result<unknown, ServerError>) => void
  * Deletes the raw keys of a range, clipped to the region. One range tombstone does it atomically, unless transactions have rows in the
  * range, which API V1 allows. Then the raw keys are deleted page by page.
  */
-export function deleteRawRange(store: RegionStore, request: Requests['RawDeleteRange'], isLate: () => boolean, done: Done): void {
+export function deleteRawRange(
+  store: RegionStore,
+  request: Requests['RawDeleteRange'],
+  isLate: () => boolean,
+  done: Done,
+): void {
   const { context } = request
   const start = engineKeyOf(request.start)
   store.read(context, singleKey(start), viewed => {
@@ -31,26 +36,50 @@ export function deleteRawRange(store: RegionStore, request: Requests['RawDeleteR
     const tombstone = deleteRangeRecord(start, range.end)
     if (!isInSharedSpace(start)) return store.write(context, range, tombstone, done)
 
-    const byPages = (): void => { store.deleteRows({ context, range, kind: 'raw', isLate }, done) }
+    const byPages = (): void => {
+      store.deleteRows({ context, range, kind: 'raw', isLate }, done)
+    }
     // The range tombstone is safe only if no transaction writes between this view and the tombstone's entry.
     const options = { term: view.term, noTxnWriteAfter: view.visibleIndex }
     const atOnce = (): void => {
-      store.write(context, range, tombstone, written => {
-        if (!written.ok && written.error.kind === 'StaleCommand') byPages()
-        else done(written)
-      }, options)
+      store.write(
+        context,
+        range,
+        tombstone,
+        written => {
+          if (!written.ok && written.error.kind === 'StaleCommand') byPages()
+          else done(written)
+        },
+        options,
+      )
     }
     mayHaveRows(view, Cf.Lock, range, done, hasLocks => {
       if (hasLocks) return byPages()
       store.read(context, singleKey(start), again => {
-        if (again.ok) mayHaveRows(again.value, Cf.Write, range, done, hasVersions => { (hasVersions ? byPages : atOnce)() })
+        if (again.ok)
+          mayHaveRows(again.value, Cf.Write, range, done, hasVersions => {
+            ;(hasVersions ? byPages : atOnce)()
+          })
         else done(again)
       })
     })
   })
 }
 
-function mayHaveRows(view: RegionView, cf: Cf, { start, end }: KeyRange, fail: Done, then: (mayHave: boolean) => void): void {
+function mayHaveRows(
+  view: RegionView,
+  cf: Cf,
+  { start, end }: KeyRange,
+  fail: Done,
+  then: (mayHave: boolean) => void,
+): void {
   const options = { cf, start, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0 }
-  readLater<ScanPage>(view, done => view.reader.scanLater(options, done), ({ rows, more }) => { then(more || rows.length > 0) }, fail)
+  readLater<ScanPage>(
+    view,
+    done => view.reader.scanLater(options, done),
+    ({ rows, more }) => {
+      then(more || rows.length > 0)
+    },
+    fail,
+  )
 }

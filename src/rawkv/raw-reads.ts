@@ -26,9 +26,14 @@ export function readValue(view: RegionView, key: Uint8Array, respond: (result: R
   const stored = tryStored(view, key, wholeValue, respond)
   if (stored === 'failed') return
   if (stored !== 'cold') return respond(valueAnswer(view, key, stored))
-  readLater<Stored>(view, done => view.reader.getLater(Cf.Default, key, wholeValue, done), found => {
-    respond(valueAnswer(view, key, found))
-  }, respond)
+  readLater<Stored>(
+    view,
+    done => view.reader.getLater(Cf.Default, key, wholeValue, done),
+    found => {
+      respond(valueAnswer(view, key, found))
+    },
+    respond,
+  )
 }
 
 const isMalformed = (stored: Stored): boolean => stored !== undefined && !isWellFormed(stored)
@@ -41,7 +46,12 @@ function valueAnswer(view: RegionView, key: Uint8Array, stored: Stored): RpcResu
 }
 
 /** Reads only the value's tail, so that a value of several MiB is not copied to learn its expiry. */
-export function readTtl(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGetTtl'>) => void, round = Math.floor): void {
+export function readTtl(
+  view: RegionView,
+  key: Uint8Array,
+  respond: (result: RpcResult<'RawGetTtl'>) => void,
+  round = Math.floor,
+): void {
   const take = (stored: Stored): void => {
     if (isMalformed(stored)) return respond(err(malformedValue(view, key)))
     const isLive = stored !== undefined && liveValue(stored, view.nowMs) !== undefined
@@ -55,8 +65,12 @@ export function readTtl(view: RegionView, key: Uint8Array, respond: (result: Rpc
 }
 
 /** @param isPrefixWelcome  the client accepts the values of only the first keys, and requests the rest. Otherwise it gets all or none. */
-export function readBatch(view: RegionView, keys: PackedKeys, isPrefixWelcome: boolean,
-  respond: (result: RpcResult<'RawBatchGet'>) => void): void {
+export function readBatch(
+  view: RegionView,
+  keys: PackedKeys,
+  isPrefixWelcome: boolean,
+  respond: (result: RpcResult<'RawBatchGet'>) => void,
+): void {
   // Allow one flags byte per value. Values with an expiry take more, so the prefix may be slightly shorter than necessary.
   const bytesMax = limits.responseBytesMax + keys.length
   const take = ({ values, more }: ValuesPage): void => {
@@ -82,7 +96,12 @@ export function malformedValue(view: RegionView, engineKey: Uint8Array): ServerE
   return readFailure(view, new BadRecordError(`the raw value of key ${toHex(wireKeyOf(engineKey))} is malformed`))
 }
 
-function tryStored(view: RegionView, key: Uint8Array, tailBytes: number, respond: Respond<never>): Hot<Stored> | 'failed' {
+function tryStored(
+  view: RegionView,
+  key: Uint8Array,
+  tailBytes: number,
+  respond: Respond<never>,
+): Hot<Stored> | 'failed' {
   try {
     return view.reader.tryGet(Cf.Default, key, tailBytes)
   } catch (error) {

@@ -21,10 +21,16 @@ type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
 const done = ok({})
 const late: Result<never, ServerError> = err({ kind: 'DeadlineExceeded' })
-const busy: Result<never, ServerError> =
-  err({ kind: 'ServerIsBusy', reason: 'too many proposals are in progress', backoffMs: 20 })
-const unconfirmed: Result<never, ServerError> =
-  err({ kind: 'ServerIsBusy', reason: 'the store has not yet compared its clock with that of PD or another store', backoffMs: 20 })
+const busy: Result<never, ServerError> = err({
+  kind: 'ServerIsBusy',
+  reason: 'too many proposals are in progress',
+  backoffMs: 20,
+})
+const unconfirmed: Result<never, ServerError> = err({
+  kind: 'ServerIsBusy',
+  reason: 'the store has not yet compared its clock with that of PD or another store',
+  backoffMs: 20,
+})
 
 /**
  * The raw API of one store. It validates every request before Raft sees it, and converts wire keys to engine keys. A range's
@@ -83,7 +89,8 @@ class RawService {
     const records = bytes <= slabPieceBytesMax ? this.#slab.take(bytes) : allocateRecords(bytes)
     writePut(records, 0, key, value, this.#entryTtl(ttlSeconds, rpc))
     this.#store.write(request.context, singleKey(recordKey(records, 0, key)), records, result =>
-      respond(result.ok ? done : result))
+      respond(result.ok ? done : result),
+    )
   }
 
   delete(request: Requests['RawDelete'], respond: Respond<'RawDelete'>, rpc: RpcHandlerContext): void {
@@ -92,7 +99,8 @@ class RawService {
     const records = new Uint8Array(deleteBytes(request.key))
     writeDelete(records, 0, request.key)
     this.#store.write(request.context, singleKey(recordKey(records, 0, request.key)), records, result =>
-      respond(result.ok ? done : result))
+      respond(result.ok ? done : result),
+    )
   }
 
   compareAndSwap(request: Requests['RawCas'], respond: Respond<'RawCas'>, rpc: RpcHandlerContext): void {
@@ -107,7 +115,9 @@ class RawService {
       if (!result.ok) return respond(result)
       const [outcome = emptyBytes] = result.value
       if (!foundMalformed(outcome)) return respond(ok(decodeCasResult(outcome)))
-      this.#store.read(request.context, singleKey(key), viewed => { respond(viewed.ok ? err(malformedValue(viewed.value, key)) : viewed) })
+      this.#store.read(request.context, singleKey(key), viewed => {
+        respond(viewed.ok ? err(malformedValue(viewed.value, key)) : viewed)
+      })
     })
   }
 
@@ -175,7 +185,14 @@ class RawService {
   deleteRange(request: Requests['RawDeleteRange'], respond: Respond<'RawDeleteRange'>, rpc: RpcHandlerContext): void {
     const refusal = checkRange(request.start, request.end)
     if (!this.#mayWrite(refusal, request.context, respond, rpc)) return
-    deleteRawRange(this.#store, request, () => this.#isLate(request.context, rpc), result => { respond(result.ok ? done : result) })
+    deleteRawRange(
+      this.#store,
+      request,
+      () => this.#isLate(request.context, rpc),
+      result => {
+        respond(result.ok ? done : result)
+      },
+    )
   }
 
   /** The TTL to write into the Raft entry. It is padded, because the clock that stamps the entry may be behind. */
@@ -187,8 +204,10 @@ class RawService {
 
   /** Responds with an error if the write must not start. @returns false if it has responded */
   #mayWrite(
-    refusal: RequestError | undefined, context: RequestContext,
-    respond: (result: Result<never, ServerError>) => void, rpc: RpcHandlerContext,
+    refusal: RequestError | undefined,
+    context: RequestContext,
+    respond: (result: Result<never, ServerError>) => void,
+    rpc: RpcHandlerContext,
   ): boolean {
     if (refusal) respond(err(refusal))
     else if (this.#isLate(context, rpc)) respond(late)

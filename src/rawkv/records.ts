@@ -35,7 +35,11 @@ function writeHeader(target: Uint8Array, at: number, op: number, keyBytes: numbe
 
 /** For all writers here, `target` must be zero from `at` on. @returns the offset after the record */
 export function writePut(
-  target: Uint8Array, at: number, key: Uint8Array, value: Uint8Array, ttlSeconds: number,
+  target: Uint8Array,
+  at: number,
+  key: Uint8Array,
+  value: Uint8Array,
+  ttlSeconds: number,
 ): number {
   const keyBytes = encodedLength(key.length)
   if (ttlSeconds === 0) {

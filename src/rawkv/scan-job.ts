@@ -18,7 +18,10 @@ const noRows = new PackedRows(emptyBytes, 0)
 /** Pages that skip rows grow from `min` rows by `factor` up to `max`, so the cost follows the number of rows skipped. */
 const skipRows = { min: 4, factor: 4, max: 8_192 } as const
 
-interface ScanCaller { readonly isLate: () => boolean; readonly isWrittenAtOnce: boolean }
+interface ScanCaller {
+  readonly isLate: () => boolean
+  readonly isWrittenAtOnce: boolean
+}
 
 /**
  * One scan of one region, in either direction. A response holds at least one row unless the range is exhausted, because the client
@@ -42,8 +45,11 @@ export class RawScanJob {
   #skipping = 0
 
   constructor(
-    store: RegionStore, env: Env, request: RawScanRequest,
-    respond: (result: RpcResult<'RawScan'>) => void, caller: ScanCaller,
+    store: RegionStore,
+    env: Env,
+    request: RawScanRequest,
+    respond: (result: RpcResult<'RawScan'>) => void,
+    caller: ScanCaller,
   ) {
     this.#store = store
     this.#env = env
@@ -70,8 +76,13 @@ export class RawScanJob {
     if (compareBytes(this.#start, end) >= 0) return this.#respond(ok({ rows: noRows, more: false }))
     const isSkipping = this.#skipping > 0
     const options: ScanOptions = {
-      cf: Cf.Default, start: this.#start, end, rowsMax: isSkipping ? this.#skipping : Math.min(rowsMax, turnRowsMax),
-      bytesMax: turnBytesMax, reverse, isBorrowed: this.#caller.isWrittenAtOnce,
+      cf: Cf.Default,
+      start: this.#start,
+      end,
+      rowsMax: isSkipping ? this.#skipping : Math.min(rowsMax, turnRowsMax),
+      bytesMax: turnBytesMax,
+      reverse,
+      isBorrowed: this.#caller.isWrittenAtOnce,
       ...((keysOnly || isSkipping) && { valueTailBytes: storedTailBytes }),
     }
     let page: Hot<ScanPage> = 'cold'
@@ -81,7 +92,14 @@ export class RawScanJob {
       return this.#respond(err(readFailure(view, error)))
     }
     if (page !== 'cold') return this.#take(page, view)
-    readLater<ScanPage>(view, done => view.reader.scanLater(options, done), found => { this.#take(found, view) }, this.#respond)
+    readLater<ScanPage>(
+      view,
+      done => view.reader.scanLater(options, done),
+      found => {
+        this.#take(found, view)
+      },
+      this.#respond,
+    )
   }
 
   #take(page: ScanPage, view: RegionView): void {
@@ -117,7 +135,9 @@ export class RawScanJob {
 
   #continue(skipping: number): void {
     this.#skipping = skipping
-    this.#env.defer(() => { this.run() })
+    this.#env.defer(() => {
+      this.run()
+    })
   }
 }
 

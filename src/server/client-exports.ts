@@ -3,8 +3,26 @@ export { clientMetrics, connect } from './connection.js'
 export type { ConnectOptions } from './connection.js'
 export type { TlsOptions } from '../transport/tls/credentials.js'
 export type { KarstClient } from '../client/client.js'
-export type { CasOptions, PutOptions, PutPair, RawClient, ReadOptions, ScanOptions, Swap, WriteOptions } from '../client/raw-client.js'
-export type { Bytes, KeyRangeInput, Priority, RawKey, RawKeyInput, ReadFrom, TxnKey, TxnKeyInput } from '../client/arguments.js'
+export type {
+  CasOptions,
+  PutOptions,
+  PutPair,
+  RawClient,
+  ReadOptions,
+  ScanOptions,
+  Swap,
+  WriteOptions,
+} from '../client/raw-client.js'
+export type {
+  Bytes,
+  KeyRangeInput,
+  Priority,
+  RawKey,
+  RawKeyInput,
+  ReadFrom,
+  TxnKey,
+  TxnKeyInput,
+} from '../client/arguments.js'
 export type { Explained, ExplainOption } from '../client/explain.js'
 export type { Waterfall } from '../common/request-trace.js'
 export { rawKeys, txnKeys } from '../client/typed-keys.js'
@@ -12,12 +30,30 @@ export type { TypedKeys } from '../client/typed-keys.js'
 export { bigInteger, boolean, bytes, double, integer, text } from '../client/key-elements.js'
 export type { KeyElement } from '../client/key-elements.js'
 export {
-  AbortedError, ClosedError, ClusterMismatchError, InvalidArgumentError, KarstError, LimitExceededError, PartialWriteError,
-  PdUnreachableError, PermissionDeniedError, RefusedError, TimeoutError, TooOldError, UndeterminedError, UnsupportedError,
+  AbortedError,
+  ClosedError,
+  ClusterMismatchError,
+  InvalidArgumentError,
+  KarstError,
+  LimitExceededError,
+  PartialWriteError,
+  PdUnreachableError,
+  PermissionDeniedError,
+  RefusedError,
+  TimeoutError,
+  TooOldError,
+  UndeterminedError,
+  UnsupportedError,
 } from '../client/errors.js'
 export type { KarstErrorCode } from '../client/errors.js'
 export {
-  CommitUndeterminedError, DeadlockError, KeyExistsError, LockTimeoutError, RetryableTxnError, TxnEndedError, TxnLostError,
+  CommitUndeterminedError,
+  DeadlockError,
+  KeyExistsError,
+  LockTimeoutError,
+  RetryableTxnError,
+  TxnEndedError,
+  TxnLostError,
   WriteConflictError,
 } from '../client/txn/errors.js'
 export type { DeadlockEdge, TxnTicket } from '../client/txn/errors.js'

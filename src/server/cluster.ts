@@ -42,7 +42,11 @@ export interface ClusterOptions {
    */
   readonly tls?: { readonly caPath: string; readonly certPath: string; readonly keyPath: string }
   /** Preferred ports. If one is in use, a free port is chosen instead. */
-  readonly ports?: { readonly pd?: readonly number[]; readonly stores?: readonly number[]; readonly status?: readonly number[] }
+  readonly ports?: {
+    readonly pd?: readonly number[]
+    readonly stores?: readonly number[]
+    readonly status?: readonly number[]
+  }
   /** The time limit for startup. Default 60 s. */
   readonly timeoutMs?: number
   /** Called when a node stops because of a disk failure or a bug. Default: throw an uncaught exception. */
@@ -115,7 +119,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     return cluster
   } catch (error) {
     // The caller gets the startup error, even if closing fails too.
-    await cluster.close().catch((after: unknown) => { ignore(after, 'the start failed before') })
+    await cluster.close().catch((after: unknown) => {
+      ignore(after, 'the start failed before')
+    })
     throw error
   }
 }
@@ -134,14 +140,24 @@ class LocalCluster implements Cluster {
     this.#log = options.log ?? noLog
   }
 
-  get pdAddresses(): readonly string[] { return this.#pd.map(slot => slot.clientAddress) }
-  get pdStatusAddresses(): readonly string[] { return this.#pd.map(slot => slot.node?.statusAddress ?? '') }
-  get pdGrpcAddresses(): readonly string[] { return this.#pd.map(slot => slot.node?.grpcAddress ?? '') }
-  get stores(): readonly ClusterStore[] { return this.#stores }
+  get pdAddresses(): readonly string[] {
+    return this.#pd.map(slot => slot.clientAddress)
+  }
+  get pdStatusAddresses(): readonly string[] {
+    return this.#pd.map(slot => slot.node?.statusAddress ?? '')
+  }
+  get pdGrpcAddresses(): readonly string[] {
+    return this.#pd.map(slot => slot.node?.grpcAddress ?? '')
+  }
+  get stores(): readonly ClusterStore[] {
+    return this.#stores
+  }
 
   get #tlsKeys(): Readonly<Record<string, string>> {
     const { tls } = this.#options
-    return tls === undefined ? {} : { 'security.ca-path': tls.caPath, 'security.cert-path': tls.certPath, 'security.key-path': tls.keyPath }
+    return tls === undefined
+      ? {}
+      : { 'security.ca-path': tls.caPath, 'security.cert-path': tls.certPath, 'security.key-path': tls.keyPath }
   }
 
   async start(): Promise<void> {
@@ -149,9 +165,17 @@ class LocalCluster implements Cluster {
     let timer: NodeJS.Timeout | undefined
     let step = 'PD has not started'
     const late = new Promise<never>((_resolve, reject) => {
-      timer = setTimeout(() => {
-        reject(new StartupError('notSettled', `${step} after ${timeoutMs} ms: raise timeoutMs, or pass a log to see the cause`))
-      }, Math.min(timeoutMs, timerMsMax))
+      timer = setTimeout(
+        () => {
+          reject(
+            new StartupError(
+              'notSettled',
+              `${step} after ${timeoutMs} ms: raise timeoutMs, or pass a log to see the cause`,
+            ),
+          )
+        },
+        Math.min(timeoutMs, timerMsMax),
+      )
     })
     const run = async (): Promise<void> => {
       await this.#startMembers()
@@ -161,25 +185,43 @@ class LocalCluster implements Cluster {
       this.#checkOpen()
       if (stores === 0) return
       await this.settled(timeoutMs)
-      await untilFeatures(() => this.#pd.some(({ node }) => node?.isServing === true && node.node.state.features !== 0n))
+      await untilFeatures(() =>
+        this.#pd.some(({ node }) => node?.isServing === true && node.node.state.features !== 0n),
+      )
     }
-    await Promise.race([run(), late]).finally(() => { clearTimeout(timer) })
+    await Promise.race([run(), late]).finally(() => {
+      clearTimeout(timer)
+    })
   }
 
   /** Throws if the cluster is closing, so that a start that has timed out opens nothing more. */
-  #checkOpen(): void { if (this.#closing !== undefined) throw new StartupError('stopped', 'the cluster was closed while it started') }
+  #checkOpen(): void {
+    if (this.#closing !== undefined) throw new StartupError('stopped', 'the cluster was closed while it started')
+  }
 
   async #startStores(stores: number): Promise<void> {
     const { ports = {} } = this.#options
     const storePorts = await loopbackPorts([...preferred(ports.stores, stores), ...preferred(undefined, stores)])
     this.#checkOpen()
     for (let at = 0; at < stores; at++) {
-      this.#stores.push(new StoreSlot(`store-${at + 1}`, {
-        'server.addr': `127.0.0.1:${storePorts[at] ?? 0}`, 'server.status-addr': '127.0.0.1:0', 'pd.endpoints': this.pdAddresses,
-        'server.standard-grpc-addr': `127.0.0.1:${storePorts[stores + at] ?? 0}`,
-        'pd.register-after': String(at), 'pd.serve-after': String(stores),
-        ...this.#tlsKeys, ...this.#options.storeConfig,
-      }, this.#folder(`store-${at + 1}`), this.#secret, this.#options.playground?.faults[at]))
+      this.#stores.push(
+        new StoreSlot(
+          `store-${at + 1}`,
+          {
+            'server.addr': `127.0.0.1:${storePorts[at] ?? 0}`,
+            'server.status-addr': '127.0.0.1:0',
+            'pd.endpoints': this.pdAddresses,
+            'server.standard-grpc-addr': `127.0.0.1:${storePorts[stores + at] ?? 0}`,
+            'pd.register-after': String(at),
+            'pd.serve-after': String(stores),
+            ...this.#tlsKeys,
+            ...this.#options.storeConfig,
+          },
+          this.#folder(`store-${at + 1}`),
+          this.#secret,
+          this.#options.playground?.faults[at],
+        ),
+      )
     }
     await Promise.all(this.#stores.map(slot => slot.start(this.#log, this.#onFatal)))
   }
@@ -188,20 +230,44 @@ class LocalCluster implements Cluster {
   async #startMembers(): Promise<void> {
     const { pd = 1, ports = {} } = this.#options
     for (let attempt = 1; ; attempt++) {
-      const found = await loopbackPorts([...preferred(ports.pd, pd), ...preferred(undefined, pd), ...preferred(ports.status, pd)])
+      const found = await loopbackPorts([
+        ...preferred(ports.pd, pd),
+        ...preferred(undefined, pd),
+        ...preferred(ports.status, pd),
+      ])
       this.#checkOpen()
       const [clients, peers, pages] = [found.slice(0, pd), found.slice(pd, 2 * pd), found.slice(2 * pd)]
       const initialCluster = peers.map((port, at) => `pd-${at + 1}=http://127.0.0.1:${port}`).join(',')
-      this.#pd = clients.map((port, at) => new PdSlot(`pd-${at + 1}`, {
-        'client-urls': [`http://127.0.0.1:${port}`], 'peer-urls': [`http://127.0.0.1:${peers[at]}`],
-        'status-addr': `127.0.0.1:${pages[at]}`, 'initial-cluster': initialCluster, ...this.#tlsKeys, ...this.#options.pdConfig,
-      }, this.#folder(`pd-${at + 1}`), this.#secret, this.#options.playground?.control))
+      this.#pd = clients.map(
+        (port, at) =>
+          new PdSlot(
+            `pd-${at + 1}`,
+            {
+              'client-urls': [`http://127.0.0.1:${port}`],
+              'peer-urls': [`http://127.0.0.1:${peers[at]}`],
+              'status-addr': `127.0.0.1:${pages[at]}`,
+              'initial-cluster': initialCluster,
+              ...this.#tlsKeys,
+              ...this.#options.pdConfig,
+            },
+            this.#folder(`pd-${at + 1}`),
+            this.#secret,
+            this.#options.playground?.control,
+          ),
+      )
       try {
         await Promise.all(this.#pd.map(slot => slot.start(this.#log, this.#onFatal)))
         return
       } catch (error) {
-        await Promise.all(this.#pd.map(slot => slot.stop(0).catch((after: unknown) => { ignore(after, 'the start failed before') })))
-        if (!(error instanceof StartupError && error.code === 'addressInUse') || attempt === portAttemptsMax) throw error
+        await Promise.all(
+          this.#pd.map(slot =>
+            slot.stop(0).catch((after: unknown) => {
+              ignore(after, 'the start failed before')
+            }),
+          ),
+        )
+        if (!(error instanceof StartupError && error.code === 'addressInUse') || attempt === portAttemptsMax)
+          throw error
       }
     }
   }
@@ -213,18 +279,29 @@ class LocalCluster implements Cluster {
 
   readonly #onFatal = (name: string, error: Error): void => {
     this.#log(name, 'error', 'node.fatal', { reason: error.message })
-    if (this.#options.onFatal === undefined) setImmediate(() => { throw error })
+    if (this.#options.onFatal === undefined)
+      setImmediate(() => {
+        throw error
+      })
     else this.#options.onFatal(name, error)
   }
 
   connection(settings: ClientSettings = {}): Connection {
     const tls = clientTls(settings.tls ?? this.#options.tls)
-    const connection = openConnection({ name: 'client', log: this.#log, pdAddresses: this.pdAddresses, ...settings, tls })
+    const connection = openConnection({
+      name: 'client',
+      log: this.#log,
+      pdAddresses: this.pdAddresses,
+      ...settings,
+      tls,
+    })
     this.#connections.add(connection)
     return connection
   }
 
-  client(settings: ClientSettings = {}): KarstClient { return this.connection(settings).client }
+  client(settings: ClientSettings = {}): KarstClient {
+    return this.connection(settings).client
+  }
 
   #store(index: number): StoreSlot {
     const slot = this.#stores[index]
@@ -238,11 +315,21 @@ class LocalCluster implements Cluster {
     return slot
   }
 
-  async stopStore(index: number): Promise<void> { await this.#store(index).stop() }
-  async killStore(index: number): Promise<void> { await this.#store(index).kill() }
-  async startStore(index: number): Promise<void> { await this.#store(index).start(this.#log, this.#onFatal) }
-  async stopPd(index: number): Promise<void> { await this.#member(index).stop() }
-  async startPd(index: number): Promise<void> { await this.#member(index).start(this.#log, this.#onFatal) }
+  async stopStore(index: number): Promise<void> {
+    await this.#store(index).stop()
+  }
+  async killStore(index: number): Promise<void> {
+    await this.#store(index).kill()
+  }
+  async startStore(index: number): Promise<void> {
+    await this.#store(index).start(this.#log, this.#onFatal)
+  }
+  async stopPd(index: number): Promise<void> {
+    await this.#member(index).stop()
+  }
+  async startPd(index: number): Promise<void> {
+    await this.#member(index).start(this.#log, this.#onFatal)
+  }
 
   async settled(timeoutMs = startMsMax): Promise<void> {
     const connection = this.connection({ timeoutMs })
@@ -268,8 +355,10 @@ class LocalCluster implements Cluster {
   }
 }
 
-const secretOf = ({ clusterSecretFile: file }: { readonly clusterSecretFile: string }, shared: ClusterSecret): ClusterSecret =>
-  file === '' ? shared : openClusterSecret(file)
+const secretOf = (
+  { clusterSecretFile: file }: { readonly clusterSecretFile: string },
+  shared: ClusterSecret,
+): ClusterSecret => (file === '' ? shared : openClusterSecret(file))
 
 type OnFatal = (name: string, error: Error) => void
 
@@ -281,33 +370,59 @@ class StoreSlot implements ClusterStore {
 
   /** @param secret  used unless the configuration names a secret file */
   constructor(
-    readonly name: string, readonly keys: Readonly<Record<string, unknown>>, readonly folder: string | undefined,
-    readonly secret: ClusterSecret, readonly faults: StoreFaults | undefined,
+    readonly name: string,
+    readonly keys: Readonly<Record<string, unknown>>,
+    readonly folder: string | undefined,
+    readonly secret: ClusterSecret,
+    readonly faults: StoreFaults | undefined,
   ) {}
 
-  get isUp(): boolean { return this.#node !== undefined }
-  get storeId(): number { return this.#node?.storeId ?? this.#last.storeId }
-  get address(): string { return this.#node?.address ?? this.#last.address }
-  get statusAddress(): string { return this.#node?.statusAddress ?? this.#last.statusAddress }
-  get grpcAddress(): string { return this.#node?.grpcAddress ?? '' }
-  get standardGrpcAddress(): string { return this.#node?.standardGrpcAddress ?? '' }
+  get isUp(): boolean {
+    return this.#node !== undefined
+  }
+  get storeId(): number {
+    return this.#node?.storeId ?? this.#last.storeId
+  }
+  get address(): string {
+    return this.#node?.address ?? this.#last.address
+  }
+  get statusAddress(): string {
+    return this.#node?.statusAddress ?? this.#last.statusAddress
+  }
+  get grpcAddress(): string {
+    return this.#node?.grpcAddress ?? ''
+  }
+  get standardGrpcAddress(): string {
+    return this.#node?.standardGrpcAddress ?? ''
+  }
 
   async start(log: LogSink, onFatal: OnFatal): Promise<void> {
     if (this.#node !== undefined) return
     const { address } = this.#last
     const values = mustLoadConfig(storeSchema, {
-      flags: {}, keys: {
-        ...this.keys, ...(this.folder !== undefined && { 'storage.data-dir': this.folder }),
+      flags: {},
+      keys: {
+        ...this.keys,
+        ...(this.folder !== undefined && { 'storage.data-dir': this.folder }),
         ...(address !== '' && { 'server.addr': address }),
       },
     })
     const settings = storeSettings(values)
     const node: StoreNode = new StoreNode({
-      name: this.name, settings, log, secret: secretOf(settings, this.secret), config: new LiveConfig(values), faults: this.faults,
+      name: this.name,
+      settings,
+      log,
+      secret: secretOf(settings, this.secret),
+      config: new LiveConfig(values),
+      faults: this.faults,
       tls: tlsSettings(values),
-      openStorage: async (env, onDiskError) => this.folder === undefined ? this.#disk.open(env)
-        : await openStoreOnDisk(settings.dataDir, settings, onDiskError),
-      onFatal: error => { if (this.#node === node) onFatal(this.name, error) },
+      openStorage: async (env, onDiskError) =>
+        this.folder === undefined
+          ? this.#disk.open(env)
+          : await openStoreOnDisk(settings.dataDir, settings, onDiskError),
+      onFatal: error => {
+        if (this.#node === node) onFatal(this.name, error)
+      },
     })
     this.#node = node
     try {
@@ -333,7 +448,8 @@ class StoreSlot implements ClusterStore {
 
   #leave(): StoreNode | undefined {
     const node = this.#node
-    if (node !== undefined) this.#last = { storeId: node.storeId, address: node.address, statusAddress: node.statusAddress }
+    if (node !== undefined)
+      this.#last = { storeId: node.storeId, address: node.address, statusAddress: node.statusAddress }
     this.#node = undefined
     return node
   }
@@ -345,24 +461,37 @@ class PdSlot {
   maxReplicas = 1
 
   constructor(
-    readonly name: string, readonly keys: Readonly<Record<string, unknown>>, readonly folder: string | undefined,
-    readonly secret: ClusterSecret, readonly playground: Playground | undefined,
+    readonly name: string,
+    readonly keys: Readonly<Record<string, unknown>>,
+    readonly folder: string | undefined,
+    readonly secret: ClusterSecret,
+    readonly playground: Playground | undefined,
   ) {}
 
-  get clientAddress(): string { return String((this.keys['client-urls'] as readonly string[])[0]).replace('http://', '') }
+  get clientAddress(): string {
+    return String((this.keys['client-urls'] as readonly string[])[0]).replace('http://', '')
+  }
 
   async start(log: LogSink, onFatal: OnFatal): Promise<void> {
     if (this.node !== undefined) return
     const values = mustLoadConfig(pdSchema, {
-      flags: {}, keys: { ...this.keys, name: this.name, ...(this.folder !== undefined && { 'data-dir': this.folder }) },
+      flags: {},
+      keys: { ...this.keys, name: this.name, ...(this.folder !== undefined && { 'data-dir': this.folder }) },
     })
     const settings = pdSettings(values)
     this.maxReplicas = settings.config.maxReplicas ?? 1
     const node: PdProcess = new PdProcess({
-      settings, log, secret: secretOf(settings, this.secret), config: new LiveConfig(values), playground: this.playground,
+      settings,
+      log,
+      secret: secretOf(settings, this.secret),
+      config: new LiveConfig(values),
+      playground: this.playground,
       tls: tlsSettings(values),
-      openStorage: async env => this.folder === undefined ? this.#disk.open(env) : await openLogOnDisk('pd', settings.dataDir, {}),
-      onFatal: error => { if (this.node === node) onFatal(this.name, error) },
+      openStorage: async env =>
+        this.folder === undefined ? this.#disk.open(env) : await openLogOnDisk('pd', settings.dataDir, {}),
+      onFatal: error => {
+        if (this.node === node) onFatal(this.name, error)
+      },
     })
     this.node = node
     try {

@@ -60,12 +60,22 @@ export function openConnection(options: ConnectionOptions): Connection {
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
   // The Hello to PD has no cluster id, because the client learns the id from PD.
-  const greet = (): Hello => ({ protocolVersion, clusterId: 0n, role: secret === undefined ? 'client' : 'pd', nodeId: 0, forwardedFor })
-  const tunnel = (own: () => Hello): OpenTunnel => (address, forwardTo) =>
-    openChannel({ env, address, hello: () => ({ ...own(), forwardTo }), aborts })
+  const greet = (): Hello => ({
+    protocolVersion,
+    clusterId: 0n,
+    role: secret === undefined ? 'client' : 'pd',
+    nodeId: 0,
+    forwardedFor,
+  })
+  const tunnel =
+    (own: () => Hello): OpenTunnel =>
+    (address, forwardTo) =>
+      openChannel({ env, address, hello: () => ({ ...own(), forwardTo }), aborts })
   const pd: PdClient = createPdClient({
     openTunnel: secret === undefined ? tunnel(greet) : undefined,
-    env, addresses: pdAddresses, channelFor: address => openChannel({ env, address, hello: greet, secret }),
+    env,
+    addresses: pdAddresses,
+    channelFor: address => openChannel({ env, address, hello: greet, secret }),
     ...(timeoutMs !== undefined && { deadlineMs: timeoutMs }),
   })
   const channels = new Map<string, RpcChannel>()
@@ -77,21 +87,29 @@ export function openConnection(options: ConnectionOptions): Connection {
   }
   const client = makeClient()
   return {
-    client, pd,
+    client,
+    pd,
     channel: address => {
       let channel = channels.get(address)
-      if (channel === undefined) channels.set(address, channel = open(address))
+      if (channel === undefined) channels.set(address, (channel = open(address)))
       return channel
     },
-    close: () => { client.close() },
+    close: () => {
+      client.close()
+    },
   }
 
   function makeClient(): KarstClient {
     try {
-      return new KarstClient({ env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close }, {
-        ...(keyspace !== undefined && { keyspace }), ...(timeoutMs !== undefined && { timeoutMs }),
-        ...(readFrom !== undefined && { readFrom }), ...(labels !== undefined && { labels }),
-      })
+      return new KarstClient(
+        { env, pd, openChannel: open, openTunnel: tunnel(hello), aborts, onClose: close },
+        {
+          ...(keyspace !== undefined && { keyspace }),
+          ...(timeoutMs !== undefined && { timeoutMs }),
+          ...(readFrom !== undefined && { readFrom }),
+          ...(labels !== undefined && { labels }),
+        },
+      )
     } catch (error) {
       pd.close()
       close()
@@ -119,7 +137,9 @@ const defaultTimeoutMs = 10_000
 
 /** @throws InvalidArgumentError */
 export function clientTls(options: TlsOptions | undefined): TlsCredentials | undefined {
-  const onReloadFailed = (reason: string): void => { process.emitWarning(`${reason}. The earlier files stay in use`, 'KarstWarning') }
+  const onReloadFailed = (reason: string): void => {
+    process.emitWarning(`${reason}. The earlier files stay in use`, 'KarstWarning')
+  }
   try {
     return options && new TlsCredentials(options, { onReloadFailed })
   } catch (error) {
@@ -144,12 +164,19 @@ export async function connect(options: ConnectOptions): Promise<KarstClient> {
   const pdAddresses = given.map(address => withoutScheme(address.trim())).filter(address => address !== '')
   const bad = pdAddresses.find(address => !isAddress(address))
   if (bad !== undefined || pdAddresses.length === 0) {
-    throw new InvalidArgumentError(`pd: ${bad === undefined ? 'no address' : `"${bad}"`}; host:port of a PD member is expected`)
+    throw new InvalidArgumentError(
+      `pd: ${bad === undefined ? 'no address' : `"${bad}"`}; host:port of a PD member is expected`,
+    )
   }
   const { keyspace, readFrom, labels, timeoutMs = defaultTimeoutMs } = options
   const connection = openConnection({
-    name: 'client', log: warnOfForgotten, pdAddresses, timeoutMs, tls: clientTls(options.tls),
-    ...(keyspace !== undefined && { keyspace }), ...(readFrom !== undefined && { readFrom }),
+    name: 'client',
+    log: warnOfForgotten,
+    pdAddresses,
+    timeoutMs,
+    tls: clientTls(options.tls),
+    ...(keyspace !== undefined && { keyspace }),
+    ...(readFrom !== undefined && { readFrom }),
     ...(labels !== undefined && { labels }),
   })
   try {

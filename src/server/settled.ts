@@ -19,10 +19,16 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
     const unsettled = routes.filter(route => !isSettled(route, replicas)).length
     if (routes.length > 0 && unsettled === 0) return
     if (performance.now() > deadlineMs) {
-      throw new StartupError('notSettled', routes.length === 0 ? `no region was reported to PD within ${timeoutMs} ms`
-        : `${unsettled} of ${routes.length} regions have no leader or too few replicas after ${timeoutMs} ms`)
+      throw new StartupError(
+        'notSettled',
+        routes.length === 0
+          ? `no region was reported to PD within ${timeoutMs} ms`
+          : `${unsettled} of ${routes.length} regions have no leader or too few replicas after ${timeoutMs} ms`,
+      )
     }
-    await new Promise(resolve => { setTimeout(resolve, lookMs) })
+    await new Promise(resolve => {
+      setTimeout(resolve, lookMs)
+    })
   }
 }
 
@@ -31,5 +37,8 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
  * bounded, because an absent store of an older release delays them until it is removed.
  */
 export async function untilFeatures(areEnabled: () => boolean): Promise<void> {
-  for (let looks = 0; looks < featureLooksMax && !areEnabled(); looks++) await new Promise(resolve => { setTimeout(resolve, lookMs) })
+  for (let looks = 0; looks < featureLooksMax && !areEnabled(); looks++)
+    await new Promise(resolve => {
+      setTimeout(resolve, lookMs)
+    })
 }

@@ -24,7 +24,8 @@ interface Flags {
 
 /** Registers the `karst sim` command. */
 export function register(program: Command): void {
-  const sim = program.command('sim')
+  const sim = program
+    .command('sim')
     .description('simulate a cluster under faults for each seed; a failure prints a command that replays it')
     .option('--seed <n>', 'run this seed', wholeNumber)
     .option('--seeds <k>', 'run this many consecutive seeds', wholeNumber)
@@ -36,12 +37,17 @@ export function register(program: Command): void {
     .option('--disks', 'cluster level: also corrupt and fill disks')
     .option('--one-zone', 'cluster level: no distant zones, and no hosts with several stores')
     .option('--json', 'print one JSON object per run')
-    .addHelpText('after', `
+    .addHelpText(
+      'after',
+      `
 Examples:
   karst sim --seeds 100                    run seeds 1 to 100
   karst sim --seed 42 --log full           print every event of one seed
-  karst sim --seeds 5 --twice              check that runs are deterministic`)
-    .action(async (flags: Flags) => { process.exitCode = await main(await simulatorFor(sim), flags) })
+  karst sim --seeds 5 --twice              check that runs are deterministic`,
+    )
+    .action(async (flags: Flags) => {
+      process.exitCode = await main(await simulatorFor(sim), flags)
+    })
   addBugOption(sim)
   addPdModel(sim)
   addCases(sim)
@@ -49,7 +55,7 @@ Examples:
 
 async function main(simulator: Simulator, flags: Flags): Promise<number> {
   const first = flags.seed ?? flags.from
-  const count = flags.seed !== undefined ? 1 : flags.seeds ?? 1
+  const count = flags.seed !== undefined ? 1 : (flags.seeds ?? 1)
   const levels: readonly Level[] = flags.level === 'both' ? ['raft', 'cluster'] : [flags.level]
   const totals = { runs: 0, failed: 0, simulatedMs: 0, wallMs: 0, operations: 0, faults: 0, checked: 0 }
   for (let seed = first; seed < first + count; seed++) {
@@ -64,12 +70,18 @@ async function main(simulator: Simulator, flags: Flags): Promise<number> {
 type Totals = { runs: number; failed: number; simulatedMs: number; wallMs: number; operations: number; faults: number }
 
 async function one(simulator: Simulator, at: Level, seed: number, flags: Flags, totals: Totals): Promise<void> {
-  const print = flags.log === 'full' && flags.json !== true ? (text: string): void => { process.stdout.write(`${text}\n`) } : undefined
+  const print =
+    flags.log === 'full' && flags.json !== true
+      ? (text: string): void => {
+          process.stdout.write(`${text}\n`)
+        }
+      : undefined
   const disksFail = flags.disks === true || simulator.needsDiskFaults
   const options = { seed, untilMs: flags.until, print, disksFail, isOneZone: flags.oneZone === true }
-  const { outcome, otherHash } = flags.twice === true
-    ? await simulator.runTwice(at, options)
-    : { outcome: await simulator.runSeed(at, options), otherHash: undefined }
+  const { outcome, otherHash } =
+    flags.twice === true
+      ? await simulator.runTwice(at, options)
+      : { outcome: await simulator.runSeed(at, options), otherHash: undefined }
   totals.runs++
   totals.simulatedMs += outcome.simulatedMs
   totals.wallMs += outcome.wallMs
@@ -86,21 +98,27 @@ function say({ report }: Simulator, outcome: Outcome, otherHash: string | undefi
     process.stdout.write(`${report(outcome, commitId())}\n`)
   } else if (flags.seed !== undefined || flags.twice === true) {
     const { ok, fail, info } = outcome.operations
-    process.stdout.write(`✓ sim  seed=${outcome.seed}  level=${outcome.level}  hash=${outcome.hash}  ` +
-      `${(outcome.simulatedMs / 1_000).toFixed(1)}s simulated in ${outcome.wallMs.toFixed(0)} ms  ${outcome.events} events  ` +
-      `ops ${ok} ok ${fail} refused ${info} unknown\n  plan     ${outcome.plan}\n`)
+    process.stdout.write(
+      `✓ sim  seed=${outcome.seed}  level=${outcome.level}  hash=${outcome.hash}  ` +
+        `${(outcome.simulatedMs / 1_000).toFixed(1)}s simulated in ${outcome.wallMs.toFixed(0)} ms  ${outcome.events} events  ` +
+        `ops ${ok} ok ${fail} refused ${info} unknown\n  plan     ${outcome.plan}\n`,
+    )
   }
   if (otherHash !== undefined) {
-    process.stdout.write(`✗ sim  seed=${outcome.seed}  level=${outcome.level}  not deterministic: ${outcome.hash}, then ${otherHash}\n`)
+    process.stdout.write(
+      `✗ sim  seed=${outcome.seed}  level=${outcome.level}  not deterministic: ${outcome.hash}, then ${otherHash}\n`,
+    )
   }
 }
 
 function summary(flags: Flags, totals: Totals): number {
   if (flags.json !== true) {
     const hours = totals.simulatedMs / 3_600_000
-    process.stdout.write(`${totals.failed === 0 ? '✓' : '✗'} sim  ${totals.runs} runs, ${totals.failed} failed, ` +
-      `${hours.toFixed(2)} simulated hours at ${(totals.simulatedMs / Math.max(1, totals.wallMs)).toFixed(0)}x real time, ` +
-      `${totals.operations} operations checked, ${totals.faults} faults\n`)
+    process.stdout.write(
+      `${totals.failed === 0 ? '✓' : '✗'} sim  ${totals.runs} runs, ${totals.failed} failed, ` +
+        `${hours.toFixed(2)} simulated hours at ${(totals.simulatedMs / Math.max(1, totals.wallMs)).toFixed(0)}x real time, ` +
+        `${totals.operations} operations checked, ${totals.faults} faults\n`,
+    )
   }
   return totals.failed === 0 ? 0 : 1
 }
@@ -108,14 +126,20 @@ function summary(flags: Flags, totals: Totals): number {
 function asJson(outcome: Outcome, otherHash: string | undefined): Record<string, unknown> {
   const { failure, lastEvents, ...rest } = outcome
   return {
-    ...rest, ok: failure === undefined && otherHash === undefined, deterministic: otherHash === undefined, commit: commitId(),
-    ...(failure === undefined ? {} : { failure: { rule: failure.rule, oracle: failure.oracle, facts: failure.facts }, lastEvents }),
+    ...rest,
+    ok: failure === undefined && otherHash === undefined,
+    deterministic: otherHash === undefined,
+    commit: commitId(),
+    ...(failure === undefined
+      ? {}
+      : { failure: { rule: failure.rule, oracle: failure.oracle, facts: failure.facts }, lastEvents }),
   }
 }
 
 function wholeNumber(text: string): number {
   const value = Number(text)
-  if (!Number.isSafeInteger(value) || value < 0) throw new InvalidArgumentError('Expected a whole number, 0 or greater.')
+  if (!Number.isSafeInteger(value) || value < 0)
+    throw new InvalidArgumentError('Expected a whole number, 0 or greater.')
   return value
 }
 

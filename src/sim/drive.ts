@@ -43,8 +43,14 @@ function leaveByException(error: Error, reject: (error: Error) => void): void {
  *
  * @param guard  runs each slice of events; by default a GlobalsGuard
  */
-export function drive(options: { readonly scheduler: Scheduler; readonly until: number; readonly hasPromises: boolean
-  readonly afterEvent: () => void; readonly isOver: () => boolean; readonly guard?: Pick<GlobalsGuard, 'run'> }): Promise<void> {
+export function drive(options: {
+  readonly scheduler: Scheduler
+  readonly until: number
+  readonly hasPromises: boolean
+  readonly afterEvent: () => void
+  readonly isOver: () => boolean
+  readonly guard?: Pick<GlobalsGuard, 'run'>
+}): Promise<void> {
   const { scheduler, until, hasPromises, afterEvent, isOver, guard = new GlobalsGuard() } = options
   const later = setImmediate
   const realMs = performance.now.bind(performance)

@@ -6,7 +6,12 @@ export class OracleFailure extends Error {
    * @param oracle   the file that checks it
    * @param regions  the regions whose events the report should show
    */
-  constructor(readonly rule: string, readonly oracle: string, readonly facts: string, readonly regions: readonly number[] = []) {
+  constructor(
+    readonly rule: string,
+    readonly oracle: string,
+    readonly facts: string,
+    readonly regions: readonly number[] = [],
+  ) {
     super(`${rule}: ${facts}`)
   }
 }

@@ -63,16 +63,27 @@ export function drawFaults(random: SimRandom): FaultPlan {
   }
   return {
     rates: {
-      kill: rate(0.5, 0.05, 0.6), powerLoss: rate(0.4, 0.05, 0.5), killAll: rate(0.15, 0.01, 0.06), pause: rate(0.35, 0.05, 0.4),
-      partition: rate(0.5, 0.05, 0.5), reset: rate(0.3, 0.1, 1), clog: rate(0.3, 0.05, 0.5), slowDisk: rate(0.35, 0.05, 0.4),
-      syncFailure: rate(0.2, 0.02, 0.15), wipe: rate(0.2, 0.01, 0.06), wallJump: rate(0.3, 0.05, 0.5),
-      sleepAlone: rate(0.3, 0.03, 0.3), lostInTime: laterRate(0.25, 0.2, 0.6), pdLeader: laterRate(0.3, 0.05, 0.3),
+      kill: rate(0.5, 0.05, 0.6),
+      powerLoss: rate(0.4, 0.05, 0.5),
+      killAll: rate(0.15, 0.01, 0.06),
+      pause: rate(0.35, 0.05, 0.4),
+      partition: rate(0.5, 0.05, 0.5),
+      reset: rate(0.3, 0.1, 1),
+      clog: rate(0.3, 0.05, 0.5),
+      slowDisk: rate(0.35, 0.05, 0.4),
+      syncFailure: rate(0.2, 0.02, 0.15),
+      wipe: rate(0.2, 0.01, 0.06),
+      wallJump: rate(0.3, 0.05, 0.5),
+      sleepAlone: rate(0.3, 0.03, 0.3),
+      lostInTime: laterRate(0.25, 0.2, 0.6),
+      pdLeader: laterRate(0.3, 0.05, 0.3),
     },
     downMeanMs: Math.round(random.between(100, 4_000)) * (later.chance(0.2) ? 4 : 1),
     pauseMeanMs: Math.round(random.between(100, 3_000)),
     partitionMeanMs: Math.round(random.between(300, 5_000)),
     links: {
-      delayMinMs: 0.05, delayMeanMs: Number((on(0.3) ? random.between(1, 60) : random.between(0.1, 1)).toFixed(2)),
+      delayMinMs: 0.05,
+      delayMeanMs: Number((on(0.3) ? random.between(1, 60) : random.between(0.1, 1)).toFixed(2)),
       loss: on(0.35) ? Number(random.between(0.001, 0.25).toFixed(3)) : 0,
       duplicate: on(0.35) ? Number(random.between(0.01, 0.3).toFixed(3)) : 0,
       reorder: on(0.35) ? Number(random.between(0.01, 0.3).toFixed(3)) : 0,
@@ -115,12 +126,21 @@ export class Nemesis {
   readonly counts = new Map<string, number>()
   readonly #passed = new Map<string, number>()
 
-  constructor(readonly plan: FaultPlan, readonly targets: FaultTargets, readonly scheduler: Scheduler,
-    readonly random: SimRandom, readonly note: (kind: string, detail: string) => void) {}
+  constructor(
+    readonly plan: FaultPlan,
+    readonly targets: FaultTargets,
+    readonly scheduler: Scheduler,
+    readonly random: SimRandom,
+    readonly note: (kind: string, detail: string) => void,
+  ) {}
 
-  duringBootstrap(kills: number): void { this.#bootstrapKills = kills }
+  duringBootstrap(kills: number): void {
+    this.#bootstrapKills = kills
+  }
 
-  get #isStopped(): boolean { return this.#phase !== 'faults' }
+  get #isStopped(): boolean {
+    return this.#phase !== 'faults'
+  }
 
   start(): void {
     this.#phase = 'faults'
@@ -139,7 +159,9 @@ export class Nemesis {
   }
 
   /** Stops injecting faults. Existing ones remain until `heal()`. */
-  stop(): void { this.#phase = 'over' }
+  stop(): void {
+    this.#phase = 'over'
+  }
 
   heal(): void {
     this.stop()
@@ -173,31 +195,43 @@ export class Nemesis {
     const aimed = this.plan.aim > 0 && this.random.chance(this.plan.aim) ? this.targets.leading() : undefined
     const node = aimed ?? this.random.pick(this.targets.nodes)!
     switch (kind) {
-      case 'kill': return this.kill(node, false)
-      case 'powerLoss': return this.kill(node, true)
+      case 'kill':
+        return this.kill(node, false)
+      case 'powerLoss':
+        return this.kill(node, true)
       case 'killAll': {
         for (const one of this.targets.nodes) this.kill(one, true)
         return 'all'
       }
-      case 'pause': return this.#pause(node)
-      case 'partition': return this.#partition(aimed)
-      case 'sleepAlone': return this.#sleepAlone(this.targets.leading() ?? node)
+      case 'pause':
+        return this.#pause(node)
+      case 'partition':
+        return this.#partition(aimed)
+      case 'sleepAlone':
+        return this.#sleepAlone(this.targets.leading() ?? node)
       case 'reset':
         this.targets.resetConnections(node)
         return node.name
-      case 'clog': return this.#clog(node)
-      case 'slowDisk': return this.#slowDisk(node)
+      case 'clog':
+        return this.#clog(node)
+      case 'slowDisk':
+        return this.#slowDisk(node)
       case 'syncFailure': {
         const disk = this.targets.diskOf(node)
         if (disk === undefined) return undefined
         disk.failNextSync = true
         return node.name
       }
-      case 'wipe': return this.#wipe(node)
-      case 'wallJump': return this.#jump(node)
-      case 'lostInTime': return this.#loseInTime(this.targets.leading())
-      case 'pdLeader': return this.#strikePd()
-      default: return undefined
+      case 'wipe':
+        return this.#wipe(node)
+      case 'wallJump':
+        return this.#jump(node)
+      case 'lostInTime':
+        return this.#loseInTime(this.targets.leading())
+      case 'pdLeader':
+        return this.#strikePd()
+      default:
+        return undefined
     }
   }
 
@@ -224,7 +258,10 @@ export class Nemesis {
       this.#restartAfter(node, downMs)
     }
     this.counts.set('host', (this.counts.get('host') ?? 0) + 1)
-    this.note('host', `${power ? 'power loss' : 'kill'} of ${nodes.map(node => node.name).join(' ')} for ${downMs.toFixed(0)} ms`)
+    this.note(
+      'host',
+      `${power ? 'power loss' : 'kill'} of ${nodes.map(node => node.name).join(' ')} for ${downMs.toFixed(0)} ms`,
+    )
   }
 
   /** Handles a node that exited by itself, after a failed sync or at a fail-point. */
@@ -240,8 +277,12 @@ export class Nemesis {
     const strike = this.random.pick(['kill', 'powerLoss', 'pause', 'partition'] as const)!
     this.scheduler.after(this.random.exponential(this.plan.churnMeanMs), () => {
       if (this.#isStopped) return
-      const what = strike === 'pause' ? this.#pause(node) : strike === 'partition' ? this.#partition(node)
-        : this.kill(node, strike === 'powerLoss')
+      const what =
+        strike === 'pause'
+          ? this.#pause(node)
+          : strike === 'partition'
+            ? this.#partition(node)
+            : this.kill(node, strike === 'powerLoss')
       if (what === undefined) return
       this.counts.set('churn', (this.counts.get('churn') ?? 0) + 1)
       this.note('churn', `${strike} ${what}`)
@@ -270,7 +311,9 @@ export class Nemesis {
     })
   }
 
-  #restartLater(node: SimNode, meanMs = this.plan.downMeanMs): void { this.#restartAfter(node, 10 + this.random.exponential(meanMs)) }
+  #restartLater(node: SimNode, meanMs = this.plan.downMeanMs): void {
+    this.#restartAfter(node, 10 + this.random.exponential(meanMs))
+  }
 
   #restartAfter(node: SimNode, ms: number): void {
     this.scheduler.after(ms, () => {
@@ -282,7 +325,9 @@ export class Nemesis {
     if (!node.isAlive || node.isPaused) return undefined
     node.pause()
     const ms = this.random.exponential(this.plan.pauseMeanMs)
-    this.scheduler.after(ms, () => { node.resume() })
+    this.scheduler.after(ms, () => {
+      node.resume()
+    })
     return `${node.name} ${ms.toFixed(0)} ms`
   }
 
@@ -298,10 +343,14 @@ export class Nemesis {
     if (!node.isAlive || node.isPaused || this.targets.links.cutCount > 0) return undefined
     const asleepMs = this.random.between(300, 4_000)
     node.pause()
-    this.scheduler.after(asleepMs, () => { node.resume() })
+    this.scheduler.after(asleepMs, () => {
+      node.resume()
+    })
     const cutAfterMs = this.random.exponential(30)
     const cutMs = asleepMs + this.random.exponential(600)
-    this.scheduler.after(cutAfterMs, () => { this.#cutOff(node, cutMs) })
+    this.scheduler.after(cutAfterMs, () => {
+      this.#cutOff(node, cutMs)
+    })
     return `${node.name} ${asleepMs.toFixed(0)} ms, cut off for ${cutMs.toFixed(0)} ms`
   }
 
@@ -331,10 +380,17 @@ export class Nemesis {
     if (node === undefined) return undefined
     if (this.plan.rates.slowDisk > 0 && this.random.chance(0.3)) return this.#losePdWrites(node)
     const back = this.random.pick([0, 500, 5_000, 3_600_000])! * this.random.float()
-    for (const one of this.targets.nodes) if (one === node || this.random.chance(0.3)) one.clock.jumpWall(-Math.round(back))
+    for (const one of this.targets.nodes)
+      if (one === node || this.random.chance(0.3)) one.clock.jumpWall(-Math.round(back))
     const how = this.random.pick(['sleep', 'cut', 'pause', 'kill', 'powerLoss'] as const)!
-    const what = how === 'sleep' ? this.#sleepAlone(node) : how === 'cut' ? this.#loseInTime(node) : how === 'pause' ? this.#pause(node)
-      : this.kill(node, how === 'powerLoss', this.random.pick([20, this.plan.downMeanMs]))
+    const what =
+      how === 'sleep'
+        ? this.#sleepAlone(node)
+        : how === 'cut'
+          ? this.#loseInTime(node)
+          : how === 'pause'
+            ? this.#pause(node)
+            : this.kill(node, how === 'powerLoss', this.random.pick([20, this.plan.downMeanMs]))
     return `${how} ${what ?? 'nothing'}, clocks back by ${back.toFixed(0)} ms`
   }
 
@@ -360,11 +416,15 @@ export class Nemesis {
     const spared = pd !== undefined && this.random.chance(0.4) ? pd : undefined
     const names = [node.name, ...nodes.filter(other => other !== node && other !== spared).map(other => other.name)]
     partition(links, names, shape, this.random)
-    this.scheduler.after(ms, () => { links.healPartitions() })
+    this.scheduler.after(ms, () => {
+      links.healPartitions()
+    })
     // The wall clock may also jump while the node is partitioned.
     if (this.plan.rates.wallJump === 0 || this.random.chance(0.5)) return
     for (let times = 1 + this.random.below(3); times > 0; times--) {
-      this.scheduler.after(this.random.between(0, ms), () => { if (!this.#isStopped) this.note('wallJump', this.#jump(node)) })
+      this.scheduler.after(this.random.between(0, ms), () => {
+        if (!this.#isStopped) this.note('wallJump', this.#jump(node))
+      })
     }
   }
 
@@ -387,7 +447,9 @@ export class Nemesis {
     const shape = this.random.pick(partitionShapes)!
     const what = partition(this.targets.links, names, shape, this.random)
     const ms = this.random.exponential(this.plan.partitionMeanMs)
-    this.scheduler.after(ms, () => { this.targets.links.healPartitions() })
+    this.scheduler.after(ms, () => {
+      this.targets.links.healPartitions()
+    })
     return `${what} for ${ms.toFixed(0)} ms`
   }
 
@@ -417,15 +479,22 @@ export class Nemesis {
 
 /** Lists the enabled faults, for the header of a report. */
 export function describePlan(plan: FaultPlan): string {
-  const rates = Object.entries(plan.rates).filter(([, rate]) => rate > 0).map(([kind, rate]) => `${kind}=${rate}/s`)
+  const rates = Object.entries(plan.rates)
+    .filter(([, rate]) => rate > 0)
+    .map(([kind, rate]) => `${kind}=${rate}/s`)
   const { links } = plan
   return [
-    ...rates, `delay=${links.delayMeanMs}ms`, ...(links.loss > 0 ? [`loss=${links.loss}`] : []),
+    ...rates,
+    `delay=${links.delayMeanMs}ms`,
+    ...(links.loss > 0 ? [`loss=${links.loss}`] : []),
     ...(links.duplicate > 0 ? [`dup=${links.duplicate}`] : []),
-    ...(links.reorder > 0 ? [`reorder=${links.reorder}/${links.reorderMs}ms`] : []), `sync=${plan.diskSyncMeanMs}ms`,
+    ...(links.reorder > 0 ? [`reorder=${links.reorder}/${links.reorderMs}ms`] : []),
+    `sync=${plan.diskSyncMeanMs}ms`,
     ...(plan.driftMax > 0 ? [`drift=${plan.driftMax}`] : []),
-    ...(plan.failpointKill > 0 ? [`failpoint-kill=${plan.failpointKill}`] : []), `down=${plan.downMeanMs}ms`,
-    ...(plan.aim > 0 ? [`aim=${plan.aim}`] : []), ...(plan.churn > 0 ? [`churn=${plan.churn}/${plan.churnMeanMs}ms`] : []),
+    ...(plan.failpointKill > 0 ? [`failpoint-kill=${plan.failpointKill}`] : []),
+    `down=${plan.downMeanMs}ms`,
+    ...(plan.aim > 0 ? [`aim=${plan.aim}`] : []),
+    ...(plan.churn > 0 ? [`churn=${plan.churn}/${plan.churnMeanMs}ms`] : []),
     ...(plan.steps > 0 ? [`steps=${plan.steps}`] : []),
   ].join(' ')
 }

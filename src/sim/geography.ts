@@ -49,10 +49,18 @@ export class Pipe {
   #emptyAt = 0
   #isScheduled = false
 
-  constructor(public quality: PathQuality, readonly scheduler: Scheduler, readonly random: SimRandom) {}
+  constructor(
+    public quality: PathQuality,
+    readonly scheduler: Scheduler,
+    readonly random: SimRandom,
+  ) {}
 
-  get #bytesPerMs(): number { return (this.quality.mbitPerSecond ?? Infinity) * 125 }
-  get #queueMs(): number { return this.quality.queueMs ?? queueMsDefault }
+  get #bytesPerMs(): number {
+    return (this.quality.mbitPerSecond ?? Infinity) * 125
+  }
+  get #queueMs(): number {
+    return this.quality.queueMs ?? queueMsDefault
+  }
 
   /** The undelivered bytes that a sender's kernel holds. */
   get sendBufferBytes(): number {
@@ -61,7 +69,9 @@ export class Pipe {
   }
 
   /** The one-way delay of a single packet that is sent now, such as a SYN or a FIN. */
-  packetMs(): number { return Math.max(0, this.#emptyAt - this.scheduler.now) + this.quality.rttMs / 2 + this.#lostMs(1) }
+  packetMs(): number {
+    return Math.max(0, this.#emptyAt - this.scheduler.now) + this.quality.rttMs / 2 + this.#lostMs(1)
+  }
 
   /** Called when a sender may have something to send. */
   offer(sender: Sender): void {
@@ -99,7 +109,8 @@ export class Pipe {
     const { loss = 0, rttMs } = this.quality
     if (loss === 0 || !this.random.chance(1 - (1 - loss) ** packets)) return 0
     let ms = packets > 3 ? rttMs : rttMs + timeoutMsMin
-    for (let again = 1; again < retransmissionsMax && this.random.chance(loss); again++) ms += (rttMs + timeoutMsMin) * 2 ** again
+    for (let again = 1; again < retransmissionsMax && this.random.chance(loss); again++)
+      ms += (rttMs + timeoutMsMin) * 2 ** again
     return ms
   }
 }
@@ -110,10 +121,17 @@ export class Geography {
   readonly #pipes = new Map<string, Pipe>()
   readonly #cuts = new Set<string>()
 
-  constructor(readonly scheduler: Scheduler, readonly random: SimRandom) {}
+  constructor(
+    readonly scheduler: Scheduler,
+    readonly random: SimRandom,
+  ) {}
 
-  place(machine: string, zone: string): void { this.#zones.set(machine, zone) }
-  zoneOf(machine: string): string | undefined { return this.#zones.get(machine) }
+  place(machine: string, zone: string): void {
+    this.#zones.set(machine, zone)
+  }
+  zoneOf(machine: string): string | undefined {
+    return this.#zones.get(machine)
+  }
 
   /** Sets the path between two zones, in both directions. It applies to open connections, unless they were opened without a path. */
   setPath(zone: string, other: string, quality: PathQuality): void {
@@ -125,10 +143,14 @@ export class Geography {
   }
 
   /** The bytes sent so far from one zone to another. */
-  bytes(from: string, to: string): number { return this.#pipes.get(`${from}>${to}`)?.bytes ?? 0 }
+  bytes(from: string, to: string): number {
+    return this.#pipes.get(`${from}>${to}`)?.bytes ?? 0
+  }
 
   /** Drops all packets in one direction. */
-  drop(from: string, to: string): void { this.#cuts.add(`${from}>${to}`) }
+  drop(from: string, to: string): void {
+    this.#cuts.add(`${from}>${to}`)
+  }
 
   /** Cuts a zone off from all others. */
   isolate(zone: string): void {
@@ -139,13 +161,19 @@ export class Geography {
     }
   }
 
-  heal(): void { this.#cuts.clear() }
+  heal(): void {
+    this.#cuts.clear()
+  }
 
   pipeBetween(machine: string, other: string): Pipe | undefined {
     return this.#pipes.size === 0 ? undefined : this.#pipes.get(this.#keyOf(machine, other))
   }
 
-  isCutBetween(machine: string, other: string): boolean { return this.#cuts.size > 0 && this.#cuts.has(this.#keyOf(machine, other)) }
+  isCutBetween(machine: string, other: string): boolean {
+    return this.#cuts.size > 0 && this.#cuts.has(this.#keyOf(machine, other))
+  }
 
-  #keyOf(machine: string, other: string): string { return `${this.zoneOf(machine)}>${this.zoneOf(other)}` }
+  #keyOf(machine: string, other: string): string {
+    return `${this.zoneOf(machine)}>${this.zoneOf(other)}`
+  }
 }

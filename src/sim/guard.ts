@@ -14,7 +14,9 @@ export class GlobalsGuard {
 
   constructor(readonly leaks: readonly Leak[] = ownLeaks()) {}
 
-  get isUp(): boolean { return this.#saved.length > 0 }
+  get isUp(): boolean {
+    return this.#saved.length > 0
+  }
 
   /** @throws what `slice` throws */
   run(slice: () => void): void {
@@ -47,11 +49,24 @@ export class GlobalsGuard {
 
 function ownLeaks(): readonly Leak[] {
   const leaks: readonly (readonly [object, string])[] = [
-    [Date, 'now'], [globalThis, 'Date'], [Math, 'random'], [performance, 'now'], [globalThis, 'setTimeout'],
-    [globalThis, 'setInterval'], [globalThis, 'setImmediate'], [process, 'hrtime'], [process, 'nextTick'],
-    [crypto, 'getRandomValues'], [crypto, 'randomUUID'], [globalThis, 'fetch'],
+    [Date, 'now'],
+    [globalThis, 'Date'],
+    [Math, 'random'],
+    [performance, 'now'],
+    [globalThis, 'setTimeout'],
+    [globalThis, 'setInterval'],
+    [globalThis, 'setImmediate'],
+    [process, 'hrtime'],
+    [process, 'nextTick'],
+    [crypto, 'getRandomValues'],
+    [crypto, 'randomUUID'],
+    [globalThis, 'fetch'],
   ]
   return leaks.map(([owner, name]) => ({
-    owner, name, standIn: (): never => { throw new Error(`${name} was used inside a simulated run; use Env instead`) },
+    owner,
+    name,
+    standIn: (): never => {
+      throw new Error(`${name} was used inside a simulated run; use Env instead`)
+    },
   }))
 }

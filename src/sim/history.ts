@@ -11,7 +11,11 @@ export class SimHistory {
   #process = 0
 
   /** Gives each operation its own process id, because an id must not be reused after an unknown outcome. */
-  invoke(f: string, on: string | readonly string[], value?: unknown): (type: 'ok' | 'fail' | 'info', value?: unknown) => void {
+  invoke(
+    f: string,
+    on: string | readonly string[],
+    value?: unknown,
+  ): (type: 'ok' | 'fail' | 'info', value?: unknown) => void {
     const process = this.#process++
     const where = typeof on === 'string' ? { key: on } : { keys: on }
     this.lines.push({ process, type: 'invoke', f, ...where, ...(value === undefined ? {} : { value }) })
@@ -30,6 +34,11 @@ export class SimHistory {
     const verdict = checkRegister(this.lines, { order: 'byIndex' })
     const found = verdict.findings.find(one => one.kind === 'violation')
     if (found === undefined) return
-    throw new OracleFailure('clients see one register per key (linearizability)', 'verify/linearizability/register.ts', found.text, regions)
+    throw new OracleFailure(
+      'clients see one register per key (linearizability)',
+      'verify/linearizability/register.ts',
+      found.text,
+      regions,
+    )
   }
 }

@@ -17,7 +17,12 @@ export interface Simulator {
   readonly needsDiskFaults: boolean
 }
 
-interface Bug { readonly name: string; readonly disks: boolean; readonly changes: readonly unknown[]; readonly mistakes: string[] }
+interface Bug {
+  readonly name: string
+  readonly disks: boolean
+  readonly changes: readonly unknown[]
+  readonly mistakes: string[]
+}
 
 /** The exports of scripts/plants.mjs. */
 interface BugTools {
@@ -35,7 +40,7 @@ export function addBugOption(sim: Command): void {
 async function loadTools(): Promise<BugTools | undefined> {
   if (!existsSync(join(root, 'test/plants'))) return undefined
   try {
-    return await import(pathToFileURL(join(root, 'scripts/plants.mjs')).href) as BugTools
+    return (await import(pathToFileURL(join(root, 'scripts/plants.mjs')).href)) as BugTools
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND') return undefined
     throw error
@@ -46,24 +51,47 @@ async function loadTools(): Promise<BugTools | undefined> {
 export async function simulatorFor(sim: Command): Promise<Simulator> {
   const { plant } = sim.opts<{ plant?: string }>()
   if (plant === undefined) return { runSeed, runTwice, report, hasBugs: false, needsDiskFaults: false }
-  const tools = await loadTools() ?? sim.error('error: --plant needs test/plants, the sources and the development dependencies, '
-    + 'which this installation lacks. Run it in a git checkout of karst: npm run sim -- --plant NAME')
+  const tools =
+    (await loadTools()) ??
+    sim.error(
+      'error: --plant needs test/plants, the sources and the development dependencies, ' +
+        'which this installation lacks. Run it in a git checkout of karst: npm run sim -- --plant NAME',
+    )
   const known = tools.readPlants(tools.ownPlants).filter(bug => bug.mistakes.length > 0 || tools.isSimulated(bug))
   const names = [...new Set(plant.split(',').map(name => name.trim()))]
-  const bugs = names.map(name => known.find(bug => bug.name === name)
-    ?? sim.error(`error: --plant: no injected bug is named "${name}"; choose from ${known.map(bug => bug.name).join(' ')}`))
-  const all: Bug = { name: names.join(), disks: bugs.some(bug => bug.disks), changes: bugs.flatMap(bug => bug.changes), mistakes: [] }
+  const bugs = names.map(
+    name =>
+      known.find(bug => bug.name === name) ??
+      sim.error(
+        `error: --plant: no injected bug is named "${name}"; choose from ${known.map(bug => bug.name).join(' ')}`,
+      ),
+  )
+  const all: Bug = {
+    name: names.join(),
+    disks: bugs.some(bug => bug.disks),
+    changes: bugs.flatMap(bug => bug.changes),
+    mistakes: [],
+  }
   tools.plantedFiles(all)
   const [mistake] = [...bugs, all].flatMap(bug => bug.mistakes)
-  if (mistake !== undefined) sim.error(`error: --plant ${all.name} cannot be applied to the sources: ${mistake}. Try one bug at a time.`)
+  if (mistake !== undefined)
+    sim.error(`error: --plant ${all.name} cannot be applied to the sources: ${mistake}. Try one bug at a time.`)
   // Build inside the checkout, where the bundle can resolve its packages.
   mkdirSync(join(root, 'dist/plants'), { recursive: true })
   const folder = mkdtempSync(join(root, 'dist/plants/'))
   try {
     await tools.buildPlanted(all, join(folder, 'sim.js'))
-    const built = await import(pathToFileURL(join(folder, 'sim.js')).href) as Pick<Simulator, 'runSeed' | 'runTwice' | 'report'>
+    const built = (await import(pathToFileURL(join(folder, 'sim.js')).href)) as Pick<
+      Simulator,
+      'runSeed' | 'runTwice' | 'report'
+    >
     // Append `--plant` to the replay command with which a failure report ends.
-    return { ...built, report: (...args) => `${built.report(...args)} --plant ${all.name}`, hasBugs: true, needsDiskFaults: all.disks }
+    return {
+      ...built,
+      report: (...args) => `${built.report(...args)} --plant ${all.name}`,
+      hasBugs: true,
+      needsDiskFaults: all.disks,
+    }
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }

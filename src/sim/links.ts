@@ -12,8 +12,14 @@ export interface LinkQuality {
   readonly reorderMs: number
 }
 
-export const calmLinks: LinkQuality =
-  { delayMinMs: 0.1, delayMeanMs: 0.3, loss: 0, duplicate: 0, reorder: 0, reorderMs: 0 }
+export const calmLinks: LinkQuality = {
+  delayMinMs: 0.1,
+  delayMeanMs: 0.3,
+  loss: 0,
+  duplicate: 0,
+  reorder: 0,
+  reorderMs: 0,
+}
 
 /** The state of the network between each ordered pair of named nodes: partitions, delays and loss. */
 export class Links {
@@ -24,19 +30,32 @@ export class Links {
   /** Called when partitions heal, so that buffered data can be delivered. */
   onOpened: (() => void) | undefined
 
-  constructor(random: SimRandom, readonly geography?: Geography) {
+  constructor(
+    random: SimRandom,
+    readonly geography?: Geography,
+  ) {
     this.#random = random
   }
 
-  isCut(from: string, to: string): boolean { return this.#cut.has(`${from}>${to}`) || this.geography?.isCutBetween(from, to) === true }
-  get cutCount(): number { return this.#cut.size }
+  isCut(from: string, to: string): boolean {
+    return this.#cut.has(`${from}>${to}`) || this.geography?.isCutBetween(from, to) === true
+  }
+  get cutCount(): number {
+    return this.#cut.size
+  }
 
-  cut(from: string, to: string): void { this.#cut.add(`${from}>${to}`) }
+  cut(from: string, to: string): void {
+    this.#cut.add(`${from}>${to}`)
+  }
 
   /** Delays everything sent on this link until `untilMs`. */
-  clog(from: string, to: string, untilMs: number): void { this.#clogged.set(`${from}>${to}`, untilMs) }
+  clog(from: string, to: string, untilMs: number): void {
+    this.#clogged.set(`${from}>${to}`, untilMs)
+  }
 
-  cloggedUntil(from: string, to: string): number { return this.#clogged.get(`${from}>${to}`) ?? 0 }
+  cloggedUntil(from: string, to: string): number {
+    return this.#clogged.get(`${from}>${to}`) ?? 0
+  }
 
   healPartitions(): void {
     this.#cut.clear()

@@ -14,7 +14,10 @@ export class SimRandom implements Random {
   #c: number
   #counter = 1
 
-  constructor(readonly seed: number, readonly name: string) {
+  constructor(
+    readonly seed: number,
+    readonly name: string,
+  ) {
     this.#a = hashText(name)
     this.#b = seed >>> 0
     this.#c = Math.floor(seed / 0x100000000) >>> 0
@@ -34,20 +37,32 @@ export class SimRandom implements Random {
     return new SimRandom(this.seed, `${this.name}/${name}`)
   }
 
-  float(): number { return this.#next() / 0x100000000 }
-  below(bound: number): number { return Math.floor(this.float() * bound) }
+  float(): number {
+    return this.#next() / 0x100000000
+  }
+  below(bound: number): number {
+    return Math.floor(this.float() * bound)
+  }
   bytes(count: number): Uint8Array {
     const bytes = new Uint8Array(count)
     for (let at = 0; at < count; at++) bytes[at] = this.#next() & 0xff
     return bytes
   }
 
-  chance(probability: number): boolean { return this.float() < probability }
+  chance(probability: number): boolean {
+    return this.float() < probability
+  }
   /** Returns a uniform random number in [low, high). */
-  between(low: number, high: number): number { return low + this.float() * (high - low) }
+  between(low: number, high: number): number {
+    return low + this.float() * (high - low)
+  }
   /** Returns an exponentially distributed random number with this mean. */
-  exponential(mean: number): number { return -Math.log(1 - this.float()) * mean }
-  pick<T>(list: readonly T[]): T | undefined { return list[this.below(list.length)] }
+  exponential(mean: number): number {
+    return -Math.log(1 - this.float()) * mean
+  }
+  pick<T>(list: readonly T[]): T | undefined {
+    return list[this.below(list.length)]
+  }
   shuffled<T>(list: readonly T[]): T[] {
     const copy = [...list]
     for (let at = copy.length - 1; at > 0; at--) {

@@ -4,7 +4,16 @@ import type { PackedKeys } from '../common/packed-keys.js'
 import { err } from '../common/result.js'
 import { Cf } from '../engine/api.js'
 import type {
-  Engine, EngineDamage, EngineReader, EngineSnapshot, Hot, PendingRead, ReadDone, ScanOptions, ScanPage, ValuesPage,
+  Engine,
+  EngineDamage,
+  EngineReader,
+  EngineSnapshot,
+  Hot,
+  PendingRead,
+  ReadDone,
+  ScanOptions,
+  ScanPage,
+  ValuesPage,
 } from '../engine/api.js'
 import type { MemEngine } from '../engine/mem-engine.js'
 import { OracleFailure } from './failure.js'
@@ -29,7 +38,9 @@ export class Rot {
 
   constructor(readonly engine: MemEngine) {}
 
-  get isThere(): boolean { return this.#blocks.length > 0 }
+  get isThere(): boolean {
+    return this.#blocks.length > 0
+  }
 
   /** Corrupts a few adjacent rows. @returns a description, or undefined if the chosen column family is empty */
   spoil(random: SimRandom): string | undefined {
@@ -42,20 +53,34 @@ export class Rot {
     if (hit.length === 0) return undefined
     const file = `${++this.#count}.sst`
     this.#blocks.push({
-      damage: { cf, file, smallest: hit[0]![0], largest: hit[hit.length - 1]![0], reason: 'block checksum mismatch (simulated)' },
-      rows: new Map(hit.map(([key, value]) => [toHex(key), value])), isFound: random.chance(0.4), isReported: false,
+      damage: {
+        cf,
+        file,
+        smallest: hit[0]![0],
+        largest: hit[hit.length - 1]![0],
+        reason: 'block checksum mismatch (simulated)',
+      },
+      rows: new Map(hit.map(([key, value]) => [toHex(key), value])),
+      isFound: random.chance(0.4),
+      isReported: false,
     })
     return `${hit.length} rows of family ${cf} from ${toHex(hit[0]![0]).slice(0, 24)}`
   }
 
   /** A new process does not know what damage an earlier one found. */
-  forget(): void { for (const block of this.#blocks) block.isFound = block.isReported = false }
+  forget(): void {
+    for (const block of this.#blocks) block.isFound = block.isReported = false
+  }
 
   /** A compaction reads every block, also one whose rows have since been overwritten. */
-  compact(): void { for (const block of this.#blocks) block.isFound = true }
+  compact(): void {
+    for (const block of this.#blocks) block.isFound = true
+  }
 
   /** Removes the damage that has not been found. */
-  heal(): void { this.#blocks = this.#blocks.filter(block => block.isFound) }
+  heal(): void {
+    this.#blocks = this.#blocks.filter(block => block.isFound)
+  }
 
   has(cf: Cf, keys: readonly Uint8Array[]): boolean {
     for (const block of this.#blocks) {
@@ -87,10 +112,16 @@ export class Rot {
   readonly dropFiles = (cf: Cf, smallest: Uint8Array, largest: Uint8Array): void => {
     this.engine.walk(cf, smallest, emptyBytes, key => {
       if (compareBytes(key, largest) > 0) return false
-      throw new OracleFailure('files are dropped when nobody has rows in them', 'sim/rot.ts', `family ${cf}, ${toHex(key)}`)
+      throw new OracleFailure(
+        'files are dropped when nobody has rows in them',
+        'sim/rot.ts',
+        `family ${cf}, ${toHex(key)}`,
+      )
     })
-    this.#blocks = this.#blocks.filter(({ damage }) => damage.cf !== cf
-      || compareBytes(damage.smallest, smallest) < 0 || compareBytes(damage.largest, largest) > 0)
+    this.#blocks = this.#blocks.filter(
+      ({ damage }) =>
+        damage.cf !== cf || compareBytes(damage.smallest, smallest) < 0 || compareBytes(damage.largest, largest) > 0,
+    )
   }
 }
 
@@ -98,9 +129,14 @@ const rotten = (): StorageError => new StorageError('corruption', 'block checksu
 
 /** Behaves like RocksDB: a read that needs a corrupt block fails, and never returns rows from it. */
 class RottenReader implements EngineSnapshot {
-  constructor(readonly inner: EngineReader & { release?(): void }, readonly rot: Rot) {}
+  constructor(
+    readonly inner: EngineReader & { release?(): void },
+    readonly rot: Rot,
+  ) {}
 
-  get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.#good(cf, [key], this.inner.get(cf, key)) }
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.#good(cf, [key], this.inner.get(cf, key))
+  }
   multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
     return this.#good(cf, keys, this.inner.multiGet(cf, keys, bytesMax))
   }
@@ -126,20 +162,33 @@ class RottenReader implements EngineSnapshot {
     return page !== 'cold' && this.rot.has(options.cf, keysOf(page)) ? 'cold' : page
   }
 
-  getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
+  getLater(
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
     const own = copyBytes(key)
-    return this.inner.getLater(cf, key, tailBytes, found => { done(this.rot.has(cf, [own]) ? err(rotten()) : found) })
+    return this.inner.getLater(cf, key, tailBytes, found => {
+      done(this.rot.has(cf, [own]) ? err(rotten()) : found)
+    })
   }
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
     const own = keys.unpack().map(copyBytes)
-    return this.inner.multiGetLater(cf, keys, bytesMax, found => { done(this.rot.has(cf, own) ? err(rotten()) : found) })
+    return this.inner.multiGetLater(cf, keys, bytesMax, found => {
+      done(this.rot.has(cf, own) ? err(rotten()) : found)
+    })
   }
   scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
     const { cf } = options
-    return this.inner.scanLater(options, found => { done(found.ok && this.rot.has(cf, keysOf(found.value)) ? err(rotten()) : found) })
+    return this.inner.scanLater(options, found => {
+      done(found.ok && this.rot.has(cf, keysOf(found.value)) ? err(rotten()) : found)
+    })
   }
 
-  release(): void { this.inner.release?.() }
+  release(): void {
+    this.inner.release?.()
+  }
 }
 
 const keysOf = (page: ScanPage): readonly Uint8Array[] => page.rows.map(row => row.key)
@@ -149,7 +198,8 @@ export function rottenEngine(engine: Engine, rot: Rot, isOutOfSpace: () => boole
   rot.forget()
   const reader = new RottenReader(engine, rot)
   const own: Readonly<Record<string | symbol, unknown>> = {
-    damages: rot.damages, dropFiles: rot.dropFiles,
+    damages: rot.damages,
+    dropFiles: rot.dropFiles,
     snapshot: () => new RottenReader(engine.snapshot(), rot),
     stats: () => ({ ...engine.stats(), isOutOfSpace: isOutOfSpace() }),
   }
@@ -159,7 +209,7 @@ export function rottenEngine(engine: Engine, rot: Rot, isOutOfSpace: () => boole
       if (name in own) return own[name]
       const from = name !== 'constructor' && Object.hasOwn(reads, name) ? reader : target
       const value: unknown = Reflect.get(from, name, from)
-      return typeof value === 'function' ? value.bind(from) as unknown : value
+      return typeof value === 'function' ? (value.bind(from) as unknown) : value
     },
   })
 }

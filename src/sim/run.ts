@@ -26,7 +26,10 @@ export async function runSeed(level: Level, options: SeedOptions): Promise<Outco
 }
 
 /** Runs a seed twice to check determinism. `otherHash` is set if the second run differs. */
-export async function runTwice(level: Level, options: SeedOptions): Promise<{ outcome: Outcome; otherHash: string | undefined }> {
+export async function runTwice(
+  level: Level,
+  options: SeedOptions,
+): Promise<{ outcome: Outcome; otherHash: string | undefined }> {
   const outcome = await runSeed(level, options)
   const again = await runSeed(level, { ...options, print: undefined })
   return { outcome, otherHash: again.hash === outcome.hash && again.events === outcome.events ? undefined : again.hash }

@@ -21,9 +21,15 @@ export class Scheduler {
     this.#random = random
   }
 
-  get now(): number { return this.#now }
-  get events(): number { return this.#events }
-  get pending(): number { return this.#heap.length }
+  get now(): number {
+    return this.#now
+  }
+  get events(): number {
+    return this.#events
+  }
+  get pending(): number {
+    return this.#heap.length
+  }
 
   after(delayMs: number, run: () => void): Scheduled {
     return this.at(this.#now + delayMs, run)

@@ -45,7 +45,12 @@ const ampleBytes = 1e11
 const capacityBytes = 1e12
 
 export const calmDisk: DiskQuality = {
-  syncMeanMs: 0.6, flushMeanMs: 4, inlineBytesMax: 16 << 10, stallChance: 0, stallMeanMs: 0, slowReadChance: 0,
+  syncMeanMs: 0.6,
+  flushMeanMs: 4,
+  inlineBytesMax: 16 << 10,
+  stallChance: 0,
+  stallMeanMs: 0,
+  slowReadChance: 0,
 }
 
 /** Receives every batch appended to a log, in order. `log` already shows it. */
@@ -97,15 +102,22 @@ export class SimDisk {
   #lastSyncAt = 0
   #engineFullUntil = 0
 
-  constructor(readonly name: string, random: SimRandom) {
+  constructor(
+    readonly name: string,
+    random: SimRandom,
+  ) {
     this.#random = random
     this.#stalls = random.fork('stalls')
     this.#memLog = new MemRaftLog({ schedule: () => {} })
   }
 
   /** What would certainly survive a power loss now. */
-  get durable(): RegionIndex { return this.#durable }
-  get log(): MemRaftLog { return this.#memLog }
+  get durable(): RegionIndex {
+    return this.#durable
+  }
+  get log(): MemRaftLog {
+    return this.#memLog
+  }
   get engine(): MemEngine {
     assert(this.#engine !== undefined, 'the disk was opened')
     return this.#engine
@@ -114,18 +126,33 @@ export class SimDisk {
   /** @throws StorageError('corruption') if the log is damaged, because using it would break Raft's guarantees */
   openLog(env: SimEnv, onError: (error: StorageError) => void): RaftLog {
     this.#mustReadLog()
-    this.#memLog.reopen({ schedule: (run, bytes) => { this.#scheduleSync(env, run, bytes) }, onError })
-    return new WatchedLog(this.#memLog, (batch, onDurable) => {
-      this.previewer?.(this, (batch as OpBatch).ops)
-      return this.#watch(batch, onDurable)
-    }, ops => this.observer?.(this, ops), () => { this.#mustReadLog() })
+    this.#memLog.reopen({
+      schedule: (run, bytes) => {
+        this.#scheduleSync(env, run, bytes)
+      },
+      onError,
+    })
+    return new WatchedLog(
+      this.#memLog,
+      (batch, onDurable) => {
+        this.previewer?.(this, (batch as OpBatch).ops)
+        return this.#watch(batch, onDurable)
+      },
+      ops => this.observer?.(this, ops),
+      () => {
+        this.#mustReadLog()
+      },
+    )
   }
 
   #mustReadLog(): void {
-    if (this.isLogDamaged) throw new StorageError('corruption', 'raft log: a group before the durable end is damaged (simulated)')
+    if (this.isLogDamaged)
+      throw new StorageError('corruption', 'raft log: a group before the durable end is damaged (simulated)')
   }
 
-  get isFull(): boolean { return this.availableBytes < ampleBytes }
+  get isFull(): boolean {
+    return this.availableBytes < ampleBytes
+  }
   /** @param engineUntil  the engine cannot flush and accepts no writes until this time; 0 if it is not affected */
   fill(availableBytes: number, engineUntil: number): void {
     this.availableBytes = availableBytes
@@ -147,7 +174,11 @@ export class SimDisk {
   /** The engine for runs with corrupt blocks or full disks. */
   failingEngine(env: SimEnv, persistChance: number): Engine {
     assert(this.rot !== undefined, 'the disk was opened')
-    return rottenEngine(this.watchedEngine(persistChance), this.rot, () => env.node.world.scheduler.now < this.#engineFullUntil)
+    return rottenEngine(
+      this.watchedEngine(persistChance),
+      this.rot,
+      () => env.node.world.scheduler.now < this.#engineFullUntil,
+    )
   }
 
   /** The engine as a store gets it. A write sometimes fills a memtable, which is then flushed before the next write. */
@@ -159,24 +190,34 @@ export class SimDisk {
       get: (target, name) => {
         const value: unknown = Reflect.get(target, name, target)
         if (typeof value !== 'function') return value
-        const fills = (): void => { if (random.chance(persistChance)) target.persist() }
+        const fills = (): void => {
+          if (random.chance(persistChance)) target.persist()
+        }
         switch (name) {
-          case 'write': return (batch: Uint8Array): void => {
-            target.write(batch)
-            fills()
-          }
-          case 'tryWrite': return (batch: Uint8Array): boolean => {
-            const isDone = target.tryWrite(batch)
-            if (isDone) fills()
-            return isDone
-          }
-          case 'submit': return (batch: Uint8Array, onDone: () => void, lead?: Uint8Array): void => {
-            target.submit(batch, () => {
+          case 'write':
+            return (batch: Uint8Array): void => {
+              target.write(batch)
               fills()
-              onDone()
-            }, lead)
-          }
-          default: return value.bind(target) as unknown
+            }
+          case 'tryWrite':
+            return (batch: Uint8Array): boolean => {
+              const isDone = target.tryWrite(batch)
+              if (isDone) fills()
+              return isDone
+            }
+          case 'submit':
+            return (batch: Uint8Array, onDone: () => void, lead?: Uint8Array): void => {
+              target.submit(
+                batch,
+                () => {
+                  fills()
+                  onDone()
+                },
+                lead,
+              )
+            }
+          default:
+            return value.bind(target) as unknown
         }
       },
     })
@@ -184,24 +225,38 @@ export class SimDisk {
 
   openEngine(env: SimEnv): MemEngine {
     const stallMs = (): number => Math.max(0, this.stalledUntil - env.node.world.scheduler.now)
-    const inlineBytesMax = (): number => this.#isStalled(env) ? -1 : this.quality.inlineBytesMax
+    const inlineBytesMax = (): number => (this.#isStalled(env) ? -1 : this.quality.inlineBytesMax)
     const options = {
-      defer: (run: () => void) => { env.post(stallMs() + 0.02 + this.#random.float() * 0.2, run) },
-      deferFlush: (run: () => void) => { env.post(this.#random.exponential(this.quality.flushMeanMs), run) },
-      get inlineBytesMax() { return inlineBytesMax() },
+      defer: (run: () => void) => {
+        env.post(stallMs() + 0.02 + this.#random.float() * 0.2, run)
+      },
+      deferFlush: (run: () => void) => {
+        env.post(this.#random.exponential(this.quality.flushMeanMs), run)
+      },
+      get inlineBytesMax() {
+        return inlineBytesMax()
+      },
       isCold: () => this.#random.chance(coldReadChance) || this.#areReadsSlow(env),
       versions: versionRules,
-      onPut: (cf: Cf, key: Uint8Array, value: Uint8Array) => { this.onPut?.(cf, key, value) },
-      onIngest: (key: Uint8Array) => { this.onIngest?.(key) },
+      onPut: (cf: Cf, key: Uint8Array, value: Uint8Array) => {
+        this.onPut?.(cf, key, value)
+      },
+      onIngest: (key: Uint8Array) => {
+        this.onIngest?.(key)
+      },
       isCompacted: () => this.#random.chance(compactedChance),
-      deferRead: (run: () => void) => { env.post(this.#readMs(env), run) },
+      deferRead: (run: () => void) => {
+        env.post(this.#readMs(env), run)
+      },
     }
-    if (this.#engine === undefined) this.rot = new Rot(this.#engine = new MemEngine(options))
+    if (this.#engine === undefined) this.rot = new Rot((this.#engine = new MemEngine(options)))
     else this.#engine.reopen(options)
     return this.#engine
   }
 
-  #areReadsSlow(env: SimEnv): boolean { return env.node.world.scheduler.now < this.slowReadsUntil }
+  #areReadsSlow(env: SimEnv): boolean {
+    return env.node.world.scheduler.now < this.slowReadsUntil
+  }
 
   #readMs(env: SimEnv): number {
     const { slowReadChance, flushMeanMs } = this.quality
@@ -225,7 +280,9 @@ export class SimDisk {
     const took = 0.05 + this.syncDelayMs + this.#random.exponential(this.quality.syncMeanMs) + bytes / 200_000
     const at = Math.max(now + took, this.#lastSyncAt + 0.001, this.stuckUntil)
     this.#lastSyncAt = at
-    env.post(at - now, () => { this.#endSync(env, run) })
+    env.post(at - now, () => {
+      this.#endSync(env, run)
+    })
   }
 
   #endSync(env: SimEnv, run: (error?: StorageError) => void): void {
@@ -259,7 +316,9 @@ export class SimDisk {
   }
 
   /** Simulates an automatic flush, which makes the engine's contents durable. */
-  persist(): void { this.#engine?.persist() }
+  persist(): void {
+    this.#engine?.persist()
+  }
 
   /**
    * Simulates the end of the process. With `power`, unsynced batches are usually lost; without, they usually survive in the
@@ -299,31 +358,57 @@ class WatchedLog implements RaftLog {
   readonly #appended: (ops: readonly LogOp[]) => void
   readonly #mustRead: () => void
 
-  constructor(inner: MemRaftLog, watch: (batch: LogBatch, onDurable: () => void) => () => void,
-    appended: (ops: readonly LogOp[]) => void, mustRead: () => void) {
+  constructor(
+    inner: MemRaftLog,
+    watch: (batch: LogBatch, onDurable: () => void) => () => void,
+    appended: (ops: readonly LogOp[]) => void,
+    mustRead: () => void,
+  ) {
     this.#inner = inner
     this.#watch = watch
     this.#appended = appended
     this.#mustRead = mustRead
   }
 
-  batch(): LogBatch { return this.#inner.batch() }
+  batch(): LogBatch {
+    return this.#inner.batch()
+  }
   append(batch: LogBatch, sync: boolean, onDurable: () => void): void {
     this.#inner.append(batch, sync, this.#watch(batch, onDurable))
     this.#appended((batch as OpBatch).ops)
   }
-  regions(): readonly RegionLog[] { return this.#inner.regions() }
-  region(regionId: RegionId): RegionLog | undefined { return this.#inner.region(regionId) }
-  state(regionId: RegionId, kind: LogStateKind): Uint8Array | undefined { return this.#inner.state(regionId, kind) }
-  term(regionId: RegionId, index: LogIndex): Term | undefined { return this.#inner.term(regionId, index) }
+  regions(): readonly RegionLog[] {
+    return this.#inner.regions()
+  }
+  region(regionId: RegionId): RegionLog | undefined {
+    return this.#inner.region(regionId)
+  }
+  state(regionId: RegionId, kind: LogStateKind): Uint8Array | undefined {
+    return this.#inner.state(regionId, kind)
+  }
+  term(regionId: RegionId, index: LogIndex): Term | undefined {
+    return this.#inner.term(regionId, index)
+  }
   entries(regionId: RegionId, low: LogIndex, high: LogIndex, bytesMax: number): Entry[] {
     this.#mustRead()
     return this.#inner.entries(regionId, low, high, bytesMax)
   }
-  firstCached(regionId: RegionId): LogIndex { return this.#inner.firstCached(regionId) }
-  cache(): void { this.#inner.cache() }
-  uncache(): void { this.#inner.uncache() }
-  oldestRegions(limit: number): readonly RegionId[] { return this.#inner.oldestRegions(limit) }
-  get space(): LogSpace { return this.#inner.space }
-  close(): Promise<void> { return this.#inner.close() }
+  firstCached(regionId: RegionId): LogIndex {
+    return this.#inner.firstCached(regionId)
+  }
+  cache(): void {
+    this.#inner.cache()
+  }
+  uncache(): void {
+    this.#inner.uncache()
+  }
+  oldestRegions(limit: number): readonly RegionId[] {
+    return this.#inner.oldestRegions(limit)
+  }
+  get space(): LogSpace {
+    return this.#inner.space
+  }
+  close(): Promise<void> {
+    return this.#inner.close()
+  }
 }

@@ -31,15 +31,26 @@ export class SimNode {
   #boots = 0
   #paused: (() => void)[] | undefined
 
-  constructor(readonly world: SimWorld, readonly name: string) {
+  constructor(
+    readonly world: SimWorld,
+    readonly name: string,
+  ) {
     this.random = world.random.fork(name)
     this.clock = new SimClock(world.scheduler, this.random)
   }
 
-  get env(): SimEnv | undefined { return this.#env }
-  get isAlive(): boolean { return this.#env !== undefined }
-  get isPaused(): boolean { return this.#paused !== undefined }
-  get boots(): number { return this.#boots }
+  get env(): SimEnv | undefined {
+    return this.#env
+  }
+  get isAlive(): boolean {
+    return this.#env !== undefined
+  }
+  get isPaused(): boolean {
+    return this.#paused !== undefined
+  }
+  get boots(): number {
+    return this.#boots
+  }
   /** True if the machine has power, and so refuses connections even when its process is dead. */
   isMachineUp = true
 
@@ -124,7 +135,9 @@ export class SimClock implements Clock {
     this.#since = scheduler.now
   }
 
-  get rate(): number { return this.#rate }
+  get rate(): number {
+    return this.#rate
+  }
 
   monotonicMs(): number {
     return this.#monotonicBase + (this.#scheduler.now - this.#since) * this.#rate
@@ -146,7 +159,9 @@ export class SimClock implements Clock {
   }
 
   /** Converts a duration on this clock to simulated time. */
-  trueMs(localMs: number): number { return localMs / this.#rate }
+  trueMs(localMs: number): number {
+    return localMs / this.#rate
+  }
 }
 
 /** The Env of one process on a node, from boot to kill. */
@@ -159,17 +174,24 @@ export class SimEnv implements Env {
   #deferred: (() => void)[] = []
   readonly #endings: (() => void)[] = []
 
-  constructor(readonly node: SimNode, readonly incarnation: number) {
+  constructor(
+    readonly node: SimNode,
+    readonly incarnation: number,
+  ) {
     this.name = node.name
     this.clock = node.clock
     this.random = node.random.fork(`life-${incarnation}`)
     this.network = node.world.networkOf(this)
   }
 
-  get isDead(): boolean { return this.#isDead }
+  get isDead(): boolean {
+    return this.#isDead
+  }
 
   /** Registers cleanup for when this process ends, e.g. for the network and disks. */
-  onEnd(run: () => void): void { this.#endings.push(run) }
+  onEnd(run: () => void): void {
+    this.#endings.push(run)
+  }
 
   end(): void {
     this.#isDead = true
@@ -179,7 +201,9 @@ export class SimEnv implements Env {
   /** Runs node code after `delayMs` of simulated time, unless the process has ended. */
   post(delayMs: number, run: () => void): void {
     const { scheduler } = this.node.world
-    scheduler.after(delayMs, () => { if (!this.#isDead) this.node.enter(this, run) })
+    scheduler.after(delayMs, () => {
+      if (!this.#isDead) this.node.enter(this, run)
+    })
   }
 
   setTimer(delayMs: number, run: () => void): Timer {
@@ -217,9 +241,14 @@ export class SimEnv implements Env {
   }
 
   log(level: LogLevel, event: string, fields?: LogFields): void {
-    const region = typeof fields?.region === 'number' ? fields.region : typeof fields?.regionId === 'number' ? fields.regionId : 0
+    const region =
+      typeof fields?.region === 'number' ? fields.region : typeof fields?.regionId === 'number' ? fields.regionId : 0
     if (!this.#isDead && level !== 'debug') this.node.world.onLogged?.(this.node, event, level, fields)
-    this.node.note(event, () => `${level === 'info' || level === 'debug' ? '' : `${level} `}${describeFields(fields)}`, region)
+    this.node.note(
+      event,
+      () => `${level === 'info' || level === 'debug' ? '' : `${level} `}${describeFields(fields)}`,
+      region,
+    )
   }
 
   failpoint(name: string): void {
@@ -229,7 +258,9 @@ export class SimEnv implements Env {
 
 function describeFields(fields: LogFields | undefined): string {
   if (fields === undefined) return ''
-  return Object.entries(fields).map(([name, value]) => `${name}=${String(value)}`).join(' ')
+  return Object.entries(fields)
+    .map(([name, value]) => `${name}=${String(value)}`)
+    .join(' ')
 }
 
 /** A hash of a name, for trace hashes. */

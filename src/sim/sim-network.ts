@@ -45,7 +45,10 @@ export class SimNetwork {
   readonly #names = new Map<string, SimNode>()
   #nextPort = 50_000
 
-  constructor(readonly links: Links, readonly random: SimRandom) {}
+  constructor(
+    readonly links: Links,
+    readonly random: SimRandom,
+  ) {}
 
   /** The Network of one process. */
   of(env: SimEnv): Network {
@@ -56,7 +59,9 @@ export class SimNetwork {
   }
 
   /** Registers a node. Addresses are `host:port`, where the host is the node's name. */
-  know(node: SimNode): void { this.#names.set(node.name, node) }
+  know(node: SimNode): void {
+    this.#names.set(node.name, node)
+  }
 
   /** Resets all of a node's streams, at both ends. */
   reset(node: SimNode): void {
@@ -76,8 +81,12 @@ export class SimNetwork {
     }
   }
 
-  get openStreams(): number { return this.#streams.size }
-  forget(stream: Stream): void { this.#streams.delete(stream) }
+  get openStreams(): number {
+    return this.#streams.size
+  }
+  forget(stream: Stream): void {
+    this.#streams.delete(stream)
+  }
 
   #listen(env: SimEnv, address: string, accept: Listening['accept']): Promise<Listener> {
     const bound = address.endsWith(':0') ? `${address.slice(0, -1)}${this.#nextPort++}` : address
@@ -85,7 +94,9 @@ export class SimNetwork {
     this.#listeners.set(bound, { env, accept })
     return Promise.resolve({
       address: bound,
-      close: () => { if (this.#listeners.get(bound)?.env === env) this.#listeners.delete(bound) },
+      close: () => {
+        if (this.#listeners.get(bound)?.env === env) this.#listeners.delete(bound)
+      },
     })
   }
 
@@ -95,7 +106,9 @@ export class SimNetwork {
     const stream = new Stream(this, env, host, handler)
     this.#streams.add(stream)
     const { scheduler } = env.node.world
-    const timeout = scheduler.after(dialMs, () => { stream.breakUnopened('dial timed out') })
+    const timeout = scheduler.after(dialMs, () => {
+      stream.breakUnopened('dial timed out')
+    })
     const there = (): void => {
       if (stream.isBroken || this.links.isCut(env.node.name, host)) return
       const target = this.#names.get(host)
@@ -103,10 +116,14 @@ export class SimNetwork {
       if (target === undefined || (!target.isAlive && !target.isMachineUp)) return
       const listening = this.#listeners.get(address)
       if (listening === undefined || !target.isAlive) {
-        this.#back(host, env, () => { stream.breakUnopened('connection refused') })
+        this.#back(host, env, () => {
+          stream.breakUnopened('connection refused')
+        })
         return
       }
-      listening.env.node.enter(listening.env, () => { stream.accept(listening.env, listening.accept) })
+      listening.env.node.enter(listening.env, () => {
+        stream.accept(listening.env, listening.accept)
+      })
       this.#back(host, env, () => {
         timeout.run = undefined
         stream.opened()
@@ -123,7 +140,9 @@ export class SimNetwork {
   }
 
   /** What the path between two machines' zones adds to the delay of one packet. */
-  distanceMs(from: string, to: string): number { return this.links.geography?.pipeBetween(from, to)?.packetMs() ?? 0 }
+  distanceMs(from: string, to: string): number {
+    return this.links.geography?.pipeBetween(from, to)?.packetMs() ?? 0
+  }
 
   /** The arrival time of bytes sent now, within one zone. */
   arrival(from: string, to: string, now: number): number {
@@ -164,23 +183,42 @@ class End implements Connection, Sender {
   /** Every simulated client counts as local, so that it may send administrative requests. */
   readonly isLocal = true
 
-  constructor(readonly stream: Stream, readonly env: SimEnv, readonly remote: string, readonly pipe: Pipe | undefined) {}
+  constructor(
+    readonly stream: Stream,
+    readonly env: SimEnv,
+    readonly remote: string,
+    readonly pipe: Pipe | undefined,
+  ) {}
 
   /** The size of the kernel's send buffer. `bufferedBytes` counts only the excess. */
-  get kernelBytes(): number { return this.pipe?.sendBufferBytes ?? sendBufferBytesMin }
-  get hasUnsent(): boolean { return this.#unsent.length > 0 }
+  get kernelBytes(): number {
+    return this.pipe?.sendBufferBytes ?? sendBufferBytesMin
+  }
+  get hasUnsent(): boolean {
+    return this.#unsent.length > 0
+  }
 
-  send(bytes: Uint8Array): boolean { return !this.isClosed && this.stream.send(this, copyBytes(bytes)) }
-  bufferedBytes(): number { return Math.max(0, this.inFlightBytes - this.kernelBytes) }
-  close(reason: string): void { this.stream.close(this, reason) }
-  sendWhole(): void { this.isWhole = true }
+  send(bytes: Uint8Array): boolean {
+    return !this.isClosed && this.stream.send(this, copyBytes(bytes))
+  }
+  bufferedBytes(): number {
+    return Math.max(0, this.inFlightBytes - this.kernelBytes)
+  }
+  close(reason: string): void {
+    this.stream.close(this, reason)
+  }
+  sendWhole(): void {
+    this.isWhole = true
+  }
 
   sendThrough(pipe: Pipe, message: Uint8Array): void {
     this.#unsent.push(message)
     pipe.offer(this)
   }
 
-  dropUnsent(): void { this.#unsent.length = 0 }
+  dropUnsent(): void {
+    this.#unsent.length = 0
+  }
 
   nextBytes(bytesMax: number): number | undefined {
     const message = this.#unsent[0]
@@ -202,7 +240,12 @@ class Stream {
   #isOpen = false
   isBroken = false
 
-  constructor(readonly network: SimNetwork, env: SimEnv, readonly host: string, handler: ConnectionHandler) {
+  constructor(
+    readonly network: SimNetwork,
+    env: SimEnv,
+    readonly host: string,
+    handler: ConnectionHandler,
+  ) {
     this.left = new End(this, env, host, network.links.geography?.pipeBetween(env.node.name, host))
     this.left.handler = handler
   }
@@ -218,7 +261,9 @@ class Stream {
     if (this.isBroken || this.left.isClosed) return
     this.#isOpen = true
     this.network.counts.opened++
-    this.left.env.node.enter(this.left.env, () => { if (!this.left.isClosed) this.left.handler?.onOpen?.() })
+    this.left.env.node.enter(this.left.env, () => {
+      if (!this.left.isClosed) this.left.handler?.onOpen?.()
+    })
   }
 
   breakUnopened(reason: string): void {
@@ -233,7 +278,9 @@ class Stream {
     if (from.inFlightBytes > from.kernelBytes) from.wasFull = true
     if (from.pipe === undefined) this.transmit(from, bytes.length, bytes, from.env.node.world.scheduler.now)
     else if (from !== this.left || from.isWhole) from.sendThrough(from.pipe, bytes)
-    else for (let at = 0; at < bytes.length; at += pieceBytesMax) from.sendThrough(from.pipe, bytes.subarray(at, at + pieceBytesMax))
+    else
+      for (let at = 0; at < bytes.length; at += pieceBytesMax)
+        from.sendThrough(from.pipe, bytes.subarray(at, at + pieceBytesMax))
     return true
   }
 
@@ -246,8 +293,12 @@ class Stream {
     this.#pump(from)
   }
 
-  #nameOf(end: End | undefined): string { return end?.env.node.name ?? this.host }
-  #other(end: End): End | undefined { return end === this.left ? this.right : this.left }
+  #nameOf(end: End | undefined): string {
+    return end?.env.node.name ?? this.host
+  }
+  #other(end: End): End | undefined {
+    return end === this.left ? this.right : this.left
+  }
 
   /** Delivers queued segments in order, one per event. */
   #pump(from: End): void {
@@ -283,7 +334,9 @@ class Stream {
     from.inFlightBytes -= bytes
     if (from.wasFull && from.inFlightBytes <= (from.pipe?.sendBufferBytes ?? 0)) {
       from.wasFull = false
-      from.env.node.enter(from.env, () => { if (!from.isClosed) from.handler?.onDrain?.() })
+      from.env.node.enter(from.env, () => {
+        if (!from.isClosed) from.handler?.onDrain?.()
+      })
     }
     if (to === undefined) return
     const { node } = to.env
@@ -295,7 +348,10 @@ class Stream {
     if (to.isClosed) return
     to.pendingBytes = message === undefined ? to.pendingBytes + bytes : 0
     if (message === undefined) {
-      if (to === this.left) node.enter(to.env, () => { if (!to.isClosed) to.handler?.onProgress?.(to.pendingBytes) })
+      if (to === this.left)
+        node.enter(to.env, () => {
+          if (!to.isClosed) to.handler?.onProgress?.(to.pendingBytes)
+        })
       return
     }
     node.world.trace.mix(message.length * 31 + (message[message.length >> 1] ?? 0))
@@ -381,5 +437,9 @@ class Stream {
   }
 
   /** Reports a close. It is deferred, so that `close()` does not call back into its caller. */
-  #say(end: End, reason: string): void { end.env.post(0.01, () => { end.handler?.onClose(reason) }) }
+  #say(end: End, reason: string): void {
+    end.env.post(0.01, () => {
+      end.handler?.onClose(reason)
+    })
+  }
 }

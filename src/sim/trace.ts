@@ -51,7 +51,9 @@ export class Trace {
   }
 
   /** Prints an event for `--log full` without adding it to the hash. */
-  say(event: TraceEvent): void { this.print?.(formatEvent(event)) }
+  say(event: TraceEvent): void {
+    this.print?.(formatEvent(event))
+  }
 
   last(region: number, count: number): readonly TraceEvent[] {
     return (this.#byRegion.get(region) ?? []).slice(-count)

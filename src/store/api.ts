@@ -13,7 +13,13 @@ import type { Cf, Engine, EngineReader, PendingRead, RaftLog, ReadDone, Row, Sha
 import type { RaftLinks, RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Feature } from '../wire/features.js'
 import type {
-  PeerInfo, RaftEnvelope, ReceivedOperator, RegionBeat, RequestContext, SplitIds, StoreStats,
+  PeerInfo,
+  RaftEnvelope,
+  ReceivedOperator,
+  RegionBeat,
+  RequestContext,
+  SplitIds,
+  StoreStats,
 } from '../wire/messages.js'
 import type { FileUpload, PreparedIngest, StoreIngests } from './ingest/api.js'
 import type { StoreConfig } from './settings.js'
@@ -42,8 +48,13 @@ export interface ApplyEvaluator {
    * @param nowMs    wall time that the proposing leader wrote into the entry
    * @returns        `put`: bytes to store; `delete`; or `keep`. `result` is handed to the proposer, opaque to store/
    */
-  evaluate(op: number, key: Uint8Array, operand: Uint8Array, current: Uint8Array | undefined, nowMs: number):
-    { readonly effect: 'put' | 'delete' | 'keep'; readonly bytes: Uint8Array; readonly result: Uint8Array }
+  evaluate(
+    op: number,
+    key: Uint8Array,
+    operand: Uint8Array,
+    current: Uint8Array | undefined,
+    nowMs: number,
+  ): { readonly effect: 'put' | 'delete' | 'keep'; readonly bytes: Uint8Array; readonly result: Uint8Array }
 }
 
 /** Describes the rows of CF default that have a TTL, for the expiry sweeper. */
@@ -68,7 +79,11 @@ export interface TtlClock {
 }
 
 /** Trusts the local wall clock. */
-export const localTtlClock = ({ clock }: Env): TtlClock => ({ isConfirmed: true, nowMs: () => clock.wallMs(), paddingSeconds: () => 0 })
+export const localTtlClock = ({ clock }: Env): TtlClock => ({
+  isConfirmed: true,
+  nowMs: () => clock.wallMs(),
+  paddingSeconds: () => 0,
+})
 
 /** The GC rules for MVCC versions (mvcc/gc.ts). */
 export interface VersionedRows {
@@ -96,8 +111,13 @@ export interface RegionStore {
    * - a region error: the write was certainly not applied;
    * - `Undetermined`: leadership was lost while the write was in flight, or it timed out.
    */
-  write(context: RequestContext, range: KeyRange, records: Uint8Array,
-    done: (result: Result<readonly Uint8Array[], ServerError>) => void, options?: WriteOptions): void
+  write(
+    context: RequestContext,
+    range: KeyRange,
+    records: Uint8Array,
+    done: (result: Result<readonly Uint8Array[], ServerError>) => void,
+    options?: WriteOptions,
+  ): void
   /**
    * Deletes the rows of one kind from CF default, a page at a time, where a range tombstone would also delete the other kind.
    * After an error a part of the range may be deleted. Repeating the request deletes the rest.
@@ -112,7 +132,12 @@ export interface RegionStore {
    * Gets a view of the local replica once it has applied `index`. The view is linearizable if the leader supplied `index` after the read
    * began. A replica that is far behind returns an error.
    */
-  readReplica(context: RequestContext, range: KeyRange, index: LogIndex, done: (result: Result<RegionView, ServerError>) => void): void
+  readReplica(
+    context: RequestContext,
+    range: KeyRange,
+    index: LogIndex,
+    done: (result: Result<RegionView, ServerError>) => void,
+  ): void
   /** The leader of the request's region, as far as the local replica knows. Undefined if this store is the leader. */
   leaderOf(context: RequestContext, range: KeyRange): Result<PeerRef | undefined, ServerError>
   /** The latest term that the local replica has seen. Undefined if there is no local replica. */
@@ -278,12 +303,19 @@ export interface Pin extends EngineReader {
 
 /** A read failed for a reason that says nothing about the disk. `refusal` is the error for the client. */
 export class RefusedReadError extends StorageError {
-  constructor(readonly refusal: ServerError, message = `a read was refused: ${refusal.kind}`) { super('closed', message) }
+  constructor(
+    readonly refusal: ServerError,
+    message = `a read was refused: ${refusal.kind}`,
+  ) {
+    super('closed', message)
+  }
 }
 
 /** A pinned state was released during a read. */
 export class PinEndedError extends RefusedReadError {
-  constructor(refusal: ServerError) { super(refusal, `the engine snapshot of a read was released: ${refusal.kind}`) }
+  constructor(refusal: ServerError) {
+    super(refusal, `the engine snapshot of a read was released: ${refusal.kind}`)
+  }
 }
 
 /** Reports a failed read to the store. @returns the error for the client @throws `thrown`, if it is not a StorageError */
@@ -294,8 +326,12 @@ export function readFailure(view: RegionView, thrown: unknown): ServerError {
 }
 
 /** Runs a cold read of a view on a read thread. @param start  returns undefined when the read pool is full */
-export function readLater<T>(view: RegionView, start: (done: ReadDone<T>) => PendingRead | undefined,
-  take: (value: T) => void, fail: (result: Result<never, ServerError>) => void): void {
+export function readLater<T>(
+  view: RegionView,
+  start: (done: ReadDone<T>) => PendingRead | undefined,
+  take: (value: T) => void,
+  fail: (result: Result<never, ServerError>) => void,
+): void {
   const pending = start((result, blocks) => {
     view.trace?.addBlocks(blocks)
     const ended = view.ended()
@@ -303,7 +339,8 @@ export function readLater<T>(view: RegionView, start: (done: ReadDone<T>) => Pen
     else if (result.ok) take(result.value)
     else fail(err(readFailure(view, result.error)))
   })
-  if (pending === undefined) fail(err({ kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 }))
+  if (pending === undefined)
+    fail(err({ kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 }))
 }
 
 export type HeartbeatsDone = (operators: readonly ReceivedOperator[], isKnown: boolean | undefined) => void
@@ -401,7 +438,11 @@ export interface SuspectReplica {
 
 export interface StoreChecks {
   /** Proposes a consistency check on the leader. `done` runs after the local listener has received the check point. */
-  propose(context: RequestContext, safePoint: Ts, done: (result: Result<Pick<CheckPoint, 'region' | 'index'>, ServerError>) => void): void
+  propose(
+    context: RequestContext,
+    safePoint: Ts,
+    done: (result: Result<Pick<CheckPoint, 'region' | 'index'>, ServerError>) => void,
+  ): void
   /** Registers the listener for check entries applied on this store. Entries replayed at restart or skipped by a snapshot are omitted. */
   listen(listener: (point: CheckPoint) => void): void
   /** Registers the listener for reads that found a bad record. It may compare the replicas and call `markDamaged`. */
@@ -433,8 +474,19 @@ export interface StoreApi extends RegionStore {
   warmLog(regionId: RegionId, fromIndex: number, done: () => void): void
   /** Incoming raft snapshot stream (handlers of the Snapshot* RPCs). */
   readonly snapshots: {
-    begin(snapshotId: string, envelope: RaftEnvelope, totalBytes: number, done: (error: ServerError | undefined) => void): void
-    chunk(snapshotId: string, sequence: number, rows: Uint8Array, crc32c: number, done: (error: ServerError | undefined) => void): void
+    begin(
+      snapshotId: string,
+      envelope: RaftEnvelope,
+      totalBytes: number,
+      done: (error: ServerError | undefined) => void,
+    ): void
+    chunk(
+      snapshotId: string,
+      sequence: number,
+      rows: Uint8Array,
+      crc32c: number,
+      done: (error: ServerError | undefined) => void,
+    ): void
     end(snapshotId: string, chunks: number, crc32c: number, done: (error: ServerError | undefined) => void): void
     /** Sends a snapshot on behalf of a region's leader. */
     readonly delegate: RpcHandler<'DelegateSnapshot'>
@@ -443,7 +495,11 @@ export interface StoreApi extends RegionStore {
    * Splits a region. As with writes, a region error means that the split will not happen, and `Undetermined` that it may.
    * @param keys  ascending engine keys, each the end of a new region; if empty, the region is split roughly in half
    */
-  splitRegion(context: RequestContext, keys: readonly Uint8Array[], done: (result: Result<readonly Region[], ServerError>) => void): void
+  splitRegion(
+    context: RequestContext,
+    keys: readonly Uint8Array[],
+    done: (result: Result<readonly Region[], ServerError>) => void,
+  ): void
   transferLeader(context: RequestContext, to: StoreId, done: (error: ServerError | undefined) => void): void
   readonly checks: StoreChecks
   readonly ingests: StoreIngests

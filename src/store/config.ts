@@ -52,20 +52,34 @@ const driftShare = 0.95
 /** @returns a message for each invalid setting, naming the fields; empty if the configuration is valid */
 export function validateStoreConfig(config: StoreConfig): readonly string[] {
   const mistakes: string[] = []
-  const check = (good: boolean, text: string): void => { if (!good) mistakes.push(text) }
+  const check = (good: boolean, text: string): void => {
+    if (!good) mistakes.push(text)
+  }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
   for (const [name, value] of Object.entries(config) as [string, number][]) {
     const least = ['reserveDiskBytes', 'lazyAppendMs', 'groupCommitMs', 'groupCommitMargin'].includes(name) ? 0 : 1
     check(Number.isFinite(value) && value >= least, `${name} must be at least ${least}, not ${value}`)
   }
-  check(electionTicksMin > heartbeatTicks, `electionTicksMin (${electionTicksMin}) must exceed heartbeatTicks (${heartbeatTicks})`)
+  check(
+    electionTicksMin > heartbeatTicks,
+    `electionTicksMin (${electionTicksMin}) must exceed heartbeatTicks (${heartbeatTicks})`,
+  )
   check(electionTicksMin > leaseTicks, `electionTicksMin (${electionTicksMin}) must exceed leaseTicks (${leaseTicks})`)
   check(leaseTicks > heartbeatTicks, `leaseTicks (${leaseTicks}) must exceed heartbeatTicks (${heartbeatTicks})`)
   const leaseMsMax = (leaseTicks - 1) * tickMs * driftShare
-  check(leaseMs < leaseMsMax, `leaseMs (${leaseMs}) must be below (leaseTicks - 1) * tickMs * ${driftShare} = ${leaseMsMax}`)
+  check(
+    leaseMs < leaseMsMax,
+    `leaseMs (${leaseMs}) must be below (leaseTicks - 1) * tickMs * ${driftShare} = ${leaseMsMax}`,
+  )
   // Require a gap between the maximum and the split size. With a smaller one, a region would be split and its parts merged again.
-  for (const [max, split] of [['regionMaxBytes', 'regionSplitBytes'], ['regionMaxKeys', 'regionSplitKeys']] as const) {
-    check(config[max] >= 1.25 * config[split], `${max} (${config[max]}) must be 1.25 times ${split} (${config[split]}) or more`)
+  for (const [max, split] of [
+    ['regionMaxBytes', 'regionSplitBytes'],
+    ['regionMaxKeys', 'regionSplitKeys'],
+  ] as const) {
+    check(
+      config[max] >= 1.25 * config[split],
+      `${max} (${config[max]}) must be 1.25 times ${split} (${config[split]}) or more`,
+    )
   }
   check(config.snapshotChunkBytes <= 8 * mebibyte, 'snapshotChunkBytes must fit into a frame (8 MiB)')
   return mistakes

@@ -2,7 +2,17 @@ import { contain, failed, logging } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { StorageError } from '../common/errors.js'
 import type { PackedKeys } from '../common/packed-keys.js'
-import type { Cf, EngineReader, Hot, PendingRead, ReadDone, RecordReader, ScanOptions, ScanPage, ValuesPage } from '../engine/api.js'
+import type {
+  Cf,
+  EngineReader,
+  Hot,
+  PendingRead,
+  ReadDone,
+  RecordReader,
+  ScanOptions,
+  ScanPage,
+  ValuesPage,
+} from '../engine/api.js'
 import { RefusedReadError } from './api.js'
 import type { WriteOptions } from './api.js'
 
@@ -17,8 +27,12 @@ export function containOptions(env: Env, options: WriteOptions): WriteOptions {
   const { onProposed, onCommitted, onSettled, term, noTxnWriteAfter, mayUseReserve } = options
   // No spread: adding fields to one makes V8 create a hidden class for every write.
   return {
-    term, noTxnWriteAfter, mayUseReserve, onProposed: onProposed && logging(env, onProposed),
-    onCommitted: onCommitted && logging(env, onCommitted), onSettled: onSettled && logging(env, onSettled),
+    term,
+    noTxnWriteAfter,
+    mayUseReserve,
+    onProposed: onProposed && logging(env, onProposed),
+    onCommitted: onCommitted && logging(env, onCommitted),
+    onSettled: onSettled && logging(env, onSettled),
   } satisfies Record<keyof WriteOptions, unknown> as WriteOptions
 }
 
@@ -39,14 +53,31 @@ export class ContainedReader implements EngineReader {
     }
   }
 
-  get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.#engine.get(cf, key) }
-  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage { return this.#engine.multiGet(cf, keys, bytesMax) }
-  scan(options: ScanOptions): ScanPage { return this.#engine.scan(options) }
-  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> { return this.#engine.tryGet(cf, key, tailBytes) }
-  tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> { return this.#engine.tryMultiGet(cf, keys, bytesMax) }
-  tryScan(options: ScanOptions): Hot<ScanPage> { return this.#engine.tryScan(options) }
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.#engine.get(cf, key)
+  }
+  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
+    return this.#engine.multiGet(cf, keys, bytesMax)
+  }
+  scan(options: ScanOptions): ScanPage {
+    return this.#engine.scan(options)
+  }
+  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> {
+    return this.#engine.tryGet(cf, key, tailBytes)
+  }
+  tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
+    return this.#engine.tryMultiGet(cf, keys, bytesMax)
+  }
+  tryScan(options: ScanOptions): Hot<ScanPage> {
+    return this.#engine.tryScan(options)
+  }
 
-  getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
+  getLater(
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
     return this.#engine.getLater(cf, key, tailBytes, containRead(this.#env, done))
   }
 

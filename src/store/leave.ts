@@ -21,13 +21,20 @@ export interface Leaving {
  * Shuts a store down gracefully: transfers its leaders, completes the requests in progress, and then waits until clients stop
  * sending requests that it must redirect. A client whose connection closes during a write cannot know the write's outcome.
  */
-export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, handOver, end, stats }: Leaving, done: () => void): void {
+export function leave(
+  shared: StoreShared,
+  timeoutMs: number,
+  { sentElsewhere, handOver, end, stats }: Leaving,
+  done: () => void,
+): void {
   const { env, peers, ledger, applier, observers } = shared
   const deadlineMs = env.clock.monotonicMs() + timeoutMs
   const { stopQuietMs } = shared.config
   const lingerMsMax = Math.max(stopQuietMs, storeLimits.stopLingerMsMax)
   shared.isStopping = true
-  shared.guarded(() => { shared.deps.pd.storeHeartbeat(stats()) })
+  shared.guarded(() => {
+    shared.deps.pd.storeHeartbeat(stats())
+  })
   const finish = (): void => {
     shared.guarded(() => {
       end()
@@ -38,15 +45,23 @@ export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, h
     shared.isStopped = true
     done()
   }
-  const since = { quietMs: env.clock.monotonicMs(), idleMs: undefined as number | undefined, elsewhere: sentElsewhere() }
+  const since = {
+    quietMs: env.clock.monotonicMs(),
+    idleMs: undefined as number | undefined,
+    elsewhere: sentElsewhere(),
+  }
   // A target that is also stopping transfers leadership straight back. Try each only a few times, then give up on the region.
   const asked = new Map<Peer, PeerId[]>()
   // The other stores of this node are stopping too, even if they have not reported it yet.
   const { topology, storeId: ownId } = shared.deps
-  const isOnOwnNode = ({ storeId }: PeerRef): boolean => storeId === ownId || topology?.stopsWith(ownId, storeId) === true
+  const isOnOwnNode = ({ storeId }: PeerRef): boolean =>
+    storeId === ownId || topology?.stopsWith(ownId, storeId) === true
   const isRefused = (peer: Peer): boolean => {
     const ids = asked.get(peer) ?? []
-    return ids.length >= storeLimits.transferTriesMax * (peer.region?.peers.filter(one => keepsVote(one) && !isOnOwnNode(one)).length ?? 0)
+    return (
+      ids.length >=
+      storeLimits.transferTriesMax * (peer.region?.peers.filter(one => keepsVote(one) && !isOnOwnNode(one)).length ?? 0)
+    )
   }
   const bequeath = (peer: Peer): void => {
     const ids = asked.get(peer) ?? []
@@ -60,19 +75,22 @@ export function leave(shared: StoreShared, timeoutMs: number, { sentElsewhere, h
   for (const peer of peers.values()) {
     if (!peer.isLeader) continue
     preparing++
-    observers.before('stop', peer, () => { preparing-- })
+    observers.before('stop', peer, () => {
+      preparing--
+    })
   }
   const look = (): void => {
     const leaders = [...peers.values()].filter(peer => peer.isLeader && !peer.isSoleVoter && !isRefused(peer))
     const now = env.clock.monotonicMs()
     if (now >= deadlineMs || shared.isStopped) return finish()
     const isIdle = leaders.length === 0 && ledger.count === 0 && preparing === 0 && applier.isDrained
-    since.idleMs = isIdle ? since.idleMs ?? now : undefined
+    since.idleMs = isIdle ? (since.idleMs ?? now) : undefined
     if (!isIdle || since.elsewhere !== sentElsewhere()) since.quietMs = now
     since.elsewhere = sentElsewhere()
     const isQuiet = now - since.quietMs >= stopQuietMs || now - (since.idleMs ?? now) >= lingerMsMax
     if (isIdle && isQuiet) return finish()
-    if (preparing === 0) for (const peer of leaders) if (peer.node.leadTransferee === 0 && !peer.isPreparing) bequeath(peer)
+    if (preparing === 0)
+      for (const peer of leaders) if (peer.node.leadTransferee === 0 && !peer.isPreparing) bequeath(peer)
     env.setTimer(20, look)
   }
   env.defer(look)

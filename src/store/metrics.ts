@@ -45,43 +45,72 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
   const stats = engine.stats()
   const { space } = log
   return {
-    store_turns_total: counters.turns, store_region_ticks_total: counters.regionTicks,
-    raft_log_appends_total: counters.appends, raft_log_syncs_total: counters.syncs,
-    store_writes_total: counters.writes, store_lease_reads_total: counters.leaseReads,
-    store_index_reads_total: counters.indexReads, store_replica_reads_total: counters.replicaReads,
+    store_turns_total: counters.turns,
+    store_region_ticks_total: counters.regionTicks,
+    raft_log_appends_total: counters.appends,
+    raft_log_syncs_total: counters.syncs,
+    store_writes_total: counters.writes,
+    store_lease_reads_total: counters.leaseReads,
+    store_index_reads_total: counters.indexReads,
+    store_replica_reads_total: counters.replicaReads,
     raft_messages_received_total: counters.messagesIn,
-    raft_messages_refused_total: counters.messagesRefused, store_parked_votes: lifecycle.parkedCount,
-    raft_messages_sent_total: counters.messagesOut, region_splits_total: counters.splits, region_merges_total: counters.merges,
-    store_peers_unstable: shared.neighbours.unstable.length, store_transfers_deferred_total: counters.transfersDeferred,
+    raft_messages_refused_total: counters.messagesRefused,
+    store_parked_votes: lifecycle.parkedCount,
+    raft_messages_sent_total: counters.messagesOut,
+    region_splits_total: counters.splits,
+    region_merges_total: counters.merges,
+    store_peers_unstable: shared.neighbours.unstable.length,
+    store_transfers_deferred_total: counters.transfersDeferred,
     raft_farthest_round_trip_seconds: shared.neighbours.farthestMs / 1_000,
     raft_elections_waiting: shared.elections.waiting,
-    raft_elections_total: counters.elections, snapshots_sent_total: counters.snapshotsSent,
-    snapshots_delegated_total: counters.snapshotsDelegated, snapshots_delegation_failed_total: counters.snapshotFallbacks,
-    snapshots_received_total: counters.snapshotsReceived, snapshots_failed_total: counters.snapshotsFailed,
-    store_entries_applied_total: applier.entriesApplied, store_regions: peers.size, store_leaders: countOf(peers, peer => peer.isLeader),
+    raft_elections_total: counters.elections,
+    snapshots_sent_total: counters.snapshotsSent,
+    snapshots_delegated_total: counters.snapshotsDelegated,
+    snapshots_delegation_failed_total: counters.snapshotFallbacks,
+    snapshots_received_total: counters.snapshotsReceived,
+    snapshots_failed_total: counters.snapshotsFailed,
+    store_entries_applied_total: applier.entriesApplied,
+    store_regions: peers.size,
+    store_leaders: countOf(peers, peer => peer.isLeader),
     store_regions_salvaged_total: counters.unsafeRecoveries,
     store_regions_asleep: countOf(peers, peer => peer.isAsleep),
-    store_writes_pending: ledger.count, store_write_bytes_pending: ledger.bytes,
-    store_apply_bytes_pending: pump.pendingBytes, raft_log_disk_bytes: space.diskBytes,
-    raft_log_live_bytes: space.liveBytes, raft_log_pinned_bytes: space.pinnedBytes, engine_disk_bytes: stats.diskBytes,
-    engine_memtable_bytes: stats.memtableBytes, engine_pending_compaction_bytes: stats.pendingCompactionBytes,
-    engine_level0_files: stats.level0Files ?? 0, store_compaction_backlog_ratio: shared.backlog.level,
-    store_writes_paused_seconds_total: shared.backlog.pausedMs / 1_000, snapshots_delayed_total: shared.backlog.snapshotsDelayed,
+    store_writes_pending: ledger.count,
+    store_write_bytes_pending: ledger.bytes,
+    store_apply_bytes_pending: pump.pendingBytes,
+    raft_log_disk_bytes: space.diskBytes,
+    raft_log_live_bytes: space.liveBytes,
+    raft_log_pinned_bytes: space.pinnedBytes,
+    engine_disk_bytes: stats.diskBytes,
+    engine_memtable_bytes: stats.memtableBytes,
+    engine_pending_compaction_bytes: stats.pendingCompactionBytes,
+    engine_level0_files: stats.level0Files ?? 0,
+    store_compaction_backlog_ratio: shared.backlog.level,
+    store_writes_paused_seconds_total: shared.backlog.pausedMs / 1_000,
+    snapshots_delayed_total: shared.backlog.snapshotsDelayed,
     store_write_groups_total: shared.group.count,
-    engine_stalled: stats.stalled ? 1 : 0, engine_reads_waiting: stats.readsWaiting,
-    engine_range_tombstones: stats.rangeTombstones, ...quarantine.metrics(), ...sweeper?.metrics(), ...versions?.metrics(),
+    engine_stalled: stats.stalled ? 1 : 0,
+    engine_reads_waiting: stats.readsWaiting,
+    engine_range_tombstones: stats.rangeTombstones,
+    ...quarantine.metrics(),
+    ...sweeper?.metrics(),
+    ...versions?.metrics(),
     ...shared.pins.metrics(),
     ...callMetrics(stats.calls),
     store_disk_hung_seconds: counters.diskHungMs / 1_000,
-    store_disk_available_bytes: disk.reported.availableBytes, store_disk_capacity_bytes: disk.reported.capacityBytes,
-    store_written_bytes_total: shared.traffic.totals.writtenBytes, store_read_bytes_total: shared.traffic.totals.readBytes,
+    store_disk_available_bytes: disk.reported.availableBytes,
+    store_disk_capacity_bytes: disk.reported.capacityBytes,
+    store_written_bytes_total: shared.traffic.totals.writtenBytes,
+    store_read_bytes_total: shared.traffic.totals.readBytes,
     ...shared.snapshotTimes.metrics('snapshot_send_seconds'),
     'memory_budget_bytes{of="store_write_bytes_pending"}': shared.config.writesPendingBytesMax,
     'memory_budget_bytes{of="store_apply_bytes_pending"}': shared.config.applyPendingBytesMax,
     'memory_budget_bytes{of="engine_memtable_bytes"}': shared.config.memtableBytesMax,
     raft_followers_demoted_total: counters.followersDemoted,
-    store_disk_full: disk.isFull ? 1 : 0, raft_appends_refused_disk_full_total: counters.appendsRefused,
-    snapshots_refused_disk_full_total: counters.snapshotsRefused, snapshots_sending: sender.count, ...parts.ingests.metrics(),
+    store_disk_full: disk.isFull ? 1 : 0,
+    raft_appends_refused_disk_full_total: counters.appendsRefused,
+    snapshots_refused_disk_full_total: counters.snapshotsRefused,
+    snapshots_sending: sender.count,
+    ...parts.ingests.metrics(),
     snapshots_receiving: receiver.count,
     store_writes_refused_engine_behind: pressure.refusal === undefined ? 0 : 1,
   }
@@ -89,41 +118,71 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
 
 /** The statistics for a store heartbeat to PD. */
 export function storeStats(
-  shared: StoreShared, disk: DiskWatch, now: { readonly isBusy: boolean; readonly receiving: number; readonly sending: number },
+  shared: StoreShared,
+  disk: DiskWatch,
+  now: { readonly isBusy: boolean; readonly receiving: number; readonly sending: number },
 ): StoreStats {
   const { peers, engine, log, deps, env, config } = shared
   return {
-    storeId: deps.storeId, ...disk.reported, usedBytes: engine.stats().diskBytes + log.space.diskBytes, regionCount: peers.size,
-    leaderCount: countOf(peers, peer => peer.isLeader), isBusy: now.isBusy, isDiskFull: disk.isFull,
-    snapshotsReceiving: now.receiving, snapshotsSending: now.sending, wallMs: env.clock.wallMs(),
-    regionHeartbeatMs: config.regionHeartbeatMs, regionSplitBytes: config.regionSplitBytes, regionSplitKeys: config.regionSplitKeys,
-    resolvedTs: tsZero, heldBy: undefined, load: storeLoad(shared), unstableStoreIds: shared.neighbours.unstable,
+    storeId: deps.storeId,
+    ...disk.reported,
+    usedBytes: engine.stats().diskBytes + log.space.diskBytes,
+    regionCount: peers.size,
+    leaderCount: countOf(peers, peer => peer.isLeader),
+    isBusy: now.isBusy,
+    isDiskFull: disk.isFull,
+    snapshotsReceiving: now.receiving,
+    snapshotsSending: now.sending,
+    wallMs: env.clock.wallMs(),
+    regionHeartbeatMs: config.regionHeartbeatMs,
+    regionSplitBytes: config.regionSplitBytes,
+    regionSplitKeys: config.regionSplitKeys,
+    resolvedTs: tsZero,
+    heldBy: undefined,
+    load: storeLoad(shared),
+    unstableStoreIds: shared.neighbours.unstable,
   }
 }
 
 export function peerInfo(peer: Peer, log: RaftLog): PeerInfo {
   const { node, state } = peer
   const emptyRegion: Region = {
-    regionId: peer.regionId, startKey: emptyBytes, endKey: emptyBytes, epoch: { confVer: 0, version: 0 }, peers: [],
+    regionId: peer.regionId,
+    startKey: emptyBytes,
+    endKey: emptyBytes,
+    epoch: { confVer: 0, version: 0 },
+    peers: [],
   }
   const known = log.region(peer.regionId)
   // A merge catches its source up by writing to the log directly, so the raft node's indexes are out of date.
   const stored = peer.isTaken ? known : undefined
   const committed = Math.max(node.committed, stored?.hardState?.commit ?? 0)
   return {
-    region: peer.region ?? emptyRegion, peerId: peer.peerId, role: node.role, leaderId: node.lead, term: node.term,
-    committed, applied: state?.visibleIndex ?? 0, firstIndex: (known?.truncatedIndex ?? 0) + 1,
-    lastIndex: Math.max(node.lastIndex, stored?.lastIndex ?? 0), leaseValid: peer.canReadLocally(),
+    region: peer.region ?? emptyRegion,
+    peerId: peer.peerId,
+    role: node.role,
+    leaderId: node.lead,
+    term: node.term,
+    committed,
+    applied: state?.visibleIndex ?? 0,
+    firstIndex: (known?.truncatedIndex ?? 0) + 1,
+    lastIndex: Math.max(node.lastIndex, stored?.lastIndex ?? 0),
+    leaseValid: peer.canReadLocally(),
   }
 }
 
 /** Metrics of how long engine calls blocked the event loop. */
 function callMetrics(calls: EngineCalls | undefined): Readonly<Record<string, number>> {
   if (calls === undefined) return {}
-  const over = (us: number): number => calls.counts.reduce((sum, count, log2us) => 2 ** log2us > us ? sum + count : sum, 0)
+  const over = (us: number): number =>
+    calls.counts.reduce((sum, count, log2us) => (2 ** log2us > us ? sum + count : sum), 0)
   return {
-    engine_loop_calls_total: over(0), engine_loop_calls_over_1ms_total: over(1024), engine_loop_calls_over_4ms_total: over(4096),
-    engine_loop_calls_over_33ms_total: over(32_768), engine_loop_calls_seconds_total: calls.sumMs / 1000,
-    engine_loop_call_max_seconds: calls.maxMs / 1000, store_cold_reads_total: calls.reads,
+    engine_loop_calls_total: over(0),
+    engine_loop_calls_over_1ms_total: over(1024),
+    engine_loop_calls_over_4ms_total: over(4096),
+    engine_loop_calls_over_33ms_total: over(32_768),
+    engine_loop_calls_seconds_total: calls.sumMs / 1000,
+    engine_loop_call_max_seconds: calls.maxMs / 1000,
+    store_cold_reads_total: calls.reads,
   }
 }

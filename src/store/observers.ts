@@ -24,7 +24,9 @@ export class Observers {
   /** The leaderships that were announced and have not ended. */
   readonly #led = new Map<RegionId, Term>()
 
-  constructor(store: ObservedStore) { this.#store = store }
+  constructor(store: ObservedStore) {
+    this.#store = store
+  }
 
   add(observer: RegionObserver): void {
     this.#all.push(observer)
@@ -36,7 +38,12 @@ export class Observers {
   }
 
   leading(peer: Peer): void {
-    const { regionId, state, node: { term }, isMerging } = peer
+    const {
+      regionId,
+      state,
+      node: { term },
+      isMerging,
+    } = peer
     if (state === undefined || isMerging || this.#led.get(regionId) === term) return
     this.following(regionId)
     this.#led.set(regionId, term)
@@ -63,13 +70,21 @@ export class Observers {
     if (this.#led.has(regionId)) for (const observer of this.#all) observer.onIngested?.(regionId, index)
   }
 
-  split(regions: readonly Region[], index: LogIndex): void { for (const observer of this.#all) observer.onSplit?.(regions, index) }
+  split(regions: readonly Region[], index: LogIndex): void {
+    for (const observer of this.#all) observer.onSplit?.(regions, index)
+  }
 
-  members(region: Region): void { for (const observer of this.#all) observer.onMembers?.(region) }
+  members(region: Region): void {
+    for (const observer of this.#all) observer.onMembers?.(region)
+  }
 
-  term(regionId: RegionId, term: Term): void { for (const observer of this.#all) observer.onTerm?.(regionId, term) }
+  term(regionId: RegionId, term: Term): void {
+    for (const observer of this.#all) observer.onTerm?.(regionId, term)
+  }
 
-  installed(region: Region): void { for (const observer of this.#all) observer.onInstalled?.(region) }
+  installed(region: Region): void {
+    for (const observer of this.#all) observer.onInstalled?.(region)
+  }
 
   destroyed(regionId: RegionId): void {
     this.following(regionId)
@@ -81,15 +96,22 @@ export class Observers {
    * @param go  runs once: synchronously if no observer needs time, and at the latest after `observersMsMax`
    */
   before(event: BeforeEvent, peer: Peer, go: () => void): void {
-    const { region, node: { term } } = peer
+    const {
+      region,
+      node: { term },
+    } = peer
     let busy = 1
-    const end = (): void => { if (--busy === 0) go() }
+    const end = (): void => {
+      if (--busy === 0) go()
+    }
     // A replica that cannot apply entries cannot complete the observers' writes, so do not wait.
     if (region !== undefined && !peer.isStuck && this.#led.get(peer.regionId) === term) {
       for (const observer of this.#all) {
         if (observer.before === undefined) continue
         busy++
-        this.#once(end, ready => { observer.before!(event, region, term, ready) })
+        this.#once(end, ready => {
+          observer.before!(event, region, term, ready)
+        })
       }
     }
     end()

@@ -22,15 +22,22 @@ export class RegionTable {
   readonly #blocks: Region[][] = []
   readonly #byId = new Map<RegionId, Region>()
 
-  get size(): number { return this.#byId.size }
+  get size(): number {
+    return this.#byId.size
+  }
 
-  get(regionId: RegionId): Region | undefined { return this.#byId.get(regionId) }
+  get(regionId: RegionId): Region | undefined {
+    return this.#byId.get(regionId)
+  }
 
   /** Adds a region, or replaces the one with the same id. */
   set(region: Region): void {
     this.delete(region.regionId)
-    assert(this.overlapping(region.startKey, region.endKey).length === 0,
-      () => `region ${region.regionId} overlaps region ${this.overlapping(region.startKey, region.endKey)[0]?.regionId}`)
+    assert(
+      this.overlapping(region.startKey, region.endKey).length === 0,
+      () =>
+        `region ${region.regionId} overlaps region ${this.overlapping(region.startKey, region.endKey)[0]?.regionId}`,
+    )
     this.#insert(this.#lowerBound(region.startKey), region)
     this.#byId.set(region.regionId, region)
   }
@@ -73,11 +80,13 @@ export class RegionTable {
     const found: Region[] = []
     const place = this.#lowerBound(start)
     const before = this.#before(place)
-    if (before !== undefined && (before.endKey.length === 0 || compareBytes(before.endKey, start) > 0)) found.push(before)
+    if (before !== undefined && (before.endKey.length === 0 || compareBytes(before.endKey, start) > 0))
+      found.push(before)
     for (let region = this.#at(place); region !== undefined; region = this.#forward(place)) {
-      const beyond = end === undefined
-        ? compareBytes(region.startKey, start) > 0
-        : end.length > 0 && compareBytes(region.startKey, end) >= 0
+      const beyond =
+        end === undefined
+          ? compareBytes(region.startKey, start) > 0
+          : end.length > 0 && compareBytes(region.startKey, end) >= 0
       if (beyond) break
       found.push(region)
     }
@@ -88,7 +97,7 @@ export class RegionTable {
   leftNeighbours(region: Region, count: number): Region[] {
     const found: Region[] = []
     const place = this.#lowerBound(region.startKey)
-    for (let edge = region.startKey; found.length < count;) {
+    for (let edge = region.startKey; found.length < count; ) {
       const left = this.#before(place)
       if (left === undefined || compareBytes(left.endKey, edge) !== 0) break
       found.push(left)
@@ -98,9 +107,13 @@ export class RegionTable {
     return found
   }
 
-  #at({ block, at }: Place): Region | undefined { return this.#blocks[block]?.[at] }
+  #at({ block, at }: Place): Region | undefined {
+    return this.#blocks[block]?.[at]
+  }
 
-  #before({ block, at }: Place): Region | undefined { return at > 0 ? this.#blocks[block]![at - 1] : this.#blocks[block - 1]?.at(-1) }
+  #before({ block, at }: Place): Region | undefined {
+    return at > 0 ? this.#blocks[block]![at - 1] : this.#blocks[block - 1]?.at(-1)
+  }
 
   /** Advances `place`. @returns the region at the new position */
   #forward(place: Place): Region | undefined {

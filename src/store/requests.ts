@@ -25,7 +25,12 @@ export const leaderFor = (shared: StoreShared, context: RequestContext, range: K
 export const replicaFor = (shared: StoreShared, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
   peerFor(shared, context, range, false)
 
-function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, mustLead: boolean): Result<Peer, ServerError> {
+function peerFor(
+  shared: StoreShared,
+  context: RequestContext,
+  range: KeyRange,
+  mustLead: boolean,
+): Result<Peer, ServerError> {
   const { extras } = context
   const mistaken = extras === undefined ? undefined : validateAddress(extras, shared.deps.storeId)
   if (mistaken !== undefined) return err(mistaken)
@@ -40,7 +45,8 @@ function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, 
     return err(peer.notLeader())
   }
   // While a Raft snapshot is being installed, the rows are incomplete.
-  if (region === undefined || peer.isInstalling) return err({ kind: 'RegionNotInitialized', regionId: context.regionId })
+  if (region === undefined || peer.isInstalling)
+    return err({ kind: 'RegionNotInitialized', regionId: context.regionId })
   if (extras !== undefined && extras.term !== 0 && extras.term !== peer.node.term) return err({ kind: 'StaleCommand' })
   if (context.epoch.version !== region.epoch.version) return err(epochNotMatch(shared, region, context.epoch.version))
   if (peer.isMerging) return err({ kind: 'ProposalInMergingMode', regionId: context.regionId })
@@ -50,8 +56,12 @@ function peerFor(shared: StoreShared, context: RequestContext, range: KeyRange, 
 }
 
 /** Checks that the request's store id and API version match this store. */
-function validateAddress({ storeId, apiVersion: asked }: RequestExtras, actualStoreId: StoreId): ServerError | undefined {
-  if (storeId !== 0 && storeId !== actualStoreId) return { kind: 'StoreNotMatch', requestStoreId: storeId, actualStoreId }
+function validateAddress(
+  { storeId, apiVersion: asked }: RequestExtras,
+  actualStoreId: StoreId,
+): ServerError | undefined {
+  if (storeId !== 0 && storeId !== actualStoreId)
+    return { kind: 'StoreNotMatch', requestStoreId: storeId, actualStoreId }
   if (asked === 0 || asked === apiVersion) return undefined
   return { kind: 'InvalidArgument', reason: `this store uses API version ${apiVersion}, not ${asked}` }
 }
@@ -71,10 +81,12 @@ function keyOutside(region: Region, range: KeyRange): RegionError | undefined {
   if (range.isWhole === true) return undefined
   const isInside = range.single ? regionContains(region, range.start) : regionCovers(region, range.start, range.end)
   if (isInside) return undefined
-  const key = range.single || compareBytes(range.start, startKey) < 0 ? range.start : range.last ?? range.end
+  const key = range.single || compareBytes(range.start, startKey) < 0 ? range.start : (range.last ?? range.end)
   return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
 }
 
 export const stuckError: ServerError = {
-  kind: 'ServerIsBusy', reason: 'rows of this replica are damaged: waiting for another replica to lead', backoffMs: 200,
+  kind: 'ServerIsBusy',
+  reason: 'rows of this replica are damaged: waiting for another replica to lead',
+  backoffMs: 200,
 }

@@ -96,7 +96,9 @@ export class StoreShared {
   readonly log: RaftLog
   /** The store's peers, by region id. Add them with `adopt`. */
   readonly peers = new Map<RegionId, Peer>()
-  readonly timetable = new Timetable<Peer>(() => { this.#onTicksNeeded() })
+  readonly timetable = new Timetable<Peer>(() => {
+    this.#onTicksNeeded()
+  })
   /** The peers whose logs have grown since log GC last found them short. */
   readonly grown = new Set<Peer>()
   /** Destroyed peers whose data is still being deleted. Their ranges stay reserved until the rows are deleted. */
@@ -118,11 +120,31 @@ export class StoreShared {
   readonly backlog: CompactionBacklog<Peer>
   readonly group: GroupCommit<Peer>
   readonly counters: StoreCounters = {
-    turns: 0, regionTicks: 0, appends: 0, syncs: 0, writes: 0, leaseReads: 0, indexReads: 0, replicaReads: 0, messagesIn: 0,
+    turns: 0,
+    regionTicks: 0,
+    appends: 0,
+    syncs: 0,
+    writes: 0,
+    leaseReads: 0,
+    indexReads: 0,
+    replicaReads: 0,
+    messagesIn: 0,
     messagesRefused: 0,
-    messagesOut: 0, splits: 0, merges: 0, snapshotsSent: 0, snapshotsReceived: 0, snapshotsFailed: 0,
-    elections: 0, unsafeRecoveries: 0, diskHungMs: 0, appendsRefused: 0, snapshotsRefused: 0, followersDemoted: 0, transfersDeferred: 0,
-    snapshotsDelegated: 0, snapshotFallbacks: 0,
+    messagesOut: 0,
+    splits: 0,
+    merges: 0,
+    snapshotsSent: 0,
+    snapshotsReceived: 0,
+    snapshotsFailed: 0,
+    elections: 0,
+    unsafeRecoveries: 0,
+    diskHungMs: 0,
+    appendsRefused: 0,
+    snapshotsRefused: 0,
+    followersDemoted: 0,
+    transfersDeferred: 0,
+    snapshotsDelegated: 0,
+    snapshotFallbacks: 0,
   }
   /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
   readonly lost = new Map<RegionId, PeerId>()
@@ -153,7 +175,11 @@ export class StoreShared {
   /** An entry of a consistency check is being applied; see CheckPoints. */
   onCheckPoint: (region: Region, entry: Entry) => void = () => {}
 
-  constructor(readonly deps: StoreDependencies, childAction: ApplierPorts['childAction'], resume: (peer: Peer) => void) {
+  constructor(
+    readonly deps: StoreDependencies,
+    childAction: ApplierPorts['childAction'],
+    resume: (peer: Peer) => void,
+  ) {
     this.env = deps.env
     this.config = deps.config
     this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
@@ -167,16 +193,35 @@ export class StoreShared {
     this.pins = new Pins(this)
     this.reclaimer = new Reclaimer(engine, deps.config)
     this.backlog = new CompactionBacklog({
-      clock: deps.env.clock, config: deps.config, later: (ms, run) => { this.later(ms, run) }, resume,
+      clock: deps.env.clock,
+      config: deps.config,
+      later: (ms, run) => {
+        this.later(ms, run)
+      },
+      resume,
     })
     this.group = new GroupCommit({
-      clock: deps.env.clock, config: deps.config, ledger: this.ledger, resume,
-      later: (ms, run) => deps.env.setTimer(ms, () => { this.guarded(run) }),
+      clock: deps.env.clock,
+      config: deps.config,
+      ledger: this.ledger,
+      resume,
+      later: (ms, run) =>
+        deps.env.setTimer(ms, () => {
+          this.guarded(run)
+        }),
     })
     this.safePoint = new SafePoint(this.log)
     this.applier = new Applier({
-      engine, evaluator, childAction, diskTimes, guarded: run => { this.guarded(run) },
-      onClearing: range => { this.clearedRanges.onClearing(range) },
+      engine,
+      evaluator,
+      childAction,
+      diskTimes,
+      guarded: run => {
+        this.guarded(run)
+      },
+      onClearing: range => {
+        this.clearedRanges.onClearing(range)
+      },
     })
   }
 
@@ -198,7 +243,9 @@ export class StoreShared {
   }
 
   /** Whether every node of the cluster supports the feature. */
-  supports(feature: Feature): boolean { return hasFeature(this.features, feature) }
+  supports(feature: Feature): boolean {
+    return hasFeature(this.features, feature)
+  }
 
   /**
    * Runs ticks while any replica has a timer running.
@@ -220,9 +267,19 @@ export class StoreShared {
     this.#onTicksNeeded()
   }
 
-  learnSafePoint(safePoint: Ts): void { this.safePoint.learn(safePoint, run => { this.guarded(run) }) }
+  learnSafePoint(safePoint: Ts): void {
+    this.safePoint.learn(safePoint, run => {
+      this.guarded(run)
+    })
+  }
 
   later(delayMs: number, run: () => void, isRough = false): void {
-    this.env.setTimer(delayMs, () => { this.guarded(run) }, isRough)
+    this.env.setTimer(
+      delayMs,
+      () => {
+        this.guarded(run)
+      },
+      isRough,
+    )
   }
 }

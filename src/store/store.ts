@@ -8,7 +8,15 @@ import type { Result } from '../common/result.js'
 import { MessageType } from '../raft/types.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
-import type { KeyRange, RegionObserver, RegionView, RowDeletes, StoreApi, StoreConfig, StoreDependencies } from './api.js'
+import type {
+  KeyRange,
+  RegionObserver,
+  RegionView,
+  RowDeletes,
+  StoreApi,
+  StoreConfig,
+  StoreDependencies,
+} from './api.js'
 import { CheckPoints } from './health/check-points.js'
 import { validateStoreConfig, storeLimits } from './config.js'
 import { ContainedReader, containOptions } from './contained-callbacks.js'
@@ -56,7 +64,9 @@ import type { QueuedWrite, WriteDone } from './write/write-ledger.js'
 import { WritePressure } from './write/write-pressure.js'
 
 /** @throws Error if the configuration is invalid */
-export function createStore(deps: StoreDependencies): StoreApi { return new Store(deps) }
+export function createStore(deps: StoreDependencies): StoreApi {
+  return new Store(deps)
+}
 
 /** The entry point of this module. It routes requests, Raft messages and ticks to the peers, and `Turn` does the resulting work. */
 class Store implements StoreApi {
@@ -95,13 +105,29 @@ class Store implements StoreApi {
   constructor(deps: StoreDependencies) {
     const mistakes = validateStoreConfig(deps.config)
     if (mistakes.length > 0) throw new Error(`store configuration: ${mistakes.join('; ')}`)
-    const shared = new StoreShared(deps, (...asked) => this.#lifecycle.childAction(...asked), peer => { this.#turn.markDirty(peer) })
+    const shared = new StoreShared(
+      deps,
+      (...asked) => this.#lifecycle.childAction(...asked),
+      peer => {
+        this.#turn.markDirty(peer)
+      },
+    )
     this.#shared = shared
     this.#pressure = new WritePressure(deps.config)
     this.#context = {
-      env: deps.env, log: deps.raftLog, config: deps.config, ledger: shared.ledger, ticks: shared.timetable.ticks, busy: shared.busy,
-      leaderChoice: shared.leaderChoice, ttlClock: shared.ttlClock, onGrown: peer => { this.#splitChecker.note(peer) },
-      backlog: shared.backlog, makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
+      env: deps.env,
+      log: deps.raftLog,
+      config: deps.config,
+      ledger: shared.ledger,
+      ticks: shared.timetable.ticks,
+      busy: shared.busy,
+      leaderChoice: shared.leaderChoice,
+      ttlClock: shared.ttlClock,
+      onGrown: peer => {
+        this.#splitChecker.note(peer)
+      },
+      backlog: shared.backlog,
+      makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
     }
     this.#turn = new Turn(shared, this.#turnEvents())
     this.#disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes)
@@ -111,57 +137,140 @@ class Store implements StoreApi {
     this.#hibernation = new Hibernation(shared)
     this.#handOver = new HandOver(shared, this.#turn)
     this.#jointExit = new JointExit(shared, this.#turn, this.#handOver)
-    const changed = (peer: Peer): void => { this.#heartbeats.changed(peer) }
+    const changed = (peer: Peer): void => {
+      this.#heartbeats.changed(peer)
+    }
     this.#lifecycle = new Lifecycle(shared, this.#context, this.#turn, changed)
-    this.#merges = new Merges({ shared, turn: this.#turn, lifecycle: this.#lifecycle, handOver: this.#handOver, changed })
-    const tools = { turn: this.#turn, splits: this.#splits, loads: this.#loads, handOver: this.#handOver, merges: this.#merges, changed }
+    this.#merges = new Merges({
+      shared,
+      turn: this.#turn,
+      lifecycle: this.#lifecycle,
+      handOver: this.#handOver,
+      changed,
+    })
+    const tools = {
+      turn: this.#turn,
+      splits: this.#splits,
+      loads: this.#loads,
+      handOver: this.#handOver,
+      merges: this.#merges,
+      changed,
+    }
     const operators = new Operators(shared, tools)
     this.#heartbeats = new RegionHeartbeats(shared, {
-      snapshotBytesTo: (peer, to) => this.#sender.bytesSentTo(peer, to.peerId), onOperator: operator => { operators.carryOut(operator) },
+      snapshotBytesTo: (peer, to) => this.#sender.bytesSentTo(peer, to.peerId),
+      onOperator: operator => {
+        operators.carryOut(operator)
+      },
     })
-    this.#quarantine = new Quarantine(shared, { handOver: (peer, orAny) => this.#handOver.handOverToAny(peer, orAny) !== undefined })
+    this.#quarantine = new Quarantine(shared, {
+      handOver: (peer, orAny) => this.#handOver.handOverToAny(peer, orAny) !== undefined,
+    })
     const reader = new ContainedReader(deps.env, shared.engine)
     this.#source = { reader, shared, failed: (id, error) => this.#quarantine.readFailed(id, error) }
     this.#replicaReads = new ReplicaReads(shared, this.#turn, this.#loads, (peer, context) => this.#view(peer, context))
     shared.onReadFailed = this.#source.failed
-    shared.onUnreadable = (regionId, reason) => { this.#quarantine.take(shared.peers.get(regionId), reason) }
-    this.#sender = new SnapshotSender(shared, peer => { this.#turn.markDirty(peer) })
-    this.#receiver = new SnapshotReceiver(shared, (bytes, first) => arrivals.refusal(bytes, first), whole => { arrivals.arrived(whole) })
+    shared.onUnreadable = (regionId, reason) => {
+      this.#quarantine.take(shared.peers.get(regionId), reason)
+    }
+    this.#sender = new SnapshotSender(shared, peer => {
+      this.#turn.markDirty(peer)
+    })
+    this.#receiver = new SnapshotReceiver(
+      shared,
+      (bytes, first) => arrivals.refusal(bytes, first),
+      whole => {
+        arrivals.arrived(whole)
+      },
+    )
     this.#installer = new SnapshotInstaller(shared, this.#receiver, {
-      finish: (peer, responses) => { this.#turn.finish(peer, responses) },
-      onInstalled: peer => { this.#onInstalled(peer) },
+      finish: (peer, responses) => {
+        this.#turn.finish(peer, responses)
+      },
+      onInstalled: peer => {
+        this.#onInstalled(peer)
+      },
     })
     const arrivals: SnapshotArrivals = new SnapshotArrivals({
-      shared, turn: this.#turn, lifecycle: this.#lifecycle, receiver: this.#receiver, installer: this.#installer, disk: this.#disk,
-      quarantine: this.#quarantine, step: (peer, envelope) => { this.#step(peer, envelope) },
+      shared,
+      turn: this.#turn,
+      lifecycle: this.#lifecycle,
+      receiver: this.#receiver,
+      installer: this.#installer,
+      disk: this.#disk,
+      quarantine: this.#quarantine,
+      step: (peer, envelope) => {
+        this.#step(peer, envelope)
+      },
     })
     this.ingests = new Ingests({
-      shared, disk: this.#disk, markDirty: peer => { this.#turn.markDirty(peer) }, takerOf: source => this.#merges.takerOf(source),
-      onIngested: peer => { if (peer.isLeader) this.#splitChecker.note(peer) }, write: (...call) => { this.write(...call) },
+      shared,
+      disk: this.#disk,
+      markDirty: peer => {
+        this.#turn.markDirty(peer)
+      },
+      takerOf: source => this.#merges.takerOf(source),
+      onIngested: peer => {
+        if (peer.isLeader) this.#splitChecker.note(peer)
+      },
+      write: (...call) => {
+        this.write(...call)
+      },
     })
     this.checks = new CheckPoints(shared, this.#turn, this.#quarantine)
     this.unsafeRecovery = new UnsafeRecovery({
-      shared, turn: this.#turn, lifecycle: this.#lifecycle, context: this.#context, installer: this.#installer,
+      shared,
+      turn: this.#turn,
+      lifecycle: this.#lifecycle,
+      context: this.#context,
+      installer: this.#installer,
     })
     this.#ticks = new PeerTicks({
-      shared, turn: this.#turn, hibernation: this.#hibernation, quarantine: this.#quarantine, heartbeats: this.#heartbeats,
+      shared,
+      turn: this.#turn,
+      hibernation: this.#hibernation,
+      quarantine: this.#quarantine,
+      heartbeats: this.#heartbeats,
       lifecycle: this.#lifecycle,
     })
     this.#logGc = new LogGc(shared)
-    const ofSweeper = { markDirty: (peer: Peer) => { this.#turn.markDirty(peer) }, isBusy: () => this.isBusy }
+    const ofSweeper = {
+      markDirty: (peer: Peer) => {
+        this.#turn.markDirty(peer)
+      },
+      isBusy: () => this.isBusy,
+    }
     this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)
     this.#versions = deps.versions && new VersionCollector(shared, deps.versions, () => this.isBusy)
     this.snapshots = {
-      begin: (id, envelope, bytes, done) => { shared.guarded(() => { this.#receiver.begin(id, envelope, bytes, done) }) },
-      chunk: (id, sequence, rows, crc, done) => { shared.guarded(() => { this.#receiver.chunk(id, sequence, rows, crc, done) }) },
-      end: (id, chunks, crc, done) => { shared.guarded(() => { this.#receiver.end(id, chunks, crc, done) }) },
-      delegate: (request, respond) => { shared.guarded(() => { this.#sender.delegate.poll(request, respond) }) },
+      begin: (id, envelope, bytes, done) => {
+        shared.guarded(() => {
+          this.#receiver.begin(id, envelope, bytes, done)
+        })
+      },
+      chunk: (id, sequence, rows, crc, done) => {
+        shared.guarded(() => {
+          this.#receiver.chunk(id, sequence, rows, crc, done)
+        })
+      },
+      end: (id, chunks, crc, done) => {
+        shared.guarded(() => {
+          this.#receiver.end(id, chunks, crc, done)
+        })
+      },
+      delegate: (request, respond) => {
+        shared.guarded(() => {
+          this.#sender.delegate.poll(request, respond)
+        })
+      },
     }
   }
 
   #turnEvents(): TurnEvents {
     return {
-      onRole: peer => { onRoleChange(this.#shared, this.#turn, peer) },
+      onRole: peer => {
+        onRoleChange(this.#shared, this.#turn, peer)
+      },
       onLeading: peer => {
         this.#heartbeats.changed(peer)
         this.#jointExit.look(peer)
@@ -184,15 +293,23 @@ class Store implements StoreApi {
         this.#merges.onApplied(peer, applied)
         this.#quarantine.inherit(source, peer.regionId)
       },
-      onInstall: (peer, work) => { this.#installer.begin(peer, work) },
-      onUnreadable: (peer, error) => { this.#onStuck(peer, error) },
-      onSnapshotMessage: (peer, message) => { this.#sender.send(peer, message) },
+      onInstall: (peer, work) => {
+        this.#installer.begin(peer, work)
+      },
+      onUnreadable: (peer, error) => {
+        this.#onStuck(peer, error)
+      },
+      onSnapshotMessage: (peer, message) => {
+        this.#sender.send(peer, message)
+      },
     }
   }
 
   // --- start and stop -----------------------------------------------------------------------------------------------
 
-  bootstrapRegion(region: Region): void { writeFirstRegion(this.#shared, region) }
+  bootstrapRegion(region: Region): void {
+    writeFirstRegion(this.#shared, region)
+  }
 
   start(): void {
     const { env, peers, table, deps, leaving } = this.#shared
@@ -205,7 +322,11 @@ class Store implements StoreApi {
     }
     for (const { regionId, peerId } of recovered.lost) {
       this.#shared.lost.set(regionId, peerId)
-      env.log('error', 'peer.lost', { region: regionId, peer: peerId, advice: 'its metadata is damaged: offline until PD replaces it' })
+      env.log('error', 'peer.lost', {
+        region: regionId,
+        peer: peerId,
+        advice: 'its metadata is damaged: offline until PD replaces it',
+      })
     }
     for (const start of recovered.peers) {
       const peer = new Peer(this.#context, start)
@@ -221,31 +342,53 @@ class Store implements StoreApi {
     this.#installer.settleWiped(recovered.wiped.map(id => peers.get(id)!))
     for (const one of recovered.destroyed) this.#lifecycle.tombstone(one)
     env.log('info', 'store.recovered', {
-      regions: peers.size, entries: recovered.entriesReplayed, ms: Math.round(env.clock.monotonicMs() - startedMs),
+      regions: peers.size,
+      entries: recovered.entriesReplayed,
+      ms: Math.round(env.clock.monotonicMs() - startedMs),
     })
     this.#shared.tickWhileNeeded(() => this.#tick())
-    this.#every('logGcTickMs', () => { this.#logGc.run() })
-    this.#every('ttlCheckMs', () => { this.#sweeper?.run() })
-    this.#every('gcCheckMs', () => { this.#versions?.run() })
-    this.#every(storeLimits.patrolMs, () => { this.#patrol() })
+    this.#every('logGcTickMs', () => {
+      this.#logGc.run()
+    })
+    this.#every('ttlCheckMs', () => {
+      this.#sweeper?.run()
+    })
+    this.#every('gcCheckMs', () => {
+      this.#versions?.run()
+    })
+    this.#every(storeLimits.patrolMs, () => {
+      this.#patrol()
+    })
     this.#every(storeLimits.patrolMs, watchForHungDisk(this.#shared, this.#turn, this.#handOver))
-    this.#every('splitCheckMs', () => { this.#splitChecker.run() })
-    this.#every(1_000, () => { this.#loads.run() })
+    this.#every('splitCheckMs', () => {
+      this.#splitChecker.run()
+    })
+    this.#every(1_000, () => {
+      this.#loads.run()
+    })
     this.#every('regionHeartbeatMs', () => {
       this.#shared.reclaimer.run()
       this.#shared.clearedRanges.run()
       this.#heartbeats.report()
     })
-    this.#every('storeHeartbeatMs', () => { deps.pd.storeHeartbeat(this.stats()) })
-    this.#shared.guarded(() => { deps.pd.storeHeartbeat(this.stats()) })
+    this.#every('storeHeartbeatMs', () => {
+      deps.pd.storeHeartbeat(this.stats())
+    })
+    this.#shared.guarded(() => {
+      deps.pd.storeHeartbeat(this.stats())
+    })
   }
 
   /** @param interval  in ms, or the name of a setting, which may change while the store runs */
   #every(interval: number | Exclude<keyof StoreConfig, 'stableMs'>, run: () => void): void {
-    this.#shared.later(typeof interval === 'number' ? interval : this.#shared.config[interval], () => {
-      run()
-      this.#every(interval, run)
-    }, true)
+    this.#shared.later(
+      typeof interval === 'number' ? interval : this.#shared.config[interval],
+      () => {
+        run()
+        this.#every(interval, run)
+      },
+      true,
+    )
   }
 
   /** @returns whether another tick is needed even if no replica is due */
@@ -285,22 +428,32 @@ class Store implements StoreApi {
   }
 
   stop(timeoutMs: number, done: () => void): void {
-    leave(this.#shared, timeoutMs, {
-      sentElsewhere: () => this.#sentElsewhere, stats: () => this.stats(),
-      handOver: (peer, but) => this.#handOver.handOverToAny(peer, true, but),
-      end: () => {
-        this.#sender.stop()
-        this.#receiver.stop()
-        for (const peer of this.#shared.peers.values()) this.#lifecycle.abandon(peer, 'the store is shutting down')
-        for (const answer of this.#turn.answers.splice(0)) answer()
+    leave(
+      this.#shared,
+      timeoutMs,
+      {
+        sentElsewhere: () => this.#sentElsewhere,
+        stats: () => this.stats(),
+        handOver: (peer, but) => this.#handOver.handOverToAny(peer, true, but),
+        end: () => {
+          this.#sender.stop()
+          this.#receiver.stop()
+          for (const peer of this.#shared.peers.values()) this.#lifecycle.abandon(peer, 'the store is shutting down')
+          for (const answer of this.#turn.answers.splice(0)) answer()
+        },
       },
-    }, done)
+      done,
+    )
   }
 
   // --- requests -----------------------------------------------------------------------------------------------------
 
-  get traffic(): StoreApi['traffic'] { return this.#shared.traffic }
-  get isBusy(): boolean { return this.#tooMuchUnderWay(0, 1) !== undefined || this.#pressure.refusal !== undefined }
+  get traffic(): StoreApi['traffic'] {
+    return this.#shared.traffic
+  }
+  get isBusy(): boolean {
+    return this.#tooMuchUnderWay(0, 1) !== undefined || this.#pressure.refusal !== undefined
+  }
 
   /** @param share  the fraction of the limits that this write may use */
   #tooMuchUnderWay(bytes: number, share: number): string | undefined {
@@ -318,20 +471,37 @@ class Store implements StoreApi {
     const found = leaderFor(this.#shared, context, range)
     if (!found.ok) return this.#sendElsewhere(found, done)
     const peer = found.value
-    const refusal = this.#refusal(peer, records, options.mayUseReserve === true, context.extras?.priority === 'low' ? 0.5 : 1)
+    const refusal = this.#refusal(
+      peer,
+      records,
+      options.mayUseReserve === true,
+      context.extras?.priority === 'low' ? 0.5 : 1,
+    )
     if (refusal !== undefined) return done(err(refusal))
     this.#shared.counters.writes++
     this.#loads.count(peer, range, records.length)
     context.trace?.continueAs(Stage.propose)
-    const write: QueuedWrite = { records, bytes: records.length, version: peer.region!.epoch.version, done, options, trace: context.trace }
+    const write: QueuedWrite = {
+      records,
+      bytes: records.length,
+      version: peer.region!.epoch.version,
+      done,
+      options,
+      trace: context.trace,
+    }
     this.#shared.ledger.begin(write)
     peer.queue.push(write)
     this.#shared.group.add(peer, write.bytes)
   }
 
-  deleteRows(job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void { deleteRows(this, job, done) }
+  deleteRows(job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void {
+    deleteRows(this, job, done)
+  }
 
-  #sendElsewhere<T>(found: Result<T, ServerError> & { readonly ok: false }, done: (result: typeof found) => void): void {
+  #sendElsewhere<T>(
+    found: Result<T, ServerError> & { readonly ok: false },
+    done: (result: typeof found) => void,
+  ): void {
     this.#sentElsewhere++
     done(found)
   }
@@ -341,7 +511,10 @@ class Store implements StoreApi {
     if (peer.isStuck) return stuckError
     const reason = this.#tooMuchUnderWay(records.length, share)
     if (reason !== undefined) return { kind: 'ServerIsBusy', reason, backoffMs: 20 }
-    return (this.#disk.isAmple || mayUseReserve ? undefined : this.#disk.refusal(peer.region!, records)) ?? this.#pressure.refusal
+    return (
+      (this.#disk.isAmple || mayUseReserve ? undefined : this.#disk.refusal(peer.region!, records)) ??
+      this.#pressure.refusal
+    )
   }
 
   // Hot path: measure changes with bench get.
@@ -362,26 +535,44 @@ class Store implements StoreApi {
       done(ok(this.#view(peer, context)))
       return
     }
-    if (this.#shared.isStopped) return done(err({ kind: 'ServerIsBusy', reason: 'the store is shutting down', backoffMs: 100 }))
+    if (this.#shared.isStopped)
+      return done(err({ kind: 'ServerIsBusy', reason: 'the store is shutting down', backoffMs: 100 }))
     if (peer.isStuck) return done(err(stuckError))
-    peer.driver.rounds.add({ sinceMs: now, resume: isSafe => { this.#resume(isSafe, peer, context, range, done) } })
+    peer.driver.rounds.add({
+      sinceMs: now,
+      resume: isSafe => {
+        this.#resume(isSafe, peer, context, range, done)
+      },
+    })
     this.#turn.markDirty(peer)
   }
 
   /** Continues a read after its ReadIndex round. It repeats the checks, because the region may have changed. */
-  #resume(isSafe: boolean, asked: Peer, context: RequestContext, range: KeyRange,
-    done: (result: Result<RegionView, ServerError>) => void): void {
+  #resume(
+    isSafe: boolean,
+    asked: Peer,
+    context: RequestContext,
+    range: KeyRange,
+    done: (result: Result<RegionView, ServerError>) => void,
+  ): void {
     const found = leaderFor(this.#shared, context, range)
     if (!found.ok) return done(found)
     if (!isSafe || found.value !== asked) {
-      return done(err({ kind: 'ReadIndexNotReady', regionId: context.regionId, reason: 'leadership was not confirmed' }))
+      return done(
+        err({ kind: 'ReadIndexNotReady', regionId: context.regionId, reason: 'leadership was not confirmed' }),
+      )
     }
     this.#shared.counters.indexReads++
     context.trace?.enter(Stage.read)
     done(ok(this.#view(asked, context)))
   }
 
-  readReplica(context: RequestContext, range: KeyRange, index: LogIndex, done: (result: Result<RegionView, ServerError>) => void): void {
+  readReplica(
+    context: RequestContext,
+    range: KeyRange,
+    index: LogIndex,
+    done: (result: Result<RegionView, ServerError>) => void,
+  ): void {
     this.#replicaReads.read(context, range, index, contain(this.#shared.env, done, failed))
   }
 
@@ -396,20 +587,36 @@ class Store implements StoreApi {
     return new PeerView(this.#source, peer, context, this.#shared.ttlClock.nowMs())
   }
 
-  termOf(regionId: RegionId): Term | undefined { return this.#shared.peers.get(regionId)?.node.term }
-  regionAt(engineKey: Uint8Array): Region | undefined { return this.#shared.table.at(engineKey) }
-  regionBefore(engineKey: Uint8Array): Region | undefined { return this.#shared.table.below(engineKey) }
+  termOf(regionId: RegionId): Term | undefined {
+    return this.#shared.peers.get(regionId)?.node.term
+  }
+  regionAt(engineKey: Uint8Array): Region | undefined {
+    return this.#shared.table.at(engineKey)
+  }
+  regionBefore(engineKey: Uint8Array): Region | undefined {
+    return this.#shared.table.below(engineKey)
+  }
 
-  splitRegion(context: RequestContext, keys: readonly Uint8Array[], done: (result: Result<readonly Region[], ServerError>) => void): void {
-    this.#shared.guarded(() => { this.#splits.split(context, keys, done) })
+  splitRegion(
+    context: RequestContext,
+    keys: readonly Uint8Array[],
+    done: (result: Result<readonly Region[], ServerError>) => void,
+  ): void {
+    this.#shared.guarded(() => {
+      this.#splits.split(context, keys, done)
+    })
   }
 
   transferLeader(context: RequestContext, to: StoreId, done: Parameters<StoreApi['transferLeader']>[2]): void {
-    this.#shared.guarded(() => { this.#handOver.transfer(context, to, done) })
+    this.#shared.guarded(() => {
+      this.#handOver.transfer(context, to, done)
+    })
   }
 
   warmLog(id: RegionId, fromIndex: number, done: () => void): void {
-    this.#shared.guarded(() => { this.#handOver.warming.warm(id, fromIndex, done) })
+    this.#shared.guarded(() => {
+      this.#handOver.warming.warm(id, fromIndex, done)
+    })
   }
 
   // --- raft ---------------------------------------------------------------------------------------------------------
@@ -421,7 +628,11 @@ class Store implements StoreApi {
       // Snapshot messages arrive only through the snapshot RPCs, together with their rows.
       if (envelope.message.type === MessageType.Snapshot) return
       // Drop the append as if it were lost. Heartbeats continue, and the leader resends it until there is space.
-      if (this.#disk.isCritical && envelope.message.type === MessageType.Append && envelope.message.entries.length > 0) {
+      if (
+        this.#disk.isCritical &&
+        envelope.message.type === MessageType.Append &&
+        envelope.message.entries.length > 0
+      ) {
         this.#shared.counters.appendsRefused++
         return
       }
@@ -457,41 +668,80 @@ class Store implements StoreApi {
 
   onLinkDown(storeId: StoreId): void {
     this.#shared.neighbours.onLinkDown(storeId)
-    this.#shared.guarded(() => { this.#hibernation.onLinkDown(storeId, peer => { this.#turn.markDirty(peer) }) })
+    this.#shared.guarded(() => {
+      this.#hibernation.onLinkDown(storeId, peer => {
+        this.#turn.markDirty(peer)
+      })
+    })
   }
 
-  onLinkUp(storeId: StoreId): void { for (const part of [this.#shared.neighbours, this.#hibernation]) part.onLinkUp(storeId) }
+  onLinkUp(storeId: StoreId): void {
+    for (const part of [this.#shared.neighbours, this.#hibernation]) part.onLinkUp(storeId)
+  }
 
-  onConfigChanged(): void { for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#splitChecker.note(peer) }
-  onPdForgot(): void { if (this.#isStarted) this.#shared.guarded(() => { this.#heartbeats.resend() }) }
+  onConfigChanged(): void {
+    for (const peer of this.#shared.peers.values()) if (peer.isLeader) this.#splitChecker.note(peer)
+  }
+  onPdForgot(): void {
+    if (this.#isStarted)
+      this.#shared.guarded(() => {
+        this.#heartbeats.resend()
+      })
+  }
 
-  observe(observer: RegionObserver): void { this.#shared.observers.add(observer) }
+  observe(observer: RegionObserver): void {
+    this.#shared.observers.add(observer)
+  }
 
-  get safePoint(): Ts { return this.#shared.safePoint.ts }
-  onSafePoint(safePoint: Ts): void { this.#shared.learnSafePoint(safePoint) }
+  get safePoint(): Ts {
+    return this.#shared.safePoint.ts
+  }
+  onSafePoint(safePoint: Ts): void {
+    this.#shared.learnSafePoint(safePoint)
+  }
 
-  onFeatures(features: bigint): void { this.#shared.features |= features }
-  supports(feature: Feature): boolean { return this.#shared.supports(feature) }
+  onFeatures(features: bigint): void {
+    this.#shared.features |= features
+  }
+  supports(feature: Feature): boolean {
+    return this.#shared.supports(feature)
+  }
 
-  onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void { this.#disk.learn(full, low) }
+  onShortOfSpace(full: readonly StoreId[], low: readonly StoreId[]): void {
+    this.#disk.learn(full, low)
+  }
 
   // --- status -------------------------------------------------------------------------------------------------------
 
   peers(regionId: RegionId | 0): readonly PeerInfo[] {
     const { peers, log } = this.#shared
-    return [...peers.values()].filter(peer => regionId === 0 || peer.regionId === regionId).map(peer => peerInfo(peer, log))
+    return [...peers.values()]
+      .filter(peer => regionId === 0 || peer.regionId === regionId)
+      .map(peer => peerInfo(peer, log))
   }
 
   stats(): StoreStats {
     if (this.#disk.space.capacityBytes === 0) this.#disk.look(this.#shared.deps.diskSpace?.())
-    return storeStats(this.#shared, this.#disk, { isBusy: this.isBusy, receiving: this.#receiver.count, sending: this.#sender.count })
+    return storeStats(this.#shared, this.#disk, {
+      isBusy: this.isBusy,
+      receiving: this.#receiver.count,
+      sending: this.#sender.count,
+    })
   }
 
   metrics(): Readonly<Record<string, number>> {
     return storeMetrics({
       ingests: this.ingests,
-      shared: this.#shared, pump: this.#turn.pump, lifecycle: this.#lifecycle, quarantine: this.#quarantine, sweeper: this.#sweeper,
-      versions: this.#versions, disk: this.#disk, sender: this.#sender, receiver: this.#receiver, pressure: this.#pressure,
+      shared: this.#shared,
+      pump: this.#turn.pump,
+      lifecycle: this.#lifecycle,
+      quarantine: this.#quarantine,
+      sweeper: this.#sweeper,
+      versions: this.#versions,
+      disk: this.#disk,
+      sender: this.#sender,
+      receiver: this.#receiver,
+      pressure: this.#pressure,
     })
   }
 }

@@ -76,16 +76,32 @@ export class Turn {
     this.#shared = shared
     this.#events = events
     this.pump = new ApplyPump(shared, {
-      onSplit: (peer, regions) => { events.onSplit(peer, regions) },
-      onConfChange: (peer, applied) => { events.onConfChange(peer, applied) },
+      onSplit: (peer, regions) => {
+        events.onSplit(peer, regions)
+      },
+      onConfChange: (peer, applied) => {
+        events.onConfChange(peer, applied)
+      },
       sourceOf: (peer, entry) => events.sourceOf(peer, entry),
-      onMerge: (peer, applied) => { events.onMerge(peer, applied) },
-      saveCommit: peer => { this.saveCommit(peer) },
-      onUnreadable: (peer, error) => { events.onUnreadable(peer, error) },
-      onVisible: (peer, responses) => { this.#onVisible(peer, responses) },
+      onMerge: (peer, applied) => {
+        events.onMerge(peer, applied)
+      },
+      saveCommit: peer => {
+        this.saveCommit(peer)
+      },
+      onUnreadable: (peer, error) => {
+        events.onUnreadable(peer, error)
+      },
+      onVisible: (peer, responses) => {
+        this.#onVisible(peer, responses)
+      },
     })
-    this.lazyFollowers = new LazyFollowers(shared, peer => { this.markDirty(peer) })
-    shared.applier.onVisible = () => { if (!this.#isGathering) this.schedule() }
+    this.lazyFollowers = new LazyFollowers(shared, peer => {
+      this.markDirty(peer)
+    })
+    shared.applier.onVisible = () => {
+      if (!this.#isGathering) this.schedule()
+    }
   }
 
   markDirty(peer: Peer): void {
@@ -103,7 +119,8 @@ export class Turn {
     const shared = this.#shared
     const { regionId, to, message } = envelope
     const peer = shared.peers.get(regionId)
-    if (peer === undefined || peer.peerId !== message.to || peer.isTaken || to.storeId !== shared.deps.storeId) return true
+    if (peer === undefined || peer.peerId !== message.to || peer.isTaken || to.storeId !== shared.deps.storeId)
+      return true
     if (this.#arrivalMs === 0) {
       this.#arrivalMs = shared.env.clock.monotonicMs()
       this.schedule()
@@ -121,8 +138,12 @@ export class Turn {
     this.schedule()
   }
 
-  get isSyncing(): boolean { return this.#syncing.length > 0 }
-  get answers(): (() => void)[] { return this.#answers }
+  get isSyncing(): boolean {
+    return this.#syncing.length > 0
+  }
+  get answers(): (() => void)[] {
+    return this.#answers
+  }
 
   schedule(): void {
     if (this.#isScheduled) return
@@ -233,7 +254,9 @@ export class Turn {
   /** Fails the waiting reads that this peer cannot serve. Their callers repeat the checks, and so learn the new leader. */
   refuseReads(peer: Peer, askedBeforeMs?: number): void {
     for (const read of [...peer.driver.rounds.drop(askedBeforeMs), ...peer.awaiting.drop(askedBeforeMs)]) {
-      this.#answers.push(() => { read.resume(false) })
+      this.#answers.push(() => {
+        read.resume(false)
+      })
     }
     this.schedule()
   }
@@ -295,7 +318,11 @@ export class Turn {
     shared.counters.appends++
     shared.syncLatency.begin()
     this.#syncing.push(work.after)
-    shared.log.append(work.batch, true, () => { shared.guarded(() => { this.#durable(work.after) }) })
+    shared.log.append(work.batch, true, () => {
+      shared.guarded(() => {
+        this.#durable(work.after)
+      })
+    })
     shared.env.failpoint('store.after-append')
   }
 
@@ -308,7 +335,11 @@ export class Turn {
     const after: Responses[] = []
     shared.syncLatency.begin()
     this.#syncing.push(after)
-    shared.log.append(batch, true, () => { shared.guarded(() => { this.#durable(after) }) })
+    shared.log.append(batch, true, () => {
+      shared.guarded(() => {
+        this.#durable(after)
+      })
+    })
     return peer => {
       peer.syncsPending++
       after.push({ peer, messages: [] })
@@ -406,7 +437,10 @@ export class Turn {
     if (peer.state === undefined || (peer.driver.rounds.isEmpty && peer.awaiting.isEmpty)) return
     const { visibleIndex } = peer.state
     const ready = [...peer.driver.rounds.ready(visibleIndex), ...peer.awaiting.ready(visibleIndex)]
-    for (const read of ready) this.#answers.push(() => { read.resume(true) })
+    for (const read of ready)
+      this.#answers.push(() => {
+        read.resume(true)
+      })
     if (ready.length > 0) this.schedule()
   }
 }

@@ -43,7 +43,12 @@ export interface RpcChannel {
   /** Sends a request. Never rejects. Calls made in one event-loop iteration are sent together. */
   call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>>
   /** Like `call`, without a promise, for hot paths. `done` runs exactly once, and never before `send` returns. */
-  send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void
+  send<N extends RpcName>(
+    name: N,
+    request: Requests[N],
+    options: CallOptions,
+    done: (result: CallResult<N>) => void,
+  ): void
   close(): void
 }
 
@@ -74,8 +79,11 @@ export interface RpcHandlerContext {
 }
 
 /** Must call `respond` exactly once, now or later. Responses from one event-loop iteration are sent together. */
-export type RpcHandler<N extends RpcName> =
-  (request: Requests[N], respond: (result: RpcResult<N>) => void, context: RpcHandlerContext) => void
+export type RpcHandler<N extends RpcName> = (
+  request: Requests[N],
+  respond: (result: RpcResult<N>) => void,
+  context: RpcHandlerContext,
+) => void
 
 export type RpcHandlers = { readonly [N in RpcName]?: RpcHandler<N> }
 

@@ -13,5 +13,9 @@ export function setDeadline(env: Env, ms: number, run: () => void): Timer {
     else timer = env.setTimer(ms / steps, step)
   }
   let timer = env.setTimer(ms / steps, step)
-  return { cancel: () => { timer.cancel() } }
+  return {
+    cancel: () => {
+      timer.cancel()
+    },
+  }
 }

@@ -54,7 +54,9 @@ export class FrameJoiner {
   }
 
   /** The bytes received of the incomplete frame. */
-  get bytes(): number { return this.#length }
+  get bytes(): number {
+    return this.#length
+  }
 
   /** Consumes a message, and delivers the frames that it completes. @param message  valid only during the call */
   take(message: Uint8Array, nowMs: number): void {
@@ -83,7 +85,9 @@ export class FrameJoiner {
     if (!this.#owner.isPeer) return this.#slab.copy(frames)
     this.#isStore ??= this.#hello().role === 'store'
     const kind = frames[frameKindAt]
-    return this.#isStore && (kind === steadyFrameKind || kind === FrameKind.Raft) ? this.#slab.copy(frames) : copyBytes(frames)
+    return this.#isStore && (kind === steadyFrameKind || kind === FrameKind.Raft)
+      ? this.#slab.copy(frames)
+      : copyBytes(frames)
   }
 
   #begin(start: Uint8Array, missingBytes: number, nowMs: number): void {
@@ -96,7 +100,7 @@ export class FrameJoiner {
   /** Continues the incomplete frame. @returns how many bytes of the message belonged to it */
   #goOn(message: Uint8Array, nowMs: number): number {
     if (this.#isCounted) this.#all.advance(this.#owner, message.length, nowMs)
-    for (let at = 0; at < message.length;) {
+    for (let at = 0; at < message.length; ) {
       const part = message.subarray(at, at + this.#dueBytes - this.#length)
       this.#append(part)
       at += part.length
@@ -134,7 +138,8 @@ export class FrameJoiner {
   #missingBytes(start: Uint8Array): number {
     const reader = this.#reader
     reader.reset(start)
-    const missingBytes = reader.next() === 'damaged' && reader.error?.kind === 'Truncated' ? reader.error.missingBytes : 0
+    const missingBytes =
+      reader.next() === 'damaged' && reader.error?.kind === 'Truncated' ? reader.error.missingBytes : 0
     reader.reset(emptyBytes)
     return missingBytes
   }
@@ -142,7 +147,7 @@ export class FrameJoiner {
 
 /** The end of a message's complete frames, by their length fields alone. This runs for every message; the reader validates them later. */
 export function endOfFrames(message: Uint8Array, from: number): number {
-  for (let at = from; ;) {
+  for (let at = from; ; ) {
     const bytes = frameBytesAt(message, at)
     if (bytes === 0 || at + bytes > message.length) return at
     at += bytes
@@ -152,6 +157,7 @@ export function endOfFrames(message: Uint8Array, from: number): number {
 /** A frame's size according to its header. @returns 0 if the header is incomplete */
 export function frameBytesAt(message: Uint8Array, at: number): number {
   if (at + frameHeaderBytes > message.length) return 0
-  const bodyBytes = (message[at + 16]! | (message[at + 17]! << 8) | (message[at + 18]! << 16) | (message[at + 19]! << 24)) >>> 0
+  const bodyBytes =
+    (message[at + 16]! | (message[at + 17]! << 8) | (message[at + 18]! << 16) | (message[at + 19]! << 24)) >>> 0
   return frameHeaderBytes + bodyBytes
 }

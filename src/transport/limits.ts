@@ -86,6 +86,11 @@ export interface ServerBudgets {
 }
 
 export const defaultBudgets: ServerBudgets = {
-  answerBytesMax: 48 << 20, requestBytesMax: 256 << 20, inboxBytesMax: 128 << 20, unfinishedBytesMax: 64 << 20, unfinishedMsMax: 30_000,
-  helloMsMax: 3_000, helloBytesMax: 64 << 10,
+  answerBytesMax: 48 << 20,
+  requestBytesMax: 256 << 20,
+  inboxBytesMax: 128 << 20,
+  unfinishedBytesMax: 64 << 20,
+  unfinishedMsMax: 30_000,
+  helloMsMax: 3_000,
+  helloBytesMax: 64 << 10,
 }

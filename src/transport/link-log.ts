@@ -14,7 +14,12 @@ export class LinkLog {
   #failures = 0
   #isSaid = false
 
-  constructor(env: Env, readonly address: string) { this.#env = env }
+  constructor(
+    env: Env,
+    readonly address: string,
+  ) {
+    this.#env = env
+  }
 
   failed(event: string, reason: string): void {
     const nowMs = this.#env.clock.monotonicMs()
@@ -30,7 +35,10 @@ export class LinkLog {
 
   ready(): void {
     if (this.#failures === 0) return
-    this.#env.log(this.#isSaid ? 'info' : 'debug', 'transport.connects-again', { remote: this.address, failures: this.#failures })
+    this.#env.log(this.#isSaid ? 'info' : 'debug', 'transport.connects-again', {
+      remote: this.address,
+      failures: this.#failures,
+    })
     this.#failures = 0
     this.#isSaid = false
   }

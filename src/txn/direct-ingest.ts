@@ -13,7 +13,14 @@ import { tsBytes, writeTs } from '../common/ts-codec.js'
 import { batchRecordHeaderBytes, BatchOp, Cf } from '../engine/api.js'
 import { unknownChange } from '../mvcc/last-change.js'
 import { writeHead } from '../mvcc/record-bytes.js'
-import { encodeWrite, newWrite, oldShortValueBytesMax, shortValueBytesMax, writeValueAt, WriteType } from '../mvcc/write.js'
+import {
+  encodeWrite,
+  newWrite,
+  oldShortValueBytesMax,
+  shortValueBytesMax,
+  writeValueAt,
+  WriteType,
+} from '../mvcc/write.js'
 import { allocateRecords } from '../store/api.js'
 import type { RegionStore } from '../store/api.js'
 import type { Requests } from '../wire/messages.js'
@@ -21,14 +28,16 @@ import { checkIngestKeys, isIngestKey } from './limits.js'
 
 /** The smallest and the largest key, which is all that the range check and the watch check need. */
 export function boundsOf({ bytes, length }: PackedRows): readonly Uint8Array[] | RequestError {
-  if (length > limits.batchKeysMax) return { kind: 'LimitExceeded', limit: 'batchKeysMax', actual: length, max: limits.batchKeysMax }
+  if (length > limits.batchKeysMax)
+    return { kind: 'LimitExceeded', limit: 'batchKeysMax', actual: length, max: limits.batchKeysMax }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let [start, end] = [0, 0]
-  for (let at = 0; at < bytes.length;) {
+  for (let at = 0; at < bytes.length; ) {
     const keyAt = at + rowHeaderBytes
     const keyEnd = keyAt + view.getUint32(at, true)
     if (!isIngestKey(keyEnd - keyAt, bytes[keyAt])) return checkIngestKeys([bytes.subarray(keyAt, keyEnd)])!
-    if (!isBelow(bytes, start, end, keyAt, keyEnd)) return { kind: 'InvalidArgument', reason: 'the keys must be ascending' }
+    if (!isBelow(bytes, start, end, keyAt, keyEnd))
+      return { kind: 'InvalidArgument', reason: 'the keys must be ascending' }
     start = keyAt
     end = keyEnd
     at = keyEnd + view.getUint32(at + 4, true)
@@ -37,16 +46,22 @@ export function boundsOf({ bytes, length }: PackedRows): readonly Uint8Array[] |
 }
 
 function isBelow(bytes: Uint8Array, left: number, leftEnd: number, right: number, rightEnd: number): boolean {
-  for (; left < leftEnd && right < rightEnd; left++, right++) if (bytes[left] !== bytes[right]) return bytes[left]! < bytes[right]!
+  for (; left < leftEnd && right < rightEnd; left++, right++)
+    if (bytes[left] !== bytes[right]) return bytes[left]! < bytes[right]!
   return right < rightEnd
 }
 
 /** The same records as actions/ingest.ts writes for keys that have none. @param isDelete  has a 1 for each row that deletes its key */
 // Hot path: measure changes with npm run test:backup.
-export function recordsOf({ bytes }: PackedRows, commitTs: Ts, shortValueBytes: number, isDelete = emptyBytes): Uint8Array {
+export function recordsOf(
+  { bytes }: PackedRows,
+  commitTs: Ts,
+  shortValueBytes: number,
+  isDelete = emptyBytes,
+): Uint8Array {
   const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let size = 0
-  for (let at = 0; at < bytes.length;) {
+  for (let at = 0; at < bytes.length; ) {
     const keyBytes = rows.getUint32(at, true)
     const valueBytes = rows.getUint32(at + 4, true)
     const count = valueBytes > shortValueBytes ? 2 : 1
@@ -57,10 +72,13 @@ export function recordsOf({ bytes }: PackedRows, commitTs: Ts, shortValueBytes: 
   const view = new DataView(records.buffer, records.byteOffset, size)
   const suffix = new Uint8Array(tsBytes)
   writeTs(suffix, 0, commitTs)
-  const headOf = (value: Uint8Array | undefined): Uint8Array => encodeWrite(newWrite(WriteType.Put, commitTs, value, unknownChange, 0n))
+  const headOf = (value: Uint8Array | undefined): Uint8Array =>
+    encodeWrite(newWrite(WriteType.Put, commitTs, value, unknownChange, 0n))
   const [shortHead, longHead] = [headOf(new Uint8Array()), headOf(undefined)]
   let to = 0
-  const append = (few: Uint8Array): void => { for (let at = 0; at < few.length; at++) records[to++] = few[at]! }
+  const append = (few: Uint8Array): void => {
+    for (let at = 0; at < few.length; at++) records[to++] = few[at]!
+  }
   const begin = (cf: Cf, key: Uint8Array, valueBytes: number): void => {
     view.setUint32(to, BatchOp.Put | (cf << 8), true)
     view.setUint32(to + 4, key.length + tsBytes, true)
@@ -95,12 +113,20 @@ export function recordsOf({ bytes }: PackedRows, commitTs: Ts, shortValueBytes: 
   return records.subarray(0, to)
 }
 
-export function ingestDirectly(store: RegionStore, { context, commitTs, rows }: Requests['KvIngest'], bounds: readonly Uint8Array[],
-  done: (result: Result<unknown, ServerError>) => void): void {
+export function ingestDirectly(
+  store: RegionStore,
+  { context, commitTs, rows }: Requests['KvIngest'],
+  bounds: readonly Uint8Array[],
+  done: (result: Result<unknown, ServerError>) => void,
+): void {
   const range = rangeOfKeys(bounds.map(encodeBytes))
   store.read(context, range, viewed => {
     if (!viewed.ok) return done(viewed)
-    const records = recordsOf(rows, commitTs, store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax)
+    const records = recordsOf(
+      rows,
+      commitTs,
+      store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax,
+    )
     const { entryBytesMax: limitBytes } = limits
     if (records.length <= limitBytes) store.write(context, range, records, done, { term: viewed.value.term })
     else done(err({ kind: 'RaftEntryTooLarge', regionId: context.regionId, entryBytes: records.length, limitBytes }))

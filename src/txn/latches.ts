@@ -18,7 +18,9 @@ export class Latches {
   #isRunning = false
 
   /** The number of slots that are held. */
-  get held(): number { return this.#queues.size }
+  get held(): number {
+    return this.#queues.size
+  }
 
   /**
    * Acquires the latches of `keys`.

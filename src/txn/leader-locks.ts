@@ -37,7 +37,11 @@ interface Leadership {
   closedUntilMs: number
 }
 /** In-memory locks that should be replicated through Raft. */
-export interface Unsaved { readonly region: Region; readonly term: Term; readonly engineKeys: readonly Uint8Array[] }
+export interface Unsaved {
+  readonly region: Region
+  readonly term: Term
+  readonly engineKeys: readonly Uint8Array[]
+}
 
 /** The estimated memory of a held lock: its map entry, two typed arrays and the key as a string. */
 const heldBytes = (engineKey: Uint8Array, record: Uint8Array): number => 200 + 3 * engineKey.length + record.length
@@ -67,10 +71,18 @@ export class LeaderLocks implements RegionObserver {
     this.#limits = limits
   }
 
-  get bytes(): number { return this.#bytes }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   onLeading(region: Region, term: Term): void {
-    this.#led.set(region.regionId, { region, term, locks: new Map(), bytes: 0, closedUntilMs: Number.NEGATIVE_INFINITY })
+    this.#led.set(region.regionId, {
+      region,
+      term,
+      locks: new Map(),
+      bytes: 0,
+      closedUntilMs: Number.NEGATIVE_INFINITY,
+    })
   }
 
   onFollowing(regionId: RegionId): void {
@@ -123,7 +135,11 @@ export class LeaderLocks implements RegionObserver {
   }
 
   /** Overlays the in-memory locks on records that were prefetched from the engine. */
-  overlay({ region, term }: RegionView, reads: readonly KeyRead[], fetched: readonly KeyMemory[]): readonly KeyMemory[] {
+  overlay(
+    { region, term }: RegionView,
+    reads: readonly KeyRead[],
+    fetched: readonly KeyMemory[],
+  ): readonly KeyMemory[] {
     const locks = this.#locksOf(region.regionId, term)
     if (locks === undefined) return fetched
     return fetched.map((memory, at) => {
@@ -135,8 +151,10 @@ export class LeaderLocks implements RegionObserver {
   /** The in-memory locks that match a scan. Call it before reading the engine, because locks move only from memory to the engine. */
   within({ region, term }: RegionView, scan: LockScan): readonly FoundLock[] {
     const isWanted = lockFilter(scan)
-    return [...this.#locksOf(region.regionId, term)?.values() ?? []].filter(({ engineKey }) => isWithin(engineKey, scan.start, scan.end))
-      .map(({ engineKey, record }) => ({ key: userKey(engineKey), lock: decodeLock(record) })).filter(({ lock }) => isWanted(lock))
+    return [...(this.#locksOf(region.regionId, term)?.values() ?? [])]
+      .filter(({ engineKey }) => isWithin(engineKey, scan.start, scan.end))
+      .map(({ engineKey, record }) => ({ key: userKey(engineKey), lock: decodeLock(record) }))
+      .filter(({ lock }) => isWanted(lock))
   }
 
   /**
@@ -167,7 +185,11 @@ export class LeaderLocks implements RegionObserver {
 
   #hasCapacity(led: Leadership, bytes: number): boolean {
     const { regionBytesMax, storeBytesMax } = this.#limits
-    return led.bytes + bytes <= regionBytesMax && this.#bytes + bytes <= storeBytesMax && this.#clock.monotonicMs() >= led.closedUntilMs
+    return (
+      led.bytes + bytes <= regionBytesMax &&
+      this.#bytes + bytes <= storeBytesMax &&
+      this.#clock.monotonicMs() >= led.closedUntilMs
+    )
   }
 
   /** Drops the locks on keys that a Raft write changed, or may have changed. If the write was not applied, those locks are lost. */
@@ -185,7 +207,11 @@ export class LeaderLocks implements RegionObserver {
   }
 
   #put(led: Leadership, name: string, engineKey: Uint8Array, record: Uint8Array): void {
-    led.locks.set(name, { engineKey: copyBytes(engineKey), record: copyBytes(record), dueMs: this.#clock.monotonicMs() + savedAfterMs })
+    led.locks.set(name, {
+      engineKey: copyBytes(engineKey),
+      record: copyBytes(record),
+      dueMs: this.#clock.monotonicMs() + savedAfterMs,
+    })
     this.#holding.add(led)
     this.#count(led, heldBytes(engineKey, record))
   }

@@ -18,9 +18,17 @@ export const versionsMax = 1_024
 export const queuesPageMax = 1_024
 export const queueWaitersMax = 16
 
-const over = (limit: LimitName, actual: number, max: number): RequestError => ({ kind: 'LimitExceeded', limit, actual, max })
+const over = (limit: LimitName, actual: number, max: number): RequestError => ({
+  kind: 'LimitExceeded',
+  limit,
+  actual,
+  max,
+})
 
-export function checkKeys(keys: readonly Uint8Array[], countMax: number = limits.batchKeysMax): RequestError | undefined {
+export function checkKeys(
+  keys: readonly Uint8Array[],
+  countMax: number = limits.batchKeysMax,
+): RequestError | undefined {
   if (keys.length === 0) return { kind: 'InvalidArgument', reason: 'the request has no keys' }
   if (keys.length > countMax) return over('batchKeysMax', keys.length, countMax)
   for (const key of keys) {
@@ -36,8 +44,11 @@ const txnModes: readonly unknown[] = [0x6d, 0x74, 0x78]
 export const isIngestKey = (length: number, firstByte: unknown): boolean =>
   length > 0 && length <= keyBytesMax && txnModes.includes(firstByte)
 
-export const checkIngestKeys = (keys: readonly Uint8Array[]): RequestError | undefined => checkKeys(keys)
-  ?? (keys.every(key => txnModes.includes(key[0])) ? undefined : { kind: 'InvalidArgument', reason: 'a key must start with x, m or t' })
+export const checkIngestKeys = (keys: readonly Uint8Array[]): RequestError | undefined =>
+  checkKeys(keys) ??
+  (keys.every(key => txnModes.includes(key[0]))
+    ? undefined
+    : { kind: 'InvalidArgument', reason: 'a key must start with x, m or t' })
 
 export function checkBounds(...bounds: readonly Uint8Array[]): RequestError | undefined {
   const tooLong = bounds.find(bound => bound.length > boundBytesMax)

@@ -31,13 +31,16 @@ export class ObtainedTimestamps {
       else this.#obtained++
       done(ts)
     }
-    const timer = this.#env.setTimer(Math.max(waitMsMin, 3 * (this.#timestamps.roundTripMs ?? 0)), () => { finish(undefined) })
+    const timer = this.#env.setTimer(Math.max(waitMsMin, 3 * (this.#timestamps.roundTripMs ?? 0)), () => {
+      finish(undefined)
+    })
     this.#timestamps.fresh(finish)
   }
 
   metrics(): Record<string, number> {
     return {
-      'txn_obtained_timestamps_total{outcome="ok"}': this.#obtained, 'txn_obtained_timestamps_total{outcome="failed"}': this.#failed,
+      'txn_obtained_timestamps_total{outcome="ok"}': this.#obtained,
+      'txn_obtained_timestamps_total{outcome="failed"}': this.#failed,
     }
   }
 }

@@ -1,6 +1,9 @@
 import type { Env } from '../common/env.js'
 
-interface Waiting { readonly untilMs: number; readonly goOn: (hasCapacity: boolean) => void }
+interface Waiting {
+  readonly untilMs: number
+  readonly goOn: (hasCapacity: boolean) => void
+}
 
 const lookAgainMs = 10
 /** How long a command waits out an overload before it fails. Failing at once would make TiKV's clients back off for seconds. */
@@ -19,10 +22,14 @@ export class OverloadQueue {
     this.#isBusy = isBusy
   }
 
-  get count(): number { return this.#waiting.size }
+  get count(): number {
+    return this.#waiting.size
+  }
 
   /** The deadline for a wait that begins now. */
-  end(): number { return this.#env.clock.monotonicMs() + waitMsMax }
+  end(): number {
+    return this.#env.clock.monotonicMs() + waitMsMax
+  }
 
   /** @param goOn  called once, later: with true if the store seems to have capacity, or with false at `untilMs` */
   wait(untilMs: number, goOn: (hasCapacity: boolean) => void): void {

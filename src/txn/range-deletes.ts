@@ -35,7 +35,9 @@ export class RangeDeletes implements RegionObserver {
     this.#regions.set(regionId, deletes)
     deletes.begun++
     deletes.running++
-    return () => { deletes.running-- }
+    return () => {
+      deletes.running--
+    }
   }
 
   /** @returns undefined while a range delete is in progress */
@@ -48,5 +50,7 @@ export class RangeDeletes implements RegionObserver {
   }
 
   /** Drops the region's range delete counts. That is safe: the next leadership begins only when all earlier proposals are visible. */
-  onFollowing(regionId: RegionId): void { this.#regions.delete(regionId) }
+  onFollowing(regionId: RegionId): void {
+    this.#regions.delete(regionId)
+  }
 }

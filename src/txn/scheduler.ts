@@ -70,8 +70,16 @@ interface Held {
   isDecided: boolean
 }
 
-const overloaded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are in progress', backoffMs: 20 })
-const emptied = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted or ingested', backoffMs: 20 })
+const overloaded = err<ServerError>({
+  kind: 'ServerIsBusy',
+  reason: 'too many transactions are in progress',
+  backoffMs: 20,
+})
+const emptied = err<ServerError>({
+  kind: 'ServerIsBusy',
+  reason: 'a range of rows is being deleted or ingested',
+  backoffMs: 20,
+})
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The limit on commands that wait for a latch or for Raft. */
 const commandsMax = 65_536
@@ -100,7 +108,9 @@ export class Scheduler {
   }
 
   /** The number of commands that have not finished, including those that already got a response. */
-  get running(): number { return this.#running }
+  get running(): number {
+    return this.#running
+  }
 
   run<Request, Value>(command: Command<Request, Value>): void {
     if (this.#running >= commandsMax) return command.done(overloaded)
@@ -124,9 +134,13 @@ export class Scheduler {
     }
     command.context.trace?.enter(Stage.latch)
     const keys = reads.map(read => read.engineKey)
-    this.#latches.acquire(keys, latch => {
-      this.#begin(command, reads, { latch, range: rangeOfKeys(keys), memoryLocks: [], isDecided: false })
-    }, command.isWoken)
+    this.#latches.acquire(
+      keys,
+      latch => {
+        this.#begin(command, reads, { latch, range: rangeOfKeys(keys), memoryLocks: [], isDecided: false })
+      },
+      command.isWoken,
+    )
   }
 
   #begin<Request, Value>(command: Command<Request, Value>, reads: readonly KeyRead[], held: Held): void {
@@ -150,7 +164,10 @@ export class Scheduler {
         if (decision.kind === 'unread') return this.#begin(command, decision.reads, held)
         held.memoryLocks = decision.memoryLocks
         if (decision.modifies.length === 0) this.#end(command, held, ok(decision.outcome))
-        else if (this.#deletes.count(viewed.value.region.regionId) === deletes && locks.carryOut(viewed.value, decision)) {
+        else if (
+          this.#deletes.count(viewed.value.region.regionId) === deletes &&
+          locks.carryOut(viewed.value, decision)
+        ) {
           this.#notifyReleased(decision)
           this.#end(command, held, ok(decision.outcome))
           this.#saveSoon()
@@ -160,7 +177,11 @@ export class Scheduler {
   }
 
   /** Ends a command that writes nothing. The store calls back with an error after an exception, which may be a second call. */
-  #end<Request, Value>(command: Command<Request, Value>, held: Held, result: Result<Outcome<Value>, ServerError>): void {
+  #end<Request, Value>(
+    command: Command<Request, Value>,
+    held: Held,
+    result: Result<Outcome<Value>, ServerError>,
+  ): void {
     if (held.isDecided) return
     held.isDecided = true
     this.#running--
@@ -171,7 +192,11 @@ export class Scheduler {
 
   /** @param deletes  the region's count of range deletes when the command read it */
   #carryOut<Request, Value>(
-    command: Command<Request, Value>, decision: Decision<Value>, held: Held, { region, term }: RegionView, deletes: number,
+    command: Command<Request, Value>,
+    decision: Decision<Value>,
+    held: Held,
+    { region, term }: RegionView,
+    deletes: number,
   ): void {
     const { context, mayUseReserve } = command
     const { modifies } = decision
@@ -186,7 +211,9 @@ export class Scheduler {
         this.#notifyReleased(decision)
         this.#latches.release(held.latch)
       },
-      done: written => { command.done(written.ok ? ok(decision.outcome) : written) },
+      done: written => {
+        command.done(written.ok ? ok(decision.outcome) : written)
+      },
     })
   }
 
@@ -201,7 +228,10 @@ export class Scheduler {
   saveLocks(regionId: RegionId, term: Term, done: () => void): void {
     const unsaved = this.#ports.locks.close(regionId, term)
     if (unsaved === undefined) done()
-    else this.#ports.env.defer(() => { this.#save(unsaved, done) })
+    else
+      this.#ports.env.defer(() => {
+        this.#save(unsaved, done)
+      })
   }
 
   #saveSoon(): void {
@@ -227,10 +257,16 @@ export class Scheduler {
         free()
         return done()
       }
-      const { region: { regionId, epoch }, term } = unsaved
+      const {
+        region: { regionId, epoch },
+        term,
+      } = unsaved
       const context = { regionId, epoch, peerId: peerId(0), timeoutMs: 0 }
       const range = rangeOfKeys(modifies.map(({ key }) => key))
-      this.#propose({ context, term, modifies, records: this.#pack(modifies), range, mayUseReserve: true }, { free, done })
+      this.#propose(
+        { context, term, modifies, records: this.#pack(modifies), range, mayUseReserve: true },
+        { free, done },
+      )
     })
   }
 
@@ -258,7 +294,8 @@ export class Scheduler {
       locks.forgetWithin(region.regionId, range)
       const ended = isShared ? done : this.#repeats.share(viewed.value, range, done)
       if (ended === undefined) return free()
-      for (const cf of isShared ? [Cf.Lock, Cf.Write] : [Cf.Default, Cf.Lock, Cf.Write]) this.#writer.deleteRange(cf, start, range.end)
+      for (const cf of isShared ? [Cf.Lock, Cf.Write] : [Cf.Default, Cf.Lock, Cf.Write])
+        this.#writer.deleteRange(cf, start, range.end)
       const write = { context, term, modifies: [], records: this.#writer.finish(), range, mayUseReserve: true }
       if (!isShared) return this.#propose(write, { free, done: ended })
       let unblock: (() => void) | undefined = this.#deletes.begin(region.regionId)
@@ -270,7 +307,8 @@ export class Scheduler {
       this.#propose(write, {
         free,
         done: written => {
-          if (written.ok) store.deleteRows({ context, range, kind: 'txn', options: { term, mayUseReserve: true } }, finish)
+          if (written.ok)
+            store.deleteRows({ context, range, kind: 'txn', options: { term, mayUseReserve: true } }, finish)
           else finish(written)
         },
       })

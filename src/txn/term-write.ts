@@ -68,10 +68,16 @@ export class TermWrite {
   }
 
   run(): void {
-    const { context: { regionId, trace }, records } = this.#write
+    const {
+      context: { regionId, trace },
+      records,
+    } = this.#write
     trace?.enter(Stage.propose)
     if (records.length <= limits.entryBytesMax) this.#propose()
-    else this.#finish(err({ kind: 'RaftEntryTooLarge', regionId, entryBytes: records.length, limitBytes: limits.entryBytesMax }))
+    else
+      this.#finish(
+        err({ kind: 'RaftEntryTooLarge', regionId, entryBytes: records.length, limitBytes: limits.entryBytesMax }),
+      )
   }
 
   #propose(): void {

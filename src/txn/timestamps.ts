@@ -69,10 +69,14 @@ export class Timestamps implements RegionObserver {
   }
 
   /** The number of leaderships that are tracked. */
-  get size(): number { return this.#led.size }
+  get size(): number {
+    return this.#led.size
+  }
 
   /** The round-trip time to PD; undefined if the last request failed. */
-  get roundTripMs(): number | undefined { return this.#roundTrip.ms }
+  get roundTripMs(): number | undefined {
+    return this.#roundTrip.ms
+  }
 
   /** PD's time: a timestamp plus the monotonic time since it arrived. */
   get estimate(): Ts | undefined {
@@ -80,8 +84,12 @@ export class Timestamps implements RegionObserver {
     return known && ts(known.ts + (BigInt(Math.floor(this.#env.clock.monotonicMs() - known.atMs)) << physicalBits))
   }
 
-  onLeading({ regionId }: Region, term: Term): void { this.isInStep(regionId, term) }
-  onFollowing(regionId: RegionId): void { this.#led.delete(regionId) }
+  onLeading({ regionId }: Region, term: Term): void {
+    this.isInStep(regionId, term)
+  }
+  onFollowing(regionId: RegionId): void {
+    this.#led.delete(regionId)
+  }
 
   /** Whether max_ts is synced for this leadership. Until it is, transactions use two-phase commit. The caller must lead in `term`. */
   isInStep(regionId: RegionId, term: Term): boolean {
@@ -112,8 +120,12 @@ export class Timestamps implements RegionObserver {
       then(this.#accepts(latest) || isKnown)
     }
     const aheadMs = this.#known === undefined ? Infinity : -this.ageMs(latest)
-    const timer = aheadMs > driftMsMax ? undefined
-      : this.#env.setTimer(Math.max(0, aheadMs), () => { if (this.#accepts(latest)) finish(true) })
+    const timer =
+      aheadMs > driftMsMax
+        ? undefined
+        : this.#env.setTimer(Math.max(0, aheadMs), () => {
+            if (this.#accepts(latest)) finish(true)
+          })
     this.#learnAnew(finish)
   }
 
@@ -135,7 +147,9 @@ export class Timestamps implements RegionObserver {
   /** The approximate time since PD issued `ts`. */
   ageMs(ts: Ts): number {
     if (this.#known === undefined) return 0
-    return Number((this.#known.ts >> physicalBits) - (ts >> physicalBits)) + this.#env.clock.monotonicMs() - this.#known.atMs
+    return (
+      Number((this.#known.ts >> physicalBits) - (ts >> physicalBits)) + this.#env.clock.monotonicMs() - this.#known.atMs
+    )
   }
 
   /** Requests a new timestamp from PD and raises max_ts to it, so all later calculated commit timestamps are above it. */
@@ -181,7 +195,8 @@ export class Timestamps implements RegionObserver {
   #learn(now: Ts): void {
     const nowMs = this.#env.clock.monotonicMs()
     const known = this.#known
-    const isBetter = known === undefined || this.ageMs(now) <= 0 || (now > known.ts && nowMs - known.atMs > sampleKeptMs)
+    const isBetter =
+      known === undefined || this.ageMs(now) <= 0 || (now > known.ts && nowMs - known.atMs > sampleKeptMs)
     if (isBetter) this.#known = { ts: now, atMs: nowMs }
     this.#accepted = laterTs(this.#accepted, now)
     this.#move(nowMs)

@@ -37,7 +37,15 @@ import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
 import { LeaderQueries } from './read/leader-queries.js'
 import type { ChannelTo, ReplicaRead } from './read/leader-queries.js'
-import { checkBounds, checkIngestKeys, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax, unpagedKeysMax } from './limits.js'
+import {
+  checkBounds,
+  checkIngestKeys,
+  checkKeys,
+  locksPageMax,
+  queuesPageMax,
+  queueWaitersMax,
+  unpagedKeysMax,
+} from './limits.js'
 import { LockRequests } from './lock-wait/lock-requests.js'
 import { LockWaits } from './lock-wait/lock-waits.js'
 import { ObtainedTimestamps } from './obtained-timestamps.js'
@@ -65,8 +73,10 @@ const timeoutMsDefault = 10_000
 /** A watcher sends its next poll within this time of a response. */
 const nextPollMs = 1_000
 /** A watch has already passed the commit timestamp of an ingest, so it would never see the rows. */
-const watchedRange: RequestError =
-  { kind: 'InvalidArgument', reason: 'cannot ingest into a range that is being watched: stop the watch first' }
+const watchedRange: RequestError = {
+  kind: 'InvalidArgument',
+  reason: 'cannot ingest into a range that is being watched: stop the watch first',
+}
 
 export interface TxnPorts {
   readonly env: Env
@@ -102,12 +112,23 @@ export interface Txns extends RangeReads {
 export function openTxns(ports: TxnPorts): Txns {
   const service = new TxnService(ports)
   return {
-    handlers: handlersOf(service), safeTs: region => service.safe.of(region).ts, resolved: () => service.rounds.report(),
-    safeTsTerm: region => service.safe.of(region).leaderTerm, pdView: () => service.pdView(), ingestGuards: service.ingestGuards(),
-    isFree: (region, maxTs, done) => { service.isFree(region, maxTs, done) },
-    openRanges: (read, outcomes) => { service.openRanges(read, outcomes) },
+    handlers: handlersOf(service),
+    safeTs: region => service.safe.of(region).ts,
+    resolved: () => service.rounds.report(),
+    safeTsTerm: region => service.safe.of(region).leaderTerm,
+    pdView: () => service.pdView(),
+    ingestGuards: service.ingestGuards(),
+    isFree: (region, maxTs, done) => {
+      service.isFree(region, maxTs, done)
+    },
+    openRanges: (read, outcomes) => {
+      service.openRanges(read, outcomes)
+    },
     metrics: () => ({
-      ...service.rounds.metrics(), ...service.hub.metrics(), ...service.obtained.metrics(), ...service.commits.delayed.metrics(),
+      ...service.rounds.metrics(),
+      ...service.hub.metrics(),
+      ...service.obtained.metrics(),
+      ...service.commits.delayed.metrics(),
       txn_lock_waiters: service.waits.count,
       txn_oldest_blocker_seconds: service.rounds.secondsSince(service.waits.oldestHolder ?? tsZero),
     }),
@@ -125,55 +146,122 @@ function handlersOf(service: TxnService): RpcHandlers {
       service.observe(request.closedTs)
       respond(service.safe.learn(request, storeId(rpc.nodeId)))
     },
-    ReportWaits: (request, respond, rpc) => { respond(service.detector.report(request, storeId(rpc.nodeId))) },
+    ReportWaits: (request, respond, rpc) => {
+      respond(service.detector.report(request, storeId(rpc.nodeId)))
+    },
     ListLockWaits: ({ queuesMax, waitersMax }, respond, { isUnpaged }) => {
       if (isUnpaged === true) return respond(ok({ queues: service.waits.queues(queuesMax, waitersMax) }))
-      respond(ok({ queues: service.waits.queues(Math.min(queuesMax, queuesPageMax), Math.min(waitersMax, queueWaitersMax)) }))
+      respond(
+        ok({ queues: service.waits.queues(Math.min(queuesMax, queuesPageMax), Math.min(waitersMax, queueWaitersMax)) }),
+      )
     },
-    KvReadIndex: (request, respond) => { service.readIndex(request, respond) },
-    KvGet: (request, respond, rpc) => { service.get(request, respond, rpc) },
-    KvScan: (request, respond) => { service.scan(request, respond) },
-    KvScanLock: (request, respond) => { service.inTime(request.maxTs, respond, () => { service.reads.scanLock(request, respond) }) },
-    KvBufferGet: (request, respond) => { service.reads.bufferGet(request, respond) },
-    KvInspect: (request, respond) => { service.reads.inspect(request, respond) },
-    KvPrewrite: (request, respond, rpc) => { service.prewrite(request, respond, rpc) },
+    KvReadIndex: (request, respond) => {
+      service.readIndex(request, respond)
+    },
+    KvGet: (request, respond, rpc) => {
+      service.get(request, respond, rpc)
+    },
+    KvScan: (request, respond) => {
+      service.scan(request, respond)
+    },
+    KvScanLock: (request, respond) => {
+      service.inTime(request.maxTs, respond, () => {
+        service.reads.scanLock(request, respond)
+      })
+    },
+    KvBufferGet: (request, respond) => {
+      service.reads.bufferGet(request, respond)
+    },
+    KvInspect: (request, respond) => {
+      service.reads.inspect(request, respond)
+    },
+    KvPrewrite: (request, respond, rpc) => {
+      service.prewrite(request, respond, rpc)
+    },
     KvFlush: (request, respond, rpc) => {
       service.write(flush, request, rpc, replyErrors(respond))
     },
-    KvIngest: (request, respond, rpc) => { service.ingest(request, respond, rpc) },
-    KvCommit: (request, respond, rpc) => { service.commit(request, respond, rpc) },
-    KvCleanup: (request, respond, rpc) => { service.plain(cleanup, request, [request.key], respond, rpc, true) },
-    KvBatchRollback: (request, respond, rpc) => { service.plain(batchRollback, request, request.keys, respond, rpc, true) },
-    KvPessimisticLock: (request, respond, rpc) => { service.lock(request, respond, rpc) },
-    KvPessimisticRollback: (request, respond, rpc) => { service.pessimisticRollback(request, respond, rpc) },
-    KvResolveLock: (request, respond, rpc) => { service.resolveLock(request, respond, rpc) },
-    KvDeleteRange: (request, respond) => { service.deleteRange(request, respond) },
+    KvIngest: (request, respond, rpc) => {
+      service.ingest(request, respond, rpc)
+    },
+    KvCommit: (request, respond, rpc) => {
+      service.commit(request, respond, rpc)
+    },
+    KvCleanup: (request, respond, rpc) => {
+      service.plain(cleanup, request, [request.key], respond, rpc, true)
+    },
+    KvBatchRollback: (request, respond, rpc) => {
+      service.plain(batchRollback, request, request.keys, respond, rpc, true)
+    },
+    KvPessimisticLock: (request, respond, rpc) => {
+      service.lock(request, respond, rpc)
+    },
+    KvPessimisticRollback: (request, respond, rpc) => {
+      service.pessimisticRollback(request, respond, rpc)
+    },
+    KvResolveLock: (request, respond, rpc) => {
+      service.resolveLock(request, respond, rpc)
+    },
+    KvDeleteRange: (request, respond) => {
+      service.deleteRange(request, respond)
+    },
     KvTxnHeartBeat: (request, respond, rpc) => {
-      service.run(txnHeartBeat, request, [request.primary], rpc, reply(respond, { lockTtl: 0n }, lock => ({ lockTtl: lock.lockTtl })), true)
+      service.run(
+        txnHeartBeat,
+        request,
+        [request.primary],
+        rpc,
+        reply(respond, { lockTtl: 0n }, lock => ({ lockTtl: lock.lockTtl })),
+        true,
+      )
     },
     KvCheckTxnStatus: (request, respond, rpc) => {
       const nothing = { action: 'NoAction', lockTtl: 0n, commitTs: tsZero, lock: undefined } as const
-      service.run(checkTxnStatus, request, [request.primary], rpc, reply(respond, nothing, status => status), true)
+      service.run(
+        checkTxnStatus,
+        request,
+        [request.primary],
+        rpc,
+        reply(respond, nothing, status => status),
+        true,
+      )
     },
     KvCheckSecondaryLocks: (request, respond, rpc) => {
-      service.run(checkSecondaryLocks, request, request.keys, rpc, reply(respond, { locks: [], commitTs: tsZero }, found => found), true)
+      service.run(
+        checkSecondaryLocks,
+        request,
+        request.keys,
+        rpc,
+        reply(respond, { locks: [], commitTs: tsZero }, found => found),
+        true,
+      )
     },
   }
 }
 
 /** Converts a command's outcome to a response. Key errors are part of a successful response. */
-const reply = <Value, Fields extends object>(
-  respond: (result: Result<Fields & { readonly errors: readonly KeyError[] }, ServerError>) => void, nothing: Fields,
-  fields: (value: Value) => Fields,
-): Done<Value> => result => {
-  if (!result.ok) respond(result)
-  else respond(ok(result.value.ok ? { errors: [], ...fields(result.value.value) } : { errors: result.value.error, ...nothing }))
-}
+const reply =
+  <Value, Fields extends object>(
+    respond: (result: Result<Fields & { readonly errors: readonly KeyError[] }, ServerError>) => void,
+    nothing: Fields,
+    fields: (value: Value) => Fields,
+  ): Done<Value> =>
+  result => {
+    if (!result.ok) respond(result)
+    else
+      respond(
+        ok(
+          result.value.ok ? { errors: [], ...fields(result.value.value) } : { errors: result.value.error, ...nothing },
+        ),
+      )
+  }
 
 const noErrors = ok({ errors: [] })
-const replyErrors = (respond: RespondErrors): Done<undefined> => result => {
-  respond(!result.ok ? result : result.value.ok ? noErrors : ok({ errors: result.value.error }))
-}
+const replyErrors =
+  (respond: RespondErrors): Done<undefined> =>
+  result => {
+    respond(!result.ok ? result : result.value.ok ? noErrors : ok({ errors: result.value.error }))
+  }
 
 class TxnService {
   readonly #env: Env
@@ -200,7 +288,7 @@ class TxnService {
     const { advanceMs = () => advanceMsDefault } = ports
     this.#env = env
     this.#store = store
-    const waits = this.waits = new LockWaits(env)
+    const waits = (this.waits = new LockWaits(env))
     const locks = new LeaderLocks(env.clock, leaderLocks ?? defaultLeaderLockLimits)
     this.#timestamps = new Timestamps(env, askTimestamp, this.#concurrency)
     this.detector = new DeadlockDetector(env.clock)
@@ -212,8 +300,22 @@ class TxnService {
     this.safe = new SafeTs(store)
     this.#resolved = resolved
     this.hub = new WatchHub({ env, store, timestamps: this.#timestamps, resolved, safe: this.safe })
-    this.rounds = new SafeTsRounds({ env, storeId: own, timestamps: this.#timestamps, resolved, safe: this.safe, channelTo, advanceMs })
-    this.#replicaReads = new ReplicaReads(store, this.reads, this.fresh, this.safe, new LeaderQueries(env, store, channelTo))
+    this.rounds = new SafeTsRounds({
+      env,
+      storeId: own,
+      timestamps: this.#timestamps,
+      resolved,
+      safe: this.safe,
+      channelTo,
+      advanceMs,
+    })
+    this.#replicaReads = new ReplicaReads(
+      store,
+      this.reads,
+      this.fresh,
+      this.safe,
+      new LeaderQueries(env, store, channelTo),
+    )
     this.#readWaits = new ReadWaits(env, issued => this.#timestamps.ageMs(issued))
     const onReleased = (keys: readonly Uint8Array[]): void => {
       for (const key of keys) {
@@ -223,19 +325,34 @@ class TxnService {
     }
     this.#scheduler = new Scheduler({ env, store, concurrency: this.#concurrency, locks, onReleased })
     const isAwaited = (key: Uint8Array): boolean => waits.has(key) || this.#readWaits.has(key)
-    const { delayed } = this.commits = new Commits({ env, store, scheduler: this.#scheduler, isAwaited })
+    const { delayed } = (this.commits = new Commits({ env, store, scheduler: this.#scheduler, isAwaited }))
     // Start the lock's delayed commit, which may have arrived while the waiter's command was running.
-    waits.onWait = ({ regionId, lock }) => { delayed.beforeCommand(regionId, [lock.key]) }
-    const wakeAll = (regionId: RegionId): void => { env.defer(() => { waits.wakeAll(regionId) }) }
+    waits.onWait = ({ regionId, lock }) => {
+      delayed.beforeCommand(regionId, [lock.key])
+    }
+    const wakeAll = (regionId: RegionId): void => {
+      env.defer(() => {
+        waits.wakeAll(regionId)
+      })
+    }
     this.reads.unwritten = (view, scan) => locks.within(view, scan)
     store.observe(locks)
     store.observe(delayed)
-    store.observe({ before: (_event, { regionId }, term, ready) => { this.#scheduler.saveLocks(regionId, term, ready) } })
+    store.observe({
+      before: (_event, { regionId }, term, ready) => {
+        this.#scheduler.saveLocks(regionId, term, ready)
+      },
+    })
     store.observe(this.#timestamps)
     store.observe(this.detector)
     // The order matters: the observers that publish resolved timestamps must see an event after the one that computes them.
     for (const observer of [resolved, this.rounds, this.safe, this.hub]) store.observe(observer)
-    store.observe({ onFollowing: wakeAll, onSplit: regions => { wakeAll(regions.at(-1)!.regionId) } })
+    store.observe({
+      onFollowing: wakeAll,
+      onSplit: regions => {
+        wakeAll(regions.at(-1)!.regionId)
+      },
+    })
   }
 
   isFree(region: Region, maxTs: Ts, done: (isFree: boolean) => void): void {
@@ -244,17 +361,23 @@ class TxnService {
     else done(false)
   }
 
-  observe(issued: Ts): void { this.#timestamps.observe(issued) }
+  observe(issued: Ts): void {
+    this.#timestamps.observe(issued)
+  }
 
   pdView(): ReturnType<Txns['pdView']> {
     const { estimate, roundTripMs } = this.#timestamps
     return { pdTime: estimate, pdRoundTripMs: roundTripMs === undefined ? undefined : Math.round(roundTripMs) }
   }
 
-  read(at: ReadAt, refuse: Refuse, then: () => void): void { this.inTime(latestOf(at), refuse, then) }
+  read(at: ReadAt, refuse: Refuse, then: () => void): void {
+    this.inTime(latestOf(at), refuse, then)
+  }
 
   get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
-    this.commits.delayed.beforeGet(request.context.regionId, request.keys, () => { this.#get(request, respond, rpc) })
+    this.commits.delayed.beforeGet(request.context.regionId, request.keys, () => {
+      this.#get(request, respond, rpc)
+    })
   }
 
   #get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
@@ -263,39 +386,66 @@ class TxnService {
     this.read(request.at, respond, () => {
       if (rpc.waitsForCommits !== true || reads !== this.reads) return reads.get(request, respond)
       const waitMs = Math.min(readWaitMsMax, (deadlineOf(request.context, rpc) - rpc.arrivedAtMs) / 2)
-      this.#readWaits.run(done => {
-        reads.get(request, result => {
-          done(result)
-          // Start the locks' delayed commits, which may have arrived during the read.
-          if (result.ok && result.value.errors.length > 0) this.commits.delayed.beforeCommand(request.context.regionId, request.keys)
-        })
-      }, respond, rpc.arrivedAtMs + waitMs)
+      this.#readWaits.run(
+        done => {
+          reads.get(request, result => {
+            done(result)
+            // Start the locks' delayed commits, which may have arrived during the read.
+            if (result.ok && result.value.errors.length > 0)
+              this.commits.delayed.beforeCommand(request.context.regionId, request.keys)
+          })
+        },
+        respond,
+        rpc.arrivedAtMs + waitMs,
+      )
     })
   }
 
   scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
     const reads = this.readsOf(request)
-    this.commits.delayed.beforeScan(request.context.regionId, () => [request], () => {
-      if (request.obtainsTs === true) return (reads === this.reads ? this.fresh : reads).scan(request, respond)
-      this.read(request.at, respond, () => { reads.scan(request, respond) })
-    })
+    this.commits.delayed.beforeScan(
+      request.context.regionId,
+      () => [request],
+      () => {
+        if (request.obtainsTs === true) return (reads === this.reads ? this.fresh : reads).scan(request, respond)
+        this.read(request.at, respond, () => {
+          reads.scan(request, respond)
+        })
+      },
+    )
   }
 
   openRanges(read: RangeRead, outcomes: RangeReadOutcomes): void {
-    this.commits.delayed.beforeScan(read.context.regionId, () => read.ranges, () => {
-      this.read(read.at, outcomes.refused, () => { this.readsOf(read).openRanges(read, outcomes) })
-    })
+    this.commits.delayed.beforeScan(
+      read.context.regionId,
+      () => read.ranges,
+      () => {
+        this.read(read.at, outcomes.refused, () => {
+          this.readsOf(read).openRanges(read, outcomes)
+        })
+      },
+    )
   }
 
   readIndex(request: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
-    this.commits.delayed.beforeScan(request.context.regionId, () => request.reads.flatMap(rangesOf), () => {
-      if (request.obtainsTs === true) return this.fresh.readIndex(request, respond)
-      const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
-      this.inTime(latest, respond, () => { this.reads.readIndex(request, respond) })
-    })
+    this.commits.delayed.beforeScan(
+      request.context.regionId,
+      () => request.reads.flatMap(rangesOf),
+      () => {
+        if (request.obtainsTs === true) return this.fresh.readIndex(request, respond)
+        const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
+        this.inTime(latest, respond, () => {
+          this.reads.readIndex(request, respond)
+        })
+      },
+    )
   }
 
-  readsOf({ context: { extras } }: { readonly context: RequestContext }): Pick<TxnReads, 'get' | 'scan' | 'openRanges'> {
+  readsOf({
+    context: { extras },
+  }: {
+    readonly context: RequestContext
+  }): Pick<TxnReads, 'get' | 'scan' | 'openRanges'> {
     return extras === undefined || extras.readMode === 'leader' ? this.reads : this.#replicaReads
   }
 
@@ -308,31 +458,60 @@ class TxnService {
   }
 
   run<Request extends { readonly context: RequestContext }, Value>(
-    action: Action<Request, Value>, request: Request, keys: readonly Uint8Array[], rpc: RpcHandlerContext, done: Done<Value>,
-    mayUseReserve = false, adapt?: Adapt<Request>, isWoken = false,
+    action: Action<Request, Value>,
+    request: Request,
+    keys: readonly Uint8Array[],
+    rpc: RpcHandlerContext,
+    done: Done<Value>,
+    mayUseReserve = false,
+    adapt?: Adapt<Request>,
+    isWoken = false,
   ): void {
     const refusal: RequestError | undefined = checkKeys(keys, keysMaxOf(rpc))
     if (refusal !== undefined) return done(err(refusal))
     const { context } = request
     this.inTime(latestTsOf(action, request), done, () => {
       this.commits.delayed.beforeCommand(context.regionId, keys)
-      this.#scheduler.run({ action, request, context, untilMs: deadlineOf(context, rpc), mayUseReserve, isWoken, done, adapt })
+      this.#scheduler.run({
+        action,
+        request,
+        context,
+        untilMs: deadlineOf(context, rpc),
+        mayUseReserve,
+        isWoken,
+        done,
+        adapt,
+      })
     })
   }
 
   plain<Request extends { readonly context: RequestContext }>(
-    action: Action<Request, undefined>, request: Request, keys: readonly Uint8Array[], respond: RespondErrors, rpc: RpcHandlerContext,
+    action: Action<Request, undefined>,
+    request: Request,
+    keys: readonly Uint8Array[],
+    respond: RespondErrors,
+    rpc: RpcHandlerContext,
     mayUseReserve = false,
   ): void {
     this.run(action, request, keys, rpc, replyErrors(respond), mayUseReserve)
   }
 
   write<Request extends Requests['KvPrewrite' | 'KvFlush'], Value>(
-    action: Action<Request, Value>, request: Request, rpc: RpcHandlerContext, done: Done<Value>, adapt?: Adapt<Request>,
+    action: Action<Request, Value>,
+    request: Request,
+    rpc: RpcHandlerContext,
+    done: Done<Value>,
+    adapt?: Adapt<Request>,
   ): void {
     const keys = request.mutations.map(({ key }) => key)
     if (request.waitMs === undefined) return this.run(action, request, keys, rpc, done, false, adapt)
-    this.#locks.runWrite(request, (tried, isWoken) => { this.run(action, request, keys, rpc, tried, false, adapt, isWoken) }, done)
+    this.#locks.runWrite(
+      request,
+      (tried, isWoken) => {
+        this.run(action, request, keys, rpc, tried, false, adapt, isWoken)
+      },
+      done,
+    )
   }
 
   prewrite(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
@@ -345,11 +524,17 @@ class TxnService {
       return rpc.takesNoFallback === true ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
     }
     this.commits.delayed.onPrewrite(request.context.regionId)
-    this.write(prewrite, request, rpc, reply(respond, nothing, value => {
-      const maxTs = value.minCommitTs === tsZero ? undefined : this.#concurrency.maxTs
-      if (value.onePcCommitTs === tsZero) this.commits.prewritten.add(request, maxTs)
-      return value
-    }), isCalculated ? adapt : undefined)
+    this.write(
+      prewrite,
+      request,
+      rpc,
+      reply(respond, nothing, value => {
+        const maxTs = value.minCommitTs === tsZero ? undefined : this.#concurrency.maxTs
+        if (value.onePcCommitTs === tsZero) this.commits.prewritten.add(request, maxTs)
+        return value
+      }),
+      isCalculated ? adapt : undefined,
+    )
   }
 
   /**
@@ -366,21 +551,34 @@ class TxnService {
     const refusal = checkKeys(request.keys, keysMaxOf(rpc))
     if (refusal !== undefined) return respond(err(refusal))
     const one = { request, respond, untilMs: deadlineOf(request.context, rpc) }
-    this.inTime(commit.latestTs(request), respond, () => { this.commits.run(one) })
+    this.inTime(commit.latestTs(request), respond, () => {
+      this.commits.run(one)
+    })
   }
 
   lock(request: Requests['KvPessimisticLock'], respond: Respond<'KvPessimisticLock'>, rpc: RpcHandlerContext): void {
     const answer = reply<readonly LockedKey[], { readonly locked: readonly ReturnType<typeof lockedKey>[] }>(
-      respond, { locked: [] }, locked => ({ locked: locked.map(lockedKey) }))
+      respond,
+      { locked: [] },
+      locked => ({ locked: locked.map(lockedKey) }),
+    )
     const keys = request.keys.map(({ key }) => key)
-    this.#locks.run(request, (done, waitedFor) => {
-      const mustRetry = waitedFor !== undefined && rpc.followsTikv === true && !request.allowLockWithConflict
-      const action = mustRetry ? conflictAfterWait(waitedFor) : acquirePessimisticLock
-      this.run(action, request, keys, rpc, done, false, undefined, waitedFor !== undefined)
-    }, answer)
+    this.#locks.run(
+      request,
+      (done, waitedFor) => {
+        const mustRetry = waitedFor !== undefined && rpc.followsTikv === true && !request.allowLockWithConflict
+        const action = mustRetry ? conflictAfterWait(waitedFor) : acquirePessimisticLock
+        this.run(action, request, keys, rpc, done, false, undefined, waitedFor !== undefined)
+      },
+      answer,
+    )
   }
 
-  pessimisticRollback(request: Requests['KvPessimisticRollback'], respond: Respond<'KvPessimisticRollback'>, rpc: RpcHandlerContext): void {
+  pessimisticRollback(
+    request: Requests['KvPessimisticRollback'],
+    respond: Respond<'KvPessimisticRollback'>,
+    rpc: RpcHandlerContext,
+  ): void {
     const { context, startTs, forUpdateTs, keys: given } = request
     if (given.length > 0) {
       this.#locks.giveUp(startTs, given)
@@ -400,19 +598,33 @@ class TxnService {
       const locks = keys.map(key => ({ key, startTs: fate!.startTs, commitTs: fate!.commitTs }))
       return this.run(resolveLock, { context, locks, isLite: true }, keys, rpc, replyErrors(respond), true)
     }
-    this.#everyPage(context, { startTs: fates.map(({ startTs }) => startTs), forUpdateTsMax: undefined }, respond, (page, done) => {
-      const locks = resolvedLocks(page, fates)
-      this.run(resolveLock, { context, locks, isLite: false }, page.map(({ key }) => key), rpc, done, true)
-    })
+    this.#everyPage(
+      context,
+      { startTs: fates.map(({ startTs }) => startTs), forUpdateTsMax: undefined },
+      respond,
+      (page, done) => {
+        const locks = resolvedLocks(page, fates)
+        this.run(
+          resolveLock,
+          { context, locks, isLite: false },
+          page.map(({ key }) => key),
+          rpc,
+          done,
+          true,
+        )
+      },
+    )
   }
 
   ingestGuards(): IngestGuards {
     return {
       bar: (regionId, range) => this.#scheduler.bar(regionId, range),
-      watchRefusal: (regionId, bounds) => this.hub.isWatched(regionId, bounds) ? watchedRange : undefined,
+      watchRefusal: (regionId, bounds) => (this.hub.isWatched(regionId, bounds) ? watchedRange : undefined),
       checkTs: (latest, done) => {
         const reason = `commit timestamp ${latest} is ahead of PD's time: use a timestamp that PD has issued, or wait for PD's clock`
-        this.inTime(latest, done, () => { done(this.#concurrency.isAhead(latest) ? err({ kind: 'InvalidArgument', reason }) : ok({})) })
+        this.inTime(latest, done, () => {
+          done(this.#concurrency.isAhead(latest) ? err({ kind: 'InvalidArgument', reason }) : ok({}))
+        })
       },
     }
   }
@@ -420,7 +632,9 @@ class TxnService {
   ingest(request: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {
     const { context, commitTs, rows: puts, deletes } = request
     if (puts.length + deletes.length === 0) {
-      return this.#store.read(context, wholeRegion, viewed => { respond(viewed.ok ? noErrors : viewed) })
+      return this.#store.read(context, wholeRegion, viewed => {
+        respond(viewed.ok ? noErrors : viewed)
+      })
     }
     if (request.isRangeUnused === true && deletes.length === 0) return this.#ingestDirectly(request, respond, rpc)
     const rows = [...puts.unpack(), ...deletes.map(key => ({ key, value: undefined }))]
@@ -436,27 +650,39 @@ class TxnService {
     if (this.hub.isWatched(request.context.regionId, bounds)) return respond(err(watchedRange))
     this.inTime(request.commitTs, respond, () => {
       // Let the ordinary ingest path report the error for a timestamp that PD has not issued.
-      if (this.#concurrency.isAhead(request.commitTs)) return this.ingest({ ...request, isRangeUnused: false }, respond, rpc)
-      ingestDirectly(this.#store, request, bounds, written => { respond(written.ok ? noErrors : written) })
+      if (this.#concurrency.isAhead(request.commitTs))
+        return this.ingest({ ...request, isRangeUnused: false }, respond, rpc)
+      ingestDirectly(this.#store, request, bounds, written => {
+        respond(written.ok ? noErrors : written)
+      })
     })
   }
 
   deleteRange(request: Requests['KvDeleteRange'], respond: Respond<'KvDeleteRange'>): void {
     const refusal = checkBounds(request.start, request.end)
     if (refusal !== undefined) return respond(err(refusal))
-    this.#scheduler.deleteRange(request, deleted => { respond(deleted.ok ? ok({}) : deleted) })
+    this.#scheduler.deleteRange(request, deleted => {
+      respond(deleted.ok ? ok({}) : deleted)
+    })
   }
 
   /** Runs a command on all locks of the given transactions in a region, one page at a time. */
-  #everyPage(context: RequestContext, wanted: Pick<Parameters<TxnReads['locks']>[1], 'startTs' | 'forUpdateTsMax'>, respond: RespondErrors,
-    each: (page: readonly LockFound[], done: Done<undefined>) => void): void {
+  #everyPage(
+    context: RequestContext,
+    wanted: Pick<Parameters<TxnReads['locks']>[1], 'startTs' | 'forUpdateTsMax'>,
+    respond: RespondErrors,
+    each: (page: readonly LockFound[], done: Done<undefined>) => void,
+  ): void {
     const next = (start: Uint8Array | undefined): void => {
       this.reads.locks(context, { ...wanted, start, maxTs: tsMax, locksMax: locksPageMax }, found => {
         if (!found.ok) return respond(found)
         const { locks, resume } = found.value
         const goOn = (): void => {
           if (resume === undefined) respond(ok({ errors: [] }))
-          else this.#env.defer(() => { next(resume) })
+          else
+            this.#env.defer(() => {
+              next(resume)
+            })
         }
         if (locks.length === 0) return goOn()
         each(locks, result => {
@@ -473,22 +699,34 @@ class TxnService {
 type LockFound = Parameters<typeof resolvedLocks>[0][number]
 
 const rangesOf = ({ keys, isRange }: ReplicaRead): RangeRead['ranges'] =>
-  isRange ? [{ start: keys[0] ?? emptyBytes, end: keys[1] ?? emptyBytes }] : keys.map(key => ({ start: key, end: afterKey(key) }))
+  isRange
+    ? [{ start: keys[0] ?? emptyBytes, end: keys[1] ?? emptyBytes }]
+    : keys.map(key => ({ start: key, end: afterKey(key) }))
 
 /** Read committed and a read of the latest version do not raise max_ts. */
-const latestOf = ({ isolation, ts }: ReadAt): Ts => isolation === 'RC' || ts === tsMax ? tsZero : ts
+const latestOf = ({ isolation, ts }: ReadAt): Ts => (isolation === 'RC' || ts === tsMax ? tsZero : ts)
 
 const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, request: Request): Ts =>
   laterTs(latestTs(request), readTs?.(request) ?? tsZero)
 
-const keysMaxOf = ({ isUnpaged }: RpcHandlerContext): number | undefined => isUnpaged === true ? unpagedKeysMax : undefined
+const keysMaxOf = ({ isUnpaged }: RpcHandlerContext): number | undefined =>
+  isUnpaged === true ? unpagedKeysMax : undefined
 
 const deadlineOf = ({ timeoutMs }: RequestContext, { arrivedAtMs }: RpcHandlerContext): number =>
   arrivedAtMs + (timeoutMs > 0 ? timeoutMs : timeoutMsDefault)
 
 /** Forces the fallback to two-phase commit with a maxCommitTs that is too low. The result of an earlier duplicate is still reported. */
-const inTwoPhases = <Request extends PrewriteRequest>(request: Request): Request => ({ ...request, maxCommitTs: ts(1n) })
+const inTwoPhases = <Request extends PrewriteRequest>(request: Request): Request => ({
+  ...request,
+  maxCommitTs: ts(1n),
+})
 
-const lockedKey = ({ exists, value, lockedWithConflictTs }: LockedKey): {
-  readonly exists: boolean; readonly value: Uint8Array | undefined; readonly lockedWithConflictTs: typeof tsZero
+const lockedKey = ({
+  exists,
+  value,
+  lockedWithConflictTs,
+}: LockedKey): {
+  readonly exists: boolean
+  readonly value: Uint8Array | undefined
+  readonly lockedWithConflictTs: typeof tsZero
 } => ({ exists: exists === true, value, lockedWithConflictTs: lockedWithConflictTs ?? tsZero })

@@ -30,22 +30,32 @@ export async function waitServing(connection: Connection, timeoutMs: number, key
 }
 
 /** The replicas that a store process reports; empty if it does not respond. */
-export async function peersOn(connection: Connection, node: NodeProcess, regionId: RegionId | 0): Promise<readonly PeerInfo[]> {
-  const answer = await connection.channel(node.address).call('ListPeers', { regionId: regionId as RegionId }, { timeoutMs: 3_000 })
+export async function peersOn(
+  connection: Connection,
+  node: NodeProcess,
+  regionId: RegionId | 0,
+): Promise<readonly PeerInfo[]> {
+  const answer = await connection
+    .channel(node.address)
+    .call('ListPeers', { regionId: regionId as RegionId }, { timeoutMs: 3_000 })
   return answer.answered && answer.result.ok ? answer.result.value.peers : []
 }
 
 /** The process that leads the region of `key`. It asks the stores, because PD learns of a new leader later. */
 export async function leaderNode(
-  cluster: ProcessCluster, connection: Connection, key: string | Uint8Array,
+  cluster: ProcessCluster,
+  connection: Connection,
+  key: string | Uint8Array,
 ): Promise<NodeProcess | undefined> {
   const route = await connection.pd.getRegion(typeof key === 'string' ? engineKeyOfText(key) : key)
   if (route === undefined) return undefined
   let best: { readonly node: NodeProcess; readonly term: number } | undefined
-  await Promise.all(cluster.stores.filter(isAlive).map(async node => {
-    const [peer] = await peersOn(connection, node, route.region.regionId)
-    if (peer?.role === 'leader' && peer.term > (best?.term ?? 0)) best = { node, term: peer.term }
-  }))
+  await Promise.all(
+    cluster.stores.filter(isAlive).map(async node => {
+      const [peer] = await peersOn(connection, node, route.region.regionId)
+      if (peer?.role === 'leader' && peer.term > (best?.term ?? 0)) best = { node, term: peer.term }
+    }),
+  )
   return best?.node
 }
 
@@ -56,43 +66,70 @@ export async function storeIdOf(connection: Connection, node: NodeProcess): Prom
 
 /** Waits until the first region has at least `stores` voters and PD knows its leader. */
 export async function waitReplicated(connection: Connection, stores: number, timeoutMs: number): Promise<void> {
-  await waitFor(`${stores} replicas of the first region`, timeoutMs, async () => {
-    const route = await connection.pd.getRegion(engineKeyOfText('verify'))
-    const voters = route?.region.peers.filter(peer => peer.role === 'voter').length ?? 0
-    return voters >= stores && route?.leader !== undefined ? true : undefined
-  }, 50)
+  await waitFor(
+    `${stores} replicas of the first region`,
+    timeoutMs,
+    async () => {
+      const route = await connection.pd.getRegion(engineKeyOfText('verify'))
+      const voters = route?.region.peers.filter(peer => peer.role === 'voter').length ?? 0
+      return voters >= stores && route?.leader !== undefined ? true : undefined
+    },
+    50,
+  )
 }
 
 /** Waits until every replica has applied what its leader had committed at the first poll. */
 export async function waitCaughtUp(cluster: ProcessCluster, connection: Connection, timeoutMs: number): Promise<void> {
   // Under load a follower always lags slightly, so the target index is fixed once.
   const marks = new Map<RegionId, number>()
-  await waitFor('all replicas caught up', timeoutMs, async () => {
-    const all = (await Promise.all(cluster.stores.map(node => peersOn(connection, node, 0)))).flat()
-    for (const { role, region, committed } of all) {
-      if (role === 'leader' && !marks.has(region.regionId)) marks.set(region.regionId, committed)
-    }
-    const isLevel = all.every(({ region }) => {
-      const replicas = all.filter(peer => peer.region.regionId === region.regionId)
-      const mark = marks.get(region.regionId)
-      return mark !== undefined && replicas.length === region.peers.length && replicas.every(peer => peer.applied >= mark)
-    })
-    return all.length > 0 && isLevel ? true : undefined
-  }, 50)
+  await waitFor(
+    'all replicas caught up',
+    timeoutMs,
+    async () => {
+      const all = (await Promise.all(cluster.stores.map(node => peersOn(connection, node, 0)))).flat()
+      for (const { role, region, committed } of all) {
+        if (role === 'leader' && !marks.has(region.regionId)) marks.set(region.regionId, committed)
+      }
+      const isLevel = all.every(({ region }) => {
+        const replicas = all.filter(peer => peer.region.regionId === region.regionId)
+        const mark = marks.get(region.regionId)
+        return (
+          mark !== undefined && replicas.length === region.peers.length && replicas.every(peer => peer.applied >= mark)
+        )
+      })
+      return all.length > 0 && isLevel ? true : undefined
+    },
+    50,
+  )
 }
 
 /** Transfers the leadership of the region of `key` to `node`, and waits until it leads. */
-export async function transferTo(connection: Connection, node: NodeProcess, key: string | Uint8Array, timeoutMs: number): Promise<void> {
+export async function transferTo(
+  connection: Connection,
+  node: NodeProcess,
+  key: string | Uint8Array,
+  timeoutMs: number,
+): Promise<void> {
   const toStoreId = await waitFor('the id of a store', timeoutMs, () => storeIdOf(connection, node))
-  await waitFor(`${node.kind}-${node.index} leading`, timeoutMs, async () => {
-    const route = await connection.pd.getRegion(typeof key === 'string' ? engineKeyOfText(key) : key)
-    if (route?.leader === undefined) return undefined
-    const { regionId, epoch } = route.region
-    const [peer] = await peersOn(connection, node, regionId)
-    if (peer?.role === 'leader') return true
-    const from = (await connection.pd.getStores()).find(store => store.storeId === route.leader?.storeId)
-    await connection.channel(from?.address ?? '').call('TransferLeader',
-      { context: { regionId, epoch, peerId: route.leader.peerId, timeoutMs: 2_000 }, toStoreId }, { timeoutMs: 2_000 })
-    return undefined
-  }, 100)
+  await waitFor(
+    `${node.kind}-${node.index} leading`,
+    timeoutMs,
+    async () => {
+      const route = await connection.pd.getRegion(typeof key === 'string' ? engineKeyOfText(key) : key)
+      if (route?.leader === undefined) return undefined
+      const { regionId, epoch } = route.region
+      const [peer] = await peersOn(connection, node, regionId)
+      if (peer?.role === 'leader') return true
+      const from = (await connection.pd.getStores()).find(store => store.storeId === route.leader?.storeId)
+      await connection
+        .channel(from?.address ?? '')
+        .call(
+          'TransferLeader',
+          { context: { regionId, epoch, peerId: route.leader.peerId, timeoutMs: 2_000 }, toStoreId },
+          { timeoutMs: 2_000 },
+        )
+      return undefined
+    },
+    100,
+  )
 }

@@ -15,13 +15,15 @@ export interface Cut {
 }
 
 const subnet = '10.0.0'
-const needs = 'verify hosts needs Linux with unshare, nsenter (util-linux), ip (iproute2) and nft (nftables), and root or user namespaces'
+const needs =
+  'verify hosts needs Linux with unshare, nsenter (util-linux), ip (iproute2) and nft (nftables), and root or user namespaces'
 
 /** @throws HostsError */
 function run([program, ...args]: readonly string[], input = ''): string {
   const env = { ...process.env, PATH: `${process.env['PATH']}:/usr/sbin:/sbin` }
   const { status, stdout, stderr, error } = spawnSync(program!, args, { input, env, encoding: 'utf8' })
-  if (status !== 0) throw new HostsError(`${needs}. \`${program} ${args.join(' ')}\`: ${stderr?.trim() || error?.message}`)
+  if (status !== 0)
+    throw new HostsError(`${needs}. \`${program} ${args.join(' ')}\`: ${stderr?.trim() || error?.message}`)
   return stdout
 }
 
@@ -47,8 +49,12 @@ export class Hosts {
 
   /** @throws HostsError, as all methods do */
   constructor() {
-    if (Object.keys(networkInterfaces()).length > 0) throw new HostsError('verify hosts must run in an empty network namespace')
-    run(['ip', '-batch', '-'], `link set lo up\nlink add hub type bridge\naddr add ${subnet}.1/24 dev hub\nlink set hub up\n`)
+    if (Object.keys(networkInterfaces()).length > 0)
+      throw new HostsError('verify hosts must run in an empty network namespace')
+    run(
+      ['ip', '-batch', '-'],
+      `link set lo up\nlink add hub type bridge\naddr add ${subnet}.1/24 dev hub\nlink set hub up\n`,
+    )
   }
 
   /** Creates a host. @returns its IP address */
@@ -58,21 +64,31 @@ export class Hosts {
     const keeper = spawn('unshare', ['--net', 'sh', '-c', 'echo; exec cat'], { stdio: ['pipe', 'pipe', 'inherit'] })
     this.#keepers.set(host, keeper)
     await once(keeper.stdout, 'readable')
-    run(['ip', '-batch', '-'], `link add v${number} type veth peer name eth0 netns ${keeper.pid}\nlink set v${number} master hub up\n`)
+    run(
+      ['ip', '-batch', '-'],
+      `link add v${number} type veth peer name eth0 netns ${keeper.pid}\nlink set v${number} master hub up\n`,
+    )
     run([...this.enter(host), 'ip', '-batch', '-'], `link set lo up\naddr add ${host}/24 dev eth0\nlink set eth0 up\n`)
     return host
   }
 
   /** The prefix that runs a command on a host. The command keeps the process id. */
-  enter(host: string): readonly string[] { return ['nsenter', `--net=/proc/${this.#keepers.get(host)?.pid}/ns/net`] }
+  enter(host: string): readonly string[] {
+    return ['nsenter', `--net=/proc/${this.#keepers.get(host)?.pid}/ns/net`]
+  }
 
   /** Drops the packets at the receiver, so that the sender gets no error. */
   cut(cuts: readonly Cut[]): void {
     this.#filtering = [...new Set(cuts.map(({ to }) => to))]
     for (const host of this.#filtering) {
-      const rules = cuts.filter(({ to }) => to === host)
+      const rules = cuts
+        .filter(({ to }) => to === host)
         .map(({ from, port }) => `ip saddr ${from} ${port === undefined ? '' : `tcp dport ${port}`} counter drop;`)
-      run([...this.enter(host), 'nft', `table ip karst { chain cuts { type filter hook input priority 0; ${rules.join(' ')} }; }`])
+      run([
+        ...this.enter(host),
+        'nft',
+        `table ip karst { chain cuts { type filter hook input priority 0; ${rules.join(' ')} }; }`,
+      ])
     }
   }
 
@@ -84,5 +100,7 @@ export class Hosts {
     return tables.some(table => /counter packets [1-9]/.test(table))
   }
 
-  close(): void { for (const keeper of this.#keepers.values()) keeper.kill() }
+  close(): void {
+    for (const keeper of this.#keepers.values()) keeper.kill()
+  }
 }

@@ -81,8 +81,12 @@ export class KillRoundsRun {
     }
   }
 
-  get #isOver(): boolean { return this.#faults.length >= this.#options.rounds || performance.now() > this.#endMs }
-  get #first(): Connection { return this.#connections[0] as Connection }
+  get #isOver(): boolean {
+    return this.#faults.length >= this.#options.rounds || performance.now() > this.#endMs
+  }
+  get #first(): Connection {
+    return this.#connections[0] as Connection
+  }
 
   async #segment(): Promise<void> {
     const { cluster, targets, writers, seed, historyPath } = this.#options
@@ -95,11 +99,24 @@ export class KillRoundsRun {
     const load = Promise.all([
       this.#survival.load(clients, writers, stop.signal, operationMsMax),
       runRegister({
-        clients: Array.from({ length: registerClients }, (_, at) => registerClient(this.#connections[at % 3] as Connection)),
-        keys, recorder, classify, random: this.#random, signal: stop.signal, thinkMs: 5,
+        clients: Array.from({ length: registerClients }, (_, at) =>
+          registerClient(this.#connections[at % 3] as Connection),
+        ),
+        keys,
+        recorder,
+        classify,
+        random: this.#random,
+        signal: stop.signal,
+        thinkMs: 5,
       }),
     ])
-    const nemesis = new Nemesis({ cluster, connection: this.#first, random: this.#random, recorder, keys: keys.map(engineKeyOfText) })
+    const nemesis = new Nemesis({
+      cluster,
+      connection: this.#first,
+      random: this.#random,
+      recorder,
+      keys: keys.map(engineKeyOfText),
+    })
     try {
       for (let i = 0; i < roundsPerSegment && !this.#isOver; i++) {
         await this.#round(nemesis, targets[this.#faults.length % targets.length] ?? 'kill')
@@ -113,9 +130,12 @@ export class KillRoundsRun {
     this.#totals.fail += totals.fail
     this.#totals.info += totals.info
     await waitServing(this.#first, patienceMs)
-    this.#violations.push(...await this.#survival.check(this.#first.client, from), ...cluster.crashes.map(crash => crash.text))
+    this.#violations.push(
+      ...(await this.#survival.check(this.#first.client, from)),
+      ...cluster.crashes.map(crash => crash.text),
+    )
     for (const finding of checkRegister(recorder.lines).findings) {
-      (finding.kind === 'violation' ? this.#violations : this.#undecided).push(finding.text)
+      ;(finding.kind === 'violation' ? this.#violations : this.#undecided).push(finding.text)
     }
   }
 
@@ -143,14 +163,25 @@ export class KillRoundsRun {
     const { acknowledged, refused, unknown } = this.#survival
     const operations = { ...this.#totals, ok: this.#totals.ok + acknowledged.length }
     const sorted = [...this.#recoveries].sort((left, right) => left - right)
-    const at = (part: number): number => Math.round(sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * part))] ?? 0)
+    const at = (part: number): number =>
+      Math.round(sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * part))] ?? 0)
     const conclusion = assess({
-      violations: this.#violations, undecided: this.#undecided, operations, okMin: this.#faults.length * 5,
-      faultsWanted: this.#options.targets, faults: this.#faults,
+      violations: this.#violations,
+      undecided: this.#undecided,
+      operations,
+      okMin: this.#faults.length * 5,
+      faultsWanted: this.#options.targets,
+      faults: this.#faults,
     })
     return {
-      ...conclusion, rounds: this.#faults.length, acknowledged: acknowledged.length, unknown, refused: refused.length,
-      registerOperations: this.#totals.ok, faults: this.#faults, seconds,
+      ...conclusion,
+      rounds: this.#faults.length,
+      acknowledged: acknowledged.length,
+      unknown,
+      refused: refused.length,
+      registerOperations: this.#totals.ok,
+      faults: this.#faults,
+      seconds,
       recoveryMs: { median: at(0.5), p99: at(0.99), max: at(1) },
     }
   }

@@ -14,7 +14,14 @@ import { patienceMs, sleep, waitFor } from './waiting.js'
 export const relayFaultKinds = ['partition', 'partition-leader', ...disturbances] as const
 /** The faults that work on loopback. */
 export const faultKinds = [
-  'kill', 'kill-leader', 'kill-all', 'kill-pd', 'pause', 'pause-leader', ...relayFaultKinds, ...regionFaultKinds,
+  'kill',
+  'kill-leader',
+  'kill-all',
+  'kill-pd',
+  'pause',
+  'pause-leader',
+  ...relayFaultKinds,
+  ...regionFaultKinds,
 ] as const
 /**
  * One-way partitions, which need network namespaces. Clients still reach every node. The dropped packets are:
@@ -26,7 +33,8 @@ export const faultKinds = [
 export const cutKinds = ['cut-in', 'cut-out', 'cut-dialled', 'cut-pd'] as const
 export type FaultKind = (typeof faultKinds)[number] | (typeof cutKinds)[number]
 
-export const isAmong = <K extends FaultKind>(kinds: readonly K[], kind: FaultKind): kind is K => kinds.some(one => one === kind)
+export const isAmong = <K extends FaultKind>(kinds: readonly K[], kind: FaultKind): kind is K =>
+  kinds.some(one => one === kind)
 
 export interface FaultReport {
   readonly kind: FaultKind
@@ -81,7 +89,10 @@ export class Nemesis {
     const { random, keys } = this.#options
     const struckAtMs = performance.now()
     this.#note(kind, [])
-    const bit = await this.#regions[kind](keys[Math.floor(random() * keys.length)]!).then(() => true, () => false)
+    const bit = await this.#regions[kind](keys[Math.floor(random() * keys.length)]!).then(
+      () => true,
+      () => false,
+    )
     return { kind, nodes: [], bit, struckAtMs }
   }
 
@@ -108,8 +119,15 @@ export class Nemesis {
   }
 
   async #disturb(kind: FaultKind, node: NodeProcess, outageMs: number): Promise<boolean> {
-    const { cluster: { relays }, connection, random } = this.#options
-    const island = { address: node.address, nodeId: await waitFor('the id of a store', patienceMs, () => storeIdOf(connection, node)) }
+    const {
+      cluster: { relays },
+      connection,
+      random,
+    } = this.#options
+    const island = {
+      address: node.address,
+      nodeId: await waitFor('the id of a store', patienceMs, () => storeIdOf(connection, node)),
+    }
     // A separate random stream, because the number of draws that the relays make depends on timing.
     if (isAmong(disturbances, kind)) relays.disturb(island, kind, seededRandom(Math.floor(random() * 2 ** 32)))
     else relays.isolate(island)
@@ -121,10 +139,14 @@ export class Nemesis {
     const { hosts, nodes, stores } = this.#options.cluster
     assert(hosts !== undefined, 'one-way partitions need karst verify hosts')
     const own = hostOf(node.address)
-    hosts.cut((kind === 'cut-dialled' ? stores : nodes).filter(other => other !== node).map(({ address }) => {
-      if (kind === 'cut-dialled') return { from: own, to: hostOf(address), port: portOf(address) }
-      return kind === 'cut-out' ? { from: own, to: hostOf(address) } : { from: hostOf(address), to: own }
-    }))
+    hosts.cut(
+      (kind === 'cut-dialled' ? stores : nodes)
+        .filter(other => other !== node)
+        .map(({ address }) => {
+          if (kind === 'cut-dialled') return { from: own, to: hostOf(address), port: portOf(address) }
+          return kind === 'cut-out' ? { from: own, to: hostOf(address) } : { from: hostOf(address), to: own }
+        }),
+    )
     // Some partitions outlast the idle timeout of a connection.
     await sleep(partitionMsMin + 3 * outageMs)
     return hosts.heal()
@@ -143,7 +165,12 @@ export class Nemesis {
     for (const node of nodes) cluster.pause(node)
     try {
       // A process stops only when it is next scheduled.
-      await waitFor('the pause', patienceMs, () => nodes.every(node => isPaused(node) || !isAlive(node)) || undefined, 1)
+      await waitFor(
+        'the pause',
+        patienceMs,
+        () => nodes.every(node => isPaused(node) || !isAlive(node)) || undefined,
+        1,
+      )
       await sleep(Math.max(outageMs, 20))
       return nodes.length > 0 && nodes.every(isPaused)
     } finally {

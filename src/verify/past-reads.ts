@@ -43,14 +43,20 @@ export class PastReads {
     this.#work = this.#run()
   }
 
-  get totals(): PastReadTotals { return { answered: this.#seen.length, refused: this.#refused, longestMs: Math.round(this.#longestMs) } }
+  get totals(): PastReadTotals {
+    return { answered: this.#seen.length, refused: this.#refused, longestMs: Math.round(this.#longestMs) }
+  }
 
   async #run(): Promise<void> {
     for (let at = 0; !this.#isOver; at += 7) {
       await sleep(pauseMs)
       const { length } = this.#changes
       if (length === 0) continue
-      const keys = [...new Set(Array.from({ length: keysPerRead }, (_, more) => fromUtf8(this.#changes[(at + more * 31) % length]!.key)))]
+      const keys = [
+        ...new Set(
+          Array.from({ length: keysPerRead }, (_, more) => fromUtf8(this.#changes[(at + more * 31) % length]!.key)),
+        ),
+      ]
       await this.#read(keys)
     }
   }
@@ -80,12 +86,14 @@ export class PastReads {
       else known.push(change)
     }
     const textOf = ({ value }: Change): string | undefined => value && fromUtf8(value)
-    const wrong = this.#seen.flatMap(({ ts, keys, values }) => keys.flatMap((key, at) => {
-      // The value before the first watched change is unknown.
-      const change = versions.get(key)?.findLast(({ commitTs }) => commitTs <= ts)
-      if (change === undefined || textOf(change) === values[at]) return []
-      return [`at ${ts} there was ${key}=${textOf(change)}, but a stale read found ${values[at]}`]
-    }))
+    const wrong = this.#seen.flatMap(({ ts, keys, values }) =>
+      keys.flatMap((key, at) => {
+        // The value before the first watched change is unknown.
+        const change = versions.get(key)?.findLast(({ commitTs }) => commitTs <= ts)
+        if (change === undefined || textOf(change) === values[at]) return []
+        return [`at ${ts} there was ${key}=${textOf(change)}, but a stale read found ${values[at]}`]
+      }),
+    )
     return [...this.#broken, ...wrong.slice(0, 8)]
   }
 }

@@ -74,9 +74,15 @@ export class ProcessCluster {
   }
 
   private constructor(
-    readonly folder: string, readonly members: readonly NodeProcess[], readonly stores: readonly NodeProcess[],
-    readonly environment: Readonly<Record<string, string>>, readonly program: string, readonly relays: Relays,
-    readonly hosts: Hosts | undefined, readonly zones: ZonePlan | undefined, readonly runtime: string,
+    readonly folder: string,
+    readonly members: readonly NodeProcess[],
+    readonly stores: readonly NodeProcess[],
+    readonly environment: Readonly<Record<string, string>>,
+    readonly program: string,
+    readonly relays: Relays,
+    readonly hosts: Hosts | undefined,
+    readonly zones: ZonePlan | undefined,
+    readonly runtime: string,
   ) {
     process.on('exit', this.#endAll)
   }
@@ -98,43 +104,90 @@ export class ProcessCluster {
     const node = (kind: 'pd' | 'store', index: number, at: number, args: readonly string[]): NodeProcess => {
       const dataDir = join(options.folder, `${kind}-${index}`)
       return {
-        kind, index, address: address(at), statusAddress: address(at + 1), dataDir, child: undefined, isEnding: false,
+        kind,
+        index,
+        address: address(at),
+        statusAddress: address(at + 1),
+        dataDir,
+        child: undefined,
+        isEnding: false,
         args: [kind, ...args, '--data-dir', dataDir],
       }
     }
     const relays = new Relays()
-    const group = await Promise.all(Array.from({ length: memberCount }, async (_, index) => {
-      const [relay, own] = [address(nodeCount * 3 + index), address(index * 3 + 2)]
-      if (hasRelays) await relays.open(relay, own)
-      return `pd-${index}=http://${hasRelays ? relay : own}`
-    }))
-    const members = group.map((_, index) => node('pd', index, index * 3, [
-      '--name', `pd-${index}`, '--client-urls', `http://${address(index * 3)}`, '--peer-urls', `http://${address(index * 3 + 2)}`,
-      '--status-addr', address(index * 3 + 1), ...(memberCount > 1 ? ['--initial-cluster', group.join()] : []),
-      ...(options.pdFlags ?? [])]))
-    const stores = await Promise.all(Array.from({ length: options.stores }, async (_, index) => {
-      const at = memberCount * 3 + index * 3
-      if (hasRelays) await relays.open(address(at), address(at + 2))
-      const addr = hasRelays ? ['--addr', address(at + 2), '--advertise-addr', address(at)] : ['--addr', address(at)]
-      return node('store', index, at, [...addr, '--status-addr', address(at + 1), '--pd', members.map(member => member.address).join(),
-        ...(options.flags ?? [])])
-    }))
+    const group = await Promise.all(
+      Array.from({ length: memberCount }, async (_, index) => {
+        const [relay, own] = [address(nodeCount * 3 + index), address(index * 3 + 2)]
+        if (hasRelays) await relays.open(relay, own)
+        return `pd-${index}=http://${hasRelays ? relay : own}`
+      }),
+    )
+    const members = group.map((_, index) =>
+      node('pd', index, index * 3, [
+        '--name',
+        `pd-${index}`,
+        '--client-urls',
+        `http://${address(index * 3)}`,
+        '--peer-urls',
+        `http://${address(index * 3 + 2)}`,
+        '--status-addr',
+        address(index * 3 + 1),
+        ...(memberCount > 1 ? ['--initial-cluster', group.join()] : []),
+        ...(options.pdFlags ?? []),
+      ]),
+    )
+    const stores = await Promise.all(
+      Array.from({ length: options.stores }, async (_, index) => {
+        const at = memberCount * 3 + index * 3
+        if (hasRelays) await relays.open(address(at), address(at + 2))
+        const addr = hasRelays ? ['--addr', address(at + 2), '--advertise-addr', address(at)] : ['--addr', address(at)]
+        return node('store', index, at, [
+          ...addr,
+          '--status-addr',
+          address(at + 1),
+          '--pd',
+          members.map(member => member.address).join(),
+          ...(options.flags ?? []),
+        ])
+      }),
+    )
     // Compiled here if need be, where the progress is visible and no start-up deadline is running.
     addonPath()
     const program = options.program ?? programPath
     const { folder, environment = {}, hosts, zones } = options
-    return new ProcessCluster(folder, await inZones(members, zones), await inZones(stores, zones), environment, program, relays, hosts,
-      zones, options.runtime ?? process.execPath)
+    return new ProcessCluster(
+      folder,
+      await inZones(members, zones),
+      await inZones(stores, zones),
+      environment,
+      program,
+      relays,
+      hosts,
+      zones,
+      options.runtime ?? process.execPath,
+    )
   }
 
   /** The first member of PD. */
-  get pd(): NodeProcess { return this.members[0]! }
-  get pdAddresses(): readonly string[] { return this.members.map(member => member.address) }
-  get nodes(): readonly NodeProcess[] { return [...this.members, ...this.stores] }
-  get dead(): readonly NodeProcess[] { return this.nodes.filter(node => !isAlive(node)) }
-  get pids(): readonly number[] { return this.nodes.flatMap(node => node.child?.pid ?? []) }
+  get pd(): NodeProcess {
+    return this.members[0]!
+  }
+  get pdAddresses(): readonly string[] {
+    return this.members.map(member => member.address)
+  }
+  get nodes(): readonly NodeProcess[] {
+    return [...this.members, ...this.stores]
+  }
+  get dead(): readonly NodeProcess[] {
+    return this.nodes.filter(node => !isAlive(node))
+  }
+  get pids(): readonly number[] {
+    return this.nodes.flatMap(node => node.child?.pid ?? [])
+  }
 
-  logPath(node: NodeProcess): string { return join(this.folder, `${node.kind}-${node.index}.log`) }
+  logPath(node: NodeProcess): string {
+    return join(this.folder, `${node.kind}-${node.index}.log`)
+  }
 
   /** Starts a process on its data, unless it is running. */
   launch(node: NodeProcess, more: LaunchOptions = {}): void {
@@ -142,17 +195,29 @@ export class ProcessCluster {
     const log = openSync(this.logPath(node), 'a')
     // HOME is the cluster's folder, so the cluster gets its own secret and leaves nothing behind. The node exits when its
     // standard input closes, which happens however this process ends.
-    const [command, ...args] = [...this.hosts?.enter(hostOf(node.address)) ?? [], this.runtime,
-      '--enable-source-maps', this.program, ...node.args, '--stop-with-stdin', ...(more.flags ?? [])]
-    const child = spawn(command!, args,
-      { stdio: ['pipe', log, log], env: { ...process.env, HOME: this.folder, ...this.environment, ...more.environment } })
+    const [command, ...args] = [
+      ...(this.hosts?.enter(hostOf(node.address)) ?? []),
+      this.runtime,
+      '--enable-source-maps',
+      this.program,
+      ...node.args,
+      '--stop-with-stdin',
+      ...(more.flags ?? []),
+    ]
+    const child = spawn(command!, args, {
+      stdio: ['pipe', log, log],
+      env: { ...process.env, HOME: this.folder, ...this.environment, ...more.environment },
+    })
     closeSync(log)
     if (child.pid !== undefined) this.zones?.network.place(child.pid, zoneOf(node, this.zones))
     node.child = child
     node.isEnding = false
     child.once('exit', (code, signal) => {
       if (node.child !== child || node.isEnding) return
-      this.crashes.push({ node, text: `${node.kind}-${node.index} crashed: ${signal ?? `exit code ${code}`}\n${this.tail(node)}` })
+      this.crashes.push({
+        node,
+        text: `${node.kind}-${node.index} crashed: ${signal ?? `exit code ${code}`}\n${this.tail(node)}`,
+      })
     })
   }
 
@@ -166,8 +231,12 @@ export class ProcessCluster {
     return node.child?.signalCode === 'SIGKILL'
   }
 
-  pause(node: NodeProcess): void { node.child?.kill('SIGSTOP') }
-  resume(node: NodeProcess): void { node.child?.kill('SIGCONT') }
+  pause(node: NodeProcess): void {
+    node.child?.kill('SIGSTOP')
+  }
+  resume(node: NodeProcess): void {
+    node.child?.kill('SIGCONT')
+  }
 
   /** Sends SIGTERM. @returns the exit code, or undefined if the process had to be killed after the timeout */
   async stop(node: NodeProcess, timeoutMs = 90_000): Promise<number | undefined> {
@@ -183,7 +252,9 @@ export class ProcessCluster {
   }
 
   /** Kills all processes. They can be launched again on their data. */
-  async stopAll(): Promise<void> { await Promise.all(this.nodes.map(node => this.kill(node))) }
+  async stopAll(): Promise<void> {
+    await Promise.all(this.nodes.map(node => this.kill(node)))
+  }
 
   /** Kills all processes and closes the relays. Idempotent. */
   async close(): Promise<void> {
@@ -198,15 +269,23 @@ export class ProcessCluster {
   }
 }
 
-const zoneOf = ({ kind, index }: NodeProcess, plan: ZonePlan): string => (kind === 'pd' ? plan.members : plan.stores)[index]!
+const zoneOf = ({ kind, index }: NodeProcess, plan: ZonePlan): string =>
+  (kind === 'pd' ? plan.members : plan.stores)[index]!
 
 async function inZones(nodes: readonly NodeProcess[], plan: ZonePlan | undefined): Promise<readonly NodeProcess[]> {
   if (plan === undefined) return nodes
   const placed: NodeProcess[] = []
   for (const node of nodes) {
     const zone = zoneOf(node, plan)
-    const more = node.kind === 'pd' ? []
-      : ['--labels', `zone=${zone},host=host-${node.index}`, '--standard-grpc-addr', `127.0.0.1:${(await freePorts(1))[0]}`]
+    const more =
+      node.kind === 'pd'
+        ? []
+        : [
+            '--labels',
+            `zone=${zone},host=host-${node.index}`,
+            '--standard-grpc-addr',
+            `127.0.0.1:${(await freePorts(1))[0]}`,
+          ]
     placed.push({ ...node, args: await plan.network.enclose(zone, [...node.args, ...more]) })
   }
   return placed

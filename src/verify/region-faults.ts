@@ -22,7 +22,11 @@ export class RegionFaults {
   /** How often each key has been picked for a split. */
   readonly #cuts = new Map<Uint8Array, number>()
 
-  constructor(readonly cluster: ProcessCluster, readonly connection: Connection, readonly random: () => number) {}
+  constructor(
+    readonly cluster: ProcessCluster,
+    readonly connection: Connection,
+    readonly random: () => number,
+  ) {}
 
   async transfer(key: Uint8Array): Promise<void> {
     const { cluster, connection } = this
@@ -30,7 +34,9 @@ export class RegionFaults {
     const { peers } = await this.#regionOf(key)
     const stores = await connection.pd.getStores()
     const voters = stores.filter(({ storeId }) => peers.some(one => one.storeId === storeId && one.role === 'voter'))
-    const others = cluster.stores.filter(node => isAlive(node) && node !== leading && voters.some(one => one.address === node.address))
+    const others = cluster.stores.filter(
+      node => isAlive(node) && node !== leading && voters.some(one => one.address === node.address),
+    )
     await transferTo(connection, this.#pick(others), key, msMax)
   }
 
@@ -40,11 +46,17 @@ export class RegionFaults {
     const cuts = this.#cuts.get(near) ?? 0
     this.#cuts.set(near, cuts + 1)
     const key = cuts === 0 ? near : encodeBytes(concatBytes(userKey(near), utf8(`/${cuts}`)))
-    await this.#until(key, ({ startKey }) => equalBytes(startKey, key), async ({ regionId, epoch }) => {
-      const leader = await leaderNode(cluster, connection, key)
-      const context = { regionId, epoch, peerId: peerId(0), timeoutMs: 2_000 }
-      await connection.channel(leader?.address ?? '').call('SplitRegion', { context, keys: [key] }, { timeoutMs: 2_000 })
-    })
+    await this.#until(
+      key,
+      ({ startKey }) => equalBytes(startKey, key),
+      async ({ regionId, epoch }) => {
+        const leader = await leaderNode(cluster, connection, key)
+        const context = { regionId, epoch, peerId: peerId(0), timeoutMs: 2_000 }
+        await connection
+          .channel(leader?.address ?? '')
+          .call('SplitRegion', { context, keys: [key] }, { timeoutMs: 2_000 })
+      },
+    )
   }
 
   /** Merges the key's region with a neighbour, in either direction. If there is only one region, it is split first. */
@@ -57,18 +69,23 @@ export class RegionFaults {
     if ((await borders()).length === 0) await this.split(key)
     const border = this.#pick(await borders())
     const isLeftward = this.random() < 0.5
-    await this.#until(border, ({ startKey }) => !equalBytes(startKey, border), async right => {
-      const left = (await pd.getPreviousRegion(border))?.region
-      if (left === undefined) return
-      const [{ regionId, epoch }, target] = isLeftward ? [right, left] : [left, right]
-      await pd.addOperator({ kind: 'mergeRegion', regionId, epoch, target: target.regionId })
-    })
+    await this.#until(
+      border,
+      ({ startKey }) => !equalBytes(startKey, border),
+      async right => {
+        const left = (await pd.getPreviousRegion(border))?.region
+        if (left === undefined) return
+        const [{ regionId, epoch }, target] = isLeftward ? [right, left] : [left, right]
+        await pd.addOperator({ kind: 'mergeRegion', regionId, epoch, target: target.regionId })
+      },
+    )
   }
 
   /** Lets PD move replicas at random until one move has finished. It needs a spare store. */
   async move(): Promise<void> {
     const { pd } = this.connection
-    const regions = async (): Promise<readonly Region[]> => (await pd.scanRegions(emptyBytes, emptyBytes, 0)).map(({ region }) => region)
+    const regions = async (): Promise<readonly Region[]> =>
+      (await pd.scanRegions(emptyBytes, emptyBytes, 0)).map(({ region }) => region)
     const before = new Map((await regions()).map(({ regionId, peers }) => [regionId, peers.map(one => one.peerId)]))
     const hasMoved = ({ regionId, peers }: Region): boolean =>
       peers.length === replicas && peers.some(one => before.get(regionId)?.includes(one.peerId) === false)
@@ -81,18 +98,29 @@ export class RegionFaults {
     }
   }
 
-  async #until(key: Uint8Array, isDone: (region: Region) => boolean, ask: (region: Region) => Promise<void>): Promise<void> {
-    await waitFor('another border', msMax, async () => {
-      const region = await this.#regionOf(key)
-      if (isDone(region)) return true
-      await ask(region)
-      return undefined
-    }, 50)
+  async #until(
+    key: Uint8Array,
+    isDone: (region: Region) => boolean,
+    ask: (region: Region) => Promise<void>,
+  ): Promise<void> {
+    await waitFor(
+      'another border',
+      msMax,
+      async () => {
+        const region = await this.#regionOf(key)
+        if (isDone(region)) return true
+        await ask(region)
+        return undefined
+      },
+      50,
+    )
   }
 
   #regionOf(key: Uint8Array): Promise<Region> {
     return waitFor('a region', msMax, async () => (await this.connection.pd.getRegion(key))?.region)
   }
 
-  #pick<T>(list: readonly T[]): T { return list[Math.floor(this.random() * list.length)]! }
+  #pick<T>(list: readonly T[]): T {
+    return list[Math.floor(this.random() * list.length)]!
+  }
 }

@@ -56,29 +56,45 @@ const operationMsMax = 5_000
 
 /** Runs clients on a few keys under faults, reads every key once more, and checks the history. */
 export async function runRegisterCheck(options: RegisterRunOptions): Promise<RegisterRun> {
-  const connections = Array.from({ length: Math.min(options.clients, 4) }, () => connectTo(options.pdAddresses, operationMsMax))
+  const connections = Array.from({ length: Math.min(options.clients, 4) }, () =>
+    connectTo(options.pdAddresses, operationMsMax),
+  )
   const recorder = new HistoryRecorder(options.historyPath)
   const startMs = performance.now()
   const broken: string[] = []
-  const overTxns = options.hasTransactions !== true ? undefined
-    : openTxnClient(options.pdAddresses, operationMsMax, error => { broken.push(String(error)) })
+  const overTxns =
+    options.hasTransactions !== true
+      ? undefined
+      : openTxnClient(options.pdAddresses, operationMsMax, error => {
+          broken.push(String(error))
+        })
   try {
     const first = connections[0] as Connection
     await waitServing(first, patienceMs)
     if (options.cluster !== undefined) await waitReplicated(first, replicas, patienceMs)
     const keys = registerKeys(options)
     const stop = new AbortController()
-    const clientOf = (at: number): RegisterClient => overTxns === undefined
-      ? registerClient(connections[at % connections.length] as Connection)
-      : registerOverTxns(overTxns.client, seededRandom(options.seed + at))
+    const clientOf = (at: number): RegisterClient =>
+      overTxns === undefined
+        ? registerClient(connections[at % connections.length] as Connection)
+        : registerOverTxns(overTxns.client, seededRandom(options.seed + at))
     const workload = runRegister({
       clients: Array.from({ length: options.clients }, (_, at) => clientOf(at)),
-      keys, recorder, classify: overTxns === undefined ? classify : classifyTxn,
-      random: seededRandom(options.seed), signal: stop.signal, thinkMs: 1,
+      keys,
+      recorder,
+      classify: overTxns === undefined ? classify : classifyTxn,
+      random: seededRandom(options.seed),
+      signal: stop.signal,
+      thinkMs: 1,
     })
     let faults: readonly FaultReport[]
     try {
-      faults = await faultsMeanwhile(options, first, recorder, keys.map(overTxns === undefined ? engineKeyOfText : engineKeyOfTxn))
+      faults = await faultsMeanwhile(
+        options,
+        first,
+        recorder,
+        keys.map(overTxns === undefined ? engineKeyOfText : engineKeyOfTxn),
+      )
       await waitServing(first, patienceMs)
     } finally {
       stop.abort()
@@ -105,7 +121,8 @@ export const registerClient = ({ client: { raw } }: Connection): RegisterClient 
   compareAndSwap: (key, expected, value) => raw.compareAndSwap(key, expected, value),
 })
 
-export interface FaultOptions extends Pick<RunOptions, 'cluster' | 'faults' | 'seconds' | 'rounds' | 'everyMs' | 'seed' | 'onProgress'> {}
+export interface FaultOptions
+  extends Pick<RunOptions, 'cluster' | 'faults' | 'seconds' | 'rounds' | 'everyMs' | 'seed' | 'onProgress'> {}
 
 /**
  * Injects one fault after another until the time is up.
@@ -113,7 +130,11 @@ export interface FaultOptions extends Pick<RunOptions, 'cluster' | 'faults' | 's
  * @param calmMs  the delay before the first fault
  */
 export async function faultsMeanwhile(
-  options: FaultOptions, connection: Connection, recorder: HistoryRecorder, keys: readonly Uint8Array[], calmMs = 0,
+  options: FaultOptions,
+  connection: Connection,
+  recorder: HistoryRecorder,
+  keys: readonly Uint8Array[],
+  calmMs = 0,
 ): Promise<readonly FaultReport[]> {
   const { cluster, faults, seconds, rounds = Infinity, everyMs } = options
   const endMs = performance.now() + seconds * 1_000
@@ -126,7 +147,9 @@ export async function faultsMeanwhile(
   await sleep(calmMs)
   while (!isOver()) {
     const drawnMs = 300 + random() * 1_500
-    await sleep(everyMs === undefined ? drawnMs : Math.max(0, (reports.at(-1)?.struckAtMs ?? 0) + everyMs - performance.now()))
+    await sleep(
+      everyMs === undefined ? drawnMs : Math.max(0, (reports.at(-1)?.struckAtMs ?? 0) + everyMs - performance.now()),
+    )
     if (nemesis === undefined || faults.length === 0 || isOver()) continue
     // Each kind once, then at random.
     const kind = faults[reports.length] ?? faults[Math.floor(random() * faults.length)]
@@ -145,22 +168,38 @@ async function readAll(client: RegisterClient, keys: readonly string[], recorder
     recorder.record({ process, type: 'invoke', f: 'read', key })
     await waitFor(`a last read of ${key}`, patienceMs, async () => {
       const value = await client.get(key)
-      recorder.record({ process, type: 'ok', f: 'read', key, value: value === undefined ? null : new TextDecoder().decode(value) })
+      recorder.record({
+        process,
+        type: 'ok',
+        f: 'read',
+        key,
+        value: value === undefined ? null : new TextDecoder().decode(value),
+      })
       return true
     })
   }
 }
 
-function conclude(options: RegisterRunOptions, lines: readonly HistoryLine[], seen: {
-  readonly operations: RegisterTotals; readonly faults: readonly FaultReport[]; readonly broken: readonly string[]
-}, seconds: number): RegisterRun {
+function conclude(
+  options: RegisterRunOptions,
+  lines: readonly HistoryLine[],
+  seen: {
+    readonly operations: RegisterTotals
+    readonly faults: readonly FaultReport[]
+    readonly broken: readonly string[]
+  },
+  seconds: number,
+): RegisterRun {
   const { operations, faults, broken } = seen
   const check = checkRegister(lines)
   const crashes = options.cluster?.crashes.map(crash => crash.text) ?? []
   const conclusion = assess({
     violations: [...check.findings.filter(one => one.kind === 'violation').map(one => one.text), ...broken, ...crashes],
     undecided: check.findings.filter(one => one.kind === 'unknown').map(one => one.text),
-    operations, okMin: Math.ceil(options.okPerSecondMin * Math.min(options.seconds, seconds)), faultsWanted: options.faults, faults,
+    operations,
+    okMin: Math.ceil(options.okPerSecondMin * Math.min(options.seconds, seconds)),
+    faultsWanted: options.faults,
+    faults,
   })
   return { ...conclusion, operations, faults, check, seconds, longestGapMs: longestGap(lines) }
 }

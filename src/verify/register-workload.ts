@@ -6,7 +6,11 @@ export interface RegisterClient {
   get(key: string): Promise<Uint8Array | undefined>
   put(key: string, value: string): Promise<void>
   delete(key: string): Promise<void>
-  compareAndSwap(key: string, expected: string | undefined, value: string): Promise<{ swapped: boolean; previous: Uint8Array | undefined }>
+  compareAndSwap(
+    key: string,
+    expected: string | undefined,
+    value: string,
+  ): Promise<{ swapped: boolean; previous: Uint8Array | undefined }>
 }
 
 export interface RegisterSettings {
@@ -36,23 +40,31 @@ export interface RegisterTotals {
 export async function runRegister(settings: RegisterSettings): Promise<RegisterTotals> {
   const totals: RegisterTotals = { ok: 0, fail: 0, info: 0 }
   const state = { process: 0, value: 0 }
-  await Promise.all(settings.clients.map(async client => {
-    let process = state.process++
-    const lastSeen = new Map<string, string | null>()
-    while (!settings.signal.aborted) {
-      const outcome = await oneOperation(settings, client, process, lastSeen, () => ++state.value)
-      totals[outcome]++
-      if (outcome === 'info') process = state.process++
-      if (settings.thinkMs > 0) await (settings.sleep ?? sleep)(settings.thinkMs * (0.5 + settings.random()))
-    }
-  }))
+  await Promise.all(
+    settings.clients.map(async client => {
+      let process = state.process++
+      const lastSeen = new Map<string, string | null>()
+      while (!settings.signal.aborted) {
+        const outcome = await oneOperation(settings, client, process, lastSeen, () => ++state.value)
+        totals[outcome]++
+        if (outcome === 'info') process = state.process++
+        if (settings.thinkMs > 0) await (settings.sleep ?? sleep)(settings.thinkMs * (0.5 + settings.random()))
+      }
+    }),
+  )
   return totals
 }
 
-const text = (bytes: Uint8Array | undefined): string | null => bytes === undefined ? null : new TextDecoder().decode(bytes)
+const text = (bytes: Uint8Array | undefined): string | null =>
+  bytes === undefined ? null : new TextDecoder().decode(bytes)
 
-async function oneOperation(settings: RegisterSettings, client: RegisterClient, process: number,
-  lastSeen: Map<string, string | null>, nextValue: () => number): Promise<keyof RegisterTotals> {
+async function oneOperation(
+  settings: RegisterSettings,
+  client: RegisterClient,
+  process: number,
+  lastSeen: Map<string, string | null>,
+  nextValue: () => number,
+): Promise<keyof RegisterTotals> {
   const { keys, recorder, random } = settings
   const key = keys[Math.floor(random() * keys.length)] ?? 'k'
   const draw = random()
@@ -77,7 +89,13 @@ async function oneOperation(settings: RegisterSettings, client: RegisterClient, 
     } else {
       const { swapped, previous } = await client.compareAndSwap(key, expected ?? undefined, fresh)
       lastSeen.set(key, swapped ? fresh : text(previous))
-      recorder.record({ process, type: 'ok', f, key, value: swapped ? { succeed: true } : { succeed: false, previous: text(previous) } })
+      recorder.record({
+        process,
+        type: 'ok',
+        f,
+        key,
+        value: swapped ? { succeed: true } : { succeed: false, previous: text(previous) },
+      })
     }
     return 'ok'
   } catch (error) {

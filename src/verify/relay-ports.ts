@@ -14,14 +14,18 @@ export class RelayPorts {
 
   /** @returns the address, with the actual port if port 0 was requested */
   async listen(address: string, accept: (caller: Socket) => void): Promise<string> {
-    const server = createServer({ noDelay: true, allowHalfOpen: this.allowHalfOpen }, caller => { accept(this.#track(caller)) })
+    const server = createServer({ noDelay: true, allowHalfOpen: this.allowHalfOpen }, caller => {
+      accept(this.#track(caller))
+    })
     this.#servers.push(server)
     await once(server.listen(portOf(address), hostOf(address)), 'listening')
     return `${hostOf(address)}:${(server.address() as AddressInfo).port}`
   }
 
   dial(address: string): Socket {
-    return this.#track(connect({ host: hostOf(address), port: portOf(address), noDelay: true, allowHalfOpen: this.allowHalfOpen }))
+    return this.#track(
+      connect({ host: hostOf(address), port: portOf(address), noDelay: true, allowHalfOpen: this.allowHalfOpen }),
+    )
   }
 
   close(): void {
@@ -31,6 +35,12 @@ export class RelayPorts {
 
   #track(socket: Socket): Socket {
     this.#sockets.add(socket)
-    return socket.on('error', error => { ignore(error, 'it closes next') }).on('close', () => { this.#sockets.delete(socket) })
+    return socket
+      .on('error', error => {
+        ignore(error, 'it closes next')
+      })
+      .on('close', () => {
+        this.#sockets.delete(socket)
+      })
   }
 }

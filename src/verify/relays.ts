@@ -51,20 +51,28 @@ export class Relays {
     await this.#ports.listen(address, caller => {
       const callee = this.#ports.dial(target)
       const passage: Passage = { to: address, from: undefined }
-      readHello(caller, nodeId => { passage.from = nodeId })
+      readHello(caller, nodeId => {
+        passage.from = nodeId
+      })
       this.#carry(caller, callee, passage)
       this.#carry(callee, caller, passage)
     })
   }
 
   /** Partitions these nodes from the rest. They still reach each other. */
-  isolate(...side: readonly Island[]): void { this.#side = side }
+  isolate(...side: readonly Island[]): void {
+    this.#side = side
+  }
 
   /** Affects all connections to the node, including those of clients, and the connections it has dialled through a relay. */
-  disturb(island: Island | 'all', kind: Disturbance, random: () => number): void { this.#disturbed = { island, kind, random } }
+  disturb(island: Island | 'all', kind: Disturbance, random: () => number): void {
+    this.#disturbed = { island, kind, random }
+  }
 
   /** True if any data was delayed or any connection broken since the last `heal`. */
-  get hadEffect(): boolean { return this.#hadEffect || this.#halted.length > 0 }
+  get hadEffect(): boolean {
+    return this.#hadEffect || this.#halted.length > 0
+  }
 
   /** @returns `hadEffect` */
   heal(): boolean {
@@ -76,19 +84,29 @@ export class Relays {
     return hadEffect
   }
 
-  close(): void { this.#ports.close() }
+  close(): void {
+    this.#ports.close()
+  }
 
   #isCut({ from, to }: Passage): boolean {
-    return from !== undefined && this.#side.some(one => one.nodeId === from) !== this.#side.some(one => one.address === to)
+    return (
+      from !== undefined && this.#side.some(one => one.nodeId === from) !== this.#side.some(one => one.address === to)
+    )
   }
 
   #carry(source: Socket, target: Socket, passage: Passage): void {
     let passing = Promise.resolve()
     source.on('data', (bytes: Buffer) => {
       source.pause()
-      passing = this.#pass(bytes, target, passage).then(() => { source.resume() })
+      passing = this.#pass(bytes, target, passage).then(() => {
+        source.resume()
+      })
     })
-    source.on('close', () => { passing = passing.then(() => { target.destroySoon() }) })
+    source.on('close', () => {
+      passing = passing.then(() => {
+        target.destroySoon()
+      })
+    })
   }
 
   /** Passes bytes on to the target. Never rejects. */
@@ -111,7 +129,12 @@ export class Relays {
 }
 
 /** Resolves when the kernel has accepted the bytes, or the socket has failed. */
-const write = (socket: Socket, bytes: Buffer): Promise<void> => new Promise(resolve => socket.write(bytes, () => { resolve() }))
+const write = (socket: Socket, bytes: Buffer): Promise<void> =>
+  new Promise(resolve =>
+    socket.write(bytes, () => {
+      resolve()
+    }),
+  )
 
 /** Reads the caller's id from its first WebSocket message, a Hello. karst masks with zeroes (transport/sockets/ws-message.ts). */
 function readHello(caller: Socket, onNode: (nodeId: number) => void): void {

@@ -35,15 +35,22 @@ export class Survival {
   constructor(readonly prefix: string) {}
 
   /** Runs `writers` write loops until the signal aborts. */
-  async load(clients: readonly SurvivalClient[], writers: number, signal: AbortSignal, timeoutMs: number): Promise<void> {
-    await Promise.all(Array.from({ length: writers }, async (_, at) => {
-      const client = clients[at % clients.length]
-      while (client !== undefined && !signal.aborted) {
-        const outcome = await this.#write(client, timeoutMs)
-        // The failure may have been immediate, so avoid spinning.
-        if (outcome !== 'ok') await sleep(5)
-      }
-    }))
+  async load(
+    clients: readonly SurvivalClient[],
+    writers: number,
+    signal: AbortSignal,
+    timeoutMs: number,
+  ): Promise<void> {
+    await Promise.all(
+      Array.from({ length: writers }, async (_, at) => {
+        const client = clients[at % clients.length]
+        while (client !== undefined && !signal.aborted) {
+          const outcome = await this.#write(client, timeoutMs)
+          // The failure may have been immediate, so avoid spinning.
+          if (outcome !== 'ok') await sleep(5)
+        }
+      }),
+    )
   }
 
   async #write(client: SurvivalClient, timeoutMs: number): Promise<'ok' | 'certain' | 'unknown'> {
@@ -68,20 +75,27 @@ export class Survival {
     const wrong: string[] = []
     await this.#read(client, this.acknowledged.slice(from), (written, found) => {
       if (found === undefined) wrong.push(`acknowledged write of ${written.key} is lost`)
-      else if (found !== written.value) wrong.push(`${written.key} holds ${JSON.stringify(found)}, which no client wrote`)
+      else if (found !== written.value)
+        wrong.push(`${written.key} holds ${JSON.stringify(found)}, which no client wrote`)
     })
     await this.#read(client, this.refused, (written, found) => {
-      if (found !== undefined) wrong.push(`${written.key} is there although its write was reported as definitely failed`)
+      if (found !== undefined)
+        wrong.push(`${written.key} is there although its write was reported as definitely failed`)
     })
     return wrong
   }
 
   async #read(
-    client: SurvivalClient, list: readonly Written[], look: (written: Written, found: string | undefined) => void,
+    client: SurvivalClient,
+    list: readonly Written[],
+    look: (written: Written, found: string | undefined) => void,
   ): Promise<void> {
     for (let at = 0; at < list.length; at += keysPerRead) {
       const part = list.slice(at, at + keysPerRead)
-      const values = await client.raw.batchGet(part.map(({ key }) => key), { timeoutMs: 30_000 })
+      const values = await client.raw.batchGet(
+        part.map(({ key }) => key),
+        { timeoutMs: 30_000 },
+      )
       part.forEach((written, i) => {
         const value = values[i]
         look(written, value === undefined ? undefined : new TextDecoder().decode(value))

@@ -34,19 +34,28 @@ export const settableClocks = { NODE_OPTIONS: `--import=data:text/javascript,${e
 
 /** Injects one fault at a time into PD's leader, and waits until timestamps are served again. Needs relays and `settableClocks`. */
 export class TsoNemesis {
-  constructor(readonly cluster: ProcessCluster, readonly pd: PdClient, readonly random: () => number) {}
+  constructor(
+    readonly cluster: ProcessCluster,
+    readonly pd: PdClient,
+    readonly random: () => number,
+  ) {}
 
   /** Waits until all members are ready voters. @returns the leader */
   async settled(): Promise<NodeProcess> {
     const { members } = this.cluster
-    return await waitFor('all members of PD', patienceMs, async () => {
-      for (const { statusAddress } of members) {
-        if (!(await fetch(`http://${statusAddress}/ready`, { method: 'HEAD' })).ok) return undefined
-      }
-      const voters = (await this.pd.getMembers()).filter(member => member.role === 'voter')
-      const leader = voters.find(member => member.isLeader)
-      return voters.length === members.length ? members.find(node => `pd-${node.index}` === leader?.name) : undefined
-    }, 50)
+    return await waitFor(
+      'all members of PD',
+      patienceMs,
+      async () => {
+        for (const { statusAddress } of members) {
+          if (!(await fetch(`http://${statusAddress}/ready`, { method: 'HEAD' })).ok) return undefined
+        }
+        const voters = (await this.pd.getMembers()).filter(member => member.role === 'voter')
+        const leader = voters.find(member => member.isLeader)
+        return voters.length === members.length ? members.find(node => `pd-${node.index}` === leader?.name) : undefined
+      },
+      50,
+    )
   }
 
   async inflict(kind: TsoFaultKind, leader: NodeProcess): Promise<TsoFault> {
@@ -66,12 +75,15 @@ export class TsoNemesis {
   async #strike(kind: TsoFaultKind, leader: NodeProcess): Promise<boolean> {
     const { cluster, pd } = this
     switch (kind) {
-      case 'kill': return await cluster.kill(leader)
+      case 'kill':
+        return await cluster.kill(leader)
       case 'pause':
         cluster.pause(leader)
         return await waitFor('the pause', patienceMs, () => isPaused(leader) || undefined)
-      case 'partition': return await this.#isolate(leader)
-      case 'clock': return (await Promise.all(cluster.members.map(node => this.#setClock(node)))).every(Boolean)
+      case 'partition':
+        return await this.#isolate(leader)
+      case 'clock':
+        return (await Promise.all(cluster.members.map(node => this.#setClock(node)))).every(Boolean)
       case 'transfer': {
         const { memberId } = this.#pick((await pd.getMembers()).filter(member => !member.isLeader))
         return await waitFor('the transfer', patienceMs, () => pd.transferPdLeader(memberId).then(() => true))
@@ -88,11 +100,15 @@ export class TsoNemesis {
   async #isolate(leader: NodeProcess): Promise<boolean> {
     const { cluster, pd } = this
     const { memberId, peerUrls } = await waitFor('the members of PD', patienceMs, async () =>
-      (await pd.getMembers()).find(member => member.name === `pd-${leader.index}`))
+      (await pd.getMembers()).find(member => member.name === `pd-${leader.index}`),
+    )
     cluster.relays.isolate({ address: new URL(peerUrls[0]!).host, nodeId: memberId })
     await waitFor('bytes that are held up', patienceMs, () => cluster.relays.hadEffect || undefined)
-    return await waitFor('another leader of PD', patienceMs, async () =>
-      (await pd.getMembers()).some(member => member.isLeader && member.memberId !== memberId) || undefined)
+    return await waitFor(
+      'another leader of PD',
+      patienceMs,
+      async () => (await pd.getMembers()).some(member => member.isLeader && member.memberId !== memberId) || undefined,
+    )
   }
 
   async #setClock({ child }: NodeProcess): Promise<boolean> {
@@ -102,5 +118,7 @@ export class TsoNemesis {
     return await waitFor('the clock is set', patienceMs, () => !existsSync(file) || undefined)
   }
 
-  #pick<T>(list: readonly T[]): T { return list[Math.floor(this.random() * list.length)]! }
+  #pick<T>(list: readonly T[]): T {
+    return list[Math.floor(this.random() * list.length)]!
+  }
 }

@@ -28,7 +28,12 @@ export interface TsoRun extends Conclusion {
   readonly operations: RegisterTotals
   readonly faults: readonly TsoFault[]
   /** Per kind of fault, the time until timestamps were served again. */
-  readonly back: readonly { readonly kind: string; readonly count: number; readonly medianMs: number; readonly maxMs: number }[]
+  readonly back: readonly {
+    readonly kind: string
+    readonly count: number
+    readonly medianMs: number
+    readonly maxMs: number
+  }[]
 }
 
 const operationMsMax = 5_000
@@ -47,14 +52,22 @@ export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgre
   const call = async (ask: () => Promise<Ts>): Promise<void> => {
     while (!state.isOver) {
       const end = history.invoke('tso', null)
-      await ask().then(ts => { end('ok', String(ts)) }, () => { end('fail') })
+      await ask().then(
+        ts => {
+          end('ok', String(ts))
+        },
+        () => {
+          end('fail')
+        },
+      )
       await sleep(10)
     }
   }
   const faults: TsoFault[] = []
   const broken: string[] = []
   const calling = [
-    ...connections.map(({ pd }) => call(() => pd.tso(1))), ...addresses.map(at => call(() => askMember(connections[0]!.channel(at)))),
+    ...connections.map(({ pd }) => call(() => pd.tso(1))),
+    ...addresses.map(at => call(() => askMember(connections[0]!.channel(at)))),
   ]
   try {
     for (let round = 0; round <= rounds; round++) {
@@ -75,7 +88,14 @@ export async function runTsoCheck({ cluster, rounds, seed, historyPath, onProgre
   for (const connection of connections) connection.close()
   const violations = [...[...checkTimestamps(recorder.lines), ...cluster.crashes].map(one => one.text), ...broken]
   const operations = history.totals
-  const conclusion = assess({ violations, undecided: [], operations, okMin: okPerRound, faultsWanted: tsoFaultKinds, faults })
+  const conclusion = assess({
+    violations,
+    undecided: [],
+    operations,
+    okMin: okPerRound,
+    faultsWanted: tsoFaultKinds,
+    faults,
+  })
   return { ...conclusion, operations, faults, back: timesBack(faults) }
 }
 
@@ -89,7 +109,11 @@ async function askMember(channel: RpcChannel): Promise<Ts> {
   return composeTs(answer.result.value.physicalMs, answer.result.value.logical)
 }
 
-const timesBack = (faults: readonly TsoFault[]): TsoRun['back'] => tsoFaultKinds.map(kind => {
-  const ms = faults.filter(fault => fault.kind === kind).map(fault => fault.backMs).sort((left, right) => left - right)
-  return { kind, count: ms.length, medianMs: ms[ms.length >> 1] ?? 0, maxMs: ms.at(-1) ?? 0 }
-})
+const timesBack = (faults: readonly TsoFault[]): TsoRun['back'] =>
+  tsoFaultKinds.map(kind => {
+    const ms = faults
+      .filter(fault => fault.kind === kind)
+      .map(fault => fault.backMs)
+      .sort((left, right) => left - right)
+    return { kind, count: ms.length, medianMs: ms[ms.length >> 1] ?? 0, maxMs: ms.at(-1) ?? 0 }
+  })

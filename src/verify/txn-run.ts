@@ -24,7 +24,9 @@ import type { Conclusion } from './verdict.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 import { WatchCheck } from './watch-check.js'
 
-export interface TxnRunOptions extends RunOptions { readonly workload: 'append' | 'bank' | 'skew' }
+export interface TxnRunOptions extends RunOptions {
+  readonly workload: 'append' | 'bank' | 'skew'
+}
 
 export interface TxnRun extends Conclusion {
   readonly operations: RegisterTotals
@@ -70,24 +72,30 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
   const recorder = new HistoryRecorder(options.historyPath)
   const history = new RecordedHistory(recorder)
   const broken: string[] = []
-  const onBroken = (error: unknown): void => { broken.push(error instanceof Error ? error.stack ?? error.message : String(error)) }
+  const onBroken = (error: unknown): void => {
+    broken.push(error instanceof Error ? (error.stack ?? error.message) : String(error))
+  }
   const sources = Array.from({ length: 2 }, () => openTxnClient(options.pdAddresses, operationMsMax, onBroken))
   const library = librarySource(connection.client, lockTtlMs)
-  const source = (at: number): TxnSource => at % 2 === 1 ? library : sources[at / 2 % sources.length]!.client
+  const source = (at: number): TxnSource => (at % 2 === 1 ? library : sources[(at / 2) % sources.length]!.client)
   const workload = workloadOf(options, history)
   const state = { isOver: false }
   try {
     await waitServing(connection, patienceMs)
     if (options.cluster !== undefined) await waitReplicated(connection, replicas, patienceMs)
     if (workload instanceof BankWorkload) {
-      await waitFor('the initial account balances', patienceMs, async () => await workload.open(source(0)) ? true : undefined)
+      await waitFor('the initial account balances', patienceMs, async () =>
+        (await workload.open(source(0))) ? true : undefined,
+      )
     }
     const watch = await WatchCheck.start(connection, keyPrefix(options))
     const past = new PastReads(connection, watch.changes)
     const startMs = performance.now()
-    const work = Promise.all(Array.from({ length: options.clients }, async (_, at) => {
-      while (!state.isOver) await workload.act(source(at)).catch(onBroken)
-    }))
+    const work = Promise.all(
+      Array.from({ length: options.clients }, async (_, at) => {
+        while (!state.isOver) await workload.act(source(at)).catch(onBroken)
+      }),
+    )
     let faults: readonly FaultReport[]
     try {
       const calmMs = Math.min(calmMsMax, options.seconds * 1_000 * calmPart)
@@ -98,15 +106,25 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
     }
     const seconds = (performance.now() - startMs) / 1_000
     await work
-    await waitFor('a read of everything', patienceMs, async () => await workload.readAll(source(0)) ? true : undefined)
+    await waitFor('a read of everything', patienceMs, async () =>
+      (await workload.readAll(source(0))) ? true : undefined,
+    )
     // Secondary keys are still being committed in the background.
     await sleep(200)
-    broken.push(...await watch.finish(), ...await past.finish())
+    broken.push(...(await watch.finish()), ...(await past.finish()))
     const firstFaultMs = faults[0]?.struckAtMs ?? startMs + seconds * 1_000
     const perSecond = okBefore(recorder, firstFaultMs) / Math.max(0.001, (firstFaultMs - startMs) / 1_000)
     const conclusion = conclude(options, recorder, history.totals, faults, broken, seconds)
-    return { ...conclusion, operations: history.totals, faults, seconds, perSecond, versionsWatched: watch.changes.length,
-      heardAfter: watch.delays(recorder.lines), pastReads: past.totals }
+    return {
+      ...conclusion,
+      operations: history.totals,
+      faults,
+      seconds,
+      perSecond,
+      versionsWatched: watch.changes.length,
+      heardAfter: watch.delays(recorder.lines),
+      pastReads: past.totals,
+    }
   } finally {
     recorder.close()
     connection.close()
@@ -116,14 +134,20 @@ export async function runTxnCheck(options: TxnRunOptions): Promise<TxnRun> {
 
 /** Each seed has its own keys, so that runs on the same cluster do not interfere. */
 const keyPrefix = ({ workload, seed }: TxnRunOptions): string => `verify/${workload}/${seed}/`
-const keysOf = (options: TxnRunOptions): string[] => Array.from({ length: options.keys }, (_, at) => `${keyPrefix(options)}${at}`)
+const keysOf = (options: TxnRunOptions): string[] =>
+  Array.from({ length: options.keys }, (_, at) => `${keyPrefix(options)}${at}`)
 
 function workloadOf(options: TxnRunOptions, history: TxnHistory): Workload {
   const float = seededRandom(options.seed)
-  const random = { float, below: (bound: number) => Math.floor(float() * bound), bytes: (count: number) => new Uint8Array(count) }
+  const random = {
+    float,
+    below: (bound: number) => Math.floor(float() * bound),
+    bytes: (count: number) => new Uint8Array(count),
+  }
   const keys = keysOf(options)
   if (options.workload === 'bank') return new BankWorkload(random, history, keys, balance)
-  if (options.workload === 'skew') return new SkewWorkload(random, history, (group, at) => `${keys[group % keys.length]}/${group}/${at}`)
+  if (options.workload === 'skew')
+    return new SkewWorkload(random, history, (group, at) => `${keys[group % keys.length]}/${group}/${at}`)
   return new AppendWorkload(random, history, keys.length, (list, generation) => `${keys[list]}/${generation}`)
 }
 
@@ -133,17 +157,28 @@ function okBefore(recorder: HistoryRecorder, untilMs: number): number {
   return recorder.lines.filter(({ type, time_ns }) => type === 'ok' && BigInt(time_ns) < untilNs).length
 }
 
-function conclude(options: TxnRunOptions, { lines }: HistoryRecorder, operations: RegisterTotals, faults: readonly FaultReport[],
-  broken: readonly string[], seconds: number): Conclusion & Pick<TxnRun, 'writeSkews'> {
+function conclude(
+  options: TxnRunOptions,
+  { lines }: HistoryRecorder,
+  operations: RegisterTotals,
+  faults: readonly FaultReport[],
+  broken: readonly string[],
+  seconds: number,
+): Conclusion & Pick<TxnRun, 'writeSkews'> {
   const calls = lines.filter(({ process: who }) => who !== 'nemesis')
-  const findings: readonly Finding[] = options.workload === 'bank' ? checkBank(calls, { accounts: keysOf(options), balance })
-    : [...checkListAppend(calls).findings, ...checkExactReads(calls)]
+  const findings: readonly Finding[] =
+    options.workload === 'bank'
+      ? checkBank(calls, { accounts: keysOf(options), balance })
+      : [...checkListAppend(calls).findings, ...checkExactReads(calls)]
   const crashes = options.cluster?.crashes.map(crash => crash.text) ?? []
   const writeSkews = options.workload === 'skew' ? countWriteSkews(calls) : undefined
   const conclusion = assess({
-    violations: [...findings.map(one => one.text), ...broken, ...crashes], operations,
+    violations: [...findings.map(one => one.text), ...broken, ...crashes],
+    operations,
     undecided: writeSkews === 0 ? ['no write skew was seen: too few transactions overlapped'] : [],
-    okMin: Math.ceil(options.okPerSecondMin * Math.min(options.seconds, seconds)), faultsWanted: options.faults, faults,
+    okMin: Math.ceil(options.okPerSecondMin * Math.min(options.seconds, seconds)),
+    faultsWanted: options.faults,
+    faults,
   })
   return { ...conclusion, ...(writeSkews !== undefined && { writeSkews }) }
 }

@@ -29,11 +29,13 @@ export function assess(evidence: Evidence): Conclusion {
   const { violations, undecided, operations, okMin, faultsWanted, faults } = evidence
   if (violations.length > 0) return { verdict: 'failed', reasons: violations }
   const reasons: string[] = [...undecided]
-  if (operations.ok < okMin) reasons.push(`only ${operations.ok} operations succeeded; a conclusive run needs at least ${okMin}`)
+  if (operations.ok < okMin)
+    reasons.push(`only ${operations.ok} operations succeeded; a conclusive run needs at least ${okMin}`)
   for (const kind of faultsWanted) {
     const ofKind = faults.filter(fault => fault.kind === kind)
     if (ofKind.length === 0) reasons.push(`the fault ${kind} never happened`)
-    else if (!ofKind.some(fault => fault.bit)) reasons.push(`the fault ${kind} happened ${ofKind.length} times but never took effect`)
+    else if (!ofKind.some(fault => fault.bit))
+      reasons.push(`the fault ${kind} happened ${ofKind.length} times but never took effect`)
   }
   return reasons.length > 0 ? { verdict: 'void', reasons } : { verdict: 'passed', reasons: [] }
 }

@@ -90,62 +90,144 @@ const inOwnNetwork = '--in-own-network'
 
 /** Registers the command `karst verify`. */
 export function register(program: Command): void {
-  const verify = program.command('verify').description('check the consistency of a real cluster under injected faults')
+  const verify = program
+    .command('verify')
+    .description('check the consistency of a real cluster under injected faults')
     .addHelpText('after', help)
-  workload(verify.command('register')
-    .description('check that reads, writes, deletes and compare-and-swaps are linearizable'), defaultFaults)
+  workload(
+    verify.command('register').description('check that reads, writes, deletes and compare-and-swaps are linearizable'),
+    defaultFaults,
+  )
     .option('--transactions', 'run each operation as a transaction')
-    .action(async (flags: RegisterFlags) => { process.exitCode = await registerCommand(flags) })
-  workload(verify.command('append')
-    .description('check list-append transactions for strict snapshot isolation'), defaultTxnFaults, 64, 512)
-    .action(async (flags: RegisterFlags) => { process.exitCode = await txnCommand('append', flags) })
-  workload(verify.command('bank')
-    .description('check that transfers between accounts preserve the total balance'), defaultTxnFaults, 64, 512)
-    .action(async (flags: RegisterFlags) => { process.exitCode = await txnCommand('bank', flags) })
-  workload(verify.command('skew')
-    .description('check that write skew occurs and long forks do not'), defaultTxnFaults, 32, 64)
-    .action(async (flags: RegisterFlags) => { process.exitCode = await txnCommand('skew', flags) })
-  timed(verify.command('timestamps')
-    .description('check that PD\'s timestamps are unique and increasing'), ['kill-pd'], 32)
-    .action(async (flags: RegisterFlags) => { process.exitCode = await timestampsCommand(flags) })
-  workload(verify.command('hosts').description('run a workload under one-way partitions, with a network namespace per node (Linux)'),
-    cutKinds, 16, 64, [...cutKinds, ...faultKinds.filter(kind => !isAmong(relayFaultKinds, kind))])
-    .addOption(new Option('--workload <name>', 'workload to run').choices(['register', 'append', 'bank', 'skew']).default('register'))
+    .action(async (flags: RegisterFlags) => {
+      process.exitCode = await registerCommand(flags)
+    })
+  workload(
+    verify.command('append').description('check list-append transactions for strict snapshot isolation'),
+    defaultTxnFaults,
+    64,
+    512,
+  ).action(async (flags: RegisterFlags) => {
+    process.exitCode = await txnCommand('append', flags)
+  })
+  workload(
+    verify.command('bank').description('check that transfers between accounts preserve the total balance'),
+    defaultTxnFaults,
+    64,
+    512,
+  ).action(async (flags: RegisterFlags) => {
+    process.exitCode = await txnCommand('bank', flags)
+  })
+  workload(
+    verify.command('skew').description('check that write skew occurs and long forks do not'),
+    defaultTxnFaults,
+    32,
+    64,
+  ).action(async (flags: RegisterFlags) => {
+    process.exitCode = await txnCommand('skew', flags)
+  })
+  timed(
+    verify.command('timestamps').description("check that PD's timestamps are unique and increasing"),
+    ['kill-pd'],
+    32,
+  ).action(async (flags: RegisterFlags) => {
+    process.exitCode = await timestampsCommand(flags)
+  })
+  workload(
+    verify
+      .command('hosts')
+      .description('run a workload under one-way partitions, with a network namespace per node (Linux)'),
+    cutKinds,
+    16,
+    64,
+    [...cutKinds, ...faultKinds.filter(kind => !isAmong(relayFaultKinds, kind))],
+  )
+    .addOption(
+      new Option('--workload <name>', 'workload to run')
+        .choices(['register', 'append', 'bank', 'skew'])
+        .default('register'),
+    )
     .addOption(new Option(inOwnNetwork).hideHelp())
-    .action(async (flags: HostsFlags) => { process.exitCode = await hostsCommand(flags) })
-  common(verify.command('tso').description('check timestamps of three PD members under kills, pauses, partitions and clock jumps'))
-    .option('--rounds <n>', `number of faults, cycling through ${tsoFaultKinds.join(', ')}`, wholeNumber(tsoFaultKinds.length, 1_000), 10)
-    .action(async (flags: CommonFlags & { rounds: number }) => { process.exitCode = await tsoCommand(flags) })
-  common(verify.command('kills')
-    .description('check that acknowledged writes survive repeated SIGKILLs under load'))
+    .action(async (flags: HostsFlags) => {
+      process.exitCode = await hostsCommand(flags)
+    })
+  common(
+    verify
+      .command('tso')
+      .description('check timestamps of three PD members under kills, pauses, partitions and clock jumps'),
+  )
+    .option(
+      '--rounds <n>',
+      `number of faults, cycling through ${tsoFaultKinds.join(', ')}`,
+      wholeNumber(tsoFaultKinds.length, 1_000),
+      10,
+    )
+    .action(async (flags: CommonFlags & { rounds: number }) => {
+      process.exitCode = await tsoCommand(flags)
+    })
+  common(verify.command('kills').description('check that acknowledged writes survive repeated SIGKILLs under load'))
     .option('--rounds <n>', 'number of kills', wholeNumber(1, 1_000_000), 100)
-    .option('--targets <kinds>', 'fault kinds to cycle through', faultList(faultKinds.filter(kind => kind !== 'move')), defaultTargets)
+    .option(
+      '--targets <kinds>',
+      'fault kinds to cycle through',
+      faultList(faultKinds.filter(kind => kind !== 'move')),
+      defaultTargets,
+    )
     .option('--writers <n>', 'number of concurrent writes', wholeNumber(1, 1_000), 8)
-    .action(async (flags: KillFlags) => { process.exitCode = await killsCommand(flags) })
-  verify.command('cases').description('run TinyKV\'s cluster test cases, each on a new five-store cluster')
+    .action(async (flags: KillFlags) => {
+      process.exitCode = await killsCommand(flags)
+    })
+  verify
+    .command('cases')
+    .description("run TinyKV's cluster test cases, each on a new five-store cluster")
     .addArgument(new Argument('[names...]', 'cases to run (default: all)').choices(caseNames))
     .option('--seed <n>', 'random seed for operations and faults', wholeNumber(0, 2 ** 32 - 1))
     .option('--json', 'print one JSON object per case')
-    .action(async (names: readonly CaseName[], flags: CommonFlags) => { process.exitCode = await casesCommand(names, flags) })
-  verify.command('check').description('check a recorded register, append or bank history')
+    .action(async (names: readonly CaseName[], flags: CommonFlags) => {
+      process.exitCode = await casesCommand(names, flags)
+    })
+  verify
+    .command('check')
+    .description('check a recorded register, append or bank history')
     .requiredOption('--history <file>', 'JSON lines, from --history or another recorder')
-    .option('--order <how>', 'order events by time (equal times are concurrent) or by index (line order)', order, 'byTime')
+    .option(
+      '--order <how>',
+      'order events by time (equal times are concurrent) or by index (line order)',
+      order,
+      'byTime',
+    )
     .option('--json', 'print the result as one JSON object')
-    .action((flags: { history: string; order: 'byTime' | 'byIndex'; json?: boolean }) => { process.exitCode = checkCommand(flags) })
+    .action((flags: { history: string; order: 'byTime' | 'byIndex'; json?: boolean }) => {
+      process.exitCode = checkCommand(flags)
+    })
 }
 
-const workload = (command: Command, faults: readonly FaultKind[], clients = 8, keys = 8, kinds?: readonly FaultKind[]): Command =>
+const workload = (
+  command: Command,
+  faults: readonly FaultKind[],
+  clients = 8,
+  keys = 8,
+  kinds?: readonly FaultKind[],
+): Command =>
   timed(command, faults, clients, kinds).option('--keys <n>', 'number of keys', wholeNumber(1, 10_000), keys)
 
 const timed = (
-  command: Command, faults: readonly FaultKind[], clients: number, kinds: readonly FaultKind[] = faultKinds,
-): Command => common(command)
-  .option('--pd <addresses>', 'PD addresses of an existing cluster to check, without faults', addresses)
-  .option('--seconds <n>', 'duration of the run', wholeNumber(1, 86_400), 20)
-  .option('--rounds <n>', 'stop after this many faults', wholeNumber(1, 1_000_000))
-  .option('--every <ms>', 'interval between faults (default: random)', wholeNumber(1, 3_600_000))
-  .option('--clients <n>', 'number of clients; each runs one operation at a time', wholeNumber(1, 1_000), clients)
-  .option('--faults <kinds>', `all, none, or a list of ${kinds.join(', ')} (default: ${faults.join(',')})`, faultList(kinds))
+  command: Command,
+  faults: readonly FaultKind[],
+  clients: number,
+  kinds: readonly FaultKind[] = faultKinds,
+): Command =>
+  common(command)
+    .option('--pd <addresses>', 'PD addresses of an existing cluster to check, without faults', addresses)
+    .option('--seconds <n>', 'duration of the run', wholeNumber(1, 86_400), 20)
+    .option('--rounds <n>', 'stop after this many faults', wholeNumber(1, 1_000_000))
+    .option('--every <ms>', 'interval between faults (default: random)', wholeNumber(1, 3_600_000))
+    .option('--clients <n>', 'number of clients; each runs one operation at a time', wholeNumber(1, 1_000), clients)
+    .option(
+      '--faults <kinds>',
+      `all, none, or a list of ${kinds.join(', ')} (default: ${faults.join(',')})`,
+      faultList(kinds),
+    )
 
 function common(command: Command): Command {
   return command
@@ -158,26 +240,47 @@ function common(command: Command): Command {
 
 /** The options that all workloads share. @param faults  the default faults; an existing cluster gets none */
 const optionsOf = (
-  flags: RegisterFlags, cluster: ProcessCluster | undefined, faults: readonly FaultKind[], seed: number,
+  flags: RegisterFlags,
+  cluster: ProcessCluster | undefined,
+  faults: readonly FaultKind[],
+  seed: number,
 ): Omit<RunOptions, 'keys' | 'okPerSecondMin'> => ({
-  pdAddresses: flags.pd ?? cluster?.pdAddresses ?? [], cluster, seconds: flags.seconds, rounds: flags.rounds, everyMs: flags.every,
-  clients: flags.clients, faults: flags.faults ?? (cluster === undefined ? [] : faults), seed, historyPath: flags.history,
+  pdAddresses: flags.pd ?? cluster?.pdAddresses ?? [],
+  cluster,
+  seconds: flags.seconds,
+  rounds: flags.rounds,
+  everyMs: flags.every,
+  clients: flags.clients,
+  faults: flags.faults ?? (cluster === undefined ? [] : faults),
+  seed,
+  historyPath: flags.history,
   ...progress(flags),
 })
 
 async function txnCommand(what: 'append' | 'bank' | 'skew', flags: RegisterFlags): Promise<number> {
   if (flags.pd !== undefined && (flags.faults?.length ?? 0) > 0) return refuse(needsOwn, flags)
   const seed = flags.seed ?? freshSeed()
-  const run = await withCluster(flags, flags.pd === undefined, cluster => runTxnCheck({
-    ...optionsOf(flags, cluster, defaultTxnFaults, seed), workload: what, keys: Math.max(2, flags.keys), okPerSecondMin: txnsPerSecondMin,
-  }))
-  const { operations: { ok, fail, info }, heardAfter, pastReads } = run
+  const run = await withCluster(flags, flags.pd === undefined, cluster =>
+    runTxnCheck({
+      ...optionsOf(flags, cluster, defaultTxnFaults, seed),
+      workload: what,
+      keys: Math.max(2, flags.keys),
+      okPerSecondMin: txnsPerSecondMin,
+    }),
+  )
+  const {
+    operations: { ok, fail, info },
+    heardAfter,
+    pastReads,
+  } = run
   return conclude(what, run, flags, seed, run, [
     `transactions ${ok} ok, ${fail} refused, ${info} unknown; ${run.perSecond.toFixed(0)} per second before the first fault`,
-    `watched      ${run.versionsWatched} versions, each once and in order; `
-    + `delay p50 ${heardAfter.p50Ms} ms, p99 ${heardAfter.p99Ms} ms from the commit response`,
+    `watched      ${run.versionsWatched} versions, each once and in order; ` +
+      `delay p50 ${heardAfter.p50Ms} ms, p99 ${heardAfter.p99Ms} ms from the commit response`,
     `stale reads  ${pastReads.answered} served, ${pastReads.refused} refused; the longest took ${pastReads.longestMs} ms`,
-    ...(run.writeSkews === undefined ? [] : [`write skew   seen ${run.writeSkews} times, as snapshot isolation allows`]),
+    ...(run.writeSkews === undefined
+      ? []
+      : [`write skew   seen ${run.writeSkews} times, as snapshot isolation allows`]),
     `faults       ${countOf(run.faults)}`,
   ])
 }
@@ -185,12 +288,17 @@ async function txnCommand(what: 'append' | 'bank' | 'skew', flags: RegisterFlags
 async function timestampsCommand(flags: RegisterFlags): Promise<number> {
   if (flags.pd !== undefined && (flags.faults?.length ?? 0) > 0) return refuse(needsOwn, flags)
   const seed = flags.seed ?? freshSeed()
-  const run = await withCluster(flags, flags.pd === undefined, cluster => runTimestampsCheck({
-    ...optionsOf(flags, cluster, ['kill-pd'], seed), keys: 0, okPerSecondMin,
-  }))
+  const run = await withCluster(flags, flags.pd === undefined, cluster =>
+    runTimestampsCheck({
+      ...optionsOf(flags, cluster, ['kill-pd'], seed),
+      keys: 0,
+      okPerSecondMin,
+    }),
+  )
   const { ok, fail } = run.operations
   return conclude('timestamps', run, flags, seed, run, [
-    `timestamps   ${ok} issued, ${fail} refused`, `faults       ${countOf(run.faults)}`,
+    `timestamps   ${ok} issued, ${fail} refused`,
+    `faults       ${countOf(run.faults)}`,
   ])
 }
 
@@ -206,12 +314,25 @@ async function casesCommand(names: readonly CaseName[], flags: CommonFlags): Pro
 
 async function tsoCommand(flags: CommonFlags & { readonly rounds: number }): Promise<number> {
   const seed = flags.seed ?? freshSeed()
-  const run = await withCluster(flags, true, cluster => runTsoCheck({
-    cluster: cluster!, rounds: flags.rounds, seed, historyPath: flags.history, ...progress(flags),
-  }), { stores: 0, members: 3, hasRelays: true, environment: settableClocks })
+  const run = await withCluster(
+    flags,
+    true,
+    cluster =>
+      runTsoCheck({
+        cluster: cluster!,
+        rounds: flags.rounds,
+        seed,
+        historyPath: flags.history,
+        ...progress(flags),
+      }),
+    { stores: 0, members: 3, hasRelays: true, environment: settableClocks },
+  )
   return conclude('tso', run, flags, seed, run, [
     `timestamps   ${run.operations.ok} issued`,
-    ...run.back.map(one => `${one.kind.padEnd(12)} ${one.count} times; recovered after median ${one.medianMs} ms, max ${one.maxMs} ms`),
+    ...run.back.map(
+      one =>
+        `${one.kind.padEnd(12)} ${one.count} times; recovered after median ${one.medianMs} ms, max ${one.maxMs} ms`,
+    ),
   ])
 }
 
@@ -219,7 +340,8 @@ async function hostsCommand(flags: HostsFlags): Promise<number> {
   if (flags.pd !== undefined) return refuse('verify hosts starts its own cluster; remove --pd', flags)
   let hosts: Hosts | undefined
   try {
-    if (flags.inOwnNetwork !== true) return await runInOwnNetwork([...process.execArgv, ...process.argv.slice(1), inOwnNetwork])
+    if (flags.inOwnNetwork !== true)
+      return await runInOwnNetwork([...process.execArgv, ...process.argv.slice(1), inOwnNetwork])
     hosts = new Hosts()
     const onHosts = { faults: cutKinds, ...flags, hosts }
     return await (flags.workload === 'register' ? registerCommand(onHosts) : txnCommand(flags.workload, onHosts))
@@ -236,10 +358,14 @@ const needsOwn = '--faults needs a cluster that this command starts; remove --pd
 async function registerCommand(flags: RegisterFlags): Promise<number> {
   if (flags.pd !== undefined && (flags.faults?.length ?? 0) > 0) return refuse(needsOwn, flags)
   const seed = flags.seed ?? freshSeed()
-  const run = await withCluster(flags, flags.pd === undefined, cluster => runRegisterCheck({
-    ...optionsOf(flags, cluster, defaultFaults, seed), keys: flags.keys,
-    okPerSecondMin: flags.transactions === true ? txnsPerSecondMin : okPerSecondMin, hasTransactions: flags.transactions === true,
-  }))
+  const run = await withCluster(flags, flags.pd === undefined, cluster =>
+    runRegisterCheck({
+      ...optionsOf(flags, cluster, defaultFaults, seed),
+      keys: flags.keys,
+      okPerSecondMin: flags.transactions === true ? txnsPerSecondMin : okPerSecondMin,
+      hasTransactions: flags.transactions === true,
+    }),
+  )
   const { ok, fail, info } = run.operations
   const { check, ...rest } = run
   return conclude('register', run, flags, seed, { ...rest, keys: check.keys, checked: check.operations }, [
@@ -252,11 +378,22 @@ async function registerCommand(flags: RegisterFlags): Promise<number> {
 async function killsCommand(flags: KillFlags): Promise<number> {
   const seed = flags.seed ?? freshSeed()
   const say = progress(flags).onProgress
-  const run = await withCluster(flags, true, async cluster => await new KillRoundsRun({
-    cluster: cluster as ProcessCluster, rounds: flags.rounds, targets: flags.targets, writers: flags.writers, seed,
-    historyPath: flags.history,
-    onProgress: (done, text) => { if (done % 10 === 0 || done === flags.rounds) say?.(`${done}/${flags.rounds} ${text}`) },
-  }).run())
+  const run = await withCluster(
+    flags,
+    true,
+    async cluster =>
+      await new KillRoundsRun({
+        cluster: cluster as ProcessCluster,
+        rounds: flags.rounds,
+        targets: flags.targets,
+        writers: flags.writers,
+        seed,
+        historyPath: flags.history,
+        onProgress: (done, text) => {
+          if (done % 10 === 0 || done === flags.rounds) say?.(`${done}/${flags.rounds} ${text}`)
+        },
+      }).run(),
+  )
   const { median, p99, max } = run.recoveryMs
   const { faults, ...rest } = run
   return conclude('kills', run, flags, seed, { ...rest, kills: countOf(faults) }, [
@@ -274,8 +411,11 @@ function checkCommand(flags: { history: string; order: 'byTime' | 'byIndex'; jso
     if (findings !== undefined) return concludeTransactions(findings, flags)
     const check = checkRegister(lines, { order: flags.order })
     if (flags.json === true) printJson({ ...check, history: flags.history })
-    else print([`${check.verdict === 'linearizable' ? '✓' : '✗'} ${check.verdict}: ${check.operations} operations on ${check.keys} keys`,
-      ...check.findings.map(one => one.text)])
+    else
+      print([
+        `${check.verdict === 'linearizable' ? '✓' : '✗'} ${check.verdict}: ${check.operations} operations on ${check.keys} keys`,
+        ...check.findings.map(one => one.text),
+      ])
     return check.verdict === 'linearizable' ? 0 : check.verdict === 'violation' ? 1 : 3
   } catch (error) {
     if (!(error instanceof HistoryError) && (error as NodeJS.ErrnoException).code === undefined) throw error
@@ -283,10 +423,17 @@ function checkCommand(flags: { history: string; order: 'byTime' | 'byIndex'; jso
   }
 }
 
-function concludeTransactions(findings: readonly Finding[], flags: { readonly history: string; readonly json?: boolean }): number {
+function concludeTransactions(
+  findings: readonly Finding[],
+  flags: { readonly history: string; readonly json?: boolean },
+): number {
   const verdict = findings.length === 0 ? 'isolated' : 'violation'
   if (flags.json === true) printJson({ verdict, findings, history: flags.history })
-  else print([findings.length === 0 ? '✓ every transaction read a consistent snapshot' : '✗ violation', ...findings.map(one => one.text)])
+  else
+    print([
+      findings.length === 0 ? '✓ every transaction read a consistent snapshot' : '✗ violation',
+      ...findings.map(one => one.text),
+    ])
   return findings.length === 0 ? 0 : 1
 }
 
@@ -297,13 +444,22 @@ const collecting = {
 }
 
 /** The cluster that the faults need: members for PD to fail over to, a spare store for moves, and relays. */
-const shapeFor = ({ faults = [], targets = [], hosts }: Partial<RegisterFlags & KillFlags>): Omit<ProcessClusterOptions, 'folder'> => ({
-  members: faults.some(kind => kind.endsWith('-pd')) ? 3 : 1, stores: faults.includes('move') ? replicas + 1 : replicas, hosts,
+const shapeFor = ({
+  faults = [],
+  targets = [],
+  hosts,
+}: Partial<RegisterFlags & KillFlags>): Omit<ProcessClusterOptions, 'folder'> => ({
+  members: faults.some(kind => kind.endsWith('-pd')) ? 3 : 1,
+  stores: faults.includes('move') ? replicas + 1 : replicas,
+  hosts,
   hasRelays: [...faults, ...targets].some(kind => isAmong(relayFaultKinds, kind)),
 })
 
 async function withCluster<T>(
-  flags: CommonFlags, isOwn: boolean, run: (cluster: ProcessCluster | undefined) => Promise<T>, shape?: Partial<ProcessClusterOptions>,
+  flags: CommonFlags,
+  isOwn: boolean,
+  run: (cluster: ProcessCluster | undefined) => Promise<T>,
+  shape?: Partial<ProcessClusterOptions>,
 ): Promise<T> {
   if (!isOwn) return await run(undefined)
   const folder = flags.folder ?? mkdtempSync(join(tmpdir(), 'karst-verify-'))
@@ -321,16 +477,26 @@ async function withCluster<T>(
   }
 }
 
-function conclude(what: string, run: Conclusion, flags: CommonFlags, seed: number, facts: object, lines: readonly string[]): number {
+function conclude(
+  what: string,
+  run: Conclusion,
+  flags: CommonFlags,
+  seed: number,
+  facts: object,
+  lines: readonly string[],
+): number {
   const replay = `karst verify ${replayFlags(seed)}`
   const { verdict, reasons } = run
-  if (flags.json === true) printJson({ ...facts, verdict, reasons, seed, replay, ...(flags.history && { history: flags.history }) })
+  if (flags.json === true)
+    printJson({ ...facts, verdict, reasons, seed, replay, ...(flags.history && { history: flags.history }) })
   else {
     const mark = verdict === 'passed' ? '✓' : '✗'
     print([`${mark} verify ${what}  ${verdict}  seed=${seed}`, ...lines.map(line => `  ${line}`), ...reasons])
     if (verdict !== 'passed') {
-      print([`  rerun       ${replay}   (same random choices; timing may differ)`,
-        ...(flags.history ? [`  recheck     karst verify check --history ${shellWord(flags.history)}`] : [])])
+      print([
+        `  rerun       ${replay}   (same random choices; timing may differ)`,
+        ...(flags.history ? [`  recheck     karst verify check --history ${shellWord(flags.history)}`] : []),
+      ])
     }
   }
   return exitCodeOf[verdict]
@@ -338,7 +504,8 @@ function conclude(what: string, run: Conclusion, flags: CommonFlags, seed: numbe
 
 /** The original command line, with the seed that was used. */
 function replayFlags(seed: number): string {
-  const given = process.argv.slice(3)
+  const given = process.argv
+    .slice(3)
     .filter((arg, at, all) => arg !== inOwnNetwork && !arg.startsWith('--seed') && all[at - 1] !== '--seed')
   return [...given, '--seed', String(seed)].join(' ')
 }
@@ -349,8 +516,12 @@ function countOf(faults: readonly FaultReport[]): string {
   return counts.size === 0 ? 'none' : [...counts].map(([kind, count]) => `${count} ${kind}`).join(', ')
 }
 
-const print = (lines: readonly string[]): void => { process.stdout.write(`${lines.join('\n')}\n`) }
-const printJson = (value: unknown): void => { print([JSON.stringify(value)]) }
+const print = (lines: readonly string[]): void => {
+  process.stdout.write(`${lines.join('\n')}\n`)
+}
+const printJson = (value: unknown): void => {
+  print([JSON.stringify(value)])
+}
 
 function refuse(message: string, flags: { readonly json?: boolean }): number {
   if (flags.json === true) printJson({ error: { code: 'Usage', message } })
@@ -359,31 +530,47 @@ function refuse(message: string, flags: { readonly json?: boolean }): number {
 }
 
 const progress = (flags: CommonFlags): { onProgress?: (text: string) => void } =>
-  flags.json === true ? {} : { onProgress: text => { process.stderr.write(`  ${text}\n`) } }
+  flags.json === true
+    ? {}
+    : {
+        onProgress: text => {
+          process.stderr.write(`  ${text}\n`)
+        },
+      }
 
 const freshSeed = (): number => Math.floor(Math.random() * 2 ** 32)
 
-const wholeNumber = (min: number, max: number) => (text: string): number => {
-  const value = /^\d+$/.test(text) ? Number(text) : Number.NaN
-  if (!(value >= min && value <= max)) throw new InvalidArgumentError(`a whole number from ${min} to ${max} is expected.`)
-  return value
-}
+const wholeNumber =
+  (min: number, max: number) =>
+  (text: string): number => {
+    const value = /^\d+$/.test(text) ? Number(text) : Number.NaN
+    if (!(value >= min && value <= max))
+      throw new InvalidArgumentError(`a whole number from ${min} to ${max} is expected.`)
+    return value
+  }
 
 function addresses(text: string): readonly string[] {
-  const list = text.split(',').map(part => part.trim().replace(/^http:\/\//, '')).filter(part => part !== '')
-  if (list.length === 0 || !list.every(part => /^\S+:\d{1,5}$/.test(part))) throw new InvalidArgumentError('host:port is expected.')
+  const list = text
+    .split(',')
+    .map(part => part.trim().replace(/^http:\/\//, ''))
+    .filter(part => part !== '')
+  if (list.length === 0 || !list.every(part => /^\S+:\d{1,5}$/.test(part)))
+    throw new InvalidArgumentError('host:port is expected.')
   return list
 }
 
-const faultList = (kinds: readonly FaultKind[]) => (text: string): readonly FaultKind[] => {
-  if (text === 'none') return []
-  if (text === 'all') return kinds
-  return text.split(',').map(word => {
-    const kind = kinds.find(one => one === word.trim())
-    if (kind === undefined) throw new InvalidArgumentError(`unknown fault "${word}"; choose from ${kinds.join(', ')}.`)
-    return kind
-  })
-}
+const faultList =
+  (kinds: readonly FaultKind[]) =>
+  (text: string): readonly FaultKind[] => {
+    if (text === 'none') return []
+    if (text === 'all') return kinds
+    return text.split(',').map(word => {
+      const kind = kinds.find(one => one === word.trim())
+      if (kind === undefined)
+        throw new InvalidArgumentError(`unknown fault "${word}"; choose from ${kinds.join(', ')}.`)
+      return kind
+    })
+  }
 
 function order(text: string): 'byTime' | 'byIndex' {
   if (text !== 'time' && text !== 'index') throw new InvalidArgumentError('time or index is expected.')

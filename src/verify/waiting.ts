@@ -7,7 +7,10 @@ export const sleep = (ms: number): Promise<void> => new Promise(resolve => setTi
 
 /** Polls `look` until it returns a value. @throws Error that names `what`, on a timeout */
 export async function waitFor<T>(
-  what: string, timeoutMs: number, look: () => Promise<T | undefined> | T | undefined, everyMs = 20,
+  what: string,
+  timeoutMs: number,
+  look: () => Promise<T | undefined> | T | undefined,
+  everyMs = 20,
 ): Promise<T> {
   const endMs = performance.now() + timeoutMs
   let last: unknown
@@ -20,7 +23,10 @@ export async function waitFor<T>(
       last = error
     }
     if (performance.now() > endMs) {
-      throw new Error(`${what}: not within ${timeoutMs} ms${last instanceof Error ? `; last error: ${last.message}` : ''}`, { cause: last })
+      throw new Error(
+        `${what}: not within ${timeoutMs} ms${last instanceof Error ? `; last error: ${last.message}` : ''}`,
+        { cause: last },
+      )
     }
     await sleep(everyMs)
   }

@@ -28,7 +28,7 @@ class Collected {
   readonly #end: Promise<string | undefined>
 
   constructor({ client }: Connection, prefix: string, from: bigint) {
-    const watch = this.#watch = client.watch({ prefix, from, signal: this.#stop.signal })
+    const watch = (this.#watch = client.watch({ prefix, from, signal: this.#stop.signal }))
     this.#end = (async () => {
       try {
         for await (const change of watch) {
@@ -84,14 +84,19 @@ export class WatchCheck {
   }
 
   /** The changes so far. The list grows during the run. */
-  get changes(): readonly Change[] { return this.#live.changes }
+  get changes(): readonly Change[] {
+    return this.#live.changes
+  }
 
   /** The delay from a commit's response to its delivery by the watch. */
   delays(lines: readonly HistoryLine[]): { readonly p50Ms: number; readonly p99Ms: number } {
-    const delays = lines.flatMap(({ type, commit_ts: commitTs, time_ns: answeredAtNs }) => {
-      const heardAtNs = type === 'ok' && commitTs !== undefined ? this.#live.heardAtNs.get(BigInt(commitTs)) : undefined
-      return heardAtNs === undefined ? [] : [Math.max(0, Number(heardAtNs - BigInt(answeredAtNs)) / 1e6)]
-    }).sort((left, right) => left - right)
+    const delays = lines
+      .flatMap(({ type, commit_ts: commitTs, time_ns: answeredAtNs }) => {
+        const heardAtNs =
+          type === 'ok' && commitTs !== undefined ? this.#live.heardAtNs.get(BigInt(commitTs)) : undefined
+        return heardAtNs === undefined ? [] : [Math.max(0, Number(heardAtNs - BigInt(answeredAtNs)) / 1e6)]
+      })
+      .sort((left, right) => left - right)
     const at = (part: number): number => Math.round(delays[Math.floor(delays.length * part)] ?? 0)
     return { p50Ms: at(0.5), p99Ms: at(0.99) }
   }
@@ -102,15 +107,20 @@ export class WatchCheck {
     const endTs = await pd.tso(1)
     const from = await this.#hold()
     const later = new Collected(this.#connection, this.#prefix, from)
-    const troubles = (await Promise.all([this.#live, later].map(one => one.until(endTs)))).filter(one => one !== undefined)
+    const troubles = (await Promise.all([this.#live, later].map(one => one.until(endTs)))).filter(
+      one => one !== undefined,
+    )
     await pd.dropGcBarrier(owner)
     if (troubles.length > 0) return troubles
-    const textsOf = ({ changes }: Collected): string[] => changes.filter(({ commitTs }) => commitTs > from && commitTs <= endTs).map(textOf)
+    const textsOf = ({ changes }: Collected): string[] =>
+      changes.filter(({ commitTs }) => commitTs > from && commitTs <= endTs).map(textOf)
     const [delivered, stored] = [textsOf(this.#live), textsOf(later)]
     const at = delivered.findIndex((text, index) => text !== stored[index])
     const first = at < 0 ? delivered.length : at
     if (at >= 0 || delivered.length !== stored.length) {
-      return [`a watch received ${delivered[first] ?? 'nothing'} where ${stored[first] ?? 'nothing'} is stored, after ${first} versions`]
+      return [
+        `a watch received ${delivered[first] ?? 'nothing'} where ${stored[first] ?? 'nothing'} is stored, after ${first} versions`,
+      ]
     }
     return await this.#compareState(endTs)
   }
@@ -122,7 +132,12 @@ export class WatchCheck {
       const { safePoint } = await pd.getGcStatus()
       const from = safePoint > this.#from ? safePoint : this.#from
       try {
-        await pd.setGcBarrier({ owner, ts: from as Ts, ttlMs: patienceMs, reason: 'what was watched is compared with what is stored' })
+        await pd.setGcBarrier({
+          owner,
+          ts: from as Ts,
+          ttlMs: patienceMs,
+          reason: 'what was watched is compared with what is stored',
+        })
         return from
       } catch {
         return undefined
@@ -137,9 +152,11 @@ export class WatchCheck {
       if (value === undefined) state.delete(fromUtf8(key))
       else state.set(fromUtf8(key), fromUtf8(value))
     }
-    const rows = [...await stateAt(this.#connection, this.#prefix, endTs)]
+    const rows = [...(await stateAt(this.#connection, this.#prefix, endTs))]
     const [name, value] = rows.find(([key, stored]) => state.get(key) !== stored) ?? []
     if (name !== undefined) return [`all changes of ${name} lead to ${state.get(name)}, and a snapshot has ${value}`]
-    return rows.length === state.size ? [] : [`all changes lead to ${state.size} keys, and a snapshot has ${rows.length}`]
+    return rows.length === state.size
+      ? []
+      : [`all changes lead to ${state.size} keys, and a snapshot has ${rows.length}`]
   }
 }

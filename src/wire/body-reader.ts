@@ -3,7 +3,9 @@ import { emptyBytes, fromUtf8 } from '../common/bytes.js'
 /** Thrown while a verified body is read (blocks, variants); caught by the codec's decode functions only. */
 export class BodyDamage extends Error {
   override readonly name = 'BodyDamage'
-  constructor(readonly path: string) { super(path) }
+  constructor(readonly path: string) {
+    super(path)
+  }
 }
 
 const two32 = 0x100000000
@@ -26,7 +28,9 @@ export class BodyReader {
     this.#view = view
   }
 
-  vtable(t: number): number { return t - this.#view.getInt32(t, true) }
+  vtable(t: number): number {
+    return t - this.#view.getInt32(t, true)
+  }
 
   /** @returns position of the field inside the table; 0: absent */
   field(t: number, vt: number, slot: number): number {
@@ -41,9 +45,15 @@ export class BodyReader {
     return at === 0 ? 0 : at + this.#view.getUint32(at, true)
   }
 
-  u8(at: number): number { return this.#view.getUint8(at) }
-  u16(at: number): number { return this.#view.getUint16(at, true) }
-  u32(at: number): number { return this.#view.getUint32(at, true) }
+  u8(at: number): number {
+    return this.#view.getUint8(at)
+  }
+  u16(at: number): number {
+    return this.#view.getUint16(at, true)
+  }
+  u32(at: number): number {
+    return this.#view.getUint32(at, true)
+  }
 
   /** @throws BodyDamage when it is not below 2^53 */
   u64(at: number): number {
@@ -54,12 +64,14 @@ export class BodyReader {
     return high * two32 + low
   }
 
-  big(at: number): bigint { return this.#view.getBigUint64(at, true) }
+  big(at: number): bigint {
+    return this.#view.getBigUint64(at, true)
+  }
 
   /** @returns a view of [from, from + count) */
   slice(from: number, count: number): Uint8Array {
     if (count === 0) return emptyBytes
-    return new Uint8Array(this.#buffer ??= this.#bytes.buffer, this.#bytes.byteOffset + from, count)
+    return new Uint8Array((this.#buffer ??= this.#bytes.buffer), this.#bytes.byteOffset + from, count)
   }
 
   fieldU8(t: number, vt: number, slot: number): number {
@@ -112,7 +124,9 @@ export class BodyReader {
     return at === 0 ? undefined : this.slice(at + 4, this.u32(at))
   }
 
-  string(t: number, vt: number, slot: number): string { return this.stringOrNone(t, vt, slot) ?? '' }
+  string(t: number, vt: number, slot: number): string {
+    return this.stringOrNone(t, vt, slot) ?? ''
+  }
 
   stringOrNone(t: number, vt: number, slot: number): string | undefined {
     const at = this.target(t, vt, slot)
@@ -130,7 +144,9 @@ export class BodyReader {
     return values
   }
 
-  u64s(t: number, vt: number, slot: number): number[] { return this.u64sOrNone(t, vt, slot) ?? [] }
+  u64s(t: number, vt: number, slot: number): number[] {
+    return this.u64sOrNone(t, vt, slot) ?? []
+  }
 
   u64sOrNone(t: number, vt: number, slot: number): number[] | undefined {
     const at = this.target(t, vt, slot)
@@ -141,7 +157,9 @@ export class BodyReader {
   }
 
   /** The position of a required struct, whose presence the verifier has checked. */
-  struct(t: number, vt: number, slot: number): number { return this.field(t, vt, slot) }
+  struct(t: number, vt: number, slot: number): number {
+    return this.field(t, vt, slot)
+  }
 
   tableOrNone<T>(t: number, vt: number, slot: number, read: (r: BodyReader, t: number) => T): T | undefined {
     const at = this.target(t, vt, slot)
@@ -171,8 +189,12 @@ export class BodyReader {
   }
 
   /** Reads a vector of name-value pairs as an object. `__proto__` is treated like any other name. */
-  record(t: number, vt: number, slot: number,
-    read: (r: BodyReader, t: number) => { readonly name: string; readonly value: string }): Record<string, string> {
+  record(
+    t: number,
+    vt: number,
+    slot: number,
+    read: (r: BodyReader, t: number) => { readonly name: string; readonly value: string },
+  ): Record<string, string> {
     return Object.fromEntries(this.tables(t, vt, slot, read).map(({ name, value }) => [name, value]))
   }
 }

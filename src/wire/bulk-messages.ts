@@ -59,7 +59,10 @@ export interface ExportedFile {
 export interface BulkRequests extends IngestRequests {
   /** Writes committed versions without a transaction. Without keys it only checks that the store leads the region. */
   KvIngest: {
-    readonly context: RequestContext; readonly commitTs: Ts; readonly rows: PackedRows; readonly deletes: readonly Uint8Array[]
+    readonly context: RequestContext
+    readonly commitTs: Ts
+    readonly rows: PackedRows
+    readonly deletes: readonly Uint8Array[]
     /** The rows are ascending, and no client uses their range, so the store takes no latches and reads nothing. */
     readonly isRangeUnused?: boolean
   }

@@ -6,8 +6,18 @@ import type { FrameError, FrameReader } from './frame.js'
 import { ListTooLong } from './frame-writer.js'
 import type { FrameWriter, LimitExceeded } from './frame-writer.js'
 import {
-  readHello, readProof, readProtocolError, readRaftBatch, readServerError, rpcCodecs,
-  writeCancel, writeErrorResponse, writeHello, writeProof, writeProtocolError, writeRaftBatch,
+  readHello,
+  readProof,
+  readProtocolError,
+  readRaftBatch,
+  readServerError,
+  rpcCodecs,
+  writeCancel,
+  writeErrorResponse,
+  writeHello,
+  writeProof,
+  writeProtocolError,
+  writeRaftBatch,
 } from './generated/codec.js'
 import type { RpcCodec } from './generated/codec.js'
 import { cancelLayout, helloLayout, proofLayout, protocolErrorLayout, raftBatchLayout } from './generated/layouts.js'
@@ -34,13 +44,17 @@ function finish(w: FrameWriter, write: () => number): LimitExceeded | undefined 
     return w.endFrame(write())
   } catch (error) {
     w.dropFrame()
-    if (error instanceof ListTooLong) return { kind: 'LimitExceeded', limit: error.limit, actual: error.actual, max: error.max }
+    if (error instanceof ListTooLong)
+      return { kind: 'LimitExceeded', limit: error.limit, actual: error.actual, max: error.max }
     throw error
   }
 }
 
 export function encodeRequest<N extends RpcName>(
-  name: N, requestId: number, request: Requests[N], w: FrameWriter,
+  name: N,
+  requestId: number,
+  request: Requests[N],
+  w: FrameWriter,
 ): LimitExceeded | undefined {
   const codec = rpcCodecs[name]
   w.beginFrame(codec.kind, requestId)
@@ -49,11 +63,14 @@ export function encodeRequest<N extends RpcName>(
 
 /** A result that exceeds a limit is not written. The caller should respond with the returned error instead. */
 export function encodeResponse<N extends RpcName>(
-  name: N, requestId: number, result: RpcResult<N>, w: FrameWriter,
+  name: N,
+  requestId: number,
+  result: RpcResult<N>,
+  w: FrameWriter,
 ): LimitExceeded | undefined {
   const codec = rpcCodecs[name]
   w.beginFrame(codec.kind | responseBit, requestId)
-  return finish(w, () => result.ok ? codec.writeResponse(w, result.value) : writeErrorResponse(w, result.error))
+  return finish(w, () => (result.ok ? codec.writeResponse(w, result.value) : writeErrorResponse(w, result.error)))
 }
 
 /** Encodes an error response to a request of an unknown kind. */
@@ -116,7 +133,9 @@ export class FrameDecoder {
     return batch.ok ? ok(batch.value.envelopes) : batch
   }
 
-  decodeHello(frame: FrameReader): Result<Hello, FrameError> { return this.#body(frame, helloLayout, readHello) }
+  decodeHello(frame: FrameReader): Result<Hello, FrameError> {
+    return this.#body(frame, helloLayout, readHello)
+  }
 
   decodeProof(frame: FrameReader): Result<{ readonly proof: Uint8Array }, FrameError> {
     return this.#body(frame, proofLayout, readProof)
@@ -126,7 +145,9 @@ export class FrameDecoder {
     return this.#body(frame, protocolErrorLayout, readProtocolError)
   }
 
-  decodeCancel(frame: FrameReader): Result<object, FrameError> { return this.#body(frame, cancelLayout, () => ({})) }
+  decodeCancel(frame: FrameReader): Result<object, FrameError> {
+    return this.#body(frame, cancelLayout, () => ({}))
+  }
 
   #body<T>(frame: FrameReader, layout: Layout, read: (reader: BodyReader, root: number) => T): Result<T, FrameError> {
     const root = this.#verifier.verify(frame.view, frame.bodyStart, frame.bodyEnd, layout)

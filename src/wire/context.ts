@@ -37,6 +37,15 @@ export interface RequestExtras {
   readonly explain: boolean
 }
 
-export interface Explainable { readonly waterfall?: Waterfall | undefined }
+export interface Explainable {
+  readonly waterfall?: Waterfall | undefined
+}
 
-export const noExtras: RequestExtras = { storeId: 0, term: 0, apiVersion: 0, priority: 'normal', readMode: 'leader', explain: false }
+export const noExtras: RequestExtras = {
+  storeId: 0,
+  term: 0,
+  apiVersion: 0,
+  priority: 'normal',
+  readMode: 'leader',
+  explain: false,
+}

@@ -17,7 +17,11 @@ export type LimitExceeded = Extract<RequestError, { kind: 'LimitExceeded' }>
 /** Thrown by block writers when a list is longer than a frame may carry; caught by the codec's encode functions. */
 export class ListTooLong extends Error {
   override readonly name = 'ListTooLong'
-  constructor(readonly limit: string, readonly actual: number, readonly max: number) {
+  constructor(
+    readonly limit: string,
+    readonly actual: number,
+    readonly max: number,
+  ) {
     super(`${limit}: ${actual} > ${max}`)
   }
 }
@@ -37,15 +41,24 @@ export class FrameWriter {
   readonly #encoder = new TextEncoder()
 
   /** @param keptBytes  the largest buffer that a reset keeps for reuse */
-  constructor(readonly frameBytesMax: number = limits.frameBytesMax, readonly keptBytes: number = keptBytesMax) {}
+  constructor(
+    readonly frameBytesMax: number = limits.frameBytesMax,
+    readonly keptBytes: number = keptBytesMax,
+  ) {}
 
   /** Bytes appended since reset. */
-  get length(): number { return this.#at }
+  get length(): number {
+    return this.#at
+  }
   /** The buffer's capacity, used or not. */
-  get heldBytes(): number { return this.#bytes.length }
+  get heldBytes(): number {
+    return this.#bytes.length
+  }
 
   /** @returns a borrowed view of everything appended, valid until the next append or reset */
-  view(from = 0): Uint8Array { return this.#bytes.subarray(from, this.#at) }
+  view(from = 0): Uint8Array {
+    return this.#bytes.subarray(from, this.#at)
+  }
 
   reset(): void {
     this.#at = 0
@@ -62,7 +75,7 @@ export class FrameWriter {
 
   /** Starts a frame whose body is not a table. */
   beginRawFrame(kind: number, requestId = 0): void {
-    const at = this.#frame = this.reserve(frameHeaderBytes)
+    const at = (this.#frame = this.reserve(frameHeaderBytes))
     const view = this.#view
     view.setUint16(at, frameMagic, true)
     view.setUint8(at + 2, protocolVersion)
@@ -115,7 +128,9 @@ export class FrameWriter {
   }
 
   /** Discards the frame under construction. */
-  dropFrame(): void { this.#at = this.#frame }
+  dropFrame(): void {
+    this.#at = this.#frame
+  }
 
   // ---- tables
 
@@ -140,7 +155,9 @@ export class FrameWriter {
     this.#view.setUint16(t - this.#view.getInt32(t, true) + slot, 0, true)
   }
 
-  link(slot: number, target: number): void { this.#view.setUint32(slot, target - slot, true) }
+  link(slot: number, target: number): void {
+    this.#view.setUint32(slot, target - slot, true)
+  }
 
   bytes(slot: number, value: Uint8Array): void {
     const at = this.beginBytes(slot)
@@ -165,7 +182,9 @@ export class FrameWriter {
     return at
   }
 
-  endBytes(at: number): void { this.#view.setUint32(at, this.#at - at - 4, true) }
+  endBytes(at: number): void {
+    this.#view.setUint32(at, this.#at - at - 4, true)
+  }
 
   /** A vector of `count` references. @returns the position of the first, to be linked */
   offsetVector(slot: number, count: number): number {
@@ -210,11 +229,21 @@ export class FrameWriter {
     else for (let i = 0, bytes = this.#bytes; i < length; i++) bytes[at + i] = value[i]!
   }
 
-  setU8(at: number, value: number): void { this.#view.setUint8(at, value) }
-  setU16(at: number, value: number): void { this.#view.setUint16(at, value, true) }
-  setU32(at: number, value: number): void { this.#view.setUint32(at, value, true) }
-  setF64(at: number, value: number): void { this.#view.setFloat64(at, value, true) }
-  setBig(at: number, value: bigint): void { this.#view.setBigUint64(at, value, true) }
+  setU8(at: number, value: number): void {
+    this.#view.setUint8(at, value)
+  }
+  setU16(at: number, value: number): void {
+    this.#view.setUint16(at, value, true)
+  }
+  setU32(at: number, value: number): void {
+    this.#view.setUint32(at, value, true)
+  }
+  setF64(at: number, value: number): void {
+    this.#view.setFloat64(at, value, true)
+  }
+  setBig(at: number, value: bigint): void {
+    this.#view.setBigUint64(at, value, true)
+  }
 
   setU64(at: number, value: number): void {
     const view = this.#view
@@ -230,7 +259,9 @@ export class FrameWriter {
     return at + 4
   }
 
-  #align4(): void { while ((this.#at & 3) !== 0) this.#appendZero() }
+  #align4(): void {
+    while ((this.#at & 3) !== 0) this.#appendZero()
+  }
 
   #appendZero(): void {
     // Reserve first: growing replaces the view.

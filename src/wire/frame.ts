@@ -30,18 +30,31 @@ export type FrameError =
   | { readonly kind: 'BadBody'; readonly path: string }
 
 export const frameErrorKinds = [
-  'BadMagic', 'BadVersion', 'BadHeaderChecksum', 'TooLarge', 'Truncated', 'UnknownKind', 'BadBody',
+  'BadMagic',
+  'BadVersion',
+  'BadHeaderChecksum',
+  'TooLarge',
+  'Truncated',
+  'UnknownKind',
+  'BadBody',
 ] as const satisfies readonly FrameError['kind'][]
 
 export function describeFrameError(error: FrameError): string {
   switch (error.kind) {
-    case 'BadMagic': return `bad magic 0x${error.found.toString(16)}: this is not a karst frame`
-    case 'BadVersion': return `protocol version ${error.found} is not spoken here, ${protocolVersion} is`
-    case 'BadHeaderChecksum': return 'the checksum of a frame header is wrong'
-    case 'TooLarge': return `a frame of ${error.frameBytes} bytes is over the limit of ${error.max}`
-    case 'Truncated': return `the message ends ${error.missingBytes} bytes before its last frame does`
-    case 'UnknownKind': return `frame kind ${error.frameKind} has no meaning here`
-    case 'BadBody': return `the body is damaged or incomplete at ${error.path}`
+    case 'BadMagic':
+      return `bad magic 0x${error.found.toString(16)}: this is not a karst frame`
+    case 'BadVersion':
+      return `protocol version ${error.found} is not spoken here, ${protocolVersion} is`
+    case 'BadHeaderChecksum':
+      return 'the checksum of a frame header is wrong'
+    case 'TooLarge':
+      return `a frame of ${error.frameBytes} bytes is over the limit of ${error.max}`
+    case 'Truncated':
+      return `the message ends ${error.missingBytes} bytes before its last frame does`
+    case 'UnknownKind':
+      return `frame kind ${error.frameKind} has no meaning here`
+    case 'BadBody':
+      return `the body is damaged or incomplete at ${error.path}`
   }
 }
 
@@ -66,12 +79,15 @@ export class FrameReader {
   /** @param message owned bytes, because decoded bodies keep views into them */
   reset(message: Uint8Array): void {
     this.bytes = message
-    this.view = message === emptyBytes ? emptyView : new DataView(message.buffer, message.byteOffset, message.byteLength)
+    this.view =
+      message === emptyBytes ? emptyView : new DataView(message.buffer, message.byteOffset, message.byteLength)
     this.#next = 0
     this.error = undefined
   }
 
-  get isAtEnd(): boolean { return this.#next === this.bytes.length }
+  get isAtEnd(): boolean {
+    return this.#next === this.bytes.length
+  }
 
   next(): 'frame' | 'end' | 'damaged' {
     const start = this.#next

@@ -5,16 +5,29 @@ import type { RequestContext } from './context.js'
 /** Staged files, and their ingestion into a region. schemas/ingest.fbs describes the fields. */
 export interface IngestRequests {
   StageRows: {
-    readonly context: RequestContext; readonly fileId: Uint8Array; readonly sequence: number; readonly commitTs: Ts
-    readonly rows: PackedRows; readonly isDelete: Uint8Array; readonly isLast: boolean
+    readonly context: RequestContext
+    readonly fileId: Uint8Array
+    readonly sequence: number
+    readonly commitTs: Ts
+    readonly rows: PackedRows
+    readonly isDelete: Uint8Array
+    readonly isLast: boolean
   }
   IngestFiles: { readonly context: RequestContext; readonly fileIds: readonly Uint8Array[] }
   PrepareIngest: {
-    readonly regionId: RegionId; readonly version: number; readonly afterIndex: LogIndex; readonly files: readonly Uint8Array[]
+    readonly regionId: RegionId
+    readonly version: number
+    readonly afterIndex: LogIndex
+    readonly files: readonly Uint8Array[]
     readonly safePoint: Ts
   }
   ReadStagedFile: { readonly file: Uint8Array; readonly position: Uint8Array }
-  RequestSnapshot: { readonly regionId: RegionId; readonly peerId: PeerId; readonly lastIndex: LogIndex; readonly isPaused: boolean }
+  RequestSnapshot: {
+    readonly regionId: RegionId
+    readonly peerId: PeerId
+    readonly lastIndex: LogIndex
+    readonly isPaused: boolean
+  }
 }
 
 export interface IngestResponses {

@@ -1,7 +1,19 @@
 /** The field kinds of table layouts, which describe FlatBuffers tables to the verifier. generated/layouts.ts has the layouts. */
 export const FieldKind = {
-  Bool: 1, U32: 2, U64: 3, U64Big: 4, F64: 5, Name: 6, Struct: 7, Bytes: 8, String: 9, Table: 10, Tables: 11,
-  Structs: 12, Strings: 13, U64s: 14,
+  Bool: 1,
+  U32: 2,
+  U64: 3,
+  U64Big: 4,
+  F64: 5,
+  Name: 6,
+  Struct: 7,
+  Bytes: 8,
+  String: 9,
+  Table: 10,
+  Tables: 11,
+  Structs: 12,
+  Strings: 13,
+  U64s: 14,
 } as const
 export type FieldKind = (typeof FieldKind)[keyof typeof FieldKind]
 
@@ -10,7 +22,8 @@ export type NameList<T extends string = string> = readonly (T | undefined)[]
 
 /** @param others  fallback names for unknown numbers, each valid from `from` upward; in descending order of `from` */
 export function namesOf<T extends string>(
-  numbers: Readonly<Record<T, number>>, others: readonly { readonly from: number; readonly name: T }[],
+  numbers: Readonly<Record<T, number>>,
+  others: readonly { readonly from: number; readonly name: T }[],
 ): NameList<T> {
   const names = Array.from({ length: 256 }, (_, number) => others.find(other => number >= other.from)?.name)
   for (const name of Object.keys(numbers) as T[]) names[numbers[name]] = name

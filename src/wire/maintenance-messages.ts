@@ -27,7 +27,10 @@ export interface MaintenanceRequests {
   SurveyReplicas: { readonly afterRegionId: RegionId | 0 }
   /** Runs one step of unsafe recovery. `action` is replay, drop, refound or fill. */
   Salvage: {
-    readonly action: string; readonly regionId: RegionId; readonly lastIndex: number; readonly bounds: readonly Uint8Array[]
+    readonly action: string
+    readonly regionId: RegionId
+    readonly lastIndex: number
+    readonly bounds: readonly Uint8Array[]
     readonly version: number
   }
   CheckRegion: { readonly context: RequestContext; readonly safePoint: Ts }

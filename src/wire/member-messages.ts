@@ -20,11 +20,16 @@ export interface SyncPosition {
   readonly copyFrom: Uint8Array | undefined
 }
 
-interface Done { readonly kind?: undefined }
+interface Done {
+  readonly kind?: undefined
+}
 
 export interface MemberRequests {
   JoinMember: {
-    readonly name: string; readonly token: number; readonly clientUrls: readonly string[]; readonly peerUrls: readonly string[]
+    readonly name: string
+    readonly token: number
+    readonly clientUrls: readonly string[]
+    readonly peerUrls: readonly string[]
     readonly isJoining: boolean
   }
   ReplaceMember: { readonly name: string; readonly peerUrls: readonly string[] }
@@ -40,18 +45,31 @@ export interface MemberRequests {
 export interface MemberResponses {
   /** `verdict` is a JoinVerdict. A member that receives an unknown verdict waits. */
   JoinMember: {
-    readonly verdict: string; readonly reason: string; readonly name: string; readonly token: number; readonly memberId: number
-    readonly members: readonly Member[]; readonly founders: readonly number[]
+    readonly verdict: string
+    readonly reason: string
+    readonly name: string
+    readonly token: number
+    readonly memberId: number
+    readonly members: readonly Member[]
+    readonly founders: readonly number[]
   }
   ReplaceMember: { readonly memberId: number }
   AddMember: { readonly memberId: number }
-  ForwardHttp: { readonly code: number; readonly contentType: string; readonly body: Uint8Array; readonly cursor: string }
+  ForwardHttp: {
+    readonly code: number
+    readonly contentType: string
+    readonly body: Uint8Array
+    readonly cursor: string
+  }
   RemoveMember: Done
   TransferPdLeader: Done
   SetLeaderPriority: Done
   GreetMember: {
-    readonly memberId: number; readonly members: readonly Member[]; readonly isRemoved: boolean
-    readonly majorityRttMs?: number | undefined; readonly isUnfit?: boolean | undefined
+    readonly memberId: number
+    readonly members: readonly Member[]
+    readonly isRemoved: boolean
+    readonly majorityRttMs?: number | undefined
+    readonly isUnfit?: boolean | undefined
   }
   SyncHeat: { readonly column: Uint8Array | undefined }
 }

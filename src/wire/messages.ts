@@ -23,7 +23,9 @@ import type { StoreVitals } from './latency-messages.js'
 
 export type { GcBarrier, GcStatus, LockQueue, Member, PdPosition, RequestContext, RequestExtras }
 
-export interface Empty { readonly kind?: undefined }
+export interface Empty {
+  readonly kind?: undefined
+}
 
 /** Keys on the wire are API v2 keys (`r` + keyspace + user key). Region boundaries are engine keys. */
 export interface RawCasRequest {
@@ -138,34 +140,36 @@ export interface RegionBeat {
 }
 
 /** A count and a digest of the regions that a store leads (common/led-regions.ts). */
-export interface LedRegions extends LedSummary { readonly storeId: StoreId }
+export interface LedRegions extends LedSummary {
+  readonly storeId: StoreId
+}
 
 /** A scheduling step for one region. The leader's store executes it if the epoch still matches. */
 export type Operator =
   | {
-    readonly kind: 'addLearner' | 'promoteLearner' | 'removePeer' | 'transferLeader'
-    readonly regionId: RegionId
-    readonly epoch: Epoch
-    readonly peer: PeerRef
-    /** Set by `--force`: execute it even if the region would lose its quorum. */
-    readonly isForced?: boolean
-  }
+      readonly kind: 'addLearner' | 'promoteLearner' | 'removePeer' | 'transferLeader'
+      readonly regionId: RegionId
+      readonly epoch: Epoch
+      readonly peer: PeerRef
+      /** Set by `--force`: execute it even if the region would lose its quorum. */
+      readonly isForced?: boolean
+    }
   | {
-    /** Promotes learners and demotes voters in one change. Each peer's `role` is its new role. */
-    readonly kind: 'changePeers'
-    readonly regionId: RegionId
-    readonly epoch: Epoch
-    readonly peers: readonly PeerRef[]
-    readonly isForced?: boolean
-  }
+      /** Promotes learners and demotes voters in one change. Each peer's `role` is its new role. */
+      readonly kind: 'changePeers'
+      readonly regionId: RegionId
+      readonly epoch: Epoch
+      readonly peers: readonly PeerRef[]
+      readonly isForced?: boolean
+    }
   | {
-    readonly kind: 'splitRegion'
-    readonly regionId: RegionId
-    readonly epoch: Epoch
-    readonly keys: readonly Uint8Array[]
-    /** Instead of keys: the leader chooses keys that divide the region's requests in these proportions, if there are any. */
-    readonly loadShares?: readonly number[]
-  }
+      readonly kind: 'splitRegion'
+      readonly regionId: RegionId
+      readonly epoch: Epoch
+      readonly keys: readonly Uint8Array[]
+      /** Instead of keys: the leader chooses keys that divide the region's requests in these proportions, if there are any. */
+      readonly loadShares?: readonly number[]
+    }
   /** Merges the region into `target`, an adjacent region with replicas on the same stores. */
   | { readonly kind: 'mergeRegion'; readonly regionId: RegionId; readonly epoch: Epoch; readonly target: RegionId }
 
@@ -274,11 +278,22 @@ export interface StoreSurvey {
 }
 
 /** The request of each RPC. Its response frame has the same request id and carries Result<Responses[N], ServerError>. */
-export interface Requests extends TxnRequests, BulkRequests, MemberRequests, MaintenanceRequests, ScheduleRequests, QueryRequests,
-  SnapshotRequests {
+export interface Requests
+  extends TxnRequests,
+    BulkRequests,
+    MemberRequests,
+    MaintenanceRequests,
+    ScheduleRequests,
+    QueryRequests,
+    SnapshotRequests {
   // Requests to a store: raw keys.
   RawGet: { readonly context: RequestContext; readonly key: Uint8Array }
-  RawPut: { readonly context: RequestContext; readonly key: Uint8Array; readonly value: Uint8Array; readonly ttlSeconds: number }
+  RawPut: {
+    readonly context: RequestContext
+    readonly key: Uint8Array
+    readonly value: Uint8Array
+    readonly ttlSeconds: number
+  }
   RawDelete: { readonly context: RequestContext; readonly key: Uint8Array }
   RawBatchGet: { readonly context: RequestContext; readonly keys: PackedKeys; readonly prefixWelcome: boolean }
   RawBatchPut: { readonly context: RequestContext; readonly pairs: readonly RawPair[] }
@@ -301,14 +316,20 @@ export interface Requests extends TxnRequests, BulkRequests, MemberRequests, Mai
   AllocId: { readonly count: number }
   /** `force`: tombstone a store even if that loses replicas; with state `up`, bring an offline store back. */
   PutStore: {
-    readonly store: StoreMeta; readonly force: boolean; readonly incarnation: number; readonly previous: readonly number[]
+    readonly store: StoreMeta
+    readonly force: boolean
+    readonly incarnation: number
+    readonly previous: readonly number[]
     readonly position?: PdPosition | undefined
   }
   /** `allowsFollower`: a member that does not lead responds from its own copy. */
   GetStores: { readonly allowsFollower?: boolean | undefined }
   /** tsoBoundMs, position: the latest that the store was sent. A PD that is behind them was restored from an old copy. */
   StoreHeartbeat: {
-    readonly stats: StoreStats; readonly incarnation: number; readonly tsoBoundMs: number; readonly position?: PdPosition | undefined
+    readonly stats: StoreStats
+    readonly incarnation: number
+    readonly tsoBoundMs: number
+    readonly position?: PdPosition | undefined
   }
   /** `led` is set when, with these beats, the store has reported all regions that it leads. */
   RegionHeartbeat: { readonly beats: readonly RegionBeat[]; readonly led?: LedRegions | undefined }
@@ -348,8 +369,14 @@ export interface RouteAnswer {
   readonly heardMsAgo: number
 }
 
-export interface Responses extends TxnResponses, BulkResponses, MemberResponses, MaintenanceResponses, ScheduleResponses, QueryResponses,
-  SnapshotResponses {
+export interface Responses
+  extends TxnResponses,
+    BulkResponses,
+    MemberResponses,
+    MaintenanceResponses,
+    ScheduleResponses,
+    QueryResponses,
+    SnapshotResponses {
   RawGet: Explainable & { readonly value: Uint8Array | undefined }
   RawPut: Explainable
   RawDelete: Empty
@@ -427,7 +454,8 @@ export interface Responses extends TxnResponses, BulkResponses, MemberResponses,
   SetStoreLabels: Empty
   SurveyStore: StoreSurvey
   Ping: {
-    readonly sentAtMs: number; readonly wallMs?: number | undefined
+    readonly sentAtMs: number
+    readonly wallMs?: number | undefined
     /** A store's estimate of PD's time. It is not a unique timestamp. */
     readonly pdTime?: Ts | undefined
     /** A store's round-trip time to PD's leader. Absent: it cannot obtain timestamps for clients. */
@@ -474,26 +502,116 @@ export interface Hello {
 /** The kind numbers of frames. A response has its request's kind with the top bit (0x80) set. */
 // Kinds 6 and 7 are in segments.ts.
 export const FrameKind = {
-  Hello: 1, Raft: 2, ProtocolError: 3, Cancel: 4, Proof: 5,
-  RawGet: 16, RawPut: 17, RawDelete: 18, RawBatchGet: 19, RawBatchPut: 20, RawBatchDelete: 21, RawScan: 22,
-  RawDeleteRange: 23, RawCas: 24, RawGetTtl: 25, StageRows: 26, IngestFiles: 27, PrepareIngest: 28, ReadStagedFile: 29, RequestSnapshot: 30,
-  SplitRegion: 32, TransferLeader: 33, ListPeers: 34, SnapshotBegin: 40, SnapshotChunk: 41, SnapshotEnd: 42, WarmLog: 43, SurveyStore: 48,
-  CompactRange: 39, Configure: 99, DelegateSnapshot: 47,
-  CheckRegion: 35, GetDigest: 36, SurveyReplicas: 37, Salvage: 38, StoreVitals: 49, KvIngest: 44, RawIngest: 45, RawExport: 46,
-  PdExport: 54, PdIngest: 55, Export: 56, StageBackup: 31,
-  PollOperators: 57, GetScheduling: 58, ChangeScheduling: 59, GetOperators: 60, Explain: 61, ScatterRegions: 62, GetHotRegions: 63,
-  GetMembers: 64, IsBootstrapped: 65, Bootstrap: 66, AllocId: 67, PutStore: 68, GetStores: 69, StoreHeartbeat: 70,
-  RegionHeartbeat: 71, AskSplit: 72, ReportSplit: 73, GetRegion: 74, GetPreviousRegion: 75, GetRegionById: 76,
-  ScanRegions: 77, Tso: 78, AddOperator: 79, GetHealth: 80,
-  JoinMember: 81, ReplaceMember: 82, AddMember: 83, RemoveMember: 84, TransferPdLeader: 85, GreetMember: 86, SyncRegions: 87,
-  SyncHeat: 91, SetLeaderPriority: 98,
-  GetGcStatus: 88, SetGcBarrier: 89, RaiseSafePoint: 90,
-  GetPlacement: 92, SetPlacement: 93, CheckPlacement: 94, SetStoreLabels: 95,
-  Ping: 96, ForwardHttp: 97,
-  KvGet: 100, KvScan: 101, KvPrewrite: 102, KvPessimisticLock: 103, KvPessimisticRollback: 104, KvTxnHeartBeat: 105, KvCheckTxnStatus: 106,
-  KvCheckSecondaryLocks: 107, KvCommit: 108, KvCleanup: 109, KvBatchRollback: 110, KvScanLock: 111, KvResolveLock: 112, KvFlush: 113,
-  KvBufferGet: 114, KvInspect: 115, ReportWaits: 116, ListLockWaits: 117, KvDeleteRange: 118, SurveyLocks: 120,
-  TellSafeTs: 119, GetSafeTs: 121, KvWatch: 122, KvReadIndex: 123, Query: 126,
+  Hello: 1,
+  Raft: 2,
+  ProtocolError: 3,
+  Cancel: 4,
+  Proof: 5,
+  RawGet: 16,
+  RawPut: 17,
+  RawDelete: 18,
+  RawBatchGet: 19,
+  RawBatchPut: 20,
+  RawBatchDelete: 21,
+  RawScan: 22,
+  RawDeleteRange: 23,
+  RawCas: 24,
+  RawGetTtl: 25,
+  StageRows: 26,
+  IngestFiles: 27,
+  PrepareIngest: 28,
+  ReadStagedFile: 29,
+  RequestSnapshot: 30,
+  SplitRegion: 32,
+  TransferLeader: 33,
+  ListPeers: 34,
+  SnapshotBegin: 40,
+  SnapshotChunk: 41,
+  SnapshotEnd: 42,
+  WarmLog: 43,
+  SurveyStore: 48,
+  CompactRange: 39,
+  Configure: 99,
+  DelegateSnapshot: 47,
+  CheckRegion: 35,
+  GetDigest: 36,
+  SurveyReplicas: 37,
+  Salvage: 38,
+  StoreVitals: 49,
+  KvIngest: 44,
+  RawIngest: 45,
+  RawExport: 46,
+  PdExport: 54,
+  PdIngest: 55,
+  Export: 56,
+  StageBackup: 31,
+  PollOperators: 57,
+  GetScheduling: 58,
+  ChangeScheduling: 59,
+  GetOperators: 60,
+  Explain: 61,
+  ScatterRegions: 62,
+  GetHotRegions: 63,
+  GetMembers: 64,
+  IsBootstrapped: 65,
+  Bootstrap: 66,
+  AllocId: 67,
+  PutStore: 68,
+  GetStores: 69,
+  StoreHeartbeat: 70,
+  RegionHeartbeat: 71,
+  AskSplit: 72,
+  ReportSplit: 73,
+  GetRegion: 74,
+  GetPreviousRegion: 75,
+  GetRegionById: 76,
+  ScanRegions: 77,
+  Tso: 78,
+  AddOperator: 79,
+  GetHealth: 80,
+  JoinMember: 81,
+  ReplaceMember: 82,
+  AddMember: 83,
+  RemoveMember: 84,
+  TransferPdLeader: 85,
+  GreetMember: 86,
+  SyncRegions: 87,
+  SyncHeat: 91,
+  SetLeaderPriority: 98,
+  GetGcStatus: 88,
+  SetGcBarrier: 89,
+  RaiseSafePoint: 90,
+  GetPlacement: 92,
+  SetPlacement: 93,
+  CheckPlacement: 94,
+  SetStoreLabels: 95,
+  Ping: 96,
+  ForwardHttp: 97,
+  KvGet: 100,
+  KvScan: 101,
+  KvPrewrite: 102,
+  KvPessimisticLock: 103,
+  KvPessimisticRollback: 104,
+  KvTxnHeartBeat: 105,
+  KvCheckTxnStatus: 106,
+  KvCheckSecondaryLocks: 107,
+  KvCommit: 108,
+  KvCleanup: 109,
+  KvBatchRollback: 110,
+  KvScanLock: 111,
+  KvResolveLock: 112,
+  KvFlush: 113,
+  KvBufferGet: 114,
+  KvInspect: 115,
+  ReportWaits: 116,
+  ListLockWaits: 117,
+  KvDeleteRange: 118,
+  SurveyLocks: 120,
+  TellSafeTs: 119,
+  GetSafeTs: 121,
+  KvWatch: 122,
+  KvReadIndex: 123,
+  Query: 126,
 } as const satisfies Record<RpcName | 'Hello' | 'Raft' | 'ProtocolError' | 'Cancel' | 'Proof', number>
 export const responseBit = 0x80
 export const protocolVersion = 1

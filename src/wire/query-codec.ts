@@ -18,7 +18,11 @@ function encode<T>(write: (writer: FrameWriter, value: T) => number, value: T): 
 }
 
 /** @returns the value, or the path of what is malformed */
-function decode<T>(layout: Layout, read: (reader: BodyReader, root: number) => T, bytes: Uint8Array): Result<T, string> {
+function decode<T>(
+  layout: Layout,
+  read: (reader: BodyReader, root: number) => T,
+  bytes: Uint8Array,
+): Result<T, string> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const root = new Verifier().verify(view, 0, bytes.length, layout)
   if (typeof root === 'string') return err(root)
@@ -33,6 +37,8 @@ function decode<T>(layout: Layout, read: (reader: BodyReader, root: number) => T
 }
 
 export const encodePlan = (plan: QueryPlan): Uint8Array => encode(writeQueryPlan, plan)
-export const decodePlan = (bytes: Uint8Array): Result<QueryPlan, string> => decode(queryPlanLayout, readQueryPlan, bytes)
+export const decodePlan = (bytes: Uint8Array): Result<QueryPlan, string> =>
+  decode(queryPlanLayout, readQueryPlan, bytes)
 export const encodeResult = (result: QueryResult): Uint8Array => encode(writeQueryResult, result)
-export const decodeResult = (bytes: Uint8Array): Result<QueryResult, string> => decode(queryResultLayout, readQueryResult, bytes)
+export const decodeResult = (bytes: Uint8Array): Result<QueryResult, string> =>
+  decode(queryResultLayout, readQueryResult, bytes)

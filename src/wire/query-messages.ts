@@ -6,7 +6,11 @@ import type { RequestContext } from './context.js'
 
 export type ValueType = 'integer' | 'real' | 'decimal' | 'text' | 'bytes'
 
-export interface PlanColumn { readonly id: number; readonly type: ValueType; readonly isHandle: boolean }
+export interface PlanColumn {
+  readonly id: number
+  readonly type: ValueType
+  readonly isHandle: boolean
+}
 
 export interface PlanNode {
   readonly kind: 'column' | 'constant' | 'call'
@@ -39,8 +43,15 @@ export interface QueryPlan {
   readonly isPart?: boolean | undefined
 }
 
-export interface ResultColumn { readonly numbers?: Uint8Array | undefined; readonly ends: Uint8Array; readonly data: Uint8Array }
-export interface ResultChunk { readonly rows: number; readonly columns: readonly ResultColumn[] }
+export interface ResultColumn {
+  readonly numbers?: Uint8Array | undefined
+  readonly ends: Uint8Array
+  readonly data: Uint8Array
+}
+export interface ResultChunk {
+  readonly rows: number
+  readonly columns: readonly ResultColumn[]
+}
 
 export interface QueryResult {
   readonly chunks: readonly ResultChunk[]
@@ -56,8 +67,13 @@ export const resultBytesMax = 12 << 20
 
 export interface QueryRequests {
   Query: {
-    readonly context: RequestContext; readonly at: ReadAt; readonly keyspace: number; readonly bounds: readonly Uint8Array[]
-    readonly plan: Uint8Array; readonly rows: PackedRows; readonly skipsCache: boolean
+    readonly context: RequestContext
+    readonly at: ReadAt
+    readonly keyspace: number
+    readonly bounds: readonly Uint8Array[]
+    readonly plan: Uint8Array
+    readonly rows: PackedRows
+    readonly skipsCache: boolean
   }
 }
 

@@ -76,8 +76,11 @@ function appendEnvelope(w: FrameWriter, envelope: RaftEnvelope): void {
   const { message, from, to, epoch } = envelope
   const at = w.reserve(envelopeHeaderBytes)
   const { snapshot } = message
-  const flags = (message.reject ? flagReject : 0) | (envelope.isTombstone ? flagTombstone : 0) | (snapshot === undefined ? 0 : flagSnapshot)
-  w.setU32(at + 4, message.type | flags << 8 | peerRoleNumbers[from.role] << 16 | peerRoleNumbers[to.role] << 24)
+  const flags =
+    (message.reject ? flagReject : 0) |
+    (envelope.isTombstone ? flagTombstone : 0) |
+    (snapshot === undefined ? 0 : flagSnapshot)
+  w.setU32(at + 4, message.type | (flags << 8) | (peerRoleNumbers[from.role] << 16) | (peerRoleNumbers[to.role] << 24))
   w.setU32(at + 8, message.entries.length)
   w.setU32(at + 12, envelope.startKey.length)
   w.setU32(at + 16, envelope.endKey.length)
@@ -187,7 +190,10 @@ function entryAt(r: BodyReader, at: number, end: number, i: number, entries: Ent
   if (dataBytes > end - data) throw new BodyDamage(`entries[${i}].data`)
   if (type > entryTypeMax) throw new BodyDamage(`entries[${i}].type`)
   entries[i] = {
-    term: r.u64(at) as Term, index: r.u64(at + 8) as LogIndex, type: type as Entry['type'], data: r.slice(data, dataBytes),
+    term: r.u64(at) as Term,
+    index: r.u64(at + 8) as LogIndex,
+    type: type as Entry['type'],
+    data: r.slice(data, dataBytes),
   }
   return data + dataBytes
 }
@@ -196,8 +202,11 @@ function entryAt(r: BodyReader, at: number, end: number, i: number, entries: Ent
 
 function snapshotBytes(snapshot: RaftSnapshot): number {
   const { voters, learners, votersOutgoing, learnersNext } = snapshot.meta.confState
-  return snapshotHeaderBytes + snapshot.data.length +
+  return (
+    snapshotHeaderBytes +
+    snapshot.data.length +
     8 * (voters.length + learners.length + votersOutgoing.length + learnersNext.length)
+  )
 }
 
 function appendSnapshot(w: FrameWriter, snapshot: RaftSnapshot): void {
@@ -228,7 +237,10 @@ function snapshotAt(r: BodyReader, at: number, end: number): RaftSnapshot {
     return peers
   }
   const confState: ConfState = {
-    voters: list(counts[0]), learners: list(counts[1]), votersOutgoing: list(counts[2]), learnersNext: list(counts[3]),
+    voters: list(counts[0]),
+    learners: list(counts[1]),
+    votersOutgoing: list(counts[2]),
+    learnersNext: list(counts[3]),
     autoLeave: r.u32(at + 36) === 1,
   }
   return {

@@ -22,17 +22,30 @@ export interface RaftEnvelope {
   readonly isSteady?: boolean
 }
 
-interface Done { readonly kind?: undefined }
+interface Done {
+  readonly kind?: undefined
+}
 
 export interface SnapshotRequests {
   SnapshotBegin: {
-    readonly regionId: RegionId; readonly envelope: RaftEnvelope; readonly snapshotId: string; readonly totalBytes: number
+    readonly regionId: RegionId
+    readonly envelope: RaftEnvelope
+    readonly snapshotId: string
+    readonly totalBytes: number
     readonly isDelegated?: boolean | undefined
   }
   DelegateSnapshot: {
-    readonly envelope: RaftEnvelope; readonly snapshotId: string; readonly isFirst: boolean; readonly hasLeisure: boolean
+    readonly envelope: RaftEnvelope
+    readonly snapshotId: string
+    readonly isFirst: boolean
+    readonly hasLeisure: boolean
   }
-  SnapshotChunk: { readonly snapshotId: string; readonly sequence: number; readonly rows: Uint8Array; readonly crc32c: number }
+  SnapshotChunk: {
+    readonly snapshotId: string
+    readonly sequence: number
+    readonly rows: Uint8Array
+    readonly crc32c: number
+  }
   SnapshotEnd: { readonly snapshotId: string; readonly chunks: number; readonly crc32c: number }
   WarmLog: { readonly regionId: RegionId; readonly fromIndex: number }
 }

@@ -9,23 +9,40 @@ import type { RaftEnvelope } from './messages.js'
 
 /** The message types that may be sent over the network, with the numbers of raft/types.ts. */
 const types = {
-  Propose: 2, Append: 3, AppendResponse: 4, Vote: 5, VoteResponse: 6, Snapshot: 7, Heartbeat: 8, HeartbeatResponse: 9,
-  TimeoutNow: 14, PreVote: 17, PreVoteResponse: 18,
+  Propose: 2,
+  Append: 3,
+  AppendResponse: 4,
+  Vote: 5,
+  VoteResponse: 6,
+  Snapshot: 7,
+  Heartbeat: 8,
+  HeartbeatResponse: 9,
+  TimeoutNow: 14,
+  PreVote: 17,
+  PreVoteResponse: 18,
 } as const satisfies Partial<Record<keyof typeof MessageType, number>>
 type WireType = (typeof types)[keyof typeof types]
 
 export const isAppend = ({ type }: Message): boolean => type === types.Append
 
 const between: readonly WireType[] = [
-  types.Append, types.AppendResponse, types.Vote, types.VoteResponse, types.Heartbeat, types.HeartbeatResponse, types.TimeoutNow,
-  types.PreVote, types.PreVoteResponse,
+  types.Append,
+  types.AppendResponse,
+  types.Vote,
+  types.VoteResponse,
+  types.Heartbeat,
+  types.HeartbeatResponse,
+  types.TimeoutNow,
+  types.PreVote,
+  types.PreVoteResponse,
 ]
 /**
  * The types that each kind of node accepts in a Raft frame. Stores receive snapshots only with their rows (SnapshotBegin), and
  * do not forward proposals. PD members send both in Raft frames.
  */
 export const raftTypesOf: Readonly<Record<'store' | 'pd', ReadonlySet<number>>> = {
-  store: new Set<number>(between), pd: new Set<number>([...between, types.Propose, types.Snapshot]),
+  store: new Set<number>(between),
+  pd: new Set<number>([...between, types.Propose, types.Snapshot]),
 }
 const travelling: ReadonlySet<number> = new Set<number>(Object.values(types))
 
@@ -38,10 +55,14 @@ const contextBytesMax = 1_024
 const boundaryBytesMax = 16 << 10
 const membersMax = 1_024
 
-function must(isGood: boolean, path: string): void { if (!isGood) throw new BodyDamage(path) }
+function must(isGood: boolean, path: string): void {
+  if (!isGood) throw new BodyDamage(path)
+}
 
 /** Call it before the rest of the record is decoded. */
-export function checkMessageType(type: number): void { must(travelling.has(type), 'envelope.type') }
+export function checkMessageType(type: number): void {
+  must(travelling.has(type), 'envelope.type')
+}
 
 /** @throws BodyDamage */
 export function checkEnvelope({ from, to, message, startKey, endKey, isTombstone }: RaftEnvelope): void {
@@ -91,6 +112,9 @@ function checkConfState({ voters, learners, votersOutgoing, learnersNext, autoLe
   for (const id of [...voters, ...learners, ...votersOutgoing]) must(id > 0 && id <= peerIdMax, 'snapshot.voters')
   must(new Set(voters).size === voters.length && outgoing.size === votersOutgoing.length, 'snapshot.voters')
   must(new Set(learners).size === learners.length && learners.every(id => !voting.has(id)), 'snapshot.learners')
-  must(learnersNext.every(id => outgoing.has(id) && !voters.includes(id)), 'snapshot.learnersNext')
+  must(
+    learnersNext.every(id => outgoing.has(id) && !voters.includes(id)),
+    'snapshot.learnersNext',
+  )
   must(!autoLeave || votersOutgoing.length > 0, 'snapshot.autoLeave')
 }

@@ -10,7 +10,9 @@ export interface Flow {
 
 export const requestsOf = ({ reads, writes }: Flow): number => reads + writes
 
-export interface RegionFlow extends Flow { readonly regionId: RegionId }
+export interface RegionFlow extends Flow {
+  readonly regionId: RegionId
+}
 
 /** The load on a store's leaders, and the store's latency. */
 export interface StoreLoad extends Flow {
@@ -135,9 +137,13 @@ export interface Explanation {
   readonly decisions: readonly DecisionRecord[]
 }
 
-export interface HotRegion extends RegionFlow { readonly storeId: StoreId }
+export interface HotRegion extends RegionFlow {
+  readonly storeId: StoreId
+}
 
-interface Nothing { readonly kind?: undefined }
+interface Nothing {
+  readonly kind?: undefined
+}
 
 export interface ScheduleRequests {
   GetScheduling: Nothing
@@ -147,7 +153,11 @@ export interface ScheduleRequests {
   /** `subject` is region, store or scheduler, and `name` is its id or name. */
   Explain: { readonly subject: string; readonly name: string }
   /** The regions of one group are spread evenly, even across several requests. */
-  ScatterRegions: { readonly regionIds: readonly RegionId[]; readonly group: string; readonly holder?: string | undefined }
+  ScatterRegions: {
+    readonly regionIds: readonly RegionId[]
+    readonly group: string
+    readonly holder?: string | undefined
+  }
   GetHotRegions: Nothing
 }
 

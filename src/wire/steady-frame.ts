@@ -96,7 +96,7 @@ function readRecords({ bytes, view, bodyStart, bodyEnd }: FrameReader, sender: S
   if (bodyEnd - bodyStart < bodyHeaderBytes) throw new BodyDamage('store')
   const receiver = numberAt(view, bodyStart) as StoreId
   const envelopes: RaftEnvelope[] = []
-  for (let at = bodyStart + bodyHeaderBytes; bodyEnd - at > paddingBytesMax;) {
+  for (let at = bodyStart + bodyHeaderBytes; bodyEnd - at > paddingBytesMax; ) {
     if (bodyEnd - at < recordBytes) throw new BodyDamage('record')
     const count = view.getInt32(at, true)
     const regionId = numberAt(view, at + 4) as RegionId
@@ -109,7 +109,7 @@ function readRecords({ bytes, view, bodyStart, bodyEnd }: FrameReader, sender: S
     if (from === 0 || to === 0 || term === 0) throw new BodyDamage('record.zero')
     if (count < acknowledgement || count * entryHeaderBytes > bodyEnd - at) throw new BodyDamage('record.entries')
     if (index + count > numberMax) throw new BodyDamage('record.index')
-    const entries = count > 0 ? [] as Entry[] : undefined
+    const entries = count > 0 ? ([] as Entry[]) : undefined
     for (let n = 0; n < count; n++) {
       const start = at + entryHeaderBytes
       if (start > bodyEnd) throw new BodyDamage('entry')
@@ -117,18 +117,40 @@ function readRecords({ bytes, view, bodyStart, bodyEnd }: FrameReader, sender: S
       const type = view.getInt32(at + 4, true)
       if (length < 0 || length > bodyEnd - start || type < 0 || type > entryTypeMax) throw new BodyDamage('entry')
       at = start + length
-      entries!.push({ term, index: index + 1 + n as LogIndex, type: type as Entry['type'], data: bytes.subarray(start, at) })
+      entries!.push({
+        term,
+        index: (index + 1 + n) as LogIndex,
+        type: type as Entry['type'],
+        data: bytes.subarray(start, at),
+      })
     }
     const isAppend = count !== acknowledgement
     const message: Message = {
-      type: isAppend ? append : appendResponse, to, from, term, logTerm: (isAppend ? term : 0) as Term, index,
-      entries: entries ?? noEntries, commit, vote: 0 as PeerId, reject: false, rejectHint: 0 as LogIndex, context: emptyBytes,
-      snapshot: undefined, responses: noResponses,
+      type: isAppend ? append : appendResponse,
+      to,
+      from,
+      term,
+      logTerm: (isAppend ? term : 0) as Term,
+      index,
+      entries: entries ?? noEntries,
+      commit,
+      vote: 0 as PeerId,
+      reject: false,
+      rejectHint: 0 as LogIndex,
+      context: emptyBytes,
+      snapshot: undefined,
+      responses: noResponses,
     }
     envelopes.push({
-      regionId, epoch: noEpoch, from: { peerId: from, storeId: sender, role: 'voter' },
+      regionId,
+      epoch: noEpoch,
+      from: { peerId: from, storeId: sender, role: 'voter' },
       to: { peerId: to, storeId: receiver, role: 'voter' },
-      message, startKey: emptyBytes, endKey: emptyBytes, isTombstone: false, isSteady: true,
+      message,
+      startKey: emptyBytes,
+      endKey: emptyBytes,
+      isTombstone: false,
+      isSteady: true,
     })
   }
   return envelopes

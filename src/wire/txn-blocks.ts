@@ -5,7 +5,12 @@ import { BodyDamage } from './body-reader.js'
 import type { BodyReader } from './body-reader.js'
 import type { FrameWriter } from './frame-writer.js'
 import {
-  assertionNames, assertionNumbers, mutationOpNames, mutationOpNumbers, pessimisticActionNames, pessimisticActionNumbers,
+  assertionNames,
+  assertionNumbers,
+  mutationOpNames,
+  mutationOpNumbers,
+  pessimisticActionNames,
+  pessimisticActionNumbers,
 } from './generated/layouts.js'
 
 /** Blocks for the hot lists of transactions, like those in blocks.ts. The layouts are in docs/wire-protocol.md, "Blocks". */
@@ -68,11 +73,18 @@ export function readMutations(r: BodyReader, vector: number): Mutation[] {
     const pessimisticAction = pessimisticActionNames[r.u8(at + 1)]
     const assertion = assertionNames[r.u8(at + 2)] ?? 'None'
     if (op === undefined || pessimisticAction === undefined) throw new BodyDamage(`mutations[${i}]: op`)
-    const expectedForUpdateTs = (r.u8(at + 3) & expectsForUpdateTs) === 0 ? undefined : r.big(at + 12) as Ts
+    const expectedForUpdateTs = (r.u8(at + 3) & expectsForUpdateTs) === 0 ? undefined : (r.big(at + 12) as Ts)
     at += mutationBytes
     if (keyBytes + valueBytes > end - at) throw new BodyDamage(`mutations[${i}]`)
     const key = r.slice(at, keyBytes)
-    mutations.push({ op, key, value: r.slice(at + keyBytes, valueBytes), assertion, pessimisticAction, expectedForUpdateTs })
+    mutations.push({
+      op,
+      key,
+      value: r.slice(at + keyBytes, valueBytes),
+      assertion,
+      pessimisticAction,
+      expectedForUpdateTs,
+    })
     at += keyBytes + valueBytes
   }
   checkEnd(at, end, 'mutations')

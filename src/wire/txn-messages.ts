@@ -2,8 +2,18 @@ import type { KeyError, LockInfo, WaitForEntry } from '../common/key-error.js'
 import type { RegionId, Ts } from '../common/ids.js'
 import type { PackedRows } from '../common/rows.js'
 import type {
-  AcquirePessimisticLockRequest, BatchRollbackRequest, CheckSecondaryLocksRequest, CheckTxnStatusRequest, CleanupRequest,
-  CommitRequest, FlushRequest, PessimisticRollbackRequest, PrewriteRequest, PrewriteResult, SecondaryLocks, TxnHeartBeatRequest,
+  AcquirePessimisticLockRequest,
+  BatchRollbackRequest,
+  CheckSecondaryLocksRequest,
+  CheckTxnStatusRequest,
+  CleanupRequest,
+  CommitRequest,
+  FlushRequest,
+  PessimisticRollbackRequest,
+  PrewriteRequest,
+  PrewriteResult,
+  SecondaryLocks,
+  TxnHeartBeatRequest,
   TxnStatus,
 } from '../mvcc/commands.js'
 import type { ReadAt, ReadStatistics } from '../mvcc/read.js'
@@ -13,15 +23,26 @@ import type { Explainable, RequestContext } from './context.js'
  * Transactional requests: the commands of txn/actions, each with its region. A KeyError is part of a normal response, and a command
  * that returns one has changed nothing. Keys are wire keys unless a field says engine keys.
  */
-interface InRegion { readonly context: RequestContext }
-interface WithKeyErrors { readonly errors: readonly KeyError[] }
+interface InRegion {
+  readonly context: RequestContext
+}
+interface WithKeyErrors {
+  readonly errors: readonly KeyError[]
+}
 /** The store obtains a new timestamp from PD for this request (docs/design/resolved-ts.md). Older stores ignore the field. */
-interface ObtainsTs { readonly obtainsTs?: boolean | undefined }
+interface ObtainsTs {
+  readonly obtainsTs?: boolean | undefined
+}
 /** The timestamp that `obtainsTs` requested. If it is absent, the rest of such a response must be ignored. */
-interface WithReadTs { readonly readTs?: Ts | undefined }
+interface WithReadTs {
+  readonly readTs?: Ts | undefined
+}
 
 /** commitTs 0: the transaction was rolled back. */
-export interface TxnFate { readonly startTs: Ts; readonly commitTs: Ts }
+export interface TxnFate {
+  readonly startTs: Ts
+  readonly commitTs: Ts
+}
 
 export interface LockedKeyAnswer {
   readonly exists: boolean
@@ -55,16 +76,25 @@ export interface SafeTsChange {
 export interface LockQueue {
   readonly key: Uint8Array
   readonly waiting: number
-  readonly waiters: readonly (Pick<WaitForEntry, 'txn' | 'tag'> & { readonly waitedMs: number; readonly waitForTxn?: Ts | undefined })[]
+  readonly waiters: readonly (Pick<WaitForEntry, 'txn' | 'tag'> & {
+    readonly waitedMs: number
+    readonly waitForTxn?: Ts | undefined
+  })[]
 }
 
 export interface TxnRequests {
   KvGet: InRegion & ObtainsTs & { readonly at: ReadAt; readonly keys: readonly Uint8Array[] }
   /** [start, end) in engine keys. An empty end means the end of the region. */
-  KvScan: InRegion & ObtainsTs & {
-    readonly at: ReadAt; readonly start: Uint8Array; readonly end: Uint8Array; readonly isReverse: boolean
-    readonly rowsMax: number; readonly keysOnly: boolean; readonly sampleStep: number
-  }
+  KvScan: InRegion &
+    ObtainsTs & {
+      readonly at: ReadAt
+      readonly start: Uint8Array
+      readonly end: Uint8Array
+      readonly isReverse: boolean
+      readonly rowsMax: number
+      readonly keysOnly: boolean
+      readonly sampleStep: number
+    }
   /** `waitMs`: how long it may wait in the queue of a locked key. Older stores respond at once. */
   KvPrewrite: InRegion & ObtainsTs & PrewriteRequest & { readonly waitMs?: number | undefined }
   /** Only the gateway sets `tag`, and it is not part of the frame. */
@@ -78,7 +108,12 @@ export interface TxnRequests {
   KvCleanup: InRegion & CleanupRequest
   KvBatchRollback: InRegion & BatchRollbackRequest
   /** Scans the locks in [start, end) of engine keys. */
-  KvScanLock: InRegion & { readonly start: Uint8Array; readonly end: Uint8Array; readonly maxTs: Ts; readonly locksMax: number }
+  KvScanLock: InRegion & {
+    readonly start: Uint8Array
+    readonly end: Uint8Array
+    readonly maxTs: Ts
+    readonly locksMax: number
+  }
   /** Commits or rolls back the locks of these transactions. Without keys: all of their locks in this region. */
   KvResolveLock: InRegion & { readonly fates: readonly TxnFate[]; readonly keys: readonly Uint8Array[] }
   KvFlush: InRegion & FlushRequest & { readonly waitMs?: number | undefined }
@@ -90,7 +125,9 @@ export interface TxnRequests {
    * and `span`, a range of engine keys, returns the commit records of all keys in that range instead.
    */
   KvInspect: InRegion & {
-    readonly key: Uint8Array; readonly versionsMax: number; readonly latestTs?: Ts
+    readonly key: Uint8Array
+    readonly versionsMax: number
+    readonly latestTs?: Ts
     readonly span?: { readonly start: Uint8Array; readonly end: Uint8Array }
   }
   /** Finds the ranges, among the regions that a store leads, that have no lock with a start timestamp at or below `maxTs`. */
@@ -102,18 +139,30 @@ export interface TxnRequests {
    * The store responds when there are changes, when the region is resolved up to `wanted`, or after `waitMs`.
    */
   KvWatch: InRegion & {
-    readonly start: Uint8Array; readonly end: Uint8Array; readonly after: Ts; readonly afterKey: Uint8Array
-    readonly wanted: Ts; readonly waitMs: number
+    readonly start: Uint8Array
+    readonly end: Uint8Array
+    readonly after: Ts
+    readonly afterKey: Uint8Array
+    readonly wanted: Ts
+    readonly waitMs: number
     /** Pairs: the startTs of a live transaction, and the lowest timestamp at which it can commit. */
     readonly bounds?: readonly Ts[] | undefined
   }
   /** [start, end) in engine keys. An empty end is unbounded. */
   GetSafeTs: { readonly start: Uint8Array; readonly end: Uint8Array }
   /** Between stores: changes to the safe timestamps of the regions that the sender leads. */
-  TellSafeTs: { readonly sequence: number; readonly isAll: boolean; readonly closedTs: Ts; readonly changes: readonly SafeTsChange[] }
+  TellSafeTs: {
+    readonly sequence: number
+    readonly isAll: boolean
+    readonly closedTs: Ts
+    readonly changes: readonly SafeTsChange[]
+  }
   /** Between stores: lock waits, for the deadlock detector on the first region's leader. `isAll`: replaces all earlier reports. */
   ReportWaits: {
-    readonly regionId: RegionId; readonly isAll: boolean; readonly began: readonly WaitForEntry[]; readonly ended: readonly WaitForEntry[]
+    readonly regionId: RegionId
+    readonly isAll: boolean
+    readonly began: readonly WaitForEntry[]
+    readonly ended: readonly WaitForEntry[]
   }
   /** Lists the lock queues of all regions that the store leads, with at most `waitersMax` waiters each. */
   ListLockWaits: { readonly queuesMax: number; readonly waitersMax: number }
@@ -123,14 +172,22 @@ export interface TxnResponses {
   /** The start and end of each range, in engine keys. */
   SurveyLocks: { readonly clean: readonly Uint8Array[] }
   /** `commitTs`: one per row, if requested. `keysRead`: how many of the first keys the response covers; 0 if there are errors. */
-  KvGet: WithKeyErrors & WithReadTs & Explainable & {
-    readonly rows: PackedRows; readonly commitTs: readonly Ts[]; readonly keysRead: number; readonly statistics: ReadStatistics
-  }
+  KvGet: WithKeyErrors &
+    WithReadTs &
+    Explainable & {
+      readonly rows: PackedRows
+      readonly commitTs: readonly Ts[]
+      readonly keysRead: number
+      readonly statistics: ReadStatistics
+    }
   /** `resume`: the engine key to continue from, or undefined at the end of the range or region. */
-  KvScan: WithKeyErrors & WithReadTs & {
-    readonly rows: PackedRows; readonly commitTs: readonly Ts[]; readonly resume: Uint8Array | undefined
-    readonly statistics: ReadStatistics
-  }
+  KvScan: WithKeyErrors &
+    WithReadTs & {
+      readonly rows: PackedRows
+      readonly commitTs: readonly Ts[]
+      readonly resume: Uint8Array | undefined
+      readonly statistics: ReadStatistics
+    }
   KvPrewrite: WithKeyErrors & PrewriteResult
   KvPessimisticLock: WithKeyErrors & { readonly locked: readonly LockedKeyAnswer[] }
   KvPessimisticRollback: WithKeyErrors
@@ -145,24 +202,33 @@ export interface TxnResponses {
   KvFlush: WithKeyErrors
   KvDeleteRange: { readonly kind?: undefined }
   /** The transaction's flushed writes. A deleted key has an empty value. */
-  KvBufferGet: { readonly rows: PackedRows; /** Keys examined. */ readonly keysRead: number }
+  KvBufferGet: { readonly rows: PackedRows /** Keys examined. */; readonly keysRead: number }
   /** `at`: an index into `began`. `chain`: the cycle, from the transaction that it waits for back to itself. */
   ReportWaits: { readonly deadlocks: readonly { readonly at: number; readonly chain: readonly WaitForEntry[] }[] }
   /** The lock queues, longest first. */
   ListLockWaits: { readonly queues: readonly LockQueue[] }
   /** `blocked`: the errors for the read at index `at`, caused by locks that only the leader has. */
   KvReadIndex: WithReadTs & {
-    readonly index: number; readonly blocked: readonly { readonly at: number; readonly errors: readonly KeyError[] }[]
+    readonly index: number
+    readonly blocked: readonly { readonly at: number; readonly errors: readonly KeyError[] }[]
   }
   /** `next`, `nextKey`: the cursor to continue from. */
   KvWatch: {
-    readonly changes: PackedRows; readonly next: Ts; readonly nextKey: Uint8Array
-    readonly heldBy: LockInfo | undefined; readonly alsoHeldBy?: readonly LockInfo[] | undefined
+    readonly changes: PackedRows
+    readonly next: Ts
+    readonly nextKey: Uint8Array
+    readonly heldBy: LockInfo | undefined
+    readonly alsoHeldBy?: readonly LockInfo[] | undefined
   }
   /** All of the store's replicas in the range serve stale reads up to this timestamp. 0: some serve none. */
   GetSafeTs: { readonly safeTs: Ts }
   /** Regions that the sender no longer leads, or of which the receiver has no replica. */
   TellSafeTs: { readonly doubted: readonly number[] }
   /** Records as they are stored (mvcc/LAYOUT.md): keys end with the timestamp. */
-  KvInspect: { readonly lock: Uint8Array | undefined; readonly writes: PackedRows; readonly values: PackedRows; readonly more: boolean }
+  KvInspect: {
+    readonly lock: Uint8Array | undefined
+    readonly writes: PackedRows
+    readonly values: PackedRows
+    readonly more: boolean
+  }
 }

@@ -13,11 +13,33 @@ import type { ReceivedOperator } from './messages.js'
 const noError: FlatServerError = {
   // The template has every property, because adding one to its copy would be slow (common/extend.ts).
   kind: 'OtherFailure',
-  regionId: undefined, leader: undefined, key: undefined, startKey: undefined, endKey: undefined, currentRegions: undefined,
-  reason: undefined, backoffMs: undefined, requestStoreId: undefined, actualStoreId: undefined, entryBytes: undefined,
-  limitBytes: undefined, requestPeerId: undefined, storePeerId: undefined, storeIds: undefined, limit: undefined,
-  actual: undefined, max: undefined, requested: undefined, what: undefined, actualValue: undefined,
-  peerId: undefined, safeTs: undefined, flashbackStartTs: undefined, version: undefined, keys: undefined, code: undefined,
+  regionId: undefined,
+  leader: undefined,
+  key: undefined,
+  startKey: undefined,
+  endKey: undefined,
+  currentRegions: undefined,
+  reason: undefined,
+  backoffMs: undefined,
+  requestStoreId: undefined,
+  actualStoreId: undefined,
+  entryBytes: undefined,
+  limitBytes: undefined,
+  requestPeerId: undefined,
+  storePeerId: undefined,
+  storeIds: undefined,
+  limit: undefined,
+  actual: undefined,
+  max: undefined,
+  requested: undefined,
+  what: undefined,
+  actualValue: undefined,
+  peerId: undefined,
+  safeTs: undefined,
+  flashbackStartTs: undefined,
+  version: undefined,
+  keys: undefined,
+  code: undefined,
 }
 
 export function flattenServerError(error: ServerError): FlatServerError {
@@ -30,46 +52,80 @@ export function restoreServerError(flat: FlatServerError): ServerError {
   const regionId = (flat.regionId ?? 0) as RegionId
   const reason = flat.reason ?? ''
   switch (kind) {
-    case 'NotLeader': return { kind, regionId, leader: flat.leader }
+    case 'NotLeader':
+      return { kind, regionId, leader: flat.leader }
     case 'RegionNotFound':
     case 'ProposalInMergingMode':
     case 'RecoveryInProgress':
     case 'FlashbackNotPrepared':
     case 'IsWitness':
-    case 'RegionNotInitialized': return { kind, regionId }
-    case 'KeyNotInRegion': return {
-      kind, regionId, key: flat.key ?? emptyBytes, startKey: flat.startKey ?? emptyBytes, endKey: flat.endKey ?? emptyBytes,
-    }
-    case 'EpochNotMatch': return { kind, currentRegions: flat.currentRegions ?? [] }
-    case 'ServerIsBusy': return { kind, reason, backoffMs: flat.backoffMs ?? 0 }
+    case 'RegionNotInitialized':
+      return { kind, regionId }
+    case 'KeyNotInRegion':
+      return {
+        kind,
+        regionId,
+        key: flat.key ?? emptyBytes,
+        startKey: flat.startKey ?? emptyBytes,
+        endKey: flat.endKey ?? emptyBytes,
+      }
+    case 'EpochNotMatch':
+      return { kind, currentRegions: flat.currentRegions ?? [] }
+    case 'ServerIsBusy':
+      return { kind, reason, backoffMs: flat.backoffMs ?? 0 }
     case 'StaleCommand':
     case 'MaxTimestampNotSynced':
-    case 'DeadlineExceeded': return { kind }
-    case 'StoreNotMatch': return {
-      kind, requestStoreId: (flat.requestStoreId ?? 0) as StoreId, actualStoreId: (flat.actualStoreId ?? 0) as StoreId,
-    }
-    case 'RaftEntryTooLarge': return { kind, regionId, entryBytes: flat.entryBytes ?? 0, limitBytes: flat.limitBytes ?? 0 }
-    case 'ReadIndexNotReady': return { kind, regionId, reason }
-    case 'MismatchPeerId': return { kind, requestPeerId: flat.requestPeerId ?? 0, storePeerId: flat.storePeerId ?? 0 }
-    case 'DiskFull': return { kind, storeIds: (flat.storeIds ?? []) as StoreId[], reason }
-    case 'DataIsNotReady': return { kind, regionId, peerId: (flat.peerId ?? 0) as PeerId, safeTs: (flat.safeTs ?? 0n) as Ts }
-    case 'FlashbackInProgress': return { kind, regionId, flashbackStartTs: (flat.flashbackStartTs ?? 0n) as Ts }
-    case 'BucketVersionNotMatch': return { kind, version: flat.version ?? 0, keys: flat.keys ?? [] }
-    case 'InvalidArgument': return flat.code === undefined ? { kind, reason } : { kind, reason, code: flat.code as RefusalCode }
+    case 'DeadlineExceeded':
+      return { kind }
+    case 'StoreNotMatch':
+      return {
+        kind,
+        requestStoreId: (flat.requestStoreId ?? 0) as StoreId,
+        actualStoreId: (flat.actualStoreId ?? 0) as StoreId,
+      }
+    case 'RaftEntryTooLarge':
+      return { kind, regionId, entryBytes: flat.entryBytes ?? 0, limitBytes: flat.limitBytes ?? 0 }
+    case 'ReadIndexNotReady':
+      return { kind, regionId, reason }
+    case 'MismatchPeerId':
+      return { kind, requestPeerId: flat.requestPeerId ?? 0, storePeerId: flat.storePeerId ?? 0 }
+    case 'DiskFull':
+      return { kind, storeIds: (flat.storeIds ?? []) as StoreId[], reason }
+    case 'DataIsNotReady':
+      return { kind, regionId, peerId: (flat.peerId ?? 0) as PeerId, safeTs: (flat.safeTs ?? 0n) as Ts }
+    case 'FlashbackInProgress':
+      return { kind, regionId, flashbackStartTs: (flat.flashbackStartTs ?? 0n) as Ts }
+    case 'BucketVersionNotMatch':
+      return { kind, version: flat.version ?? 0, keys: flat.keys ?? [] }
+    case 'InvalidArgument':
+      return flat.code === undefined ? { kind, reason } : { kind, reason, code: flat.code as RefusalCode }
     case 'Undetermined':
     case 'PermissionDenied':
     case 'OtherRegionError':
-    case 'OtherFailure': return { kind, reason }
-    case 'BelowSafePoint': return { kind, safeTs: (flat.safeTs ?? 0n) as Ts }
-    case 'LimitExceeded': return { kind, limit: flat.limit ?? '', actual: flat.actualValue ?? 0, max: flat.max ?? 0 }
-    case 'ClusterIdMismatch': return { kind, requested: flat.requested ?? '', actual: flat.actual ?? '' }
-    case 'Unimplemented': return { kind, what: flat.what ?? '' }
-    default: return unreachable(kind, 'error kind')
+    case 'OtherFailure':
+      return { kind, reason }
+    case 'BelowSafePoint':
+      return { kind, safeTs: (flat.safeTs ?? 0n) as Ts }
+    case 'LimitExceeded':
+      return { kind, limit: flat.limit ?? '', actual: flat.actualValue ?? 0, max: flat.max ?? 0 }
+    case 'ClusterIdMismatch':
+      return { kind, requested: flat.requested ?? '', actual: flat.actual ?? '' }
+    case 'Unimplemented':
+      return { kind, what: flat.what ?? '' }
+    default:
+      return unreachable(kind, 'error kind')
   }
 }
 
-const noOperator: Omit<FlatOperator, 'kind' | 'regionId'> =
-  { epoch: undefined, peer: undefined, keys: undefined, isForced: false, peers: [], target: undefined, loadShares: undefined }
+const noOperator: Omit<FlatOperator, 'kind' | 'regionId'> = {
+  epoch: undefined,
+  peer: undefined,
+  keys: undefined,
+  isForced: false,
+  peers: [],
+  target: undefined,
+  loadShares: undefined,
+}
 
 export function flattenOperator(operator: ReceivedOperator): FlatOperator {
   if (operator.kind === 'other') return { ...noOperator, ...operator }
@@ -78,7 +134,9 @@ export function flattenOperator(operator: ReceivedOperator): FlatOperator {
   if (operator.kind === 'splitRegion') return { ...flat, keys: operator.keys, loadShares: operator.loadShares }
   if (operator.kind === 'mergeRegion') return { ...flat, target: operator.target }
   const isForced = operator.isForced === true
-  return operator.kind === 'changePeers' ? { ...flat, isForced, peers: operator.peers } : { ...flat, isForced, peer: operator.peer }
+  return operator.kind === 'changePeers'
+    ? { ...flat, isForced, peers: operator.peers }
+    : { ...flat, isForced, peer: operator.peer }
 }
 
 export function restoreOperator(flat: FlatOperator): ReceivedOperator {

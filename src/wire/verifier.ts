@@ -70,16 +70,26 @@ export class Verifier {
   #field(at: number, field: FieldLayout, depth: number): string {
     const view = this.#view
     switch (field.kind) {
-      case FieldKind.Bool: return view.getUint8(at) <= 1 ? '' : ': not a bool'
-      case FieldKind.U32: return ''
-      case FieldKind.U64: return view.getUint32(at + 4, true) <= highMax ? '' : ': over 2^53'
-      case FieldKind.U64Big: return ''
-      case FieldKind.F64: return Number.isFinite(view.getFloat64(at, true)) ? '' : ': not finite'
-      case FieldKind.Name: return field.names![view.getUint8(at)] !== undefined ? '' : ': unknown value'
-      case FieldKind.Struct: return this.#struct(at, field.struct!)
-      case FieldKind.Bytes: return this.#bytes(at)
-      case FieldKind.String: return this.#string(at)
-      default: return this.#references(at, field, depth)
+      case FieldKind.Bool:
+        return view.getUint8(at) <= 1 ? '' : ': not a bool'
+      case FieldKind.U32:
+        return ''
+      case FieldKind.U64:
+        return view.getUint32(at + 4, true) <= highMax ? '' : ': over 2^53'
+      case FieldKind.U64Big:
+        return ''
+      case FieldKind.F64:
+        return Number.isFinite(view.getFloat64(at, true)) ? '' : ': not finite'
+      case FieldKind.Name:
+        return field.names![view.getUint8(at)] !== undefined ? '' : ': unknown value'
+      case FieldKind.Struct:
+        return this.#struct(at, field.struct!)
+      case FieldKind.Bytes:
+        return this.#bytes(at)
+      case FieldKind.String:
+        return this.#string(at)
+      default:
+        return this.#references(at, field, depth)
     }
   }
 
@@ -89,9 +99,12 @@ export class Verifier {
         const target = this.#target(at)
         return target < 0 ? ': out of bounds' : this.#table(target, field.table!(), depth + 1)
       }
-      case FieldKind.U64s: return this.#numbers(at)
-      case FieldKind.Structs: return this.#structs(at, field.struct!)
-      default: return this.#list(at, field, depth)
+      case FieldKind.U64s:
+        return this.#numbers(at)
+      case FieldKind.Structs:
+        return this.#structs(at, field.struct!)
+      default:
+        return this.#list(at, field, depth)
     }
   }
 
@@ -141,7 +154,9 @@ export class Verifier {
     return ''
   }
 
-  #bytes(at: number): string { return this.#vector(at, 1) < 0 ? ': out of bounds' : '' }
+  #bytes(at: number): string {
+    return this.#vector(at, 1) < 0 ? ': out of bounds' : ''
+  }
 
   #string(at: number): string {
     const text = this.#vector(at, 1)

@@ -24,7 +24,11 @@ import { checksumOf, onCluster } from './kit.js'
 
 useSteadyClock()
 const root = t.testdir()
-const source = await startCluster({ stores: 1, dataDir: join(root, 'source'), storeConfig: { 'backup.sst-max-size': '64KiB' } })
+const source = await startCluster({
+  stores: 1,
+  dataDir: join(root, 'source'),
+  storeConfig: { 'backup.sst-max-size': '64KiB' },
+})
 const target = await startCluster({ stores: isLong ? 3 : 1, dataDir: join(root, 'target') })
 t.teardown(() => Promise.all([source.close(), target.close()]))
 const [from, to] = [source.client(), target.client()]
@@ -34,7 +38,9 @@ const work = { concurrency: 2, bytesPerSecond: 0 }
 class Watched extends DirectoryStorage {
   readonly dataRead: string[] = []
 
-  constructor(name = 'chain') { super(join(root, name)) }
+  constructor(name = 'chain') {
+    super(join(root, name))
+  }
 
   override read(path: string): Promise<Buffer | undefined> {
     if (path.includes('/data/')) this.dataRead.push(path.split('/')[0]!)
@@ -43,32 +49,49 @@ class Watched extends DirectoryStorage {
 }
 
 const create = (isIncremental: boolean): Promise<{ readonly name: string }> =>
-  onCluster(source, link => createBackup(link, new Watched(), { ...work, isIncremental, holdMs: 60_000, karstVersion: 'test' }))
+  onCluster(source, link =>
+    createBackup(link, new Watched(), { ...work, isIncremental, holdMs: 60_000, karstVersion: 'test' }),
+  )
 const restore = (storage: DirectoryStorage, options: Partial<RestoreOptions> = {}): Promise<Restored> =>
   onCluster(target, link => restoreBackup(link, storage, { ...work, withMetadata: false, ...options }))
 const wire = (key: string): Uint8Array => utf8(`x\0\0\0${key}`)
 
 async function reset(): Promise<void> {
   await onCluster(target, async link => {
-    const { folder: { name }, manifest: { clusterId, ts } } = (await chainOf(new Watched(), undefined)).at(-1)!
+    const {
+      folder: { name },
+      manifest: { clusterId, ts },
+    } = (await chainOf(new Watched(), undefined)).at(-1)!
     const state = new RestoreState(link)
-    if (await state.read() === undefined) await state.claim({ clusterId, ts, name, location: '', firstTs: '1' })
+    if ((await state.read()) === undefined) await state.claim({ clusterId, ts, name, location: '', firstTs: '1' })
     await abandonRestore(link, new Watched(), { ...work, isForced: true })
   })
 }
 
 // The sizes lie on both sides of TiKV's and karst's limits for inline values.
-await from.transact(txn => { for (let at = 0; at < 150; at++) txn.put(`key${100 + at}`, 'v'.repeat([0, 255, 256, 1_024, 1_025, 3_000][at % 6]!)) })
-await from.raw.batchPut([['a', '1'], ['b', '']])
+await from.transact(txn => {
+  for (let at = 0; at < 150; at++) txn.put(`key${100 + at}`, 'v'.repeat([0, 255, 256, 1_024, 1_025, 3_000][at % 6]!))
+})
+await from.raw.batchPut([
+  ['a', '1'],
+  ['b', ''],
+])
 await from.raw.put('ttl', 'v', { ttlSeconds: 5_000 })
 const full = await create(false)
 const expectedFull = await checksumOf(source)
-await from.transact(txn => { txn.put('key101', 'second'); txn.put('key999', 'x'.repeat(2_000)); txn.delete('key105'); txn.delete('key240') })
+await from.transact(txn => {
+  txn.put('key101', 'second')
+  txn.put('key999', 'x'.repeat(2_000))
+  txn.delete('key105')
+  txn.delete('key240')
+})
 const last = await create(true)
 const expected = await checksumOf(source)
 // The first file spans three regions, of which the middle one gets no row.
 const cuts = ['key110+', 'key110++'].map(key => encodeBytes(wire(key)))
-await onCluster(target, link => link.call('SplitRegion', 'idempotentWrite', cuts[0]!, context => ({ context, keys: cuts })))
+await onCluster(target, link =>
+  link.call('SplitRegion', 'idempotentWrite', cuts[0]!, context => ({ context, keys: cuts })),
+)
 
 await t.test('no row of a full backup passes through the command', async t => {
   const storage = new Watched()
@@ -80,23 +103,61 @@ await t.test('no row of a full backup passes through the command', async t => {
 await t.test('of a chain, the command reads only the changes, to compare them', async t => {
   const storage = new Watched()
   t.has(await restore(storage), { keys: 152, warnings: { length: 0 } })
-  t.same([await checksumOf(target), storage.dataRead], [expected, [last.name, last.name, last.name]], 'puts, long values and deletes')
+  t.same(
+    [await checksumOf(target), storage.dataRead],
+    [expected, [last.name, last.name, last.name]],
+    'puts, long values and deletes',
+  )
   await reset()
 })
 
 await t.test('digests reveal a change of the target', async t => {
-  const ingest = (key: string) => () => onCluster(target, async link => {
-    const commitTs = BigInt((await new RestoreState(link).read())!.firstTs) as Ts
-    const rest = { commitTs, rows: PackedRows.of([{ key: wire(key), value: utf8('w'.repeat(255)) }]), deletes: [], isRangeUnused: true }
-    await link.call('KvIngest', 'idempotentWrite', encodeBytes(wire(key)), context => ({ context, ...rest }))
-  })
+  const ingest = (key: string) => () =>
+    onCluster(target, async link => {
+      const commitTs = BigInt((await new RestoreState(link).read())!.firstTs) as Ts
+      const rest = {
+        commitTs,
+        rows: PackedRows.of([{ key: wire(key), value: utf8('w'.repeat(255)) }]),
+        deletes: [],
+        isRangeUnused: true,
+      }
+      await link.call('KvIngest', 'idempotentWrite', encodeBytes(wire(key)), context => ({ context, ...rest }))
+    })
   const cases: readonly (readonly [string, string, () => Promise<unknown>])[] = [
-    ['a wrong value at the restore\'s timestamp', full.name, ingest('key107')],
-    ['a client\'s write beside a chain\'s changes', last.name, () => to.transact(txn => { txn.put('key102', 'other') })],
+    ["a wrong value at the restore's timestamp", full.name, ingest('key107')],
+    [
+      "a client's write beside a chain's changes",
+      last.name,
+      () =>
+        to.transact(txn => {
+          txn.put('key102', 'other')
+        }),
+    ],
     ['a raw value', full.name, () => to.raw.put('a', '2')],
-    ['a new key', full.name, () => to.transact(txn => { txn.put('key120+', '') })],
-    ['the same value, written by a client', full.name, () => to.transact(txn => { txn.put('key100', '') })],
-    ['a delete', last.name, () => to.transact(txn => { txn.delete('key130') })],
+    [
+      'a new key',
+      full.name,
+      () =>
+        to.transact(txn => {
+          txn.put('key120+', '')
+        }),
+    ],
+    [
+      'the same value, written by a client',
+      full.name,
+      () =>
+        to.transact(txn => {
+          txn.put('key100', '')
+        }),
+    ],
+    [
+      'a delete',
+      last.name,
+      () =>
+        to.transact(txn => {
+          txn.delete('key130')
+        }),
+    ],
     ['an expiry time', full.name, () => to.raw.put('ttl', 'v')],
   ]
   for (const [what, name, change] of cases.slice(0, isLong ? undefined : 2)) {
@@ -113,10 +174,17 @@ await t.test('digests reveal a change of the target', async t => {
 
 await t.test('a store refuses a damaged file, and the command names it', async t => {
   cpSync(join(root, 'chain'), join(root, 'damaged'), { recursive: true })
-  const [{ folder, manifest }] = await chainOf(new Watched('damaged'), full.name) as [Awaited<ReturnType<typeof chainOf>>[number]]
-  const path = folder.describe(`data/${dataName({ ...manifest.files.find(({ values }) => values)!.values!, format: 'sst' })}`)
+  const [{ folder, manifest }] = (await chainOf(new Watched('damaged'), full.name)) as [
+    Awaited<ReturnType<typeof chainOf>>[number],
+  ]
+  const path = folder.describe(
+    `data/${dataName({ ...manifest.files.find(({ values }) => values)!.values!, format: 'sst' })}`,
+  )
   // RocksDB does not check the padding of the footer.
-  writeFileSync(path, readFileSync(path).map((byte, at, { length }) => at === length - 13 ? byte ^ 1 : byte))
+  writeFileSync(
+    path,
+    readFileSync(path).map((byte, at, { length }) => (at === length - 13 ? byte ^ 1 : byte)),
+  )
   await t.rejects(restore(new Watched('damaged'), { name: full.name }), { code: 'ChecksumMismatch', message: path })
   await reset()
 })
@@ -124,8 +192,14 @@ await t.test('a store refuses a damaged file, and the command names it', async t
 await t.test('rows pass through the command if the stores do not share the location', async t => {
   cpSync(join(root, 'chain'), join(root, 'copy'), { recursive: true })
   const cases: readonly (readonly [Partial<DirectoryStorage>, RegExp])[] = [
-    [{ location: () => Promise.resolve({ directory: join(root, 'copy'), s3: undefined }) }, /store \d+: cannot read .*\.token/],
-    [{ write: () => Promise.reject(new BackupError('StorageRefused', 'read-only')) }, /cannot write a token.*read-only/],
+    [
+      { location: () => Promise.resolve({ directory: join(root, 'copy'), s3: undefined }) },
+      /store \d+: cannot read .*\.token/,
+    ],
+    [
+      { write: () => Promise.reject(new BackupError('StorageRefused', 'read-only')) },
+      /cannot write a token.*read-only/,
+    ],
   ]
   for (const [change, warning] of cases.slice(0, isLong ? undefined : 1)) {
     t.match(await restore(Object.assign(new Watched(), change)), { warnings: [warning] })
@@ -136,21 +210,29 @@ await t.test('rows pass through the command if the stores do not share the locat
 
 await t.test('a file that is not staged has a code', async t => {
   const failure = await onCluster(target, link =>
-    link.call('IngestFiles', 'idempotentWrite', cuts[0]!, context => ({ context, fileIds: [new Uint8Array(16)] })).catch(refusalCodeOf))
+    link
+      .call('IngestFiles', 'idempotentWrite', cuts[0]!, context => ({ context, fileIds: [new Uint8Array(16)] }))
+      .catch(refusalCodeOf),
+  )
   t.equal(failure, 'FileNotStaged')
 })
 
 await t.test('stores get more tasks and a higher rate than the command', async t => {
   const tasks = new Tasks({ concurrency: 2, tasksPerStore: 2, bytesPerSecond: 1, isRateOfCommand: true }, 20, 3)
-  const [running, most] = [{ all: 0, own: 0 }, { all: 0, own: 0 }]
+  const [running, most] = [
+    { all: 0, own: 0 },
+    { all: 0, own: 0 },
+  ]
   const counted = async (kind: 'all' | 'own', run: () => Promise<unknown>): Promise<void> => {
     most[kind] = Math.max(most[kind], ++running[kind])
     await run()
     running[kind]--
   }
-  await tasks.run(Array.from({ length: 20 }), () => counted('all', async () => {
-    await tasks.paceStores(2 ** 30)
-    await tasks.inCommand(() => counted('own', () => new Promise(setImmediate)))
-  }))
+  await tasks.run(Array.from({ length: 20 }), () =>
+    counted('all', async () => {
+      await tasks.paceStores(2 ** 30)
+      await tasks.inCommand(() => counted('own', () => new Promise(setImmediate)))
+    }),
+  )
   t.same(most, { all: 6, own: 2 })
 })

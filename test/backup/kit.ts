@@ -5,21 +5,27 @@ import { withLink } from '../../src/cli/backup/link.js'
 import type { Ts } from '../../src/common/ids.js'
 import { PackedRows } from '../../src/common/rows.js'
 
-interface Addressed { readonly pdAddresses: readonly string[] }
+interface Addressed {
+  readonly pdAddresses: readonly string[]
+}
 
 export const onCluster = <T>({ pdAddresses: pd }: Addressed, run: (link: ClusterLink) => Promise<T>): Promise<T> =>
   withLink({ pd, timeout: 60_000 }, run)
 
 /** A hash of all transactional rows at `ts`, and of all raw rows with their expiry times. */
-export const checksumOf = (cluster: Addressed, ts?: bigint): Promise<string> => onCluster(cluster, async link => {
-  const at = ts as Ts | undefined ?? await link.pd.tso(1)
-  const hash = createHash('sha256')
-  let count = 0
-  for (const pages of [...dataRanges.txn.map(range => link.txnPages(range, at)), ...dataRanges.raw.map(range => link.rawPages(range))]) {
-    for await (const { rows } of pages) {
-      hash.update(PackedRows.of(rows).bytes)
-      count += rows.length
+export const checksumOf = (cluster: Addressed, ts?: bigint): Promise<string> =>
+  onCluster(cluster, async link => {
+    const at = (ts as Ts | undefined) ?? (await link.pd.tso(1))
+    const hash = createHash('sha256')
+    let count = 0
+    for (const pages of [
+      ...dataRanges.txn.map(range => link.txnPages(range, at)),
+      ...dataRanges.raw.map(range => link.rawPages(range)),
+    ]) {
+      for await (const { rows } of pages) {
+        hash.update(PackedRows.of(rows).bytes)
+        count += rows.length
+      }
     }
-  }
-  return `${count} rows, ${hash.digest('hex')}`
-})
+    return `${count} rows, ${hash.digest('hex')}`
+  })

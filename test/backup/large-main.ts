@@ -21,10 +21,10 @@ const { values: given } = parseArgs({ options: { mib: { type: 'string' }, 'value
 const [mib, valueBytes] = [Number(given.mib ?? 200), Number(given['value-bytes'] ?? 1_000)]
 assert.ok(mib > 0 && valueBytes >= 2, '--mib and --value-bytes take positive numbers')
 const rowName = (index: number): string => `row/${String(index).padStart(10, '0')}`
-const rowCount = Math.ceil(mib * 2 ** 20 / (valueBytes + rowName(0).length))
+const rowCount = Math.ceil((mib * 2 ** 20) / (valueBytes + rowName(0).length))
 const [rowsPerTxn, writers, accounts, opening] = [100, 16, 200, 1_000]
 // Accounts lie among the rows, so that a transfer spans regions.
-const accountName = (index: number): string => `${rowName(Math.floor(index * rowCount / accounts))}/account${index}`
+const accountName = (index: number): string => `${rowName(Math.floor((index * rowCount) / accounts))}/account${index}`
 const folder = mkdtempSync(join(tmpdir(), 'karst-backup-'))
 const location = join(folder, 'backups')
 
@@ -46,14 +46,26 @@ async function withCluster<T>(run: (cluster: ProcessCluster, client: KarstClient
   }
 }
 
-const peakMib = (pid: number): number => Math.round(Number(/^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0) / 1_024)
+const peakMib = (pid: number): number =>
+  Math.round(Number(/^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0) / 1_024)
 
 /** Runs `karst backup`, and prints its peak memory. */
 async function backup(cluster: ProcessCluster, ...args: string[]): Promise<{ readonly ts: string }> {
-  const running = promisify(execFile)(process.execPath, [programPath, 'backup', ...args, '--json', '--pd', cluster.pdAddresses.join()])
+  const running = promisify(execFile)(process.execPath, [
+    programPath,
+    'backup',
+    ...args,
+    '--json',
+    '--pd',
+    cluster.pdAddresses.join(),
+  ])
   let peak = 0
-  const timer = setInterval(() => { if (running.child.exitCode === null) peak = Math.max(peak, peakMib(running.child.pid!)) }, 100)
-  const { stdout } = await running.finally(() => { clearInterval(timer) })
+  const timer = setInterval(() => {
+    if (running.child.exitCode === null) peak = Math.max(peak, peakMib(running.child.pid!))
+  }, 100)
+  const { stdout } = await running.finally(() => {
+    clearInterval(timer)
+  })
   console.log(`${args[0]}: peak memory ${peak} MiB, ${JSON.stringify(JSON.parse(stdout))}`)
   return JSON.parse(stdout) as { ts: string }
 }
@@ -61,43 +73,58 @@ async function backup(cluster: ProcessCluster, ...args: string[]): Promise<{ rea
 async function timed(name: string, cluster: ProcessCluster, work: () => Promise<unknown>): Promise<void> {
   const startedMs = performance.now()
   await work()
-  console.log(`${name}: ${((performance.now() - startedMs) / 1_000).toFixed(1)} s, peak memory of the stores ${
-    cluster.stores.map(({ child }) => peakMib(child!.pid!)).join(', ')} MiB`)
+  console.log(
+    `${name}: ${((performance.now() - startedMs) / 1_000).toFixed(1)} s, peak memory of the stores ${cluster.stores
+      .map(({ child }) => peakMib(child!.pid!))
+      .join(', ')} MiB`,
+  )
 }
 
 async function load(client: KarstClient): Promise<void> {
   let next = 0
-  await Promise.all(Array.from({ length: writers }, async () => {
-    while (next < rowCount) {
-      const [first, end] = [next, next = Math.min(next + rowsPerTxn, rowCount)]
-      // Hex digits compress to about half.
-      const values = Buffer.from(randomBytes(Math.ceil(rowsPerTxn * valueBytes / 2)).toString('hex'))
-      await client.transact(txn => {
-        for (let at = 0; first + at < end; at++) txn.put(rowName(first + at), values.subarray(at * valueBytes, (at + 1) * valueBytes))
-      })
-    }
-  }))
+  await Promise.all(
+    Array.from({ length: writers }, async () => {
+      while (next < rowCount) {
+        const [first, end] = [next, (next = Math.min(next + rowsPerTxn, rowCount))]
+        // Hex digits compress to about half.
+        const values = Buffer.from(randomBytes(Math.ceil((rowsPerTxn * valueBytes) / 2)).toString('hex'))
+        await client.transact(txn => {
+          for (let at = 0; first + at < end; at++)
+            txn.put(rowName(first + at), values.subarray(at * valueBytes, (at + 1) * valueBytes))
+        })
+      }
+    }),
+  )
 }
 
-const transfer = (client: KarstClient): Promise<void> => client.transact(async txn => {
-  const [payer, step, amount] = [randomInt(accounts), randomInt(1, accounts), randomInt(1, 50)]
-  for (const [name, change] of [[accountName(payer), -amount], [accountName((payer + step) % accounts), amount]] as const) {
-    txn.put(name, String(Number(fromUtf8((await txn.get(name))!)) + change))
-  }
-})
+const transfer = (client: KarstClient): Promise<void> =>
+  client.transact(async txn => {
+    const [payer, step, amount] = [randomInt(accounts), randomInt(1, accounts), randomInt(1, 50)]
+    for (const [name, change] of [
+      [accountName(payer), -amount],
+      [accountName((payer + step) % accounts), amount],
+    ] as const) {
+      txn.put(name, String(Number(fromUtf8((await txn.get(name))!)) + change))
+    }
+  })
 
-const split = (cluster: ProcessCluster): Promise<void> => onCluster(cluster, async link => {
-  const keys = [encodeBytes(utf8(`x\0\0\0${rowName(randomInt(rowCount))}`))]
-  await link.call('SplitRegion', 'write', keys[0]!, context => ({ context, keys }))
-  await sleep(1_000)
-})
+const split = (cluster: ProcessCluster): Promise<void> =>
+  onCluster(cluster, async link => {
+    const keys = [encodeBytes(utf8(`x\0\0\0${rowName(randomInt(rowCount))}`))]
+    await link.call('SplitRegion', 'write', keys[0]!, context => ({ context, keys }))
+    await sleep(1_000)
+  })
 
 /** Kills the store that leads the last rows once the backup has begun, and keeps it down to the end. */
 async function backupUnderFaults(cluster: ProcessCluster, client: KarstClient): Promise<bigint> {
   let isOver = false
   const repeat = async (step: () => Promise<void>): Promise<number> => {
     let count = 0
-    while (!isOver) count += await step().then(() => 1, (error: unknown) => error instanceof KarstError ? 0 : Promise.reject(error as Error))
+    while (!isOver)
+      count += await step().then(
+        () => 1,
+        (error: unknown) => (error instanceof KarstError ? 0 : Promise.reject(error as Error)),
+      )
     return count
   }
   const kill = async (): Promise<boolean> => {
@@ -105,28 +132,44 @@ async function backupUnderFaults(cluster: ProcessCluster, client: KarstClient): 
     const leader = (await client.pd.getRegion(encodeBytes(utf8(`x\0\0\0${rowName(rowCount)}`))))?.leader?.storeId
     const { address } = (await client.pd.getStores()).find(({ storeId }) => storeId === leader) ?? cluster.stores[0]!
     await sleep(500)
-    return !isOver && await cluster.kill(cluster.stores.find(store => store.address === address)!)
+    return !isOver && (await cluster.kill(cluster.stores.find(store => store.address === address)!))
   }
   const [{ ts }, wasKilled, splits, ...transfers] = await Promise.all([
-    backup(cluster, 'create', location, '--hold', '1h').finally(() => { isOver = true }), kill(), repeat(() => split(cluster)),
-    repeat(() => transfer(client)), repeat(() => transfer(client)),
+    backup(cluster, 'create', location, '--hold', '1h').finally(() => {
+      isOver = true
+    }),
+    kill(),
+    repeat(() => split(cluster)),
+    repeat(() => transfer(client)),
+    repeat(() => transfer(client)),
   ])
-  console.log(`meanwhile: ${transfers[0] + transfers[1]} transfers, ${splits} splits, ${wasKilled ? 'one' : 'no'} store killed`)
+  console.log(
+    `meanwhile: ${transfers[0] + transfers[1]} transfers, ${splits} splits, ${wasKilled ? 'one' : 'no'} store killed`,
+  )
   assert.ok(wasKilled && splits > 0 && transfers[0] > 0, 'the backup ended before the faults: raise --mib')
   return BigInt(ts)
 }
 
 try {
   const expected = await withCluster(async (cluster, client) => {
-    await timed(`write ${rowCount} rows, ${writers} transactions of ${rowsPerTxn} at a time`, cluster, () => load(client))
-    await client.transact(txn => { for (let index = 0; index < accounts; index++) txn.put(accountName(index), String(opening)) })
+    await timed(`write ${rowCount} rows, ${writers} transactions of ${rowsPerTxn} at a time`, cluster, () =>
+      load(client),
+    )
+    await client.transact(txn => {
+      for (let index = 0; index < accounts; index++) txn.put(accountName(index), String(opening))
+    })
     return await checksumOf(cluster, await backupUnderFaults(cluster, client))
   })
   await withCluster(async (cluster, client) => {
     await timed('restore', cluster, () => backup(cluster, 'restore', location))
     assert.equal(await checksumOf(cluster), expected)
-    const balances = await client.snapshot().batchGet(Array.from({ length: accounts }, (_, index) => accountName(index)))
-    assert.equal(balances.reduce((sum, balance) => sum + Number(fromUtf8(balance!)), 0), accounts * opening)
+    const balances = await client
+      .snapshot()
+      .batchGet(Array.from({ length: accounts }, (_, index) => accountName(index)))
+    assert.equal(
+      balances.reduce((sum, balance) => sum + Number(fromUtf8(balance!)), 0),
+      accounts * opening,
+    )
     console.log(`ok: the right total, and the same checksum (${expected})`)
   })
 } finally {

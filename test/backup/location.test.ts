@@ -31,25 +31,34 @@ const held = { holdMs: 600_000 }
 const at = (name: string): DirectoryStorage => new DirectoryStorage(join(root, name))
 
 const create = (cluster: Cluster, storage: BackupStorage, options: Partial<CreateOptions> = {}): Promise<Created> =>
-  onCluster(cluster, link => createBackup(link, storage, { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', ...options }))
+  onCluster(cluster, link =>
+    createBackup(link, storage, { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', ...options }),
+  )
 const restore = (storage: BackupStorage, name?: string): Promise<Restored> =>
   onCluster(fresh, link => restoreBackup(link, storage, { ...work, withMetadata: true, name }))
 const holds = async (): Promise<string[]> =>
-  (await client.pd.getGcStatus()).barriers.filter(({ owner }) => owner.endsWith('-hold')).map(({ ts }) => String(ts)).sort()
+  (await client.pd.getGcStatus()).barriers
+    .filter(({ owner }) => owner.endsWith('-hold'))
+    .map(({ ts }) => String(ts))
+    .sort()
 
 /** Calls `before` when a manifest is about to be written, or another file. */
 function hooked(name: string, before: () => Promise<unknown>, file = 'manifest.json'): BackupStorage {
-  return new class extends DirectoryStorage {
+  return new (class extends DirectoryStorage {
     override async write(path: string, bytes: Uint8Array): Promise<void> {
       if (path.endsWith(file)) await before()
       await super.write(path, bytes)
     }
-  }(join(root, name))
+  })(join(root, name))
 }
 const fail = (): Promise<never> => Promise.reject(new BackupError('DiskFull', 'injected'))
 
-t.afterEach(async () => { for (const { owner } of (await client.pd.getGcStatus()).barriers) await client.pd.dropGcBarrier(owner) })
-await client.transact(txn => { txn.put('key', 'value') })
+t.afterEach(async () => {
+  for (const { owner } of (await client.pd.getGcStatus()).barriers) await client.pd.dropGcBarrier(owner)
+})
+await client.transact(txn => {
+  txn.put('key', 'value')
+})
 
 await t.test('a location takes the backups of one cluster', async t => {
   const refusal = { code: 'LocationMismatch', message: `belongs to cluster ${client.pd.clusterId}` }
@@ -67,7 +76,9 @@ await t.test('a location takes the backups of one cluster', async t => {
 
 await t.test('of two clusters that start on a new location at once, one fails', async t => {
   await create(fresh, at('other'))
-  const overwrite = async (): Promise<void> => { cpSync(join(root, 'other/location.json'), join(root, 'race/location.json')) }
+  const overwrite = async (): Promise<void> => {
+    cpSync(join(root, 'other/location.json'), join(root, 'race/location.json'))
+  }
   await t.rejects(create(old, hooked('race', overwrite, 'plan.json')), { code: 'LocationMismatch' })
   t.same((await client.pd.getGcStatus()).barriers, [])
 })
@@ -78,22 +89,38 @@ await t.test('a location of release 0.3.0 is continued, with its barriers', asyn
   await t.rejects(create(old, hooked('released', fail), { isIncremental: true }), { code: 'DiskFull' })
   await client.pd.dropGcBarrier((await client.pd.getGcStatus()).barriers[0]!.owner)
   rmSync(join(root, 'released/location.json'))
-  for (const suffix of ['', '-hold']) await client.pd.setGcBarrier({ owner: owner + suffix, ts: BigInt(first.ts!) as Ts, ttlMs: 600_000, reason: '' })
+  for (const suffix of ['', '-hold'])
+    await client.pd.setGcBarrier({ owner: owner + suffix, ts: BigInt(first.ts!) as Ts, ttlMs: 600_000, reason: '' })
   const second = await create(old, at('released'), { isIncremental: true, ...held })
   t.match(second, { base: first.name, isResumed: true })
-  t.same((await client.pd.getGcStatus()).barriers.map(({ ts }) => String(ts)), [second.ts])
+  t.same(
+    (await client.pd.getGcStatus()).barriers.map(({ ts }) => String(ts)),
+    [second.ts],
+  )
 })
 
 await t.test('each location has its own GC hold', async t => {
   const servers = [await S3Server.start(), await S3Server.start()]
-  t.teardown(() => { for (const server of servers) server.close() })
-  const buckets = await Promise.all(servers.map(({ environment }) => openStorage('s3://backups/karst', { environment, retryMs: 60_000 })))
-  const made = [await create(old, buckets[0]!, held), await create(old, buckets[1]!, held), await create(old, at('disk'), held)]
+  t.teardown(() => {
+    for (const server of servers) server.close()
+  })
+  const buckets = await Promise.all(
+    servers.map(({ environment }) => openStorage('s3://backups/karst', { environment, retryMs: 60_000 })),
+  )
+  const made = [
+    await create(old, buckets[0]!, held),
+    await create(old, buckets[1]!, held),
+    await create(old, at('disk'), held),
+  ]
   cpSync(join(root, 'disk'), join(root, 'copy'), { recursive: true })
   made.push(await create(old, at('copy'), held))
   rmSync(join(root, 'disk'), { recursive: true })
   made.push(await create(old, at('disk'), held))
-  t.same(await holds(), made.map(({ ts }) => ts), 'two servers, a copy, and another disk at the same path')
+  t.same(
+    await holds(),
+    made.map(({ ts }) => ts),
+    'two servers, a copy, and another disk at the same path',
+  )
 })
 
 await t.test('the hold stays at the newest finished backup until the next manifest is written', async t => {
@@ -106,8 +133,17 @@ await t.test('the hold stays at the newest finished backup until the next manife
 
 await t.test('a resumed backup copies again what was damaged meanwhile', async t => {
   await t.rejects(create(old, hooked('resumed', fail)), { code: 'DiskFull' })
-  const path = join(root, 'resumed', readdirSync(join(root, 'resumed'), { recursive: true }).map(String).find(name => name.endsWith('.gz'))!)
-  writeFileSync(path, readFileSync(path).map(byte => byte ^ 1))
+  const path = join(
+    root,
+    'resumed',
+    readdirSync(join(root, 'resumed'), { recursive: true })
+      .map(String)
+      .find(name => name.endsWith('.gz'))!,
+  )
+  writeFileSync(
+    path,
+    readFileSync(path).map(byte => byte ^ 1),
+  )
   t.match(await create(old, at('resumed')), { isResumed: true })
   t.same(await verifyChain(await chainOf(at('resumed'), undefined), work), [])
 })
@@ -115,9 +151,14 @@ await t.test('a resumed backup copies again what was damaged meanwhile', async t
 await t.test('an incremental backup reads large values a page at a time', async t => {
   const valueBytes = 1 << 20
   await create(old, at('large'))
-  for (let index = 0; index < 6; index++) await client.transact(txn => { txn.put(`large${index}`, Buffer.alloc(valueBytes, index)) })
+  for (let index = 0; index < 6; index++)
+    await client.transact(txn => {
+      txn.put(`large${index}`, Buffer.alloc(valueBytes, index))
+    })
   let [moved, stepMax] = [0, 0]
-  const onProgress: CreateOptions['onProgress'] = ({ bytes }) => { [moved, stepMax] = [bytes, Math.max(stepMax, bytes - moved)] }
+  const onProgress: CreateOptions['onProgress'] = ({ bytes }) => {
+    ;[moved, stepMax] = [bytes, Math.max(stepMax, bytes - moved)]
+  }
   t.match(await create(old, at('large'), { isIncremental: true, onProgress }), { rows: 6 })
   t.ok(stepMax > valueBytes && stepMax < limits.responseBytesMax + valueBytes, `${stepMax} bytes at once`)
 })
@@ -126,7 +167,10 @@ await t.test('a location with backups of two clusters is restored only by name',
   const { name } = (await chainOf(at('large'), undefined)).at(-1)!.folder
   const empty = await create(fresh, at('other'))
   cpSync(join(root, 'other', empty.name), join(root, 'large', empty.name), { recursive: true })
-  await t.rejects(restore(at('large')), { code: 'LocationMismatch', message: new RegExp(`backups of 2 clusters.*${name} of cluster`) })
+  await t.rejects(restore(at('large')), {
+    code: 'LocationMismatch',
+    message: new RegExp(`backups of 2 clusters.*${name} of cluster`),
+  })
   await restore(at('large'), name)
   t.equal(await checksumOf(fresh), await checksumOf(old))
 })

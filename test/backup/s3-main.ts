@@ -19,8 +19,10 @@ import { Seaweed } from './seaweed.js'
 isolateProcess()
 const weed = await Seaweed.create()
 const environment = {
-  AWS_ACCESS_KEY_ID: weed.credentials.accessKeyId, AWS_SECRET_ACCESS_KEY: weed.credentials.secretAccessKey,
-  AWS_ENDPOINT_URL_S3: weed.endpoint, AWS_REGION: weed.region,
+  AWS_ACCESS_KEY_ID: weed.credentials.accessKeyId,
+  AWS_SECRET_ACCESS_KEY: weed.credentials.secretAccessKey,
+  AWS_ENDPOINT_URL_S3: weed.endpoint,
+  AWS_REGION: weed.region,
 }
 const location = 's3://backups/a folder/karst+1'
 
@@ -37,9 +39,15 @@ const [source, target] = [await startCluster({ stores: 1, dataDir: folder }), aw
 try {
   await weed.start()
   const storage = await openStorage(location, { environment, retryMs: 10_000 })
-  const [from, to] = [['--pd', source.pdAddresses.join()], ['--pd', target.pdAddresses.join()]]
+  const [from, to] = [
+    ['--pd', source.pdAddresses.join()],
+    ['--pd', target.pdAddresses.join()],
+  ]
   const client = source.client()
-  for (let index = 0; index < 16; index++) await client.transact(txn => { txn.put(`key${index}`, randomBytes(1 << 20)) })
+  for (let index = 0; index < 16; index++)
+    await client.transact(txn => {
+      txn.put(`key${index}`, randomBytes(1 << 20))
+    })
   await client.raw.put('raw', 'value', { ttlSeconds: 3_600 })
   await expectRun(1, /HTTP 403 SignatureDoesNotMatch/, ['list', location], { AWS_SECRET_ACCESS_KEY: 'wrong' })
   await expectRun(1, /NoSuchBucket/, ['list', 's3://absent'])
@@ -49,13 +57,15 @@ try {
     expectRun(1, /S3 at .* is unavailable/, ['create', location, ...from, '--rate', '2MiB', '--timeout', '5s']),
     waitFor('the first data file', patienceMs, async () => {
       const [name] = await storage.folders()
-      return name !== undefined && (await storage.sizes(`${name}/data`)).size > 0 || undefined
+      return (name !== undefined && (await storage.sizes(`${name}/data`)).size > 0) || undefined
     }).then(() => weed.kill()),
   ])
   await weed.start()
   await expectRun(0, /incomplete/, ['list', location])
   await expectRun(0, /resumed and finished full backup/, ['create', location, ...from, '--hold', '1h'])
-  await client.transact(txn => { txn.delete('key3') })
+  await client.transact(txn => {
+    txn.delete('key3')
+  })
   await expectRun(0, /created incremental backup .*\n$/, ['create', location, ...from, '--incremental'])
   await expectRun(0, /is intact/, ['verify', location])
   await expectRun(0, /restored backup/, ['restore', location, ...to])
@@ -63,11 +73,15 @@ try {
 
   const { folder: full, manifest } = (await chainOf(storage, undefined))[0]!
   const path = `${full.name}/data/${dataName(manifest.files[0]!)}`
-  await storage.write(path, (await storage.read(path))!.map((byte, at) => at === 99 ? byte ^ 1 : byte))
+  await storage.write(
+    path,
+    (await storage.read(path))!.map((byte, at) => (at === 99 ? byte ^ 1 : byte)),
+  )
   await expectRun(1, /\.sst is damaged/, ['verify', location])
   await weed.client.send(new DeleteObjectCommand({ Bucket: 'backups', Key: `a folder/karst+1/${path}` }))
   await expectRun(0, /\.sst is missing/, ['list', location])
-  for (let at = 0; at < 1_050; at += 50) await Promise.all(Array.from({ length: 50 }, (_, n) => storage.write(`many/${at + n}`, Buffer.of(1))))
+  for (let at = 0; at < 1_050; at += 50)
+    await Promise.all(Array.from({ length: 50 }, (_, n) => storage.write(`many/${at + n}`, Buffer.of(1))))
   assert.equal((await storage.sizes('many')).size, 1_050, 'a listing of more than one page')
   console.log('ok')
 } finally {

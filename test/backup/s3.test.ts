@@ -13,35 +13,48 @@ import type { Fault } from './s3-server.js'
 
 isolateProcess()
 const server = await S3Server.start()
-t.teardown(() => { server.close() })
+t.teardown(() => {
+  server.close()
+})
 t.beforeEach(() => {
   server.objects.clear()
   Object.assign(server, { fault: undefined, pageKeys: 1_000 }).seen.length = 0
 })
 const { environment } = server
-const open = (location = 's3://backups/karst', retryMs = 60_000): Promise<BackupStorage> => openStorage(location, { environment, retryMs })
+const open = (location = 's3://backups/karst', retryMs = 60_000): Promise<BackupStorage> =>
+  openStorage(location, { environment, retryMs })
 const storage = await open()
 const bytes = randomBytes(100_000)
 
 const cutConnection: Fault = (_seen, { status, body }, response) => {
-  response.writeHead(status, { 'content-length': body.length + 1 }).write(body.slice(0, body.length / 2), () => response.destroy())
+  response
+    .writeHead(status, { 'content-length': body.length + 1 })
+    .write(body.slice(0, body.length / 2), () => response.destroy())
   return undefined
 }
 const stalls: Readonly<Record<string, Fault>> = {
   'before the headers': () => undefined,
-  'in the body': (_seen, _usual, response) => { response.writeHead(200, { 'content-length': 9 }).write('<') },
+  'in the body': (_seen, _usual, response) => {
+    response.writeHead(200, { 'content-length': 9 }).write('<')
+  },
   'in a body that trickles': (_seen, _usual, response) => {
     const timer = setInterval(() => response.write(' '), 10)
-    response.writeHead(200).on('close', () => { clearInterval(timer) })
+    response.writeHead(200).on('close', () => {
+      clearInterval(timer)
+    })
   },
 }
 const requests: Readonly<Record<string, (on: BackupStorage) => Promise<unknown>>> = {
-  write: on => on.write('a/file', bytes), read: on => on.read('a/file'), list: on => on.folders(),
+  write: on => on.write('a/file', bytes),
+  read: on => on.read('a/file'),
+  list: on => on.folders(),
 }
-const once = (fault: Fault): Fault => (...args) => {
-  server.fault = undefined
-  return fault(...args)
-}
+const once =
+  (fault: Fault): Fault =>
+  (...args) => {
+    server.fault = undefined
+    return fault(...args)
+  }
 
 await t.test('names are escaped in URLs and in XML, and listings are paged', async t => {
   server.pageKeys = 2
@@ -52,14 +65,21 @@ await t.test('names are escaped in URLs and in XML, and listings are paged', asy
     for (const name of names) await odd.write(`1/${name}`, Buffer.from(name))
     t.same(server.objects.get(`${prefix}/3 +/3 +`), Buffer.from('3 +'))
     t.same(await odd.folders(), names)
-    t.same([...await odd.sizes('1')], names.map(name => [name, Buffer.byteLength(name)]))
-    t.same([String(await odd.read('1/2&amp;')), await odd.read('absent'), (await odd.sizes('absent')).size], ['2&amp;', undefined, 0])
+    t.same(
+      [...(await odd.sizes('1'))],
+      names.map(name => [name, Buffer.byteLength(name)]),
+    )
+    t.same(
+      [String(await odd.read('1/2&amp;')), await odd.read('absent'), (await odd.sizes('absent')).size],
+      ['2&amp;', undefined, 0],
+    )
   }
   t.match(server.seen[0]!.request.headers.authorization, /Credential=test-key\/\d+\/eu-test-1\/s3\//)
 })
 
 await t.test('a listing that is cut short is an error', async t => {
-  for (const name of ['20260101-000000-000', '20260102-000000-000']) server.objects.set(`karst/${name}/manifest.json`, bytes)
+  for (const name of ['20260101-000000-000', '20260102-000000-000'])
+    server.objects.set(`karst/${name}/manifest.json`, bytes)
   const edits: Readonly<Record<string, readonly [pageKeys: number, edit: (xml: string) => string]>> = {
     'after an entry': [9, xml => xml.slice(0, xml.lastIndexOf('<CommonPrefixes>'))],
     'in a tag': [9, xml => xml.slice(0, -30)],
@@ -67,8 +87,14 @@ await t.test('a listing that is cut short is an error', async t => {
     'by a web page': [9, () => '<html><body>Welcome</body></html>'],
     'without IsTruncated': [1, xml => xml.replace(/<IsTruncated>.*\n.*/, '')],
     'without a token': [1, xml => xml.replace(/<NextContinuationToken>.*/, '')],
-    'with a token that repeats': [1, xml => xml.replace('false</IsTruncated>', 'true</IsTruncated>'
-      + '<NextContinuationToken>1/a+b=&amp;&lt;&apos;1</NextContinuationToken>')],
+    'with a token that repeats': [
+      1,
+      xml =>
+        xml.replace(
+          'false</IsTruncated>',
+          'true</IsTruncated>' + '<NextContinuationToken>1/a+b=&amp;&lt;&apos;1</NextContinuationToken>',
+        ),
+    ],
   }
   for (const [how, [pageKeys, edit]] of Object.entries(edits)) {
     server.pageKeys = pageKeys
@@ -79,9 +105,16 @@ await t.test('a listing that is cut short is an error', async t => {
 
 await t.test('temporary failures are retried', async t => {
   const faults: readonly Fault[] = [
-    () => errorReply(503, 'SlowDown'), () => errorReply(500, 'InternalError'), () => errorReply(400, 'RequestTimeout'),
-    () => ({ status: 502, body: '<html>Bad Gateway' }), () => ({ status: 429, body: '' }), (_seen, _usual, response) => { response.destroy() },
-    cutConnection, ...isLong ? [stalls['before the headers']!, stalls['in the body']!] : [],
+    () => errorReply(503, 'SlowDown'),
+    () => errorReply(500, 'InternalError'),
+    () => errorReply(400, 'RequestTimeout'),
+    () => ({ status: 502, body: '<html>Bad Gateway' }),
+    () => ({ status: 429, body: '' }),
+    (_seen, _usual, response) => {
+      response.destroy()
+    },
+    cutConnection,
+    ...(isLong ? [stalls['before the headers']!, stalls['in the body']!] : []),
   ]
   const patient = await open(undefined, 30_000)
   for (const fault of faults) {
@@ -96,21 +129,36 @@ await t.test('temporary failures are retried', async t => {
   }
 })
 
-await t.test('a refusal is reported at once, with the server\'s reason', async t => {
-  for (const [status, code] of [[403, 'AccessDenied'], [403, 'SignatureDoesNotMatch'], [301, 'PermanentRedirect'], [404, 'NoSuchBucket']] as const) {
+await t.test("a refusal is reported at once, with the server's reason", async t => {
+  for (const [status, code] of [
+    [403, 'AccessDenied'],
+    [403, 'SignatureDoesNotMatch'],
+    [301, 'PermanentRedirect'],
+    [404, 'NoSuchBucket'],
+  ] as const) {
     server.fault = () => errorReply(status, code, 'a < b & c.')
     for (const request of Object.values(requests)) {
-      await t.rejects(request(storage), { code: 'StorageRefused', message: `HTTP ${status} ${code} a < b & c. Check the bucket` })
+      await t.rejects(request(storage), {
+        code: 'StorageRefused',
+        message: `HTTP ${status} ${code} a < b & c. Check the bucket`,
+      })
     }
   }
   t.equal(server.seen.length, 12)
   server.fault = () => ({ status: 404, body: '<html>Not Found</html>' })
-  await t.rejects(storage.read('a/file'), { code: 'StorageRefused', message: /HTTP 404/ }, 'only NoSuchKey means that a file is absent')
+  await t.rejects(
+    storage.read('a/file'),
+    { code: 'StorageRefused', message: /HTTP 404/ },
+    'only NoSuchKey means that a file is absent',
+  )
 })
 
 await t.test('the time limit covers a request with all its attempts', async t => {
   const hasty = await open(undefined, 100)
-  const unavailable = { code: 'StorageUnavailable', message: /S3 at http:\S+ is unavailable \(no response within 100 ms\)/ }
+  const unavailable = {
+    code: 'StorageUnavailable',
+    message: /S3 at http:\S+ is unavailable \(no response within 100 ms\)/,
+  }
   for (const [where, fault] of Object.entries(stalls)) {
     server.fault = fault
     await Promise.all(Object.values(requests).map(request => t.rejects(request(hasty), unavailable, where)))
@@ -118,18 +166,34 @@ await t.test('the time limit covers a request with all its attempts', async t =>
   server.fault = () => errorReply(503, 'SlowDown')
   await t.rejects(hasty.folders(), { code: 'StorageUnavailable', message: /HTTP 503 SlowDown|no response within/ })
   const options = { bucket, prefix: '', endpoint: server.endpoint, region: 'eu-test-1', retryMs: 100 }
-  await t.rejects(new S3Storage({ ...options, credentials: () => new Promise(() => {}) }).folders(), unavailable, 'and its credentials')
-  const failing = (): Promise<never> => Promise.reject(Object.assign(new Error('expired'), { name: 'CredentialsProviderError' }))
-  await t.rejects(new S3Storage({ ...options, retryMs: 60_000, credentials: failing }).folders(),
-    { code: 'InvalidLocation', message: /no S3 credentials \(expired\)/ })
+  await t.rejects(
+    new S3Storage({ ...options, credentials: () => new Promise(() => {}) }).folders(),
+    unavailable,
+    'and its credentials',
+  )
+  const failing = (): Promise<never> =>
+    Promise.reject(Object.assign(new Error('expired'), { name: 'CredentialsProviderError' }))
+  await t.rejects(new S3Storage({ ...options, retryMs: 60_000, credentials: failing }).folders(), {
+    code: 'InvalidLocation',
+    message: /no S3 credentials \(expired\)/,
+  })
 })
 
 await t.test('a location that cannot work is refused when it is opened', async t => {
-  for (const location of ['s3://backups/./x', 's3://backups/a/../x', 's3://backups/..', `s3://backups/${'é'.repeat(466)}`, 's3://', 'gs://a/b']) {
+  for (const location of [
+    's3://backups/./x',
+    's3://backups/a/../x',
+    's3://backups/..',
+    `s3://backups/${'é'.repeat(466)}`,
+    's3://',
+    'gs://a/b',
+  ]) {
     await t.rejects(open(location), { code: 'InvalidLocation' }, location.slice(0, 30))
   }
   for (const wrong of [{ AWS_SECRET_ACCESS_KEY: '' }, { AWS_ENDPOINT_URL_S3: `${server.endpoint}/?a` }]) {
-    await t.rejects(openStorage('s3://backups', { environment: { ...environment, ...wrong }, retryMs: 1 }), { code: 'InvalidLocation' })
+    await t.rejects(openStorage('s3://backups', { environment: { ...environment, ...wrong }, retryMs: 1 }), {
+      code: 'InvalidLocation',
+    })
   }
 })
 
@@ -140,7 +204,10 @@ await t.test('the command takes credentials from a profile, and exits at its tim
   const args = ['backup', 'list', 's3://backups/karst', '--s3-endpoint', server.endpoint, '--s3-region', 'eu-test-2']
   t.same(await karst(args, { env }), { code: 0, out: 'no backups in s3://backups/karst/\n', err: '' })
   // A request that an earlier test has given up may arrive late.
-  t.match(server.seen.map(({ request }) => request.headers.authorization).join(), /Credential=profile-key\/\d+\/eu-test-2\//)
+  t.match(
+    server.seen.map(({ request }) => request.headers.authorization).join(),
+    /Credential=profile-key\/\d+\/eu-test-2\//,
+  )
   server.fault = stalls['in a body that trickles']
   t.match(await karst([...args, '--timeout', '500ms'], { env }), { code: 1, err: /no response within 500 ms/ })
 })

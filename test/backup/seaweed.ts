@@ -15,7 +15,10 @@ const portFlags = ['s3', 'master', 'volume', 'filer'].flatMap(part => [`-${part}
 function weedProgram(): string {
   const prefix = join(homedir(), '.cache', 'karst', 'seaweedfs')
   const program = process.env['KARST_WEED'] ?? join(prefix, 'bin', 'weed')
-  if (!existsSync(program)) execFileSync('micromamba', ['create', '-q', '-y', '-p', prefix, '-c', 'conda-forge', 'seaweedfs'], { stdio: 'inherit' })
+  if (!existsSync(program))
+    execFileSync('micromamba', ['create', '-q', '-y', '-p', prefix, '-c', 'conda-forge', 'seaweedfs'], {
+      stdio: 'inherit',
+    })
   return program
 }
 
@@ -31,33 +34,65 @@ export class Seaweed {
 
   private constructor(ports: readonly number[]) {
     const { region, credentials } = this
-    const endpoint = this.endpoint = `http://127.0.0.1:${ports[0]}`
+    const endpoint = (this.endpoint = `http://127.0.0.1:${ports[0]}`)
     this.#ports = ports
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] = 'true'
-    this.client = new S3Client({ endpoint, region, credentials, forcePathStyle: true, maxAttempts: 1, requestChecksumCalculation: 'WHEN_REQUIRED' })
+    this.client = new S3Client({
+      endpoint,
+      region,
+      credentials,
+      forcePathStyle: true,
+      maxAttempts: 1,
+      requestChecksumCalculation: 'WHEN_REQUIRED',
+    })
     const keys = [{ accessKey: credentials.accessKeyId, secretKey: credentials.secretAccessKey }]
     const identities = [{ name: 'test', credentials: keys, actions: ['Admin', 'Read', 'Write', 'List'] }]
     writeFileSync(join(this.#folder, 's3.json'), JSON.stringify({ identities }))
   }
 
-  static async create(): Promise<Seaweed> { return new Seaweed(await loopbackPorts(portFlags.map(() => 0))) }
+  static async create(): Promise<Seaweed> {
+    return new Seaweed(await loopbackPorts(portFlags.map(() => 0)))
+  }
 
   async start(): Promise<void> {
     const folder = this.#folder
-    this.#server = spawn(weedProgram(), [
-      'server', '-s3', `-dir=${folder}`, '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-s3.ip.bind=127.0.0.1', '-master.telemetry=false',
-      '-s3.port.iceberg=0', `-s3.config=${join(folder, 's3.json')}`, '-master.volumeSizeLimitMB=256', '-volume.max=32', '-volume.minFreeSpace=0',
-      ...portFlags.map((flag, at) => `${flag}=${this.#ports[at]}`),
-    ], { cwd: folder, stdio: 'ignore' })
-    await waitFor('SeaweedFS', patienceMs, async () => {
-      await this.client.send(new CreateBucketCommand({ Bucket: 'backups' })).catch(() => undefined)
-      return await this.client.send(new PutObjectCommand({ Bucket: 'backups', Key: 'ready', Body: randomBytes(1 << 20) })).catch(() => undefined)
-    }, 500)
+    this.#server = spawn(
+      weedProgram(),
+      [
+        'server',
+        '-s3',
+        `-dir=${folder}`,
+        '-ip=127.0.0.1',
+        '-ip.bind=127.0.0.1',
+        '-s3.ip.bind=127.0.0.1',
+        '-master.telemetry=false',
+        '-s3.port.iceberg=0',
+        `-s3.config=${join(folder, 's3.json')}`,
+        '-master.volumeSizeLimitMB=256',
+        '-volume.max=32',
+        '-volume.minFreeSpace=0',
+        ...portFlags.map((flag, at) => `${flag}=${this.#ports[at]}`),
+      ],
+      { cwd: folder, stdio: 'ignore' },
+    )
+    await waitFor(
+      'SeaweedFS',
+      patienceMs,
+      async () => {
+        await this.client.send(new CreateBucketCommand({ Bucket: 'backups' })).catch(() => undefined)
+        return await this.client
+          .send(new PutObjectCommand({ Bucket: 'backups', Key: 'ready', Body: randomBytes(1 << 20) }))
+          .catch(() => undefined)
+      },
+      500,
+    )
     // SeaweedFS 4.18 can take 20 s for its next write.
     await this.client.send(new PutObjectCommand({ Bucket: 'backups', Key: 'ready', Body: randomBytes(2) }))
   }
 
-  async kill(): Promise<void> { if (this.#server?.kill('SIGKILL') === true) await once(this.#server, 'exit') }
+  async kill(): Promise<void> {
+    if (this.#server?.kill('SIGKILL') === true) await once(this.#server, 'exit')
+  }
 
   async close(): Promise<void> {
     await this.kill()

@@ -9,7 +9,14 @@ async function refusal(...args: string[]): Promise<{ code: number; said: string 
   const program = new Command('karst')
   register(program)
   for (const command of [program, ...program.commands]) {
-    command.exitOverride().configureOutput({ writeErr: text => { said += text }, writeOut: text => { said += text } })
+    command.exitOverride().configureOutput({
+      writeErr: text => {
+        said += text
+      },
+      writeOut: text => {
+        said += text
+      },
+    })
   }
   try {
     await program.parseAsync(['bench', ...args], { from: 'user' })

@@ -7,12 +7,23 @@ import { ClosedError } from '../../src/client/errors.js'
 import { utf8 } from '../../src/common/bytes.js'
 
 t.test('round trips come from the median latency, so a few fast or slow requests do not change them', async t => {
-  t.same([[3, 4, 900], [1, 70, 139], [71, 140, 141]].map(longRoundTrips), [0, 1, 2])
-  t.same(roundTripRows([{ name: 'x', notes: [], byZone: { a: { get: [2] }, c: { get: [145] } } }]), [['x', 'get', '0 (2 ms)', '–', '2 (145 ms)']])
+  t.same(
+    [
+      [3, 4, 900],
+      [1, 70, 139],
+      [71, 140, 141],
+    ].map(longRoundTrips),
+    [0, 1, 2],
+  )
+  t.same(roundTripRows([{ name: 'x', notes: [], byZone: { a: { get: [2] }, c: { get: [145] } } }]), [
+    ['x', 'get', '0 (2 ms)', '–', '2 (145 ms)'],
+  ])
 })
 
 t.test('wrong data is never taken for an outage', async t => {
-  const read = async (found: string | undefined): Promise<void> => { expectValue('k', found === undefined ? found : utf8(found), 'v') }
+  const read = async (found: string | undefined): Promise<void> => {
+    expectValue('k', found === undefined ? found : utf8(found), 'v')
+  }
   t.same([await isServed(read('v')), await isServed(Promise.reject(new ClosedError()))], [true, false])
   for (const found of ['w', undefined]) await t.rejects(isServed(read(found)), /^wrong data: k/)
 })
@@ -21,6 +32,8 @@ t.test('a missed row or an error fails the run, and a client that is not install
   const row = (name: string, isMet: boolean) => ({ name, isMet, situation: '', required: '', measured: '' })
   const results = { rows: [row('one', true)], clients: [], skipped: ['tidb'], errors: [] }
   t.same(problemsOf(results), [])
-  t.same(problemsOf({ ...results, rows: [row('one', true), row('two', false)], errors: ['store-0 crashed'] }),
-    ['rows that miss their required value: two', 'store-0 crashed'])
+  t.same(problemsOf({ ...results, rows: [row('one', true), row('two', false)], errors: ['store-0 crashed'] }), [
+    'rows that miss their required value: two',
+    'store-0 crashed',
+  ])
 })

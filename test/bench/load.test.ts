@@ -29,13 +29,18 @@ t.test('closed loop: the requested number is in flight, and all are counted', as
   let most = 0
   let calls = 0
   const figures = await runLoad({
-    next, seconds: 0.3, inFlight: 16, rate: 0,
-    target: { run: async () => {
-      most = Math.max(most, ++underWay)
-      calls++
-      await pause(2)
-      underWay--
-    } },
+    next,
+    seconds: 0.3,
+    inFlight: 16,
+    rate: 0,
+    target: {
+      run: async () => {
+        most = Math.max(most, ++underWay)
+        calls++
+        await pause(2)
+        underWay--
+      },
+    },
   })
   t.equal(most, 16)
   t.equal(figures.operations, calls)
@@ -62,8 +67,12 @@ t.test('open loop: a stall to the very end counts as well', async t => {
 t.test('open loop: a request without a response counts as a failure', async t => {
   let calls = 0
   const figures = await runLoad({
-    next, seconds: 0.3, inFlight: 10, rate: 200, drainSeconds: 0.3,
-    target: { run: () => ++calls > 20 ? new Promise(() => undefined) : Promise.resolve() },
+    next,
+    seconds: 0.3,
+    inFlight: 10,
+    rate: 200,
+    drainSeconds: 0.3,
+    target: { run: () => (++calls > 20 ? new Promise(() => undefined) : Promise.resolve()) },
   })
   t.equal(figures.operations, 20)
   t.equal(figures.failed, 40)
@@ -74,11 +83,17 @@ t.test('errors are counted, the first is kept; an abort ends the run', async t =
   const stop = new AbortController()
   let calls = 0
   const run = runLoad({
-    next, seconds: 30, inFlight: 2, rate: 0, signal: stop.signal,
-    target: { run: async () => {
-      await pause(1)
-      if (++calls % 2 === 0) throw new Error(`number ${calls}`)
-    } },
+    next,
+    seconds: 30,
+    inFlight: 2,
+    rate: 0,
+    signal: stop.signal,
+    target: {
+      run: async () => {
+        await pause(1)
+        if (++calls % 2 === 0) throw new Error(`number ${calls}`)
+      },
+    },
   })
   setTimeout(() => stop.abort(), 100)
   const figures = await run

@@ -14,10 +14,24 @@ import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { FrameKind, protocolVersion } from '../../src/wire/messages.js'
 import { BenchError } from '../../bench/harness/figures.js'
 import { runNative, type NativePlan } from '../../bench/systems/native-load.js'
-import { etcdTemplates, helloFrame, karstTemplates, stampOf, type RequestSettings } from '../../bench/workloads/templates.js'
+import {
+  etcdTemplates,
+  helloFrame,
+  karstTemplates,
+  stampOf,
+  type RequestSettings,
+} from '../../bench/workloads/templates.js'
 import { findWorkload, keyOf, type RequestMix } from '../../bench/workloads/workloads.js'
 
-const settings: RequestSettings = { records: 2_000, theta: 0.99, seed: 1, batchKeys: 10, scanRows: 50, valueBytes: 64, stamp: stampOf(1) }
+const settings: RequestSettings = {
+  records: 2_000,
+  theta: 0.99,
+  seed: 1,
+  batchKeys: 10,
+  scanRows: 50,
+  valueBytes: 64,
+  stamp: stampOf(1),
+}
 const keyspace = 5
 const context = { regionId: regionId(7), epoch: { confVer: 1, version: 2 }, peerId: peerId(9), timeoutMs: 500 }
 const mixOf = (name: string): RequestMix => findWorkload(name)!.mix!
@@ -37,9 +51,14 @@ class FakeKarst {
   readonly #server: WebSocketServer
   #stalled: Promise<void> | undefined
 
-  constructor(server: WebSocketServer, readonly faults: Faults) {
+  constructor(
+    server: WebSocketServer,
+    readonly faults: Faults,
+  ) {
     this.#server = server
-    server.on('connection', socket => { this.#accept(socket) })
+    server.on('connection', socket => {
+      this.#accept(socket)
+    })
   }
 
   static async listen(faults: Faults = {}): Promise<FakeKarst> {
@@ -48,7 +67,9 @@ class FakeKarst {
     return new FakeKarst(server, faults)
   }
 
-  get address(): string { return `127.0.0.1:${(this.#server.address() as AddressInfo).port}` }
+  get address(): string {
+    return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`
+  }
   close(): void {
     for (const socket of this.#server.clients) socket.terminate()
     this.#server.close()
@@ -74,7 +95,9 @@ class FakeKarst {
     const { stall } = this.faults
     if (stall === undefined || this.requests.length < stall.afterRequests) return socket.send(answer)
     this.#stalled ??= sleep(stall.ms)
-    void this.#stalled.then(() => { socket.send(answer) })
+    void this.#stalled.then(() => {
+      socket.send(answer)
+    })
   }
 
   #take(reader: FrameReader, writer: FrameWriter): void {
@@ -91,15 +114,32 @@ class FakeKarst {
     const { name } = decoded.value
     if (name === 'RawPut') encodeResponse('RawPut', reader.requestId, isRefused ? err(busy) : ok({}), writer)
     else if (name === 'RawBatchPut') encodeResponse('RawBatchPut', reader.requestId, ok({}), writer)
-    else encodeResponse('RawGet', reader.requestId, isRefused ? err(busy) : ok({ value: isMissing ? undefined : new Uint8Array(64) }), writer)
+    else
+      encodeResponse(
+        'RawGet',
+        reader.requestId,
+        isRefused ? err(busy) : ok({ value: isMissing ? undefined : new Uint8Array(64) }),
+        writer,
+      )
   }
 }
 
 function karstPlan(address: string, work: string, more: Partial<NativePlan> = {}): NativePlan {
   const mix = mixOf(work)
   return {
-    program: 'karst', address, connections: 4, window: 8, seconds: 0.4, rate: 0, keys: mix.keys(settings), records: settings.records,
-    theta: mix.isZipf ? settings.theta : 0, seed: 3, hello: helloFrame(1n), templates: karstTemplates(mix, settings, { context, keyspace }), ...more,
+    program: 'karst',
+    address,
+    connections: 4,
+    window: 8,
+    seconds: 0.4,
+    rate: 0,
+    keys: mix.keys(settings),
+    records: settings.records,
+    theta: mix.isZipf ? settings.theta : 0,
+    seed: 3,
+    hello: helloFrame(1n),
+    templates: karstTemplates(mix, settings, { context, keyspace }),
+    ...more,
   }
 }
 
@@ -152,20 +192,23 @@ t.test('karst: a mix has its shares, a batch its keys, zipf its hot key', async 
   const share = mixed.filter(one => one.name === 'RawPut').length / mixed.length
   t.ok(Math.abs(share - 0.5) < 0.1, `puts ${share}`)
   const counts = new Map<string, number>()
-  for (const one of mixed) if ('key' in one.request) {
-    const key = Buffer.from(one.request.key as Uint8Array).toString('latin1')
-    counts.set(key, (counts.get(key) ?? 0) + 1)
-  }
+  for (const one of mixed)
+    if ('key' in one.request) {
+      const key = Buffer.from(one.request.key as Uint8Array).toString('latin1')
+      counts.set(key, (counts.get(key) ?? 0) + 1)
+    }
   const hottest = Math.max(...counts.values()) / mixed.length
   t.ok(hottest > 0.07 && hottest < 0.2, `the hottest key has ${hottest}; by the law 0.122`)
-  const batches = server.requests.flatMap(one => one.name === 'RawBatchPut' ? [one.request] : [])
+  const batches = server.requests.flatMap(one => (one.name === 'RawBatchPut' ? [one.request] : []))
   t.ok(batches.length > 0)
   t.ok(batches.every(({ pairs }) => new Set(pairs.map(pair => Buffer.from(pair.key).toString('latin1'))).size === 10))
 })
 
 t.test('karst: open loop keeps its rate and shows a stall', async t => {
   const server = await FakeKarst.listen({ stall: { afterRequests: 400, ms: 500 } })
-  const figures = await runNative(karstPlan(server.address, 'get', { rate: 1_000, seconds: 1.5, connections: 1, window: 8 }))
+  const figures = await runNative(
+    karstPlan(server.address, 'get', { rate: 1_000, seconds: 1.5, connections: 1, window: 8 }),
+  )
   server.close()
   t.equal(server.requests.length, 1_500)
   t.equal(figures.operations, 1_500)
@@ -173,9 +216,14 @@ t.test('karst: open loop keeps its rate and shows a stall', async t => {
 })
 
 t.test('karst: a closed connection or a wrong protocol ends the run with a reason', async t => {
-  const closing = createServer(socket => { socket.end('HTTP/1.1 400 Bad Request\r\n\r\n') })
+  const closing = createServer(socket => {
+    socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')
+  })
   await new Promise<void>(resolve => closing.listen(0, '127.0.0.1', resolve))
-  await t.rejects(runNative(karstPlan(`127.0.0.1:${(closing.address() as AddressInfo).port}`, 'get')), { name: 'BenchError', message: /WebSocket/ })
+  await t.rejects(runNative(karstPlan(`127.0.0.1:${(closing.address() as AddressInfo).port}`, 'get')), {
+    name: 'BenchError',
+    message: /WebSocket/,
+  })
   closing.close()
   const stop = new AbortController()
   const server = await FakeKarst.listen()
@@ -194,8 +242,17 @@ t.test('etcd: requests are valid gRPC, and a response without a message is a fai
     stream.on('end', () => {
       const body = Buffer.concat(chunks)
       const count = seen.push({ path: String(headers[':path']), body })
-      if (headers['content-type'] !== 'application/grpc' || headers[':method'] !== 'POST' || headers['te'] !== 'trailers') seen.length = 0
-      if (count % 5 === 0) return stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '14' }, { endStream: true })
+      if (
+        headers['content-type'] !== 'application/grpc' ||
+        headers[':method'] !== 'POST' ||
+        headers['te'] !== 'trailers'
+      )
+        seen.length = 0
+      if (count % 5 === 0)
+        return stream.respond(
+          { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '14' },
+          { endStream: true },
+        )
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
       stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
       stream.end(Buffer.alloc(5))
@@ -204,7 +261,16 @@ t.test('etcd: requests are valid gRPC, and a response without a message is a fai
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
   const figures = await runNative({
-    program: 'etcd', address, connections: 2, window: 40, seconds: 0.5, rate: 0, keys: settings.records, records: settings.records, theta: 0, seed: 1,
+    program: 'etcd',
+    address,
+    connections: 2,
+    window: 40,
+    seconds: 0.5,
+    rate: 0,
+    keys: settings.records,
+    records: settings.records,
+    theta: 0,
+    seed: 1,
     templates: etcdTemplates(mixOf('put'), settings),
   })
   server.close()

@@ -22,55 +22,121 @@ t.setTimeout((secondsMax + 30) * 1_000)
 
 function karst(...args: string[]): Promise<{ code: number; said: string }> {
   return new Promise(resolve => {
-    execFile(process.execPath, [program, ...args], { env, timeout: secondsMax * 1_000, killSignal: 'SIGINT' }, (error, stdout, stderr) => {
-      resolve({ code: error === null ? 0 : typeof error.code === 'number' ? error.code : -1, said: stdout + stderr })
-    })
+    execFile(
+      process.execPath,
+      [program, ...args],
+      { env, timeout: secondsMax * 1_000, killSignal: 'SIGINT' },
+      (error, stdout, stderr) => {
+        resolve({ code: error === null ? 0 : typeof error.code === 'number' ? error.code : -1, said: stdout + stderr })
+      },
+    )
   })
 }
 
-t.test('karst bench: every client of both systems does what it counts', { timeout: (secondsMax + 20) * 1_000 }, async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'karst-bench-test-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  const isWithEtcd = missingForEtcd().length === 0
-  const size = ['--seconds', String(rounds(0.2, 1)), '--rounds', '1', '--warm-up', '0', '--records', String(rounds(500, 2_000)), '--in-flight', '8']
-  const { code, said } = await karst('bench', 'put', 'ycsb-a', ...size,
-    '--dir', join(folder, 'data'), '--json', join(folder, 'out.json'), '--markdown', ...patientElections, ...isWithEtcd ? ['--vs', 'etcd'] : [])
-  t.equal(code, 0, said)
-  const out = JSON.parse(readFileSync(join(folder, 'out.json'), 'utf8')) as {
-    command: string; notes: string[]; summary: Summary[]; measurements: Measurement[]; machine: { cores: number }
-  }
-  const ours = out.summary.filter(row => row.system === 'karst')
-  t.equal(ours.length, 6, 'three clients, two workloads')
-  for (const row of out.summary) {
-    t.ok(row.perSecond > 0 && row.p50 > 0 && row.p50 <= row.p99, `${row.work} ${row.system} ${row.client}`)
-    t.equal(row.failed, 0, `${row.client}: ${row.firstError ?? ''}`)
-    t.ok(row.serverCpuUs > 0)
-  }
-  if (isWithEtcd) t.ok(ours.every(row => row.rateRatio !== undefined && row.p99Ratio !== undefined))
-  t.notOk(out.notes.some(note => /carry their value|revision grew/.test(note)), out.notes.join('\n'))
-  t.match(out.command, /^karst bench put ycsb-a/)
-  t.match(said, /\| put \|/, 'a Markdown section')
-  t.same(readdirSync(join(folder, 'data')), [], 'no data is left behind')
-})
+t.test(
+  'karst bench: every client of both systems does what it counts',
+  { timeout: (secondsMax + 20) * 1_000 },
+  async t => {
+    const folder = mkdtempSync(join(tmpdir(), 'karst-bench-test-'))
+    t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+    const isWithEtcd = missingForEtcd().length === 0
+    const size = [
+      '--seconds',
+      String(rounds(0.2, 1)),
+      '--rounds',
+      '1',
+      '--warm-up',
+      '0',
+      '--records',
+      String(rounds(500, 2_000)),
+      '--in-flight',
+      '8',
+    ]
+    const { code, said } = await karst(
+      'bench',
+      'put',
+      'ycsb-a',
+      ...size,
+      '--dir',
+      join(folder, 'data'),
+      '--json',
+      join(folder, 'out.json'),
+      '--markdown',
+      ...patientElections,
+      ...(isWithEtcd ? ['--vs', 'etcd'] : []),
+    )
+    t.equal(code, 0, said)
+    const out = JSON.parse(readFileSync(join(folder, 'out.json'), 'utf8')) as {
+      command: string
+      notes: string[]
+      summary: Summary[]
+      measurements: Measurement[]
+      machine: { cores: number }
+    }
+    const ours = out.summary.filter(row => row.system === 'karst')
+    t.equal(ours.length, 6, 'three clients, two workloads')
+    for (const row of out.summary) {
+      t.ok(row.perSecond > 0 && row.p50 > 0 && row.p50 <= row.p99, `${row.work} ${row.system} ${row.client}`)
+      t.equal(row.failed, 0, `${row.client}: ${row.firstError ?? ''}`)
+      t.ok(row.serverCpuUs > 0)
+    }
+    if (isWithEtcd) t.ok(ours.every(row => row.rateRatio !== undefined && row.p99Ratio !== undefined))
+    t.notOk(
+      out.notes.some(note => /carry their value|revision grew/.test(note)),
+      out.notes.join('\n'),
+    )
+    t.match(out.command, /^karst bench put ycsb-a/)
+    t.match(said, /\| put \|/, 'a Markdown section')
+    t.same(readdirSync(join(folder, 'data')), [], 'no data is left behind')
+  },
+)
 
 t.test('timing is turned off and on by reloads; PD takes modelled stores', { timeout: secondsMax * 1_000 }, async t => {
   const dir = mkdtempSync(join(tmpdir(), 'karst-bench-'))
-  t.teardown(() => { rmSync(dir, { recursive: true, force: true }) })
-  const small = ['--in-flight', '4', '--client', 'typescript', '--rounds', '2', '--seconds', '0.2', '--warm-up', '0', '--records', '100']
-  t.match(await karst('bench', 'put', '--vs', 'untimed', ...small, '--dir', dir), { code: 0, said: /put +4 +karst .*\nput +4 +untimed / })
-  t.match(await karst('bench', 'pd', '--regions', String(rounds(1_000, 10_000)), '--dir', dir), { code: 0, said: /to scheduling +\d+/ })
+  t.teardown(() => {
+    rmSync(dir, { recursive: true, force: true })
+  })
+  const small = [
+    '--in-flight',
+    '4',
+    '--client',
+    'typescript',
+    '--rounds',
+    '2',
+    '--seconds',
+    '0.2',
+    '--warm-up',
+    '0',
+    '--records',
+    '100',
+  ]
+  t.match(await karst('bench', 'put', '--vs', 'untimed', ...small, '--dir', dir), {
+    code: 0,
+    said: /put +4 +karst .*\nput +4 +untimed /,
+  })
+  t.match(await karst('bench', 'pd', '--regions', String(rounds(1_000, 10_000)), '--dir', dir), {
+    code: 0,
+    said: /to scheduling +\d+/,
+  })
 })
 
 t.test('the first success counts, however many attempts hang or fail', async t => {
   let attempts = 0
-  const ms = await firstSuccess(async at => {
-    attempts++
-    if (at === 0) await new Promise(() => undefined)
-    if (at < 5) throw new Error('not yet')
-  }, 10, 5_000)
+  const ms = await firstSuccess(
+    async at => {
+      attempts++
+      if (at === 0) await new Promise(() => undefined)
+      if (at < 5) throw new Error('not yet')
+    },
+    10,
+    5_000,
+  )
   t.ok(attempts >= 6)
   t.ok(ms >= 45, `${ms} ms`)
-  await t.rejects(firstSuccess(() => Promise.reject(new Error('never')), 5, 50), /never/)
+  await t.rejects(
+    firstSuccess(() => Promise.reject(new Error('never')), 5, 50),
+    /never/,
+  )
 })
 
 t.test('read-back: claimed puts that never happened are found', async t => {
@@ -81,11 +147,16 @@ t.test('read-back: claimed puts that never happened are found', async t => {
 })
 
 t.test('the metrics page and the output of h2load are parsed', async t => {
-  const page = 'karst_event_loop_delay_seconds{quantile="0.99",node="s"} 0.004\nkarst_event_loop_delay_seconds{quantile="1",node="s"} 0.02\nkarst_rss 7\n'
+  const page =
+    'karst_event_loop_delay_seconds{quantile="0.99",node="s"} 0.004\nkarst_event_loop_delay_seconds{quantile="1",node="s"} 0.02\nkarst_rss 7\n'
   t.equal(metric(page, 'karst_event_loop_delay_seconds', 'quantile="1"'), 0.02)
   t.equal(metric(page, 'karst_rss', ''), 7)
   t.equal(metric(page, 'karst_r', ''), undefined)
-  const figures = readH2load('requests: 100 total, 100 started, 100 done, 98 succeeded, 2 failed\ncpu 0.030 0.070', Float64Array.from([1_000, 2_000]), 2)
+  const figures = readH2load(
+    'requests: 100 total, 100 started, 100 done, 98 succeeded, 2 failed\ncpu 0.030 0.070',
+    Float64Array.from([1_000, 2_000]),
+    2,
+  )
   t.same([figures.operations, figures.failed, figures.perSecond, Math.round(figures.clientCpuUs)], [98, 2, 49, 1_020])
   t.throws(() => readH2load('finished', new Float64Array(0), 1), /cannot parse the output of h2load/)
 })

@@ -9,7 +9,9 @@ t.test('an abort ends the wait for a SQL server, so that an interrupted benchmar
     socket.on('error', () => socket.destroy()).resume()
     stop.abort()
   }).listen(0, '127.0.0.1')
-  t.teardown(() => { server.close() })
+  t.teardown(() => {
+    server.close()
+  })
   await once(server, 'listening')
   await t.rejects(querySql((server.address() as AddressInfo).port, 'select 1', stop.signal), /aborted/)
 })

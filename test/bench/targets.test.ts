@@ -6,18 +6,43 @@ import { outcomeOf, tablesOf } from '../../bench/targets/tables.js'
 
 const row = (name: string): Target => targets.find(one => one.name === name)!
 
-const runs = (system: string, rates: readonly number[], more: Partial<Measurement> = {}): Measurement[] => rates.map((perSecond, at) => ({
-  system, perSecond, round: at + 1, work: 'put', client: 'a', sharing: 'shared', inFlight: 64, rate: 0, operations: perSecond, failed: 0,
-  seconds: 1, p50: 1, p99: 2, p999: 3, serverCpuUs: 10, clientCpuUs: 5, firstError: undefined, ...more,
-}))
+const runs = (system: string, rates: readonly number[], more: Partial<Measurement> = {}): Measurement[] =>
+  rates.map((perSecond, at) => ({
+    system,
+    perSecond,
+    round: at + 1,
+    work: 'put',
+    client: 'a',
+    sharing: 'shared',
+    inFlight: 64,
+    rate: 0,
+    operations: perSecond,
+    failed: 0,
+    seconds: 1,
+    p50: 1,
+    p99: 2,
+    p999: 3,
+    serverCpuUs: 10,
+    clientCpuUs: 5,
+    firstError: undefined,
+    ...more,
+  }))
 
 t.test('a ratio is the median of the rounds, against the fastest client of the peer', async t => {
   const etcd = [...runs('etcd', [100, 200, 100]), ...runs('etcd', [10, 10, 10], { client: 'b' })]
-  const met = outcomeOf(row('put-100'), [...runs('karst', [200, 380, 100]), ...etcd, ...runs('before', [1], { p99: 77 })])
+  const met = outcomeOf(row('put-100'), [
+    ...runs('karst', [200, 380, 100]),
+    ...etcd,
+    ...runs('before', [1], { p99: 77 }),
+  ])
   t.match(met, { ratio: { median: 1.9 }, isMet: true })
   t.ok(tablesOf([met], [])[0]!.rows[0]!.includes('77.0'), 'the p99 of the checkout is shown')
   t.equal(outcomeOf(row('put-100'), [...runs('karst', [150, 300, 900]), ...etcd]).isMet, false)
-  t.equal(outcomeOf(row('put-100'), [...runs('karst', [900, 900, 900], { failed: 1 }), ...etcd]).isMet, false, 'failures do not count')
+  t.equal(
+    outcomeOf(row('put-100'), [...runs('karst', [900, 900, 900], { failed: 1 }), ...etcd]).isMet,
+    false,
+    'failures do not count',
+  )
   t.equal(outcomeOf(row('go-put'), runs('karst', [1])).isMet, undefined, 'no verdict without a peer')
 })
 
@@ -25,8 +50,17 @@ t.test('guards limit CPU and memory', async t => {
   const guard = (serverCpuUs: number): boolean | undefined =>
     outcomeOf(row('guard-put'), [...runs('karst', [1], { serverCpuUs }), ...runs('before', [9])]).isMet
   t.same([guard(10.9), guard(11.1)], [true, false])
-  const [table] = tablesOf([], [{ setUp: 'one-region', karst: 109, before: 100 }, { setUp: 'client-go', karst: 111, before: 100 }])
-  t.same(table!.rows.map(cells => cells.at(-1)), ['yes', 'no'])
+  const [table] = tablesOf(
+    [],
+    [
+      { setUp: 'one-region', karst: 109, before: 100 },
+      { setUp: 'client-go', karst: 111, before: 100 },
+    ],
+  )
+  t.same(
+    table!.rows.map(cells => cells.at(-1)),
+    ['yes', 'no'],
+  )
 })
 
 t.test('the output of sysbench', async t => {

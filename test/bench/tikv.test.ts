@@ -9,16 +9,39 @@ import { outcomeOf, tableOf } from '../../bench/tikv/table.js'
 import { folder } from '../../bench/harness/cli-service.js'
 
 const measured = (system: string, round: number, perSecond: number): Measurement => ({
-  system, round, perSecond, client: 'Go', sharing: 'go', work: 'put', inFlight: 64, rate: 0, operations: perSecond, failed: 0, seconds: 1,
-  p50: 1, p99: 6_000 / perSecond, p999: 9, clientCpuUs: 1, serverCpuUs: 50, serverMib: system === 'karst' ? 900 : 600, firstError: undefined,
+  system,
+  round,
+  perSecond,
+  client: 'Go',
+  sharing: 'go',
+  work: 'put',
+  inFlight: 64,
+  rate: 0,
+  operations: perSecond,
+  failed: 0,
+  seconds: 1,
+  p50: 1,
+  p99: 6_000 / perSecond,
+  p999: 9,
+  clientCpuUs: 1,
+  serverCpuUs: 50,
+  serverMib: system === 'karst' ? 900 : 600,
+  firstError: undefined,
 })
 
-const rounds = [measured('karst', 1, 2_000), measured('tikv', 1, 1_000), measured('tikv', 2, 3_000), measured('karst', 2, 6_000)]
+const rounds = [
+  measured('karst', 1, 2_000),
+  measured('tikv', 1, 1_000),
+  measured('tikv', 2, 3_000),
+  measured('karst', 2, 6_000),
+]
 
 t.test('a row compares the rounds that both systems finished', async t => {
   const outcome = outcomeOf('put', [...rounds, measured('karst', 3, 90_000)])!
   t.equal(outcome.rounds, 2)
-  t.same(tableOf([outcome]).rows, [['put', '64', '4,000', '2,000', '2.00', '2.00–2.00', '2.00', '4.00', '50', '50', '900', '600']])
+  t.same(tableOf([outcome]).rows, [
+    ['put', '64', '4,000', '2,000', '2.00', '2.00–2.00', '2.00', '4.00', '50', '50', '900', '600'],
+  ])
   t.equal(outcomeOf('put', [rounds[0]!]), undefined)
 })
 
@@ -28,27 +51,59 @@ t.test('the chart draws saved results, and escapes their text', async t => {
     writeFileSync(join(dir, name), JSON.stringify(json))
     return join(dir, name)
   }
-  const size = (stores: number, perSecond: number): object => ({ stores, windows: [{ perSecond, storeShares: [1], idleShare: 0.5 }] })
+  const size = (stores: number, perSecond: number): object => ({
+    stores,
+    windows: [{ perSecond, storeShares: [1], idleShare: 0.5 }],
+  })
   const comparison = save('tikv.json', { subject: 'TiKV <b>', outcomes: [outcomeOf('put & "get"', rounds)] })
-  const scaleOut = save('scale.json', { cap: { share: 0.08 }, rows: [{ row: { about: '<puts>' }, sizes: [size(3, 100), size(12, 350)] }] })
+  const scaleOut = save('scale.json', {
+    cap: { share: 0.08 },
+    rows: [{ row: { about: '<puts>' }, sizes: [size(3, 100), size(12, 350)] }],
+  })
   const path = join(dir, 'new/chart.svg')
   redraw(comparison, scaleOut, path)
   const svg = readFileSync(path, 'utf8')
-  for (const words of ['TiKV &#60;b&#62;', 'put &#38; &#34;get&#34;, 64 in flight', '3.50× &#60;puts&#62;<', '0.08 of a core']) t.ok(svg.includes(words), words)
+  for (const words of [
+    'TiKV &#60;b&#62;',
+    'put &#38; &#34;get&#34;, 64 in flight',
+    '3.50× &#60;puts&#62;<',
+    '0.08 of a core',
+  ])
+    t.ok(svg.includes(words), words)
   t.notMatch(svg, /NaN|undefined|Infinity/)
-  const bars = [...svg.matchAll(/<rect x=[^>]*fill="(#\w+)"><\/rect>\n<text[^>]*>([\d.]+)</g)].map(([, fill, ratio]) => `${ratio} ${fill}`)
-  t.same(bars, ['2.00 #0b6fb8', '0.50 #0b6fb8', '1.00 #8c959f', '1.50 #d1600a'], 'more throughput and less latency win, more memory loses')
+  const bars = [...svg.matchAll(/<rect x=[^>]*fill="(#\w+)"><\/rect>\n<text[^>]*>([\d.]+)</g)].map(
+    ([, fill, ratio]) => `${ratio} ${fill}`,
+  )
+  t.same(
+    bars,
+    ['2.00 #0b6fb8', '0.50 #0b6fb8', '1.00 #8c959f', '1.50 #d1600a'],
+    'more throughput and less latency win, more memory loses',
+  )
   redraw(undefined, scaleOut, path)
   t.match(readFileSync(path, 'utf8'), /^(?!.*TiKV).*3\.50×/s, 'the curve alone')
-  t.throws(() => { redraw(scaleOut, undefined, path) }, /cannot draw .*scale.json.*--vs tikv --json/)
-  t.throws(() => { redraw(comparison, comparison, path) }, /cannot draw .*tikv.json.*scale-out --json/)
-  t.throws(() => { redraw(comparison, save('empty.json', { rows: [] }), path) }, /it has no rows/)
+  t.throws(() => {
+    redraw(scaleOut, undefined, path)
+  }, /cannot draw .*scale.json.*--vs tikv --json/)
+  t.throws(() => {
+    redraw(comparison, comparison, path)
+  }, /cannot draw .*tikv.json.*scale-out --json/)
+  t.throws(() => {
+    redraw(comparison, save('empty.json', { rows: [] }), path)
+  }, /it has no rows/)
 })
 
 t.test('the output of go-tpc is read', async t => {
-  const figures = 'Takes(s): 10.0, Count: 300, TPM: 1800.0, Sum(ms): 9.0, Avg(ms): 30.0, 50th(ms): 28.3, 90th(ms): 41.9, 95th(ms): 48.2, '
-    + '99th(ms): 67.1, 99.9th(ms): 92.3, Max(ms): 96.5'
-  t.same(readNewOrders(`[Summary] NEW_ORDER - ${figures}`), { isSummary: true, count: 300, perSecond: 30, p50: 28.3, p99: 67.1, p999: 92.3 })
+  const figures =
+    'Takes(s): 10.0, Count: 300, TPM: 1800.0, Sum(ms): 9.0, Avg(ms): 30.0, 50th(ms): 28.3, 90th(ms): 41.9, 95th(ms): 48.2, ' +
+    '99th(ms): 67.1, 99.9th(ms): 92.3, Max(ms): 96.5'
+  t.same(readNewOrders(`[Summary] NEW_ORDER - ${figures}`), {
+    isSummary: true,
+    count: 300,
+    perSecond: 30,
+    p50: 28.3,
+    p99: 67.1,
+    p999: 92.3,
+  })
   t.equal(readNewOrders(`[Current] NEW_ORDER_ERR - ${figures}`), undefined)
   t.throws(() => readNewOrders('[Current] NEW_ORDER - Takes(s): 1'), /cannot find Count/)
   const conditions = 'begin to check warehouse 1 at condition 3.3.2.1\n'.repeat(11)
@@ -61,13 +116,32 @@ t.test('a soak fails on growth after the warm-up', async t => {
   const growing = (of: (minute: number) => { p99?: number; mib?: number; files?: number }, minutes = 60): string[] => {
     const samples = Array.from({ length: minutes }, (_, minute): Sample => {
       const { p99 = 100, mib = 300, files = 80 } = of(minute)
-      return { seconds: 60 * minute, perSecond: 30, p99, processes: { 'store 1': { mib, files }, TiDB: { mib: 100 * minute, files: 9 } } }
+      return {
+        seconds: 60 * minute,
+        perSecond: 30,
+        p99,
+        processes: { 'store 1': { mib, files }, TiDB: { mib: 100 * minute, files: 9 } },
+      }
     })
-    return trendsOf(samples, 3_600).filter(trend => !trend.isLevel).map(trend => trend.name)
+    return trendsOf(samples, 3_600)
+      .filter(trend => !trend.isLevel)
+      .map(trend => trend.name)
   }
-  t.same(growing(minute => ({ mib: Math.min(300, 20 * minute) + 30 * (minute % 3), p99: minute === 50 ? 5_000 : 100 })), [])
-  t.same(growing(minute => ({ mib: 300 + 3 * minute })), ['store 1: memory, MiB'])
-  t.same(growing(minute => ({ files: 80 + 2 * minute })), ['store 1: open files'])
-  t.same(growing(minute => ({ p99: 20 + 5 * minute })), ['New-Order p99, ms'])
+  t.same(
+    growing(minute => ({ mib: Math.min(300, 20 * minute) + 30 * (minute % 3), p99: minute === 50 ? 5_000 : 100 })),
+    [],
+  )
+  t.same(
+    growing(minute => ({ mib: 300 + 3 * minute })),
+    ['store 1: memory, MiB'],
+  )
+  t.same(
+    growing(minute => ({ files: 80 + 2 * minute })),
+    ['store 1: open files'],
+  )
+  t.same(
+    growing(minute => ({ p99: 20 + 5 * minute })),
+    ['New-Order p99, ms'],
+  )
   t.equal(growing(() => ({}), 40).length, 3, 'a run that ended early')
 })

@@ -1,5 +1,11 @@
 import t from 'tap'
-import { keyOf, workloads, findWorkload, type Operation, type WorkloadSettings } from '../../bench/workloads/workloads.js'
+import {
+  keyOf,
+  workloads,
+  findWorkload,
+  type Operation,
+  type WorkloadSettings,
+} from '../../bench/workloads/workloads.js'
 import { Rng, ScrambledZipf } from '../../bench/workloads/zipf.js'
 
 const settings: WorkloadSettings = { records: 1_000, theta: 0.99, seed: 7, batchKeys: 100, scanRows: 100 }
@@ -30,7 +36,10 @@ t.test('hot keys are scattered, all in range, and the same seed draws the same',
   t.notSame(draw(6), numbers)
   const counts = new Map<number, number>()
   for (const number of numbers) counts.set(number, (counts.get(number) ?? 0) + 1)
-  const hottest = [...counts].sort((left, right) => right[1] - left[1]).slice(0, 5).map(([number]) => number)
+  const hottest = [...counts]
+    .sort((left, right) => right[1] - left[1])
+    .slice(0, 5)
+    .map(([number]) => number)
   t.ok(Math.max(...hottest) - Math.min(...hottest) > 500, `the five hottest are ${hottest.join(' ')}`)
 })
 
@@ -40,7 +49,8 @@ function take(name: string, count: number): Operation[] {
 }
 
 t.test('mixes have the shares they promise', async t => {
-  const share = (operations: Operation[], kind: Operation['kind']): number => operations.filter(one => one.kind === kind).length / operations.length
+  const share = (operations: Operation[], kind: Operation['kind']): number =>
+    operations.filter(one => one.kind === kind).length / operations.length
   const near = (actual: number, wanted: number): boolean => Math.abs(actual - wanted) < 0.02
   t.ok(near(share(take('ycsb-a', 20_000), 'put'), 0.5))
   t.ok(near(share(take('ycsb-b', 20_000), 'put'), 0.05))
@@ -48,13 +58,14 @@ t.test('mixes have the shares they promise', async t => {
   t.ok(near(share(take('ycsb-d', 20_000), 'insert'), 0.05))
   t.ok(near(share(take('ycsb-e', 20_000), 'scan'), 0.95))
   t.ok(near(share(take('ycsb-f', 20_000), 'readModifyWrite'), 0.5))
-  for (const { mix } of workloads) if (mix) t.ok(Math.abs(mix.parts.reduce((sum, part) => sum + part.share, 0) - 1) < 1e-9)
+  for (const { mix } of workloads)
+    if (mix) t.ok(Math.abs(mix.parts.reduce((sum, part) => sum + part.share, 0) - 1) < 1e-9)
 })
 
 t.test('ycsb-d reads what was inserted last', async t => {
   const operations = take('ycsb-d', 20_000)
-  const inserted = new Set(operations.flatMap(one => one.kind === 'insert' ? [one.key] : []))
-  const reads = operations.slice(10_000).flatMap(one => one.kind === 'get' ? [one.key] : [])
+  const inserted = new Set(operations.flatMap(one => (one.kind === 'insert' ? [one.key] : [])))
+  const reads = operations.slice(10_000).flatMap(one => (one.kind === 'get' ? [one.key] : []))
   t.ok(reads.filter(key => inserted.has(key)).length / reads.length > 0.5)
   t.equal(inserted.size, operations.filter(one => one.kind === 'insert').length, 'no key is inserted twice')
 })

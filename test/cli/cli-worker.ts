@@ -9,12 +9,22 @@ const { Command } = createRequire(mainPath)('commander') as typeof commander
 
 function treeOf(command: commander.Command, path: string): string[] {
   return [
-    path, ...command.aliases().map(alias => `${path} alias ${alias}`),
-    ...command.registeredArguments.flatMap((argument, at) =>
-      [`${path} argument ${at}`, ...argument.required ? [] : [`${path} argument ${at} optional`]]),
-    ...command.options.flatMap(option => [option.long, option.short].flatMap(flag => flag === undefined ? [] : [
-      `${path} ${flag}${option.isBoolean() || option.negate ? '' : ' VALUE'}`, ...(option.argChoices ?? []).map(choice => `${path} ${flag}=${choice}`),
-    ])),
+    path,
+    ...command.aliases().map(alias => `${path} alias ${alias}`),
+    ...command.registeredArguments.flatMap((argument, at) => [
+      `${path} argument ${at}`,
+      ...(argument.required ? [] : [`${path} argument ${at} optional`]),
+    ]),
+    ...command.options.flatMap(option =>
+      [option.long, option.short].flatMap(flag =>
+        flag === undefined
+          ? []
+          : [
+              `${path} ${flag}${option.isBoolean() || option.negate ? '' : ' VALUE'}`,
+              ...(option.argChoices ?? []).map(choice => `${path} ${flag}=${choice}`),
+            ],
+      ),
+    ),
     ...command.commands.flatMap(child => treeOf(child, `${path} ${child.name()}`)),
   ]
 }
@@ -24,7 +34,10 @@ let wantsTree = false
 let runs = 0
 const environment = { ...process.env }
 
-for (const [name, stream] of [['out', process.stdout], ['err', process.stderr]] as const) {
+for (const [name, stream] of [
+  ['out', process.stdout],
+  ['err', process.stderr],
+] as const) {
   stream.setMaxListeners(0).write = (chunk: string | Uint8Array, written?: unknown) => {
     text[name] += Buffer.from(chunk).toString()
     if (typeof written === 'function') process.nextTick(written)
@@ -52,7 +65,7 @@ Command.prototype.parseAsync = async function (this: commander.Command, ...args)
 }
 
 async function run(request: SessionRequest): Promise<Run> {
-  ({ wantsTree } = request)
+  ;({ wantsTree } = request)
   text.out = text.err = ''
   process.exitCode = undefined
   // A command keeps its TLS flags in the environment.
@@ -64,6 +77,8 @@ async function run(request: SessionRequest): Promise<Run> {
   return { code: Number(process.exitCode), ...text }
 }
 
-process.on('message', (request: SessionRequest) => { void run(request).then(result => process.send!(result)) })
+process.on('message', (request: SessionRequest) => {
+  void run(request).then(result => process.send!(result))
+})
 // An orderly exit, at which a coverage run writes its counts.
 for (const event of ['disconnect', 'SIGTERM']) process.on(event, () => process.exit())

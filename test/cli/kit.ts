@@ -13,7 +13,10 @@ export type { Run }
 
 const runMsMax = 120_000
 
-interface RunOptions { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv }
+interface RunOptions {
+  readonly cwd?: string
+  readonly env?: NodeJS.ProcessEnv
+}
 
 const idleSessions: CliSession[] = []
 
@@ -36,8 +39,12 @@ export function karstProcess(args: readonly string[], options: RunOptions = {}):
   const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
   const timer = setTimeout(() => child.kill('SIGKILL'), runMsMax)
   const text = { out: '', err: '' }
-  child.stdout.setEncoding('utf8').on('data', (chunk: string) => { text.out += chunk })
-  child.stderr.setEncoding('utf8').on('data', (chunk: string) => { text.err += chunk })
+  child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
+    text.out += chunk
+  })
+  child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
+    text.err += chunk
+  })
   return new Promise(resolve => {
     child.on('close', code => {
       clearTimeout(timer)

@@ -37,14 +37,19 @@ const followers = region.peers.map(peer => peer.storeId).filter(id => id !== lea
 async function outlive(limitMs: number): Promise<{ readonly session: unknown; readonly watch: Run }> {
   const [early, late, from] = [`early${limitMs}`, `late${limitMs}`, String(await pd.tso(1))]
   const watch = karst(['kv', 'watch', late, '--from', from, '--limit', '1', ...flags, `${limitMs}ms`])
-  const child = spawn(process.execPath, [program, 'kv', 'txn', ...flags, `${limitMs}ms`], { stdio: ['pipe', 'ignore', 'inherit'] })
+  const child = spawn(process.execPath, [program, 'kv', 'txn', ...flags, `${limitMs}ms`], {
+    stdio: ['pipe', 'ignore', 'inherit'],
+  })
   const exit = once(child, 'close')
   child.stdin.on('error', () => {}).write(`put ${early} 1\n`)
-  while (child.exitCode === null && await client.snapshot().get(early) === undefined) await sleep(50)
+  while (child.exitCode === null && (await client.snapshot().get(early)) === undefined) await sleep(50)
   await sleep(limitMs + 700)
   child.stdin.end(`put ${late} 2\n`)
-  const [session] = await exit as unknown[]
-  if (session !== 0) await client.transact(txn => { txn.put(late, 'ends the watch') })
+  const [session] = (await exit) as unknown[]
+  if (session !== 0)
+    await client.transact(txn => {
+      txn.put(late, 'ends the watch')
+    })
   return { session, watch: await watch }
 }
 
@@ -68,13 +73,20 @@ t.test('without a quorum, a write exits with 3, and a check and a scatter end at
   for (const id of followers) await cluster.killStore(cluster.stores.findIndex(store => store.storeId === id))
   t.match(await runUntil('kv put k v --json', /Undetermined/), { code: 3, out: /"code":"Undetermined"/ })
   t.match(await runUntil('ctl region check', /within --timeout/), { code: 1, err: /not done within --timeout \d+ ms/ })
-  t.match(await runUntil('ctl region scatter --all --wait 300ms', /regions are scattered/), { code: 1, out: /0 of 1 regions are scattered/ })
+  t.match(await runUntil('ctl region scatter --all --wait 300ms', /regions are scattered/), {
+    code: 1,
+    out: /0 of 1 regions are scattered/,
+  })
 })
 
 t.test('a server that accepts connections and never responds', async t => {
-  const silent = createServer(socket => { socket.on('error', () => {}).resume() })
+  const silent = createServer(socket => {
+    socket.on('error', () => {}).resume()
+  })
   await once(silent.listen(0, '127.0.0.1'), 'listening')
-  t.teardown(() => { silent.close() })
+  t.teardown(() => {
+    silent.close()
+  })
   const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`
   const startedAtMs = performance.now()
   await t.rejects(connect({ pd: address, timeoutMs: 300 }), { code: 'PdUnavailable' })

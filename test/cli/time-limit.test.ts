@@ -14,8 +14,16 @@ const run = (words: string, timeout = '60s', address = cluster.pdAddresses.join(
 
 t.test('status shows paused scheduling and an unlimited GC hold, and gc removes the hold', async t => {
   await pd.changeScheduling({ action: 'pause', scheduler: 'all' })
-  await pd.setGcBarrier({ owner: 'gc_worker', ts: await pd.tso(1), ttlMs: Number.MAX_SAFE_INTEGER, reason: 'a service safe point' })
-  t.match(await run('ctl status'), { code: 1, out: /scheduling +paused: all[^]*GC hold +gc_worker at \d+, unlimited[^]*scheduler resume all/ })
+  await pd.setGcBarrier({
+    owner: 'gc_worker',
+    ts: await pd.tso(1),
+    ttlMs: Number.MAX_SAFE_INTEGER,
+    reason: 'a service safe point',
+  })
+  t.match(await run('ctl status'), {
+    code: 1,
+    out: /scheduling +paused: all[^]*GC hold +gc_worker at \d+, unlimited[^]*scheduler resume all/,
+  })
   t.match(await run('ctl gc'), { code: 0, out: /gc_worker .*unlimited, not moved for/ })
   t.match(await run('ctl gc drop gc_worker'), { code: 0 })
   await pd.changeScheduling({ action: 'resume', scheduler: 'all' })
@@ -37,9 +45,16 @@ t.test('commands that would wait or retry for longer end at the limit', async t 
 })
 
 t.test('a PD address that accepts connections and never answers', async t => {
-  const silent = createServer(socket => { socket.on('error', () => {}).resume() })
-  await new Promise<void>(resolve => { silent.listen(0, '127.0.0.1', resolve) })
-  t.teardown(() => { silent.close() })
+  const silent = createServer(socket => {
+    socket.on('error', () => {}).resume()
+  })
+  await new Promise<void>(resolve => {
+    silent.listen(0, '127.0.0.1', resolve)
+  })
+  t.teardown(() => {
+    silent.close()
+  })
   const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`
-  for (const words of ['ctl status', 'kv get a']) t.match(await run(words, '300ms', address), { code: 1, err: /PD is unavailable/ })
+  for (const words of ['ctl status', 'kv get a'])
+    t.match(await run(words, '300ms', address), { code: 1, err: /PD is unavailable/ })
 })

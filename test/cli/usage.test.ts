@@ -12,10 +12,16 @@ t.teardown(() => session.close())
 
 /** A command gets a process of its own if it starts a node or reaches its time limit, either of which may end its process. */
 function karst(args: readonly string[]): Promise<Run> {
-  return isLong || args.some(word => ['300ms', '--data-dir', '--in-memory'].includes(word)) ? karstProcess(args) : session.run(args)
+  return isLong || args.some(word => ['300ms', '--data-dir', '--in-memory'].includes(word))
+    ? karstProcess(args)
+    : session.run(args)
 }
 
-interface Case { readonly args: readonly string[]; readonly code: number; readonly says: RegExp }
+interface Case {
+  readonly args: readonly string[]
+  readonly code: number
+  readonly says: RegExp
+}
 
 async function all(cases: readonly Case[], check: (one: Case) => Promise<void>): Promise<void> {
   for (const one of cases) await check(one)
@@ -45,20 +51,46 @@ const wrong: readonly Case[] = [
   { args: ['ctl', 'regon'], code: 2, says: /Did you mean region\?/ },
   { args: ['ctl', 'region', 'split'], code: 2, says: /--key KEY or --region ID/ },
   { args: ['ctl', 'region', 'transfer-leader', '--region', '1'], code: 2, says: /'--to-store <id>' not specified/ },
-  { args: ['ctl', 'operator', 'add', 'foo', '--region', '1', '--store', '2'], code: 2, says: /unknown operator "foo"; choose from add-learner/ },
-  { args: ['ctl', 'member', 'leader-priority', 'pd-1', '-1.5'], code: 2, says: /a whole number from -2147483648 to 2147483647, not -1.5/ },
+  {
+    args: ['ctl', 'operator', 'add', 'foo', '--region', '1', '--store', '2'],
+    code: 2,
+    says: /unknown operator "foo"; choose from add-learner/,
+  },
+  {
+    args: ['ctl', 'member', 'leader-priority', 'pd-1', '-1.5'],
+    code: 2,
+    says: /a whole number from -2147483648 to 2147483647, not -1.5/,
+  },
   { args: ['ctl', 'store', 'zero'], code: 2, says: /a whole number/ },
   { args: ['ctl', 'status', ...nowhere], code: 1, says: /PD is unavailable/ },
-  { args: ['store', '--adr', 'x:1', '--log-level', 'loud'], code: 2,
-    says: /2 errors.*\n.*--adr is not a flag of this command; did you mean --addr\?\n.*--log-level must be one of debug/ },
-  { args: ['store', '--set', 'raftstore.raft-heartbeat-tiks=3', '--set', 'x'], code: 2,
-    says: /did you mean raftstore\.raft-heartbeat-ticks\?[^]*|--set x: key=value/ },
+  {
+    args: ['store', '--adr', 'x:1', '--log-level', 'loud'],
+    code: 2,
+    says: /2 errors.*\n.*--adr is not a flag of this command; did you mean --addr\?\n.*--log-level must be one of debug/,
+  },
+  {
+    args: ['store', '--set', 'raftstore.raft-heartbeat-tiks=3', '--set', 'x'],
+    code: 2,
+    says: /did you mean raftstore\.raft-heartbeat-ticks\?[^]*|--set x: key=value/,
+  },
   { args: ['store', 'word'], code: 2, says: /"word" is not expected here/ },
   { args: ['store', '--config', '/nowhere/karst.toml'], code: 2, says: /there is no such file/ },
-  { args: ['store', '--data-dir', '/dev/null/x', '--addr', '127.0.0.1:0', '--status-addr', '127.0.0.1:0'], code: 1, says: /\/dev\/null\/x cannot be used/ },
-  { args: ['pd', '--name', 'a', '--initial-cluster', 'b=http://x:1'], code: 2, says: /names b, but this member is called a/ },
+  {
+    args: ['store', '--data-dir', '/dev/null/x', '--addr', '127.0.0.1:0', '--status-addr', '127.0.0.1:0'],
+    code: 1,
+    says: /\/dev\/null\/x cannot be used/,
+  },
+  {
+    args: ['pd', '--name', 'a', '--initial-cluster', 'b=http://x:1'],
+    code: 2,
+    says: /names b, but this member is called a/,
+  },
   { args: ['playground', '--stores', '0'], code: 2, says: /a whole number from 1 to 32/ },
-  { args: ['playground', '--in-memory', '--pd-port', '0', '--set', 'nonsense=1'], code: 2, says: /unknown key nonsense/ },
+  {
+    args: ['playground', '--in-memory', '--pd-port', '0', '--set', 'nonsense=1'],
+    code: 2,
+    says: /unknown key nonsense/,
+  },
   { args: ['playground', '--sotres', '3'], code: 2, says: /Did you mean --stores\?/ },
   { args: ['sim', '--seed', 'x'], code: 2, says: /--seed/ },
 ]
@@ -75,7 +107,9 @@ t.test('invalid usage exits with 2, a runtime failure with 1, each with one line
 })
 
 t.test('with --json the same is one JSON object on standard output', async t => {
-  const some = wrong.filter(({ args }) => ['kv', 'ctl', 'store', 'pd', 'playground'].includes(args[0] ?? '')).filter((_one, at) => at % 3 === 0)
+  const some = wrong
+    .filter(({ args }) => ['kv', 'ctl', 'store', 'pd', 'playground'].includes(args[0] ?? ''))
+    .filter((_one, at) => at % 3 === 0)
   await all(some, async ({ args, code }) => {
     const run = await karst([...args, '--json'])
     const name = `karst ${args.join(' ')} --json`
@@ -89,12 +123,15 @@ t.test('with --json the same is one JSON object on standard output', async t => 
 
 t.test('every command has help with examples, on standard output, with exit code 0', async t => {
   const commands = [[], ['kv'], ['ctl'], ['pd'], ['store'], ['playground'], ['sim']]
-  await all(commands.map(args => ({ args, code: 0, says: /[Ee]xamples/ })), async ({ args, says }) => {
-    const run = await karst([...args, '--help'])
-    t.equal(run.code, 0, args.join(' '))
-    t.match(run.out, says, args.join(' '))
-    t.match(run.out, args[0] === 'sim' ? /karst sim/ : /Exit codes: 0/, `${args.join(' ')} tells its exit codes`)
-  })
+  await all(
+    commands.map(args => ({ args, code: 0, says: /[Ee]xamples/ })),
+    async ({ args, says }) => {
+      const run = await karst([...args, '--help'])
+      t.equal(run.code, 0, args.join(' '))
+      t.match(run.out, says, args.join(' '))
+      t.match(run.out, args[0] === 'sim' ? /karst sim/ : /Exit codes: 0/, `${args.join(' ')} tells its exit codes`)
+    },
+  )
   t.match(await karst(['kv', 'put', '--help']), { code: 0, out: /--ttl <seconds>/ })
   t.match(await karst(['help', 'kv']), { code: 0, out: /karst kv put hello world/ })
   t.match(await karst(['--version']), { code: 0, out: /^\d+\.\d+\.\d+\n$/ })
@@ -104,7 +141,10 @@ t.test('every command has help with examples, on standard output, with exit code
 t.test('--config-check: every mistake with its line, nothing is started', async t => {
   const dir = folder(t)
   const file = join(dir, 'store.toml')
-  writeFileSync(file, '[server]\nadr = "x"\naddr = "nowhere"\n\n[raftstore]\nraft-heartbeat-ticks = "often"\nno toml here\n[storage]\nreserve-space = -1\n')
+  writeFileSync(
+    file,
+    '[server]\nadr = "x"\naddr = "nowhere"\n\n[raftstore]\nraft-heartbeat-ticks = "often"\nno toml here\n[storage]\nreserve-space = -1\n',
+  )
   const run = await karst(['store', '--config', file, '--config-check', '--labels', '=', '--lables', 'zone=a'])
   t.equal(run.code, 2)
   for (const line of [2, 3, 6, 7, 9]) t.match(run.err, new RegExp(`store\\.toml:${line}:`), `line ${line}`)
@@ -117,6 +157,8 @@ t.test('--config-check: every mistake with its line, nothing is started', async 
   t.match(await karst(['store', '--config', file, '--config-check']), { code: 0, out: /store\.toml: no errors/ })
   const good = await karst(['store', '--config', file, '--config-check', '--json', '--set', 'pd.endpoints=a:1,b:2'])
   t.match(JSON.parse(good.out), { ok: true, config: { 'server.addr': '127.0.0.1:7', 'pd.endpoints': ['a:1', 'b:2'] } })
-  const info = JSON.parse((await karst(['pd', '--config-info', 'json'])).out) as { keys: { name: string; description: string }[] }
+  const info = JSON.parse((await karst(['pd', '--config-info', 'json'])).out) as {
+    keys: { name: string; description: string }[]
+  }
   t.ok(info.keys.some(key => key.name === 'replication.max-replicas' && key.description.length > 0))
 })

@@ -31,7 +31,12 @@ const isShrunk = process.argv.includes('--shrink')
 /** @returns the first failure, if any */
 async function failureOf(numRuns: number, ownSeed: number): Promise<string | undefined> {
   const property = fc.asyncProperty(programs, program => runProgram(program, coverage))
-  const { failed, errorInstance, counterexample } = await fc.check(property, { numRuns, seed: ownSeed, unbiased: true, endOnFailure: !isShrunk })
+  const { failed, errorInstance, counterexample } = await fc.check(property, {
+    numRuns,
+    seed: ownSeed,
+    unbiased: true,
+    endOnFailure: !isShrunk,
+  })
   return failed ? `${String(errorInstance)}${isShrunk ? `\n${JSON.stringify(counterexample)}` : ''}` : undefined
 }
 
@@ -40,9 +45,23 @@ void t.test('random programs agree with the model', async t => {
 })
 
 void t.test('the programs use every public method, and see every common outcome', { skip: !isLong }, async t => {
-  const members = [KarstClient, RawClient, RawScan, Transaction, LargeTransaction, Snapshot, TxnScan, Watch].flatMap(({ name, prototype }) =>
-    Reflect.ownKeys(prototype).filter(member => member !== 'constructor').map(member => `${name}.${String(member)}`))
-  const outcomes = ['committed and resolved', 'retried', 'Aborted', 'Closed', 'KeyExists', 'Timeout', 'TxnEnded', 'Undetermined', 'WriteConflict']
+  const members = [KarstClient, RawClient, RawScan, Transaction, LargeTransaction, Snapshot, TxnScan, Watch].flatMap(
+    ({ name, prototype }) =>
+      Reflect.ownKeys(prototype)
+        .filter(member => member !== 'constructor')
+        .map(member => `${name}.${String(member)}`),
+  )
+  const outcomes = [
+    'committed and resolved',
+    'retried',
+    'Aborted',
+    'Closed',
+    'KeyExists',
+    'Timeout',
+    'TxnEnded',
+    'Undetermined',
+    'WriteConflict',
+  ]
   const missing = (): string[] => [...members, ...outcomes].filter(name => !coverage.counts.has(name))
   // Some seeds need more programs to reach the rarest method.
   for (let extra = 1; extra <= 30 && missing().length > 0; extra++) t.equal(await failureOf(1, seed + extra), undefined)

@@ -32,7 +32,11 @@ const calls: Readonly<Record<string, (raw: RawClient, bad: never) => unknown>> =
   'putIfAbsent, value': (raw, bad) => raw.putIfAbsent('k', bad),
   compareAndDelete: (raw, bad) => raw.compareAndDelete('k', bad),
   batchGet: (raw, bad) => raw.batchGet(['a', bad]),
-  'batchPut, pair': (raw, bad) => raw.batchPut([['a', 'b'], [bad, 'v']]),
+  'batchPut, pair': (raw, bad) =>
+    raw.batchPut([
+      ['a', 'b'],
+      [bad, 'v'],
+    ]),
   'batchPut, record': (raw, bad) => raw.batchPut([{ key: 'a', value: bad }]),
   batchDelete: (raw, bad) => raw.batchDelete([bad]),
   'scan, start': (raw, bad) => raw.scan({ start: bad }).toArray(),
@@ -54,14 +58,30 @@ t.test('every method rejects an argument that is neither text nor bytes, before 
   const cluster = two()
   const { raw } = cluster.client()
   const bad = [
-    new ArrayBuffer(4), new SharedArrayBuffer(4), 42, 42n, true, Symbol('s'), new Date(), new DataView(new ArrayBuffer(4)),
-    new Uint16Array(2), new Int8Array(2), new Uint8ClampedArray(2), ['a'], { length: 3 }, () => 'a', 'half \ud800 of a pair', null,
+    new ArrayBuffer(4),
+    new SharedArrayBuffer(4),
+    42,
+    42n,
+    true,
+    Symbol('s'),
+    new Date(),
+    new DataView(new ArrayBuffer(4)),
+    new Uint16Array(2),
+    new Int8Array(2),
+    new Uint8ClampedArray(2),
+    ['a'],
+    { length: 3 },
+    () => 'a',
+    'half \ud800 of a pair',
+    null,
   ]
   for (const [name, call] of Object.entries(calls)) {
     for (const value of bad) {
       const error = await rejection(() => call(raw, value as never))
-      t.ok(error instanceof KarstError && error.code === 'InvalidArgument',
-        `${name}: ${Object.prototype.toString.call(value)} gives ${String(error)}`)
+      t.ok(
+        error instanceof KarstError && error.code === 'InvalidArgument',
+        `${name}: ${Object.prototype.toString.call(value)} gives ${String(error)}`,
+      )
     }
   }
   t.same(cluster.seen, [])
@@ -97,11 +117,23 @@ t.test('a buffer that is changed after the call changes nothing, whether the rou
 t.test('an invalid range or a misspelt bound is rejected, because it would select all keys', async t => {
   const cluster = two()
   const { raw } = cluster.client()
-  const bad = ['user/', utf8('user/'), null, 7, { from: 'a' }, { prefix: 'a', start: 'b' }, { start: 'a', limit: 3 }, ['a', 'b']]
+  const bad = [
+    'user/',
+    utf8('user/'),
+    null,
+    7,
+    { from: 'a' },
+    { prefix: 'a', start: 'b' },
+    { start: 'a', limit: 3 },
+    ['a', 'b'],
+  ]
   for (const range of bad) {
     for (const run of [() => raw.deleteRange(range as never), () => raw.scan(range as never).toArray()]) {
       const error = await rejection(run)
-      t.ok(error instanceof KarstError && error.code === 'InvalidArgument', `${JSON.stringify(range)}: ${String(error)}`)
+      t.ok(
+        error instanceof KarstError && error.code === 'InvalidArgument',
+        `${JSON.stringify(range)}: ${String(error)}`,
+      )
     }
   }
   for (const range of [{}, { end: '' }, { start: '', end: '' }]) {
@@ -115,7 +147,13 @@ t.test('an empty end is no bound; a bound may lie just behind the longest key', 
   const { env } = cluster
   const { raw } = cluster.client()
   const longest = new Uint8Array(limits.keyBytesMax).fill(0x7a)
-  await env.settle(raw.batchPut([['a', '1'], ['z', '2'], [longest, '3']]))
+  await env.settle(
+    raw.batchPut([
+      ['a', '1'],
+      ['z', '2'],
+      [longest, '3'],
+    ]),
+  )
   const behind = new Uint8Array(limits.keyBytesMax + 1)
   behind.set(longest)
   t.equal((await env.settle(raw.scan({ start: 'b', end: '' }).toArray())).length, 2)
@@ -123,7 +161,9 @@ t.test('an empty end is no bound; a bound may lie just behind the longest key', 
   await env.settle(raw.deleteRange({ start: 'z', end: behind }))
   t.equal((await env.settle(raw.scan({ start: behind }).toArray())).length, 0)
   t.equal((await env.settle(raw.scan().toArray())).length, 1)
-  t.match(await rejection(() => raw.scan({ end: new Uint8Array(limits.keyBytesMax + 2) }).toArray()), { code: 'LimitExceeded' })
+  t.match(await rejection(() => raw.scan({ end: new Uint8Array(limits.keyBytesMax + 2) }).toArray()), {
+    code: 'LimitExceeded',
+  })
   t.match(await rejection(() => raw.scan({ prefix: behind }).toArray()), { code: 'LimitExceeded' })
 })
 
@@ -141,11 +181,19 @@ t.test('numbers that a timer or the wire format cannot hold are rejected', async
   const cluster = two()
   const { raw } = cluster.client()
   for (const timeoutMs of [0, -1, 2 ** 31, Infinity, Number.NaN, '10' as never, null as never]) {
-    t.match(await rejection(() => raw.get('a', { timeoutMs })), { code: 'InvalidArgument' }, `timeoutMs ${String(timeoutMs)}`)
+    t.match(
+      await rejection(() => raw.get('a', { timeoutMs })),
+      { code: 'InvalidArgument' },
+      `timeoutMs ${String(timeoutMs)}`,
+    )
     t.throws(() => cluster.client({ timeoutMs }), { code: 'InvalidArgument' }, `client, timeoutMs ${String(timeoutMs)}`)
   }
   for (const ttlSeconds of [-1, 0.5, Number.NaN, Infinity, '1' as never]) {
-    t.match(await rejection(() => raw.put('a', 'b', { ttlSeconds })), { code: 'InvalidArgument' }, `ttl ${String(ttlSeconds)}`)
+    t.match(
+      await rejection(() => raw.put('a', 'b', { ttlSeconds })),
+      { code: 'InvalidArgument' },
+      `ttl ${String(ttlSeconds)}`,
+    )
   }
   for (const ttlSeconds of [2 ** 31, 2 ** 32, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER]) {
     t.match(await rejection(() => raw.put('a', 'b', { ttlSeconds })), { code: 'LimitExceeded' }, `ttl ${ttlSeconds}`)
@@ -156,7 +204,11 @@ t.test('numbers that a timer or the wire format cannot hold are rejected', async
     t.match(await rejection(() => raw.scan({}, { limit }).toArray()), { code: 'InvalidArgument' }, `limit ${limit}`)
   }
   for (const pageRows of [0, 1.5, limits.scanRowsMax + 1]) {
-    t.match(await rejection(() => raw.scan({}, { pageRows }).toArray()), { code: 'InvalidArgument' }, `pageRows ${pageRows}`)
+    t.match(
+      await rejection(() => raw.scan({}, { pageRows }).toArray()),
+      { code: 'InvalidArgument' },
+      `pageRows ${pageRows}`,
+    )
   }
   t.match(await rejection(() => raw.get('a', { signal: {} as never })), { code: 'InvalidArgument' })
   t.match(await rejection(() => raw.get('a', 5 as never)), { code: 'InvalidArgument' })
@@ -166,7 +218,9 @@ t.test('numbers that a timer or the wire format cannot hold are rejected', async
 })
 
 t.test('the timeout of deleteRange covers all regions together', async t => {
-  const regions = 'abcdefghijklmnopqrst'.split('').map((letter, at, all) => makeRegion(at + 1, at === 0 ? '' : letter, all[at + 1] ?? ''))
+  const regions = 'abcdefghijklmnopqrst'
+    .split('')
+    .map((letter, at, all) => makeRegion(at + 1, at === 0 ? '' : letter, all[at + 1] ?? ''))
   const cluster = new FakeCluster(regions)
   const { env } = cluster
   const { raw } = cluster.client()
@@ -174,7 +228,8 @@ t.test('the timeout of deleteRange covers all regions together', async t => {
   cluster.seen.length = 0
   const startedMs = env.nowMs
   // Each region refuses once and takes its time: with a time-out of its own, each would get there.
-  for (let at = 0; at < 200; at++) cluster.troubles.push({ error: { kind: 'ServerIsBusy', reason: 'test', backoffMs: 100 } })
+  for (let at = 0; at < 200; at++)
+    cluster.troubles.push({ error: { kind: 'ServerIsBusy', reason: 'test', backoffMs: 100 } })
   const error = await rejection(() => env.settle(raw.deleteRange({ prefix: '' }, { timeoutMs: 500 })))
   t.ok(error instanceof KarstError, String(error))
   t.ok(env.nowMs - startedMs <= 600, `ended after ${env.nowMs - startedMs} ms`)
@@ -183,7 +238,12 @@ t.test('the timeout of deleteRange covers all regions together', async t => {
 t.test('thousands of calls on one signal put one listener on it, and take it away', t => {
   const world = new FakeWorld()
   const aborts = new AbortWatch()
-  const channel = openChannel({ env: world.env('client'), address: 'store-1:20160', hello: () => hello('client'), aborts })
+  const channel = openChannel({
+    env: world.env('client'),
+    address: 'store-1:20160',
+    hello: () => hello('client'),
+    aborts,
+  })
   const { signal } = new AbortController()
   const abort = new AbortController()
   const ends: string[] = []
@@ -209,12 +269,20 @@ t.test('thousands of calls on one signal put one listener on it, and take it awa
 
 t.test('a frame that cannot be encoded leaves nothing in the buffer that others share', t => {
   const writer = new FrameWriter()
-  const context = { regionId: 1, epoch: { confVer: 1, version: 1 }, peerId: 1, timeoutMs: 1 } as unknown as Requests['RawPut']['context']
+  const context = {
+    regionId: 1,
+    epoch: { confVer: 1, version: 1 },
+    peerId: 1,
+    timeoutMs: 1,
+  } as unknown as Requests['RawPut']['context']
   const put = (id: number, value: unknown): void => {
     encodeRequest('RawPut', id, { context, key: utf8('r\0\0\0k'), value: value as Uint8Array, ttlSeconds: 0 }, writer)
   }
   put(1, utf8('first'))
-  for (const bad of [new ArrayBuffer(4), 7, new Date(), {}, null, undefined]) t.throws(() => { put(2, bad) }, String(bad))
+  for (const bad of [new ArrayBuffer(4), 7, new Date(), {}, null, undefined])
+    t.throws(() => {
+      put(2, bad)
+    }, String(bad))
   put(3, utf8('second'))
   const reader = new FrameReader()
   reader.reset(writer.view())

@@ -18,30 +18,37 @@ async function bringBack(index: number): Promise<void> {
 }
 
 // pd/group/members restarts PD as well.
-if (isLong) test('a rolling restart under load: no write fails', async t => {
-  const failures: unknown[] = []
-  let isOver = false
-  const writers = Array.from({ length: 4 }, async (_, at) => {
-    for (; !isOver; await pause(20)) await client.raw.put(`stop/${at}`, 'x').catch((error: unknown) => failures.push(error))
+if (isLong)
+  test('a rolling restart under load: no write fails', async t => {
+    const failures: unknown[] = []
+    let isOver = false
+    const writers = Array.from({ length: 4 }, async (_, at) => {
+      for (; !isOver; await pause(20))
+        await client.raw.put(`stop/${at}`, 'x').catch((error: unknown) => failures.push(error))
+    })
+    for (const [index, store] of cluster.stores.entries()) {
+      await wire.lead('', storeId(store.storeId))
+      await cluster.stopStore(index)
+      await bringBack(index)
+    }
+    isOver = true
+    await Promise.all(writers)
+    t.same(failures, [])
   })
-  for (const [index, store] of cluster.stores.entries()) {
-    await wire.lead('', storeId(store.storeId))
-    await cluster.stopStore(index)
-    await bringBack(index)
-  }
-  isOver = true
-  await Promise.all(writers)
-  t.same(failures, [])
-})
 
 for (const regions of [1, 100]) {
   test(`the leader of ${regions} regions is killed: the first write within ${firstWriteMsMax} ms, all within twice that`, async t => {
     const names = Array.from({ length: regions }, (_, at) => `failover/${String(at).padStart(3, '0')}`)
     for (const name of names.slice(1)) await wire.split(name)
-    const writeAll = (startMs: number): Promise<number[]> => Promise.all(names.map(async name => {
-      await client.transact(txn => { txn.put(name, 'x') })
-      return Math.round(cluster.nowMs - startMs)
-    }))
+    const writeAll = (startMs: number): Promise<number[]> =>
+      Promise.all(
+        names.map(async name => {
+          await client.transact(txn => {
+            txn.put(name, 'x')
+          })
+          return Math.round(cluster.nowMs - startMs)
+        }),
+      )
     const runs: number[][] = []
     for (const index of [0, 1, 2, 0, 1].slice(0, rounds(regions > 1 ? 1 : 5, 5))) {
       await Promise.all(names.map(name => wire.lead(name, storeId(cluster.stores[index]!.storeId))))

@@ -4,8 +4,17 @@ import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { SimCluster, threeZones } from './sim-cluster.js'
 import { TxnWorld } from './txn-kit.js'
 
-const rules = [['a', 'leader'], ['b', 'voter'], ['c', 'follower']].map(([zone, role]) =>
-  ({ group_id: 'pd', id: zone, role, count: 1, label_constraints: [{ key: 'zone', op: 'in', values: [zone] }] }))
+const rules = [
+  ['a', 'leader'],
+  ['b', 'voter'],
+  ['c', 'follower'],
+].map(([zone, role]) => ({
+  group_id: 'pd',
+  id: zone,
+  role,
+  count: 1,
+  label_constraints: [{ key: 'zone', op: 'in', values: [zone] }],
+}))
 export const longMs = 70
 export const text = (value: Uint8Array | undefined): string | undefined => value && fromUtf8(value)
 
@@ -21,13 +30,17 @@ export class GeoWorld {
 
   /** @param stores  their zones */
   static async start(stores = ['a', 'b', 'c']): Promise<GeoWorld> {
-    const world = new GeoWorld(await SimCluster.start({ geo: { ...threeZones(), stores }, pd: { mergeScheduleLimit: 0 } }))
+    const world = new GeoWorld(
+      await SimCluster.start({ geo: { ...threeZones(), stores }, pd: { mergeScheduleLimit: 0 } }),
+    )
     await world.cluster.run(async () => {
       await world.cluster.pause(1_000)
       await world.home.pd.setPlacement(JSON.stringify([{ group_id: 'pd', rules }]))
       await world.settle()
       await world.txns.split('m')
-      await world.home.transact(txn => { for (const key of ['k1', 'k2', 'z1']) txn.put(key, key) })
+      await world.home.transact(txn => {
+        for (const key of ['k1', 'k2', 'z1']) txn.put(key, key)
+      })
       await world.settle()
     })
     return world
@@ -36,7 +49,8 @@ export class GeoWorld {
   async settle(): Promise<void> {
     const { world } = this.cluster
     await this.home.pd.transferPdLeader(world.pdHosts[0]!.memberId)
-    const isHome = (): boolean => world.infos().every(({ host, info }) => (info.role === 'leader') === (host === world.storeHosts[0]))
+    const isHome = (): boolean =>
+      world.infos().every(({ host, info }) => (info.role === 'leader') === (host === world.storeHosts[0]))
     do await this.cluster.pause(1_000)
     while (!isHome())
   }

@@ -13,7 +13,11 @@ const hour = 3_600_000
 const staleMs = rounds(10_000, 20_000)
 const stale = { agoMs: staleMs, readFrom: 'nearest' } as const
 const obtained = (client: KarstClient): number => client.metrics()['client_store_timestamps_total'] ?? 0
-const rejection = (work: Promise<unknown>): Promise<unknown> => work.then(() => 'resolved', (error: unknown) => error)
+const rejection = (work: Promise<unknown>): Promise<unknown> =>
+  work.then(
+    () => 'resolved',
+    (error: unknown) => error,
+  )
 
 async function warm(client: KarstClient): Promise<KarstClient> {
   await client.warmUp()
@@ -21,31 +25,60 @@ async function warm(client: KarstClient): Promise<KarstClient> {
   return client
 }
 
-const update = (client: KarstClient, keys: readonly string[], options = {}): Promise<void> => client.transact(async txn => {
-  await txn.getForUpdate(keys[0]!)
-  for (const key of keys) txn.put(key, key)
-}, options)
+const update = (client: KarstClient, keys: readonly string[], options = {}): Promise<void> =>
+  client.transact(async txn => {
+    await txn.getForUpdate(keys[0]!)
+    for (const key of keys) txn.put(key, key)
+  }, options)
 
 cluster.test('round trips of fresh reads and transactions', async t => {
   const client = await warm(geo.client('c'))
   for (const readFrom of ['leader', 'nearest'] as const) {
     await client.snapshot(undefined, { readFrom }).get('k1')
-    await home.transact(txn => { txn.put('k3', readFrom) })
+    await home.transact(txn => {
+      txn.put('k3', readFrom)
+    })
     const snapshot = client.snapshot(undefined, { readFrom })
-    t.equal(await geo.trips(async () => { t.equal(text(await snapshot.get('k3')), readFrom) }), 1)
+    t.equal(
+      await geo.trips(async () => {
+        t.equal(text(await snapshot.get('k3')), readFrom)
+      }),
+      1,
+    )
     t.ok(snapshot.ts! > 0n)
-    t.equal(await geo.trips(async () => {
-      t.same((await client.snapshot(undefined, { readFrom }).batchGet(['k2', 'k0', 'k1'])).map(text), ['k2', undefined, 'k1'])
-    }), 1)
-    t.equal(await geo.trips(async () => { t.equal((await client.snapshot(undefined, { readFrom }).scan({ prefix: 'k' }).toArray()).length, 3) }), 1)
-    t.same((await client.snapshot(undefined, { readFrom }).reverseScan({}, { pageRows: 2 }).toArray()).map(({ key }) => text(key)),
-      ['z1', 'k3', 'k2', 'k1'])
+    t.equal(
+      await geo.trips(async () => {
+        t.same((await client.snapshot(undefined, { readFrom }).batchGet(['k2', 'k0', 'k1'])).map(text), [
+          'k2',
+          undefined,
+          'k1',
+        ])
+      }),
+      1,
+    )
+    t.equal(
+      await geo.trips(async () => {
+        t.equal((await client.snapshot(undefined, { readFrom }).scan({ prefix: 'k' }).toArray()).length, 3)
+      }),
+      1,
+    )
+    t.same(
+      (await client.snapshot(undefined, { readFrom }).reverseScan({}, { pageRows: 2 }).toArray()).map(({ key }) =>
+        text(key),
+      ),
+      ['z1', 'k3', 'k2', 'k1'],
+    )
   }
-  t.equal(await geo.trips(() => client.transact(async txn => {
-    t.equal(txn.startTs, undefined)
-    txn.put('k1', text(await txn.get('k1'))!)
-    t.ok(txn.startTs! > 0n)
-  })), 2)
+  t.equal(
+    await geo.trips(() =>
+      client.transact(async txn => {
+        t.equal(txn.startTs, undefined)
+        txn.put('k1', text(await txn.get('k1'))!)
+        t.ok(txn.startTs! > 0n)
+      }),
+    ),
+    2,
+  )
   t.equal(await geo.trips(() => update(client, ['k1'])), 2)
   t.equal(await geo.trips(() => update(client, ['k1'], { isolation: 'committed' })), 2)
   t.equal(await geo.trips(() => update(client, ['k1'], { pessimistic: true })), 3)
@@ -61,19 +94,28 @@ cluster.test('a store that ignores the new fields, or that cannot reach PD, cost
   const env = cluster.machine('c')
   const { pd, channel } = cluster.connection(env)
   const asOld = (address: string): RpcChannel => ({
-    address, get isConnected() { return channel(address).isConnected }, close: () => undefined, call: () => { throw new Error('unused') },
-    send: (name, request, options, done) => { channel(address).send(name, { ...request, obtainsTs: false }, options, done) },
+    address,
+    get isConnected() {
+      return channel(address).isConnected
+    },
+    close: () => undefined,
+    call: () => {
+      throw new Error('unused')
+    },
+    send: (name, request, options, done) => {
+      channel(address).send(name, { ...request, obtainsTs: false }, options, done)
+    },
   })
   const client = await warm(new KarstClient({ env, pd, openChannel: asOld }))
   const txn = client.begin()
   await txn.batchGet(['k1', 'z1'])
   txn.put('k1', 'k1')
   const floor = await home.pd.tso(10)
-  t.ok(await txn.commit() > floor + 9n)
+  t.ok((await txn.commit()) > floor + 9n)
   t.equal(obtained(client), 1)
   const snapshot = client.snapshot()
   t.equal(text(await snapshot.get('k1')), 'k1')
-  t.ok(snapshot.ts! < await home.pd.tso(1))
+  t.ok(snapshot.ts! < (await home.pd.tso(1)))
 
   const other = await warm(geo.client('c'))
   world.links.clog(world.storeHosts[0]!.node.name, world.pdHosts[0]!.node.name, cluster.nowMs + 1_500)
@@ -83,9 +125,13 @@ cluster.test('a store that ignores the new fields, or that cannot reach PD, cost
 })
 
 async function staleReads(client: KarstClient): Promise<unknown> {
-  const rows = [await client.snapshot(undefined, stale).scan().toArray(), await client.snapshot(undefined, stale).reverseScan().toArray()]
+  const rows = [
+    await client.snapshot(undefined, stale).scan().toArray(),
+    await client.snapshot(undefined, stale).reverseScan().toArray(),
+  ]
   return [
-    text(await client.snapshot(undefined, stale).get('k1')), ...(await client.snapshot(undefined, stale).batchGet(['k2', 'z1'])).map(text),
+    text(await client.snapshot(undefined, stale).get('k1')),
+    ...(await client.snapshot(undefined, stale).batchGet(['k2', 'z1'])).map(text),
     ...rows.map(({ length }) => length),
   ]
 }
@@ -100,7 +146,11 @@ cluster.test('stale reads of idle regions are local with any client clock, also 
     await client.warmUp()
     t.same(await staleReads(client), allRead)
     t.equal(await geo.trips(() => staleReads(client)), 0)
-    t.equal(await geo.trips(() => client.snapshot(undefined, { ...stale, agoMs: 1_999 }).get('k1')), 1, 'below 2 s it asks PD')
+    t.equal(
+      await geo.trips(() => client.snapshot(undefined, { ...stale, agoMs: 1_999 }).get('k1')),
+      1,
+      'below 2 s it asks PD',
+    )
   }
   geography.isolate('c')
   const cutAtMs = cluster.nowMs
@@ -109,11 +159,19 @@ cluster.test('stale reads of idle regions are local with any client clock, also 
   const first = [late[0]!.warmUp().then(() => staleReads(late[0]!)), staleReads(late[1]!), staleReads(unused)]
   t.same(await Promise.all(first), [allRead, allRead, allRead])
   t.match(late[0]!.metrics(), { 'client_stale_snapshots_total{clock="store"}': 1, client_local_routes_total: 2 })
-  t.match(await rejection(clients[0]!.snapshot(await home.pd.tso(1), { readFrom: 'nearest' }).get('k1', { timeoutMs: 400 })), { code: 'Timeout' })
+  t.match(
+    await rejection(clients[0]!.snapshot(await home.pd.tso(1), { readFrom: 'nearest' }).get('k1', { timeoutMs: 400 })),
+    { code: 'Timeout' },
+  )
   t.ok(cluster.nowMs < cutAtMs + 7_000)
   for (; cluster.nowMs < cutAtMs + staleMs - 2_500; await cluster.pause(2_000)) {
     for (const client of [...clients, ...late, unused]) {
-      t.equal(await geo.trips(async () => { t.same(await staleReads(client), allRead) }), 0)
+      t.equal(
+        await geo.trips(async () => {
+          t.same(await staleReads(client), allRead)
+        }),
+        0,
+      )
       const snapshot = client.snapshot(undefined, stale)
       await snapshot.get('k1')
       const agoMs = physicalOf(await home.pd.tso(1)) - physicalOf(ts(snapshot.ts!))
@@ -121,7 +179,11 @@ cluster.test('stale reads of idle regions are local with any client clock, also 
     }
   }
   await cluster.pause(cutAtMs + staleMs + 500 - cluster.nowMs)
-  t.match(await rejection(clients[0]!.snapshot(undefined, stale).get('k1', { timeoutMs: 2_000 })), { code: 'Timeout' }, 'the data is too old')
+  t.match(
+    await rejection(clients[0]!.snapshot(undefined, stale).get('k1', { timeoutMs: 2_000 })),
+    { code: 'Timeout' },
+    'the data is too old',
+  )
   t.equal(await geo.trips(() => clients[0]!.snapshot(undefined, { ...stale, agoMs: staleMs + 6_000 }).get('k1')), 0)
   geography.heal()
   for (const client of [...clients, ...late, unused]) client.close()
@@ -133,7 +195,12 @@ cluster.test('a leader that is cut off with its clients still serves their stale
   const client = await warm(geo.client('a'))
   geography.isolate('a')
   await cluster.pause(3_000)
-  t.equal(await geo.trips(async () => { t.same(await staleReads(client), allRead) }), 0)
+  t.equal(
+    await geo.trips(async () => {
+      t.same(await staleReads(client), allRead)
+    }),
+    0,
+  )
   geography.heal()
   await cluster.pause(3_000)
   await geo.settle()
@@ -142,18 +209,25 @@ cluster.test('a leader that is cut off with its clients still serves their stale
 cluster.test('reads are local again soon after the replica in their zone is rebuilt', async t => {
   const client = await warm(geo.client('c'))
   const read = (): Promise<number> => geo.trips(() => client.snapshot(undefined, { ...stale, agoMs: 5_000 }).get('k1'))
-  const inC = async () => (await home.pd.getRegion(engineKey('k1')))!.region.peers
-    .find(({ storeId }) => world.storeHosts.some(host => host.zone === 'c' && host.identity?.storeId === storeId))
+  const inC = async () =>
+    (await home.pd.getRegion(engineKey('k1')))!.region.peers.find(({ storeId }) =>
+      world.storeHosts.some(host => host.zone === 'c' && host.identity?.storeId === storeId),
+    )
   for (const isReading of [true, false]) {
     t.equal(await read(), 0)
-    const [old, { region: { regionId, epoch } }] = [(await inC())!, (await home.pd.getRegion(engineKey('k1')))!]
+    const [
+      old,
+      {
+        region: { regionId, epoch },
+      },
+    ] = [(await inC())!, (await home.pd.getRegion(engineKey('k1')))!]
     await home.pd.addOperator({ kind: 'removePeer', regionId, epoch, peer: old })
     for (let peer = await inC(); peer?.role !== 'voter' || peer.peerId === old.peerId; peer = await inC()) {
       if (isReading) await read()
       await cluster.pause(100)
     }
     const rebuiltAtMs = cluster.nowMs
-    while (await read() > 0) await cluster.pause(100)
+    while ((await read()) > 0) await cluster.pause(100)
     t.ok(cluster.nowMs - rebuiltAtMs < 6_000, `after ${cluster.nowMs - rebuiltAtMs} ms`)
     await cluster.pause(2_000)
   }
@@ -163,9 +237,14 @@ cluster.test('reads are local again soon after the replica in their zone is rebu
 cluster.test('a drops its packets to b: clients in b are served through c', async t => {
   const client = await warm(geo.client('b'))
   const work = async (one: KarstClient, value: string): Promise<void> => {
-    await one.transact(async txn => { txn.put('k2', `${text(await txn.get('k1'))}${value}`) })
+    await one.transact(async txn => {
+      txn.put('k2', `${text(await txn.get('k1'))}${value}`)
+    })
     await one.raw.put('raw', value)
-    t.same([text(await one.snapshot(undefined, { readFrom: 'nearest' }).get('k2')), text(await one.raw.get('raw'))], [`k1${value}`, value])
+    t.same(
+      [text(await one.snapshot(undefined, { readFrom: 'nearest' }).get('k2')), text(await one.raw.get('raw'))],
+      [`k1${value}`, value],
+    )
   }
   await work(client, 'before')
   geography.drop('a', 'b')
@@ -180,7 +259,10 @@ cluster.test('a drops its packets to b: clients in b are served through c', asyn
     t.equal(await geo.trips(() => client.raw.put('raw', 'v')), 3, 'two to the leader through c, and one for its quorum')
     t.equal(await geo.trips(() => client.pd.tso(1)), 2)
   }
-  t.match(client.metrics(), { 'client_forwarded_requests_total{to="pd"}': Number, 'client_forwarded_requests_total{to="store"}': Number })
+  t.match(client.metrics(), {
+    'client_forwarded_requests_total{to="pd"}': Number,
+    'client_forwarded_requests_total{to="store"}': Number,
+  })
 
   const broken = rejection(client.raw.compareAndSwap('twice', undefined, 'v'))
   await cluster.pause(100)
@@ -189,7 +271,8 @@ cluster.test('a drops its packets to b: clients in b are served through c', asyn
   t.equal(text(await client.raw.get('twice')), 'v')
 
   geography.heal()
-  for (const untilMs = cluster.nowMs + 8_000; cluster.nowMs < untilMs; await cluster.pause(500)) await work(client, 'healed')
+  for (const untilMs = cluster.nowMs + 8_000; cluster.nowMs < untilMs; await cluster.pause(500))
+    await work(client, 'healed')
   await geo.settle()
   await work(client, 'direct')
   t.equal(await geo.trips(() => update(client, ['k1'])), 0)

@@ -16,7 +16,13 @@ const flushBytes = 2_000
 const text = (value: Uint8Array | undefined): string | undefined => value && fromUtf8(value)
 const texts = (rows: readonly Row[]): string[] => rows.map(({ key, value }) => `${fromUtf8(key)}=${fromUtf8(value)}`)
 const name = (prefix: string, at: number): string => `${prefix}/${String(at).padStart(4, '0')}`
-const rowsOf = async (prefix: string): Promise<string[]> => texts(await client.snapshot().scan({ prefix: `${prefix}/` }).toArray())
+const rowsOf = async (prefix: string): Promise<string[]> =>
+  texts(
+    await client
+      .snapshot()
+      .scan({ prefix: `${prefix}/` })
+      .toArray(),
+  )
 
 async function load(txn: LargeTransaction, prefix: string, rows: number, value = 'v'): Promise<void> {
   for (let at = 0; at < rows; at++) await txn.put(name(prefix, at), value + at)
@@ -29,8 +35,18 @@ test('all writes become visible at once, across regions that split meanwhile', a
   await load(txn, 'all', 400, 'w')
   t.same(await rowsOf('all'), [], 'nobody sees it')
   const commitTs = await txn.commit()
-  t.same(await rowsOf('all'), Array.from({ length: 400 }, (_, at) => `${name('all', at)}=w${at}`))
-  t.same(await client.snapshot(commitTs - 1n).scan({ prefix: 'all/' }).toArray(), [], 'at one moment')
+  t.same(
+    await rowsOf('all'),
+    Array.from({ length: 400 }, (_, at) => `${name('all', at)}=w${at}`),
+  )
+  t.same(
+    await client
+      .snapshot(commitTs - 1n)
+      .scan({ prefix: 'all/' })
+      .toArray(),
+    [],
+    'at one moment',
+  )
   await t.rejects(txn.put('all/x', 'late'), new TxnEndedError('committed'))
 })
 
@@ -44,7 +60,8 @@ test('it reads its own writes, flushed or not, over its snapshot, like a plain m
     }
   })
   const txn = client.beginLarge({ flushBytes })
-  const sorted = (): string[] => [...model].sort(([left], [right]) => left < right ? -1 : 1).map(([key, value]) => `${key}=${value}`)
+  const sorted = (): string[] =>
+    [...model].sort(([left], [right]) => (left < right ? -1 : 1)).map(([key, value]) => `${key}=${value}`)
   for (let step = 0; step < 600; step++) {
     const key = name('map', random.below(60))
     if (random.below(3) === 0) {
@@ -57,7 +74,11 @@ test('it reads its own writes, flushed or not, over its snapshot, like a plain m
     }
     if (step % 20 !== 0) continue
     const keys = Array.from({ length: 10 }, () => name('map', random.below(60)))
-    t.same((await txn.batchGet(keys)).map(text), keys.map(one => model.get(one)), `batchGet after ${step}`)
+    t.same(
+      (await txn.batchGet(keys)).map(text),
+      keys.map(one => model.get(one)),
+      `batchGet after ${step}`,
+    )
     t.equal(text(await txn.get(key)), model.get(key))
     const isReverse = step % 40 === 0
     const rows = texts(await (isReverse ? txn.reverseScan({ prefix: 'map/' }) : txn.scan({ prefix: 'map/' })).toArray())
@@ -68,7 +89,7 @@ test('it reads its own writes, flushed or not, over its snapshot, like a plain m
 })
 
 test('the same keys in every flush, deleted and written again, while requests come twice and regions are cut and moved', async t => {
-  const restless = world.client(name => name === 'KvFlush' ? 'twice' : 'served')
+  const restless = world.client(name => (name === 'KvFlush' ? 'twice' : 'served'))
   const txn = restless.beginLarge({ flushBytes })
   const keys = Array.from({ length: 60 }, (_, at) => name('same', at))
   const model = new Map<string, string>()
@@ -84,11 +105,18 @@ test('the same keys in every flush, deleted and written again, while requests co
         model.set(key, `${round}`.repeat(40))
       }
     }
-    t.same((await txn.batchGet(keys)).map(text), keys.map(key => model.get(key)), `round ${round}`)
+    t.same(
+      (await txn.batchGet(keys)).map(text),
+      keys.map(key => model.get(key)),
+      `round ${round}`,
+    )
     t.same((await txn.scan({ prefix: 'same/' }).toArray()).length, model.size)
   }
   await txn.commit()
-  t.same((await client.snapshot().batchGet(keys)).map(text), keys.map(key => model.get(key)))
+  t.same(
+    (await client.snapshot().batchGet(keys)).map(text),
+    keys.map(key => model.get(key)),
+  )
 })
 
 test('a rollback leaves no write and no lock', async t => {
@@ -96,7 +124,12 @@ test('a rollback leaves no write and no lock', async t => {
   await load(txn, 'back', 200)
   await txn.rollback()
   t.same(await rowsOf('back'), [])
-  await client.transact(next => { next.put(name('back', 3), 'free') }, { withinMs: 10_000 })
+  await client.transact(
+    next => {
+      next.put(name('back', 3), 'free')
+    },
+    { withinMs: 10_000 },
+  )
   t.same(await rowsOf('back'), [`${name('back', 3)}=free`])
   await t.rejects(txn.commit(), new TxnEndedError('rolled back'))
 })
@@ -104,8 +137,13 @@ test('a rollback leaves no write and no lock', async t => {
 test('a write conflict aborts it', async t => {
   const txn = client.beginLarge({ flushBytes })
   await txn.get('race/0000')
-  await client.transact(other => { other.put(name('race', 50), 'faster') })
-  await t.rejects(load(txn, 'race', 200).then(() => txn.commit()), WriteConflictError)
+  await client.transact(other => {
+    other.put(name('race', 50), 'faster')
+  })
+  await t.rejects(
+    load(txn, 'race', 200).then(() => txn.commit()),
+    WriteConflictError,
+  )
   t.same(await rowsOf('race'), [`${name('race', 50)}=faster`])
   t.notOk(txn.isOpen)
 })
@@ -116,7 +154,12 @@ test('a client that crashes in the middle leaves all or nothing', async t => {
   await load(txn, 'gone', 200)
   other.close()
   t.same(await rowsOf('gone'), [])
-  await client.transact(next => { next.put(name('gone', 9), 'free') }, { withinMs: 30_000 })
+  await client.transact(
+    next => {
+      next.put(name('gone', 9), 'free')
+    },
+    { withinMs: 30_000 },
+  )
   t.same(await rowsOf('gone'), [`${name('gone', 9)}=free`])
 })
 

@@ -37,10 +37,19 @@ export class ObservedClient {
   readonly #onCrash = new Set<() => void>()
 
   constructor(cluster: SimCluster, options: ClientOptions = {}) {
-    const env = this.#env = cluster.machine()
+    const env = (this.#env = cluster.machine())
     const { pd, channel } = cluster.connection(env)
-    const onClose = (): void => { env.defer(() => { env.defer(() => { env.node.kill('closed') }) }) }
-    this.client = new KarstClient({ env, pd, openChannel: address => this.#observed(channel(address)), onClose }, options)
+    const onClose = (): void => {
+      env.defer(() => {
+        env.defer(() => {
+          env.node.kill('closed')
+        })
+      })
+    }
+    this.client = new KarstClient(
+      { env, pd, openChannel: address => this.#observed(channel(address)), onClose },
+      options,
+    )
   }
 
   close(): void {
@@ -58,7 +67,9 @@ export class ObservedClient {
   /** @returns undefined if the client crashes first */
   outcomeOf<T>(work: Promise<T>): Promise<PromiseSettledResult<T> | undefined> {
     return new Promise(resolve => {
-      const onCrash = (): void => { resolve(undefined) }
+      const onCrash = (): void => {
+        resolve(undefined)
+      }
       this.#onCrash.add(onCrash)
       if (this.hasCrashed) onCrash()
       void Promise.allSettled([work]).then(([outcome]) => {
@@ -69,18 +80,38 @@ export class ObservedClient {
   }
 
   #observed(inner: RpcChannel): RpcChannel {
-    const send = <N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void => {
+    const send = <N extends RpcName>(
+      name: N,
+      request: Requests[N],
+      options: CallOptions,
+      done: (result: CallResult<N>) => void,
+    ): void => {
       const delivery = name === 'Ping' ? 'normal' : this.#record(name, request)
-      const fail = (): void => { done({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'injected' } }) }
+      const fail = (): void => {
+        done({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'injected' } })
+      }
       this.hasLostStore ||= delivery === 'lost' || delivery === 'broken'
       if (delivery === 'normal') inner.send(name, request, options, done)
       else if (delivery === 'lost') inner.send(name, request, options, fail)
       else if (delivery === 'broken') this.#env.defer(fail)
-      else this.#env.setTimer(delivery.delay, () => { inner.send(name, request, options, done) })
+      else
+        this.#env.setTimer(delivery.delay, () => {
+          inner.send(name, request, options, done)
+        })
     }
     return {
-      address: inner.address, get isConnected() { return inner.isConnected }, close: () => { inner.close() }, send,
-      call: (name, request, options) => new Promise(resolve => { send(name, request, options, resolve) }),
+      address: inner.address,
+      get isConnected() {
+        return inner.isConnected
+      },
+      close: () => {
+        inner.close()
+      },
+      send,
+      call: (name, request, options) =>
+        new Promise(resolve => {
+          send(name, request, options, resolve)
+        }),
     }
   }
 
@@ -114,12 +145,19 @@ export class LockLister {
   async list(): Promise<LockInfo[]> {
     const locks: LockInfo[] = []
     const maxTs = await this.#pd.tso(1)
-    for (let start = emptyBytes; ;) {
+    for (let start = emptyBytes; ; ) {
       const from = start
-      const outcome = await this.#router.call('KvScanLock', { key: from, isBefore: false },
-        context => ({ context, start: from, end: emptyBytes, maxTs, locksMax: 256 }), { kind: 'read', timeoutMs: 30_000, signal: undefined })
+      const outcome = await this.#router.call(
+        'KvScanLock',
+        { key: from, isBefore: false },
+        context => ({ context, start: from, end: emptyBytes, maxTs, locksMax: 256 }),
+        { kind: 'read', timeoutMs: 30_000, signal: undefined },
+      )
       if (outcome.kind !== 'done') throw new Error('the locks could not be listed', { cause: outcome })
-      locks.push(...outcome.value.locks, ...outcome.value.errors.flatMap(error => error.kind === 'Locked' ? [error.lock] : []))
+      locks.push(
+        ...outcome.value.locks,
+        ...outcome.value.errors.flatMap(error => (error.kind === 'Locked' ? [error.lock] : [])),
+      )
       start = outcome.route.region.endKey
       if (start.length === 0) return locks
     }
@@ -129,7 +167,8 @@ export class LockLister {
   async leftBy(startTs: ReadonlySet<bigint>, waitMs = 500): Promise<string[]> {
     for (const untilMs = this.#cluster.nowMs + waitMs; ; await this.#cluster.pause(20)) {
       const left = (await this.list()).filter(lock => startTs.has(lock.lockVersion))
-      if (left.length === 0 || this.#cluster.nowMs >= untilMs) return left.map(lock => Buffer.from(userKey(lock.key)).toString())
+      if (left.length === 0 || this.#cluster.nowMs >= untilMs)
+        return left.map(lock => Buffer.from(userKey(lock.key)).toString())
     }
   }
 }

@@ -15,7 +15,11 @@ useSteadyClock()
 const lifeMs = 1_500
 const cluster = await startCluster({
   pdConfig: { 'gc.life-time': `${lifeMs}ms` },
-  storeConfig: { 'gc.check-interval': '100ms', 'raftstore.pd-store-heartbeat-tick-interval': '100ms', 'raftstore.idle-flush-interval': '1s' },
+  storeConfig: {
+    'gc.check-interval': '100ms',
+    'raftstore.pd-store-heartbeat-tick-interval': '100ms',
+    'raftstore.idle-flush-interval': '1s',
+  },
 })
 t.teardown(() => cluster.close())
 const client = cluster.client()
@@ -23,22 +27,30 @@ const pause = (ms: number): Promise<void> => new Promise(resolve => setTimeout(r
 
 /** Until the safe point is above `ts`. */
 async function passed(ts: bigint, msMax = 120_000): Promise<boolean> {
-  for (const untilMs = Date.now() + msMax; Date.now() < untilMs; await pause(50)) if ((await client.pd.getGcStatus()).safePoint > ts) return true
+  for (const untilMs = Date.now() + msMax; Date.now() < untilMs; await pause(50))
+    if ((await client.pd.getGcStatus()).safePoint > ts) return true
   return false
 }
 
 /** Until a store refuses whoever reads below `ts`: PD tells them a little later. */
 async function isEnforced(ts: bigint): Promise<boolean> {
   for (const untilMs = Date.now() + 120_000; Date.now() < untilMs; await pause(50)) {
-    const error = await client.snapshot(ts - 1n).get('sleeper/0').then(() => undefined, (thrown: unknown) => thrown)
+    const error = await client
+      .snapshot(ts - 1n)
+      .get('sleeper/0')
+      .then(
+        () => undefined,
+        (thrown: unknown) => thrown,
+      )
     if (error instanceof TooOldError && error.safeTs >= ts) return true
   }
   return false
 }
 
-const write = (prefix: string, rows: number, value: string): Promise<void> => client.transact(txn => {
-  for (let i = 0; i < rows; i++) txn.put(`${prefix}/${String(i).padStart(5, '0')}`, value)
-})
+const write = (prefix: string, rows: number, value: string): Promise<void> =>
+  client.transact(txn => {
+    for (let i = 0; i < rows; i++) txn.put(`${prefix}/${String(i).padStart(5, '0')}`, value)
+  })
 
 t.test('a slow scan whose versions are collected fails, and never returns a short result', async t => {
   const rows = 9_000
@@ -63,10 +75,14 @@ t.test('a transaction below the safe point is never reported as not committed', 
 })
 
 t.test('a live transaction holds back GC, and is reported', async t => {
-  await client.transact(txn => { txn.put('held', 'before') })
+  await client.transact(txn => {
+    txn.put('held', 'before')
+  })
   const living = client.begin({ pessimistic: true })
   t.same(Buffer.from((await living.getForUpdate('held'))!).toString(), 'before')
-  await client.transact(txn => { txn.put('other', 'after') })
+  await client.transact(txn => {
+    txn.put('other', 'after')
+  })
   const began = await client.pd.tso(1)
   t.notOk(await passed(began, lifeMs * 3), 'it waits')
   t.match((await client.pd.getGcStatus()).heldBy, /transaction \d+ is still active; .* locked "?held/)
@@ -82,26 +98,62 @@ t.test('GC resolves the locks of a client that crashed during its commit', async
   const startTs = await pd.tso(1)
   const { region, leader } = (await pd.getRegion(engineKeyOf(first)))!
   const store = (await pd.getStores()).find(one => one.storeId === leader!.storeId)!
-  const context = { regionId: region.regionId, epoch: region.epoch, peerId: leader!.peerId, timeoutMs: 5_000, extras: undefined }
-  const mutation = { op: 'Put', value: Buffer.from('x'), assertion: 'None', pessimisticAction: 'SkipPessimisticCheck', expectedForUpdateTs: undefined } as const
-  const prewritten = await channel(store.address).call('KvPrewrite', {
-    context, mutations: [first, second].map(key => ({ ...mutation, key })), primary: first, startTs, forUpdateTs: tsZero, skipConstraintCheck: false,
-    isRetryRequest: false, assertionLevel: 'Off', generation: 0n, lockTtl: 500n, txnSize: 2n, minCommitTs: tsZero, maxCommitTs: tsZero,
-    secondaries: undefined, tryOnePc: false, txnSource: 0n,
-  }, { timeoutMs: 5_000 })
+  const context = {
+    regionId: region.regionId,
+    epoch: region.epoch,
+    peerId: leader!.peerId,
+    timeoutMs: 5_000,
+    extras: undefined,
+  }
+  const mutation = {
+    op: 'Put',
+    value: Buffer.from('x'),
+    assertion: 'None',
+    pessimisticAction: 'SkipPessimisticCheck',
+    expectedForUpdateTs: undefined,
+  } as const
+  const prewritten = await channel(store.address).call(
+    'KvPrewrite',
+    {
+      context,
+      mutations: [first, second].map(key => ({ ...mutation, key })),
+      primary: first,
+      startTs,
+      forUpdateTs: tsZero,
+      skipConstraintCheck: false,
+      isRetryRequest: false,
+      assertionLevel: 'Off',
+      generation: 0n,
+      lockTtl: 500n,
+      txnSize: 2n,
+      minCommitTs: tsZero,
+      maxCommitTs: tsZero,
+      secondaries: undefined,
+      tryOnePc: false,
+      txnSource: 0n,
+    },
+    { timeoutMs: 5_000 },
+  )
   t.match(prewritten, { answered: true, result: { ok: true, value: { errors: [] } } })
   t.ok(await passed(startTs))
-  const locks = await channel(store.address).call('KvScanLock',
-    { context, start: region.startKey, end: region.endKey, maxTs: startTs, locksMax: 10 }, { timeoutMs: 5_000 })
+  const locks = await channel(store.address).call(
+    'KvScanLock',
+    { context, start: region.startKey, end: region.endKey, maxTs: startTs, locksMax: 10 },
+    { timeoutMs: 5_000 },
+  )
   t.match(locks, { result: { ok: true, value: { locks: [], errors: [] } } })
 })
 
 t.test('a barrier keeps what can be read at it, for as long as it is renewed', async t => {
-  await client.transact(txn => { txn.put('kept', 'first') })
+  await client.transact(txn => {
+    txn.put('kept', 'first')
+  })
   const from = await client.pd.tso(1)
   const barrier = { owner: 'a-backup', ts: from, ttlMs: 2_500, reason: 'a backup reads' }
   await client.pd.setGcBarrier(barrier)
-  await client.transact(txn => { txn.put('kept', 'second') })
+  await client.transact(txn => {
+    txn.put('kept', 'second')
+  })
   for (let i = 0; i < 4; i++) {
     await pause(lifeMs / 2)
     await client.pd.setGcBarrier(barrier)
@@ -114,9 +166,11 @@ t.test('a barrier keeps what can be read at it, for as long as it is renewed', a
   await t.rejects(client.pd.setGcBarrier(barrier), /BelowSafePoint/)
 })
 
-t.test('a watcher that pauses for longer than the GC life time gets one error with a resume point; others miss nothing', async t => {
-  const library = new URL('../../src/index.js', import.meta.url).href
-  const program = `
+t.test(
+  'a watcher that pauses for longer than the GC life time gets one error with a resume point; others miss nothing',
+  async t => {
+    const library = new URL('../../src/index.js', import.meta.url).href
+    const program = `
     import { connect } from ${JSON.stringify(library)}
     const client = await connect({ pd: ${JSON.stringify(cluster.pdAddresses[0])} })
     try {
@@ -125,37 +179,58 @@ t.test('a watcher that pauses for longer than the GC life time gets one error wi
       console.log(error.name + ' ' + error.safeTs)
     }
     client.close()`
-  const child = spawn(process.execPath, ['--input-type=module', '-e', program], { stdio: ['ignore', 'pipe', 'inherit'] })
-  t.teardown(() => { child.kill('SIGKILL') })
-  const lines: string[] = []
-  createInterface({ input: child.stdout }).on('line', line => { lines.push(line) })
-  const awake: string[] = []
-  const watch = client.watch({ prefix: 'sleeper/', from: await client.pd.tso(1) })
-  const watching = (async () => {
-    for await (const { value } of watch) if (awake.push(Buffer.from(value!).toString()) > 0 && awake.at(-1) === 'last') return
-  })()
-  let written = 0
-  const put = (value = `${written++}`): Promise<void> => client.transact(txn => { txn.put(`sleeper/${written % 3}`, value) })
-  for (const untilMs = Date.now() + 120_000; lines.length < 3 && Date.now() < untilMs; await pause(20)) await put()
-  child.kill('SIGSTOP')
-  // Their time to live is a minute: both are as if it had passed.
-  for (const { owner } of (await client.pd.getGcStatus()).barriers) if (owner.startsWith('watch-')) await client.pd.dropGcBarrier(owner)
-  await put()
-  for (let count = 0; count < 20; count++) await put()
-  const kept = await client.pd.tso(1)
-  await client.pd.setGcBarrier({ owner: 'who comes back', ts: kept, ttlMs: 60_000, reason: 'the safe point stands still' })
-  t.ok(await passed(kept - 1n) && await isEnforced(kept))
-  child.kill('SIGCONT')
-  t.same(await once(child, 'close'), [0, null])
-  const [name, safeTs] = lines.pop()!.split(' ')
-  t.same([name, safeTs], ['TooOldError', `${kept}`])
-  t.same(lines, Array.from({ length: lines.length }, (_, at) => `${Number(lines[0]) + at}`), 'no gap before that word')
-  await put('last')
-  await watching
-  t.same(awake, [...Array.from({ length: written }, (_, at) => `${at}`), 'last'])
-  for await (const { value } of client.watch({ prefix: 'sleeper/', from: kept })) {
-    t.equal(Buffer.from(value!).toString(), 'last', 'all that came since')
-    break
-  }
-  await client.pd.dropGcBarrier('who comes back')
-})
+    const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    t.teardown(() => {
+      child.kill('SIGKILL')
+    })
+    const lines: string[] = []
+    createInterface({ input: child.stdout }).on('line', line => {
+      lines.push(line)
+    })
+    const awake: string[] = []
+    const watch = client.watch({ prefix: 'sleeper/', from: await client.pd.tso(1) })
+    const watching = (async () => {
+      for await (const { value } of watch)
+        if (awake.push(Buffer.from(value!).toString()) > 0 && awake.at(-1) === 'last') return
+    })()
+    let written = 0
+    const put = (value = `${written++}`): Promise<void> =>
+      client.transact(txn => {
+        txn.put(`sleeper/${written % 3}`, value)
+      })
+    for (const untilMs = Date.now() + 120_000; lines.length < 3 && Date.now() < untilMs; await pause(20)) await put()
+    child.kill('SIGSTOP')
+    // Their time to live is a minute: both are as if it had passed.
+    for (const { owner } of (await client.pd.getGcStatus()).barriers)
+      if (owner.startsWith('watch-')) await client.pd.dropGcBarrier(owner)
+    await put()
+    for (let count = 0; count < 20; count++) await put()
+    const kept = await client.pd.tso(1)
+    await client.pd.setGcBarrier({
+      owner: 'who comes back',
+      ts: kept,
+      ttlMs: 60_000,
+      reason: 'the safe point stands still',
+    })
+    t.ok((await passed(kept - 1n)) && (await isEnforced(kept)))
+    child.kill('SIGCONT')
+    t.same(await once(child, 'close'), [0, null])
+    const [name, safeTs] = lines.pop()!.split(' ')
+    t.same([name, safeTs], ['TooOldError', `${kept}`])
+    t.same(
+      lines,
+      Array.from({ length: lines.length }, (_, at) => `${Number(lines[0]) + at}`),
+      'no gap before that word',
+    )
+    await put('last')
+    await watching
+    t.same(awake, [...Array.from({ length: written }, (_, at) => `${at}`), 'last'])
+    for await (const { value } of client.watch({ prefix: 'sleeper/', from: kept })) {
+      t.equal(Buffer.from(value!).toString(), 'last', 'all that came since')
+      break
+    }
+    await client.pd.dropGcBarrier('who comes back')
+  },
+)

@@ -7,17 +7,31 @@ import { RegionCache, Route } from '../../src/client/region-cache.js'
 import { fc } from '../fast-check.js'
 import { makeRegion } from './kit.js'
 
-t.test('the nearest replica: the leader among equals, else round robin; learners count, suspect stores do not', async t => {
-  const peers = [1, 2, 3, 4].map(id => ({ peerId: peerId(id + 10), storeId: storeId(id), role: id === 4 ? 'learner' as const : 'voter' as const }))
-  const route = new Route({ ...makeRegion(1, '', ''), peers }, peers[0])
-  const ask = (near: readonly number[], suspect = 0): (number | undefined)[] => Array.from({ length: 4 }, () =>
-    route.nearest(id => id === suspect, id => near[id - 1]!)?.storeId)
-  t.same(ask([1, 0, 1, 1]), [undefined, undefined, undefined, undefined], 'the leader is as near as any')
-  t.same(ask([0, 0, 0, 2]), [4, 4, 4, 4])
-  t.same(new Set(ask([0, 1, 1, 0])), new Set([2, 3]))
-  t.same(ask([0, 0, 1, 2], 4), [3, 3, 3, 3])
-  t.same(ask([2, 0, 1, 0], 1), [3, 3, 3, 3], 'a leader that does not answer is not near')
-})
+t.test(
+  'the nearest replica: the leader among equals, else round robin; learners count, suspect stores do not',
+  async t => {
+    const peers = [1, 2, 3, 4].map(id => ({
+      peerId: peerId(id + 10),
+      storeId: storeId(id),
+      role: id === 4 ? ('learner' as const) : ('voter' as const),
+    }))
+    const route = new Route({ ...makeRegion(1, '', ''), peers }, peers[0])
+    const ask = (near: readonly number[], suspect = 0): (number | undefined)[] =>
+      Array.from(
+        { length: 4 },
+        () =>
+          route.nearest(
+            id => id === suspect,
+            id => near[id - 1]!,
+          )?.storeId,
+      )
+    t.same(ask([1, 0, 1, 1]), [undefined, undefined, undefined, undefined], 'the leader is as near as any')
+    t.same(ask([0, 0, 0, 2]), [4, 4, 4, 4])
+    t.same(new Set(ask([0, 1, 1, 0])), new Set([2, 3]))
+    t.same(ask([0, 0, 1, 2], 4), [3, 3, 3, 3])
+    t.same(ask([2, 0, 1, 0], 1), [3, 3, 3, 3], 'a leader that does not answer is not near')
+  },
+)
 
 /** The rules in their plainest words, over a list. */
 class NaiveCache {
@@ -33,50 +47,64 @@ class NaiveCache {
     this.regions.push(region)
     return true
   }
-  find(key: Uint8Array): Region | undefined { return this.regions.find(one => regionContains(one, key)) }
+  find(key: Uint8Array): Region | undefined {
+    return this.regions.find(one => regionContains(one, key))
+  }
   findBefore(key: Uint8Array): Region | undefined {
-    return this.regions.find(one => key.length === 0
-      ? one.endKey.length === 0
-      : compareBytes(one.startKey, key) < 0 && (one.endKey.length === 0 || compareBytes(key, one.endKey) <= 0))
+    return this.regions.find(one =>
+      key.length === 0
+        ? one.endKey.length === 0
+        : compareBytes(one.startKey, key) < 0 && (one.endKey.length === 0 || compareBytes(key, one.endKey) <= 0),
+    )
   }
 }
 
-const point = (value: number): Uint8Array => value === 0 ? emptyBytes : Uint8Array.of(value)
+const point = (value: number): Uint8Array => (value === 0 ? emptyBytes : Uint8Array.of(value))
 const regionOf = (id: number, start: number, end: number, version: number): Region => ({
-  regionId: regionId(id), startKey: point(start), endKey: point(end), epoch: { confVer: 1, version },
+  regionId: regionId(id),
+  startKey: point(start),
+  endKey: point(end),
+  epoch: { confVer: 1, version },
   peers: [{ peerId: peerId(id), storeId: storeId(1), role: 'voter' }],
 })
 
 const command = fc.oneof(
   fc.record({
-    kind: fc.constant('insert' as const), id: fc.integer({ min: 1, max: 6 }), start: fc.integer({ min: 0, max: 8 }),
-    length: fc.integer({ min: 1, max: 6 }), version: fc.integer({ min: 1, max: 4 }),
+    kind: fc.constant('insert' as const),
+    id: fc.integer({ min: 1, max: 6 }),
+    start: fc.integer({ min: 0, max: 8 }),
+    length: fc.integer({ min: 1, max: 6 }),
+    version: fc.integer({ min: 1, max: 4 }),
   }),
-  fc.record({ kind: fc.constant('invalidate' as const), key: fc.integer({ min: 1, max: 12 }) }))
+  fc.record({ kind: fc.constant('invalidate' as const), key: fc.integer({ min: 1, max: 12 }) }),
+)
 
 t.test('the cache agrees with the naive list, whatever arrives', async t => {
-  fc.assert(fc.property(fc.array(command, { maxLength: 40 }), commands => {
-    const clever = new RegionCache()
-    const naive = new NaiveCache()
-    for (const step of commands) {
-      if (step.kind === 'insert') {
-        const end = step.start + step.length > 12 ? 0 : step.start + step.length
-        const region = regionOf(step.id, step.start, end, step.version)
-        if ((clever.insert(region, undefined) !== undefined) !== naive.insert(region)) return false
-      } else {
-        const route = clever.find(point(step.key))
-        if (route) clever.invalidate(route)
-        naive.regions = naive.regions.filter(one => !regionContains(one, point(step.key)))
+  fc.assert(
+    fc.property(fc.array(command, { maxLength: 40 }), commands => {
+      const clever = new RegionCache()
+      const naive = new NaiveCache()
+      for (const step of commands) {
+        if (step.kind === 'insert') {
+          const end = step.start + step.length > 12 ? 0 : step.start + step.length
+          const region = regionOf(step.id, step.start, end, step.version)
+          if ((clever.insert(region, undefined) !== undefined) !== naive.insert(region)) return false
+        } else {
+          const route = clever.find(point(step.key))
+          if (route) clever.invalidate(route)
+          naive.regions = naive.regions.filter(one => !regionContains(one, point(step.key)))
+        }
+        if (clever.size !== naive.regions.length) return false
+        if (!clever.all().every(route => route.isCurrent && clever.get(route.region.regionId) === route)) return false
+        for (let key = 0; key <= 13; key++) {
+          if (clever.find(point(key))?.region !== naive.find(point(key))) return false
+          if (clever.findBefore(point(key))?.region !== naive.findBefore(point(key))) return false
+        }
       }
-      if (clever.size !== naive.regions.length) return false
-      if (!clever.all().every(route => route.isCurrent && clever.get(route.region.regionId) === route)) return false
-      for (let key = 0; key <= 13; key++) {
-        if (clever.find(point(key))?.region !== naive.find(point(key))) return false
-        if (clever.findBefore(point(key))?.region !== naive.findBefore(point(key))) return false
-      }
-    }
-    return true
-  }), { numRuns: 2000 })
+      return true
+    }),
+    { numRuns: 2000 },
+  )
   t.pass('find, findBefore, insert, invalidate')
 })
 
@@ -84,27 +112,40 @@ t.test('leaders', async t => {
   const cache = new RegionCache()
   const region = makeRegion(1, '', '')
   const route = cache.insert(region, region.peers[0])!
-  t.equal(route.target(() => false), region.peers[0])
+  t.equal(
+    route.target(() => false),
+    region.peers[0],
+  )
   t.ok(cache.switchLeader(route, region.peers[1]!))
-  t.equal(route.target(() => true), region.peers[1], 'a leader is asked even if it is suspect')
+  t.equal(
+    route.target(() => true),
+    region.peers[1],
+    'a leader is asked even if it is suspect',
+  )
   t.notOk(cache.switchLeader(route, { peerId: peerId(99), storeId: storeId(9), role: 'voter' }))
   t.notOk(cache.switchLeader(route, { peerId: peerId(99), storeId: storeId(1), role: 'voter' }), 'another peer id')
   cache.storeLost(storeId(1))
-  t.equal(route.leader, region.peers[1], 'another store\'s loss changes nothing')
+  t.equal(route.leader, region.peers[1], "another store's loss changes nothing")
   cache.storeLost(storeId(2))
   t.equal(route.leader, undefined)
   const asked = [1, 2, 3, 4].map(() => route.target(store => store === 2)?.storeId)
   t.same(asked, [3, 1, 3, 1], 'in turn, suspects passed over')
-  t.ok(route.target(() => true), 'all suspect: somebody is asked all the same')
+  t.ok(
+    route.target(() => true),
+    'all suspect: somebody is asked all the same',
+  )
   t.equal(cache.insert(region, region.peers[2]), route, 'the same epoch again brings its leader')
   t.equal(route.leader, region.peers[2])
 })
 
 t.test('a learner gets no request while the leader is unknown', async t => {
   const plain = makeRegion(1, '', '')
-  const peers = plain.peers.map((peer, at) => at === 0 ? { ...peer, role: 'learner' as const } : peer)
+  const peers = plain.peers.map((peer, at) => (at === 0 ? { ...peer, role: 'learner' as const } : peer))
   const route = new Route({ ...plain, peers }, undefined)
-  t.same([1, 2, 3].map(() => route.target(() => false)?.storeId), [2, 3, 2])
+  t.same(
+    [1, 2, 3].map(() => route.target(() => false)?.storeId),
+    [2, 3, 2],
+  )
 })
 
 t.test('contexts are kept while nothing changes', async t => {

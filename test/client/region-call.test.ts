@@ -35,34 +35,120 @@ t.test('many concurrent calls on a cold cache query PD only a few times', async 
 })
 
 /** Each kind: how long it may take, whom it asks, whether PD is asked. */
-interface Case { error: ServerError; asked: number[]; minMs: number; maxMs: number; pd: string[]; name?: string }
+interface Case {
+  error: ServerError
+  asked: number[]
+  minMs: number
+  maxMs: number
+  pd: string[]
+  name?: string
+}
 const quick = { minMs: 1, maxMs: 3 }
 const cases: Case[] = [
-  { error: { kind: 'NotLeader', regionId: regionId(1), leader: undefined }, asked: [1, 2, 1], minMs: 3, maxMs: 8, pd: [] },
-  { error: { kind: 'NotLeader', regionId: regionId(1), leader: { peerId: peerId(99), storeId: storeId(2), role: 'voter' } },
-    asked: [1, 1], minMs: 2, maxMs: 5, pd: ['getRegion'], name: 'NotLeader with an unknown leader' },
+  {
+    error: { kind: 'NotLeader', regionId: regionId(1), leader: undefined },
+    asked: [1, 2, 1],
+    minMs: 3,
+    maxMs: 8,
+    pd: [],
+  },
+  {
+    error: {
+      kind: 'NotLeader',
+      regionId: regionId(1),
+      leader: { peerId: peerId(99), storeId: storeId(2), role: 'voter' },
+    },
+    asked: [1, 1],
+    minMs: 2,
+    maxMs: 5,
+    pd: ['getRegion'],
+    name: 'NotLeader with an unknown leader',
+  },
   { error: { kind: 'RegionNotFound', regionId: regionId(1) }, asked: [1, 1], minMs: 4, maxMs: 8, pd: ['getRegion'] },
-  { error: { kind: 'KeyNotInRegion', regionId: regionId(1), key: region.startKey, startKey: region.startKey,
-    endKey: region.endKey }, asked: [1, 1], minMs: 4, maxMs: 8, pd: ['getRegion'] },
-  { error: { kind: 'MismatchPeerId', requestPeerId: 1, storePeerId: 2 }, asked: [1, 1], minMs: 4, maxMs: 8, pd: ['getRegion'] },
+  {
+    error: {
+      kind: 'KeyNotInRegion',
+      regionId: regionId(1),
+      key: region.startKey,
+      startKey: region.startKey,
+      endKey: region.endKey,
+    },
+    asked: [1, 1],
+    minMs: 4,
+    maxMs: 8,
+    pd: ['getRegion'],
+  },
+  {
+    error: { kind: 'MismatchPeerId', requestPeerId: 1, storePeerId: 2 },
+    asked: [1, 1],
+    minMs: 4,
+    maxMs: 8,
+    pd: ['getRegion'],
+  },
   { error: { kind: 'EpochNotMatch', currentRegions: [] }, asked: [1, 1], minMs: 4, maxMs: 8, pd: ['getRegion'] },
-  { error: { kind: 'EpochNotMatch', currentRegions: [makeRegion(1, '', '', 2)] }, asked: [1, 1], ...quick, pd: [],
-    name: 'EpochNotMatch with regions' },
-  { error: { kind: 'EpochNotMatch', currentRegions: [makeRegion(1, '', '', 0)] }, asked: [1, 2, 1], minMs: 3, maxMs: 8,
-    pd: [], name: 'EpochNotMatch of a store that is behind' },
+  {
+    error: { kind: 'EpochNotMatch', currentRegions: [makeRegion(1, '', '', 2)] },
+    asked: [1, 1],
+    ...quick,
+    pd: [],
+    name: 'EpochNotMatch with regions',
+  },
+  {
+    error: { kind: 'EpochNotMatch', currentRegions: [makeRegion(1, '', '', 0)] },
+    asked: [1, 2, 1],
+    minMs: 3,
+    maxMs: 8,
+    pd: [],
+    name: 'EpochNotMatch of a store that is behind',
+  },
   { error: { kind: 'ServerIsBusy', reason: 'test', backoffMs: 0 }, asked: [1, 1], minMs: 11, maxMs: 23, pd: [] },
-  { error: { kind: 'ServerIsBusy', reason: 'test', backoffMs: 300 }, asked: [1, 1], minMs: 301, maxMs: 453, pd: [],
-    name: 'ServerIsBusy with a hint' },
+  {
+    error: { kind: 'ServerIsBusy', reason: 'test', backoffMs: 300 },
+    asked: [1, 1],
+    minMs: 301,
+    maxMs: 453,
+    pd: [],
+    name: 'ServerIsBusy with a hint',
+  },
   { error: { kind: 'OtherRegionError', reason: 'x' }, asked: [1, 1], minMs: 4, maxMs: 8, pd: ['getRegion'] },
   { error: { kind: 'StaleCommand' }, asked: [1, 1], minMs: 4, maxMs: 6, pd: [] },
-  { error: { kind: 'ReadIndexNotReady', regionId: regionId(1), reason: 'x' }, asked: [1, 1], minMs: 3, maxMs: 6, pd: [] },
+  {
+    error: { kind: 'ReadIndexNotReady', regionId: regionId(1), reason: 'x' },
+    asked: [1, 1],
+    minMs: 3,
+    maxMs: 6,
+    pd: [],
+  },
   { error: { kind: 'RegionNotInitialized', regionId: regionId(1) }, asked: [1, 1], minMs: 4, maxMs: 6, pd: [] },
-  { error: { kind: 'DataIsNotReady', regionId: regionId(1), peerId: peerId(1), safeTs: ts(0n) }, asked: [1, 1], minMs: 3, maxMs: 6, pd: [] },
-  { error: { kind: 'FlashbackInProgress', regionId: regionId(1), flashbackStartTs: ts(5n) }, asked: [1, 1], minMs: 11, maxMs: 23, pd: [] },
-  { error: { kind: 'BucketVersionNotMatch', version: 2, keys: [] }, asked: [1, 1], minMs: 4, maxMs: 8, pd: ['getRegion'] },
+  {
+    error: { kind: 'DataIsNotReady', regionId: regionId(1), peerId: peerId(1), safeTs: ts(0n) },
+    asked: [1, 1],
+    minMs: 3,
+    maxMs: 6,
+    pd: [],
+  },
+  {
+    error: { kind: 'FlashbackInProgress', regionId: regionId(1), flashbackStartTs: ts(5n) },
+    asked: [1, 1],
+    minMs: 11,
+    maxMs: 23,
+    pd: [],
+  },
+  {
+    error: { kind: 'BucketVersionNotMatch', version: 2, keys: [] },
+    asked: [1, 1],
+    minMs: 4,
+    maxMs: 8,
+    pd: ['getRegion'],
+  },
   { error: { kind: 'DiskFull', storeIds: [], reason: 'x' }, asked: [1, 1], minMs: 251, maxMs: 503, pd: [] },
-  { error: { kind: 'StoreNotMatch', requestStoreId: storeId(1), actualStoreId: storeId(2) }, asked: [1, 1], minMs: 4,
-    maxMs: 8, pd: ['getStores', 'getRegion'] },
+  {
+    error: { kind: 'StoreNotMatch', requestStoreId: storeId(1), actualStoreId: storeId(2) },
+    asked: [1, 1],
+    minMs: 4,
+    maxMs: 8,
+    pd: ['getStores', 'getRegion'],
+  },
 ]
 for (const { error, asked, minMs, maxMs, pd, name } of cases) {
   t.test(`a write succeeds after ${name ?? error.kind}`, async t => {
@@ -95,8 +181,13 @@ t.test('NotLeader with a hint goes there at once and stays there', async t => {
 
 t.test('stores that name each other as the leader cause no busy loop', async t => {
   const { cluster, env, raw } = await warm(one(), 200)
-  const hint = (store: number): Trouble => ({ error: {
-    kind: 'NotLeader', regionId: regionId(1), leader: region.peers[store - 1] } })
+  const hint = (store: number): Trouble => ({
+    error: {
+      kind: 'NotLeader',
+      regionId: regionId(1),
+      leader: region.peers[store - 1],
+    },
+  })
   for (let i = 0; i < 500; i++) cluster.troubles.push(hint(2), hint(1))
   t.match(await failure(env, raw.put('k', '2')), { code: 'Timeout' })
   t.ok(cluster.asked().length < 60)
@@ -191,7 +282,9 @@ t.test('an abort signal ends backoffs and requests', async t => {
     const controller = new AbortController()
     if (trouble) cluster.troubles.push(trouble)
     else cluster.leaders.delete(1)
-    const running = write ? raw.put('k', '1', { signal: controller.signal }) : raw.get('k', { signal: controller.signal })
+    const running = write
+      ? raw.put('k', '1', { signal: controller.signal })
+      : raw.get('k', { signal: controller.signal })
     env.setTimer(100, () => controller.abort())
     return await failure(env, running)
   }
@@ -250,7 +343,9 @@ t.test('with PD down, cached routes work and other requests name PD in their err
   t.match(await failure(env, cold.raw.put('k', '1')), { code: 'PdUnavailable', isUndetermined: false })
   t.ok(env.nowMs - startedAt <= 1000)
   t.match(await failure(env, cold.raw.batchGet(['a', 'b'])), { code: 'PdUnavailable' })
-  env.setTimer(500, () => { cluster.isPdDown = false })
+  env.setTimer(500, () => {
+    cluster.isPdDown = false
+  })
   await env.settle(cold.raw.put('k', '1'))
   t.pass('and comes back')
 })
@@ -265,17 +360,22 @@ t.test('the client learns of a split from the store before PD knows it', async t
   t.equal(text(await env.settle(cold.raw.get('b'))), '3')
 })
 
-t.test('the client finds a moved leader from the stores\' hints before PD knows it', async t => {
+t.test("the client finds a moved leader from the stores' hints before PD knows it", async t => {
   for (const isOldLeaderGone of [false, true]) {
     const cluster = new FakeCluster([makeRegion(1, '', '', 1, [1, 2])])
     const { env, raw } = await warm(cluster)
-    cluster.reshape([{ ...makeRegion(1, '', '', 1, isOldLeaderGone ? [2, 3] : [1, 2, 3]), epoch: { confVer: 4, version: 1 } }])
+    cluster.reshape([
+      { ...makeRegion(1, '', '', 1, isOldLeaderGone ? [2, 3] : [1, 2, 3]), epoch: { confVer: 4, version: 1 } },
+    ])
     cluster.leaders.set(1, 3)
     if (isOldLeaderGone) cluster.store(1).gate = () => ({ kind: 'RegionNotFound', regionId: regionId(1) })
     const fromMs = env.nowMs
     for (let round = 0; round < 20; round++) await env.settle(raw.put('k', `${round}`))
     t.equal(text(await env.settle(raw.get('k'))), '19')
-    t.ok(env.nowMs - fromMs < 100 && cluster.seen.length <= 25, `${env.nowMs - fromMs} ms, ${cluster.seen.length} requests`)
+    t.ok(
+      env.nowMs - fromMs < 100 && cluster.seen.length <= 25,
+      `${env.nowMs - fromMs} ms, ${cluster.seen.length} requests`,
+    )
     t.ok(cluster.pdAsked.length <= 3, cluster.pdAsked.join())
   }
 })
@@ -298,7 +398,16 @@ t.test('arguments are checked before anything is sent', async t => {
   t.match(await failure(env, raw.put('k', 'v', { ttlSeconds: -1 })), { code: 'InvalidArgument' })
   t.match(await failure(env, raw.get('k', { timeoutMs: 0 })), { code: 'InvalidArgument' })
   t.match(await failure(env, raw.deleteRange({})), { code: 'InvalidArgument' })
-  t.match(await failure(env, raw.batchPut([['a', '1'], ['', '2']])), { code: 'InvalidArgument' })
+  t.match(
+    await failure(
+      env,
+      raw.batchPut([
+        ['a', '1'],
+        ['', '2'],
+      ]),
+    ),
+    { code: 'InvalidArgument' },
+  )
   t.throws(() => raw.scan({ start: long + 'x' }), { code: 'LimitExceeded' })
   t.throws(() => raw.scan({}, { pageRows: 0 }), { code: 'InvalidArgument' })
   t.same(cluster.asked(), [])
@@ -310,7 +419,11 @@ t.test('reads that queue behind thousands of others are not repeated', async t =
   let freeAtMs = env.nowMs
   cluster.handlers = () => ({
     ...handlers,
-    RawGet: (...call) => { env.setTimer((freeAtMs += 0.75) - env.nowMs, () => { handlers.RawGet!(...call) }) },
+    RawGet: (...call) => {
+      env.setTimer((freeAtMs += 0.75) - env.nowMs, () => {
+        handlers.RawGet!(...call)
+      })
+    },
   })
   const values = await env.settle(Promise.all(Array.from({ length: 4_000 }, () => raw.get('k'))))
   t.ok(values.every(value => text(value) === 'v'))

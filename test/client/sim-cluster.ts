@@ -30,14 +30,25 @@ export interface SimClusterOptions {
 }
 
 /** A store and a PD member in each of the zones a, b and c. `near` is the path between a and b, and `far` that from both to c. */
-export const threeZones = (far: PathQuality = { rttMs: 70 }, near: PathQuality = { rttMs: 2 }): GeoPlan =>
-  ({ stores: ['a', 'b', 'c'], members: ['a', 'b', 'c'], paths: [['a', 'b', near], ['a', 'c', far], ['b', 'c', far]] })
+export const threeZones = (far: PathQuality = { rttMs: 70 }, near: PathQuality = { rttMs: 2 }): GeoPlan => ({
+  stores: ['a', 'b', 'c'],
+  members: ['a', 'b', 'c'],
+  paths: [
+    ['a', 'b', near],
+    ['a', 'c', far],
+    ['b', 'c', far],
+  ],
+})
 
 /** Simulated ms that one test may take. */
 const testMsMax = 300_000
 const handOverMs = 20_000
 /** Assertions run among the events, and tap reads the real clock. */
-const unguarded = { run: (slice: () => void): void => { slice() } }
+const unguarded = {
+  run: (slice: () => void): void => {
+    slice()
+  },
+}
 
 /**
  * PD and three stores with default settings in virtual time, under the simulator's oracles and without its faults. Time passes only
@@ -52,26 +63,45 @@ export class SimCluster {
     const random = new SimRandom(seed, 'test')
     const stores = geo?.stores.length ?? 3
     const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores, pd: members }, undefined))
-    this.#world = new ClusterWorld({ ...calm, store: { ...defaultStoreConfig, ...store }, pd, geo }, random, new Trace(undefined))
+    this.#world = new ClusterWorld(
+      { ...calm, store: { ...defaultStoreConfig, ...store }, pd, geo },
+      random,
+      new Trace(undefined),
+    )
     this.#env = this.machine()
   }
 
   static async start(options: SimClusterOptions = {}): Promise<SimCluster> {
     const cluster = new SimCluster(options)
     cluster.#world.boot()
-    await form(cluster.#world, until => cluster.#drive(until, () => false), () => false)
+    await form(
+      cluster.#world,
+      until => cluster.#drive(until, () => false),
+      () => false,
+    )
     return cluster
   }
 
   #drive(until: number, isOver: () => boolean): Promise<void> {
     const world = this.#world
-    return drive({ scheduler: world.scheduler, until, hasPromises: true, guard: unguarded, afterEvent: () => { world.afterEvent() }, isOver })
+    return drive({
+      scheduler: world.scheduler,
+      until,
+      hasPromises: true,
+      guard: unguarded,
+      afterEvent: () => {
+        world.afterEvent()
+      },
+      isOver,
+    })
   }
 
   /** @throws what `body` throws, what an oracle finds, or that it does not end */
   async run(body: () => Promise<unknown>): Promise<void> {
     const ends: PromiseSettledResult<unknown>[] = []
-    this.after(0, () => { void Promise.allSettled([body()]).then(([end]) => ends.push(end)) })
+    this.after(0, () => {
+      void Promise.allSettled([body()]).then(([end]) => ends.push(end))
+    })
     await this.#drive(this.nowMs + testMsMax, () => ends.length > 0)
     const [end] = ends
     if (end === undefined) throw new Error(`not done after ${testMsMax} ms of simulated time`)
@@ -85,24 +115,39 @@ export class SimCluster {
     })
   }
 
-  get nowMs(): number { return this.#world.scheduler.now }
-  after(ms: number, run: () => void): Timer { return this.#env.setTimer(ms, run) }
-  readonly pause = (ms: number): Promise<void> => new Promise(resolve => { this.after(ms, resolve) })
+  get nowMs(): number {
+    return this.#world.scheduler.now
+  }
+  after(ms: number, run: () => void): Timer {
+    return this.#env.setTimer(ms, run)
+  }
+  readonly pause = (ms: number): Promise<void> =>
+    new Promise(resolve => {
+      this.after(ms, resolve)
+    })
 
   /** `AbortSignal.timeout` in virtual time. */
   timeout(ms: number): AbortSignal {
     const stop = new AbortController()
-    this.after(ms, () => { stop.abort(new DOMException('the time is over', 'TimeoutError')) })
+    this.after(ms, () => {
+      stop.abort(new DOMException('the time is over', 'TimeoutError'))
+    })
     return stop.signal
   }
 
   /** One more, for a client; by default in the first store's zone. */
-  machine(zone = this.#world.plan.geo?.stores[0]): SimEnv { return this.#world.addGuest(`guest-${++this.#machines}`, zone).boot() }
+  machine(zone = this.#world.plan.geo?.stores[0]): SimEnv {
+    return this.#world.addGuest(`guest-${++this.#machines}`, zone).boot()
+  }
 
   /** Changes and cuts the paths between zones, and counts their bytes. */
-  get geography(): Geography { return this.#world.geography }
+  get geography(): Geography {
+    return this.#world.geography
+  }
   /** For a look inside the nodes. */
-  get world(): ClusterWorld { return this.#world }
+  get world(): ClusterWorld {
+    return this.#world
+  }
 
   connection(env = this.machine()): Omit<Connection, 'close'> {
     const client = connectFrom(env, this.#world.pdAddresses, { pdTimeoutMs: 10_000 })
@@ -115,7 +160,11 @@ export class SimCluster {
   }
 
   get stores(): readonly Pick<ClusterStore, 'storeId' | 'address' | 'isUp'>[] {
-    return this.#world.storeHosts.map(({ identity, address, node }) => ({ storeId: identity?.storeId ?? 0, address, isUp: node.isAlive }))
+    return this.#world.storeHosts.map(({ identity, address, node }) => ({
+      storeId: identity?.storeId ?? 0,
+      address,
+      isUp: node.isAlive,
+    }))
   }
 
   killStore(index: number): void {
@@ -126,7 +175,9 @@ export class SimCluster {
 
   /** Leaderships go elsewhere first. */
   async stopStore(index: number): Promise<void> {
-    await new Promise<void>(resolve => { this.#world.storeHosts[index]!.store!.stop(handOverMs, resolve) })
+    await new Promise<void>(resolve => {
+      this.#world.storeHosts[index]!.store!.stop(handOverMs, resolve)
+    })
     this.killStore(index)
   }
 
@@ -138,10 +189,16 @@ export class SimCluster {
 
   async stopPd(index: number): Promise<void> {
     const { pd, node } = this.#world.pdHosts[index]!
-    await new Promise<void>(resolve => { pd!.stop(handOverMs, resolve) })
+    await new Promise<void>(resolve => {
+      pd!.stop(handOverMs, resolve)
+    })
     node.kill('by the test')
   }
 
-  startPd(index: number): void { this.#world.pdHosts[index]!.boot() }
-  jumpPdClocks(byMs: number): void { for (const { node } of this.#world.pdHosts) node.clock.jumpWall(byMs) }
+  startPd(index: number): void {
+    this.#world.pdHosts[index]!.boot()
+  }
+  jumpPdClocks(byMs: number): void {
+    for (const { node } of this.#world.pdHosts) node.clock.jumpWall(byMs)
+  }
 }

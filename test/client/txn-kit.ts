@@ -21,35 +21,65 @@ const copyAfterMs = 30
 export const engineKey = (key: string): Uint8Array => engineKeyOf(utf8(`x\0\0\0${key}`))
 
 class MeddlingChannel implements RpcChannel {
-  constructor(readonly env: Env, readonly inner: RpcChannel, readonly meddle: Meddle) {}
-  get address(): string { return this.inner.address }
-  get isConnected(): boolean { return this.inner.isConnected }
+  constructor(
+    readonly env: Env,
+    readonly inner: RpcChannel,
+    readonly meddle: Meddle,
+  ) {}
+  get address(): string {
+    return this.inner.address
+  }
+  get isConnected(): boolean {
+    return this.inner.isConnected
+  }
   /** It is shared. */
-  close(): void { return }
-
-  call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>> {
-    return new Promise(resolve => { this.send(name, request, options, resolve) })
+  close(): void {
+    return
   }
 
-  send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void {
+  call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>> {
+    return new Promise(resolve => {
+      this.send(name, request, options, resolve)
+    })
+  }
+
+  send<N extends RpcName>(
+    name: N,
+    request: Requests[N],
+    options: CallOptions,
+    done: (result: CallResult<N>) => void,
+  ): void {
     const fate = name.startsWith('Kv') ? this.meddle(name, (request as Requests['KvGet']).context) : 'served'
     const fail = (kind: 'ConnectionLost' | 'Timeout' | 'Aborted'): void => {
       done({ answered: false, failure: { kind, sent: true, reason: 'meddled with' } })
     }
     if (fate === 'mute' || fate === 'deaf') {
       if (fate === 'mute') this.inner.send(name, request, { timeoutMs: options.timeoutMs }, () => undefined)
-      const timer = this.env.setTimer(options.timeoutMs, () => { fail('Timeout') })
+      const timer = this.env.setTimer(options.timeoutMs, () => {
+        fail('Timeout')
+      })
       const onAbort = (): void => {
         timer.cancel()
-        this.env.defer(() => { fail('Aborted') })
+        this.env.defer(() => {
+          fail('Aborted')
+        })
       }
       if (options.signal?.aborted) onAbort()
       else options.signal?.addEventListener('abort', onAbort, { once: true })
-    } else if (fate === 'lost') this.inner.send(name, request, options, () => { fail('ConnectionLost') })
-    else if (fate === 'broken') this.env.defer(() => { fail('ConnectionLost') })
+    } else if (fate === 'lost')
+      this.inner.send(name, request, options, () => {
+        fail('ConnectionLost')
+      })
+    else if (fate === 'broken')
+      this.env.defer(() => {
+        fail('ConnectionLost')
+      })
     else {
       this.inner.send(name, request, options, done)
-      if (fate === 'twice') this.env.setTimer(copyAfterMs, () => { this.inner.send(name, request, { timeoutMs: 2_000 }, () => undefined) })
+      if (fate === 'twice')
+        this.env.setTimer(copyAfterMs, () => {
+          this.inner.send(name, request, { timeoutMs: 2_000 }, () => undefined)
+        })
     }
   }
 }
@@ -58,13 +88,19 @@ class MeddlingChannel implements RpcChannel {
 export class TxnWorld {
   readonly #control: Omit<Connection, 'close'>
 
-  constructor(readonly cluster: SimCluster) { this.#control = cluster.connection() }
+  constructor(readonly cluster: SimCluster) {
+    this.#control = cluster.connection()
+  }
 
-  static async start(options?: SimClusterOptions): Promise<TxnWorld> { return new TxnWorld(await SimCluster.start(options)) }
+  static async start(options?: SimClusterOptions): Promise<TxnWorld> {
+    return new TxnWorld(await SimCluster.start(options))
+  }
 
   client(meddle: Meddle = () => 'served', log: LogSink = noLog): KarstClient {
     const env = this.cluster.machine()
-    env.log = (level, event, fields) => { log(env.name, level, event, fields) }
+    env.log = (level, event, fields) => {
+      log(env.name, level, event, fields)
+    }
     const { pd, channel } = this.cluster.connection(env)
     return new KarstClient({ env, pd, openChannel: address => new MeddlingChannel(env, channel(address), meddle) })
   }
@@ -80,11 +116,20 @@ export class TxnWorld {
     const { pd } = this.#control
     let refusal: unknown
     for (let attempt = 0; attempt < 1_200; attempt++) {
-      const [source, target] = await Promise.all([sourceKey, targetKey].map(async key => (await pd.getRegion(engineKey(key)))?.region))
+      const [source, target] = await Promise.all(
+        [sourceKey, targetKey].map(async key => (await pd.getRegion(engineKey(key)))?.region),
+      )
       if (source !== undefined && target !== undefined) {
         if (source.regionId === target.regionId) return
-        const manualOperator = { kind: 'mergeRegion', regionId: source.regionId, epoch: source.epoch, target: target.regionId } as const
-        await pd.addOperator(manualOperator).catch((error: unknown) => { refusal = error })
+        const manualOperator = {
+          kind: 'mergeRegion',
+          regionId: source.regionId,
+          epoch: source.epoch,
+          target: target.regionId,
+        } as const
+        await pd.addOperator(manualOperator).catch((error: unknown) => {
+          refusal = error
+        })
       }
       await this.cluster.pause(100)
     }
@@ -102,11 +147,15 @@ export class TxnWorld {
   }
 
   async #atLeader<N extends 'SplitRegion' | 'TransferLeader'>(
-    key: Uint8Array, name: N, request: (context: RequestContext) => Requests[N],
+    key: Uint8Array,
+    name: N,
+    request: (context: RequestContext) => Requests[N],
   ): Promise<void> {
     for (let attempt = 0; attempt < 1_200; attempt++) {
       const route = await this.#control.pd.getRegion(key)
-      const address = (await this.#control.pd.getStores()).find(store => store.storeId === route?.leader?.storeId)?.address
+      const address = (await this.#control.pd.getStores()).find(
+        store => store.storeId === route?.leader?.storeId,
+      )?.address
       if (route?.leader !== undefined && address !== undefined) {
         const { regionId, epoch } = route.region
         const context = { regionId, epoch, peerId: route.leader.peerId, timeoutMs: 2_000 }

@@ -21,7 +21,10 @@ async function orphanLifeMs(name: string, jumpMs: number): Promise<number> {
     const begunMs = cluster.nowMs
     const startTs = await wire.now()
     const [first, missing] = [put(`${name} ${startTs}`, 'never'), put('missing', '')]
-    const { minCommitTs } = await wire.prewrite(startTs, [first], { lockTtl: BigInt(ttlMs), secondaries: [missing.key] })
+    const { minCommitTs } = await wire.prewrite(startTs, [first], {
+      lockTtl: BigInt(ttlMs),
+      secondaries: [missing.key],
+    })
     if (minCommitTs === 0n) continue
     cluster.jumpPdClocks(jumpMs - skewMs)
     skewMs = jumpMs
@@ -31,7 +34,11 @@ async function orphanLifeMs(name: string, jumpMs: number): Promise<number> {
 }
 
 test('an orphan is gone within a second of its time to live', async t => {
-  for (const [name, jumpMs] of [['right', 0], ['an hour back', -hourMs], ['an hour ahead', hourMs]] as const) {
+  for (const [name, jumpMs] of [
+    ['right', 0],
+    ['an hour back', -hourMs],
+    ['an hour ahead', hourMs],
+  ] as const) {
     const lives = [await orphanLifeMs(name, jumpMs), await orphanLifeMs(name, jumpMs), await orphanLifeMs(name, jumpMs)]
     const [shortestMs = 0, medianMs = 0] = lives.sort((left, right) => left - right)
     t.ok(medianMs < ttlMs + 1_000, `PD's clock is ${name}: an orphan is gone after ${Math.round(medianMs)} ms`)

@@ -25,7 +25,10 @@ interface Death {
 }
 
 /** @returns how it ended, undefined: it has not come so far */
-async function dies({ options, step, last, isAborted }: Death, keys: readonly string[]): Promise<'told' | KarstError | undefined> {
+async function dies(
+  { options, step, last, isAborted }: Death,
+  keys: readonly string[],
+): Promise<'told' | KarstError | undefined> {
   const stop = new AbortController()
   let requests = -1
   const client = world.client(name => {
@@ -34,17 +37,23 @@ async function dies({ options, step, last, isAborted }: Death, keys: readonly st
     requests++
     if (requests < step) return 'served'
     // A moment later: it may still arrive.
-    if (isAborted) cluster.after(20, () => { stop.abort() })
+    if (isAborted)
+      cluster.after(20, () => {
+        stop.abort()
+      })
     return requests === step ? last : 'deaf'
   })
   await client.snapshot().batchGet(keys)
   requests = 0
   const timeoutMs = isAborted ? 60_000 : 2_000
   try {
-    await client.transact(async txn => {
-      if (options.pessimistic) for (const key of keys) await txn.getForUpdate(key)
-      for (const key of keys) txn.put(key, 'new')
-    }, { ...options, timeoutMs, withinMs: timeoutMs, lockTtlMs: 1_000, signal: stop.signal })
+    await client.transact(
+      async txn => {
+        if (options.pessimistic) for (const key of keys) await txn.getForUpdate(key)
+        for (const key of keys) txn.put(key, 'new')
+      },
+      { ...options, timeoutMs, withinMs: timeoutMs, lockTtlMs: 1_000, signal: stop.signal },
+    )
     // What it does later, it does not do.
     return requests < step ? undefined : 'told'
   } catch (error) {
@@ -64,30 +73,44 @@ const stepsMax = 7
 
 for (const [mode, options, pair] of modes) {
   test(`a client that dies or gives up between any two steps leaves all or nothing: ${mode}`, async t => {
-    const deaths = Array.from({ length: stepsMax }, (_, at) => (['mute', 'deaf'] as const).flatMap(last => [false, true].map(isAborted =>
-      ({ mode, options, step: at + 1, last, isAborted })))).flat()
+    const deaths = Array.from({ length: stepsMax }, (_, at) =>
+      (['mute', 'deaf'] as const).flatMap(last =>
+        [false, true].map(isAborted => ({ mode, options, step: at + 1, last, isAborted })),
+      ),
+    ).flat()
     // Nothing happens to this one.
     deaths.push({ mode, options, step: 1_000, last: 'deaf', isAborted: true })
     const ends = new Set<string>()
-    await Promise.all(deaths.map(async death => {
-      const name = `${mode}, ${death.last} at ${death.step}${death.isAborted ? ', aborted' : ''}`
-      const keys = pair.map(key => `${key}/${name}`)
-      const end = await dies(death, keys)
-      ends.add(end instanceof KarstError ? end.isUndetermined ? 'open' : 'failed' : 'committed')
-      const readTs = await healthy.pd.tso(1)
-      const values = (await healthy.snapshot(readTs).batchGet(keys, { timeoutMs: 30_000 })).map(text)
-      t.equal(values[0], values[1], `${name}: ${values.join()}`)
-      if (end === 'told' || end === undefined) t.equal(values[0], 'new', `${name}: it was told that it is committed`)
-      else if (!end.isUndetermined) t.equal(values[0], undefined, `${name}: it was told ${end.code}`)
-      else {
-        t.type(end, CommitUndeterminedError)
-        const fate = await healthy.fateOf(end as CommitUndeterminedError, { timeoutMs: 30_000 })
-        // What was still on its way then may have come later.
-        t.equal(fate.isCommitted && fate.commitTs <= readTs, values[0] === 'new', `${name}: its fate is what is seen`)
-      }
-      await healthy.transact(txn => { for (const key of keys) txn.put(key, 'after') }, { withinMs: 60_000 })
-      t.same((await healthy.snapshot().batchGet(keys)).map(text), ['after', 'after'], `${name}: nobody is in the way for ever`)
-    }))
+    await Promise.all(
+      deaths.map(async death => {
+        const name = `${mode}, ${death.last} at ${death.step}${death.isAborted ? ', aborted' : ''}`
+        const keys = pair.map(key => `${key}/${name}`)
+        const end = await dies(death, keys)
+        ends.add(end instanceof KarstError ? (end.isUndetermined ? 'open' : 'failed') : 'committed')
+        const readTs = await healthy.pd.tso(1)
+        const values = (await healthy.snapshot(readTs).batchGet(keys, { timeoutMs: 30_000 })).map(text)
+        t.equal(values[0], values[1], `${name}: ${values.join()}`)
+        if (end === 'told' || end === undefined) t.equal(values[0], 'new', `${name}: it was told that it is committed`)
+        else if (!end.isUndetermined) t.equal(values[0], undefined, `${name}: it was told ${end.code}`)
+        else {
+          t.type(end, CommitUndeterminedError)
+          const fate = await healthy.fateOf(end as CommitUndeterminedError, { timeoutMs: 30_000 })
+          // What was still on its way then may have come later.
+          t.equal(fate.isCommitted && fate.commitTs <= readTs, values[0] === 'new', `${name}: its fate is what is seen`)
+        }
+        await healthy.transact(
+          txn => {
+            for (const key of keys) txn.put(key, 'after')
+          },
+          { withinMs: 60_000 },
+        )
+        t.same(
+          (await healthy.snapshot().batchGet(keys)).map(text),
+          ['after', 'after'],
+          `${name}: nobody is in the way for ever`,
+        )
+      }),
+    )
     t.ok(ends.has('committed') && ends.has('open'), 'both were seen')
   })
 }
@@ -101,35 +124,56 @@ async function transfers(client: KarstClient, who: string, count: number, option
   for (let at = 0; at < count; at++) {
     const [from, to] = [accounts[(at * 3 + who.length) % accounts.length]!, accounts[(at * 5 + 1) % accounts.length]!]
     if (from === to) continue
-    const isDone = await client.transact(async txn => {
-      const read = async (key: string): Promise<number> => Number(text(await (options.pessimistic ? txn.getForUpdate(key) : txn.get(key))))
-      const [left, right] = [await read(from), await read(to)]
-      txn.put(from, String(left - 1))
-      txn.put(to, String(right + 1))
-      txn.put(`made/${who}`, String(Number(text(await txn.get(`made/${who}`)) ?? 0) + 1))
-    }, { ...options, withinMs: 60_000 }).then(() => true, async (error: unknown) => {
-      if (error instanceof CommitUndeterminedError) return (await healthy.fateOf(error, { timeoutMs: 30_000 })).isCommitted
-      throw error
-    })
+    const isDone = await client
+      .transact(
+        async txn => {
+          const read = async (key: string): Promise<number> =>
+            Number(text(await (options.pessimistic ? txn.getForUpdate(key) : txn.get(key))))
+          const [left, right] = [await read(from), await read(to)]
+          txn.put(from, String(left - 1))
+          txn.put(to, String(right + 1))
+          txn.put(`made/${who}`, String(Number(text(await txn.get(`made/${who}`)) ?? 0) + 1))
+        },
+        { ...options, withinMs: 60_000 },
+      )
+      .then(
+        () => true,
+        async (error: unknown) => {
+          if (error instanceof CommitUndeterminedError)
+            return (await healthy.fateOf(error, { timeoutMs: 30_000 })).isCommitted
+          throw error
+        },
+      )
     if (isDone) done++
   }
   return done
 }
 
 test('bank: the total is constant and reported outcomes are true, while responses are lost and regions move', async t => {
-  await healthy.transact(txn => { for (const key of accounts) txn.put(key, String(opening)) })
+  await healthy.transact(txn => {
+    for (const key of accounts) txn.put(key, String(opening))
+  })
   let randomState = 7
   const fates: readonly Fate[] = ['lost', 'broken', 'twice', 'twice']
   const meddle = (): Fate => {
     randomState = (randomState * 48_271) % 2_147_483_647
     return randomState % 100 < 8 ? fates[randomState % fates.length]! : 'served'
   }
-  const kinds: readonly TxnOptions[] = [{}, { pessimistic: true }, { asyncCommit: false, onePc: false }, { pessimistic: true, asyncCommit: false }]
+  const kinds: readonly TxnOptions[] = [
+    {},
+    { pessimistic: true },
+    { asyncCommit: false, onePc: false },
+    { pessimistic: true, asyncCommit: false },
+  ]
   let isOver = false
   const clients = kinds.map(async (options, at) => {
     const who = 'x'.repeat(at + 1)
     const done = await transfers(world.client(meddle), who, 15, options)
-    t.equal(Number(text(await healthy.snapshot().get(`made/${who}`)) ?? 0), done, `${JSON.stringify(options)}: each once`)
+    t.equal(
+      Number(text(await healthy.snapshot().get(`made/${who}`)) ?? 0),
+      done,
+      `${JSON.stringify(options)}: each once`,
+    )
   })
   const mover = (async () => {
     for (const key of ['bank/3', 'yank/4', 'made/xx']) {
@@ -146,7 +190,9 @@ test('bank: the total is constant and reported outcomes are true, while response
       await pause(5)
     }
   })()
-  await Promise.all(clients).finally(() => { isOver = true })
+  await Promise.all(clients).finally(() => {
+    isOver = true
+  })
   await Promise.all([mover, reader])
 })
 
@@ -158,7 +204,9 @@ test('a one-phase commit whose response is lost, and whose region splits before 
   const client = world.client(name => {
     if (!isArmed || name !== 'KvPrewrite' || isCut) return 'served'
     if (cut !== undefined) return 'broken'
-    cut = world.split('cut/m').then(() => { isCut = true })
+    cut = world.split('cut/m').then(() => {
+      isCut = true
+    })
     return 'lost'
   })
   const commit = async (value: string): Promise<bigint> => {
@@ -171,14 +219,17 @@ test('a one-phase commit whose response is lost, and whose region splits before 
   isArmed = true
   const commitTs = await commit('after')
   await cut
-  const seenAt = async (ts: bigint): Promise<string[]> => (await healthy.snapshot(ts).batchGet(keys)).map(value => text(value) ?? '')
+  const seenAt = async (ts: bigint): Promise<string[]> =>
+    (await healthy.snapshot(ts).batchGet(keys)).map(value => text(value) ?? '')
   t.same(await seenAt(commitTs), ['after', 'after'])
   t.same(await seenAt(commitTs - 1n), ['before', 'before'], 'not a moment before')
 })
 
 test('a lock stays ours while its owner lives, and a forgotten one ends', async t => {
   const warnings: string[] = []
-  const client = world.client(undefined, (_, level, event) => { if (level === 'warn') warnings.push(event) })
+  const client = world.client(undefined, (_, level, event) => {
+    if (level === 'warn') warnings.push(event)
+  })
   const owner = client.begin({ pessimistic: true, lockTtlMs: 1_000, idleMs: 4_000 })
   await owner.getForUpdate('kept')
   const visitor = healthy.begin({ pessimistic: true })
@@ -193,14 +244,17 @@ test('a lock stays ours while its owner lives, and a forgotten one ends', async 
 
 test('a client that was silent for too long loses its locks, and gets an error', async t => {
   let isAway = false
-  const client = world.client(() => isAway ? 'deaf' : 'served')
+  const client = world.client(() => (isAway ? 'deaf' : 'served'))
   const owner = client.begin({ pessimistic: true, lockTtlMs: 1_000 })
   await owner.getForUpdate('taken over')
   isAway = true
-  await healthy.transact(async txn => {
-    await txn.getForUpdate('taken over', { waitMs: 20_000 })
-    txn.put('taken over', 'theirs')
-  }, { pessimistic: true })
+  await healthy.transact(
+    async txn => {
+      await txn.getForUpdate('taken over', { waitMs: 20_000 })
+      txn.put('taken over', 'theirs')
+    },
+    { pessimistic: true },
+  )
   isAway = false
   owner.put('taken over', 'mine')
   await t.rejects(owner.commit({ timeoutMs: 20_000 }), { code: 'TxnLost', isUndetermined: false })

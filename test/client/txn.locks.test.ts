@@ -15,36 +15,46 @@ const begin = (options: TxnOptions = {}): Transaction => client.begin({ pessimis
 /** Whether somebody still has it after so long. */
 async function isHeld(key: string, waitMs: number): Promise<boolean> {
   const visitor = begin()
-  const error = await visitor.getForUpdate(key, { waitMs }).then(() => undefined, (error: unknown) => error)
+  const error = await visitor.getForUpdate(key, { waitMs }).then(
+    () => undefined,
+    (error: unknown) => error,
+  )
   await visitor.rollback()
   if (error !== undefined && !(error instanceof LockTimeoutError)) throw error
   return error !== undefined
 }
 
 test('a failed lock request has no effect: the acquired lock keeps the transaction alive, and expires with its client', async t => {
-  await Promise.all([true, false].map(async isAlive => {
-    const [wanted, got] = [`vain/${isAlive}`, `got/${isAlive}`]
-    const holder = begin()
-    await holder.getForUpdate(wanted)
-    let isDead = false
-    const txn = world.client(() => isDead ? 'deaf' : 'served').begin({ pessimistic: true, lockTtlMs: 2_000 })
-    await t.rejects(txn.getForUpdate(wanted, { waitMs: 100 }), LockTimeoutError)
-    await txn.getForUpdate(got)
-    isDead = !isAlive
-    await holder.commit()
-    t.notOk(await isHeld(wanted, 1_000), 'nobody waits for it any more')
-    t.equal(await isHeld(got, isAlive ? 3_000 : 15_000), isAlive)
-    if (!isAlive) return
-    txn.put(got, 'mine')
-    await txn.commit()
-    t.equal(text(await client.snapshot().get(got)), 'mine')
-  }))
+  await Promise.all(
+    [true, false].map(async isAlive => {
+      const [wanted, got] = [`vain/${isAlive}`, `got/${isAlive}`]
+      const holder = begin()
+      await holder.getForUpdate(wanted)
+      let isDead = false
+      const txn = world.client(() => (isDead ? 'deaf' : 'served')).begin({ pessimistic: true, lockTtlMs: 2_000 })
+      await t.rejects(txn.getForUpdate(wanted, { waitMs: 100 }), LockTimeoutError)
+      await txn.getForUpdate(got)
+      isDead = !isAlive
+      await holder.commit()
+      t.notOk(await isHeld(wanted, 1_000), 'nobody waits for it any more')
+      t.equal(await isHeld(got, isAlive ? 3_000 : 15_000), isAlive)
+      if (!isAlive) return
+      txn.put(got, 'mine')
+      await txn.commit()
+      t.equal(text(await client.snapshot().get(got)), 'mine')
+    }),
+  )
 })
 
 test('a lock follows its key through splits and leader changes', async t => {
   const owner = begin()
   await owner.getForUpdate('moved')
-  for (const step of [() => Promise.resolve(), () => world.split('moved'), () => world.moveLeader('moved'), () => world.moveLeader('moved')]) {
+  for (const step of [
+    () => Promise.resolve(),
+    () => world.split('moved'),
+    () => world.moveLeader('moved'),
+    () => world.moveLeader('moved'),
+  ]) {
     await step()
     t.ok(await isHeld('moved', 0))
   }
@@ -85,14 +95,18 @@ test('locks live as long as their owner, however late they were taken and howeve
 test('a waiter keeps its locks, and waits for its full timeout among faster transactions', async t => {
   let isOver = false
   const writers = Array.from({ length: 50 }, async (_, at) => {
-    for (let value = 0; !isOver; value++) await client.transact(txn => { txn.put(at % 2 === 0 ? 'hot/1' : 'hot/2', `${value}`) })
+    for (let value = 0; !isOver; value++)
+      await client.transact(txn => {
+        txn.put(at % 2 === 0 ? 'hot/1' : 'hot/2', `${value}`)
+      })
   })
   const holder = begin()
   await holder.getForUpdate('long')
   const txn = begin({ lockTtlMs: 2_000 })
   await txn.getForUpdate('kept meanwhile')
   const beganMs = cluster.nowMs
-  const waits = t.rejects(txn.lock(['hot/1', 'hot/2', 'long'], { waitMs: 4_000, timeoutMs: 60_000 }), LockTimeoutError)
+  const waits = t
+    .rejects(txn.lock(['hot/1', 'hot/2', 'long'], { waitMs: 4_000, timeoutMs: 60_000 }), LockTimeoutError)
     .then(() => cluster.nowMs - beganMs)
   t.ok(await isHeld('kept meanwhile', 3_500))
   const tookMs = await waits
@@ -105,7 +119,10 @@ test('a waiter keeps its locks, and waits for its full timeout among faster tran
 })
 
 test('a transaction that waits for two locks may be in two deadlocks: each is resolved at once', async t => {
-  for (const order of [[0, 1], [1, 0]]) {
+  for (const order of [
+    [0, 1],
+    [1, 0],
+  ]) {
     const [first, second, third] = [begin(), begin(), begin()]
     const others = [second, third]
     await first.getForUpdate('own')
@@ -151,7 +168,7 @@ test('a waiter that gives up holds no lock, also when it is next in the queue la
 })
 
 test('a lock that was asked for again is not given back by what is left of the first attempt', async t => {
-  const meddle = (name: string): Fate => name === 'KvPessimisticRollback' ? 'twice' : 'served'
+  const meddle = (name: string): Fate => (name === 'KvPessimisticRollback' ? 'twice' : 'served')
   const holder = begin()
   await holder.getForUpdate('again')
   const txn = world.client(meddle).begin({ pessimistic: true })
@@ -167,14 +184,27 @@ test('a lock whose request was not awaited belongs to the transaction, and ends 
   const holder = begin()
   await holder.getForUpdate('busy')
   // Both at once; the first one that fails ends the transaction while the other one is under way.
-  await t.rejects(client.transact(async txn => {
-    await txn.getForUpdate('first')
-    await Promise.all([txn.getForUpdate('busy', { waitMs: 100 }), txn.getForUpdate('slow'), txn.getForUpdate('busy', { waitMs: 9_000 }).catch(() => {})])
-  }, { pessimistic: true }), LockTimeoutError)
-  const forgotten = client.transact(txn => {
-    txn.getForUpdate('forgotten').catch(() => {})
-    txn.put('forgotten', 'x')
-  }, { pessimistic: true })
+  await t.rejects(
+    client.transact(
+      async txn => {
+        await txn.getForUpdate('first')
+        await Promise.all([
+          txn.getForUpdate('busy', { waitMs: 100 }),
+          txn.getForUpdate('slow'),
+          txn.getForUpdate('busy', { waitMs: 9_000 }).catch(() => {}),
+        ])
+      },
+      { pessimistic: true },
+    ),
+    LockTimeoutError,
+  )
+  const forgotten = client.transact(
+    txn => {
+      txn.getForUpdate('forgotten').catch(() => {})
+      txn.put('forgotten', 'x')
+    },
+    { pessimistic: true },
+  )
   await forgotten
   t.equal(text(await client.snapshot().get('forgotten')), 'x')
   const left = begin()
@@ -190,50 +220,74 @@ test('no lock is left after many clients were cut off, gave up or were throttled
   const keys = ['storm/a', 'storm/b', 'zstorm/c']
   let randomState = 3
   const below = (bound: number): number => (randomState = (randomState * 48_271) % 2_147_483_647) % bound
-  const cut = world.client(() => below(100) < 5 ? 'lost' : 'served')
-  await Promise.all(Array.from({ length: 300 }, async (_, at) => {
-    await pause(below(1_000))
-    const signal = cluster.timeout(50 + below(1_000))
-    await (at % 3 === 0 ? cut : client).transact(async txn => {
-      for (const key of at % 2 === 0 ? keys : keys.toReversed()) await txn.getForUpdate(key)
-      txn.put(keys[at % 3]!, 'x')
-    }, { pessimistic: true, signal }).catch(() => {})
-  }))
+  const cut = world.client(() => (below(100) < 5 ? 'lost' : 'served'))
+  await Promise.all(
+    Array.from({ length: 300 }, async (_, at) => {
+      await pause(below(1_000))
+      const signal = cluster.timeout(50 + below(1_000))
+      await (at % 3 === 0 ? cut : client)
+        .transact(
+          async txn => {
+            for (const key of at % 2 === 0 ? keys : keys.toReversed()) await txn.getForUpdate(key)
+            txn.put(keys[at % 3]!, 'x')
+          },
+          { pessimistic: true, signal },
+        )
+        .catch(() => {})
+    }),
+  )
   for (const key of keys) t.notOk(await isHeld(key, 5_000), key)
 })
 
 test('a commit that is aborted with its outcome open is brought to an end by its own client', async t => {
-  const ways = [['KvPrewrite', 'mute', true], ['KvPrewrite', 'deaf', true], ['KvCommit', 'mute', false], ['KvCommit', 'deaf', false]] as const
+  const ways = [
+    ['KvPrewrite', 'mute', true],
+    ['KvPrewrite', 'deaf', true],
+    ['KvCommit', 'mute', false],
+    ['KvCommit', 'deaf', false],
+  ] as const
   for (const [at, [request, fate, asyncCommit]] of ways.entries()) {
     const keys = [`aborted/${at}`, `zaborted/${at}`]
     const abort = new AbortController()
     let isStruck = false
-    const txn = world.client(name => {
-      if (name !== request || isStruck) return 'served'
-      isStruck = true
-      cluster.after(50, () => { abort.abort() })
-      return fate
-    }).begin({ pessimistic: true, asyncCommit })
+    const txn = world
+      .client(name => {
+        if (name !== request || isStruck) return 'served'
+        isStruck = true
+        cluster.after(50, () => {
+          abort.abort()
+        })
+        return fate
+      })
+      .begin({ pessimistic: true, asyncCommit })
     await txn.lock(keys)
     for (const key of keys) txn.put(key, 'new')
     const error = await txn.commit({ signal: abort.signal }).catch((error: unknown) => error)
     t.type(error, CommitUndeterminedError)
     for (const key of keys) t.notOk(await isHeld(key, 5_000), `${request} ${fate}: ${key}`)
     const { isCommitted } = await client.fateOf(error as CommitUndeterminedError)
-    t.same((await client.snapshot().batchGet(keys)).map(text), keys.map(() => isCommitted ? 'new' : undefined))
+    t.same(
+      (await client.snapshot().batchGet(keys)).map(text),
+      keys.map(() => (isCommitted ? 'new' : undefined)),
+    )
   }
 })
 
 test('the priority of a transaction goes with its reads, locks and commit', async t => {
   const sent = new Set<string>()
-  await world.client((name, { extras }) => {
-    sent.add(`${name} ${extras?.priority}`)
-    return 'served'
-  }).transact(async txn => {
-    await txn.get('low/read')
-    await txn.getForUpdate('low/locked')
-    txn.put('low/locked', 'v')
-  }, { pessimistic: true, priority: 'low', onePc: false, asyncCommit: false })
+  await world
+    .client((name, { extras }) => {
+      sent.add(`${name} ${extras?.priority}`)
+      return 'served'
+    })
+    .transact(
+      async txn => {
+        await txn.get('low/read')
+        await txn.getForUpdate('low/locked')
+        txn.put('low/locked', 'v')
+      },
+      { pessimistic: true, priority: 'low', onePc: false, asyncCommit: false },
+    )
   t.same([...sent], ['KvGet low', 'KvPessimisticLock low', 'KvPrewrite low', 'KvCommit low'])
   t.throws(() => begin({ priority: 'urgent' as 'high' }), /priority must be low, normal or high/)
 })

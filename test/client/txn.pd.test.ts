@@ -11,7 +11,9 @@ const numberOf = (value: Uint8Array | undefined): number => Number(value && from
 
 test('money moves between five hot accounts; none is lost or made', async t => {
   const client = world.client()
-  await client.transact(txn => { for (const name of accounts) txn.put(name, '100') })
+  await client.transact(txn => {
+    for (const name of accounts) txn.put(name, '100')
+  })
   let isOver = false
   let [done, bodies, repeats, moments] = [0, 0, 0, 0]
   const movers = Array.from({ length: 6 }, async (_, who) => {
@@ -19,13 +21,23 @@ test('money moves between five hot accounts; none is lost or made', async t => {
       const [from, to] = [accounts[at % 5]!, accounts[(at * 2 + who + 1) % 5]!]
       if (from === to) continue
       const seen = new Set<bigint | undefined>()
-      await client.transact(async txn => {
-        bodies++
-        const values = (await txn.batchGet([from, to])).map(numberOf)
-        seen.add(txn.startTs)
-        txn.put(from, String(values[0]! - 1))
-        txn.put(to, String(values[1]! + 1))
-      }, { pessimistic: who % 2 === 0, withinMs: 60_000, timeoutMs: 60_000, onRetry: () => { repeats++ } })
+      await client.transact(
+        async txn => {
+          bodies++
+          const values = (await txn.batchGet([from, to])).map(numberOf)
+          seen.add(txn.startTs)
+          txn.put(from, String(values[0]! - 1))
+          txn.put(to, String(values[1]! + 1))
+        },
+        {
+          pessimistic: who % 2 === 0,
+          withinMs: 60_000,
+          timeoutMs: 60_000,
+          onRetry: () => {
+            repeats++
+          },
+        },
+      )
       done++
       moments += seen.size
     }
@@ -39,33 +51,51 @@ test('money moves between five hot accounts; none is lost or made', async t => {
   }
   isOver = true
   await Promise.all(movers)
-  t.equal((await client.snapshot().batchGet(accounts)).reduce((sum, value) => sum + numberOf(value), 0), 500)
+  t.equal(
+    (await client.snapshot().batchGet(accounts)).reduce((sum, value) => sum + numberOf(value), 0),
+    500,
+  )
   t.equal(bodies, done + repeats, 'the body ran as often as was told')
   t.equal(moments, bodies, 'on a snapshot of its own each time')
 })
 
 test('what may have been committed is not run again', async t => {
   let bodies = 0
-  const client = world.client(name => name === 'KvPrewrite' ? 'mute' : 'served')
-  await t.rejects(client.transact(txn => {
-    bodies++
-    txn.put('once', 'x')
-  }, { timeoutMs: 500 }), { code: 'Undetermined' })
+  const client = world.client(name => (name === 'KvPrewrite' ? 'mute' : 'served'))
+  await t.rejects(
+    client.transact(
+      txn => {
+        bodies++
+        txn.put('once', 'x')
+      },
+      { timeoutMs: 500 },
+    ),
+    { code: 'Undetermined' },
+  )
   t.equal(bodies, 1)
 })
 
 test('a slow scan whose versions may be collected fails instead of returning fewer rows', async t => {
   const client = world.client()
   const keys = Array.from({ length: 30 }, (_, at) => `slow/${at}`)
-  await client.transact(txn => { for (const key of keys) txn.put(key, 'old') })
+  await client.transact(txn => {
+    for (const key of keys) txn.put(key, 'old')
+  })
   const snapshot = client.snapshot()
   const rows = snapshot.scan({ prefix: 'slow/' }, { pageRows: 5 })[Symbol.asyncIterator]()
   await rows.next()
-  await client.transact(txn => { for (const key of keys) txn.delete(key) })
+  await client.transact(txn => {
+    for (const key of keys) txn.delete(key)
+  })
   await client.pd.raiseSafePoint(await client.pd.tso(1))
-  for (let isOld = false; !isOld;) {
+  for (let isOld = false; !isOld; ) {
     await pause(50)
-    isOld = await snapshot.get('slow/0').then(() => false, (error: unknown) => error instanceof TooOldError)
+    isOld = await snapshot.get('slow/0').then(
+      () => false,
+      (error: unknown) => error instanceof TooOldError,
+    )
   }
-  await t.rejects(async () => { while ((await rows.next()).done !== true); }, TooOldError)
+  await t.rejects(async () => {
+    while ((await rows.next()).done !== true);
+  }, TooOldError)
 })

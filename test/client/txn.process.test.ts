@@ -20,5 +20,3 @@ t.test('open transactions do not keep a process alive, and release their locks i
   t.same(await once(child, 'exit'), [0, null])
   await t.resolves(cluster.client().begin({ pessimistic: true }).getForUpdate('left open', { waitMs: 5_000 }))
 })
-
-

@@ -11,7 +11,11 @@ const { test, pause } = cluster
 await cluster.run(() => world.split('n'))
 const client = world.client()
 const locks = new LockLister(cluster)
-const codeOf = (work: Promise<unknown>): Promise<string> => work.then(() => 'resolved', (error: KarstError) => error.code)
+const codeOf = (work: Promise<unknown>): Promise<string> =>
+  work.then(
+    () => 'resolved',
+    (error: KarstError) => error.code,
+  )
 
 async function holding(key: string): Promise<Transaction> {
   const holder = client.begin({ pessimistic: true })
@@ -23,20 +27,29 @@ test('a retry that writes nothing releases the locks that it took after a confli
   for (const end of ['return', 'rollback', 'throw']) {
     const own = new ObservedClient(cluster)
     let attempts = 0
-    await codeOf(own.client.transact(async txn => {
-      await txn.getForUpdate('retried')
-      if (++attempts === 1) {
-        await client.transact(rival => { rival.put('retried', 'theirs') })
-        txn.put('retried', 'mine')
-      } else if (end === 'rollback') await txn.rollback()
-      else if (end === 'throw') throw new Error('gave up')
-    }))
+    await codeOf(
+      own.client.transact(async txn => {
+        await txn.getForUpdate('retried')
+        if (++attempts === 1) {
+          await client.transact(rival => {
+            rival.put('retried', 'theirs')
+          })
+          txn.put('retried', 'mine')
+        } else if (end === 'rollback') await txn.rollback()
+        else if (end === 'throw') throw new Error('gave up')
+      }),
+    )
     t.equal(attempts, 2)
     t.same(await locks.leftBy(own.lockers), [], end)
   }
 })
 
-type Blocked = (own: ObservedClient, free: string, held: string, signal: AbortSignal) => { running: Promise<unknown>; rollback?: () => unknown }
+type Blocked = (
+  own: ObservedClient,
+  free: string,
+  held: string,
+  signal: AbortSignal,
+) => { running: Promise<unknown>; rollback?: () => unknown }
 
 /** Calls that lock `free` and then wait for `held`. */
 const blocked: Record<string, Blocked> = {
@@ -44,7 +57,9 @@ const blocked: Record<string, Blocked> = {
     const txn = client.begin({ pessimistic: true, signal })
     return { running: txn.lock([held]), rollback: () => txn.rollback() }
   },
-  'transact': ({ client }, free, held, signal) => ({ running: client.transact(txn => txn.lock([free, held]), { pessimistic: true, signal }) }),
+  transact: ({ client }, free, held, signal) => ({
+    running: client.transact(txn => txn.lock([free, held]), { pessimistic: true, signal }),
+  }),
   'optimistic commit': ({ client }, free, held, signal) => {
     const txn = client.begin()
     for (const key of [free, held]) txn.put(key, 'lost')
@@ -55,7 +70,7 @@ const blocked: Record<string, Blocked> = {
     txn.put(held, 'lost')
     return { running: txn.lock([free]).then(() => txn.commit({ signal })) }
   },
-  'flush': ({ client }, free, held, signal) => {
+  flush: ({ client }, free, held, signal) => {
     const txn = client.beginLarge({ flushBytes: 1, signal })
     const putting = Promise.all([free, held, `${held}/next`].map(key => txn.put(key, 'lost')))
     return { running: putting.then(() => txn.put(free, 'lost')), rollback: () => txn.rollback() }
@@ -104,7 +119,7 @@ test('a rollback before the first flush has a timestamp leaves no lock and no he
 
 test('an undetermined commit of a large transaction is settled by its own client', async t => {
   const own = new ObservedClient(cluster)
-  own.deliver = name => name === 'KvCommit' ? 'broken' : 'normal'
+  own.deliver = name => (name === 'KvCommit' ? 'broken' : 'normal')
   const txn = own.client.beginLarge()
   for (const key of ['a/open', 'z/open']) await txn.put(key, 'lost')
   t.equal(await codeOf(txn.commit({ timeoutMs: 300 })), 'Undetermined')
@@ -120,12 +135,12 @@ test('a transaction whose primary lock was taken over releases its other locks w
   t.equal(await codeOf(txn.commit()), 'TxnLost')
 })
 
-test('locks are released even if that takes longer than the client\'s timeout', async t => {
+test("locks are released even if that takes longer than the client's timeout", async t => {
   const own = new ObservedClient(cluster, { timeoutMs: 200 })
   const txn = own.client.begin({ pessimistic: true })
   await txn.lock(['short timeout'])
   const startedAtMs = cluster.nowMs
-  own.deliver = () => cluster.nowMs < startedAtMs + 400 ? 'broken' : 'normal'
+  own.deliver = () => (cluster.nowMs < startedAtMs + 400 ? 'broken' : 'normal')
   await txn.rollback()
   t.ok(cluster.nowMs - startedAtMs < 250, 'rollback returns within the timeout')
   t.same(await locks.leftBy(own.lockers, 2_000), [])
@@ -135,17 +150,34 @@ test('close settles calls that are in a back-off, and calls that come later', as
   const own = new ObservedClient(cluster)
   const [txn, snapshot, large] = [own.client.begin(), own.client.snapshot(), own.client.beginLarge()]
   own.deliver = () => 'broken'
-  const running = [own.client.raw.get('k'), own.client.raw.batchGet(['k']), own.client.snapshot().get('k'), own.client.raw.scan().toArray()]
+  const running = [
+    own.client.raw.get('k'),
+    own.client.raw.batchGet(['k']),
+    own.client.snapshot().get('k'),
+    own.client.raw.scan().toArray(),
+  ]
   const codes = Promise.all(running.map(codeOf))
   await pause(200)
   own.close()
-  t.same(await codes, running.map(() => 'Closed'))
+  t.same(
+    await codes,
+    running.map(() => 'Closed'),
+  )
   await pause(10)
   const later = [
-    txn.get('k'), txn.lock(['k']), snapshot.scan().toArray(), large.get('k'), own.client.transact(() => 1), own.client.raw.put('k', 'v'),
-    own.client.fateOf({ startTs: 1n, primary: Buffer.from('k') }), own.client.destroyRange({ start: emptyBytes, end: emptyBytes }),
+    txn.get('k'),
+    txn.lock(['k']),
+    snapshot.scan().toArray(),
+    large.get('k'),
+    own.client.transact(() => 1),
+    own.client.raw.put('k', 'v'),
+    own.client.fateOf({ startTs: 1n, primary: Buffer.from('k') }),
+    own.client.destroyRange({ start: emptyBytes, end: emptyBytes }),
   ]
-  t.same(await Promise.all(later.map(codeOf)), later.map(() => 'Closed'))
+  t.same(
+    await Promise.all(later.map(codeOf)),
+    later.map(() => 'Closed'),
+  )
 })
 
 test('a timeout or signal bounds the whole call', async t => {
@@ -169,11 +201,19 @@ test('a timeout or signal bounds the whole call', async t => {
       await txn.commit({ timeoutMs })
     },
     'transact whose body waits elsewhere': () =>
-      own.client.transact(txn => txn.lock(['free']).then(() => pause(5_000)), { pessimistic: true, withinMs: timeoutMs }),
+      own.client.transact(txn => txn.lock(['free']).then(() => pause(5_000)), {
+        pessimistic: true,
+        withinMs: timeoutMs,
+      }),
     'aborted transact whose body waits elsewhere': () =>
-      own.client.transact(txn => txn.lock(['free']).then(() => pause(5_000)), { pessimistic: true, signal: cluster.timeout(timeoutMs) }),
+      own.client.transact(txn => txn.lock(['free']).then(() => pause(5_000)), {
+        pessimistic: true,
+        signal: cluster.timeout(timeoutMs),
+      }),
     'the signal of a transaction, when the call has its own': () =>
-      own.client.begin({ pessimistic: true, signal: cluster.timeout(timeoutMs) }).lock(['held'], { signal: new AbortController().signal }),
+      own.client
+        .begin({ pessimistic: true, signal: cluster.timeout(timeoutMs) })
+        .lock(['held'], { signal: new AbortController().signal }),
   }
   for (const [name, call] of Object.entries(calls)) {
     const startedAtMs = cluster.nowMs
@@ -187,6 +227,9 @@ test('a timeout or signal bounds the whole call', async t => {
 test('the timeout of destroyRange includes the wait for PD', async t => {
   await cluster.stopPd(0)
   const startedAtMs = cluster.nowMs
-  t.not(await codeOf(new ObservedClient(cluster).client.destroyRange({ start: emptyBytes, end: emptyBytes }, 500)), 'resolved')
+  t.not(
+    await codeOf(new ObservedClient(cluster).client.destroyRange({ start: emptyBytes, end: emptyBytes }, 500)),
+    'resolved',
+  )
   t.ok(cluster.nowMs - startedAtMs < 550)
 })

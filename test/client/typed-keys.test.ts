@@ -32,19 +32,34 @@ t.test('keys are in the order of their elements, and give them back', async t =>
   const keys = rawKeys('mixed', text, integer, double, bigInteger, boolean, bytes)
   const few = fc.constantFrom('', 'a', 'a\0', 'a\0b', 'ab', '\u{10ffff}', '\uffff')
   const wide = fc.bigInt({ min: -(2n ** 64n) + 1n, max: 2n ** 64n - 1n })
-  const number = fc.double({ noNaN: true }).map(value => value === 0 ? 0 : value)
+  const number = fc.double({ noNaN: true }).map(value => (value === 0 ? 0 : value))
   const whole = fc.oneof(fc.integer({ min: -2, max: 300 }), fc.maxSafeInteger())
-  const values = fc.tuple(fc.oneof(few, fc.string({ unit: 'binary' })), whole, number, wide, fc.boolean(), fc.uint8Array({ maxLength: 4 }))
-  fc.assert(fc.property(values, values, (left, right) => {
-    assert.deepEqual(keys.parse(keys.key(...left)), left)
-    // Equal beginnings, so that later elements decide often enough.
-    for (let same = 0; same < left.length; same++) {
-      const mixed = [...left.slice(0, same), ...right.slice(same)] as unknown as typeof left
-      const expected = byPoints(left[0], mixed[0]) || sign(left[1] - mixed[1]) || sign(left[2] < mixed[2] ? -1 : left[2] > mixed[2] ? 1 : 0)
-        || sign(left[3] - mixed[3]) || Number(left[4]) - Number(mixed[4]) || compareBytes(left[5], mixed[5])
-      assert.equal(sign(compareBytes(keys.key(...left), keys.key(...mixed))), sign(expected))
-    }
-  }), { numRuns: 2_000 })
+  const values = fc.tuple(
+    fc.oneof(few, fc.string({ unit: 'binary' })),
+    whole,
+    number,
+    wide,
+    fc.boolean(),
+    fc.uint8Array({ maxLength: 4 }),
+  )
+  fc.assert(
+    fc.property(values, values, (left, right) => {
+      assert.deepEqual(keys.parse(keys.key(...left)), left)
+      // Equal beginnings, so that later elements decide often enough.
+      for (let same = 0; same < left.length; same++) {
+        const mixed = [...left.slice(0, same), ...right.slice(same)] as unknown as typeof left
+        const expected =
+          byPoints(left[0], mixed[0]) ||
+          sign(left[1] - mixed[1]) ||
+          sign(left[2] < mixed[2] ? -1 : left[2] > mixed[2] ? 1 : 0) ||
+          sign(left[3] - mixed[3]) ||
+          Number(left[4]) - Number(mixed[4]) ||
+          compareBytes(left[5], mixed[5])
+        assert.equal(sign(compareBytes(keys.key(...left), keys.key(...mixed))), sign(expected))
+      }
+    }),
+    { numRuns: 2_000 },
+  )
   t.pass('2,000 pairs')
 })
 
@@ -66,7 +81,9 @@ t.test('a range has the keys that begin so, and no others', async t => {
 
 t.test('an invalid key or element is rejected with a message', async t => {
   const seats = txnKeys('seat', text, integer)
-  const refused = (run: () => unknown, message: RegExp): void => { t.throws(run, { code: 'InvalidArgument', message }) }
+  const refused = (run: () => unknown, message: RegExp): void => {
+    t.throws(run, { code: 'InvalidArgument', message })
+  }
   refused(() => seats.key('A', 1.5), /a whole number of less than 2\^53, not 1.5/)
   refused(() => seats.key('A', 2 ** 53), /whole number/)
   refused(() => seats.key('\ud800', 1), /surrogate/)
@@ -78,7 +95,8 @@ t.test('an invalid key or element is rejected with a message', async t => {
   refused(() => seats.parse(txnKeys('seat', integer, integer).key(1, 1)), /element 1 .* is not a string/)
   refused(() => seats.parse(txnKeys('seat', text, integer, integer).key('A', 1, 1)), /more than 2/)
   const whole = seats.key('A', 1_000)
-  for (let length = 0; length < whole.length; length++) t.throws(() => seats.parse(whole.subarray(0, length)), { code: 'InvalidArgument' })
+  for (let length = 0; length < whole.length; length++)
+    t.throws(() => seats.parse(whole.subarray(0, length)), { code: 'InvalidArgument' })
   t.equal(toHex(rawKeys('x', double).key(-0)), toHex(rawKeys('x', double).key(0)), 'zero is one key')
 })
 

@@ -10,13 +10,22 @@ const { cluster } = world
 const { test, pause } = cluster
 const wire = new TestClient(cluster)
 const writer = world.client()
-const write = (name: string, value = ''): Promise<void> => writer.transact(txn => { txn.put(name, value) })
+const write = (name: string, value = ''): Promise<void> =>
+  writer.transact(txn => {
+    txn.put(name, value)
+  })
 
 /** Collects in the background. */
-function follow(watch: Watch): { readonly keys: string[]; until: (name: string) => Promise<number>; stop: () => Promise<unknown> } {
+function follow(watch: Watch): {
+  readonly keys: string[]
+  until: (name: string) => Promise<number>
+  stop: () => Promise<unknown>
+} {
   const keys: string[] = []
   const changes = watch[Symbol.asyncIterator]()
-  const running = (async () => { for await (const change of changes) keys.push(fromUtf8(change.key)) })()
+  const running = (async () => {
+    for await (const change of changes) keys.push(fromUtf8(change.key))
+  })()
   const until = async (name: string): Promise<number> => {
     const sinceMs = cluster.nowMs
     while (!keys.includes(name) && cluster.nowMs - sinceMs < 30_000) await pause(20)
@@ -25,20 +34,26 @@ function follow(watch: Watch): { readonly keys: string[]; until: (name: string) 
   return { keys, until, stop: () => Promise.all([changes.return!(), running]) }
 }
 
-test('after a writer dies with many two-region commits in flight, watches continue within seconds of the locks\' expiry', async t => {
+test("after a writer dies with many two-region commits in flight, watches continue within seconds of the locks' expiry", async t => {
   await world.split('dead/m')
   const watch = follow(world.client().watch({ prefix: 'dead/' }))
   await pause(100)
   const committed: string[] = []
-  await Promise.all(Array.from({ length: 200 }, async (_, at) => {
-    const startTs = await wire.now()
-    const [primary, near, far] = [`dead/a${at}`, `dead/b${at}`, `dead/z${at}`]
-    const isAsync = at % 4 >= 2
-    await wire.prewrite(startTs, [put(primary, ''), put(near, '')], { secondaries: isAsync ? [key(near), key(far)] : undefined })
-    if (at % 4 !== 3) await wire.prewrite(startTs, [put(far, '')], { primary: key(primary), secondaries: isAsync ? [] : undefined })
-    if (at % 4 === 0) await wire.ask('KvCommit', key(primary), { keys: [key(primary)], startTs, commitTs: await wire.now() })
-    if (at % 2 === 0) committed.push(primary, near, far)
-  }))
+  await Promise.all(
+    Array.from({ length: 200 }, async (_, at) => {
+      const startTs = await wire.now()
+      const [primary, near, far] = [`dead/a${at}`, `dead/b${at}`, `dead/z${at}`]
+      const isAsync = at % 4 >= 2
+      await wire.prewrite(startTs, [put(primary, ''), put(near, '')], {
+        secondaries: isAsync ? [key(near), key(far)] : undefined,
+      })
+      if (at % 4 !== 3)
+        await wire.prewrite(startTs, [put(far, '')], { primary: key(primary), secondaries: isAsync ? [] : undefined })
+      if (at % 4 === 0)
+        await wire.ask('KvCommit', key(primary), { keys: [key(primary)], startTs, commitTs: await wire.now() })
+      if (at % 2 === 0) committed.push(primary, near, far)
+    }),
+  )
   await write('dead/end')
   const silentMs = await watch.until('dead/end')
   t.ok(silentMs < 6_000, `silent for ${Math.round(silentMs)} ms`)
@@ -53,7 +68,7 @@ test('a lock that a split has separated from the rest of its transaction does no
   for (const name of ['apart/b', 'apart/y']) {
     const watch = follow(world.client().watch({ key: name, from }))
     await write(name)
-    t.ok(await watch.until(name) < 5_000, name)
+    t.ok((await watch.until(name)) < 5_000, name)
     await watch.stop()
   }
 })
@@ -61,18 +76,21 @@ test('a lock that a split has separated from the rest of its transaction does no
 test('a large transaction that stays open delays other changes by seconds, and its own arrive in order', async t => {
   await world.split('large/m')
   const client = world.client()
-  const watches = [client.watch({ prefix: 'large/' }), client.watch({ prefix: 'large/x' }), client.watch({ prefix: 'large/x', withState: true })]
-    .map(follow)
+  const watches = [
+    client.watch({ prefix: 'large/' }),
+    client.watch({ prefix: 'large/x' }),
+    client.watch({ prefix: 'large/x', withState: true }),
+  ].map(follow)
   const large = world.client().beginLarge({ flushBytes: 100 })
   const [own, others]: [string[], string[]] = [[], []]
   let slowestMs = 0
-  for (const sinceMs = cluster.nowMs; cluster.nowMs - sinceMs < 20_000;) {
+  for (const sinceMs = cluster.nowMs; cluster.nowMs - sinceMs < 20_000; ) {
     for (const side of 'az') await large.put(own[own.push(`large/${side}${own.length}`) - 1]!, 'v'.repeat(100))
     if (others.length === 4) await world.moveLeader('large/x')
     const name = `large/x${others.length}`
     await write(name)
     others.push(name)
-    slowestMs = Math.max(slowestMs, ...await Promise.all(watches.map(watch => watch.until(name))))
+    slowestMs = Math.max(slowestMs, ...(await Promise.all(watches.map(watch => watch.until(name)))))
     await pause(700)
   }
   t.ok(slowestMs < 4_000, `the longest delay was ${Math.round(slowestMs)} ms`)

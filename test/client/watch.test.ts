@@ -7,7 +7,8 @@ import { SimCluster } from './sim-cluster.js'
 const cluster = await SimCluster.start()
 const { test, pause } = cluster
 const { client, pd, channel } = cluster.connection()
-const textOf = ({ key, value }: Change): string => `${fromUtf8(key)}${value === undefined ? ' gone' : `=${fromUtf8(value)}`}`
+const textOf = ({ key, value }: Change): string =>
+  `${fromUtf8(key)}${value === undefined ? ' gone' : `=${fromUtf8(value)}`}`
 
 async function take(watch: Watch, count: number): Promise<Change[]> {
   const found: Change[] = []
@@ -16,7 +17,9 @@ async function take(watch: Watch, count: number): Promise<Change[]> {
 }
 
 const put = async (...pairs: readonly (readonly [string, string])[]): Promise<void> => {
-  await client.transact(txn => { for (const [key, value] of pairs) txn.put(key, value) })
+  await client.transact(txn => {
+    for (const [key, value] of pairs) txn.put(key, value)
+  })
 }
 
 test('changes come as they are committed, whole transactions at a time', async t => {
@@ -25,13 +28,23 @@ test('changes come as they are committed, whole transactions at a time', async t
   await pause(50)
   await put(['user/1', 'ann'], ['user/2', 'bob'], ['other', 'x'])
   await put(['user/1', 'eve'], ['user/3', 'v'.repeat(1_000)])
-  await client.transact(txn => { txn.delete('user/2') })
+  await client.transact(txn => {
+    txn.delete('user/2')
+  })
   const changes = await found
   t.same(changes.map(textOf), ['user/1=ann', 'user/2=bob', 'user/1=eve', `user/3=${'v'.repeat(1_000)}`, 'user/2 gone'])
   t.equal(changes[0]!.commitTs, changes[1]!.commitTs)
   t.ok(changes[1]!.commitTs < changes[2]!.commitTs)
-  t.same((await take(client.watch({ prefix: 'user/', from: changes[0]! }), 4)).map(textOf), changes.slice(1).map(textOf), 'from behind a change')
-  t.same((await take(client.watch({ prefix: 'user/', from: changes[0]!.commitTs }), 3)).map(textOf), changes.slice(2).map(textOf), 'and behind a commit')
+  t.same(
+    (await take(client.watch({ prefix: 'user/', from: changes[0]! }), 4)).map(textOf),
+    changes.slice(1).map(textOf),
+    'from behind a change',
+  )
+  t.same(
+    (await take(client.watch({ prefix: 'user/', from: changes[0]!.commitTs }), 3)).map(textOf),
+    changes.slice(2).map(textOf),
+    'and behind a commit',
+  )
   t.same((await take(client.watch({ key: 'user/1', from: 1n }), 2)).map(textOf), ['user/1=ann', 'user/1=eve'])
 })
 
@@ -39,7 +52,10 @@ test('first what is there, then what changes', async t => {
   const found = take(client.watch({ prefix: 'user/', withState: true }), 3)
   await pause(100)
   await put(['user/9', 'new'])
-  t.same((await found).map(textOf).map(text => text.slice(0, 10)), ['user/1=eve', 'user/3=vvv', 'user/9=new'])
+  t.same(
+    (await found).map(textOf).map(text => text.slice(0, 10)),
+    ['user/1=eve', 'user/3=vvv', 'user/9=new'],
+  )
 })
 
 test('a commit reaches a watcher within milliseconds', async t => {
@@ -54,7 +70,9 @@ test('a commit reaches a watcher within milliseconds', async t => {
   await pause(200)
   for (let count = 0; count < 50; count++) {
     const value = count === 49 ? 'last' : `${count}`
-    const seen = new Promise<void>(resolve => { arrived.set(value, resolve) })
+    const seen = new Promise<void>(resolve => {
+      arrived.set(value, resolve)
+    })
     await put([`quick/${count % 7}`, value])
     const startMs = cluster.nowMs
     await seen
@@ -78,7 +96,11 @@ test('through splits and changes of leader: every version once, in order', async
   await pause(200)
   const chaos = (async () => {
     while (!state.isOver) {
-      const regions = await pd.scanRegions(encodeBytes(Buffer.from('x\0\0\0w/')), encodeBytes(Buffer.from('x\0\0\0w0')), 100)
+      const regions = await pd.scanRegions(
+        encodeBytes(Buffer.from('x\0\0\0w/')),
+        encodeBytes(Buffer.from('x\0\0\0w0')),
+        100,
+      )
       const { region, leader } = regions[state.moves % regions.length]!
       const address = cluster.stores.find(({ storeId }) => storeId === leader?.storeId)?.address
       if (leader !== undefined && address !== undefined) {
@@ -112,10 +134,16 @@ test('through splits and changes of leader: every version once, in order', async
   const seen = found.map(change => `${change.commitTs} ${textOf(change)}`)
   t.equal(new Set(seen).size, seen.length, 'nothing twice')
   const order = found.map(({ commitTs }) => commitTs)
-  t.same(order, [...order].sort((left, right) => left < right ? -1 : left > right ? 1 : 0))
+  t.same(
+    order,
+    [...order].sort((left, right) => (left < right ? -1 : left > right ? 1 : 0)),
+  )
   const missed = written.map(({ text, commitTs }) => `${commitTs} ${text}`).filter(text => !seen.includes(text))
   t.same(missed, [])
-  t.ok(state.moves > 10 && written.length > 200, `${state.moves} moves, ${state.splits} splits, ${written.length} versions`)
+  t.ok(
+    state.moves > 10 && written.length > 200,
+    `${state.moves} moves, ${state.splits} splits, ${written.length} versions`,
+  )
 })
 
 test('raw keys cannot be watched, and invalid options are refused with a message', async t => {
@@ -123,10 +151,24 @@ test('raw keys cannot be watched, and invalid options are refused with a message
   t.throws(() => client.watch({ from: 1n, withState: true }), /withState cannot be combined with from/)
   const route = (await pd.getRegion(encodeBytes(Buffer.from('r\0\0\0a'))))!
   const address = cluster.stores.find(({ storeId }) => storeId === route.leader!.storeId)!.address
-  const answer = await channel(address).call('KvWatch', {
-    context: { regionId: route.region.regionId, epoch: route.region.epoch, peerId: route.leader!.peerId, timeoutMs: 1_000 },
-    start: encodeBytes(Buffer.from('r\0\0\0a')), end: new Uint8Array(0), after: 1n as never, afterKey: new Uint8Array(0), wanted: 0n as never, waitMs: 10,
-  }, { timeoutMs: 1_000 })
+  const answer = await channel(address).call(
+    'KvWatch',
+    {
+      context: {
+        regionId: route.region.regionId,
+        epoch: route.region.epoch,
+        peerId: route.leader!.peerId,
+        timeoutMs: 1_000,
+      },
+      start: encodeBytes(Buffer.from('r\0\0\0a')),
+      end: new Uint8Array(0),
+      after: 1n as never,
+      afterKey: new Uint8Array(0),
+      wanted: 0n as never,
+      waitMs: 10,
+    },
+    { timeoutMs: 1_000 },
+  )
   t.match(answer, { result: { ok: false, error: { kind: 'InvalidArgument', reason: /raw keys have no versions/ } } })
 })
 
@@ -136,7 +178,11 @@ test('a watch that starts just as the last watch of its keys ends gets later cha
     await Promise.all([first.next(), put(['again/key', 'first'])])
     const ended = first.return!()
     for (let tick = 0; tick < ticks; tick++) await Promise.resolve()
-    const [found] = await Promise.all([take(client.watch({ prefix: 'again/' }), 1), put(['again/key', `${ticks}`]), ended])
+    const [found] = await Promise.all([
+      take(client.watch({ prefix: 'again/' }), 1),
+      put(['again/key', `${ticks}`]),
+      ended,
+    ])
     t.same(found.map(textOf), [`again/key=${ticks}`])
   }
 })
@@ -146,7 +192,10 @@ test('the next change may be requested before the previous one has arrived; a wa
   const changes = watch[Symbol.asyncIterator]()
   const asked = Promise.all([changes.next(), changes.next(), changes.next()])
   for (const round of '123') await put(['eager/a', round], ['eager/b', round])
-  t.same((await asked).map(({ value }) => textOf(value as Change)), ['eager/a=1', 'eager/b=1', 'eager/a=2'])
+  t.same(
+    (await asked).map(({ value }) => textOf(value as Change)),
+    ['eager/a=1', 'eager/b=1', 'eager/a=2'],
+  )
   await changes.return!()
   t.throws(() => watch[Symbol.asyncIterator](), { code: 'InvalidArgument', message: /once/ })
 })
@@ -161,10 +210,12 @@ test('a watch from long ago holds its versions at once, whoever watched before',
   const own = cluster.connection().client
   const from = await pd.tso(1)
   await put(['held/key', 'old'])
-  const watches = [own.watch({ prefix: 'held/', withState: true }), own.watch({ prefix: 'held/', from })].map(one => one[Symbol.asyncIterator]())
+  const watches = [own.watch({ prefix: 'held/', withState: true }), own.watch({ prefix: 'held/', from })].map(one =>
+    one[Symbol.asyncIterator](),
+  )
   for (const watch of watches) await watch.next()
   const isHeld = async (): Promise<boolean> => (await pd.getGcStatus()).barriers.some(({ ts }) => ts === from)
-  for (let tries = 0; tries < 500 && !await isHeld(); tries++) await pause(20)
+  for (let tries = 0; tries < 500 && !(await isHeld()); tries++) await pause(20)
   t.ok(await isHeld())
   for (const watch of watches) await watch.return!()
 })

@@ -21,11 +21,32 @@ const steps = 1_000
 async function onEtcd(script: Script): Promise<string[]> {
   const folder = mkdtempSync(join(tmpdir(), 'karst-etcd-'))
   const [url, peerUrl] = (await loopbackPorts([0, 0])).map(port => `http://127.0.0.1:${port}`) as [string, string]
-  const child = spawn('etcd', ['--data-dir', folder, '--listen-client-urls', url, '--advertise-client-urls', url, '--listen-peer-urls', peerUrl,
-    '--initial-advertise-peer-urls', peerUrl, '--initial-cluster', `default=${peerUrl}`], { stdio: 'ignore' })
+  const child = spawn(
+    'etcd',
+    [
+      '--data-dir',
+      folder,
+      '--listen-client-urls',
+      url,
+      '--advertise-client-urls',
+      url,
+      '--listen-peer-urls',
+      peerUrl,
+      '--initial-advertise-peer-urls',
+      peerUrl,
+      '--initial-cluster',
+      `default=${peerUrl}`,
+    ],
+    { stdio: 'ignore' },
+  )
   const [closed, client] = [once(child, 'close'), new EtcdClient(url)]
   try {
-    await waitFor('etcd', patienceMs, () => fetch(`${url}/health`).then(({ ok }) => ok || undefined, () => undefined))
+    await waitFor('etcd', patienceMs, () =>
+      fetch(`${url}/health`).then(
+        ({ ok }) => ok || undefined,
+        () => undefined,
+      ),
+    )
     return await script(client)
   } finally {
     client.close()

@@ -6,12 +6,21 @@ import { waitFor } from '../../src/verify/waiting.js'
 
 const endpoints = `--endpoints=${process.argv[2]}`
 const etcdctl = (command: string, input = ''): string =>
-  execFileSync('etcdctl', [endpoints, ...command.split(' ')], { encoding: 'utf8', input, stdio: 'pipe', timeout: 30_000 }).trim()
-const revision = (): number => (JSON.parse(etcdctl('get none -w json')) as { header: { revision: number } }).header.revision
+  execFileSync('etcdctl', [endpoints, ...command.split(' ')], {
+    encoding: 'utf8',
+    input,
+    stdio: 'pipe',
+    timeout: 30_000,
+  }).trim()
+const revision = (): number =>
+  (JSON.parse(etcdctl('get none -w json')) as { header: { revision: number } }).header.revision
 
 /** @returns the first output of a command that keeps running */
 async function firstOutput(command: string): Promise<string> {
-  const child = spawn('etcdctl', [endpoints, ...command.split(' ')], { stdio: ['ignore', 'pipe', 'inherit'], timeout: 30_000 })
+  const child = spawn('etcdctl', [endpoints, ...command.split(' ')], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+    timeout: 30_000,
+  })
   let output = ''
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     output += text

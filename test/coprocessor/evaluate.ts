@@ -24,36 +24,76 @@ export const types = {
 } as const
 
 export const strictDml: Session = {
-  ...selectSession, flags: StatementFlag.inUpdateOrDelete, sqlMode: SqlMode.strictTransTables + SqlMode.errorForDivisionByZero,
+  ...selectSession,
+  flags: StatementFlag.inUpdateOrDelete,
+  sqlMode: SqlMode.strictTransTables + SqlMode.errorForDivisionByZero,
 }
 /** DML with an empty sql_mode. */
-export const lenientDml: Session = { ...selectSession, flags: selectSession.flags ^ StatementFlag.inSelect | strictDml.flags }
+export const lenientDml: Session = {
+  ...selectSession,
+  flags: (selectSession.flags ^ StatementFlag.inSelect) | strictDml.flags,
+}
 
-export const testHost: Host = { checkpoint() {}, allocate() {}, wallMs: () => 0, randomBytes: count => new Uint8Array(count) }
+export const testHost: Host = {
+  checkpoint() {},
+  allocate() {},
+  wallMs: () => 0,
+  randomBytes: count => new Uint8Array(count),
+}
 
-export const literal = (type: FieldType, value: Value | null): ConstantExpression => ({ node: 'constant', type, kind: kindOf(type), value })
-export const int = (value: Int | null): ConstantExpression => literal(types.int, value === null ? null : toInt(BigInt(value)))
+export const literal = (type: FieldType, value: Value | null): ConstantExpression => ({
+  node: 'constant',
+  type,
+  kind: kindOf(type),
+  value,
+})
+export const int = (value: Int | null): ConstantExpression =>
+  literal(types.int, value === null ? null : toInt(BigInt(value)))
 export const uint = (value: Int | null): ConstantExpression => ({ ...int(value), type: types.uint })
 export const real = (value: number | null): ConstantExpression => literal(types.real, value)
-export const decimal = (digits: string | null): ConstantExpression => literal(types.decimal, digits === null ? null : decimalOf(digits))
-export const text = (value: string | null, type = types.text): ConstantExpression => literal(type, value === null ? null : encodeUtf8(value))
+export const decimal = (digits: string | null): ConstantExpression =>
+  literal(types.decimal, digits === null ? null : decimalOf(digits))
+export const text = (value: string | null, type = types.text): ConstantExpression =>
+  literal(type, value === null ? null : encodeUtf8(value))
 export const column = (offset: number, type: FieldType): Expression => ({ node: 'column', offset, type })
-export const call = (signature: string, type: FieldType, ...args: Expression[]): CallExpression => ({ node: 'call', signature, type, args })
+export const call = (signature: string, type: FieldType, ...args: Expression[]): CallExpression => ({
+  node: 'call',
+  signature,
+  type,
+  args,
+})
 
 /** `value` is undefined exactly when there is an `error`. */
-export interface Outcome { readonly value?: Value | null; readonly error?: Warning; readonly warnings: readonly Warning[] }
-export interface RowsOutcome { readonly values: readonly (Value | null)[]; readonly error?: Warning; readonly warnings: readonly Warning[] }
+export interface Outcome {
+  readonly value?: Value | null
+  readonly error?: Warning
+  readonly warnings: readonly Warning[]
+}
+export interface RowsOutcome {
+  readonly values: readonly (Value | null)[]
+  readonly error?: Warning
+  readonly warnings: readonly Warning[]
+}
 type Row = readonly (Value | null)[]
 
 export class Evaluator {
   readonly #signatures
 
-  constructor(families: readonly Family[], readonly host = testHost) {
+  constructor(
+    families: readonly Family[],
+    readonly host = testHost,
+  ) {
     this.#signatures = new Map(families.flatMap(family => Object.entries(family)))
   }
 
   /** Evaluates an expression over one batch. `values` has an entry for each selected row. */
-  rows(expression: Expression, schema: readonly FieldType[], rows: readonly Row[], session = selectSession, selection?: Selection): RowsOutcome {
+  rows(
+    expression: Expression,
+    schema: readonly FieldType[],
+    rows: readonly Row[],
+    session = selectSession,
+    selection?: Selection,
+  ): RowsOutcome {
     const context = new Context(session, this.host)
     const columns = schema.map((_, offset) => vectorOf(rows.map(row => row[offset] ?? null)))
     const batch: Batch = { column: offset => columns[offset]! }
@@ -73,16 +113,23 @@ export class Evaluator {
    * NULL rows, and as the last row of a full batch. Messages may name an operand, so only codes have to agree.
    */
   evaluate(expression: Expression, session = selectSession): Outcome {
-    const { values: [value], error, warnings } = this.rows(expression, [], [[]], session)
+    const {
+      values: [value],
+      error,
+      warnings,
+    } = this.rows(expression, [], [[]], session)
     const expected = { value, error: error?.code, warnings: warnings.map(({ code }) => code) }
     for (const columnsMax of [Infinity, 1]) {
       const literals: ConstantExpression[] = []
       const overColumns = withColumns(expression, literals, () => literals.length < columnsMax)
       const schema = literals.map(({ type }) => type)
       const row = literals.map(each => each.value)
-      const check = (way: string, outcome: RowsOutcome, at: number): void => assert.deepEqual(
-        { value: outcome.values[at], error: outcome.error?.code, warnings: outcome.warnings.map(({ code }) => code) }, expected,
-        `${way}, the outcome differs from that over constants`)
+      const check = (way: string, outcome: RowsOutcome, at: number): void =>
+        assert.deepEqual(
+          { value: outcome.values[at], error: outcome.error?.code, warnings: outcome.warnings.map(({ code }) => code) },
+          expected,
+          `${way}, the outcome differs from that over constants`,
+        )
       check('over columns', this.rows(overColumns, schema, [row], session), 0)
       if (columnsMax === 1) break
       const nullRow = this.rows(overColumns, schema, [[]], session)
@@ -90,7 +137,11 @@ export class Evaluator {
         check('between NULL rows', this.rows(overColumns, schema, [[], row, []], session), 1)
       }
       const last = { rows: Uint16Array.of(batchRowsMax - 1), count: 1 }
-      check('as the one selected row of a batch', this.rows(overColumns, schema, new Array<Row>(batchRowsMax).fill(row), session, last), 0)
+      check(
+        'as the one selected row of a batch',
+        this.rows(overColumns, schema, new Array<Row>(batchRowsMax).fill(row), session, last),
+        0,
+      )
     }
     return error === undefined ? { value: value!, warnings } : { error, warnings }
   }
@@ -115,8 +166,14 @@ function vectorOf(values: readonly (Value | null)[]): Vector<unknown> {
 }
 
 /** Replaces the chosen literals with columns. @param literals  receives them, by offset */
-export function withColumns(expression: Expression, literals: ConstantExpression[], chooses: (literal: ConstantExpression) => boolean): Expression {
-  if (expression.node === 'call') return { ...expression, args: expression.args.map(arg => withColumns(arg, literals, chooses)) }
-  if (expression.node === 'column' || !chooses(expression) || expression.kind !== kindOf(expression.type)) return expression
+export function withColumns(
+  expression: Expression,
+  literals: ConstantExpression[],
+  chooses: (literal: ConstantExpression) => boolean,
+): Expression {
+  if (expression.node === 'call')
+    return { ...expression, args: expression.args.map(arg => withColumns(arg, literals, chooses)) }
+  if (expression.node === 'column' || !chooses(expression) || expression.kind !== kindOf(expression.type))
+    return expression
   return column(literals.push(expression) - 1, expression.type)
 }

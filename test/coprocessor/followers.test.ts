@@ -16,23 +16,35 @@ useSteadyClock()
 
 const anyPort = '127.0.0.1:0'
 const cluster = await startCluster({
-  stores: 2, storeConfig: { 'server.grpc-addr': anyPort }, pdConfig: { 'grpc-addr': anyPort, 'replication.max-replicas': 2 },
+  stores: 2,
+  storeConfig: { 'server.grpc-addr': anyPort },
+  pdConfig: { 'grpc-addr': anyPort, 'replication.max-replicas': 2 },
 })
 await cluster.settled()
 const [endpoint, client] = [await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!), cluster.client({ timeoutMs: 120_000 })]
-const { region, leader } = await endpoint.pd.call('GetRegion', { header: endpoint.members.header, regionKey: encodeBytes(keyOf(1, 0)) })
+const { region, leader } = await endpoint.pd.call('GetRegion', {
+  header: endpoint.members.header,
+  regionKey: encodeBytes(keyOf(1, 0)),
+})
 const peer = region!.peers.find(({ id }) => id !== leader!.id)!
-const follower = new GrpcClient<TikvService>(cluster.stores.find(({ storeId }) => BigInt(storeId) === peer.storeId)!.grpcAddress, 'tikvpb.Tikv')
+const follower = new GrpcClient<TikvService>(
+  cluster.stores.find(({ storeId }) => BigInt(storeId) === peer.storeId)!.grpcAddress,
+  'tikvpb.Tikv',
+)
 t.teardown(async () => {
   follower.close()
   endpoint.close()
   await cluster.close()
 })
 
-const send = (startTs: bigint, mode: Sent<Context>) => follower.call('Coprocessor', {
-  context: { regionId: region!.id, regionEpoch: region!.regionEpoch, peer, apiVersion: 2, ...mode }, tp: BigInt(RequestType.dag),
-  data: numbersPlan(), ranges: [spanOf(1, 0, 9)], startTs,
-})
+const send = (startTs: bigint, mode: Sent<Context>) =>
+  follower.call('Coprocessor', {
+    context: { regionId: region!.id, regionEpoch: region!.regionEpoch, peer, apiVersion: 2, ...mode },
+    tp: BigInt(RequestType.dag),
+    data: numbersPlan(),
+    ranges: [spanOf(1, 0, 9)],
+    startTs,
+  })
 
 void t.test('a follower serves replica reads, and stale reads once its safe timestamp has passed them', async t => {
   await writeRows(client, 1, [1])
@@ -42,10 +54,15 @@ void t.test('a follower serves replica reads, and stale reads once its safe time
   t.ok((await send(now, {})).regionError?.notLeader)
   t.same(numbersOf(await send(now, { replicaRead: true })), [1, 2])
   t.ok((await send(now + (3_600_000n << 18n), { staleRead: true })).regionError?.dataIsNotReady)
-  t.same(numbersOf(await eventually(() => send(old, { staleRead: true }).then(response => !response.regionError && response))), [1])
+  t.same(
+    numbersOf(
+      await eventually(() => send(old, { staleRead: true }).then(response => !response.regionError && response)),
+    ),
+    [1],
+  )
 })
 
-void t.test('a table query reads from a follower, with a transaction\'s own rows too', async t => {
+void t.test("a table query reads from a follower, with a transaction's own rows too", async t => {
   const table = await openTable(client, { name: 'numbers', columns: { id: 'integer' }, primaryKey: ['id'] })
   await client.transact(txn => table.insert(txn, [{ id: 1 }, { id: 2 }]))
   t.equal(await table.query(client.snapshot(undefined, { readFrom: 'follower' })).count(), 2)

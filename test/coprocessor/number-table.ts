@@ -8,10 +8,20 @@ import { dagRequest, Fields } from './plans/kit.js'
 import { bytes, rowKey, rowV2 } from './tidb-rows.js'
 
 export const keyOf = (table: number, handle: number): Buffer => bytes('x\0\0\0', rowKey(table, handle))
-export const spanOf = (table: number, from: number, to: number): KeyRange => ({ start: keyOf(table, from), end: keyOf(table, to) })
+export const spanOf = (table: number, from: number, to: number): KeyRange => ({
+  start: keyOf(table, from),
+  end: keyOf(table, to),
+})
 
-export async function writeRows(client: KarstClient, table: number, handles: readonly number[], text = ''): Promise<void> {
-  await client.transact(txn => { for (const handle of handles) txn.put(rowKey(table, handle), rowV2({ 1: handle, 2: text })) })
+export async function writeRows(
+  client: KarstClient,
+  table: number,
+  handles: readonly number[],
+  text = '',
+): Promise<void> {
+  await client.transact(txn => {
+    for (const handle of handles) txn.put(rowKey(table, handle), rowV2({ 1: handle, 2: text }))
+  })
 }
 
 export const numbersPlan = (...steps: Step[]): Uint8Array => dagRequest([types.int], steps, [0]).finish()
@@ -21,7 +31,7 @@ export function numbersOf(response: { readonly data: Uint8Array; readonly otherE
   if (response.data.length === 0) throw new Error(`there is no result: ${inspect(response, { depth: 4 })}`)
   const datums = Buffer.concat(new Fields(response.data).messages(3).flatMap(chunk => chunk.bytes(3)))
   const numbers: number[] = []
-  for (let at = 0; at < datums.length;) {
+  for (let at = 0; at < datums.length; ) {
     if (datums[at++] === 3) {
       numbers.push(Number(datums.readBigUInt64BE(at) - 2n ** 63n))
       at += 8

@@ -43,9 +43,18 @@ export const pushedSignatures: readonly string[] = `
   UnaryMinusDecimal UnaryMinusInt UnaryMinusReal UnaryNotDecimal UnaryNotInt UnaryNotJSON UnaryNotReal UncompressedLength Upper UpperUTF8
   VecAsTextSig VecCosineDistanceSig VecDimsSig VecL1DistanceSig VecL2DistanceSig VecL2NormSig VecNegativeInnerProductSig
   VectorFloat32IsNull WeekOfYear WeekWithMode WeekWithoutMode Year
-`.trim().split(/\s+/)
+`
+  .trim()
+  .split(/\s+/)
 
 /** What TiDB's master branch adds to them, as of commit 0a6cfba9f749. */
 export const newerSignatures: readonly string[] = [
-  'FromUnixTime1Arg', 'FromUnixTime2Arg', 'SHA2', 'TimestampDiff', 'UUIDTimestamp', 'UUIDVersion', 'UnixTimestampDec', 'UnixTimestampInt',
+  'FromUnixTime1Arg',
+  'FromUnixTime2Arg',
+  'SHA2',
+  'TimestampDiff',
+  'UUIDTimestamp',
+  'UUIDVersion',
+  'UnixTimestampDec',
+  'UnixTimestampInt',
 ]

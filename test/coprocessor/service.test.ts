@@ -20,13 +20,22 @@ useSteadyClock()
 
 const [anyPort, folder] = ['127.0.0.1:0', temporaryFolder()]
 const cluster = await startCluster({
-  stores: 1, dataDir: folder.path, pdConfig: { 'grpc-addr': anyPort, 'gc.life-time': '0s' },
+  stores: 1,
+  dataDir: folder.path,
+  pdConfig: { 'grpc-addr': anyPort, 'gc.life-time': '0s' },
   storeConfig: {
-    'server.grpc-addr': anyPort, 'coprocessor.workers': 1, 'coprocessor.task-memory-limit': '8MiB', 'coprocessor.max-tasks': 20,
+    'server.grpc-addr': anyPort,
+    'coprocessor.workers': 1,
+    'coprocessor.task-memory-limit': '8MiB',
+    'coprocessor.max-tasks': 20,
     'raftstore.pd-store-heartbeat-tick-interval': '200ms',
   },
 })
-const [endpoint, regions, client] = [await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!), new Regions(cluster), cluster.client({ timeoutMs: 120_000 })]
+const [endpoint, regions, client] = [
+  await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!),
+  new Regions(cluster),
+  cluster.client({ timeoutMs: 120_000 }),
+]
 t.teardown(async () => {
   endpoint.close()
   await cluster.close()
@@ -37,15 +46,26 @@ await writeRows(client, 1, range(0, 1_000))
 await regions.split(encodeBytes(keyOf(2, 0)))
 const context = await endpoint.contextOf(keyOf(1, 0))
 
-const requestOf = async (fields: Sent<Request>): Promise<Sent<Request>> =>
-  ({ context, tp: BigInt(RequestType.dag), data: numbersPlan(), ranges: [spanOf(1, 0, 1_000)], startTs: await timestamp(), ...fields })
-const send = async (fields: Sent<Request> = {}): Promise<Response> => await tikv.call('Coprocessor', await requestOf(fields))
+const requestOf = async (fields: Sent<Request>): Promise<Sent<Request>> => ({
+  context,
+  tp: BigInt(RequestType.dag),
+  data: numbersPlan(),
+  ranges: [spanOf(1, 0, 1_000)],
+  startTs: await timestamp(),
+  ...fields,
+})
+const send = async (fields: Sent<Request> = {}): Promise<Response> =>
+  await tikv.call('Coprocessor', await requestOf(fields))
 const tasks = (): Promise<number> => regions.metric('coprocessor_tasks')
 
 /** Follows the pages as TiDB does. @param onLock  runs before a page is requested again */
-async function paged(fields: Sent<Request>, whole: KeyRange, onLock?: (response: Response) => Promise<void>): Promise<Response[]> {
+async function paged(
+  fields: Sent<Request>,
+  whole: KeyRange,
+  onLock?: (response: Response) => Promise<void>,
+): Promise<Response[]> {
   const [pages, startTs] = [[] as Response[], await timestamp()]
-  for (let { start } = whole; ;) {
+  for (let { start } = whole; ; ) {
     const page = await send({ startTs, ...fields, ranges: [{ start, end: whole.end }] })
     if (page.locked !== undefined) {
       await onLock!(page)
@@ -58,7 +78,8 @@ async function paged(fields: Sent<Request>, whole: KeyRange, onLock?: (response:
 }
 
 void t.test('the reads of IMPORT INTO and of other internal work are served', async t => {
-  const from = (source: string): Promise<Response> => send({ context: { ...context, requestSource: Buffer.from(source) } })
+  const from = (source: string): Promise<Response> =>
+    send({ context: { ...context, requestSource: Buffer.from(source) } })
   t.equal((await from('leader_internal_ImportInto')).otherError, '')
   t.equal((await from('internal_ddl')).otherError, '')
 })
@@ -73,21 +94,47 @@ void t.test('an unknown function, a corrupt plan and deep nesting get errors, an
 })
 
 void t.test('a satisfied limit ends the task although paging is on (62)', async t => {
-  const response = await send({ data: numbersPlan({ step: 'limit', limit: 1, partitionBy: [] }), pagingSize: 1n, ranges: [spanOf(1, 0, 4)] })
+  const response = await send({
+    data: numbersPlan({ step: 'limit', limit: 1, partitionBy: [] }),
+    pagingSize: 1n,
+    ranges: [spanOf(1, 0, 4)],
+  })
   t.same([numbersOf(response), response.range], [[0], undefined])
 })
 
 void t.test('ranges that are unordered, overlapping, empty or outside the region (65)', async t => {
-  const odd = await send({ pagingSize: 1n, ranges: [[7, 9], [1, 3], [2, 4], [5, 5], [6, 5], [7, 8], [7, 8]].map(([a, b]) => spanOf(1, a!, b!)) })
+  const odd = await send({
+    pagingSize: 1n,
+    ranges: [
+      [7, 9],
+      [1, 3],
+      [2, 4],
+      [5, 5],
+      [6, 5],
+      [7, 8],
+      [7, 8],
+    ].map(([a, b]) => spanOf(1, a!, b!)),
+  })
   t.same([numbersOf(odd), odd.range], [[1, 2, 3, 7, 8], undefined])
   t.same(numbersOf(await send({ ranges: [] })), [])
   t.match((await send({ ranges: [spanOf(1, 0, 1), spanOf(2, 0, 1)] })).otherError, /outside region/)
-  t.equal(numbersOf(await send({ ranges: range(0, 25_000).map(at => spanOf(1, 2 * at, 2 * at + 1)) })).join(), range(0, 500).map(at => 2 * at).join())
+  t.equal(
+    numbersOf(await send({ ranges: range(0, 25_000).map(at => spanOf(1, 2 * at, 2 * at + 1)) })).join(),
+    range(0, 500)
+      .map(at => 2 * at)
+      .join(),
+  )
 })
 
 void t.test('a lock in the middle of paging repeats no row (80)', async t => {
   const [startVersion, key] = [await timestamp(), keyOf(1, 600)]
-  const { errors } = await tikv.call('KvPrewrite', { context, mutations: [{ op: 1, key }], primaryLock: key, startVersion, lockTtl: 600_000n })
+  const { errors } = await tikv.call('KvPrewrite', {
+    context,
+    mutations: [{ op: 1, key }],
+    primaryLock: key,
+    startVersion,
+    lockTtl: 600_000n,
+  })
   const locks: unknown[] = [...errors]
   const pages = await paged({ pagingSize: 128n }, spanOf(1, 0, 1_000), async ({ locked }) => {
     locks.push([locked!.lockVersion, Buffer.from(locked!.key)])
@@ -112,57 +159,108 @@ void t.test('batched tasks get their own results and region errors (81)', async 
   t.ok(second!.regionError?.epochNotMatch)
 })
 
-void t.test('TiDB\'s cache hits only if nothing is newer than the reader (77)', async t => {
+void t.test("TiDB's cache hits only if nothing is newer than the reader (77)", async t => {
   const old = await timestamp()
   await writeRows(client, 1, [1_000])
-  const cached = (fields: Sent<Request>): Promise<Response> => send({ isCacheEnabled: true, ranges: [spanOf(1, 999, 1_002)], ...fields })
+  const cached = (fields: Sent<Request>): Promise<Response> =>
+    send({ isCacheEnabled: true, ranges: [spanOf(1, 999, 1_002)], ...fields })
   const fresh = await eventually(async () => await cached({}).then(response => response.canBeCached && response))
   const before = await cached({ startTs: old })
   t.same([numbersOf(before), before.canBeCached, numbersOf(fresh)], [[999], false, [999, 1_000]])
   t.match(await cached({ cacheIfMatchVersion: fresh.cacheLastVersion }), { isCacheHit: true, data: { length: 0 } })
   const [startVersion, key] = [await timestamp(), keyOf(1, 1_001)]
-  await tikv.call('KvPrewrite', { context, mutations: [{ op: 1, key }], primaryLock: key, startVersion, lockTtl: 600_000n })
-  const passed = await cached({ cacheIfMatchVersion: fresh.cacheLastVersion, context: { ...context, resolvedLocks: [startVersion] } })
+  await tikv.call('KvPrewrite', {
+    context,
+    mutations: [{ op: 1, key }],
+    primaryLock: key,
+    startVersion,
+    lockTtl: 600_000n,
+  })
+  const passed = await cached({
+    cacheIfMatchVersion: fresh.cacheLastVersion,
+    context: { ...context, resolvedLocks: [startVersion] },
+  })
   t.same([passed.isCacheHit, passed.canBeCached, numbersOf(passed)], [false, false, [999, 1_000]])
   await tikv.call('KvBatchRollback', { context, keys: [key], startVersion })
 })
 
 void t.test('rows beyond the memory limit are paged, or get four times the memory in turn (76)', async t => {
   await writeRows(client, 3, range(0, 20), 'x'.repeat(500_000))
-  const fields = { context: await endpoint.contextOf(keyOf(3, 0)), data: dagRequest([types.int, types.text], [], [1]).finish() }
-  const repeated = { ...fields, data: dagRequest([types.int, types.text], [], [1, 1, 1, 1]).finish(), ranges: [spanOf(3, 0, 20)] }
+  const fields = {
+    context: await endpoint.contextOf(keyOf(3, 0)),
+    data: dagRequest([types.int, types.text], [], [1]).finish(),
+  }
+  const repeated = {
+    ...fields,
+    data: dagRequest([types.int, types.text], [], [1, 1, 1, 1]).finish(),
+    ranges: [spanOf(3, 0, 20)],
+  }
   const refused = await eventually(async () => await send(repeated).then(one => !one.locked && one))
   t.match(refused.otherError, /over its limit of 33554432: enable paging/)
-  const counting = dagRequest([types.int, types.text], [
-    { step: 'aggregation', aggregates: [], groupBy: [column(0, types.int), column(1, types.text)], isInputGrouped: false },
-  ], [0]).finish()
+  const counting = dagRequest(
+    [types.int, types.text],
+    [
+      {
+        step: 'aggregation',
+        aggregates: [],
+        groupBy: [column(0, types.int), column(1, types.text)],
+        isInputGrouped: false,
+      },
+    ],
+    [0],
+  ).finish()
   const wholes = await Promise.all([1, 2, 3].map(() => send({ ...fields, data: counting, ranges: [spanOf(3, 0, 20)] })))
-  t.same(wholes.map(({ otherError, data }) => [otherError, new Fields(data).message(3).bytes(3)[0]!.length]), [['', 40], ['', 40], ['', 40]])
+  t.same(
+    wholes.map(({ otherError, data }) => [otherError, new Fields(data).message(3).bytes(3)[0]!.length]),
+    [
+      ['', 40],
+      ['', 40],
+      ['', 40],
+    ],
+  )
   const pages = await paged({ ...fields, pagingSize: 1_000n }, spanOf(3, 0, 20), () => Promise.resolve())
   t.equal(Math.round(pages.reduce((bytes, { data }) => bytes + data.length, 0) / 1e6), 10)
 })
 
 /** Each row takes about 10^9 steps. */
 const endless: Step = {
-  step: 'filter', conditions: [call('LikeSig', types.int, text('a'.repeat(60_000)), text(`%${'a'.repeat(30_000)}b`), column(0, types.int))],
+  step: 'filter',
+  conditions: [
+    call('LikeSig', types.int, text('a'.repeat(60_000)), text(`%${'a'.repeat(30_000)}b`), column(0, types.int)),
+  ],
 }
 
-void t.test('running and queued tasks end at the caller\'s deadline, and a full queue is busy (84)', async t => {
+void t.test("running and queued tasks end at the caller's deadline, and a full queue is busy (84)", async t => {
   const request = await requestOf({ data: numbersPlan(endless), context: { ...context, maxExecutionDurationMs: 500n } })
   const responses = await Promise.all(range(0, 24).map(() => tikv.call('Coprocessor', request)))
   const reasons = responses.map(({ regionError }) => regionError?.serverIsBusy?.reason)
   t.same([...new Set(reasons)].sort(), ['deadline is exceeded', 'the coprocessor queue is full'])
-  await eventually(async () => await tasks() === 0)
+  await eventually(async () => (await tasks()) === 0)
   t.equal(await regions.metric('coprocessor_worker_crashes_total'), 0, 'the tasks stopped by themselves')
 })
 
 void t.test('running and queued tasks stop when the client cancels its calls (85)', async t => {
-  const request = await requestOf({ data: numbersPlan(endless), context: { ...context, maxExecutionDurationMs: 600_000n } })
-  const calls = range(0, 18).map(() => tikv.stream('Coprocessor').on('error', () => undefined).end(codecOf<Request>('coprocessor.Request').encode(request)))
-  await eventually(async () => await tasks() === 18)
+  const request = await requestOf({
+    data: numbersPlan(endless),
+    context: { ...context, maxExecutionDurationMs: 600_000n },
+  })
+  const calls = range(0, 18).map(() =>
+    tikv
+      .stream('Coprocessor')
+      .on('error', () => undefined)
+      .end(codecOf<Request>('coprocessor.Request').encode(request)),
+  )
+  await eventually(async () => (await tasks()) === 18)
   for (const one of calls) one.cancel()
-  await eventually(async () => await tasks() === 0)
-  t.same(numbersOf(await send({ data: numbersPlan({ step: 'filter', conditions: [call('EQInt', types.int, column(0, types.int), int(4))] }) })), [4])
+  await eventually(async () => (await tasks()) === 0)
+  t.same(
+    numbersOf(
+      await send({
+        data: numbersPlan({ step: 'filter', conditions: [call('EQInt', types.int, column(0, types.int), int(4))] }),
+      }),
+    ),
+    [4],
+  )
 })
 
 void t.test('a read below the GC safe point is refused', async t => {

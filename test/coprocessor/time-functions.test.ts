@@ -12,7 +12,11 @@ import { PlanEvaluator } from './plans/plan-evaluator.js'
 
 const evaluator = new PlanEvaluator()
 const show = (expression: Expression, session = selectSession): string => evaluator.show(expression, session)
-const inZone = (timeZoneName: string, timeZoneOffset = 0): typeof selectSession => ({ ...selectSession, timeZoneName, timeZoneOffset })
+const inZone = (timeZoneName: string, timeZoneOffset = 0): typeof selectSession => ({
+  ...selectSession,
+  timeZoneName,
+  timeZoneOffset,
+})
 const dateType = fieldType(MysqlType.date)
 const datetimeType = (decimals = 0): typeof dateType => fieldType(MysqlType.datetime, { decimals })
 const date = (value: string): Expression => call('CastStringAsTime', dateType, text(value))
@@ -46,10 +50,15 @@ await t.test('a DATETIME is not affected by gaps and overlaps of the zone (29)',
 
 await t.test('a zero month or day is a value (30)', async t => {
   const value = new Time(2010, 0, 1, 0, 0, 0, 0, MysqlType.date, 0)
-  t.same(['Year', 'Month', 'DayOfMonth', 'DayOfWeek'].map(name => show(call(name, types.int, literal(dateType, value)))),
-    ['2010', '0', '1', 'NULL warning 1292'])
+  t.same(
+    ['Year', 'Month', 'DayOfMonth', 'DayOfWeek'].map(name => show(call(name, types.int, literal(dateType, value)))),
+    ['2010', '0', '1', 'NULL warning 1292'],
+  )
   t.same(Time.fromPacked(value.toPacked(), MysqlType.date, 0), value)
-  t.same(['2010-00-01', '0000-00-00'].map(each => show(date(each), strictDml)), ['error 1292', 'error 1292'])
+  t.same(
+    ['2010-00-01', '0000-00-00'].map(each => show(date(each), strictDml)),
+    ['error 1292', 'error 1292'],
+  )
 })
 
 await t.test('adding months stops at the end of the month (33)', async t => {
@@ -80,14 +89,24 @@ await t.test('a TIME is clipped to the precision of a decimal (12)', async t => 
 })
 
 await t.test('HOUR is NULL for the rows whose argument fails', async t => {
-  const hour = call('Hour', types.int, call('CastStringAsDuration', fieldType(MysqlType.duration), column(0, types.text)))
-  t.same(evaluator.rows(hour, [types.text], [['1:00'], ['bad'], [null], ['2:00']], strictDml), { values: [1, null, null, 2], warnings: [] })
+  const hour = call(
+    'Hour',
+    types.int,
+    call('CastStringAsDuration', fieldType(MysqlType.duration), column(0, types.text)),
+  )
+  t.same(evaluator.rows(hour, [types.text], [['1:00'], ['bad'], [null], ['2:00']], strictDml), {
+    values: [1, null, null, 2],
+    warnings: [],
+  })
 })
 
 await t.test('SYSDATE reads the clock in the zone of the session', async t => {
   const clocked = new Evaluator(families, { ...testHost, wallMs: () => 1_700_000_000_678 })
   const calls = [call('SysDateWithoutFsp', datetimeType()), call('SysDateWithFsp', datetimeType(2), int(2))]
-  t.same(calls.map(each => clocked.show(each, inZone('Asia/Shanghai'))), ['2023-11-15 06:13:21', '2023-11-15 06:13:20.68'])
+  t.same(
+    calls.map(each => clocked.show(each, inZone('Asia/Shanghai'))),
+    ['2023-11-15 06:13:21', '2023-11-15 06:13:20.68'],
+  )
 })
 
 await t.test('WEEK without a mode uses mode 0 (96)', async t => {

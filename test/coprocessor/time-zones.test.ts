@@ -14,22 +14,56 @@ const instantOf = (text: string): number => Date.parse(`${text}Z`) / 1_000
 /** The C library reads the same files as Go. */
 function systemTimes(zone: string, instants: readonly number[]): string[] {
   const input = instants.map(instant => `@${instant}\n`).join('')
-  return execFileSync('date', ['-f', '-', '+%F %T'], { input, env: { ...process.env, TZ: `:${zone}` }, encoding: 'utf8' }).trim().split('\n')
+  return execFileSync('date', ['-f', '-', '+%F %T'], {
+    input,
+    env: { ...process.env, TZ: `:${zone}` },
+    encoding: 'utf8',
+  })
+    .trim()
+    .split('\n')
 }
 
-t.test('a named zone follows the rules of the system, also where those of ICU differ', { skip: !existsSync(`${folder}/Europe/Dublin`) }, t => {
-  const some = ['WET', 'CET', 'EET', 'MET', 'EST5EDT', 'Europe/Dublin', 'Europe/Amsterdam', 'Australia/Lord_Howe', 'America/Nuuk', 'Africa/Casablanca']
-  const zones = (isLong ? readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(name => /^[A-Z].*\/[^/]+$/.test(name)) : [])
-    .concat(some).filter(name => existsSync(`${folder}/${name}`) && !existsSync(`${folder}/${name}/.`))
-  const instants = [instantOf('1994-01-15T12:00'), ...Array.from({ length: 600 }, (_, at) => instantOf('1920-01-01T00:00') + at * 8_765_432)]
-  for (const zone of zones) {
-    const shown = instants.map(instant => String(named(zone).fromUtc(Time.fromSeconds(instant, 0, MysqlType.timestamp, 0))))
-    t.equal(shown.join('\n'), systemTimes(zone, instants).join('\n'), zone)
-  }
-  const file = readFileSync(`${folder}/Europe/Dublin`)
-  t.same([0, 10, 50, file.length >> 1].map(length => zoneFileOffsets(file.subarray(0, length))), [undefined, undefined, undefined, undefined])
-  t.end()
-})
+t.test(
+  'a named zone follows the rules of the system, also where those of ICU differ',
+  { skip: !existsSync(`${folder}/Europe/Dublin`) },
+  t => {
+    const some = [
+      'WET',
+      'CET',
+      'EET',
+      'MET',
+      'EST5EDT',
+      'Europe/Dublin',
+      'Europe/Amsterdam',
+      'Australia/Lord_Howe',
+      'America/Nuuk',
+      'Africa/Casablanca',
+    ]
+    const zones = (
+      isLong
+        ? readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(name => /^[A-Z].*\/[^/]+$/.test(name))
+        : []
+    )
+      .concat(some)
+      .filter(name => existsSync(`${folder}/${name}`) && !existsSync(`${folder}/${name}/.`))
+    const instants = [
+      instantOf('1994-01-15T12:00'),
+      ...Array.from({ length: 600 }, (_, at) => instantOf('1920-01-01T00:00') + at * 8_765_432),
+    ]
+    for (const zone of zones) {
+      const shown = instants.map(instant =>
+        String(named(zone).fromUtc(Time.fromSeconds(instant, 0, MysqlType.timestamp, 0))),
+      )
+      t.equal(shown.join('\n'), systemTimes(zone, instants).join('\n'), zone)
+    }
+    const file = readFileSync(`${folder}/Europe/Dublin`)
+    t.same(
+      [0, 10, 50, file.length >> 1].map(length => zoneFileOffsets(file.subarray(0, length))),
+      [undefined, undefined, undefined, undefined],
+    )
+    t.end()
+  },
+)
 
 t.test('the rule at the end of a file changes the offset at the right second', t => {
   const header = Buffer.alloc(44)
@@ -37,7 +71,10 @@ t.test('the rule at the end of a file changes the offset at the right second', t
   header.writeUInt32BE(1, 36)
   const block = Buffer.concat([header, Buffer.alloc(6)])
   const around = (rule: string, at: string): number[] =>
-    [-1, 0].map(second => zoneFileOffsets(Buffer.concat([block, block, Buffer.from(`\n${rule}\n`)]))!(instantOf(at) + second) / 3600)
+    [-1, 0].map(
+      second =>
+        zoneFileOffsets(Buffer.concat([block, block, Buffer.from(`\n${rule}\n`)]))!(instantOf(at) + second) / 3600,
+    )
   t.same(around('CET-1CEST,M3.5.0,M10.5.0/3', '2040-03-25T01:00'), [1, 2])
   t.same(around('CET-1CEST,M3.5.0,M10.5.0/3', '2040-10-28T01:00'), [2, 1])
   t.same(around('<+1030>-10:30<+11>-11,M10.1.0,M4.1.0', '2040-03-31T15:00'), [11, 10.5])

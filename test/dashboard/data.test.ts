@@ -23,21 +23,36 @@ async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
   return board
 }
 
-t.test('keys are decoded: raw, transactional, TiDB\'s rows and indexes, in both versions of the API', async t => {
+t.test("keys are decoded: raw, transactional, TiDB's rows and indexes, in both versions of the API", async t => {
   const hex = (text: string): Uint8Array => fromHex(text.replaceAll(' ', ''))!
   const [bare, table] = [new BareKeys('1'), '74 800000000000002d']
   const cases: readonly (readonly [Uint8Array, string])[] = [
-    [wireKeyOfText(0, 'user/ü'), 'raw user/ü'], [wireKeyOfText(7, 'a\n'), 'raw:7 a\\x0a'], [hex('72000000 61ff00'), 'raw a\\xff\\x00'],
-    [concatBytes(hex('78000000'), utf8('transfers_r')), 'txn transfers_r'], [hex('73'), 's'], [hex(`78000001 ${table}`), 'TiDB:1 table 45'],
-    [bare.txn(hex(`${table} 5f72 7fffffffffffffff`)), 'TiDB table 45 row -1'], [bare.txn(hex(`${table} 5f72 0161`)), 'TiDB table 45 row \\x01a'],
-    [bare.txn(hex(`${table} 5f69 8000000000000002 0162`)), 'TiDB table 45 index 2 \\x01b'], [bare.txn(utf8('k')), 'txn k'], [bare.raw(utf8('k')), 'raw k'],
+    [wireKeyOfText(0, 'user/ü'), 'raw user/ü'],
+    [wireKeyOfText(7, 'a\n'), 'raw:7 a\\x0a'],
+    [hex('72000000 61ff00'), 'raw a\\xff\\x00'],
+    [concatBytes(hex('78000000'), utf8('transfers_r')), 'txn transfers_r'],
+    [hex('73'), 's'],
+    [hex(`78000001 ${table}`), 'TiDB:1 table 45'],
+    [bare.txn(hex(`${table} 5f72 7fffffffffffffff`)), 'TiDB table 45 row -1'],
+    [bare.txn(hex(`${table} 5f72 0161`)), 'TiDB table 45 row \\x01a'],
+    [bare.txn(hex(`${table} 5f69 8000000000000002 0162`)), 'TiDB table 45 index 2 \\x01b'],
+    [bare.txn(utf8('k')), 'txn k'],
+    [bare.raw(utf8('k')), 'raw k'],
     [wireKeyOfText(0, 'x'.repeat(8_000)), `raw ${'x'.repeat(119)}…`],
   ]
   for (const [key, text] of cases) t.equal(labelText(keyLabel(key)), text)
   const heads = fc.constantFrom('', '72000000', '78fffffe', '78000000 7480', `78000000 ${table} 5f69`).map(hex)
-  const texts = fc.array(fc.oneof(fc.nat(0xff), fc.integer({ min: 0x2000, max: 0x206f }))).map(codes => utf8(String.fromCodePoint(...codes)))
-  t.doesNotThrow(() => fc.assert(fc.property(heads, fc.oneof(fc.uint8Array(), texts), (head, rest) =>
-    [keyLabel(concatBytes(head, rest)), borderLabel(keyText(rest))].every(({ text }) => !/\p{C}/u.test(text))), { numRuns: 1_000 }))
+  const texts = fc
+    .array(fc.oneof(fc.nat(0xff), fc.integer({ min: 0x2000, max: 0x206f })))
+    .map(codes => utf8(String.fromCodePoint(...codes)))
+  t.doesNotThrow(() =>
+    fc.assert(
+      fc.property(heads, fc.oneof(fc.uint8Array(), texts), (head, rest) =>
+        [keyLabel(concatBytes(head, rest)), borderLabel(keyText(rest))].every(({ text }) => !/\p{C}/u.test(text)),
+      ),
+      { numRuns: 1_000 },
+    ),
+  )
 })
 
 t.test('idle stores are polled only for viewers, busy ones also for the history; viewers share one poll', async t => {
@@ -46,10 +61,19 @@ t.test('idle stores are polled only for viewers, busy ones also for the history;
   t.same(board.polledStores, [])
   const region = board.model.regions[0]!
   region.reads = 5
-  await board.run(60, () => { for (let count = 0; count < 5; count++) board.gets.observe(3) })
+  await board.run(60, () => {
+    for (let count = 0; count < 5; count++) board.gets.observe(3)
+  })
   t.same([...new Set(board.polledStores)], ['store-1:20160'])
   const { reads, readP50, writeP50 } = await board.ask('series', 'seconds=30')
-  t.same([reads, readP50, writeP50], [[5, 5, 5], [3.07, 3.07, 3.07], [null, null, null]])
+  t.same(
+    [reads, readP50, writeP50],
+    [
+      [5, 5, 5],
+      [3.07, 3.07, 3.07],
+      [null, null, null],
+    ],
+  )
   region.reads = 0
   board.polledStores.length = 0
   board.gets = new Histogram()
@@ -60,55 +84,85 @@ t.test('idle stores are polled only for viewers, busy ones also for the history;
   t.equal(board.channelsOpen, 0)
 })
 
-t.test('a dead store shows at the next poll, a slow one within 30 s; a new PD leader keeps the heat map, with a gap', async t => {
-  const board = await boardOf(4, 40)
-  const { model, model: { stores: [slow, dead] } } = board
-  model.regions[2]!.writes = 100
-  await board.run(60)
-  slow!.syncMs = 60
-  await board.run(8)
-  model.kill(dead!)
-  const overview = await board.ask('overview')
-  t.same(overview.stores.map(one => one.condition), ['slow', 'no answer', 'up', 'up'])
-  t.equal(overview.problems[0], 'store 2 does not answer at store-2:20160')
-  t.match(overview.problems[1], /^store 1 has a slow disk: 60 ms for a sync/)
-  model.pd.changeLeader()
-  await board.run(40)
-  const { columns } = await board.ask('heat', 'measure=writes&seconds=60')
-  t.same(columns.map(one => one.coveredMs), [10_000, 10_000, 0, 8_000, 10_000, 10_000])
-  t.same([0, 5].map(at => sum(columns[at]!.counts)), [1_000, 1_000])
-})
+t.test(
+  'a dead store shows at the next poll, a slow one within 30 s; a new PD leader keeps the heat map, with a gap',
+  async t => {
+    const board = await boardOf(4, 40)
+    const {
+      model,
+      model: {
+        stores: [slow, dead],
+      },
+    } = board
+    model.regions[2]!.writes = 100
+    await board.run(60)
+    slow!.syncMs = 60
+    await board.run(8)
+    model.kill(dead!)
+    const overview = await board.ask('overview')
+    t.same(
+      overview.stores.map(one => one.condition),
+      ['slow', 'no answer', 'up', 'up'],
+    )
+    t.equal(overview.problems[0], 'store 2 does not answer at store-2:20160')
+    t.match(overview.problems[1], /^store 1 has a slow disk: 60 ms for a sync/)
+    model.pd.changeLeader()
+    await board.run(40)
+    const { columns } = await board.ask('heat', 'measure=writes&seconds=60')
+    t.same(
+      columns.map(one => one.coveredMs),
+      [10_000, 10_000, 0, 8_000, 10_000, 10_000],
+    )
+    t.same(
+      [0, 5].map(at => sum(columns[at]!.counts)),
+      [1_000, 1_000],
+    )
+  },
+)
 
-t.test('a large cluster: maps aggregate and zoom to one region, stores are polled in rotation, top fits its screen', async t => {
-  const board = await boardOf(70, 20_000)
-  const hot = board.model.regions[12_345]!
-  hot.reads = 500
-  await board.run(30)
-  const { tiles } = await board.ask('regions')
-  t.same([tiles.length, sum(tiles.map(one => one.count))], [240, 20_000])
-  t.equal((await board.ask('regions', `start=${tiles[5]!.start.hex}&end=${tiles[6]!.start.hex}`)).tiles.length, tiles[5]!.count)
-  let [keys, found] = ['', 0]
-  for (let zooms = 0; zooms < 3; zooms++) {
-    const { columns: [column], borders, regionIds } = await board.ask('heat', `measure=reads&seconds=10${keys}`)
-    const row = column!.counts.indexOf(5_000)
-    keys = `&start=${borders[row]!.hex}&end=${borders[row + 1]!.hex}`
-    found = regionIds[row]!
-  }
-  t.equal(found, hot.regionId)
-  for (let round = 0; round < 3; round++) {
-    await board.run(2)
-    t.same([(await board.ask('overview')).storesAsked, board.channelsOpen], [32, 32])
-  }
-  t.equal(new Set(board.polledStores).size, 70)
-  const causes = [{ kind: 'other', count: 1, text: '\x1b]0;\x07\x9b', isOutage: false, regionIds: [] }]
-  const screen = screenOf({ ...await board.ask('overview'), causes }, { columns: 80, rows: 24 })
-  t.ok(screen.length === 24 && screen.every(line => line.length <= 80 && !/\p{C}/u.test(line)))
-  t.match(screen.join('\n'), new RegExp(`STORES 10/70[^]*region ${hot.regionId}[^]*LOCK WAITS`))
-})
+t.test(
+  'a large cluster: maps aggregate and zoom to one region, stores are polled in rotation, top fits its screen',
+  async t => {
+    const board = await boardOf(70, 20_000)
+    const hot = board.model.regions[12_345]!
+    hot.reads = 500
+    await board.run(30)
+    const { tiles } = await board.ask('regions')
+    t.same([tiles.length, sum(tiles.map(one => one.count))], [240, 20_000])
+    t.equal(
+      (await board.ask('regions', `start=${tiles[5]!.start.hex}&end=${tiles[6]!.start.hex}`)).tiles.length,
+      tiles[5]!.count,
+    )
+    let [keys, found] = ['', 0]
+    for (let zooms = 0; zooms < 3; zooms++) {
+      const {
+        columns: [column],
+        borders,
+        regionIds,
+      } = await board.ask('heat', `measure=reads&seconds=10${keys}`)
+      const row = column!.counts.indexOf(5_000)
+      keys = `&start=${borders[row]!.hex}&end=${borders[row + 1]!.hex}`
+      found = regionIds[row]!
+    }
+    t.equal(found, hot.regionId)
+    for (let round = 0; round < 3; round++) {
+      await board.run(2)
+      t.same([(await board.ask('overview')).storesAsked, board.channelsOpen], [32, 32])
+    }
+    t.equal(new Set(board.polledStores).size, 70)
+    const causes = [{ kind: 'other', count: 1, text: '\x1b]0;\x07\x9b', isOutage: false, regionIds: [] }]
+    const screen = screenOf({ ...(await board.ask('overview')), causes }, { columns: 80, rows: 24 })
+    t.ok(screen.length === 24 && screen.every(line => line.length <= 80 && !/\p{C}/u.test(line)))
+    t.match(screen.join('\n'), new RegExp(`STORES 10/70[^]*region ${hot.regionId}[^]*LOCK WAITS`))
+  },
+)
 
 t.test('of many stores, a draining one comes first with its progress; one that returns is polled at once', async t => {
   const board = await boardOf(70, 700)
-  const { model, model: { stores } } = board
+  const {
+    model,
+    model: { stores },
+  } = board
   await board.run(15)
   model.remove(stores[60]!)
   stores[0]!.diedAtMs = model.time.now
@@ -131,10 +185,15 @@ t.test('readings are kept for an hour; downsampling keeps peaks, and missing rea
 t.test('an invalid request gets an error that lists the allowed values', async t => {
   const board = await boardOf(3, 3)
   for (const [path, query, status, message] of [
-    ['heat', 'measure=x', 400, /one of reads, readBytes/], ['heat', 'measure=reads&seconds=3601', 400, /from 10 to 3600/],
-    ['series', 'until=-1', 400, /whole number/], ['regions', 'start=zz', 400, /hex/], ['regions', 'start=02&end=01', 400, /below end/],
-    ['explain', 'subject=region&name=x', 400, /whole number/], ['explain', 'subject=region&name=999', 404, /no region 999/],
+    ['heat', 'measure=x', 400, /one of reads, readBytes/],
+    ['heat', 'measure=reads&seconds=3601', 400, /from 10 to 3600/],
+    ['series', 'until=-1', 400, /whole number/],
+    ['regions', 'start=zz', 400, /hex/],
+    ['regions', 'start=02&end=01', 400, /below end/],
+    ['explain', 'subject=region&name=x', 400, /whole number/],
+    ['explain', 'subject=region&name=999', 404, /no region 999/],
     ['constructor', '', 404, /there are overview/],
-  ] as const) await t.rejects(board.bytes(path, query), { status, message })
+  ] as const)
+    await t.rejects(board.bytes(path, query), { status, message })
   t.equal((await board.ask('heat', 'measure=reads&until=0&seconds=3600')).columns.length, 60)
 })

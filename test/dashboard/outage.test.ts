@@ -30,24 +30,48 @@ async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
 
 t.test('refusals count as failures, also in the history that is recorded without viewers', async t => {
   const board = await boardOf(3, 150)
-  const { model, model: { stores } } = board
+  const {
+    model,
+    model: { stores },
+  } = board
   const region = model.regions[0]!
   region.reads = 5
-  await board.run(30, () => { board.gets.observe(3, 5) })
+  await board.run(30, () => {
+    board.gets.observe(3, 5)
+  })
   model.kill(stores[1]!)
-  t.match(await board.ask('overview'), { unavailableRegions: 50, underReplicatedRegions: 150 }, 'before heartbeats are missed')
+  t.match(
+    await board.ask('overview'),
+    { unavailableRegions: 50, underReplicatedRegions: 150 },
+    'before heartbeats are missed',
+  )
   model.kill(stores[2]!)
   region.reads = 0
-  const refuse = (): void => { for (const histogram of [board.gets, board.failedGets]) histogram.observe(0.02, 100) }
+  const refuse = (): void => {
+    for (const histogram of [board.gets, board.failedGets]) histogram.observe(0.02, 100)
+  }
   await board.run(90, refuse)
-  t.match(await board.ask('series', 'seconds=20'), { readsOk: [0, 0], readsFailed: [100, 100], readOkP99: [null, null] })
+  t.match(await board.ask('series', 'seconds=20'), {
+    readsOk: [0, 0],
+    readsFailed: [100, 100],
+    readOkP99: [null, null],
+  })
   await board.run(2, refuse)
   const overview = await board.ask('overview')
   t.has(overview.latest, { reads: 100, readsOk: 0, readsFailed: 100, readOkP99: null })
-  t.same(overview.stores.map(one => one.served), [{ ok: 0, failed: 100 }, null, null])
+  t.same(
+    overview.stores.map(one => one.served),
+    [{ ok: 0, failed: 100 }, null, null],
+  )
   t.ok(overview.problemCount > 150)
-  t.same(overview.causes.map(one => one.text), ['150 regions are unavailable without stores 2, 3', '2 of 3 stores do not respond: 2, 3',
-    '150 regions are under-replicated without stores 2, 3'])
+  t.same(
+    overview.causes.map(one => one.text),
+    [
+      '150 regions are unavailable without stores 2, 3',
+      '2 of 3 stores do not respond: 2, 3',
+      '150 regions are under-replicated without stores 2, 3',
+    ],
+  )
   t.ok((await board.ask('regions')).tiles.every(tile => !tile.isAvailable))
 })
 
@@ -55,32 +79,72 @@ t.test('stores with the same problem are one cause', async t => {
   const board = await boardOf(7, 70)
   for (const store of board.model.stores.slice(0, 2)) store.syncMs = 60
   await board.run(25)
-  t.same((await board.ask('overview')).causes.map(one => one.text), ['2 stores have a slow disk: 1, 2'])
+  t.same(
+    (await board.ask('overview')).causes.map(one => one.text),
+    ['2 stores have a slow disk: 1, 2'],
+  )
 })
 
-t.test('nodes of release 290b2f5: a store\'s failures come from its error count, and top reads its overview', async t => {
-  const sample = (count: number, errors: number) => ({ uptimeMs: 0, requests: [{ kind: 'RawGet', buckets: [count], count, sumMs: 0, errors }] })
-  t.has(outcomesSince(sample(30, 12), sample(10, 2), () => true), { okCount: 10, failedCount: 10 })
-  t.strictSame(outcomesSince(sample(30, 22), sample(10, 2), () => true).ok, [])
-  const overview = await (await boardOf(3, 3)).ask('overview')
-  const old = { ...overview, causes: undefined, unavailableRegions: undefined, latest: { reads: 1 }, problems: ['store 2 is down'] }
-  t.match(screenOf(old as unknown as Overview, { columns: 200, rows: 50 }).join('\n'), /reads {2}– ok\/s[^]*– unavailable[^]*! store 2 is down/)
-})
+t.test(
+  "nodes of release 290b2f5: a store's failures come from its error count, and top reads its overview",
+  async t => {
+    const sample = (count: number, errors: number) => ({
+      uptimeMs: 0,
+      requests: [{ kind: 'RawGet', buckets: [count], count, sumMs: 0, errors }],
+    })
+    t.has(
+      outcomesSince(sample(30, 12), sample(10, 2), () => true),
+      { okCount: 10, failedCount: 10 },
+    )
+    t.strictSame(outcomesSince(sample(30, 22), sample(10, 2), () => true).ok, [])
+    const overview = await (await boardOf(3, 3)).ask('overview')
+    const old = {
+      ...overview,
+      causes: undefined,
+      unavailableRegions: undefined,
+      latest: { reads: 1 },
+      problems: ['store 2 is down'],
+    }
+    t.match(
+      screenOf(old as unknown as Overview, { columns: 200, rows: 50 }).join('\n'),
+      /reads {2}– ok\/s[^]*– unavailable[^]*! store 2 is down/,
+    )
+  },
+)
 
-t.test('TiDB\'s keys are labelled with their ids in all three layouts, and a search reads the label', async t => {
+t.test("TiDB's keys are labelled with their ids in all three layouts, and a search reads the label", async t => {
   const table = '74 800000000000002d'
-  const layouts = [[KeyCodec.unprefixed, 'TiDB', 'tidb-v2', {}], [KeyCodec.keyspace(3), 'TiDB:3', 'tidb-v2', { keyspace: '3' }],
-    [KeyCodec.v1, 'TiDB', 'tidb', {}]] as const
+  const layouts = [
+    [KeyCodec.unprefixed, 'TiDB', 'tidb-v2', {}],
+    [KeyCodec.keyspace(3), 'TiDB:3', 'tidb-v2', { keyspace: '3' }],
+    [KeyCodec.v1, 'TiDB', 'tidb', {}],
+  ] as const
   for (const [codec, space, kind, more] of layouts) {
-    const stored = (key: Uint8Array): Uint8Array => codec.layout.isEncoded ? codec.toStored(key) : concatBytes(codec.layout.prefix, key)
-    for (const [key, text] of [[table, 'table 45'], [`${table} 5f72`, 'table 45 row'], [`${table} 5f72 7fffffffffffffff`, 'table 45 row -1'],
-      [`${table} 5f69 8000000000000002`, 'table 45 index 2']] as const) {
+    const stored = (key: Uint8Array): Uint8Array =>
+      codec.layout.isEncoded ? codec.toStored(key) : concatBytes(codec.layout.prefix, key)
+    for (const [key, text] of [
+      [table, 'table 45'],
+      [`${table} 5f72`, 'table 45 row'],
+      [`${table} 5f72 7fffffffffffffff`, 'table 45 row -1'],
+      [`${table} 5f69 8000000000000002`, 'table 45 index 2'],
+    ] as const) {
       t.equal(labelText(keyLabel(stored(hex(key)))), `${space} ${text}`)
-      t.equal(toHex(engineKeyOfQuery(kind, new URLSearchParams({ key: text, ...more }))), toHex(encodeBytes(stored(hex(key)))))
+      t.equal(
+        toHex(engineKeyOfQuery(kind, new URLSearchParams({ key: text, ...more }))),
+        toHex(encodeBytes(stored(hex(key)))),
+      )
     }
     t.equal(keyLabel(stored(hex(`${table} 5f72 8000000000000007 00`))).text, 'table 45 row 7 \\x00')
-    t.match(keyLabel(stored(hex(`${table} 5f69 8000000000000002 ${'61'.repeat(3_000)}`))).text, /^table 45 index 2 a+…$/)
-    const meta = concatBytes(utf8('m'), encodeBytes(utf8('DB:2')), hex('0000000000000068'), encodeBytes(utf8('Table:45')))
+    t.match(
+      keyLabel(stored(hex(`${table} 5f69 8000000000000002 ${'61'.repeat(3_000)}`))).text,
+      /^table 45 index 2 a+…$/,
+    )
+    const meta = concatBytes(
+      utf8('m'),
+      encodeBytes(utf8('DB:2')),
+      hex('0000000000000068'),
+      encodeBytes(utf8('Table:45')),
+    )
     t.equal(labelText(keyLabel(stored(meta))), `${space} meta DB:2 Table:45`)
   }
 })
@@ -90,33 +154,51 @@ t.test('a search takes every kind of key, and names what is wrong with its input
     labelText(borderLabel(keyText(engineKeyOfQuery(kind, new URLSearchParams(query)))))
   t.equal(label('raw', { key: 'a\\xff\\x00', keyspace: '7' }), 'raw:7 a\\xff\\x00')
   t.equal(label('txn', { key: 'C:\\data ü\\u{202e}' }), 'txn C:\\data ü\\u{202e}')
-  t.same([label('raw-v1', { key: 'k' }), label('txn-v1', { key: 'k' }), label('tidb', { key: 't_45_i_2' })], ['raw k', 'txn k', 'TiDB table 45 index 2'])
+  t.same(
+    [label('raw-v1', { key: 'k' }), label('txn-v1', { key: 'k' }), label('tidb', { key: 't_45_i_2' })],
+    ['raw k', 'txn k', 'TiDB table 45 index 2'],
+  )
   const board = await boardOf(3, 3)
   for (const [path, query, status, message] of [
-    ['locate', '', 400, /key must be a string/], ['locate', 'kind=x&key=a', 400, /one of raw, txn/], ['locate', 'kind=engine&key=z', 400, /hex/],
-    ['locate', 'kind=tidb&key=users', 400, /"table 45 row 7"/], ['locate', `kind=tidb&key=t${'9'.repeat(19)}`, 400, /64-bit/],
-    ['locate', 'key=a&keyspace=16777216', 400, /from 0 to 16777215/], ['locate', `key=${'a'.repeat(8_193)}`, 400, /limit is 8192/],
-    ['locate', 'kind=region&key=999', 404, /no region 999/], ['node', 'role=store&name=9', 404, /no store 9/],
-    ['node', 'role=pd&name=x', 404, /no member "x"/], ['node', 'role=tidb', 400, /one of store, pd/],
-  ] as const) await t.rejects(board.bytes(path, query), { status, message })
+    ['locate', '', 400, /key must be a string/],
+    ['locate', 'kind=x&key=a', 400, /one of raw, txn/],
+    ['locate', 'kind=engine&key=z', 400, /hex/],
+    ['locate', 'kind=tidb&key=users', 400, /"table 45 row 7"/],
+    ['locate', `kind=tidb&key=t${'9'.repeat(19)}`, 400, /64-bit/],
+    ['locate', 'key=a&keyspace=16777216', 400, /from 0 to 16777215/],
+    ['locate', `key=${'a'.repeat(8_193)}`, 400, /limit is 8192/],
+    ['locate', 'kind=region&key=999', 404, /no region 999/],
+    ['node', 'role=store&name=9', 404, /no store 9/],
+    ['node', 'role=pd&name=x', 404, /no member "x"/],
+    ['node', 'role=tidb', 400, /one of store, pd/],
+  ] as const)
+    await t.rejects(board.bytes(path, query), { status, message })
 })
 
-t.test('coprocessor load follows the coprocessor\'s metrics', async t => {
+t.test("coprocessor load follows the coprocessor's metrics", async t => {
   const metrics = new CoprocessorMetrics()
   const details = { waitMs: 0, processMs: 250, rows: 900, bytes: 0, versions: 0 }
-  metrics.record({ ok: true, value: { kind: 'data', data: utf8('x'), resume: undefined, dataVersion: undefined, details } }, 1)
+  metrics.record(
+    { ok: true, value: { kind: 'data', data: utf8('x'), resume: undefined, dataVersion: undefined, details } },
+    1,
+  )
   metrics.record({ ok: false, error: { kind: 'DeadlineExceeded' } }, 1)
   t.same(coprocessorLoad(metrics.metrics()), { succeeded: 1, failed: 1, processMs: 250, rows: 900, tasks: 0 })
 })
 
-t.test('every PD member\'s own statistics are available through any member', async t => {
+t.test("every PD member's own statistics are available through any member", async t => {
   const cluster = await startCluster({ pd: 3, stores: 1 })
   t.teardown(() => cluster.close())
-  const get = async <T>(path: string): Promise<T> => await (await fetch(`http://${cluster.pdStatusAddresses[0]}/dashboard/api/${path}`)).json() as T
+  const get = async <T>(path: string): Promise<T> =>
+    (await (await fetch(`http://${cluster.pdStatusAddresses[0]}/dashboard/api/${path}`)).json()) as T
   const { members } = await get<Overview>('overview')
   t.equal(members.length, 3)
-  await Promise.all(members.map(async ({ name }) => {
-    const view = await waitFor(name, patienceMs, async () => [await get<NodeView>(`node?role=pd&name=${name}`)].find(one => one.figures))
-    t.match(view, { name, version: /^\d+\./, figures: { uptimeMs: Number, process: { residentBytes: Number } } })
-  }))
+  await Promise.all(
+    members.map(async ({ name }) => {
+      const view = await waitFor(name, patienceMs, async () =>
+        [await get<NodeView>(`node?role=pd&name=${name}`)].find(one => one.figures),
+      )
+      t.match(view, { name, version: /^\d+\./, figures: { uptimeMs: Number, process: { residentBytes: Number } } })
+    }),
+  )
 })

@@ -17,42 +17,74 @@ import { launch, playground, repeat, splitAt, Viewer } from '../../bench/dashboa
 const hostile = 'k5<img src=x onerror=alert(1)>\x1b[2J\u202e'
 const hotRange = 'raw k4 … k5<img src=x onerror=alert(1)>\\x1b[2J\\u{202e}'
 
-const [browser, ground] = await Promise.all([launch(t), playground(t, ...patientElections, '--set', 'schedule.enable-region-merge=false')])
+const [browser, ground] = await Promise.all([
+  launch(t),
+  playground(t, ...patientElections, '--set', 'schedule.enable-region-merge=false'),
+])
 const { client, pd } = ground.connection
 await splitAt(ground, ['k1', 'k2', 'k3', 'k4', hostile, 'k6'])
 let written = 0
-repeat(t, 100, () => Promise.all([
-  ...Array.from({ length: 20 }, () => client.raw.get('k4/hot')), client.raw.put(`k1/${written++ % 100}`, 'v'.repeat(2_000)), pd.tso(1),
-]))
+repeat(t, 100, () =>
+  Promise.all([
+    ...Array.from({ length: 20 }, () => client.raw.get('k4/hot')),
+    client.raw.put(`k1/${written++ % 100}`, 'v'.repeat(2_000)),
+    pd.tso(1),
+  ]),
+)
 // One of the two has the lock, the other waits for it.
 for (let count = 0; count < 2; count++) {
-  repeat(t, 100, isOver => client.transact(async txn => {
-    for (; !isOver(); await sleep(500)) await txn.getForUpdate('seat')
-  }, { pessimistic: true }))
+  repeat(t, 100, isOver =>
+    client.transact(
+      async txn => {
+        for (; !isOver(); await sleep(500)) await txn.getForUpdate('seat')
+      },
+      { pessimistic: true },
+    ),
+  )
 }
 const viewer = await Viewer.open(browser, ground.dashboard)
 const { page } = viewer
 const [first, second, third] = ground.stores.map(store => store.storeId) as [number, number, number]
 
-const ctl = async <T>(...words: string[]): Promise<T> => JSON.parse((await karst(['ctl', ...words, '--json', '--pd', ground.endpoints.join()])).out) as T
-const regionsNow = async () => (await ctl<{ regions: { id: number; start: string; leaderStore: number; peers: { storeId: number }[] }[] }>('region')).regions
+const ctl = async <T>(...words: string[]): Promise<T> =>
+  JSON.parse((await karst(['ctl', ...words, '--json', '--pd', ground.endpoints.join()])).out) as T
+const regionsNow = async () =>
+  (await ctl<{ regions: { id: number; start: string; leaderStore: number; peers: { storeId: number }[] }[] }>('region'))
+    .regions
 
 /** Both move, so they are looked at until they agree. */
-async function agree(t: Test, what: string, look: () => Promise<readonly [shown: unknown, truth: unknown]>): Promise<void> {
-  await t.resolves(waitFor(what, patienceMs, async () => {
-    const [shown, truth] = await look()
-    deepStrictEqual(shown, truth)
-    return true
-  }, 400), what)
+async function agree(
+  t: Test,
+  what: string,
+  look: () => Promise<readonly [shown: unknown, truth: unknown]>,
+): Promise<void> {
+  await t.resolves(
+    waitFor(
+      what,
+      patienceMs,
+      async () => {
+        const [shown, truth] = await look()
+        deepStrictEqual(shown, truth)
+        return true
+      },
+      400,
+    ),
+    what,
+  )
 }
 
 /** Presses until it has had its effect: a cluster that is held up may refuse. */
 async function heal(t: Test, store: number, name: string): Promise<void> {
   await agree(t, `${name}: store ${store} is up`, async () => {
     const button = viewer.button(name, viewer.card(store))
-    if (await button.isVisible()) await button.evaluate((one: { textContent: string; click(): void }, text) => {
-      if (one.textContent === text) one.click()
-    }, name, { timeout: 5_000 })
+    if (await button.isVisible())
+      await button.evaluate(
+        (one: { textContent: string; click(): void }, text) => {
+          if (one.textContent === text) one.click()
+        },
+        name,
+        { timeout: 5_000 },
+      )
     return [await viewer.card(store).locator('.badge, .actions button:first-child').allTextContents(), ['up', 'Kill']]
   })
 }
@@ -60,20 +92,35 @@ async function heal(t: Test, store: number, name: string): Promise<void> {
 async function seriousFaults(): Promise<string[]> {
   await page.evaluate(axe.source)
   const { violations } = await page.evaluate<axe.AxeResults>('axe.run({ resultTypes: ["violations"] })')
-  return violations.filter(one => one.impact === 'serious' || one.impact === 'critical')
+  return violations
+    .filter(one => one.impact === 'serious' || one.impact === 'critical')
     .map(one => `${one.id}: ${one.nodes[0]?.html} ${one.nodes[0]?.failureSummary}`)
 }
 
 t.test('each panel shows what ctl says', async t => {
   await agree(t, 'stores', async () => {
-    const { stores } = await ctl<{ stores: { id: number; address: string; leaders: number; regions: number }[] }>('store')
-    return [(await viewer.rows('stores')).map(row => row.slice(0, 5).join()).sort(),
-      stores.map(one => [`store ${one.id}`, 'up', one.address, one.leaders, one.regions].join()).sort()]
+    const { stores } = await ctl<{ stores: { id: number; address: string; leaders: number; regions: number }[] }>(
+      'store',
+    )
+    return [
+      (await viewer.rows('stores')).map(row => row.slice(0, 5).join()).sort(),
+      stores.map(one => [`store ${one.id}`, 'up', one.address, one.leaders, one.regions].join()).sort(),
+    ]
   })
   await agree(t, 'summary and members', async () => {
-    const { stores, health, members, isWell } = await ctl<{ stores: number; health: { regions: number }; members: { name: string }[]; isWell: true }>('status')
-    return [[(await viewer.texts('#figures b')).slice(0, 2).map(Number), await viewer.texts('.members li, #health h2')],
-      [[stores, health.regions], [isWell && 'Healthy', `PD ${members[0]?.name} ${ground.endpoints[0]} leader`]]]
+    const { stores, health, members, isWell } = await ctl<{
+      stores: number
+      health: { regions: number }
+      members: { name: string }[]
+      isWell: true
+    }>('status')
+    return [
+      [(await viewer.texts('#figures b')).slice(0, 2).map(Number), await viewer.texts('.members li, #health h2')],
+      [
+        [stores, health.regions],
+        [isWell && 'Healthy', `PD ${members[0]?.name} ${ground.endpoints[0]} leader`],
+      ],
+    ]
   })
   await agree(t, 'zones and hosts', async () => {
     await ctl('store', 'label', String(second), 'zone=west', 'host=h7')
@@ -81,24 +128,49 @@ t.test('each panel shows what ctl says', async t => {
   })
   await agree(t, 'the region map, in the colours of the leaders', async () => {
     const regions = await regionsNow()
-    const colours = new Map(await page.evaluate<[string, string][]>(
-      '[...document.querySelectorAll("#regions .link")].map(one => [one.textContent, one.firstChild.style.backgroundColor])'))
-    return [await page.evaluate('[...document.querySelectorAll(".tiles button")].map(one => [one.ariaLabel, one.style.backgroundColor])'),
-      regions.map(({ id, leaderStore, peers }) =>
-        [`region ${id}, led by store ${leaderStore}, on stores ${peers.map(one => one.storeId).join(', ')}`, colours.get(`store ${leaderStore}`)])]
+    const colours = new Map(
+      await page.evaluate<[string, string][]>(
+        '[...document.querySelectorAll("#regions .link")].map(one => [one.textContent, one.firstChild.style.backgroundColor])',
+      ),
+    )
+    return [
+      await page.evaluate(
+        '[...document.querySelectorAll(".tiles button")].map(one => [one.ariaLabel, one.style.backgroundColor])',
+      ),
+      regions.map(({ id, leaderStore, peers }) => [
+        `region ${id}, led by store ${leaderStore}, on stores ${peers.map(one => one.storeId).join(', ')}`,
+        colours.get(`store ${leaderStore}`),
+      ]),
+    ]
   })
   await agree(t, 'the hottest range', async () => {
     const [{ regionId, reads }] = (await ctl<{ regions: [HotRegion] }>('hot')).regions
-    return [await viewer.texts('.ranges li:first-child > :not(.bar)'), [`region ${regionId}`, `${countText(reads)} reads · 0 writes`, hotRange]]
+    return [
+      await viewer.texts('.ranges li:first-child > :not(.bar)'),
+      [`region ${regionId}`, `${countText(reads)} reads · 0 writes`, hotRange],
+    ]
   })
   await agree(t, 'lock waits and transactions', async () => {
-    const [{ key, lockedBy, waiting }] = (await ctl<{ waits: [{ key: string; lockedBy: string; waiting: number }] }>('lock')).waits
-    return [[(await viewer.rows('locks'))[0]?.slice(0, 3), (await viewer.rows('transactions'))[0]?.slice(0, 2)],
-      [[`txn ${key}`, lockedBy, String(waiting)], [lockedBy, 'txn seat']]]
+    const [{ key, lockedBy, waiting }] = (
+      await ctl<{ waits: [{ key: string; lockedBy: string; waiting: number }] }>('lock')
+    ).waits
+    return [
+      [(await viewer.rows('locks'))[0]?.slice(0, 3), (await viewer.rows('transactions'))[0]?.slice(0, 2)],
+      [
+        [`txn ${key}`, lockedBy, String(waiting)],
+        [lockedBy, 'txn seat'],
+      ],
+    ]
   })
   await agree(t, 'the charts have the rates of the load, and latencies', async () => {
     const [reads, writes, ...latencies] = await viewer.texts('#readsOk, #writesOk, #latency b:is([id$=P50], [id$=P99])')
-    return [[Math.round(Number(reads) / Number(writes) / 5) * 5, latencies.filter(text => /^[\d.]+ [µm]?s$/.test(text)).length], [20, 6]]
+    return [
+      [
+        Math.round(Number(reads) / Number(writes) / 5) * 5,
+        latencies.filter(text => /^[\d.]+ [µm]?s$/.test(text)).length,
+      ],
+      [20, 6],
+    ]
   })
 })
 
@@ -109,12 +181,15 @@ t.test('the heat map has reads and writes at their keys; keyboard and pointer mo
   await viewer.button('Reads').click()
   await viewer.button('Operations').click()
   await t.resolves(viewer.shows('#heat-cell', hotRange))
-  await agree(t, 'the fifth row of seven is painted hot, and no other', async () => [await page.evaluate(`{
+  await agree(t, 'the fifth row of seven is painted hot, and no other', async () => [
+    await page.evaluate(`{
     const [canvas, area] = document.querySelectorAll('#heat canvas, #heat .u-over');
     [0, 1, 2, 3, 4, 5, 6].filter(row => canvas.getContext('2d')
       .getImageData(area.offsetLeft + 2, area.offsetTop + area.offsetHeight * (row + 0.5) / 7, area.offsetWidth - 4, 1).data
       .some((green, at) => at % 4 === 1 && green < 100))
-  }`), [4]])
+  }`),
+    [4],
+  ])
   const plot = page.locator('#heat .plot')
   await plot.press('ArrowUp')
   await t.resolves(viewer.shows('#heat-cell', /^(0 reads\/s|not recorded) at .* in raw k3 … k4$/))
@@ -123,9 +198,9 @@ t.test('the heat map has reads and writes at their keys; keyboard and pointer mo
   await viewer.button('Close').press('Escape')
   await page.locator('dialog').waitFor({ state: 'detached' })
   const { x, y, width, height } = (await page.locator('#heat .u-over').boundingBox())!
-  await page.mouse.move(x + 0.7 * width, y + 3.5 / 7 * height)
+  await page.mouse.move(x + 0.7 * width, y + (3.5 / 7) * height)
   await page.mouse.down()
-  await page.mouse.move(x + 0.98 * width, y + 4.5 / 7 * height, { steps: 3 })
+  await page.mouse.move(x + 0.98 * width, y + (4.5 / 7) * height, { steps: 3 })
   await Promise.all([page.waitForRequest(/heat\?.*start=\w+&end=\w+&until=/), page.mouse.up()])
   await page.mouse.move(x + 0.9 * width, y + 10)
   await t.resolves(viewer.shows('#heat-cell', 'raw k3 … k4'), 'the first row after the zoom')
@@ -144,8 +219,13 @@ t.test('split here, scatter here; operators and explanations are those of ctl', 
   await waitFor('a scatter', patienceMs, () => press('Scatter here'))
   await agree(t, 'operators', async () => {
     const { operators } = await ctl<{ operators: OperatorRecord[] }>('operator', 'history')
-    return [[(await viewer.rows('operators')).map(row => row.slice(0, 3)), operators.some(one => one.by === 'scatter-region')],
-      [operators.slice(0, 20).map(one => [`region ${one.regionId}`, one.status, one.by]), true]]
+    return [
+      [
+        (await viewer.rows('operators')).map(row => row.slice(0, 3)),
+        operators.some(one => one.by === 'scatter-region'),
+      ],
+      [operators.slice(0, 20).map(one => [`region ${one.regionId}`, one.status, one.by]), true],
+    ]
   })
   await agree(t, 'the explanation of a store', async () => {
     const { facts } = await ctl<{ facts: string[] }>('explain', 'store', String(first))
@@ -169,10 +249,20 @@ t.test('karst top has the same facts, and no byte of a key steers the terminal',
 })
 
 t.test('a store that is paused, cut off or killed by its button is seen so, and comes back', async t => {
-  for (const [harm, cure] of [['Pause', 'Resume'], ['Cut off', 'Reconnect'], ['Kill', 'Restart']] as const) {
+  for (const [harm, cure] of [
+    ['Pause', 'Resume'],
+    ['Cut off', 'Reconnect'],
+    ['Kill', 'Restart'],
+  ] as const) {
     await viewer.button(harm, viewer.card(third)).click()
     await viewer.button(cure).waitFor()
-    await t.resolves(viewer.card(third).getByText(/no answer|disconnected/).waitFor(), harm)
+    await t.resolves(
+      viewer
+        .card(third)
+        .getByText(/no answer|disconnected/)
+        .waitFor(),
+      harm,
+    )
     await agree(t, 'its process', async () => [isRunning(ground.stores[2]!.pid), harm !== 'Kill'])
     await heal(t, third, cure)
   }
@@ -187,20 +277,30 @@ t.test('a slow disk is named', async t => {
   await agree(t, 'the slowest request', async () => {
     const { requests } = await ctl<{ requests: (SlowRequest & { storeId: number })[] }>('slow', '--since', '5m')
     const [store, kind, , took] = (await viewer.rows('slowest'))[0]!
-    return [requests.some(one => `store ${one.storeId}` === store && one.kind === kind && durationText(one.waterfall.totalMs) === took), true]
+    return [
+      requests.some(
+        one => `store ${one.storeId}` === store && one.kind === kind && durationText(one.waterfall.totalMs) === took,
+      ),
+      true,
+    ]
   })
 })
 
 t.test('axe finds nothing serious: light, dark, narrow, with a dialog', async t => {
   await viewer.button('Kill', viewer.card(third)).click()
-  await viewer.card(third).getByText(/no answer|disconnected/).waitFor()
+  await viewer
+    .card(third)
+    .getByText(/no answer|disconnected/)
+    .waitFor()
   // A page in the background sends no requests, so it does not change while it is checked.
   await page.evaluate('void Object.defineProperty(document, "hidden", { value: true })')
   await agree(t, 'light', async () => [await seriousFaults(), []])
   await viewer.button('Dark').click()
   await page.setViewportSize({ width: 360, height: 740 })
-  await agree(t, 'dark, and nothing sticks out', async () =>
-    [await page.evaluate('[getComputedStyle(document.body).colorScheme, document.documentElement.scrollWidth]'), ['dark', 360]])
+  await agree(t, 'dark, and nothing sticks out', async () => [
+    await page.evaluate('[getComputedStyle(document.body).colorScheme, document.documentElement.scrollWidth]'),
+    ['dark', 360],
+  ])
   await agree(t, 'dark and narrow', async () => [await seriousFaults(), []])
   await viewer.button('balance-leader').press('Enter')
   await viewer.shows('dialog li', 'operators')
@@ -208,7 +308,11 @@ t.test('axe finds nothing serious: light, dark, narrow, with a dialog', async t 
 })
 
 t.test('no error, nothing from elsewhere, no markup out of strings, less than 600 KiB', async t => {
-  t.same(viewer.errors.filter(text => !text.includes('status of 409')), [], 'but for buttons that were refused and pressed again')
+  t.same(
+    viewer.errors.filter(text => !text.includes('status of 409')),
+    [],
+    'but for buttons that were refused and pressed again',
+  )
   t.same([...viewer.origins], [new URL(ground.dashboard).origin])
   t.equal(await page.locator('main img').count(), 0)
   await t.rejects(page.evaluate('document.body.innerHTML = "<p>"'), /TrustedHTML/)
@@ -221,7 +325,9 @@ t.test('fault buttons need a playground, remote access needs the token, and a mi
   writeFileSync(file, token, { mode: 0o600 })
   const cluster = await startCluster({ stores: 1, pdConfig: { 'security.status-token-file': file } })
   t.teardown(() => cluster.close())
-  const afar = await Viewer.open(browser, `http://${cluster.pdStatusAddresses[0]}/dashboard`, { extraHTTPHeaders: { 'x-forwarded-for': '192.0.2.1' } })
+  const afar = await Viewer.open(browser, `http://${cluster.pdStatusAddresses[0]}/dashboard`, {
+    extraHTTPHeaders: { 'x-forwarded-for': '192.0.2.1' },
+  })
   await afar.page.getByLabel('Token').fill(token)
   const [answer] = await Promise.all([afar.page.waitForResponse(/playground/), afar.button('Open').click()])
   await afar.shows('.store', 'store')

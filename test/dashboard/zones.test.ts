@@ -8,19 +8,36 @@ import type { ZonedStore } from '../../src/dashboard/zone-traffic.js'
 import { twoCitiesNetwork } from '../../src/verify/zones/three-zones.js'
 import type { PeerLink } from '../../src/wire/messages.js'
 
-const link = (to: number, rttMs: number, sentBytes: number, receivedBytes = 0, savedBytes = 0): PeerLink =>
-  ({ storeId: storeId(to), rttMs, sentBytes, receivedBytes, savedBytes, isConnected: true })
-const store = (id: number, zone: string, reportedAtMs: number, links: PeerLink[] | undefined): ZonedStore =>
-  ({ storeId: storeId(id), zone, reportedAtMs, links })
+const link = (to: number, rttMs: number, sentBytes: number, receivedBytes = 0, savedBytes = 0): PeerLink => ({
+  storeId: storeId(to),
+  rttMs,
+  sentBytes,
+  receivedBytes,
+  savedBytes,
+  isConnected: true,
+})
+const store = (id: number, zone: string, reportedAtMs: number, links: PeerLink[] | undefined): ZonedStore => ({
+  storeId: storeId(id),
+  zone,
+  reportedAtMs,
+  links,
+})
 const shown = ({ rows }: ZoneTraffic): string[] =>
-  rows.map(row => [row.from, row.to, row.isConnected, row.rttMs, row.bytesPerSecond, row.savedBytesPerSecond].map(String).join(' '))
+  rows.map(row =>
+    [row.from, row.to, row.isConnected, row.rttMs, row.bytesPerSecond, row.savedBytesPerSecond].map(String).join(' '),
+  )
 
 t.test('traffic between zones sums both ends of all their stores, and is shown only while it is current', async t => {
   const traffic = new ZoneTraffic()
-  traffic.update([store(1, 'a', 0, [link(2, 1, 9), link(3, 72, 1_000)]), store(2, 'a', 0, []), store(3, 'c', 0, [link(1, 70, 0, 50)])])
+  traffic.update([
+    store(1, 'a', 0, [link(2, 1, 9), link(3, 72, 1_000)]),
+    store(2, 'a', 0, []),
+    store(3, 'c', 0, [link(1, 70, 0, 50)]),
+  ])
   t.same(shown(traffic), ['a c true 70 null null', 'c a true 70 null null'], 'a rate needs two heartbeats')
   const second = [
-    store(1, 'a', 5_000, [link(2, 1, 99_999), link(3, 72, 6_000, 100, 2_500), link(9, 1, 99_999)]), store(2, 'a', 5_000, [link(3, 0, 500)]),
+    store(1, 'a', 5_000, [link(2, 1, 99_999), link(3, 72, 6_000, 100, 2_500), link(9, 1, 99_999)]),
+    store(2, 'a', 5_000, [link(3, 0, 500)]),
     store(3, 'c', 10_000, [link(1, 71, 300, 150)]),
   ]
   for (const what of ['two heartbeats', 'the same heartbeats again']) {
@@ -36,18 +53,31 @@ t.test('traffic between zones sums both ends of all their stores, and is shown o
 t.test('of many zones, the busiest links are kept', async t => {
   const traffic = new ZoneTraffic()
   const ids = Array.from({ length: 30 }, (_, at) => at + 1)
-  for (const second of [1, 2]) traffic.update(ids.map(id => store(id, `z${id}`, 1_000 * second, ids.map(to => link(to, 5, second * id)))))
+  for (const second of [1, 2])
+    traffic.update(
+      ids.map(id =>
+        store(
+          id,
+          `z${id}`,
+          1_000 * second,
+          ids.map(to => link(to, 5, second * id)),
+        ),
+      ),
+    )
   t.equal(traffic.rows.length, zoneLinksMax)
   t.same([...new Set(traffic.rows.map(row => row.from))], ['z29', 'z30'])
 })
 
 t.test('a playground cuts off one zone at a time', async t => {
   const control = new PlaygroundControl([])
-  const connect = (): never => { throw new Error('no cluster') }
+  const connect = (): never => {
+    throw new Error('no cluster')
+  }
   control.cluster = { stores: [], connect }
   await t.rejects(control.act({ action: 'cut-zone', id: 1 }), /start it with --geo/)
   control.cluster = { stores: [], connect, geo: { network: twoCitiesNetwork(), dashboards: ['A', 'B', 'C'] } }
-  const cutOff = async (): Promise<unknown> => (await control.state()).zones?.filter(zone => zone.isCutOff).map(zone => zone.name)
+  const cutOff = async (): Promise<unknown> =>
+    (await control.state()).zones?.filter(zone => zone.isCutOff).map(zone => zone.name)
   await t.rejects(control.act({ action: 'cut-zone', id: 4 }), /are 1 \(a\), 2 \(b\), 3 \(c\)/)
   await control.act({ action: 'cut-zone', id: 3 })
   await t.rejects(control.act({ action: 'cut-zone', id: 1 }), /zone c is cut off already/)
@@ -59,8 +89,14 @@ t.test('a playground cuts off one zone at a time', async t => {
 
 t.test('--geo has its own defaults, and needs a process of each kind in each zone', async t => {
   const options = { stores: 3, pd: 1, pdPort: 0, tidbPort: 0, dataDir: 'mine' }
-  t.match(geoOptions(options, () => false), { pd: 3, dataDir: './karst-data/geo' })
-  t.match(geoOptions({ ...options, pd: 5 }, () => true), { pd: 5, dataDir: 'mine' })
+  t.match(
+    geoOptions(options, () => false),
+    { pd: 3, dataDir: './karst-data/geo' },
+  )
+  t.match(
+    geoOptions({ ...options, pd: 5 }, () => true),
+    { pd: 5, dataDir: 'mine' },
+  )
   t.throws(() => geoOptions(options, () => true), /--pd 1: --geo needs at least 3/)
   t.throws(() => geoOptions({ ...options, stores: 2 }, () => false), /--stores 2/)
   t.throws(() => geoOptions({ ...options, inMemory: true }, () => false), /remove --in-memory/)

@@ -22,10 +22,18 @@ class Annotator {
     this.#view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength)
   }
 
-  add(from: number, bytes: number, text: string): void { this.spans.push({ from, bytes, text }) }
-  u16(at: number): number { return this.#view.getUint16(at, true) }
-  u32(at: number): number { return this.#view.getUint32(at, true) }
-  u64(at: number): bigint { return this.#view.getBigUint64(at, true) }
+  add(from: number, bytes: number, text: string): void {
+    this.spans.push({ from, bytes, text })
+  }
+  u16(at: number): number {
+    return this.#view.getUint16(at, true)
+  }
+  u32(at: number): number {
+    return this.#view.getUint32(at, true)
+  }
+  u64(at: number): bigint {
+    return this.#view.getBigUint64(at, true)
+  }
 
   header(): void {
     const kind = this.frame[3]!
@@ -65,14 +73,22 @@ class Annotator {
     const name = snake(field.path)
     const number = (bytes: number, value: bigint | number): void => this.add(at, bytes, `${name} = ${value}`)
     switch (field.kind) {
-      case FieldKind.Bool: return number(1, this.frame[at]!)
-      case FieldKind.Name: return this.add(at, 1, `${name} = ${this.frame[at]!} (${field.names?.[this.frame[at]!]})`)
-      case FieldKind.U32: return number(4, this.u32(at))
-      case FieldKind.U64: return number(8, this.u64(at))
-      case FieldKind.U64Big: return this.add(at, 8, `${name} = 0x${this.u64(at).toString(16)}`)
-      case FieldKind.F64: return number(8, this.#view.getFloat64(at, true))
-      case FieldKind.Struct: return this.struct(at, field)
-      default: return this.reference(at, field)
+      case FieldKind.Bool:
+        return number(1, this.frame[at]!)
+      case FieldKind.Name:
+        return this.add(at, 1, `${name} = ${this.frame[at]!} (${field.names?.[this.frame[at]!]})`)
+      case FieldKind.U32:
+        return number(4, this.u32(at))
+      case FieldKind.U64:
+        return number(8, this.u64(at))
+      case FieldKind.U64Big:
+        return this.add(at, 8, `${name} = 0x${this.u64(at).toString(16)}`)
+      case FieldKind.F64:
+        return number(8, this.#view.getFloat64(at, true))
+      case FieldKind.Struct:
+        return this.struct(at, field)
+      default:
+        return this.reference(at, field)
     }
   }
 
@@ -134,8 +150,13 @@ class Annotator {
 
 const printable = (bytes: Uint8Array): string => {
   const isText = bytes.every(byte => byte >= 0x20 && byte < 0x7f)
-  return isText ? `"${String.fromCharCode(...bytes)}"` : [...bytes]
-    .map(byte => byte > 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`).join('')
+  return isText
+    ? `"${String.fromCharCode(...bytes)}"`
+    : [...bytes]
+        .map(byte =>
+          byte > 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`,
+        )
+        .join('')
 }
 
 /** @throws when two meanings claim one byte, or a byte that nobody claims is not a zero */
@@ -145,8 +166,10 @@ export function annotate(frame: Uint8Array, layout: Layout): string {
   annotator.root(layout)
   const lines: string[] = []
   let at = 0
-  for (const span of [...annotator.spans.sort((left, right) => left.from - right.from),
-    { from: frame.length, bytes: 0, text: '' }]) {
+  for (const span of [
+    ...annotator.spans.sort((left, right) => left.from - right.from),
+    { from: frame.length, bytes: 0, text: '' },
+  ]) {
     if (span.from < at) throw new Error(`byte ${span.from} is claimed twice: ${span.text}`)
     if (frame.subarray(at, span.from).some(byte => byte !== 0)) throw new Error(`bytes from ${at} have no meaning`)
     if (span.from > at) lines.push(...hexLines(frame, at, span.from - at, 'padding'))
@@ -161,7 +184,9 @@ function hexLines(frame: Uint8Array, from: number, bytes: number, text: string):
   for (let at = from; at < from + bytes; at += bytesPerLine) {
     const part = frame.subarray(at, Math.min(at + bytesPerLine, from + bytes))
     const hex = [...part].map(byte => byte.toString(16).padStart(2, '0')).join(' ')
-    lines.push(`${String(at).padStart(4)}  ${hex.padEnd(bytesPerLine * 3 - 1)}${at === from ? `  ${text}` : ''}`.trimEnd())
+    lines.push(
+      `${String(at).padStart(4)}  ${hex.padEnd(bytesPerLine * 3 - 1)}${at === from ? `  ${text}` : ''}`.trimEnd(),
+    )
   }
   return lines
 }

@@ -10,7 +10,8 @@ t.teardown(() => session.close())
 
 /** Paths such as `ctl region split`. The program loads only the subcommands of `command`. */
 async function commandPaths(command: string): Promise<string[]> {
-  return (await session.tree(command)).filter(entry => /^karst .*/.test(entry) && !/ (-|alias |argument )/.test(entry))
+  return (await session.tree(command))
+    .filter(entry => /^karst .*/.test(entry) && !/ (-|alias |argument )/.test(entry))
     .map(entry => entry.substring('karst '.length))
 }
 
@@ -19,5 +20,9 @@ t.test('docs/cli.md lists every command and subcommand', async t => {
   for (const command of await commandPaths('--help')) for (const path of await commandPaths(command)) paths.add(path)
   t.ok(paths.has('ctl region split'), 'nested subcommands are found')
   const isListed = (path: string): boolean => new RegExp(`\`${path}( [^a-z\`][^\`]*)?\``).test(page)
-  t.same([...paths].filter(path => !isListed(path)), [], 'none is missing')
+  t.same(
+    [...paths].filter(path => !isListed(path)),
+    [],
+    'none is missing',
+  )
 })

@@ -11,12 +11,16 @@ const pagePath = new URL('../../../docs/configuration.md', import.meta.url)
 const rewriteCommand = 'npm test -- docs/configuration-page --rewrite'
 const marker = `<!-- Generated from here on, from src/server/config: ${rewriteCommand} -->`
 
-const code = (text: string): string => text === '' ? '' : `\`${text}\``
+const code = (text: string): string => (text === '' ? '' : `\`${text}\``)
 
 function valueText(field: Field, value: Value): string {
   const shown = written(field, value)
   if (Array.isArray(shown)) return shown.join(',')
-  return typeof shown === 'object' ? Object.entries(shown).map(pair => pair.join('=')).join(',') : String(shown)
+  return typeof shown === 'object'
+    ? Object.entries(shown)
+        .map(pair => pair.join('='))
+        .join(',')
+    : String(shown)
 }
 
 function rangeText(field: Field): string {
@@ -28,25 +32,43 @@ function rangeText(field: Field): string {
 
 function reloadText(schema: Schema, { key, isLive }: Field): string {
   const isOnline = schema === pdSchema ? runtimeFields.some(field => field.key === key) : isLive === true
-  return [...isOnline ? ['online'] : [], ...isLive ? ['SIGHUP'] : []].join(', ')
+  return [...(isOnline ? ['online'] : []), ...(isLive ? ['SIGHUP'] : [])].join(', ')
 }
 
 /** One table per TOML table, in the order of the schema. */
 function section(title: string, schema: Schema): string[] {
-  const tableOf = ({ key }: Field): string => key.includes('.') ? code(`[${key.split('.')[0]}]`) : 'top-level keys'
-  const row = (field: Field): string => `| ${[
-    code(field.key), code(field.flag === undefined ? '' : `--${field.flag}`), code(valueText(field, field.default)), rangeText(field),
-    reloadText(schema, field), field.doc.replace(/[|~]/g, '\\$&'),
-  ].join(' | ')} |`
-  return [`## ${title}`, '', ...[...new Set(schema.fields.map(tableOf))].flatMap(table => [
-    `### ${title}: ${table}`, '', '| key | flag | default | range | reloadable | description |', '|---|---|---|---|---|---|',
-    ...schema.fields.filter(field => tableOf(field) === table).map(row), '',
-  ])]
+  const tableOf = ({ key }: Field): string => (key.includes('.') ? code(`[${key.split('.')[0]}]`) : 'top-level keys')
+  const row = (field: Field): string =>
+    `| ${[
+      code(field.key),
+      code(field.flag === undefined ? '' : `--${field.flag}`),
+      code(valueText(field, field.default)),
+      rangeText(field),
+      reloadText(schema, field),
+      field.doc.replace(/[|~]/g, '\\$&'),
+    ].join(' | ')} |`
+  return [
+    `## ${title}`,
+    '',
+    ...[...new Set(schema.fields.map(tableOf))].flatMap(table => [
+      `### ${title}: ${table}`,
+      '',
+      '| key | flag | default | range | reloadable | description |',
+      '|---|---|---|---|---|---|',
+      ...schema.fields.filter(field => tableOf(field) === table).map(row),
+      '',
+    ]),
+  ]
 }
 
 const regenerated = (page: string): string =>
-  [page.split(marker)[0] + marker, '', ...section('Node', { ...nodeSchema, fields: nodeFields }), ...section('Store', storeSchema),
-    ...section('PD', pdSchema)].join('\n')
+  [
+    page.split(marker)[0] + marker,
+    '',
+    ...section('Node', { ...nodeSchema, fields: nodeFields }),
+    ...section('Store', storeSchema),
+    ...section('PD', pdSchema),
+  ].join('\n')
 
 if (process.argv.includes('--rewrite')) writeFileSync(pagePath, regenerated(readFileSync(pagePath, 'utf8')))
 

@@ -24,10 +24,12 @@ The aggregates are COUNT, SUM, SUM_INT, AVG, MIN, MAX, FIRST_ROW, BIT_AND, BIT_O
 
 | number | signature | result | restriction |
 |--:|---|---|---|
-${pushed.map(([number, name]) => {
-  const signature = signatures.get(name)
-  return `| ${number} | ${name} | ${signature?.result ?? 'not supported'} | ${signature?.note ?? ''} |`
-}).join('\n')}
+${pushed
+  .map(([number, name]) => {
+    const signature = signatures.get(name)
+    return `| ${number} | ${name} | ${signature?.result ?? 'not supported'} | ${signature?.note ?? ''} |`
+  })
+  .join('\n')}
 `
 if (process.argv.includes('--rewrite')) writeFileSync(join(root, path), page)
 

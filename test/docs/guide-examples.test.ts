@@ -15,7 +15,11 @@ const nodeFlags = ['--no-opt', '--min-semi-space-size=16']
 for (const page of ['README.md', 'docs/client.md', 'docs/transactions.md', 'docs/tables.md']) {
   t.test(`the examples of ${page} run to their end`, async t => {
     const text = read(page)
-    t.same([...codeBlocks(text, 'ts'), ...codeBlocks(text, '')], [], 'no example is left out because of its language tag')
+    t.same(
+      [...codeBlocks(text, 'ts'), ...codeBlocks(text, '')],
+      [],
+      'no example is left out because of its language tag',
+    )
     const program = codeBlocks(text, 'js').join('\n')
     const expected = [...program.matchAll(/\/\/ → (.*)$/gm)].map(match => match[1])
     t.ok(expected.length > 0, 'the page states its output')
@@ -24,8 +28,11 @@ for (const page of ['README.md', 'docs/client.md', 'docs/transactions.md', 'docs
     mkdirSync(join(project, 'node_modules'))
     symlinkSync(root, join(project, 'node_modules/karst'))
     writeFileSync(join(project, 'example.mjs'), program)
-    const { stdout } = await promisify(execFile)(process.execPath, [...nodeFlags, 'example.mjs'],
-      { cwd: project, timeout: exampleMsMax, env: { ...process.env, FORCE_COLOR: '0' } })
+    const { stdout } = await promisify(execFile)(process.execPath, [...nodeFlags, 'example.mjs'], {
+      cwd: project,
+      timeout: exampleMsMax,
+      env: { ...process.env, FORCE_COLOR: '0' },
+    })
     t.same(stdout.trimEnd().split('\n'), expected)
   })
 }

@@ -18,14 +18,24 @@ const table = (head: readonly string[], rows: readonly (readonly string[])[]): s
   [head, head.map(() => '---'), ...rows].map(cells => `| ${cells.join(' | ')} |`).join('\n')
 
 const page = `${[
-  written, table(['key', 'meaning'], runtimeFields.map(({ key, doc }) => [`\`${key}\``, doc])),
+  written,
+  table(
+    ['key', 'meaning'],
+    runtimeFields.map(({ key, doc }) => [`\`${key}\``, doc]),
+  ),
   ...Object.entries(routes).flatMap(([title, ofTitle]) => [
     `## ${title}`,
-    table(['request', 'role', 'JSON format', 'description'],
-      ofTitle.map(one => [`\`${one.method} ${one.path}\``, one.role, one.follows, one.doc])),
+    table(
+      ['request', 'role', 'JSON format', 'description'],
+      ofTitle.map(one => [`\`${one.method} ${one.path}\``, one.role, one.follows, one.doc]),
+    ),
   ]),
-  '## Unsupported paths', 'Any path not listed above returns 404. For paths with these prefixes, the error gives a reason:',
-  table(['path', 'reason'], Object.entries(absent).map(([start, reason]) => [`\`${start}\``, reason])),
+  '## Unsupported paths',
+  'Any path not listed above returns 404. For paths with these prefixes, the error gives a reason:',
+  table(
+    ['path', 'reason'],
+    Object.entries(absent).map(([start, reason]) => [`\`${start}\``, reason]),
+  ),
 ].join('\n\n')}\n`
 if (process.argv.includes('--rewrite')) writeFileSync(path, page)
 
@@ -40,13 +50,25 @@ t.test('its examples print what it says, on the status address and the gRPC port
   const examples = [...written.matchAll(/^\$ (.+)\n(.+)$/gm)]
   t.equal(examples.length, written.split('curl ').length - 1)
   for (const [at, [, command = '', output = '']] of examples.entries()) {
-    const env = { PATH: process.env.PATH, API: `http://${addresses[at % 2]}/pd/api/v1`, STORE: String(cluster.stores[0]!.storeId) }
+    const env = {
+      PATH: process.env.PATH,
+      API: `http://${addresses[at % 2]}/pd/api/v1`,
+      STORE: String(cluster.stores[0]!.storeId),
+    }
     const expected = new RegExp(`^${output.replace(/[[\]{}().?*+$^|\\]/g, '\\$&').replaceAll('…', '.*')}$`)
     let stdout = ''
-    await waitFor(command, patienceMs, async () => {
-      stdout = oneLine((await promisify(execFile)('sh', ['-c', command], { env })).stdout)
-      return expected.test(stdout) || undefined
-    }, 250).finally(() => t.match(stdout, expected, command))
+    await waitFor(
+      command,
+      patienceMs,
+      async () => {
+        stdout = oneLine((await promisify(execFile)('sh', ['-c', command], { env })).stdout)
+        return expected.test(stdout) || undefined
+      },
+      250,
+    ).finally(() => t.match(stdout, expected, command))
   }
-  t.match(await (await fetch(`http://${addresses[0]}/config`)).json(), { 'replication.max-replicas': 1, 'schedule.max-store-down-time': '1h' })
+  t.match(await (await fetch(`http://${addresses[0]}/config`)).json(), {
+    'replication.max-replicas': 1,
+    'schedule.max-store-down-time': '1h',
+  })
 })

@@ -33,15 +33,18 @@ export function frame(kind: number, requestId: number, body: Uint8Array): Uint8A
 /** The frames of one message. @throws on everything that the page calls damage of a header */
 export function framesOf(message: Uint8Array): Frame[] {
   const frames: Frame[] = []
-  for (let at = 0; at < message.length;) {
+  for (let at = 0; at < message.length; ) {
     if (message.length - at < 24) throw new Error('cut header')
     const view = new DataView(message.buffer, message.byteOffset + at, message.length - at)
     if (view.getUint16(0, true) !== 0x614b || view.getUint8(2) !== 1) throw new Error('magic or version')
     if (view.getUint32(20, true) !== crc32c(message.subarray(at, at + 20))) throw new Error('checksum')
     const bytes = view.getUint32(16, true)
     if (bytes > message.length - at - 24) throw new Error('cut body')
-    frames.push({ kind: view.getUint8(3), requestId: Number(view.getBigUint64(8, true)),
-      body: message.subarray(at + 24, at + 24 + bytes) })
+    frames.push({
+      kind: view.getUint8(3),
+      requestId: Number(view.getBigUint64(8, true)),
+      body: message.subarray(at + 24, at + 24 + bytes),
+    })
     at += 24 + bytes
   }
   return frames
@@ -51,8 +54,12 @@ export function framesOf(message: Uint8Array): Frame[] {
 
 export type Field =
   | undefined
-  | { readonly u8: number } | { readonly u32: number } | { readonly u64: number | bigint }
-  | { readonly struct: Uint8Array } | { readonly bytes: Uint8Array } | { readonly table: readonly Field[] }
+  | { readonly u8: number }
+  | { readonly u32: number }
+  | { readonly u64: number | bigint }
+  | { readonly struct: Uint8Array }
+  | { readonly bytes: Uint8Array }
+  | { readonly table: readonly Field[] }
 
 export const u64le = (...values: readonly (number | bigint)[]): Uint8Array => {
   const bytes = new Uint8Array(values.length * 8)
@@ -101,8 +108,10 @@ function tableBytes(fields: readonly Field[]): { bytes: Uint8Array; position: nu
   fields.forEach((field, id) => {
     if (field === undefined || !('bytes' in field || 'table' in field)) return
     const place = vtable.length + view.getUint16(4 + id * 2, true)
-    const child = 'table' in field ? tableBytes(field.table)
-      : { bytes: concat(u32le(field.bytes.length), field.bytes), position: 0 }
+    const child =
+      'table' in field
+        ? tableBytes(field.table)
+        : { bytes: concat(u32le(field.bytes.length), field.bytes), position: 0 }
     new DataView(bytes.buffer).setUint32(place, bytes.length + child.position - place, true)
     bytes = concat(bytes, child.bytes)
   })
@@ -117,7 +126,10 @@ export function body(...fields: readonly Field[]): Uint8Array {
 /** Reads a table by field ids. */
 export class Table {
   readonly #view: DataView
-  constructor(readonly bytes: Uint8Array, readonly position: number) {
+  constructor(
+    readonly bytes: Uint8Array,
+    readonly position: number,
+  ) {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   }
 
@@ -133,22 +145,44 @@ export class Table {
     return offset === 0 ? 0 : this.position + offset
   }
 
-  has(id: number): boolean { return this.at(id) !== 0 }
-  u8(id: number): number { return this.has(id) ? this.#view.getUint8(this.at(id)) : 0 }
-  u32(id: number): number { return this.has(id) ? this.#view.getUint32(this.at(id), true) : 0 }
-  big(id: number): bigint { return this.has(id) ? this.#view.getBigUint64(this.at(id), true) : 0n }
-  u64(id: number): number { return Number(this.big(id)) }
-  f64(id: number): number { return this.has(id) ? this.#view.getFloat64(this.at(id), true) : 0 }
-  struct(id: number, bytes: number): Uint8Array { return this.bytes.subarray(this.at(id), this.at(id) + bytes) }
+  has(id: number): boolean {
+    return this.at(id) !== 0
+  }
+  u8(id: number): number {
+    return this.has(id) ? this.#view.getUint8(this.at(id)) : 0
+  }
+  u32(id: number): number {
+    return this.has(id) ? this.#view.getUint32(this.at(id), true) : 0
+  }
+  big(id: number): bigint {
+    return this.has(id) ? this.#view.getBigUint64(this.at(id), true) : 0n
+  }
+  u64(id: number): number {
+    return Number(this.big(id))
+  }
+  f64(id: number): number {
+    return this.has(id) ? this.#view.getFloat64(this.at(id), true) : 0
+  }
+  struct(id: number, bytes: number): Uint8Array {
+    return this.bytes.subarray(this.at(id), this.at(id) + bytes)
+  }
 
-  #follow(place: number): number { return place + this.#view.getUint32(place, true) }
+  #follow(place: number): number {
+    return place + this.#view.getUint32(place, true)
+  }
   #bytesAt(target: number): Uint8Array {
     return this.bytes.subarray(target + 4, target + 4 + this.#view.getUint32(target, true))
   }
 
-  table(id: number): Table | undefined { return this.has(id) ? new Table(this.bytes, this.#follow(this.at(id))) : undefined }
-  vector(id: number): Uint8Array | undefined { return this.has(id) ? this.#bytesAt(this.#follow(this.at(id))) : undefined }
-  text(id: number): string { return new TextDecoder().decode(this.vector(id)) }
+  table(id: number): Table | undefined {
+    return this.has(id) ? new Table(this.bytes, this.#follow(this.at(id))) : undefined
+  }
+  vector(id: number): Uint8Array | undefined {
+    return this.has(id) ? this.#bytesAt(this.#follow(this.at(id))) : undefined
+  }
+  text(id: number): string {
+    return new TextDecoder().decode(this.vector(id))
+  }
 
   #references(id: number): number[] {
     if (!this.has(id)) return []
@@ -156,8 +190,12 @@ export class Table {
     return Array.from({ length: this.#view.getUint32(list, true) }, (_, i) => this.#follow(list + 4 + i * 4))
   }
 
-  tables(id: number): Table[] { return this.#references(id).map(target => new Table(this.bytes, target)) }
-  texts(id: number): string[] { return this.#references(id).map(target => new TextDecoder().decode(this.#bytesAt(target))) }
+  tables(id: number): Table[] {
+    return this.#references(id).map(target => new Table(this.bytes, target))
+  }
+  texts(id: number): string[] {
+    return this.#references(id).map(target => new TextDecoder().decode(this.#bytesAt(target)))
+  }
 }
 
 // ---- section 6: keys
@@ -186,7 +224,11 @@ export function plainKey(engine: Uint8Array): Uint8Array {
 
 // ---- section 7: blocks
 
-export interface Peer { readonly peerId: number; readonly storeId: number; readonly role: number }
+export interface Peer {
+  readonly peerId: number
+  readonly storeId: number
+  readonly role: number
+}
 export interface Region {
   readonly regionId: number
   readonly confVer: number
@@ -199,10 +241,18 @@ export interface Region {
 class Cursor {
   at = 0
   readonly #view: DataView
-  constructor(readonly bytes: Uint8Array) { this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength) }
-  u32(): number { return this.#view.getUint32((this.at += 4) - 4, true) }
-  u64(): number { return Number(this.#view.getBigUint64((this.at += 8) - 8, true)) }
-  take(count: number): Uint8Array { return this.bytes.subarray(this.at, this.at += count) }
+  constructor(readonly bytes: Uint8Array) {
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  }
+  u32(): number {
+    return this.#view.getUint32((this.at += 4) - 4, true)
+  }
+  u64(): number {
+    return Number(this.#view.getBigUint64((this.at += 8) - 8, true))
+  }
+  take(count: number): Uint8Array {
+    return this.bytes.subarray(this.at, (this.at += count))
+  }
   /** A block must be used up. */
   done<T>(value: T): T {
     if (this.at !== this.bytes.length) throw new Error(`block: read ${this.at} of ${this.bytes.length} bytes`)
@@ -219,11 +269,20 @@ function readPeer(c: Cursor): Peer {
 function readRegion(c: Cursor): Region {
   const [regionId, confVer, version] = [c.u64(), c.u64(), c.u64()]
   const [peers, startBytes, endBytes] = [c.u32(), c.u32(), c.u32()]
-  return { regionId, confVer, version, peers: Array.from({ length: peers }, () => readPeer(c)),
-    startKey: c.take(startBytes), endKey: c.take(endBytes) }
+  return {
+    regionId,
+    confVer,
+    version,
+    peers: Array.from({ length: peers }, () => readPeer(c)),
+    startKey: c.take(startBytes),
+    endKey: c.take(endBytes),
+  }
 }
 
-export interface Route { readonly leader: Peer | undefined; readonly region: Region }
+export interface Route {
+  readonly leader: Peer | undefined
+  readonly region: Region
+}
 
 function readRoute(c: Cursor): Route {
   const leader = readPeer(c)
@@ -242,16 +301,26 @@ function list<T>(bytes: Uint8Array, read: (c: Cursor) => T): T[] {
 
 export const routesBlock = (bytes: Uint8Array): Route[] => list(bytes, readRoute)
 export const regionsBlock = (bytes: Uint8Array): Region[] => list(bytes, readRegion)
-export const valuesBlock = (bytes: Uint8Array): (Uint8Array | undefined)[] => list(bytes, c => {
-  const length = c.u32()
-  return length === 0xffffffff ? undefined : c.take(length)
-})
-export const rowsBlock = (bytes: Uint8Array): { key: Uint8Array; value: Uint8Array }[] => list(bytes, c => {
-  const [keyBytes, valueBytes] = [c.u32(), c.u32()]
-  return { key: c.take(keyBytes), value: c.take(valueBytes) }
-})
+export const valuesBlock = (bytes: Uint8Array): (Uint8Array | undefined)[] =>
+  list(bytes, c => {
+    const length = c.u32()
+    return length === 0xffffffff ? undefined : c.take(length)
+  })
+export const rowsBlock = (bytes: Uint8Array): { key: Uint8Array; value: Uint8Array }[] =>
+  list(bytes, c => {
+    const [keyBytes, valueBytes] = [c.u32(), c.u32()]
+    return { key: c.take(keyBytes), value: c.take(valueBytes) }
+  })
 export const keysBlock = (keys: readonly Uint8Array[]): Uint8Array =>
   concat(u32le(keys.length), ...keys.flatMap(key => [u32le(key.length), key]))
 export const pairsBlock = (pairs: readonly { key: Uint8Array; value: Uint8Array; ttlSeconds: number }[]): Uint8Array =>
-  concat(u32le(pairs.length), ...pairs.flatMap(({ key, value, ttlSeconds }) =>
-    [u32le(key.length), u32le(value.length), u64le(ttlSeconds), key, value]))
+  concat(
+    u32le(pairs.length),
+    ...pairs.flatMap(({ key, value, ttlSeconds }) => [
+      u32le(key.length),
+      u32le(value.length),
+      u64le(ttlSeconds),
+      key,
+      value,
+    ]),
+  )

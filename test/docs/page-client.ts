@@ -1,6 +1,6 @@
 /** Sections 8 and 9 of docs/wire-protocol.md: finds regions and asks them. Retries nothing, so that tests see every answer. */
 import { concat, engineKey, routeBlock, u64le, wireKey } from './page-bytes.js'
-import type { Field, Route , Table} from './page-bytes.js'
+import type { Field, Route, Table } from './page-bytes.js'
 import { clientHello, PageSocket } from './page-socket.js'
 
 export const text = (value: string): Uint8Array => new TextEncoder().encode(value)
@@ -17,7 +17,13 @@ export function errorOf(response: Table): PageError | undefined {
   return table === undefined ? undefined : { kind: table.u8(0), table }
 }
 
-export function contextOf(regionId: number, confVer: number, version: number, peerId: number, timeoutMs = 5_000): Field {
+export function contextOf(
+  regionId: number,
+  confVer: number,
+  version: number,
+  peerId: number,
+  timeoutMs = 5_000,
+): Field {
   return { table: [{ u64: regionId }, { struct: u64le(confVer, version) }, { u64: peerId }, { u32: timeoutMs }] }
 }
 
@@ -57,7 +63,11 @@ export class PageClient {
     const { region, leader } = await this.locate(wire)
     if (leader === undefined) throw new Error('PD knows no leader')
     const store = await this.store(leader.storeId)
-    return await store.request(kind, contextOf(region.regionId, region.confVer, region.version, leader.peerId), ...fields)
+    return await store.request(
+      kind,
+      contextOf(region.regionId, region.confVer, region.version, leader.peerId),
+      ...fields,
+    )
   }
 
   close(): void {

@@ -16,11 +16,20 @@ export function within<T>(promise: Promise<T>, what: string, ms = waitMsMax): Pr
   })
 }
 
-export interface HelloFields { readonly protocolVersion: number; readonly clusterId: bigint; readonly role: number; readonly nodeId: number }
+export interface HelloFields {
+  readonly protocolVersion: number
+  readonly clusterId: bigint
+  readonly role: number
+  readonly nodeId: number
+}
 export const clientHello: HelloFields = { protocolVersion: 1, clusterId: 0n, role: 0, nodeId: 0 }
 
 export function helloFrame(hello: HelloFields): Uint8Array {
-  return frame(1, 0, body({ u32: hello.protocolVersion }, { u64: hello.clusterId }, { u8: hello.role }, { u64: hello.nodeId }))
+  return frame(
+    1,
+    0,
+    body({ u32: hello.protocolVersion }, { u64: hello.clusterId }, { u8: hello.role }, { u64: hello.nodeId }),
+  )
 }
 
 export class PageSocket {
@@ -31,7 +40,10 @@ export class PageSocket {
   /** Reasons of ProtocolErrors that came. */
   readonly protocolErrors: string[] = []
   readonly #socket: Socket
-  readonly #waiting = new Map<number, { resolve: (table: Table) => void; reject: (error: Error) => void; kind: number }>()
+  readonly #waiting = new Map<
+    number,
+    { resolve: (table: Table) => void; reject: (error: Error) => void; kind: number }
+  >()
   #helloCame: (hello: HelloFields) => void = () => {}
   #buffer: Buffer = Buffer.alloc(0)
   #parts: Buffer[] = []
@@ -39,11 +51,16 @@ export class PageSocket {
 
   private constructor(socket: Socket) {
     this.#socket = socket
-    this.hello = new Promise(resolve => { this.#helloCame = resolve })
-    this.closed = new Promise(resolve => socket.on('close', () => {
-      for (const { reject } of this.#waiting.values()) reject(new Error(`the connection ended; ${this.protocolErrors.join()}`))
-      resolve()
-    }))
+    this.hello = new Promise(resolve => {
+      this.#helloCame = resolve
+    })
+    this.closed = new Promise(resolve =>
+      socket.on('close', () => {
+        for (const { reject } of this.#waiting.values())
+          reject(new Error(`the connection ended; ${this.protocolErrors.join()}`))
+        resolve()
+      }),
+    )
   }
 
   /** Upgrades; says Hello unless told otherwise. */
@@ -52,8 +69,10 @@ export class PageSocket {
     const socket = connect(Number(port), host)
     socket.on('error', () => socket.destroy())
     const key = randomBytes(16).toString('base64')
-    socket.write(`GET / HTTP/1.1\r\nHost: ${address}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n` +
-      `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n\r\n`)
+    socket.write(
+      `GET / HTTP/1.1\r\nHost: ${address}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n` +
+        `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n\r\n`,
+    )
     const self = new PageSocket(socket)
     const accept = createHash('sha1').update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest('base64')
     await within(self.#upgrade(accept), `upgrade at ${address}`)
@@ -109,7 +128,12 @@ export class PageSocket {
     for (const { kind, requestId, body: bytes } of framesOf(message)) {
       const table = Table.root(bytes)
       if (kind === 1) {
-        this.#helloCame({ protocolVersion: table.u32(0), clusterId: table.big(1), role: table.u8(2), nodeId: table.u64(3) })
+        this.#helloCame({
+          protocolVersion: table.u32(0),
+          clusterId: table.big(1),
+          role: table.u8(2),
+          nodeId: table.u64(3),
+        })
       } else if (kind === 3) this.protocolErrors.push(table.text(0))
       else this.#answer(kind, requestId, table)
     }
@@ -125,19 +149,27 @@ export class PageSocket {
   /** One WebSocket message; the mask is all zeroes. */
   #write(opcode: number, payload: Uint8Array): void {
     const { length } = payload
-    const head = length < 126 ? Buffer.from([0x80 | opcode, 0x80 | length, 0, 0, 0, 0])
-      : length < 65_536 ? Buffer.from([0x80 | opcode, 0x80 | 126, length >>> 8, length & 0xff, 0, 0, 0, 0])
-        : Buffer.concat([Buffer.from([0x80 | opcode, 0x80 | 127, 0, 0, 0, 0]), u32be(length), Buffer.alloc(4)])
+    const head =
+      length < 126
+        ? Buffer.from([0x80 | opcode, 0x80 | length, 0, 0, 0, 0])
+        : length < 65_536
+          ? Buffer.from([0x80 | opcode, 0x80 | 126, length >>> 8, length & 0xff, 0, 0, 0, 0])
+          : Buffer.concat([Buffer.from([0x80 | opcode, 0x80 | 127, 0, 0, 0, 0]), u32be(length), Buffer.alloc(4)])
     if (this.#socket.writable) this.#socket.write(Buffer.concat([head, payload]))
   }
 
   /** A message to a server has at most 16 KiB; the stream of frames goes on in the next. */
   sendFrames(...frames: readonly Uint8Array[]): void {
     const stream = Buffer.concat(frames)
-    for (let at = 0; at < stream.length; at += messageBytesMax) this.#write(2, stream.subarray(at, at + messageBytesMax))
+    for (let at = 0; at < stream.length; at += messageBytesMax)
+      this.#write(2, stream.subarray(at, at + messageBytesMax))
   }
-  sendText(text: string): void { this.#write(1, Buffer.from(text)) }
-  sendRaw(bytes: Uint8Array): void { this.#socket.write(bytes) }
+  sendText(text: string): void {
+    this.#write(1, Buffer.from(text))
+  }
+  sendRaw(bytes: Uint8Array): void {
+    this.#socket.write(bytes)
+  }
 
   request(kind: number, ...fields: readonly Field[]): Promise<Table> {
     const id = this.#nextId++
@@ -146,7 +178,9 @@ export class PageSocket {
     return within(answer, `answer to kind ${kind}`)
   }
 
-  close(): void { this.#socket.destroy() }
+  close(): void {
+    this.#socket.destroy()
+  }
 }
 
 const u32be = (value: number): Buffer => Buffer.from([value >>> 24, value >>> 16, value >>> 8, value])

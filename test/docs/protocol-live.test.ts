@@ -3,12 +3,24 @@ import { connect } from 'node:net'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
-import type { Table} from './page-bytes.js';
+import type { Table } from './page-bytes.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
 import {
-  body, concat, engineKey, frame, keysBlock, pairsBlock, plainKey, regionsBlock, routeBlock, routesBlock, rowsBlock, u32le,
-  valuesBlock, wireKey,
+  body,
+  concat,
+  engineKey,
+  frame,
+  keysBlock,
+  pairsBlock,
+  plainKey,
+  regionsBlock,
+  routeBlock,
+  routesBlock,
+  rowsBlock,
+  u32le,
+  valuesBlock,
+  wireKey,
 } from './page-bytes.js'
 import { contextOf, errorOf, hexOf, key, PageClient, repeated, text } from './page-client.js'
 import { clientHello, helloFrame, PageSocket, within } from './page-socket.js'
@@ -39,7 +51,11 @@ const put = (name: string, value: string, ttl = 0): Promise<Table> =>
 t.test('Hello identifies the server', async t => {
   const client = theClient()
   const pd = await client.pd.hello
-  t.same([pd.protocolVersion, pd.role, pd.nodeId], [1, 2, (await client.pd.request(64)).tables(2)[0]?.u64(1)], 'node id: the member id')
+  t.same(
+    [pd.protocolVersion, pd.role, pd.nodeId],
+    [1, 2, (await client.pd.request(64)).tables(2)[0]?.u64(1)],
+    'node id: the member id',
+  )
   t.equal(pd.clusterId, client.clusterId)
   t.not(client.clusterId, 0n)
   t.equal(client.storeAddresses.size, 3)
@@ -75,22 +91,51 @@ t.test('requests right behind Hello, several frames in one message, any order', 
 t.test('batches, scans, swaps and time to live', async t => {
   const client = theClient()
   const names = ['a', 'b', 'c', 'd']
-  const pairs = pairsBlock(names.map(name => ({ key: key(`s/${name}`), value: text(name.toUpperCase()), ttlSeconds: 0 })))
+  const pairs = pairsBlock(
+    names.map(name => ({ key: key(`s/${name}`), value: text(name.toUpperCase()), ttlSeconds: 0 })),
+  )
   t.notOk(errorOf(await client.ask(20, key('s/'), { bytes: pairs })))
   const values = await client.ask(19, key('s/'), { bytes: keysBlock([key('s/d'), key('s/x'), key('s/a')]) })
-  t.same(valuesBlock(values.vector(1)!).map(value => value && Buffer.from(value).toString()), ['D', undefined, 'A'])
-  const scan = async (start: string, end: string, rowsMax: number, reverse: number): Promise<{ rows: string[]; more: number }> => {
-    const answer = await client.ask(22, key('s/'), { bytes: key(start) }, { bytes: key(end) }, { u32: rowsMax }, { u8: 0 }, { u8: reverse })
+  t.same(
+    valuesBlock(values.vector(1)!).map(value => value && Buffer.from(value).toString()),
+    ['D', undefined, 'A'],
+  )
+  const scan = async (
+    start: string,
+    end: string,
+    rowsMax: number,
+    reverse: number,
+  ): Promise<{ rows: string[]; more: number }> => {
+    const answer = await client.ask(
+      22,
+      key('s/'),
+      { bytes: key(start) },
+      { bytes: key(end) },
+      { u32: rowsMax },
+      { u8: 0 },
+      { u8: reverse },
+    )
     t.notOk(errorOf(answer))
-    return { rows: rowsBlock(answer.vector(1)!).map(row => `${Buffer.from(row.key.subarray(4))}=${Buffer.from(row.value)}`), more: answer.u8(2) }
+    return {
+      rows: rowsBlock(answer.vector(1)!).map(row => `${Buffer.from(row.key.subarray(4))}=${Buffer.from(row.value)}`),
+      more: answer.u8(2),
+    }
   }
   t.same(await scan('s/a', 's/d', 10, 0), { rows: ['s/a=A', 's/b=B', 's/c=C'], more: 0 })
   t.same(await scan('s/a', 's/z', 2, 0), { rows: ['s/a=A', 's/b=B'], more: 1 })
   t.same(await scan('s/b\0', 's/z', 2, 0), { rows: ['s/c=C', 's/d=D'], more: 0 }, 'on from the last key and a zero')
   t.same(await scan('s/a', 's/z', 2, 1), { rows: ['s/d=D', 's/c=C'], more: 1 })
-  const swap = async (expected: string | undefined, value: string | undefined): Promise<[number, string | undefined]> => {
-    const answer = await client.ask(24, key('s/e'), { bytes: key('s/e') }, expected === undefined ? undefined : { bytes: text(expected) },
-      value === undefined ? undefined : { bytes: text(value) })
+  const swap = async (
+    expected: string | undefined,
+    value: string | undefined,
+  ): Promise<[number, string | undefined]> => {
+    const answer = await client.ask(
+      24,
+      key('s/e'),
+      { bytes: key('s/e') },
+      expected === undefined ? undefined : { bytes: text(expected) },
+      value === undefined ? undefined : { bytes: text(value) },
+    )
     t.notOk(errorOf(answer))
     return [answer.u8(1), answer.has(2) ? answer.text(2) : undefined]
   }
@@ -110,8 +155,18 @@ t.test('region errors carry what the page says', async t => {
   const client = theClient()
   const { region, leader } = await client.locate(key('hello'))
   const follower = region.peers.find(peer => peer.peerId !== leader?.peerId)!
-  const get = async (storeId: number, regionId: number, version: number, peerId: number, wire = key('hello')): Promise<Table | undefined> =>
-    errorOf(await (await client.store(storeId)).request(16, contextOf(regionId, region.confVer, version, peerId), { bytes: wire }))?.table
+  const get = async (
+    storeId: number,
+    regionId: number,
+    version: number,
+    peerId: number,
+    wire = key('hello'),
+  ): Promise<Table | undefined> =>
+    errorOf(
+      await (await client.store(storeId)).request(16, contextOf(regionId, region.confVer, version, peerId), {
+        bytes: wire,
+      }),
+    )?.table
   const notLeader = await get(follower.storeId, region.regionId, region.version, follower.peerId)
   t.same([notLeader?.u8(0), notLeader?.u64(1)], [1, region.regionId])
   t.equal(Buffer.from(notLeader!.struct(2, 24)).readBigUInt64LE(0), BigInt(leader!.peerId))
@@ -134,24 +189,47 @@ t.test('a split: KeyNotInRegion, EpochNotMatch, and PD finds both sides', async 
   t.notOk(errorOf(split))
   const regions = regionsBlock(split.vector(1)!)
   t.equal(regions.length, 2)
-  const stale = await (await client.store(before.leader!.storeId)).request(16,
-    contextOf(before.region.regionId, before.region.confVer, before.region.version, 0), { bytes: key('a') })
+  const stale = await (await client.store(before.leader!.storeId)).request(
+    16,
+    contextOf(before.region.regionId, before.region.confVer, before.region.version, 0),
+    { bytes: key('a') },
+  )
   t.equal(errorOf(stale)?.kind, 4, 'the old version of the range')
-  t.same(regionsBlock(errorOf(stale)!.table.vector(6)!).map(one => one.regionId).sort(), regions.map(one => one.regionId).sort())
+  t.same(
+    regionsBlock(errorOf(stale)!.table.vector(6)!)
+      .map(one => one.regionId)
+      .sort(),
+    regions.map(one => one.regionId).sort(),
+  )
   const isKnown = async (): Promise<boolean> => {
     const [left, right] = [await client.locate(key('a')), await client.locate(key('m'))]
-    return hexOf(right.region.startKey) === hexOf(engineKey(key('m'))) && left.leader !== undefined && right.leader !== undefined
+    return (
+      hexOf(right.region.startKey) === hexOf(engineKey(key('m'))) &&
+      left.leader !== undefined &&
+      right.leader !== undefined
+    )
   }
-  await waitFor('PD hears of the split', patienceMs, async () => await isKnown() || undefined)
+  await waitFor('PD hears of the split', patienceMs, async () => (await isKnown()) || undefined)
   const [left, right] = [await client.locate(key('a')), await client.locate(key('z'))]
   t.equal(hexOf(plainKey(left.region.endKey)), hexOf(key('m')))
   t.not(left.region.regionId, right.region.regionId)
-  const outside = errorOf(await (await client.store(left.leader!.storeId)).request(17,
-    contextOf(left.region.regionId, left.region.confVer, left.region.version, left.leader!.peerId), { bytes: key('z') }, { bytes: text('x') }))
+  const outside = errorOf(
+    await (await client.store(left.leader!.storeId)).request(
+      17,
+      contextOf(left.region.regionId, left.region.confVer, left.region.version, left.leader!.peerId),
+      { bytes: key('z') },
+      { bytes: text('x') },
+    ),
+  )
   t.same([outside?.kind, outside?.table.u64(1)], [3, left.region.regionId])
   t.equal(hexOf(outside?.table.vector(5)), hexOf(left.region.endKey), 'end key of the region')
-  const routes = routesBlock((await client.pd.request(77, { bytes: new Uint8Array(0) }, { bytes: new Uint8Array(0) }, { u32: 0 })).vector(1)!)
-  t.same(routes.map(one => one.region.regionId), [left.region.regionId, right.region.regionId])
+  const routes = routesBlock(
+    (await client.pd.request(77, { bytes: new Uint8Array(0) }, { bytes: new Uint8Array(0) }, { u32: 0 })).vector(1)!,
+  )
+  t.same(
+    routes.map(one => one.region.regionId),
+    [left.region.regionId, right.region.regionId],
+  )
   const previous = routeBlock((await client.pd.request(75, { bytes: engineKey(key('m')) })).vector(1)!)
   t.equal(previous.region.regionId, left.region.regionId, 'the greatest key below the boundary is on its left')
   const last = routeBlock((await client.pd.request(75, { bytes: new Uint8Array(0) })).vector(1)!)
@@ -167,16 +245,28 @@ t.test('a watch, by hand: changes behind a cursor, then the next one', async t =
     txn.put('watched/1', 'one')
     txn.put('watched/2', 'two')
   })
-  await library.transact(txn => { txn.delete('watched/1') })
+  await library.transact(txn => {
+    txn.delete('watched/1')
+  })
   const reported: string[] = []
   for (let [after, afterKey, rounds] = [from, new Uint8Array(0), 0]; reported.length < 3 && rounds < 10; rounds++) {
-    const answer = await theClient().ask(122, txnKey('watched/'), { bytes: engineKey(txnKey('watched/')) }, { bytes: engineKey(txnKey('watched0')) },
-      { u64: after }, { bytes: afterKey }, { u64: 0 }, { u32: 1_000 })
+    const answer = await theClient().ask(
+      122,
+      txnKey('watched/'),
+      { bytes: engineKey(txnKey('watched/')) },
+      { bytes: engineKey(txnKey('watched0')) },
+      { u64: after },
+      { bytes: afterKey },
+      { u64: 0 },
+      { u32: 1_000 },
+    )
     t.notOk(errorOf(answer))
     for (const { key: changed, value } of rowsBlock(answer.vector(1)!)) {
       const commitTs = new DataView(value.buffer, value.byteOffset + 1, 8).getBigUint64(0)
       t.ok(commitTs > from)
-      reported.push(`${value[0]} ${new TextDecoder().decode(changed.subarray(4))} ${new TextDecoder().decode(value.subarray(9))}`)
+      reported.push(
+        `${value[0]} ${new TextDecoder().decode(changed.subarray(4))} ${new TextDecoder().decode(value.subarray(9))}`,
+      )
     }
     after = answer.big(2)
     afterKey = new Uint8Array(answer.vector(3) ?? [])
@@ -200,14 +290,26 @@ t.test('invalid requests get a reason and change nothing', async t => {
   const large = await refused(17, { bytes: key('w') }, { bytes: repeated(1, 8 << 20) })
   t.same([large.u8(0), large.text(16), large.u64(18)], [96, 'entryBytesMax', 8 << 20])
   t.equal((await refused(17, { bytes: text('no prefix') }, { bytes: text('v') })).u8(0), 97)
-  t.equal((await refused(17, { bytes: wireKey(0, new Uint8Array(0)) }, { bytes: text('v') })).u8(0), 97, 'the empty key')
+  t.equal(
+    (await refused(17, { bytes: wireKey(0, new Uint8Array(0)) }, { bytes: text('v') })).u8(0),
+    97,
+    'the empty key',
+  )
   t.equal((await refused(19, { bytes: keysBlock([]) })).u8(0), 97, 'an empty batch')
   t.equal((await refused(22, { bytes: key('w') }, { bytes: key('x') }, { u32: 0 })).u8(0), 97, 'rows_max 0')
   const rows = await refused(22, { bytes: key('w') }, { bytes: key('x') }, { u32: 10_241 })
   t.same([rows.u8(0), rows.text(16)], [96, 'scanRowsMax'])
-  t.equal((await refused(22, { bytes: key('w') }, { bytes: wireKey(7, text('x')) }, { u32: 5 })).u8(0), 97, 'out of its keyspace')
+  t.equal(
+    (await refused(22, { bytes: key('w') }, { bytes: wireKey(7, text('x')) }, { u32: 5 })).u8(0),
+    97,
+    'out of its keyspace',
+  )
   const store = await client.store([...client.storeAddresses.keys()][0]!)
-  for (const [socket, kind, ...fields] of [[client.pd, 16, contextOf(1, 1, 1, 1), { bytes: key('w') }], [store, 127], [store, 64]] as const) {
+  for (const [socket, kind, ...fields] of [
+    [client.pd, 16, contextOf(1, 1, 1, 1), { bytes: key('w') }],
+    [store, 127],
+    [store, 64],
+  ] as const) {
     const error = errorOf(await (socket as PageSocket).request(kind, ...fields))
     t.equal(error?.kind, 100, `kind ${kind}: ${error?.table.text(20)}`)
   }
@@ -216,8 +318,8 @@ t.test('invalid requests get a reason and change nothing', async t => {
 
 const brokenFrames: Readonly<Record<string, () => Uint8Array>> = {
   'a wrong magic': () => text('this is no frame at all, but long enough'),
-  'a wrong checksum': () => frame(96, 1, body()).map((byte, at) => at === 20 ? byte ^ 1 : byte),
-  'a wrong version': () => frame(96, 1, body()).map((byte, at) => at === 2 ? 9 : byte),
+  'a wrong checksum': () => frame(96, 1, body()).map((byte, at) => (at === 20 ? byte ^ 1 : byte)),
+  'a wrong version': () => frame(96, 1, body()).map((byte, at) => (at === 2 ? 9 : byte)),
   'a request id above 2^53': () => {
     const whole = frame(96, 2 ** 52, body())
     whole[15] = 0xff
@@ -230,8 +332,10 @@ const brokenFrames: Readonly<Record<string, () => Uint8Array>> = {
   'a body without its context': () => frame(16, 1, body(undefined, { bytes: key('x') })),
   'a body that points outside': () => frame(16, 1, concat(u32le(4_000), repeated(0, 20))),
   'an empty body': () => frame(16, 1, new Uint8Array(0)),
-  'a block with a lying count': () => frame(19, 1, body(contextOf(1, 1, 1, 1), { bytes: concat(u32le(50), u32le(1), text('x')) })),
-  'a block with bytes left over': () => frame(19, 1, body(contextOf(1, 1, 1, 1), { bytes: concat(keysBlock([key('x')]), text('?')) })),
+  'a block with a lying count': () =>
+    frame(19, 1, body(contextOf(1, 1, 1, 1), { bytes: concat(u32le(50), u32le(1), text('x')) })),
+  'a block with bytes left over': () =>
+    frame(19, 1, body(contextOf(1, 1, 1, 1), { bytes: concat(keysBlock([key('x')]), text('?')) })),
 }
 
 t.test('a malformed frame closes only its connection, with a reason', async t => {
@@ -270,19 +374,33 @@ t.test('bytes that are not even HTTP, on every port', async t => {
   const { pdAddresses, pdStatusAddresses, stores } = theCluster()
   const ports = [...pdAddresses, ...pdStatusAddresses, ...stores.flatMap(store => [store.address, store.statusAddress])]
   for (const address of ports) {
-    for (const junk of [repeated(0xff, 5_000), text('GET / HTTP/1.1\r\n\r\n'), text(`GET /${'x'.repeat(100_000)} HTTP/1.1\r\n`), repeated(0, 1)]) {
+    for (const junk of [
+      repeated(0xff, 5_000),
+      text('GET / HTTP/1.1\r\n\r\n'),
+      text(`GET /${'x'.repeat(100_000)} HTTP/1.1\r\n`),
+      repeated(0, 1),
+    ]) {
       const [host = '', port = ''] = address.split(':')
-      await within(new Promise<void>((resolve, reject) => {
-        const socket = connect(Number(port), host, () => socket.end(junk))
-        socket.on('error', () => resolve()).on('close', () => resolve()).resume()
-        setTimeout(() => {
-          socket.destroy()
-          reject(new Error(`${address} neither answers nor closes`))
-        }, 8_000).unref()
-      }), `junk at ${address}`)
+      await within(
+        new Promise<void>((resolve, reject) => {
+          const socket = connect(Number(port), host, () => socket.end(junk))
+          socket
+            .on('error', () => resolve())
+            .on('close', () => resolve())
+            .resume()
+          setTimeout(() => {
+            socket.destroy()
+            reject(new Error(`${address} neither answers nor closes`))
+          }, 8_000).unref()
+        }),
+        `junk at ${address}`,
+      )
     }
   }
-  t.ok(theCluster().stores.every(store => store.isUp), 'all stores are up')
+  t.ok(
+    theCluster().stores.every(store => store.isUp),
+    'all stores are up',
+  )
   t.notOk(errorOf(await put('after', 'all that')))
   t.equal(await read('after'), 'all that')
 })

@@ -11,7 +11,8 @@ if (process.argv.includes('--rewrite')) writeFileSync(pagePath, renewed(page))
 t.test('the generated parts of docs/wire-protocol.md are what the schemas and encoders say', async t => {
   const now = readFileSync(pagePath, 'utf8')
   t.ok(now === renewed(now), 'npm test -- docs/protocol-page --rewrite brings it up to date')
-  for (const name of Object.keys(sections)) t.ok(now.includes(`<!-- generated: ${name} -->`), `the page has the part ${name}`)
+  for (const name of Object.keys(sections))
+    t.ok(now.includes(`<!-- generated: ${name} -->`), `the page has the part ${name}`)
 })
 
 t.test('nothing is missing', async t => {

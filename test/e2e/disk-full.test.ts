@@ -15,23 +15,35 @@ import { patientElections } from '../cli/kit.js'
 import { isLong } from '../long.js'
 import { operationMsMax, readyMsMax, startProcesses, untilWhole } from './kit.js'
 
-type Put = { readonly kind: 'done' } | { readonly kind: string; readonly reason?: string; readonly storeIds?: readonly number[] }
+type Put =
+  { readonly kind: 'done' } | { readonly kind: string; readonly reason?: string; readonly storeIds?: readonly number[] }
 
 /** One request to one store, no repeats. */
 async function putAt(connection: Connection, node: NodeProcess, key: string, value: string): Promise<Put> {
   const { regionId, epoch } = (await connection.pd.getRegion(engineKeyOfText(key)))!.region
-  const answer = await connection.channel(node.address).call('RawPut', {
-    context: { regionId, epoch, peerId: 0 as never, timeoutMs: operationMsMax }, key: wireKey(0, utf8(key)), value: utf8(value), ttlSeconds: 0,
-  }, { timeoutMs: operationMsMax })
+  const answer = await connection.channel(node.address).call(
+    'RawPut',
+    {
+      context: { regionId, epoch, peerId: 0 as never, timeoutMs: operationMsMax },
+      key: wireKey(0, utf8(key)),
+      value: utf8(value),
+      ttlSeconds: 0,
+    },
+    { timeoutMs: operationMsMax },
+  )
   if (!answer.answered) return { kind: answer.failure.kind, reason: answer.failure.reason }
   return answer.result.ok ? { kind: 'done' } : answer.result.error
 }
 
-async function mustBeRefused(t: Pick<typeof tap, 'match' | 'equal'>, cluster: ProcessCluster, connection: Connection): Promise<void> {
+async function mustBeRefused(
+  t: Pick<typeof tap, 'match' | 'equal'>,
+  cluster: ProcessCluster,
+  connection: Connection,
+): Promise<void> {
   const { raw } = connection.client
   const refusal = await waitFor('DiskFull', readyMsMax, async () => {
     const leader = await leaderNode(cluster, connection, 'full/a')
-    const put = leader && await putAt(connection, leader, 'probe', 'x')
+    const put = leader && (await putAt(connection, leader, 'probe', 'x'))
     // Of its own disk: it may have heard of the others' first.
     if (put?.kind !== 'DiskFull' || put.reason?.includes('reserve') !== true) return undefined
     const next = await putAt(connection, leader!, 'full/new', 'x')
@@ -47,17 +59,23 @@ async function mustBeRefused(t: Pick<typeof tap, 'match' | 'equal'>, cluster: Pr
 
 tap.test('a reserve larger than the disk', { skip: !isLong }, async t => {
   const { cluster, connection } = await startProcesses(t)
-  await connection.client.raw.batchPut([['full/a', 'before'], ['full/b', 'before']])
+  await connection.client.raw.batchPut([
+    ['full/a', 'before'],
+    ['full/b', 'before'],
+  ])
   const { blocks, bsize } = statfsSync(cluster.folder)
   for (const node of cluster.stores) {
     await cluster.kill(node)
-    cluster.launch(node, { flags: ['--set', `storage.reserve-space=${Math.ceil(blocks * bsize / 2 ** 30) + 50}GiB`] })
+    cluster.launch(node, { flags: ['--set', `storage.reserve-space=${Math.ceil((blocks * bsize) / 2 ** 30) + 50}GiB`] })
     await waitCaughtUp(cluster, connection, readyMsMax)
   }
   await mustBeRefused(t, cluster, connection)
   // Where there is little time, it may give up before a store has answered.
   const words = await waitFor('a client that says why it gave up', readyMsMax, async () => {
-    const end = await connection.client.raw.put('full/new', 'x', { timeoutMs: 1_500 }).then(() => 'written', (error: Error) => error.message)
+    const end = await connection.client.raw.put('full/new', 'x', { timeoutMs: 1_500 }).then(
+      () => 'written',
+      (error: Error) => error.message,
+    )
     return end === 'written' || end.includes('DiskFull') ? end : undefined
   })
   t.match(words, /DiskFull/)
@@ -97,16 +115,25 @@ tap.test('a small disk that fills up while the stores run', async t => {
   const connection = connectTo([cluster.pd.address], operationMsMax)
   try {
     await untilWhole(cluster, connection)
-    await connection.client.raw.batchPut([['full/a', 'before'], ['full/b', 'before']])
+    await connection.client.raw.batchPut([
+      ['full/a', 'before'],
+      ['full/b', 'before'],
+    ])
     const { bavail, bsize } = statfsSync(disk)
     const ballast = join(disk, 'ballast')
     execFileSync('fallocate', ['-l', String(bavail * bsize - 100 * 2 ** 20), ballast])
     await mustBeRefused(t, cluster, connection)
     t.ok(statfsSync(disk).bavail > 0, 'the reserve keeps the disk from running full')
     rmSync(ballast)
-    await waitFor('writes again', readyMsMax, () => connection.client.raw.put('full/new', 'x', { timeoutMs: 2_000 }).then(() => true))
+    await waitFor('writes again', readyMsMax, () =>
+      connection.client.raw.put('full/new', 'x', { timeoutMs: 2_000 }).then(() => true),
+    )
     await sleep(100)
-    t.same(cluster.crashes.map(crash => crash.text), [], 'no process ended')
+    t.same(
+      cluster.crashes.map(crash => crash.text),
+      [],
+      'no process ended',
+    )
   } finally {
     connection.close()
     await cluster.close()

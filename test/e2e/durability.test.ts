@@ -33,10 +33,15 @@ async function startAudited(t: { teardown(run: () => unknown): unknown }): Promi
   const cluster = await ProcessCluster.prepare({ folder: join(folder, 'cluster'), stores: 3, flags: patientElections })
   const trace = (node: NodeProcess): string => join(folder, `${node.kind}-${node.index}.syncs`)
   const controlFile = (node: NodeProcess): string => join(folder, `${node.kind}-${node.index}.control`)
-  const control = (node: NodeProcess, text: string): void => { writeFileSync(controlFile(node), text) }
+  const control = (node: NodeProcess, text: string): void => {
+    writeFileSync(controlFile(node), text)
+  }
   // The log of raft is what an acknowledgement rests on: data files may be synced when they like.
   const environment = (node: NodeProcess): Readonly<Record<string, string>> => ({
-    LD_PRELOAD: shim, KARST_SHIM_PATH: join(node.dataDir, 'raft'), KARST_SHIM_TRACE: trace(node), KARST_SHIM_CONTROL: controlFile(node),
+    LD_PRELOAD: shim,
+    KARST_SHIM_PATH: join(node.dataDir, 'raft'),
+    KARST_SHIM_TRACE: trace(node),
+    KARST_SHIM_CONTROL: controlFile(node),
   })
   for (const node of cluster.stores) {
     writeFileSync(trace(node), '')
@@ -53,7 +58,9 @@ async function startAudited(t: { teardown(run: () => unknown): unknown }): Promi
   await untilWhole(cluster, connection)
   await pauseLeaderSchedulers(connection)
   const syncs = (node: NodeProcess): number =>
-    readFileSync(trace(node), 'utf8').split('\n').filter(line => line.startsWith('sync ') && line.endsWith(' 0')).length
+    readFileSync(trace(node), 'utf8')
+      .split('\n')
+      .filter(line => line.startsWith('sync ') && line.endsWith(' 0')).length
   return { cluster, connection, folder, syncs, control, environment }
 }
 
@@ -70,7 +77,11 @@ t.test('an acknowledged put was synced in at least two logs before; slow syncs m
     counts.push(after.filter((count, store) => count > (before[store] ?? 0)).length)
   }
   const puts = [1, 2, 3].map(logs => counts.filter(count => count === logs).length)
-  t.equal(counts.filter(count => count < 2).length, 0, `puts after which 1, 2, 3 logs had been synced: ${puts.join(', ')}`)
+  t.equal(
+    counts.filter(count => count < 2).length,
+    0,
+    `puts after which 1, 2, 3 logs had been synced: ${puts.join(', ')}`,
+  )
 
   const latencies = async (): Promise<number[]> => {
     const times: number[] = []
@@ -102,7 +113,10 @@ t.test('a sync that fails ends the process, not the cluster, and no acknowledged
   await load.goesOn()
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, key))
   const follower = cluster.stores.find(node => node !== leader)!
-  for (const [what, node] of [['follower', follower], ['leader', leader]] as const) {
+  for (const [what, node] of [
+    ['follower', follower],
+    ['leader', leader],
+  ] as const) {
     if (what === 'leader') await transferTo(connection, node, key, readyMsMax)
     node.isEnding = true
     const gone = exitOf(node)
@@ -121,7 +135,14 @@ t.test('a sync that fails ends the process, not the cluster, and no acknowledged
   await load.stop()
   for (const node of cluster.stores) {
     await transferTo(connection, node, key, readyMsMax)
-    t.same((await load.survival.check(connection.client)).slice(0, 5), [], `all ${load.survival.acknowledged.length} read from store-${node.index}`)
+    t.same(
+      (await load.survival.check(connection.client)).slice(0, 5),
+      [],
+      `all ${load.survival.acknowledged.length} read from store-${node.index}`,
+    )
   }
-  t.same(cluster.crashes.map(crash => crash.text), [])
+  t.same(
+    cluster.crashes.map(crash => crash.text),
+    [],
+  )
 })

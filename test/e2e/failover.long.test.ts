@@ -12,13 +12,19 @@ const runs = 5
 const regions = 100
 
 /** @returns ms from the kill to the acknowledgement of a write that was begun after it */
-async function killAndWrite({ cluster, connection }: Running, victim: NodeProcess, keys: readonly string[]): Promise<number[]> {
+async function killAndWrite(
+  { cluster, connection }: Running,
+  victim: NodeProcess,
+  keys: readonly string[],
+): Promise<number[]> {
   await cluster.kill(victim)
   const startMs = performance.now()
-  return await Promise.all(keys.map(async key => {
-    await connection.client.raw.put(key, String(startMs), { timeoutMs: readyMsMax, retryUndetermined: true })
-    return performance.now() - startMs
-  }))
+  return await Promise.all(
+    keys.map(async key => {
+      await connection.client.raw.put(key, String(startMs), { timeoutMs: readyMsMax, retryUndetermined: true })
+      return performance.now() - startMs
+    }),
+  )
 }
 
 async function bringBack({ cluster, connection }: Running, victim: NodeProcess): Promise<void> {
@@ -33,7 +39,9 @@ t.test('one region: the first write after its leader was killed', async t => {
   const running = await startProcesses(t)
   const times: number[] = []
   for (let run = 0; run < runs; run++) {
-    const victim = await waitFor('a leader', readyMsMax, () => leaderNode(running.cluster, running.connection, 'failover'))
+    const victim = await waitFor('a leader', readyMsMax, () =>
+      leaderNode(running.cluster, running.connection, 'failover'),
+    )
     const [time = Infinity] = await killAndWrite(running, victim, ['failover'])
     times.push(Math.round(time))
     t.not(await running.connection.client.raw.get('failover'), undefined, 'the others serve')
@@ -59,7 +67,9 @@ t.test(`${regions} regions on the dead store`, async t => {
       return undefined
     })
     t.equal(led, regions, 'are led by the store that is killed')
-    await Promise.all(keys.map(key => connection.client.raw.put(key, 'before', { timeoutMs: readyMsMax, retryUndetermined: true })))
+    await Promise.all(
+      keys.map(key => connection.client.raw.put(key, 'before', { timeoutMs: readyMsMax, retryUndetermined: true })),
+    )
     const each = (await killAndWrite(running, victim, keys)).sort((left, right) => left - right)
     times.first.push(Math.round(each[0] ?? Infinity))
     times.all.push(Math.round(each.at(-1) ?? Infinity))
@@ -75,8 +85,13 @@ async function split({ cluster, connection }: Running, keys: readonly string[]):
   const route = await connection.pd.getRegion(boundaries[0] ?? utf8(''))
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, keys[0] ?? ''))
   const { regionId, epoch } = route!.region
-  const answer = await connection.channel(leader.address).call('SplitRegion',
-    { context: { regionId, epoch, peerId: 0 as never, timeoutMs: readyMsMax }, keys: boundaries }, { timeoutMs: readyMsMax })
+  const answer = await connection
+    .channel(leader.address)
+    .call(
+      'SplitRegion',
+      { context: { regionId, epoch, peerId: 0 as never, timeoutMs: readyMsMax }, keys: boundaries },
+      { timeoutMs: readyMsMax },
+    )
   if (!answer.answered || !answer.result.ok) throw new Error(`split: ${JSON.stringify(answer)}`)
   await waitFor('PD knows all regions and leaders', readyMsMax, async () => {
     const routes = await connection.pd.scanRegions(utf8(''), utf8(''), 1_000)

@@ -11,11 +11,17 @@ import { startProcesses } from './kit.js'
 
 function send(address: string, bytes: Uint8Array): Promise<void> {
   const [host = '', port = ''] = address.split(':')
-  return within(new Promise<void>(resolve => {
-    const socket = connect(Number(port), host, () => socket.end(bytes))
-    socket.on('error', () => resolve()).on('close', () => resolve()).resume()
-    setTimeout(() => socket.destroy(), 3_000).unref()
-  }), `garbage at ${address}`)
+  return within(
+    new Promise<void>(resolve => {
+      const socket = connect(Number(port), host, () => socket.end(bytes))
+      socket
+        .on('error', () => resolve())
+        .on('close', () => resolve())
+        .resume()
+      setTimeout(() => socket.destroy(), 3_000).unref()
+    }),
+    `garbage at ${address}`,
+  )
 }
 
 t.test('garbage on every port', async t => {
@@ -31,14 +37,16 @@ t.test('garbage on every port', async t => {
   await Promise.all(addresses.map(address => send(address, request.subarray(0, 40))))
   // Behind a good upgrade: noise as WebSocket frames, as karst frames, and as bodies.
   for (let round = 0; round < 20; round++) {
-    await Promise.all(endpoints.map(async address => {
-      const noise = await PageSocket.open(address)
-      if (round % 3 === 0) noise.sendRaw(random.bytes(500))
-      else if (round % 3 === 1) noise.sendFrames(random.bytes(24 + round * 13))
-      else noise.sendFrames(frame(16 + round, round, random.bytes(round * 7)))
-      await within(Promise.race([noise.closed, new Promise(resolve => setTimeout(resolve, 1_000))]), 'noise')
-      noise.close()
-    }))
+    await Promise.all(
+      endpoints.map(async address => {
+        const noise = await PageSocket.open(address)
+        if (round % 3 === 0) noise.sendRaw(random.bytes(500))
+        else if (round % 3 === 1) noise.sendFrames(random.bytes(24 + round * 13))
+        else noise.sendFrames(frame(16 + round, round, random.bytes(round * 7)))
+        await within(Promise.race([noise.closed, new Promise(resolve => setTimeout(resolve, 1_000))]), 'noise')
+        noise.close()
+      }),
+    )
   }
   t.ok(cluster.nodes.every(isAlive), 'all processes live')
   await connection.client.raw.put('garbage', 'survived')

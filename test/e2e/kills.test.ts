@@ -20,12 +20,20 @@ t.test('no acknowledged write is lost and registers stay linearizable over many 
   })
   t.comment(`again: karst verify kills --rounds ${kills} --seed ${seed}`)
   const run = await new KillRoundsRun({
-    cluster, rounds: kills, secondsMax, targets: ['kill', 'kill-leader', 'kill-all'], writers: 8, seed, historyPath: undefined,
+    cluster,
+    rounds: kills,
+    secondsMax,
+    targets: ['kill', 'kill-leader', 'kill-all'],
+    writers: 8,
+    seed,
+    historyPath: undefined,
   }).run()
   t.same(run.reasons, [])
   t.equal(run.verdict, 'passed')
   t.ok(run.rounds === kills || run.seconds > secondsMax, `${run.rounds} rounds`)
   t.equal(run.faults.filter(fault => !fault.bit).length, 0, 'every kill killed')
-  t.comment(`${run.rounds} rounds: ${run.acknowledged} acknowledged, ${run.unknown} unknown, ${run.refused} refused writes; serving again after median ` +
-    `${run.recoveryMs.median} ms, max ${run.recoveryMs.max} ms; ${run.seconds.toFixed(0)} s`)
+  t.comment(
+    `${run.rounds} rounds: ${run.acknowledged} acknowledged, ${run.unknown} unknown, ${run.refused} refused writes; serving again after median ` +
+      `${run.recoveryMs.median} ms, max ${run.recoveryMs.max} ms; ${run.seconds.toFixed(0)} s`,
+  )
 })

@@ -31,7 +31,9 @@ export const patientStops = ['--set', 'server.graceful-shutdown-quiet-time=3s']
 /** Leaders stay where a test puts them, however slow a busy machine makes their store. */
 export async function pauseLeaderSchedulers({ pd }: Connection): Promise<void> {
   for (const scheduler of ['evict-slow-store', 'balance-leader', 'balance-hot-region']) {
-    await waitFor(`a pause of ${scheduler}`, readyMsMax, () => pd.changeScheduling({ action: 'pause', scheduler }).then(() => true))
+    await waitFor(`a pause of ${scheduler}`, readyMsMax, () =>
+      pd.changeScheduling({ action: 'pause', scheduler }).then(() => true),
+    )
   }
 }
 
@@ -41,12 +43,18 @@ export async function untilWhole(cluster: ProcessCluster, connection: Connection
     await waitServing(connection, readyMsMax)
     await waitReplicated(connection, cluster.stores.length, readyMsMax)
   } catch (error) {
-    throw new Error([error, ...cluster.nodes.map(node => `${node.kind}-${node.index}:\n${cluster.tail(node)}`)].join('\n'), { cause: error })
+    throw new Error(
+      [error, ...cluster.nodes.map(node => `${node.kind}-${node.index}:\n${cluster.tail(node)}`)].join('\n'),
+      { cause: error },
+    )
   }
 }
 
 /** Serves and has all its replicas when it is handed out. At the end: nobody died by itself. */
-export async function startProcesses(t: Ending, options: Partial<Omit<ProcessClusterOptions, 'folder'>> = {}): Promise<Running> {
+export async function startProcesses(
+  t: Ending,
+  options: Partial<Omit<ProcessClusterOptions, 'folder'>> = {},
+): Promise<Running> {
   const folder = mkdtempSync(join(tmpdir(), 'karst-e2e-'))
   const cluster = await ProcessCluster.start({ folder, stores: 3, flags: patientElections, ...options })
   const connection = connectTo([cluster.pd.address], operationMsMax)
@@ -71,10 +79,15 @@ export interface Load {
 /** In `npm test`, all writers of a load write together, once in this time. Under `npm run test:long` they run as fast as they can. */
 const burstEveryMs = 100
 
-export const nextBurst = (): Promise<void> => sleep(burstEveryMs - performance.now() % burstEveryMs)
+export const nextBurst = (): Promise<void> => sleep(burstEveryMs - (performance.now() % burstEveryMs))
 
 /** Writers of keys that are written once; Survival knows what became of each. Ends with the test. */
-export function startLoad(t: Ending, { connection }: Pick<Running, 'connection'>, prefix: string, writers: number): Load {
+export function startLoad(
+  t: Ending,
+  { connection }: Pick<Running, 'connection'>,
+  prefix: string,
+  writers: number,
+): Load {
   const survival = new Survival(prefix)
   const abort = new AbortController()
   const broken: unknown[] = []
@@ -85,18 +98,24 @@ export function startLoad(t: Ending, { connection }: Pick<Running, 'connection'>
     await raw.put(...args)
   }
   const client = isLong ? connection.client : { raw: { put, batchGet: raw.batchGet.bind(raw) } }
-  const running = survival.load([client], writers, abort.signal, operationMsMax).catch((error: unknown) => broken.push(error))
+  const running = survival
+    .load([client], writers, abort.signal, operationMsMax)
+    .catch((error: unknown) => broken.push(error))
   const stop = async (): Promise<void> => {
     abort.abort()
     await running
     if (broken.length > 0) throw broken[0]
   }
-  t.teardown(() => { abort.abort() })
+  t.teardown(() => {
+    abort.abort()
+  })
   return {
-    survival, stop,
+    survival,
+    stop,
     goesOn: async (writes = 50) => {
       wanted = survival.acknowledged.length + writes
-      const isEnough = (): true | undefined => survival.acknowledged.length >= wanted || broken.length > 0 ? true : undefined
+      const isEnough = (): true | undefined =>
+        survival.acknowledged.length >= wanted || broken.length > 0 ? true : undefined
       await waitFor('acknowledged writes', readyMsMax, isEnough).catch((error: unknown) => {
         throw new Error(`${String(error)}; ${survival.failures.slice(-3).join('; ')}`)
       })
@@ -119,6 +138,9 @@ export function median(values: readonly number[]): number {
 /** Processor time of all threads of a process so far, ms. Time in which others had the cores does not count. */
 export function cpuMs(node: NodeProcess): number {
   const stat = readFileSync(`/proc/${node.child?.pid}/stat`, 'utf8')
-  const [userTicks, systemTicks] = stat.slice(stat.lastIndexOf(')') + 2).split(' ').slice(11, 13)
+  const [userTicks, systemTicks] = stat
+    .slice(stat.lastIndexOf(')') + 2)
+    .split(' ')
+    .slice(11, 13)
   return 10 * (Number(userTicks) + Number(systemTicks))
 }

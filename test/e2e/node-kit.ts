@@ -33,17 +33,35 @@ export const untilGone = (stores: readonly StoreSummary[]): Promise<true> =>
   waitFor('the end of the stores', readyMsMax, () => !stores.some(({ pid }) => isLive(pid)) || undefined)
 
 export class NodeCluster {
-  private constructor(readonly t: Owner, readonly home: string, readonly pdAddress: string, readonly connection: Connection) {}
+  private constructor(
+    readonly t: Owner,
+    readonly home: string,
+    readonly pdAddress: string,
+    readonly connection: Connection,
+  ) {}
 
   static async start(t: Owner, pdFlags: readonly string[] = []): Promise<NodeCluster> {
     const [client, peer] = (await freePorts(2)).map(port => `127.0.0.1:${port}`) as [string, string]
     const cluster = new NodeCluster(t, folder(t), client, connectTo([client], operationMsMax))
-    t.teardown(() => { cluster.connection.close() })
-    await cluster.serve(['pd', '--client-urls', `http://${client}`, '--peer-urls', `http://${peer}`, '--data-dir', 'pd', ...pdFlags]).line
+    t.teardown(() => {
+      cluster.connection.close()
+    })
+    await cluster.serve([
+      'pd',
+      '--client-urls',
+      `http://${client}`,
+      '--peer-urls',
+      `http://${peer}`,
+      '--data-dir',
+      'pd',
+      ...pdFlags,
+    ]).line
     return cluster
   }
 
-  path(...names: string[]): string { return join(this.home, ...names) }
+  path(...names: string[]): string {
+    return join(this.home, ...names)
+  }
 
   serve(args: readonly string[], env: NodeJS.ProcessEnv = {}): Service {
     return serve(this.t, [...args, '--json'], { cwd: this.home, env: { ...process.env, HOME: this.home, ...env } })
@@ -51,18 +69,29 @@ export class NodeCluster {
 
   /** Runs a node that is expected to exit by itself. */
   refused(args: readonly string[]): Promise<Run> {
-    return karstProcess(['node', '--pd', this.pdAddress, ...args], { cwd: this.home, env: { ...process.env, HOME: this.home } })
+    return karstProcess(['node', '--pd', this.pdAddress, ...args], {
+      cwd: this.home,
+      env: { ...process.env, HOME: this.home },
+    })
   }
 
   async node(args: readonly string[], env?: NodeJS.ProcessEnv): Promise<RunningNode> {
     const service = this.serve(['node', '--pd', this.pdAddress, ...args], env)
-    const line = await service.line as unknown as Pick<RunningNode, 'nodeId' | 'statusAddress' | 'stores'>
+    const line = (await service.line) as unknown as Pick<RunningNode, 'nodeId' | 'statusAddress' | 'stores'>
     if (line.stores === undefined) throw new Error(`${JSON.stringify(line)}\n${service.text.err}`)
     const get = (path: string): Promise<Response> => fetch(`http://${line.statusAddress}${path}`)
-    const until: RunningNode['until'] = (what, isWanted) => waitFor(what, readyMsMax, async () => {
-      const { stores } = await (await get('/status')).json() as Pick<RunningNode, 'stores'>
-      return isWanted(stores) ? stores : undefined
-    }, 100).catch((error: unknown) => { throw new Error(`${String(error)}\n${service.text.err.slice(-4_000)}`) })
+    const until: RunningNode['until'] = (what, isWanted) =>
+      waitFor(
+        what,
+        readyMsMax,
+        async () => {
+          const { stores } = (await (await get('/status')).json()) as Pick<RunningNode, 'stores'>
+          return isWanted(stores) ? stores : undefined
+        },
+        100,
+      ).catch((error: unknown) => {
+        throw new Error(`${String(error)}\n${service.text.err.slice(-4_000)}`)
+      })
     return { ...service, ...line, get, until }
   }
 }

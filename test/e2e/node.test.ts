@@ -10,33 +10,69 @@ import { NodeCluster, untilGone } from './node-kit.js'
 t.test('a node reports for its stores, restarts one, and takes them along when it is killed', async t => {
   const cluster = await NodeCluster.start(t)
   const manager = await listenNotify(t, cluster.path('notify'))
-  const flags = ['--data-dir', 'a', '--data-dir', 'b', '--addr', '127.0.0.1:0', '--set', 'storage.block-cache.capacity=64MiB']
-  const node = await cluster.node([...flags, '--stores', '2'], { NOTIFY_SOCKET: manager.address, WATCHDOG_USEC: '1000000' })
+  const flags = [
+    '--data-dir',
+    'a',
+    '--data-dir',
+    'b',
+    '--addr',
+    '127.0.0.1:0',
+    '--set',
+    'storage.block-cache.capacity=64MiB',
+  ]
+  const node = await cluster.node([...flags, '--stores', '2'], {
+    NOTIFY_SOCKET: manager.address,
+    WATCHDOG_USEC: '1000000',
+  })
   const [first, second] = [node.stores[0]!, node.stores[1]!]
-  t.same(node.stores.map(store => store.dataDir), [cluster.path('a/slot-1'), cluster.path('b/slot-2')])
+  t.same(
+    node.stores.map(store => store.dataDir),
+    [cluster.path('a/slot-1'), cluster.path('b/slot-2')],
+  )
   await manager.heard(/^READY=1\nSTATUS=2 of 2 stores serve\nWATCHDOG=1$/)
-  t.equal(manager.messages.filter(message => message.includes('READY')).length, 1, 'the stores do not report to systemd')
-  const { client: { raw }, pd } = cluster.connection
+  t.equal(
+    manager.messages.filter(message => message.includes('READY')).length,
+    1,
+    'the stores do not report to systemd',
+  )
+  const {
+    client: { raw },
+    pd,
+  } = cluster.connection
   await raw.put('key', 'value')
-  const labels = (await pd.getStores()).map(store => [store.labels['karst-node'], store.labels['host']?.endsWith(node.nodeId.substring(0, 6))])
-  t.same(labels, [[node.nodeId, true], [node.nodeId, true]])
+  const labels = (await pd.getStores()).map(store => [
+    store.labels['karst-node'],
+    store.labels['host']?.endsWith(node.nodeId.substring(0, 6)),
+  ])
+  t.same(labels, [
+    [node.nodeId, true],
+    [node.nodeId, true],
+  ])
   t.has(await (await fetch(`http://${first.statusAddress}/config`)).json(), { 'storage.block-cache.capacity': '32MiB' })
-  const filesOf = (pid: number | null): number => Number(/open files\s+(\d+)/.exec(readFileSync(`/proc/${pid}/limits`, 'utf8'))?.[1])
+  const filesOf = (pid: number | null): number =>
+    Number(/open files\s+(\d+)/.exec(readFileSync(`/proc/${pid}/limits`, 'utf8'))?.[1])
   t.equal(filesOf(first.pid), Math.max(Math.floor(filesOf(node.pid) / 2), Math.min(filesOf(node.pid), 1_024)))
 
   process.kill(second.pid!, 'SIGKILL')
   const stores = await node.until('a restart', ([, again]) => again?.state === 'serving' && again.pid !== second.pid)
-  t.has(stores, [{ pid: first.pid, restarts: 0 }, { storeId: second.storeId, address: second.address, restarts: 1 }])
+  t.has(stores, [
+    { pid: first.pid, restarts: 0 },
+    { storeId: second.storeId, address: second.address, restarts: 1 },
+  ])
   await waitFor('/ready', readyMsMax, async () => (await node.get('/ready')).ok || undefined, 100)
-  t.equal(Buffer.from(await raw.get('key') ?? []).toString(), 'value')
+  t.equal(Buffer.from((await raw.get('key')) ?? []).toString(), 'value')
   const metrics = await (await node.get('/metrics')).text()
   t.equal(promtool(['check', 'metrics'], metrics), '')
-  for (const { storeId } of stores) t.match(metrics, new RegExp(`^karst_process_uptime_seconds\\{.*store="${storeId}"`, 'm'))
+  for (const { storeId } of stores)
+    t.match(metrics, new RegExp(`^karst_process_uptime_seconds\\{.*store="${storeId}"`, 'm'))
   t.match(metrics, new RegExp(`^karst_node_store_restarts_total\\{.*store="${second.storeId}"\\} 1$`, 'm'))
 
   renameSync(second.dataDir, cluster.path('away'))
   process.kill(stores[1]!.pid!, 'SIGKILL')
-  await node.until('the missing folder', ([, lost]) => lost?.detail.includes(`the data of store ${second.storeId} is missing`) === true)
+  await node.until(
+    'the missing folder',
+    ([, lost]) => lost?.detail.includes(`the data of store ${second.storeId} is missing`) === true,
+  )
   const ready = await node.get('/ready')
   t.same([ready.status, (await pd.getStores()).length], [503, 2], 'no new store takes its place')
 

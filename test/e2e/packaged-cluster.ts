@@ -20,7 +20,11 @@ export class PackagedCluster {
   /** The address that stands for each one in the example files, by node name and port. */
   readonly #addresses = new Map<string, string>()
 
-  private constructor(readonly root: string, readonly members: readonly string[], readonly stores: readonly string[]) {
+  private constructor(
+    readonly root: string,
+    readonly members: readonly string[],
+    readonly stores: readonly string[],
+  ) {
     this.#cli = new CliSession(currentRoot, root)
   }
 
@@ -34,10 +38,18 @@ export class PackagedCluster {
     return cluster
   }
 
-  path(text: string): string { return text.replace(/^\/(etc|var|backups)\b/, `${this.root}$&`) }
-  dataDir(name: string): string { return this.path(`/var/lib/karst/${name}`) }
-  storeAddress(name: string): string { return this.#addresses.get(`${name} 0`)! }
-  get pdAddresses(): string[] { return this.members.map(name => this.#addresses.get(`${name} 0`)!) }
+  path(text: string): string {
+    return text.replace(/^\/(etc|var|backups)\b/, `${this.root}$&`)
+  }
+  dataDir(name: string): string {
+    return this.path(`/var/lib/karst/${name}`)
+  }
+  storeAddress(name: string): string {
+    return this.#addresses.get(`${name} 0`)!
+  }
+  get pdAddresses(): string[] {
+    return this.members.map(name => this.#addresses.get(`${name} 0`)!)
+  }
 
   async #install(): Promise<void> {
     const names = [...this.members, ...this.stores]
@@ -49,30 +61,47 @@ export class PackagedCluster {
     for (const name of names) {
       let at = 0
       let text = read(`packaging/systemd/example/${this.members.includes(name) ? 'pd-1' : name}.toml`)
-        .replace(/^endpoints = .*/m, 'endpoints = PD').replace(/127\.0\.0\.1:\d+/g, () => this.#addresses.get(`${name} ${at++}`)!)
+        .replace(/^endpoints = .*/m, 'endpoints = PD')
+        .replace(/127\.0\.0\.1:\d+/g, () => this.#addresses.get(`${name} ${at++}`)!)
         .replace('endpoints = PD', `endpoints = ${JSON.stringify(this.pdAddresses)}`)
-      if (this.members.length > 1) text = text.replace(/^# initial-cluster = .*/m, `initial-cluster = "${initialCluster}"\nstatus-addr = "127.0.0.1:0"`)
+      if (this.members.length > 1)
+        text = text.replace(
+          /^# initial-cluster = .*/m,
+          `initial-cluster = "${initialCluster}"\nstatus-addr = "127.0.0.1:0"`,
+        )
       writeFileSync(this.path(`/etc/karst/${name}.toml`), text)
     }
   }
 
   async start(...names: string[]): Promise<void> {
-    await Promise.all(names.map(async name => {
-      const isStore = this.stores.includes(name)
-      const [, command] = /^ExecStart=\S+ (.*)/m.exec(read(`packaging/systemd/karst-${isStore ? 'store' : 'pd'}@.service`))!
-      const args = command!.replaceAll('%i', name).split(' ').map(word => this.path(word))
-      // The default gRPC port, 1000 above the store's, may belong to another test.
-      const flags = isStore ? [...patientElections, '--standard-grpc-addr', '127.0.0.1:0', '--set', 'storage.reserve-space=0B']
-        : ['--set', `replication.max-replicas=${this.stores.length}`]
-      const service = startService(currentRoot, this.root, [...args, ...flags])
-      this.#running.set(name, service)
-      const { storeId } = await service.ready
-      if (isStore) this.storeIds.set(name, Number(storeId))
-    }))
+    await Promise.all(
+      names.map(async name => {
+        const isStore = this.stores.includes(name)
+        const [, command] = /^ExecStart=\S+ (.*)/m.exec(
+          read(`packaging/systemd/karst-${isStore ? 'store' : 'pd'}@.service`),
+        )!
+        const args = command!
+          .replaceAll('%i', name)
+          .split(' ')
+          .map(word => this.path(word))
+        // The default gRPC port, 1000 above the store's, may belong to another test.
+        const flags = isStore
+          ? [...patientElections, '--standard-grpc-addr', '127.0.0.1:0', '--set', 'storage.reserve-space=0B']
+          : ['--set', `replication.max-replicas=${this.stores.length}`]
+        const service = startService(currentRoot, this.root, [...args, ...flags])
+        this.#running.set(name, service)
+        const { storeId } = await service.ready
+        if (isStore) this.storeIds.set(name, Number(storeId))
+      }),
+    )
   }
 
-  async kill(...names: string[]): Promise<void> { await Promise.all(names.map(async name => await this.#running.get(name)?.stop('SIGKILL'))) }
-  async stop(name: string): Promise<void> { await this.#running.get(name)!.stop() }
+  async kill(...names: string[]): Promise<void> {
+    await Promise.all(names.map(async name => await this.#running.get(name)?.stop('SIGKILL')))
+  }
+  async stop(name: string): Promise<void> {
+    await this.#running.get(name)!.stop()
+  }
 
   /** Kills the nodes and deletes their folders. */
   async lose(...names: string[]): Promise<void> {
@@ -82,9 +111,14 @@ export class PackagedCluster {
 
   /** Runs a command line without its first word, with the connection flags that the manual omits. */
   run(command: string): Promise<Run> {
-    const args = command.split(/[\s\\]+/).filter(Boolean).map(word => this.path(word))
+    const args = command
+      .split(/[\s\\]+/)
+      .filter(Boolean)
+      .map(word => this.path(word))
     const secret = args[0] === 'kv' ? [] : ['--cluster-secret-file', this.path('/etc/karst/cluster-secret')]
-    return this.#cli.run(args[1] === 'recover-pd' ? args : [...args, '--pd', this.pdAddresses.join(), ...secret, '--timeout', '20m'])
+    return this.#cli.run(
+      args[1] === 'recover-pd' ? args : [...args, '--pd', this.pdAddresses.join(), ...secret, '--timeout', '20m'],
+    )
   }
 
   /** @returns standard output @throws Error unless the exit code is 0 */
@@ -95,7 +129,11 @@ export class PackagedCluster {
   }
 
   /** For a command that changes nothing, or that may be repeated. */
-  until(command: string): Promise<string> { return waitFor(`karst ${command}`, patienceMs, () => this.mustRun(command), 500) }
+  until(command: string): Promise<string> {
+    return waitFor(`karst ${command}`, patienceMs, () => this.mustRun(command), 500)
+  }
 
-  async untilHealthy(): Promise<void> { await this.until('ctl status') }
+  async untilHealthy(): Promise<void> {
+    await this.until('ctl status')
+  }
 }

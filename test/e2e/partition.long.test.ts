@@ -1,7 +1,15 @@
 /** A leader that no other store hears, and that clients still reach. */
 import t from 'tap'
 import { fromUtf8 } from '../../src/common/bytes.js'
-import { connectTo, leaderNode, peersOn, storeIdOf, waitCaughtUp, waitReplicated, waitServing } from '../../src/verify/cluster-access.js'
+import {
+  connectTo,
+  leaderNode,
+  peersOn,
+  storeIdOf,
+  waitCaughtUp,
+  waitReplicated,
+  waitServing,
+} from '../../src/verify/cluster-access.js'
 import { ProcessCluster } from '../../src/verify/process-cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder, patientElections } from '../cli/kit.js'
@@ -23,8 +31,13 @@ t.test('a leader that is cut off steps down, the others go on, and it catches up
     const peers = await peersOn(connection, old, 0)
     return peers.some(peer => peer.role !== 'leader') ? peers : undefined
   })
-  const others = (await Promise.all(cluster.stores.filter(node => node !== old).map(node => peersOn(connection, node, 0)))).flat()
-  t.ok(others.some(peer => peer.term > behind!.term && peer.committed > behind!.committed), 'it has heard nothing of the others')
+  const others = (
+    await Promise.all(cluster.stores.filter(node => node !== old).map(node => peersOn(connection, node, 0)))
+  ).flat()
+  t.ok(
+    others.some(peer => peer.term > behind!.term && peer.committed > behind!.committed),
+    'it has heard nothing of the others',
+  )
   t.ok(cluster.relays.heal(), 'bytes were held up')
   await waitCaughtUp(cluster, connection, patienceMs)
   t.equal(fromUtf8((await connection.client.raw.get('during'))!), 'yes')

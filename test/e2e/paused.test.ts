@@ -28,20 +28,36 @@ t.test('a leader that was paused for 5 s serves no stale read', async t => {
   // Its lease is fresh when it falls asleep.
   await raw.get('sleep')
   cluster.pause(leader)
-  await waitFor('the pause', readyMsMax, () => isPaused(leader) ? true : undefined, 1)
+  await waitFor('the pause', readyMsMax, () => (isPaused(leader) ? true : undefined), 1)
   const startMs = performance.now()
-  await waitFor('another leader', readyMsMax, () => raw.put('sleep', 'new', { timeoutMs: 10_000, retryUndetermined: true }).then(() => true))
+  await waitFor('another leader', readyMsMax, () =>
+    raw.put('sleep', 'new', { timeoutMs: 10_000, retryUndetermined: true }).then(() => true),
+  )
   t.comment(`written elsewhere after ${(performance.now() - startMs).toFixed(0)} ms`)
   // These wait in the socket of the sleeper and are the first thing it sees.
-  const asked = Array.from({ length: 20 }, () => connection.channel(leader.address).call('RawGet', {
-    context: { regionId, epoch, peerId: peer?.peerId ?? (0 as never), timeoutMs: 0 }, key: wireKey(0, utf8('sleep')),
-  }, { timeoutMs: 20_000 }))
+  const asked = Array.from({ length: 20 }, () =>
+    connection.channel(leader.address).call(
+      'RawGet',
+      {
+        context: { regionId, epoch, peerId: peer?.peerId ?? (0 as never), timeoutMs: 0 },
+        key: wireKey(0, utf8('sleep')),
+      },
+      { timeoutMs: 20_000 },
+    ),
+  )
   await sleep(Math.max(0, pauseMs - (performance.now() - startMs)))
   cluster.resume(leader)
   const answers = await Promise.all(asked)
-  const stale = answers.filter(answer => answer.answered && answer.result.ok && new TextDecoder().decode(answer.result.value.value) !== 'new')
-  t.equal(stale.length, 0, `no stale answer; ${answers.map(answer => !answer.answered ? answer.failure.kind
-    : answer.result.ok ? 'new' : answer.result.error.kind).join(' ')}`)
+  const stale = answers.filter(
+    answer => answer.answered && answer.result.ok && new TextDecoder().decode(answer.result.value.value) !== 'new',
+  )
+  t.equal(
+    stale.length,
+    0,
+    `no stale answer; ${answers
+      .map(answer => (!answer.answered ? answer.failure.kind : answer.result.ok ? 'new' : answer.result.error.kind))
+      .join(' ')}`,
+  )
 })
 
 t.test('histories around paused leaders and followers are linearizable', { skip: !isLong }, async t => {
@@ -52,15 +68,25 @@ t.test('histories around paused leaders and followers are linearizable', { skip:
     rmSync(folder, { recursive: true, force: true })
   })
   const run = await runRegisterCheck({
-    pdAddresses: [cluster.pd.address], cluster, seconds: 12, rounds: undefined, clients: 8, keys: 4,
-    faults: ['pause-leader', 'pause', 'kill-pd'], seed, historyPath: undefined, okPerSecondMin: 20,
+    pdAddresses: [cluster.pd.address],
+    cluster,
+    seconds: 12,
+    rounds: undefined,
+    clients: 8,
+    keys: 4,
+    faults: ['pause-leader', 'pause', 'kill-pd'],
+    seed,
+    historyPath: undefined,
+    okPerSecondMin: 20,
   })
   t.same(run.reasons, [])
   t.equal(run.verdict, 'passed')
-  t.comment(`${run.operations.ok} ok, ${run.operations.fail} refused, ${run.operations.info} unknown; longest gap ${run.longestGapMs} ms`)
+  t.comment(
+    `${run.operations.ok} ok, ${run.operations.fail} refused, ${run.operations.info} unknown; longest gap ${run.longestGapMs} ms`,
+  )
 })
 
-t.test('a paused follower under load does not exhaust its leader\'s memory', async t => {
+t.test("a paused follower under load does not exhaust its leader's memory", async t => {
   const running = await startProcesses(t)
   const { cluster, connection } = running
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, 'still'))
@@ -71,7 +97,10 @@ t.test('a paused follower under load does not exhaust its leader\'s memory', asy
   let written = 0
   const writers = Array.from({ length: 32 }, async (_, at) => {
     while (!stop.signal.aborted) {
-      await connection.client.raw.put(`still/${at}/${written % 5_000}`, value, { timeoutMs: readyMsMax, retryUndetermined: true })
+      await connection.client.raw.put(`still/${at}/${written % 5_000}`, value, {
+        timeoutMs: readyMsMax,
+        retryUndetermined: true,
+      })
       written++
     }
   })
@@ -92,7 +121,10 @@ t.test('a paused follower under load does not exhaust its leader\'s memory', asy
   const mib = (bytes: number): number => Math.round(bytes / 2 ** 20)
   t.ok(writtenMeanwhile > 500, `${writtenMeanwhile} writes of 4 KiB while it stood still`)
   // Bounded by queues and caches: 64 MiB of raft for one store, 32 MiB of log cache, memtables and block cache.
-  t.ok(Math.max(...samples) - before < 300 * 2 ** 20, `leader: ${mib(before)} MiB before, at most ${mib(Math.max(...samples))} MiB meanwhile`)
+  t.ok(
+    Math.max(...samples) - before < 300 * 2 ** 20,
+    `leader: ${mib(before)} MiB before, at most ${mib(Math.max(...samples))} MiB meanwhile`,
+  )
   t.ok(mib(Math.max(...samples)) < 600, 'and in all')
   const load = startLoad(t, running, 'after/', 4)
   await load.goesOn()

@@ -29,12 +29,16 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   const grpcAddress = `127.0.0.1:${(await loopbackPorts([0]))[0]}`
   const running = await startProcesses(t, { pdFlags: ['--grpc-addr', grpcAddress] })
   const etcd = new EtcdClient(grpcAddress)
-  t.teardown(() => { etcd.close() })
+  t.teardown(() => {
+    etcd.close()
+  })
   await waitFor('an etcd put', readyMsMax, () => etcd.put('key', 'kept').catch(() => undefined))
   const { cluster, connection, folder } = running
   const { pd, stores } = cluster
-  const recover = (dataDir: string, ...more: string[]): Promise<Run> => karst(['ctl', 'recover-pd', '--stores', stores[1]!.address,
-    '--data-dir', dataDir, '--name', 'pd-0', ...more], { env: { ...process.env, HOME: folder } })
+  const recover = (dataDir: string, ...more: string[]): Promise<Run> =>
+    karst(['ctl', 'recover-pd', '--stores', stores[1]!.address, '--data-dir', dataDir, '--name', 'pd-0', ...more], {
+      env: { ...process.env, HOME: folder },
+    })
   const { raw } = connection.client
   for (let i = 0; i < 200; i++) await raw.put(`key/${i}`, `value ${i}`)
   await split(running, 'key/5')
@@ -64,7 +68,13 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
     const run = await recover(pd.dataDir, '--yes', '--json')
     return run.code === 0 ? run : undefined
   })
-  t.match(JSON.parse(done.out), { done: true, regions: 2, lost: ['placement rules'], doubts: [], clusterId: `${before.clusterId}` })
+  t.match(JSON.parse(done.out), {
+    done: true,
+    regions: 2,
+    lost: ['placement rules'],
+    doubts: [],
+    clusterId: `${before.clusterId}`,
+  })
   const again = await recover(pd.dataDir, '--yes')
   t.match([again.code, again.err], [1, /has the data of a PD member: start `karst pd` with it/])
 
@@ -73,10 +83,12 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   await waitReplicated(connection, 3, readyMsMax)
   const { isPaused } = await waitFor('the state of scheduling', readyMsMax, () => connection.pd.getScheduling())
   t.ok(isPaused, 'the default rule moves nothing before people have set theirs again')
-  await waitFor('scheduling to resume', readyMsMax, () => connection.pd.changeScheduling({ action: 'resume', scheduler: 'all' }).then(() => true))
+  await waitFor('scheduling to resume', readyMsMax, () =>
+    connection.pd.changeScheduling({ action: 'resume', scheduler: 'all' }).then(() => true),
+  )
   t.equal(connection.pd.clusterId, before.clusterId)
-  for (let i = 0; i < 200; i++) t.equal(Buffer.from(await raw.get(`key/${i}`) ?? []).toString(), `value ${i}`)
-  t.ok(await connection.pd.tso(1) > before.ts)
+  for (let i = 0; i < 200; i++) t.equal(Buffer.from((await raw.get(`key/${i}`)) ?? []).toString(), `value ${i}`)
+  t.ok((await connection.pd.tso(1)) > before.ts)
   t.equal(await waitFor('the etcd key', readyMsMax, () => etcd.get('key').catch(() => undefined)), 'kept')
   await split(running, 'key/7')
   const fresh = (await idsOf(running)).filter(id => !before.ids.includes(id))
@@ -86,6 +98,7 @@ t.test('all data is served again, no id or timestamp repeats, and stores reject 
   renameSync(pd.dataDir, `${folder}/new-pd`)
   renameSync(`${folder}/old-pd`, pd.dataDir)
   cluster.launch(pd)
-  const refuses = (store: NodeProcess): boolean => readFileSync(cluster.logPath(store), 'utf8').includes('PD has been rebuilt')
-  await waitFor('the stores to refuse the old PD', readyMsMax, () => stores.every(refuses) ? true : undefined)
+  const refuses = (store: NodeProcess): boolean =>
+    readFileSync(cluster.logPath(store), 'utf8').includes('PD has been rebuilt')
+  await waitFor('the stores to refuse the old PD', readyMsMax, () => (stores.every(refuses) ? true : undefined))
 })

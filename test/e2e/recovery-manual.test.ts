@@ -18,19 +18,34 @@ import { PackagedCluster } from './packaged-cluster.js'
 const page = read('docs/operations.md')
 const sectionOf = (anchor: string): string =>
   page.split(/^#+ /m).find(section => section.toLowerCase().replaceAll(' ', '-').startsWith(`${anchor}\n`))!
-const actions = new Map([...sectionOf('recovery').matchAll(/^\| (.+) \| (.+) \|$/gm)].slice(1).map(([, failure, action]) => [failure!, action!]))
+const actions = new Map(
+  [...sectionOf('recovery').matchAll(/^\| (.+) \| (.+) \|$/gm)]
+    .slice(1)
+    .map(([, failure, action]) => [failure!, action!]),
+)
 const tested = new Set<string>()
 
 /** The commands of a row, or of the numbered steps that it links to, in order and without the word `karst`. */
 function commandsOf(failure: string): string[] {
   const action = actions.get(failure)!
   const anchor = /\]\(#(.+)\)/.exec(action)?.[1]
-  const text = anchor === undefined ? action : sectionOf(anchor).split('\n').filter(line => /^(\d+\.| ) /.test(line)).join('\n')
+  const text =
+    anchor === undefined
+      ? action
+      : sectionOf(anchor)
+          .split('\n')
+          .filter(line => /^(\d+\.| ) /.test(line))
+          .join('\n')
   return [...text.matchAll(/karst ((?:ctl|backup) [^`]+)`/g)].map(([, command]) => command!.trim())
 }
 
 /** @param follow  takes the row's commands one by one, and must take them all */
-async function row(t: Test, cluster: PackagedCluster, failure: string, follow: (t: Test, next: () => string) => Promise<void>): Promise<void> {
+async function row(
+  t: Test,
+  cluster: PackagedCluster,
+  failure: string,
+  follow: (t: Test, next: () => string) => Promise<void>,
+): Promise<void> {
   tested.add(failure)
   await t.test(failure, async t => {
     const commands = commandsOf(failure)
@@ -39,7 +54,10 @@ async function row(t: Test, cluster: PackagedCluster, failure: string, follow: (
     t.same(commands, [], 'every command of the page was run')
     await cluster.untilHealthy()
     await cluster.mustRun(`kv put written ${t.name.length} --mode txn`)
-    t.same([await cluster.mustRun('kv get kept'), await cluster.mustRun('kv get written --mode txn')].map(Number), [t.name.length, t.name.length])
+    t.same([await cluster.mustRun('kv get kept'), await cluster.mustRun('kv get written --mode txn')].map(Number), [
+      t.name.length,
+      t.name.length,
+    ])
   })
 }
 
@@ -48,12 +66,14 @@ async function corrupt(cluster: PackagedCluster, store: string): Promise<void> {
   await cluster.stop(store)
   const engine = openRocksEngine({ path: join(cluster.dataDir(store), 'db') })
   engine.write(new BatchWriter().put(Cf.Default, engineKeyOfText('stray'), storedValue(Buffer.from('row'), 0)).finish())
-  await new Promise<void>(resolve => { engine.flush(resolve) })
+  await new Promise<void>(resolve => {
+    engine.flush(resolve)
+  })
   await engine.close()
   await cluster.start(store)
 }
 
-t.test('the package\'s cluster of one PD member and three stores', async t => {
+t.test("the package's cluster of one PD member and three stores", async t => {
   const cluster = await PackagedCluster.start(t, ['pd-1'], ['store-1', 'store-2', 'store-3'])
   const idsOf = (...names: string[]): number[] => names.map(name => cluster.storeIds.get(name)!)
 
@@ -66,9 +86,13 @@ t.test('the package\'s cluster of one PD member and three stores', async t => {
     await corrupt(cluster, 'store-2')
     await cluster.untilHealthy()
     const [check, [store]] = [next(), idsOf('store-2')]
-    const found = await waitFor('a complete check', patienceMs, () => cluster.run(check).then(run => run.code === 3 ? undefined : run))
+    const found = await waitFor('a complete check', patienceMs, () =>
+      cluster.run(check).then(run => (run.code === 3 ? undefined : run)),
+    )
     t.match(found, { code: 1, out: new RegExp(`store ${store}\\b`) })
-    await cluster.mustRun(next().replace('--region 4 --store 2', `--region ${/region (\d+)/.exec(found.out)![1]} --store ${store}`))
+    await cluster.mustRun(
+      next().replace('--region 4 --store 2', `--region ${/region (\d+)/.exec(found.out)![1]} --store ${store}`),
+    )
     t.match(await cluster.until(check), /1 equal, 0 inconsistent/)
   })
 
@@ -77,16 +101,24 @@ t.test('the package\'s cluster of one PD member and three stores', async t => {
     await cluster.lose('pd-1')
     const recover = next().replace('10.0.0.11:20160', cluster.storeAddress('store-1'))
     const [nameless, config] = [recover.replace('--name pd-1', ''), cluster.path('/etc/karst/pd-1.toml')]
-    t.match(await cluster.until(nameless), /member +pd-1\n/, 'the package\'s file names the member')
+    t.match(await cluster.until(nameless), /member +pd-1\n/, "the package's file names the member")
     writeFileSync(config, readFileSync(config, 'utf8').replace(/^name = .*/m, ''))
-    t.match(await cluster.run(`${nameless} --yes`), { code: 2, err: /karst-pd@pd-1 cannot start.*--name pd-1/ }, 'the file of 0.3.0 does not')
+    t.match(
+      await cluster.run(`${nameless} --yes`),
+      { code: 2, err: /karst-pd@pd-1 cannot start.*--name pd-1/ },
+      'the file of 0.3.0 does not',
+    )
 
     const owner = process.getuid!() === 0 ? 4_321 : process.getuid!()
     chownSync(cluster.path('/var/lib/karst'), owner, process.getgid!())
     t.match(await cluster.mustRun(recover), /Nothing was changed/)
     await cluster.mustRun(`${recover} --yes`)
     const files = ['', ...readdirSync(cluster.dataDir('pd-1'), { recursive: true, encoding: 'utf8' })]
-    t.same(files.filter(name => lstatSync(join(cluster.dataDir('pd-1'), name)).uid !== owner), [], 'the unit\'s user owns the folder')
+    t.same(
+      files.filter(name => lstatSync(join(cluster.dataDir('pd-1'), name)).uid !== owner),
+      [],
+      "the unit's user owns the folder",
+    )
     await cluster.start('pd-1')
     await cluster.mustRun(next())
   })
@@ -96,8 +128,14 @@ t.test('the package\'s cluster of one PD member and three stores', async t => {
     await cluster.lose('store-3')
     await cluster.mustRun(next().replace('OLD-ID', old))
     await cluster.start('store-3')
-    await t.resolves(waitFor('the old store to be a tombstone', patienceMs,
-      async () => (await cluster.mustRun(`ctl store ${old}`)).includes('tombstone') || undefined, 500))
+    await t.resolves(
+      waitFor(
+        'the old store to be a tombstone',
+        patienceMs,
+        async () => (await cluster.mustRun(`ctl store ${old}`)).includes('tombstone') || undefined,
+        500,
+      ),
+    )
   })
 
   await row(t, cluster, 'regions permanently lost their majority', async (t, next) => {
@@ -119,7 +157,11 @@ t.test('the package\'s cluster of one PD member and three stores', async t => {
     let output = ''
     for (const id of lost) for (const step of steps) output = await cluster.mustRun(step.replace('ID', String(id)))
     const advised = /run: karst ctl unsafe-recover --stores (\S+)/.exec(output)?.[1]?.split(',').map(Number) ?? []
-    t.same(lost.filter(id => !advised.includes(id)), [], 'the last command advises the recovery of all these stores')
+    t.same(
+      lost.filter(id => !advised.includes(id)),
+      [],
+      'the last command advises the recovery of all these stores',
+    )
     await cluster.start(...cluster.stores)
     t.match(await cluster.mustRun(next().replace('4,5,6', lost.join())), /ALL ROWS LOST/)
     t.match(await cluster.run('kv get kept --json'), { out: /"found":false/ })
@@ -151,10 +193,14 @@ t.test('three PD members', async t => {
 t.test('one disk of a node is lost', async t => {
   tested.add(t.name)
   const cluster = await NodeCluster.start(t)
-  const { client: { raw }, pd } = cluster.connection
+  const {
+    client: { raw },
+    pd,
+  } = cluster.connection
   const flags = ['--data-dir', 'a', '--data-dir', 'b', '--data-dir', 'c', '--addr', '127.0.0.1:0', '--stores', '3']
   const ctl = (command: string) => karst([...command.split(' '), '--pd', cluster.pdAddress])
-  const untilHealthy = () => waitFor('a healthy cluster', patienceMs, async () => (await ctl('ctl status')).code === 0 || undefined, 500)
+  const untilHealthy = () =>
+    waitFor('a healthy cluster', patienceMs, async () => (await ctl('ctl status')).code === 0 || undefined, 500)
   const node = await cluster.node(flags)
   await raw.put('kept', 'value')
   await untilHealthy()
@@ -165,10 +211,16 @@ t.test('one disk of a node is lost', async t => {
   const lost = node.stores[2]!.storeId
   for (const command of commandsOf(t.name)) t.match(await ctl(command.replace('ID', String(lost))), { code: 0 })
   const { stores } = await cluster.node(flags)
-  t.same(stores.map(({ storeId, state }) => `${node.stores.some(old => old.storeId === storeId) ? 'old' : 'new'} ${state}`),
-    ['old serving', 'old serving', 'old removed', 'new serving'])
-  await waitFor('the lost store to be a tombstone', patienceMs,
-    async () => (await pd.getStores()).find(store => store.storeId === lost)?.state === 'tombstone' || undefined, 500)
+  t.same(
+    stores.map(({ storeId, state }) => `${node.stores.some(old => old.storeId === storeId) ? 'old' : 'new'} ${state}`),
+    ['old serving', 'old serving', 'old removed', 'new serving'],
+  )
+  await waitFor(
+    'the lost store to be a tombstone',
+    patienceMs,
+    async () => (await pd.getStores()).find(store => store.storeId === lost)?.state === 'tombstone' || undefined,
+    500,
+  )
   await untilHealthy()
   await raw.put('written', 'value')
   t.equal(Buffer.from((await raw.get('kept'))!).toString(), 'value')

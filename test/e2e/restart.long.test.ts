@@ -14,20 +14,25 @@ const valueOf = (at: number): string => `${at} `.padEnd(valueBytes, 'karst')
 
 async function fill({ connection }: Running, count: number): Promise<void> {
   let next = 0
-  await Promise.all(Array.from({ length: 8 }, async () => {
-    while (next < count) {
-      const from = next
-      next += batchKeys
-      const pairs = Array.from({ length: Math.min(batchKeys, count - from) }, (_, i) => [keyOf(from + i), valueOf(from + i)] as const)
-      await connection.client.raw.batchPut(pairs, { timeoutMs: readyMsMax, retryUndetermined: true })
-    }
-  }))
+  await Promise.all(
+    Array.from({ length: 8 }, async () => {
+      while (next < count) {
+        const from = next
+        next += batchKeys
+        const pairs = Array.from(
+          { length: Math.min(batchKeys, count - from) },
+          (_, i) => [keyOf(from + i), valueOf(from + i)] as const,
+        )
+        await connection.client.raw.batchPut(pairs, { timeoutMs: readyMsMax, retryUndetermined: true })
+      }
+    }),
+  )
 }
 
 t.test('all stores and PD killed at once: serving after 5 s of work at most, and nothing is missing', async t => {
   const running = await startProcesses(t, { flags: [] })
   const { cluster, connection } = running
-  const count = Math.ceil(mebibytes * 2 ** 20 / valueBytes)
+  const count = Math.ceil((mebibytes * 2 ** 20) / valueBytes)
   const fillStartMs = performance.now()
   await fill(running, count)
   t.comment(`${mebibytes} MiB in ${((performance.now() - fillStartMs) / 1_000).toFixed(1)} s`)

@@ -13,23 +13,48 @@ t.test('copy, split, restore, recover, split', async t => {
   }
   const keys = ['a', 'h', 'z']
   for (const key of keys) await connection.client.raw.put(key, key)
-  const { safePoint } = await waitFor('a safe point', readyMsMax, async () => await connection.pd.raiseSafePoint(await connection.pd.tso(1)))
+  const { safePoint } = await waitFor(
+    'a safe point',
+    readyMsMax,
+    async () => await connection.pd.raiseSafePoint(await connection.pd.tso(1)),
+  )
   await cluster.kill(pd)
   cpSync(pd.dataDir, `${folder}/copy`, { recursive: true })
   cluster.launch(pd)
   await split('g')
-  await waitFor('a store to enforce the safe point', readyMsMax, async () =>
-    /^karst_gc_safe_point_seconds\S* [1-9]/m.test(await (await fetch(`http://${stores[0]!.statusAddress}/metrics`)).text()) || undefined)
+  await waitFor(
+    'a store to enforce the safe point',
+    readyMsMax,
+    async () =>
+      /^karst_gc_safe_point_seconds\S* [1-9]/m.test(
+        await (await fetch(`http://${stores[0]!.statusAddress}/metrics`)).text(),
+      ) || undefined,
+  )
   await cluster.kill(pd)
   rmSync(pd.dataDir, { recursive: true })
   cpSync(`${folder}/copy`, pd.dataDir, { recursive: true })
 
   cluster.launch(pd)
   pd.isEnding = true
-  t.equal(await new Promise(resolve => { pd.child!.once('close', resolve) }), 1)
+  t.equal(
+    await new Promise(resolve => {
+      pd.child!.once('close', resolve)
+    }),
+    1,
+  )
   t.match(cluster.tail(pd), /older copy.*karst ctl recover-pd --stores/)
 
-  const recover = ['ctl', 'recover-pd', '--stores', stores[0]!.address, '--data-dir', pd.dataDir, '--name', 'pd-0', '--yes']
+  const recover = [
+    'ctl',
+    'recover-pd',
+    '--stores',
+    stores[0]!.address,
+    '--data-dir',
+    pd.dataDir,
+    '--name',
+    'pd-0',
+    '--yes',
+  ]
   const env = { ...process.env, HOME: folder }
   t.match(await karst(recover, { env }), { code: 1, err: /move it away/ })
   rmSync(pd.dataDir, { recursive: true })
@@ -41,5 +66,5 @@ t.test('copy, split, restore, recover, split', async t => {
   const ids = routes.flatMap(({ region }) => region.peers.map(peer => peer.peerId))
   t.same([routes.length, new Set(ids).size], [3, 9])
   t.equal((await connection.pd.getGcStatus()).safePoint, safePoint)
-  for (const key of keys) t.equal(Buffer.from(await connection.client.raw.get(key) ?? []).toString(), key)
+  for (const key of keys) t.equal(Buffer.from((await connection.client.raw.get(key)) ?? []).toString(), key)
 })

@@ -45,11 +45,16 @@ t.test('a rolling restart under load: the leader first, and no operation fails',
   reads.stop = true
   await reading
   const { acknowledged, refused, unknown } = load.survival
-  t.same([refused.length, unknown, load.survival.failures.slice(0, 3), reads.wrong.slice(0, 3)], [0, 0, [], []],
-    `of ${acknowledged.length} writes and ${reads.done} reads none failed`)
+  t.same(
+    [refused.length, unknown, load.survival.failures.slice(0, 3), reads.wrong.slice(0, 3)],
+    [0, 0, [], []],
+    `of ${acknowledged.length} writes and ${reads.done} reads none failed`,
+  )
   t.ok(acknowledged.length > 100)
   t.same((await load.survival.check(connection.client)).slice(0, 3), [])
   t.comment(`stops took ${longest.join(', ')} ms`)
   t.equal(await cluster.stop(cluster.pd), 0, 'PD stops with exit code 0')
-  await Promise.all(cluster.stores.map(async node => t.equal(await cluster.stop(node), 0, `store-${node.index}, without PD`)))
+  await Promise.all(
+    cluster.stores.map(async node => t.equal(await cluster.stop(node), 0, `store-${node.index}, without PD`)),
+  )
 })

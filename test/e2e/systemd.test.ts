@@ -32,17 +32,56 @@ async function startHost(t: Test, flags: readonly string[] = []): Promise<Host> 
   const shim = buildShim(dir)
   const [pdPort = 0, peerPort = 0] = await freePorts(2)
   const pdAddress = `127.0.0.1:${pdPort}`
-  const [pd, store] = [await listenNotify(t, `@karst-pd-${process.pid}-${pdPort}`), await listenNotify(t, join(dir, 'store.notify'))]
-  const env = (socket: NotifySocket): NodeJS.ProcessEnv =>
-    ({ ...process.env, HOME: dir, NOTIFY_SOCKET: socket.address, WATCHDOG_USEC: String(watchMs * 1_000) })
+  const [pd, store] = [
+    await listenNotify(t, `@karst-pd-${process.pid}-${pdPort}`),
+    await listenNotify(t, join(dir, 'store.notify')),
+  ]
+  const env = (socket: NotifySocket): NodeJS.ProcessEnv => ({
+    ...process.env,
+    HOME: dir,
+    NOTIFY_SOCKET: socket.address,
+    WATCHDOG_USEC: String(watchMs * 1_000),
+  })
   const control = join(dir, 'control')
-  const service = serve(t, ['store', '--addr', '127.0.0.1:0', '--status-addr', '', '--pd', pdAddress, '--data-dir', join(dir, 'store'), ...flags],
-    { env: { ...env(store), LD_PRELOAD: shim, KARST_SHIM_PATH: join(dir, 'store', 'raft'), KARST_SHIM_CONTROL: control } })
+  const service = serve(
+    t,
+    [
+      'store',
+      '--addr',
+      '127.0.0.1:0',
+      '--status-addr',
+      '',
+      '--pd',
+      pdAddress,
+      '--data-dir',
+      join(dir, 'store'),
+      ...flags,
+    ],
+    {
+      env: {
+        ...env(store),
+        LD_PRELOAD: shim,
+        KARST_SHIM_PATH: join(dir, 'store', 'raft'),
+        KARST_SHIM_CONTROL: control,
+      },
+    },
+  )
   await store.heard(/STATUS=registering with PD at/)
   await store.heard(/EXTEND_TIMEOUT_USEC/, 3)
   t.notMatch(store.messages.join('\n'), /READY/, 'not without PD')
-  serve(t, ['pd', '--client-urls', `http://${pdAddress}`, '--peer-urls', `http://127.0.0.1:${peerPort}`, '--data-dir', join(dir, 'pd')],
-    { env: env(pd) })
+  serve(
+    t,
+    [
+      'pd',
+      '--client-urls',
+      `http://${pdAddress}`,
+      '--peer-urls',
+      `http://127.0.0.1:${peerPort}`,
+      '--data-dir',
+      join(dir, 'pd'),
+    ],
+    { env: env(pd) },
+  )
   await pd.heard(/READY=1\nSTATUS=PD leader at/)
   await store.heard(/READY=1\nSTATUS=store 1 serves at/)
   const connection = connectTo([pdAddress], operationMsMax)
@@ -52,7 +91,15 @@ async function startHost(t: Test, flags: readonly string[] = []): Promise<Host> 
     connection.close()
   })
   await connection.client.raw.put('served', 'yes')
-  return { pd, store, text: service.text, connection, control: text => { writeFileSync(control, text) } }
+  return {
+    pd,
+    store,
+    text: service.text,
+    connection,
+    control: text => {
+      writeFileSync(control, text)
+    },
+  }
 }
 
 /** Nothing of the store while PD is heard for longer than a watchdog waits. Its last words may be a while on their way. */
@@ -67,20 +114,24 @@ async function isSilent(t: Test, { pd, store }: Host): Promise<void> {
   t.notMatch(heard, /WATCHDOG/, 'silent')
 }
 
-t.test('a store is ready when it serves; idle, it feeds the watchdog; a disk that hangs under its log silences it', async t => {
-  const host = await startHost(t)
-  await host.store.heard(/WATCHDOG=1/, watchBeats, host.store.messages.length)
-  host.control('syncDelayMs 3600000')
-  host.connection.client.raw.put('hangs', 'yes').catch(() => {})
-  await host.store.heard(/STATUS=the disk of the raft log has not responded/)
-  await isSilent(t, host)
-})
+t.test(
+  'a store is ready when it serves; idle, it feeds the watchdog; a disk that hangs under its log silences it',
+  async t => {
+    const host = await startHost(t)
+    await host.store.heard(/WATCHDOG=1/, watchBeats, host.store.messages.length)
+    host.control('syncDelayMs 3600000')
+    host.connection.client.raw.put('hangs', 'yes').catch(() => {})
+    await host.store.heard(/STATUS=the disk of the raft log has not responded/)
+    await isSilent(t, host)
+  },
+)
 
 t.test('a loop that hangs silences the watchdog', async t => {
   const host = await startHost(t, ['--failpoint', 'store.durable=200*sleep:3600000'])
   await host.store.heard(/WATCHDOG=1/, 2, host.store.messages.length)
   const isHanging = (): boolean => host.text.err.includes('failpoint store.durable: sleep')
-  while (!isHanging()) await Promise.race([host.connection.client.raw.put('hangs', 'yes').catch(() => {}), sleep(1_000)])
+  while (!isHanging())
+    await Promise.race([host.connection.client.raw.put('hangs', 'yes').catch(() => {}), sleep(1_000)])
   await isSilent(t, host)
 })
 
@@ -102,7 +153,10 @@ t.test('HUP and a stop under load: no client notices', async t => {
     await load.goesOn()
   }
   const leader = await waitFor('a leader', readyMsMax, () => leaderNode(cluster, connection, 'hup/0'))
-  t.match(readFileSync(cluster.logPath(leader), 'utf8'), /node\.reloaded changed=log\.level waitsForRestart=raftstore\.raft-heartbeat-ticks/)
+  t.match(
+    readFileSync(cluster.logPath(leader), 'utf8'),
+    /node\.reloaded changed=log\.level waitsForRestart=raftstore\.raft-heartbeat-ticks/,
+  )
   t.equal(await cluster.stop(leader), 0)
   await socket.heard(/STOPPING=1\n/)
   await load.goesOn()

@@ -15,10 +15,19 @@ const zones = ['dc1', 'dc1', 'dc2', 'dc3'] as const
 const obeyedMsMax = 60_000
 
 const rule = (id: string, role: string, zone: string): object => ({
-  group_id: 'pd', id, role, count: 1, location_labels: ['zone'], label_constraints: [{ key: 'zone', op: 'in', values: [zone] }],
+  group_id: 'pd',
+  id,
+  role,
+  count: 1,
+  location_labels: ['zone'],
+  label_constraints: [{ key: 'zone', op: 'in', values: [zone] }],
 })
 const leadersIn = (zone: string): object => ({
-  group_id: 'pd', rules: [rule('lead', 'leader', zone), ...['dc1', 'dc2', 'dc3'].filter(other => other !== zone).map(other => rule(other, 'follower', other))],
+  group_id: 'pd',
+  rules: [
+    rule('lead', 'leader', zone),
+    ...['dc1', 'dc2', 'dc3'].filter(other => other !== zone).map(other => rule(other, 'follower', other)),
+  ],
 })
 
 t.test('leaders in dc1, one voter each in dc2 and dc3; then each zone is lost in turn', async t => {
@@ -31,14 +40,18 @@ t.test('leaders in dc1, one voter each in dc2 and dc3; then each zone is lost in
     rmSync(folder, { recursive: true, force: true })
     if (cluster.crashes.length > 0) throw new Error(cluster.crashes.map(crash => crash.text).join('\n'))
   })
-  const launch = (store: NodeProcess): void => { cluster.launch(store, { flags: ['--labels', `zone=${zones[store.index]}`] }) }
+  const launch = (store: NodeProcess): void => {
+    cluster.launch(store, { flags: ['--labels', `zone=${zones[store.index]}`] })
+  }
   cluster.launch(cluster.pd)
   for (const store of cluster.stores) launch(store)
   await waitServing(connection, readyMsMax)
   await waitReplicated(connection, 3, readyMsMax)
   await pauseLeaderSchedulers(connection)
 
-  const ctl = async (...args: readonly string[]): Promise<{ readonly code: number | null; readonly json: Record<string, unknown> }> => {
+  const ctl = async (
+    ...args: readonly string[]
+  ): Promise<{ readonly code: number | null; readonly json: Record<string, unknown> }> => {
     const { code, out, err } = await karst(['ctl', ...args, '--pd', cluster.pd.address, '--json'])
     return { code, json: JSON.parse(out === '' ? err : out) as Record<string, unknown> }
   }
@@ -87,5 +100,9 @@ t.test('leaders in dc1, one voter each in dc2 and dc3; then each zone is lost in
     t.same(await leadingZones(), ['dc1'])
   }
   await load.stop()
-  t.same((await load.survival.check(connection.client)).slice(0, 5), [], `all ${load.survival.acknowledged.length} acknowledged writes are there`)
+  t.same(
+    (await load.survival.check(connection.client)).slice(0, 5),
+    [],
+    `all ${load.survival.acknowledged.length} acknowledged writes are there`,
+  )
 })

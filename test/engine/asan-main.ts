@@ -22,9 +22,18 @@ function buildAddon(folder: string): string {
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
   const prefix = dirname(dirname(process.execPath))
   const nodedir = [prefix, '/usr'].find(path => existsSync(join(path, 'include/node/node_api.h')))
-  const status = run(process.execPath, [join(root, 'node_modules/node-gyp/bin/node-gyp.js'), 'rebuild', '--jobs=max',
-    '--loglevel=warn', ...(nodedir === undefined ? [] : [`--nodedir=${nodedir}`])], folder,
-  { CXXFLAGS: flags, LDFLAGS: flags })
+  const status = run(
+    process.execPath,
+    [
+      join(root, 'node_modules/node-gyp/bin/node-gyp.js'),
+      'rebuild',
+      '--jobs=max',
+      '--loglevel=warn',
+      ...(nodedir === undefined ? [] : [`--nodedir=${nodedir}`]),
+    ],
+    folder,
+    { CXXFLAGS: flags, LDFLAGS: flags },
+  )
   if (status !== 0) throw new Error('the sanitized addon does not build')
   return join(folder, 'build/Release/karst.node')
 }
@@ -34,13 +43,23 @@ try {
   const library = spawnSync('gcc', ['-print-file-name=libasan.so'], { encoding: 'utf8' }).stdout.trim()
   const addon = buildAddon(folder)
   console.log(`tests on ${addon} with ${library}`)
-  process.exitCode = run(process.execPath, [join(root, 'scripts/test.mjs'), 'engine/', 'gateway/http2', 'gateway/grpc-server'], root, {
-    KARST_ADDON: addon,
-    LD_PRELOAD: library,
-    // RocksDB is not instrumented: containers that cross the border look poisoned, and it mixes allocators' twins.
-    ASAN_OPTIONS: ['detect_leaks=0', 'detect_container_overflow=0', 'alloc_dealloc_mismatch=0', 'quarantine_size_mb=8',
-      'exitcode=99'].join(':'),
-  })
+  process.exitCode = run(
+    process.execPath,
+    [join(root, 'scripts/test.mjs'), 'engine/', 'gateway/http2', 'gateway/grpc-server'],
+    root,
+    {
+      KARST_ADDON: addon,
+      LD_PRELOAD: library,
+      // RocksDB is not instrumented: containers that cross the border look poisoned, and it mixes allocators' twins.
+      ASAN_OPTIONS: [
+        'detect_leaks=0',
+        'detect_container_overflow=0',
+        'alloc_dealloc_mismatch=0',
+        'quarantine_size_mb=8',
+        'exitcode=99',
+      ].join(':'),
+    },
+  )
 } finally {
   rmSync(folder, { recursive: true, force: true })
 }

@@ -7,7 +7,15 @@ import { PackedKeys } from '../../src/common/packed-keys.js'
 import type { StorageError } from '../../src/common/errors.js'
 import type { Result } from '../../src/common/result.js'
 import { Cf, wholeValue } from '../../src/engine/api.js'
-import type { Engine, EngineReader, PendingRead, ReadDone, ScanOptions, ScanPage, ValuesPage } from '../../src/engine/api.js'
+import type {
+  Engine,
+  EngineReader,
+  PendingRead,
+  ReadDone,
+  ScanOptions,
+  ScanPage,
+  ValuesPage,
+} from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
@@ -16,7 +24,9 @@ import { crashRocks, flushed, key, nextTurn, temporaryFolder, text } from './hel
 
 const everything: ScanOptions = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 100, bytesMax: 1 << 20 }
 const later = <T>(start: (done: ReadDone<T>) => PendingRead | undefined): Promise<Result<T, StorageError>> =>
-  new Promise((resolve, reject) => { if (start(resolve) === undefined) reject(new Error('busy')) })
+  new Promise((resolve, reject) => {
+    if (start(resolve) === undefined) reject(new Error('busy'))
+  })
 const valueOf = <T>(result: Result<T, StorageError>): T => {
   if (!result.ok) throw result.error
   return result.value
@@ -41,35 +51,47 @@ const pageLater = async (reader: EngineReader, options: ScanOptions): Promise<Sc
 const getLater = async (reader: EngineReader, name: string, tailBytes = wholeValue): Promise<Uint8Array | undefined> =>
   valueOf(await later<Uint8Array | undefined>(done => reader.getLater(Cf.Default, key(name), tailBytes, done)))
 
-for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as const) {
+for (const [name, make] of [
+  ['RocksEngine', rocks],
+  ['MemEngine', memory],
+] as const) {
   void t.test(name, async t => {
     const { engine, end } = make()
     engine.write(put('a=1', 'b=22', 'c=333'))
     t.equal(text(await getLater(engine, 'b')), '22')
     t.equal(await getLater(engine, 'x'), undefined)
     t.equal(text(await getLater(engine, 'c', 2)), '33', 'only the end of the value')
-    t.same((await manyLater(engine, ['c', 'x', 'a'].map(key), 100)).values.map(text),
-      ['333', undefined, '1'])
+    t.same((await manyLater(engine, ['c', 'x', 'a'].map(key), 100)).values.map(text), ['333', undefined, '1'])
     t.equal(rowsOf(await pageLater(engine, { ...everything, rowsMax: 2 })), 'a=1 b=22 …')
     t.equal(rowsOf(await pageLater(engine, { ...everything, reverse: true, valueTailBytes: 0 })), 'c= b= a=')
 
     await asOfTheCall(t, engine)
 
     const seen: string[] = []
-    const pending = engine.getLater(Cf.Default, key('a'), wholeValue, () => { seen.push('cancelled') })
+    const pending = engine.getLater(Cf.Default, key('a'), wholeValue, () => {
+      seen.push('cancelled')
+    })
     pending!.cancel()
     pending!.cancel()
-    engine.getLater(Cf.Default, key('a'), wholeValue, () => { seen.push('done') })
+    engine.getLater(Cf.Default, key('a'), wholeValue, () => {
+      seen.push('done')
+    })
     t.same(seen, [], 'never inside the call')
     t.equal(engine.stats().readsWaiting, 1)
     while (seen.length === 0) await nextTurn()
     t.same(seen, ['done'])
 
     const ends: string[] = []
-    for (let i = 0; i < 3; i++) engine.getLater(Cf.Default, key('a'), wholeValue, result => { ends.push(result.ok ? 'ok' : result.error.code) })
+    for (let i = 0; i < 3; i++)
+      engine.getLater(Cf.Default, key('a'), wholeValue, result => {
+        ends.push(result.ok ? 'ok' : result.error.code)
+      })
     await engine.close()
     t.equal(ends.length, 3, 'each read ends, also by the end of the engine')
-    t.ok(ends.every(one => one === 'ok' || one === 'closed'), ends.join())
+    t.ok(
+      ends.every(one => one === 'ok' || one === 'closed'),
+      ends.join(),
+    )
     t.throws(() => engine.getLater(Cf.Default, key('a'), wholeValue, () => {}), { code: 'closed' })
     await end()
   })
@@ -84,7 +106,9 @@ async function asOfTheCall(t: Test, engine: Engine): Promise<void> {
     pageLater(reader, everything).then(rowsOf),
   ]
   const now = start(engine)
-  engine.write(new BatchWriter().deleteRange(Cf.Default, emptyBytes, emptyBytes).put(Cf.Default, key('a'), key('new')).finish())
+  engine.write(
+    new BatchWriter().deleteRange(Cf.Default, emptyBytes, emptyBytes).put(Cf.Default, key('a'), key('new')).finish(),
+  )
   const then = start(snapshot)
   snapshot.release()
   t.same(await Promise.all(now), ['1', '1,', 'a=1 b=22 c=333'])
@@ -95,11 +119,21 @@ async function asOfTheCall(t: Test, engine: Engine): Promise<void> {
 function rocks(): { engine: RocksEngine; end: () => Promise<void> } {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: join(folder.path, 'db') })
-  return { engine, end: async () => { await engine.close(); folder.remove() } }
+  return {
+    engine,
+    end: async () => {
+      await engine.close()
+      folder.remove()
+    },
+  }
 }
 
 function memory(): { engine: Engine; end: () => Promise<void> } {
-  const engine = new MemEngine({ defer: run => { setImmediate(run) } })
+  const engine = new MemEngine({
+    defer: run => {
+      setImmediate(run)
+    },
+  })
   return { engine, end: () => engine.close() }
 }
 
@@ -113,7 +147,9 @@ async function reopened(path: string, write: (engine: RocksEngine) => void | Pro
 
 t.test('an uncached read reports a cache miss until a read thread has loaded the block', async t => {
   const folder = temporaryFolder()
-  const engine = await reopened(join(folder.path, 'db'), engine => { engine.write(rows(5000, () => new Uint8Array(100))) })
+  const engine = await reopened(join(folder.path, 'db'), engine => {
+    engine.write(rows(5000, () => new Uint8Array(100)))
+  })
   const some = key('00001234')
   const keys = [some, key('00004321'), key('00000001')]
   const page = { ...everything, start: some, rowsMax: 10 }
@@ -151,18 +187,18 @@ t.test('a multi-get reads no more than its response may hold, however often a ke
   const mib = 1 << 20
   engine.write(rows(4, i => new Uint8Array(mib).fill(i)))
   await flushed(engine)
-  const keys = Array.from({ length: 4000 }, (_, i) => key(String(3 - i % 4).padStart(8, '0')))
+  const keys = Array.from({ length: 4000 }, (_, i) => key(String(3 - (i % 4)).padStart(8, '0')))
   const rssBefore = process.memoryUsage.rss()
   for (const page of [engine.multiGet(Cf.Default, keys, 3 * mib), await manyLater(engine, keys, 3 * mib)]) {
     t.equal(page.more, true)
     t.ok(page.values.length >= 1 && page.values.length <= 3, String(page.values.length))
-    page.values.forEach((value, i) => t.same([value!.length, value![7]], [mib, 3 - i % 4]))
+    page.values.forEach((value, i) => t.same([value!.length, value![7]], [mib, 3 - (i % 4)]))
   }
   t.ok(process.memoryUsage.rss() - rssBefore < 300 * mib, 'not 4000 MiB')
   t.match(engine.multiGet(Cf.Default, keys, 0), { values: { length: 1 }, more: true }, 'at least one')
   // In an order that RocksDB does not read in.
   const seen: number[] = []
-  for (let at = 0; at < 8;) {
+  for (let at = 0; at < 8; ) {
     const { values } = engine.multiGet(Cf.Default, keys.slice(at, 8), 2 * mib)
     for (const value of values) seen.push(value![0]!)
     at += values.length
@@ -211,15 +247,25 @@ t.test('a long run of deleted keys ends a page with a resume key, and no row is 
 
 t.test('the read queue is bounded, and reports when it is full', async t => {
   const folder = temporaryFolder()
-  const engine = await reopened(join(folder.path, 'db'), engine => { engine.write(rows(10, () => new Uint8Array(9))) })
+  const engine = await reopened(join(folder.path, 'db'), engine => {
+    engine.write(rows(10, () => new Uint8Array(9)))
+  })
   let accepted = 0
   let answered = 0
   for (let i = 0; i < 10_000; i++) {
-    if (engine.getLater(Cf.Default, key('00000001'), wholeValue, () => { answered++ }) !== undefined) accepted++
+    if (
+      engine.getLater(Cf.Default, key('00000001'), wholeValue, () => {
+        answered++
+      }) !== undefined
+    )
+      accepted++
   }
   t.equal(accepted, 4096)
   while (answered < accepted) await nextTurn()
-  t.not(engine.getLater(Cf.Default, key('00000001'), wholeValue, () => {}), undefined)
+  t.not(
+    engine.getLater(Cf.Default, key('00000001'), wholeValue, () => {}),
+    undefined,
+  )
   crashRocks(engine)
   folder.remove()
 })

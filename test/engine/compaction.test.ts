@@ -23,7 +23,10 @@ class Disk {
   readonly path: string
   engine: RocksEngine
 
-  constructor(t: Test, readonly backgroundJobs = 2) {
+  constructor(
+    t: Test,
+    readonly backgroundJobs = 2,
+  ) {
     const folder = temporaryFolder()
     this.path = folder.path
     this.engine = openRocksEngine({ path: this.path, backgroundJobs })
@@ -33,7 +36,11 @@ class Disk {
     })
   }
 
-  tables(): string[] { return readdirSync(this.path).filter(name => name.endsWith('.sst')).sort() }
+  tables(): string[] {
+    return readdirSync(this.path)
+      .filter(name => name.endsWith('.sst'))
+      .sort()
+  }
 
   async restart(meanwhile?: () => void): Promise<void> {
     await this.engine.close()
@@ -67,14 +74,18 @@ class Disk {
   }
 
   rows(): string[] {
-    return this.engine.scan({ cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 1e6, bytesMax: 1e9 }).rows
-      .map(row => `${text(row.key)}=${text(row.value)}`)
+    return this.engine
+      .scan({ cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 1e6, bytesMax: 1e9 })
+      .rows.map(row => `${text(row.key)}=${text(row.value)}`)
   }
 }
 
-const until = (what: string, condition: () => boolean): Promise<true> => waitFor(what, 60_000, () => condition() || undefined)
-const puts = (...rows: string[]): BatchWriter => rows.map(row => row.split('=') as [string, string])
-  .reduce((batch, [name, value]) => batch.put(Cf.Default, key(name), key(value)), new BatchWriter())
+const until = (what: string, condition: () => boolean): Promise<true> =>
+  waitFor(what, 60_000, () => condition() || undefined)
+const puts = (...rows: string[]): BatchWriter =>
+  rows
+    .map(row => row.split('=') as [string, string])
+    .reduce((batch, [name, value]) => batch.put(Cf.Default, key(name), key(value)), new BatchWriter())
 
 t.test('the flush before a compaction never persists half of a batch', async t => {
   const { engine } = new Disk(t)
@@ -90,7 +101,10 @@ t.test('the flush before a compaction never persists half of a batch', async t =
     const value = key(String(round))
     const isPersisted = (cf: Cf, name: Uint8Array): boolean => text(engine.getPersisted(cf, name)) === String(round)
     // Behind two pending flushes, the compaction's flush waits. That widens the window between its choice of families and its start.
-    for (const bytes of [filler, value]) engine.write(tombstones(new BatchWriter().put(Cf.Write, key('t'), value).put(Cf.Write, bytes.subarray(0, 8), bytes)))
+    for (const bytes of [filler, value])
+      engine.write(
+        tombstones(new BatchWriter().put(Cf.Write, key('t'), value).put(Cf.Write, bytes.subarray(0, 8), bytes)),
+      )
     engine.write(new BatchWriter().put(Cf.Write, key('version'), value).put(Cf.Raft, key('before'), value).finish())
     engine.compact(Cf.Write, emptyBytes, emptyBytes)
     await new Promise(resolve => setTimeout(resolve, 2))
@@ -104,8 +118,12 @@ t.test('the flush before a compaction never persists half of a batch', async t =
 })
 
 const damages: Record<string, (file: Buffer) => void> = {
-  'a damaged block': file => { file.fill(0x5a, 0, 8) },
-  'a damaged footer': file => { file.fill(0, file.length - 60) },
+  'a damaged block': file => {
+    file.fill(0x5a, 0, 8)
+  },
+  'a damaged footer': file => {
+    file.fill(0, file.length - 60)
+  },
 }
 for (const [kind, change] of Object.entries(damages)) {
   void t.test(`the only file of level 0, with ${kind}, is deleted at once`, async t => {
@@ -125,25 +143,34 @@ for (const [kind, change] of Object.entries(damages)) {
     t.same(disk.rows(), [])
   })
 
-  void t.test(`a file of level 0 above others, with ${kind}, is reported as present until a restart removes it`, async t => {
-    const disk = new Disk(t)
-    await disk.store(puts('a=old', 'c=old', 'z=old'))
-    await disk.compact(Cf.Default)
-    await disk.store(puts('b=lost', 'd=lost').del(Cf.Default, key('c')))
-    await disk.damage(disk.tables().at(-1)!, change)
-    const { cf, smallest, largest, file } = await disk.found()
-    const drop = (): void => { disk.engine.dropFiles(cf, smallest, largest) }
-    t.throws(drop, { name: 'StorageError', message: /level 0.*Restart the store/ })
-    t.throws(drop, { name: 'StorageError' }, 'and again')
-    await disk.store(puts('d=new'))
-    await disk.restart()
-    await until('the file to disappear', () => !existsSync(join(disk.path, file)))
-    t.same([disk.engine.damages(), disk.rows()], [[], ['a=old', 'd=new', 'z=old']], 'no deleted row is back, and no new row is lost')
-    disk.engine.compact(Cf.Default, emptyBytes, emptyBytes)
-    await until('one file each for rows and marks', () => disk.tables().length === 2)
-    await disk.restart()
-    t.same(disk.rows(), ['a=old', 'd=new', 'z=old'], 'compactions work again')
-  })
+  void t.test(
+    `a file of level 0 above others, with ${kind}, is reported as present until a restart removes it`,
+    async t => {
+      const disk = new Disk(t)
+      await disk.store(puts('a=old', 'c=old', 'z=old'))
+      await disk.compact(Cf.Default)
+      await disk.store(puts('b=lost', 'd=lost').del(Cf.Default, key('c')))
+      await disk.damage(disk.tables().at(-1)!, change)
+      const { cf, smallest, largest, file } = await disk.found()
+      const drop = (): void => {
+        disk.engine.dropFiles(cf, smallest, largest)
+      }
+      t.throws(drop, { name: 'StorageError', message: /level 0.*Restart the store/ })
+      t.throws(drop, { name: 'StorageError' }, 'and again')
+      await disk.store(puts('d=new'))
+      await disk.restart()
+      await until('the file to disappear', () => !existsSync(join(disk.path, file)))
+      t.same(
+        [disk.engine.damages(), disk.rows()],
+        [[], ['a=old', 'd=new', 'z=old']],
+        'no deleted row is back, and no new row is lost',
+      )
+      disk.engine.compact(Cf.Default, emptyBytes, emptyBytes)
+      await until('one file each for rows and marks', () => disk.tables().length === 2)
+      await disk.restart()
+      t.same(disk.rows(), ['a=old', 'd=new', 'z=old'], 'compactions work again')
+    },
+  )
 }
 
 t.test('a compaction that cannot read the first block of a later file in a level keeps that level', async t => {
@@ -151,7 +178,9 @@ t.test('a compaction that cannot read the first block of a later file in a level
   for (const name of ['b', 'd', 'f']) await ingested(disk.engine, [puts(`${name}=${name.repeat(200_000)}`).finish()])
   const before = disk.tables()
   await disk.store(puts('a=1', 'z=1'))
-  await disk.damage(before[1]!, file => { file.fill(0x5a, 0, 8) })
+  await disk.damage(before[1]!, file => {
+    file.fill(0x5a, 0, 8)
+  })
   t.equal((await disk.found()).file, `/${before[1]}`)
   t.equal(disk.engine.get(Cf.Default, key('f'))?.length, 200_000)
 })

@@ -40,7 +40,7 @@ const scenarios: Record<string, (engine: RocksEngine, round: number) => Promise<
   async automatic(engine, round) {
     for (let i = 0; i < 3; i++) await writeFile(engine, Cf.Lock)
     const flush = writeFile(engine, Cf.Lock)
-    for (let i = 0; i < round * 20 % 800; i++) await nextTurn()
+    for (let i = 0; i < (round * 20) % 800; i++) await nextTurn()
     drop(engine, Cf.Lock)
     await flush
     // Automatic compactions must still run afterwards.

@@ -12,14 +12,18 @@ for (const scenario of ['manual', 'automatic', 'mixed']) {
   t.test(`${scenario} maintenance finishes`, { timeout: 900_000 }, async t => {
     const folder = temporaryFolder()
     const count = rounds(8, 1_000)
-    const child = fork(new URL('./concurrent-maintenance-child.js', import.meta.url), [folder.path, scenario, String(count)], { execArgv: [] })
+    const child = fork(
+      new URL('./concurrent-maintenance-child.js', import.meta.url),
+      [folder.path, scenario, String(count)],
+      { execArgv: [] },
+    )
     const watchdog = setTimeout(() => child.kill('SIGKILL'), silenceMaxMs)
     let finished = 0
     child.on('message', () => {
       finished++
       watchdog.refresh()
     })
-    const [code] = await once(child, 'close') as [number | null]
+    const [code] = (await once(child, 'close')) as [number | null]
     clearTimeout(watchdog)
     folder.remove()
     t.same({ code, finished }, { code: 0, finished: count })

@@ -13,7 +13,12 @@ const name = (group: string, i: number): Uint8Array => key(`${group}${String(i).
 
 function fill(engine: RocksEngine, group: string, fillByte: number): Promise<void> {
   const batch = new BatchWriter()
-  for (let i = 0; i < 2000; i++) batch.put(Cf.Default, name(group, i), new Uint8Array(200).map((_, at) => (fillByte + at * i) & 0xff))
+  for (let i = 0; i < 2000; i++)
+    batch.put(
+      Cf.Default,
+      name(group, i),
+      new Uint8Array(200).map((_, at) => (fillByte + at * i) & 0xff),
+    )
   engine.write(batch.finish())
   return flushed(engine)
 }
@@ -24,26 +29,45 @@ async function damagedFolder(path: string, change: (file: Buffer) => void): Prom
   await fill(engine, 'a', 1)
   await fill(engine, 'b', 2)
   await engine.close()
-  const [first] = readdirSync(path).filter(file => file.endsWith('.sst')).sort()
+  const [first] = readdirSync(path)
+    .filter(file => file.endsWith('.sst'))
+    .sort()
   const bytes = readFileSync(join(path, first!))
   change(bytes)
   writeFileSync(join(path, first!), bytes)
 }
 
-const later = (engine: RocksEngine, at: Uint8Array): Promise<string> => new Promise(resolve => {
-  engine.getLater(Cf.Default, at, wholeValue, result => { resolve(result.ok ? 'ok' : result.error.code) })
-})
+const later = (engine: RocksEngine, at: Uint8Array): Promise<string> =>
+  new Promise(resolve => {
+    engine.getLater(Cf.Default, at, wholeValue, result => {
+      resolve(result.ok ? 'ok' : result.error.code)
+    })
+  })
 
 t.test('a damaged block fails the reads of its rows with a typed error, and other rows are served', async t => {
   const folder = temporaryFolder()
   const path = join(folder.path, 'db')
-  await damagedFolder(path, file => { file.fill(0x5a, 5000, 5050) })
+  await damagedFolder(path, file => {
+    file.fill(0x5a, 5000, 5050)
+  })
   const engine = openRocksEngine({ path })
   t.throws(() => engine.get(Cf.Default, name('a', 30)), { code: 'corruption' })
   t.throws(() => engine.multiGet(Cf.Default, [name('b', 1), name('a', 30)], 1e6), { code: 'corruption' })
-  t.throws(() => engine.scan({ cf: Cf.Default, start: name('a', 0), end: emptyBytes, rowsMax: 100, bytesMax: 1e6 }), { code: 'corruption' })
-  t.throws(() => engine.scan({ cf: Cf.Default, start: name('a', 0), end: name('a', 60), rowsMax: 100, bytesMax: 1e6, reverse: true }),
-    { code: 'corruption' })
+  t.throws(() => engine.scan({ cf: Cf.Default, start: name('a', 0), end: emptyBytes, rowsMax: 100, bytesMax: 1e6 }), {
+    code: 'corruption',
+  })
+  t.throws(
+    () =>
+      engine.scan({
+        cf: Cf.Default,
+        start: name('a', 0),
+        end: name('a', 60),
+        rowsMax: 100,
+        bytesMax: 1e6,
+        reverse: true,
+      }),
+    { code: 'corruption' },
+  )
   t.equal(await later(engine, name('a', 30)), 'corruption')
   t.equal(await later(engine, name('b', 30)), 'ok')
   t.match(engine.get(Cf.Default, name('a', 1999)), { length: 200 }, 'another block of the same file')
@@ -67,7 +91,9 @@ t.test('a damaged block fails the reads of its rows with a typed error, and othe
 t.test('a file that cannot be opened does not keep the others from being served', async t => {
   const folder = temporaryFolder()
   const path = join(folder.path, 'db')
-  await damagedFolder(path, file => { file.fill(0, file.length - 60) })
+  await damagedFolder(path, file => {
+    file.fill(0, file.length - 60)
+  })
   const engine = openRocksEngine({ path })
   t.match(engine.damages(), [{ cf: Cf.Default, smallest: name('a', 0), largest: name('a', 1999) }])
   t.throws(() => engine.get(Cf.Default, name('a', 30)), { code: 'corruption' })
@@ -87,8 +113,11 @@ t.test('a folder that has lost its CURRENT or its manifest is not taken for an e
     t.throws(() => openRocksEngine({ path }), { code: 'corruption' }, `${lost} is empty`)
     for (const file of files.filter(name => name.startsWith(lost))) rmSync(join(path, file))
     t.throws(() => openRocksEngine({ path }), { name: 'StorageError' }, `${lost} is gone`)
-    t.same(readdirSync(path).filter(file => file.endsWith('.sst')).length, files.filter(file => file.endsWith('.sst')).length,
-      'nothing is deleted')
+    t.same(
+      readdirSync(path).filter(file => file.endsWith('.sst')).length,
+      files.filter(file => file.endsWith('.sst')).length,
+      'nothing is deleted',
+    )
     folder.remove()
   }
 })

@@ -31,12 +31,22 @@ function run(dir: string, env: Record<string, string>, count: number, file = '')
     const preload = [process.env['LD_PRELOAD'], library].filter(Boolean).join(':')
     const running = spawn(process.execPath, [child, dir, 'count', String(count)], {
       stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...process.env, ...env, LD_PRELOAD: preload, KARST_SHIM_PATH: join(dir, 'log', file), KARST_SHIM_TRACE: trace },
+      env: {
+        ...process.env,
+        ...env,
+        LD_PRELOAD: preload,
+        KARST_SHIM_PATH: join(dir, 'log', file),
+        KARST_SHIM_TRACE: trace,
+      },
     })
     let output = ''
     let errors = ''
-    running.stdout.on('data', (chunk: Buffer) => { output += chunk.toString() })
-    running.stderr.on('data', (chunk: Buffer) => { errors += chunk.toString() })
+    running.stdout.on('data', (chunk: Buffer) => {
+      output += chunk.toString()
+    })
+    running.stderr.on('data', (chunk: Buffer) => {
+      errors += chunk.toString()
+    })
     running.on('close', code => {
       const durable = Math.max(0, ...[...output.matchAll(/^durable (\d+)$/gm)].map(match => Number(match[1])))
       const lines = readFileSync(trace, { encoding: 'utf8', flag: 'a+' }).split('\n').filter(Boolean)
@@ -63,7 +73,11 @@ void t.test('a failed sync ends the process at once and is never retried', async
     const failed = syncs.findIndex(line => line.endsWith(' -5'))
     t.equal(syncs[failed]?.split(' ')[1], String(nth), 'it was this one')
     // The thread that prepares the next segment may still end a sync that it began earlier.
-    t.same(syncs.filter(line => Number(line.split(' ')[1]) > nth), [], 'the process was gone before another one began')
+    t.same(
+      syncs.filter(line => Number(line.split(' ')[1]) > nth),
+      [],
+      'the process was gone before another one began',
+    )
     t.match(ended.errors, /^raft-log\.fatal what="(f|spare).*" errno=5 exit=70\n$/, 'one line')
     const log = openNativeRaftLog({ dir: join(life.path, 'log'), segmentBytes: 32 << 10 })
     t.ok(lastOf(log) >= ended.durable, `${ended.durable} were durable, ${lastOf(log)} found`)
@@ -94,10 +108,18 @@ void t.test('data that a failed sync left in the page cache is synced before it 
 })
 
 void t.test('a full or broken disk under a write ends the process too', async t => {
-  for (const [nth, errno] of [[1, 28], [4, 28], [12, 5]] as const) {
+  for (const [nth, errno] of [
+    [1, 28],
+    [4, 28],
+    [12, 5],
+  ] as const) {
     const life = temporaryFolder()
-    const ended = await run(life.path,
-      { KARST_SHIM_WRITE_FAIL_NTH: String(nth), KARST_SHIM_WRITE_ERRNO: String(errno) }, 2000, '00000')
+    const ended = await run(
+      life.path,
+      { KARST_SHIM_WRITE_FAIL_NTH: String(nth), KARST_SHIM_WRITE_ERRNO: String(errno) },
+      2000,
+      '00000',
+    )
     t.equal(ended.code, exitCode, `write ${nth}`)
     t.match(ended.errors, new RegExp(`errno=${errno} exit=70`))
     t.equal(ended.trace.filter(line => line.startsWith('write')).length, 1)

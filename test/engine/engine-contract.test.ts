@@ -13,7 +13,18 @@ import { BatchWriter, putsOf, readBatch } from '../../src/engine/batch-writer.js
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { storedValue } from '../../src/rawkv/codec.js'
-import { crashRocks, flushed, ingest, ingested, key, nextTurn, sealed, submitted, temporaryFolder, text } from './helpers.js'
+import {
+  crashRocks,
+  flushed,
+  ingest,
+  ingested,
+  key,
+  nextTurn,
+  sealed,
+  submitted,
+  temporaryFolder,
+  text,
+} from './helpers.js'
 
 interface Subject {
   readonly engine: Engine
@@ -24,7 +35,9 @@ interface Subject {
 }
 
 /** Holds the loop, as a busy machine does. */
-function letThreadsWin(): void { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100) }
+function letThreadsWin(): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
+}
 
 function rocks(): Subject {
   const folder = temporaryFolder()
@@ -34,7 +47,7 @@ function rocks(): Subject {
     engine,
     crash: () => {
       crashRocks(engine)
-      return Promise.resolve(engine = open())
+      return Promise.resolve((engine = open()))
     },
     reopen: async () => {
       await engine.close()
@@ -48,7 +61,11 @@ function rocks(): Subject {
 }
 
 function memory(): Subject {
-  const options = { defer: (run: () => void) => { setImmediate(run) } }
+  const options = {
+    defer: (run: () => void) => {
+      setImmediate(run)
+    },
+  }
   const engine = new MemEngine(options)
   return {
     engine,
@@ -80,11 +97,31 @@ const show = (page: ScanPage): string =>
   page.rows.map(row => `${text(row.key)}=${text(row.value)}`).join(' ') + (page.more ? ' …' : '')
 const all = (reader: EngineReader, cf: Cf = Cf.Default, reverse = false): string =>
   show(reader.scan({ cf, start: emptyBytes, end: emptyBytes, rowsMax: 1000, bytesMax: 1 << 20, reverse }))
-const range = (reader: EngineReader, start: string, end: string, rowsMax: number, bytesMax: number,
-  reverse = false, keysOnly = false): string =>
-  show(reader.scan({ cf: Cf.Default, start: key(start), end: key(end), rowsMax, bytesMax, reverse, ...(keysOnly && { valueTailBytes: 0 }) }))
+const range = (
+  reader: EngineReader,
+  start: string,
+  end: string,
+  rowsMax: number,
+  bytesMax: number,
+  reverse = false,
+  keysOnly = false,
+): string =>
+  show(
+    reader.scan({
+      cf: Cf.Default,
+      start: key(start),
+      end: key(end),
+      rowsMax,
+      bytesMax,
+      reverse,
+      ...(keysOnly && { valueTailBytes: 0 }),
+    }),
+  )
 
-for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as const) {
+for (const [name, make] of [
+  ['RocksEngine', rocks],
+  ['MemEngine', memory],
+] as const) {
   void t.test(name, async t => {
     const check = (title: string, run: (t: Test, subject: Subject) => Promise<void> | void): void => {
       void t.test(title, async t => {
@@ -109,11 +146,20 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       const batch = new BatchWriter().put(Cf.Default, key('b'), key('1')).deleteRange(Cf.Default, key('b'), key('d'))
       engine.write(batch.put(Cf.Default, key('c'), key('2')).finish())
       t.equal(all(engine), 'a=0 c=2 d=0')
-      engine.write(new BatchWriter().put(Cf.Default, key('z'), key('9')).deleteRange(Cf.Default, key('c'), emptyBytes)
-        .put(Cf.Default, key('zz'), key('8')).finish())
+      engine.write(
+        new BatchWriter()
+          .put(Cf.Default, key('z'), key('9'))
+          .deleteRange(Cf.Default, key('c'), emptyBytes)
+          .put(Cf.Default, key('zz'), key('8'))
+          .finish(),
+      )
       t.equal(all(engine), 'a=0 zz=8', 'an empty end is no bound')
-      engine.write(new BatchWriter().deleteRange(Cf.Default, key('z'), key('a'))
-        .deleteRange(Cf.Default, key('a'), key('a')).finish())
+      engine.write(
+        new BatchWriter()
+          .deleteRange(Cf.Default, key('z'), key('a'))
+          .deleteRange(Cf.Default, key('a'), key('a'))
+          .finish(),
+      )
       t.equal(all(engine), 'a=0 zz=8', 'an empty range deletes nothing')
       engine.write(new BatchWriter().deleteRange(Cf.Default, emptyBytes, emptyBytes).finish())
       t.equal(all(engine), '')
@@ -121,9 +167,12 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
 
     check('a malformed batch is rejected whole', (t, { engine }) => {
       const good = put('a=1')
-      const bad = [good.subarray(0, good.length - 1), Uint8Array.of(...good, 1, 0),
+      const bad = [
+        good.subarray(0, good.length - 1),
+        Uint8Array.of(...good, 1, 0),
         Uint8Array.of(...good, 9, ...good.subarray(1)),
-        Uint8Array.of(...good, 1, 7, ...good.subarray(2))]
+        Uint8Array.of(...good, 1, 7, ...good.subarray(2)),
+      ]
       for (const batch of bad) t.throws(() => engine.write(batch), { code: 'invalid' })
       t.equal(engine.get(Cf.Default, key('a')), undefined)
     })
@@ -151,7 +200,12 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       t.same([values[0]![299_999], values[1], values[2]![0], values[2]!.length], [8, undefined, 1, 300_000])
       for (const reverse of [false, true]) {
         const page = engine.scan({
-          cf: Cf.Default, start: key('big'), end: key('bih'), rowsMax: 100, bytesMax: 1e9, reverse,
+          cf: Cf.Default,
+          start: key('big'),
+          end: key('bih'),
+          rowsMax: 100,
+          bytesMax: 1e9,
+          reverse,
         })
         t.equal(page.rows.map(row => row.value[1234]).join(''), reverse ? '876543210' : '012345678')
         t.notOk(page.more)
@@ -196,24 +250,29 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
     check('submits complete in order, in a later turn, whatever their size', async (t, { engine }) => {
       const order: number[] = []
       const sizes = [1, 100_000, 1, 1, 150_000, 1]
-      const done = sizes.map((size, i) => new Promise<void>(resolve => {
-        engine.submit(new BatchWriter().put(Cf.Default, key('k'), new Uint8Array(size).fill(i)).finish(), () => {
-          order.push(i)
-          resolve()
-        })
-      }))
+      const done = sizes.map(
+        (size, i) =>
+          new Promise<void>(resolve => {
+            engine.submit(new BatchWriter().put(Cf.Default, key('k'), new Uint8Array(size).fill(i)).finish(), () => {
+              order.push(i)
+              resolve()
+            })
+          }),
+      )
       t.same(order, [], 'not inside the call')
       await Promise.all(done)
       t.same(order, [0, 1, 2, 3, 4, 5])
       t.same(engine.get(Cf.Default, key('k')), Uint8Array.of(5))
       let inner = false
-      await new Promise<void>(resolve => engine.submit(put('x=1'), () => {
-        engine.submit(put('x=2'), () => {
-          inner = true
-          resolve()
-        })
-        t.notOk(inner)
-      }))
+      await new Promise<void>(resolve =>
+        engine.submit(put('x=1'), () => {
+          engine.submit(put('x=2'), () => {
+            inner = true
+            resolve()
+          })
+          t.notOk(inner)
+        }),
+      )
       t.ok(inner)
     })
 
@@ -221,8 +280,13 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       const value = new Uint8Array(3_000_000).fill(7)
       engine.write(put('gone=1'))
       engine.submit(put('k=before'), () => {})
-      const lead = new BatchWriter().put(Cf.Default, key('k'), value).deleteRange(Cf.Default, key('g'), key('h')).finish()
-      await new Promise<void>(resolve => engine.submit(new BatchWriter().put(Cf.Raft, key('index'), key('9')).finish(), resolve, lead))
+      const lead = new BatchWriter()
+        .put(Cf.Default, key('k'), value)
+        .deleteRange(Cf.Default, key('g'), key('h'))
+        .finish()
+      await new Promise<void>(resolve =>
+        engine.submit(new BatchWriter().put(Cf.Raft, key('index'), key('9')).finish(), resolve, lead),
+      )
       t.ok(Buffer.from(value).equals(engine.get(Cf.Default, key('k'))!))
       t.equal(engine.get(Cf.Default, key('gone')), undefined)
       t.equal(text(engine.get(Cf.Raft, key('index'))), '9')
@@ -309,11 +373,11 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       }
       await flushed(engine)
       const bytes = engine.approximateBytes(Cf.Default, key('m'), key('n'))
-      t.ok(bytes > rows * 5000 / 3 && bytes < rows * 5000 * 2, `about ten million: ${bytes}`)
+      t.ok(bytes > (rows * 5000) / 3 && bytes < rows * 5000 * 2, `about ten million: ${bytes}`)
       const half = engine.approximateBytes(Cf.Default, key('m001000'), emptyBytes)
-      t.ok(half > bytes / 4 && half < bytes * 3 / 4, `about half: ${half}`)
+      t.ok(half > bytes / 4 && half < (bytes * 3) / 4, `about half: ${half}`)
       const middle = Number(text(engine.middleKey(Cf.Default, key('m'), emptyBytes))!.slice(1))
-      t.ok(middle > rows / 4 && middle < rows * 3 / 4, `middle: ${middle}`)
+      t.ok(middle > rows / 4 && middle < (rows * 3) / 4, `middle: ${middle}`)
       const low = Number(text(engine.middleKey(Cf.Default, key('m'), key('m000100')))!.slice(1))
       t.ok(low > 40 && low < 60, `exact in a small range: ${low}`)
       const stats = engine.stats()
@@ -330,11 +394,15 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       for (let i = 0; i < 100; i++) batch.put(Cf.Default, key(`r-stay-${i}`), stored(0))
       engine.write(batch.put(Cf.Default, key('x'), stored(seconds - 50)).finish())
       await flushed(engine)
-      const look = (sinceMs: number, untilMs: number): ExpiryEstimate => engine.estimateExpired(key('r'), key('s'), sinceMs, untilMs)
+      const look = (sinceMs: number, untilMs: number): ExpiryEstimate =>
+        engine.estimateExpired(key('r'), key('s'), sinceMs, untilMs)
       const soon = look(0, nowMs + 60_000)
       t.equal(soon.expiredRows, 300)
       t.equal(soon.freshBytes, soon.expiredBytes)
-      t.ok(soon.bytes > 600_000 && soon.expiredBytes > 300_000 && soon.expiredBytes < 330_000, `${soon.expiredBytes} of ${soon.bytes}`)
+      t.ok(
+        soon.bytes > 600_000 && soon.expiredBytes > 300_000 && soon.expiredBytes < 330_000,
+        `${soon.expiredBytes} of ${soon.bytes}`,
+      )
       t.equal(look(0, nowMs + 900_000).expiredRows, 300, 'never early')
       const later = look(nowMs + 60_000, nowMs + 1_200_000)
       t.equal(later.expiredRows, 500, 'an eighth late at most')
@@ -345,47 +413,66 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
       await flushed(engine)
       t.ok(engine.compact(Cf.Default, key('r'), key('s')))
       while (look(0, nowMs + 60_000).expiredRows > 0) await nextTurn()
-      t.equal(engine.scan({ cf: Cf.Default, start: key('r'), end: key('s'), rowsMax: 1_000, bytesMax: 1e9 }).rows.length, 300)
+      t.equal(
+        engine.scan({ cf: Cf.Default, start: key('r'), end: key('s'), rowsMax: 1_000, bytesMax: 1e9 }).rows.length,
+        300,
+      )
       t.ok(look(0, nowMs).bytes < 330_000)
     })
 
     for (const valueBytes of [10, 200_000]) {
-      check(`staged rows of ${valueBytes} bytes appear in all families when they are ingested, and in no older snapshot`, async (t, subject) => {
-        const { engine } = subject
-        const families = [Cf.Default, Cf.Lock, Cf.Write]
-        const lengths = (reader: EngineReader): unknown[] => families.map(cf => reader.get(cf, key('key-with-a-ts'))?.length ?? 0)
-        const batches = families.map(cf => new BatchWriter().put(cf, key('key-with-a-ts'), new Uint8Array(valueBytes)).finish())
-        const staged = await sealed(engine.stage(key('k'), key('l')), batches)
-        engine.write(del('key-with-a-ts'))
-        const before = engine.snapshot()
-        await ingest(staged)
-        t.same([lengths(before), lengths(engine)], [[0, 0, 0], families.map(() => valueBytes)])
-        before.release()
-        await t.rejects(ingest(staged), { code: 'invalid' })
-        engine.write(put('key-with-a-ts=1'))
-        await flushed(engine)
-        t.same(lengths(await subject.crash()), [1, valueBytes, valueBytes])
-      })
+      check(
+        `staged rows of ${valueBytes} bytes appear in all families when they are ingested, and in no older snapshot`,
+        async (t, subject) => {
+          const { engine } = subject
+          const families = [Cf.Default, Cf.Lock, Cf.Write]
+          const lengths = (reader: EngineReader): unknown[] =>
+            families.map(cf => reader.get(cf, key('key-with-a-ts'))?.length ?? 0)
+          const batches = families.map(cf =>
+            new BatchWriter().put(cf, key('key-with-a-ts'), new Uint8Array(valueBytes)).finish(),
+          )
+          const staged = await sealed(engine.stage(key('k'), key('l')), batches)
+          engine.write(del('key-with-a-ts'))
+          const before = engine.snapshot()
+          await ingest(staged)
+          t.same([lengths(before), lengths(engine)], [[0, 0, 0], families.map(() => valueBytes)])
+          before.release()
+          await t.rejects(ingest(staged), { code: 'invalid' })
+          engine.write(put('key-with-a-ts=1'))
+          await flushed(engine)
+          t.same(lengths(await subject.crash()), [1, valueBytes, valueBytes])
+        },
+      )
     }
 
-    check('ingested files survive a crash that earlier writes do not, and report their size and expired data', async (t, subject) => {
-      const batch = new BatchWriter()
-      for (let i = 100; i < 400; i++) batch.put(Cf.Default, key(`r${i}`), storedValue(randomBytes(1_000), i < 200 ? 1 : 0))
-      subject.engine.write(put('a=1'))
-      await ingested(subject.engine, [batch.finish()])
-      const engine = await subject.crash()
-      t.equal(engine.get(Cf.Default, key('a')), undefined)
-      t.match(engine.estimateExpired(key('r'), key('s'), 0, Date.now() + 60_000), { rows: 300, expiredRows: 100 })
-      t.equal(engine.approximateRows(Cf.Default, key('r'), key('s')), 300)
-      t.ok(engine.approximateBytes(Cf.Default, key('r'), key('s')) > 300_000)
-    })
+    check(
+      'ingested files survive a crash that earlier writes do not, and report their size and expired data',
+      async (t, subject) => {
+        const batch = new BatchWriter()
+        for (let i = 100; i < 400; i++)
+          batch.put(Cf.Default, key(`r${i}`), storedValue(randomBytes(1_000), i < 200 ? 1 : 0))
+        subject.engine.write(put('a=1'))
+        await ingested(subject.engine, [batch.finish()])
+        const engine = await subject.crash()
+        t.equal(engine.get(Cf.Default, key('a')), undefined)
+        t.match(engine.estimateExpired(key('r'), key('s'), 0, Date.now() + 60_000), { rows: 300, expiredRows: 100 })
+        t.equal(engine.approximateRows(Cf.Default, key('r'), key('s')), 300)
+        t.ok(engine.approximateBytes(Cf.Default, key('r'), key('s')) > 300_000)
+      },
+    )
 
     check('rows that are out of order, out of range or no rows are never ingested', async (t, { engine }) => {
       const inFamily = (cf: Cf): Uint8Array => new BatchWriter().put(cf, key('c'), emptyBytes).finish()
       const cases: [RegExp, ...Uint8Array[]][] = [
-        [/order/, put('d=1', 'c=1')], [/order/, put('c=1'), put('c=2')], [/order/, inFamily(Cf.Write), put('d=1')],
-        [/range/, put('a=1')], [/range/, put('x=1')], [/not a row/, del('c')], [/not a row/, inFamily(Cf.Raft)],
-        [/packed/, put('c=1').subarray(0, 5)], [/packed/, put('c=1').subarray(0, 13)],
+        [/order/, put('d=1', 'c=1')],
+        [/order/, put('c=1'), put('c=2')],
+        [/order/, inFamily(Cf.Write), put('d=1')],
+        [/range/, put('a=1')],
+        [/range/, put('x=1')],
+        [/not a row/, del('c')],
+        [/not a row/, inFamily(Cf.Raft)],
+        [/packed/, put('c=1').subarray(0, 5)],
+        [/packed/, put('c=1').subarray(0, 13)],
       ]
       for (const [message, ...batches] of cases) {
         const staged = engine.stage(key('b'), key('x'))
@@ -401,7 +488,12 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
     check('keys of the write family: filters see them without their timestamp', async (t, { engine }) => {
       const at = (name: string, ts: number): Uint8Array => Uint8Array.of(...key(name), 0, 0, 0, 0, 0, 0, 0, ts)
       const batch = new BatchWriter()
-      for (const [name, ts] of [['a', 1], ['a', 9], ['ab', 5], ['b', 2]] as const) {
+      for (const [name, ts] of [
+        ['a', 1],
+        ['a', 9],
+        ['ab', 5],
+        ['b', 2],
+      ] as const) {
         batch.put(Cf.Write, at(name, ts), key(`${name}${ts}`))
       }
       engine.write(batch.put(Cf.Write, key('x'), key('short')).finish())
@@ -420,13 +512,22 @@ for (const [name, make] of [['RocksEngine', rocks], ['MemEngine', memory]] as co
 }
 
 void t.test('a batch reads back as it was written', t => {
-  const batch = new BatchWriter().put(Cf.Lock, key('k'), key('v')).del(Cf.Write, key('d'))
+  const batch = new BatchWriter()
+    .put(Cf.Lock, key('k'), key('v'))
+    .del(Cf.Write, key('d'))
     .deleteRange(Cf.Raft, key('a'), emptyBytes)
     .add(17, Cf.Default, key('cas'), key('x'))
   t.equal(batch.count, 4)
   const bytes = batch.finish()
-  t.same([...readBatch(bytes)].map(record => [record.op, record.cf, text(record.key), text(record.value)]),
-    [[1, 1, 'k', 'v'], [2, 2, 'd', ''], [3, 3, 'a', ''], [17, 0, 'cas', 'x']])
+  t.same(
+    [...readBatch(bytes)].map(record => [record.op, record.cf, text(record.key), text(record.value)]),
+    [
+      [1, 1, 'k', 'v'],
+      [2, 2, 'd', ''],
+      [3, 3, 'a', ''],
+      [17, 0, 'cas', 'x'],
+    ],
+  )
   t.equal(batch.bytes, 0, 'the writer starts anew')
   const twice = batch.append(bytes, 4).append(bytes, 4).finish()
   t.equal([...readBatch(twice)].length, 8)
@@ -434,7 +535,11 @@ void t.test('a batch reads back as it was written', t => {
 })
 
 void t.test('a page of rows becomes the batch that puts them', t => {
-  const rows = [{ key: key('a'), value: key('1') }, { key: key('bb'), value: emptyBytes }, { key: key('ccc'), value: key('333') }]
+  const rows = [
+    { key: key('a'), value: key('1') },
+    { key: key('bb'), value: emptyBytes },
+    { key: key('ccc'), value: key('333') },
+  ]
   t.same(putsOf(Cf.Default, PackedRows.of(rows)), { batch: put('a=1', 'bb=', 'ccc=333'), lastKey: key('ccc') })
   t.equal(putsOf(Cf.Write, PackedRows.of([])).batch.length, 0)
   t.end()
@@ -446,7 +551,9 @@ void t.test('many staged rows become several files, which are deleted after an i
   const engine = openRocksEngine({ path })
   const files = (): number => readdirSync(path).filter(name => name.startsWith('staged-')).length
   const value = randomBytes(1 << 20)
-  const batches = Array.from({ length: 36 }, (_, at) => new BatchWriter().put(Cf.Default, Uint8Array.of(at), value).finish())
+  const batches = Array.from({ length: 36 }, (_, at) =>
+    new BatchWriter().put(Cf.Default, Uint8Array.of(at), value).finish(),
+  )
   const unwanted = await sealed(engine.stage(emptyBytes, emptyBytes), batches.slice(0, 1))
   const wanted = await sealed(engine.stage(emptyBytes, emptyBytes), batches)
   t.equal(files(), 3)

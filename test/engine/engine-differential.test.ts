@@ -32,8 +32,8 @@ function randomEnd(random: Rng, start: Uint8Array): Uint8Array {
   const pick = random.below(40)
   if (pick === 0) return emptyBytes
   if (pick < 20 && start.length === 3) {
-    const number = (start[1]! << 8 | start[2]!) + random.below(40)
-    return Uint8Array.of(107, number >> 8 & 0xff, number & 0xff)
+    const number = ((start[1]! << 8) | start[2]!) + random.below(40)
+    return Uint8Array.of(107, (number >> 8) & 0xff, number & 0xff)
   }
   return randomKey(random)
 }
@@ -102,8 +102,13 @@ class Pair {
     this.operations += 11 + keys.length
     const start = random.below(20) === 0 ? emptyBytes : randomKey(random)
     const options: ScanOptions = {
-      cf, start, end: randomEnd(random, start), rowsMax: 1 + random.below(50), bytesMax: random.below(3000),
-      reverse: random.below(2) === 0, ...(random.below(3) === 0 && { valueTailBytes: random.below(20) }),
+      cf,
+      start,
+      end: randomEnd(random, start),
+      rowsMax: 1 + random.below(50),
+      bytesMax: random.below(3000),
+      reverse: random.below(2) === 0,
+      ...(random.below(3) === 0 && { valueTailBytes: random.below(20) }),
     }
     this.operations++
     return differs(rocks, memory, options)
@@ -133,17 +138,20 @@ class Pair {
   }
 }
 
-const hex = (bytes: Uint8Array | undefined): string => bytes === undefined ? 'none' : toHex(bytes)
+const hex = (bytes: Uint8Array | undefined): string => (bytes === undefined ? 'none' : toHex(bytes))
 const same = (left: Uint8Array | undefined, right: Uint8Array | undefined): boolean =>
   left === undefined || right === undefined ? left === right : compareBytes(left, right) === 0
 
 function differs(rocks: EngineReader, memory: EngineReader, options: ScanOptions): string | undefined {
   const [left, right] = [rocks.scan(options), memory.scan(options)]
-  const equal = left.more === right.more && left.rows.length === right.rows.length &&
+  const equal =
+    left.more === right.more &&
+    left.rows.length === right.rows.length &&
     left.rows.every((row, i) => same(row.key, right.rows[i]!.key) && same(row.value, right.rows[i]!.value))
   const asked = JSON.stringify({ ...options, start: toHex(options.start), end: toHex(options.end) })
-  return equal ? undefined : `scan ${asked}: ` +
-    `${left.rows.length} more=${left.more} against ${right.rows.length} more=${right.more}`
+  return equal
+    ? undefined
+    : `scan ${asked}: ` + `${left.rows.length} more=${left.more} against ${right.rows.length} more=${right.more}`
 }
 
 /** Everything, in all families, both ways. */

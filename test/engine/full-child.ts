@@ -8,11 +8,13 @@ import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { flushed, key, submitted, text } from './helpers.js'
 
 const [path, control] = process.argv.slice(2) as [string, string]
-const fail = (isFull: boolean): void => { writeFileSync(control, `writeFail ${isFull ? 1 : 0}\n`) }
+const fail = (isFull: boolean): void => {
+  writeFileSync(control, `writeFail ${isFull ? 1 : 0}\n`)
+}
 const patienceMs = 60_000
 
 async function until(condition: () => boolean): Promise<boolean> {
-  for (const startedMs = performance.now(); performance.now() - startedMs < patienceMs;) {
+  for (const startedMs = performance.now(); performance.now() - startedMs < patienceMs; ) {
     if (condition()) return true
     await new Promise(resolve => setTimeout(resolve, 20))
   }
@@ -23,7 +25,12 @@ const put = (name: string): Uint8Array => new BatchWriter().put(Cf.Default, key(
 const read = (engine: RocksEngine, name: string): string => text(engine.get(Cf.Default, key(name))) ?? '-'
 
 const said: Record<string, unknown> = {}
-const engine = openRocksEngine({ path, onError: error => { said['error'] = error.message } })
+const engine = openRocksEngine({
+  path,
+  onError: error => {
+    said['error'] = error.message
+  },
+})
 engine.write(put('a'))
 await flushed(engine)
 if (process.argv[4] === 'stopped') {
@@ -34,7 +41,9 @@ if (process.argv[4] === 'stopped') {
   const batch = tombstones.finish()
   for (let i = 0; i < 6; i++) engine.submit(batch, () => {})
   let isWritten = false
-  engine.submit(put('b'), () => { isWritten = true })
+  engine.submit(put('b'), () => {
+    isWritten = true
+  })
   said['stopped'] = await until(() => engine.stats().isOutOfSpace && engine.stats().stalled)
   // RocksDB rests for a second after each failed flush. Afterwards none is left in its queue that could succeed by itself.
   await new Promise(resolve => setTimeout(resolve, 5_500))
@@ -49,7 +58,9 @@ if (process.argv[4] === 'stopped') {
 if (process.argv[4] === 'manifest') {
   fail(true)
   engine.write(put('b'))
-  engine.flush(() => { said['flushed'] = true })
+  engine.flush(() => {
+    said['flushed'] = true
+  })
   await until(() => said['error'] !== undefined)
   await engine.close()
   fail(false)
@@ -62,7 +73,9 @@ if (process.argv[4] === 'manifest') {
 fail(true)
 engine.write(put('b'))
 let isFlushed = false
-engine.flush(() => { isFlushed = true })
+engine.flush(() => {
+  isFlushed = true
+})
 said['full'] = await until(() => engine.stats().isOutOfSpace)
 said['flushed while full'] = isFlushed
 said['read while full'] = `${read(engine, 'a')} ${read(engine, 'b')}`
@@ -81,7 +94,9 @@ await until(() => engine.stats().isOutOfSpace)
 await engine.close()
 fail(false)
 const next = openRocksEngine({ path })
-said['after a close on a full disk'] = next.scan({ cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 9, bytesMax: 999 })
-  .rows.map(row => text(row.key)).join(' ')
+said['after a close on a full disk'] = next
+  .scan({ cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 9, bytesMax: 999 })
+  .rows.map(row => text(row.key))
+  .join(' ')
 await next.close()
 process.stdout.write(JSON.stringify(said))

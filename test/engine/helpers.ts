@@ -25,7 +25,12 @@ export const submitted = (engine: Engine, batch: Uint8Array): Promise<void> =>
 export const flushed = (engine: Engine): Promise<void> => new Promise(resolve => engine.flush(resolve))
 export const nextTurn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
 export const awaited = <T>(start: (done: FileDone<T>) => void): Promise<T> =>
-  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(result.error) }) })
+  new Promise((resolve, reject) => {
+    start(result => {
+      if (result.ok) resolve(result.value)
+      else reject(result.error)
+    })
+  })
 
 /** @throws StorageError */
 export async function sealed(staged: StagedRows, batches: readonly Uint8Array[]): Promise<StagedRows> {
@@ -45,13 +50,18 @@ export function crashRocks(engine: Engine): void {
 
 export const region = (id: number): RegionId => regionId(id)
 export const entry = (index: number, inTerm: number, data: string | Uint8Array = `e${index}`): Entry => ({
-  term: term(inTerm), index: logIndex(index), type: EntryType.Normal,
+  term: term(inTerm),
+  index: logIndex(index),
+  type: EntryType.Normal,
   data: typeof data === 'string' ? utf8(data) : data,
 })
 export const entries = (from: number, to: number, inTerm: number, bytes = 8): Entry[] =>
   Array.from({ length: to - from + 1 }, (_, i) => entry(from + i, inTerm, `${from + i}:${inTerm}`.padEnd(bytes, '.')))
-export const hard = (inTerm: number, vote: number, commit: number): HardState =>
-  ({ term: term(inTerm), vote: peerId(vote), commit: logIndex(commit) })
+export const hard = (inTerm: number, vote: number, commit: number): HardState => ({
+  term: term(inTerm),
+  vote: peerId(vote),
+  commit: logIndex(commit),
+})
 
 /** Appends and waits until it is durable. */
 export function durable(log: RaftLog, build: (batch: LogBatch) => void): Promise<void> {
@@ -69,12 +79,15 @@ export function describeLog(log: RaftLog): string {
     const low = logIndex(item.truncatedIndex + 1)
     const high = logIndex(item.lastIndex + 1)
     const list = low < high ? show(log.entries(item.regionId, low, high, Infinity)) : ''
-    const terms = Array.from({ length: item.lastIndex - item.truncatedIndex + 1 },
-      (_, i) => log.term(item.regionId, logIndex(item.truncatedIndex + i))).join(',')
+    const terms = Array.from({ length: item.lastIndex - item.truncatedIndex + 1 }, (_, i) =>
+      log.term(item.regionId, logIndex(item.truncatedIndex + i)),
+    ).join(',')
     const state = item.hardState
-    return `${item.regionId} (${item.truncatedIndex}/${item.truncatedTerm}, ${item.lastIndex}] ` +
+    return (
+      `${item.regionId} (${item.truncatedIndex}/${item.truncatedTerm}, ${item.lastIndex}] ` +
       `hard=${state === undefined ? '-' : `${state.term}/${state.vote}/${state.commit}`} terms=${terms} ` +
       `states=${[1, 2].map(kind => text(log.state(item.regionId, kind as 1 | 2)) ?? '-').join('/')} ${list}`
+    )
   })
   return lines.join('\n')
 }

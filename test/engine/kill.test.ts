@@ -18,14 +18,19 @@ const lanes = 2
 const child = fileURLToPath(new URL('./log-child.js', import.meta.url))
 
 /** Runs the child until `ms` after it is open and has called `durables` batches durable, kills it. @returns the highest n it called durable and flushed */
-function killOne(dir: string, ms: number, durables: number):
-Promise<{ durable: number; flushed: number; opened: boolean; errors: string }> {
+function killOne(
+  dir: string,
+  ms: number,
+  durables: number,
+): Promise<{ durable: number; flushed: number; opened: boolean; errors: string }> {
   return new Promise(resolve => {
     const running = spawn(process.execPath, [child, dir], { stdio: ['ignore', 'pipe', 'pipe'] })
     let output = ''
     let errors = ''
     let timer: NodeJS.Timeout | undefined
-    running.stderr.on('data', (chunk: Buffer) => { errors += chunk.toString() })
+    running.stderr.on('data', (chunk: Buffer) => {
+      errors += chunk.toString()
+    })
     running.stdout.on('data', (chunk: Buffer) => {
       output += chunk.toString()
       if (output.split('durable').length > durables) timer ??= setTimeout(() => running.kill('SIGKILL'), ms)
@@ -66,7 +71,7 @@ async function lane(t: Test, seed: number): Promise<void> {
   let flushed = 0
   for (let round = 0; round < kills / lanes && t.passing(); round++) {
     // Every other life gets somewhere, however slow the disk is.
-    const reported = await killOne(folder.path, random.below(40), round % 2 * 3)
+    const reported = await killOne(folder.path, random.below(40), (round % 2) * 3)
     const name = `seed ${seed} round ${round}`
     if (!reported.opened || reported.errors !== '') t.fail(`${name}: ${reported.errors}`)
     durable = Math.max(durable, reported.durable)
@@ -77,8 +82,9 @@ async function lane(t: Test, seed: number): Promise<void> {
     if (wrong !== undefined) t.fail(`${name}: ${wrong}`)
     await log.close()
     const engine = openRocksEngine({ path: join(folder.path, 'db') })
-    const counts = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft]
-      .map(cf => Number(text(engine.get(cf, Buffer.from('n'))) ?? 0))
+    const counts = [Cf.Default, Cf.Lock, Cf.Write, Cf.Raft].map(cf =>
+      Number(text(engine.get(cf, Buffer.from('n'))) ?? 0),
+    )
     if (new Set(counts).size !== 1) t.fail(`${name}: families disagree: ${counts.join()}`)
     if (counts[0]! < flushed) t.fail(`${name}: engine ends at ${counts[0]}, ${flushed} was flushed`)
     const newest = text(engine.get(Cf.Default, Buffer.from(`k${counts[0]! % 100}`))) ?? '0'
@@ -86,7 +92,7 @@ async function lane(t: Test, seed: number): Promise<void> {
     for (let k = 0; k < 100; k++) {
       const value = Number.parseInt(text(engine.get(Cf.Default, Buffer.from(`k${k}`))) ?? '0', 10)
       // The child goes on from the larger of both counts, so numbers the engine lost may be skipped for good.
-      if (value > counts[0]! || value % 100 !== k && value !== 0) t.fail(`${name}: k${k} is ${value} at ${counts[0]}`)
+      if (value > counts[0]! || (value % 100 !== k && value !== 0)) t.fail(`${name}: k${k} is ${value} at ${counts[0]}`)
     }
     await engine.close()
   }

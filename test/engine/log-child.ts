@@ -15,8 +15,8 @@ export const regionCount = 5
 const compactEvery = 40
 
 /** Batch n appends this many entries of which each says n: size and number are a function of n. */
-export const entriesOf = (n: number): number => 1 + (n * 7) % 3
-export const dataOf = (n: number, i: number): Buffer => Buffer.from(`${n}.${i}:`.padEnd(20 + (n * 37 + i) % 900, 'x'))
+export const entriesOf = (n: number): number => 1 + ((n * 7) % 3)
+export const dataOf = (n: number, i: number): Buffer => Buffer.from(`${n}.${i}:`.padEnd(20 + ((n * 37 + i) % 900), 'x'))
 
 /** The n of the last batch the log holds, from the store record. */
 export function lastOf(log: RaftLog): number {
@@ -25,13 +25,19 @@ export function lastOf(log: RaftLog): number {
 }
 
 function appendOne(log: RaftLog, n: number, sync: boolean, onDurable: () => void): void {
-  const id = regionId(1 + n % regionCount)
+  const id = regionId(1 + (n % regionCount))
   const batch = log.batch()
   const known = log.region(id)
   const first = (known?.lastIndex ?? 0) + 1
-  batch.entries(id, Array.from({ length: entriesOf(n) }, (_, i) => ({
-    term: term(1 + Math.floor(n / 100)), index: logIndex(first + i), type: EntryType.Normal, data: dataOf(n, i),
-  })))
+  batch.entries(
+    id,
+    Array.from({ length: entriesOf(n) }, (_, i) => ({
+      term: term(1 + Math.floor(n / 100)),
+      index: logIndex(first + i),
+      type: EntryType.Normal,
+      data: dataOf(n, i),
+    })),
+  )
   batch.state(regionId(0), LogStateKind.Store, Buffer.from(String(n)))
   if (known !== undefined && n % compactEvery === 0 && known.lastIndex > known.truncatedIndex + 20) {
     const index = logIndex(known.lastIndex - 10)
@@ -48,7 +54,10 @@ function engineBatch(n: number): Uint8Array {
 
 async function main(dir: string, mode: string | undefined, count: number): Promise<void> {
   const log = openNativeRaftLog({
-    dir: join(dir, 'log'), segmentBytes: 32 << 10, cacheBytesMax: 16 << 10, idleMarkMs: 3,
+    dir: join(dir, 'log'),
+    segmentBytes: 32 << 10,
+    cacheBytesMax: 16 << 10,
+    idleMarkMs: 3,
   })
   const engine = openRocksEngine({ path: join(dir, 'db'), memtableBytes: 1 << 20 })
   let n = Math.max(lastOf(log), Number(Buffer.from(engine.get(Cf.Raft, Buffer.from('n')) ?? []).toString()))
@@ -63,7 +72,10 @@ async function main(dir: string, mode: string | undefined, count: number): Promi
       const mine = ++n
       inFlight++
       engine.submit(engineBatch(mine), () => {})
-      if (mine % 25 === 0) engine.flush(() => { writeSync(1, `flushed ${mine}\n`) })
+      if (mine % 25 === 0)
+        engine.flush(() => {
+          writeSync(1, `flushed ${mine}\n`)
+        })
       appendOne(log, mine, mode !== undefined || mine % 3 > 0, () => {
         inFlight--
         writeSync(1, `durable ${mine}\n`)
@@ -74,7 +86,9 @@ async function main(dir: string, mode: string | undefined, count: number): Promi
   }
   step()
   if (mode === undefined) return
-  await new Promise<void>(resolve => { done = resolve })
+  await new Promise<void>(resolve => {
+    done = resolve
+  })
   await log.close()
   await engine.close()
 }

@@ -16,14 +16,25 @@ export interface Key {
 
 /** SipHash-2-4. */
 export function sipHash({ low, high }: Key, data: Uint8Array): bigint {
-  let [v0, v1, v2, v3] = [low ^ 0x736f6d6570736575n, high ^ 0x646f72616e646f6dn, low ^ 0x6c7967656e657261n, high ^ 0x7465646279746573n]
+  let [v0, v1, v2, v3] = [
+    low ^ 0x736f6d6570736575n,
+    high ^ 0x646f72616e646f6dn,
+    low ^ 0x6c7967656e657261n,
+    high ^ 0x7465646279746573n,
+  ]
   const turn = (value: bigint, by: bigint): bigint => ((value << by) | (value >> (64n - by))) & u64
   const rounds = (count: number): void => {
     for (let i = 0; i < count; i++) {
-      v0 = (v0 + v1) & u64; v1 = turn(v1, 13n) ^ v0; v0 = turn(v0, 32n)
-      v2 = (v2 + v3) & u64; v3 = turn(v3, 16n) ^ v2
-      v0 = (v0 + v3) & u64; v3 = turn(v3, 21n) ^ v0
-      v2 = (v2 + v1) & u64; v1 = turn(v1, 17n) ^ v2; v2 = turn(v2, 32n)
+      v0 = (v0 + v1) & u64
+      v1 = turn(v1, 13n) ^ v0
+      v0 = turn(v0, 32n)
+      v2 = (v2 + v3) & u64
+      v3 = turn(v3, 16n) ^ v2
+      v0 = (v0 + v3) & u64
+      v3 = turn(v3, 21n) ^ v0
+      v2 = (v2 + v1) & u64
+      v1 = turn(v1, 17n) ^ v2
+      v2 = turn(v2, 32n)
     }
   }
   const padded = Buffer.alloc(Math.floor(data.length / 8) * 8 + 8)
@@ -48,7 +59,13 @@ export interface Seal {
   readonly key: Key | undefined
 }
 
-export const plainSeal = (segment: number): Seal => ({ segment, magic: magicPlain, stamp: segment, crcSeed: 0, key: undefined })
+export const plainSeal = (segment: number): Seal => ({
+  segment,
+  magic: magicPlain,
+  stamp: segment,
+  crcSeed: 0,
+  key: undefined,
+})
 
 export function keyedSeal(key: Key, segment: number): Seal {
   const number = Buffer.alloc(8)
@@ -59,7 +76,10 @@ export function keyedSeal(key: Key, segment: number): Seal {
 
 export function readSecret(dir: string): { readonly key: Key; readonly firstKeyed: number } {
   const bytes = readFileSync(join(dir, secretFile))
-  return { firstKeyed: bytes.readUInt32LE(12), key: { low: bytes.readBigUInt64LE(16), high: bytes.readBigUInt64LE(24) } }
+  return {
+    firstKeyed: bytes.readUInt32LE(12),
+    key: { low: bytes.readBigUInt64LE(16), high: bytes.readBigUInt64LE(24) },
+  }
 }
 
 export function sealOf(dir: string, segment: number): Seal {
@@ -92,8 +112,12 @@ export function writeHeader(to: Buffer, at: number, seal: Seal, fields: GroupFie
 
 export function readFields(from: Buffer, at: number): GroupFields {
   return {
-    bodyBytes: from.readUInt32LE(at + 12), sequence: from.readBigUInt64LE(at + 16), durable: from.readBigUInt64LE(at + 24),
-    incarnation: from.readUInt32LE(at + 32), flags: from.readUInt32LE(at + 36), records: from.readUInt32LE(at + 40),
+    bodyBytes: from.readUInt32LE(at + 12),
+    sequence: from.readBigUInt64LE(at + 16),
+    durable: from.readBigUInt64LE(at + 24),
+    incarnation: from.readUInt32LE(at + 32),
+    flags: from.readUInt32LE(at + 36),
+    records: from.readUInt32LE(at + 40),
   }
 }
 
@@ -114,7 +138,7 @@ export function groupsOf(dir: string): Group[] {
     const bytes = readFileSync(join(dir, file))
     const segment = Number.parseInt(file, 10)
     const { magic } = sealOf(dir, segment)
-    for (let at = 0; at + groupHeaderBytes <= bytes.length && bytes.readUInt32LE(at) === magic;) {
+    for (let at = 0; at + groupHeaderBytes <= bytes.length && bytes.readUInt32LE(at) === magic; ) {
       if (bytes.readUInt32LE(at + 8) !== segment) break
       const fields = readFields(bytes, at)
       groups.push({ ...fields, file, segment, offset: at, bytes: groupHeaderBytes + fields.bodyBytes })

@@ -16,9 +16,17 @@ const all = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 1e9, 
 function keysOf(count: number): Uint8Array[] {
   const random = seededRandom(7)
   const keys = new Map<string, Buffer>()
-  const heads = ['', 'a', 'table-of-a-very-long-name-that-all-its-rows-begin-with/and-a-second-part/', '\u0000\u0000\u0000', 'zz']
+  const heads = [
+    '',
+    'a',
+    'table-of-a-very-long-name-that-all-its-rows-begin-with/and-a-second-part/',
+    '\u0000\u0000\u0000',
+    'zz',
+  ]
   while (keys.size < count) {
-    const key = Buffer.from(heads[random.below(heads.length)]! + '\u0000'.repeat(random.below(3)) + String(random.below(count)))
+    const key = Buffer.from(
+      heads[random.below(heads.length)]! + '\u0000'.repeat(random.below(3)) + String(random.below(count)),
+    )
     keys.set(key.toString('latin1'), key)
   }
   return [...keys.values()]
@@ -34,7 +42,10 @@ void t.test('keys with shared prefixes keep their order and their newest values'
     engine.write(batch.finish())
   }
   const { rows } = engine.scan(all)
-  t.same(rows.map(row => Buffer.from(row.key).toString('latin1')), keys.sort(compareBytes).map(key => Buffer.from(key).toString('latin1')))
+  t.same(
+    rows.map(row => Buffer.from(row.key).toString('latin1')),
+    keys.sort(compareBytes).map(key => Buffer.from(key).toString('latin1')),
+  )
   t.ok(rows.every(row => Buffer.from(row.value).toString() === 'second'))
   t.ok(keys.every(key => engine.get(Cf.Default, key) !== undefined))
   t.equal(engine.get(Cf.Default, Buffer.from('table-of-a-very-long-name')), undefined)
@@ -56,7 +67,10 @@ void t.test('a reader in another thread sees each row that existed at its start,
     const batch = new BatchWriter()
     for (const key of keys.slice(at, at + 20)) batch.put(Cf.Default, key, Buffer.from('value'))
     engine.write(batch.finish())
-    if (at % 2_000 === 0) await new Promise(resolve => { setImmediate(resolve) })
+    if (at % 2_000 === 0)
+      await new Promise(resolve => {
+        setImmediate(resolve)
+      })
   }
   engine.write(new BatchWriter().put(Cf.Lock, Buffer.from('end'), emptyBytes).finish())
   t.match(await reported, { rows: keys.length, mistakes: 0 })
@@ -88,7 +102,9 @@ void t.test('each flush adds a file to level 0, and the statistics count the fam
     const batch = new BatchWriter()
     batch.put(cf, Buffer.from('key'), Buffer.from('value'))
     engine.write(batch.finish())
-    await new Promise<void>(resolve => { engine.flush(resolve) })
+    await new Promise<void>(resolve => {
+      engine.flush(resolve)
+    })
     counts.push(engine.stats().level0Files)
   }
   t.same(counts, [0, 1, 2, 2])

@@ -10,7 +10,17 @@ import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import {
-  describeLog, seededRandom, durable, entries, entry, hard, key, region, show, temporaryFolder, text,
+  describeLog,
+  seededRandom,
+  durable,
+  entries,
+  entry,
+  hard,
+  key,
+  region,
+  show,
+  temporaryFolder,
+  text,
 } from './helpers.js'
 import type { Test } from 'tap'
 
@@ -39,7 +49,10 @@ function native(segmentBytes: number, cacheBytesMax: number): Subject {
 
 function memory(segmentBytes: number): Subject {
   const options = {
-    segmentBytes, schedule: (run: () => void) => { setImmediate(run) },
+    segmentBytes,
+    schedule: (run: () => void) => {
+      setImmediate(run)
+    },
   }
   const log = new MemRaftLog(options)
   return {
@@ -59,7 +72,7 @@ const subjects: readonly [string, () => Subject][] = [
   ['MemRaftLog', () => memory(1 << 20)],
   ['MemRaftLog with tiny segments', () => memory(4096)],
 ]
-const segmentBytesOf = (name: string): number => name.includes('tiny') ? 4096 : 1 << 20
+const segmentBytesOf = (name: string): number => (name.includes('tiny') ? 4096 : 1 << 20)
 const at = logIndex
 
 for (const [name, make] of subjects) {
@@ -85,9 +98,14 @@ for (const [name, make] of subjects) {
     check('large entries between small ones are stored whole', async (t, log, subject) => {
       const sizes = [3, (1 << 20) + 5, 9, 1 << 20, 1]
       const written = sizes.map((size, i) => entry(i + 1, 1, randomBytes(size)))
-      await durable(log, batch => { batch.entries(region(1), written) })
+      await durable(log, batch => {
+        batch.entries(region(1), written)
+      })
       const read = (await subject.reopen()).entries(region(1), at(1), at(sizes.length + 1), Infinity)
-      t.same(read.map(({ data }, i) => Buffer.compare(data, written[i]!.data)), sizes.map(() => 0))
+      t.same(
+        read.map(({ data }, i) => Buffer.compare(data, written[i]!.data)),
+        sizes.map(() => 0),
+      )
     })
 
     check('appended entries are visible at once and durable later, in order', async (t, log, subject) => {
@@ -99,12 +117,21 @@ for (const [name, make] of subjects) {
         batch.hardState(region(1), hard(1, 7, i - 1))
         t.notOk(batch.isEmpty)
         t.ok(batch.bytes > 50)
-        done.push(new Promise(resolve => log.append(batch, i % 2 === 1, () => {
-          order.push(i)
-          resolve()
-        })))
-        t.same(log.region(region(1)),
-          { regionId: 1, truncatedIndex: 0, truncatedTerm: 0, lastIndex: i, hardState: hard(1, 7, i - 1) })
+        done.push(
+          new Promise(resolve =>
+            log.append(batch, i % 2 === 1, () => {
+              order.push(i)
+              resolve()
+            }),
+          ),
+        )
+        t.same(log.region(region(1)), {
+          regionId: 1,
+          truncatedIndex: 0,
+          truncatedTerm: 0,
+          lastIndex: i,
+          hardState: hard(1, 7, i - 1),
+        })
         t.equal(show(log.entries(region(1), at(1), at(i + 1), Infinity)).split(' ').length, i)
       }
       t.same(order, [])
@@ -120,7 +147,9 @@ for (const [name, make] of subjects) {
       let first = false
       const batch = log.batch()
       batch.entries(region(1), [entry(1, 1)])
-      log.append(batch, false, () => { first = true })
+      log.append(batch, false, () => {
+        first = true
+      })
       await new Promise(resolve => setTimeout(resolve, 20))
       t.notOk(first)
       await durable(log, next => next.entries(region(1), [entry(2, 1)]))
@@ -146,14 +175,22 @@ for (const [name, make] of subjects) {
       await durable(log, batch => batch.entries(region(1), entries(1, 10, 1)))
       await durable(log, batch => batch.entries(region(1), entries(5, 6, 2)))
       t.equal(log.region(region(1))?.lastIndex, 6)
-      t.same([4, 5, 6, 7].map(index => log.term(region(1), at(index))), [1, 2, 2, undefined])
+      t.same(
+        [4, 5, 6, 7].map(index => log.term(region(1), at(index))),
+        [1, 2, 2, undefined],
+      )
       await durable(log, batch => {
         batch.entries(region(1), entries(7, 8, 2))
         batch.entries(region(1), entries(8, 9, 3))
       })
-      t.same([6, 7, 8, 9].map(index => log.term(region(1), at(index))), [2, 2, 3, 3])
-      t.equal(show(log.entries(region(1), at(4), at(10), Infinity)),
-        show([...entries(4, 4, 1), ...entries(5, 7, 2), ...entries(8, 9, 3)]))
+      t.same(
+        [6, 7, 8, 9].map(index => log.term(region(1), at(index))),
+        [2, 2, 3, 3],
+      )
+      t.equal(
+        show(log.entries(region(1), at(4), at(10), Infinity)),
+        show([...entries(4, 4, 1), ...entries(5, 7, 2), ...entries(8, 9, 3)]),
+      )
       const before = describeLog(log)
       t.equal(describeLog(await subject.reopen()), before)
       t.throws(() => {
@@ -169,9 +206,17 @@ for (const [name, make] of subjects) {
         batch.entries(region(1), entries(5, 9, 3))
       })
       await durable(log, batch => batch.compact(region(1), at(4), term(1)))
-      t.same(log.region(region(1)),
-        { regionId: 1, truncatedIndex: 4, truncatedTerm: 1, lastIndex: 9, hardState: undefined })
-      t.same([3, 4, 5, 9].map(index => log.term(region(1), at(index))), [undefined, 1, 3, 3])
+      t.same(log.region(region(1)), {
+        regionId: 1,
+        truncatedIndex: 4,
+        truncatedTerm: 1,
+        lastIndex: 9,
+        hardState: undefined,
+      })
+      t.same(
+        [3, 4, 5, 9].map(index => log.term(region(1), at(index))),
+        [undefined, 1, 3, 3],
+      )
       t.throws(() => log.entries(region(1), at(4), at(6), 99))
       await durable(log, batch => batch.compact(region(1), at(2), term(1)))
       t.equal(log.region(region(1))?.truncatedIndex, 4, 'never backwards')
@@ -206,7 +251,11 @@ for (const [name, make] of subjects) {
       t.equal(text(log.state(region(1), LogStateKind.Region)), 'normal')
       t.equal(log.region(region(1))?.hardState, undefined)
       await durable(log, batch => batch.state(region(1), LogStateKind.Region, emptyBytes))
-      t.same(log.regions().map(item => item.regionId), [3], 'a region that is only a record is listed')
+      t.same(
+        log.regions().map(item => item.regionId),
+        [3],
+        'a region that is only a record is listed',
+      )
       const before = describeLog(log)
       const again = await subject.reopen()
       t.equal(describeLog(again), before)
@@ -221,21 +270,27 @@ for (const [name, make] of subjects) {
       await durable(log, batch => {
         batch.reset(id, at(base), term(base))
         batch.entries(id, [
-          { ...entry(base + 1, base + 1), type: 2 }, { ...entry(base + 2, base + 2, emptyBytes), type: 1 },
+          { ...entry(base + 1, base + 1), type: 2 },
+          { ...entry(base + 2, base + 2, emptyBytes), type: 1 },
         ])
         batch.hardState(id, hard(base + 2, base, base + 1))
       })
       const before = describeLog(log)
       const again = await subject.reopen()
       t.equal(describeLog(again), before)
-      t.same(again.entries(id, at(base + 1), at(base + 3), Infinity).map(item => item.type), [2, 1])
+      t.same(
+        again.entries(id, at(base + 1), at(base + 3), Infinity).map(item => item.type),
+        [2, 1],
+      )
     })
 
     check('a batch is appended once; a closed log says so', async (t, log) => {
       const batch = log.batch()
       batch.entries(region(1), [entry(1, 1)])
       let done = false
-      log.append(batch, true, () => { done = true })
+      log.append(batch, true, () => {
+        done = true
+      })
       t.throws(() => log.append(batch, true, () => {}), { name: 'AssertionError' })
       await log.close()
       t.ok(done, 'close completes what was appended')
@@ -244,7 +299,9 @@ for (const [name, make] of subjects) {
 
     check('live bytes are the records that are needed', async (t, log, subject) => {
       const record = (payload: number): number => Math.ceil((40 + payload) / 8) * 8
-      const lives = (bytes: number, what: string): void => { t.equal(subject.log().space.liveBytes, bytes, what) }
+      const lives = (bytes: number, what: string): void => {
+        t.equal(subject.log().space.liveBytes, bytes, what)
+      }
       lives(0, 'nothing')
       await durable(log, batch => {
         batch.entries(region(1), entries(1, 10, 1, 33))
@@ -306,7 +363,12 @@ for (const [name, make] of subjects) {
     })
 
     check('the oldest regions are those whose first entry was appended first', async (t, log) => {
-      for (const [id, count] of [[5, 1], [2, 30], [9, 3], [4, 60]] as const) {
+      for (const [id, count] of [
+        [5, 1],
+        [2, 30],
+        [9, 3],
+        [4, 60],
+      ] as const) {
         await durable(log, batch => batch.entries(region(id), entries(1, count, 1, 10)))
       }
       t.same(log.oldestRegions(3), [5, 2, 9], 'however long their logs are')
@@ -343,7 +405,8 @@ for (const [name, make] of subjects) {
         if (step % 50 !== 0) continue
         const [found, wanted] = [describeLog(log), describeLog(model)]
         if (found !== wanted) t.equal(found, wanted, `seed ${seed} step ${step}`)
-        if (log.space.liveBytes !== model.space.liveBytes) t.equal(log.space.liveBytes, model.space.liveBytes, `seed ${seed} step ${step}`)
+        if (log.space.liveBytes !== model.space.liveBytes)
+          t.equal(log.space.liveBytes, model.space.liveBytes, `seed ${seed} step ${step}`)
       }
       t.equal(describeLog(log), describeLog(model), `seed ${seed}`)
       t.equal(describeLog(await subject.reopen()), describeLog(model), `seed ${seed} after reopen`)
@@ -352,8 +415,13 @@ for (const [name, make] of subjects) {
   })
 }
 
-function randomOp(random: ReturnType<typeof seededRandom>, model: RaftLog, id: ReturnType<typeof region>, step: number,
-  ops: ((batch: LogBatch) => void)[]): void {
+function randomOp(
+  random: ReturnType<typeof seededRandom>,
+  model: RaftLog,
+  id: ReturnType<typeof region>,
+  step: number,
+  ops: ((batch: LogBatch) => void)[],
+): void {
   const known = model.region(id) ?? { truncatedIndex: 0, lastIndex: 0 }
   const pick = random.below(100)
   if (pick < 60) {
@@ -378,21 +446,24 @@ function randomOp(random: ReturnType<typeof seededRandom>, model: RaftLog, id: R
   }
 }
 
-void t.test('entries that are cached again push out those of others, unless they leave a gap or were replaced', async t => {
-  const subject = native(1 << 20, 25_000)
-  const log = subject.log()
-  const [one, other] = [region(1), region(2)]
-  await durable(log, batch => batch.entries(one, entries(1, 10, 1, 1_000)))
-  await durable(log, batch => batch.entries(one, entries(11, 12, 1, 1_000)))
-  await durable(log, batch => batch.entries(other, entries(1, 20, 1, 1_000)))
-  const before = describeLog(log)
-  log.cache(one, entries(3, 9, 1, 1_000))
-  log.cache(one, entries(3, 10, 2, 1_000))
-  t.same([log.firstCached(one), log.firstCached(other)], [11, 1])
-  log.cache(one, log.entries(one, at(3), at(12), Infinity))
-  t.same([log.firstCached(one), log.firstCached(other)], [3, 21])
-  log.uncache(one, at(7))
-  t.equal(log.firstCached(one), 8)
-  t.equal(describeLog(log), before)
-  await subject.end()
-})
+void t.test(
+  'entries that are cached again push out those of others, unless they leave a gap or were replaced',
+  async t => {
+    const subject = native(1 << 20, 25_000)
+    const log = subject.log()
+    const [one, other] = [region(1), region(2)]
+    await durable(log, batch => batch.entries(one, entries(1, 10, 1, 1_000)))
+    await durable(log, batch => batch.entries(one, entries(11, 12, 1, 1_000)))
+    await durable(log, batch => batch.entries(other, entries(1, 20, 1, 1_000)))
+    const before = describeLog(log)
+    log.cache(one, entries(3, 9, 1, 1_000))
+    log.cache(one, entries(3, 10, 2, 1_000))
+    t.same([log.firstCached(one), log.firstCached(other)], [11, 1])
+    log.cache(one, log.entries(one, at(3), at(12), Infinity))
+    t.same([log.firstCached(one), log.firstCached(other)], [3, 21])
+    log.uncache(one, at(7))
+    t.equal(log.firstCached(one), 8)
+    t.equal(describeLog(log), before)
+    await subject.end()
+  },
+)

@@ -145,7 +145,7 @@ void t.test('other kinds of holes are reported', async t => {
   const log = open(dir)
   for (let i = 2; i <= 61; i++) {
     const index = Math.floor(i / 2)
-    await durable(log, batch => batch.entries(region(1 + i % 2), entries(index, index, 1, 900)))
+    await durable(log, batch => batch.entries(region(1 + (i % 2)), entries(index, index, 1, 900)))
   }
   const whole = describeLog(log)
   const groups = groupsOf(dir)
@@ -154,7 +154,10 @@ void t.test('other kinds of holes are reported', async t => {
   const fails = (name: string, harm: () => void): void => {
     copyLog(dir, copy)
     harm()
-    t.ok(damageOf(() => open(copy)), name)
+    t.ok(
+      damageOf(() => open(copy)),
+      name,
+    )
   }
   fails('a middle segment is missing', () => rmSync(join(copy, files[1]!)))
   fails('the first segment is missing', () => rmSync(join(copy, files[0]!)))
@@ -187,7 +190,9 @@ void t.test('after a clean close, or a quiet moment, even the last batch is know
     await build(log)
     if (how === 'close') await log.close()
     else await waitFor('the idle mark', patienceMs, () => groupsOf(dir).at(-1)?.records === 0 || undefined)
-    const last = groupsOf(dir).filter(group => group.records > 0).at(-1)!
+    const last = groupsOf(dir)
+      .filter(group => group.records > 0)
+      .at(-1)!
     copyLog(dir, copy)
     change(copy, last.file, bytes => flip(bytes, last.offset + groupHeaderBytes + 45, 1))
     t.throws(() => open(copy), { code: 'corruption' }, how)
@@ -203,8 +208,9 @@ void t.test('unsynced batches of a crashed process never reappear', async t => {
   const log = open(dir)
   await durable(log, batch => batch.entries(region(1), entries(1, 2, 1, 100)))
   const sizes = [100, 100, 100, 100]
-  await Promise.all(sizes.map((bytes, i) =>
-    durable(log, batch => batch.entries(region(1), entries(3 + i, 3 + i, 1, bytes)))))
+  await Promise.all(
+    sizes.map((bytes, i) => durable(log, batch => batch.entries(region(1), entries(3 + i, 3 + i, 1, bytes)))),
+  )
   copyLog(dir, copy)
   await log.close()
   const torn = groupsOf(copy).filter(group => group.records > 0)[1]!

@@ -12,12 +12,18 @@ if (!Number.isSafeInteger(count) || count < 1 || !Number.isSafeInteger(seed)) {
 console.log(`${count} hostile log tails, seed ${seed}`)
 const startedAt = performance.now()
 try {
-  const outcome = await fuzzLog({ seed, count, onProgress: done => {
-    if (process.stdout.isTTY) process.stdout.write(`\r${done} `)
-  } })
+  const outcome = await fuzzLog({
+    seed,
+    count,
+    onProgress: done => {
+      if (process.stdout.isTTY) process.stdout.write(`\r${done} `)
+    },
+  })
   const seconds = (performance.now() - startedAt) / 1000
-  console.log(`${outcome.tails} logs opened with ${outcome.headers} hostile groups behind their end: none refused, nothing lost or ` +
-    `believed; slowest ${outcome.slowestMs.toFixed(1)} ms, ${seconds.toFixed(1)} s`)
+  console.log(
+    `${outcome.tails} logs opened with ${outcome.headers} hostile groups behind their end: none refused, nothing lost or ` +
+      `believed; slowest ${outcome.slowestMs.toFixed(1)} ms, ${seconds.toFixed(1)} s`,
+  )
 } catch (error) {
   console.error(`✗ ${(error as Error).message}`)
   process.exit(1)

@@ -54,13 +54,20 @@ async function makeVictim(dir: string, random: Rng): Promise<Victim> {
     batch.entries(region(2), entries(1, 4, 1, 50))
   })
   const groups = 4 + random.below(16)
-  for (let i = 1; i <= groups; i++) await durable(log, batch => batch.entries(region(3), entries(i, i, 1, random.below(700))))
+  for (let i = 1; i <= groups; i++)
+    await durable(log, batch => batch.entries(region(3), entries(i, i, 1, random.below(700))))
   const described = describeLog(log)
   const files = new Map(segmentFiles(dir).map(name => [name, readFileSync(join(dir, name))]))
   const last = groupsOf(dir).at(-1)!
   await log.close()
   return {
-    dir, files, described, lastFile: last.file, segment: last.segment, end: last.offset + last.bytes, sequence: last.sequence,
+    dir,
+    files,
+    described,
+    lastFile: last.file,
+    segment: last.segment,
+    end: last.offset + last.bytes,
+    sequence: last.sequence,
     incarnation: last.incarnation,
   }
 }
@@ -68,15 +75,24 @@ async function makeVictim(dir: string, random: Rng): Promise<Victim> {
 function hostileSeal(random: Rng, segment: number): Seal {
   const epoch = random.below(8) === 0 ? segment + random.below(3) : segment
   if (random.below(2) === 0) return plainSeal(epoch)
-  const word = (): bigint => BigInt(Math.floor(random.float() * 2 ** 32)) << 32n | BigInt(Math.floor(random.float() * 2 ** 32))
+  const word = (): bigint =>
+    (BigInt(Math.floor(random.float() * 2 ** 32)) << 32n) | BigInt(Math.floor(random.float() * 2 ** 32))
   return keyedSeal(random.below(3) === 0 ? { low: 0n, high: 0n } : { low: word(), high: word() }, epoch)
 }
 
 function hostileFields(random: Rng, victim: Victim, at: number, bodyBytes: number, records: number): GroupFields {
-  const own = BigInt(victim.segment) << 32n | BigInt(at)
+  const own = (BigInt(victim.segment) << 32n) | BigInt(at)
   return {
-    bodyBytes, records, flags: pick(random, [0, 0, 1, 2, 4, 8]),
-    sequence: pick(random, [victim.sequence + 1n, victim.sequence + 2n, victim.sequence + BigInt(1 + random.below(70)), 1n, u64Max]),
+    bodyBytes,
+    records,
+    flags: pick(random, [0, 0, 1, 2, 4, 8]),
+    sequence: pick(random, [
+      victim.sequence + 1n,
+      victim.sequence + 2n,
+      victim.sequence + BigInt(1 + random.below(70)),
+      1n,
+      u64Max,
+    ]),
     durable: pick(random, [u64Max, own, own - 8n, own + 1n, BigInt(victim.segment + 1) << 32n, 0n]),
     incarnation: pick(random, [victim.incarnation, victim.incarnation + 1, 0xffff_ffff, 0xffff_fff0, 0]),
   }
@@ -134,7 +150,8 @@ async function attack(random: Rng, victim: Victim, livesOn: boolean): Promise<nu
   await again.close()
   if (later !== now) throw new LogFuzzFailure(`after another opening found ${later}\nwanted ${now}`)
   const mark = groupsOf(victim.dir).find(group => group.sequence === victim.sequence + 1n)
-  if (mark?.incarnation !== victim.incarnation + 1) throw new LogFuzzFailure(`the next life is number ${mark?.incarnation}`)
+  if (mark?.incarnation !== victim.incarnation + 1)
+    throw new LogFuzzFailure(`the next life is number ${mark?.incarnation}`)
   return headers
 }
 
@@ -155,8 +172,11 @@ export async function fuzzLog({ seed, count, onProgress }: LogFuzzOptions): Prom
         // Every tenth log goes on living on its poisoned file.
         outcome.headers += await attack(random, victim, i % 10 === 9 || i % 1000 === 0)
       } catch (error) {
-        throw new LogFuzzFailure(`seed ${seed} tail ${i} (replay: --seed ${seed + i - i % 1000} --count ${i % 1000 + 1}): ` +
-          (error as Error).message, { cause: error })
+        throw new LogFuzzFailure(
+          `seed ${seed} tail ${i} (replay: --seed ${seed + i - (i % 1000)} --count ${(i % 1000) + 1}): ` +
+            (error as Error).message,
+          { cause: error },
+        )
       }
       outcome.tails++
       outcome.slowestMs = Math.max(outcome.slowestMs, performance.now() - started)

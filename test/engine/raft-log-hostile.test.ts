@@ -1,5 +1,14 @@
 // What a client sends lies in the log's files, in recycled ones for long. It must never pass for the log's own.
-import { closeSync, copyFileSync, ftruncateSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  copyFileSync,
+  ftruncateSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { logIndex, term } from '../../src/common/ids.js'
@@ -8,7 +17,17 @@ import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { addon } from '../../src/engine/native.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import {
-  copyLog, groupHeaderBytes, groupsOf, keyedSeal, plainSeal, readFields, readSecret, sealOf, segmentFiles, sipHash, writeHeader,
+  copyLog,
+  groupHeaderBytes,
+  groupsOf,
+  keyedSeal,
+  plainSeal,
+  readFields,
+  readSecret,
+  sealOf,
+  segmentFiles,
+  sipHash,
+  writeHeader,
 } from './log-files.js'
 import { rounds } from '../long.js'
 import type { Seal } from './log-files.js'
@@ -22,15 +41,22 @@ const open = (dir: string): NativeRaftLog => openNativeRaftLog({ dir, segmentByt
 function lies(segment: number, seal: (segment: number) => Seal): Buffer {
   const bytes = Buffer.alloc(segmentBytes - 1024)
   for (let at = 0, i = 0; at + groupHeaderBytes <= bytes.length; at += groupHeaderBytes, i++) {
-    writeHeader(bytes, at, seal(segment + 1 + i % 9), {
-      bodyBytes: 0, records: 0, flags: 1, sequence: BigInt(1000 + i), durable: i % 2 === 0 ? 0xffff_ffff_ffff_ffffn : 1n << 33n,
+    writeHeader(bytes, at, seal(segment + 1 + (i % 9)), {
+      bodyBytes: 0,
+      records: 0,
+      flags: 1,
+      sequence: BigInt(1000 + i),
+      durable: i % 2 === 0 ? 0xffff_ffff_ffff_ffffn : 1n << 33n,
       incarnation: i % 3 === 0 ? 0xffff_ffff : 1,
     })
   }
   return bytes
 }
 
-for (const [kind, seal] of [['of format 1', plainSeal], ['with a guessed secret', (n: number) => keyedSeal({ low: 0n, high: 0n }, n)]] as const) {
+for (const [kind, seal] of [
+  ['of format 1', plainSeal],
+  ['with a guessed secret', (n: number) => keyedSeal({ low: 0n, high: 0n }, n)],
+] as const) {
   void t.test(`values that imitate groups ${kind}, in recycled segments, are rejected`, async t => {
     const folder = temporaryFolder()
     const dir = join(folder.path, 'log')
@@ -82,7 +108,13 @@ void t.test('forged tails: every log opens, and no forged record is accepted', a
 void t.test('the tag is SipHash-2-4, and the documentation describes how files are sealed', async t => {
   // Aumasson and Bernstein, appendix A.
   const key = { low: 0x0706050403020100n, high: 0x0f0e0d0c0b0a0908n }
-  t.equal(sipHash(key, Uint8Array.from({ length: 15 }, (_, i) => i)), 0xa129ca6149be45e5n)
+  t.equal(
+    sipHash(
+      key,
+      Uint8Array.from({ length: 15 }, (_, i) => i),
+    ),
+    0xa129ca6149be45e5n,
+  )
   const folder = temporaryFolder()
   const log = open(folder.path)
   await durable(log, batch => batch.entries(region(1), entries(1, 3, 1, 33)))
@@ -121,7 +153,7 @@ void t.test('no two logs have one secret; without its secret a log is refused', 
   t.throws(() => open(one), { code: 'corruption', message: /newer karst/ })
   copyFileSync(join(two, 'SECRET-KEY.seg'), path)
   const foreign = open(one)
-  t.same(foreign.regions(), [], 'groups of another log are nobody\'s')
+  t.same(foreign.regions(), [], "groups of another log are nobody's")
   await foreign.close()
   folder.remove()
 })
@@ -162,11 +194,14 @@ void t.test('an exhausted counter fails with a message', async t => {
   copyFileSync(join(last, segmentFiles(last)[0]!), join(last, '4294967295.seg'))
   rmSync(join(last, '0000000001.seg'))
   const end = open(last)
-  t.throws(() => {
-    const full = end.batch()
-    full.entries(region(1), entries(1, 1, 1))
-    end.append(full, true, () => {})
-  }, { message: /numbers left/ })
+  t.throws(
+    () => {
+      const full = end.batch()
+      full.entries(region(1), entries(1, 1, 1))
+      end.append(full, true, () => {})
+    },
+    { message: /numbers left/ },
+  )
   await end.close()
   folder.remove()
 })
@@ -179,8 +214,20 @@ void t.test('foreign files are left alone, and impossible ones are reported', as
   const described = describeLog(log)
   await log.close()
   const odd = [
-    'abcdefghij.seg', '99999999999999999999.seg', '9999999999.seg', '0000000000.seg', '000000001a.seg', '1.seg', '-000000001.seg',
-    'spare-.tmp', 'spare-x.tmp', 'spare-18446744073709551615.tmp', 'spare-1e3.tmp', 'spare-007.tmp', 'SPARE-1.tmp', 'LOCK2',
+    'abcdefghij.seg',
+    '99999999999999999999.seg',
+    '9999999999.seg',
+    '0000000000.seg',
+    '000000001a.seg',
+    '1.seg',
+    '-000000001.seg',
+    'spare-.tmp',
+    'spare-x.tmp',
+    'spare-18446744073709551615.tmp',
+    'spare-1e3.tmp',
+    'spare-007.tmp',
+    'SPARE-1.tmp',
+    'LOCK2',
   ]
   for (const name of odd) writeFileSync(join(dir, name), 'not ours')
   mkdirSync(join(dir, 'spare-3.tmp'))
@@ -200,7 +247,7 @@ void t.test('foreign files are left alone, and impossible ones are reported', as
   folder.remove()
 })
 
-void t.test('a record with a number beyond JavaScript\'s safe range is rejected', async t => {
+void t.test("a record with a number beyond JavaScript's safe range is rejected", async t => {
   const folder = temporaryFolder()
   for (const at of [16, 24, 32]) {
     const dir = join(folder.path, String(at))

@@ -15,7 +15,8 @@ t.test('appends to preallocated pages that are not cached do not read them from 
   appendFileSync(join(dir, segmentFiles(dir)[0]!), Buffer.alloc(4 << 20), { flush: true })
   // Recovery evicts the last segment from the page cache.
   const log = open()
-  const append = (index: number) => durable(log, batch => batch.entries(region(1), entries(index, index, 1, 3_000 + index)))
+  const append = (index: number) =>
+    durable(log, batch => batch.entries(region(1), entries(index, index, 1, 3_000 + index)))
   await append(1)
   const before = bytesReadFromDisk()
   for (let index = 2; index <= 1_000; index++) await append(index)

@@ -19,7 +19,7 @@ function round(i: number, last: number[], build: (regionIndex: number) => OpBatc
     const batch = build(r)
     const back = (i + r) % 7 === 0 && i % 100 > 50 ? 3 : 0
     const from = last[r]! + 1 - back
-    const count = 1 + (i + r) % 4 + back
+    const count = 1 + ((i + r) % 4) + back
     batch.entries(region(r), entries(from, from + count - 1, 1 + Math.floor(i / 50), 100))
     last[r] = from + count - 1
     if (i % 3 === 0) batch.hardState(region(r), hard(1 + Math.floor(i / 50), r, from))
@@ -57,7 +57,7 @@ void t.test('nothing that the log holds grows while appends and compactions keep
     while (log.stats().files > log.stats().segments + 2) await new Promise(resolve => setTimeout(resolve, 1))
     for (const [name, value] of Object.entries(log.stats())) {
       if (counters.includes(name)) continue
-      series.set(name, [...series.get(name) ?? [], value as number])
+      series.set(name, [...(series.get(name) ?? []), value as number])
     }
   }
   t.ok(log.space.appendedBytes > 10 << 20, `${log.space.appendedBytes} bytes went through`)
@@ -67,7 +67,8 @@ void t.test('nothing that the log holds grows while appends and compactions keep
   // A thread of its own frees segments: how many there are at a moment depends on its turn.
   t.ok(Math.max(...series.get('diskBytes')!) < 1 << 20, `${series.get('diskBytes')!.join(' ')} bytes of disk`)
   series.delete('diskBytes')
-  for (const [name, values] of series) t.ok(isFlat(values), `${name}: ${values.filter((_, i) => i % 20 === 0).join(' ')}`)
+  for (const [name, values] of series)
+    t.ok(isFlat(values), `${name}: ${values.filter((_, i) => i % 20 === 0).join(' ')}`)
   t.ok(Math.max(...series.get('evictionSlots')!) < 5000)
   t.ok(log.stats().diskBytes < 1 << 20, `${log.stats().diskBytes} bytes of disk`)
   await log.close()
@@ -109,7 +110,10 @@ void t.test('entries are evicted in order, also after appends were forgotten', t
     index.apply(batch.take())
     if (index.cachedBytes > limit) t.fail(`${index.cachedBytes} bytes cached at ${i}`)
   }
-  t.ok(index.firstCached(region(1)) > 9_600 && index.firstCached(region(1)) < 9_801, `first cached ${index.firstCached(region(1))}`)
+  t.ok(
+    index.firstCached(region(1)) > 9_600 && index.firstCached(region(1)) < 9_801,
+    `first cached ${index.firstCached(region(1))}`,
+  )
   t.end()
 })
 

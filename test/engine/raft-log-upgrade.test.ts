@@ -9,7 +9,16 @@ import type { Test } from 'tap'
 import { LogStateKind } from '../../src/engine/api.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
-import { copyLog, groupHeaderBytes, groupsOf, plainSeal, readFields, readSecret, segmentFiles, writeHeader } from './log-files.js'
+import {
+  copyLog,
+  groupHeaderBytes,
+  groupsOf,
+  plainSeal,
+  readFields,
+  readSecret,
+  segmentFiles,
+  writeHeader,
+} from './log-files.js'
 import { describeLog, durable, entries, region, temporaryFolder, text } from './helpers.js'
 
 interface Golden {
@@ -20,16 +29,23 @@ interface Golden {
   readonly files: Readonly<Record<string, string>>
 }
 
-const golden = (version: number): Golden => JSON.parse(readFileSync(
-  fileURLToPath(new URL(`../../../test/engine/golden/raft-log-${version}.json`, import.meta.url)), 'utf8')) as Golden
+const golden = (version: number): Golden =>
+  JSON.parse(
+    readFileSync(
+      fileURLToPath(new URL(`../../../test/engine/golden/raft-log-${version}.json`, import.meta.url)),
+      'utf8',
+    ),
+  ) as Golden
 
 function unpack({ files }: Golden, dir: string): void {
   rmSync(dir, { recursive: true, force: true })
   mkdirSync(dir)
-  for (const [name, packed] of Object.entries(files)) writeFileSync(join(dir, name), gunzipSync(Buffer.from(packed, 'base64')))
+  for (const [name, packed] of Object.entries(files))
+    writeFileSync(join(dir, name), gunzipSync(Buffer.from(packed, 'base64')))
 }
 
-const open = (dir: string): NativeRaftLog => openNativeRaftLog({ dir, segmentBytes: 8 << 10, idleMarkMs: 0, cacheBytesMax: 0 })
+const open = (dir: string): NativeRaftLog =>
+  openNativeRaftLog({ dir, segmentBytes: 8 << 10, idleMarkMs: 0, cacheBytesMax: 0 })
 
 /** It is what it was, and goes on: through new groups, an unclean end, and the end of every old segment. */
 async function livesOn(t: Test, dir: string, wanted: string): Promise<void> {
@@ -46,7 +62,12 @@ async function livesOn(t: Test, dir: string, wanted: string): Promise<void> {
   for (let i = 4; i < 80; i++) {
     await durable(again, batch => {
       batch.entries(region(9), entries(i, i, 7, 600))
-      if (i % 5 === 0) batch.compact(region(9), again.region(region(9))!.lastIndex, again.term(region(9), again.region(region(9))!.lastIndex)!)
+      if (i % 5 === 0)
+        batch.compact(
+          region(9),
+          again.region(region(9))!.lastIndex,
+          again.term(region(9), again.region(region(9))!.lastIndex)!,
+        )
       if (i === 20) batch.remove(region(3))
     })
   }
@@ -83,7 +104,14 @@ void t.test('an upgrade may be interrupted at every step', async t => {
   unpack(old, upgraded)
   await open(upgraded).close()
   const { firstKeyed } = readSecret(upgraded)
-  t.equal(firstKeyed, Math.max(...Object.keys(old.files).map(name => Number.parseInt(name, 10)).filter(Number.isSafeInteger)) + 1)
+  t.equal(
+    firstKeyed,
+    Math.max(
+      ...Object.keys(old.files)
+        .map(name => Number.parseInt(name, 10))
+        .filter(Number.isSafeInteger),
+    ) + 1,
+  )
 
   unpack(old, dir)
   writeFileSync(join(dir, 'SECRET-KEY.tmp'), 'half')
@@ -94,7 +122,11 @@ void t.test('an upgrade may be interrupted at every step', async t => {
   await livesOn(t, dir, wanted)
 
   // The first new segment is there: empty, or a file that was another segment once.
-  for (const bytes of [Buffer.alloc(0), Buffer.alloc(8 << 10), gunzipSync(Buffer.from(Object.values(old.files)[0]!, 'base64'))]) {
+  for (const bytes of [
+    Buffer.alloc(0),
+    Buffer.alloc(8 << 10),
+    gunzipSync(Buffer.from(Object.values(old.files)[0]!, 'base64')),
+  ]) {
     unpack(old, dir)
     copyFileSync(join(upgraded, 'SECRET-KEY.seg'), join(dir, 'SECRET-KEY.seg'))
     writeFileSync(join(dir, `${String(firstKeyed).padStart(10, '0')}.seg`), bytes)
@@ -115,18 +147,27 @@ void t.test('forged records in an old folder do not stop its upgrade', async t =
   const old = golden(1)
   const dir = join(folder.path, 'log')
   for (const lie of [
-    { durable: 0xffff_ffff_ffff_ffffn }, { incarnation: 0xffff_ffff }, { sequence: 2n ** 60n, durable: 1n << 34n }, { bodyBytes: 0xffff_ff00 },
+    { durable: 0xffff_ffff_ffff_ffffn },
+    { incarnation: 0xffff_ffff },
+    { sequence: 2n ** 60n, durable: 1n << 34n },
+    { bodyBytes: 0xffff_ff00 },
   ]) {
     unpack(old, dir)
     await open(dir).close()
-    const last = groupsOf(dir).filter(group => group.segment < readSecret(dir).firstKeyed).at(-1)!
+    const last = groupsOf(dir)
+      .filter(group => group.segment < readSecret(dir).firstKeyed)
+      .at(-1)!
     unpack(old, dir)
     const path = join(dir, last.file)
     const bytes = readFileSync(path)
     for (let at = last.offset + last.bytes; at + groupHeaderBytes <= bytes.length; at += groupHeaderBytes) {
       writeHeader(bytes, at, plainSeal(last.segment), {
-        ...readFields(bytes, last.offset), bodyBytes: 0, records: 0, sequence: last.sequence + 2n,
-        durable: BigInt(last.segment) << 32n, ...lie,
+        ...readFields(bytes, last.offset),
+        bodyBytes: 0,
+        records: 0,
+        sequence: last.sequence + 2n,
+        durable: BigInt(last.segment) << 32n,
+        ...lie,
       })
     }
     writeFileSync(path, bytes)

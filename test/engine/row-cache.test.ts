@@ -15,7 +15,13 @@ const keys = PackedKeys.of(names.map(key))
 function open(): { engine: RocksEngine; end: () => Promise<void> } {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: join(folder.path, 'db') })
-  return { engine, end: async () => { await engine.close(); folder.remove() } }
+  return {
+    engine,
+    end: async () => {
+      await engine.close()
+      folder.remove()
+    },
+  }
 }
 
 function allRows(value: string): BatchWriter {
@@ -35,7 +41,10 @@ function seen(engine: RocksEngine, compactionsMax = 5): (string | undefined)[] {
     return seen(engine, compactionsMax - 1)
   }
   const values = page.values.map(text)
-  t.same(alone.map(value => text(value as Uint8Array | undefined)), values)
+  t.same(
+    alone.map(value => text(value as Uint8Array | undefined)),
+    values,
+  )
   return values
 }
 
@@ -43,11 +52,21 @@ t.test('every way to write is seen by the next read', async t => {
   const { engine, end } = open()
   const few = names.slice(10, 20)
   const ways: Record<string, () => unknown> = {
-    put: () => { engine.write(new BatchWriter().put(Cf.Default, key(names[0]!), key('new')).finish()) },
-    delete: () => { engine.write(new BatchWriter().del(Cf.Default, key(names[0]!)).finish()) },
-    'a range of few rows': () => { engine.write(new BatchWriter().deleteRange(Cf.Default, key(few[0]!), key(few.at(-1)!)).finish()) },
-    'a range of many rows': () => { engine.write(new BatchWriter().deleteRange(Cf.Default, key(names[5]!), key(names[200]!)).finish()) },
-    'a range without an end': () => { engine.write(new BatchWriter().deleteRange(Cf.Default, key(names[5]!), emptyBytes).finish()) },
+    put: () => {
+      engine.write(new BatchWriter().put(Cf.Default, key(names[0]!), key('new')).finish())
+    },
+    delete: () => {
+      engine.write(new BatchWriter().del(Cf.Default, key(names[0]!)).finish())
+    },
+    'a range of few rows': () => {
+      engine.write(new BatchWriter().deleteRange(Cf.Default, key(few[0]!), key(few.at(-1)!)).finish())
+    },
+    'a range of many rows': () => {
+      engine.write(new BatchWriter().deleteRange(Cf.Default, key(names[5]!), key(names[200]!)).finish())
+    },
+    'a range without an end': () => {
+      engine.write(new BatchWriter().deleteRange(Cf.Default, key(names[5]!), emptyBytes).finish())
+    },
     'the apply thread': () => submitted(engine, allRows('x'.repeat(500)).finish()),
     'files that go': async () => {
       await flushed(engine)
@@ -62,7 +81,10 @@ t.test('every way to write is seen by the next read', async t => {
     'a file that comes': () => ingested(engine, [allRows('y'.repeat(1_000)).finish()]),
     'more ranges than are remembered': async () => {
       await ingested(engine, [allRows('z'.repeat(1_000)).finish()])
-      const elsewhere = new BatchWriter().put(Cf.Default, key('~1'), emptyBytes).deleteRange(Cf.Default, key('~'), key('~~')).finish()
+      const elsewhere = new BatchWriter()
+        .put(Cf.Default, key('~1'), emptyBytes)
+        .deleteRange(Cf.Default, key('~'), key('~~'))
+        .finish()
       for (let i = 0; i < 20; i++) engine.write(elsewhere)
     },
   }
@@ -89,7 +111,10 @@ t.test('while another thread writes, a row never goes back and a batch of keys i
   let newest = 0
   let reads = 0
   let wrong: string | undefined
-  for (let version = 1; version <= last; version++) void submitted(engine, batchOf(version)).then(() => { done = version })
+  for (let version = 1; version <= last; version++)
+    void submitted(engine, batchOf(version)).then(() => {
+      done = version
+    })
   while (done < last) {
     for (let i = 0; i < 20; i++) {
       const acknowledged = done
@@ -116,14 +141,15 @@ t.test('while another thread writes, a row never goes back and a batch of keys i
 t.test('the cache returns correct rows of all lengths, also beyond its capacity', async t => {
   const folder = temporaryFolder()
   const engine = openRocksEngine({ path: join(folder.path, 'db'), blockCacheBytes: 1 << 20 })
-  const lengthOf = (i: number): number => i * 7919 % 5000
+  const lengthOf = (i: number): number => (i * 7919) % 5000
   const nameOf = (i: number): Uint8Array => key(`${i}-${'k'.repeat(i % 90)}`)
   const count = 2000
-  for (let i = 0; i < count; i++) engine.write(new BatchWriter().put(Cf.Default, nameOf(i), new Uint8Array(lengthOf(i)).fill(i)).finish())
+  for (let i = 0; i < count; i++)
+    engine.write(new BatchWriter().put(Cf.Default, nameOf(i), new Uint8Array(lengthOf(i)).fill(i)).finish())
   let wrong = 0
   for (let round = 0; round < 20_000; round++) {
     // Some come again soon, others after all the rest.
-    const i = round % 3 === 0 ? round % 50 : round * 31 % count
+    const i = round % 3 === 0 ? round % 50 : (round * 31) % count
     const value = engine.tryGet(Cf.Default, nameOf(i))
     if (value === 'cold') continue
     if (value?.length !== lengthOf(i) || value.some(byte => byte !== (i & 0xff))) wrong++

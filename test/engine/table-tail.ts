@@ -19,8 +19,10 @@ export function withDamagedTail(file: Buffer): Buffer[] {
   // The footer has the offset and size of the metaindex, which follows the properties, and then those of the index.
   const metaindex = varintAt(file, file.length - footerBytes + 1)
   const propertiesEnd = metaindex.value - trailerBytes
-  const distances = isLong ? Array.from({ length: 30 }, (_, at) => at < 15 ? at - 4 : 12 * at) : [-1, 1, 200]
-  const flipped = distances.map(distance => Buffer.from(file.map((byte, at) => at === propertiesEnd - distance ? byte ^ 0xff : byte)))
+  const distances = isLong ? Array.from({ length: 30 }, (_, at) => (at < 15 ? at - 4 : 12 * at)) : [-1, 1, 200]
+  const flipped = distances.map(distance =>
+    Buffer.from(file.map((byte, at) => (at === propertiesEnd - distance ? byte ^ 0xff : byte))),
+  )
   const indexAt = varintAt(file, metaindex.end).end
   const farIndex = Buffer.from(file)
   farIndex.set([...Buffer.alloc(8, 0xff), 0x7f, 0x10], indexAt)

@@ -21,7 +21,11 @@ import { crashRocks, flushed, nextTurn, submitted, temporaryFolder } from './hel
 
 const everything = { start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 1e6, bytesMax: 1e9 }
 const writesOf = (engine: Engine): readonly Row[] => engine.scan({ cf: Cf.Write, ...everything }).rows
-const keysOf = (engine: Engine, cf: Cf): string => engine.scan({ cf, ...everything }).rows.map(row => toHex(row.key)).join('\n')
+const keysOf = (engine: Engine, cf: Cf): string =>
+  engine
+    .scan({ cf, ...everything })
+    .rows.map(row => toHex(row.key))
+    .join('\n')
 
 async function until(condition: () => boolean, what: string, msMax = 120_000): Promise<void> {
   const end = Date.now() + msMax
@@ -40,9 +44,17 @@ interface Kind {
 
 const kinds: readonly Kind[] = [
   {
-    name: 'memory', compactAll: engine => { engine.tidy(0) },
+    name: 'memory',
+    compactAll: engine => {
+      engine.tidy(0)
+    },
     open: () => {
-      const options = { defer: (run: () => void) => { setImmediate(run) }, versions: versionRules }
+      const options = {
+        defer: (run: () => void) => {
+          setImmediate(run)
+        },
+        versions: versionRules,
+      }
       const engine = new MemEngine(options)
       const crash = (): Engine => {
         engine.crash()
@@ -53,22 +65,34 @@ const kinds: readonly Kind[] = [
     },
   },
   {
-    name: 'RocksDB', compactAll: engine => { engine.compact(Cf.Write, everything.start, everything.end) },
+    name: 'RocksDB',
+    compactAll: engine => {
+      engine.compact(Cf.Write, everything.start, everything.end)
+    },
     open: () => {
       const folder = temporaryFolder()
       let engine = openRocksEngine({ path: folder.path })
       const crash = (): Engine => {
         crashRocks(engine)
-        return engine = openRocksEngine({ path: folder.path })
+        return (engine = openRocksEngine({ path: folder.path }))
       }
-      return { engine, crash, remove: async () => { await engine.close().catch(() => undefined); folder.remove() } }
+      return {
+        engine,
+        crash,
+        remove: async () => {
+          await engine.close().catch(() => undefined)
+          folder.remove()
+        },
+      }
     },
   },
 ]
 
 /** Each history in a room of its own, so that thousands are one compaction. */
-const inRoom = (room: number, history: KeyHistory): KeyHistory =>
-  ({ ...history, key: Buffer.concat([Buffer.from(String(room).padStart(8, '0')), history.key]) })
+const inRoom = (room: number, history: KeyHistory): KeyHistory => ({
+  ...history,
+  key: Buffer.concat([Buffer.from(String(room).padStart(8, '0')), history.key]),
+})
 
 async function fill(engine: Engine, histories: readonly KeyHistory[]): Promise<void> {
   const batch = new BatchWriter()
@@ -82,19 +106,31 @@ for (const kind of kinds) {
     const { engine, remove } = kind.open()
     t.teardown(remove)
     const random = seededRandom(7)
-    const histories = Array.from({ length: rounds(80, 400) }, (_, room) => randomHistories(random).map(one => inRoom(room, one))).flat()
+    const histories = Array.from({ length: rounds(80, 400) }, (_, room) =>
+      randomHistories(random).map(one => inRoom(room, one)),
+    ).flat()
     await fill(engine, histories)
     for (const horizon of [tsEnd / 3, tsEnd / 2, tsEnd].map(at => ts(BigInt(at)))) {
       const before = writesOf(engine)
       const rule = new GcRule(horizon)
       const verdicts = before.map(row => ({ row, verdict: rule.classify(row) }))
-      const isPlain = ({ row, verdict }: (typeof verdicts)[number]): boolean => verdict === 'drop' && longValueKey(row) === undefined
+      const isPlain = ({ row, verdict }: (typeof verdicts)[number]): boolean =>
+        verdict === 'drop' && longValueKey(row) === undefined
       engine.setHorizon(horizon)
       kind.compactAll(engine)
-      const left = verdicts.filter(one => !isPlain(one)).map(({ row }) => toHex(row.key)).join('\n')
+      const left = verdicts
+        .filter(one => !isPlain(one))
+        .map(({ row }) => toHex(row.key))
+        .join('\n')
       await until(() => keysOf(engine, Cf.Write) === left, 'the compaction is over')
       const garbage = engine.takeGarbage()!
-      t.same(garbage.ended.map(toHex).sort(), verdicts.filter(({ verdict }) => verdict === 'end').map(({ row }) => toHex(engineKeyOfVersion(row.key))).sort())
+      t.same(
+        garbage.ended.map(toHex).sort(),
+        verdicts
+          .filter(({ verdict }) => verdict === 'end')
+          .map(({ row }) => toHex(engineKeyOfVersion(row.key)))
+          .sort(),
+      )
       if (garbage.deletes.length > 0) await submitted(engine, garbage.deletes)
       const ended = new BatchWriter()
       for (const key of garbage.ended) {
@@ -104,7 +140,13 @@ for (const kind of kinds) {
       if (ended.count > 0) await submitted(engine, ended.finish())
       const again = new GcRule(horizon)
       t.ok(writesOf(engine).every(row => again.classify(row) === 'keep'))
-      t.equal(keysOf(engine, Cf.Write), verdicts.filter(({ verdict }) => verdict === 'keep').map(({ row }) => toHex(row.key)).join('\n'))
+      t.equal(
+        keysOf(engine, Cf.Write),
+        verdicts
+          .filter(({ verdict }) => verdict === 'keep')
+          .map(({ row }) => toHex(row.key))
+          .join('\n'),
+      )
       await flushed(engine)
     }
   })
@@ -117,11 +159,16 @@ for (const kind of kinds) {
     const batch = new BatchWriter()
     for (let at = 10; at <= 100; at += 10) {
       batch.put(Cf.Default, versionKey(key, ts(BigInt(at - 1))), new Uint8Array(400))
-      batch.put(Cf.Write, versionKey(key, ts(BigInt(at))), encodeWrite(newWrite(WriteType.Put, ts(BigInt(at - 1)), undefined, unknownChange, 0n)))
+      batch.put(
+        Cf.Write,
+        versionKey(key, ts(BigInt(at))),
+        encodeWrite(newWrite(WriteType.Put, ts(BigInt(at - 1)), undefined, unknownChange, 0n)),
+      )
     }
     await submitted(engine, batch.finish())
     await flushed(engine)
-    const rows = (): string => [Cf.Write, Cf.Default].map(cf => engine.scan({ cf, ...everything }).rows.length).join(' ')
+    const rows = (): string =>
+      [Cf.Write, Cf.Default].map(cf => engine.scan({ cf, ...everything }).rows.length).join(' ')
     const collect = async (): Promise<Uint8Array> => {
       engine.setHorizon(ts(100n))
       kind.compactAll(engine)
@@ -157,8 +204,16 @@ t.test('files with many old versions are found and compacted, which frees their 
   for (let round = 0; round < 3; round++) {
     const batch = new BatchWriter()
     for (const key of keys) {
-      batch.put(Cf.Default, versionKey(key, at(round * 10)), new Uint8Array(100_000).map((_, i) => (i * 7919 * (round + 1)) >>> 3))
-      batch.put(Cf.Write, versionKey(key, at(round * 10 + 1)), encodeWrite(newWrite(WriteType.Put, at(round * 10), undefined, unknownChange, 0n)))
+      batch.put(
+        Cf.Default,
+        versionKey(key, at(round * 10)),
+        new Uint8Array(100_000).map((_, i) => (i * 7919 * (round + 1)) >>> 3),
+      )
+      batch.put(
+        Cf.Write,
+        versionKey(key, at(round * 10 + 1)),
+        encodeWrite(newWrite(WriteType.Put, at(round * 10), undefined, unknownChange, 0n)),
+      )
     }
     await submitted(engine, batch.finish())
     await flushed(engine)

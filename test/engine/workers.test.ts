@@ -21,11 +21,14 @@ const rows = 30_000
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void
 
-function start(job: Job): Worker { return new Worker(file, { workerData: job }) }
-const message = (worker: Worker): Promise<unknown> => new Promise((resolve, reject) => {
-  worker.once('message', resolve)
-  worker.once('error', reject)
-})
+function start(job: Job): Worker {
+  return new Worker(file, { workerData: job })
+}
+const message = (worker: Worker): Promise<unknown> =>
+  new Promise((resolve, reject) => {
+    worker.once('message', resolve)
+    worker.once('error', reject)
+  })
 const ended = (worker: Worker): Promise<number> => new Promise(resolve => worker.once('exit', resolve))
 
 function fill(engine: RocksEngine, from: number, to: number): void {
@@ -46,8 +49,9 @@ void t.test('workers share the engine and its snapshots', async t => {
   fill(engine, 0, rows)
   const snapshot = engine.snapshot()
   fill(engine, rows, rows + 10)
-  const counts = await Promise.all([snapshot.id, 0].map(id =>
-    message(start({ path, kind: 'count', snapshot: id, cancelToken: 0 }))))
+  const counts = await Promise.all(
+    [snapshot.id, 0].map(id => message(start({ path, kind: 'count', snapshot: id, cancelToken: 0 }))),
+  )
   t.same(counts, [rows, rows + 10])
   snapshot.release()
   const worker = start({ path, kind: 'count', snapshot: snapshot.id, cancelToken: 0 })

@@ -39,7 +39,10 @@ const caller = { remote: 'test', arrivedAtMs: 0, bytes: 100 }
 const statistics = { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 }
 const key = (mode: string, name: string): Buffer => Buffer.from(`${mode}\0\0\0${name}`)
 const context = withDefaults<Context>('kvrpcpb.Context', {
-  regionId: 7n, regionEpoch: { confVer: 1n, version: 2n }, peer: { id: 8n, storeId: 1n }, apiVersion: 2,
+  regionId: 7n,
+  regionEpoch: { confVer: 1n, version: 2n },
+  peer: { id: 8n, storeId: 1n },
+  apiVersion: 2,
 })
 
 const callsOn = (handlers: RpcHandlers): StoreCalls => {
@@ -51,12 +54,23 @@ const callsOn = (handlers: RpcHandlers): StoreCalls => {
 function pagedStore(count: number, valueBytes = 1): RpcHandlers {
   const nameOf = (at: number): string => String(at).padStart(4, '0')
   const value = new Uint8Array(valueBytes)
-  const region = { regionId: regionId(7), startKey: encodeBytes(key('x', nameOf(1))), endKey: new Uint8Array(), epoch: { confVer: 1, version: 2 }, peers: [] }
+  const region = {
+    regionId: regionId(7),
+    startKey: encodeBytes(key('x', nameOf(1))),
+    endKey: new Uint8Array(),
+    epoch: { confVer: 1, version: 2 },
+    peers: [],
+  }
   return {
-    ListPeers: (_request, respond) => { respond(ok({ peers: [{ region, peerId: peerId(8) } as unknown as PeerInfo] })) },
+    ListPeers: (_request, respond) => {
+      respond(ok({ peers: [{ region, peerId: peerId(8) } as unknown as PeerInfo] }))
+    },
     KvScan: ({ start, end, isReverse, rowsMax }, respond) => {
-      const all = Array.from({ length: count }, (_, at) => ({ key: key('x', nameOf(at)), value }))
-        .filter(row => Buffer.compare(encodeBytes(row.key), start) >= 0 && (end.length === 0 || Buffer.compare(encodeBytes(row.key), end) < 0))
+      const all = Array.from({ length: count }, (_, at) => ({ key: key('x', nameOf(at)), value })).filter(
+        row =>
+          Buffer.compare(encodeBytes(row.key), start) >= 0 &&
+          (end.length === 0 || Buffer.compare(encodeBytes(row.key), end) < 0),
+      )
       if (isReverse) all.reverse()
       const page = all.slice(0, Math.min(3, rowsMax))
       const next = isReverse ? page.at(-1)?.key : all[page.length]?.key
@@ -65,15 +79,29 @@ function pagedStore(count: number, valueBytes = 1): RpcHandlers {
     },
     KvGet: ({ keys }, respond) => {
       const page = keys.slice(0, 2)
-      respond(ok({
-        rows: PackedRows.of(page.map(one => ({ key: one, value }))), errors: [], commitTs: [], keysRead: page.length,
-        statistics,
-      }))
+      respond(
+        ok({
+          rows: PackedRows.of(page.map(one => ({ key: one, value }))),
+          errors: [],
+          commitTs: [],
+          keysRead: page.length,
+          statistics,
+        }),
+      )
     },
   }
 }
 
-const scanRequest = { context, startKey: key('x', ''), endKey: key('y', ''), limit: 10, version: 9n, keyOnly: false, reverse: false, sampleStep: 0 }
+const scanRequest = {
+  context,
+  startKey: key('x', ''),
+  endKey: key('y', ''),
+  limit: 10,
+  version: 9n,
+  keyOnly: false,
+  reverse: false,
+  sampleStep: 0,
+}
 const namesOf = (pairs: readonly { readonly key?: Uint8Array | undefined }[] | undefined): string =>
   (pairs ?? []).map(pair => Number(Buffer.from(pair.key!.subarray(4)).toString())).join(' ')
 
@@ -83,7 +111,13 @@ t.test('a scan is as long as it was asked for, unless the region ends', async t 
   t.equal(namesOf((await KvScan(scanRequest, caller)).pairs), '0 1 2 3 4 5 6 7 8 9')
   t.equal(namesOf((await KvScan({ ...scanRequest, ...down }, caller)).pairs), '19 18 17 16 15 14 13 12 11 10')
   t.equal(namesOf((await KvScan({ ...scanRequest, limit: 100 }, caller)).pairs).split(' ').length, 20)
-  t.equal(namesOf((await KvScan({ ...scanRequest, ...down, limit: 100 }, caller)).pairs).split(' ').at(-1), '1', 'downwards it ends where the region starts')
+  t.equal(
+    namesOf((await KvScan({ ...scanRequest, ...down, limit: 100 }, caller)).pairs)
+      .split(' ')
+      .at(-1),
+    '1',
+    'downwards it ends where the region starts',
+  )
 })
 
 t.test('a sample is every nth row, whatever the page size', async t => {
@@ -95,7 +129,10 @@ t.test('a sample is every nth row, whatever the page size', async t => {
 t.test('a batch get returns all keys', async t => {
   const { KvBatchGet } = readCommands(callsOn(pagedStore(0)))
   const keys = Array.from({ length: 7 }, (_, at) => key('x', String(at)))
-  t.equal(namesOf((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).pairs), '0 1 2 3 4 5 6')
+  t.equal(
+    namesOf((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).pairs),
+    '0 1 2 3 4 5 6',
+  )
 })
 
 t.test('a scan and a batch get return 80 MiB whole, and refuse more than a response holds', async t => {
@@ -105,10 +142,16 @@ t.test('a scan and a batch get return 80 MiB whole, and refuse more than a respo
   t.equal((await KvBatchGet({ context, keys, version: 9n, needCommitTs: false }, caller)).pairs?.length, 20)
   const rows = PackedRows.of([{ key: keys[0]!, value: new Uint8Array(8 << 20) }])
   const page = { rows, commitTs: [], errors: [], statistics }
-  const endless = readCommands(callsOn({
-    KvScan: ({ start }, respond) => { respond(ok({ ...page, resume: start })) },
-    KvGet: (_request, respond) => { respond(ok({ ...page, keysRead: 1 })) },
-  }))
+  const endless = readCommands(
+    callsOn({
+      KvScan: ({ start }, respond) => {
+        respond(ok({ ...page, resume: start }))
+      },
+      KvGet: (_request, respond) => {
+        respond(ok({ ...page, keysRead: 1 }))
+      },
+    }),
+  )
   t.match((await endless.KvScan({ ...scanRequest, limit: 200 }, caller)).error?.abort, /answerBytesMax exceeded/)
   const repeated = { context, keys: new Array<Buffer>(200).fill(keys[0]!), version: 9n, needCommitTs: false }
   t.match((await endless.KvBatchGet(repeated, caller)).error?.abort, /answerBytesMax exceeded/)
@@ -116,16 +159,34 @@ t.test('a scan and a batch get return 80 MiB whole, and refuse more than a respo
 
 t.test('an error that leaves other keys unread fails the whole response', async t => {
   const lock = {
-    primaryLock: key('x', '1'), lockVersion: ts(5n), key: key('x', '1'), lockTtl: 1n, txnSize: 1n, lockType: 'Put', lockForUpdateTs: ts(0n),
-    useAsyncCommit: true, minCommitTs: ts(6n), secondaries: [],
+    primaryLock: key('x', '1'),
+    lockVersion: ts(5n),
+    key: key('x', '1'),
+    lockTtl: 1n,
+    txnSize: 1n,
+    lockType: 'Put',
+    lockForUpdateTs: ts(0n),
+    useAsyncCommit: true,
+    minCommitTs: ts(6n),
+    secondaries: [],
   } as const
   const blocked = { rows: PackedRows.of([]), commitTs: [], errors: [{ kind: 'Locked', lock }], statistics } as const
-  const { KvScan, KvBatchGet } = readCommands(callsOn({
-    KvScan: ({ start }, respond) => { respond(ok({ ...blocked, resume: start })) },
-    KvGet: (_request, respond) => { respond(ok({ ...blocked, keysRead: 0 })) },
-  }))
+  const { KvScan, KvBatchGet } = readCommands(
+    callsOn({
+      KvScan: ({ start }, respond) => {
+        respond(ok({ ...blocked, resume: start }))
+      },
+      KvGet: (_request, respond) => {
+        respond(ok({ ...blocked, keysRead: 0 }))
+      },
+    }),
+  )
   t.equal((await KvScan(scanRequest, caller)).error?.locked?.lockVersion, 5n)
-  t.equal((await KvBatchGet({ context, keys: [key('x', '1'), key('x', '2')], version: 9n, needCommitTs: false }, caller)).error?.locked?.lockVersion, 5n)
+  t.equal(
+    (await KvBatchGet({ context, keys: [key('x', '1'), key('x', '2')], version: 9n, needCommitTs: false }, caller))
+      .error?.locked?.lockVersion,
+    5n,
+  )
 })
 
 const failing = (...errors: ServerError[]): RpcHandlers => ({
@@ -133,7 +194,9 @@ const failing = (...errors: ServerError[]): RpcHandlers => ({
     const error = errors.shift()
     respond(error === undefined ? ok({ value: Uint8Array.of(1) }) : err(error))
   },
-  RawScan: (_request, respond) => { respond(err(errors[0]!)) },
+  RawScan: (_request, respond) => {
+    respond(err(errors[0]!))
+  },
 })
 const busy: ServerError = { kind: 'ServerIsBusy', reason: 'full', backoffMs: 50 }
 const rawGet = { context, key: key('r', 'a'), cf: '' }
@@ -146,11 +209,23 @@ t.test('a brief overload is hidden from the client, and a lasting one is reporte
 
 t.test('requests in flight are bounded, and their slots are released', async t => {
   let answer = (): void => {}
-  const { RawGet } = bounded(rawCommands(callsOn({
-    RawGet: (_request, respond) => { answer = () => { respond(ok({ value: Uint8Array.of(1) })) } },
-  })), 10_000)
+  const { RawGet } = bounded(
+    rawCommands(
+      callsOn({
+        RawGet: (_request, respond) => {
+          answer = () => {
+            respond(ok({ value: Uint8Array.of(1) }))
+          }
+        },
+      }),
+    ),
+    10_000,
+  )
   const first = RawGet(rawGet, caller)
-  t.match((await RawGet(rawGet, { ...caller, bytes: 2_000 })).regionError?.serverIsBusy?.reason, 'too many requests under way')
+  t.match(
+    (await RawGet(rawGet, { ...caller, bytes: 2_000 })).regionError?.serverIsBusy?.reason,
+    'too many requests under way',
+  )
   answer()
   t.same((await first).value, Uint8Array.of(1))
   const second = RawGet(rawGet, { ...caller, bytes: 2_000 })
@@ -160,77 +235,141 @@ t.test('requests in flight are bounded, and their slots are released', async t =
 
 t.test('a request for another store, region or cluster gets an error', async t => {
   const { RawGet, RawScan } = rawCommands(callsOn(failing()))
-  const get = (more: Partial<typeof context>): ReturnType<typeof RawGet> => RawGet({ ...rawGet, context: { ...context, ...more } }, caller)
-  t.match((await get({ peer: { id: 1n, storeId: 2n, role: 0, isWitness: false } })).regionError?.storeNotMatch, { requestStoreId: 2n, actualStoreId: 1n })
+  const get = (more: Partial<typeof context>): ReturnType<typeof RawGet> =>
+    RawGet({ ...rawGet, context: { ...context, ...more } }, caller)
+  t.match((await get({ peer: { id: 1n, storeId: 2n, role: 0, isWitness: false } })).regionError?.storeNotMatch, {
+    requestStoreId: 2n,
+    actualStoreId: 1n,
+  })
   await t.rejects(get({ clusterId: 6n }), /this is cluster 5, not 6/)
   t.match((await RawGet({ ...rawGet, cf: 'write' }, caller)).error, /no column family "write"/)
-  const { regionError } = await RawScan({ context, startKey: key('r', ''), endKey: key('r', 'z'), limit: 1, keyOnly: false, reverse: false, cf: 'x' }, caller)
+  const { regionError } = await RawScan(
+    { context, startKey: key('r', ''), endKey: key('r', 'z'), limit: 1, keyOnly: false, reverse: false, cf: 'x' },
+    caller,
+  )
   t.ok(regionError?.raftEntryTooLarge, 'an answer without a place for errors has one that clients do not pass over')
 })
 
-t.test('a client\'s priority and replica-read flags reach the store', async t => {
+t.test("a client's priority and replica-read flags reach the store", async t => {
   const heard: unknown[] = []
-  const { RawGet } = rawCommands(callsOn({
-    RawGet: (request, respond) => {
-      heard.push(request.context.extras)
-      respond(ok({ value: undefined }))
-    },
-  }))
-  for (const more of [{}, { staleRead: true }, { replicaRead: true, priority: CommandPri.Low }, { priority: CommandPri.High }]) {
+  const { RawGet } = rawCommands(
+    callsOn({
+      RawGet: (request, respond) => {
+        heard.push(request.context.extras)
+        respond(ok({ value: undefined }))
+      },
+    }),
+  )
+  for (const more of [
+    {},
+    { staleRead: true },
+    { replicaRead: true, priority: CommandPri.Low },
+    { priority: CommandPri.High },
+  ]) {
     await RawGet({ ...rawGet, context: { ...context, ...more } }, caller)
   }
-  t.same(heard, [undefined, { ...noExtras, readMode: 'stale' }, { ...noExtras, readMode: 'replica', priority: 'low' }, undefined])
+  t.same(heard, [
+    undefined,
+    { ...noExtras, readMode: 'stale' },
+    { ...noExtras, readMode: 'replica', priority: 'low' },
+    undefined,
+  ])
 })
 
-t.test('every reason why a store does not serve a region has its own field, as TiKV\'s clients know it', async t => {
+t.test("every reason why a store does not serve a region has its own field, as TiKV's clients know it", async t => {
   const kinds = regionErrors.filter(isRegionError).filter(error => error.kind !== 'OtherRegionError')
   t.same(new Set([...kinds.map(error => error.kind), 'OtherRegionError']), regionErrorKinds, 'each kind is tried')
   const codec = codecOf<errorpb.Error>('errorpb.Error')
   for (const error of kinds) {
     const { message, ...fields } = codec.decode(codec.encode(regionErrorOut(error)))
     t.equal(message, error.kind)
-    t.same(Object.entries(fields).filter(([, value]) => value !== undefined).map(([name]) => name),
-      [error.kind[0]!.toLowerCase() + error.kind.slice(1)])
+    t.same(
+      Object.entries(fields)
+        .filter(([, value]) => value !== undefined)
+        .map(([name]) => name),
+      [error.kind[0]!.toLowerCase() + error.kind.slice(1)],
+    )
   }
 })
 
 t.test('each kind of refusal has its response field', async t => {
   const answer = async (error: ServerError): Promise<Awaited<ReturnType<ReturnType<typeof rawCommands>['RawGet']>>> =>
     await rawCommands(callsOn(failing(error))).RawGet(rawGet, caller)
-  const region = { regionId: regionId(7), startKey: Uint8Array.of(1), endKey: Uint8Array.of(2), epoch: { confVer: 3, version: 4 }, peers: [] }
-  t.match((await answer({ kind: 'EpochNotMatch', currentRegions: [region] })).regionError?.epochNotMatch?.currentRegions?.[0],
-    { id: 7n, regionEpoch: { confVer: 3n, version: 4n } })
-  t.match((await answer({ kind: 'NotLeader', regionId: regionId(7), leader: { peerId: peerId(9), storeId: storeId(2), role: 'voter' } })).regionError,
-    { notLeader: { regionId: 7n, leader: { id: 9n, storeId: 2n } } })
-  t.match((await answer({ kind: 'DeadlineExceeded' })).regionError, { message: 'Deadline is exceeded', serverIsBusy: { reason: 'deadline is exceeded' } })
+  const region = {
+    regionId: regionId(7),
+    startKey: Uint8Array.of(1),
+    endKey: Uint8Array.of(2),
+    epoch: { confVer: 3, version: 4 },
+    peers: [],
+  }
+  t.match(
+    (await answer({ kind: 'EpochNotMatch', currentRegions: [region] })).regionError?.epochNotMatch?.currentRegions?.[0],
+    { id: 7n, regionEpoch: { confVer: 3n, version: 4n } },
+  )
+  t.match(
+    (
+      await answer({
+        kind: 'NotLeader',
+        regionId: regionId(7),
+        leader: { peerId: peerId(9), storeId: storeId(2), role: 'voter' },
+      })
+    ).regionError,
+    { notLeader: { regionId: 7n, leader: { id: 9n, storeId: 2n } } },
+  )
+  t.match((await answer({ kind: 'DeadlineExceeded' })).regionError, {
+    message: 'Deadline is exceeded',
+    serverIsBusy: { reason: 'deadline is exceeded' },
+  })
   t.match((await answer({ kind: 'InvalidArgument', reason: 'the empty key' })).error, 'the empty key')
   await t.rejects(answer({ kind: 'Undetermined', reason: 'lost' }), /the outcome is not known: lost/)
 })
 
-
 t.test('a read index request goes to the leader, which returns an in-memory lock if there is one', async t => {
   const locked = { kind: 'Locked', lock: { key: key('x', 'b'), lockType: 'Put' } } as unknown as KeyError
-  const { ReadIndex } = readCommands(callsOn({
-    KvReadIndex: ({ context: { extras }, reads }, respond) => {
-      t.equal(extras, undefined)
-      respond(ok({ index: 12, blocked: reads.flatMap(({ isRange }, at) => isRange ? [{ at, errors: [locked] }] : []) }))
-    },
-  }))
-  const ask = (count: number): Promise<unknown> => ReadIndex({
-    context: { ...context, replicaRead: true }, startTs: 9n,
-    ranges: Array.from({ length: count }, () => ({ startKey: key('x', 'a'), endKey: key('x', 'c') })),
-  }, caller)
+  const { ReadIndex } = readCommands(
+    callsOn({
+      KvReadIndex: ({ context: { extras }, reads }, respond) => {
+        t.equal(extras, undefined)
+        respond(
+          ok({ index: 12, blocked: reads.flatMap(({ isRange }, at) => (isRange ? [{ at, errors: [locked] }] : [])) }),
+        )
+      },
+    }),
+  )
+  const ask = (count: number): Promise<unknown> =>
+    ReadIndex(
+      {
+        context: { ...context, replicaRead: true },
+        startTs: 9n,
+        ranges: Array.from({ length: count }, () => ({ startKey: key('x', 'a'), endKey: key('x', 'c') })),
+      },
+      caller,
+    )
   t.same(await ask(0), { readIndex: 12n })
   t.match(await ask(1), { locked: { key: key('x', 'b') }, readIndex: undefined })
   t.match(await ask(2_000), { regionError: { message: /at most 1024 ranges/ } })
 })
 
 t.test('stores are preparing, serving, removing or removed, and the removed are left out on request', async t => {
-  const { GetAllStores } = regionQueries({
-    clusterId: 5n,
-    getStores: async () => ['up', 'up', 'offline', 'tombstone'].map((state, at) => ({ storeId: at + 1, state, labels: {}, startedAtWallMs: 0 })),
-    getScheduling: async () => ({ stores: [{ storeId: 1, state: 'preparing' }, { storeId: 2, state: 'serving' }] }),
-  } as unknown as PdClient, 'extra')
+  const { GetAllStores } = regionQueries(
+    {
+      clusterId: 5n,
+      getStores: async () =>
+        ['up', 'up', 'offline', 'tombstone'].map((state, at) => ({
+          storeId: at + 1,
+          state,
+          labels: {},
+          startedAtWallMs: 0,
+        })),
+      getScheduling: async () => ({
+        stores: [
+          { storeId: 1, state: 'preparing' },
+          { storeId: 2, state: 'serving' },
+        ],
+      }),
+    } as unknown as PdClient,
+    'extra',
+  )
   const states = async (excludeTombstoneStores: boolean): Promise<unknown> =>
     (await GetAllStores({ header: undefined, excludeTombstoneStores }, caller)).stores?.map(store => store.nodeState)
   t.same(await states(false), [NodeState.Preparing, NodeState.Serving, NodeState.Removing, NodeState.Removed])

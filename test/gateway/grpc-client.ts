@@ -6,12 +6,16 @@ import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 const same = (bytes: Buffer): Buffer => bytes
 
 /** A client of TiKV that nobody wrote but we: calls by their names. */
-export class GrpcClient<Service extends { readonly [Name in keyof Service]: { readonly request: unknown; readonly response: unknown } }> {
+export class GrpcClient<
+  Service extends { readonly [Name in keyof Service]: { readonly request: unknown; readonly response: unknown } },
+> {
   readonly #client: Client
   readonly #service: string
 
   constructor(address: string, service: string, responseBytesMax = 4 << 20) {
-    this.#client = new Client(address.replace('http://', ''), credentials.createInsecure(), { 'grpc.max_receive_message_length': responseBytesMax })
+    this.#client = new Client(address.replace('http://', ''), credentials.createInsecure(), {
+      'grpc.max_receive_message_length': responseBytesMax,
+    })
     this.#service = service
   }
 
@@ -21,13 +25,22 @@ export class GrpcClient<Service extends { readonly [Name in keyof Service]: { re
     return method
   }
 
-  call<Name extends keyof Service & string>(name: Name, request: Sent<Service[Name]['request']>): Promise<Service[Name]['response']> {
+  call<Name extends keyof Service & string>(
+    name: Name,
+    request: Sent<Service[Name]['request']>,
+  ): Promise<Service[Name]['response']> {
     const { path, request: asked, response } = this.#method(name)
     return new Promise((resolve, reject) => {
-      this.#client.makeUnaryRequest(path, same, same, asked.encode(request as Sent<unknown>), (error: ServiceError | null, bytes?: Buffer) => {
-        if (error !== null) reject(error)
-        else resolve(response.decode(bytes ?? new Uint8Array()) as Service[Name]['response'])
-      })
+      this.#client.makeUnaryRequest(
+        path,
+        same,
+        same,
+        asked.encode(request as Sent<unknown>),
+        (error: ServiceError | null, bytes?: Buffer) => {
+          if (error !== null) reject(error)
+          else resolve(response.decode(bytes ?? new Uint8Array()) as Service[Name]['response'])
+        },
+      )
     })
   }
 
@@ -36,11 +49,17 @@ export class GrpcClient<Service extends { readonly [Name in keyof Service]: { re
     return this.#client.makeBidiStreamRequest(this.#method(name).path, same, same)
   }
 
-  close(): void { this.#client.close() }
+  close(): void {
+    this.#client.close()
+  }
 }
 
 /** So many answers of a stream, decoded. */
-export async function answersOf<Message>(stream: ClientDuplexStream<Buffer, Buffer>, type: string, count: number): Promise<Message[]> {
+export async function answersOf<Message>(
+  stream: ClientDuplexStream<Buffer, Buffer>,
+  type: string,
+  count: number,
+): Promise<Message[]> {
   const codec = codecOf<Message>(type)
   const found: Message[] = []
   for await (const bytes of stream) {

@@ -17,7 +17,10 @@ export class GrpcCluster {
   readonly #clients = new Map<string, GrpcClient<TikvService>>()
   readonly #native: ReturnType<Cluster['client']>
 
-  private constructor(readonly cluster: Cluster, readonly api: ApiVersion) {
+  private constructor(
+    readonly cluster: Cluster,
+    readonly api: ApiVersion,
+  ) {
     this.pd = new GrpcClient<PDService>(cluster.pdGrpcAddresses[0]!, 'pdpb.PD')
     this.#native = cluster.client()
   }
@@ -29,7 +32,9 @@ export class GrpcCluster {
   }
 
   /** The first store. */
-  get tikv(): GrpcClient<TikvService> { return this.store(this.cluster.stores[0]!.storeId) }
+  get tikv(): GrpcClient<TikvService> {
+    return this.store(this.cluster.stores[0]!.storeId)
+  }
 
   store(id: number): GrpcClient<TikvService> {
     const { grpcAddress } = this.cluster.stores.find(({ storeId }) => storeId === id)!
@@ -41,22 +46,31 @@ export class GrpcCluster {
   readonly key = (mode: KeyMode, name: string | Uint8Array): Buffer =>
     Buffer.concat([Buffer.from(this.api === 1 ? '' : mode === 'raw' ? 'r\0\0\0' : 'x\0\0\0'), Buffer.from(name)])
 
-  readonly nameOf = (key: Uint8Array): string => Buffer.from(key).subarray(this.api === 1 ? 0 : 4).toString()
+  readonly nameOf = (key: Uint8Array): string =>
+    Buffer.from(key)
+      .subarray(this.api === 1 ? 0 : 4)
+      .toString()
 
   /** The key as PD knows it. */
-  readonly boundary = (mode: KeyMode, key: Uint8Array): Uint8Array => this.api === 1 && mode === 'raw' ? key : encodeBytes(key)
+  readonly boundary = (mode: KeyMode, key: Uint8Array): Uint8Array =>
+    this.api === 1 && mode === 'raw' ? key : encodeBytes(key)
 
   /** @returns the first of `count` consecutive timestamps */
-  timestamps(count: number): Promise<bigint> { return this.#native.pd.tso(count) }
+  timestamps(count: number): Promise<bigint> {
+    return this.#native.pd.tso(count)
+  }
   readonly timestamp = (): Promise<bigint> => this.timestamps(1)
 
   /** Waits until the leader that PD names accepts the region's epoch. */
-  readonly contextOf = (mode: KeyMode, key: Uint8Array): Promise<Sent<Context>> => waitFor('a leader', patienceMs, async () => {
-    const { region, leader: peer } = await this.pd.call('GetRegion', { regionKey: this.boundary(mode, key) })
-    if (region === undefined || peer === undefined) return undefined
-    const context = { regionId: region.id, regionEpoch: region.regionEpoch, peer, apiVersion: this.api === 1 ? 0 : 2 }
-    return (await this.store(Number(peer.storeId)).call('ReadIndex', { context })).regionError === undefined ? context : undefined
-  })
+  readonly contextOf = (mode: KeyMode, key: Uint8Array): Promise<Sent<Context>> =>
+    waitFor('a leader', patienceMs, async () => {
+      const { region, leader: peer } = await this.pd.call('GetRegion', { regionKey: this.boundary(mode, key) })
+      if (region === undefined || peer === undefined) return undefined
+      const context = { regionId: region.id, regionEpoch: region.regionEpoch, peer, apiVersion: this.api === 1 ? 0 : 2 }
+      return (await this.store(Number(peer.storeId)).call('ReadIndex', { context })).regionError === undefined
+        ? context
+        : undefined
+    })
 
   async close(): Promise<void> {
     for (const client of [this.pd, ...this.#clients.values()]) client.close()

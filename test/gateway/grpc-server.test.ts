@@ -19,10 +19,16 @@ import { batchCommands } from '../../src/gateway/kv/batch-commands.js'
 import { framed, listen, outcomeOf, RawGrpc, testEnv, until } from './raw-grpc.js'
 
 const { env, clock, errors } = testEnv()
-const [getPath, batchPath, feedPath] = ['/tikvpb.Tikv/RawGet', '/tikvpb.Tikv/BatchCommands', '/cdcpb.ChangeData/EventFeed']
+const [getPath, batchPath, feedPath] = [
+  '/tikvpb.Tikv/RawGet',
+  '/tikvpb.Tikv/BatchCommands',
+  '/cdcpb.ChangeData/EventFeed',
+]
 const get = (key: Uint8Array, cf = ''): Buffer => codecOf<RawGetRequest>('kvrpcpb.RawGetRequest').encode({ key, cf })
-const valueOf = (message: Buffer | undefined): Buffer => Buffer.from(codecOf<RawGetResponse>('kvrpcpb.RawGetResponse').decode(message!).value)
-const feed = (regionId: bigint): Buffer => framed(codecOf<ChangeDataRequest>('cdcpb.ChangeDataRequest').encode({ regionId }))
+const valueOf = (message: Buffer | undefined): Buffer =>
+  Buffer.from(codecOf<RawGetResponse>('kvrpcpb.RawGetResponse').decode(message!).value)
+const feed = (regionId: bigint): Buffer =>
+  framed(codecOf<ChangeDataRequest>('cdcpb.ChangeDataRequest').encode({ regionId }))
 const key = Buffer.from('key')
 
 /** RawGet echoes its key, or with cf `wait` waits for the end of its call. EventFeed echoes. `backup` sends without end. */
@@ -38,39 +44,61 @@ async function start(t: Test, options: GrpcServerOptions = {}) {
     },
   } as Pick<UnaryCalls<TikvService>, 'RawGet'> as UnaryCalls<TikvService>
   server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands) })
-  server.add<Pick<ChangeDataService, 'EventFeed'>>('cdcpb.ChangeData', {}, {
-    EventFeed: async stream => {
-      try {
-        for await (const { regionId } of stream) await stream.send({ events: [{ regionId }] })
-      } finally {
+  server.add<Pick<ChangeDataService, 'EventFeed'>>(
+    'cdcpb.ChangeData',
+    {},
+    {
+      EventFeed: async stream => {
+        try {
+          for await (const { regionId } of stream) await stream.send({ events: [{ regionId }] })
+        } finally {
+          seen.endedStreams++
+        }
+      },
+    },
+  )
+  server.add<BackupService>(
+    'backup.Backup',
+    {},
+    {
+      backup: async (_request, stream) => {
+        for (; !stream.call.isEnded; seen.sent++) await stream.send({ error: { msg: 'x'.repeat(10_000) } })
         seen.endedStreams++
-      }
+      },
     },
-  })
-  server.add<BackupService>('backup.Backup', {}, {
-    backup: async (_request, stream) => {
-      for (; !stream.call.isEnded; seen.sent++) await stream.send({ error: { msg: 'x'.repeat(10_000) } })
-      seen.endedStreams++
-    },
-  })
+  )
   const address = await listen(t, server)
   return { server, address, seen, client: new RawGrpc(t, address) }
 }
 
 t.test('a handler sees metadata, the address and the deadline, and its status reaches the client', async t => {
   const { client, seen } = await start(t)
-  t.same(valueOf((await client.call(getPath, framed(get(key)), { colour: 'red', 'grpc-timeout': '2H' })).messages[0]), key)
+  t.same(
+    valueOf((await client.call(getPath, framed(get(key)), { colour: 'red', 'grpc-timeout': '2H' })).messages[0]),
+    key,
+  )
   const [call] = seen.calls
   t.same([call!.metadata('colour'), call!.deadlineAtMs - clock.nowMs, call!.identity], ['red', 7_200_000, undefined])
   t.equal(call!.remote, `127.0.0.1:${client.session.socket.localPort}`)
-  t.match(await client.call(getPath, framed(get(key, 'fail'))), { code: Status.NOT_FOUND, details: 'größer als 100 %\n' })
-  t.match(await client.call('/tikvpb.Tikv/DispatchMPPTask', framed(key)), { code: Status.UNIMPLEMENTED, details: /DispatchMPPTask/ })
-  t.match(await client.call(getPath, framed(get(key, 'wait')), { 'grpc-timeout': '5m' }), { code: Status.DEADLINE_EXCEEDED })
+  t.match(await client.call(getPath, framed(get(key, 'fail'))), {
+    code: Status.NOT_FOUND,
+    details: 'größer als 100 %\n',
+  })
+  t.match(await client.call('/tikvpb.Tikv/DispatchMPPTask', framed(key)), {
+    code: Status.UNIMPLEMENTED,
+    details: /DispatchMPPTask/,
+  })
+  t.match(await client.call(getPath, framed(get(key, 'wait')), { 'grpc-timeout': '5m' }), {
+    code: Status.DEADLINE_EXCEEDED,
+  })
 })
 
 t.test('a reset stream or a closed connection aborts every command of a batch', async t => {
   const requests = Array.from({ length: 20 }, () => ({ RawGet: { key, cf: 'wait' } }))
-  const batch = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({ requests, requestIds: requests.map(() => 1n) })
+  const batch = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({
+    requests,
+    requestIds: requests.map(() => 1n),
+  })
   for (const how of ['reset', 'disconnect']) {
     const { client, seen, server } = await start(t)
     const stream = client.open(batchPath)
@@ -87,10 +115,16 @@ t.test('a stream is reassembled from single bytes, and ends when the client half
   const { client } = await start(t)
   const stream = client.open(feedPath)
   const outcome = outcomeOf(stream)
-  for (const byte of Buffer.concat([feed(1n), feed(0n), feed(300n)])) await new Promise(done => { stream.write(Buffer.of(byte), done) })
+  for (const byte of Buffer.concat([feed(1n), feed(0n), feed(300n)]))
+    await new Promise(done => {
+      stream.write(Buffer.of(byte), done)
+    })
   stream.end()
   const { code, messages } = await outcome
-  t.same([code, messages.map(bytes => codecOf<ChangeDataEvent>('cdcpb.ChangeDataEvent').decode(bytes).events[0]!.regionId)], [0, [1n, 0n, 300n]])
+  t.same(
+    [code, messages.map(bytes => codecOf<ChangeDataEvent>('cdcpb.ChangeDataEvent').decode(bytes).events[0]!.regionId)],
+    [0, [1n, 0n, 300n]],
+  )
 })
 
 t.test('send waits for a client that does not read, and returns when the client leaves', async t => {
@@ -119,9 +153,15 @@ t.test('compressed messages are accepted, and broken framing gets a status', asy
     [Buffer.alloc(0), {}, Status.INVALID_ARGUMENT, /no request/],
     [Buffer.concat([framed(get(key)), framed(get(key))]), {}, Status.INVALID_ARGUMENT, /several/],
   ] as const
-  for (const [body, headers, code, details] of cases) t.match(await client.call(getPath, body, headers), { code, details })
+  for (const [body, headers, code, details] of cases)
+    t.match(await client.call(getPath, body, headers), { code, details })
   const refused = client.open(getPath, { 'grpc-encoding': 'zstd' }).end(framed(key, 1)).resume()
-  t.match(await new Promise(resolve => { refused.on('response', resolve) }), { 'grpc-accept-encoding': 'identity,deflate,gzip' })
+  t.match(
+    await new Promise(resolve => {
+      refused.on('response', resolve)
+    }),
+    { 'grpc-accept-encoding': 'identity,deflate,gzip' },
+  )
   t.equal(server.requests.usual.heldBytes, 0)
 })
 
@@ -133,7 +173,11 @@ t.test('incomplete messages of all connections share a budget, from which a stal
   for (const stream of stalled) stream.write(large.subarray(0, -1))
   await until(() => server.requests.usual.heldBytes > 2_800_000)
   t.match(await client.call(getPath, large), { code: Status.RESOURCE_EXHAUSTED, details: /memory together/ })
-  t.match(await client.call(getPath, framed(get(Buffer.alloc(60_000)))), { code: Status.OK }, 'small messages are still served')
+  t.match(
+    await client.call(getPath, framed(get(Buffer.alloc(60_000)))),
+    { code: Status.OK },
+    'small messages are still served',
+  )
   clock.nowMs += 10_000
   t.match(await client.call(getPath, large), { code: Status.OK })
   for (const stream of stalled) stream.end(large.subarray(-1))
@@ -150,12 +194,16 @@ t.test('a silent connection is pinged, and closed only if it does not respond', 
   t.match(await client.call(getPath, framed(get(key))), { code: Status.OK })
 })
 
-t.test('a Go client\'s bandwidth probes are paced while it receives little, and every ping is acknowledged', async t => {
+t.test("a Go client's bandwidth probes are paced while it receives little, and every ping is acknowledged", async t => {
   const { client } = await start(t)
   const probe = Buffer.of(2, 4, 16, 16, 9, 14, 7, 7)
-  const ping = (payload: Buffer): Promise<Buffer> => new Promise((resolve, reject) => {
-    client.session.ping(payload, (error, _, echo) => { if (error === null) resolve(echo); else reject(error) })
-  })
+  const ping = (payload: Buffer): Promise<Buffer> =>
+    new Promise((resolve, reject) => {
+      client.session.ping(payload, (error, _, echo) => {
+        if (error === null) resolve(echo)
+        else reject(error)
+      })
+    })
   await client.call(getPath, framed(get(key)))
   /** Sends a probe and then another ping, ten times. @returns how often the probe was overtaken */
   const overtaken = async (value: Buffer): Promise<number> => {
@@ -170,7 +218,7 @@ t.test('a Go client\'s bandwidth probes are paced while it receives little, and 
     return count
   }
   t.equal(await overtaken(Buffer.alloc(4 << 10)), 0, 'the window of a client that receives much grows at once')
-  t.ok(await overtaken(key) > 0)
+  t.ok((await overtaken(key)) > 0)
   t.same(await Promise.all([probe, probe, probe, probe].map(ping)), [probe, probe, probe, probe], 'several at a time')
 })
 
@@ -182,14 +230,26 @@ t.test('calls are forwarded to registered stores only', async t => {
   const large = await client.call(getPath, framed(get(value)), via)
   t.ok(large.code === Status.OK && valueOf(large.messages[0]).equals(value))
   t.equal(target.seen.calls[0]!.metadata('tikv-forwarded-host'), undefined, 'a call is forwarded once')
-  t.match(await client.call(getPath, framed(get(key, 'fail')), via), { code: Status.NOT_FOUND, details: 'größer als 100 %\n' })
-  t.match(await client.call(feedPath, Buffer.concat([feed(1n), feed(2n)]), via), { code: Status.OK, messages: { length: 2 } })
+  t.match(await client.call(getPath, framed(get(key, 'fail')), via), {
+    code: Status.NOT_FOUND,
+    details: 'größer als 100 %\n',
+  })
+  t.match(await client.call(feedPath, Buffer.concat([feed(1n), feed(2n)]), via), {
+    code: Status.OK,
+    messages: { length: 2 },
+  })
 
   for (const host of [outsider.address, `${target.address}/x`, `${target.address}@${outsider.address}`]) {
-    t.match(await client.call(getPath, framed(get(key)), { 'tikv-forwarded-host': host }), { code: Status.PERMISSION_DENIED })
+    t.match(await client.call(getPath, framed(get(key)), { 'tikv-forwarded-host': host }), {
+      code: Status.PERMISSION_DENIED,
+    })
   }
   t.same([seen.calls.length, outsider.seen.calls.length], [0, 0])
-  t.match(await client.call(getPath, framed(get(key)), { 'tikv-forwarded-host': '' }), { code: Status.OK }, 'Java sends an empty host')
+  t.match(
+    await client.call(getPath, framed(get(key)), { 'tikv-forwarded-host': '' }),
+    { code: Status.OK },
+    'Java sends an empty host',
+  )
 
   const cancelled = client.open(getPath, via).end(framed(get(key, 'wait')))
   await until(() => target.seen.calls.length === 3)
@@ -205,17 +265,24 @@ t.test('calls are forwarded to registered stores only', async t => {
   t.match(await client.call(getPath, framed(get(key)), via), { code: Status.UNAVAILABLE })
 })
 
-t.test('a call to a store that does not respond fails after 3 s, and one to a store that is down not at once', async t => {
-  const silent = createServer(socket => { socket.resume().on('error', () => {}) }).listen(0, '127.0.0.1')
-  await once(silent, 'listening')
-  const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`
-  const { client } = await start(t, { forwardTo: () => Promise.resolve([address]) })
-  const call = () => client.call(getPath, framed(get(key)), { 'tikv-forwarded-host': address })
-  t.match(await call(), { code: Status.UNAVAILABLE, details: /no response within 3000 ms/ })
-  await once(silent.close(), 'close')
-  const startedMs = performance.now()
-  t.match(await call(), { code: Status.UNAVAILABLE })
-  t.ok(performance.now() - startedMs > 200)
-})
+t.test(
+  'a call to a store that does not respond fails after 3 s, and one to a store that is down not at once',
+  async t => {
+    const silent = createServer(socket => {
+      socket.resume().on('error', () => {})
+    }).listen(0, '127.0.0.1')
+    await once(silent, 'listening')
+    const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`
+    const { client } = await start(t, { forwardTo: () => Promise.resolve([address]) })
+    const call = () => client.call(getPath, framed(get(key)), { 'tikv-forwarded-host': address })
+    t.match(await call(), { code: Status.UNAVAILABLE, details: /no response within 3000 ms/ })
+    await once(silent.close(), 'close')
+    const startedMs = performance.now()
+    t.match(await call(), { code: Status.UNAVAILABLE })
+    t.ok(performance.now() - startedMs > 200)
+  },
+)
 
-t.test('nothing was logged as a bug', async t => { t.same(errors, []) })
+t.test('nothing was logged as a bug', async t => {
+  t.same(errors, [])
+})

@@ -21,7 +21,14 @@ function frame(type: number, flags: number, stream: number, payload: Uint8Array)
 
 /** Echoes each request's body. With the field `paused`, it reads nothing until the test resumes the stream. */
 async function start(t: Test, isRelayed: boolean) {
-  const seen = { streams: [] as Http2Stream[], fields: [] as Fields[], sockets: [] as Socket[], bytes: 0, closedStreams: 0, closed: 0 }
+  const seen = {
+    streams: [] as Http2Stream[],
+    fields: [] as Fields[],
+    sockets: [] as Socket[],
+    bytes: 0,
+    closedStreams: 0,
+    closed: 0,
+  }
   const onRequest = (stream: Http2Stream, fields: Fields): void => {
     seen.streams.push(stream)
     seen.fields.push(fields)
@@ -32,14 +39,26 @@ async function start(t: Test, isRelayed: boolean) {
         seen.bytes += chunk.length
         stream.write(chunk, 0)
       },
-      onEnd: () => { stream.end(packFields({ result: 'done' })) }, onWritten: () => {}, onClose: () => { seen.closedStreams++ },
-      isStalledSince: () => false, finish: () => {},
+      onEnd: () => {
+        stream.end(packFields({ result: 'done' }))
+      },
+      onWritten: () => {},
+      onClose: () => {
+        seen.closedStreams++
+      },
+      isStalledSince: () => false,
+      finish: () => {},
     }
   }
   const listener = createServer(socket => {
     seen.sockets.push(socket)
     // The bytes of an encrypted socket pass through JavaScript.
-    new Http2Connection(isRelayed ? Object.assign(socket, { encrypted: true }) : socket, { onRequest, onClose: () => { seen.closed++ } })
+    new Http2Connection(isRelayed ? Object.assign(socket, { encrypted: true }) : socket, {
+      onRequest,
+      onClose: () => {
+        seen.closed++
+      },
+    })
   }).listen(0, '127.0.0.1')
   await once(listener, 'listening')
   t.teardown(() => {
@@ -52,10 +71,13 @@ async function start(t: Test, isRelayed: boolean) {
 }
 
 async function echo(client: RawGrpc, body: Buffer, headers = {}): Promise<Buffer> {
-  return Buffer.concat(await client.open('/echo', headers).end(body).toArray() as Buffer[])
+  return Buffer.concat((await client.open('/echo', headers).end(body).toArray()) as Buffer[])
 }
 
-const closed = (socket: { once(event: 'close', run: () => void): unknown }): Promise<void> => new Promise(resolve => { socket.once('close', resolve) })
+const closed = (socket: { once(event: 'close', run: () => void): unknown }): Promise<void> =>
+  new Promise(resolve => {
+    socket.once('close', resolve)
+  })
 const patterned = (bytes: number): Buffer => Buffer.alloc(bytes, 'a pattern whose length is a prime: 37')
 
 for (const isRelayed of [false, true]) {
@@ -64,7 +86,10 @@ for (const isRelayed of [false, true]) {
       const client = (await start(t, isRelayed)).client()
       const bodies = [0, 1, 16_384, 65_536, 5_000_001].map(patterned)
       const echoed = await Promise.all(bodies.map(body => echo(client, body)))
-      t.same(echoed.map((body, at) => body.equals(bodies[at]!)), bodies.map(() => true))
+      t.same(
+        echoed.map((body, at) => body.equals(bodies[at]!)),
+        bodies.map(() => true),
+      )
     })
 
     t.test('a paused stream holds one window and does not delay the others', async t => {
@@ -75,7 +100,10 @@ for (const isRelayed of [false, true]) {
       await until(() => client.session.socket.bytesWritten > 1 << 20)
       for (let round = 0; round < 20; round++) await echo(client, Buffer.of(round))
       t.equal(seen.bytes, 20)
-      t.ok(client.session.socket.bytesWritten < 1.1 * 2 ** 20, `the client sent ${client.session.socket.bytesWritten} bytes`)
+      t.ok(
+        client.session.socket.bytesWritten < 1.1 * 2 ** 20,
+        `the client sent ${client.session.socket.bytesWritten} bytes`,
+      )
       seen.streams[0]!.setPaused(false)
       t.ok((await slow).equals(body))
     })
@@ -90,9 +118,13 @@ for (const isRelayed of [false, true]) {
       await until(() => seen.streams.length === 1)
       const stream = seen.streams[0]!
       let isWritten = false
-      stream.listener!.onWritten = () => { isWritten = true }
+      stream.listener!.onWritten = () => {
+        isWritten = true
+      }
       t.ok(stream.write(patterned(48 << 20), 2), 'the write is queued')
-      await new Promise(resolve => { setTimeout(resolve, 50) })
+      await new Promise(resolve => {
+        setTimeout(resolve, 50)
+      })
       t.notOk(isWritten)
       socket.resume()
       await until(() => isWritten && socket.bytesRead > 48 << 20)
@@ -104,7 +136,12 @@ for (const isRelayed of [false, true]) {
       const { seen, client: open } = await start(t, isRelayed)
       const client = open()
       // The compressed block is small, because the field is indexed after its first use.
-      await closed(client.open('/echo', { many: Array.from({ length: 40 }, () => 'x'.repeat(2_000)) }).end().resume())
+      await closed(
+        client
+          .open('/echo', { many: Array.from({ length: 40 }, () => 'x'.repeat(2_000)) })
+          .end()
+          .resume(),
+      )
       t.equal(seen.streams.length, 0)
       await echo(open(), Buffer.of(1), { colour: ['red', 'green'] })
       t.equal(seen.fields[0]!.get('colour'), 'red, green')
@@ -113,8 +150,12 @@ for (const isRelayed of [false, true]) {
     t.test('bytes that are not HTTP/2 close their connection only', async t => {
       const { seen, raw, client: open } = await start(t, isRelayed)
       const client = open()
-      const cases = [Buffer.from('PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n'), Buffer.concat([preface, frame(1, 4, 1, Buffer.alloc(20, 0xff))]),
-        Buffer.concat([preface, frame(0, 0, 0, Buffer.of(1))]), Buffer.concat([preface, Buffer.alloc(100, 0xff)])]
+      const cases = [
+        Buffer.from('PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n'),
+        Buffer.concat([preface, frame(1, 4, 1, Buffer.alloc(20, 0xff))]),
+        Buffer.concat([preface, frame(0, 0, 0, Buffer.of(1))]),
+        Buffer.concat([preface, Buffer.alloc(100, 0xff)]),
+      ]
       for (const bytes of cases) {
         const socket = raw().resume()
         socket.write(bytes)
@@ -128,8 +169,13 @@ for (const isRelayed of [false, true]) {
     t.test('a connection outlives 5,000 quick cancellations', async t => {
       const { seen, raw } = await start(t, isRelayed)
       const request = (stream: number): Buffer => frame(1, 4, stream, Buffer.of(0x83, 0x86, 0x84, 0x01, 1, 0x61))
-      const cancelled = Array.from({ length: 5_000 }, (_, at) => [request(2 * at + 1), frame(3, 0, 2 * at + 1, Buffer.of(0, 0, 0, 8))])
-      raw().resume().write(Buffer.concat([preface, ...cancelled.flat(), request(10_001)]))
+      const cancelled = Array.from({ length: 5_000 }, (_, at) => [
+        request(2 * at + 1),
+        frame(3, 0, 2 * at + 1, Buffer.of(0, 0, 0, 8)),
+      ])
+      raw()
+        .resume()
+        .write(Buffer.concat([preface, ...cancelled.flat(), request(10_001)]))
       await until(() => seen.streams.length === 5_001 || seen.closed > 0)
       t.same([seen.streams.length, seen.closedStreams, seen.closed], [5_001, 5_000, 0])
     })
@@ -149,13 +195,16 @@ for (const isRelayed of [false, true]) {
 
 t.test('a thread that ends closes its connections', async t => {
   const module = new URL('../../src/gateway/grpc/http2-connection.js', import.meta.url).href
-  const worker = new Worker(`
+  const worker = new Worker(
+    `
     const { parentPort } = require('node:worker_threads')
     import(${JSON.stringify(module)}).then(({ Http2Connection }) => {
       const listener = require('node:net').createServer(socket => new Http2Connection(socket, { onRequest() {}, onClose() {} }))
       listener.listen(0, '127.0.0.1', () => parentPort.postMessage(listener.address().port))
-    })`, { eval: true })
-  const [port] = await once(worker, 'message') as [number]
+    })`,
+    { eval: true },
+  )
+  const [port] = (await once(worker, 'message')) as [number]
   const { session } = new RawGrpc(t, `127.0.0.1:${port}`)
   await once(session, 'remoteSettings')
   const [code] = await Promise.all([worker.terminate(), closed(session)])

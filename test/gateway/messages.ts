@@ -5,5 +5,5 @@ import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
 export function withDefaults<Message extends object>(type: string, given: Sent<Message>): Message {
   const codec = codecOf<Message>(type)
   const message = codec.decode(codec.encode(given))
-  return { ...Object.getPrototypeOf(message) as object, ...message }
+  return { ...(Object.getPrototypeOf(message) as object), ...message }
 }

@@ -14,17 +14,26 @@ const path = '/tikvpb.Tikv/RawGet'
 const get = (bytes: number): Buffer => framed(codecOf('kvrpcpb.RawGetRequest').encode({ key: Buffer.alloc(bytes) }))
 
 void t.test('an incomplete request gives way only if it arrives too slowly', async t => {
-  for (const [bytesPer5s, slowCode, otherCode] of [[50_000, Status.OK, Status.RESOURCE_EXHAUSTED], [5_000, Status.RESOURCE_EXHAUSTED, Status.OK]]) {
+  for (const [bytesPer5s, slowCode, otherCode] of [
+    [50_000, Status.OK, Status.RESOURCE_EXHAUSTED],
+    [5_000, Status.RESOURCE_EXHAUSTED, Status.OK],
+  ]) {
     const { env, clock } = testEnv()
     const server = new GrpcServer(env, { requestBytesMax: 1 << 20 })
-    server.add<TikvService>('tikvpb.Tikv', { RawGet: () => Promise.resolve({}) } as unknown as UnaryCalls<TikvService>, {} as StreamCalls<TikvService>)
+    server.add<TikvService>(
+      'tikvpb.Tikv',
+      { RawGet: () => Promise.resolve({}) } as unknown as UnaryCalls<TikvService>,
+      {} as StreamCalls<TikvService>,
+    )
     const address = await listen(t, server)
     const [slow, request] = [new RawGrpc(t, address), get(500_000)]
     const stream = slow.open(path)
     const outcome = outcomeOf(stream)
     let at = 0
     const send = async (bytes: number): Promise<void> => {
-      await new Promise(resolve => { stream.write(request.subarray(at, at += bytes), resolve) })
+      await new Promise(resolve => {
+        stream.write(request.subarray(at, (at += bytes)), resolve)
+      })
       // Its response shows that the server has read what came before.
       await slow.call(path, get(1))
     }
@@ -45,7 +54,15 @@ void t.test('a large response counts as being read while its socket takes it at 
   const budget = new ResponseBudget(world.env('store') as Env)
   const [startMs, closed] = [world.nowMs, [] as number[]]
   for (const bytesPerMs of [0, 2, 10]) {
-    budget.open({ remote: 'client' }, () => { closed.push(bytesPerMs) }, () => bytesPerMs * (world.nowMs - startMs)).onSent(4 << 20)
+    budget
+      .open(
+        { remote: 'client' },
+        () => {
+          closed.push(bytesPerMs)
+        },
+        () => bytesPerMs * (world.nowMs - startMs),
+      )
+      .onSent(4 << 20)
   }
   world.run(60_000)
   budget.evictStalled()

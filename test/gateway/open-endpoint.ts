@@ -13,7 +13,10 @@ export const key = (name: string): Buffer => Buffer.from(`x\0\0\0${name}`)
 /** PD and the only store of a cluster, through their gRPC endpoints. */
 export class OpenEndpoint {
   private constructor(
-    readonly pd: GrpcClient<PDService>, readonly tikv: GrpcClient<TikvService>, readonly members: GetMembersResponse, readonly store: Store,
+    readonly pd: GrpcClient<PDService>,
+    readonly tikv: GrpcClient<TikvService>,
+    readonly members: GetMembersResponse,
+    readonly store: Store,
   ) {}
 
   static async at(pdAddress: string): Promise<OpenEndpoint> {
@@ -31,7 +34,10 @@ export class OpenEndpoint {
   }
 
   readonly contextOf = async (regionKey: Uint8Array): Promise<Sent<Context>> => {
-    const { region, leader: peer } = await this.pd.call('GetRegion', { header: this.members.header, regionKey: encodeBytes(regionKey) })
+    const { region, leader: peer } = await this.pd.call('GetRegion', {
+      header: this.members.header,
+      regionKey: encodeBytes(regionKey),
+    })
     return { regionId: region!.id, regionEpoch: region!.regionEpoch, peer, apiVersion: 2 }
   }
 

@@ -18,7 +18,7 @@ import { framed, listen, RawGrpc, testEnv } from './raw-grpc.js'
 
 const random = seededRandom(1)
 const pick = <T>(items: readonly T[]): T => items[random.below(items.length)]!
-const mostly = <T>(usual: T, ...others: readonly T[]): T => random.below(10) > 0 ? usual : pick(others)
+const mostly = <T>(usual: T, ...others: readonly T[]): T => (random.below(10) > 0 ? usual : pick(others))
 
 const value = Buffer.from('value')
 const statistics = { processedVersions: 1, processedVersionsSize: 2, totalVersions: 3 }
@@ -26,15 +26,45 @@ const found = { value, rows: PackedRows.of([{ key: value, value }]), errors: [],
 const missing = { ...found, value: undefined, rows: PackedRows.of([]) }
 const undetermined = err<ServerError>({ kind: 'Undetermined', reason: 'test' })
 const results = [
-  ok(found), ok(found), ok(missing), ok({ ...missing, errors: [{ kind: 'Abort', reason: 'test', startTs: 1n, detail: '' }] }),
-  err<ServerError>({ kind: 'StaleCommand' }), err<ServerError>({ kind: 'InvalidArgument', reason: 'test' }), undetermined,
+  ok(found),
+  ok(found),
+  ok(missing),
+  ok({ ...missing, errors: [{ kind: 'Abort', reason: 'test', startTs: 1n, detail: '' }] }),
+  err<ServerError>({ kind: 'StaleCommand' }),
+  err<ServerError>({ kind: 'InvalidArgument', reason: 'test' }),
+  undetermined,
 ]
 const oddContexts = [
-  { priority: 1 }, { priority: 2 }, { isolationLevel: 1 }, { replicaRead: true }, { staleRead: true }, { resolvedLocks: [4n] },
-  { committedLocks: [4n] }, { clusterId: 6n }, { clusterId: 5n }, { apiVersion: 0 }, { apiVersion: 1 }, { apiVersion: 2 }, { apiVersion: 3 },
-  { keyspaceIdentity: value }, { peer: { id: 8n, storeId: 2n } }, { peer: undefined }, { regionEpoch: undefined }, { regionId: 1n << 40n },
-  { regionId: 1n << 60n }, { maxExecutionDurationMs: 1n << 63n }, { maxExecutionDurationMs: 20n }, { isRetryRequest: true },
-  { taskId: 1n << 63n, requestSource: value, resourceControlContext: value, keyspaceName: value, notFillCache: true, diskFullOpt: 1 },
+  { priority: 1 },
+  { priority: 2 },
+  { isolationLevel: 1 },
+  { replicaRead: true },
+  { staleRead: true },
+  { resolvedLocks: [4n] },
+  { committedLocks: [4n] },
+  { clusterId: 6n },
+  { clusterId: 5n },
+  { apiVersion: 0 },
+  { apiVersion: 1 },
+  { apiVersion: 2 },
+  { apiVersion: 3 },
+  { keyspaceIdentity: value },
+  { peer: { id: 8n, storeId: 2n } },
+  { peer: undefined },
+  { regionEpoch: undefined },
+  { regionId: 1n << 40n },
+  { regionId: 1n << 60n },
+  { maxExecutionDurationMs: 1n << 63n },
+  { maxExecutionDurationMs: 20n },
+  { isRetryRequest: true },
+  {
+    taskId: 1n << 63n,
+    requestSource: value,
+    resourceControlContext: value,
+    keyspaceName: value,
+    notFillCache: true,
+    diskFullOpt: 1,
+  },
 ]
 
 for (const api of [undefined, '1', '1ttl'] as const) {
@@ -46,10 +76,20 @@ for (const api of [undefined, '1', '1ttl'] as const) {
       respond(result as never)
     }
     const handlers: RpcHandlers = { RawGet: handler, RawPut: handler, KvGet: handler }
-    const client = new RawGrpc(t, await listen(t, storeServices({
-      env: testEnv().env, handlers, bareKeys: api && new BareKeys(api), storeId: () => storeId(1), clusterId: () => 5n,
-      destroyRange: () => Promise.resolve(),
-    })))
+    const client = new RawGrpc(
+      t,
+      await listen(
+        t,
+        storeServices({
+          env: testEnv().env,
+          handlers,
+          bareKeys: api && new BareKeys(api),
+          storeId: () => storeId(1),
+          clusterId: () => 5n,
+          destroyRange: () => Promise.resolve(),
+        }),
+      ),
+    )
     const differences: unknown[] = []
     let recognized = 0
     for (let round = 0; round < rounds(250, 10_000); round++) {
@@ -57,11 +97,18 @@ for (const api of [undefined, '1', '1ttl'] as const) {
       const method = methodsOf('tikvpb.Tikv').find(({ name }) => name === (cmd === 'Get' ? 'KvGet' : cmd))!
       const request = {
         context: {
-          regionId: 7n, regionEpoch: { confVer: 2n, version: 3n }, peer: { id: 8n, storeId: 1n }, apiVersion: api === undefined ? 2 : 0,
+          regionId: 7n,
+          regionEpoch: { confVer: 2n, version: 3n },
+          peer: { id: 8n, storeId: 1n },
+          apiVersion: api === undefined ? 2 : 0,
           ...pick([{}, pick(oddContexts)]),
         },
-        key: Buffer.from(mostly(cmd === 'Get' ? 'x\0\0\0k' : 'r\0\0\0k', '', 'r\0\0\0', 'x\0\0\0', 'table', 'r\0\0\x01k', 'x\0\0\0k')),
-        value, version: 1n << 60n, ...mostly<object>({}, { cf: 'write' }, { ttl: 5n }, { needCommitTs: true }),
+        key: Buffer.from(
+          mostly(cmd === 'Get' ? 'x\0\0\0k' : 'r\0\0\0k', '', 'r\0\0\0', 'x\0\0\0', 'table', 'r\0\0\x01k', 'x\0\0\0k'),
+        ),
+        value,
+        version: 1n << 60n,
+        ...mostly<object>({}, { cf: 'write' }, { ttl: 5n }, { needCommitTs: true }),
       }
       result = pick(results)
       asked = []
@@ -70,7 +117,10 @@ for (const api of [undefined, '1', '1ttl'] as const) {
       asked = []
       const command = codecOf<BatchedRequest>('tikvpb.BatchedRequest').encode({ [cmd]: request })
       if (pointRequestOf(command) !== undefined) recognized++
-      const batch = codecOf('tikvpb.BatchCommandsRequest').encode({ requests: [{ [cmd]: request }], requestIds: [1n] } as Sent<unknown>)
+      const batch = codecOf('tikvpb.BatchCommandsRequest').encode({
+        requests: [{ [cmd]: request }],
+        requestIds: [1n],
+      } as Sent<unknown>)
       const [message] = (await client.call('/tikvpb.Tikv/BatchCommands', framed(batch))).messages
       const [response] = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse').decode(message!).responses
       // Only a write that may have happened must not be repeated.

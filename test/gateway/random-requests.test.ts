@@ -25,21 +25,51 @@ import type { Message } from './random-requests.js'
 useSteadyClock()
 
 type AnyService = Record<string, { readonly request: unknown; readonly response: unknown }>
-interface Method { readonly service: string; readonly name: string }
+interface Method {
+  readonly service: string
+  readonly name: string
+}
 
 const store = 'tikvpb.Tikv'
-const services = [store, 'pdpb.PD', 'keyspacepb.Keyspace', 'etcdserverpb.KV', 'etcdserverpb.Cluster', 'etcdserverpb.Lease']
+const services = [
+  store,
+  'pdpb.PD',
+  'keyspacepb.Keyspace',
+  'etcdserverpb.KV',
+  'etcdserverpb.Cluster',
+  'etcdserverpb.Lease',
+]
 /** Streams other than Tso. */
 const skipped: ReadonlySet<string> = new Set(['BatchCommands', 'WatchGlobalConfig', 'LeaseKeepAlive'])
 const methods: readonly Method[] = services.flatMap(service =>
-  methodsOf(service).filter(({ name }) => !skipped.has(name) && !name.includes('Coprocessor')).map(({ name }) => ({ service, name })))
+  methodsOf(service)
+    .filter(({ name }) => !skipped.has(name) && !name.includes('Coprocessor'))
+    .map(({ name }) => ({ service, name })),
+)
 /** Each phase sends every method once, and these many more times. */
-const extra: Readonly<Record<string, number>> = { KvPrewrite: 14, KvCommit: 4, KvPessimisticLock: 3, KvFlush: 2, KvGet: 3, KvScan: 3, RawPut: 3 }
+const extra: Readonly<Record<string, number>> = {
+  KvPrewrite: 14,
+  KvCommit: 4,
+  KvPessimisticLock: 3,
+  KvFlush: 2,
+  KvGet: 3,
+  KvScan: 3,
+  RawPut: 3,
+}
 /** With many regions, few requests would have all their keys in one. */
 const isSplit = ({ name }: Method): boolean => name.includes('Split')
 const deck = methods.flatMap(method =>
-  Array.from({ length: 1 + (extra[method.name] ?? (/^(Kv|Raw)(?!.*Range)/.test(method.name) ? 1 : 0)) }, () => method))
-const batchable: ReadonlySet<string> = new Set(['KvGet', 'KvScan', 'KvPrewrite', 'KvCommit', 'RawGet', 'RawPut', 'RawScan'])
+  Array.from({ length: 1 + (extra[method.name] ?? (/^(Kv|Raw)(?!.*Range)/.test(method.name) ? 1 : 0)) }, () => method),
+)
+const batchable: ReadonlySet<string> = new Set([
+  'KvGet',
+  'KvScan',
+  'KvPrewrite',
+  'KvCommit',
+  'RawGet',
+  'RawPut',
+  'RawScan',
+])
 const clientsAtOnce = 4
 
 class Run {
@@ -55,12 +85,19 @@ class Run {
   async start(t: Test, api: ApiVersion, runSeed: number, stores: number): Promise<void> {
     const dataDir = mkdtempSync(join(tmpdir(), 'karst-random-'))
     this.#grpc = await GrpcCluster.start(api, {
-      stores, dataDir, onFatal: (node, error) => { this.#fault(`${node} exited: ${error.stack}`) },
-      log: (node, level, event, fields) => { if (level === 'error') this.#fault(`${node}: ${event} ${inspect(fields)}`) },
+      stores,
+      dataDir,
+      onFatal: (node, error) => {
+        this.#fault(`${node} exited: ${error.stack}`)
+      },
+      log: (node, level, event, fields) => {
+        if (level === 'error') this.#fault(`${node}: ${event} ${inspect(fields)}`)
+      },
       storeConfig: { 'gc.check-interval': '100ms', 'storage.ttl-check-poll-interval': '100ms' },
     })
     this.#requests = new RandomRequests(this.#grpc, seededRandom(runSeed))
-    for (const service of services.slice(1)) this.#clients.set(service, new GrpcClient(this.#grpc.cluster.pdGrpcAddresses[0]!, service))
+    for (const service of services.slice(1))
+      this.#clients.set(service, new GrpcClient(this.#grpc.cluster.pdGrpcAddresses[0]!, service))
     t.teardown(async () => {
       for (const client of this.#clients.values()) client.close()
       await this.#grpc.close()
@@ -68,15 +105,21 @@ class Run {
     })
   }
 
-  #fault(text: string): void { this.faults.push(this.faults.length > 0 ? text : [text, 'after:', ...this.#recent.slice(-8)].join('\n')) }
+  #fault(text: string): void {
+    this.faults.push(this.faults.length > 0 ? text : [text, 'after:', ...this.#recent.slice(-8)].join('\n'))
+  }
 
   async phase(withSplits: boolean): Promise<void> {
-    const order = deck.filter(method => withSplits || !isSplit(method))
-      .map(method => ({ method, rank: this.#requests.random() })).sort((left, right) => left.rank - right.rank)
+    const order = deck
+      .filter(method => withSplits || !isSplit(method))
+      .map(method => ({ method, rank: this.#requests.random() }))
+      .sort((left, right) => left.rank - right.rank)
     for (let at = 0; at < order.length && this.faults.length === 0; at += clientsAtOnce) {
       // The seed decides the requests, but not how those that run together interleave.
       const now = await this.#grpc.timestamps(clientsAtOnce)
-      await Promise.all(order.slice(at, at + clientsAtOnce).map(({ method }, index) => this.#send(method, now + BigInt(index))))
+      await Promise.all(
+        order.slice(at, at + clientsAtOnce).map(({ method }, index) => this.#send(method, now + BigInt(index))),
+      )
     }
   }
 
@@ -91,7 +134,11 @@ class Run {
     const { mode, request } = this.#requests.draw(service, name, now)
     const [options, isBatched] = [this.#requests.readOptions(), batchable.has(name) && this.#requests.chance(0.3)]
     const mayCommit = name === 'KvPrewrite' && this.#requests.chance(0.6)
-    if (!await this.#try(service, name, request, () => this.#toStore(name, mode, request, options, isBatched)) || !mayCommit) return
+    if (
+      !(await this.#try(service, name, request, () => this.#toStore(name, mode, request, options, isBatched))) ||
+      !mayCommit
+    )
+      return
     // By chance alone, few transactions would get as far as a commit.
     const keys = (request['mutations'] as readonly Message[]).map(({ key }) => key)
     const commit = { keys, startVersion: request['startVersion'], commitVersion: await this.#grpc.timestamp() }
@@ -99,7 +146,12 @@ class Run {
   }
 
   /** @returns whether the request succeeded */
-  async #try(service: string, name: string, request: Message, toStore: () => Promise<Message | undefined>): Promise<boolean> {
+  async #try(
+    service: string,
+    name: string,
+    request: Message,
+    toStore: () => Promise<Message | undefined>,
+  ): Promise<boolean> {
     this.#recent.push(`${name} ${inspect(request, { depth: 3, breakLength: Infinity, compact: true })}`)
     try {
       const response = await (service === store ? toStore() : this.#toPd(service, name, request))
@@ -116,19 +168,30 @@ class Run {
 
   async #toPd(service: string, name: string, request: Message): Promise<Message> {
     const client = this.#clients.get(service)!
-    if (name !== 'Tso') return await client.call(name, request as Sent<unknown>) as Message
+    if (name !== 'Tso') return (await client.call(name, request as Sent<unknown>)) as Message
     const stream = client.stream(name)
     stream.end(codecOf('pdpb.TsoRequest').encode(request as Sent<unknown>))
     return (await answersOf<Message>(stream, 'pdpb.TsoResponse', 1))[0]!
   }
 
-  async #toStore(name: string, mode: KeyMode, request: Message, options: Message, isBatched: boolean): Promise<Message | undefined> {
+  async #toStore(
+    name: string,
+    mode: KeyMode,
+    request: Message,
+    options: Message,
+    isBatched: boolean,
+  ): Promise<Message | undefined> {
     const region = await this.#grpc.contextOf(mode, firstKeyOf(request) ?? this.#grpc.key(mode, ''))
     const client = this.#grpc.store(Number(region.peer!.storeId)) as unknown as GrpcClient<AnyService>
     const whole = { ...request, context: { ...region, ...options } }
-    if (!isBatched) return await client.call(name, whole as Sent<unknown>) as Message
+    if (!isBatched) return (await client.call(name, whole as Sent<unknown>)) as Message
     const [stream, cmd] = [client.stream('BatchCommands'), name.replace('Kv', '')]
-    stream.end(codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({ requests: [{ [cmd]: whole }], requestIds: [1n] }))
+    stream.end(
+      codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({
+        requests: [{ [cmd]: whole }],
+        requestIds: [1n],
+      }),
+    )
     const [message] = await answersOf<BatchCommandsResponse>(stream, 'tikvpb.BatchCommandsResponse', 1)
     return (message!.responses[0] as unknown as Record<string, Message | undefined>)[cmd]
   }
@@ -137,8 +200,10 @@ class Run {
   async readAll(): Promise<readonly unknown[]> {
     const errors: unknown[] = []
     for (const mode of ['raw', 'txn'] as const) {
-      for (const key of new Map(Array.from({ length: 200 }, () => this.#requests.key(mode)).map(key => [key.toString('hex'), key])).values()) {
-        const context = { ...await this.#grpc.contextOf(mode, key), isolationLevel: 1 }
+      for (const key of new Map(
+        Array.from({ length: 200 }, () => this.#requests.key(mode)).map(key => [key.toString('hex'), key]),
+      ).values()) {
+        const context = { ...(await this.#grpc.contextOf(mode, key)), isolationLevel: 1 }
         const tikv = this.#grpc.store(Number(context.peer!.storeId))
         const request = { context, startKey: key, limit: 100, version: await this.#grpc.timestamp() }
         if (mode === 'txn') errors.push((await tikv.call('KvScan', request)).error)
@@ -155,22 +220,44 @@ class Run {
 function firstKeyOf(request: Message): Uint8Array | undefined {
   const first = (name: string): unknown => (request[name] as readonly unknown[] | undefined)?.[0]
   const inner = (first('mutations') ?? first('pairs') ?? first('ranges')) as Message | undefined
-  const candidates = [request['key'], first('keys'), inner?.['key'], inner?.['startKey'], request['startKey'], request['splitKey'],
-    request['primaryKey'], request['primaryLock']]
+  const candidates = [
+    request['key'],
+    first('keys'),
+    inner?.['key'],
+    inner?.['startKey'],
+    request['startKey'],
+    request['splitKey'],
+    request['primaryKey'],
+    request['primaryLock'],
+  ]
   return candidates.find(key => key !== undefined) as Uint8Array | undefined
 }
 
 const isSuccess = ({ regionError, error, errors, header }: Message): boolean =>
-  !regionError && !error && !(errors as readonly unknown[] | undefined)?.length && !(header as Message | undefined)?.['error']
+  !regionError &&
+  !error &&
+  !(errors as readonly unknown[] | undefined)?.length &&
+  !(header as Message | undefined)?.['error']
 
 /** Without these the run would have tested only refusals. */
 const mustSucceed = [
-  'KvPrewrite', 'KvCommit', 'KvGet', 'KvScan', 'KvPessimisticLock', 'RawPut', 'RawGet', 'RawScan', 'RawDeleteRange', 'Put', 'Range', 'GetGCState',
+  'KvPrewrite',
+  'KvCommit',
+  'KvGet',
+  'KvScan',
+  'KvPessimisticLock',
+  'RawPut',
+  'RawGet',
+  'RawScan',
+  'RawDeleteRange',
+  'Put',
+  'Range',
+  'GetGCState',
 ]
 
 for (let round = 0; round < rounds(1, 10); round++) {
   // A V1 request is translated, and then takes the path of a V2 request.
-  for (const api of isLong ? [1, 2] as const : [1] as const) {
+  for (const api of isLong ? ([1, 2] as const) : ([1] as const)) {
     const stores = round % 5 === 4 ? 3 : 1
     t.test(`API V${api}, seed ${seed + round}, stores: ${stores}`, async t => {
       const run = new Run()
@@ -181,7 +268,8 @@ for (let round = 0; round < rounds(1, 10); round++) {
       }
       const neverSucceeded = (): string[] => mustSucceed.filter(name => !run.succeeded.has(name))
       // Some seeds need more requests for the methods that rarely succeed.
-      for (let extra = 0; extra < 12 && run.faults.length === 0 && neverSucceeded().length > 0; extra++) await run.phase(false)
+      for (let extra = 0; extra < 12 && run.faults.length === 0 && neverSucceeded().length > 0; extra++)
+        await run.phase(false)
       if (run.faults.length === 0) t.same(await run.readAll(), [], 'every key can still be read')
       t.equal(run.faults.slice(0, 3).join('\n'), '', 'no fault')
       t.same(neverSucceeded(), [], `${run.succeeded.size} of ${methods.length} methods succeeded`)

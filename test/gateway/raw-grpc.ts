@@ -13,11 +13,20 @@ export function testEnv(): { readonly env: Env; readonly clock: { nowMs: number 
   const clock = { nowMs: 0 }
   const errors: unknown[] = []
   const env: Partial<Env> = {
-    clock: { monotonicMs: () => clock.nowMs, wallMs: () => 0 }, defer: run => { setImmediate(run) },
-    log: (level, event, fields) => { if (level === 'error') errors.push([event, fields]) },
+    clock: { monotonicMs: () => clock.nowMs, wallMs: () => 0 },
+    defer: run => {
+      setImmediate(run)
+    },
+    log: (level, event, fields) => {
+      if (level === 'error') errors.push([event, fields])
+    },
     setTimer: (ms, run) => {
       const timer = setTimeout(run, ms)
-      return { cancel: () => { clearTimeout(timer) } }
+      return {
+        cancel: () => {
+          clearTimeout(timer)
+        },
+      }
     },
   }
   return { env: env as Env, clock, errors }
@@ -25,7 +34,9 @@ export function testEnv(): { readonly env: Env; readonly clock: { nowMs: number 
 
 /** @returns the address */
 export async function listen(t: Test, server: GrpcServer): Promise<string> {
-  const listener = createServer({ noDelay: true }, socket => { server.accept(socket) }).listen(0, '127.0.0.1')
+  const listener = createServer({ noDelay: true }, socket => {
+    server.accept(socket)
+  }).listen(0, '127.0.0.1')
   await once(listener, 'listening')
   t.teardown(() => {
     server.close()
@@ -40,18 +51,25 @@ export function framed(message: Uint8Array, flag = 0, length = message.length): 
   return Buffer.concat([prefix, message])
 }
 
-export interface Outcome { readonly code: number; readonly details: string; readonly messages: readonly Buffer[] }
+export interface Outcome {
+  readonly code: number
+  readonly details: string
+  readonly messages: readonly Buffer[]
+}
 
 export class RawGrpc {
   readonly session: ClientHttp2Session
 
   constructor(t: Test, address: string) {
     this.session = connect(`http://${address}`, { maxSessionMemory: 1_000 }).on('error', () => {})
-    t.teardown(() => { this.session.destroy() })
+    t.teardown(() => {
+      this.session.destroy()
+    })
   }
 
   open(path: string, headers: OutgoingHttpHeaders = {}): ClientHttp2Stream {
-    return this.session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers', ...headers })
+    return this.session
+      .request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers', ...headers })
       .on('error', () => {})
   }
 
@@ -64,8 +82,14 @@ export class RawGrpc {
 export async function outcomeOf(stream: ClientHttp2Stream): Promise<Outcome> {
   let status: IncomingHttpHeaders = {}
   const chunks: Buffer[] = []
-  for (const event of ['response', 'trailers']) stream.on(event, (headers: IncomingHttpHeaders) => { status = headers })
-  await once(stream.on('data', (chunk: Buffer) => chunks.push(chunk)), 'end')
+  for (const event of ['response', 'trailers'])
+    stream.on(event, (headers: IncomingHttpHeaders) => {
+      status = headers
+    })
+  await once(
+    stream.on('data', (chunk: Buffer) => chunks.push(chunk)),
+    'end',
+  )
   const messages: Buffer[] = []
   for (let rest = Buffer.concat(chunks); rest.length > 0; rest = rest.subarray(5 + rest.readUInt32BE(1))) {
     messages.push(rest.subarray(5, 5 + rest.readUInt32BE(1)))
@@ -74,5 +98,8 @@ export async function outcomeOf(stream: ClientHttp2Stream): Promise<Outcome> {
 }
 
 export async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  while (!await isTrue()) await new Promise(resolve => { setTimeout(resolve, 5) })
+  while (!(await isTrue()))
+    await new Promise(resolve => {
+      setTimeout(resolve, 5)
+    })
 }

@@ -50,10 +50,11 @@ const harmless: Readonly<Record<string, string>> = {
   'set only in responses': 'KvPair.error KvPair.commitTs ResponseHeader.error GlobalConfigItem.error',
   'splits and scatters are retried for a fixed time, and the response says how far they got':
     'SplitRegionsRequest.retryLimit SplitAndScatterRegionsRequest.retryLimit ScatterRegionRequest.retryLimit',
-  'a region that PD does not know is reported as REGION_NOT_FOUND': 'ScatterRegionRequest.region ScatterRegionRequest.leader',
+  'a region that PD does not know is reported as REGION_NOT_FOUND':
+    'ScatterRegionRequest.region ScatterRegionRequest.leader',
   'there is at most one result': 'GetAllKeyspacesRequest.limit',
   'members always come from the leader': 'MemberListRequest.linearizable',
-  'a delay for TiKV\'s own tests': 'EmptyRequest.delayTime',
+  "a delay for TiKV's own tests": 'EmptyRequest.delayTime',
 }
 
 type Message = Readonly<Record<string, unknown>>
@@ -69,46 +70,81 @@ const rawKey = (name: string): Buffer => Buffer.from(`r\0\0\0${name}`)
 
 let calls: unknown[] = []
 const env = {
-  clock: { monotonicMs: () => 0, wallMs: () => 0 }, log: () => {}, defer: (run: () => void) => { setImmediate(run) },
-  setTimer: (_ms: number, run: () => void) => { setImmediate(run) },
+  clock: { monotonicMs: () => 0, wallMs: () => 0 },
+  log: () => {},
+  defer: (run: () => void) => {
+    setImmediate(run)
+  },
+  setTimer: (_ms: number, run: () => void) => {
+    setImmediate(run)
+  },
 } as unknown as Env
 
 /** Any method can be called. */
-const recorder = <T>(fixed: object, answer: (name: string, args: readonly unknown[]) => unknown): T => new Proxy(fixed, {
-  get: (target, name: string) => name in target ? (target as Message)[name] : (...args: unknown[]) => answer(name, args),
-}) as T
+const recorder = <T>(fixed: object, answer: (name: string, args: readonly unknown[]) => unknown): T =>
+  new Proxy(fixed, {
+    get: (target, name: string) =>
+      name in target ? (target as Message)[name] : (...args: unknown[]) => answer(name, args),
+  }) as T
 
-const regionAt = (startKey: Uint8Array, endKey: Uint8Array = none): object =>
-  ({ regionId: 7 + startKey.length, startKey, endKey, epoch: { confVer: 1, version: 2 }, peers: [] })
+const regionAt = (startKey: Uint8Array, endKey: Uint8Array = none): object => ({
+  regionId: 7 + startKey.length,
+  startKey,
+  endKey,
+  epoch: { confVer: 1, version: 2 },
+  peers: [],
+})
 const noRows = PackedRows.of([])
 const handlers = recorder<RpcHandlers>({}, (name, [request, respond]) => {
   calls.push([name, request])
   const rows = PackedRows.of([{ key: txnKey('a'), value: txnKey('value') }])
   const answer = {
-    rows, errors: [], commitTs: name === 'KvGet' ? [] : 0n, keysRead: 1, values: name === 'KvInspect' ? noRows : [none], writes: noRows,
-    queues: [], statistics: { processedVersions: 1, processedVersionsSize: 1, totalVersions: 1 },
-    locked: name === 'KvPessimisticLock' ? (request as { keys: unknown[] }).keys.map(() => ({ lockedWithConflictTs: 0n })) : [],
-    locks: [], blocked: [], index: 1, regions: [], peers: [{ region: regionAt(none), term: 9 }],
+    rows,
+    errors: [],
+    commitTs: name === 'KvGet' ? [] : 0n,
+    keysRead: 1,
+    values: name === 'KvInspect' ? noRows : [none],
+    writes: noRows,
+    queues: [],
+    statistics: { processedVersions: 1, processedVersionsSize: 1, totalVersions: 1 },
+    locked:
+      name === 'KvPessimisticLock'
+        ? (request as { keys: unknown[] }).keys.map(() => ({ lockedWithConflictTs: 0n }))
+        : [],
+    locks: [],
+    blocked: [],
+    index: 1,
+    regions: [],
+    peers: [{ region: regionAt(none), term: 9 }],
   }
   ;(respond as (result: unknown) => void)(ok(answer))
 })
 
 const pdAnswers: Readonly<Record<string, (...args: Uint8Array[]) => unknown>> = {
-  tso: () => 100n, getMembers: () => [], isBootstrapped: () => true, getScheduling: () => ({ stores: [] }),
+  tso: () => 100n,
+  getMembers: () => [],
+  isBootstrapped: () => true,
+  getScheduling: () => ({ stores: [] }),
   getStores: () => ['up', 'tombstone'].map((state, at) => ({ storeId: at + 1, state, labels: {}, startedAtWallMs: 0 })),
-  getRegion: key => ({ region: regionAt(key!) }), getPreviousRegion: () => undefined, getRegionById: () => undefined,
+  getRegion: key => ({ region: regionAt(key!) }),
+  getPreviousRegion: () => undefined,
+  getRegionById: () => undefined,
   // No region is known at the start of the range.
-  scanRegions: start => [{ region: regionAt(Buffer.concat([start!, Buffer.of(0)])) }], scatterRegions: () => [], getOperators: () => [],
+  scanRegions: start => [{ region: regionAt(Buffer.concat([start!, Buffer.of(0)])) }],
+  scatterRegions: () => [],
+  getOperators: () => [],
 }
 const barriers = ['backup', 'global:backup'].map(owner => ({ owner, ts: 9n, leftMs: 1_000 }))
 const client = {
   pd: recorder({ clusterId: 5n }, (name, args) => {
     if (name !== 'getStores') calls.push([name, args])
-    return Promise.resolve((pdAnswers[name] ?? (() => ({ safePoint: 1n, barriers })))(...args as Uint8Array[]))
+    return Promise.resolve((pdAnswers[name] ?? (() => ({ safePoint: 1n, barriers })))(...(args as Uint8Array[])))
   }),
   raw: recorder({ scan: () => ({ toArray: () => Promise.resolve([]) }) }, (name, args) => {
     if (args[0] !== 'doors/pd') calls.push([name, args])
-    return Promise.resolve(name !== 'get' ? { swapped: true } : typeof args[0] === 'string' ? undefined : new Uint8Array(12))
+    return Promise.resolve(
+      name !== 'get' ? { swapped: true } : typeof args[0] === 'string' ? undefined : new Uint8Array(12),
+    )
   }),
 } as unknown as KarstClient
 
@@ -118,7 +154,12 @@ function resetEtcd(): void {
   etcdState = new EtcdState()
   etcdState.apply({ kind: 'import', keys: [], revision: 0n, isLast: true })
   etcdState.apply({ kind: 'grant', id: 1n, ttlSeconds: 5 })
-  for (const key of [txnKey('a'), txnKey('a'), Buffer.from('/global/config/a'), Buffer.from('resource_group/settings/DEFAULT')]) {
+  for (const key of [
+    txnKey('a'),
+    txnKey('a'),
+    Buffer.from('/global/config/a'),
+    Buffer.from('resource_group/settings/DEFAULT'),
+  ]) {
     etcdState.txn({ compare: [], success: [putOp({ key, value: groupValue, lease: 1n })], failure: [] })
   }
 }
@@ -129,8 +170,15 @@ const applied = (command: EtcdCommand, ...more: unknown[]): Promise<EtcdOutcome>
   return result.ok ? Promise.resolve(result.value) : Promise.reject(new EtcdError(result.error))
 }
 const etcd = {
-  isEnabled: true, isClosed: true, get state() { return etcdState }, status: { clusterId: 5n, memberId: 1, leaderId: 1, term: 1, applied: 1 },
-  sync: () => Promise.resolve(), leaseLeftMs: () => 0, propose: applied,
+  isEnabled: true,
+  isClosed: true,
+  get state() {
+    return etcdState
+  },
+  status: { clusterId: 5n, memberId: 1, leaderId: 1, term: 1, applied: 1 },
+  sync: () => Promise.resolve(),
+  leaseLeftMs: () => 0,
+  propose: applied,
   txn: async (txn: TxnRequest, isSerializable: boolean) => {
     const mistake = checkTxn(txn)
     if (mistake !== undefined) throw new EtcdError(mistake)
@@ -138,13 +186,19 @@ const etcd = {
   },
   subscribe: (listener: () => void) => {
     const timer = setTimeout(listener, 0)
-    return () => { clearTimeout(timer) }
+    return () => {
+      clearTimeout(timer)
+    }
   },
 } as unknown as EtcdMember
 
 async function listen(server: GrpcServer): Promise<string> {
-  const listener = createServer(socket => { server.accept(socket) })
-  await new Promise<void>(resolve => { listener.listen(0, '127.0.0.1', resolve) })
+  const listener = createServer(socket => {
+    server.accept(socket)
+  })
+  await new Promise<void>(resolve => {
+    listener.listen(0, '127.0.0.1', resolve)
+  })
   t.teardown(() => {
     server.close()
     listener.close()
@@ -152,22 +206,45 @@ async function listen(server: GrpcServer): Promise<string> {
   return `127.0.0.1:${(listener.address() as AddressInfo).port}`
 }
 
-const storeWith = (bareKeys: BareKeys | undefined): Promise<string> => listen(storeServices({
-  env, handlers, bareKeys, storeId: () => storeId(1), clusterId: () => 5n,
-  destroyRange: (...range) => Promise.resolve(void calls.push(range)),
-}))
+const storeWith = (bareKeys: BareKeys | undefined): Promise<string> =>
+  listen(
+    storeServices({
+      env,
+      handlers,
+      bareKeys,
+      storeId: () => storeId(1),
+      clusterId: () => 5n,
+      destroyRange: (...range) => Promise.resolve(void calls.push(range)),
+    }),
+  )
 const [storeV2, storeV1] = [await storeWith(undefined), await storeWith(new BareKeys('1'))]
-const pd = await listen(pdServices({
-  env, client, channel: () => ({}) as RpcChannel, etcd, name: 'pd', memberId: () => 1, url: () => '',
-}).server)
+const pd = await listen(
+  pdServices({
+    env,
+    client,
+    channel: () => ({}) as RpcChannel,
+    etcd,
+    name: 'pd',
+    memberId: () => 1,
+    url: () => '',
+  }).server,
+)
 
 // —— requests
 
-const context = { regionId: 7n, regionEpoch: { confVer: 1n, version: 2n }, peer: { id: 8n, storeId: 1n }, apiVersion: 2 }
+const context = {
+  regionId: 7n,
+  regionEpoch: { confVer: 1n, version: 2n },
+  peer: { id: 8n, storeId: 1n },
+  apiVersion: 2,
+}
 
 /** Where a field's name has another meaning. */
 const special: Readonly<Record<string, Message>> = {
-  LeaseGrant: { ID: 2n }, Compact: { revision: 2n }, LeaseTimeToLive: { keys: false }, WatchGlobalConfig: { revision: 4n },
+  LeaseGrant: { ID: 2n },
+  Compact: { revision: 2n },
+  LeaseTimeToLive: { keys: false },
+  WatchGlobalConfig: { revision: 4n },
   AcquireTokenBuckets: { requests: [{ ruItems: { items: [{}] } }] },
 }
 
@@ -178,50 +255,96 @@ function usual(method: string, apiVersion: number): Message {
   const mutation = { op: method === 'KvPessimisticLock' ? Op.PessimisticLock : Op.Put, key: key('a') }
   const operation = { requestPut: { key: key('a') } }
   return {
-    context: { ...context, apiVersion }, header: { clusterId: 5n }, key: key('a'), keys: [key('a')], primaryLock: key('a'),
-    primaryKey: key('a'), ...range, ranges: [range], keyRange: range, mutations: [mutation, { ...mutation, key: key('b') }],
-    pairs: [{ key: key('a') }], limit: ['Range', 'Get'].includes(method) ? 0n : 5, eachLimit: 5, startVersion: 3n, startTs: 3n, forUpdateTs: 3n,
-    useAsyncCommit: true, pessimisticActions: [0, 0], forUpdateTsConstraints: [{ index: 0, expectedForUpdateTs: 3n }],
-    splitKeys: [key('m')], count: 1, storeId: 1n, regionId: 7n, TTL: 5n, timestamp: 5n, serviceId: Buffer.from('backup'),
-    name: 'DEFAULT', requests: [{ Empty: { testId: 1n } }], requestIds: [1n], ID: 1n, startRevision: 2n, resourceGroupName: 'DEFAULT',
-    compare: [{ key: key('a') }], success: [operation], failure: [operation], target: 1n, barrierId: 'backup', ttlSeconds: 5n,
-    keyspaceScope: { keyspaceId: 0xffff_ffff }, changes: [{ name: 'a' }], names: ['a'],
-    ...method.endsWith('ResourceGroup') && { group: { name: 'DEFAULT', mode: 1, ruSettings: { ru: { settings: {} } }, ruStats: {} } },
+    context: { ...context, apiVersion },
+    header: { clusterId: 5n },
+    key: key('a'),
+    keys: [key('a')],
+    primaryLock: key('a'),
+    primaryKey: key('a'),
+    ...range,
+    ranges: [range],
+    keyRange: range,
+    mutations: [mutation, { ...mutation, key: key('b') }],
+    pairs: [{ key: key('a') }],
+    limit: ['Range', 'Get'].includes(method) ? 0n : 5,
+    eachLimit: 5,
+    startVersion: 3n,
+    startTs: 3n,
+    forUpdateTs: 3n,
+    useAsyncCommit: true,
+    pessimisticActions: [0, 0],
+    forUpdateTsConstraints: [{ index: 0, expectedForUpdateTs: 3n }],
+    splitKeys: [key('m')],
+    count: 1,
+    storeId: 1n,
+    regionId: 7n,
+    TTL: 5n,
+    timestamp: 5n,
+    serviceId: Buffer.from('backup'),
+    name: 'DEFAULT',
+    requests: [{ Empty: { testId: 1n } }],
+    requestIds: [1n],
+    ID: 1n,
+    startRevision: 2n,
+    resourceGroupName: 'DEFAULT',
+    compare: [{ key: key('a') }],
+    success: [operation],
+    failure: [operation],
+    target: 1n,
+    barrierId: 'backup',
+    ttlSeconds: 5n,
+    keyspaceScope: { keyspaceId: 0xffff_ffff },
+    changes: [{ name: 'a' }],
+    names: ['a'],
+    ...(method.endsWith('ResourceGroup') && {
+      group: { name: 'DEFAULT', mode: 1, ruSettings: { ru: { settings: {} } }, ruStats: {} },
+    }),
     ...special[method],
   }
 }
 
 /** A second request, for fields that count only in place of others. */
 const alternatives: Readonly<Record<string, Message>> = {
-  KvResolveLock: { startVersion: 0n, keys: [], txnInfos: [{ txn: 3n }] }, Watch: { rangeEnd: txnKey('a') },
+  KvResolveLock: { startVersion: 0n, keys: [], txnInfos: [{ txn: 3n }] },
+  Watch: { rangeEnd: txnKey('a') },
 }
 
 /** Other values for a field. */
 function variants(field: protobuf.Field, value: unknown): readonly unknown[] {
   switch (field.type) {
-    case 'bool': return [value !== true]
-    case 'string': return ['other']
-    case 'bytes': return [Buffer.concat([(value as Buffer | undefined) ?? txnKey('m'), Buffer.from('z')])]
+    case 'bool':
+      return [value !== true]
+    case 'string':
+      return ['other']
+    case 'bytes':
+      return [Buffer.concat([(value as Buffer | undefined) ?? txnKey('m'), Buffer.from('z')])]
     case 'uint64':
-    case 'int64': return [((value as bigint | undefined) ?? 0n) + 1n]
-    default: return field.resolvedType instanceof protobuf.Type ? [{}] : [((value as number | undefined) ?? 0) + 1, 2]
+    case 'int64':
+      return [((value as bigint | undefined) ?? 0n) + 1n]
+    default:
+      return field.resolvedType instanceof protobuf.Type ? [{}] : [((value as number | undefined) ?? 0) + 1, 2]
   }
 }
 
 /** Their fields belong to the unary methods, or are not read at all. */
 const isOpaque = (field: protobuf.Field): boolean =>
-  field.parent!.name === 'BatchedRequest' ? field.name !== 'Empty' : field.name === 'error' || field.name === 'requestTxn'
+  field.parent!.name === 'BatchedRequest'
+    ? field.name !== 'Empty'
+    : field.name === 'error' || field.name === 'requestTxn'
 
 /** Meta storage has messages with the same names as those of TiKV and etcd. */
-const nameOf = (type: protobuf.Type): string => type.parent!.name === 'meta_storagepb' ? `meta.${type.name}` : type.name
+const nameOf = (type: protobuf.Type): string =>
+  type.parent!.name === 'meta_storagepb' ? `meta.${type.name}` : type.name
 
 /** Each field at any depth, with the message after a change to it. */
 function* changes(type: protobuf.Type, message: Message): Generator<readonly [field: string, changed: Message]> {
   for (const field of type.fieldsArray) {
     const all = message[field.name]
     const value = field.repeated ? (all as readonly unknown[] | undefined)?.[0] : all
-    const put = (one: unknown): Message =>
-      ({ ...message, [field.name]: field.repeated ? [one, ...(all as readonly unknown[] | undefined)?.slice(1) ?? []] : one })
+    const put = (one: unknown): Message => ({
+      ...message,
+      [field.name]: field.repeated ? [one, ...((all as readonly unknown[] | undefined)?.slice(1) ?? [])] : one,
+    })
     if (field.resolvedType instanceof protobuf.Type && !isOpaque(field)) {
       // Without the enclosing message, its mere presence would count as an effect of each field.
       if (value === undefined) for (const [name] of changes(field.resolvedType, {})) yield [name, message]
@@ -233,7 +356,9 @@ function* changes(type: protobuf.Type, message: Message): Generator<readonly [fi
 }
 
 const clients = new Map<string, GrpcClient<AnyService>>()
-t.teardown(() => { for (const one of clients.values()) one.close() })
+t.teardown(() => {
+  for (const one of clients.values()) one.close()
+})
 
 async function send(address: string, service: string, method: string, request: Message): Promise<unknown> {
   const grpc = clients.get(address + service) ?? new GrpcClient<AnyService>(address, service)
@@ -247,77 +372,103 @@ async function send(address: string, service: string, method: string, request: M
     stream.end(codecs.request.encode(request as Sent<unknown>))
     const responses: unknown[] = []
     stream.on('data', (bytes: Buffer) => responses.push(codecs.response.decode(bytes)))
-    await once(stream, 'end').catch((error: unknown) => { if (!String(error).includes('server stopped')) throw error })
+    await once(stream, 'end').catch((error: unknown) => {
+      if (!String(error).includes('server stopped')) throw error
+    })
     return responses
   } catch (error) {
     return { status: (error as Error).message }
   }
 }
 
-const servicesOf = (namespace: protobuf.NamespaceBase): readonly protobuf.Service[] => namespace.nestedArray.flatMap(item =>
-  item instanceof protobuf.Service ? [item] : item instanceof protobuf.Namespace ? servicesOf(item) : [])
+const servicesOf = (namespace: protobuf.NamespaceBase): readonly protobuf.Service[] =>
+  namespace.nestedArray.flatMap(item =>
+    item instanceof protobuf.Service ? [item] : item instanceof protobuf.Namespace ? servicesOf(item) : [],
+  )
 
-t.test('a request field has an effect or is listed as harmless, and a harmless one has none in any request', async t => {
-  const [all, effective] = [new Set<string>(), new Set<string>()]
-  for (const { fullName, methodsArray } of servicesOf(root)) {
-    const service = fullName.slice(1)
-    for (const { name, resolvedRequestType } of methodsArray) {
-      // Its request is a query plan, which a recording store cannot run.
-      if (name.includes('Coprocessor')) continue
-      // These need a sequence of requests: etcd/members.test.ts and the ingest tests send them.
-      if (['etcdserverpb.Watch', 'import_sstpb.ImportSST'].includes(service)) continue
-      // A node adds this service, and server/diagnostics.test.ts sends its requests.
-      if (service === 'diagnosticspb.Diagnostics') continue
-      if (resolvedRequestType!.name === 'UnsupportedRequest' || ['cdcpb.ChangeData', 'backup.Backup'].includes(service)) continue
-      // Only API V1 encodes raw and transactional split keys differently.
-      const [address, apiVersion] = service !== 'tikvpb.Tikv' ? [pd, 2] : name === 'SplitRegion' ? [storeV1, 0] : [storeV2, 2]
-      const outcome = async (request: Message): Promise<string> =>
-        inspect([await send(address, service, name, request), calls], { depth: null })
-      const first = usual(name, apiVersion)
-      for (const request of name in alternatives ? [first, { ...first, ...alternatives[name] }] : [first]) {
-        const before = await outcome(request)
-        if (/status: '|raftEntryTooLarge: \w|abort: '/.test(before)) t.fail(`${name} accepts the unchanged request`, { before })
-        for (const [field, changed] of changes(resolvedRequestType!, request)) {
-          all.add(field)
-          if (changed !== request && !effective.has(field) && await outcome(changed) !== before) effective.add(field)
+t.test(
+  'a request field has an effect or is listed as harmless, and a harmless one has none in any request',
+  async t => {
+    const [all, effective] = [new Set<string>(), new Set<string>()]
+    for (const { fullName, methodsArray } of servicesOf(root)) {
+      const service = fullName.slice(1)
+      for (const { name, resolvedRequestType } of methodsArray) {
+        // Its request is a query plan, which a recording store cannot run.
+        if (name.includes('Coprocessor')) continue
+        // These need a sequence of requests: etcd/members.test.ts and the ingest tests send them.
+        if (['etcdserverpb.Watch', 'import_sstpb.ImportSST'].includes(service)) continue
+        // A node adds this service, and server/diagnostics.test.ts sends its requests.
+        if (service === 'diagnosticspb.Diagnostics') continue
+        if (
+          resolvedRequestType!.name === 'UnsupportedRequest' ||
+          ['cdcpb.ChangeData', 'backup.Backup'].includes(service)
+        )
+          continue
+        // Only API V1 encodes raw and transactional split keys differently.
+        const [address, apiVersion] =
+          service !== 'tikvpb.Tikv' ? [pd, 2] : name === 'SplitRegion' ? [storeV1, 0] : [storeV2, 2]
+        const outcome = async (request: Message): Promise<string> =>
+          inspect([await send(address, service, name, request), calls], { depth: null })
+        const first = usual(name, apiVersion)
+        for (const request of name in alternatives ? [first, { ...first, ...alternatives[name] }] : [first]) {
+          const before = await outcome(request)
+          if (/status: '|raftEntryTooLarge: \w|abort: '/.test(before))
+            t.fail(`${name} accepts the unchanged request`, { before })
+          for (const [field, changed] of changes(resolvedRequestType!, request)) {
+            all.add(field)
+            if (changed !== request && !effective.has(field) && (await outcome(changed)) !== before)
+              effective.add(field)
+          }
         }
       }
     }
-  }
-  t.ok(all.size > 250, `${all.size} fields were tried`)
-  t.same([...all].filter(field => !effective.has(field)).sort(), Object.values(harmless).flatMap(list => list.split(/\s+/)).sort())
-})
+    t.ok(all.size > 250, `${all.size} fields were tried`)
+    t.same(
+      [...all].filter(field => !effective.has(field)).sort(),
+      Object.values(harmless)
+        .flatMap(list => list.split(/\s+/))
+        .sort(),
+    )
+  },
+)
 
 t.test('what karst does not implement is refused by name, before anything is read or written', async t => {
   const withContext = (more: Message): Message => ({ context: { ...context, ...more } })
   const mutations = (more: Message): Message => ({ mutations: [{ key: txnKey('a'), ...more }], pessimisticActions: [] })
   const refused: readonly (readonly [service: string, method: string, fields: Message, message: RegExp])[] = [
-    ...['KvCommit', 'KvBatchRollback', 'KvTxnHeartBeat', 'KvCheckTxnStatus', 'KvResolveLock']
-      .map(method => ['tikvpb.Tikv', method, { isTxnFile: true }, /is_txn_file/] as const),
-    ...([
-      ['KvResolveLock', { txnInfos: [{ isTxnFile: true }] }, /is_txn_file/],
-      ['KvResolveLock', { startVersion: 0n, txnInfos: [{ txn: 3n }] }, /needs a start_version/],
-      ['KvPrewrite', { txnFileChunks: [1n] }, /txn_file_chunks/],
-      ['KvPrewrite', mutations({ op: Op.SharedLock }), /kind 7/],
-      ['KvPrewrite', mutations({ assertion: 3 }), /assertion 3/],
-      ['KvPrewrite', { assertionLevel: 3 }, /assertion_level 3/],
-      ['KvFlush', { assertionLevel: 3 }, /assertion_level 3/],
-      ['KvPrewrite', { pessimisticActions: [1] }, /1 pessimistic_actions for 2 mutations/],
-      ['KvPrewrite', { pessimisticActions: [1, 3] }, /pessimistic_actions 3/],
-      ['KvPrewrite', { forUpdateTsConstraints: [{ index: 2 }] }, /names mutation 2/],
-      ['KvPessimisticLock', mutations({ op: Op.SharedPessimisticLock }), /no shared locks/],
-      ['KvPessimisticLock', { force: true }, /force is not supported/],
-      ['KvPessimisticLock', { wakeUpMode: 2 }, /wake_up_mode 2/],
-      ['KvGet', withContext({ isolationLevel: 3 }), /isolation_level 3/],
-      ['KvGet', withContext({ apiVersion: 3 }), /api_version 3/],
-      ['KvGet', withContext({ keyspaceIdentity: Buffer.of(8, 1) }), /keyspace_identity/],
-      ['RawPut', { ...withContext({ apiVersion: 0 }), key: Buffer.from('rabbit') }, /connect with API version V2/],
-      ['RawChecksum', { algorithm: 1 }, /algorithm 1/],
-      ['UnsafeDestroyRange', withContext({ clusterId: 6n }), /this is cluster 5, not 6/],
-      ['UnsafeDestroyRange', { startKey: txnKey('z') }, /start_key is above end_key/],
-      ['KvDeleteRange', { ...withContext({ apiVersion: 0 }), startKey: Buffer.from('m'), endKey: Buffer.from('u') }, /end at or before `n`/],
-      ['BatchCommands', { requestIds: [] }, /0 request_ids for 1 requests/],
-    ] as const).map(row => ['tikvpb.Tikv', ...row] as const),
+    ...['KvCommit', 'KvBatchRollback', 'KvTxnHeartBeat', 'KvCheckTxnStatus', 'KvResolveLock'].map(
+      method => ['tikvpb.Tikv', method, { isTxnFile: true }, /is_txn_file/] as const,
+    ),
+    ...(
+      [
+        ['KvResolveLock', { txnInfos: [{ isTxnFile: true }] }, /is_txn_file/],
+        ['KvResolveLock', { startVersion: 0n, txnInfos: [{ txn: 3n }] }, /needs a start_version/],
+        ['KvPrewrite', { txnFileChunks: [1n] }, /txn_file_chunks/],
+        ['KvPrewrite', mutations({ op: Op.SharedLock }), /kind 7/],
+        ['KvPrewrite', mutations({ assertion: 3 }), /assertion 3/],
+        ['KvPrewrite', { assertionLevel: 3 }, /assertion_level 3/],
+        ['KvFlush', { assertionLevel: 3 }, /assertion_level 3/],
+        ['KvPrewrite', { pessimisticActions: [1] }, /1 pessimistic_actions for 2 mutations/],
+        ['KvPrewrite', { pessimisticActions: [1, 3] }, /pessimistic_actions 3/],
+        ['KvPrewrite', { forUpdateTsConstraints: [{ index: 2 }] }, /names mutation 2/],
+        ['KvPessimisticLock', mutations({ op: Op.SharedPessimisticLock }), /no shared locks/],
+        ['KvPessimisticLock', { force: true }, /force is not supported/],
+        ['KvPessimisticLock', { wakeUpMode: 2 }, /wake_up_mode 2/],
+        ['KvGet', withContext({ isolationLevel: 3 }), /isolation_level 3/],
+        ['KvGet', withContext({ apiVersion: 3 }), /api_version 3/],
+        ['KvGet', withContext({ keyspaceIdentity: Buffer.of(8, 1) }), /keyspace_identity/],
+        ['RawPut', { ...withContext({ apiVersion: 0 }), key: Buffer.from('rabbit') }, /connect with API version V2/],
+        ['RawChecksum', { algorithm: 1 }, /algorithm 1/],
+        ['UnsafeDestroyRange', withContext({ clusterId: 6n }), /this is cluster 5, not 6/],
+        ['UnsafeDestroyRange', { startKey: txnKey('z') }, /start_key is above end_key/],
+        [
+          'KvDeleteRange',
+          { ...withContext({ apiVersion: 0 }), startKey: Buffer.from('m'), endKey: Buffer.from('u') },
+          /end at or before `n`/,
+        ],
+        ['BatchCommands', { requestIds: [] }, /0 request_ids for 1 requests/],
+      ] as const
+    ).map(row => ['tikvpb.Tikv', ...row] as const),
     ['pdpb.PD', 'Tso', { dcLocation: 'dc-1' }, /dc_location/],
     ['keyspacepb.Keyspace', 'LoadKeyspace', { namespace: Buffer.of(8, 1) }, /namespaces/],
     ['keyspacepb.Keyspace', 'GetAllKeyspaces', { startKeyspaceIdentity: Buffer.of(8, 1) }, /namespaces/],
@@ -330,7 +481,10 @@ t.test('what karst does not implement is refused by name, before anything is rea
     ['grpc.health.v1.Health', 'Check', { service: 'other' }, /NOT_FOUND/],
   ]
   for (const [service, method, fields, message] of refused) {
-    const response = await send(service === 'tikvpb.Tikv' ? storeV2 : pd, service, method, { ...usual(method, 2), ...fields })
+    const response = await send(service === 'tikvpb.Tikv' ? storeV2 : pd, service, method, {
+      ...usual(method, 2),
+      ...fields,
+    })
     t.match(inspect(response, { depth: null }), message, `${method}: ${message.source}`)
     t.same(calls, [])
   }
@@ -356,6 +510,10 @@ t.test('a request is stale when the region is two terms ahead of it', async t =>
 })
 
 t.test('ResolveLock reads txn_infos only without a start_version', async t => {
-  await send(storeV2, 'tikvpb.Tikv', 'KvResolveLock', { ...usual('KvResolveLock', 2), commitVersion: 4n, txnInfos: [{ txn: 8n }] })
+  await send(storeV2, 'tikvpb.Tikv', 'KvResolveLock', {
+    ...usual('KvResolveLock', 2),
+    commitVersion: 4n,
+    txnInfos: [{ txn: 8n }],
+  })
   t.match(calls, [['KvResolveLock', { fates: [{ startTs: 3n, commitTs: 4n }] }]])
 })

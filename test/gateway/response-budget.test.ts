@@ -9,7 +9,10 @@ const env = { clock: { monotonicMs: () => clock.nowMs }, log: () => {} } as unkn
 t.test('one response at a time may exceed the shared memory, and leaves that to the others', t => {
   const budget = new ResponseBudget(env)
   const closed: string[] = []
-  const open = (name: string): ReturnType<typeof budget.open> => budget.open({ remote: name }, () => { closed.push(name) })
+  const open = (name: string): ReturnType<typeof budget.open> =>
+    budget.open({ remote: name }, () => {
+      closed.push(name)
+    })
   const [first, second] = [open('first'), open('second')]
   const claim = first.claim()
   t.ok([20, 40, 400].every(size => claim.reach(size * mib)))

@@ -29,8 +29,13 @@ const anyPort = '127.0.0.1:0'
 const dataDir = mkdtempSync(join(tmpdir(), 'karst-shared-'))
 const events: string[] = []
 const cluster = await startCluster({
-  stores: 1, dataDir, log: (_node, level, event) => { if (level === 'error') events.push(event) },
-  storeConfig: { 'server.grpc-addr': anyPort, 'storage.api-version': 1 }, pdConfig: { 'grpc-addr': anyPort },
+  stores: 1,
+  dataDir,
+  log: (_node, level, event) => {
+    if (level === 'error') events.push(event)
+  },
+  storeConfig: { 'server.grpc-addr': anyPort, 'storage.api-version': 1 },
+  pdConfig: { 'grpc-addr': anyPort },
 })
 const native = cluster.connection()
 const pd = new GrpcClient<PDService>(cluster.pdGrpcAddresses[0]!, 'pdpb.PD')
@@ -45,30 +50,55 @@ const timestamp = (): Promise<bigint> => native.pd.tso(1)
 async function restart(offline: (engine: Engine) => void = () => {}): Promise<void> {
   tikv.close()
   await cluster.stopStore(0)
-  const engine = openRocksEngine({ path: join(dataDir, 'store-1', 'db'), onError: error => { throw error } })
+  const engine = openRocksEngine({
+    path: join(dataDir, 'store-1', 'db'),
+    onError: error => {
+      throw error
+    },
+  })
   offline(engine)
   await engine.close()
   await cluster.startStore(0)
   tikv = new GrpcClient<TikvService>(cluster.stores[0]!.grpcAddress, 'tikvpb.Tikv')
-  await waitFor('a leader', patienceMs, async () => !(await tikv.call('RawGet', { context, key: bytes('~') })).regionError || undefined)
+  await waitFor(
+    'a leader',
+    patienceMs,
+    async () => !(await tikv.call('RawGet', { context, key: bytes('~') })).regionError || undefined,
+  )
 }
 
 /** A last byte of 0xff is no valid raw value, 0 looks like a raw value, and 1 looks like an expired one. */
-const longValue = (at: number): Buffer => Buffer.concat([Buffer.alloc(2_999, at % 3 === 0 ? 0xff : 0), Uint8Array.of([0xff, 0, 1][at % 3]!)])
-const namesOf = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, at) => `${prefix}${String(at).padStart(4, '0')}`)
+const longValue = (at: number): Buffer =>
+  Buffer.concat([Buffer.alloc(2_999, at % 3 === 0 ? 0xff : 0), Uint8Array.of([0xff, 0, 1][at % 3]!)])
+const namesOf = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `${prefix}${String(at).padStart(4, '0')}`)
 
 /** @returns the function that commits */
 async function prewrite(names: readonly string[]): Promise<() => Promise<void>> {
   const [keys, startVersion] = [names.map(bytes), await timestamp()]
   const mutations = keys.map((key, at) => ({ op: 0, key, value: longValue(at) }))
-  const { regionError, errors } = await tikv.call('KvPrewrite', { context, mutations, primaryLock: keys[0]!, startVersion, lockTtl: 60_000n })
-  if (regionError !== undefined || errors.length > 0) throw new Error(`prewrite failed: ${regionError?.message ?? errors[0]?.abort}`)
-  return async () => { await tikv.call('KvCommit', { context, keys, startVersion, commitVersion: await timestamp() }) }
+  const { regionError, errors } = await tikv.call('KvPrewrite', {
+    context,
+    mutations,
+    primaryLock: keys[0]!,
+    startVersion,
+    lockTtl: 60_000n,
+  })
+  if (regionError !== undefined || errors.length > 0)
+    throw new Error(`prewrite failed: ${regionError?.message ?? errors[0]?.abort}`)
+  return async () => {
+    await tikv.call('KvCommit', { context, keys, startVersion, commitVersion: await timestamp() })
+  }
 }
-const commit = async (names: readonly string[]): Promise<void> => { await (await prewrite(names))() }
+const commit = async (names: readonly string[]): Promise<void> => {
+  await (await prewrite(names))()
+}
 const rawPut = (names: readonly string[]): Promise<unknown> =>
   tikv.call('RawBatchPut', { context, pairs: names.map(name => ({ key: bytes(name), value: bytes('raw') })) })
-const rangeOf = (prefix: string): { startKey: Buffer; endKey: Buffer } => ({ startKey: bytes(prefix), endKey: bytes(`${prefix}~`) })
+const rangeOf = (prefix: string): { startKey: Buffer; endKey: Buffer } => ({
+  startKey: bytes(prefix),
+  endKey: bytes(`${prefix}~`),
+})
 
 async function rawKeys(prefix: string, more: object = {}): Promise<string[]> {
   const { kvs, regionError } = await tikv.call('RawScan', { context, ...rangeOf(prefix), limit: 10_000, ...more })
@@ -78,7 +108,12 @@ async function rawKeys(prefix: string, more: object = {}): Promise<string[]> {
 
 /** The keys whose committed value is intact. */
 async function txnKeys(prefix: string): Promise<string[]> {
-  const { pairs } = await tikv.call('KvScan', { context, ...rangeOf(prefix), limit: 10_000, version: await timestamp() })
+  const { pairs } = await tikv.call('KvScan', {
+    context,
+    ...rangeOf(prefix),
+    limit: 10_000,
+    version: await timestamp(),
+  })
   return pairs.filter(({ value }) => value.length === 3_000).map(({ key }) => textOf(key))
 }
 
@@ -96,10 +131,20 @@ t.test('raw reads skip transactional rows, cold and cached', async t => {
     t.same(await rawKeys('a', { limit: 1 }), ['a0007'])
     t.same(await rawKeys('a', downwards), raw.toReversed())
     t.same(await rawKeys('a', { ...downwards, limit: 2 }), ['a9', 'a0007x'])
-    t.same((await tikv.call('RawBatchScan', { context, ranges: [rangeOf('a')], eachLimit: 9 })).kvs.map(({ key }) => textOf(key)), raw)
-    t.equal((await tikv.call('RawChecksum', { context, ranges: [rangeOf('a')] })).checksum,
-      raw.reduce((sum, name) => sum ^ crc64(bytes(name), bytes('raw')), 0n))
-    t.same((await tikv.call('RawBatchGet', { context, keys: names.map(bytes) })).pairs.map(({ key }) => textOf(key)), ['a0007'])
+    t.same(
+      (await tikv.call('RawBatchScan', { context, ranges: [rangeOf('a')], eachLimit: 9 })).kvs.map(({ key }) =>
+        textOf(key),
+      ),
+      raw,
+    )
+    t.equal(
+      (await tikv.call('RawChecksum', { context, ranges: [rangeOf('a')] })).checksum,
+      raw.reduce((sum, name) => sum ^ crc64(bytes(name), bytes('raw')), 0n),
+    )
+    t.same(
+      (await tikv.call('RawBatchGet', { context, keys: names.map(bytes) })).pairs.map(({ key }) => textOf(key)),
+      ['a0007'],
+    )
     t.same(await txnKeys('a'), names, 'and transactional reads skip raw rows')
   }
 })
@@ -134,7 +179,10 @@ t.test('a raw range delete keeps committed and prewritten values', async t => {
 })
 
 t.test('a transactional range delete keeps raw keys and frees its long values', async t => {
-  for (const [call, prefix] of [['KvDeleteRange', 'f'], ['UnsafeDestroyRange', 'g']] as const) {
+  for (const [call, prefix] of [
+    ['KvDeleteRange', 'f'],
+    ['UnsafeDestroyRange', 'g'],
+  ] as const) {
     await commit(namesOf(prefix, 20))
     await rawPut(namesOf(prefix, 20))
     t.same(await tikv.call(call, { context, ...rangeOf(prefix) }), {})
@@ -142,20 +190,29 @@ t.test('a transactional range delete keeps raw keys and frees its long values', 
     await commit([`${prefix}1`])
     t.same(await txnKeys(prefix), [`${prefix}1`], 'the region takes transactions again')
   }
-  await restart(engine => { t.same(longValueKeys(engine, 'fg').length, 2) })
+  await restart(engine => {
+    t.same(longValueKeys(engine, 'fg').length, 2)
+  })
 })
 
 /** @param initials  the first letters of the client's keys */
 function longValueKeys(engine: Engine, initials: string): Uint8Array[] {
   const { rows } = engine.scan({ cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 1e6, bytesMax: 1e9 })
-  return rows.map(({ key }) => key).filter(key => isTxnValueKey(key.length) && initials.includes(String.fromCharCode(key[4]!)))
+  return rows
+    .map(({ key }) => key)
+    .filter(key => isTxnValueKey(key.length) && initials.includes(String.fromCharCode(key[4]!)))
 }
 
 t.test('the consistency check reads both kinds', async t => {
-  const { region: { regionId, epoch }, leader } = (await native.pd.scanRegions(emptyBytes, emptyBytes, 0))[0]!
+  const {
+    region: { regionId, epoch },
+    leader,
+  } = (await native.pd.scanRegions(emptyBytes, emptyBytes, 0))[0]!
   const asked = { regionId, epoch, peerId: leader!.peerId, timeoutMs: patienceMs }
   const verdicts = await waitFor('a check', patienceMs, async () => {
-    const call = await native.channel(cluster.stores[0]!.address).call('CheckRegion', { context: asked, safePoint: tsZero }, asked)
+    const call = await native
+      .channel(cluster.stores[0]!.address)
+      .call('CheckRegion', { context: asked, safePoint: tsZero }, asked)
     return call.answered && call.result.ok ? call.result.value.replicas.map(({ verdict }) => verdict) : undefined
   })
   t.same([verdicts, events], [['equal'], []])
@@ -163,12 +220,15 @@ t.test('the consistency check reads both kinds', async t => {
 
 t.test('a value that an earlier release deleted fails its key only, until the key is written again', async t => {
   await commit(['h1', 'h2'])
-  await restart(engine => { engine.write(new BatchWriter().del(Cf.Default, longValueKeys(engine, 'h')[0]!).finish()) })
+  await restart(engine => {
+    engine.write(new BatchWriter().del(Cf.Default, longValueKeys(engine, 'h')[0]!).finish())
+  })
   const get = async (name: string): Promise<string | number> => {
     const { error, value } = await tikv.call('KvGet', { context, key: bytes(name), version: await timestamp() })
     return error?.abort ?? value.length
   }
-  for (const round of ['cold', 'cached']) t.match(await get('h1'), /no value in CF default.*overwrite or delete the key/, round)
+  for (const round of ['cold', 'cached'])
+    t.match(await get('h1'), /no value in CF default.*overwrite or delete the key/, round)
   t.equal(await get('h2'), 3_000)
   await commit(['h1'])
   t.equal(await get('h1'), 3_000)

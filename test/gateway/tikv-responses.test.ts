@@ -18,19 +18,29 @@ for (const api of [1, 2] as const) {
     const grpc = await GrpcCluster.start(api)
     t.teardown(() => grpc.close())
     const { tikv, pd, nameOf, timestamp } = grpc
-    const [raw, txn] = [(name: string): Buffer => grpc.key('raw', name), (name: string): Buffer => grpc.key('txn', name)]
+    const [raw, txn] = [
+      (name: string): Buffer => grpc.key('raw', name),
+      (name: string): Buffer => grpc.key('txn', name),
+    ]
     const context = await grpc.contextOf('txn', txn('a'))
     const describe = (pairs: readonly KvPair[]): string =>
-      pairs.map(({ key, error }) => error?.locked ? `${nameOf(error.locked.key)}:locked` : nameOf(key)).join(' ')
+      pairs.map(({ key, error }) => (error?.locked ? `${nameOf(error.locked.key)}:locked` : nameOf(key))).join(' ')
     const prewrite = async (...names: readonly string[]): Promise<bigint> => {
       const startVersion = await timestamp()
       const mutations = names.map(name => ({ op: Op.Put, key: txn(name), value }))
-      const response = await tikv.call('KvPrewrite', { context, mutations, primaryLock: txn(names[0]!), startVersion, lockTtl: 600_000n })
+      const response = await tikv.call('KvPrewrite', {
+        context,
+        mutations,
+        primaryLock: txn(names[0]!),
+        startVersion,
+        lockTtl: 600_000n,
+      })
       t.same([response.regionError, response.errors], [undefined, []])
       return startVersion
     }
     const commit = async (startVersion: bigint, ...names: readonly string[]): Promise<bigint> =>
-      (await tikv.call('KvCommit', { context, keys: names.map(txn), startVersion, commitVersion: await timestamp() })).commitVersion
+      (await tikv.call('KvCommit', { context, keys: names.map(txn), startVersion, commitVersion: await timestamp() }))
+        .commitVersion
 
     t.test('a lock is reported in its pair, also when no other key has a value', async t => {
       await commit(await prewrite('j1', 'j2', 'j4'), 'j1')
@@ -45,7 +55,15 @@ for (const api of [1, 2] as const) {
       t.equal(await batchGet('j0', 'j4', 'j2'), 'j4:locked j2:locked')
       t.equal(await batchGet('j4', 'j1', 'j0', 'j2', 'j3', 'j3'), 'j4:locked j1 j2:locked j3 j3')
       const scan = async (from: string, to: string, limit: number, sampleStep = 0): Promise<string> => {
-        const request = { context, startKey: txn(from), endKey: txn(to), reverse: from > to, limit, sampleStep, version }
+        const request = {
+          context,
+          startKey: txn(from),
+          endKey: txn(to),
+          reverse: from > to,
+          limit,
+          sampleStep,
+          version,
+        }
         const { pairs, error } = await tikv.call('KvScan', request)
         t.equal(error, undefined)
         return describe(pairs)
@@ -63,7 +81,10 @@ for (const api of [1, 2] as const) {
       const scan = await tikv.call('KvScan', { context, startKey: tooLong, limit: 1, version: 1n })
       for (const { error, pairs } of [batch, scan]) {
         t.match(error?.abort, /keyBytesMax/)
-        t.same(pairs.map(pair => pair.error), [error])
+        t.same(
+          pairs.map(pair => pair.error),
+          [error],
+        )
       }
     })
 
@@ -74,21 +95,34 @@ for (const api of [1, 2] as const) {
         const request = { context, version: await timestamp(), needCommitTs }
         t.equal((await tikv.call('KvGet', { ...request, key: txn('c1') })).commitTs, needCommitTs ? first : 0n)
         const { pairs } = await tikv.call('KvBatchGet', { ...request, keys: ['c0', 'c3', 'c2', 'c1'].map(txn) })
-        t.same(pairs.map(pair => pair.commitTs), needCommitTs ? [second, 0n, first] : [0n, 0n, 0n])
+        t.same(
+          pairs.map(pair => pair.commitTs),
+          needCommitTs ? [second, 0n, first] : [0n, 0n, 0n],
+        )
       }
     })
 
     t.test('conflicts and missing locks have both the typed field and the text', async t => {
       const startVersion = await timestamp()
       await commit(await prewrite('d'), 'd')
-      const { errors } = await tikv.call('KvPrewrite', { context, mutations: [{ key: txn('d') }], primaryLock: txn('d'), startVersion })
+      const { errors } = await tikv.call('KvPrewrite', {
+        context,
+        mutations: [{ key: txn('d') }],
+        primaryLock: txn('d'),
+        startVersion,
+      })
       t.match(errors, [{ conflict: { key: txn('d') }, retryable: /WriteConflict/ }])
-      const { error } = await tikv.call('KvCommit', { context, keys: [txn('d')], startVersion, commitVersion: await timestamp() })
+      const { error } = await tikv.call('KvCommit', {
+        context,
+        keys: [txn('d')],
+        startVersion,
+        commitVersion: await timestamp(),
+      })
       t.match(error, { txnLockNotFound: { key: txn('d') }, retryable: /TxnLockNotFound/ })
     })
 
     t.test('a timestamp ahead of PD is the region error that client-go does not retry', async t => {
-      const version = await timestamp() + (3_600_000n << 18n)
+      const version = (await timestamp()) + (3_600_000n << 18n)
       const responses = [
         await tikv.call('KvGet', { context, key: txn('a'), version }),
         await tikv.call('KvBatchGet', { context, keys: [txn('a')], version }),
@@ -104,8 +138,15 @@ for (const api of [1, 2] as const) {
       for (const mode of [{}, { useAsyncCommit: true }, { tryOnePc: true }]) {
         const [key, startVersion] = [txn('f'), await timestamp()]
         const last = Buffer.from(String(startVersion))
-        const mutations = [{ key, value: Buffer.alloc(3_000) }, { key, value: last }, { op: Op.CheckNotExists, key: txn('f0') }]
-        t.same((await tikv.call('KvPrewrite', { context, mutations, primaryLock: key, startVersion, ...mode })).errors, [])
+        const mutations = [
+          { key, value: Buffer.alloc(3_000) },
+          { key, value: last },
+          { op: Op.CheckNotExists, key: txn('f0') },
+        ]
+        t.same(
+          (await tikv.call('KvPrewrite', { context, mutations, primaryLock: key, startVersion, ...mode })).errors,
+          [],
+        )
         await commit(startVersion, 'f')
         t.same((await tikv.call('KvGet', { context, key, version: await timestamp() })).value, last)
       }
@@ -125,16 +166,25 @@ for (const api of [1, 2] as const) {
     t.test('a rollback takes more keys than one batch of the store', async t => {
       const startVersion = await prewrite('e')
       const keys = [...Array.from({ length: limits.batchKeysMax }, (_, at) => txn(`e${at}`)), txn('e')]
-      const unlocked = await tikv.call('KVPessimisticRollback', { context, keys, startVersion, forUpdateTs: startVersion })
+      const unlocked = await tikv.call('KVPessimisticRollback', {
+        context,
+        keys,
+        startVersion,
+        forUpdateTs: startVersion,
+      })
       const rolledBack = await tikv.call('KvBatchRollback', { context, keys, startVersion })
-      t.same([unlocked.regionError, unlocked.errors, rolledBack.regionError, rolledBack.error], [undefined, [], undefined, undefined])
+      t.same(
+        [unlocked.regionError, unlocked.errors, rolledBack.regionError, rolledBack.error],
+        [undefined, [], undefined, undefined],
+      )
       t.ok((await tikv.call('KvGet', { context, key: txn('e'), version: await timestamp() })).notFound)
     })
 
     t.test('compare-and-swap with delete', async t => {
       const key = raw('cas')
       await tikv.call('RawPut', { context, key, value })
-      const swap = (more: object): Promise<unknown> => tikv.call('RawCompareAndSwap', { context, key, delete: true, ...more })
+      const swap = (more: object): Promise<unknown> =>
+        tikv.call('RawCompareAndSwap', { context, key, delete: true, ...more })
       t.match(await swap({ previousValue: Buffer.from('other') }), { succeed: false, previousValue: value })
       t.match(await swap({ previousValue: value, value }), { succeed: true, previousValue: value })
       t.ok((await tikv.call('RawGet', { context, key })).notFound)
@@ -143,9 +193,15 @@ for (const api of [1, 2] as const) {
     })
 
     t.test('an open range of a batch scan ends where the next one starts', async t => {
-      await tikv.call('RawBatchPut', { context, pairs: ['s1', 's2', 's3', 's4'].map(name => ({ key: raw(name), value })) })
+      await tikv.call('RawBatchPut', {
+        context,
+        pairs: ['s1', 's2', 's3', 's4'].map(name => ({ key: raw(name), value })),
+      })
       const scan = async (reverse: boolean, ...bounds: readonly (readonly [string, string?])[]): Promise<string> => {
-        const ranges = bounds.map(([start, end]) => ({ startKey: raw(start), endKey: end === undefined ? none : raw(end) }))
+        const ranges = bounds.map(([start, end]) => ({
+          startKey: raw(start),
+          endKey: end === undefined ? none : raw(end),
+        }))
         const { kvs, regionError } = await tikv.call('RawBatchScan', { context, ranges, eachLimit: 9, reverse })
         return regionError?.message ?? describe(kvs)
       }
@@ -161,11 +217,19 @@ for (const api of [1, 2] as const) {
       const { pairs } = await tikv.call('RawBatchGet', { context, keys: [none] })
       const forward = await tikv.call('RawScan', { context, limit: 1 })
       const backward = await tikv.call('RawScan', { context, startKey: raw('\0'), limit: 9, reverse: true })
-      for (const found of [pairs, forward.kvs, backward.kvs]) t.same(found.map(pair => [pair.key.length, pair.value]), [[0, value]])
-      t.ok((await tikv.call('RawCompareAndSwap', { context, previousValue: value, value: Buffer.from('swapped') })).succeed)
+      for (const found of [pairs, forward.kvs, backward.kvs])
+        t.same(
+          found.map(pair => [pair.key.length, pair.value]),
+          [[0, value]],
+        )
+      t.ok(
+        (await tikv.call('RawCompareAndSwap', { context, previousValue: value, value: Buffer.from('swapped') }))
+          .succeed,
+      )
       t.equal(await read(), 'swapped')
       for (const remove of [
-        () => tikv.call('RawDelete', { context }), () => tikv.call('RawBatchDelete', { context, keys: [none] }),
+        () => tikv.call('RawDelete', { context }),
+        () => tikv.call('RawBatchDelete', { context, keys: [none] }),
         () => tikv.call('RawDeleteRange', { context, endKey: raw('\0') }),
       ]) {
         await tikv.call('RawBatchPut', { context, pairs: [{ value }] })
@@ -182,7 +246,7 @@ for (const api of [1, 2] as const) {
       const { error } = await tikv.call('RawPut', { context, key: raw(''), value })
       if (api === 2) t.match(error, /the empty key cannot be stored/)
       else await checkEmptyRawKey(t)
-      t.ok(await commit(await prewrite(''), '') > 0n)
+      t.ok((await commit(await prewrite(''), '')) > 0n)
       t.same((await tikv.call('KvGet', { context, key: txn(''), version: await timestamp() })).value, value)
     })
 
@@ -196,7 +260,13 @@ for (const api of [1, 2] as const) {
     if (api === 2) {
       t.test('an open-ended range delete stays in its keyspace', async t => {
         const [key, startVersion] = [Buffer.from('x\0\0\x01a'), await timestamp()]
-        await tikv.call('KvPrewrite', { context, mutations: [{ key, value }], primaryLock: key, startVersion, tryOnePc: true })
+        await tikv.call('KvPrewrite', {
+          context,
+          mutations: [{ key, value }],
+          primaryLock: key,
+          startVersion,
+          tryOnePc: true,
+        })
         await commit(await prewrite('y'), 'y')
         t.same(await tikv.call('KvDeleteRange', { context, startKey: txn('y') }), {})
         t.ok((await tikv.call('KvGet', { context, key: txn('y'), version: await timestamp() })).notFound)
@@ -207,7 +277,11 @@ for (const api of [1, 2] as const) {
     t.test('splits take keys in any order; left and right are set only for two regions', async t => {
       const { regions, left } = await tikv.call('SplitRegion', { context, splitKeys: [txn('p'), txn('h')] })
       t.same([regions.length, left], [3, undefined])
-      const split = await tikv.call('SplitRegion', { context: await grpc.contextOf('txn', txn('q')), splitKey: txn('t'), splitKeys: [txn('u')] })
+      const split = await tikv.call('SplitRegion', {
+        context: await grpc.contextOf('txn', txn('q')),
+        splitKey: txn('t'),
+        splitKeys: [txn('u')],
+      })
       t.same(split.right?.startKey, grpc.boundary('txn', txn('t')), 'split_key comes first')
       const splitKeys = ['w', 'b', 'w', 'v'].map(name => grpc.boundary('txn', txn(name)))
       const { regionsId } = await waitFor('the splits', patienceMs, async () => {
@@ -215,17 +289,25 @@ for (const api of [1, 2] as const) {
         return response.finishedPercentage === 100n ? response : undefined
       })
       t.equal(new Set(regionsId).size, 3)
-      await waitFor('PD knows all regions', patienceMs, async () => (await pd.call('ScanRegions', {})).regions.length === 7 || undefined)
+      await waitFor(
+        'PD knows all regions',
+        patienceMs,
+        async () => (await pd.call('ScanRegions', {})).regions.length === 7 || undefined,
+      )
     })
 
     t.test('a lock scan without a start key begins at the start of its region', async t => {
       const request = { context: await grpc.contextOf('txn', txn('j')), maxVersion: await timestamp() }
-      t.same((await tikv.call('KvScanLock', request)).locks.map(({ key }) => nameOf(key)), ['j2', 'j4'])
+      t.same(
+        (await tikv.call('KvScanLock', request)).locks.map(({ key }) => nameOf(key)),
+        ['j2', 'j4'],
+      )
     })
 
     t.test('BatchScanRegions stops at its limit', async t => {
       const scan = async (limit: number, ...bounds: readonly string[]): Promise<string | number> => {
-        const ranges = bounds.map(range => range.split('-').map(name => name === '' ? none : grpc.boundary('txn', txn(name))))
+        const ranges = bounds
+          .map(range => range.split('-').map(name => (name === '' ? none : grpc.boundary('txn', txn(name)))))
           .map(([startKey, endKey]) => ({ startKey, endKey }))
         const { header, regions } = await pd.call('BatchScanRegions', { ranges, limit, containAllKeyRange: true })
         return header?.error?.message ?? regions.length

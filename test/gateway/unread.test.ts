@@ -24,8 +24,11 @@ const value = new Uint8Array(100_000)
 const longValue = new Uint8Array(400_000)
 const clock = { nowMs: 1_000 }
 const env = {
-  clock: { monotonicMs: () => clock.nowMs, wallMs: () => Date.now() }, log: () => {},
-  defer: (run: () => void) => { setImmediate(run) },
+  clock: { monotonicMs: () => clock.nowMs, wallMs: () => Date.now() },
+  log: () => {},
+  defer: (run: () => void) => {
+    setImmediate(run)
+  },
   // Time passes only when a test moves the clock.
   setTimer: () => ({ cancel: () => {} }),
 } as unknown as Env
@@ -34,8 +37,14 @@ const env = {
 async function open(): Promise<{ readonly address: string; readonly answers: ResponseBudget }> {
   const answers = new ResponseBudget(env, bytesMax)
   const calls = new StoreCalls({
-    env, storeId: () => storeId(1), clusterId: () => 1n,
-    handlers: { RawGet: ({ key }, respond) => { respond(ok({ value: fromUtf8(key).endsWith('long') ? longValue : value })) } },
+    env,
+    storeId: () => storeId(1),
+    clusterId: () => 1n,
+    handlers: {
+      RawGet: ({ key }, respond) => {
+        respond(ok({ value: fromUtf8(key).endsWith('long') ? longValue : value }))
+      },
+    },
   })
   const commands = bounded(rawCommands(calls) as UnaryCalls<TikvService>, 1 << 30)
   const server = new GrpcServer(env, { responses: answers })
@@ -45,7 +54,9 @@ async function open(): Promise<{ readonly address: string; readonly answers: Res
     sockets.add(socket)
     server.accept(socket)
   })
-  await new Promise<void>(resolve => { listener.listen(0, '127.0.0.1', resolve) })
+  await new Promise<void>(resolve => {
+    listener.listen(0, '127.0.0.1', resolve)
+  })
   t.teardown(() => {
     server.close()
     listener.close()
@@ -62,11 +73,17 @@ function askAndLeave(address: string, values: number): ClientHttp2Session {
   const session = connectHttp2(`http://${address}`)
   session.on('error', () => {})
   const stream = session.request({
-    ':method': 'POST', ':path': '/tikvpb.Tikv/BatchCommands', 'content-type': 'application/grpc', te: 'trailers',
+    ':method': 'POST',
+    ':path': '/tikvpb.Tikv/BatchCommands',
+    'content-type': 'application/grpc',
+    te: 'trailers',
   })
   stream.on('error', () => {})
   const ids = Array.from({ length: values }, (_, at) => BigInt(at))
-  const message = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({ requests: ids.map(() => ({ RawGet: rawGet })), requestIds: ids })
+  const message = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({
+    requests: ids.map(() => ({ RawGet: rawGet })),
+    requestIds: ids,
+  })
   const header = Buffer.alloc(5)
   header.writeUInt32BE(message.length, 1)
   stream.write(Buffer.concat([header, message]))
@@ -74,13 +91,18 @@ function askAndLeave(address: string, values: number): ClientHttp2Session {
 }
 
 async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  while (!await isTrue()) await new Promise(resolve => { setTimeout(resolve, 10) })
+  while (!(await isTrue()))
+    await new Promise(resolve => {
+      setTimeout(resolve, 10)
+    })
 }
 
 t.test('each connection takes a share of the free memory, so some is always left for the next', async t => {
   const { address, answers } = await open()
   const client = new GrpcClient<TikvService>(address, 'tikvpb.Tikv')
-  t.teardown(() => { client.close() })
+  t.teardown(() => {
+    client.close()
+  })
   const lazy = [askAndLeave(address, 100)]
   await until(() => answers.heldBytes > value.length)
   t.ok(answers.heldBytes < bytesMax / 2, `the first holds ${answers.heldBytes} bytes`)
@@ -90,10 +112,20 @@ t.test('each connection takes a share of the free memory, so some is always left
   }
   t.ok(answers.heldBytes > bytesMax / 2 && answers.heldBytes < bytesMax, `all of them hold ${answers.heldBytes} bytes`)
 
-  t.equal((await client.call('RawGet', longGet)).regionError?.serverIsBusy?.reason, 'responses are not being read', 'for much there is no room')
-  const gone = new Promise(resolve => { lazy[0]!.once('close', resolve) })
+  t.equal(
+    (await client.call('RawGet', longGet)).regionError?.serverIsBusy?.reason,
+    'responses are not being read',
+    'for much there is no room',
+  )
+  const gone = new Promise(resolve => {
+    lazy[0]!.once('close', resolve)
+  })
   clock.nowMs += 11_000
-  t.equal((await client.call('RawGet', longGet)).value.length, longValue.length, 'until those who stand still have to go')
+  t.equal(
+    (await client.call('RawGet', longGet)).value.length,
+    longValue.length,
+    'until those who stand still have to go',
+  )
   await gone
   await until(() => answers.heldBytes === 0)
 })
@@ -101,7 +133,9 @@ t.test('each connection takes a share of the free memory, so some is always left
 t.test('a client that reads its responses gets them whole, whatever their size', async t => {
   const { address, answers } = await open()
   const client = new GrpcClient<TikvService>(address, 'tikvpb.Tikv')
-  t.teardown(() => { client.close() })
+  t.teardown(() => {
+    client.close()
+  })
   for (let at = 0; at < 50; at++) t.equal((await client.call('RawGet', rawGet)).value.length, value.length)
   await until(() => answers.heldBytes === 0)
 })

@@ -14,7 +14,8 @@ await t.test('BR may hold GC, and FLASHBACK CLUSTER is refused at its first step
     await cluster.close()
   })
   const safePoint = await cluster.client().pd.tso(1)
-  const hold = (id: string): Promise<unknown> => pd.call('UpdateServiceGCSafePoint', { serviceId: Buffer.from(id), TTL: 60n, safePoint })
+  const hold = (id: string): Promise<unknown> =>
+    pd.call('UpdateServiceGCSafePoint', { serviceId: Buffer.from(id), TTL: 60n, safePoint })
   const owner = `br-${randomUUID()}`
   await hold(owner)
   t.match((await cluster.client().pd.getGcStatus()).barriers, [{ owner, ts: safePoint }])

@@ -27,7 +27,11 @@ function checkout(t: { teardown(run: () => unknown): unknown }, { isSetUp }: { i
     }
     const hash = createHash('sha256')
     for (const path of ['scripts/build.mjs', 'scripts/install/bundle-cli.mjs']) {
-      hash.update(path).update('\0').update(readFileSync(join(folder, path))).update('\0')
+      hash
+        .update(path)
+        .update('\0')
+        .update(readFileSync(join(folder, path)))
+        .update('\0')
     }
     mkdirSync(join(folder, 'dist'))
     writeFileSync(join(folder, 'dist/.karst-stamp'), hash.digest('hex'))
@@ -37,15 +41,21 @@ function checkout(t: { teardown(run: () => unknown): unknown }, { isSetUp }: { i
 }
 
 function bootstrap(folder: string, path = process.env['PATH'] ?? ''): { code: number | null; says: string } {
-  const run = spawnSync(process.execPath, [join(folder, 'scripts/bootstrap.mjs')],
-    { cwd: folder, encoding: 'utf8', env: { PATH: path }, ...nobody })
+  const run = spawnSync(process.execPath, [join(folder, 'scripts/bootstrap.mjs')], {
+    cwd: folder,
+    encoding: 'utf8',
+    env: { PATH: path },
+    ...nobody,
+  })
   return { code: run.status, says: run.stderr + run.stdout }
 }
 
 /** A folder of commands for PATH. */
 function commands(t: { teardown(run: () => unknown): unknown }, ...names: readonly string[]): string {
   const folder = mkdtempSync('/tmp/karst-path-')
-  t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(folder, { recursive: true, force: true })
+  })
   chmodSync(folder, 0o755)
   for (const name of names) symlinkSync('/bin/false', join(folder, name))
   return folder
@@ -67,7 +77,10 @@ t.test('a missing package and no way to install it: the command to give as root'
   chmodSync(folder, 0o777)
   const withoutSudo = bootstrap(folder, commands(t, 'apt-get'))
   t.equal(withoutSudo.code, 1)
-  t.match(withoutSudo.says, /needed and not found: .*g\+\+.*there is no sudo: please run this as root[^]*apt-get install -y .*g\+\+/)
+  t.match(
+    withoutSudo.says,
+    /needed and not found: .*g\+\+.*there is no sudo: please run this as root[^]*apt-get install -y .*g\+\+/,
+  )
   const withPassword = bootstrap(folder, commands(t, 'apt-get', 'sudo'))
   t.match(withPassword.says, /sudo asks for a password here: please run this as root/)
   const withoutApt = bootstrap(folder, commands(t))
@@ -77,13 +90,19 @@ t.test('a missing package and no way to install it: the command to give as root'
 
 t.test('another RocksDB library makes the addon be built again', async t => {
   const script = readFileSync(join(root, 'scripts/bootstrap.mjs'), 'utf8')
-  t.match(script, /const addonHash = \(\) => hashOf\([^;]*rocksdb\(\)\)/, 'what was linked against is part of the stamp')
+  t.match(
+    script,
+    /const addonHash = \(\) => hashOf\([^;]*rocksdb\(\)\)/,
+    'what was linked against is part of the stamp',
+  )
   const stamp = readFileSync(join(root, 'build/.karst-stamp'), 'utf8')
   const folder = checkout(t, { isSetUp: true })
   t.equal(bootstrap(folder).code, 0)
   chmodSync(folder, 0o777)
-  writeFileSync(join(folder, 'scripts/bootstrap.mjs'),
-    script.replace('return [headers === undefined', 'return [\'another library\', headers === undefined'))
+  writeFileSync(
+    join(folder, 'scripts/bootstrap.mjs'),
+    script.replace('return [headers === undefined', "return ['another library', headers === undefined"),
+  )
   const changed = bootstrap(folder)
   t.not(changed.code, 0, `it wants to build, where stamp ${stamp.substring(0, 8)} was enough before`)
 })

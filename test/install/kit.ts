@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { packageRoot } from '#package'
 
-interface Owner { teardown(run: () => unknown): unknown }
+interface Owner {
+  teardown(run: () => unknown): unknown
+}
 
 export interface Result {
   readonly status: number | null
@@ -15,7 +17,9 @@ export interface Result {
 
 export function temporaryFolder(t: Owner): string {
   const folder = mkdtempSync(join(tmpdir(), 'karst-install-'))
-  t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(folder, { recursive: true, force: true })
+  })
   return folder
 }
 

@@ -16,46 +16,85 @@ import { markdownPages, prose, read, root } from '../docs/markdown.js'
 function deadLinks(entries: readonly string[]): string[] {
   const patterns = entries.map(entry => new RegExp(`^${entry.replaceAll('.', '\\.').replace('**/*', '.*')}(/|$)`))
   const isPacked = (path: string): boolean => patterns.some(pattern => pattern.test(path))
-  return markdownPages().filter(isPacked).flatMap(page => [...prose(read(page)).matchAll(/(?:\]\(|\b(?:src|srcset|href)=")([^)\s#"]+)/g)]
-    .map(([, target]) => target!).filter(target => !/^[a-z]+:/.test(target) && !isPacked(join(dirname(page), target)))
-    .map(target => `${page}: ${target}`))
+  return markdownPages()
+    .filter(isPacked)
+    .flatMap(page =>
+      [...prose(read(page)).matchAll(/(?:\]\(|\b(?:src|srcset|href)=")([^)\s#"]+)/g)]
+        .map(([, target]) => target!)
+        .filter(target => !/^[a-z]+:/.test(target) && !isPacked(join(dirname(page), target)))
+        .map(target => `${page}: ${target}`),
+    )
 }
 
 t.test('every link of a packaged page leads to a packaged file', async t => {
   t.ok(deadLinks(['README.md']).includes('README.md: docs/install.md'), 'a dead link is noticed')
   t.same(deadLinks(programFiles()), [], 'the Debian package')
   const { files } = JSON.parse(read('package.json')) as { files: string[] }
-  t.same(deadLinks([...files, 'README.md', 'LICENSE', 'package.json']), [], 'the npm tarball: add the target to "files" in package.json')
+  t.same(
+    deadLinks([...files, 'README.md', 'LICENSE', 'package.json']),
+    [],
+    'the npm tarball: add the target to "files" in package.json',
+  )
 })
 
 t.test('the Debian package depends on the programs that its units run', async t => {
-  const programs = readdirSync(join(root, 'packaging/systemd')).filter(name => name.endsWith('.service'))
+  const programs = readdirSync(join(root, 'packaging/systemd'))
+    .filter(name => name.endsWith('.service'))
     .flatMap(name => [...read(`packaging/systemd/${name}`).matchAll(/^Exec\w+=(\S+)/gm)].map(([, program]) => program!))
   t.same(new Set(programs.filter(program => !(program in neededPrograms))), new Set(['/opt/karst/bin/karst.mjs']))
   t.equal(neededPrograms['/bin/kill'], 'procps')
 })
 
-t.test('compose.yaml: the dashboard serves a client that is not on loopback, with the token that docs/containers.md prints', async t => {
-  const { services: { pd } } = parse(read('compose.yaml'), { merge: true }) as { services: { pd: { entrypoint?: string[]; command: string } } }
-  const home = folder(t)
-  for (const name of ['.karst', 'bin']) mkdirSync(join(home, name))
-  writeFileSync(join(home, 'bin/karst'), `#!/bin/sh\nexec '${process.execPath}' '${programPath}' "$@"\n`, { mode: 0o755 })
-  const [client, peer, status] = await loopbackPorts([0, 0, 0])
-  const command = pd.command.replace('pd:2379', `127.0.0.1:${client}`).replace('pd:2380', `127.0.0.1:${peer}`).replace('pd:20180', `127.0.0.1:${status}`)
-  const [program, ...args] = [...(pd.entrypoint ?? ['karst']).map(word => word.replaceAll('$$', () => '$')), ...command.split(' ')]
-  const overview = (headers: object): Promise<Response> =>
-    fetch(`http://127.0.0.1:${status}/dashboard/api/overview`, { headers: { 'x-forwarded-for': '172.29.79.1', ...headers } })
-  const tokens = new Set<string>()
-  for (const start of ['first start', 'restart']) {
-    const child = spawn(program!, args, { cwd: home, env: { HOME: home, PATH: `${home}/bin:${process.env.PATH}` }, stdio: 'ignore' })
-    const exited = once(child, 'exit')
-    t.teardown(() => child.kill('SIGKILL'))
-    t.equal((await waitFor('PD', patienceMs, () => overview({}), 100)).status, 401)
-    const token = execFileSync('sh', ['-c', /compose exec pd (.*token.*)/.exec(read('docs/containers.md'))![1]!], { cwd: home, encoding: 'utf8' })
-    tokens.add(token)
-    await t.resolves(waitFor('the data', patienceMs, async () => (await overview({ authorization: `Bearer ${token.trim()}` })).ok || undefined), start)
-    child.kill('SIGTERM')
-    t.same(await exited, [0, null], 'the node itself gets the signal')
-  }
-  t.equal(tokens.size, 1)
-})
+t.test(
+  'compose.yaml: the dashboard serves a client that is not on loopback, with the token that docs/containers.md prints',
+  async t => {
+    const {
+      services: { pd },
+    } = parse(read('compose.yaml'), { merge: true }) as { services: { pd: { entrypoint?: string[]; command: string } } }
+    const home = folder(t)
+    for (const name of ['.karst', 'bin']) mkdirSync(join(home, name))
+    writeFileSync(join(home, 'bin/karst'), `#!/bin/sh\nexec '${process.execPath}' '${programPath}' "$@"\n`, {
+      mode: 0o755,
+    })
+    const [client, peer, status] = await loopbackPorts([0, 0, 0])
+    const command = pd.command
+      .replace('pd:2379', `127.0.0.1:${client}`)
+      .replace('pd:2380', `127.0.0.1:${peer}`)
+      .replace('pd:20180', `127.0.0.1:${status}`)
+    const [program, ...args] = [
+      ...(pd.entrypoint ?? ['karst']).map(word => word.replaceAll('$$', () => '$')),
+      ...command.split(' '),
+    ]
+    const overview = (headers: object): Promise<Response> =>
+      fetch(`http://127.0.0.1:${status}/dashboard/api/overview`, {
+        headers: { 'x-forwarded-for': '172.29.79.1', ...headers },
+      })
+    const tokens = new Set<string>()
+    for (const start of ['first start', 'restart']) {
+      const child = spawn(program!, args, {
+        cwd: home,
+        env: { HOME: home, PATH: `${home}/bin:${process.env.PATH}` },
+        stdio: 'ignore',
+      })
+      const exited = once(child, 'exit')
+      t.teardown(() => child.kill('SIGKILL'))
+      t.equal((await waitFor('PD', patienceMs, () => overview({}), 100)).status, 401)
+      const token = execFileSync('sh', ['-c', /compose exec pd (.*token.*)/.exec(read('docs/containers.md'))![1]!], {
+        cwd: home,
+        encoding: 'utf8',
+      })
+      tokens.add(token)
+      await t.resolves(
+        waitFor(
+          'the data',
+          patienceMs,
+          async () => (await overview({ authorization: `Bearer ${token.trim()}` })).ok || undefined,
+        ),
+        start,
+      )
+      child.kill('SIGTERM')
+      t.same(await exited, [0, null], 'the node itself gets the signal')
+    }
+    t.equal(tokens.size, 1)
+  },
+)

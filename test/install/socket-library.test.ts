@@ -12,7 +12,9 @@ const official = (code: string): Record<string, string> => ({
   'node_modules/uWebSockets.js/package.json': '{ "name": "uWebSockets.js", "version": "20.99.0", "main": "uws.js" }',
   'node_modules/uWebSockets.js/uws.js': code,
 })
-const pinnedWithoutBinary = { 'node_modules/karst/node_modules/uWebSockets.js/package.json': '{ "name": "@trufflesuite/uws-js-unofficial" }' }
+const pinnedWithoutBinary = {
+  'node_modules/karst/node_modules/uWebSockets.js/package.json': '{ "name": "@trufflesuite/uws-js-unofficial" }',
+}
 const hasPinned = { skip: loadUws(packageRoot).fallback && 'the pinned build has no binary for this Node' }
 
 t.test('the official package comes first, although npm nests the pinned one closer', hasPinned, async t => {
@@ -23,7 +25,10 @@ t.test('the official package comes first, although npm nests the pinned one clos
     const project = temporaryFolder(t)
     writeFiles(project, official(code))
     mkdirSync(join(project, 'node_modules/karst/node_modules'), { recursive: true })
-    symlinkSync(join(packageRoot, 'node_modules/uWebSockets.js'), join(project, 'node_modules/karst/node_modules/uWebSockets.js'))
+    symlinkSync(
+      join(packageRoot, 'node_modules/uWebSockets.js'),
+      join(project, 'node_modules/karst/node_modules/uWebSockets.js'),
+    )
     t.match(loadUws(join(project, 'node_modules/karst')), { library: 'uWebSockets.js', fallback: false, reason })
   }
 })
@@ -32,7 +37,9 @@ t.test('a symbolic link does not load the binary a second time, also after a sta
   const project = temporaryFolder(t)
   symlinkSync(join(packageRoot, 'node_modules'), join(project, 'node_modules'))
   const server = createServer().listen(join(project, 'socket'))
-  t.teardown(() => { server.close() })
+  t.teardown(() => {
+    server.close()
+  })
   await once(server, 'listening')
   const { uws } = loadUws(packageRoot)
   statSync(join(project, 'socket'))
@@ -42,19 +49,31 @@ t.test('a symbolic link does not load the binary a second time, also after a sta
 t.test('ws is the last resort, and the reason names every build that failed', async t => {
   const project = temporaryFolder(t)
   writeFiles(project, { ...official('exports.other = 1'), ...pinnedWithoutBinary })
-  t.match(loadUws(join(project, 'node_modules/karst')),
-    { library: 'ws', fallback: true, reason: /official build: it exports no App; pinned build: no binary for Node \d+/ })
+  t.match(loadUws(join(project, 'node_modules/karst')), {
+    library: 'ws',
+    fallback: true,
+    reason: /official build: it exports no App; pinned build: no binary for Node \d+/,
+  })
 })
 
-t.test('a fallback is logged as a warning and shown in /status and benchmark output; choosing ws is no fallback', async t => {
-  // A copy of the package whose installation has no uWebSockets.js.
-  const folder = temporaryFolder(t)
-  writeFiles(folder, { 'package.json': JSON.stringify({ ...manifest, installedAt: temporaryFolder(t) }) })
-  for (const path of ['scripts/install', 'entry', 'dist/src', 'dist/bench']) {
-    cpSync(join(packageRoot, path), join(folder, path), { recursive: true, filter: source => !source.endsWith('.map') })
-  }
-  for (const path of ['node_modules', 'build']) symlinkSync(join(packageRoot, path), join(folder, path))
-  const { stdout, stderr } = runNode(['--input-type=module', '-e', `import { startCluster } from 'karst'
+t.test(
+  'a fallback is logged as a warning and shown in /status and benchmark output; choosing ws is no fallback',
+  async t => {
+    // A copy of the package whose installation has no uWebSockets.js.
+    const folder = temporaryFolder(t)
+    writeFiles(folder, { 'package.json': JSON.stringify({ ...manifest, installedAt: temporaryFolder(t) }) })
+    for (const path of ['scripts/install', 'entry', 'dist/src', 'dist/bench']) {
+      cpSync(join(packageRoot, path), join(folder, path), {
+        recursive: true,
+        filter: source => !source.endsWith('.map'),
+      })
+    }
+    for (const path of ['node_modules', 'build']) symlinkSync(join(packageRoot, path), join(folder, path))
+    const { stdout, stderr } = runNode(
+      [
+        '--input-type=module',
+        '-e',
+        `import { startCluster } from 'karst'
     import { describe, machineFacts } from './dist/bench/harness/machine.js'
     const levels = {}
     const log = (node, level, event) => { if (event === 'transport.sockets') levels[node] = level }
@@ -62,9 +81,20 @@ t.test('a fallback is logged as a warning and shown in /status and benchmark out
     const [pd, store] = await Promise.all([cluster.pdStatusAddresses[0], cluster.stores[0].statusAddress]
       .map(async address => (await (await fetch('http://' + address + '/status')).json()).sockets))
     await cluster.close()
-    console.log(JSON.stringify({ levels, pd, store, bench: describe(machineFacts('probe')) }))`], {}, folder)
-  t.match(JSON.parse(stdout || '{}'), {
-    levels: { 'pd-1': 'warn', 'store-1': 'info' }, pd: { library: 'ws', fallback: true, reason: 'it is not installed' },
-    store: { library: 'ws', fallback: false }, bench: 'sockets ws (FALLBACK: uWebSockets.js cannot be loaded',
-  }, stderr)
-})
+    console.log(JSON.stringify({ levels, pd, store, bench: describe(machineFacts('probe')) }))`,
+      ],
+      {},
+      folder,
+    )
+    t.match(
+      JSON.parse(stdout || '{}'),
+      {
+        levels: { 'pd-1': 'warn', 'store-1': 'info' },
+        pd: { library: 'ws', fallback: true, reason: 'it is not installed' },
+        store: { library: 'ws', fallback: false },
+        bench: 'sockets ws (FALLBACK: uWebSockets.js cannot be loaded',
+      },
+      stderr,
+    )
+  },
+)

@@ -21,16 +21,23 @@ const entry = (name: string, commitTs: Ts, write: Write): Uint8Array =>
   new BatchWriter().put(Cf.Write, versionKey(engineKey(name), commitTs), encodeWrite(write)).finish()
 const put = (name: string, commitTs: Ts, value: string): Uint8Array =>
   entry(name, commitTs, newWrite(WriteType.Put, tsAt(0), utf8(value), unknownChange, 0n))
-const del = (name: string, commitTs: Ts): Uint8Array => entry(name, commitTs, newWrite(WriteType.Delete, tsAt(0), undefined, unknownChange, 0n))
-const textsOf = (changes: readonly Change[]): string[] => packChanges(changes).unpack().map(({ key, value }) =>
-  `${readU64(value, 1) >> 18n} ${fromUtf8(key)}${value[0] === 2 ? ' gone' : `=${fromUtf8(value.subarray(changeHeaderBytes))}`}`)
+const del = (name: string, commitTs: Ts): Uint8Array =>
+  entry(name, commitTs, newWrite(WriteType.Delete, tsAt(0), undefined, unknownChange, 0n))
+const textsOf = (changes: readonly Change[]): string[] =>
+  packChanges(changes)
+    .unpack()
+    .map(
+      ({ key, value }) =>
+        `${readU64(value, 1) >> 18n} ${fromUtf8(key)}${value[0] === 2 ? ' gone' : `=${fromUtf8(value.subarray(changeHeaderBytes))}`}`,
+    )
 const all = emptyBytes
 
 t.test('changes are delivered in commit order, once no earlier commit can appear', t => {
   const log = new ChangeLog(1 << 20)
   log.begin(tsAt(10))
   const rollback = entry('d', tsAt(12), newRollback(tsAt(12), true))
-  for (const records of [put('b', tsAt(13), '2'), put('a', tsAt(12), '1'), del('c', tsAt(13)), rollback]) log.apply(records)
+  for (const records of [put('b', tsAt(13), '2'), put('a', tsAt(12), '1'), del('c', tsAt(13)), rollback])
+    log.apply(records)
   t.same(log.after(afterAll(tsAt(10)), all, all, 1e6), { changes: [], next: afterAll(tsAt(10)) })
   log.resolve(tsAt(12))
   const first = log.after(afterAll(tsAt(10)), all, all, 1e6)
@@ -38,7 +45,11 @@ t.test('changes are delivered in commit order, once no earlier commit can appear
   log.apply(put('a', tsAt(12), '1'))
   log.apply(put('b', tsAt(13), '2'))
   log.resolve(tsAt(20))
-  t.same(textsOf(log.after(first.next, all, all, 1e6).changes), ['13 b=2', '13 c gone'], 'a record that is written again is no change')
+  t.same(
+    textsOf(log.after(first.next, all, all, 1e6).changes),
+    ['13 b=2', '13 c gone'],
+    'a record that is written again is no change',
+  )
   t.same(textsOf(log.after(first.next, engineKey('c'), all, 1e6).changes), ['13 c gone'])
   t.end()
 })
@@ -87,10 +98,10 @@ t.test('old changes are found among versions, in the same order and with the sam
   }
   for (const bytesMax of [1, 300, 1e6]) {
     const reported: string[] = []
-    for (let cursor: Cursor = afterAll(tsAt(1)); cursor.ts < tsAt(59) || cursor.key.length > 0;) {
+    for (let cursor: Cursor = afterAll(tsAt(1)); cursor.ts < tsAt(59) || cursor.key.length > 0; ) {
       const past = new PastChanges(cursor, tsAt(59), engineKey('a'), engineKey('e'), bytesMax)
       while (!past.isDone) past.take(past.look(engine))
-      for (const backlog = past.result; backlog.covers(cursor);) {
+      for (const backlog = past.result; backlog.covers(cursor); ) {
         const { changes, next } = backlog.after(cursor, 200)
         const keyOf = (change: Change): Uint8Array => versionKey(change.engineKey, change.commitTs)
         reported.push(...textsOf(changes.map(change => changeOf(keyOf(change), engine.get(Cf.Write, keyOf(change))!)!)))

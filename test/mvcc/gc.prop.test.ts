@@ -35,10 +35,15 @@ function remove(engine: MemEngine, garbage: readonly Garbage[]): void {
 function compactSome(engine: MemEngine, horizon: Ts, random: Random): void {
   const rule = new GcRule(horizon)
   const met = rowsOf(engine).filter(() => random.below(3) > 0)
-  remove(engine, met.filter(row => rule.classify(row) === 'drop').flatMap(row => {
-    const value = longValueKey(row)
-    return [{ cf: Cf.Write, key: row.key }, ...value === undefined ? [] : [{ cf: Cf.Default, key: value }]]
-  }))
+  remove(
+    engine,
+    met
+      .filter(row => rule.classify(row) === 'drop')
+      .flatMap(row => {
+        const value = longValueKey(row)
+        return [{ cf: Cf.Write, key: row.key }, ...(value === undefined ? [] : [{ cf: Cf.Default, key: value }])]
+      }),
+  )
 }
 
 /** Nobody can tell the difference who reads at the horizon or above. */
@@ -52,15 +57,31 @@ t.test('GC in any order does not change reads at or above the horizon', async t 
       if (random.below(2) === 0) compactSome(engine, ts(BigInt(horizon)), random)
       else {
         const engineKey = encodeBytes(histories[random.below(histories.length)]!.key)
-        const range = { start: versionKey(engineKey, ts(BigInt(horizon))), end: afterVersions(engineKey), rowsMax: 1e6, bytesMax: Infinity }
+        const range = {
+          start: versionKey(engineKey, ts(BigInt(horizon))),
+          end: afterVersions(engineKey),
+          rowsMax: 1e6,
+          bytesMax: Infinity,
+        }
         remove(engine, garbageOf(engine.scan({ cf: Cf.Write, ...range }).rows, ts(BigInt(horizon))))
       }
       const [get, scan] = [randomGet(random, histories), randomScan(random, histories)]
       const at = random.below(4) === 0 ? tsMax : ts(BigInt(horizon + random.below(tsEnd)))
-      const texts = [engine, untouched].map(one => [
-        readKeys(one, { ...get, ts: at, bytesMax: Infinity }), scanKeys(one, { ...scan, ts: at, bytesMax: Infinity, keysMax: Infinity, rowsMax: 1e6 }),
-      ].map(answer => describeAnswer({ ...answer, statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 } })).join('\n'))
-      if (texts[0] !== texts[1]) t.fail(`seed ${seed}, horizon ${horizon}, read at ${at}:\n${texts[0]}\ninstead of\n${texts[1]}`)
+      const texts = [engine, untouched].map(one =>
+        [
+          readKeys(one, { ...get, ts: at, bytesMax: Infinity }),
+          scanKeys(one, { ...scan, ts: at, bytesMax: Infinity, keysMax: Infinity, rowsMax: 1e6 }),
+        ]
+          .map(answer =>
+            describeAnswer({
+              ...answer,
+              statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 },
+            }),
+          )
+          .join('\n'),
+      )
+      if (texts[0] !== texts[1])
+        t.fail(`seed ${seed}, horizon ${horizon}, read at ${at}:\n${texts[0]}\ninstead of\n${texts[1]}`)
       horizon += random.below(8)
     }
   }
@@ -68,11 +89,16 @@ t.test('GC in any order does not change reads at or above the horizon', async t 
 })
 
 const engineKey = encodeBytes(Buffer.from('k'))
-const at = (commitTs: number, write: Write): Row => ({ key: versionKey(engineKey, ts(BigInt(commitTs))), value: encodeWrite(write) })
+const at = (commitTs: number, write: Write): Row => ({
+  key: versionKey(engineKey, ts(BigInt(commitTs))),
+  value: encodeWrite(write),
+})
 const put = (startTs: number, value: string | null = 'v'): Write =>
   newWrite(WriteType.Put, ts(BigInt(startTs)), value === null ? undefined : Buffer.from(value), unknownChange, 0n)
-const deleted = (startTs: number): Write => newWrite(WriteType.Delete, ts(BigInt(startTs)), undefined, unknownChange, 0n)
-const locked = (startTs: number, change = unknownChange): Write => newWrite(WriteType.Lock, ts(BigInt(startTs)), undefined, change, 0n)
+const deleted = (startTs: number): Write =>
+  newWrite(WriteType.Delete, ts(BigInt(startTs)), undefined, unknownChange, 0n)
+const locked = (startTs: number, change = unknownChange): Write =>
+  newWrite(WriteType.Lock, ts(BigInt(startTs)), undefined, change, 0n)
 const verdicts = (horizon: number, ...rows: readonly Row[]): string => {
   const rule = new GcRule(ts(BigInt(horizon)))
   return rows.map(row => rule.classify(row)).join(' ')
@@ -89,15 +115,32 @@ t.test('a Delete record is removed last, with the versions that it hides', async
   const rows = [at(50, deleted(49)), at(40, put(39, null)), at(30, put(29))]
   t.equal(verdicts(50, ...rows), 'end drop drop')
   t.equal(verdicts(49, ...rows), 'keep keep drop')
-  t.same(garbageOf(rows, ts(50n)).map(({ cf, key }) => `${cf} ${Buffer.from(key).readBigUInt64BE(key.length - 8) ^ 0xffff_ffff_ffff_ffffn}`),
-    ['2 50', '0 39', '2 40', '2 30'], 'long values as well')
+  t.same(
+    garbageOf(rows, ts(50n)).map(
+      ({ cf, key }) => `${cf} ${Buffer.from(key).readBigUInt64BE(key.length - 8) ^ 0xffff_ffff_ffff_ffffn}`,
+    ),
+    ['2 50', '0 39', '2 40', '2 30'],
+    'long values as well',
+  )
 })
 
-t.test('rollbacks and Lock records are collected, and transactions that began below the horizon are refused', async t => {
-  const marked = { ...put(35), hasOverlappedRollback: true, gcFence: tsZero }
-  t.equal(verdicts(50, at(50, newRollback(ts(50n), true)), at(45, locked(44)), at(40, marked), at(35, { ...marked, gcFence: ts(40n) })), 'drop drop keep drop')
-  t.equal(verdicts(49, at(50, newRollback(ts(50n), true))), 'keep')
-})
+t.test(
+  'rollbacks and Lock records are collected, and transactions that began below the horizon are refused',
+  async t => {
+    const marked = { ...put(35), hasOverlappedRollback: true, gcFence: tsZero }
+    t.equal(
+      verdicts(
+        50,
+        at(50, newRollback(ts(50n), true)),
+        at(45, locked(44)),
+        at(40, marked),
+        at(35, { ...marked, gcFence: ts(40n) }),
+      ),
+      'drop drop keep drop',
+    )
+    t.equal(verdicts(49, at(50, newRollback(ts(50n), true))), 'keep')
+  },
+)
 
 t.test('a record that a late rewrite restored is invisible to all valid readers', async t => {
   const resurrected = at(20, { ...put(19), hasOverlappedRollback: true, gcFence: ts(30n) })
@@ -110,7 +153,14 @@ t.test('the target of last-change is kept, or is a collected Delete', async t =>
   const engine = engineWith(rows.map(row => ({ cf: Cf.Write, ...row })))
   remove(engine, garbageOf(rows, ts(50n)))
   t.equal(rowsOf(engine).length, 1)
-  const read = { ts: tsMax, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false } as const
+  const read = {
+    ts: tsMax,
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    needCommitTs: false,
+  } as const
   t.equal(readKeys(engine, { ...read, kind: 'get', keys: [Buffer.from('k')], bytesMax: 1 }).rows.length, 0)
 })
 
@@ -119,7 +169,16 @@ t.test('a prewrite that was delayed while its key was collected commits on the s
   const before = [at(20, put(19, 'kept')), at(10, put(9))]
   const engine = engineWith(before.map(row => ({ cf: Cf.Write, ...row })))
   remove(engine, garbageOf(before, ts(50n)))
-  engine.write(new BatchWriter().put(Cf.Write, at(60, locked(15)).key, encodeWrite(locked(15, changeAt(20n, 9)))).finish())
-  const read = { ts: ts(70n), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false } as const
+  engine.write(
+    new BatchWriter().put(Cf.Write, at(60, locked(15)).key, encodeWrite(locked(15, changeAt(20n, 9)))).finish(),
+  )
+  const read = {
+    ts: ts(70n),
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    needCommitTs: false,
+  } as const
   t.match(describeAnswer(readKeys(engine, { ...read, kind: 'get', keys: [Buffer.from('k')], bytesMax: 1 })), /kept/)
 })

@@ -25,12 +25,26 @@ const lock = encodeLock(newLock({ type: LockType.Put, primary: utf8('row'), star
 
 function scan(from: number, to: number, isReverse = false): PackedRead<RowsAnswer> {
   return packedRows({
-    kind: 'scan', ts: ts(1_000n), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false,
-    start: keyOf(from), end: keyOf(to), isReverse, rowsMax: 1_000, bytesMax: 1 << 20, keysMax: 1_000, keysOnly: false, sampleStep: 0,
+    kind: 'scan',
+    ts: ts(1_000n),
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    needCommitTs: false,
+    start: keyOf(from),
+    end: keyOf(to),
+    isReverse,
+    rowsMax: 1_000,
+    bytesMax: 1 << 20,
+    keysMax: 1_000,
+    keysOnly: false,
+    sampleStep: 0,
   })
 }
 
-const describe = ({ errors, resume }: RowsAnswer): string => [...errors.map(describeKeyError), resume === undefined ? 'done' : 'more'].join('\n')
+const describe = ({ errors, resume }: RowsAnswer): string =>
+  [...errors.map(describeKeyError), resume === undefined ? 'done' : 'more'].join('\n')
 
 function isSame(t: Test, reader: EngineReader, random: Random, what: string): void {
   const [from, isReverse] = [random.below(keyCount), random.below(2) === 0]
@@ -41,8 +55,12 @@ function isSame(t: Test, reader: EngineReader, random: Random, what: string): vo
 type Write = (batch: BatchWriter, random: Random) => void
 const anyKey = (random: Random): Uint8Array => keyOf(random.below(keyCount))
 const writes: Readonly<Record<string, Write>> = {
-  'locks come': (batch, random) => { for (let i = random.below(20); i >= 0; i--) batch.put(Cf.Lock, anyKey(random), lock) },
-  'locks go': (batch, random) => { for (let i = random.below(40); i >= 0; i--) batch.del(Cf.Lock, anyKey(random)) },
+  'locks come': (batch, random) => {
+    for (let i = random.below(20); i >= 0; i--) batch.put(Cf.Lock, anyKey(random), lock)
+  },
+  'locks go': (batch, random) => {
+    for (let i = random.below(40); i >= 0; i--) batch.del(Cf.Lock, anyKey(random))
+  },
   'a lock comes and goes': (batch, random) => {
     const key = anyKey(random)
     batch.put(Cf.Lock, key, lock).del(Cf.Lock, key)
@@ -55,7 +73,9 @@ const writes: Readonly<Record<string, Write>> = {
     const from = random.below(keyCount)
     batch.deleteRange(Cf.Lock, keyOf(from), keyOf(from + random.below(100)))
   },
-  'all behind a key go': (batch, random) => { batch.deleteRange(Cf.Lock, keyOf(keyCount - random.below(50)), emptyBytes) },
+  'all behind a key go': (batch, random) => {
+    batch.deleteRange(Cf.Lock, keyOf(keyCount - random.below(50)), emptyBytes)
+  },
 }
 
 t.test('whatever is written is seen, in this state and in those before', async t => {
@@ -117,17 +137,29 @@ t.test('released locks block no read, also after the index has overflowed', asyn
     }
   }
   for (let turn = 0; turn < 4; turn++) {
-    many((batch, key) => { batch.put(Cf.Lock, key, lock) }, 100)
-    many((batch, key) => { batch.del(Cf.Lock, key) }, 100)
+    many((batch, key) => {
+      batch.put(Cf.Lock, key, lock)
+    }, 100)
+    many((batch, key) => {
+      batch.del(Cf.Lock, key)
+    }, 100)
   }
   t.equal(onLoop(engine), 'done', '120,000 came and went')
   engine.write(new BatchWriter().put(Cf.Lock, keyOf(7), lock).finish())
   t.match(onLoop(engine), /row0007.*\ndone/)
   engine.write(new BatchWriter().del(Cf.Lock, keyOf(7)).finish())
 
-  many((batch, key) => { batch.put(Cf.Lock, key, lock) }, 400)
-  t.match(describe(scan(0, 1).decode(engine.records.read(scan(0, 1).request()))), /row0000\/0/, 'one by one, they are found by walking')
-  many((batch, key) => { batch.del(Cf.Lock, key) }, 400)
+  many((batch, key) => {
+    batch.put(Cf.Lock, key, lock)
+  }, 400)
+  t.match(
+    describe(scan(0, 1).decode(engine.records.read(scan(0, 1).request()))),
+    /row0000\/0/,
+    'one by one, they are found by walking',
+  )
+  many((batch, key) => {
+    batch.del(Cf.Lock, key)
+  }, 400)
   t.equal(onLoop(engine), 'cold', 'nobody knows them all')
   await offLoop(engine)
   t.equal(onLoop(engine), 'done', 'who had to walk has seen to it that nobody has to again')

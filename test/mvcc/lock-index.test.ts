@@ -12,12 +12,27 @@ import { encodeLock, LockType } from '../../src/mvcc/lock.js'
 import { tsAt } from '../txn/action-store.js'
 
 const engineKey = (name: string): Uint8Array => encodeBytes(utf8(name))
-const record = (startTs: Ts, type: LockType = LockType.Put): Uint8Array => encodeLock({
-  type, primary: utf8('primary'), startTs, ttl: 3_000n, shortValue: undefined, forUpdateTs: tsZero, txnSize: 0n, minCommitTs: tsNext(startTs),
-  useAsyncCommit: false, useOnePc: false, secondaries: [], rollbackTs: [], lastChange: unknownChange, txnSource: 0n, isLockedWithConflict: false,
-  generation: 0n,
-})
-const lock = (name: string, startTs: Ts, type?: LockType): Uint8Array => new BatchWriter().put(Cf.Lock, engineKey(name), record(startTs, type)).finish()
+const record = (startTs: Ts, type: LockType = LockType.Put): Uint8Array =>
+  encodeLock({
+    type,
+    primary: utf8('primary'),
+    startTs,
+    ttl: 3_000n,
+    shortValue: undefined,
+    forUpdateTs: tsZero,
+    txnSize: 0n,
+    minCommitTs: tsNext(startTs),
+    useAsyncCommit: false,
+    useOnePc: false,
+    secondaries: [],
+    rollbackTs: [],
+    lastChange: unknownChange,
+    txnSource: 0n,
+    isLockedWithConflict: false,
+    generation: 0n,
+  })
+const lock = (name: string, startTs: Ts, type?: LockType): Uint8Array =>
+  new BatchWriter().put(Cf.Lock, engineKey(name), record(startTs, type)).finish()
 const unlock = (...names: readonly string[]): Uint8Array =>
   names.reduce((writer, name) => writer.del(Cf.Lock, engineKey(name)), new BatchWriter()).finish()
 const [one, two, three] = [tsAt(1), tsAt(2), tsAt(3)]
@@ -52,7 +67,7 @@ t.test('locks without data do not hold back the resolved timestamp, and raw writ
   t.end()
 })
 
-t.test('the initial lock scan runs beside changes, and the log\'s changes win', t => {
+t.test("the initial lock scan runs beside changes, and the log's changes win", t => {
   const index = new LockIndex()
   index.apply(unlock('a'))
   index.apply(lock('b', three))
@@ -68,7 +83,7 @@ t.test('the initial lock scan runs beside changes, and the log\'s changes win', 
   t.end()
 })
 
-t.test('the index keeps a bounded number of a large transaction\'s keys, and learns of its end from the engine', t => {
+t.test("the index keeps a bounded number of a large transaction's keys, and learns of its end from the engine", t => {
   const index = new LockIndex()
   index.complete()
   for (let at = 0; at < 3 * largeLocksMin; at++) index.apply(lock(`k${at}`, one))

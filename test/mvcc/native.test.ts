@@ -33,22 +33,36 @@ const histories = flagOf('histories') ?? (flagOf('seed') === undefined ? rounds(
 const seedsInEngine = 1_000
 let historiesDrawn = 0
 
-const rowText = (row: Row | undefined): string => row === undefined ? '-' : `${bytesText(row.key)}=${bytesText(row.value)}`
+const rowText = (row: Row | undefined): string =>
+  row === undefined ? '-' : `${bytesText(row.key)}=${bytesText(row.value)}`
 
 function describeRows({ rows, commitTs, errors, keysRead, resume, statistics }: RowsAnswer): string {
   return [
-    ...rows.unpack().map((row, at) => `${rowText(row)}${commitTs[at] === undefined ? '' : ` @${commitTs[at]}`}`), ...errors.map(describeKeyError),
+    ...rows.unpack().map((row, at) => `${rowText(row)}${commitTs[at] === undefined ? '' : ` @${commitTs[at]}`}`),
+    ...errors.map(describeKeyError),
     `keys ${keysRead} ${resume === undefined ? 'done' : `resume ${bytesText(resume)}`} ${Object.values(statistics).join('/')}`,
   ].join('\n')
 }
 
-const describeMemories = (memories: readonly KeyMemory[]): string => memories.map(({ lock, versions, value }) => [
-  `lock ${lock === undefined ? '-' : bytesText(lock)} value ${rowText(value)}`,
-  ...versions === undefined ? [] : [
-    versions.newest, versions.newestCommit, versions.data, versions.own, versions.atStart, versions.dataAfterStart,
-  ].map(rowText),
-  `${versions?.versionsToData}`,
-].join(' ')).join('\n')
+const describeMemories = (memories: readonly KeyMemory[]): string =>
+  memories
+    .map(({ lock, versions, value }) =>
+      [
+        `lock ${lock === undefined ? '-' : bytesText(lock)} value ${rowText(value)}`,
+        ...(versions === undefined
+          ? []
+          : [
+              versions.newest,
+              versions.newestCommit,
+              versions.data,
+              versions.own,
+              versions.atStart,
+              versions.dataAfterStart,
+            ].map(rowText)),
+        `${versions?.versionsToData}`,
+      ].join(' '),
+    )
+    .join('\n')
 
 function randomPrefetch(random: Random, histories: readonly KeyHistory[]): KeyRead[] {
   return Array.from({ length: 1 + random.below(5) }, () => {
@@ -68,7 +82,12 @@ function outcome(answer: () => string): string {
 }
 
 /** @returns what both answer, when it is not the same */
-function differs<T>(native: EngineReader, reference: EngineReader, read: PackedRead<T>, describe: (answer: T) => string): string | undefined {
+function differs<T>(
+  native: EngineReader,
+  reference: EngineReader,
+  read: PackedRead<T>,
+  describe: (answer: T) => string,
+): string | undefined {
   const found = outcome(() => describe(read.decode(native.records!.read(read.request()))))
   const expected = outcome(() => describe(read.reference(reference)))
   return found === expected ? undefined : `native:\n${found}\nreference:\n${expected}`
@@ -87,11 +106,17 @@ class Room {
     this.#start = Uint8Array.of(...this.#front, 0xff)
   }
 
-  key(key: Uint8Array): Uint8Array { return Buffer.concat([this.#front, key]) }
+  key(key: Uint8Array): Uint8Array {
+    return Buffer.concat([this.#front, key])
+  }
 
   history(history: KeyHistory): KeyHistory {
     const { key, lock } = history
-    const moved = lock && { ...lock, primary: this.key(lock.primary), secondaries: lock.secondaries.map(each => this.key(each)) }
+    const moved = lock && {
+      ...lock,
+      primary: this.key(lock.primary),
+      secondaries: lock.secondaries.map(each => this.key(each)),
+    }
     return { ...history, key: this.key(key), lock: moved }
   }
 
@@ -102,8 +127,9 @@ class Room {
   }
 
   read<Read extends GetRead | ScanRead>(read: Read): Read {
-    return read.kind === 'get' ? { ...read, keys: read.keys.map(key => this.key(key)) } :
-      { ...read, start: this.bound(read.start, false), end: this.bound(read.end, true) }
+    return read.kind === 'get'
+      ? { ...read, keys: read.keys.map(key => this.key(key)) }
+      : { ...read, start: this.bound(read.start, false), end: this.bound(read.end, true) }
   }
 }
 
@@ -134,7 +160,9 @@ function tryHistory(engine: RocksEngine, seed: number): string | undefined {
   const written = randomHistories(random)
   historiesDrawn += written.length
   // Now and then a record is gone that others point to.
-  const records = recordsOf(written.map(each => room.history(each))).filter(({ cf }) => cf !== Cf.Write || random.below(30) > 0)
+  const records = recordsOf(written.map(each => room.history(each))).filter(
+    ({ cf }) => cf !== Cf.Write || random.below(30) > 0,
+  )
   if (random.below(4) === 0) {
     // Deleted rows lie in between, and below what is there.
     const gone = recordsOf(randomHistories(random).map(each => room.history(each)))
@@ -155,7 +183,7 @@ function tryHistory(engine: RocksEngine, seed: number): string | undefined {
 t.setTimeout(24 * 3_600_000)
 
 void t.test('random reads of random histories', { timeout: 24 * 3_600_000 }, async t => {
-  for (let seed = firstSeed; historiesDrawn < histories && t.passing();) {
+  for (let seed = firstSeed; historiesDrawn < histories && t.passing(); ) {
     const end = seed + seedsInEngine
     await withEngine(async engine => {
       for (; seed < end && historiesDrawn < histories && t.passing(); seed++) {
@@ -181,7 +209,10 @@ void t.test('long scans over the histories of many keys', { timeout: 24 * 3_600_
       write(engine, records, true)
       const reference = engineWith(records)
       for (let i = 0; i < 30 && t.passing(); i++) {
-        const { start, end, ...read } = randomScan(random, random.below(2) === 0 ? written.flat() : written[random.below(historyCount)]!)
+        const { start, end, ...read } = randomScan(
+          random,
+          random.below(2) === 0 ? written.flat() : written[random.below(historyCount)]!,
+        )
         const isWide = random.below(2) === 0
         const keysMax = random.below(2) === 0 ? read.keysMax : 100 + random.below(600)
         const scan = { ...read, keysMax, start: isWide ? emptyBytes : start, end: isWide ? emptyBytes : end }

@@ -33,12 +33,18 @@ const anyKey = (): Uint8Array => encodeBytes(keys[random.below(keys.length)]!)
 let now = 10
 const recent = (): ReturnType<typeof ts> => ts(BigInt(now + 1 - random.below(random.below(3) === 0 ? 8 : 2)))
 const readAt = (): ReadAt => ({
-  ts: recent(), isolation: (['SI', 'RC', 'RcCheckTs'] as const)[random.below(3)]!, resolvedLocks: [], committedLocks: [],
-  isReplicaRead: false, needCommitTs: random.below(2) === 0,
+  ts: recent(),
+  isolation: (['SI', 'RC', 'RcCheckTs'] as const)[random.below(3)]!,
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: random.below(2) === 0,
 })
 
-const text = (answer: unknown): string => JSON.stringify(answer, (_, value: unknown) =>
-  typeof value === 'bigint' ? String(value) : value instanceof Uint8Array ? value.join() : value)
+const text = (answer: unknown): string =>
+  JSON.stringify(answer, (_, value: unknown) =>
+    typeof value === 'bigint' ? String(value) : value instanceof Uint8Array ? value.join() : value,
+  )
 
 function difference<T>(reader: EngineReader, read: PackedRead<T>): string[] {
   const [found, expected] = [text(read.decode(reader.records!.read(read.request()))), text(read.reference(reader))]
@@ -47,8 +53,12 @@ function difference<T>(reader: EngineReader, read: PackedRead<T>): string[] {
 
 const differences = (reader: EngineReader): string[] => [
   ...difference(reader, packedRows(getRead(readAt(), keys, 1 << 20))),
-  ...difference(reader, packedPrefetch(keys.map(key =>
-    ({ key, engineKey: encodeBytes(key), startTs: recent(), withVersions: true, value: 'newest' })))),
+  ...difference(
+    reader,
+    packedPrefetch(
+      keys.map(key => ({ key, engineKey: encodeBytes(key), startTs: recent(), withVersions: true, value: 'newest' })),
+    ),
+  ),
 ]
 
 function commit(type: WriteType, value: Uint8Array | undefined, key = anyKey(), more = {}): BatchWriter {
@@ -59,18 +69,37 @@ function commit(type: WriteType, value: Uint8Array | undefined, key = anyKey(), 
 const put = (): BatchWriter => commit(WriteType.Put, utf8(`value ${now}`))
 
 const batches: readonly (() => BatchWriter)[] = [
-  put, put, put, put,
+  put,
+  put,
+  put,
+  put,
   // Several changes of one key in a batch.
-  () => Array.from({ length: 8 }, () => batches[random.below(4) + random.below(2) * (5 + random.below(4))]!().finish())
-    .reduce((batch, records) => batch.append(records, 1), new BatchWriter()),
-  () => new BatchWriter().put(Cf.Write, versionKey(anyKey(), recent()), encodeWrite(newWrite(WriteType.Put, ts(1n), utf8('late'), unknownChange, 0n))),
+  () =>
+    Array.from({ length: 8 }, () =>
+      batches[random.below(4) + random.below(2) * (5 + random.below(4))]!().finish(),
+    ).reduce((batch, records) => batch.append(records, 1), new BatchWriter()),
+  () =>
+    new BatchWriter().put(
+      Cf.Write,
+      versionKey(anyKey(), recent()),
+      encodeWrite(newWrite(WriteType.Put, ts(1n), utf8('late'), unknownChange, 0n)),
+    ),
   () => commit(WriteType.Delete, undefined),
   () => commit(WriteType.Lock, undefined),
   () => commit(WriteType.Put, utf8('fenced'), anyKey(), { hasOverlappedRollback: true, gcFence: ts(BigInt(now + 3)) }),
-  () => new BatchWriter().put(Cf.Write, versionKey(anyKey(), ts(BigInt(++now))), encodeWrite(newRollback(ts(BigInt(now)), false))),
+  () =>
+    new BatchWriter().put(
+      Cf.Write,
+      versionKey(anyKey(), ts(BigInt(++now))),
+      encodeWrite(newRollback(ts(BigInt(now)), false)),
+    ),
   () => {
     const key = anyKey()
-    return commit(WriteType.Put, undefined, key).put(Cf.Default, versionKey(key, ts(BigInt(now - 1))), new Uint8Array(3_000).fill(now))
+    return commit(WriteType.Put, undefined, key).put(
+      Cf.Default,
+      versionKey(key, ts(BigInt(now - 1))),
+      new Uint8Array(3_000).fill(now),
+    )
   },
   () => keys.reduce((batch, key) => batch.del(Cf.Write, versionKey(encodeBytes(key), recent())), new BatchWriter()),
   () => new BatchWriter().deleteRange(Cf.Write, versionKey(anyKey(), recent()), emptyBytes),
@@ -100,8 +129,17 @@ t.test('a scan finds the locks after the engine has stopped keeping them in orde
   const lock = encodeLock(newLock({ type: LockType.Put, primary: utf8('p'), startTs: ts(1n), ttl: 1n }))
   const keyOf = (at: number): Uint8Array => encodeBytes(utf8(`lock${String(at).padStart(6, '0')}`))
   const scan = packedRows({
-    ...readAt(), isolation: 'SI', kind: 'scan', start: keyOf(0), end: keyOf(999_999), isReverse: false, rowsMax: 100, bytesMax: 1 << 20,
-    keysMax: 100, keysOnly: false, sampleStep: 0,
+    ...readAt(),
+    isolation: 'SI',
+    kind: 'scan',
+    start: keyOf(0),
+    end: keyOf(999_999),
+    isReverse: false,
+    rowsMax: 100,
+    bytesMax: 1 << 20,
+    keysMax: 100,
+    keysOnly: false,
+    sampleStep: 0,
   })
   for (let round = 1; round <= 2; round++) {
     for (let first = round * 10_000; first < round * 10_000 + 5_000; first += 500) {

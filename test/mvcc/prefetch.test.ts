@@ -20,16 +20,24 @@ import { randomHistories, recordsOf, tsEnd } from './random-mvcc.js'
 import type { KeyHistory } from './random-mvcc.js'
 import { engineWith } from './stored.js'
 
-const read = (key: Uint8Array, startTs: bigint) =>
-  ({ key, engineKey: encodeBytes(key), startTs: ts(startTs), withVersions: true, value: 'newest' as const })
+const read = (key: Uint8Array, startTs: bigint) => ({
+  key,
+  engineKey: encodeBytes(key),
+  startTs: ts(startTs),
+  withVersions: true,
+  value: 'newest' as const,
+})
 
 /** The same facts, looked for in the whole history. */
 function factsOf({ writes }: KeyHistory, startTs: bigint): Record<string, bigint | undefined> {
   const above = writes.filter(each => each.commitTs > startTs)
   return {
-    newest: writes[0]?.commitTs, newestCommit: writes.find(({ write }) => write.type !== WriteType.Rollback)?.commitTs,
-    data: writes.find(({ write }) => isData(write))?.commitTs, own: writes.find(({ write }) => write.startTs === startTs)?.commitTs,
-    atStart: writes.find(each => each.commitTs <= startTs)?.commitTs, dataAfterStart: above.findLast(({ write }) => isData(write))?.commitTs,
+    newest: writes[0]?.commitTs,
+    newestCommit: writes.find(({ write }) => write.type !== WriteType.Rollback)?.commitTs,
+    data: writes.find(({ write }) => isData(write))?.commitTs,
+    own: writes.find(({ write }) => write.startTs === startTs)?.commitTs,
+    atStart: writes.find(each => each.commitTs <= startTs)?.commitTs,
+    dataAfterStart: above.findLast(({ write }) => isData(write))?.commitTs,
   }
 }
 
@@ -39,12 +47,18 @@ t.test('only the relevant versions are fetched, out of any number', async t => {
     const histories = randomHistories(random)
     const engine = engineWith(recordsOf(histories))
     const startTs = BigInt(1 + random.below(tsEnd))
-    for (const [at, memory] of prefetch(engine, histories.map(each => read(each.key, startTs))).entries()) {
+    for (const [at, memory] of prefetch(
+      engine,
+      histories.map(each => read(each.key, startTs)),
+    ).entries()) {
       const found = memory.versions as KeyVersions & Record<string, Row | undefined>
       for (const [name, commitTs] of Object.entries(factsOf(histories[at]!, startTs))) {
         const row = found[name]
         const foundTs = row && readTs(row.key, row.key.length - 8)
-        if (foundTs !== commitTs) t.fail(`seed ${seed}, start ${startTs}, ${bytesText(histories[at]!.key)}: ${name} is ${foundTs}, not ${commitTs}`)
+        if (foundTs !== commitTs)
+          t.fail(
+            `seed ${seed}, start ${startTs}, ${bytesText(histories[at]!.key)}: ${name} is ${foundTs}, not ${commitTs}`,
+          )
       }
     }
   }
@@ -54,7 +68,10 @@ t.test('only the relevant versions are fetched, out of any number', async t => {
 t.test('thousands of versions since a transaction began cost it no memory', async t => {
   const key = Buffer.from('hot')
   const put = { commitTs: ts(2n), write: newWrite(WriteType.Put, ts(1n), emptyBytes, unknownChange, 0n) }
-  const rollbacks = Array.from({ length: 5_000 }, (_, at) => ({ commitTs: ts(BigInt(5_010 - at)), write: newRollback(ts(BigInt(5_010 - at)), true) }))
+  const rollbacks = Array.from({ length: 5_000 }, (_, at) => ({
+    commitTs: ts(BigInt(5_010 - at)),
+    write: newRollback(ts(BigInt(5_010 - at)), true),
+  }))
   const engine = engineWith(recordsOf([{ key, lock: undefined, writes: [...rollbacks, put], longValues: [] }]))
   const [memory] = prefetch(engine, [read(key, 5n)])
   const rows = Object.values(memory!.versions!).filter(value => typeof value === 'object')
@@ -64,15 +81,28 @@ t.test('thousands of versions since a transaction began cost it no memory', asyn
 
 t.test('locks of a range, by transaction, a page at a time', async t => {
   const lockOf = (name: string, startTs: bigint, type: LockType, forUpdateTs = 0n): KeyHistory => ({
-    key: Buffer.from(name), writes: [], longValues: [],
+    key: Buffer.from(name),
+    writes: [],
+    longValues: [],
     lock: newLock({ type, startTs: ts(startTs), primary: Buffer.from('p'), ttl: 1n, forUpdateTs: ts(forUpdateTs) }),
   })
-  const engine = engineWith(recordsOf([
-    lockOf('a', 5n, LockType.Put), lockOf('b', 7n, LockType.Pessimistic, 9n), lockOf('c', 5n, LockType.Lock), lockOf('d', 7n, LockType.Pessimistic, 12n),
-  ]))
+  const engine = engineWith(
+    recordsOf([
+      lockOf('a', 5n, LockType.Put),
+      lockOf('b', 7n, LockType.Pessimistic, 9n),
+      lockOf('c', 5n, LockType.Lock),
+      lockOf('d', 7n, LockType.Pessimistic, 12n),
+    ]),
+  )
   const keys = (scan: Partial<LockScan>): string => {
     const page = scanLocks(engine, {
-      start: emptyBytes, end: emptyBytes, maxTs: tsMax, startTs: undefined, forUpdateTsMax: undefined, locksMax: 99, ...scan,
+      start: emptyBytes,
+      end: emptyBytes,
+      maxTs: tsMax,
+      startTs: undefined,
+      forUpdateTsMax: undefined,
+      locksMax: 99,
+      ...scan,
     })
     return page.locks.map(lock => bytesText(lock.key)).join('') + (page.resume ? '+' : '')
   }
@@ -82,7 +112,14 @@ t.test('locks of a range, by transaction, a page at a time', async t => {
   t.equal(keys({ startTs: [ts(7n)], forUpdateTsMax: ts(10n) }), 'b')
   t.equal(keys({ locksMax: 3 }), 'abc+')
   t.equal(keys({ start: encodeBytes(Buffer.from('b')), end: encodeBytes(Buffer.from('d')) }), 'bc')
-  const first = scanLocks(engine, { start: emptyBytes, end: emptyBytes, maxTs: ts(6n), startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 })
+  const first = scanLocks(engine, {
+    start: emptyBytes,
+    end: emptyBytes,
+    maxTs: ts(6n),
+    startTs: undefined,
+    forUpdateTsMax: undefined,
+    locksMax: 1,
+  })
   t.equal(keys({ start: first.resume!, maxTs: ts(6n) }), 'c')
 })
 
@@ -90,7 +127,11 @@ t.test('in-memory locks are in key order, and visible until they are removed', a
   const concurrency = new ConcurrencyManager(ts(3n))
   const held = ['b', 'a', 'c'].map(name => {
     const key = Buffer.from(name)
-    return { key, engineKey: encodeBytes(key), lock: newLock({ type: LockType.Put, startTs: ts(5n), primary: key, ttl: 1n, minCommitTs: ts(8n) }) }
+    return {
+      key,
+      engineKey: encodeBytes(key),
+      lock: newLock({ type: LockType.Put, startTs: ts(5n), primary: key, ttl: 1n, minCommitTs: ts(8n) }),
+    }
   })
   for (const lock of held) concurrency.lock(lock)
   const reader = (text: string): Reader => new Reader(parseRead(text))

@@ -25,11 +25,18 @@ function modelOf(history: KeyHistory, at: ReadAt): string | undefined {
   const has = (list: readonly Ts[], value: Ts): boolean => list.some(each => each === value)
   const long = (startTs: Ts): Uint8Array => longValues.find(each => each.startTs === startTs)!.value
   const carriesData = lock?.type === LockType.Put || lock?.type === LockType.Delete
-  const isLatestOfPrimary = at.ts === tsMax && !at.isReplicaRead && lock?.useAsyncCommit === false && bytesText(lock.primary) === bytesText(key)
-  const concerns = at.isolation === 'RcCheckTs' || (at.isolation === 'SI' && lock !== undefined && lock.startTs <= at.ts && lock.minCommitTs <= at.ts &&
-    !isLatestOfPrimary)
+  const isLatestOfPrimary =
+    at.ts === tsMax && !at.isReplicaRead && lock?.useAsyncCommit === false && bytesText(lock.primary) === bytesText(key)
+  const concerns =
+    at.isolation === 'RcCheckTs' ||
+    (at.isolation === 'SI' &&
+      lock !== undefined &&
+      lock.startTs <= at.ts &&
+      lock.minCommitTs <= at.ts &&
+      !isLatestOfPrimary)
   const isOwn = !at.needCommitTs && at.isolation !== 'RC' && lock?.startTs === at.ts && has(at.committedLocks, at.ts)
-  if (carriesData && isOwn) return lock.type === LockType.Delete ? undefined : bytesText(lock.shortValue ?? long(lock.startTs))
+  if (carriesData && isOwn)
+    return lock.type === LockType.Delete ? undefined : bytesText(lock.shortValue ?? long(lock.startTs))
   if (lock !== undefined && carriesData && concerns && !has(at.resolvedLocks, lock.startTs)) {
     if (at.needCommitTs || !has(at.committedLocks, lock.startTs)) return at.isolation === 'SI' ? 'locked' : 'conflict'
     return lock.type === LockType.Delete ? undefined : bytesText(lock.shortValue ?? long(lock.startTs))
@@ -43,7 +50,8 @@ function modelOf(history: KeyHistory, at: ReadAt): string | undefined {
   return bytesText(data.write.shortValue ?? long(data.write.startTs)) + (at.needCommitTs ? ` @${data.commitTs}` : '')
 }
 
-const outcome = (line: string): string => line.includes('! Locked') ? 'locked' : line.includes('! WriteConflict') ? 'conflict' : line.split(' = ')[1]!
+const outcome = (line: string): string =>
+  line.includes('! Locked') ? 'locked' : line.includes('! WriteConflict') ? 'conflict' : line.split(' = ')[1]!
 
 t.test('a get agrees with the full history of its key', async t => {
   for (let seed = 1; seed <= seeds; seed++) {
@@ -54,7 +62,8 @@ t.test('a get agrees with the full history of its key', async t => {
     for (const history of histories) {
       const answer = readKeys(engine, { ...at, kind: 'get', keys: [history.key], bytesMax: 1 })
       const found = answer.rows.length === 0 ? undefined : outcome(describeAnswer(answer).split('\n')[0]!)
-      if (found !== modelOf(history, at)) t.fail(`seed ${seed}, ${bytesText(history.key)}: ${found} instead of ${modelOf(history, at)}`)
+      if (found !== modelOf(history, at))
+        t.fail(`seed ${seed}, ${bytesText(history.key)}: ${found} instead of ${modelOf(history, at)}`)
     }
   }
   t.pass(`${seeds} histories`)
@@ -62,7 +71,8 @@ t.test('a get agrees with the full history of its key', async t => {
 
 const whole = { rowsMax: Infinity, bytesMax: Infinity, keysMax: Infinity }
 const wholeScan = (read: ScanRead): ScanRead => ({ ...read, ...whole })
-const rowsText = (answer: ReturnType<typeof scanKeys>): string[] => describeAnswer(answer).split('\n').slice(0, answer.rows.length)
+const rowsText = (answer: ReturnType<typeof scanKeys>): string[] =>
+  describeAnswer(answer).split('\n').slice(0, answer.rows.length)
 
 t.test('a scan equals the gets of its keys, in both directions and in pages', async t => {
   for (let seed = 1; seed <= seeds; seed++) {
@@ -71,25 +81,37 @@ t.test('a scan equals the gets of its keys, in both directions and in pages', as
     const engine = engineWith(recordsOf(histories))
     const read = randomScan(random, histories)
     const all = scanKeys(engine, { ...wholeScan(read), sampleStep: 0 })
-    const inRange = histories.map(each => each.key).filter(key => {
-      const engineKey = encodeBytes(key)
-      return Buffer.compare(engineKey, read.start) >= 0 && (read.end.length === 0 || Buffer.compare(engineKey, read.end) < 0)
+    const inRange = histories
+      .map(each => each.key)
+      .filter(key => {
+        const engineKey = encodeBytes(key)
+        return (
+          Buffer.compare(engineKey, read.start) >= 0 &&
+          (read.end.length === 0 || Buffer.compare(engineKey, read.end) < 0)
+        )
+      })
+    const gets = readKeys(engine, {
+      ...read,
+      kind: 'get',
+      keys: read.isReverse ? inRange.reverse() : inRange,
+      bytesMax: Infinity,
     })
-    const gets = readKeys(engine, { ...read, kind: 'get', keys: read.isReverse ? inRange.reverse() : inRange, bytesMax: Infinity })
     const getRows = describeAnswer(gets).split('\n').slice(0, gets.rows.length)
     const expected = read.keysOnly ? getRows.map(row => row.replace(/ = \S+/, ' = 0x')) : getRows
     if (getRows.some(row => row.includes('! WriteConflict'))) t.ok(all.error, `seed ${seed}`)
     else if (rowsText(all).join('\n') !== expected.join('\n')) t.fail(`seed ${seed}: scan and gets differ`)
     const turned = scanKeys(engine, { ...wholeScan(read), sampleStep: 0, isReverse: !read.isReverse })
-    if (rowsText(turned).reverse().join('\n') !== rowsText(all).join('\n')) t.fail(`seed ${seed}: upwards and downwards differ`)
-    if (all.error === undefined) t.equal(pagesOf(engine, { ...read, sampleStep: 0 }), rowsText(all).join('\n'), `seed ${seed}`)
+    if (rowsText(turned).reverse().join('\n') !== rowsText(all).join('\n'))
+      t.fail(`seed ${seed}: upwards and downwards differ`)
+    if (all.error === undefined)
+      t.equal(pagesOf(engine, { ...read, sampleStep: 0 }), rowsText(all).join('\n'), `seed ${seed}`)
   }
 })
 
 /** Follows `resume` until the range is done. */
 function pagesOf(engine: MemEngine, read: ScanRead): string {
   const rows: string[] = []
-  for (let page = read; ;) {
+  for (let page = read; ; ) {
     const answer = scanKeys(engine, page)
     rows.push(...rowsText(answer))
     if (answer.rows.length > page.rowsMax) return 'more rows than asked'
@@ -101,8 +123,13 @@ function pagesOf(engine: MemEngine, read: ScanRead): string {
 t.test('a sample is every nth visible row', async t => {
   const keys = Array.from({ length: 10 }, (_, at) => Buffer.from(`k${at}`))
   const write = newWrite(WriteType.Put, ts(1n), Buffer.from('v'), unknownChange, 0n)
-  const engine = engineWith(recordsOf(keys.map(key => ({ key, lock: undefined, writes: [{ commitTs: ts(2n), write }], longValues: [] }))))
-  const sample = (text: string): string => scanKeys(engine, parseRead(text) as ScanRead).rows.map(row => bytesText(row.key)).join(' ')
+  const engine = engineWith(
+    recordsOf(keys.map(key => ({ key, lock: undefined, writes: [{ commitTs: ts(2n), write }], longValues: [] }))),
+  )
+  const sample = (text: string): string =>
+    scanKeys(engine, parseRead(text) as ScanRead)
+      .rows.map(row => bytesText(row.key))
+      .join(' ')
   t.equal(sample('scan sampleStep=3'), 'k0 k3 k6 k9')
   t.equal(sample('scan sampleStep=3 reverse rowsMax=2'), 'k9 k6')
   t.equal(sample('scan sampleStep=1 rowsMax=2'), 'k0 k1')
@@ -112,7 +139,8 @@ t.test('a read round-trips through its text form', async t => {
   for (let seed = 1; seed <= 500; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
-    for (const read of [randomGet(random, histories), randomScan(random, histories)]) t.equal(describeRead(parseRead(describeRead(read))), describeRead(read))
+    for (const read of [randomGet(random, histories), randomScan(random, histories)])
+      t.equal(describeRead(parseRead(describeRead(read))), describeRead(read))
   }
   t.throws(() => parseRead('put ts=3'), /not a read/)
   t.throws(() => parseRead('get isolation=none'), /not a read/)

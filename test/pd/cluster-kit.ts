@@ -57,7 +57,13 @@ export interface Shape {
 export class Cluster implements SimWorld {
   readonly random: SimRandom
   readonly scheduler: Scheduler
-  readonly trace = new Trace(process.argv.includes('--log') ? text => { console.error(text) } : undefined)
+  readonly trace = new Trace(
+    process.argv.includes('--log')
+      ? text => {
+          console.error(text)
+        }
+      : undefined,
+  )
   readonly links: Links
   /** Those that run. */
   readonly members = new Map<string, PdNode>()
@@ -85,8 +91,12 @@ export class Cluster implements SimWorld {
     this.scheduler = new Scheduler(this.random.fork('scheduler'))
     this.links = new Links(this.random.fork('links'))
     this.#network = new SimNetwork(this.links, this.random.fork('network'))
-    this.#founders = Array.from({ length: shape.members }, (_, at) =>
-      ({ name: `pd-${at + 1}`, memberId: at + 1, clientUrls: [], peerUrls: [`http://pd-${at + 1}:2380`] }))
+    this.#founders = Array.from({ length: shape.members }, (_, at) => ({
+      name: `pd-${at + 1}`,
+      memberId: at + 1,
+      clientUrls: [],
+      peerUrls: [`http://pd-${at + 1}:2380`],
+    }))
     this.env = this.machine('tool').node.boot()
     this.pd = this.pdClient()
   }
@@ -95,7 +105,9 @@ export class Cluster implements SimWorld {
     this.ended.push(`${name}: ${(error as Error).stack}`)
     this.kill(name)
   }
-  onEnded({ name }: SimNode): void { this.kill(name) }
+  onEnded({ name }: SimNode): void {
+    this.kill(name)
+  }
   onLogged({ name }: SimNode, event: string, _level: LogLevel, fields: LogFields = {}): void {
     this.logged.add(`${name} ${event}`)
     if (event === 'request.slow') this.slowLines.push(fields)
@@ -106,17 +118,31 @@ export class Cluster implements SimWorld {
     throw new NodeKilled(name)
   }
   networkOf(env: SimEnv): Network {
-    env.onEnd(() => { this.#network.ended(env, false) })
+    env.onEnd(() => {
+      this.#network.ended(env, false)
+    })
     return this.#network.of(env)
   }
 
-  get now(): number { return this.scheduler.now }
-  get #pdAddresses(): string[] { return this.#founders.map(({ name }) => `${name}:2379`) }
+  get now(): number {
+    return this.scheduler.now
+  }
+  get #pdAddresses(): string[] {
+    return this.#founders.map(({ name }) => `${name}:2379`)
+  }
   /** Of PD; '': nobody. */
-  get leader(): string { return [...this.members].find(([, member]) => member.isLeader)?.[0] ?? '' }
-  get followers(): string[] { return [...this.members.keys()].filter(name => name !== this.leader) }
-  memberId(name: string): number { return this.members.get(name)!.memberId }
-  nameOf(id: StoreId): string { return [...this.storeIds].find(([, other]) => other === id)![0] }
+  get leader(): string {
+    return [...this.members].find(([, member]) => member.isLeader)?.[0] ?? ''
+  }
+  get followers(): string[] {
+    return [...this.members.keys()].filter(name => name !== this.leader)
+  }
+  memberId(name: string): number {
+    return this.members.get(name)!.memberId
+  }
+  nameOf(id: StoreId): string {
+    return [...this.storeIds].find(([, other]) => other === id)![0]
+  }
 
   machine(name: string): { readonly node: SimNode; readonly disk: SimDisk } {
     if (!this.#machines.has(name)) {
@@ -135,11 +161,18 @@ export class Cluster implements SimWorld {
     if (!this.#channels.has(address)) this.#channels.set(address, this.#open(address, 'pd'))
     return this.#channels.get(address)!
   }
-  pdClient(): PdClient { return createPdClient({ env: this.env, addresses: this.#pdAddresses, channelFor: this.#open }) }
-  client(): KarstClient { return connectFrom(this.env, this.#pdAddresses, { pdTimeoutMs: 10_000 }) }
+  pdClient(): PdClient {
+    return createPdClient({ env: this.env, addresses: this.#pdAddresses, channelFor: this.#open })
+  }
+  client(): KarstClient {
+    return connectFrom(this.env, this.#pdAddresses, { pdTimeoutMs: 10_000 })
+  }
 
   #onFatal(node: SimNode): (error: Error) => void {
-    return error => { if (error instanceof NodeKilled) this.onEnded(node); else this.onCrash(node, error) }
+    return error => {
+      if (error instanceof NodeKilled) this.onEnded(node)
+      else this.onCrash(node, error)
+    }
   }
 
   /** One that is no founder joins, by way of a follower if there is one. */
@@ -153,14 +186,37 @@ export class Cluster implements SimWorld {
     const own = { name, clientUrls: [`http://${name}:${port}`], peerUrls: [`http://${name}:${port + 1}`] }
     const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
     const founder = this.#founders.find(one => one.name === name)
-    const { memberId, peers = [] } = founder ? { ...founder, peers: this.#founders } : keeper.load({ name, members: undefined }) ?? await new MemberBootstrap({
-      ...own, env, keeper, members: [], others: [`${this.followers[0] ?? this.leader}:2379`], isJoining: true, clientUrls: () => own.clientUrls,
-      isStopped: () => false, openChannel: address => openChannel({ env, address, hello: assembly.hello, secret }),
-    }).run(undefined)
-    const members = [...peers.filter(one => one.name !== name).map(one => ({ ...one, clientUrls: [] })), { ...own, memberId }]
+    const { memberId, peers = [] } = founder
+      ? { ...founder, peers: this.#founders }
+      : (keeper.load({ name, members: undefined }) ??
+        (await new MemberBootstrap({
+          ...own,
+          env,
+          keeper,
+          members: [],
+          others: [`${this.followers[0] ?? this.leader}:2379`],
+          isJoining: true,
+          clientUrls: () => own.clientUrls,
+          isStopped: () => false,
+          openChannel: address => openChannel({ env, address, hello: assembly.hello, secret }),
+        }).run(undefined)))
+    const members = [
+      ...peers.filter(one => one.name !== name).map(one => ({ ...one, clientUrls: [] })),
+      { ...own, memberId },
+    ]
     const founderIds = this.#founders.map(one => one.memberId)
-    this.members.set(name, assembly.create({ name, memberId, raftLog, members, founderIds, config: this.shape.pd ?? {}, onFatal }))
-    const api = new PdApi({ env, node: assembly.node!, startedAtWallMs: 0, setLogLevel: level => { this.logged.add(`${name} level ${level}`) } })
+    this.members.set(
+      name,
+      assembly.create({ name, memberId, raftLog, members, founderIds, config: this.shape.pd ?? {}, onFatal }),
+    )
+    const api = new PdApi({
+      env,
+      node: assembly.node!,
+      startedAtWallMs: 0,
+      setLogLevel: level => {
+        this.logged.add(`${name} level ${level}`)
+      },
+    })
     const pages = new LeaderPages(assembly.node!, { page: request => api.answer(request) })
     this.pages.set(name, pages)
     assembly.serve({ ForwardHttp: pages.answer })
@@ -172,11 +228,31 @@ export class Cluster implements SimWorld {
     const [env, onFatal, address] = [node.boot(), this.#onFatal(node), `${name}:20160`]
     const [raftLog, engine] = [disk.openLog(env, onFatal), disk.openEngine(env)]
     const assembly = new StoreAssembly({
-      env, secret, pdAddresses: this.#pdAddresses, config: { ...defaultStoreConfig, ...this.shape.store }, raftLog, engine,
+      env,
+      secret,
+      pdAddresses: this.#pdAddresses,
+      config: { ...defaultStoreConfig, ...this.shape.store },
+      raftLog,
+      engine,
       features: this.shape.storeFeatures ?? ownFeatures,
-      keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }), signal: never, onFatal,
-      metaOf: storeId => ({ storeId, address, statusAddress: '', labels: {}, version: 'test', state: 'up', startedAtWallMs: 0 }),
-      onRefused: (_id, error) => { onFatal(error) }, onSuperseded: () => { onFatal(new Error('superseded')) },
+      keeper: new IdentityKeeper({ raftLog, engine, folder: undefined }),
+      signal: never,
+      onFatal,
+      metaOf: storeId => ({
+        storeId,
+        address,
+        statusAddress: '',
+        labels: {},
+        version: 'test',
+        state: 'up',
+        startedAtWallMs: 0,
+      }),
+      onRefused: (_id, error) => {
+        onFatal(error)
+      },
+      onSuperseded: () => {
+        onFatal(new Error('superseded'))
+      },
       ...(this.shape.hasDiskSpace === true && { diskSpace: () => disk.space(this.now) }),
     })
     await assembly.listen(address)
@@ -196,7 +272,9 @@ export class Cluster implements SimWorld {
 
   /** As by SIGTERM. */
   async stop(name: string): Promise<void> {
-    await new Promise<void>(resolve => { (this.members.get(name) ?? this.stores.get(name))!.stop(5_000, resolve) })
+    await new Promise<void>(resolve => {
+      ;(this.members.get(name) ?? this.stores.get(name))!.stop(5_000, resolve)
+    })
     await this.sleep(5)
     this.kill(name)
   }
@@ -208,12 +286,15 @@ export class Cluster implements SimWorld {
     }
   }
 
-  readonly sleep = (ms: number): Promise<void> => new Promise(resolve => { this.scheduler.after(ms, resolve) })
+  readonly sleep = (ms: number): Promise<void> =>
+    new Promise(resolve => {
+      this.scheduler.after(ms, resolve)
+    })
 
   /** @returns the ms that it took */
   async until(what: string, condition: () => boolean | Promise<boolean>, msMax = 120_000): Promise<number> {
     const from = this.now
-    while (!await condition()) {
+    while (!(await condition())) {
       if (this.now - from > msMax) throw new Error(`waited in vain: ${what} ${this.ended.join()}`)
       await this.sleep(50)
     }
@@ -221,7 +302,10 @@ export class Cluster implements SimWorld {
   }
 
   /** Calls `act` again and again. @returns ends that, and tells its failures and the longest that one call took */
-  load(act: (round: number) => Promise<unknown>, pauseMs = 20): () => Promise<{ errors: string[]; longestMs: number; rounds: number }> {
+  load(
+    act: (round: number) => Promise<unknown>,
+    pauseMs = 20,
+  ): () => Promise<{ errors: string[]; longestMs: number; rounds: number }> {
     const seen = { errors: [] as string[], longestMs: 0, rounds: 0, isOver: false }
     const running = (async (): Promise<void> => {
       while (!seen.isOver) {
@@ -238,26 +322,37 @@ export class Cluster implements SimWorld {
     }
   }
 
-  routes(): Promise<readonly RegionRoute[]> { return this.pd.scanRegions(emptyBytes, emptyBytes, 0) }
+  routes(): Promise<readonly RegionRoute[]> {
+    return this.pd.scanRegions(emptyBytes, emptyBytes, 0)
+  }
 
   /** Until each region has a leader and all the voters that it can have. */
   async whole(): Promise<void> {
     const wanted = Math.min(this.shape.pd?.maxReplicas ?? 3, this.stores.size)
     await this.until('whole regions', async () => {
       const routes = await this.routes()
-      return routes.length > 0 && routes.every(({ leader, region: { peers } }) =>
-        leader !== undefined && peers.length === wanted && peers.every(peer => peer.role === 'voter'))
+      return (
+        routes.length > 0 &&
+        routes.every(
+          ({ leader, region: { peers } }) =>
+            leader !== undefined && peers.length === wanted && peers.every(peer => peer.role === 'voter'),
+        )
+      )
     })
   }
 
   async split(...keys: readonly string[]): Promise<void> {
     for (const key of keys.map(one => engineKey(one))) {
       await this.until('a split', async () => {
-        const { region, leader } = await this.pd.getRegion(key) ?? {}
+        const { region, leader } = (await this.pd.getRegion(key)) ?? {}
         if (region === undefined || leader === undefined) return false
         if (Buffer.compare(region.startKey, key) === 0) return true
         const context = { regionId: region.regionId, epoch: region.epoch, peerId: leader.peerId, timeoutMs: 1_000 }
-        await this.channel(`${this.nameOf(leader.storeId)}:20160`).call('SplitRegion', { context, keys: [key] }, context)
+        await this.channel(`${this.nameOf(leader.storeId)}:20160`).call(
+          'SplitRegion',
+          { context, keys: [key] },
+          context,
+        )
         return false
       })
     }
@@ -274,9 +369,22 @@ export async function play(t: Test, shape: Shape, script: (cluster: Cluster) => 
     await (shape.stores > 0 ? cluster.whole() : cluster.pd.tso(1))
     await script(cluster)
   }
-  cluster.scheduler.after(0, () => { run().then(() => { end = {} }, (error: unknown) => { end = { error: error as Error } }) })
+  cluster.scheduler.after(0, () => {
+    run().then(
+      () => {
+        end = {}
+      },
+      (error: unknown) => {
+        end = { error: error as Error }
+      },
+    )
+  })
   await drive({
-    scheduler: cluster.scheduler, until: shape.msMax ?? 3_600_000, hasPromises: true, afterEvent: () => {}, isOver: () => end !== undefined,
+    scheduler: cluster.scheduler,
+    until: shape.msMax ?? 3_600_000,
+    hasPromises: true,
+    afterEvent: () => {},
+    isOver: () => end !== undefined,
     guard: { run: slice => slice() },
   })
   t.same(cluster.ended, [], 'no process ended')
@@ -285,4 +393,8 @@ export async function play(t: Test, shape: Shape, script: (cluster: Cluster) => 
 }
 
 /** The message that it is rejected with; '' when it is not. */
-export const refusalOf = (promise: Promise<unknown>): Promise<string> => promise.then(() => '', (error: unknown) => (error as Error).message)
+export const refusalOf = (promise: Promise<unknown>): Promise<string> =>
+  promise.then(
+    () => '',
+    (error: unknown) => (error as Error).message,
+  )

@@ -13,48 +13,69 @@ import { rounds } from '../long.js'
 import { Group, World, ask, seededRandom } from './kit.js'
 import { beat, peer, region, store } from './samples.js'
 
-const anyStore = fc.record({
-  id: fc.integer({ min: 0, max: 12 }), address: fc.constantFrom('a', 'b', 'c', 'd', ''),
-  labels: fc.dictionary(fc.string(), fc.string(), { maxKeys: 3 }), state: fc.constantFrom('up', 'offline', 'tombstone'),
-}).map(({ id, ...more }) => store(id, more))
+const anyStore = fc
+  .record({
+    id: fc.integer({ min: 0, max: 12 }),
+    address: fc.constantFrom('a', 'b', 'c', 'd', ''),
+    labels: fc.dictionary(fc.string(), fc.string(), { maxKeys: 3 }),
+    state: fc.constantFrom('up', 'offline', 'tombstone'),
+  })
+  .map(({ id, ...more }) => store(id, more))
 const anyCommand: fc.Arbitrary<PdCommand> = fc.oneof(
   fc.record({ kind: fc.constant('initCluster' as const), clusterId: fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }) }),
   fc.record({ kind: fc.constant('allocIds' as const), count: fc.integer({ min: 0, max: 4 }) }),
   fc.record({ kind: fc.constant('putStore' as const), store: anyStore }),
   fc.record({
-    kind: fc.constant('setStoreState' as const), storeId: fc.integer({ min: 0, max: 12 }).map(storeId),
+    kind: fc.constant('setStoreState' as const),
+    storeId: fc.integer({ min: 0, max: 12 }).map(storeId),
     state: fc.constantFrom('up' as const, 'offline' as const, 'tombstone' as const),
   }),
   fc.record({ kind: fc.constant('tsoWindow' as const), boundMs: fc.maxSafeNat() }),
-  fc.record({ kind: fc.constant('bootstrap' as const), store: anyStore, region: fc.integer({ min: 1, max: 6 })
-    .map(id => region({ id, peers: [peer(id + 1, id + 2)] })) }),
-  fc.record({ kind: fc.constant('putMember' as const), member: fc.record({ name: fc.string(),
-    memberId: fc.integer({ min: 1, max: 5 }), clientUrls: fc.array(fc.string()), peerUrls: fc.array(fc.string()) }) }),
+  fc.record({
+    kind: fc.constant('bootstrap' as const),
+    store: anyStore,
+    region: fc.integer({ min: 1, max: 6 }).map(id => region({ id, peers: [peer(id + 1, id + 2)] })),
+  }),
+  fc.record({
+    kind: fc.constant('putMember' as const),
+    member: fc.record({
+      name: fc.string(),
+      memberId: fc.integer({ min: 1, max: 5 }),
+      clientUrls: fc.array(fc.string()),
+      peerUrls: fc.array(fc.string()),
+    }),
+  }),
 )
 
 t.test('commands round-trip, and a state from a snapshot behaves like a replayed one', async t => {
-  fc.assert(fc.property(fc.array(anyCommand, { maxLength: 40 }), fc.nat(40), (commands, cut) => {
-    const replayed = new ClusterState()
-    let restored = new ClusterState()
-    for (const [i, command] of commands.entries()) {
-      const bytes = encodeProposal({ incarnation: 7, sequence: i }, command)
-      const decoded = decodeProposal(bytes)
-      if (!equalBytes(encodeProposal(decoded.id, decoded.command), bytes)) throw new Error('not the same command')
-      if (i === cut) restored = ClusterState.decode(restored.encode())
-      const [left, right] = [replayed.apply(command), restored.apply(decoded.command)]
-      if (JSON.stringify(left) !== JSON.stringify(right)) throw new Error('different results')
-    }
-    if (!equalBytes(replayed.encode(), restored.encode())) throw new Error('different states')
-    const up = [...replayed.stores.values()].filter(one => one.state === 'up').map(one => one.address)
-    if (new Set(up).size !== up.length) throw new Error('two stores at one address')
-  }), { numRuns: 500 })
+  fc.assert(
+    fc.property(fc.array(anyCommand, { maxLength: 40 }), fc.nat(40), (commands, cut) => {
+      const replayed = new ClusterState()
+      let restored = new ClusterState()
+      for (const [i, command] of commands.entries()) {
+        const bytes = encodeProposal({ incarnation: 7, sequence: i }, command)
+        const decoded = decodeProposal(bytes)
+        if (!equalBytes(encodeProposal(decoded.id, decoded.command), bytes)) throw new Error('not the same command')
+        if (i === cut) restored = ClusterState.decode(restored.encode())
+        const [left, right] = [replayed.apply(command), restored.apply(decoded.command)]
+        if (JSON.stringify(left) !== JSON.stringify(right)) throw new Error('different results')
+      }
+      if (!equalBytes(replayed.encode(), restored.encode())) throw new Error('different states')
+      const up = [...replayed.stores.values()].filter(one => one.state === 'up').map(one => one.address)
+      if (new Set(up).size !== up.length) throw new Error('two stores at one address')
+    }),
+    { numRuns: 500 },
+  )
   t.pass('500 histories')
 })
 
 t.test('malformed bytes are reported as corruption', async t => {
   const good = new ClusterState()
-  for (const command of [{ kind: 'allocIds', count: 9 },
-    { kind: 'putStore', store: store(3) }] as const) good.apply(command)
+  for (const command of [
+    { kind: 'allocIds', count: 9 },
+    { kind: 'putStore', store: store(3) },
+  ] as const)
+    good.apply(command)
   const bytes = good.encode()
   for (let length = 0; length < bytes.length; length++) {
     t.throws(() => ClusterState.decode(bytes.subarray(0, length)), { code: 'corruption' })
@@ -63,12 +84,14 @@ t.test('malformed bytes are reported as corruption', async t => {
 })
 
 t.test('keys as text keep every byte and the order of bytes', async t => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 40 }), (left, right) => {
-    if (!equalBytes(keyBytes(keyText(left)), left)) throw new Error('bytes lost')
-    const order = Buffer.compare(left, right)
-    const [a, b] = [keyText(left), keyText(right)]
-    if (order !== (a < b ? -1 : a > b ? 1 : 0)) throw new Error('order lost')
-  }))
+  fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 40 }), (left, right) => {
+      if (!equalBytes(keyBytes(keyText(left)), left)) throw new Error('bytes lost')
+      const order = Buffer.compare(left, right)
+      const [a, b] = [keyText(left), keyText(right)]
+      if (order !== (a < b ? -1 : a > b ? 1 : 0)) throw new Error('order lost')
+    }),
+  )
   const long = new Uint8Array(20_000).fill(255)
   t.ok(equalBytes(keyBytes(keyText(long)), long))
 })
@@ -98,8 +121,10 @@ class NaiveTree {
     return true
   }
   byKey(key: Uint8Array): Region | undefined {
-    return this.regions.find(({ region: of }) => Buffer.compare(of.startKey, key) <= 0
-      && (of.endKey.length === 0 || Buffer.compare(key, of.endKey) < 0))?.region
+    return this.regions.find(
+      ({ region: of }) =>
+        Buffer.compare(of.startKey, key) <= 0 && (of.endKey.length === 0 || Buffer.compare(key, of.endKey) < 0),
+    )?.region
   }
 }
 
@@ -107,7 +132,11 @@ t.test('a late report does not bring a merged region back into the hole of a lat
   const tree = new RegionTree()
   const peers = [peer(1, 1)]
   const merged = { id: 1, start: 'a', end: 'b', version: 2, peers }
-  for (const shape of [merged, { id: 2, start: 'a', end: 'd', version: 4, peers }, { id: 2, start: 'c', end: 'd', version: 5, peers }]) {
+  for (const shape of [
+    merged,
+    { id: 2, start: 'a', end: 'd', version: 4, peers },
+    { id: 2, start: 'c', end: 'd', version: 5, peers },
+  ]) {
     t.equal(tree.putHeartbeat(beat(shape)), 'accepted')
   }
   t.equal(tree.putRegion(region(merged), peers[0]!.peerId), 'stale', 'the report of its split')
@@ -131,9 +160,13 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
       const wide = 1 + below(seed % 2 === 0 ? 10 : 4)
       const to = from + wide >= keys ? '' : name(from + wide)
       const shape = {
-        id: 1 + below(keys), start: name(from), end: to, confVer: 1 + below(3),
-          version: 1 + below(1 + Math.floor(step / 50)),
-        peers: [peer(1, 1 + below(4)), peer(2, 5 + below(3))], term: 1 + below(4),
+        id: 1 + below(keys),
+        start: name(from),
+        end: to,
+        confVer: 1 + below(3),
+        version: 1 + below(1 + Math.floor(step / 50)),
+        peers: [peer(1, 1 + below(4)), peer(2, 5 + below(3))],
+        term: 1 + below(4),
       }
       const wanted = naive.put(region(shape), shape.term, from, Math.min(from + wide, keys))
       const got = tree.putHeartbeat(beat(shape)) === 'accepted'
@@ -145,28 +178,44 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
       if (tree.byKey(key)?.regionId !== found?.regionId) throw new Error(`seed ${seed} step ${step}: byKey`)
       const before = naive.regions.filter(({ region: of }) => Buffer.compare(of.startKey, key) < 0).at(-1)?.region
       const reaches = before !== undefined && (before.endKey.length === 0 || Buffer.compare(before.endKey, key) >= 0)
-      if (tree.previous(key)?.regionId !== (reaches ? before.regionId
-        : undefined)) throw new Error(`seed ${seed}: previous`)
+      if (tree.previous(key)?.regionId !== (reaches ? before.regionId : undefined))
+        throw new Error(`seed ${seed}: previous`)
     }
-    t.same(tree.scan(utf8(''), utf8(''), 1e9).map(one => one.region()), naive.regions.map(one => one.region))
+    t.same(
+      tree.scan(utf8(''), utf8(''), 1e9).map(one => one.region()),
+      naive.regions.map(one => one.region),
+    )
     t.equal(tree.size, naive.regions.length)
     const [low, high] = [utf8(name(10)), utf8(name(30))]
-    t.same(tree.scan(low, high, 7).map(one => one.regionId), naive.regions.map(one => one.region)
-      .filter(of => Buffer.compare(of.startKey, high) < 0
-        && (of.endKey.length === 0 || Buffer.compare(of.endKey, low) > 0))
-      .slice(0, 7).map(of => of.regionId))
+    t.same(
+      tree.scan(low, high, 7).map(one => one.regionId),
+      naive.regions
+        .map(one => one.region)
+        .filter(
+          of => Buffer.compare(of.startKey, high) < 0 && (of.endKey.length === 0 || Buffer.compare(of.endKey, low) > 0),
+        )
+        .slice(0, 7)
+        .map(of => of.regionId),
+    )
     for (let id = 1; id < 8; id++) {
-      t.equal(tree.countsOf(storeId(id)).regions,
-        naive.regions.filter(one => one.region.peers.some(of => of.storeId === id)).length)
-      t.equal(tree.countsOf(storeId(id)).leaders,
-        naive.regions.filter(one => one.region.peers[0]!.storeId === id).length)
+      t.equal(
+        tree.countsOf(storeId(id)).regions,
+        naive.regions.filter(one => one.region.peers.some(of => of.storeId === id)).length,
+      )
+      t.equal(
+        tree.countsOf(storeId(id)).leaders,
+        naive.regions.filter(one => one.region.peers[0]!.storeId === id).length,
+      )
     }
-    const isWhole = naive.regions.every((one, i) => equalBytes(one.region.startKey,
-      naive.regions[i - 1]?.region.endKey ?? utf8(''))
-      && (i === 0 || one.region.startKey.length > 0)) && naive.regions.at(-1)?.region.endKey.length === 0
+    const isWhole =
+      naive.regions.every(
+        (one, i) =>
+          equalBytes(one.region.startKey, naive.regions[i - 1]?.region.endKey ?? utf8('')) &&
+          (i === 0 || one.region.startKey.length > 0),
+      ) && naive.regions.at(-1)?.region.endKey.length === 0
     t.equal(tree.coversAllKeys(), isWhole)
   }
-  t.ok(Math.min(accepted, stale) > 2_000 * seeds / 30, `${accepted} accepted, ${stale} stale`)
+  t.ok(Math.min(accepted, stale) > (2_000 * seeds) / 30, `${accepted} accepted, ${stale} stale`)
 })
 
 t.test('ids are never given twice, over two proposers and lost windows', async t => {

@@ -24,7 +24,10 @@ async function serve(ms: number): Promise<{ reads: number; timestamps: number; i
   const [near, nearPd] = [leaders(), pdLeader()].map(zone => cluster.connection(cluster.machine(zone)).client)
   await Promise.all([near!.raw.put('key', 'value'), nearPd!.pd.tso(1)])
   const terms = zones.terms()
-  const [reads, timestamps] = await Promise.all([localShare(ms, () => near!.raw.get('key')), localShare(ms, () => nearPd!.pd.tso(1))])
+  const [reads, timestamps] = await Promise.all([
+    localShare(ms, () => near!.raw.get('key')),
+    localShare(ms, () => nearPd!.pd.tso(1)),
+  ])
   for (const client of [near, nearPd]) client!.close()
   return { reads, timestamps, isCalm: zones.terms() === terms }
 }
@@ -36,18 +39,33 @@ cluster.test('leaders stay and keep their leases, and no store counts as slow or
   t.ok(reads > 0.9, `${reads} of the reads`)
   t.ok(timestamps > 0.9, `${timestamps} of the timestamps`)
   t.equal(world.slowStoreAtMs, undefined)
-  t.same(world.storeHosts.map(({ store }) => store!.metrics()['store_peers_unstable']), [0, 0, 0])
+  t.same(
+    world.storeHosts.map(({ store }) => store!.metrics()['store_peers_unstable']),
+    [0, 0, 0],
+  )
 })
 
 cluster.test('a region splits, and merges under writes', async t => {
   await zones.split('m')
-  const isSettled = ({ operators, tree }: Leadership): boolean => operators.size === 0 && world.leaders().length === 2
-    && world.leaders().every(({ region }) => tree.byId(region.regionId)?.pending.length === 0)
+  const isSettled = ({ operators, tree }: Leadership): boolean =>
+    operators.size === 0 &&
+    world.leaders().length === 2 &&
+    world.leaders().every(({ region }) => tree.byId(region.regionId)?.pending.length === 0)
   await cluster.pause(1_000)
-  await zones.until('the parts have their leaders', () => world.pdHosts.some(({ pd }) => pd?.leadership && isSettled(pd.leadership)))
-  const [source, target] = world.leaders().map(({ region }) => region).sort((left, right) => left.startKey.length - right.startKey.length)
+  await zones.until('the parts have their leaders', () =>
+    world.pdHosts.some(({ pd }) => pd?.leadership && isSettled(pd.leadership)),
+  )
+  const [source, target] = world
+    .leaders()
+    .map(({ region }) => region)
+    .sort((left, right) => left.startKey.length - right.startKey.length)
   const writing = localShare(5_000, () => zones.client.raw.put('key', 'more'))
-  await zones.pd.addOperator({ kind: 'mergeRegion', regionId: source!.regionId, epoch: source!.epoch, target: target!.regionId })
+  await zones.pd.addOperator({
+    kind: 'mergeRegion',
+    regionId: source!.regionId,
+    epoch: source!.epoch,
+    target: target!.regionId,
+  })
   await writing
   t.equal(world.leaders().length, 1)
 })

@@ -16,7 +16,10 @@ class Stores {
 
   bootstrap(its: bigint): number {
     const { first } = mustOk(this.group, 'AllocId', { count: 3 })
-    mustOk(this.group, 'Bootstrap', { store: store(first), region: region({ id: first + 1, peers: [peer(first + 2, first)] }) })
+    mustOk(this.group, 'Bootstrap', {
+      store: store(first),
+      region: region({ id: first + 1, peers: [peer(first + 2, first)] }),
+    })
     t.equal(this.starts(first, its), '')
     return first
   }
@@ -36,7 +39,12 @@ class Stores {
 
   /** @returns the features that are on, as the store hears it */
   beats(id: number, its: bigint): bigint {
-    const answer = must(this.group, 'StoreHeartbeat', { stats: stats(id), incarnation: 0, tsoBoundMs: 0 }, { role: 'store', nodeId: id, features: its })
+    const answer = must(
+      this.group,
+      'StoreHeartbeat',
+      { stats: stats(id), incarnation: 0, tsoBoundMs: 0 },
+      { role: 'store', nodeId: id, features: its },
+    )
     if (!answer.ok) throw new Error(JSON.stringify(answer.error))
     return answer.value.features
   }
@@ -52,7 +60,11 @@ class Stores {
   }
 }
 
-function begin(seed: number, members: number, its: (at: number) => bigint): { group: Group; stores: Stores; world: World } {
+function begin(
+  seed: number,
+  members: number,
+  its: (at: number) => bigint,
+): { group: Group; stores: Stores; world: World } {
   const world = new World(seed)
   const group = new Group(world, members)
   for (const [at, member] of group.members.entries()) member.features = its(at)
@@ -60,24 +72,34 @@ function begin(seed: number, members: number, its: (at: number) => bigint): { gr
   return { world, group, stores: new Stores(group) }
 }
 
-t.test('a feature is enabled once every store supports it, stays enabled, and excludes stores that lack it', async t => {
-  const { world, group, stores } = begin(1, 3, () => next)
-  const first = stores.bootstrap(next)
-  const second = stores.joins(ownFeatures)
-  t.equal(stores.on({ [first]: next, [second]: ownFeatures }), ownFeatures, 'the older store holds the newer feature back')
+t.test(
+  'a feature is enabled once every store supports it, stays enabled, and excludes stores that lack it',
+  async t => {
+    const { world, group, stores } = begin(1, 3, () => next)
+    const first = stores.bootstrap(next)
+    const second = stores.joins(ownFeatures)
+    t.equal(
+      stores.on({ [first]: next, [second]: ownFeatures }),
+      ownFeatures,
+      'the older store holds the newer feature back',
+    )
 
-  t.equal(stores.starts(second, next), '', 'it is upgraded')
-  t.equal(stores.on({ [first]: next, [second]: next }), next)
+    t.equal(stores.starts(second, next), '', 'it is upgraded')
+    t.equal(stores.on({ [first]: next, [second]: next }), next)
 
-  t.match(stores.starts(second, ownFeatures), /store \d+ runs a version of karst that is too old .* number 40 .*start it with the version/)
-  const { first: third } = mustOk(group, 'AllocId', { count: 1 })
-  t.match(stores.starts(third, 0n), /too old.* clusterFeatures, .*number 40/)
+    t.match(
+      stores.starts(second, ownFeatures),
+      /store \d+ runs a version of karst that is too old .* number 40 .*start it with the version/,
+    )
+    const { first: third } = mustOk(group, 'AllocId', { count: 1 })
+    t.match(stores.starts(third, 0n), /too old.* clusterFeatures, .*number 40/)
 
-  group.kill(group.awaitLeader())
-  t.equal(stores.beats(first, next), next, 'the next leader knows')
-  t.match(stores.starts(second, ownFeatures), /too old/)
-  t.same(world.errors, [])
-})
+    group.kill(group.awaitLeader())
+    t.equal(stores.beats(first, next), next, 'the next leader knows')
+    t.match(stores.starts(second, ownFeatures), /too old/)
+    t.same(world.errors, [])
+  },
+)
 
 t.test('a silent store blocks a new feature until it is a tombstone', async t => {
   const { group, stores } = begin(2, 1, () => next)
@@ -121,10 +143,15 @@ t.test('operators of a later version are refused', async t => {
   const first = stores.bootstrap(ownFeatures)
   const put = { store: store(first, { state: 'other' }), force: true, incarnation: 0, previous: [] }
   t.match(must(group, 'PutStore', put), { ok: false, error: { kind: 'Unimplemented', what: /this store state/ } })
-  const bring = { store: store(first, { state: 'other' }), region: region({ id: first + 1, peers: [peer(first + 2, first)] }) }
+  const bring = {
+    store: store(first, { state: 'other' }),
+    region: region({ id: first + 1, peers: [peer(first + 2, first)] }),
+  }
   t.match(must(group, 'Bootstrap', bring), { ok: false, error: { kind: 'Unimplemented' } })
-  t.match(must(group, 'AddOperator', { operator: { kind: 'other', regionId: regionId(first + 1) } }),
-    { ok: false, error: { kind: 'Unimplemented', what: /kind of operator/ } })
+  t.match(must(group, 'AddOperator', { operator: { kind: 'other', regionId: regionId(first + 1) } }), {
+    ok: false,
+    error: { kind: 'Unimplemented', what: /kind of operator/ },
+  })
   t.equal(group.leader?.node?.state.stores.get(storeId(first))?.state, 'up')
   t.same(world.errors, [])
 })
@@ -137,7 +164,12 @@ t.test('an operator that the leading store does not know is given up at once', a
   const shape = { id: first + 1, peers: [peer(first + 2, first), peer(second + 1, second)] }
   mustOk(group, 'StoreHeartbeat', { stats: stats(second), incarnation: 0, tsoBoundMs: 0 })
   mustOk(group, 'RegionHeartbeat', { beats: [beat(shape)] })
-  const operator = { kind: 'transferLeader', regionId: regionId(first + 1), epoch: { confVer: 0, version: 0 }, peer: shape.peers[1]! } as const
+  const operator = {
+    kind: 'transferLeader',
+    regionId: regionId(first + 1),
+    epoch: { confVer: 0, version: 0 },
+    peer: shape.peers[1]!,
+  } as const
   mustOk(group, 'AddOperator', { operator })
   t.match(mustOk(group, 'RegionHeartbeat', { beats: [beat(shape)] }), { operators: [{ kind: 'transferLeader' }] })
   t.same(mustOk(group, 'RegionHeartbeat', { beats: [beat({ ...shape, unknownOperator: true })] }).operators, [])
@@ -146,9 +178,15 @@ t.test('an operator that the leading store does not know is given up at once', a
 })
 
 t.test('a command of a later version says so', async t => {
-  const bytes = encodeProposal({ incarnation: 1, sequence: 1 }, { kind: 'enableFeatures', features: features.clusterFeatures })
+  const bytes = encodeProposal(
+    { incarnation: 1, sequence: 1 },
+    { kind: 'enableFeatures', features: features.clusterFeatures },
+  )
   t.same(decodeProposal(bytes).command, { kind: 'enableFeatures', features: features.clusterFeatures })
   bytes[3] = 200
-  t.throws(() => decodeProposal(bytes), /PD command of kind 200: the other nodes of this cluster run a newer version of karst/)
+  t.throws(
+    () => decodeProposal(bytes),
+    /PD command of kind 200: the other nodes of this cluster run a newer version of karst/,
+  )
   t.throws(() => decodeProposal(utf8('x')), /version/)
 })

@@ -18,7 +18,11 @@ const shape = { members: 1, stores: 3, store: { gcCheckMs: 500, storeHeartbeatMs
 const unlimited = { owner: 'gc_worker', ttlMs: Number.MAX_SAFE_INTEGER, reason: 'a service safe point' }
 
 function collect(c: Cluster, node: PdNode): void {
-  void new GcWorker({ env: node.env, node, openCleaner: () => new LockCleaner({ env: c.env, openChannel: c.channel, pd: c.pdClient() }) })
+  void new GcWorker({
+    env: node.env,
+    node,
+    openCleaner: () => new LockCleaner({ env: c.env, openChannel: c.channel, pd: c.pdClient() }),
+  })
 }
 
 async function restartPd(c: Cluster, jumpMs: number): Promise<PdNode> {
@@ -29,66 +33,115 @@ async function restartPd(c: Cluster, jumpMs: number): Promise<PdNode> {
 
 /** Sends a request to the leader of the only region. */
 async function send<N extends RpcName>(c: Cluster, name: N, request: Omit<Requests[N], 'context'>): Promise<void> {
-  const { region: { regionId, epoch }, leader } = (await c.routes())[0]!
+  const {
+    region: { regionId, epoch },
+    leader,
+  } = (await c.routes())[0]!
   const context = { regionId, epoch, peerId: leader!.peerId, timeoutMs: 5_000 }
-  const answer = await c.channel(`${c.nameOf(leader!.storeId)}:20160`).call(name, { ...request, context } as Requests[N], context)
+  const answer = await c
+    .channel(`${c.nameOf(leader!.storeId)}:20160`)
+    .call(name, { ...request, context } as Requests[N], context)
   if (!answer.answered || !answer.result.ok) throw new Error(`${name} failed`)
 }
 
 /** @param keys  of keyspace 0; the first is the primary */
-async function prewrite(c: Cluster, names: readonly string[], lockTtl: bigint): Promise<{ startTs: Ts; primary: Uint8Array }> {
+async function prewrite(
+  c: Cluster,
+  names: readonly string[],
+  lockTtl: bigint,
+): Promise<{ startTs: Ts; primary: Uint8Array }> {
   const [keys, startTs] = [names.map(name => utf8(`x\0\0\0${name}`)), await c.pd.tso(1)]
-  const put = { op: 'Put', value: utf8('v'), assertion: 'None', pessimisticAction: 'SkipPessimisticCheck', expectedForUpdateTs: undefined } as const
+  const put = {
+    op: 'Put',
+    value: utf8('v'),
+    assertion: 'None',
+    pessimisticAction: 'SkipPessimisticCheck',
+    expectedForUpdateTs: undefined,
+  } as const
   await send(c, 'KvPrewrite', {
-    mutations: keys.map(key => ({ ...put, key })), primary: keys[0]!, startTs, forUpdateTs: tsZero, skipConstraintCheck: false,
-    isRetryRequest: false, assertionLevel: 'Off', generation: 0n, lockTtl, txnSize: 2n, minCommitTs: tsZero, maxCommitTs: tsZero,
-    secondaries: undefined, tryOnePc: false, txnSource: 0n,
+    mutations: keys.map(key => ({ ...put, key })),
+    primary: keys[0]!,
+    startTs,
+    forUpdateTs: tsZero,
+    skipConstraintCheck: false,
+    isRetryRequest: false,
+    assertionLevel: 'Off',
+    generation: 0n,
+    lockTtl,
+    txnSize: 2n,
+    minCommitTs: tsZero,
+    maxCommitTs: tsZero,
+    secondaries: undefined,
+    tryOnePc: false,
+    txnSource: 0n,
   })
   return { startTs, primary: keys[0]! }
 }
 
-t.test('moving the safe point resolves the locks that the caller has not seen', t => play(t, shape, async c => {
-  await c.sleep(3_000)
-  const secondaries = Array.from({ length: 300 }, (_, at) => `s${at}`)
-  const { startTs, primary } = await prewrite(c, ['p', ...secondaries], 3_000n)
-  await send(c, 'KvCommit', { keys: [primary], startTs, commitTs: await c.pd.tso(1) } as Omit<Requests['KvCommit'], 'context'>)
-  const client = c.client()
-  for (let round = 0; round < 20; round++) await client.transact(txn => { txn.put('p', `${round}`.repeat(2_000)) })
-  const now = await c.pd.tso(1)
-  const answers = await Promise.all([c.pd.raiseSafePoint(now), c.pd.raiseSafePoint(now)])
-  t.same(answers.map(({ safePoint }) => safePoint), [now, now])
-  await c.sleep(20_000)
-  const values = await client.snapshot().batchGet(secondaries)
-  t.equal(values.filter(value => value !== undefined).length, 300)
-}))
+t.test('moving the safe point resolves the locks that the caller has not seen', t =>
+  play(t, shape, async c => {
+    await c.sleep(3_000)
+    const secondaries = Array.from({ length: 300 }, (_, at) => `s${at}`)
+    const { startTs, primary } = await prewrite(c, ['p', ...secondaries], 3_000n)
+    await send(c, 'KvCommit', { keys: [primary], startTs, commitTs: await c.pd.tso(1) } as Omit<
+      Requests['KvCommit'],
+      'context'
+    >)
+    const client = c.client()
+    for (let round = 0; round < 20; round++)
+      await client.transact(txn => {
+        txn.put('p', `${round}`.repeat(2_000))
+      })
+    const now = await c.pd.tso(1)
+    const answers = await Promise.all([c.pd.raiseSafePoint(now), c.pd.raiseSafePoint(now)])
+    t.same(
+      answers.map(({ safePoint }) => safePoint),
+      [now, now],
+    )
+    await c.sleep(20_000)
+    const values = await client.snapshot().batchGet(secondaries)
+    t.equal(values.filter(value => value !== undefined).length, 300)
+  }),
+)
 
-t.test('a live transaction limits the safe point, and an unreachable region keeps it where it is', t => play(t, shape, async c => {
-  await c.sleep(3_000)
-  const { startTs } = await prewrite(c, ['p', 's'], 20_000n)
-  t.match(await c.pd.raiseSafePoint(await c.pd.tso(1)), { safePoint: startTs, heldBy: new RegExp(`transaction ${startTs}`) })
-  for (const name of ['store-1', 'store-2']) c.kill(name)
-  await c.sleep(25_000)
-  t.not(await refusalOf(c.pd.raiseSafePoint(await c.pd.tso(1))), '')
-  t.equal((await c.pd.getGcStatus()).safePoint, startTs)
-  await c.startStore('store-1')
-  const now = await c.pd.tso(1)
-  await c.until('the safe point moves', async () => await refusalOf(c.pd.raiseSafePoint(now)) === '')
-  t.equal((await c.pd.getGcStatus()).safePoint, now)
-}))
+t.test('a live transaction limits the safe point, and an unreachable region keeps it where it is', t =>
+  play(t, shape, async c => {
+    await c.sleep(3_000)
+    const { startTs } = await prewrite(c, ['p', 's'], 20_000n)
+    t.match(await c.pd.raiseSafePoint(await c.pd.tso(1)), {
+      safePoint: startTs,
+      heldBy: new RegExp(`transaction ${startTs}`),
+    })
+    for (const name of ['store-1', 'store-2']) c.kill(name)
+    await c.sleep(25_000)
+    t.not(await refusalOf(c.pd.raiseSafePoint(await c.pd.tso(1))), '')
+    t.equal((await c.pd.getGcStatus()).safePoint, startTs)
+    await c.startStore('store-1')
+    const now = await c.pd.tso(1)
+    await c.until('the safe point moves', async () => (await refusalOf(c.pd.raiseSafePoint(now))) === '')
+    t.equal((await c.pd.getGcStatus()).safePoint, now)
+  }),
+)
 
-t.test('a polling client sees a safe point 100 s before stores enforce it, also across a restart of PD', t => play(t, shape, async c => {
-  await c.sleep(3_000)
-  const poll = async (): Promise<string> => Buffer.from(await savedSafePoint(c.pd, undefined) ?? []).toString()
-  const endPolls = c.load(poll, 10_000)
-  const now = await c.pd.tso(1)
-  await c.pd.raiseSafePoint(now)
-  t.equal(await poll(), String(now))
-  await c.sleep(5_000)
-  await restartPd(c, 0)
-  const waitedMs = await c.until('a store enforces it', () => [...c.stores.values()].some(store => store.safePoint === now), 3 * minute)
-  t.ok(waitedMs >= publishMs && waitedMs < publishMs + 10_000, `after ${waitedMs} ms`)
-  await endPolls()
-}))
+t.test('a polling client sees a safe point 100 s before stores enforce it, also across a restart of PD', t =>
+  play(t, shape, async c => {
+    await c.sleep(3_000)
+    const poll = async (): Promise<string> => Buffer.from((await savedSafePoint(c.pd, undefined)) ?? []).toString()
+    const endPolls = c.load(poll, 10_000)
+    const now = await c.pd.tso(1)
+    await c.pd.raiseSafePoint(now)
+    t.equal(await poll(), String(now))
+    await c.sleep(5_000)
+    await restartPd(c, 0)
+    const waitedMs = await c.until(
+      'a store enforces it',
+      () => [...c.stores.values()].some(store => store.safePoint === now),
+      3 * minute,
+    )
+    t.ok(waitedMs >= publishMs && waitedMs < publishMs + 10_000, `after ${waitedMs} ms`)
+    await endPolls()
+  }),
+)
 
 t.test('a safe point that moves all the time is enforced all the same', async t => {
   const delay = new SafePointDelay(tsZero, 0)
@@ -111,7 +164,8 @@ t.test('an unlimited hold lasts, is reported after a day without movement, and c
     await c.pd.raiseSafePoint(ts)
     await c.sleep(35 * minute)
     t.match(await c.pd.getGcStatus(), { safePoint: ts, barriers: [{ owner: 'gc_worker', ts }], heldBy: /gc_worker/ })
-    const stale = async (): Promise<string[]> => (await c.pd.getHealth()).problems.filter(one => one.kind === 'gc-hold-stale').map(one => one.text)
+    const stale = async (): Promise<string[]> =>
+      (await c.pd.getHealth()).problems.filter(one => one.kind === 'gc-hold-stale').map(one => one.text)
     await restartPd(c, 23 * hour)
     t.same(await stale(), [])
     collect(c, await restartPd(c, hour))
@@ -123,7 +177,8 @@ t.test('an unlimited hold lasts, is reported after a day without movement, and c
     t.same(await stale(), [])
     await c.pd.dropGcBarrier('gc_worker')
     await c.until('GC continues', async () => (await c.pd.getGcStatus()).safePoint > later, 3 * minute)
-  }))
+  }),
+)
 
 t.test('after one start of PD with its clock a day ahead, GC reports the delay and continues', t =>
   play(t, { members: 1, stores: 1, pd: { gcLifeTimeMs: minute } }, async c => {
@@ -136,18 +191,24 @@ t.test('after one start of PD with its clock a day ahead, GC reports the delay a
     const written = await c.pd.tso(1)
     t.match((await c.pd.getGcStatus()).heldBy, /clock is 86\d\d\d s ahead/)
     t.ok(node.leadership!.gc.lagMs > 23 * hour)
-    const waitedMs = await c.until('GC passes it', async () => (await c.pd.getGcStatus()).safePoint > written, 2 * minute)
+    const waitedMs = await c.until(
+      'GC passes it',
+      async () => (await c.pd.getGcStatus()).safePoint > written,
+      2 * minute,
+    )
     t.ok(waitedMs >= minute - 100, `the life time is kept: ${waitedMs} ms`)
     const { now, safePoint, heldBy } = await c.pd.getGcStatus()
     t.ok(physicalOf(now) - physicalOf(safePoint) < 2 * minute)
     t.equal(heldBy, '')
-  }))
+  }),
+)
 
 t.test('GC keeps the history that an hourly collector requests, across restarts and until a reset', t =>
   play(t, { members: 1, stores: 1, pd: { gcLifeTimeMs: minute } }, async c => {
     collect(c, c.members.get('pd-1')!)
     await c.sleep(2 * minute)
-    const ageMs = async (): Promise<number> => c.pd.getGcStatus().then(({ now, safePoint }) => physicalOf(now) - physicalOf(safePoint))
+    const ageMs = async (): Promise<number> =>
+      c.pd.getGcStatus().then(({ now, safePoint }) => physicalOf(now) - physicalOf(safePoint))
     const { now, safePoint } = await c.pd.getGcStatus()
     await c.pd.raiseSafePoint(composeTs(physicalOf(now) - 3 * hour, 0))
     await c.pd.raiseSafePoint(tsZero)
@@ -163,8 +224,9 @@ t.test('GC keeps the history that an hourly collector requests, across restarts 
     await c.pd.raiseSafePoint(composeTs(physicalOf(await c.pd.tso(1)) - 3 * minute, 0))
     await c.pd.dropGcBarrier('gc_worker')
     await c.sleep(3 * minute)
-    t.equal(Math.floor(await ageMs() / minute), 3, 'GC continues at the age of the last request')
+    t.equal(Math.floor((await ageMs()) / minute), 3, 'GC continues at the age of the last request')
     t.match(await c.pd.resetGcAge(), { requestedAgeMs: undefined, barriers: { length: 0 } })
     await c.sleep(10_000)
-    t.equal(Math.floor(await ageMs() / minute), 1)
-  }))
+    t.equal(Math.floor((await ageMs()) / minute), 1)
+  }),
+)

@@ -9,8 +9,12 @@ import { region, peer, stats, store } from './samples.js'
 import { ownFeatures } from '../../src/wire/features.js'
 
 const at = (ms: number): Ts => composeTs(ms, 0)
-const barrier = (owner: string, ms: number, untilMs = 10_000): Parameters<GcState['setBarrier']>[0] =>
-  ({ owner, ts: at(ms), untilMs, reason: 'a test' })
+const barrier = (owner: string, ms: number, untilMs = 10_000): Parameters<GcState['setBarrier']>[0] => ({
+  owner,
+  ts: at(ms),
+  untilMs,
+  reason: 'a test',
+})
 
 t.test('the safe point advances to its target, up to the lowest barrier, and never goes back', async t => {
   const gc = new GcState()
@@ -46,7 +50,7 @@ t.test('barriers that cannot be kept, or would keep everything, are refused', as
   t.equal(refusal('x', 700), 'set')
 })
 
-t.test('PD\'s collector pauses while an external collector is active', async t => {
+t.test("PD's collector pauses while an external collector is active", async t => {
   const gc = new GcState()
   gc.raise(at(600), 1_000, 0)
   t.ok(gc.setBarrier(barrier(foreignCollector, 100, 5_000), 1_000).ok, 'one that keeps more is told where it begins')
@@ -66,7 +70,7 @@ t.test('PD\'s collector pauses while an external collector is active', async t =
   t.equal(gc.safePoint, at(9_000), 'it was not heard of for long')
 })
 
-t.test('GC state is part of PD\'s state, whose encoding is unchanged without it', async t => {
+t.test("GC state is part of PD's state, whose encoding is unchanged without it", async t => {
   const state = new ClusterState()
   const before = state.encode()
   state.apply({ kind: 'gcBarrier', nowMs: 1_000, barrier: barrier('backup', 500) })
@@ -83,7 +87,10 @@ function begin(seed: number, members: number): Group {
   const group = new Group(new World(seed), members, { gcLifeTimeMs: 5_000, compactEntries: 20, compactKeepEntries: 2 })
   group.startAll()
   const { first } = mustOk(group, 'AllocId', { count: 3 })
-  mustOk(group, 'Bootstrap', { store: store(first), region: region({ id: first + 1, peers: [peer(first + 2, first)] }) })
+  mustOk(group, 'Bootstrap', {
+    store: store(first),
+    region: region({ id: first + 1, peers: [peer(first + 2, first)] }),
+  })
   const beat = (): boolean => {
     const from = { role: 'store', nodeId: first, features: ownFeatures } as const
     must(group, 'PutStore', { store: store(first), force: false, incarnation: 0, previous: [] }, from)
@@ -97,7 +104,9 @@ function begin(seed: number, members: number): Group {
 
 const raised = (group: Group, safePoint: Ts): GcStatus => {
   let status: GcStatus | undefined
-  group.awaitLeader().node!.leadership!.gc.raise(safePoint, false, result => { if (result.ok) status = result.value })
+  group.awaitLeader().node!.leadership!.gc.raise(safePoint, false, result => {
+    if (result.ok) status = result.value
+  })
   group.world.until(() => status !== undefined)
   return status!
 }
@@ -123,8 +132,12 @@ t.test('barriers survive a leader change, and a paused leader that resumes', asy
   group.kill(group.awaitLeader())
   t.equal(raised(group, target).safePoint, needed)
   t.match(mustOk(group, 'GetGcStatus', {}), { heldBy: /watch: a slow reader/, barriers: [{ owner: 'watch' }] })
-  t.match(must(group, 'SetGcBarrier', { owner: 'odd', ts: ts((1n << 64n) - 1n), ttlMs: 60_000, reason: '' }), { error: { reason: /ahead of PD/ } })
-  t.match(must(group, 'SetGcBarrier', { owner: 'late', ts: ts(needed - 1n), ttlMs: 60_000, reason: '' }), { error: { kind: 'BelowSafePoint' } })
+  t.match(must(group, 'SetGcBarrier', { owner: 'odd', ts: ts((1n << 64n) - 1n), ttlMs: 60_000, reason: '' }), {
+    error: { reason: /ahead of PD/ },
+  })
+  t.match(must(group, 'SetGcBarrier', { owner: 'late', ts: ts(needed - 1n), ttlMs: 60_000, reason: '' }), {
+    error: { kind: 'BelowSafePoint' },
+  })
   mustOk(group, 'SetGcBarrier', { owner: 'watch', ts: ts(0n), ttlMs: 0, reason: '' })
   t.equal(raised(group, target).safePoint, target)
   t.same(world.errors, [])
@@ -141,7 +154,10 @@ t.test('a wall clock that steps ahead while PD is down ends no barrier, and make
   member!.wallOffsetMs += 3_600_000
   group.start(member!)
   const target = (): Ts | undefined => group.awaitLeader().node!.leadership!.gc.target
-  t.ok(physicalOf(composeTs(mustOk(group, 'Tso', { count: 1 }).physicalMs, 0)) > needed.physicalMs + 3_000_000, 'timestamps follow it')
+  t.ok(
+    physicalOf(composeTs(mustOk(group, 'Tso', { count: 1 }).physicalMs, 0)) > needed.physicalMs + 3_000_000,
+    'timestamps follow it',
+  )
   world.runFor(4_000)
   t.match(mustOk(group, 'GetGcStatus', {}).barriers, [{ owner: 'watch' }])
   t.ok((target() ?? 0n) <= ts0)

@@ -19,7 +19,12 @@ export function seededRandom(seed: number): () => number {
   }
 }
 
-interface Event { readonly atMs: number; readonly order: number; readonly run: () => void; isCancelled: boolean }
+interface Event {
+  readonly atMs: number
+  readonly order: number
+  readonly run: () => void
+  isCancelled: boolean
+}
 
 /** Virtual time: events run in order of time, then of registration. */
 export class World {
@@ -31,7 +36,9 @@ export class World {
   /** Steps that nodes take on their way. */
   onFailpoint: ((node: string, name: string) => void) | undefined
 
-  constructor(seed: number) { this.random = seededRandom(seed) }
+  constructor(seed: number) {
+    this.random = seededRandom(seed)
+  }
 
   at(atMs: number, run: () => void): Timer {
     const event: Event = { atMs: Math.max(atMs, this.nowMs), order: this.#order++, run, isCancelled: false }
@@ -44,7 +51,11 @@ export class World {
       else high = middle
     }
     this.#events.splice(low, 0, event)
-    return { cancel: () => { event.isCancelled = true } }
+    return {
+      cancel: () => {
+        event.isCancelled = true
+      },
+    }
   }
 
   runFor(ms: number): void {
@@ -66,17 +77,25 @@ export class World {
     return condition()
   }
 
-  below(bound: number): number { return Math.floor(this.random() * bound) }
+  below(bound: number): number {
+    return Math.floor(this.random() * bound)
+  }
 }
 
-export interface NodeClock { wallOffsetMs: number; rate: number }
+export interface NodeClock {
+  wallOffsetMs: number
+  rate: number
+}
 
 /** An Env that dies: nothing runs after kill(). */
 export class TestEnv implements Env {
   isDead = false
   competesForCores = false
   readonly clockState: NodeClock = { wallOffsetMs: 1_700_000_000_000, rate: 1 }
-  constructor(readonly world: World, readonly name: string) {}
+  constructor(
+    readonly world: World,
+    readonly name: string,
+  ) {}
 
   readonly clock = {
     monotonicMs: (): number => this.world.nowMs,
@@ -88,15 +107,23 @@ export class TestEnv implements Env {
     below: (bound: number): number => this.world.below(bound),
     bytes: (count: number): Uint8Array => Uint8Array.from({ length: count }, () => this.world.below(256)),
   }
-  get network(): never { throw new Error('no network in this test') }
-  setTimer(delayMs: number, run: () => void): Timer {
-    return this.world.at(this.world.nowMs + delayMs, () => { if (!this.isDead) run() })
+  get network(): never {
+    throw new Error('no network in this test')
   }
-  defer(run: () => void): void { this.setTimer(0, run) }
+  setTimer(delayMs: number, run: () => void): Timer {
+    return this.world.at(this.world.nowMs + delayMs, () => {
+      if (!this.isDead) run()
+    })
+  }
+  defer(run: () => void): void {
+    this.setTimer(0, run)
+  }
   log(level: string, event: string, fields?: object): void {
     if (level === 'error') this.world.errors.push(`${this.name} ${event} ${JSON.stringify(fields)}`)
   }
-  failpoint(name: string): void { this.world.onFailpoint?.(this.name, name) }
+  failpoint(name: string): void {
+    this.world.onFailpoint?.(this.name, name)
+  }
 }
 
 /** A disk that survives its process. What is not synced is lost by a crash, from some point on. */
@@ -106,7 +133,9 @@ export class TestDisk {
 
   open(env: TestEnv): RaftLog {
     const options = {
-      schedule: (run: () => void): void => { env.setTimer(this.syncMs * (0.5 + env.world.random()), run) },
+      schedule: (run: () => void): void => {
+        env.setTimer(this.syncMs * (0.5 + env.world.random()), run)
+      },
     }
     if (this.#log === undefined) this.#log = new MemRaftLog(options)
     else this.#log.reopen(options)
@@ -114,7 +143,9 @@ export class TestDisk {
   }
 
   /** @param keep the share of what was not durable that turns out to be */
-  crash(keep: number): void { this.#log?.crash(Math.floor(keep * (this.#log.pendingCount + 1))) }
+  crash(keep: number): void {
+    this.#log?.crash(Math.floor(keep * (this.#log.pendingCount + 1)))
+  }
 }
 
 export interface Member {
@@ -136,10 +167,17 @@ export class Group {
   /** Messages of these types are lost. */
   readonly lostTypes = new Set<number>()
 
-  constructor(readonly world: World, count: number, readonly config: Partial<PdConfig> = {}) {
+  constructor(
+    readonly world: World,
+    count: number,
+    readonly config: Partial<PdConfig> = {},
+  ) {
     this.members = Array.from({ length: count }, (_, i) => ({
-      memberId: i + 1, disk: new TestDisk(), env: new TestEnv(world, `pd-${i + 1}`), node: undefined,
-        wallOffsetMs: 1.7e12,
+      memberId: i + 1,
+      disk: new TestDisk(),
+      env: new TestEnv(world, `pd-${i + 1}`),
+      node: undefined,
+      wallOffsetMs: 1.7e12,
     }))
   }
 
@@ -148,14 +186,22 @@ export class Group {
     env.clockState.wallOffsetMs = member.wallOffsetMs
     member.env = env
     const node = createPdNode({
-      env, name: env.name, memberId: member.memberId, raftLog: member.disk.open(env),
-        peerLinks: this.#links(member),
+      env,
+      name: env.name,
+      memberId: member.memberId,
+      raftLog: member.disk.open(env),
+      peerLinks: this.#links(member),
       members: this.members.map(({ memberId }) => ({
-        name: `pd-${memberId}`, memberId, clientUrls: [`http://pd-${memberId}:2379`],
-          peerUrls: [`http://pd-${memberId}:2380`],
+        name: `pd-${memberId}`,
+        memberId,
+        clientUrls: [`http://pd-${memberId}:2379`],
+        peerUrls: [`http://pd-${memberId}:2380`],
       })),
-      config: this.config, ...(member.features !== undefined && { features: member.features }),
-        onFatal: error => { this.world.errors.push(`${env.name} ${error.stack}`) },
+      config: this.config,
+      ...(member.features !== undefined && { features: member.features }),
+      onFatal: error => {
+        this.world.errors.push(`${env.name} ${error.stack}`)
+      },
     })
     member.node = node
     for (const other of this.members) {
@@ -167,7 +213,9 @@ export class Group {
     return node
   }
 
-  startAll(): void { for (const member of this.members) this.start(member) }
+  startAll(): void {
+    for (const member of this.members) this.start(member)
+  }
 
   kill(member: Member, keep = this.world.random()): void {
     member.env.isDead = true
@@ -190,8 +238,9 @@ export class Group {
 
   #deliver(to: number, envelope: RaftEnvelope): void {
     const target = this.members[to - 1]!
-    this.world.at(this.world.nowMs + this.delayMs * (0.2 + this.world.random()),
-      () => { target.node?.onRaft(envelope) })
+    this.world.at(this.world.nowMs + this.delayMs * (0.2 + this.world.random()), () => {
+      target.node?.onRaft(envelope)
+    })
   }
 
   setWall(member: Member, offsetMs: number): void {
@@ -211,29 +260,47 @@ export class Group {
   }
 }
 
-export interface Asked<N extends RpcName> { result: RpcResult<N> | undefined }
+export interface Asked<N extends RpcName> {
+  result: RpcResult<N> | undefined
+}
 
-export function ask<N extends RpcName>(handlers: RpcHandlers, name: N, request: Requests[N],
-  from: Partial<RpcHandlerContext> = {}): Asked<N> {
+export function ask<N extends RpcName>(
+  handlers: RpcHandlers,
+  name: N,
+  request: Requests[N],
+  from: Partial<RpcHandlerContext> = {},
+): Asked<N> {
   const asked: Asked<N> = { result: undefined }
   const handler = handlers[name]
   if (handler === undefined) throw new Error(`no handler for ${name}`)
-  handler(request, result => {
-    if (asked.result !== undefined) throw new Error(`${name} was answered twice`)
-    asked.result = result
-  }, { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs: 0, ...from })
+  handler(
+    request,
+    result => {
+      if (asked.result !== undefined) throw new Error(`${name} was answered twice`)
+      asked.result = result
+    },
+    { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs: 0, ...from },
+  )
   return asked
 }
 
 /** Asks the leader and runs the world until it has answered. */
-export function must<N extends RpcName>(group: Group, name: N, request: Requests[N], from?: Partial<RpcHandlerContext>): RpcResult<N> {
+export function must<N extends RpcName>(
+  group: Group,
+  name: N,
+  request: Requests[N],
+  from?: Partial<RpcHandlerContext>,
+): RpcResult<N> {
   const asked = ask(group.awaitLeader().node!.server.handlers, name, request, from)
   if (!group.world.until(() => asked.result !== undefined)) throw new Error(`${name} was never answered`)
   return asked.result!
 }
 
-export function mustOk<N extends RpcName>(group: Group, name: N, request: Requests[N]): Extract<RpcResult<N>,
-  { ok: true }>['value'] {
+export function mustOk<N extends RpcName>(
+  group: Group,
+  name: N,
+  request: Requests[N],
+): Extract<RpcResult<N>, { ok: true }>['value'] {
   const result = must(group, name, request)
   if (!result.ok) throw new Error(`${name}: ${JSON.stringify(result.error)}`)
   return result.value

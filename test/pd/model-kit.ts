@@ -21,15 +21,26 @@ export class Model extends PdModel {
   /** @param stores  how many, or the zone of each */
   constructor(stores: number | readonly string[], config: Partial<PdConfig> = {}) {
     super(Number(process.env.PD_SEED ?? 1), { maxStoreDownMs: minute, ...config })
-    const labels = typeof stores === 'number' ? Array.from({ length: stores }, () => ({})) : stores.map(zone => ({ zone }))
+    const labels =
+      typeof stores === 'number' ? Array.from({ length: stores }, () => ({})) : stores.map(zone => ({ zone }))
     this.first = labels.map(one => this.addStore(one)) as unknown as Stores
   }
 
-  get leaders(): readonly number[] { return this.stores.map(store => store.led.size) }
-  get replicas(): readonly number[] { return this.stores.map(store => store.regions) }
+  get leaders(): readonly number[] {
+    return this.stores.map(store => store.led.size)
+  }
+  get replicas(): readonly number[] {
+    return this.stores.map(store => store.regions)
+  }
 
   ask<N extends RpcName>(name: N, request: Requests[N]): RpcResult<N> {
-    const asked = ask(scheduleHandlers(handle => (...given) => { handle(this.pd.leadership, ...given) }), name, request)
+    const asked = ask(
+      scheduleHandlers(handle => (...given) => {
+        handle(this.pd.leadership, ...given)
+      }),
+      name,
+      request,
+    )
     this.run(0)
     return asked.result!
   }
@@ -40,13 +51,24 @@ export class Model extends PdModel {
     return result.value
   }
 
-  steer(action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): void { this.must('ChangeScheduling', command(action, scheduler, more)) }
-  explain(subject: string, name: string | number): Explanation { return this.must('Explain', { subject, name: String(name) }) }
-  status({ storeId }: ModelStore): StoreStatus { return this.must('GetScheduling', {}).stores.find(one => one.storeId === storeId)! }
+  steer(action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): void {
+    this.must('ChangeScheduling', command(action, scheduler, more))
+  }
+  explain(subject: string, name: string | number): Explanation {
+    return this.must('Explain', { subject, name: String(name) })
+  }
+  status({ storeId }: ModelStore): StoreStatus {
+    return this.must('GetScheduling', {}).stores.find(one => one.storeId === storeId)!
+  }
 
   /** In the place of the default rule. */
   setRules(...rules: readonly (readonly [role: string, count: number, ...zones: string[]])[]): void {
-    const json = rules.map(([role, count, ...values], at) => ({ id: `r${at}`, role, count, label_constraints: [{ key: 'zone', op: 'in', values }] }))
+    const json = rules.map(([role, count, ...values], at) => ({
+      id: `r${at}`,
+      role,
+      count,
+      label_constraints: [{ key: 'zone', op: 'in', values }],
+    }))
     this.pd.leadership.placement.change({ rules: JSON.stringify({ group_id: 'pd', rules: json }) }, result => {
       if (!result.ok) throw new Error(JSON.stringify(result.error))
     })
@@ -60,11 +82,16 @@ export class Model extends PdModel {
     return this.groups.moves.slice(before)
   }
 
-  movesOf(of: ModelMove['of']): readonly ModelMove[] { return this.groups.moves.filter(move => move.of === of) }
+  movesOf(of: ModelMove['of']): readonly ModelMove[] {
+    return this.groups.moves.filter(move => move.of === of)
+  }
 }
 
-export const command = (action: string, scheduler: string, more: Partial<SchedulingRequest> = {}): SchedulingRequest =>
-  ({ action, scheduler, start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...more })
+export const command = (
+  action: string,
+  scheduler: string,
+  more: Partial<SchedulingRequest> = {},
+): SchedulingRequest => ({ action, scheduler, start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0, ...more })
 
 export const rangeOf = (values: readonly number[]): number => Math.max(...values) - Math.min(...values)
 export const regionsIn = (moves: readonly ModelMove[]): number => new Set(moves.map(move => move.regionId)).size

@@ -11,8 +11,19 @@ import { peer, region, store } from './samples.js'
 const nowMs = 1_800_000_000_000
 
 const survey = (id: number, regions: readonly Region[], more: Partial<StoreSurvey> = {}): StoreSurvey => ({
-  clusterId: 9n, store: store(id), incarnation: id * 100, generation: 0, pdAnswers: [], knownStores: [], idMax: 50, timestampMs: nowMs,
-  regions, more: false, features: 0n, safePoint: tsZero, ...more,
+  clusterId: 9n,
+  store: store(id),
+  incarnation: id * 100,
+  generation: 0,
+  pdAnswers: [],
+  knownStores: [],
+  idMax: 50,
+  timestampMs: nowMs,
+  regions,
+  more: false,
+  features: 0n,
+  safePoint: tsZero,
+  ...more,
 })
 const rebuild = (...surveys: StoreSurvey[]): Rebuild => rebuildPd(surveys, { wallMs: nowMs, generation: 5 })
 
@@ -20,26 +31,54 @@ const voters = [peer(11, 1), peer(12, 2), peer(13, 3)]
 const left = region({ id: 2, end: 'm', version: 2, confVer: 5, peers: voters })
 const right = region({ id: 20, start: 'm', version: 2, confVer: 5, peers: [peer(21, 1), peer(22, 2), peer(23, 3)] })
 
-t.test('with all stores present and consistent, there are no warnings, and ids and timestamps continue above theirs', async t => {
-  const { parts, doubts, regionCount } = rebuild(survey(1, [left, right]), survey(2, [left, right], { idMax: 77 }),
-    survey(3, [right, left], { timestampMs: nowMs + 3_600_000, features: 6n }))
-  t.same(doubts, [])
-  t.equal(regionCount, 2)
-  t.ok(parts.idBound >= 77 + idsPerCommandMax)
-  t.ok(parts.tsoBoundMs > nowMs + 3_600_000)
-  t.same(parts.stores, [store(1), store(2), store(3)])
-  const member = { name: 'pd-1', memberId: 2 ** 40, clientUrls: [], peerUrls: [] }
-  const state = ClusterState.decode(ClusterState.rebuild(parts, new Map([[member, 7]]), [1, 2]).encode())
-  t.match(state, { clusterId: 9n, generation: 5, idBound: parts.idBound, tsoBoundMs: parts.tsoBoundMs, isBootstrapped: true, features: 6n })
-  t.ok(state.scheduling.isPaused, 'the rules are lost: nothing moves before people say so')
-  t.same([...state.incarnations], [[1, 100], [2, 200], [3, 300]])
-  t.same(state.apply({ kind: 'allocIds', count: 1 }), { ok: true, value: parts.idBound + 1 })
-  t.same(state.apply({ kind: 'registerStore', store: store(2, { address: 'new' }), incarnation: 201, previous: [200] }), { ok: true, value: 0 })
-  t.match(state.apply({ kind: 'registerStore', store: store(4), incarnation: 1, previous: [] }), {
-    ok: false, error: { reason: /store 4 had no replica when PD was rebuilt, and may be a tombstone/ },
-  }, 'a tombstone store cannot rejoin although PD has forgotten it')
-  t.same(state.apply({ kind: 'putStore', store: store(parts.idBound + 1) }), { ok: true, value: 0 })
-})
+t.test(
+  'with all stores present and consistent, there are no warnings, and ids and timestamps continue above theirs',
+  async t => {
+    const { parts, doubts, regionCount } = rebuild(
+      survey(1, [left, right]),
+      survey(2, [left, right], { idMax: 77 }),
+      survey(3, [right, left], { timestampMs: nowMs + 3_600_000, features: 6n }),
+    )
+    t.same(doubts, [])
+    t.equal(regionCount, 2)
+    t.ok(parts.idBound >= 77 + idsPerCommandMax)
+    t.ok(parts.tsoBoundMs > nowMs + 3_600_000)
+    t.same(parts.stores, [store(1), store(2), store(3)])
+    const member = { name: 'pd-1', memberId: 2 ** 40, clientUrls: [], peerUrls: [] }
+    const state = ClusterState.decode(ClusterState.rebuild(parts, new Map([[member, 7]]), [1, 2]).encode())
+    t.match(state, {
+      clusterId: 9n,
+      generation: 5,
+      idBound: parts.idBound,
+      tsoBoundMs: parts.tsoBoundMs,
+      isBootstrapped: true,
+      features: 6n,
+    })
+    t.ok(state.scheduling.isPaused, 'the rules are lost: nothing moves before people say so')
+    t.same(
+      [...state.incarnations],
+      [
+        [1, 100],
+        [2, 200],
+        [3, 300],
+      ],
+    )
+    t.same(state.apply({ kind: 'allocIds', count: 1 }), { ok: true, value: parts.idBound + 1 })
+    t.same(
+      state.apply({ kind: 'registerStore', store: store(2, { address: 'new' }), incarnation: 201, previous: [200] }),
+      { ok: true, value: 0 },
+    )
+    t.match(
+      state.apply({ kind: 'registerStore', store: store(4), incarnation: 1, previous: [] }),
+      {
+        ok: false,
+        error: { reason: /store 4 had no replica when PD was rebuilt, and may be a tombstone/ },
+      },
+      'a tombstone store cannot rejoin although PD has forgotten it',
+    )
+    t.same(state.apply({ kind: 'putStore', store: store(parts.idBound + 1) }), { ok: true, value: 0 })
+  },
+)
 
 t.test('a replica that lags behind is no contradiction', async t => {
   const whole = region({ id: 2, version: 1, confVer: 5, peers: voters })
@@ -59,13 +98,15 @@ t.test('missing and contradictory data is reported', async t => {
   t.same(unheard.doubts, ['store 3 does not respond: regions that only it knows are missing'])
   t.match(unheard.parts.stores.at(-1), { storeId: 3, address: '', state: 'up' })
 
-  const all = (...regions: Region[]): readonly string[] => rebuild(survey(1, regions), survey(2, regions), survey(3, regions)).doubts
-  t.same(all(right), ['no store has a region for the keys from the first to x\'6d\''])
-  t.same(all(left), ['no store has a region for the keys from x\'6d\' to the end'])
+  const all = (...regions: Region[]): readonly string[] =>
+    rebuild(survey(1, regions), survey(2, regions), survey(3, regions)).doubts
+  t.same(all(right), ["no store has a region for the keys from the first to x'6d'"])
+  t.same(all(left), ["no store has a region for the keys from x'6d' to the end"])
   t.match(all(), ['no store has a region for the keys from the first to the end'])
   const other = { ...left, endKey: right.endKey }
-  t.match(rebuild(survey(1, [left, right]), survey(2, [other, right]), survey(3, [left, right])).doubts,
-    [/region 2 is not the same on stores 1 and 2 in one epoch, 5:2/])
+  t.match(rebuild(survey(1, [left, right]), survey(2, [other, right]), survey(3, [left, right])).doubts, [
+    /region 2 is not the same on stores 1 and 2 in one epoch, 5:2/,
+  ])
   t.match(all(left, { ...right, startKey: left.startKey }), [/regions 2 and 20 claim the same keys in one version, 2/])
 })
 

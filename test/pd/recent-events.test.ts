@@ -5,7 +5,14 @@ import { RecentEvents, recentLimits } from '../../src/pd/etcd/recent-events.js'
 function start() {
   const [history, recent] = [new KeyHistory(), new RecentEvents()]
   const put = (value: Uint8Array, nowMs: number): void => {
-    history.append({ key: Uint8Array.of(1), value, createRevision: 2n, modRevision: history.revision + 1n, version: 1n, lease: 0n })
+    history.append({
+      key: Uint8Array.of(1),
+      value,
+      createRevision: 2n,
+      modRevision: history.revision + 1n,
+      version: 1n,
+      lease: 0n,
+    })
     recent.add(history, nowMs)
     history.compact(history.revision)
   }
@@ -15,7 +22,14 @@ function start() {
 t.test('recent events outlive compaction with their previous values, until they are too old', async t => {
   const { recent, put } = start()
   for (const at of [0, 1, 2]) put(Uint8Array.of(at), at)
-  t.same([...recent.eventsFrom(2n)].map(({ kv, previous }) => [kv.value[0], previous?.kv.value[0]]), [[0, undefined], [1, 0], [2, 1]])
+  t.same(
+    [...recent.eventsFrom(2n)].map(({ kv, previous }) => [kv.value[0], previous?.kv.value[0]]),
+    [
+      [0, undefined],
+      [1, 0],
+      [2, 1],
+    ],
+  )
   recent.trim(recentLimits.ageMsMax + 1)
   t.same([recent.has(2n), recent.has(3n)], [false, true])
 })

@@ -21,13 +21,17 @@ function copyOf(c: Cluster, name: string): () => Promise<void> {
   return async () => {
     c.kill(name)
     disk.wipe()
-    const log = disk.openLog(node.boot(), error => { throw error })
+    const log = disk.openLog(node.boot(), error => {
+      throw error
+    })
     const batch = log.batch()
     batch.reset(pdRegionId, truncatedIndex, truncatedTerm)
     batch.entries(pdRegionId, entries)
     batch.hardState(pdRegionId, hardState!)
     if (state !== undefined) batch.state(pdRegionId, LogStateKind.Region, state)
-    await new Promise<void>(resolve => { log.append(batch, true, resolve) })
+    await new Promise<void>(resolve => {
+      log.append(batch, true, resolve)
+    })
     c.kill(name)
   }
 }
@@ -42,7 +46,8 @@ async function expectRefusal(t: Test, c: Cluster, count = 1): Promise<void> {
   const asked = await Promise.all([refusalOf(c.pd.tso(1)), refusalOf(c.pd.askSplit(someRegion, 1))])
   t.notOk(asked.includes(''), 'neither a timestamp nor an id')
   await c.until('PD stops', () => c.ended.length >= count)
-  for (const end of c.ended.splice(0)) t.match(end, /^pd-\d: OutdatedPdError: .*older copy.*karst ctl recover-pd --stores store-\d:20160/)
+  for (const end of c.ended.splice(0))
+    t.match(end, /^pd-\d: OutdatedPdError: .*older copy.*karst ctl recover-pd --stores store-\d:20160/)
 }
 
 let someRegion: Awaited<ReturnType<Cluster['routes']>>[number]['region']
@@ -53,97 +58,121 @@ async function begin(c: Cluster): Promise<void> {
   someRegion = (await c.routes())[0]!.region
 }
 
-t.test('a sole PD restored from before a split refuses to serve, each time that it is started', t => play(t, shape, async c => {
-  await begin(c)
-  const restore = copyOf(c, 'pd-1')
-  await restart(c, 'pd-1')
-  await c.split('g')
-  await restore()
-  for (let start = 0; start < 3; start++) {
-    await c.startMember('pd-1')
-    await expectRefusal(t, c)
-  }
-  t.equal(c.stores.size, 3)
-}))
-
-t.test('a copy of a running PD that is behind in timestamps alone is refused, also after all stores have restarted', t => play(t, shape, async c => {
-  await begin(c)
-  const restore = copyOf(c, 'pd-1')
-  await c.sleep(12_000)
-  for (const name of storeNames) c.kill(name)
-  await restore()
-  await c.startMember('pd-1')
-  t.match(await refusalOf(c.pd.tso(1)), /waits for the stores/)
-  void c.startStore('store-4')
-  await c.sleep(5_000)
-  t.notOk(c.logged.has('store-4 store.identity'), 'a new store gets no id')
-  void c.startStore('store-2')
-  await expectRefusal(t, c)
-}))
-
-t.test('a store that missed the lost history does not open the restored PD, nor turn against the real one', t => play(t, shape, async c => {
-  await begin(c)
-  c.kill('store-3')
-  const old = copyOf(c, 'pd-1')
-  await restart(c, 'pd-1')
-  await c.split('g')
-  const newest = copyOf(c, 'pd-1')
-  await old()
-  for (const name of ['store-1', 'store-2']) c.kill(name)
-  await c.startMember('pd-1')
-  void c.startStore('store-3')
-  await c.sleep(1_000)
-  void c.startStore('store-1')
-  await expectRefusal(t, c)
-  await newest()
-  await c.startMember('pd-1')
-  await c.split('m')
-  t.equal(Buffer.from(await c.client().raw.get('z') ?? []).toString(), 'kept')
-}))
-
-for (const restored of [['pd-1', 'pd-2'], ['pd-1', 'pd-2', 'pd-3']]) {
-  t.test(`${restored.length} of 3 members restored: each one that comes to lead refuses`, t => play(t, { ...shape, members: 3 }, async c => {
+t.test('a sole PD restored from before a split refuses to serve, each time that it is started', t =>
+  play(t, shape, async c => {
     await begin(c)
-    const restores = restored.map(name => copyOf(c, name))
-    await restart(c, 'pd-1', 'pd-2', 'pd-3')
+    const restore = copyOf(c, 'pd-1')
+    await restart(c, 'pd-1')
     await c.split('g')
-    c.kill('pd-3')
-    for (const restore of restores) await restore()
-    for (const name of restored) await c.startMember(name)
-    await expectRefusal(t, c, restored.length - 1)
-  }))
+    await restore()
+    for (let start = 0; start < 3; start++) {
+      await c.startMember('pd-1')
+      await expectRefusal(t, c)
+    }
+    t.equal(c.stores.size, 3)
+  }),
+)
+
+t.test(
+  'a copy of a running PD that is behind in timestamps alone is refused, also after all stores have restarted',
+  t =>
+    play(t, shape, async c => {
+      await begin(c)
+      const restore = copyOf(c, 'pd-1')
+      await c.sleep(12_000)
+      for (const name of storeNames) c.kill(name)
+      await restore()
+      await c.startMember('pd-1')
+      t.match(await refusalOf(c.pd.tso(1)), /waits for the stores/)
+      void c.startStore('store-4')
+      await c.sleep(5_000)
+      t.notOk(c.logged.has('store-4 store.identity'), 'a new store gets no id')
+      void c.startStore('store-2')
+      await expectRefusal(t, c)
+    }),
+)
+
+t.test('a store that missed the lost history does not open the restored PD, nor turn against the real one', t =>
+  play(t, shape, async c => {
+    await begin(c)
+    c.kill('store-3')
+    const old = copyOf(c, 'pd-1')
+    await restart(c, 'pd-1')
+    await c.split('g')
+    const newest = copyOf(c, 'pd-1')
+    await old()
+    for (const name of ['store-1', 'store-2']) c.kill(name)
+    await c.startMember('pd-1')
+    void c.startStore('store-3')
+    await c.sleep(1_000)
+    void c.startStore('store-1')
+    await expectRefusal(t, c)
+    await newest()
+    await c.startMember('pd-1')
+    await c.split('m')
+    t.equal(Buffer.from((await c.client().raw.get('z')) ?? []).toString(), 'kept')
+  }),
+)
+
+for (const restored of [
+  ['pd-1', 'pd-2'],
+  ['pd-1', 'pd-2', 'pd-3'],
+]) {
+  t.test(`${restored.length} of 3 members restored: each one that comes to lead refuses`, t =>
+    play(t, { ...shape, members: 3 }, async c => {
+      await begin(c)
+      const restores = restored.map(name => copyOf(c, name))
+      await restart(c, 'pd-1', 'pd-2', 'pd-3')
+      await c.split('g')
+      c.kill('pd-3')
+      for (const restore of restores) await restore()
+      for (const name of restored) await c.startMember(name)
+      await expectRefusal(t, c, restored.length - 1)
+    }),
+  )
 }
 
-t.test('PD on its own data serves soon after a restart, also with a minority of the stores', t => play(t, shape, async c => {
-  await begin(c)
-  const msToServe = async (): Promise<number> => {
-    await restart(c, 'pd-1')
-    return await c.until('a timestamp', async () => await refusalOf(c.pd.tso(1)) === '')
-  }
-  c.kill('store-3')
-  t.ok(await msToServe() < 1_500)
-  c.kill('store-2')
-  t.ok(await msToServe() < 8_000)
-  const { state } = c.members.get('pd-1')!
-  t.same(ClusterState.decode(state.encode()).position, state.position)
-  t.same(ClusterState.decode(state.encode()).encode(), state.encode())
-}))
+t.test('PD on its own data serves soon after a restart, also with a minority of the stores', t =>
+  play(t, shape, async c => {
+    await begin(c)
+    const msToServe = async (): Promise<number> => {
+      await restart(c, 'pd-1')
+      return await c.until('a timestamp', async () => (await refusalOf(c.pd.tso(1))) === '')
+    }
+    c.kill('store-3')
+    t.ok((await msToServe()) < 1_500)
+    c.kill('store-2')
+    t.ok((await msToServe()) < 8_000)
+    const { state } = c.members.get('pd-1')!
+    t.same(ClusterState.decode(state.encode()).position, state.position)
+    t.same(ClusterState.decode(state.encode()).encode(), state.encode())
+  }),
+)
 
-t.test('a store refuses to split into a region id that is in use', t => play(t, shape, async c => {
-  await c.split('g')
-  const [left, right] = await c.routes()
-  const { regionId, epoch } = right!.region
-  const ids = { regionId: left!.region.regionId, peerIds: left!.region.peers.map(peer => peer.peerId) }
-  c.members.get('pd-1')!.leadership!.askSplit = (_region, _count, done) => { done({ ok: true, value: [ids] }) }
-  const context = { regionId, epoch, peerId: right!.leader!.peerId, timeoutMs: 5_000 }
-  const answer = await c.channel(`${c.nameOf(right!.leader!.storeId)}:20160`).call('SplitRegion', { context, keys: [engineKey('m')] }, context)
-  t.match(answer, { result: { ok: false, error: { reason: /in use.*recover-pd/ } } })
-  await c.client().raw.put('h', 'v')
-}))
+t.test('a store refuses to split into a region id that is in use', t =>
+  play(t, shape, async c => {
+    await c.split('g')
+    const [left, right] = await c.routes()
+    const { regionId, epoch } = right!.region
+    const ids = { regionId: left!.region.regionId, peerIds: left!.region.peers.map(peer => peer.peerId) }
+    c.members.get('pd-1')!.leadership!.askSplit = (_region, _count, done) => {
+      done({ ok: true, value: [ids] })
+    }
+    const context = { regionId, epoch, peerId: right!.leader!.peerId, timeoutMs: 5_000 }
+    const answer = await c
+      .channel(`${c.nameOf(right!.leader!.storeId)}:20160`)
+      .call('SplitRegion', { context, keys: [engineKey('m')] }, context)
+    t.match(answer, { result: { ok: false, error: { reason: /in use.*recover-pd/ } } })
+    await c.client().raw.put('h', 'v')
+  }),
+)
 
 t.test('positions older than the kept epochs are compared by their bounds', async t => {
   const history = new EpochHistory()
-  const bounds = (epoch: number): { idBound: number; tsoBoundMs: number } => ({ idBound: 1_000 * epoch, tsoBoundMs: 10 * epoch })
+  const bounds = (epoch: number): { idBound: number; tsoBoundMs: number } => ({
+    idBound: 1_000 * epoch,
+    tsoBoundMs: 10 * epoch,
+  })
   const last = epochsMax + 10
   for (let epoch = 1; epoch <= last; epoch++) history.record(epoch + 7, true, bounds(epoch))
   const missing = (epoch: number, change = {}): string | undefined =>

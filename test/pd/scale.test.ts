@@ -27,10 +27,16 @@ t.test('many regions: memory per region, heartbeats and lookups', async t => {
     order[i] = order[other]!
     order[other] = kept
   }
-  const shape = (i: number, version: number, term: number) => beat({
-    id: i + 1, start: key(i), end: i + 1 === regions ? '' : key(i + 1), confVer: 3, version, term,
-    peers: [peer(3 * i + 1, 1 + (i % 100)), peer(3 * i + 2, 101 + (i % 100)), peer(3 * i + 3, 201 + (i % 100))],
-  })
+  const shape = (i: number, version: number, term: number) =>
+    beat({
+      id: i + 1,
+      start: key(i),
+      end: i + 1 === regions ? '' : key(i + 1),
+      confVer: 3,
+      version,
+      term,
+      peers: [peer(3 * i + 1, 1 + (i % 100)), peer(3 * i + 2, 101 + (i % 100)), peer(3 * i + 3, 201 + (i % 100))],
+    })
   const at = performance.now()
   for (const i of order) tree.putHeartbeat(shape(i, 1, 5))
   const first = performance.now() - at
@@ -49,9 +55,11 @@ t.test('many regions: memory per region, heartbeats and lookups', async t => {
   const looked = performance.now() - lookups
   const total = (usage: NodeJS.MemoryUsage): number => usage.heapUsed + usage.external + usage.arrayBuffers
   const bytes = (total(after) - total(before)) / regions
-  t.comment(`${regions} regions: ${Math.round(bytes)} B each, ` +
-    `first beats ${Math.round(regions / first)} k/s, again ${Math.round(regions / second)} k/s, ` +
-    `lookups ${Math.round(100_000 / looked)} k/s, rss ${Math.round(after.rss / 2 ** 20)} MiB`)
+  t.comment(
+    `${regions} regions: ${Math.round(bytes)} B each, ` +
+      `first beats ${Math.round(regions / first)} k/s, again ${Math.round(regions / second)} k/s, ` +
+      `lookups ${Math.round(100_000 / looked)} k/s, rss ${Math.round(after.rss / 2 ** 20)} MiB`,
+  )
   t.ok(bytes < 700, `${Math.round(bytes)} B per region`)
 })
 
@@ -66,12 +74,20 @@ t.test('timestamps: requests and timestamps a second in one process', async t =>
   const requests = 300_000
   const at = performance.now()
   for (let i = 0; i < requests; i++) {
-    handler({ count: 64 }, result => { if (result.ok) answered += result.value.count }, context)
+    handler(
+      { count: 64 },
+      result => {
+        if (result.ok) answered += result.value.count
+      },
+      context,
+    )
     if (i % 1_000 === 0) world.runFor(1)
   }
   const ms = performance.now() - at
   world.runFor(100)
   t.ok(answered >= requests * 63, `${answered} timestamps`)
-  t.comment(`${Math.round(requests / ms)} k requests/s, ` +
-    `${Math.round(answered / ms / 1_000)} M timestamps/s at 64 a request`)
+  t.comment(
+    `${Math.round(requests / ms)} k requests/s, ` +
+      `${Math.round(answered / ms / 1_000)} M timestamps/s at 64 a request`,
+  )
 })

@@ -9,7 +9,9 @@ void t.test('an etcd proposal times out only once nothing moves', async t => {
   const [clock, results] = [{ nowMs: 0 }, [] as boolean[]]
   const proposals = new Proposals({ monotonicMs: () => clock.nowMs, wallMs: () => 0 }, () => ({ sequence: 1, term: 1 }))
   const command: EtcdCommand = { kind: 'expire', id: 1n, stamp: 1 }
-  proposals.add(command, 1 << 20, result => { results.push(result.ok) })
+  proposals.add(command, 1 << 20, result => {
+    results.push(result.ok)
+  })
   clock.nowMs = 2 * proposalLimits.timeoutMs
   proposals.onTick(1, true)
   t.same(results, [])
@@ -20,7 +22,12 @@ void t.test('an etcd proposal times out only once nothing moves', async t => {
 void t.test('a snapshot counts as lost only once nothing moves', async t => {
   const { message } = envelopes.find(one => one.message.snapshot !== undefined)!
   const lost: number[] = []
-  const sender = new SnapshotSender(() => true, to => { lost.push(to) })
+  const sender = new SnapshotSender(
+    () => true,
+    to => {
+      lost.push(to)
+    },
+  )
   sender.start(message)
   for (let tick = 0; tick < 100; tick++) sender.onTick(message.term, true)
   t.same(lost, [])

@@ -3,7 +3,7 @@ import { viewCluster, viewStatus } from '../../src/pd/status-views.js'
 import { Group, World, mustOk } from './kit.js'
 import { beat, peer, region, stats, store } from './samples.js'
 
-t.test('the views use PD\'s names and survive JSON', async t => {
+t.test("the views use PD's names and survive JSON", async t => {
   const world = new World(1)
   const group = new Group(world, 3)
   group.startAll()

@@ -8,7 +8,8 @@ t.test('equal clocks are never reported, in a new cluster or after a PD restart,
       (await c.pd.getHealth()).problems.filter(({ kind }) => kind === 'store-clock').map(({ text }) => text)
     let largestMs = 0
     const stop = c.load(async () => {
-      for (const { clockAheadMs } of (await c.pd.getHealth()).stores) largestMs = Math.max(largestMs, Math.abs(clockAheadMs))
+      for (const { clockAheadMs } of (await c.pd.getHealth()).stores)
+        largestMs = Math.max(largestMs, Math.abs(clockAheadMs))
     }, 200)
     await c.split('a', 'b', 'c')
     await c.sleep(8_000)
@@ -20,4 +21,5 @@ t.test('equal clocks are never reported, in a new cluster or after a PD restart,
     c.machine('store-2').node.clock.jumpWall(-3_000)
     await c.until('the warning', async () => (await clockProblems()).length > 0, 20_000)
     t.match(await clockProblems(), [`store ${c.storeIds.get('store-2')} has a clock that is 3.0 s behind PD's`])
-  }))
+  }),
+)

@@ -10,12 +10,16 @@ function start() {
   group.startAll()
   const leader = group.awaitLeader()
   world.runFor(100)
-  const tso = (count: number, from: Client) => ask(leader.node!.server.handlers, 'Tso', { count }, { remote: from.remote, identity: from.identity })
+  const tso = (count: number, from: Client) =>
+    ask(leader.node!.server.handlers, 'Tso', { count }, { remote: from.remote, identity: from.identity })
   return { world, tso, wallMs: leader.env.clock.wallMs }
 }
 
 t.test('no rate of requests moves the time, or delays smaller requests', async t => {
-  for (const [count, perMs] of [[logicalMax, 10], [10_000, 40]] as const) {
+  for (const [count, perMs] of [
+    [logicalMax, 10],
+    [10_000, 40],
+  ] as const) {
     const { world, tso, wallMs } = start()
     const flood: ReturnType<typeof tso>[] = []
     const leads = new Set<number>()
@@ -29,7 +33,7 @@ t.test('no rate of requests moves the time, or delays smaller requests', async t
     world.runFor(2_500)
     const results = flood.map(({ result }) => result!)
     t.same(new Set(results.map(result => result.ok || result.error.kind)), new Set([true, 'ServerIsBusy']))
-    const batches = results.flatMap(result => result.ok ? [`${result.value.physicalMs}/${result.value.logical}`] : [])
+    const batches = results.flatMap(result => (result.ok ? [`${result.value.physicalMs}/${result.value.logical}`] : []))
     t.equal(new Set(batches).size, batches.length)
     t.ok(batches.length * count > 500 * logicalMax, 'the flood gets what the clock allows')
   }
@@ -41,5 +45,8 @@ t.test('clients with equal requests take turns, and a full line keeps nobody els
   t.match(flood.at(-1)!.result, { error: { kind: 'ServerIsBusy', reason: /the certificate "reader"/ } })
   const others = [certified('writer', 'read-write'), certified('ops', 'admin')].map(client => tso(logicalMax, client))
   world.runFor(10)
-  t.same(others.map(({ result }) => result?.ok), [true, true])
+  t.same(
+    others.map(({ result }) => result?.ok),
+    [true, true],
+  )
 })

@@ -26,7 +26,9 @@ function fallback(seed: number, steps: number, Oracle = TsoOracle): string | und
     wallMs += dt
     const now = { wallMs, monotonicMs }
     switch (below(12)) {
-      case 0: wallMs = Math.max(1, wallMs + (below(2) === 0 ? -1 : 1) * below(10_000)); break
+      case 0:
+        wallMs = Math.max(1, wallMs + (below(2) === 0 ? -1 : 1) * below(10_000))
+        break
       case 1: {
         // Killed; the bound that was being saved may or may not have made it.
         const saving = oracle.windowToSave(now)
@@ -35,7 +37,8 @@ function fallback(seed: number, steps: number, Oracle = TsoOracle): string | und
         oracle.begin(durable, now)
         break
       }
-      case 2: case 3: {
+      case 2:
+      case 3: {
         const bound = oracle.windowToSave(now)
         if (bound === undefined) break
         if (below(4) === 0) oracle.saveFailed()
@@ -61,17 +64,22 @@ function fallback(seed: number, steps: number, Oracle = TsoOracle): string | und
 }
 
 t.test('timestamps grow over clock jumps, kills and lost saves, and stay below the durable bound', async t => {
-  fc.assert(fc.property(fc.integer(), seed => {
-    const found = fallback(seed, 400)
-    if (found !== undefined) throw new Error(found)
-  }), { numRuns: 400 })
+  fc.assert(
+    fc.property(fc.integer(), seed => {
+      const found = fallback(seed, 400)
+      if (found !== undefined) throw new Error(found)
+    }),
+    { numRuns: 400 },
+  )
   t.pass('400 histories')
 })
 
 class FollowsClockBack extends TsoOracle {
   override issue(count: number, now: TsoNow): TsoBatch | undefined {
     const batch = super.issue(count, now)
-    return batch !== undefined && now.wallMs < batch.physicalMs ? { physicalMs: Math.floor(now.wallMs), logical: count } : batch
+    return batch !== undefined && now.wallMs < batch.physicalMs
+      ? { physicalMs: Math.floor(now.wallMs), logical: count }
+      : batch
   }
 }
 
@@ -130,7 +138,11 @@ t.test('an hour forward is followed slowly, and is nearly forgotten when the clo
 })
 
 /** Asks once every 50 ms; the durable bound is always saved at once. */
-function runOracle(oracle: TsoOracle, from: { wallMs: number; monotonicMs: number }, ms: number): { wallMs: number; monotonicMs: number } {
+function runOracle(
+  oracle: TsoOracle,
+  from: { wallMs: number; monotonicMs: number },
+  ms: number,
+): { wallMs: number; monotonicMs: number } {
   let { wallMs, monotonicMs } = from
   for (const end = monotonicMs + ms; monotonicMs < end; monotonicMs += 50, wallMs += 50) {
     const bound = oracle.windowToSave({ wallMs, monotonicMs })
@@ -140,16 +152,19 @@ function runOracle(oracle: TsoOracle, from: { wallMs: number; monotonicMs: numbe
   return { wallMs, monotonicMs }
 }
 
-t.test('an hour back: physical runs on by the monotonic clock, and follows the wall again when that is put right', async t => {
-  const oracle = new TsoOracle(config)
-  oracle.begin(0, { wallMs: 10_000_000, monotonicMs: 0 })
-  let now = runOracle(oracle, { wallMs: 10_000_000, monotonicMs: 0 }, 5_000)
-  const before = oracle.physicalMs
-  now = runOracle(oracle, { ...now, wallMs: now.wallMs - 3_600_000 }, 600_000)
-  t.ok(Math.abs(oracle.physicalMs - before - 600_000) <= 100, `${oracle.physicalMs - before} ms in ten minutes`)
-  now = runOracle(oracle, { ...now, wallMs: now.wallMs + 3_600_000 }, 1_000)
-  t.ok(Math.abs(oracle.physicalMs - now.wallMs) <= 100, 'on the clock')
-})
+t.test(
+  'an hour back: physical runs on by the monotonic clock, and follows the wall again when that is put right',
+  async t => {
+    const oracle = new TsoOracle(config)
+    oracle.begin(0, { wallMs: 10_000_000, monotonicMs: 0 })
+    let now = runOracle(oracle, { wallMs: 10_000_000, monotonicMs: 0 }, 5_000)
+    const before = oracle.physicalMs
+    now = runOracle(oracle, { ...now, wallMs: now.wallMs - 3_600_000 }, 600_000)
+    t.ok(Math.abs(oracle.physicalMs - before - 600_000) <= 100, `${oracle.physicalMs - before} ms in ten minutes`)
+    now = runOracle(oracle, { ...now, wallMs: now.wallMs + 3_600_000 }, 1_000)
+    t.ok(Math.abs(oracle.physicalMs - now.wallMs) <= 100, 'on the clock')
+  },
+)
 
 t.test('leaderships that follow one another do not add up their leads over the wall clock', async t => {
   let now = { wallMs: 10_000_000, monotonicMs: 0 }
@@ -163,47 +178,56 @@ t.test('leaderships that follow one another do not add up their leads over the w
   t.ok(bound - now.wallMs <= 2 * config.saveIntervalMs, `${bound - now.wallMs} ms ahead`)
 })
 
-t.test('a new leader trusts the bound, plus the time since the old leader\'s last message, plus a second; then its own clock', async t => {
-  const bound = 10_000_000
-  for (const aheadMs of [500, 5_900, 6_100, 3_600_000]) {
-    const oracle = new TsoOracle(config)
-    oracle.begin(bound, { wallMs: bound + aheadMs, monotonicMs: 77 }, 5_000)
-    t.ok(oracle.physicalMs <= bound + 6_000, `${aheadMs}: ${oracle.physicalMs}`)
-    t.equal(oracle.isWallRefused, aheadMs > 6_000)
-    t.equal(oracle.forwardJumpMs > 0, aheadMs > 6_000, 'reported')
-    const started = oracle.physicalMs
-    const now = runOracle(oracle, { wallMs: bound + aheadMs, monotonicMs: 77 }, 60_000)
-    t.ok(Math.abs(oracle.physicalMs - started - 60_000) <= 1_100, `${aheadMs}: ${oracle.physicalMs - started} in a minute`)
-    if (aheadMs < 3_600_000) continue
-    // Its clock is put right.
-    runOracle(oracle, { wallMs: bound + now.monotonicMs, monotonicMs: now.monotonicMs }, 60_000)
-    t.equal(oracle.isWallRefused, false)
-    t.equal(oracle.forwardJumpMs, 0)
-  }
-  const first = new TsoOracle(config)
-  first.begin(0, { wallMs: bound, monotonicMs: 0 }, 200)
-  t.equal(first.physicalMs, bound, 'where no timestamp was ever given the wall clock is all there is')
-  const restarted = new TsoOracle(config)
-  restarted.begin(bound, { wallMs: bound + 86_400_000, monotonicMs: 0 })
-  t.equal(restarted.physicalMs, bound + 86_400_000, 'who was down for a day believes what the clock says now')
-})
+t.test(
+  "a new leader trusts the bound, plus the time since the old leader's last message, plus a second; then its own clock",
+  async t => {
+    const bound = 10_000_000
+    for (const aheadMs of [500, 5_900, 6_100, 3_600_000]) {
+      const oracle = new TsoOracle(config)
+      oracle.begin(bound, { wallMs: bound + aheadMs, monotonicMs: 77 }, 5_000)
+      t.ok(oracle.physicalMs <= bound + 6_000, `${aheadMs}: ${oracle.physicalMs}`)
+      t.equal(oracle.isWallRefused, aheadMs > 6_000)
+      t.equal(oracle.forwardJumpMs > 0, aheadMs > 6_000, 'reported')
+      const started = oracle.physicalMs
+      const now = runOracle(oracle, { wallMs: bound + aheadMs, monotonicMs: 77 }, 60_000)
+      t.ok(
+        Math.abs(oracle.physicalMs - started - 60_000) <= 1_100,
+        `${aheadMs}: ${oracle.physicalMs - started} in a minute`,
+      )
+      if (aheadMs < 3_600_000) continue
+      // Its clock is put right.
+      runOracle(oracle, { wallMs: bound + now.monotonicMs, monotonicMs: now.monotonicMs }, 60_000)
+      t.equal(oracle.isWallRefused, false)
+      t.equal(oracle.forwardJumpMs, 0)
+    }
+    const first = new TsoOracle(config)
+    first.begin(0, { wallMs: bound, monotonicMs: 0 }, 200)
+    t.equal(first.physicalMs, bound, 'where no timestamp was ever given the wall clock is all there is')
+    const restarted = new TsoOracle(config)
+    restarted.begin(bound, { wallMs: bound + 86_400_000, monotonicMs: 0 })
+    t.equal(restarted.physicalMs, bound + 86_400_000, 'who was down for a day believes what the clock says now')
+  },
+)
 
 t.test('physical never runs faster than twice the time from what was believable, and never stands still', async t => {
-  fc.assert(fc.property(fc.integer(), seed => {
-    const random = seededRandom(seed)
-    const oracle = new TsoOracle(config)
-    let now = { wallMs: 1e10, monotonicMs: 0 }
-    oracle.begin(1e10 - 1_000, now, 100)
-    for (let step = 0; step < 40; step++) {
-      const jump = random() < 0.3 ? Math.floor((random() * 2 - 1) * 7_200_000) : 0
-      const before = oracle.physicalMs
-      const ms = 50 * (20 + Math.floor(random() * 60))
-      now = runOracle(oracle, { ...now, wallMs: now.wallMs + jump }, ms)
-      const moved = oracle.physicalMs - before
-      if (moved < ms / 2 - 101) throw new Error(`step ${step}: ${moved} ms in ${ms} ms`)
-      if (moved > 2 * ms + 2 * config.forwardJumpMsMax) throw new Error(`step ${step}: ${moved} ms in ${ms} ms`)
-    }
-  }), { numRuns: rounds(50, 200) })
+  fc.assert(
+    fc.property(fc.integer(), seed => {
+      const random = seededRandom(seed)
+      const oracle = new TsoOracle(config)
+      let now = { wallMs: 1e10, monotonicMs: 0 }
+      oracle.begin(1e10 - 1_000, now, 100)
+      for (let step = 0; step < 40; step++) {
+        const jump = random() < 0.3 ? Math.floor((random() * 2 - 1) * 7_200_000) : 0
+        const before = oracle.physicalMs
+        const ms = 50 * (20 + Math.floor(random() * 60))
+        now = runOracle(oracle, { ...now, wallMs: now.wallMs + jump }, ms)
+        const moved = oracle.physicalMs - before
+        if (moved < ms / 2 - 101) throw new Error(`step ${step}: ${moved} ms in ${ms} ms`)
+        if (moved > 2 * ms + 2 * config.forwardJumpMsMax) throw new Error(`step ${step}: ${moved} ms in ${ms} ms`)
+      }
+    }),
+    { numRuns: rounds(50, 200) },
+  )
   t.pass(`${rounds(50, 200)} histories`)
 })
 
@@ -236,7 +260,11 @@ function cutOff(group: Group, member: Member, how: number): void {
   }
 }
 
-interface Report { readonly answered: number; readonly leaders: number; readonly broken: string | undefined }
+interface Report {
+  readonly answered: number
+  readonly leaders: number
+  readonly broken: string | undefined
+}
 
 /**
  * Clients ask any member for timestamps while members die, are cut off (also one way), and their clocks jump. A request
@@ -277,8 +305,8 @@ function history(seed: number, rounds: number): Report {
     const roll = world.below(20)
     if (roll === 0 && member.node !== undefined && group.members.filter(one => one.node).length > 1) group.kill(member)
     else if (roll <= 2 && member.node === undefined) group.start(member)
-    else if (roll === 3) group.setWall(member,
-      1.7e12 + 5e8 + (world.below(4) === 0 ? 0 : world.below(7_200_000) - 3_600_000))
+    else if (roll === 3)
+      group.setWall(member, 1.7e12 + 5e8 + (world.below(4) === 0 ? 0 : world.below(7_200_000) - 3_600_000))
     else if (roll <= 5) cutOff(group, member, world.below(3))
     else if (roll === 6) group.cut.clear()
     for (let i = 0; i < 10; i++) {
@@ -308,7 +336,7 @@ t.test('over kills, partitions and clock jumps of three members no timestamp fal
     answered += report.answered
     leaders += report.leaders
   }
-  t.ok(answered > 40_000 * seeds / 60, `${answered} answers`)
+  t.ok(answered > (40_000 * seeds) / 60, `${answered} answers`)
   t.ok(leaders > 5 * seeds, `${leaders} leaderships`)
   t.comment(`${answered} answers from ${leaders} leaderships`)
 })

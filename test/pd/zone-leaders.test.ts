@@ -5,9 +5,14 @@ import { Zones, zoneRules } from './zones-kit.js'
 
 /** The long run has the default settings. Stores learn of new rules from a heartbeat. */
 const [stableMs, storeHeartbeatMs] = [rounds(4_000, 10_000), rounds(1_000, 5_000)]
-const zones = await Zones.start({
-  geo: { ...threeZones(), stores: ['c', 'b', 'a', 'a'], members: ['c', 'b', 'a'] }, store: { stableMs, storeHeartbeatMs }, pd: { stableMs },
-}, 'b')
+const zones = await Zones.start(
+  {
+    geo: { ...threeZones(), stores: ['c', 'b', 'a', 'a'], members: ['c', 'b', 'a'] },
+    store: { stableMs, storeHeartbeatMs },
+    pd: { stableMs },
+  },
+  'b',
+)
 const { cluster, pd, leaders, pdLeader } = zones
 const { world, geography } = cluster
 const both = (): string => leaders() + pdLeader()
@@ -17,7 +22,9 @@ const leadingStore = (): number => storesOfA.find(at => (world.storeHosts[at]!.s
 
 cluster.test('without priorities, PD is led from near a majority, also after a shutdown', async t => {
   await zones.until('PD leaves c', () => ['a', 'b'].includes(pdLeader()))
-  await zones.until('all members know their distance', () => world.pdHosts.every(host => host.pd!.preference.report().majorityRttMs !== undefined))
+  await zones.until('all members know their distance', () =>
+    world.pdHosts.every(host => host.pd!.preference.report().majorityRttMs !== undefined),
+  )
   await cluster.pause(1_100)
   const first = pdLeader()
   const seen = await zones.seen(pdLeader, async () => {
@@ -30,15 +37,21 @@ cluster.test('without priorities, PD is led from near a majority, also after a s
   t.not(pdLeader(), first, 'an equally near member does not take it back')
 })
 
-cluster.test('a priority moves PD\'s leader, and is checked', async t => {
-  await t.rejects(pd.setLeaderPriority(zones.memberId('a'), 1.5), /whole number from -2147483648 to 2147483647, not 1.5/)
+cluster.test("a priority moves PD's leader, and is checked", async t => {
+  await t.rejects(
+    pd.setLeaderPriority(zones.memberId('a'), 1.5),
+    /whole number from -2147483648 to 2147483647, not 1.5/,
+  )
   await t.rejects(pd.setLeaderPriority(77, 1), /no member 77/)
   await pd.setLeaderPriority(zones.memberId('c'), 1)
   await zones.until('c leads despite its distance', () => pdLeader() === 'c', 5_000)
   await pd.setLeaderPriority(zones.memberId('c'), -1)
   await pd.setLeaderPriority(zones.memberId('a'), 5)
   await zones.until('a leads', () => pdLeader() === 'a', 15_000)
-  t.same((await pd.getMembers()).map(member => member.leaderPriority ?? 0), [-1, 0, 5])
+  t.same(
+    (await pd.getMembers()).map(member => member.leaderPriority ?? 0),
+    [-1, 0, 5],
+  )
 })
 
 cluster.test('a store that stops or is evicted hands over by the roles of the rules', async t => {
@@ -49,16 +62,19 @@ cluster.test('a store that stops or is evicted hands over by the roles of the ru
   const at = leadingStore()
   t.equal(await zones.seen(leaders, () => cluster.stopStore(at)), 'ab')
   await cluster.startStore(at)
-  t.ok(await backInA() >= stableMs, 'it gets them back once it has been stable')
+  t.ok((await backInA()) >= stableMs, 'it gets them back once it has been stable')
 
   // The roles decide, and not the distance.
   await pd.setPlacement(zoneRules(['a', 'leader'], ['b', 'follower'], ['c', 'voter']))
   await cluster.pause(storeHeartbeatMs + 500)
   const evictions = [0, 1].map(nth => `evict-leader-${zones.storeId('a', nth)}`)
-  t.equal(await zones.seen(leaders, async () => {
-    for (const scheduler of evictions) await pd.changeScheduling({ action: 'add', scheduler })
-    await zones.until('the eviction', () => leaders() === 'c')
-  }), 'ac')
+  t.equal(
+    await zones.seen(leaders, async () => {
+      for (const scheduler of evictions) await pd.changeScheduling({ action: 'add', scheduler })
+      await zones.until('the eviction', () => leaders() === 'c')
+    }),
+    'ac',
+  )
   for (const scheduler of evictions) await pd.changeScheduling({ action: 'remove', scheduler })
   if (isLong) {
     await backInA()
@@ -81,26 +97,43 @@ cluster.test('while a flaps, its leaders stay in b; they return once it is stabl
   // A hibernating region, and PD with luck, sit out a flap.
   const writes = { isOn: true }
   const writing = (async (): Promise<void> => {
-    for (; writes.isOn; await cluster.pause(500)) await zones.client.raw.batchPut([['a', '1'], ['z', '1']]).catch(() => undefined)
+    for (; writes.isOn; await cluster.pause(500))
+      await zones.client.raw
+        .batchPut([
+          ['a', '1'],
+          ['z', '1'],
+        ])
+        .catch(() => undefined)
   })()
   await cluster.pause(600)
-  t.equal(await zones.seen(both, async () => { while (both() !== 'bb') await flap() }), 'ab', 'c yields in the elections')
+  t.equal(
+    await zones.seen(both, async () => {
+      while (both() !== 'bb') await flap()
+    }),
+    'ab',
+    'c yields in the elections',
+  )
   writes.isOn = false
   await writing
   const terms = zones.terms()
   for (let round = 0; round < rounds(2, 20); round++) await flap()
   t.equal(zones.terms(), terms)
   t.equal(zones.store('b').store!.metrics()['store_peers_unstable']! > 0, true)
-  t.ok(await backInA() > stableMs - 4_000)
+  t.ok((await backInA()) > stableMs - 4_000)
 })
 
 cluster.test('the leaders of a removed store go straight to its replacement', async t => {
   const host = world.storeHosts[leadingStore()]!
   const meta = (await pd.getStores()).find(store => store.storeId === host.identity!.storeId)!
-  t.equal(await zones.seen(leaders, async () => {
-    await pd.putStore({ ...meta, state: 'offline' })
-    await zones.until('it is empty', () => world.leaders().every(({ region }) => region.peers.every(peer => peer.storeId !== meta.storeId)))
-  }), 'a')
+  t.equal(
+    await zones.seen(leaders, async () => {
+      await pd.putStore({ ...meta, state: 'offline' })
+      await zones.until('it is empty', () =>
+        world.leaders().every(({ region }) => region.peers.every(peer => peer.storeId !== meta.storeId)),
+      )
+    }),
+    'a',
+  )
   cluster.killStore(world.storeHosts.indexOf(host))
 })
 
@@ -111,10 +144,13 @@ cluster.test('when a dies, b wins; a voter that should not lead wins if it must'
     cluster.killStore(at)
     world.pdHosts[zones.memberIndex('a')]!.node.kill('by the test')
   }
-  t.equal(await zones.seen(both, async () => {
-    killA()
-    await zones.until('b leads', () => both() === 'bb', 2_000)
-  }), 'ab')
+  t.equal(
+    await zones.seen(both, async () => {
+      killA()
+      await zones.until('b leads', () => both() === 'bb', 2_000)
+    }),
+    'ab',
+  )
   // a lacks this write, so it cannot win.
   await zones.client.raw.put('z', 'without a')
   cluster.killStore(zones.storeIndex('b'))

@@ -9,36 +9,62 @@ import type { SimClusterOptions } from '../client/sim-cluster.js'
 const lookMs = 50
 
 /** Placement rules with one replica for each entry, in PD's JSON format. */
-export const zoneRules = (...roles: readonly (readonly [zone: string, role: string])[]): string => JSON.stringify([{
-  group_id: 'pd',
-  rules: roles.map(([zone, role], at) =>
-    ({ id: `${zone}${at}`, role, count: 1, label_constraints: [{ key: 'zone', op: 'in', values: [zone] }] })),
-}])
+export const zoneRules = (...roles: readonly (readonly [zone: string, role: string])[]): string =>
+  JSON.stringify([
+    {
+      group_id: 'pd',
+      rules: roles.map(([zone, role], at) => ({
+        id: `${zone}${at}`,
+        role,
+        count: 1,
+        label_constraints: [{ key: 'zone', op: 'in', values: [zone] }],
+      })),
+    },
+  ])
 
 /** A simulated cluster in several zones, described by the zones in which its leaders are. */
 export class Zones {
   readonly client: KarstClient
   readonly pd: PdClient
 
-  private constructor(readonly cluster: SimCluster, zone: string) {
+  private constructor(
+    readonly cluster: SimCluster,
+    zone: string,
+  ) {
     this.client = cluster.connection(cluster.machine(zone)).client
     this.pd = this.client.pd
   }
 
   /** @param zone  of `client` and `pd` */
-  static async start(options: SimClusterOptions, zone: string): Promise<Zones> { return new Zones(await SimCluster.start(options), zone) }
+  static async start(options: SimClusterOptions, zone: string): Promise<Zones> {
+    return new Zones(await SimCluster.start(options), zone)
+  }
 
-  store(zone: string, nth = 0): StoreHost { return this.cluster.world.storeHosts.filter(host => host.zone === zone)[nth]! }
-  storeId(zone: string, nth = 0): StoreId { return this.store(zone, nth).identity!.storeId }
-  storeIndex(zone: string, nth = 0): number { return this.cluster.world.storeHosts.indexOf(this.store(zone, nth)) }
-  memberIndex(zone: string): number { return this.cluster.world.plan.geo!.members.indexOf(zone) }
-  memberId(zone: string): number { return this.cluster.world.pdHosts[this.memberIndex(zone)]!.memberId }
+  store(zone: string, nth = 0): StoreHost {
+    return this.cluster.world.storeHosts.filter(host => host.zone === zone)[nth]!
+  }
+  storeId(zone: string, nth = 0): StoreId {
+    return this.store(zone, nth).identity!.storeId
+  }
+  storeIndex(zone: string, nth = 0): number {
+    return this.cluster.world.storeHosts.indexOf(this.store(zone, nth))
+  }
+  memberIndex(zone: string): number {
+    return this.cluster.world.plan.geo!.members.indexOf(zone)
+  }
+  memberId(zone: string): number {
+    return this.cluster.world.pdHosts[this.memberIndex(zone)]!.memberId
+  }
 
   /** The zones with a region's newest leader, such as 'ab'. */
   readonly leaders = (): string => {
     const { storeHosts } = this.cluster.world
-    const stores = this.cluster.world.leaders().map(({ region, peerId }) => region.peers.find(peer => peer.peerId === peerId)?.storeId)
-    return [...new Set(storeHosts.filter(host => stores.includes(host.identity?.storeId)).map(host => host.zone))].sort().join('')
+    const stores = this.cluster.world
+      .leaders()
+      .map(({ region, peerId }) => region.peers.find(peer => peer.peerId === peerId)?.storeId)
+    return [...new Set(storeHosts.filter(host => stores.includes(host.identity?.storeId)).map(host => host.zone))]
+      .sort()
+      .join('')
   }
 
   /** The zone of the member that holds PD's lease. */
@@ -48,7 +74,13 @@ export class Zones {
   terms(): string {
     const { world } = this.cluster
     const pd = Math.max(...world.pdHosts.map(host => host.pd?.describe().term ?? 0))
-    return [pd, ...world.leaders().map(({ region, term }) => `${region.regionId}:${term}`).sort()].join(' ')
+    return [
+      pd,
+      ...world
+        .leaders()
+        .map(({ region, term }) => `${region.regionId}:${term}`)
+        .sort(),
+    ].join(' ')
   }
 
   /** @returns how long it took @throws Error after `limitMs` */
@@ -72,7 +104,12 @@ export class Zones {
       for (const zone of read()) zones.add(zone)
       return state.isDone
     }
-    await Promise.all([this.until('the work ends', look, Infinity), work().finally(() => { state.isDone = true })])
+    await Promise.all([
+      this.until('the work ends', look, Infinity),
+      work().finally(() => {
+        state.isDone = true
+      }),
+    ])
     return [...zones].join('')
   }
 

@@ -13,7 +13,10 @@ import type { RaftTrace } from '../../src/raft/trace.js'
 import { startLeading } from '../../src/raft/raft-election.js'
 import { step } from '../../src/raft/raft-step.js'
 
-const modes: [string, NodeOptions][] = [['plain', {}], ['pre-vote', { preVote: true }]]
+const modes: [string, NodeOptions][] = [
+  ['plain', {}],
+  ['pre-vote', { preVote: true }],
+]
 
 for (const [mode, options] of modes) {
   const candidate = options.preVote ? 'preCandidate' : 'candidate'
@@ -23,8 +26,11 @@ for (const [mode, options] of modes) {
   t.test(`${mode}: a candidate wins with a majority of live voters and else stays candidate`, async t => {
     const cases: [number, number[], string, number][] = [
       // voters, those who answer besides 1, outcome, term
-      [3, [2, 3], 'leader', 1], [3, [2], 'leader', 1], [3, [], candidate, lostTerm],
-      [4, [2], candidate, lostTerm], [5, [2, 3], 'leader', 1],
+      [3, [2, 3], 'leader', 1],
+      [3, [2], 'leader', 1],
+      [3, [], candidate, lostTerm],
+      [4, [2], candidate, lostTerm],
+      [5, [2, 3], 'leader', 1],
     ]
     for (const [size, alive, role, term] of cases) {
       const voters = Array.from({ length: size }, (_, i) => i + 1)
@@ -38,9 +44,12 @@ for (const [mode, options] of modes) {
   t.test(`${mode}: a candidate with an older log is refused by those with a newer one`, async t => {
     const voters = [1, 2, 3, 4, 5]
     const network = new TestNetwork(
-      new TestNode(1, { voters, ...options }), new TestNode(2, { voters, log: [1], hard: { term: 1 }, ...options }),
+      new TestNode(1, { voters, ...options }),
+      new TestNode(2, { voters, log: [1], hard: { term: 1 }, ...options }),
       new TestNode(3, { voters, log: [1], hard: { term: 1 }, ...options }),
-      new TestNode(4, { voters, log: [1, 1], hard: { term: 1 }, ...options }), new TestNode(5, { voters, ...options }))
+      new TestNode(4, { voters, log: [1, 1], hard: { term: 1 }, ...options }),
+      new TestNode(5, { voters, ...options }),
+    )
     for (let tries = 0; tries < 2; tries++) network.campaign(1)
     t.equal(network.node(1).role, 'follower')
     t.equal(network.node(1).term, options.preVote ? 1 : 2)
@@ -60,7 +69,12 @@ for (const [mode, options] of modes) {
     const member = (id: number, log: number[], vote: number): TestNode =>
       new TestNode(id, { voters, log, hard: { term: vote === 3 ? 2 : 1, vote }, ...options })
     const network = new TestNetwork(
-      member(1, [1], 0), member(2, [1], 0), member(3, [2], 3), member(4, [], 3), member(5, [], 3))
+      member(1, [1], 0),
+      member(2, [1], 0),
+      member(3, [2], 3),
+      member(4, [], 3),
+      member(5, [], 3),
+    )
     network.campaign(1)
     // The first try meets term 2, or is refused by the pre-vote; the second one is at a newer term.
     t.equal(network.node(1).role, 'follower')
@@ -101,8 +115,10 @@ for (const [mode, options] of modes) {
     // 3 has an older log: it wins nothing; without pre-vote its higher term deposes the leader.
     network.campaign(3)
     t.equal(network.node(3).role, 'follower')
-    t.equal(network.roles(), options.preVote
-      ? '1:leader@1 2:follower@1 3:follower@1' : '1:follower@2 2:follower@2 3:follower@2')
+    t.equal(
+      network.roles(),
+      options.preVote ? '1:leader@1 2:follower@1 3:follower@1' : '1:follower@2 2:follower@2 3:follower@2',
+    )
   })
 
   t.test(`${mode}: a sole voter elects itself`, async t => {
@@ -191,7 +207,9 @@ t.test('a candidate that receives a message from the leader steps down and takes
 
 t.test('a learner does not campaign, neither by time nor when asked', async t => {
   const network = new TestNetwork(
-    new TestNode(1, { voters: [1], learners: [2] }), new TestNode(2, { voters: [1], learners: [2] }))
+    new TestNode(1, { voters: [1], learners: [2] }),
+    new TestNode(2, { voters: [1], learners: [2] }),
+  )
   const learner = network.node(2)
   learner.ticks(40)
   t.equal(learner.role, 'follower')
@@ -214,7 +232,9 @@ t.test('a learner votes when asked: it may be a voter without knowing', async t 
 
 t.test('a promoted learner can be elected', async t => {
   const network = new TestNetwork(
-    new TestNode(1, { voters: [1], learners: [2] }), new TestNode(2, { voters: [1], learners: [2] }))
+    new TestNode(1, { voters: [1], learners: [2] }),
+    new TestNode(2, { voters: [1], learners: [2] }),
+  )
   network.campaign(1)
   network.heartbeat(1)
   for (const id of [1, 2]) network.node(id).change(['addNode', 2])
@@ -247,19 +267,27 @@ t.test('a candidate that receives a heartbeat or an append of its term follows i
   }
 })
 
-t.test('every role steps down for a newer term, and only appends, heartbeats and snapshots name the leader', async t => {
-  for (const role of ['follower', 'preCandidate', 'candidate', 'leader']) {
-    const kinds = [[type.Vote, 0], [type.Append, 2], [type.Heartbeat, 2], [type.VoteResponse, 0]] as const
-    for (const [kind, lead] of kinds) {
-      const node = new TestNode(1)
-      if (role === 'preCandidate') node.raft.becomePreCandidate()
-      if (role === 'candidate' || role === 'leader') node.raft.becomeCandidate()
-      if (role === 'leader') startLeading(node.raft)
-      node.step({ type: kind, from: 2, term: 3, logTerm: 3, index: kind === type.Append ? 0 : 5 })
-      t.same([node.role, node.term, node.lead], ['follower', 3, lead], `${role}, message ${kind}`)
+t.test(
+  'every role steps down for a newer term, and only appends, heartbeats and snapshots name the leader',
+  async t => {
+    for (const role of ['follower', 'preCandidate', 'candidate', 'leader']) {
+      const kinds = [
+        [type.Vote, 0],
+        [type.Append, 2],
+        [type.Heartbeat, 2],
+        [type.VoteResponse, 0],
+      ] as const
+      for (const [kind, lead] of kinds) {
+        const node = new TestNode(1)
+        if (role === 'preCandidate') node.raft.becomePreCandidate()
+        if (role === 'candidate' || role === 'leader') node.raft.becomeCandidate()
+        if (role === 'leader') startLeading(node.raft)
+        node.step({ type: kind, from: 2, term: 3, logTerm: 3, index: kind === type.Append ? 0 : 5 })
+        t.same([node.role, node.term, node.lead], ['follower', 3, lead], `${role}, message ${kind}`)
+      }
     }
-  }
-})
+  },
+)
 
 t.test('checkQuorum: a leader with an active majority stays', async t => {
   const node = new TestNode(1, { checkQuorum: true }).makeLeader()
@@ -323,7 +351,9 @@ t.test('checkQuorum: a candidate with a higher term is freed by the answer that 
 
 t.test('checkQuorum: a node that is no voter by its own configuration follows', async t => {
   const network = new TestNetwork(
-    new TestNode(1, { voters: [1, 2], checkQuorum: true }), new TestNode(2, { voters: [1], checkQuorum: true }))
+    new TestNode(1, { voters: [1, 2], checkQuorum: true }),
+    new TestNode(2, { voters: [1], checkQuorum: true }),
+  )
   t.equal(network.node(2).raft.promotable(), false)
   network.campaign(1)
   t.equal(network.node(1).role, 'leader')
@@ -344,7 +374,7 @@ t.test('a follower that times out while the heartbeat is late deposes the leader
   }
 })
 
-t.test('pre-vote with checkQuorum: the live leader\'s followers refuse, a dead leader\'s elect', async t => {
+t.test("pre-vote with checkQuorum: the live leader's followers refuse, a dead leader's elect", async t => {
   const network = TestNetwork.of(3, { preVote: true, checkQuorum: true })
   network.campaign(1)
   network.isolate(1)
@@ -399,7 +429,7 @@ t.test('mixed versions: an election completes though one node has a high term an
   t.ok(network.node(2).role === 'leader' || network.node(3).role === 'follower')
 })
 
-t.test('mixed versions: a stuck pre-candidate is freed by the leader\'s heartbeat', async t => {
+t.test("mixed versions: a stuck pre-candidate is freed by the leader's heartbeat", async t => {
   const network = mixedVersions()
   network.campaign(3)
   network.campaign(3)
@@ -413,9 +443,10 @@ for (const version of ['ConfChange', 'ConfChangeV2'] as const) {
     const network = TestNetwork.of(3)
     network.campaign(1)
     const removal = { type: 'removeNode', nodeId: asNode(2) } as const
-    const data = version === 'ConfChange'
-      ? encodeConfChange({ ...removal, context: emptyBytes })
-      : encodeConfChangeV2({ changes: [removal], transition: 'auto', context: emptyBytes })
+    const data =
+      version === 'ConfChange'
+        ? encodeConfChange({ ...removal, context: emptyBytes })
+        : encodeConfChangeV2({ changes: [removal], transition: 'auto', context: emptyBytes })
     const change = entry({ term: 0, index: 0 }, EntryType[version], data)
     network.send({ type: type.Propose, from: 1, to: 1, entries: [change] })
     network.heartbeat(1)
@@ -433,30 +464,38 @@ for (const version of ['ConfChange', 'ConfChangeV2'] as const) {
 }
 
 t.test('promotable: only a voter of its own configuration', async t => {
-  const cases: [number[], number[], boolean][] =
-    [[[1], [], true], [[1, 2, 3], [], true], [[], [], false], [[2, 3], [], false], [[2], [1], false]]
+  const cases: [number[], number[], boolean][] = [
+    [[1], [], true],
+    [[1, 2, 3], [], true],
+    [[], [], false],
+    [[2, 3], [], false],
+    [[2], [1], false],
+  ]
   for (const [voters, learners, promotable] of cases) {
     t.equal(new TestNode(1, { voters, learners }).raft.promotable(), promotable, `voters ${voters}`)
   }
 })
 
-t.test('strict guard: votes are refused for leaseTicks after the leader\'s last message, not for the whole timeout', async t => {
-  const seen: RaftTrace[] = []
-  const node = new TestNode(1, { electionTicks: 15, leaseTicks: 7, trace: event => seen.push(event) })
-  node.step({ type: type.Heartbeat, from: 2, term: 1 })
-  node.take()
-  for (const kind of [type.PreVote, type.Vote]) {
-    node.step({ type: kind, from: 3, term: 2, logTerm: 1, index: 1 })
-    t.same(node.take(), [], 'silence')
-  }
-  t.equal(seen.filter(event => event.kind === 'voteGuarded').length, 2)
-  node.ticks(6)
-  node.step({ type: type.Vote, from: 3, term: 2, logTerm: 1, index: 1 })
-  t.same(node.take(), [])
-  node.ticks(1)
-  node.step({ type: type.Vote, from: 3, term: 2, logTerm: 1, index: 1 })
-  t.equal(node.take()[0]!.reject, false)
-})
+t.test(
+  "strict guard: votes are refused for leaseTicks after the leader's last message, not for the whole timeout",
+  async t => {
+    const seen: RaftTrace[] = []
+    const node = new TestNode(1, { electionTicks: 15, leaseTicks: 7, trace: event => seen.push(event) })
+    node.step({ type: type.Heartbeat, from: 2, term: 1 })
+    node.take()
+    for (const kind of [type.PreVote, type.Vote]) {
+      node.step({ type: kind, from: 3, term: 2, logTerm: 1, index: 1 })
+      t.same(node.take(), [], 'silence')
+    }
+    t.equal(seen.filter(event => event.kind === 'voteGuarded').length, 2)
+    node.ticks(6)
+    node.step({ type: type.Vote, from: 3, term: 2, logTerm: 1, index: 1 })
+    t.same(node.take(), [])
+    node.ticks(1)
+    node.step({ type: type.Vote, from: 3, term: 2, logTerm: 1, index: 1 })
+    t.equal(node.take()[0]!.reject, false)
+  },
+)
 
 t.test('strict guard: neither forgetting the leader nor an own campaign ends it', async t => {
   const node = new TestNode(1, { electionTicks: 15, leaseTicks: 7 })
@@ -540,7 +579,11 @@ t.test('strict guard: a vote of a term that is ours already is guarded as well',
   }
   t.equal(node.raft.vote, 0)
   node.step({ type: type.Vote, from: 4, term: 2, logTerm: 1, index: 1, context: campaignTransferContext })
-  t.same(node.take().map(one => [one.type, one.reject]), [[type.VoteResponse, false]], 'the leader itself chose this one')
+  t.same(
+    node.take().map(one => [one.type, one.reject]),
+    [[type.VoteResponse, false]],
+    'the leader itself chose this one',
+  )
 })
 
 t.test('strict guard: five voters, a lease and an election that began before it', async t => {
@@ -563,7 +606,13 @@ t.test('strict guard: five voters, a lease and an election that began before it'
   network.filter = one => one.type !== type.HeartbeatResponse && one.type !== type.AppendResponse
   // Another message of term 2 gets through first.
   for (const id of [2, 3]) network.send({ type: type.VoteResponse, from: 4, to: id, term: 2, reject: true })
-  t.same([2, 3].map(id => [network.node(id).term, network.node(id).raft.guardTicksLeft > 0]), [[2, true], [2, true]])
+  t.same(
+    [2, 3].map(id => [network.node(id).term, network.node(id).raft.guardTicksLeft > 0]),
+    [
+      [2, true],
+      [2, true],
+    ],
+  )
   network.send(...late.filter(one => one.to !== 1))
   t.not(network.node(4).role, 'leader', 'two of its five voters may be what somebody reads by')
   for (const id of [2, 3]) network.node(id).ticks(7)
@@ -572,9 +621,18 @@ t.test('strict guard: five voters, a lease and an election that began before it'
 })
 
 t.test('strict guard: a node repeats its vote, to the same candidate only', async t => {
-  const voter = new TestNode(1, { electionTicks: 15, leaseTicks: 7, guardVotesAtStart: true, hard: { term: 2, vote: 3 } })
+  const voter = new TestNode(1, {
+    electionTicks: 15,
+    leaseTicks: 7,
+    guardVotesAtStart: true,
+    hard: { term: 2, vote: 3 },
+  })
   voter.step({ type: type.Vote, from: 3, term: 2, logTerm: 1, index: 1 })
-  t.same(voter.take().map(one => [one.type, one.to, one.reject]), [[type.VoteResponse, 3, false]], 'it is a promise of before')
+  t.same(
+    voter.take().map(one => [one.type, one.to, one.reject]),
+    [[type.VoteResponse, 3, false]],
+    'it is a promise of before',
+  )
   voter.step({ type: type.PreVote, from: 3, term: 2, logTerm: 1, index: 1 })
   voter.step({ type: type.Vote, from: 2, term: 2, logTerm: 1, index: 1 })
   t.same(voter.take(), [])
@@ -596,13 +654,19 @@ t.test('strict guard: a learner keeps quiet too, and goes on doing so as a voter
   t.equal(node.take()[0]!.reject, false)
 })
 
-t.test('a candidate leads only once its own vote is durable, or a crash could let it lead the same term twice', async t => {
-  for (const voters of [[1, 2, 3], [1, 2, 3, 4, 5]]) {
-    const { raft } = new TestNode(1, { voters })
-    step(raft, message({ type: type.Hup, from: 1, to: 1 }))
-    for (const from of voters.slice(1)) step(raft, message({ type: type.VoteResponse, from, to: 1, term: 1 }))
-    t.same([raft.role, raft.messages.filter(sent => sent.type === type.Append)], ['candidate', []])
-    step(raft, raft.messagesAfterAppend.find(sent => sent.to === raft.id)!)
-    t.equal(raft.role, 'leader')
-  }
-})
+t.test(
+  'a candidate leads only once its own vote is durable, or a crash could let it lead the same term twice',
+  async t => {
+    for (const voters of [
+      [1, 2, 3],
+      [1, 2, 3, 4, 5],
+    ]) {
+      const { raft } = new TestNode(1, { voters })
+      step(raft, message({ type: type.Hup, from: 1, to: 1 }))
+      for (const from of voters.slice(1)) step(raft, message({ type: type.VoteResponse, from, to: 1, term: 1 }))
+      t.same([raft.role, raft.messages.filter(sent => sent.type === type.Append)], ['candidate', []])
+      step(raft, raft.messagesAfterAppend.find(sent => sent.to === raft.id)!)
+      t.equal(raft.role, 'leader')
+    }
+  },
+)

@@ -23,9 +23,15 @@ t.test('probe: one append until an answer or a heartbeat response', async t => {
     node.propose()
     t.same(node.take(), [])
     node.ticks(1)
-    t.same(node.take().map(one => one.type), [type.Heartbeat])
+    t.same(
+      node.take().map(one => one.type),
+      [type.Heartbeat],
+    )
     node.step({ type: type.HeartbeatResponse, from: 2, term: 1 })
-    t.same(node.take().map(one => one.type), [type.Append])
+    t.same(
+      node.take().map(one => one.type),
+      [type.Append],
+    )
   }
 })
 
@@ -41,7 +47,7 @@ t.test('probe resumes by a heartbeat response', async t => {
   t.equal(node.progress(2).flowPaused, false)
 })
 
-t.test('the leader\'s own progress never stops it', async t => {
+t.test("the leader's own progress never stops it", async t => {
   const node = new TestNode(1, { voters: [1, 2], log: [] }).makeLeader()
   node.progress(2).becomeReplicate()
   for (let i = 0; i < 5; i++) node.propose()
@@ -51,20 +57,26 @@ t.test('the leader\'s own progress never stops it', async t => {
   t.equal(node.progress(1).paused, false)
 })
 
-t.test('a first probe carries one message\'s worth, then the stream fills its window', async t => {
+t.test("a first probe carries one message's worth, then the stream fills its window", async t => {
   const node = new TestNode(1, { voters: [1, 2], maxInflightMessages: 3, maxSizePerMessage: 2048 }).makeLeader()
   const blob = 'a'.repeat(1000)
   for (let i = 0; i < 10; i++) node.propose(blob)
   const first = node.take()
   t.equal(first.length, 1)
-  t.same(first[0]!.entries.map(one => one.data.length), [0, 1000])
+  t.same(
+    first[0]!.entries.map(one => one.data.length),
+    [0, 1000],
+  )
   node.step({ type: type.AppendResponse, from: 2, term: 1, index: first[0]!.entries.at(-1)!.index })
   const window = node.take()
   t.equal(window.length, 3)
   for (const one of window) t.equal(one.entries.length, 2)
   t.equal(node.progress(2).paused, true)
   node.step({ type: type.AppendResponse, from: 2, term: 1, index: window[2]!.entries[1]!.index })
-  t.same(node.take().map(one => one.entries.length), [2, 1])
+  t.same(
+    node.take().map(one => one.entries.length),
+    [2, 1],
+  )
 })
 
 t.test('the window in bytes closes like the one in messages', async t => {
@@ -98,7 +110,10 @@ t.test('an acknowledgement moves the window forward, an old one does not', async
     node.step({ type: type.AppendResponse, from: 2, term: 1, index: acked })
     node.take()
     node.propose()
-    t.same(node.take().map(one => one.type), [type.Append])
+    t.same(
+      node.take().map(one => one.type),
+      [type.Append],
+    )
     t.ok(node.progress(2).inflights.full)
     for (let old = 0; old < acked; old++) {
       node.step({ type: type.AppendResponse, from: 2, term: 1, index: old })
@@ -114,7 +129,10 @@ t.test('a heartbeat response lets one empty append through a full window', async
   for (let round = 1; round < 4; round++) {
     node.step({ type: type.HeartbeatResponse, from: 2, term: 1 })
     const sent = node.take()
-    t.same(sent.map(one => [one.type, one.entries.length]), [[type.Append, 0]])
+    t.same(
+      sent.map(one => [one.type, one.entries.length]),
+      [[type.Append, 0]],
+    )
     node.step({ type: type.HeartbeatResponse, from: 2, term: 1 })
     t.equal(node.take().length, 1)
     node.propose()
@@ -192,8 +210,14 @@ t.test('a committed entry that is larger than the page is handed out alone', asy
   storage.append([1, 2].map(index => ({ ...proposal('z'.repeat(500)), term: 1 as never, index: index as never })))
   storage.setHardState(hardState(1, 0, 2))
   const raw = new RawNode({ ...options, maxCommittedSizePerReady: 10 })
-  t.same(raw.ready().committedEntries.map(one => one.index), [1])
+  t.same(
+    raw.ready().committedEntries.map(one => one.index),
+    [1],
+  )
   t.notOk(raw.hasReady(), 'paused until the first is applied')
   raw.advance()
-  t.same(raw.ready().committedEntries.map(one => one.index), [2])
+  t.same(
+    raw.ready().committedEntries.map(one => one.index),
+    [2],
+  )
 })

@@ -25,7 +25,7 @@ function state(network: TestNetwork): string {
   return `${roles} ${network.node(1).raft.leadTransferee}`
 }
 
-const leads = (leader: number): string => `${[1, 2, 3].map(id => id === leader ? 'l' : 'f').join('')} 0`
+const leads = (leader: number): string => `${[1, 2, 3].map(id => (id === leader ? 'l' : 'f')).join('')} 0`
 
 t.test('to a node that is up to date: at once, and back', async t => {
   const network = led()
@@ -104,8 +104,17 @@ t.test('a TimeoutNow that was lost is repeated after the next heartbeat', async 
 
 t.test('a target that had not applied a change of members leads after the next heartbeat', async t => {
   const network = led()
-  network.node(1).step({ type: type.Propose, from: 1, entries: [entry({ term: 0, index: 0 }, EntryType.ConfChange,
-    encodeConfChange({ type: 'addLearner', nodeId: asNode(4), context: emptyBytes }))] })
+  network.node(1).step({
+    type: type.Propose,
+    from: 1,
+    entries: [
+      entry(
+        { term: 0, index: 0 },
+        EntryType.ConfChange,
+        encodeConfChange({ type: 'addLearner', nodeId: asNode(4), context: emptyBytes }),
+      ),
+    ],
+  })
   network.flush(1)
   transfer(network, 3)
   network.heartbeat(1)
@@ -170,40 +179,65 @@ t.test('a transfer that failed ends with a new term of the old leader: what was 
   network.node(1).ticks(15)
   network.flush(1)
   t.equal(state(network), leads(1))
-  t.same([1, 2, 3].map(id => network.node(id).term), [2, 2, 2])
+  t.same(
+    [1, 2, 3].map(id => network.node(id).term),
+    [2, 2, 2],
+  )
   t.equal(network.node(1).raft.timeoutNowSent, false, 'leases are safe again')
   network.heartbeat(1)
   network.filter = () => true
   network.send(...late)
   t.equal(state(network), leads(1))
   // Also the votes that somebody asked for in the term that is ours now.
-  network.send(...[1, 2].map(to => ({ type: type.Vote, from: 3, to, term: 2, index: 9, logTerm: 2, context: campaignTransferContext })))
+  network.send(
+    ...[1, 2].map(to => ({
+      type: type.Vote,
+      from: 3,
+      to,
+      term: 2,
+      index: 9,
+      logTerm: 2,
+      context: campaignTransferContext,
+    })),
+  )
   t.equal(state(network), leads(1))
   network.propose(1)
   t.equal(network.node(3).lastIndex, network.node(1).lastIndex)
 })
 
-t.test('the term is not renewed without a quorum, without leases, nor with a change of members that is not applied', async t => {
-  const alone = lateTransfer().network
-  for (const id of [2, 3]) alone.node(1).progress(id).recentActive = false
-  alone.node(1).ticks(15)
-  t.same([alone.node(1).role, alone.node(1).term], ['follower', 1])
-  const plain = led({ checkQuorum: true })
-  plain.ignore(type.TimeoutNow)
-  transfer(plain, 3)
-  plain.heartbeat(1)
-  plain.node(1).ticks(10)
-  t.same([plain.node(1).role, plain.node(1).term], ['leader', 1])
-  const changing = lateTransfer().network
-  const node = changing.node(1)
-  node.raft.leadTransferee = noNode
-  node.step({ type: type.Propose, from: 1, entries: [entry({ term: 0, index: 0 }, EntryType.ConfChange,
-    encodeConfChange({ type: 'addLearner', nodeId: asNode(4), context: emptyBytes }))] })
-  changing.flush(1)
-  t.ok(node.committed > node.raft.log.applied)
-  node.ticks(15)
-  t.same([node.role, node.term, node.raft.timeoutNowSent], ['leader', 1, true])
-})
+t.test(
+  'the term is not renewed without a quorum, without leases, nor with a change of members that is not applied',
+  async t => {
+    const alone = lateTransfer().network
+    for (const id of [2, 3]) alone.node(1).progress(id).recentActive = false
+    alone.node(1).ticks(15)
+    t.same([alone.node(1).role, alone.node(1).term], ['follower', 1])
+    const plain = led({ checkQuorum: true })
+    plain.ignore(type.TimeoutNow)
+    transfer(plain, 3)
+    plain.heartbeat(1)
+    plain.node(1).ticks(10)
+    t.same([plain.node(1).role, plain.node(1).term], ['leader', 1])
+    const changing = lateTransfer().network
+    const node = changing.node(1)
+    node.raft.leadTransferee = noNode
+    node.step({
+      type: type.Propose,
+      from: 1,
+      entries: [
+        entry(
+          { term: 0, index: 0 },
+          EntryType.ConfChange,
+          encodeConfChange({ type: 'addLearner', nodeId: asNode(4), context: emptyBytes }),
+        ),
+      ],
+    })
+    changing.flush(1)
+    t.ok(node.committed > node.raft.log.applied)
+    node.ticks(15)
+    t.same([node.role, node.term, node.raft.timeoutNowSent], ['leader', 1, true])
+  },
+)
 
 t.test('proposals are dropped meanwhile', async t => {
   const network = led()

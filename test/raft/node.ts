@@ -31,7 +31,10 @@ export interface NodeOptions extends Partial<Omit<RaftConfig, 'id' | 'storage' |
 
 export function confState(voters: readonly number[], learners: readonly number[] = []): ConfState {
   return {
-    voters: voters.map(asNode), learners: learners.map(asNode), votersOutgoing: [], learnersNext: [],
+    voters: voters.map(asNode),
+    learners: learners.map(asNode),
+    votersOutgoing: [],
+    learnersNext: [],
     autoLeave: false,
   }
 }
@@ -40,8 +43,11 @@ export function snapshotAt(index: number, term: number, state: ConfState): RaftS
   return { meta: { index: asIndex(index), term: asTerm(term), confState: state }, data: emptyBytes }
 }
 
-export const hardState = (term: number, vote: number, commit: number): HardState =>
-  ({ term: asTerm(term), vote: asNode(vote), commit: asIndex(commit) })
+export const hardState = (term: number, vote: number, commit: number): HardState => ({
+  term: asTerm(term),
+  vote: asNode(vote),
+  commit: asIndex(commit),
+})
 
 /** Entries from, from + 1, … with these terms and no data. */
 export const entriesFrom = (from: number, ...terms: number[]): Entry[] =>
@@ -75,34 +81,62 @@ export class TestNode {
   /** Read by the node while it runs: switches may be flipped. */
   readonly options: Mutable<RaftConfig>
 
-  constructor(readonly id: number, options: NodeOptions = {}) {
+  constructor(
+    readonly id: number,
+    options: NodeOptions = {},
+  ) {
     const { voters = [1, 2, 3], learners = [], log = [], hard, snapshot, applied = 0, ...config } = options
     this.storage = new BootedStorage(confState(voters, learners))
     if (snapshot !== undefined) this.storage.applySnapshot(snapshot)
     this.storage.append(entriesFrom(this.storage.firstIndex(), ...log))
     if (hard !== undefined) this.storage.setHardState(hardState(hard.term, hard.vote ?? 0, hard.commit ?? 0))
     this.options = {
-      electionTicks: 10, heartbeatTicks: 1, preVote: false, checkQuorum: false, readOnly: 'safe',
-      maxSizePerMessage: Infinity, maxCommittedSizePerReady: Infinity, maxUncommittedEntriesSize: 0,
-      maxInflightMessages: 256, maxInflightBytes: 0, asyncStorageWrites: false, disableConfChangeValidation: false,
-      stepDownOnRemoval: false, random: seededRandom(id), ...config,
-      id: asNode(id), storage: this.storage, applied: asIndex(applied),
+      electionTicks: 10,
+      heartbeatTicks: 1,
+      preVote: false,
+      checkQuorum: false,
+      readOnly: 'safe',
+      maxSizePerMessage: Infinity,
+      maxCommittedSizePerReady: Infinity,
+      maxUncommittedEntriesSize: 0,
+      maxInflightMessages: 256,
+      maxInflightBytes: 0,
+      asyncStorageWrites: false,
+      disableConfChangeValidation: false,
+      stepDownOnRemoval: false,
+      random: seededRandom(id),
+      ...config,
+      id: asNode(id),
+      storage: this.storage,
+      applied: asIndex(applied),
     }
     this.raft = new Raft(this.options)
   }
 
-  get role(): string { return this.raft.role }
-  get term(): number { return this.raft.term }
-  get lead(): number { return this.raft.lead }
-  get committed(): number { return this.raft.log.committed }
-  get lastIndex(): number { return this.raft.log.lastIndex() }
+  get role(): string {
+    return this.raft.role
+  }
+  get term(): number {
+    return this.raft.term
+  }
+  get lead(): number {
+    return this.raft.lead
+  }
+  get committed(): number {
+    return this.raft.log.committed
+  }
+  get lastIndex(): number {
+    return this.raft.log.lastIndex()
+  }
 
   /** `to` is this node; a message without a term is local. */
   step(fields: MessageFields): StepResult {
     return step(this.raft, message({ ...fields, to: this.id }))
   }
 
-  campaign(): void { this.step({ type: type.Hup }) }
+  campaign(): void {
+    this.step({ type: type.Hup })
+  }
   propose(data = 'data'): StepResult {
     return this.step({ type: type.Propose, from: this.id, entries: [proposal(data)] })
   }
@@ -111,7 +145,9 @@ export class TestNode {
     for (let i = 0; i < count; i++) tick(this.raft)
   }
 
-  progress(id: number): Progress { return this.raft.tracker.get(id)! }
+  progress(id: number): Progress {
+    return this.raft.tracker.get(id)!
+  }
 
   /** All writes count as durable; own answers are stepped. @returns what goes to others, in order */
   take(): Message[] {
@@ -179,8 +215,10 @@ export class TestNode {
   /** `5/2` for each entry: index and term; and the data of it. */
   describeLog(): string {
     const entries = this.raft.log.slice(this.raft.log.firstIndex(), this.lastIndex + 1, Infinity) as Entry[]
-    return `${entries.map(one => `${one.index}/${one.term} ${Buffer.from(one.data).toString()}`.trim()).join(', ')}`
-      + ` commit=${this.committed}`
+    return (
+      `${entries.map(one => `${one.index}/${one.term} ${Buffer.from(one.data).toString()}`.trim()).join(', ')}` +
+      ` commit=${this.committed}`
+    )
   }
 }
 
@@ -201,11 +239,19 @@ export class TestNetwork {
     return new TestNetwork(...voters.map(id => new TestNode(id, { voters, ...options })))
   }
 
-  node(id: number): TestNode { return this.nodes.get(id)! }
+  node(id: number): TestNode {
+    return this.nodes.get(id)!
+  }
 
-  cut(left: number, right: number): void { this.#cut.add(`${left}>${right}`).add(`${right}>${left}`) }
-  isolate(id: number): void { for (const other of this.nodes.keys()) if (other !== id) this.cut(id, other) }
-  ignore(kind: MessageType): void { this.#ignored.add(kind) }
+  cut(left: number, right: number): void {
+    this.#cut.add(`${left}>${right}`).add(`${right}>${left}`)
+  }
+  isolate(id: number): void {
+    for (const other of this.nodes.keys()) if (other !== id) this.cut(id, other)
+  }
+  ignore(kind: MessageType): void {
+    this.#ignored.add(kind)
+  }
   recover(): void {
     this.#cut.clear()
     this.#ignored.clear()
@@ -226,22 +272,31 @@ export class TestNetwork {
   }
 
   #passing(sent: readonly Message[]): Message[] {
-    return sent.filter(one =>
-      !this.#cut.has(`${one.from}>${one.to}`) && !this.#ignored.has(one.type) && this.filter(one))
+    return sent.filter(
+      one => !this.#cut.has(`${one.from}>${one.to}`) && !this.#ignored.has(one.type) && this.filter(one),
+    )
   }
 
   /** What the node has to say now. */
-  flush(id: number): void { this.send(...this.#passing(this.node(id).take())) }
+  flush(id: number): void {
+    this.send(...this.#passing(this.node(id).take()))
+  }
 
-  campaign(id: number): void { this.send({ type: type.Hup, to: id }) }
+  campaign(id: number): void {
+    this.send({ type: type.Hup, to: id })
+  }
   propose(id: number, data = 'data'): void {
     this.send({ type: type.Propose, from: id, to: id, entries: [proposal(data)] })
   }
-  heartbeat(id: number): void { this.send({ type: type.Beat, to: id }) }
-  roles(): string { return [...this.nodes.values()].map(node => `${node.id}:${node.role}@${node.term}`).join(' ') }
+  heartbeat(id: number): void {
+    this.send({ type: type.Beat, to: id })
+  }
+  roles(): string {
+    return [...this.nodes.values()].map(node => `${node.id}:${node.role}@${node.term}`).join(' ')
+  }
 }
 
 /** `MsgApp 1->2 …` without contexts, for comparing whole conversations. */
 export const brief = (one: Message): string =>
-  `${one.from}->${one.to} ${one.type} t${one.term} ${one.logTerm}/${one.index} c${one.commit}`
-  + ` e${one.entries.length}${one.reject ? ' reject' : ''}`
+  `${one.from}->${one.to} ${one.type} t${one.term} ${one.logTerm}/${one.index} c${one.commit}` +
+  ` e${one.entries.length}${one.reject ? ' reject' : ''}`

@@ -26,7 +26,11 @@ function settledLeader(voters = [1, 2, 3]): TestNode {
   return node
 }
 
-const kinds = (messages: readonly Message[]): string => messages.map(one => `${one.to}:${one.type}`).sort().join(' ')
+const kinds = (messages: readonly Message[]): string =>
+  messages
+    .map(one => `${one.to}:${one.type}`)
+    .sort()
+    .join(' ')
 
 for (const role of roles) {
   t.test(`§5.1 a ${role} that sees a greater term takes it and becomes follower`, async t => {
@@ -75,12 +79,18 @@ for (const role of ['follower', 'candidate'] as const) {
 t.test('§5.2 an election is won by a majority, lost by a majority of refusals, else pending', async t => {
   const cases: [number, Record<number, boolean>, string][] = [
     [1, {}, 'leader'],
-    [3, { 2: true, 3: true }, 'leader'], [3, { 2: true }, 'leader'],
-    [5, { 2: true, 3: true, 4: true, 5: true }, 'leader'], [5, { 2: true, 3: true, 4: true }, 'leader'],
+    [3, { 2: true, 3: true }, 'leader'],
+    [3, { 2: true }, 'leader'],
+    [5, { 2: true, 3: true, 4: true, 5: true }, 'leader'],
+    [5, { 2: true, 3: true, 4: true }, 'leader'],
     [5, { 2: true, 3: true }, 'leader'],
-    [3, { 2: false, 3: false }, 'follower'], [5, { 2: false, 3: false, 4: false, 5: false }, 'follower'],
+    [3, { 2: false, 3: false }, 'follower'],
+    [5, { 2: false, 3: false, 4: false, 5: false }, 'follower'],
     [5, { 2: true, 3: false, 4: false, 5: false }, 'follower'],
-    [3, {}, 'candidate'], [5, { 2: true }, 'candidate'], [5, { 2: false, 3: false }, 'candidate'], [5, {}, 'candidate'],
+    [3, {}, 'candidate'],
+    [5, { 2: true }, 'candidate'],
+    [5, { 2: false, 3: false }, 'candidate'],
+    [5, {}, 'candidate'],
   ]
   for (const [size, votes, role] of cases) {
     const node = new TestNode(1, { voters: Array.from({ length: size }, (_, i) => i + 1) })
@@ -95,8 +105,14 @@ t.test('§5.2 an election is won by a majority, lost by a majority of refusals, 
 })
 
 t.test('§5.2 a follower votes for at most one candidate in a term, first come first served', async t => {
-  const cases: [number, number, boolean][] =
-    [[0, 2, true], [0, 3, true], [2, 2, true], [3, 3, true], [2, 3, false], [3, 2, false]]
+  const cases: [number, number, boolean][] = [
+    [0, 2, true],
+    [0, 3, true],
+    [2, 2, true],
+    [3, 3, true],
+    [2, 3, false],
+    [3, 2, false],
+  ]
   for (const [voted, candidate, granted] of cases) {
     const node = new TestNode(1, { hard: { term: 1, vote: voted } })
     node.step({ type: type.Vote, from: candidate, term: 1 })
@@ -129,7 +145,10 @@ for (const role of ['follower', 'candidate'] as const) {
       seen.add(ticks)
       node.take()
     }
-    t.same([...seen].sort((a, b) => a - b), [10, 11, 12, 13, 14, 15, 16, 17, 18, 19])
+    t.same(
+      [...seen].sort((a, b) => a - b),
+      [10, 11, 12, 13, 14, 15, 16, 17, 18, 19],
+    )
   })
 
   t.test(`§5.2 five ${role}s rarely time out in the same tick`, async t => {
@@ -168,14 +187,24 @@ t.test('§5.3 an entry is committed when a majority has it, and the leader notif
   node.propose()
   for (const one of node.take()) node.step({ type: type.AppendResponse, from: one.to, term: 1, index: 2 })
   t.equal(node.committed, 2)
-  t.same(node.apply().map(one => `${one.index}/${one.term}`), ['2/1'])
+  t.same(
+    node.apply().map(one => `${one.index}/${one.term}`),
+    ['2/1'],
+  )
   t.ok(node.take().some(one => one.type === type.Append && one.commit === 2))
 })
 
 t.test('§5.3 commit needs a majority of acknowledgements, oneself included', async t => {
   const cases: [number, number[], boolean][] = [
-    [1, [], true], [3, [], false], [3, [2], true], [3, [2, 3], true],
-    [5, [], false], [5, [2], false], [5, [2, 3], true], [5, [2, 3, 4], true], [5, [2, 3, 4, 5], true],
+    [1, [], true],
+    [3, [], false],
+    [3, [2], true],
+    [3, [2, 3], true],
+    [5, [], false],
+    [5, [2], false],
+    [5, [2, 3], true],
+    [5, [2, 3, 4], true],
+    [5, [2, 3, 4, 5], true],
   ]
   for (const [size, acks, committed] of cases) {
     const node = settledLeader(Array.from({ length: size }, (_, i) => i + 1))
@@ -192,7 +221,10 @@ t.test('§5.3 a commit carries all preceding entries along, those of earlier lea
     node.propose()
     node.take()
     node.step({ type: type.AppendResponse, from: 2, term: 3, index: log.length + 2 })
-    t.same(node.apply().map(one => one.term), [...log, 3, 3])
+    t.same(
+      node.apply().map(one => one.term),
+      [...log, 3, 3],
+    )
   }
 })
 
@@ -201,15 +233,21 @@ t.test('§5.3 a follower applies what the leader calls committed, in log order',
     const node = new TestNode(1)
     node.step({ type: type.Append, from: 2, term: 1, entries: entriesFrom(1, 1, 1, 1, 1), commit })
     t.equal(node.committed, commit)
-    t.same(node.apply().map(one => one.index), [1, 2, 3, 4].slice(0, commit))
+    t.same(
+      node.apply().map(one => one.index),
+      [1, 2, 3, 4].slice(0, commit),
+    )
   }
 })
 
 t.test('§5.3 a follower refuses entries whose predecessor it does not have, and hints where it may agree', async t => {
   const cases: [number, number, number, boolean, number, number][] = [
     // term, index of the predecessor → answered index, reject, hint, hint's term
-    [0, 0, 1, false, 0, 0], [1, 1, 1, false, 0, 0], [2, 2, 2, false, 0, 0],
-    [1, 2, 2, true, 1, 1], [3, 3, 3, true, 2, 2],
+    [0, 0, 1, false, 0, 0],
+    [1, 1, 1, false, 0, 0],
+    [2, 2, 2, false, 0, 0],
+    [1, 2, 2, true, 1, 1],
+    [3, 3, 3, true, 2, 2],
   ]
   for (const [logTerm, index, answered, reject, hint, hintTerm] of cases) {
     const node = new TestNode(1, { log: [1, 2], hard: { term: 1, commit: 1 } })
@@ -219,7 +257,7 @@ t.test('§5.3 a follower refuses entries whose predecessor it does not have, and
   }
 })
 
-t.test('§5.3 conflicting entries are replaced by the leader\'s, matching ones are kept', async t => {
+t.test("§5.3 conflicting entries are replaced by the leader's, matching ones are kept", async t => {
   const cases: [number, number, number[], number[], number[]][] = [
     // predecessor's index and term, entries → log, newly unstable
     [2, 2, [3], [1, 2, 3], [3]],
@@ -231,7 +269,10 @@ t.test('§5.3 conflicting entries are replaced by the leader\'s, matching ones a
     const node = new TestNode(1, { log: [1, 2] })
     node.step({ type: type.Append, from: 2, term: 4, index, logTerm, entries: entriesFrom(index + 1, ...terms) })
     t.same(node.terms(), log)
-    t.same(node.raft.log.unstable.nextEntries().map(one => one.term), written)
+    t.same(
+      node.raft.log.unstable.nextEntries().map(one => one.term),
+      written,
+    )
   }
 })
 
@@ -259,14 +300,20 @@ for (const [name, log] of Object.entries(figure7)) {
   })
 }
 
-t.test('§5.4.1 a vote request carries index and term of the candidate\'s last entry, to everyone else', async t => {
-  for (const [terms, term] of [[[1], 2], [[1, 2], 3]] as const) {
+t.test("§5.4.1 a vote request carries index and term of the candidate's last entry, to everyone else", async t => {
+  for (const [terms, term] of [
+    [[1], 2],
+    [[1, 2], 3],
+  ] as const) {
     const node = new TestNode(1)
     node.step({ type: type.Append, from: 2, term: term - 1, entries: entriesFrom(1, ...terms) })
     node.take()
     node.ticks(20)
     const asked = node.take().filter(one => one.type === type.Vote)
-    t.same(asked.map(one => one.to), [2, 3])
+    t.same(
+      asked.map(one => one.to),
+      [2, 3],
+    )
     for (const one of asked) t.match({ ...one }, { term, index: terms.length, logTerm: terms.at(-1) })
   }
 })
@@ -274,9 +321,15 @@ t.test('§5.4.1 a vote request carries index and term of the candidate\'s last e
 t.test('§5.4.1 a voter refuses a candidate whose log is older than its own', async t => {
   const cases: [number[], number, number, boolean][] = [
     // own log; candidate's last term and index; granted?
-    [[1], 1, 1, true], [[1], 1, 2, true], [[1, 1], 1, 1, false],
-    [[1], 2, 1, true], [[1], 2, 2, true], [[1, 1], 2, 1, true],
-    [[2], 1, 1, false], [[2], 1, 2, false], [[2, 1], 1, 1, false],
+    [[1], 1, 1, true],
+    [[1], 1, 2, true],
+    [[1, 1], 1, 1, false],
+    [[1], 2, 1, true],
+    [[1], 2, 2, true],
+    [[1, 1], 2, 1, true],
+    [[2], 1, 1, false],
+    [[2], 1, 2, false],
+    [[2, 1], 1, 1, false],
   ]
   for (const [log, logTerm, index, granted] of cases) {
     const node = new TestNode(1, { voters: [1, 2], log })
@@ -285,8 +338,12 @@ t.test('§5.4.1 a voter refuses a candidate whose log is older than its own', as
   }
 })
 
-t.test('§5.4.2 only entries of the leader\'s own term are committed by counting (figure 8)', async t => {
-  for (const [index, committed] of [[1, 0], [2, 0], [3, 3]] as const) {
+t.test("§5.4.2 only entries of the leader's own term are committed by counting (figure 8)", async t => {
+  for (const [index, committed] of [
+    [1, 0],
+    [2, 0],
+    [3, 3],
+  ] as const) {
     const node = new TestNode(1, { voters: [1, 2], log: [1, 2], hard: { term: 2 } }).makeLeader()
     node.take()
     node.propose()

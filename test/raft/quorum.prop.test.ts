@@ -24,19 +24,30 @@ function naiveCommitted(voters: readonly number[], given: Record<string, number>
 }
 
 t.test('the committed index of a majority is the highest that a majority has', async t => {
-  fc.assert(fc.property(ids, acked, (voters, given) =>
-    majorityCommittedIndex(IdSet.of(voters), lookup(given)) === naiveCommitted(voters, given)), { numRuns: rounds(1_000, 5_000) })
+  fc.assert(
+    fc.property(
+      ids,
+      acked,
+      (voters, given) => majorityCommittedIndex(IdSet.of(voters), lookup(given)) === naiveCommitted(voters, given),
+    ),
+    { numRuns: rounds(1_000, 5_000) },
+  )
   t.pass()
 })
 
 t.test('the committed index of a joint quorum is the smaller one, whatever the order of the halves', async t => {
-  fc.assert(fc.property(ids, ids, acked, (left, right, given) => {
-    const naive = Math.min(naiveCommitted(left, given), naiveCommitted(right, given))
-    const incoming = IdSet.of(left)
-    const outgoing = IdSet.of(right)
-    return jointCommittedIndex({ incoming, outgoing }, lookup(given)) === naive
-      && jointCommittedIndex({ incoming: outgoing, outgoing: incoming }, lookup(given)) === naive
-  }), { numRuns: rounds(1_000, 5_000) })
+  fc.assert(
+    fc.property(ids, ids, acked, (left, right, given) => {
+      const naive = Math.min(naiveCommitted(left, given), naiveCommitted(right, given))
+      const incoming = IdSet.of(left)
+      const outgoing = IdSet.of(right)
+      return (
+        jointCommittedIndex({ incoming, outgoing }, lookup(given)) === naive &&
+        jointCommittedIndex({ incoming: outgoing, outgoing: incoming }, lookup(given)) === naive
+      )
+    }),
+    { numRuns: rounds(1_000, 5_000) },
+  )
   t.pass()
 })
 
@@ -47,31 +58,50 @@ t.test('a vote is won when yes is a quorum, lost when it cannot become one', asy
     const open = voters.filter(id => given[id] === undefined).length
     return isQuorum(yes, voters.length) ? 'won' : isQuorum(yes + open, voters.length) ? 'pending' : 'lost'
   }
-  fc.assert(fc.property(ids, ids, votes, (left, right, given) => {
-    const halves = [naive(left, given), naive(right, given)]
-    const joint = halves.includes('lost') ? 'lost' : halves.includes('pending') ? 'pending' : 'won'
-    return majorityVoteResult(IdSet.of(left), voteMap(given)) === halves[0]
-      && jointVoteResult({ incoming: IdSet.of(left), outgoing: IdSet.of(right) }, voteMap(given)) === joint
-  }), { numRuns: rounds(1_000, 5_000) })
+  fc.assert(
+    fc.property(ids, ids, votes, (left, right, given) => {
+      const halves = [naive(left, given), naive(right, given)]
+      const joint = halves.includes('lost') ? 'lost' : halves.includes('pending') ? 'pending' : 'won'
+      return (
+        majorityVoteResult(IdSet.of(left), voteMap(given)) === halves[0] &&
+        jointVoteResult({ incoming: IdSet.of(left), outgoing: IdSet.of(right) }, voteMap(given)) === joint
+      )
+    }),
+    { numRuns: rounds(1_000, 5_000) },
+  )
   t.pass()
 })
 
 t.test('two quorums of one configuration always share a voter', async t => {
-  fc.assert(fc.property(ids.filter(list => list.length > 0), votes, votes, (voters, first, second) => {
-    const won = (given: Record<string, boolean>): boolean =>
-      majorityVoteResult(IdSet.of(voters), voteMap(given)) === 'won'
-    return !(won(first) && won(second)) || voters.some(id => first[id] === true && second[id] === true)
-  }), { numRuns: rounds(1_000, 5_000) })
+  fc.assert(
+    fc.property(
+      ids.filter(list => list.length > 0),
+      votes,
+      votes,
+      (voters, first, second) => {
+        const won = (given: Record<string, boolean>): boolean =>
+          majorityVoteResult(IdSet.of(voters), voteMap(given)) === 'won'
+        return !(won(first) && won(second)) || voters.some(id => first[id] === true && second[id] === true)
+      },
+    ),
+    { numRuns: rounds(1_000, 5_000) },
+  )
   t.pass()
 })
 
 t.test('an id set is a set', async t => {
-  fc.assert(fc.property(fc.array(fc.integer({ min: 1, max: 9 })), fc.integer({ min: 1, max: 9 }), (list, id) => {
-    const set = IdSet.of(list)
-    const plain = [...new Set(list)].sort((a, b) => a - b)
-    return JSON.stringify(set.ids) === JSON.stringify(plain) && set.has(id) === plain.includes(id)
-      && set.with(id).has(id) && !set.without(id).has(id)
-      && set.with(id).without(id).differenceSize(set) === (plain.includes(id) ? 1 : 0)
-  }))
+  fc.assert(
+    fc.property(fc.array(fc.integer({ min: 1, max: 9 })), fc.integer({ min: 1, max: 9 }), (list, id) => {
+      const set = IdSet.of(list)
+      const plain = [...new Set(list)].sort((a, b) => a - b)
+      return (
+        JSON.stringify(set.ids) === JSON.stringify(plain) &&
+        set.has(id) === plain.includes(id) &&
+        set.with(id).has(id) &&
+        !set.without(id).has(id) &&
+        set.with(id).without(id).differenceSize(set) === (plain.includes(id) ? 1 : 0)
+      )
+    }),
+  )
   t.pass()
 })

@@ -27,9 +27,17 @@ const termsOf = (entries: readonly Entry[] | 'compacted'): unknown =>
 t.test('maybeAppend finds the first conflict and writes from there', async t => {
   const cases: [number, number[], number | undefined][] = [
     // first index, terms → first index written
-    [1, [], undefined], [1, [1, 2, 3], undefined], [2, [2, 3], undefined], [3, [3], undefined],
-    [1, [1, 2, 3, 4, 4], 4], [2, [2, 3, 4, 4], 4], [3, [3, 4, 4], 4], [4, [4, 4], 4],
-    [1, [4, 4], 1], [2, [1, 4, 4], 2], [3, [1, 2, 4, 4], 3],
+    [1, [], undefined],
+    [1, [1, 2, 3], undefined],
+    [2, [2, 3], undefined],
+    [3, [3], undefined],
+    [1, [1, 2, 3, 4, 4], 4],
+    [2, [2, 3, 4, 4], 4],
+    [3, [3, 4, 4], 4],
+    [4, [4, 4], 4],
+    [1, [4, 4], 1],
+    [2, [1, 4, 4], 2],
+    [3, [1, 2, 4, 4], 3],
   ]
   for (const [first, terms, from] of cases) {
     const log = logOf([1, 2, 3])
@@ -43,10 +51,16 @@ t.test('maybeAppend finds the first conflict and writes from there', async t => 
 t.test('findConflictByTerm gives the highest place that may agree', async t => {
   const cases: [number[], [number, number] | undefined, number, number, number][] = [
     // terms of the log, snapshot, index, term → index
-    [[2, 2, 5, 5, 5], undefined, 5, 5, 5], [[2, 2, 5, 5, 5], undefined, 5, 4, 2], [[2, 2, 5, 5, 5], undefined, 5, 2, 2],
-    [[2, 2, 5, 5, 5], undefined, 5, 1, 0], [[2, 2, 5, 5, 5], undefined, 1, 2, 1], [[2, 2, 5, 5, 5], undefined, 0, 0, 0],
-    [[2, 2, 5, 5, 5], [100, 1], 105, 5, 105], [[2, 2, 5, 5, 5], [100, 1], 105, 4, 102],
-    [[2, 2, 5, 5, 5], [100, 1], 105, 1, 100], [[2, 2, 5, 5, 5], [100, 1], 105, 0, 99],
+    [[2, 2, 5, 5, 5], undefined, 5, 5, 5],
+    [[2, 2, 5, 5, 5], undefined, 5, 4, 2],
+    [[2, 2, 5, 5, 5], undefined, 5, 2, 2],
+    [[2, 2, 5, 5, 5], undefined, 5, 1, 0],
+    [[2, 2, 5, 5, 5], undefined, 1, 2, 1],
+    [[2, 2, 5, 5, 5], undefined, 0, 0, 0],
+    [[2, 2, 5, 5, 5], [100, 1], 105, 5, 105],
+    [[2, 2, 5, 5, 5], [100, 1], 105, 4, 102],
+    [[2, 2, 5, 5, 5], [100, 1], 105, 1, 100],
+    [[2, 2, 5, 5, 5], [100, 1], 105, 0, 99],
     [[2, 2], [100, 1], 110, 9, 110],
   ]
   for (const [terms, snapshot, index, term, found] of cases) {
@@ -56,15 +70,26 @@ t.test('findConflictByTerm gives the highest place that may agree', async t => {
 
 t.test('a log is up to date by its last term, then by its length', async t => {
   const log = logOf([1, 2, 3])
-  for (const [index, term, fine] of [[2, 4, true], [3, 4, true], [4, 4, true], [2, 2, false], [4, 2, false],
-    [2, 3, false], [3, 3, true], [4, 3, true]] as const) t.equal(log.isUpToDate(index, term), fine)
+  for (const [index, term, fine] of [
+    [2, 4, true],
+    [3, 4, true],
+    [4, 4, true],
+    [2, 2, false],
+    [4, 2, false],
+    [2, 3, false],
+    [3, 3, true],
+    [4, 3, true],
+  ] as const)
+    t.equal(log.isUpToDate(index, term), fine)
 })
 
 t.test('append adds, replaces from the middle, or replaces all that is unstable', async t => {
   const cases: [number, number[], number, string[], number][] = [
     // first, terms → last, log, offset
-    [1, [], 2, ['1/1', '2/2'], 3], [3, [2], 3, ['1/1', '2/2', '3/2'], 3],
-    [1, [2], 1, ['1/2'], 1], [2, [3, 3], 3, ['1/1', '2/3', '3/3'], 2],
+    [1, [], 2, ['1/1', '2/2'], 3],
+    [3, [2], 3, ['1/1', '2/2', '3/2'], 3],
+    [1, [2], 1, ['1/2'], 1],
+    [2, [3, 3], 3, ['1/1', '2/3', '3/3'], 2],
   ]
   for (const [first, terms, last, all, offset] of cases) {
     const log = logOf([1, 2])
@@ -77,10 +102,20 @@ t.test('append adds, replaces from the middle, or replaces all that is unstable'
 t.test('maybeAppend: refused, shorter, conflicting; the commit index never passes what was confirmed', async t => {
   const cases: [[number, number], number[], number, number | undefined, number][] = [
     // predecessor (index, term), terms, commit → last confirmed, commit
-    [[3, 2], [4], 3, undefined, 1], [[4, 3], [4], 3, undefined, 1],
-    [[3, 3], [], 3, 3, 3], [[3, 3], [], 4, 3, 3], [[3, 3], [], 2, 3, 2], [[3, 3], [], 0, 3, 1], [[0, 0], [], 3, 0, 1],
-    [[3, 3], [4], 3, 4, 3], [[3, 3], [4], 4, 4, 4], [[3, 3], [4], 5, 4, 4], [[3, 3], [4, 4], 3, 5, 3],
-    [[2, 2], [4], 3, 3, 3], [[1, 1], [4], 3, 2, 2], [[1, 1], [4, 4], 3, 3, 3],
+    [[3, 2], [4], 3, undefined, 1],
+    [[4, 3], [4], 3, undefined, 1],
+    [[3, 3], [], 3, 3, 3],
+    [[3, 3], [], 4, 3, 3],
+    [[3, 3], [], 2, 3, 2],
+    [[3, 3], [], 0, 3, 1],
+    [[0, 0], [], 3, 0, 1],
+    [[3, 3], [4], 3, 4, 3],
+    [[3, 3], [4], 4, 4, 4],
+    [[3, 3], [4], 5, 4, 4],
+    [[3, 3], [4, 4], 3, 5, 3],
+    [[2, 2], [4], 3, 3, 3],
+    [[1, 1], [4], 3, 2, 2],
+    [[1, 1], [4, 4], 3, 3, 3],
   ]
   for (const [[index, term], terms, commit, last, committed] of cases) {
     const log = logOf([1, 2, 3])
@@ -124,10 +159,15 @@ t.test('handed out for applying: committed, new, durable if so asked, nothing be
   const cases: [number, number, number, boolean, boolean, boolean, string[]][] = [
     // applied, applying, committed, unstable allowed, paused, snapshot pending → entries (4 is stable, 5 and
     // 6 are not)
-    [3, 3, 5, true, false, false, ['4/1', '5/1']], [3, 4, 5, true, false, false, ['5/1']],
-    [3, 5, 5, true, false, false, []], [4, 4, 5, true, false, false, ['5/1']], [5, 5, 5, true, false, false, []],
-    [3, 3, 5, false, false, false, ['4/1']], [3, 4, 5, false, false, false, []],
-    [3, 3, 5, true, true, false, []], [3, 3, 5, true, false, true, []],
+    [3, 3, 5, true, false, false, ['4/1', '5/1']],
+    [3, 4, 5, true, false, false, ['5/1']],
+    [3, 5, 5, true, false, false, []],
+    [4, 4, 5, true, false, false, ['5/1']],
+    [5, 5, 5, true, false, false, []],
+    [3, 3, 5, false, false, false, ['4/1']],
+    [3, 4, 5, false, false, false, []],
+    [3, 3, 5, true, true, false, []],
+    [3, 3, 5, true, false, true, []],
   ]
   for (const [applied, applying, committed, unstable, paused, snapshot, expected] of cases) {
     const log = logOf([1], [1, 1], [3, 1], paused ? 1 : Infinity)
@@ -147,8 +187,15 @@ t.test('handed out for applying: committed, new, durable if so asked, nothing be
 t.test('applying pauses at the limit, or when the limit cut the batch short', async t => {
   const cases: [number, number, boolean, boolean][] = [
     // up to, bytes, unstable allowed → paused
-    [3, 100, true, true], [3, 99, true, true], [5, 100, true, true], [5, 101, true, true], [5, 99, true, false],
-    [4, 99, true, true], [4, 99, false, false], [4, 100, false, true], [3, 99, false, true],
+    [3, 100, true, true],
+    [3, 99, true, true],
+    [5, 100, true, true],
+    [5, 101, true, true],
+    [5, 99, true, false],
+    [4, 99, true, true],
+    [4, 99, false, false],
+    [4, 100, false, true],
+    [3, 99, false, true],
   ]
   for (const [index, bytes, unstable, paused] of cases) {
     const log = logOf([1], [1, 1], [3, 1], 100)
@@ -160,7 +207,12 @@ t.test('applying pauses at the limit, or when the limit cut the batch short', as
 })
 
 t.test('appliedTo releases budget, and stays within (applied, committed)', async t => {
-  for (const [index, bytes, paused] of [[4, 4, true], [4, 5, true], [4, 6, false], [5, 10, false]] as const) {
+  for (const [index, bytes, paused] of [
+    [4, 4, true],
+    [4, 5, true],
+    [4, 6, false],
+    [5, 10, false],
+  ] as const) {
     const log = logOf([1], [1, 1], [3, 1], 100)
     log.commitTo(5)
     log.acceptApplying(5, 105, true)
@@ -176,13 +228,24 @@ t.test('appliedTo releases budget, and stays within (applied, committed)', async
 })
 
 t.test('stableTo: only with the term that is there, and with a snapshot only above it', async t => {
-  for (const [index, term, offset] of [[1, 1, 2], [2, 2, 3], [2, 1, 1], [3, 1, 1]] as const) {
+  for (const [index, term, offset] of [
+    [1, 1, 2],
+    [2, 2, 3],
+    [2, 1, 1],
+    [3, 1, 1],
+  ] as const) {
     const log = logOf([], [1, 2])
     log.unstable.stableTo(index, term)
     t.equal(log.unstable.offset, offset)
   }
   const snapshotCases: [number, number, number[], number][] = [
-    [6, 2, [], 6], [6, 2, [2], 7], [5, 2, [2], 6], [4, 2, [2], 6], [6, 3, [2], 6], [5, 3, [2], 6], [4, 3, [2], 6],
+    [6, 2, [], 6],
+    [6, 2, [2], 7],
+    [5, 2, [2], 6],
+    [4, 2, [2], 6],
+    [6, 3, [2], 6],
+    [5, 3, [2], 6],
+    [4, 3, [2], 6],
   ]
   for (const [index, term, terms, offset] of snapshotCases) {
     const log = logOf([], terms, [5, 2])
@@ -194,7 +257,12 @@ t.test('stableTo: only with the term that is there, and with a snapshot only abo
 t.test('a compacted index is distinguished from an unavailable one', async t => {
   const storage = new MemoryStorage()
   storage.append(entriesFrom(1, ...Array<number>(1000).fill(1)))
-  for (const [index, left] of [[300, 700], [500, 500], [800, 200], [900, 100]] as const) {
+  for (const [index, left] of [
+    [300, 700],
+    [500, 500],
+    [800, 200],
+    [900, 100],
+  ] as const) {
     t.ok(storage.compact(index as never))
     t.equal(storage.lastIndex() - storage.firstIndex() + 1, left)
   }
@@ -215,42 +283,70 @@ t.test('slices outside of the log are compacted below and a bug above', async t 
   const log = logOf([], Array<number>(100).fill(1), [100, 1])
   t.equal(log.slice(99, 101, Infinity), 'compacted')
   t.equal(log.slice(100, 101, Infinity), 'compacted')
-  for (const [low, high] of [[101, 101], [101, 102], [150, 151], [200, 201], [201, 201]] as const) {
+  for (const [low, high] of [
+    [101, 101],
+    [101, 102],
+    [150, 151],
+    [200, 201],
+    [201, 201],
+  ] as const) {
     t.equal(log.slice(low, high, Infinity).length, high - low)
   }
-  for (const [low, high] of [[150, 202], [201, 202], [300, 300], [120, 110]] as const) {
+  for (const [low, high] of [
+    [150, 202],
+    [201, 202],
+    [300, 300],
+    [120, 110],
+  ] as const) {
     t.throws(() => log.slice(low, high, Infinity))
   }
 })
 
 t.test('terms are known from the one before the first entry to the last', async t => {
   const log = logOf([], [1, 2, 3, 4], [100, 7])
-  t.same([98, 99, 100, 101, 103, 104, 105].map(index => log.term(index)),
-    ['compacted', 'compacted', 7, 1, 3, 4, 'unavailable'])
+  t.same(
+    [98, 99, 100, 101, 103, 104, 105].map(index => log.term(index)),
+    ['compacted', 'compacted', 7, 1, 3, 4, 'unavailable'],
+  )
   // An unstable snapshot hides what storage still has below it.
   const hidden = logOf([], [], [100, 1])
   hidden.restore(snapshotAt(105, 1, conf))
-  t.same([100, 101, 104, 105, 106].map(index => hidden.term(index)),
-    ['compacted', 'compacted', 'compacted', 1, 'unavailable'])
+  t.same(
+    [100, 101, 104, 105, 106].map(index => hidden.term(index)),
+    ['compacted', 'compacted', 'compacted', 1, 'unavailable'],
+  )
 })
 
 t.test('slices across storage and tail obey the byte limit as one', async t => {
   const log = logOf([1, 2], [3, 4, 5])
   const cases: [number, number, number, number][] = [
     // low, high, bytes → count
-    [1, 6, Infinity, 5], [1, 6, 0, 1], [1, 6, size, 1], [1, 6, size * 2 - 1, 1], [1, 6, size * 2, 2],
-    [1, 6, size * 3 - 1, 2], [1, 6, size * 3, 3], [2, 6, size * 2, 2],
-    [3, 6, size * 2, 2], [3, 6, 0, 1], [2, 3, 0, 1], [1, 3, Infinity, 2],
+    [1, 6, Infinity, 5],
+    [1, 6, 0, 1],
+    [1, 6, size, 1],
+    [1, 6, size * 2 - 1, 1],
+    [1, 6, size * 2, 2],
+    [1, 6, size * 3 - 1, 2],
+    [1, 6, size * 3, 3],
+    [2, 6, size * 2, 2],
+    [3, 6, size * 2, 2],
+    [3, 6, 0, 1],
+    [2, 3, 0, 1],
+    [1, 3, Infinity, 2],
   ]
   for (const [low, high, bytes, count] of cases) {
     const slice = log.slice(low, high, bytes) as Entry[]
     const expected = Array.from({ length: count }, (_, i) => low + i)
-    t.same(slice.map(one => one.index), expected, `[${low}, ${high}) in ${bytes}`)
+    t.same(
+      slice.map(one => one.index),
+      expected,
+      `[${low}, ${high}) in ${bytes}`,
+    )
     t.ok(slice.length === 1 || entriesBytes(slice) <= bytes)
   }
 })
 
-t.test('the log\'s snapshot is the pending one, else storage\'s', async t => {
+t.test("the log's snapshot is the pending one, else storage's", async t => {
   const log = logOf([1], [], [10, 1])
   t.equal((log.snapshot(asNode(2)) as { meta: { index: number } }).meta.index, 10)
   log.restore(snapshotAt(20, 2, conf))
@@ -265,12 +361,17 @@ function tail(offset: number, ...terms: number[]): Unstable {
 }
 
 t.test('unstable: first and last index, terms', async t => {
-  t.same([tail(5, 1).firstIndex(), tail(5).firstIndex(), tail(5).lastIndex(), tail(5, 1, 1).lastIndex()],
-    [undefined, undefined, undefined, 6])
+  t.same(
+    [tail(5, 1).firstIndex(), tail(5).firstIndex(), tail(5).lastIndex(), tail(5, 1, 1).lastIndex()],
+    [undefined, undefined, undefined, 6],
+  )
   const unstable = tail(5, 1)
   unstable.snapshot = snapshotAt(4, 1, conf)
   t.same([unstable.firstIndex(), unstable.lastIndex()], [5, 5])
-  t.same([3, 4, 5, 6].map(index => unstable.term(index)), [undefined, 1, 1, undefined])
+  t.same(
+    [3, 4, 5, 6].map(index => unstable.term(index)),
+    [undefined, 1, 1, undefined],
+  )
   const onlySnapshot = tail(5)
   onlySnapshot.snapshot = snapshotAt(4, 1, conf)
   t.equal(onlySnapshot.lastIndex(), 4)
@@ -283,14 +384,21 @@ t.test('unstable: what is in progress is not handed out again', async t => {
   unstable.acceptInProgress()
   t.same([unstable.nextEntries().length, unstable.nextSnapshot(), unstable.hasNext], [0, undefined, false])
   unstable.truncateAndAppend(entriesFrom(7, 1))
-  t.same(unstable.nextEntries().map(one => one.index), [7])
+  t.same(
+    unstable.nextEntries().map(one => one.index),
+    [7],
+  )
   t.equal(unstable.offsetInProgress, 7)
 })
 
 t.test('unstable: stableTo drops the front, if index and term are those of an entry', async t => {
   const cases: [number, number, number, number, number][] = [
     // index, term → offset, offset in progress, length
-    [5, 1, 6, 7, 1], [6, 2, 7, 7, 0], [6, 1, 5, 7, 2], [4, 1, 5, 7, 2], [7, 1, 5, 7, 2],
+    [5, 1, 6, 7, 1],
+    [6, 2, 7, 7, 0],
+    [6, 1, 5, 7, 2],
+    [4, 1, 5, 7, 2],
+    [7, 1, 5, 7, 2],
   ]
   for (const [index, term, offset, inProgress, length] of cases) {
     const unstable = tail(5, 1, 2)
@@ -307,8 +415,11 @@ t.test('unstable: stableTo drops the front, if index and term are those of an en
 t.test('unstable: appending, replacing, truncating in progress', async t => {
   const cases: [number, number[], number, number, number[]][] = [
     // first, terms → offset, offset in progress, terms (before: 5, 6, 7 with 5 and 6 in progress)
-    [8, [2], 5, 7, [1, 1, 1, 2]], [5, [2, 2], 5, 5, [2, 2]], [4, [2], 4, 4, [2]],
-    [6, [2], 5, 6, [1, 2]], [7, [2, 2], 5, 7, [1, 1, 2, 2]],
+    [8, [2], 5, 7, [1, 1, 1, 2]],
+    [5, [2, 2], 5, 5, [2, 2]],
+    [4, [2], 4, 4, [2]],
+    [6, [2], 5, 6, [1, 2]],
+    [7, [2, 2], 5, 7, [1, 1, 2, 2]],
   ]
   for (const [first, terms, offset, inProgress, all] of cases) {
     const unstable = tail(5, 1, 1)
@@ -316,7 +427,10 @@ t.test('unstable: appending, replacing, truncating in progress', async t => {
     unstable.truncateAndAppend(entriesFrom(7, 1))
     unstable.truncateAndAppend(entriesFrom(first, ...terms))
     t.same([unstable.offset, unstable.offsetInProgress], [offset, inProgress], `at ${first}`)
-    t.same(unstable.slice(offset, offset + unstable.length, Infinity).map(one => one.term), all)
+    t.same(
+      unstable.slice(offset, offset + unstable.length, Infinity).map(one => one.term),
+      all,
+    )
   }
   t.throws(() => tail(5, 1).truncateAndAppend(entriesFrom(9, 1)), /hole/)
 })
@@ -325,7 +439,10 @@ t.test('unstable: ranges that were handed out do not change under the reader', a
   const unstable = tail(5, 1, 1, 1)
   const handed = unstable.nextEntries()
   unstable.truncateAndAppend(entriesFrom(6, 2))
-  t.same(handed.map(one => one.term), [1, 1, 1])
+  t.same(
+    handed.map(one => one.term),
+    [1, 1, 1],
+  )
 })
 
 t.test('unstable: a snapshot replaces all entries, and is dropped when it is stable', async t => {

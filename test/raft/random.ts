@@ -11,7 +11,7 @@ export function seededRandom(seed: number): Random {
   }
   return {
     float: () => next() / 2 ** 32,
-    below: bound => Math.floor(next() / 2 ** 32 * bound),
+    below: bound => Math.floor((next() / 2 ** 32) * bound),
     bytes: count => new Uint8Array(count).map(next),
   }
 }

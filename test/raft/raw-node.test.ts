@@ -2,7 +2,10 @@
 import t from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
 import {
-  decodeConfChange, encodeConfChange, encodeConfChangeV2, leaveJoint,
+  decodeConfChange,
+  encodeConfChange,
+  encodeConfChangeV2,
+  leaveJoint,
 } from '../../src/raft/confchange/conf-change.js'
 import { describeConfState } from '../../src/raft/describe.js'
 import type { MemoryStorage } from '../../src/raft/memory-storage.js'
@@ -10,7 +13,11 @@ import { localAppendThread, localApplyThread, message } from '../../src/raft/mes
 import { asNode } from '../../src/raft/numbers.js'
 import { RawNode } from '../../src/raft/raw-node.js'
 import type {
-  ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeV2, Ready,
+  ConfChange,
+  ConfChangeSingle,
+  ConfChangeTransition,
+  ConfChangeV2,
+  Ready,
 } from '../../src/raft/raw-node.js'
 import { EntryType } from '../../src/raft/types.js'
 import type { ConfState, Entry, Message } from '../../src/raft/types.js'
@@ -32,7 +39,12 @@ function drive(options: NodeOptions = {}): Driven {
   const { storage, options: config } = new TestNode(1, { voters: [1], ...options })
   const node = new RawNode(config)
   const driven: Driven = {
-    node, storage, applied: [], sent: [], states: [], readies: [],
+    node,
+    storage,
+    applied: [],
+    sent: [],
+    states: [],
+    readies: [],
     drain() {
       while (node.hasReady()) {
         const ready = node.ready()
@@ -63,21 +75,38 @@ function lead(options: NodeOptions = {}): Driven {
 t.test('local messages from other nodes are refused, and so are responses from non-members', async t => {
   const { node } = drive({ voters: [1, 2] })
   for (const [name, number] of Object.entries(type)) {
-    const local = ['Hup', 'Beat', 'Unreachable', 'SnapshotStatus', 'CheckQuorum', 'StorageAppend',
-      'StorageAppendResponse', 'StorageApply', 'StorageApplyResponse'].includes(name)
+    const local = [
+      'Hup',
+      'Beat',
+      'Unreachable',
+      'SnapshotStatus',
+      'CheckQuorum',
+      'StorageAppend',
+      'StorageAppendResponse',
+      'StorageApply',
+      'StorageApplyResponse',
+    ].includes(name)
     const one = message({ type: number, from: 2, to: 1, index: 0 })
     if (local) t.equal(node.step(one), 'localMessage', name)
   }
-  for (const kind of [type.AppendResponse, type.VoteResponse, type.HeartbeatResponse, type.ReadIndexResponse,
-    type.PreVoteResponse]) {
+  for (const kind of [
+    type.AppendResponse,
+    type.VoteResponse,
+    type.HeartbeatResponse,
+    type.ReadIndexResponse,
+    type.PreVoteResponse,
+  ]) {
     t.equal(node.step(message({ type: kind, from: 9, to: 1, term: 1 })), 'notFound')
   }
   t.equal(node.step(message({ type: type.StorageAppendResponse, from: localAppendThread, to: 1 })), 'ok')
 })
 
 t.test('proposals and configuration changes are committed, applied and reported', async t => {
-  const joint = (transition: ConfChangeTransition, ...changes: ConfChangeSingle[]): ConfChangeV2 =>
-    ({ changes, transition, context: emptyBytes })
+  const joint = (transition: ConfChangeTransition, ...changes: ConfChangeSingle[]): ConfChangeV2 => ({
+    changes,
+    transition,
+    context: emptyBytes,
+  })
   const voter: ConfChangeSingle = { type: 'addNode', nodeId: asNode(2) }
   const learner: ConfChangeSingle = { type: 'addLearner', nodeId: asNode(2) }
   const cases: [ConfChange | ConfChangeV2, string][] = [
@@ -86,8 +115,10 @@ t.test('proposals and configuration changes are committed, applied and reported'
     [joint('auto', learner), 'Voters:[1] VotersOutgoing:[] Learners:[2]'],
     [joint('explicit', learner), 'Voters:[1] VotersOutgoing:[1] Learners:[2] LearnersNext:[] AutoLeave:false'],
     [joint('implicit', learner), 'Voters:[1] VotersOutgoing:[1] Learners:[2] LearnersNext:[] AutoLeave:true'],
-    [joint('auto', voter, { ...learner, nodeId: asNode(3) }),
-      'Voters:[1 2] VotersOutgoing:[1] Learners:[3] LearnersNext:[] AutoLeave:true'],
+    [
+      joint('auto', voter, { ...learner, nodeId: asNode(3) }),
+      'Voters:[1 2] VotersOutgoing:[1] Learners:[3] LearnersNext:[] AutoLeave:true',
+    ],
   ]
   for (const [change, expected] of cases) {
     const driven = lead()
@@ -197,7 +228,10 @@ t.test('reads: states come in the Ready, once', async t => {
   t.equal(driven.node.readIndex(utf8('r')), 'ok')
   t.ok(driven.node.hasReady())
   driven.drain()
-  t.same(driven.readies.at(-1)!.readStates.map(state => [state.index, fromUtf8(state.context)]), [[2, 'r']])
+  t.same(
+    driven.readies.at(-1)!.readStates.map(state => [state.index, fromUtf8(state.context)]),
+    [[2, 'r']],
+  )
   t.notOk(driven.node.hasReady())
 })
 
@@ -205,7 +239,10 @@ t.test('restart: nothing to do but what was committed and not applied', async t 
   const driven = drive({ log: [1, 1], hard: { term: 1, vote: 1, commit: 1 } })
   const ready = driven.node.ready()
   t.same([ready.hardState, ready.softState, ready.entries, ready.mustSync], [undefined, undefined, [], false])
-  t.same(ready.committedEntries.map(one => one.index), [1])
+  t.same(
+    ready.committedEntries.map(one => one.index),
+    [1],
+  )
   driven.node.advance()
   t.notOk(driven.node.hasReady())
 })
@@ -213,7 +250,10 @@ t.test('restart: nothing to do but what was committed and not applied', async t 
 t.test('restart from a snapshot: the entries after it', async t => {
   const snapshot = snapshotAt(2, 1, confState([1, 2]))
   const driven = drive({ snapshot, log: [1], hard: { term: 1, commit: 3 }, applied: 2 })
-  t.same(driven.node.ready().committedEntries.map(one => one.index), [3])
+  t.same(
+    driven.node.ready().committedEntries.map(one => one.index),
+    [3],
+  )
 })
 
 t.test('ready must be followed by advance, and mustSync is false if only the commit index moved', async t => {
@@ -257,13 +297,21 @@ t.test('async: nothing is acknowledged or applied before it is durable', async t
   const append = ready.messages.find(one => one.to === localAppendThread)!
   t.equal(ready.messages.length, 1, 'no apply yet, though it is committed')
   t.match({ ...append }, { type: type.StorageAppend, term: 1, commit: 1 })
-  t.same(append.responses.map(one => [one.to, one.type, one.index]),
-    [[2, type.AppendResponse, 1], [1, type.StorageAppendResponse, 1]])
+  t.same(
+    append.responses.map(one => [one.to, one.type, one.index]),
+    [
+      [2, type.AppendResponse, 1],
+      [1, type.StorageAppendResponse, 1],
+    ],
+  )
   t.notOk(node.hasReady())
   storage.append(append.entries)
   node.step(append.responses[1]!)
   const apply = node.ready().messages
-  t.same(apply.map(one => [one.to, one.type]), [[localApplyThread, type.StorageApply]])
+  t.same(
+    apply.map(one => [one.to, one.type]),
+    [[localApplyThread, type.StorageApply]],
+  )
   t.equal(node.applied, 0)
   node.step(apply[0]!.responses[0]!)
   t.equal(node.applied, 1)
@@ -289,8 +337,11 @@ t.test('async: a write that was overtaken by a new term proves nothing (A, B, A 
 
 t.test('configuration changes survive their encoding; garbage does not decode', async t => {
   const single: ConfChange = { type: 'addLearner', nodeId: asNode(2 ** 52 + 3), context: utf8('store 7') }
-  t.same(decodeConfChange(EntryType.ConfChange, encodeConfChange(single)),
-    { changes: [{ type: 'addLearner', nodeId: 2 ** 52 + 3 }], transition: 'auto', context: utf8('store 7') })
+  t.same(decodeConfChange(EntryType.ConfChange, encodeConfChange(single)), {
+    changes: [{ type: 'addLearner', nodeId: 2 ** 52 + 3 }],
+    transition: 'auto',
+    context: utf8('store 7'),
+  })
   t.same(decodeConfChange(EntryType.ConfChangeV2, encodeConfChangeV2(leaveJoint)), leaveJoint)
   t.equal(encodeConfChangeV2(leaveJoint).length, 0)
   t.equal(decodeConfChange(EntryType.Normal, emptyBytes), undefined)
@@ -309,8 +360,14 @@ t.test('a malformed change that reaches the leader is refused', async t => {
 })
 
 t.test('an invalid configuration is rejected at the start', async t => {
-  for (const wrong of [{ electionTicks: 1 }, { heartbeatTicks: 0 }, { maxInflightMessages: 0 },
-    { maxInflightBytes: 1, maxSizePerMessage: 2 }, { leaseTicks: 11 }, { leaseTicks: 0 }]) {
+  for (const wrong of [
+    { electionTicks: 1 },
+    { heartbeatTicks: 0 },
+    { maxInflightMessages: 0 },
+    { maxInflightBytes: 1, maxSizePerMessage: 2 },
+    { leaseTicks: 11 },
+    { leaseTicks: 0 },
+  ]) {
     t.throws(() => new TestNode(1, wrong), { name: 'AssertionError' }, JSON.stringify(wrong))
   }
   t.throws(() => new TestNode(localAppendThread), /reserved/)

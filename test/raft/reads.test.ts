@@ -23,8 +23,14 @@ function served(node: TestNode): string[] {
 
 t.test('safe: the leader and followers get the commit index of the moment they asked', async t => {
   const network = group()
-  for (const [id, index, context] of
-    [[1, 11, 'a'], [2, 21, 'b'], [3, 31, 'c'], [1, 41, 'd'], [2, 51, 'e'], [3, 61, 'f']] as const) {
+  for (const [id, index, context] of [
+    [1, 11, 'a'],
+    [2, 21, 'b'],
+    [3, 31, 'c'],
+    [1, 41, 'd'],
+    [2, 51, 'e'],
+    [3, 61, 'f'],
+  ] as const) {
     for (let i = 0; i < 10; i++) network.propose(1)
     read(network, id, context)
     t.same(served(network.node(id)), [`${index}:${context}`])
@@ -53,7 +59,10 @@ t.test('safe: many reads share rounds; a later answer confirms the earlier ones,
   const follower = network.node(2)
   step(follower.raft, beats[2]!)
   step(leader.raft, follower.take()[0]!)
-  t.same(served(leader), ['2:a', '2:b', '2:c'].map(text => text.replace('2:', '1:')))
+  t.same(
+    served(leader),
+    ['2:a', '2:b', '2:c'].map(text => text.replace('2:', '1:')),
+  )
   // The answers to the older heartbeats say nothing new.
   step(follower.raft, beats[0]!)
   step(leader.raft, follower.take()[0]!)
@@ -82,7 +91,10 @@ t.test('safe: heartbeats carry a context only while reads wait', async t => {
   t.ok(leader.take().every(one => one.context.length === 8))
   leader.step({ type: type.Beat })
   const again = leader.take()
-  t.ok(again.every(one => one.context.length === 8), 'a lost round is repeated by the next heartbeat')
+  t.ok(
+    again.every(one => one.context.length === 8),
+    'a lost round is repeated by the next heartbeat',
+  )
   network.send(...again)
   t.same(served(leader), ['1:a'])
   leader.step({ type: type.Beat })
@@ -133,7 +145,11 @@ t.test('safe: a learner can ask, and its answers to heartbeats do not count', as
 
 t.test('lease: served at once from the commit index, by leader and followers', async t => {
   const network = group({ readOnly: 'leaseBased', checkQuorum: true })
-  for (const [id, index] of [[1, 6], [2, 11], [3, 16]] as const) {
+  for (const [id, index] of [
+    [1, 6],
+    [2, 11],
+    [3, 16],
+  ] as const) {
     for (let i = 0; i < 5; i++) network.propose(1)
     network.ignore(type.Heartbeat)
     read(network, id, 'x')
@@ -152,7 +168,8 @@ t.test('a new leader serves nothing before an entry of its term is committed, th
     const network = new TestNetwork(
       new TestNode(1, { log: [1, 1], hard: { term: 1, commit: 1 }, readOnly, checkQuorum: true }),
       new TestNode(2, { log: [1, 1], hard: { term: 1, commit: 2 }, readOnly, checkQuorum: true }),
-      new TestNode(3, { log: [1, 1], hard: { term: 1, commit: 2 }, readOnly, checkQuorum: true }))
+      new TestNode(3, { log: [1, 1], hard: { term: 1, commit: 2 }, readOnly, checkQuorum: true }),
+    )
     network.ignore(type.Append)
     network.campaign(1)
     t.equal(network.node(1).role, 'leader')
@@ -199,7 +216,13 @@ t.test('a sole voter serves its own read at once', async t => {
 t.test('a sole voter that has just been elected serves nothing before an entry of its term is committed', async t => {
   for (const readOnly of ['safe', 'leaseBased'] as const) {
     // Both entries were committed and acknowledged; the crash has lost the newest commit index, which is not synced.
-    const node = new TestNode(1, { voters: [1], log: [1, 1], hard: { term: 1, commit: 1 }, readOnly, checkQuorum: true }).makeLeader()
+    const node = new TestNode(1, {
+      voters: [1],
+      log: [1, 1],
+      hard: { term: 1, commit: 1 },
+      readOnly,
+      checkQuorum: true,
+    }).makeLeader()
     node.step({ type: type.ReadIndex, context: utf8('x') })
     t.same(served(node), [], readOnly)
     node.take()

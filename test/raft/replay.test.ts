@@ -19,7 +19,9 @@ const rewrite = process.argv.includes('--rewrite')
 function dataFiles(path: string): string[] {
   if (!existsSync(path)) return []
   if (!statSync(path).isDirectory()) return path.endsWith('.txt') ? [path] : []
-  return readdirSync(path).sort().flatMap(name => dataFiles(join(path, name)))
+  return readdirSync(path)
+    .sort()
+    .flatMap(name => dataFiles(join(path, name)))
 }
 
 const ownFiles = dataFiles(own)
@@ -41,10 +43,21 @@ for (const file of files) {
   })
 }
 
-t.test('karst\'s own scenarios exist, one for each subject', async t => {
+t.test("karst's own scenarios exist, one for each subject", async t => {
   const names = ownFiles.map(file => basename(file, '.txt'))
-  for (const subject of ['election', 'prevote', 'replication_conflict', 'snapshot', 'joint_change', 'read_index',
-    'leader_transfer', 'vote_guard', 'async_storage', 'restart']) t.ok(names.includes(subject), subject)
+  for (const subject of [
+    'election',
+    'prevote',
+    'replication_conflict',
+    'snapshot',
+    'joint_change',
+    'read_index',
+    'leader_transfer',
+    'vote_guard',
+    'async_storage',
+    'restart',
+  ])
+    t.ok(names.includes(subject), subject)
 })
 
 t.test('every exception names a reason and a file', async t => {
@@ -103,7 +116,10 @@ t.test('the reader of data files keeps what it does not change', async t => {
   const text = '# why\n\nadd x=(1, 2) y=3\nv1 v2\n----\none\ntwo\n\n\ncampaign 1\n----\n----\na\n\nb\n----\n----\n'
   const [first, second] = casesOf(parseDataFile(text))
   t.match({ ...first! }, { command: 'add', input: 'v1 v2', expected: 'one\ntwo', line: 3 })
-  t.same(first!.args, [{ key: 'x', values: ['1', '2'] }, { key: 'y', values: ['3'] }])
+  t.same(first!.args, [
+    { key: 'x', values: ['1', '2'] },
+    { key: 'y', values: ['3'] },
+  ])
   t.equal(second!.expected, 'a\n\nb')
   t.equal(renderDataFile('# a\ncampaign 1\n----\nold\n\n# b\n', ['new']), '# a\ncampaign 1\n----\nnew\n\n# b\n')
   t.throws(() => parseDataFile('campaign 1\n'), /no ----/)

@@ -20,7 +20,10 @@ t.test('proposals reach every log in order, through a change of leaders', async 
   network.propose(2, 'b')
   for (const node of network.nodes.values()) {
     t.equal(node.describeLog(), '1/1, 2/1 a, 3/2, 4/2 b commit=4')
-    t.same(node.apply().map(one => Buffer.from(one.data).toString()), ['', 'a', '', 'b'])
+    t.same(
+      node.apply().map(one => Buffer.from(one.data).toString()),
+      ['', 'a', '', 'b'],
+    )
   }
 })
 
@@ -79,7 +82,13 @@ t.test('late messages of a deposed leader do no harm', async t => {
 })
 
 t.test('proposals need a live majority', async t => {
-  const cases = [[3, [], 2], [3, [3], 2], [3, [2, 3], 0], [4, [3, 4], 0], [5, [4, 5], 2]] as const
+  const cases = [
+    [3, [], 2],
+    [3, [3], 2],
+    [3, [2, 3], 0],
+    [4, [3, 4], 0],
+    [5, [4, 5], 2],
+  ] as const
   for (const [size, dead, committed] of cases) {
     const network = TestNetwork.of(size)
     for (const id of dead) network.isolate(id)
@@ -104,10 +113,20 @@ t.test('a follower forwards proposals to its leader, or drops them if so configu
 t.test('the commit index is what a majority has matched, in the own term only', async t => {
   const cases: [number[], number[], number, number][] = [
     // match of each member, terms of the leader's log, term, commit
-    [[1], [1], 1, 1], [[1], [1], 2, 0], [[2], [1, 2], 2, 2], [[1], [2], 2, 1],
-    [[2, 1, 1], [1, 2], 1, 1], [[2, 1, 1], [1, 1], 2, 0], [[2, 1, 2], [1, 2], 2, 2], [[2, 1, 2], [1, 1], 2, 0],
-    [[2, 1, 1, 1], [1, 2], 1, 1], [[2, 1, 1, 1], [1, 1], 2, 0], [[2, 1, 1, 2], [1, 2], 1, 1],
-    [[2, 1, 1, 2], [1, 1], 2, 0], [[2, 1, 2, 2], [1, 2], 2, 2], [[2, 1, 2, 2], [1, 1], 2, 0],
+    [[1], [1], 1, 1],
+    [[1], [1], 2, 0],
+    [[2], [1, 2], 2, 2],
+    [[1], [2], 2, 1],
+    [[2, 1, 1], [1, 2], 1, 1],
+    [[2, 1, 1], [1, 1], 2, 0],
+    [[2, 1, 2], [1, 2], 2, 2],
+    [[2, 1, 2], [1, 1], 2, 0],
+    [[2, 1, 1, 1], [1, 2], 1, 1],
+    [[2, 1, 1, 1], [1, 1], 2, 0],
+    [[2, 1, 1, 2], [1, 2], 1, 1],
+    [[2, 1, 1, 2], [1, 1], 2, 0],
+    [[2, 1, 2, 2], [1, 2], 2, 2],
+    [[2, 1, 2, 2], [1, 1], 2, 0],
   ]
   for (const [matches, log, term, commit] of cases) {
     const voters = matches.map((_, i) => i + 1)
@@ -146,7 +165,10 @@ t.test('a late, shorter append does not truncate what came after it', async t =>
   node.step({ type: type.Append, from: 1, term: 1, entries: entriesFrom(1, 1, 1, 1, 1) })
   node.step({ type: type.Append, from: 1, term: 1, entries: entriesFrom(1, 1, 1) })
   t.same(node.terms(), [1, 1, 1, 1])
-  t.same(node.take().map(one => one.index), [4, 2])
+  t.same(
+    node.take().map(one => one.index),
+    [4, 2],
+  )
 })
 
 t.test('an append below the commit index is answered with the commit index', async t => {
@@ -156,7 +178,10 @@ t.test('an append below the commit index is answered with the commit index', asy
 })
 
 t.test('a heartbeat moves the commit index forward only', async t => {
-  for (const [commit, after] of [[3, 3], [1, 2]] as const) {
+  for (const [commit, after] of [
+    [3, 3],
+    [1, 2],
+  ] as const) {
     const node = new TestNode(1, { voters: [1, 2], log: [1, 2, 3], hard: { term: 3, commit: 2 } })
     node.step({ type: type.Heartbeat, from: 2, term: 3, commit })
     t.equal(node.committed, after)
@@ -170,11 +195,21 @@ t.test('heartbeats carry the commit index as far as the follower is known to hol
   node.progress(2).match = 2
   node.progress(3).match = 7
   node.step({ type: type.Beat })
-  t.same(node.take().map(one => [one.to, one.type, one.commit]), [[2, type.Heartbeat, 2], [3, type.Heartbeat, 3]])
+  t.same(
+    node.take().map(one => [one.to, one.type, one.commit]),
+    [
+      [2, type.Heartbeat, 2],
+      [3, type.Heartbeat, 3],
+    ],
+  )
 })
 
 t.test('only a leader sends heartbeats', async t => {
-  for (const [role, count] of [['follower', 0], ['candidate', 0], ['leader', 2]] as const) {
+  for (const [role, count] of [
+    ['follower', 0],
+    ['candidate', 0],
+    ['leader', 2],
+  ] as const) {
     const node = new TestNode(1, { log: [1], hard: { term: 1 } })
     if (role !== 'follower') node.raft.becomeCandidate()
     if (role === 'leader') startLeading(node.raft)
@@ -225,16 +260,28 @@ t.test('while an answer is out, a probing follower gets nothing new', async t =>
   // 2 is up to date, 3 has not answered yet.
   node.step({ type: type.AppendResponse, from: 2, term: 1, index: 1 })
   t.equal(node.committed, 1)
-  t.same(node.take().map(one => one.to), [2, 3])
+  t.same(
+    node.take().map(one => one.to),
+    [2, 3],
+  )
   node.propose()
-  t.same(node.take().map(one => [one.to, one.type, one.entries.length]), [[2, type.Append, 1]])
+  t.same(
+    node.take().map(one => [one.to, one.type, one.entries.length]),
+    [[2, type.Append, 1]],
+  )
   // Now 3 answers as well: everything it misses goes out.
   node.step({ type: type.AppendResponse, from: 3, term: 1, index: 1 })
-  t.same(node.take().map(one => [one.to, one.type, one.entries.map(each => each.index)]), [[3, type.Append, [2]]])
+  t.same(
+    node.take().map(one => [one.to, one.type, one.entries.map(each => each.index)]),
+    [[3, type.Append, [2]]],
+  )
 })
 
 t.test('next runs ahead in replicate, not in probe', async t => {
-  for (const [state, next] of [['replicate', 4 + 1 + 1], ['probe', 2]] as const) {
+  for (const [state, next] of [
+    ['replicate', 4 + 1 + 1],
+    ['probe', 2],
+  ] as const) {
     const node = new TestNode(1, { voters: [1, 2], log: [1, 1, 1], hard: { term: 1 } }).makeLeader()
     const other = node.progress(2)
     if (state === 'replicate') other.becomeReplicate()
@@ -262,10 +309,22 @@ t.test('the answer of an old term to ourselves does not count in the new one', a
 
 /** Leader's log, follower's log, compacted up to: then the hint, and the next append. */
 const rejections: [string, number[], number[], number, [number, number], [number, number]][] = [
-  ['the leader skips a term that it does not have',
-    [1, 2, 2, 4, 4, 4, 4], [1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3], 0, [7, 3], [3, 2]],
-  ['the leader stops at a term that both have',
-    [1, 2, 2, 3, 4, 4, 4, 5], [1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3], 0, [8, 3], [4, 3]],
+  [
+    'the leader skips a term that it does not have',
+    [1, 2, 2, 4, 4, 4, 4],
+    [1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3],
+    0,
+    [7, 3],
+    [3, 2],
+  ],
+  [
+    'the leader stops at a term that both have',
+    [1, 2, 2, 3, 4, 4, 4, 5],
+    [1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3],
+    0,
+    [8, 3],
+    [4, 3],
+  ],
   ['the follower skips greater terms', [1, 1, 1, 1], [1, 2, 2, 4], 0, [1, 1], [1, 1]],
   ['the same with a longer leader', [1, 1, 1, 1, 1, 1], [1, 2, 2, 4], 0, [1, 1], [1, 1]],
   ['the same with a longer follower', [1, 1, 1, 1], [1, 2, 2, 4, 4, 4], 0, [1, 1], [1, 1]],
@@ -340,7 +399,9 @@ t.test('a network that loses, repeats and shuffles messages ends in equal logs',
     const random = seededRandom(seed)
     const nodes = [1, 2, 3].map(id => new TestNode(id, { voters: [1, 2, 3], maxInflightMessages: 4 }))
     const flight: Message[] = []
-    const say = (node: TestNode): void => { flight.push(...node.take()) }
+    const say = (node: TestNode): void => {
+      flight.push(...node.take())
+    }
     nodes[0]!.campaign()
     for (let turn = 0; turn < 2_000; turn++) {
       const node = nodes[random.below(3)]!

@@ -25,7 +25,10 @@ function needsSnapshot(node: TestNode): void {
 t.test('sending a snapshot notes its index', async t => {
   const node = leaderAt11()
   needsSnapshot(node)
-  t.same(node.take().map(one => [one.type, one.snapshot?.meta.index]), [[type.Snapshot, 11]])
+  t.same(
+    node.take().map(one => [one.type, one.snapshot?.meta.index]),
+    [[type.Snapshot, 11]],
+  )
   t.same([node.progress(2).state, node.progress(2).pendingSnapshot, node.progress(2).next], ['snapshot', 11, 12])
 })
 
@@ -98,7 +101,10 @@ t.test('storage that is still making one is asked again later', async t => {
   t.equal(node.progress(2).state, 'probe')
   ready = true
   node.step({ type: type.HeartbeatResponse, from: 2, term: node.term })
-  t.same(node.take().map(one => one.type), [type.Snapshot])
+  t.same(
+    node.take().map(one => one.type),
+    [type.Snapshot],
+  )
 })
 
 t.test('an unreachable report turns the stream into a probe', async t => {
@@ -121,9 +127,15 @@ t.test('restore: log, term, configuration; not twice; and no campaign before it 
   const node = follower(1, confState([1, 2, 3]))
   t.same([node.lastIndex, node.raft.log.termOrZero(11), node.committed], [11, 11, 11])
   t.same(node.raft.tracker.voterIds(), [1, 2, 3])
-  t.same(node.take().map(one => [one.type, one.index]), [[type.AppendResponse, 11]])
+  t.same(
+    node.take().map(one => [one.type, one.index]),
+    [[type.AppendResponse, 11]],
+  )
   node.step({ type: type.Snapshot, from: 9, term: 1, snapshot: snapshotAt(11, 11, confState([1, 2, 3])) })
-  t.same(node.take().map(one => one.index), [11])
+  t.same(
+    node.take().map(one => one.index),
+    [11],
+  )
   node.ticks(40)
   t.equal(node.role, 'follower')
   node.persist()
@@ -157,7 +169,10 @@ t.test('restore may demote a voter or promote a learner', async t => {
 t.test('restore refuses a snapshot whose configuration does not have us', async t => {
   const node = follower(1, confState([2, 3]))
   t.same([node.lastIndex, node.committed], [0, 0])
-  t.same(node.take().map(one => [one.type, one.index]), [[type.AppendResponse, 0]])
+  t.same(
+    node.take().map(one => [one.type, one.index]),
+    [[type.AppendResponse, 0]],
+  )
 })
 
 t.test('a snapshot that the log already holds only moves the commit index', async t => {
@@ -174,10 +189,19 @@ t.test('a snapshot replaces a conflicting tail, and entries that follow connect'
   const node = new TestNode(2, { log: [1, 1, 1, 1], hard: { term: 1, commit: 1 } })
   node.step({ type: type.Snapshot, from: 1, term: 3, snapshot: snapshotAt(4, 2, confState([1, 2, 3])) })
   node.step({ type: type.Append, from: 1, term: 3, index: 4, logTerm: 2, entries: entriesFrom(5, 3), commit: 5 })
-  t.same(node.take().map(one => [one.index, one.reject]), [[4, false], [5, false]])
+  t.same(
+    node.take().map(one => [one.index, one.reject]),
+    [
+      [4, false],
+      [5, false],
+    ],
+  )
   t.same(node.raft.log.nextCommitted(true), [], 'the snapshot comes first')
   node.persist()
-  t.same(node.apply().map(one => one.index), [5])
+  t.same(
+    node.apply().map(one => one.index),
+    [5],
+  )
 })
 
 t.test('a new learner is brought up by a snapshot', async t => {

@@ -75,8 +75,14 @@ t.test('progress prints what matters', async t => {
 })
 
 t.test('progress is paused in snapshot always, else when the flow is', async t => {
-  for (const [state, flow, paused] of [['probe', false, false], ['probe', true, true], ['replicate', false, false],
-    ['replicate', true, true], ['snapshot', false, true], ['snapshot', true, true]] as const) {
+  for (const [state, flow, paused] of [
+    ['probe', false, false],
+    ['probe', true, true],
+    ['replicate', false, false],
+    ['replicate', true, true],
+    ['snapshot', false, true],
+    ['snapshot', true, true],
+  ] as const) {
     const one = progress(0, 1, state)
     one.flowPaused = flow
     t.equal(one.paused, paused)
@@ -94,7 +100,11 @@ t.test('an update or a decrease resumes the flow', async t => {
 })
 
 t.test('becoming probe: after match, or after the snapshot if that was on its way', async t => {
-  for (const [state, pending, next] of [['replicate', 0, 2], ['snapshot', 10, 11], ['snapshot', 0, 2]] as const) {
+  for (const [state, pending, next] of [
+    ['replicate', 0, 2],
+    ['snapshot', 10, 11],
+    ['snapshot', 0, 2],
+  ] as const) {
     const one = progress(1, 5, state, pending)
     one.sentCommit = 40
     one.becomeProbe()
@@ -111,7 +121,12 @@ t.test('becoming replicate or snapshot', async t => {
 })
 
 t.test('an acknowledgement moves match, and next if that is behind', async t => {
-  const cases = [[2, 3, 5, false], [3, 3, 5, false], [4, 4, 5, true], [5, 5, 6, true]] as const
+  const cases = [
+    [2, 3, 5, false],
+    [3, 3, 5, false],
+    [4, 4, 5, true],
+    [5, 5, 6, true],
+  ] as const
   for (const [index, match, next, news] of cases) {
     const one = progress(3, 5)
     t.equal(one.maybeUpdate(index), news)
@@ -122,10 +137,17 @@ t.test('an acknowledgement moves match, and next if that is behind', async t => 
 t.test('a refusal moves next back, unless it is stale', async t => {
   const cases: [Progress['state'], number, number, number, number, boolean, number][] = [
     // state, match, next, rejected, hint → genuine, next
-    ['replicate', 5, 10, 5, 5, false, 10], ['replicate', 5, 10, 4, 4, false, 10], ['replicate', 5, 10, 9, 9, true, 6],
-    ['probe', 0, 0, 0, 0, false, 0], ['probe', 0, 10, 5, 5, false, 10], ['probe', 0, 10, 9, 9, true, 9],
-    ['probe', 0, 2, 1, 1, true, 1], ['probe', 0, 1, 0, 0, true, 1], ['probe', 0, 10, 9, 2, true, 3],
-    ['probe', 0, 10, 9, 0, true, 1], ['probe', 4, 10, 9, 1, true, 5],
+    ['replicate', 5, 10, 5, 5, false, 10],
+    ['replicate', 5, 10, 4, 4, false, 10],
+    ['replicate', 5, 10, 9, 9, true, 6],
+    ['probe', 0, 0, 0, 0, false, 0],
+    ['probe', 0, 10, 5, 5, false, 10],
+    ['probe', 0, 10, 9, 9, true, 9],
+    ['probe', 0, 2, 1, 1, true, 1],
+    ['probe', 0, 1, 0, 0, true, 1],
+    ['probe', 0, 10, 9, 2, true, 3],
+    ['probe', 0, 10, 9, 0, true, 1],
+    ['probe', 4, 10, 9, 1, true, 5],
   ]
   for (const [state, match, next, rejected, hint, genuine, after] of cases) {
     const one = progress(match, next, state)
@@ -162,7 +184,12 @@ t.test('the quorum is active when enough voters were recently active; learners d
   const restored = restoreMembership(confState([1, 2, 3], [4]), 1, limits)
   if (!restored.ok) throw new Error(restored.error)
   tracker.use(restored.value.config, restored.value.members)
-  for (const [active, expected] of [[[1], false], [[1, 4], false], [[1, 3], true], [[2, 3, 4], true]] as const) {
+  for (const [active, expected] of [
+    [[1], false],
+    [[1, 4], false],
+    [[1, 3], true],
+    [[2, 3, 4], true],
+  ] as const) {
     for (const member of tracker.members) member.recentActive = active.some(id => id === member.id)
     t.equal(tracker.quorumActive(), expected, `${active}`)
   }
@@ -189,8 +216,10 @@ t.test('restore: every kind of configuration comes back as it was', async t => {
     [confState([]), 'voters=()'],
     [confState([1, 2, 3]), 'voters=(1 2 3)'],
     [confState([1, 2, 3], [4, 5, 6]), 'voters=(1 2 3) learners=(4 5 6)'],
-    [{ ...confState([1, 2, 3], [5]), votersOutgoing: ids(1, 2, 4, 6), learnersNext: ids(4) },
-      'voters=(1 2 3)&&(1 2 4 6) learners=(5) learners_next=(4)'],
+    [
+      { ...confState([1, 2, 3], [5]), votersOutgoing: ids(1, 2, 4, 6), learnersNext: ids(4) },
+      'voters=(1 2 3)&&(1 2 4 6) learners=(5) learners_next=(4)',
+    ],
     [{ ...confState([2]), votersOutgoing: ids(1), autoLeave: true }, 'voters=(2)&&(1) autoleave'],
   ]
   for (const [state, text] of states) {

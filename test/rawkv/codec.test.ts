@@ -4,8 +4,20 @@ import { compareBytes, emptyBytes, equalBytes, toHex, utf8 } from '../../src/com
 import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
 import { afterKey } from '../../src/common/key-range.js'
 import {
-  ceilWireKey, engineKeyOf, expiryAt, expiryOf, keyspaceBounds, keyspaceMax, keyspaceOf, liveValue, storedValue, ttlLeft,
-  userKeyOf, wireKey, wireKeyOf, wireKeyOfText,
+  ceilWireKey,
+  engineKeyOf,
+  expiryAt,
+  expiryOf,
+  keyspaceBounds,
+  keyspaceMax,
+  keyspaceOf,
+  liveValue,
+  storedValue,
+  ttlLeft,
+  userKeyOf,
+  wireKey,
+  wireKeyOf,
+  wireKeyOfText,
 } from '../../src/rawkv/codec.js'
 import { checkBatch, checkEntry, checkKey, checkRange, checkRows, checkTtl } from '../../src/rawkv/limits.js'
 import { fc } from '../fast-check.js'
@@ -24,31 +36,48 @@ t.test('a wire key is `r`, three bytes of keyspace, the user key', async t => {
 })
 
 t.test('text keys are their UTF-8', async t => {
-  fc.assert(fc.property(fc.string({ unit: 'grapheme', maxLength: 30 }), text =>
-    equalBytes(wireKeyOfText(7, text), wireKey(7, utf8(text)))))
+  fc.assert(
+    fc.property(fc.string({ unit: 'grapheme', maxLength: 30 }), text =>
+      equalBytes(wireKeyOfText(7, text), wireKey(7, utf8(text))),
+    ),
+  )
   t.pass('in every alphabet')
 })
 
 t.test('laws of the key codec', async t => {
-  fc.assert(fc.property(bytes, fc.nat({ max: keyspaceMax }), (key, keyspace) => {
-    const wire = wireKey(keyspace, key)
-    const engine = engineKeyOf(wire)
-    return equalBytes(engine, encodeBytes(wire)) && equalBytes(wireKeyOf(engine), wire) &&
-      equalBytes(decodeBytes(engine)!.plain, wire) && equalBytes(userKeyOf(wire), key) && keyspaceOf(wire) === keyspace
-  }))
+  fc.assert(
+    fc.property(bytes, fc.nat({ max: keyspaceMax }), (key, keyspace) => {
+      const wire = wireKey(keyspace, key)
+      const engine = engineKeyOf(wire)
+      return (
+        equalBytes(engine, encodeBytes(wire)) &&
+        equalBytes(wireKeyOf(engine), wire) &&
+        equalBytes(decodeBytes(engine)!.plain, wire) &&
+        equalBytes(userKeyOf(wire), key) &&
+        keyspaceOf(wire) === keyspace
+      )
+    }),
+  )
   t.pass('decode is the inverse of encode, and both are memcomparable')
-  fc.assert(fc.property(bytes, bytes, (left, right) => {
-    const [a, b] = [engineKeyOf(wireKey(1, left)), engineKeyOf(wireKey(1, right))]
-    const after = afterKey(a)
-    return sign(compareBytes(a, b)) === sign(compareBytes(left, right)) &&
-      compareBytes(a, after) < 0 && (compareBytes(b, a) <= 0 || compareBytes(b, after) > 0)
-  }))
+  fc.assert(
+    fc.property(bytes, bytes, (left, right) => {
+      const [a, b] = [engineKeyOf(wireKey(1, left)), engineKeyOf(wireKey(1, right))]
+      const after = afterKey(a)
+      return (
+        sign(compareBytes(a, b)) === sign(compareBytes(left, right)) &&
+        compareBytes(a, after) < 0 &&
+        (compareBytes(b, a) <= 0 || compareBytes(b, after) > 0)
+      )
+    }),
+  )
   t.pass('engine order is user order, and nothing lies between a key and just after it')
-  fc.assert(fc.property(bytes, fc.nat({ max: keyspaceMax }), fc.nat({ max: keyspaceMax }), (key, one, other) => {
-    const { start, end } = keyspaceBounds(one)
-    const wire = wireKey(other, key)
-    return (compareBytes(wire, start) >= 0 && compareBytes(wire, end) < 0) === (one === other)
-  }))
+  fc.assert(
+    fc.property(bytes, fc.nat({ max: keyspaceMax }), fc.nat({ max: keyspaceMax }), (key, one, other) => {
+      const { start, end } = keyspaceBounds(one)
+      const wire = wireKey(other, key)
+      return (compareBytes(wire, start) >= 0 && compareBytes(wire, end) < 0) === (one === other)
+    }),
+  )
   t.pass('a keyspace holds its own keys and no others')
   t.same(engineKeyOf(emptyBytes), emptyBytes, 'no bound stays no bound')
   t.throws(() => wireKeyOf(utf8('nonsense')), { code: 'corruption' })
@@ -57,17 +86,24 @@ t.test('laws of the key codec', async t => {
 t.test('stored values carry their expiry behind the value', async t => {
   t.equal(toHex(storedValue(utf8('v'), 0)), '7600')
   t.equal(toHex(storedValue(utf8('v'), 0x123456789)), '76000000012345678901')
-  fc.assert(fc.property(bytes, fc.nat({ max: 2 ** 31 - 1 }), fc.nat(), (value, ttl, now) => {
-    const expiry = expiryAt(now, ttl)
-    const stored = storedValue(value, expiry)
-    const isLiveAt = (ms: number): boolean => {
-      const live = liveValue(stored, ms)
-      return live !== undefined && equalBytes(live, value)
-    }
-    if (ttl === 0) return expiryOf(stored) === 0 && isLiveAt(Number.MAX_SAFE_INTEGER) && ttlLeft(stored, now) === 0
-    const left = ttlLeft(stored, now)
-    return expiryOf(stored) === expiry && isLiveAt(now + ttl * 1000 - 1) && !isLiveAt(now + ttl * 1000 + 1000) && left === ttl
-  }))
+  fc.assert(
+    fc.property(bytes, fc.nat({ max: 2 ** 31 - 1 }), fc.nat(), (value, ttl, now) => {
+      const expiry = expiryAt(now, ttl)
+      const stored = storedValue(value, expiry)
+      const isLiveAt = (ms: number): boolean => {
+        const live = liveValue(stored, ms)
+        return live !== undefined && equalBytes(live, value)
+      }
+      if (ttl === 0) return expiryOf(stored) === 0 && isLiveAt(Number.MAX_SAFE_INTEGER) && ttlLeft(stored, now) === 0
+      const left = ttlLeft(stored, now)
+      return (
+        expiryOf(stored) === expiry &&
+        isLiveAt(now + ttl * 1000 - 1) &&
+        !isLiveAt(now + ttl * 1000 + 1000) &&
+        left === ttl
+      )
+    }),
+  )
   t.pass('alive for the whole TTL, gone a second later at most, and the TTL reads back')
   t.throws(() => liveValue(emptyBytes, 0), { code: 'corruption' })
   t.throws(() => liveValue(Uint8Array.of(1, 2, 9), 0), { code: 'corruption' })
@@ -95,27 +131,55 @@ t.test('limits have names', async t => {
 })
 
 t.test('any bytes may be a boundary: the first key behind it is found', async t => {
-  const few = fc.oneof(fc.uint8Array({ maxLength: 30 }),
+  const few = fc.oneof(
+    fc.uint8Array({ maxLength: 30 }),
     fc.array(fc.constantFrom(0, 1, 0x66, 0xf7, 0xf8, 0xfe, 0xff), { maxLength: 30 }).map(all => Uint8Array.from(all)),
-    fc.uint8Array({ maxLength: 20 }).map(encodeBytes))
-  const keys = fc.array(fc.constantFrom(0, 1, 0x66, 0xff), { minLength: 1, maxLength: 24 }).map(all => Uint8Array.from(all))
-  fc.assert(fc.property(few, keys, (boundary, key) => {
-    const first = ceilWireKey(boundary)
-    return compareBytes(encodeBytes(first), boundary) >= 0 && (compareBytes(encodeBytes(key), boundary) >= 0) === (compareBytes(key, first) >= 0)
-  }), { numRuns: rounds(2_000, 20_000) })
+    fc.uint8Array({ maxLength: 20 }).map(encodeBytes),
+  )
+  const keys = fc
+    .array(fc.constantFrom(0, 1, 0x66, 0xff), { minLength: 1, maxLength: 24 })
+    .map(all => Uint8Array.from(all))
+  fc.assert(
+    fc.property(few, keys, (boundary, key) => {
+      const first = ceilWireKey(boundary)
+      return (
+        compareBytes(encodeBytes(first), boundary) >= 0 &&
+        compareBytes(encodeBytes(key), boundary) >= 0 === compareBytes(key, first) >= 0
+      )
+    }),
+    { numRuns: rounds(2_000, 20_000) },
+  )
   fc.assert(fc.property(bytes, key => equalBytes(ceilWireKey(encodeBytes(key)), key)))
   t.pass()
 })
 
 t.test('region boundaries are valid keys', async t => {
   const at = (wire: number[]): string | undefined => validateBoundary(encodeBytes(Uint8Array.from(wire)))
-  for (const good of [[0x72, 0, 0, 0], [0x72, 255, 255, 255], [0x78, 0, 0, 1, 9], [0x72, 0, 0, 0, ...new Array<number>(8192).fill(255)]]) {
+  for (const good of [
+    [0x72, 0, 0, 0],
+    [0x72, 255, 255, 255],
+    [0x78, 0, 0, 1, 9],
+    [0x72, 0, 0, 0, ...new Array<number>(8192).fill(255)],
+  ]) {
     t.equal(at(good), undefined)
   }
-  for (const bad of [[], [0x72], [0x72, 255, 255], [0x73], [0x73, 0, 0, 0, 1], [0xff], [0x72, 0, 0, 0, ...new Array<number>(8193).fill(1)]]) {
+  for (const bad of [
+    [],
+    [0x72],
+    [0x72, 255, 255],
+    [0x73],
+    [0x73, 0, 0, 0, 1],
+    [0xff],
+    [0x72, 0, 0, 0, ...new Array<number>(8193).fill(1)],
+  ]) {
     t.type(at(bad), 'string')
   }
-  for (const bytes of [[], [0x72, 0, 0, 0, 0x61], [0x72, 0, 0, 0, 1, 0, 0, 0, 0xfb], [0x72, 0, 0, 0, 0, 0, 0, 0, 0xfb, 0]]) {
+  for (const bytes of [
+    [],
+    [0x72, 0, 0, 0, 0x61],
+    [0x72, 0, 0, 0, 1, 0, 0, 0, 0xfb],
+    [0x72, 0, 0, 0, 0, 0, 0, 0, 0xfb, 0],
+  ]) {
     t.type(validateBoundary(Uint8Array.from(bytes)), 'string')
   }
 })

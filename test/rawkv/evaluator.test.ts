@@ -2,7 +2,12 @@ import t from 'tap'
 import { equalBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
 import { liveValue, storedValue } from '../../src/rawkv/codec.js'
 import {
-  casOperandLength, decodeCasResult, putTtlOperandLength, rawEvaluator, writeCasOperand, writePutTtlOperand,
+  casOperandLength,
+  decodeCasResult,
+  putTtlOperandLength,
+  rawEvaluator,
+  writeCasOperand,
+  writePutTtlOperand,
 } from '../../src/rawkv/evaluator.js'
 import type { CasOperand } from '../../src/rawkv/evaluator.js'
 import { ApplyOp } from '../../src/store/api.js'
@@ -63,22 +68,24 @@ t.test('an operand that does not parse is corruption, never a guess', async t =>
 
 t.test('a chain of operations agrees with a plain variable', async t => {
   const value = fc.option(fc.constantFrom('', 'a', 'b'), { nil: undefined })
-  fc.assert(fc.property(fc.array(fc.tuple(value, value), { maxLength: 20 }), steps => {
-    let model: string | undefined
-    let disk: Uint8Array | undefined
-    return steps.every(([expected, next]) => {
-      const toBytes = (one: string | undefined): Uint8Array | undefined => one === undefined ? undefined : utf8(one)
-      const operand = { expected: toBytes(expected), value: toBytes(next), ttlSeconds: 0 }
-      const bytes = new Uint8Array(casOperandLength(operand))
-      writeCasOperand(bytes, 0, operand)
-      const outcome = rawEvaluator.evaluate(ApplyOp.CompareAndSwap, key, bytes, disk, 0)
-      const result = decodeCasResult(outcome.result)
-      const agrees = result.swapped === (model === expected) && text(result.previous) === model
-      if (result.swapped) model = next
-      if (outcome.effect === 'put') disk = outcome.bytes
-      if (outcome.effect === 'delete') disk = undefined
-      return agrees && (disk === undefined ? model === undefined : equalBytes(liveValue(disk, 0)!, utf8(model!)))
-    })
-  }))
+  fc.assert(
+    fc.property(fc.array(fc.tuple(value, value), { maxLength: 20 }), steps => {
+      let model: string | undefined
+      let disk: Uint8Array | undefined
+      return steps.every(([expected, next]) => {
+        const toBytes = (one: string | undefined): Uint8Array | undefined => (one === undefined ? undefined : utf8(one))
+        const operand = { expected: toBytes(expected), value: toBytes(next), ttlSeconds: 0 }
+        const bytes = new Uint8Array(casOperandLength(operand))
+        writeCasOperand(bytes, 0, operand)
+        const outcome = rawEvaluator.evaluate(ApplyOp.CompareAndSwap, key, bytes, disk, 0)
+        const result = decodeCasResult(outcome.result)
+        const agrees = result.swapped === (model === expected) && text(result.previous) === model
+        if (result.swapped) model = next
+        if (outcome.effect === 'put') disk = outcome.bytes
+        if (outcome.effect === 'delete') disk = undefined
+        return agrees && (disk === undefined ? model === undefined : equalBytes(liveValue(disk, 0)!, utf8(model!)))
+      })
+    }),
+  )
   t.pass('swapped, previous and what is stored')
 })

@@ -13,7 +13,15 @@ import { BatchOp, wholeValue } from '../../src/engine/api.js'
 import { Lent } from '../../src/engine/mem-reader.js'
 import { Page } from '../../src/engine/pages.js'
 import type {
-  Cf, EngineReader, Hot, PendingRead, ReadDone, Row, ScanOptions, ScanPage, ValuesPage,
+  Cf,
+  EngineReader,
+  Hot,
+  PendingRead,
+  ReadDone,
+  Row,
+  ScanOptions,
+  ScanPage,
+  ValuesPage,
 } from '../../src/engine/api.js'
 import { rawEvaluator } from '../../src/rawkv/evaluator.js'
 import { toHex } from '../../src/common/bytes.js'
@@ -29,7 +37,9 @@ export class MapReader implements EngineReader {
   failure: StorageError | undefined
   /** No thread takes a read. */
   isOverloaded = false
-  later: (run: () => void) => void = run => { queueMicrotask(run) }
+  later: (run: () => void) => void = run => {
+    queueMicrotask(run)
+  }
   readonly scans: ScanOptions[] = []
   readonly #lent = new Lent()
 
@@ -49,9 +59,13 @@ export class MapReader implements EngineReader {
   }
   scan(options: ScanOptions): ScanPage {
     this.scans.push(options)
-    const all = [...this.rows.values()].sort((left, right) => compareBytes(left.key, right.key))
-      .filter(row => compareBytes(row.key, options.start) >= 0 &&
-        (options.end.length === 0 || compareBytes(row.key, options.end) < 0))
+    const all = [...this.rows.values()]
+      .sort((left, right) => compareBytes(left.key, right.key))
+      .filter(
+        row =>
+          compareBytes(row.key, options.start) >= 0 &&
+          (options.end.length === 0 || compareBytes(row.key, options.end) < 0),
+      )
     if (options.reverse) all.reverse()
     const rows: Row[] = []
     let bytes = 0
@@ -64,21 +78,30 @@ export class MapReader implements EngineReader {
     return new Page(rows, false)
   }
 
-  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> { return this.#try(() => this.get(cf, key, tailBytes)) }
+  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> {
+    return this.#try(() => this.get(cf, key, tailBytes))
+  }
   tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
     return this.#try(() => this.multiGet(cf, keys.unpack(), bytesMax))
   }
   tryScan(options: ScanOptions): Hot<ScanPage> {
     this.#lent.end()
-    return this.#try(() => options.isBorrowed ? this.#lent.begin(this.scan(options)) : this.scan(options))
+    return this.#try(() => (options.isBorrowed ? this.#lent.begin(this.scan(options)) : this.scan(options)))
   }
-  getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
+  getLater(
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
     return this.#later(this.get(cf, key, tailBytes), done)
   }
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
     return this.#later(this.multiGet(cf, keys.unpack(), bytesMax), done)
   }
-  scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined { return this.#later(this.scan(options), done) }
+  scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
+    return this.#later(this.scan(options), done)
+  }
 
   #try<T>(read: () => T): Hot<T> {
     if (this.isCold) return 'cold'
@@ -90,7 +113,9 @@ export class MapReader implements EngineReader {
   #later<T>(found: T, done: ReadDone<T>): PendingRead | undefined {
     if (this.isOverloaded) return undefined
     const { failure } = this
-    this.later(() => { done(failure ? err(failure) : ok(found)) })
+    this.later(() => {
+      done(failure ? err(failure) : ok(found))
+    })
     return { cancel: () => {} }
   }
 }
@@ -111,13 +136,24 @@ export class FakeStore implements RegionStore {
   /** Asked before the region is looked at. */
   gate: (context: RequestContext) => ServerError | undefined = () => undefined
 
-  supports(): boolean { return true }
-  termOf(): undefined { return undefined }
-  regionAt(): undefined { return undefined }
+  supports(): boolean {
+    return true
+  }
+  termOf(): undefined {
+    return undefined
+  }
+  regionAt(): undefined {
+    return undefined
+  }
   observe(): void {}
-  deleteRows(): never { throw new Error('the fake store has no transactional rows') }
+  deleteRows(): never {
+    throw new Error('the fake store has no transactional rows')
+  }
 
-  constructor(public regions: readonly Region[], readonly reader = new MapReader()) {}
+  constructor(
+    public regions: readonly Region[],
+    readonly reader = new MapReader(),
+  ) {}
 
   #region(context: RequestContext, range: KeyRange): Result<Region, ServerError> {
     const failure = this.failures.shift() ?? this.gate(context)
@@ -127,8 +163,13 @@ export class FakeStore implements RegionStore {
     if (!sameEpoch(region.epoch, context.epoch)) return err({ kind: 'EpochNotMatch', currentRegions: this.regions })
     const isInside = range.single ? regionContains(region, range.start) : regionCovers(region, range.start, range.end)
     if (isInside) return ok(region)
-    return err({ kind: 'KeyNotInRegion', regionId: region.regionId, key: range.start,
-      startKey: region.startKey, endKey: region.endKey })
+    return err({
+      kind: 'KeyNotInRegion',
+      regionId: region.regionId,
+      key: range.start,
+      startKey: region.startKey,
+      endKey: region.endKey,
+    })
   }
 
   /** What reads that left the loop hear instead of their answer. */
@@ -143,15 +184,32 @@ export class FakeStore implements RegionStore {
     this.reads++
     const region = this.#region(context, range)
     const { reader, nowMs } = this
-    const pin = (): never => { throw new Error('nobody asks for one') }
+    const pin = (): never => {
+      throw new Error('nobody asks for one')
+    }
     if (!region.ok) return done(region)
-    done(ok({
-      reader, pin, ended: () => this.ended, region: region.value, term: term(1), visibleIndex: logIndex(1),
-      indexForReplica: () => logIndex(1), nowMs, failed: this.#failed, countRead: () => {},
-    }))
+    done(
+      ok({
+        reader,
+        pin,
+        ended: () => this.ended,
+        region: region.value,
+        term: term(1),
+        visibleIndex: logIndex(1),
+        indexForReplica: () => logIndex(1),
+        nowMs,
+        failed: this.#failed,
+        countRead: () => {},
+      }),
+    )
   }
 
-  readReplica(context: RequestContext, range: KeyRange, _index: LogIndex, done: (result: Result<RegionView, ServerError>) => void): void {
+  readReplica(
+    context: RequestContext,
+    range: KeyRange,
+    _index: LogIndex,
+    done: (result: Result<RegionView, ServerError>) => void,
+  ): void {
     this.read(context, range, done)
   }
   leaderOf(context: RequestContext, range: KeyRange): Result<undefined, ServerError> {
@@ -159,14 +217,18 @@ export class FakeStore implements RegionStore {
     return region.ok ? ok(undefined) : region
   }
 
-  write(context: RequestContext, range: KeyRange, records: Uint8Array,
-    done: (result: Result<readonly Uint8Array[], ServerError>) => void): void {
+  write(
+    context: RequestContext,
+    range: KeyRange,
+    records: Uint8Array,
+    done: (result: Result<readonly Uint8Array[], ServerError>) => void,
+  ): void {
     this.writes++
     const region = this.#region(context, range)
     if (!region.ok) return done(region)
     const results: Uint8Array[] = []
     const view = new DataView(records.buffer, records.byteOffset, records.byteLength)
-    for (let at = 0; at < records.length;) {
+    for (let at = 0; at < records.length; ) {
       const keyBytes = view.getUint32(at + 4, true)
       const valueBytes = view.getUint32(at + 8, true)
       const key = records.subarray(at + 12, at + 12 + keyBytes)
@@ -203,7 +265,9 @@ export class FakeEnv implements Env {
   #order = 0
   #timers: { at: number; order: number; run: () => void }[] = []
 
-  constructor(seed = 1) { this.#seed = seed }
+  constructor(seed = 1) {
+    this.#seed = seed
+  }
 
   readonly clock = { monotonicMs: (): number => this.nowMs, wallMs: (): number => 1_700_000_000_000 + this.nowMs }
   readonly random = {
@@ -214,25 +278,36 @@ export class FakeEnv implements Env {
     below: (bound: number): number => Math.floor(this.random.float() * bound),
     bytes: (count: number): Uint8Array => Uint8Array.from({ length: count }, () => this.random.below(256)),
   }
-  get network(): never { throw new Error('no network here') }
+  get network(): never {
+    throw new Error('no network here')
+  }
 
   setTimer(delayMs: number, run: () => void): Timer {
     const timer = { at: this.nowMs + Math.max(0, delayMs), order: this.#order++, run }
     this.#timers.push(timer)
-    return { cancel: () => { this.#timers = this.#timers.filter(other => other !== timer) } }
+    return {
+      cancel: () => {
+        this.#timers = this.#timers.filter(other => other !== timer)
+      },
+    }
   }
-  defer(run: () => void): void { this.setTimer(0, run) }
+  defer(run: () => void): void {
+    this.setTimer(0, run)
+  }
   log(): void {}
   failpoint(): void {}
 
-  get timers(): number { return this.#timers.length }
+  get timers(): number {
+    return this.#timers.length
+  }
 
   /** Runs whatever is due now. */
   async advance(ms: number): Promise<void> {
     const until = this.nowMs + ms
     for (;;) {
       for (let i = 0; i < 20; i++) await Promise.resolve()
-      const next = this.#timers.filter(timer => timer.at <= until)
+      const next = this.#timers
+        .filter(timer => timer.at <= until)
         .sort((left, right) => left.at - right.at || left.order - right.order)[0]
       if (!next) break
       this.#timers = this.#timers.filter(timer => timer !== next)
@@ -246,7 +321,14 @@ export class FakeEnv implements Env {
   /** Advances until the promise settles; a promise that hangs fails the test. */
   async settle<T>(promise: Promise<T>, withinMs = 120_000): Promise<T> {
     const state: { outcome?: { ok: true; value: T } | { ok: false; reason: unknown } } = {}
-    promise.then(value => { state.outcome = { ok: true, value } }, reason => { state.outcome = { ok: false, reason } })
+    promise.then(
+      value => {
+        state.outcome = { ok: true, value }
+      },
+      reason => {
+        state.outcome = { ok: false, reason }
+      },
+    )
     const until = this.nowMs + withinMs
     for (;;) {
       await this.advance(0)

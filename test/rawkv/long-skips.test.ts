@@ -28,7 +28,12 @@ t.test(`limit 1 behind ${count} expired or deleted rows`, async t => {
     rmSync(dataDir, { recursive: true })
   })
   await cluster.stopStore(0)
-  const engine = openRocksEngine({ path: join(dataDir, 'store-1', 'db'), onError: error => { throw error } })
+  const engine = openRocksEngine({
+    path: join(dataDir, 'store-1', 'db'),
+    onError: error => {
+      throw error
+    },
+  })
   const [live, expired] = [storedValue(utf8('v'), 0), storedValue(utf8('v'), 1)]
   const writer = new BatchWriter()
   for (const kind of ['expired', 'deleted']) {
@@ -42,35 +47,60 @@ t.test(`limit 1 behind ${count} expired or deleted rows`, async t => {
   await engine.close()
   await cluster.startStore(0)
 
-  const { client: { raw }, pd } = cluster.connection()
+  const {
+    client: { raw },
+    pd,
+  } = cluster.connection()
   // Deleted while the store runs: a compaction at its start would remove the tombstones.
-  for (let from = 0; from < count; from += 10_000) await raw.batchDelete(Array.from({ length: 10_000 }, (_, at) => `deleted/m${from + at}`))
-  const { region: { regionId, epoch } } = (await pd.getRegion(engineKeyOf(wire('k'))))!
+  for (let from = 0; from < count; from += 10_000)
+    await raw.batchDelete(Array.from({ length: 10_000 }, (_, at) => `deleted/m${from + at}`))
+  const {
+    region: { regionId, epoch },
+  } = (await pd.getRegion(engineKeyOf(wire('k'))))!
   const context = { regionId: BigInt(regionId), regionEpoch: { version: BigInt(epoch.version) }, apiVersion: 2 }
   const { grpcAddress, statusAddress } = cluster.stores[0]!
   const tikv = new GrpcClient<TikvService>(grpcAddress, 'tikvpb.Tikv')
-  t.teardown(() => { tikv.close() })
+  t.teardown(() => {
+    tikv.close()
+  })
   const views = async (): Promise<number> => {
     const metrics = await (await fetch(`http://${statusAddress}/metrics`)).text()
-    return [...metrics.matchAll(/^karst_store_(?:lease|index)_reads_total\S* (\d+)/gm)].reduce((sum, [, value]) => sum + Number(value), 0)
+    return [...metrics.matchAll(/^karst_store_(?:lease|index)_reads_total\S* (\d+)/gm)].reduce(
+      (sum, [, value]) => sum + Number(value),
+      0,
+    )
   }
   const native = async (start: string, end: string, reverse: boolean): Promise<string[]> => {
     const keys = []
-    for await (const { key } of raw[reverse ? 'reverseScan' : 'scan']({ start, end }, { limit: 1 })) keys.push(textOf(key))
+    for await (const { key } of raw[reverse ? 'reverseScan' : 'scan']({ start, end }, { limit: 1 }))
+      keys.push(textOf(key))
     return keys
   }
   const grpc = async (start: string, end: string, reverse: boolean): Promise<string[]> => {
     const [startKey, endKey] = reverse ? [wire(end), wire(start)] : [wire(start), wire(end)]
-    return (await tikv.call('RawScan', { context, startKey, endKey, reverse, limit: 1 })).kvs.map(({ key }) => textOf(key.subarray(4)))
+    return (await tikv.call('RawScan', { context, startKey, endKey, reverse, limit: 1 })).kvs.map(({ key }) =>
+      textOf(key.subarray(4)),
+    )
   }
   for (const kind of ['expired', 'deleted']) {
     for (const scan of [native, grpc]) {
-      for (const [start, end, reverse, found] of [['b', '~', false, ['z']], ['', 'y', true, ['a']], ['b', 'y', false, []]] as const) {
+      for (const [start, end, reverse, found] of [
+        ['b', '~', false, ['z']],
+        ['', 'y', true, ['a']],
+        ['b', 'y', false, []],
+      ] as const) {
         const [before, fromMs] = [await views(), process.uptime() * 1_000]
         const name = `${kind}, ${scan.name}, ${reverse ? 'reverse' : 'forward'} to ${found[0] ?? 'the end'}`
-        t.same(await scan(`${kind}/${start}`, `${kind}/${end}`, reverse), found.map(edge => `${kind}/${edge}`), name)
-        const pages = await views() - before
-        t.ok(pages > 0 && pages < 12 + count / 4_000, `${pages} pages in ${Math.round(process.uptime() * 1_000 - fromMs)} ms`)
+        t.same(
+          await scan(`${kind}/${start}`, `${kind}/${end}`, reverse),
+          found.map(edge => `${kind}/${edge}`),
+          name,
+        )
+        const pages = (await views()) - before
+        t.ok(
+          pages > 0 && pages < 12 + count / 4_000,
+          `${pages} pages in ${Math.round(process.uptime() * 1_000 - fromMs)} ms`,
+        )
       }
     }
   }

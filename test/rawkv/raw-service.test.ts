@@ -14,36 +14,65 @@ const packed = (keys: readonly Uint8Array[]): PackedKeys => PackedKeys.of(keys)
 
 const k = (text: string): Uint8Array => wireKey(1, utf8(text))
 const region = (id: number, start: Uint8Array, end: Uint8Array): Region => ({
-  regionId: regionId(id), startKey: engineKeyOf(start), endKey: engineKeyOf(end), epoch: { confVer: 1, version: 1 },
+  regionId: regionId(id),
+  startKey: engineKeyOf(start),
+  endKey: engineKeyOf(end),
+  epoch: { confVer: 1, version: 1 },
   peers: [{ peerId: peerId(id * 10), storeId: storeId(1), role: 'voter' }],
 })
-const contextOf = (id: number, timeoutMs = 1000): RequestContext =>
-  ({ regionId: regionId(id), epoch: { confVer: 1, version: 1 }, peerId: peerId(id * 10), timeoutMs })
+const contextOf = (id: number, timeoutMs = 1000): RequestContext => ({
+  regionId: regionId(id),
+  epoch: { confVer: 1, version: 1 },
+  peerId: peerId(id * 10),
+  timeoutMs,
+})
 
 function setUp() {
   const store = new FakeStore([region(1, emptyBytes, k('m')), region(2, k('m'), emptyBytes)])
   const env = new FakeEnv()
   const handlers = createRawHandlers(store, env)
-  const rpc = { remote: 'test', role: 'client' as const, nodeId: 0, features: 0n, arrivedAtMs: env.nowMs, isWrittenAtOnce: true }
+  const rpc = {
+    remote: 'test',
+    role: 'client' as const,
+    nodeId: 0,
+    features: 0n,
+    arrivedAtMs: env.nowMs,
+    isWrittenAtOnce: true,
+  }
   async function call<N extends RpcName>(name: N, request: Requests[N]): Promise<RpcResult<N>> {
     const handler = handlers[name] as RpcHandler<N> | undefined
     let answers = 0
-    const answer = new Promise<RpcResult<N>>(resolve => handler!(request, result => {
-      answers++
-      resolve(result)
-    }, rpc))
+    const answer = new Promise<RpcResult<N>>(resolve =>
+      handler!(
+        request,
+        result => {
+          answers++
+          resolve(result)
+        },
+        rpc,
+      ),
+    )
     const result = await env.settle(answer)
     if (answers !== 1) throw new Error(`${name} answered ${answers} times`)
     return result
   }
   async function rows(start: string, end: string, more: Partial<Requests['RawScan']> & { region: number }) {
     const result = await call('RawScan', {
-      context: contextOf(more.region), start: k(start), end: end === '' ? emptyBytes : k(end), rowsMax: 100,
-      keysOnly: false, reverse: false, ...more,
+      context: contextOf(more.region),
+      start: k(start),
+      end: end === '' ? emptyBytes : k(end),
+      rowsMax: 100,
+      keysOnly: false,
+      reverse: false,
+      ...more,
     })
     if (!result.ok) return result.error.kind
-    return result.value.rows.unpack().map(row => `${fromUtf8(userKeyOf(row.key))}=${fromUtf8(row.value)}`).join(' ') +
-      (result.value.more ? ' …' : '')
+    return (
+      result.value.rows
+        .unpack()
+        .map(row => `${fromUtf8(userKeyOf(row.key))}=${fromUtf8(row.value)}`)
+        .join(' ') + (result.value.more ? ' …' : '')
+    )
   }
   const put = (key: string, value: string, ttlSeconds = 0) =>
     call('RawPut', { context: contextOf(key < 'm' ? 1 : 2), key: k(key), value: utf8(value), ttlSeconds })
@@ -83,12 +112,24 @@ t.test('compare and swap through the service', async t => {
 t.test('a batch lies in one region or nothing happens', async t => {
   const { call, store } = setUp()
   const pair = (key: string) => ({ key: k(key), value: utf8(key), ttlSeconds: 0 })
-  t.match(await call('RawBatchPut', { context: contextOf(1), pairs: [pair('z'), pair('a')] }), { error: { kind: 'KeyNotInRegion' } })
+  t.match(await call('RawBatchPut', { context: contextOf(1), pairs: [pair('z'), pair('a')] }), {
+    error: { kind: 'KeyNotInRegion' },
+  })
   t.equal(store.reader.rows.size, 0)
-  t.match(await call('RawBatchPut', { context: contextOf(1), pairs: [pair('c'), pair('a'), { ...pair('b'), ttlSeconds: 5 }] }), { ok: true })
-  t.same(await call('RawBatchGet', { context: contextOf(1), keys: packed([k('b'), k('bb'), k('a')]), prefixWelcome: false }),
-    { ok: true, value: { values: [utf8('b'), undefined, utf8('a')], more: false } })
-  t.match(await call('RawBatchGet', { context: contextOf(1), keys: packed([k('b'), k('z')]), prefixWelcome: false }), { error: { kind: 'KeyNotInRegion' } })
+  t.match(
+    await call('RawBatchPut', {
+      context: contextOf(1),
+      pairs: [pair('c'), pair('a'), { ...pair('b'), ttlSeconds: 5 }],
+    }),
+    { ok: true },
+  )
+  t.same(
+    await call('RawBatchGet', { context: contextOf(1), keys: packed([k('b'), k('bb'), k('a')]), prefixWelcome: false }),
+    { ok: true, value: { values: [utf8('b'), undefined, utf8('a')], more: false } },
+  )
+  t.match(await call('RawBatchGet', { context: contextOf(1), keys: packed([k('b'), k('z')]), prefixWelcome: false }), {
+    error: { kind: 'KeyNotInRegion' },
+  })
   t.match(await call('RawBatchDelete', { context: contextOf(1), keys: [k('c'), k('a')] }), { ok: true })
   t.equal(store.reader.rows.size, 1)
 })
@@ -141,18 +182,35 @@ t.test('invalid, late and oversized requests are refused before the store sees t
   const { call, env, store } = setUp()
   const context = contextOf(1)
   const big = new Uint8Array(9 << 20)
-  t.match(await call('RawPut', { context, key: k('a'), value: big, ttlSeconds: 0 }), { error: { limit: 'entryBytesMax' } })
-  t.match(await call('RawPut', { context, key: k('a'), value: big.subarray(0, 1), ttlSeconds: -1 }), { error: { kind: 'InvalidArgument' } })
+  t.match(await call('RawPut', { context, key: k('a'), value: big, ttlSeconds: 0 }), {
+    error: { limit: 'entryBytesMax' },
+  })
+  t.match(await call('RawPut', { context, key: k('a'), value: big.subarray(0, 1), ttlSeconds: -1 }), {
+    error: { kind: 'InvalidArgument' },
+  })
   t.match(await call('RawGet', { context, key: k('x'.repeat(8193)) }), { error: { limit: 'keyBytesMax' } })
   t.match(await call('RawGet', { context, key: utf8('plain') }), { error: { kind: 'InvalidArgument' } })
-  t.match(await call('RawBatchGet', { context, keys: packed([]), prefixWelcome: false }), { error: { kind: 'InvalidArgument' } })
-  t.match(await call('RawBatchPut', { context, pairs: Array.from({ length: 3 }, () => ({ key: k('a'), value: big.subarray(0, 3 << 20), ttlSeconds: 0 })) }),
-    { error: { limit: 'entryBytesMax' } })
+  t.match(await call('RawBatchGet', { context, keys: packed([]), prefixWelcome: false }), {
+    error: { kind: 'InvalidArgument' },
+  })
+  t.match(
+    await call('RawBatchPut', {
+      context,
+      pairs: Array.from({ length: 3 }, () => ({ key: k('a'), value: big.subarray(0, 3 << 20), ttlSeconds: 0 })),
+    }),
+    { error: { limit: 'entryBytesMax' } },
+  )
   env.nowMs += 1000
   t.match(await call('RawGet', { context, key: k('a') }), { error: { kind: 'DeadlineExceeded' } })
-  t.match(await call('RawPut', { context, key: k('a'), value: utf8('v'), ttlSeconds: 0 }), { error: { kind: 'DeadlineExceeded' } })
+  t.match(await call('RawPut', { context, key: k('a'), value: utf8('v'), ttlSeconds: 0 }), {
+    error: { kind: 'DeadlineExceeded' },
+  })
   t.equal(store.reads + store.writes, 0)
-  t.match(await call('RawGet', { context: contextOf(1, 0), key: k('a') }), { ok: true }, 'no budget of its own: no deadline')
+  t.match(
+    await call('RawGet', { context: contextOf(1, 0), key: k('a') }),
+    { ok: true },
+    'no budget of its own: no deadline',
+  )
   store.isBusy = true
   t.match(await call('RawDelete', { context: contextOf(1, 0), key: k('a') }), { error: { kind: 'ServerIsBusy' } })
   t.equal(store.writes, 0)
@@ -164,7 +222,9 @@ t.test('an answer of many large values names its limit', async t => {
   for (const key of ['a', 'b', 'c']) {
     await call('RawPut', { context, key: k(key), value: new Uint8Array(2 << 20), ttlSeconds: 0 })
   }
-  t.match(await call('RawBatchGet', { context, keys: packed([k('a'), k('b'), k('c')]), prefixWelcome: false }), { error: { limit: 'responseBytesMax' } })
+  t.match(await call('RawBatchGet', { context, keys: packed([k('a'), k('b'), k('c')]), prefixWelcome: false }), {
+    error: { limit: 'responseBytesMax' },
+  })
   t.match(await call('RawBatchGet', { context, keys: packed([k('a'), k('b')]), prefixWelcome: false }), { ok: true })
 })
 
@@ -177,11 +237,14 @@ t.test('an uncached read runs on a read thread, on the same view, and returns th
   t.match(await call('RawGet', { context, key: k('a') }), { value: { value: utf8('A') } })
   t.same(await call('RawGet', { context, key: k('c') }), { ok: true, value: { value: undefined } }, 'expired')
   t.same(await call('RawGetTtl', { context, key: k('a') }), { ok: true, value: { ttlSeconds: 0 } })
-  t.match(await call('RawBatchGet', { context, keys: packed([k('b'), k('bb')]), prefixWelcome: true }),
-    { value: { values: [utf8('B'), undefined], more: false } })
+  t.match(await call('RawBatchGet', { context, keys: packed([k('b'), k('bb')]), prefixWelcome: true }), {
+    value: { values: [utf8('B'), undefined], more: false },
+  })
   t.equal(await rows('a', 'z', { region: 1 }), 'a=A b=B')
   let run: () => void = () => {}
-  store.reader.later = late => { run = late }
+  store.reader.later = late => {
+    run = late
+  }
   const answer = call('RawGet', { context, key: k('a') })
   store.regions = []
   store.reader.rows.clear()
@@ -190,9 +253,15 @@ t.test('an uncached read runs on a read thread, on the same view, and returns th
 
   store.ended = { kind: 'RegionNotFound', regionId: regionId(2) }
   store.regions = [region(2, emptyBytes, emptyBytes)]
-  store.reader.later = late => { queueMicrotask(late) }
+  store.reader.later = late => {
+    queueMicrotask(late)
+  }
   const gone = { ok: false, error: store.ended }
-  t.same(await call('RawGet', { context: contextOf(2), key: k('a') }), gone, 'its files may have gone, too: that nothing was found says nothing')
+  t.same(
+    await call('RawGet', { context: contextOf(2), key: k('a') }),
+    gone,
+    'its files may have gone, too: that nothing was found says nothing',
+  )
   t.equal(await rows('a', 'z', { region: 2 }), 'RegionNotFound')
 })
 
@@ -213,7 +282,9 @@ t.test('too many concurrent reads get a busy error; damage is reported to the st
     store.reader.isCold = isCold
     t.match(await call('RawGet', { context, key: k('a') }), { error: { reason: /checksum/ } })
     t.match(await call('RawGetTtl', { context, key: k('a') }), { error: { reason: /checksum/ } })
-    t.match(await call('RawBatchGet', { context, keys: packed([k('a')]), prefixWelcome: false }), { error: { reason: /checksum/ } })
+    t.match(await call('RawBatchGet', { context, keys: packed([k('a')]), prefixWelcome: false }), {
+      error: { reason: /checksum/ },
+    })
     t.equal(await rows('a', 'z', { region: 1 }), 'ServerIsBusy')
   }
   t.equal(store.readFailures.length, 8)
@@ -223,15 +294,29 @@ t.test('a partial response is returned where it is allowed, and a scan page ends
   const { call, rows, store, put } = setUp()
   const context = contextOf(1)
   for (const key of ['a', 'b', 'c']) {
-    await call('RawPut', { context, key: k(key), value: new Uint8Array(2 << 20).fill(key.charCodeAt(0)), ttlSeconds: 0 })
+    await call('RawPut', {
+      context,
+      key: k(key),
+      value: new Uint8Array(2 << 20).fill(key.charCodeAt(0)),
+      ttlSeconds: 0,
+    })
   }
   const keys = Array.from({ length: 40 }, (_, i) => k('abc'[i % 3]!))
   const answer = await call('RawBatchGet', { context, keys: packed(keys), prefixWelcome: true })
   t.match(answer, { ok: true, value: { values: { length: 2 }, more: true } }, 'duplicates count each time')
-  t.match(await call('RawBatchGet', { context, keys: packed(keys.slice(0, 2)), prefixWelcome: false }), { value: { more: false } })
-  t.equal((await rows('a', 'z', { region: 1, keysOnly: true })), 'a= b= c=')
+  t.match(await call('RawBatchGet', { context, keys: packed(keys.slice(0, 2)), prefixWelcome: false }), {
+    value: { more: false },
+  })
+  t.equal(await rows('a', 'z', { region: 1, keysOnly: true }), 'a= b= c=')
   t.equal(store.reader.scans.at(-1)?.valueTailBytes, 9, 'values stay where they are')
   for (let i = 0; i < 1100; i++) await put(`d${String(i).padStart(5, '0')}`, '')
-  const page = await call('RawScan', { context, start: k('d'), end: k('e'), rowsMax: 10_000, keysOnly: true, reverse: false })
+  const page = await call('RawScan', {
+    context,
+    start: k('d'),
+    end: k('e'),
+    rowsMax: 10_000,
+    keysOnly: true,
+    reverse: false,
+  })
   t.match(page, { value: { rows: { length: 1024 }, more: true } })
 })

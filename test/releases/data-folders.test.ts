@@ -35,33 +35,57 @@ async function unpacked(t: Test, release: ReleaseName): Promise<{ home: string; 
 /** In this process, on the folders in `home`. */
 async function opened(t: Test, home: string): Promise<Cluster> {
   const storeConfig = { 'server.labels': { zone: 'a' }, 'storage.reserve-space': '0B' }
-  const cluster = await startCluster({ stores: 1, dataDir: home, pdConfig: { 'replication.max-replicas': 1 }, storeConfig, timeoutMs: patienceMs })
+  const cluster = await startCluster({
+    stores: 1,
+    dataDir: home,
+    pdConfig: { 'replication.max-replicas': 1 },
+    storeConfig,
+    timeoutMs: patienceMs,
+  })
   t.teardown(() => cluster.close())
   return cluster
 }
 
-const hasTtl = async (cluster: Cluster): Promise<boolean> => (await cluster.client().raw.getTtl('ttl') ?? 0) > ttlSeconds / 10
+const hasTtl = async (cluster: Cluster): Promise<boolean> =>
+  ((await cluster.client().raw.getTtl('ttl')) ?? 0) > ttlSeconds / 10
 
 for (const release of releases) {
   t.test(`the folders of ${release} open whole and take writes`, async t => {
     const { home } = await unpacked(t, release)
     if (isSince(release, 'f6f19e09')) renameSync(join(home, 'node-1/slot-1'), join(home, 'store-1'))
-    const { clusterId, storeId } = JSON.parse(readFileSync(join(home, 'store-1/STORE.json'), 'utf8')) as Record<string, unknown>
+    const { clusterId, storeId } = JSON.parse(readFileSync(join(home, 'store-1/STORE.json'), 'utf8')) as Record<
+      string,
+      unknown
+    >
     const phases = isSince(release, 'e0780dfb') ? recordedPhases(t, home) : undefined
     const cluster = await opened(t, home)
     t.match(await (await fetch(`http://${cluster.stores[0]!.statusAddress}/status`)).json(), { clusterId, storeId })
-    t.same(await karstContentsOf({ connect }, cluster.pdAddresses), { ...expected, ...!isSince(release, '290b2f5') && { txn: [] } })
+    t.same(await karstContentsOf({ connect }, cluster.pdAddresses), {
+      ...expected,
+      ...(!isSince(release, '290b2f5') && { txn: [] }),
+    })
     t.ok(await hasTtl(cluster), 'the TTL is kept')
     if (isSince(release, '290b2f5')) {
-      const api = async (path: string): Promise<string> => await (await fetch(`http://${cluster.pdStatusAddresses[0]}/pd/api/v1/${path}`)).text()
+      const api = async (path: string): Promise<string> =>
+        await (await fetch(`http://${cluster.pdStatusAddresses[0]}/pd/api/v1/${path}`)).text()
       t.match(await api('labels'), /"r1"/, 'a label set at run time')
       t.match(await api('config/schedule'), /"max-store-down-time": "2h/, 'a setting changed at run time')
     }
-    if (phases !== undefined) t.same(await contentsOf({ connect }, cluster.pdAddresses), phases.second.contents, 'TiDB\'s data and the etcd keys')
+    if (phases !== undefined)
+      t.same(
+        await contentsOf({ connect }, cluster.pdAddresses),
+        phases.second.contents,
+        "TiDB's data and the etcd keys",
+      )
     const client = cluster.client({ timeoutMs: patienceMs })
     await client.raw.put('new', 'raw')
     await client.transact(txn => txn.put('t/01', 'txn'))
-    t.same([await client.raw.get('new'), await client.transact(txn => txn.get('t/01'))].map(value => Buffer.from(value!).toString()), ['raw', 'txn'])
+    t.same(
+      [await client.raw.get('new'), await client.transact(txn => txn.get('t/01'))].map(value =>
+        Buffer.from(value!).toString(),
+      ),
+      ['raw', 'txn'],
+    )
     if (phases !== undefined) await checkBackups(t, home, cluster, phases)
   })
 }
@@ -69,7 +93,8 @@ for (const release of releases) {
 for (const release of releases.filter(one => isSince(one, 'f6f19e09'))) {
   t.test(`a node of ${release} starts with its identity, its rows and its staged files`, async t => {
     const { home, nodes } = await unpacked(t, release)
-    const recorded = (path: string): Record<string, unknown> => JSON.parse(readFileSync(join(home, path), 'utf8')) as Record<string, unknown>
+    const recorded = (path: string): Record<string, unknown> =>
+      JSON.parse(readFileSync(join(home, path), 'utf8')) as Record<string, unknown>
     const [{ nodeId }, { storeId }] = [recorded('node-1/NODE.json'), recorded('node-1/slot-1/STORE.json')]
     const [, ready] = await nodes.start(currentRoot)
     t.has(ready, { nodeId, stores: [{ storeId }] })
@@ -92,13 +117,18 @@ function recordedPhases(t: Test, home: string): RecordedPhases {
   const phases = JSON.parse(readFileSync(join(home, 'contents.json'), 'utf8')) as RecordedPhases
   const [now, offsetMs] = [Date.now, phases.second.atMs + 60_000 - Date.now()]
   Date.now = () => now() + offsetMs
-  t.teardown(() => { Date.now = now })
+  t.teardown(() => {
+    Date.now = now
+  })
   return phases
 }
 
 /** A backup leaves out leased etcd keys and those of running servers, and a restore gives keys new revisions. */
 const asBackedUp = ({ etcd, ...rest }: Contents): object => ({
-  ...rest, etcd: etcd.filter(({ key, lease }) => lease === 0 && !/^\/(tidb|topology)\//.test(key)).map(({ key, value }) => [key, value]),
+  ...rest,
+  etcd: etcd
+    .filter(({ key, lease }) => lease === 0 && !/^\/(tidb|topology)\//.test(key))
+    .map(({ key, value }) => [key, value]),
 })
 
 /** @param source  has changed since the release's last backup */
@@ -107,7 +137,10 @@ async function checkBackups(t: Test, home: string, source: Cluster, { first, sec
   t.teardown(() => cli.close())
   const backup = async (...args: string[]): Promise<Record<string, unknown>> =>
     JSON.parse(await cli.mustRun(['backup', ...args, '--json'])) as Record<string, unknown>
-  t.ok(Object.keys(first.contents.tidb).length > 10 && first.contents.etcd.length > 4, 'the recording has TiDB\'s tables and etcd keys')
+  t.ok(
+    Object.keys(first.contents.tidb).length > 10 && first.contents.etcd.length > 4,
+    "the recording has TiDB's tables and etcd keys",
+  )
   t.match(await backup('verify', 'backups'), { name: second.backup, base: first.backup })
   const restores = async (what: string, name: string, wanted: Contents): Promise<void> => {
     const target = await startCluster({ stores: 1, timeoutMs: patienceMs })
@@ -123,14 +156,26 @@ async function checkBackups(t: Test, home: string, source: Cluster, { first, sec
   await restores('its incremental backup', second.backup, second.contents)
   const third = await backup('create', 'backups', '--incremental', '--pd', source.pdAddresses.join())
   t.equal(third.base, second.backup)
-  await restores('an incremental backup that this tree added', String(third.name), await contentsOf({ connect }, source.pdAddresses))
+  await restores(
+    'an incremental backup that this tree added',
+    String(third.name),
+    await contentsOf({ connect }, source.pdAddresses),
+  )
 }
 
 /** Names, sizes and modification times of everything in a folder. */
-const fingerprint = (path: string): string => createHash('sha1').update(readdirSync(path, { recursive: true, encoding: 'utf8' }).sort()
-  .map(name => `${name} ${statSync(join(path, name)).size} ${statSync(join(path, name)).mtimeMs}`).join('\n')).digest('hex')
+const fingerprint = (path: string): string =>
+  createHash('sha1')
+    .update(
+      readdirSync(path, { recursive: true, encoding: 'utf8' })
+        .sort()
+        .map(name => `${name} ${statSync(join(path, name)).size} ${statSync(join(path, name)).mtimeMs}`)
+        .join('\n'),
+    )
+    .digest('hex')
 
-const tooNew = (what: string): RegExp => new RegExp(`exited with 1: .*"dataDirTooNew".*${what}.* has format version 200, but this release reads up to`)
+const tooNew = (what: string): RegExp =>
+  new RegExp(`exited with 1: .*"dataDirTooNew".*${what}.* has format version 200, but this release reads up to`)
 
 t.test('a newer folder format or raft log format is refused, and no file is touched', async t => {
   const { home, nodes } = await unpacked(t, '290b2f5')
@@ -141,7 +186,11 @@ t.test('a newer folder format or raft log format is refused, and no file is touc
     const identity = join(path, node.name === 'pd-1' ? 'PD.json' : 'STORE.json')
     const header = join(path, 'raft/SECRET-KEY.seg')
     for (const [file, what, bump] of [
-      [identity, '\\.json', (bytes: Buffer) => JSON.stringify({ ...JSON.parse(bytes.toString()) as object, format: 200 })],
+      [
+        identity,
+        '\\.json',
+        (bytes: Buffer) => JSON.stringify({ ...(JSON.parse(bytes.toString()) as object), format: 200 }),
+      ],
       [header, 'raft log', (bytes: Buffer) => Buffer.from(bytes).fill(200, 8, 9)],
     ] as const) {
       const original = readFileSync(file)
@@ -164,7 +213,9 @@ t.test('PD state of a newer format is refused, and no record is written', async 
   const record = stored?.length ? decodeStateRecord(stored) : { index, term: hardState!.term, confState }
   const batch = log.batch()
   batch.state(pdRegionId, LogStateKind.Region, encodeStateRecord({ ...record, data: Uint8Array.of(200) }))
-  await new Promise<void>(resolve => { log.append(batch, true, resolve) })
+  await new Promise<void>(resolve => {
+    log.append(batch, true, resolve)
+  })
   const before = { regions: log.regions(), identity: readFileSync(join(home, 'pd-1/PD.json'), 'utf8') }
   await log.close()
 
@@ -182,8 +233,12 @@ t.test('a region record of a newer format stops the store, and its replica is no
   const setVersion = async (version: number): Promise<void> => {
     const engine = openRocksEngine({ path: join(home, 'store-1/db') })
     const key = keys.find(one => engine.get(Cf.Raft, one) !== undefined)!
-    engine.write(new BatchWriter().put(Cf.Raft, key, Buffer.from(engine.get(Cf.Raft, key)!).fill(version, 0, 1)).finish())
-    await new Promise<void>(resolve => { engine.flush(resolve) })
+    engine.write(
+      new BatchWriter().put(Cf.Raft, key, Buffer.from(engine.get(Cf.Raft, key)!).fill(version, 0, 1)).finish(),
+    )
+    await new Promise<void>(resolve => {
+      engine.flush(resolve)
+    })
     await engine.close()
   }
   await setVersion(200)

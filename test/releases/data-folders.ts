@@ -18,20 +18,31 @@ type Archive = Record<string, { readonly size: number; readonly base64: string }
 
 const archivePath = (release: ReleaseName): string => join(recordedFolder, 'data', `${release}.json.gz`)
 /** RocksDB's text log, lock files and preallocated space: no data, and they name the recording machine. */
-const isDisposable = (path: string): boolean => /\/(LOCK|LOG(\.old\.\d+)?|space_placeholder_file|spare-\d+\.tmp)$/.test(path)
+const isDisposable = (path: string): boolean =>
+  /\/(LOCK|LOG(\.old\.\d+)?|space_placeholder_file|spare-\d+\.tmp)$/.test(path)
 
 function pack(home: string, release: ReleaseName): void {
   const archive: Archive = {}
   for (const path of readdirSync(home, { recursive: true, encoding: 'utf8' }).sort()) {
-    if (!/^(pd-|store-|node-|backups\/|(contents|staged)\.json$)/.test(path) || isDisposable(path) || !statSync(join(home, path)).isFile()) continue
+    if (
+      !/^(pd-|store-|node-|backups\/|(contents|staged)\.json$)/.test(path) ||
+      isDisposable(path) ||
+      !statSync(join(home, path)).isFile()
+    )
+      continue
     const bytes = readFileSync(join(home, path))
-    archive[path] = { size: bytes.length, base64: bytes.toString('base64', 0, bytes.findLastIndex(byte => byte !== 0) + 1) }
+    archive[path] = {
+      size: bytes.length,
+      base64: bytes.toString('base64', 0, bytes.findLastIndex(byte => byte !== 0) + 1),
+    }
   }
   writeFileSync(archivePath(release), gzipSync(JSON.stringify(archive), { level: 9 }))
 }
 
 export function unpack(release: ReleaseName, home: string): void {
-  for (const [path, { size, base64 }] of Object.entries(JSON.parse(gunzipSync(readFileSync(archivePath(release))).toString()) as Archive)) {
+  for (const [path, { size, base64 }] of Object.entries(
+    JSON.parse(gunzipSync(readFileSync(archivePath(release))).toString()) as Archive,
+  )) {
     mkdirSync(dirname(join(home, path)), { recursive: true })
     writeFileSync(join(home, path), Buffer.from(base64, 'base64'))
     truncateSync(join(home, path), size)
@@ -39,15 +50,23 @@ export function unpack(release: ReleaseName, home: string): void {
 }
 
 /** One PD member and one store, at the ports that the folders remember. They lie below the range that other tests draw from. */
-export const planNodes = (release: ReleaseName, home: string): Promise<Nodes> => Nodes.plan(home, {
-  pd: 1, stores: 1, firstPort: 9_400 + 10 * releases.indexOf(release), pdArgs: ['--set', 'replication.max-replicas=1'],
-  storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B'], hasNodes: isSince(release, 'f6f19e09'),
-})
+export const planNodes = (release: ReleaseName, home: string): Promise<Nodes> =>
+  Nodes.plan(home, {
+    pd: 1,
+    stores: 1,
+    firstPort: 9_400 + 10 * releases.indexOf(release),
+    pdArgs: ['--set', 'replication.max-replicas=1'],
+    storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B'],
+    hasNodes: isSince(release, 'f6f19e09'),
+  })
 
 export type Phase = 'first' | 'second'
 
 /** contents.json, from e0780dfb on: the backup that ended each phase, and what the release itself read then. */
-export type RecordedPhases = Record<Phase, { readonly backup: string; readonly atMs: number; readonly contents: Contents }>
+export type RecordedPhases = Record<
+  Phase,
+  { readonly backup: string; readonly atMs: number; readonly contents: Contents }
+>
 
 const rowsOf = (prefix: string, count: number, value: string): Rows =>
   Array.from({ length: count }, (_, at) => [`${prefix}/${String(at).padStart(2, '0')}`, `${value}-${at}`])
@@ -57,7 +76,11 @@ export const ttlSeconds = 30 * 365 * 86_400
 /** The rows that a folder must still have, in key order. Changing them means recording every release again. */
 export const expected = {
   raw: [
-    ...rowsOf('a', 30, 'first').slice(1), ['large', 'x'.repeat(20_000)], ...rowsOf('m', 10, 'second'), ['ttl', 'expires'], ...rowsOf('z', 30, 'second'),
+    ...rowsOf('a', 30, 'first').slice(1),
+    ['large', 'x'.repeat(20_000)],
+    ...rowsOf('m', 10, 'second'),
+    ['ttl', 'expires'],
+    ...rowsOf('z', 30, 'second'),
   ] as Rows,
   otherKeyspace: rowsOf('other', 3, 'first'),
   /** From 290b2f5 on. */
@@ -99,20 +122,26 @@ export async function recordDataFolders(release: ReleaseName, root: string, home
     await writeEtcdKeys(nodes.pdAddresses[0]!, phase)
     const tables = await writeTidbDatabase(nodes.pdAddresses, join(home, 'tidb'), phase)
     // The hold lets a later release add an incremental backup.
-    const { name } = JSON.parse(await karst('backup', 'create', 'backups', '--hold', '1h', '--json', ...flags)) as { name: string }
+    const { name } = JSON.parse(await karst('backup', 'create', 'backups', '--hold', '1h', '--json', ...flags)) as {
+      name: string
+    }
     const contents = await contentsOf(await libraryOf(root), nodes.pdAddresses)
-    for (const [id, count] of tables) assert.equal(contents.tidb[`table ${id} rows`]?.keys, count, `rows of table ${id}`)
+    for (const [id, count] of tables)
+      assert.equal(contents.tidb[`table ${id} rows`]?.keys, count, `rows of table ${id}`)
     phases[phase] = { backup: name, atMs: Date.now(), contents }
     writeFileSync(join(home, 'contents.json'), JSON.stringify(phases))
   }
   try {
     const [, ready] = await nodes.start(root)
-    const [store] = ready!.stores as Record<string, unknown>[] | undefined ?? [ready]
+    const [store] = (ready!.stores as Record<string, unknown>[] | undefined) ?? [ready]
     await write(root, nodes, 'first')
     await karst('ctl', 'region', 'split', '--key', 'm')
     if (isSince(release, '290b2f5')) {
       await karst('ctl', 'store', 'label', String(store!.storeId), 'rack=r1')
-      await nodes.pd[0]!.fetch('/pd/api/v1/config', { method: 'POST', body: '{"max-store-down-time": "2h", "merge-schedule-limit": 0}' })
+      await nodes.pd[0]!.fetch('/pd/api/v1/config', {
+        method: 'POST',
+        body: '{"max-store-down-time": "2h", "merge-schedule-limit": 0}',
+      })
     }
     await endPhase('first')
     for (const node of [...nodes.stores, ...nodes.pd]) await node.stop()

@@ -3,7 +3,12 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { ImportSSTService, SSTMeta, WriteRequest, WriteResponse } from '../../src/gateway/generated/import_sstpb.js'
+import type {
+  ImportSSTService,
+  SSTMeta,
+  WriteRequest,
+  WriteResponse,
+} from '../../src/gateway/generated/import_sstpb.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
@@ -14,16 +19,27 @@ import { OpenEndpoint } from '../gateway/open-endpoint.js'
 import { scanTidb, stagedPrefix } from './stored-contents.js'
 import type { Rows } from './stored-contents.js'
 
-const rowsOf = (name: string): Rows => [[`${stagedPrefix}${name}/long`, name.repeat(500)], [`${stagedPrefix}${name}/short`, name]]
+const rowsOf = (name: string): Rows => [
+  [`${stagedPrefix}${name}/long`, name.repeat(500)],
+  [`${stagedPrefix}${name}/short`, name],
+]
 export const stagedRows = { ingested: rowsOf('ingested'), waiting: rowsOf('waiting') }
 
-interface Importer { readonly sst: GrpcClient<ImportSSTService>; readonly context: Sent<Context>; readonly commitTs: bigint }
+interface Importer {
+  readonly sst: GrpcClient<ImportSSTService>
+  readonly context: Sent<Context>
+  readonly commitTs: bigint
+}
 
 async function withImporter(pdAddress: string, run: (importer: Importer) => Promise<void>): Promise<void> {
   const endpoint = await OpenEndpoint.at(pdAddress)
   const sst = new GrpcClient<ImportSSTService>(endpoint.store.address, 'import_sstpb.ImportSST')
   try {
-    await run({ sst, context: { ...await endpoint.contextOf(bytes(stagedPrefix)), apiVersion: 0 }, commitTs: await endpoint.timestamp() })
+    await run({
+      sst,
+      context: { ...(await endpoint.contextOf(bytes(stagedPrefix))), apiVersion: 0 },
+      commitTs: await endpoint.timestamp(),
+    })
   } finally {
     sst.close()
     endpoint.close()
@@ -33,7 +49,11 @@ async function withImporter(pdAddress: string, run: (importer: Importer) => Prom
 async function stage({ sst, context: { regionId, regionEpoch }, commitTs }: Importer, rows: Rows): Promise<SSTMeta> {
   const [stream, codec] = [sst.stream('Write'), codecOf<WriteRequest>('import_sstpb.WriteRequest')]
   stream.write(codec.encode({ meta: { uuid: randomBytes(16), regionId, regionEpoch } }))
-  stream.end(codec.encode({ batch: { commitTs, pairs: rows.map(([key, value]) => ({ key: bytes(key), value: bytes(value) })) } }))
+  stream.end(
+    codec.encode({
+      batch: { commitTs, pairs: rows.map(([key, value]) => ({ key: bytes(key), value: bytes(value) })) },
+    }),
+  )
   const [response] = await answersOf<WriteResponse>(stream, 'import_sstpb.WriteResponse', Infinity)
   assert.equal(response!.error, undefined)
   return response!.metas[0]!
@@ -44,18 +64,22 @@ async function ingest({ sst, context }: Importer, meta: SSTMeta): Promise<void> 
 }
 
 /** staged.json has what a client must keep of the file that waits. */
-export const stageFiles = (pdAddress: string, home: string): Promise<void> => withImporter(pdAddress, async importer => {
-  const meta = codecOf<SSTMeta>('import_sstpb.SSTMeta').encode(await stage(importer, stagedRows.waiting))
-  writeFileSync(join(home, 'staged.json'), JSON.stringify(Buffer.from(meta).toString('hex')))
-  await ingest(importer, await stage(importer, stagedRows.ingested))
-})
+export const stageFiles = (pdAddress: string, home: string): Promise<void> =>
+  withImporter(pdAddress, async importer => {
+    const meta = codecOf<SSTMeta>('import_sstpb.SSTMeta').encode(await stage(importer, stagedRows.waiting))
+    writeFileSync(join(home, 'staged.json'), JSON.stringify(Buffer.from(meta).toString('hex')))
+    await ingest(importer, await stage(importer, stagedRows.ingested))
+  })
 
-export const ingestStagedFile = (pdAddress: string, home: string): Promise<void> => withImporter(pdAddress, async importer => {
-  const meta = Buffer.from(JSON.parse(readFileSync(join(home, 'staged.json'), 'utf8')) as string, 'hex')
-  await ingest(importer, codecOf<SSTMeta>('import_sstpb.SSTMeta').decode(meta))
-})
+export const ingestStagedFile = (pdAddress: string, home: string): Promise<void> =>
+  withImporter(pdAddress, async importer => {
+    const meta = Buffer.from(JSON.parse(readFileSync(join(home, 'staged.json'), 'utf8')) as string, 'hex')
+    await ingest(importer, codecOf<SSTMeta>('import_sstpb.SSTMeta').decode(meta))
+  })
 
 export async function readStagedRows(pdAddress: string): Promise<Rows> {
   const pairs = await waitFor('the keys of API V1', patienceMs, () => scanTidb(pdAddress), 100)
-  return pairs.map(({ key, value }): Rows[number] => [text(key), text(value)]).filter(([key]) => key.startsWith(stagedPrefix))
+  return pairs
+    .map(({ key, value }): Rows[number] => [text(key), text(value)])
+    .filter(([key]) => key.startsWith(stagedPrefix))
 }

@@ -9,7 +9,7 @@ export async function writeEtcdKeys(pdAddress: string, phase: Phase): Promise<vo
   try {
     await etcd.put('app/overwritten', phase)
     await etcd.put(`app/${phase}`, '\x00\xff binary')
-    if (phase === 'second') return void await etcd.kv.call('DeleteRange', { key: bytes('app/deleted') })
+    if (phase === 'second') return void (await etcd.kv.call('DeleteRange', { key: bytes('app/deleted') }))
     await etcd.put('app/deleted', phase)
     await etcd.put('app/leased', phase, (await etcd.leases.call('LeaseGrant', { ID: 7n, TTL: 86_400n })).ID)
   } finally {
@@ -30,7 +30,11 @@ const statements: Record<Phase, string> = {
 }
 
 /** Starts TiDB, changes the database and stops TiDB. @returns the number of rows that SQL counts, by table id */
-export async function writeTidbDatabase(pd: readonly string[], folder: string, phase: Phase): Promise<Map<number, number>> {
+export async function writeTidbDatabase(
+  pd: readonly string[],
+  folder: string,
+  phase: Phase,
+): Promise<Map<number, number>> {
   const { TidbProcess, tidbProgram } = await import('../../src/server/tidb/tidb-process.js')
   const { connectSql, scalar } = await import('../compat/tidb/kit.js')
   mkdirSync(folder, { recursive: true })
@@ -42,7 +46,10 @@ export async function writeTidbDatabase(pd: readonly string[], folder: string, p
     await sql.query(`${statements[phase]}; admin check table people, orders`)
     const counts = new Map<number, number>()
     for (const table of ['people', 'orders']) {
-      const id = await scalar(sql, `select tidb_table_id from information_schema.tables where table_schema = 'test' and table_name = '${table}'`)
+      const id = await scalar(
+        sql,
+        `select tidb_table_id from information_schema.tables where table_schema = 'test' and table_name = '${table}'`,
+      )
       counts.set(Number(id), Number(await scalar(sql, `select count(*) from ${table}`)))
     }
     await sql.end()

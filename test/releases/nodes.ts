@@ -6,11 +6,20 @@ import { loopbackPorts } from '../../src/server/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { programOf } from './releases.js'
 
-export interface Run { readonly code: number; readonly out: string; readonly err: string }
+export interface Run {
+  readonly code: number
+  readonly out: string
+  readonly err: string
+}
 
 /** Runs one command of a release to its end. `home` keeps the default cluster secret out of the real home folder. */
 export function runCli(root: string, home: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Run> {
-  const options = { cwd: home, env: { ...process.env, HOME: home, ...env }, timeout: 5 * patienceMs, maxBuffer: 64 << 20 }
+  const options = {
+    cwd: home,
+    env: { ...process.env, HOME: home, ...env },
+    timeout: 5 * patienceMs,
+    maxBuffer: 64 << 20,
+  }
   return new Promise(resolve => {
     execFile(process.execPath, [programOf(root), ...args], options, (error, out, err) => {
       resolve({ code: error === null ? 0 : Number(error.code ?? -1), out, err })
@@ -26,16 +35,24 @@ export interface Service {
 }
 
 export function startService(root: string, home: string, args: readonly string[]): Service {
-  const child = spawn(process.execPath, [programOf(root), ...args, '--json'], { cwd: home, env: { ...process.env, HOME: home } })
+  const child = spawn(process.execPath, [programOf(root), ...args, '--json'], {
+    cwd: home,
+    env: { ...process.env, HOME: home },
+  })
   const closed = once(child, 'close')
   let [out, err] = ['', '']
-  child.stderr.setEncoding('utf8').on('data', (text: string) => { err = (err + text).slice(-4_000) })
+  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+    err = (err + text).slice(-4_000)
+  })
   const ready = new Promise<Record<string, unknown>>((resolve, reject) => {
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       out += text
-      if (out.includes('\n') && !out.startsWith('{"error"')) resolve(JSON.parse(out.substring(0, out.indexOf('\n'))) as Record<string, unknown>)
+      if (out.includes('\n') && !out.startsWith('{"error"'))
+        resolve(JSON.parse(out.substring(0, out.indexOf('\n'))) as Record<string, unknown>)
     })
-    void closed.then(() => { reject(new Error(`karst ${args.join(' ')} exited with ${child.exitCode ?? child.signalCode}: ${out}${err}`)) })
+    void closed.then(() => {
+      reject(new Error(`karst ${args.join(' ')} exited with ${child.exitCode ?? child.signalCode}: ${out}${err}`))
+    })
   })
   return {
     ready,
@@ -51,10 +68,19 @@ export function startService(root: string, home: string, args: readonly string[]
 export class Node {
   #service: Service | undefined
 
-  constructor(readonly name: string, readonly statusAddress: string, readonly home: string, readonly args: readonly string[]) {}
+  constructor(
+    readonly name: string,
+    readonly statusAddress: string,
+    readonly home: string,
+    readonly args: readonly string[],
+  ) {}
 
-  get dataDir(): string { return join(this.home, this.name) }
-  get commandLine(): string[] { return [...this.args, '--status-addr', this.statusAddress, '--data-dir', this.dataDir] }
+  get dataDir(): string {
+    return join(this.home, this.name)
+  }
+  get commandLine(): string[] {
+    return [...this.args, '--status-addr', this.statusAddress, '--data-dir', this.dataDir]
+  }
 
   /** @returns its ready line */
   start(root: string, commandLine: readonly string[] = this.commandLine): Promise<Record<string, unknown>> {
@@ -62,9 +88,13 @@ export class Node {
     return this.#service.ready
   }
 
-  async stop(signal?: NodeJS.Signals): Promise<number | null | undefined> { return await this.#service?.stop(signal) }
+  async stop(signal?: NodeJS.Signals): Promise<number | null | undefined> {
+    return await this.#service?.stop(signal)
+  }
 
-  fetch(path: string, init?: RequestInit): Promise<Response> { return fetch(`http://${this.statusAddress}${path}`, init) }
+  fetch(path: string, init?: RequestInit): Promise<Response> {
+    return fetch(`http://${this.statusAddress}${path}`, init)
+  }
 
   async untilReady(): Promise<void> {
     await waitFor(`${this.name} is ready`, patienceMs, async () => (await this.fetch('/ready')).ok || undefined, 100)
@@ -83,36 +113,91 @@ export interface Layout {
 }
 
 export class Nodes {
-  private constructor(readonly pdAddresses: readonly string[], readonly pd: readonly Node[], readonly stores: readonly Node[]) {}
+  private constructor(
+    readonly pdAddresses: readonly string[],
+    readonly pd: readonly Node[],
+    readonly stores: readonly Node[],
+  ) {}
 
   /** Nothing is started yet. Data folders are `home`/pd-1, `home`/store-1 and so on. */
-  static async plan(home: string, { pd, stores, firstPort, pdArgs = [], storeArgs = [], hasNodes = false }: Layout): Promise<Nodes> {
+  static async plan(
+    home: string,
+    { pd, stores, firstPort, pdArgs = [], storeArgs = [], hasNodes = false }: Layout,
+  ): Promise<Nodes> {
     const command = hasNodes ? ['node', '--stores', '1'] : ['store']
-    const wanted = Array.from({ length: 3 * pd + 2 * stores }, (_, at) => firstPort === undefined ? 0 : firstPort + at)
+    const wanted = Array.from({ length: 3 * pd + 2 * stores }, (_, at) =>
+      firstPort === undefined ? 0 : firstPort + at,
+    )
     const addresses = (await loopbackPorts(wanted)).map(port => `127.0.0.1:${port}`)
     const [clients, peers] = [addresses.splice(0, pd), addresses.splice(0, pd)]
     const members = peers.map((peer, at) => `pd-${at + 1}=http://${peer}`).join(',')
-    return new Nodes(clients,
-      clients.map((client, at) => new Node(`pd-${at + 1}`, addresses.pop()!, home, ['pd', '--name', `pd-${at + 1}`,
-        '--client-urls', `http://${client}`, '--peer-urls', `http://${peers[at]}`, '--initial-cluster', members, ...pdArgs])),
-      Array.from({ length: stores }, (_, at) => new Node(`${command[0]}-${at + 1}`, addresses.pop()!, home,
-        [...command, '--addr', addresses.pop()!, '--pd', clients.join(','), ...storeArgs])))
+    return new Nodes(
+      clients,
+      clients.map(
+        (client, at) =>
+          new Node(`pd-${at + 1}`, addresses.pop()!, home, [
+            'pd',
+            '--name',
+            `pd-${at + 1}`,
+            '--client-urls',
+            `http://${client}`,
+            '--peer-urls',
+            `http://${peers[at]}`,
+            '--initial-cluster',
+            members,
+            ...pdArgs,
+          ]),
+      ),
+      Array.from(
+        { length: stores },
+        (_, at) =>
+          new Node(`${command[0]}-${at + 1}`, addresses.pop()!, home, [
+            ...command,
+            '--addr',
+            addresses.pop()!,
+            '--pd',
+            clients.join(','),
+            ...storeArgs,
+          ]),
+      ),
+    )
   }
 
-  get all(): readonly Node[] { return [...this.pd, ...this.stores] }
+  get all(): readonly Node[] {
+    return [...this.pd, ...this.stores]
+  }
 
   /** @returns the ready lines, in the order of `all` */
-  start(root: string): Promise<Record<string, unknown>[]> { return Promise.all(this.all.map(node => node.start(root))) }
+  start(root: string): Promise<Record<string, unknown>[]> {
+    return Promise.all(this.all.map(node => node.start(root)))
+  }
 
-  async kill(): Promise<void> { await Promise.all(this.all.map(node => node.stop('SIGKILL'))) }
+  async kill(): Promise<void> {
+    await Promise.all(this.all.map(node => node.stop('SIGKILL')))
+  }
 
   /** Waits until PD knows at least `count` regions, each with a leader and a voter on every store. */
   async untilReplicated(count = 1): Promise<void> {
-    interface Region { leader?: { id?: number } | null; peers: { role_name: string }[] }
-    await waitFor('all regions are replicated', patienceMs, async () => {
-      const { regions } = await (await this.pd[0]!.fetch('/pd/api/v1/regions')).json() as { regions: Region[] }
-      return regions.length >= count && regions.every(({ leader, peers }) =>
-        leader?.id !== undefined && peers.filter(peer => peer.role_name === 'Voter').length === this.stores.length) || undefined
-    }, 100)
+    interface Region {
+      leader?: { id?: number } | null
+      peers: { role_name: string }[]
+    }
+    await waitFor(
+      'all regions are replicated',
+      patienceMs,
+      async () => {
+        const { regions } = (await (await this.pd[0]!.fetch('/pd/api/v1/regions')).json()) as { regions: Region[] }
+        return (
+          (regions.length >= count &&
+            regions.every(
+              ({ leader, peers }) =>
+                leader?.id !== undefined &&
+                peers.filter(peer => peer.role_name === 'Voter').length === this.stores.length,
+            )) ||
+          undefined
+        )
+      },
+      100,
+    )
   }
 }

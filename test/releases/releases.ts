@@ -8,9 +8,10 @@ import type * as karst from '../../src/index.js'
 
 /** Commit ids, oldest first. README.md has their versions. */
 export const releases = ['e87673d', '290b2f5', 'e0780dfb', 'f6f19e09'] as const
-export type ReleaseName = typeof releases[number]
+export type ReleaseName = (typeof releases)[number]
 
-export const isSince = (release: ReleaseName, first: ReleaseName): boolean => releases.indexOf(release) >= releases.indexOf(first)
+export const isSince = (release: ReleaseName, first: ReleaseName): boolean =>
+  releases.indexOf(release) >= releases.indexOf(first)
 
 /** The root folder of this tree. Any release is addressed by its root folder, through the entry points in its package.json. */
 export const currentRoot = packageRoot
@@ -23,22 +24,28 @@ export interface Manifest {
   readonly exports: Readonly<Record<string, string | { readonly default: string; readonly types: string }>>
 }
 
-export const manifestOf = (root: string): Manifest => JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
+export const manifestOf = (root: string): Manifest =>
+  JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
 export const programOf = (root: string): string => join(root, manifestOf(root).bin.karst)
 
-export interface EntryPoint { readonly module: string; readonly types: string }
+export interface EntryPoint {
+  readonly module: string
+  readonly types: string
+}
 
 /** The modules that the package exports and their type declarations, by the name that a program imports. */
 export function entryPointsOf(root: string): Map<string, EntryPoint> {
-  return new Map(Object.entries(manifestOf(root).exports).flatMap(([subpath, target]) => {
-    if (typeof target === 'string') return []
-    return [[`karst${subpath.substring(1)}`, { module: join(root, target.default), types: join(root, target.types) }]]
-  }))
+  return new Map(
+    Object.entries(manifestOf(root).exports).flatMap(([subpath, target]) => {
+      if (typeof target === 'string') return []
+      return [[`karst${subpath.substring(1)}`, { module: join(root, target.default), types: join(root, target.types) }]]
+    }),
+  )
 }
 
 /** Typed as the current library: the caller must use only what that release has. */
 export const libraryOf = async (root: string): Promise<typeof karst> =>
-  await import(pathToFileURL(entryPointsOf(root).get('karst')!.module).href) as typeof karst
+  (await import(pathToFileURL(entryPointsOf(root).get('karst')!.module).href)) as typeof karst
 
 /**
  * Extracts a release from git history and builds it with its own bootstrap script, once. The builds are cached under
@@ -52,9 +59,15 @@ export function buildRelease(name: ReleaseName): string {
   console.log(`building release ${name} in ${root}; this takes a minute or two, once`)
   let archive: Buffer
   try {
-    archive = execFileSync('git', ['archive', name], { cwd: currentRoot, maxBuffer: 256 << 20, stdio: ['ignore', 'pipe', 'inherit'] })
+    archive = execFileSync('git', ['archive', name], {
+      cwd: currentRoot,
+      maxBuffer: 256 << 20,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
   } catch (error) {
-    throw new Error(`cannot read commit ${name} from git history. Run this in a full clone (git fetch --unshallow).`, { cause: error })
+    throw new Error(`cannot read commit ${name} from git history. Run this in a full clone (git fetch --unshallow).`, {
+      cause: error,
+    })
   }
   rmSync(root, { recursive: true, force: true })
   mkdirSync(root, { recursive: true })

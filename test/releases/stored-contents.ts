@@ -9,7 +9,11 @@ import { OpenEndpoint } from '../gateway/open-endpoint.js'
 
 export type Rows = [key: string, value: string][]
 
-export interface KarstContents { readonly raw: Rows; readonly otherKeyspace: Rows; readonly txn: Rows }
+export interface KarstContents {
+  readonly raw: Rows
+  readonly otherKeyspace: Rows
+  readonly txn: Rows
+}
 
 export interface EtcdKey {
   readonly key: string
@@ -30,18 +34,24 @@ export const otherKeyspace = 7
 /** Of the API V1 keys in staged files (data-staged.ts). They are not part of `Contents`. */
 export const stagedPrefix = 'staged/'
 
-export async function rowsOfScan(scan: AsyncIterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>): Promise<Rows> {
+export async function rowsOfScan(
+  scan: AsyncIterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>,
+): Promise<Rows> {
   const rows: Rows = []
   for await (const { key, value } of scan) rows.push([text(key), text(value)])
   return rows
 }
 
-export async function karstContentsOf({ connect }: Pick<typeof karst, 'connect'>, pd: readonly string[]): Promise<KarstContents> {
+export async function karstContentsOf(
+  { connect }: Pick<typeof karst, 'connect'>,
+  pd: readonly string[],
+): Promise<KarstContents> {
   const options = { pd: [...pd], timeoutMs: patienceMs }
   const [client, other] = [await connect(options), await connect({ ...options, keyspace: otherKeyspace })]
   try {
     return {
-      raw: await rowsOfScan(client.raw.scan({})), otherKeyspace: await rowsOfScan(other.raw.scan({})),
+      raw: await rowsOfScan(client.raw.scan({})),
+      otherKeyspace: await rowsOfScan(other.raw.scan({})),
       txn: await client.transact(txn => rowsOfScan(txn.scan({}))),
     }
   } finally {
@@ -54,11 +64,20 @@ export async function scanTidb(pdAddress: string): Promise<KvPair[]> {
   const endpoint = await OpenEndpoint.at(pdAddress)
   try {
     const [all, version] = [[] as KvPair[], await endpoint.timestamp()]
-    for (let startKey: Uint8Array = bytes(''); ;) {
-      const { region, leader: peer } = await endpoint.pd.call('GetRegion', { header: endpoint.members.header, regionKey: encodeBytes(startKey) })
+    for (let startKey: Uint8Array = bytes(''); ; ) {
+      const { region, leader: peer } = await endpoint.pd.call('GetRegion', {
+        header: endpoint.members.header,
+        regionKey: encodeBytes(startKey),
+      })
       const context = { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }
-      const { pairs, regionError, error } = await endpoint.tikv.call('KvScan', { context, startKey, version, limit: 1 << 20 })
-      if (regionError ?? error ?? pairs.find(pair => pair.error)) throw new Error(`the scan failed: ${regionError?.message ?? 'a key is locked'}`)
+      const { pairs, regionError, error } = await endpoint.tikv.call('KvScan', {
+        context,
+        startKey,
+        version,
+        limit: 1 << 20,
+      })
+      if (regionError ?? error ?? pairs.find(pair => pair.error))
+        throw new Error(`the scan failed: ${regionError?.message ?? 'a key is locked'}`)
       all.push(...pairs)
       if (region!.endKey.length === 0) return all
       startKey = decodeBytes(region!.endKey)!.plain
@@ -70,7 +89,9 @@ export async function scanTidb(pdAddress: string): Promise<KvPair[]> {
 
 /** A table's keys are `t`, its id with the sign bit flipped, and `_r` or `_i`. */
 const groupOf = (key: Buffer): string =>
-  key[0] === 0x74 ? `table ${key.readBigUInt64BE(1) ^ 1n << 63n} ${key[10] === 0x72 ? 'rows' : 'indexes'}` : 'metadata'
+  key[0] === 0x74
+    ? `table ${key.readBigUInt64BE(1) ^ (1n << 63n)} ${key[10] === 0x72 ? 'rows' : 'indexes'}`
+    : 'metadata'
 
 function digestsOf(pairs: readonly KvPair[]): Contents['tidb'] {
   const groups = new Map<string, string[]>()
@@ -80,20 +101,31 @@ function digestsOf(pairs: readonly KvPair[]): Contents['tidb'] {
     if (!groups.has(name)) groups.set(name, [])
     groups.get(name)!.push(text(key), text(value))
   }
-  return Object.fromEntries([...groups].map(([name, parts]) =>
-    [name, { keys: parts.length / 2, sha256: createHash('sha256').update(JSON.stringify(parts)).digest('hex') }]))
+  return Object.fromEntries(
+    [...groups].map(([name, parts]) => [
+      name,
+      { keys: parts.length / 2, sha256: createHash('sha256').update(JSON.stringify(parts)).digest('hex') },
+    ]),
+  )
 }
 
 async function etcdKeysOf(pdAddress: string): Promise<EtcdKey[]> {
   const etcd = new EtcdClient(pdAddress)
-  const { kvs } = await etcd.kv.call('Range', { key: bytes('\0'), rangeEnd: bytes('\0') }).finally(() => { etcd.close() })
-  return kvs.map(({ key, value, lease, createRevision, modRevision, version }) =>
-    ({ key: text(key), value: text(value), lease: Number(lease), history: [createRevision, modRevision, version].map(Number) }))
+  const { kvs } = await etcd.kv.call('Range', { key: bytes('\0'), rangeEnd: bytes('\0') }).finally(() => {
+    etcd.close()
+  })
+  return kvs.map(({ key, value, lease, createRevision, modRevision, version }) => ({
+    key: text(key),
+    value: text(value),
+    lease: Number(lease),
+    history: [createRevision, modRevision, version].map(Number),
+  }))
 }
 
 export async function contentsOf(library: Pick<typeof karst, 'connect'>, pd: readonly string[]): Promise<Contents> {
   return {
-    ...await karstContentsOf(library, pd), tidb: digestsOf(await waitFor('TiDB\'s keys', patienceMs, () => scanTidb(pd[0]!), 100)),
+    ...(await karstContentsOf(library, pd)),
+    tidb: digestsOf(await waitFor("TiDB's keys", patienceMs, () => scanTidb(pd[0]!), 100)),
     etcd: await waitFor('the etcd keys', patienceMs, () => etcdKeysOf(pd[0]!), 100),
   }
 }

@@ -19,23 +19,30 @@ t.test('a removed or retyped field is noticed, and an added one is not', async t
   t.same(missing({ id: '2', peers: [{}] }), ['$.id: number', '$.leader', '$.peers[].role: string'])
 })
 
-t.test('exports, commands, flags, JSON fields, configuration keys, routes, gRPC methods, schemas, metrics, npm scripts and error codes', async t => {
-  const recordings = new Map(readdirSync(join(recordedFolder, 'surface')).map(file => [
-    file.replace(/\.txt$/, ''),
-    readFileSync(join(recordedFolder, 'surface', file), 'utf8').split('\n').filter(line => line !== '' && !superseded.some(one => one.test(line))),
-  ]))
-  for (const release of releases) t.ok((recordings.get(release)?.length ?? 0) > 1_000, `${release} is recorded`)
+t.test(
+  'exports, commands, flags, JSON fields, configuration keys, routes, gRPC methods, schemas, metrics, npm scripts and error codes',
+  async t => {
+    const recordings = new Map(
+      readdirSync(join(recordedFolder, 'surface')).map(file => [
+        file.replace(/\.txt$/, ''),
+        readFileSync(join(recordedFolder, 'surface', file), 'utf8')
+          .split('\n')
+          .filter(line => line !== '' && !superseded.some(one => one.test(line))),
+      ]),
+    )
+    for (const release of releases) t.ok((recordings.get(release)?.length ?? 0) > 1_000, `${release} is recorded`)
 
-  const probe = new SurfaceProbe(currentRoot, folder(t))
-  t.teardown(() => probe.close())
-  const recorded = [...recordings.values()].flat()
-  await probe.probeOnce(recorded)
-  await probe.probeCluster()
-  for (let round = 0; round < rounds.max; round++) {
-    const missing = missingFrom(probe.found, recorded).filter(line => /^(http|route|metric|json ctl) /.test(line))
-    if (missing.length === 0) break
-    await sleep(rounds.apartMs)
-    await probe.probeCluster(pdPaths, missing)
-  }
-  for (const [name, lines] of recordings) t.same(missingFrom(probe.found, lines), [], `nothing of ${name} is missing`)
-})
+    const probe = new SurfaceProbe(currentRoot, folder(t))
+    t.teardown(() => probe.close())
+    const recorded = [...recordings.values()].flat()
+    await probe.probeOnce(recorded)
+    await probe.probeCluster()
+    for (let round = 0; round < rounds.max; round++) {
+      const missing = missingFrom(probe.found, recorded).filter(line => /^(http|route|metric|json ctl) /.test(line))
+      if (missing.length === 0) break
+      await sleep(rounds.apartMs)
+      await probe.probeCluster(pdPaths, missing)
+    }
+    for (const [name, lines] of recordings) t.same(missingFrom(probe.found, lines), [], `nothing of ${name} is missing`)
+  },
+)

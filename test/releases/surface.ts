@@ -13,7 +13,15 @@ import { CliSession } from '../cli/cli-session.js'
 import { Nodes, startService } from './nodes.js'
 import { libraryOf } from './releases.js'
 import {
-  backupCommands, clientPortPaths, ctlCommands, kvCommands, nodeRequests, pdPaths, regionLabelRule, splitCommand, storePaths,
+  backupCommands,
+  clientPortPaths,
+  ctlCommands,
+  kvCommands,
+  nodeRequests,
+  pdPaths,
+  regionLabelRule,
+  splitCommand,
+  storePaths,
 } from './surface-requests.js'
 import { librarySurface } from './surface-types.js'
 import { grpcMethodsAt, schemaLines } from './surface-wire.js'
@@ -23,11 +31,17 @@ export function shapeOf(path: string, value: unknown): string[] {
   if (value === null) return [path]
   if (Array.isArray(value)) return [`${path}: array`, ...value.flatMap(one => shapeOf(`${path}[]`, one))]
   if (typeof value !== 'object') return [`${path}: ${typeof value}`]
-  return [`${path}: object`, ...Object.entries(value).flatMap(([key, one]) => shapeOf(`${path}.${/^\d+$/.test(key) ? '*' : key}`, one))]
+  return [
+    `${path}: object`,
+    ...Object.entries(value).flatMap(([key, one]) => shapeOf(`${path}.${/^\d+$/.test(key) ? '*' : key}`, one)),
+  ]
 }
 
 const shapeOfLines = (path: string, text: string): string[] =>
-  text.split('\n').filter(line => /^[[{]/.test(line)).flatMap(line => shapeOf(path, JSON.parse(line)))
+  text
+    .split('\n')
+    .filter(line => /^[[{]/.test(line))
+    .flatMap(line => shapeOf(path, JSON.parse(line)))
 
 /** A recorded line without a type stands for a field that was null, and is satisfied by any type. */
 export function missingFrom(found: ReadonlySet<string>, recorded: readonly string[]): string[] {
@@ -40,11 +54,26 @@ function metricLines(role: string, text: string): string[] {
     const [, family, type] = /^# TYPE (\S+) (\w+)/.exec(line) ?? []
     if (family !== undefined) return [`metric ${role} ${family}: ${type}`]
     const [, name, labels = ''] = /^(\w+)(?:\{(.*)\})? /.exec(line) ?? []
-    return name === undefined ? [] : [...labels.matchAll(/(\w+)="/g)].map(([, label]) => `metric ${role} ${name}{${label}}`)
+    return name === undefined
+      ? []
+      : [...labels.matchAll(/(\w+)="/g)].map(([, label]) => `metric ${role} ${name}{${label}}`)
   })
 }
 
-const topCommands = ['playground', 'kv', 'ctl', 'top', 'backup', 'pd', 'node', 'store', 'setup', 'bench', 'verify', 'sim']
+const topCommands = [
+  'playground',
+  'kv',
+  'ctl',
+  'top',
+  'backup',
+  'pd',
+  'node',
+  'store',
+  'setup',
+  'bench',
+  'verify',
+  'sim',
+]
 
 /** Runs a release, with a small cluster of its own. */
 export class SurfaceProbe {
@@ -61,10 +90,16 @@ export class SurfaceProbe {
     this.#cli = new CliSession(root, home)
   }
 
-  async close(): Promise<void> { await Promise.all([this.#nodes?.kill(), this.#cli.close()]) }
+  async close(): Promise<void> {
+    await Promise.all([this.#nodes?.kill(), this.#cli.close()])
+  }
 
-  #add(lines: readonly string[]): void { for (const line of lines) this.found.add(line) }
-  #fill(text: string): string { return text.replace(/[A-Z]{5,}/g, name => this.#ids.get(name) ?? name) }
+  #add(lines: readonly string[]): void {
+    for (const line of lines) this.found.add(line)
+  }
+  #fill(text: string): string {
+    return text.replace(/[A-Z]{5,}/g, name => this.#ids.get(name) ?? name)
+  }
 
   /**
    * Everything that does not depend on timing. Starts the cluster.
@@ -72,7 +107,7 @@ export class SurfaceProbe {
    */
   async probeOnce(recorded?: readonly string[]): Promise<void> {
     const [root, home] = [this.#root, this.#home]
-    this.#add([...schemaLines(root), ...await librarySurface(root, recorded)])
+    this.#add([...schemaLines(root), ...(await librarySurface(root, recorded))])
     for (const command of topCommands) this.#add((await this.#cli.tree(command)).map(line => `cli ${line}`))
     await this.#commands('sim', ['--seed 1 --level raft --until 1s', '--seed 1 --level cluster --until 1s'], [])
     this.#add(shapeOfLines('json setup $', await this.#output(['setup', '--json'])))
@@ -80,18 +115,27 @@ export class SurfaceProbe {
     this.#add(shapeOfLines('json usage error $', (await this.#cli.run(['--no-such-flag', '--json'])).out))
 
     const grpcArgs = this.found.has('cli karst pd --grpc-addr VALUE') ? ['--grpc-addr', '127.0.0.1:0'] : []
-    const nodes = this.#nodes = await Nodes.plan(home, {
-      pd: 1, stores: 2, pdArgs: [...grpcArgs, '--set', 'replication.max-replicas=2'],
-      storeArgs: [...grpcArgs, '--labels', 'zone=a', '--set', 'raftstore.raft-election-timeout-ticks=50',
-        '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms'],
-    })
+    const nodes = (this.#nodes = await Nodes.plan(home, {
+      pd: 1,
+      stores: 2,
+      pdArgs: [...grpcArgs, '--set', 'replication.max-replicas=2'],
+      storeArgs: [
+        ...grpcArgs,
+        '--labels',
+        'zone=a',
+        '--set',
+        'raftstore.raft-election-timeout-ticks=50',
+        '--set',
+        'raftstore.pd-store-heartbeat-tick-interval=500ms',
+      ],
+    }))
     const pd = await nodes.pd[0]!.start(root)
     // Its field `unknown` is a string only until the stores have reported, so it is probed before they start.
     await this.#commands('ctl', ['store progress'])
     const [store] = await Promise.all(nodes.stores.map(node => node.start(root)))
     this.#add([...shapeOf('json pd $', pd), ...shapeOf('json store $', store)])
     await nodes.untilReplicated()
-    const { regions } = await (await nodes.pd[0]!.fetch('/pd/api/v1/regions')).json() as { regions: { id: number }[] }
+    const { regions } = (await (await nodes.pd[0]!.fetch('/pd/api/v1/regions')).json()) as { regions: { id: number }[] }
     this.#ids.set('REGION', String(regions[0]!.id)).set('STORE', String(store!.storeId))
     await this.#commands('kv', kvCommands)
     await this.#commands('ctl', [splitCommand])
@@ -107,25 +151,43 @@ export class SurfaceProbe {
    */
   async probeCluster(paths: readonly string[] = pdPaths, missing?: readonly string[]): Promise<void> {
     const nodes = this.#nodes!
-    const wanted = (requests: readonly string[]): readonly string[] => requests.filter(one =>
-      missing?.some(line => `${line} `.includes(` ${one} `) || (one === '/metrics' && line.startsWith('metric '))) ?? true)
+    const wanted = (requests: readonly string[]): readonly string[] =>
+      requests.filter(
+        one =>
+          missing?.some(
+            line => `${line} `.includes(` ${one} `) || (one === '/metrics' && line.startsWith('metric ')),
+          ) ?? true,
+      )
     const client = await (await libraryOf(this.#root)).connect({ pd: [...nodes.pdAddresses], timeoutMs: patienceMs })
     try {
       await client.raw.put('library', 'value')
       await client.raw.get('library')
       // An open watch holds a GC barrier, so that there is one to report.
-      if ('watch' in client) await client.watch({ key: 't', withState: true, signal: AbortSignal.timeout(patienceMs) })[Symbol.asyncIterator]().next()
-      await (await nodes.pd[0]!.fetch('/pd/api/v1/config/region-label/rule', { method: 'POST', body: JSON.stringify(regionLabelRule) })).text()
+      if ('watch' in client)
+        await client
+          .watch({ key: 't', withState: true, signal: AbortSignal.timeout(patienceMs) })
+          [Symbol.asyncIterator]()
+          .next()
+      await (
+        await nodes.pd[0]!.fetch('/pd/api/v1/config/region-label/rule', {
+          method: 'POST',
+          body: JSON.stringify(regionLabelRule),
+        })
+      ).text()
       await this.#commands('ctl', wanted(ctlCommands))
       for (const path of wanted(paths)) await this.#http('pd', nodes.pd[0]!.statusAddress, path)
-      if (this.#hasStandardPorts) for (const path of wanted(clientPortPaths)) await this.#http('pd-client', nodes.pdAddresses[0]!, path)
-      for (const store of nodes.stores) for (const path of wanted(storePaths)) await this.#http('store', store.statusAddress, path)
+      if (this.#hasStandardPorts)
+        for (const path of wanted(clientPortPaths)) await this.#http('pd-client', nodes.pdAddresses[0]!, path)
+      for (const store of nodes.stores)
+        for (const path of wanted(storePaths)) await this.#http('store', store.statusAddress, path)
     } finally {
       await client.close()
     }
   }
 
-  get #hasStandardPorts(): boolean { return this.found.has('json store $.standardGrpcAddress: string') }
+  get #hasStandardPorts(): boolean {
+    return this.found.has('json store $.standardGrpcAddress: string')
+  }
 
   /** Empty if the command printed an error. */
   async #output(args: readonly string[]): Promise<string> {
@@ -133,10 +195,19 @@ export class SurfaceProbe {
     return out.startsWith('{"error"') ? '' : out
   }
 
-  async #commands(command: string, lines: readonly string[], pd: readonly string[] = this.#nodes!.pdAddresses): Promise<void> {
+  async #commands(
+    command: string,
+    lines: readonly string[],
+    pd: readonly string[] = this.#nodes!.pdAddresses,
+  ): Promise<void> {
     const common = pd.length === 0 ? [] : ['--pd', pd.join(), '--timeout', `${5 * patienceMs}ms`]
     for (const line of lines) {
-      this.#add(shapeOfLines(`json ${command} ${line} $`, await this.#output([command, ...this.#fill(line).split(' '), ...common, '--json'])))
+      this.#add(
+        shapeOfLines(
+          `json ${command} ${line} $`,
+          await this.#output([command, ...this.#fill(line).split(' '), ...common, '--json']),
+        ),
+      )
     }
   }
 
@@ -144,7 +215,14 @@ export class SurfaceProbe {
   async #backupAndPlayground(): Promise<void> {
     await this.#commands('backup', backupCommands.create)
     await this.#commands('backup', backupCommands.read, [])
-    const playground = startService(this.#root, this.#home, ['playground', '--in-memory', '--stores', '1', '--pd-port', '0'])
+    const playground = startService(this.#root, this.#home, [
+      'playground',
+      '--in-memory',
+      '--stores',
+      '1',
+      '--pd-port',
+      '0',
+    ])
     try {
       const ready = await playground.ready
       this.#add(shapeOf('json playground $', ready))
@@ -159,7 +237,12 @@ export class SurfaceProbe {
     await this.#configKeys('node')
     const home = join(this.#home, 'with-node')
     mkdirSync(home)
-    const nodes = await Nodes.plan(home, { pd: 1, stores: 1, hasNodes: true, pdArgs: ['--set', 'replication.max-replicas=1'] })
+    const nodes = await Nodes.plan(home, {
+      pd: 1,
+      stores: 1,
+      hasNodes: true,
+      pdArgs: ['--set', 'replication.max-replicas=1'],
+    })
     try {
       const [, ready] = await nodes.start(this.#root)
       this.#add(shapeOf('json node $', ready))
@@ -176,8 +259,10 @@ export class SurfaceProbe {
 
   async #grpc(pd: Record<string, unknown>, store: Record<string, unknown>): Promise<void> {
     const ports = {
-      'pd-client': this.#hasStandardPorts && this.#nodes!.pdAddresses[0], 'store-standard': store.standardGrpcAddress,
-      'pd-extra': pd.grpcAddress, 'store-extra': store.grpcAddress,
+      'pd-client': this.#hasStandardPorts && this.#nodes!.pdAddresses[0],
+      'store-standard': store.standardGrpcAddress,
+      'pd-extra': pd.grpcAddress,
+      'store-extra': store.grpcAddress,
     }
     for (const [port, address] of Object.entries(ports)) {
       if (typeof address === 'string') this.#add((await grpcMethodsAt(address)).map(path => `grpc ${port} ${path}`))
@@ -188,26 +273,49 @@ export class SurfaceProbe {
     const info = await this.#output([role, '--config-info', 'json'])
     const checked = await this.#output([role, '--config-check', '--data-dir', join(this.#home, 'unused'), '--json'])
     const { keys } = JSON.parse(info) as { keys: { name: string; type: string; choices?: string[] }[] }
-    this.#add([...shapeOfLines(`json ${role} --config-info $`, info), ...shapeOfLines(`json ${role} --config-check $`, checked)])
-    this.#add(keys.flatMap(({ name, type, choices = [] }) =>
-      [`config ${role} ${name}: ${type}`, ...choices.map(choice => `config ${role} ${name} = ${choice}`)]))
+    this.#add([
+      ...shapeOfLines(`json ${role} --config-info $`, info),
+      ...shapeOfLines(`json ${role} --config-check $`, checked),
+    ])
+    this.#add(
+      keys.flatMap(({ name, type, choices = [] }) => [
+        `config ${role} ${name}: ${type}`,
+        ...choices.map(choice => `config ${role} ${name} = ${choice}`),
+      ]),
+    )
   }
 
   async #http(role: string, address: string, path: string): Promise<void> {
     // No route takes PUT. The refusal lists the methods that the path does take, and nothing is changed.
     const refusal = await request(address, this.#fill(path), 'PUT')
-    this.#add((/ takes (.*), not PUT/.exec(refusal.text)?.[1]?.split(', ') ?? []).map(method => `route ${role} ${method} ${path}`))
+    this.#add(
+      (/ takes (.*), not PUT/.exec(refusal.text)?.[1]?.split(', ') ?? []).map(
+        method => `route ${role} ${method} ${path}`,
+      ),
+    )
     const { isOk, isJson, text } = await request(address, this.#fill(path), 'GET')
     if (!isOk) return
     this.#add([`route ${role} GET ${path}`])
-    if (path === '/metrics') this.#add(metricLines(role, text).filter(line => role !== 'node' || line.includes(' karst_node_')))
+    if (path === '/metrics')
+      this.#add(metricLines(role, text).filter(line => role !== 'node' || line.includes(' karst_node_')))
     // The keys of /config are the configuration keys.
     else if (path !== '/config' && isJson) this.#add(shapeOf(`http ${role} ${path} $`, JSON.parse(text)))
   }
 }
 
 /** `fetch` takes several times as much CPU time for these hundreds of requests. */
-async function request(address: string, path: string, method: string): Promise<{ isOk: boolean; isJson: boolean; text: string }> {
-  const [response] = await once(httpRequest(`http://${address}${path}`, { method, agent: false }).end(), 'response') as [IncomingMessage]
-  return { isOk: response.statusCode === 200, isJson: /json/.test(response.headers['content-type'] ?? ''), text: await textOf(response) }
+async function request(
+  address: string,
+  path: string,
+  method: string,
+): Promise<{ isOk: boolean; isJson: boolean; text: string }> {
+  const [response] = (await once(
+    httpRequest(`http://${address}${path}`, { method, agent: false }).end(),
+    'response',
+  )) as [IncomingMessage]
+  return {
+    isOk: response.statusCode === 200,
+    isJson: /json/.test(response.headers['content-type'] ?? ''),
+    text: await textOf(response),
+  }
 }

@@ -10,26 +10,33 @@ import { Node, Nodes, runCli } from './nodes.js'
 import { buildRelease, currentRoot } from './releases.js'
 import type { ReleaseName } from './releases.js'
 
-const retried = <T>(what: string, run: () => Promise<T>): Promise<T> => waitFor(what, patienceMs, () => run().catch(() => undefined), 100)
+const retried = <T>(what: string, run: () => Promise<T>): Promise<T> =>
+  waitFor(what, patienceMs, () => run().catch(() => undefined), 100)
 
 /** Each member has a client that adds keys, and overwrites one key that it then reads from the next member. */
 function startLoad(clients: readonly EtcdClient[]) {
   const [acknowledged, stale] = [new Map<string, string>(), [] as string[]]
   let isStopped = false
-  const running = Promise.all(clients.map(async (client, at) => {
-    for (let round = 0; !isStopped; round++) {
-      for (const key of [`load/${at}/${round}`, `load/${at}`]) {
-        await retried(`a put of ${key}`, () => client.put(key, String(round)))
-        acknowledged.set(key, String(round))
+  const running = Promise.all(
+    clients.map(async (client, at) => {
+      for (let round = 0; !isStopped; round++) {
+        for (const key of [`load/${at}/${round}`, `load/${at}`]) {
+          await retried(`a put of ${key}`, () => client.put(key, String(round)))
+          acknowledged.set(key, String(round))
+        }
+        const read = await clients[(at + 1) % clients.length]!.get(`load/${at}`).catch(() => String(round))
+        if (read !== String(round)) stale.push(`load/${at} is ${read} after round ${round}`)
+        await new Promise(resolve => {
+          setTimeout(resolve, 20)
+        })
       }
-      const read = await clients[(at + 1) % clients.length]!.get(`load/${at}`).catch(() => String(round))
-      if (read !== String(round)) stale.push(`load/${at} is ${read} after round ${round}`)
-      await new Promise(resolve => { setTimeout(resolve, 20) })
-    }
-  }))
+    }),
+  )
   return {
-    acknowledged, stale,
-    progress: (goal = acknowledged.size + 20) => waitFor('more puts', patienceMs, () => acknowledged.size >= goal || undefined),
+    acknowledged,
+    stale,
+    progress: (goal = acknowledged.size + 20) =>
+      waitFor('more puts', patienceMs, () => acknowledged.size >= goal || undefined),
     stop: () => {
       isStopped = true
       return running
@@ -43,7 +50,13 @@ async function readKept(pdAddress: string, key: Buffer, isNew: boolean): Promise
     const context = await endpoint.contextOf(key)
     if (isNew) {
       const mutations = [{ key, value: bytes('kept') }]
-      await endpoint.tikv.call('KvPrewrite', { context, mutations, primaryLock: key, startVersion: await endpoint.timestamp(), tryOnePc: true })
+      await endpoint.tikv.call('KvPrewrite', {
+        context,
+        mutations,
+        primaryLock: key,
+        startVersion: await endpoint.timestamp(),
+        tryOnePc: true,
+      })
     }
     const version = await endpoint.timestamp()
     const { value, error, regionError } = await endpoint.tikv.call('KvGet', { context, key, version })
@@ -56,10 +69,16 @@ async function readKept(pdAddress: string, key: Buffer, isNew: boolean): Promise
 }
 
 /** 290b2f5 neither limited the total size of its etcd keys, nor lost them with PD. @param nodes  three members and a store */
-async function fillAndRecover(nodes: readonly Node[], clients: readonly EtcdClient[], keys: Map<string, string>, home: string): Promise<void> {
+async function fillAndRecover(
+  nodes: readonly Node[],
+  clients: readonly EtcdClient[],
+  keys: Map<string, string>,
+  home: string,
+): Promise<void> {
   const [members, [first, , behind, store]] = [nodes.slice(0, 3), nodes as readonly [Node, Node, Node, Node]]
   const checkKeys = async (client: EtcdClient): Promise<void> => {
-    for (const [key, value] of keys) assert.ok(await retried(`a read of ${key}`, () => client.get(key)) === value, key)
+    for (const [key, value] of keys)
+      assert.ok((await retried(`a read of ${key}`, () => client.get(key))) === value, key)
   }
   await behind.stop()
   for (let at = 0; at < 1_000; at++) {
@@ -74,8 +93,16 @@ async function fillAndRecover(nodes: readonly Node[], clients: readonly EtcdClie
   await Promise.all(members.map(member => member.stop('SIGKILL')))
   for (const { name } of members) rmSync(join(home, name), { recursive: true })
   const stores = store.args[store.args.indexOf('--addr') + 1]!
-  const recovered = await runCli(currentRoot, home,
-    ['ctl', 'recover-pd', '--yes', '--stores', stores, ...first.args.slice(1), '--data-dir', join(home, first.name)])
+  const recovered = await runCli(currentRoot, home, [
+    'ctl',
+    'recover-pd',
+    '--yes',
+    '--stores',
+    stores,
+    ...first.args.slice(1),
+    '--data-dir',
+    join(home, first.name),
+  ])
   assert.equal(recovered.code, 0, recovered.err)
   await Promise.all(members.map(member => member.start(currentRoot)))
   await checkKeys(clients[1]!)
@@ -89,7 +116,10 @@ export async function upgradeGateway(from: ReleaseName, home: string): Promise<v
   mkdirSync(home)
   const planned = await Nodes.plan(home, { pd: 3, stores: 1 })
   const addresses = (await loopbackPorts(planned.all.map(() => 0))).map(port => `127.0.0.1:${port}`)
-  const nodes = planned.all.map(({ name, statusAddress, args }, at) => new Node(name, statusAddress, home, [...args, '--grpc-addr', addresses[at]!]))
+  const nodes = planned.all.map(
+    ({ name, statusAddress, args }, at) =>
+      new Node(name, statusAddress, home, [...args, '--grpc-addr', addresses[at]!]),
+  )
   const clients = planned.pd.map((_, at) => new EtcdClient(addresses[at]!))
   try {
     await Promise.all(nodes.map(node => node.start(previous)))

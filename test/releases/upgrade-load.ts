@@ -6,7 +6,11 @@ import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 const [writers, tellers, accounts, openingBalance] = [8, 3, 10, 1_000]
 const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString()
 
-export async function checkRawRows({ raw }: KarstClient, prefix: string, wanted: ReadonlyMap<string, string>): Promise<void> {
+export async function checkRawRows(
+  { raw }: KarstClient,
+  prefix: string,
+  wanted: ReadonlyMap<string, string>,
+): Promise<void> {
   let count = 0
   for await (const { key, value } of raw.scan({ prefix })) {
     assert.ok(text(value) === wanted.get(text(key)!), `${text(key)} has a value that was not written`)
@@ -29,30 +33,49 @@ export class UpgradeLoad {
   #transfers = 0
   #isStopped = false
 
-  private constructor(client: KarstClient) { this.#client = client }
+  private constructor(client: KarstClient) {
+    this.#client = client
+  }
 
   static async start(client: KarstClient): Promise<UpgradeLoad> {
-    await client.transact(async txn => { for (let at = 0; at < accounts; at++) await txn.put(`account/${at}`, String(openingBalance)) })
+    await client.transact(async txn => {
+      for (let at = 0; at < accounts; at++) await txn.put(`account/${at}`, String(openingBalance))
+    })
     const load = new UpgradeLoad(client)
-    load.#watch().catch((error: unknown) => { if (!load.#endWatch.signal.aborted) load.#errors.push(error) })
-    load.#workers = load.#steps.map((_, worker) => load.#work(worker).catch((error: unknown) => { load.#errors.push(error) }))
+    load.#watch().catch((error: unknown) => {
+      if (!load.#endWatch.signal.aborted) load.#errors.push(error)
+    })
+    load.#workers = load.#steps.map((_, worker) =>
+      load.#work(worker).catch((error: unknown) => {
+        load.#errors.push(error)
+      }),
+    )
     return load
   }
 
-  get summary(): string { return `${this.rows.size} puts, ${this.#transfers} transactions` }
+  get summary(): string {
+    return `${this.rows.size} puts, ${this.#transfers} transactions`
+  }
 
   /** Resolves when every worker has completed 20 more steps. Throws the first error of any worker. */
   async progress(): Promise<void> {
     const before = [...this.#steps]
-    await waitFor('the load makes progress', patienceMs,
-      () => this.#errors.length > 0 || this.#steps.every((steps, worker) => steps >= before[worker]! + 20) || undefined)
+    await waitFor(
+      'the load makes progress',
+      patienceMs,
+      () => this.#errors.length > 0 || this.#steps.every((steps, worker) => steps >= before[worker]! + 20) || undefined,
+    )
     assert.ifError(this.#errors[0])
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true
     await Promise.all(this.#workers)
-    await waitFor('the watch has every transfer', patienceMs, () => this.#errors.length > 0 || this.#watched.size === this.#transfers || undefined)
+    await waitFor(
+      'the watch has every transfer',
+      patienceMs,
+      () => this.#errors.length > 0 || this.#watched.size === this.#transfers || undefined,
+    )
     assert.ifError(this.#errors[0])
     this.#endWatch.abort()
   }
@@ -60,13 +83,19 @@ export class UpgradeLoad {
   /** Every acknowledged write is there, and every transfer was applied exactly once. */
   async check(client: KarstClient): Promise<void> {
     await checkRawRows(client, 'load/', this.rows)
-    const balances = await client.transact(txn => Promise.all(this.#balances.map(async (_, at) => Number(text(await txn.get(`account/${at}`))))))
+    const balances = await client.transact(txn =>
+      Promise.all(this.#balances.map(async (_, at) => Number(text(await txn.get(`account/${at}`))))),
+    )
     assert.deepEqual(balances, this.#balances)
   }
 
   async #watch(): Promise<void> {
     // With the initial state, so that transfers which commit before the watch has started are delivered too.
-    for await (const { key } of this.#client.watch({ prefix: 'transfer/', withState: true, signal: this.#endWatch.signal })) {
+    for await (const { key } of this.#client.watch({
+      prefix: 'transfer/',
+      withState: true,
+      signal: this.#endWatch.signal,
+    })) {
       assert.ok(!this.#watched.has(text(key)!), `the watch delivered ${text(key)} twice`)
       this.#watched.add(text(key)!)
     }
@@ -88,10 +117,14 @@ export class UpgradeLoad {
 
   async #transfer(worker: number, step: number): Promise<void> {
     const from = (worker * 7 + step) % accounts
-    const to = (from + 1 + step * step % (accounts - 1)) % accounts
-    const moves = [[from, -worker], [to, worker]] as const
+    const to = (from + 1 + ((step * step) % (accounts - 1))) % accounts
+    const moves = [
+      [from, -worker],
+      [to, worker],
+    ] as const
     await this.#client.transact(async txn => {
-      for (const [account, amount] of moves) await txn.put(`account/${account}`, String(Number(text(await txn.get(`account/${account}`))) + amount))
+      for (const [account, amount] of moves)
+        await txn.put(`account/${account}`, String(Number(text(await txn.get(`account/${account}`))) + amount))
       await txn.put(`transfer/${worker}/${step}`, 'done')
     })
     for (const [account, amount] of moves) this.#balances[account]! += amount

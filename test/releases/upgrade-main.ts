@@ -29,17 +29,25 @@ async function restart(node: Node, root: string, load: UpgradeLoad, commandLine?
   await node.start(root, commandLine)
   await node.untilReady()
   await load.progress()
-  const { version, role } = await (await node.fetch('/status')).json() as { version: string; role: string }
+  const { version, role } = (await (await node.fetch('/status')).json()) as { version: string; role: string }
   assert.equal(version, manifestOf(root).version)
   console.log(`${node.name} runs ${version} as ${role}; ${load.summary}`)
 }
 
 /** Without addresses, so the node must find those of the store that it adopts. */
-const asNode = (nodes: Nodes, store: Node): string[] => ['node', '--pd', nodes.pdAddresses.join(), '--data-dir', store.dataDir]
+const asNode = (nodes: Nodes, store: Node): string[] => [
+  'node',
+  '--pd',
+  nodes.pdAddresses.join(),
+  '--data-dir',
+  store.dataDir,
+]
 
 async function storesInPd(nodes: Nodes): Promise<string[]> {
-  interface Listed { store: { id: number; address: string; state_name: string } }
-  const { stores } = await (await nodes.pd[0]!.fetch('/pd/api/v1/stores')).json() as { stores: Listed[] }
+  interface Listed {
+    store: { id: number; address: string; state_name: string }
+  }
+  const { stores } = (await (await nodes.pd[0]!.fetch('/pd/api/v1/stores')).json()) as { stores: Listed[] }
   return stores.map(({ store }) => `${store.id} ${store.address} ${store.state_name}`).sort()
 }
 
@@ -48,7 +56,7 @@ async function storesInPd(nodes: Nodes): Promise<string[]> {
  * release, and the second after it has run as `karst store`. Before the last store, a member and the adopted folder go back and forth.
  */
 async function upgrade(nodes: Nodes, previous: string, load: UpgradeLoad): Promise<void> {
-  const { name: leader } = await (await nodes.pd[0]!.fetch('/pd/api/v1/leader')).json() as { name: string }
+  const { name: leader } = (await (await nodes.pd[0]!.fetch('/pd/api/v1/leader')).json()) as { name: string }
   const members = [...nodes.pd].sort((left, right) => Number(left.name === leader) - Number(right.name === leader))
   const [first, second] = nodes.stores as [Node, Node]
   const before = await storesInPd(nodes)
@@ -65,12 +73,21 @@ async function upgrade(nodes: Nodes, previous: string, load: UpgradeLoad): Promi
 /** Many small and large requests at once. e87673d's client sends all those of one event-loop iteration as one WebSocket message. */
 async function writeInBursts({ raw }: KarstClient): Promise<Map<string, string>> {
   const written = new Map<string, string>()
-  for (const [count, bytes] of [[1, 17_000], [64, 256], [1, 4 << 20], [48, 1 << 20], [2_000, 100]] as const) {
+  for (const [count, bytes] of [
+    [1, 17_000],
+    [64, 256],
+    [1, 4 << 20],
+    [48, 1 << 20],
+    [2_000, 100],
+  ] as const) {
     const rows = Array.from({ length: count }, (_, at) => [`first/${bytes}/${at}`, `${at}`.padEnd(bytes, '.')] as const)
     await Promise.all(rows.map(([key, value]) => raw.put(key, value)))
     for (const [key, value] of rows) written.set(key, value)
   }
-  const batch = Array.from({ length: 500 }, (_, at): [string, string] => [`first/batch/${at}`, `${at}`.padEnd(1_000, '.')])
+  const batch = Array.from({ length: 500 }, (_, at): [string, string] => [
+    `first/batch/${at}`,
+    `${at}`.padEnd(1_000, '.'),
+  ])
   await raw.batchPut(batch)
   assert.equal((await raw.batchGet(batch.map(([key]) => key))).length, batch.length)
   for (const [key, value] of batch.slice(1)) written.set(key, value)
@@ -83,7 +100,8 @@ async function run(from: ReleaseName, home: string): Promise<void> {
   const oldestClient = from === '290b2f5' ? 'e87673d' : from
   const [first, previous] = [buildRelease(oldestClient), buildRelease(from)]
   const nodes = await Nodes.plan(home, { pd: 3, stores: 3 })
-  const connect = async (root: string): Promise<KarstClient> => await (await libraryOf(root)).connect({ pd: [...nodes.pdAddresses], timeoutMs })
+  const connect = async (root: string): Promise<KarstClient> =>
+    await (await libraryOf(root)).connect({ pd: [...nodes.pdAddresses], timeoutMs })
   try {
     await nodes.start(previous)
     await nodes.untilReplicated()
@@ -105,12 +123,19 @@ async function run(from: ReleaseName, home: string): Promise<void> {
     await checkRawRows(oldest, 'first/', written)
     await oldest.close()
     for (const root of new Set([first, previous])) {
-      for (const args of [['ctl', 'store'], ['ctl', 'region'], ['kv', 'get', 'load/0/0']]) await cli(root, home, nodes, ...args)
+      for (const args of [
+        ['ctl', 'store'],
+        ['ctl', 'region'],
+        ['kv', 'get', 'load/0/0'],
+      ])
+        await cli(root, home, nodes, ...args)
     }
     console.log(`${oldestClient}'s client: read ${load.rows.size} rows, wrote and read ${written.size}, no error`)
 
     await nodes.kill()
-    await Promise.all(nodes.all.map(node => node.start(currentRoot, nodes.stores.includes(node) ? asNode(nodes, node) : undefined)))
+    await Promise.all(
+      nodes.all.map(node => node.start(currentRoot, nodes.stores.includes(node) ? asNode(nodes, node) : undefined)),
+    )
     assert.equal((await storesInPd(nodes)).length, nodes.stores.length + 1)
     const current = await connect(currentRoot)
     await load.check(current)

@@ -1,5 +1,14 @@
 import { execFileSync } from 'node:child_process'
-import { existsSync, linkSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { inspect } from 'node:util'
 import t from 'tap'
@@ -29,7 +38,8 @@ function treeOf(root: string, files: readonly string[]): (path: string) => strin
   return path => join(root, path)
 }
 
-const inDirectory = (storages: ExternalStorages, path: string): Promise<ExternalStorage> => storages.open({ kind: 'directory', path })
+const inDirectory = (storages: ExternalStorages, path: string): Promise<ExternalStorage> =>
+  storages.open({ kind: 'directory', path })
 
 await t.test('a directory', async t => {
   const at = treeOf(realpathSync(t.testdir()), ['backups/other.txt'])
@@ -39,16 +49,35 @@ await t.test('a directory', async t => {
   t.same(readdirSync(at('backups/4')), ['a.sst'])
   t.same(await storage.read('4/a.sst', 4, signal), bytes)
   let paced = 0
-  t.equal(await storage.download('4/a.sst', at('copy'), { signal, bytesMax: 4, pace: count => void (paced += count) }), 4)
+  t.equal(
+    await storage.download('4/a.sst', at('copy'), { signal, bytesMax: 4, pace: count => void (paced += count) }),
+    4,
+  )
   t.same([readFileSync(at('copy')), paced], [bytes, 4])
-  await t.rejects(storage.download('4/a.sst', at('copy'), { signal, bytesMax: 3 }), { ...invalid, message: /limit of 3 bytes/ })
+  await t.rejects(storage.download('4/a.sst', at('copy'), { signal, bytesMax: 3 }), {
+    ...invalid,
+    message: /limit of 3 bytes/,
+  })
   t.notOk(existsSync(at('copy')), 'a failed download leaves no file')
   await t.rejects(storage.read('4/b.sst', 4, signal), { code: 'missing', message: /backups\/4\/b.sst/ })
-  await t.rejects(inDirectory(storages, at('unmounted')), { code: 'missing', message: /Every store needs the same directory/ })
+  await t.rejects(inDirectory(storages, at('unmounted')), {
+    code: 'missing',
+    message: /Every store needs the same directory/,
+  })
   await t.rejects(inDirectory(storages, 'relative'), invalid)
   execFileSync('mkfifo', [at('backups/pipe.sst')])
   await t.rejects(storage.read('pipe.sst', 4, signal), { ...invalid, message: /not a regular file/ })
-  for (const name of ['../a.sst', '4/../../a.sst', '/a.sst', './a.sst', '4//a.sst', 'other.txt', '', 'a\0.sst', `${'a'.repeat(600)}.sst`]) {
+  for (const name of [
+    '../a.sst',
+    '4/../../a.sst',
+    '/a.sst',
+    './a.sst',
+    '4//a.sst',
+    'other.txt',
+    '',
+    'a\0.sst',
+    `${'a'.repeat(600)}.sst`,
+  ]) {
     await t.rejects(storage.write(name, bytes, signal), invalid, `write ${JSON.stringify(name.substring(0, 20))}`)
     await t.rejects(storage.read(name, 9, signal), invalid)
   }
@@ -57,8 +86,15 @@ await t.test('a directory', async t => {
 await t.test('no path leads to the data or configuration of a node', async t => {
   const folders = ['own', 'own/db', 'moved', 'node', 'node/store-2/db', 'pd', 'other/db', 'log', 'rocksdb']
   const at = treeOf(realpathSync(t.testdir()), [
-    ...folders.map(folder => `${folder}/1.sst`), 'node/NODE.json', 'pd/PD.json', 'other/STORE.json', 'log/SECRET-KEY.seg', 'rocksdb/CURRENT',
-    'rocksdb/IDENTITY', 'etc/key.pem', 'backups/1.sst',
+    ...folders.map(folder => `${folder}/1.sst`),
+    'node/NODE.json',
+    'pd/PD.json',
+    'other/STORE.json',
+    'log/SECRET-KEY.seg',
+    'rocksdb/CURRENT',
+    'rocksdb/IDENTITY',
+    'etc/key.pem',
+    'backups/1.sst',
   ])
   symlinkSync(at('moved'), at('own/raft'))
   const storages = storeStorages({ ...settings, ownFiles: ['', at('etc/key.pem')] }, at('own'), () => [])
@@ -67,9 +103,13 @@ await t.test('no path leads to the data or configuration of a node', async t => 
     const before = readdirSync(at(folder))
     symlinkSync(at(folder), at(`backups/to-${index}`))
     symlinkSync(at(`${folder}/1.sst`), at(`backups/to-${index}.sst`))
-    for (const path of [at(folder), `${at('backups')}/../${folder}`, at(`backups/to-${index}`)]) await t.rejects(inDirectory(storages, path), denied)
+    for (const path of [at(folder), `${at('backups')}/../${folder}`, at(`backups/to-${index}`)])
+      await t.rejects(inDirectory(storages, path), denied)
     await t.rejects(backups.read(`to-${index}.sst`, 9, signal), denied)
-    for (const [storage, top] of [[backups, `to-${index}`], [above, folder]] as const) {
+    for (const [storage, top] of [
+      [backups, `to-${index}`],
+      [above, folder],
+    ] as const) {
       await t.rejects(storage.read(`${top}/1.sst`, 9, signal), denied)
       await t.rejects(storage.write(`${top}/new/1.sst`, bytes, signal), denied)
     }
@@ -86,62 +126,104 @@ await t.test('no path leads to the data or configuration of a node', async t => 
 
 await t.test('S3', async t => {
   const server = await S3Server.start()
-  t.teardown(() => { server.close() })
+  t.teardown(() => {
+    server.close()
+  })
   const secrets = { accessKey: 'key-4711', secretAccessKey: 'secret-4711', sessionToken: 'token-4711' }
   const location: S3Location = {
-    kind: 's3', bucket, prefix: 'a/b', endpoint: server.endpoint, region: 'eu-test-1', isPathStyle: true, ...secrets,
-    storageClass: 'STANDARD_IA', sse: 'AES256', sseKmsKeyId: '', acl: '',
+    kind: 's3',
+    bucket,
+    prefix: 'a/b',
+    endpoint: server.endpoint,
+    region: 'eu-test-1',
+    isPathStyle: true,
+    ...secrets,
+    storageClass: 'STANDARD_IA',
+    sse: 'AES256',
+    sseKmsKeyId: '',
+    acl: '',
   }
   const storages = storeStorages(settings, undefined, () => [])
   const storage = await storages.open(location)
-  t.teardown(() => { storage.close() })
+  t.teardown(() => {
+    storage.close()
+  })
   const large = Buffer.alloc(600_000, 'abcdefg')
   await storage.write('4/a.sst', large, signal)
   t.ok(server.objects.get('a/b/4/a.sst')?.equals(large))
   t.match(server.seen[0]!.request.headers, {
-    'x-amz-storage-class': 'STANDARD_IA', 'x-amz-server-side-encryption': 'AES256', 'x-amz-acl': undefined, via: '1.1 karst',
+    'x-amz-storage-class': 'STANDARD_IA',
+    'x-amz-server-side-encryption': 'AES256',
+    'x-amz-acl': undefined,
+    via: '1.1 karst',
     authorization: /key-4711\/\d+\/eu-test-1/,
   })
 
   const copy = join(t.testdir(), 'copy')
   server.fault = (_seen, _usual, response) => {
     server.fault = undefined
-    response.writeHead(200, { 'content-length': large.length }).write(large.subarray(0, 100_000), () => response.destroy())
+    response
+      .writeHead(200, { 'content-length': large.length })
+      .write(large.subarray(0, 100_000), () => response.destroy())
   }
   t.equal(await storage.download('4/a.sst', copy, { signal, bytesMax: 1 << 20 }), large.length)
   t.ok(readFileSync(copy).equals(large), 'a broken download starts again')
   await t.rejects(storage.read('4/a.sst', 9, signal), { ...invalid, message: /limit of 9 bytes/ })
   await t.rejects(storage.read('4/b.sst', 9, signal), { code: 'missing' })
 
-  server.fault = ({ request }) => errorReply(403, 'AccessDenied', `${JSON.stringify(request.headers)} ${secrets.secretAccessKey}`)
+  server.fault = ({ request }) =>
+    errorReply(403, 'AccessDenied', `${JSON.stringify(request.headers)} ${secrets.secretAccessKey}`)
   const refused: unknown = await storage.write('4/b.sst', bytes, signal).catch((error: unknown) => error)
   t.match(refused, { ...denied, message: /HTTP 403 AccessDenied/ })
   t.notMatch(inspect(refused, { depth: 9 }), /(key|secret|token)-4711/)
 
   server.fault = () => errorReply(403, 'AccessDenied', 'long'.repeat(1_000))
   await t.rejects(storage.read('4/a.sst', 9, signal), { ...denied, message: /^.{1,800}$/ })
-  for (const [status, request] of [[400, () => storage.read('4/a.sst', 9, signal)], [200, () => storage.write('4/a.sst', bytes, signal)]] as const) {
+  for (const [status, request] of [
+    [400, () => storage.read('4/a.sst', 9, signal)],
+    [200, () => storage.write('4/a.sst', bytes, signal)],
+  ] as const) {
     server.fault = () => ({ status, body: Buffer.alloc(9 << 20, ' ') })
     await t.rejects(Promise.all([request()]), { message: /more than 8388608 bytes/ })
   }
 
   const controller = new AbortController()
-  server.fault = () => { controller.abort() }
+  server.fault = () => {
+    controller.abort()
+  }
   await t.rejects(storage.read('4/a.sst', 9, controller.signal), { message: /cancelled/ })
 
   const requests = server.seen.length
-  await t.rejects(storages.open({ ...location, accessKey: '', secretAccessKey: '' }), { ...denied, message: /backup.use-node-credentials/ })
+  await t.rejects(storages.open({ ...location, accessKey: '', secretAccessKey: '' }), {
+    ...denied,
+    message: /backup.use-node-credentials/,
+  })
   const withUser = server.endpoint.replace('//', '//me:secret-4711@')
-  for (const change of [{ endpoint: withUser }, { prefix: 'a/../c' }, { bucket: 'a/b' }, { region: 'a.b/' }, { accessKey: '' }]) {
+  for (const change of [
+    { endpoint: withUser },
+    { prefix: 'a/../c' },
+    { bucket: 'a/b' },
+    { region: 'a.b/' },
+    { accessKey: '' },
+  ]) {
     await t.rejects(storages.open({ ...location, ...change }), { ...invalid, message: /^(?!.*4711)/ })
   }
   t.equal(server.seen.length, requests)
 
   const at = treeOf(realpathSync(t.testdirName), ['allowed/1.sst', 'allowed-not/1.sst'])
-  const restricted = storeStorages({ ...settings, allowedLocations: [at('allowed'), `${server.endpoint}/${bucket}/a`] }, undefined, () => [])
+  const restricted = storeStorages(
+    { ...settings, allowedLocations: [at('allowed'), `${server.endpoint}/${bucket}/a`] },
+    undefined,
+    () => [],
+  )
   const outside = { ...denied, message: /outside backup.allowed-locations/ }
   ;(await restricted.open(location)).close()
-  for (const change of [{ prefix: 'ab' }, { prefix: '' }, { bucket: 'other' }, { endpoint: `${server.endpoint}/other` }]) {
+  for (const change of [
+    { prefix: 'ab' },
+    { prefix: '' },
+    { bucket: 'other' },
+    { endpoint: `${server.endpoint}/other` },
+  ]) {
     await t.rejects(restricted.open({ ...location, ...change }), outside)
   }
   const inHostName = { ...location, endpoint: `${server.endpoint}/${bucket}/a`, bucket: 'other', isPathStyle: false }
@@ -155,16 +237,44 @@ await t.test('S3', async t => {
 })
 
 await t.test('backup.allowed-locations is validated', async t => {
-  const isValid = (entry: string): boolean => loadConfig(storeSchema, { flags: {}, keys: { 'backup.allowed-locations': [entry] } }).ok
-  t.same(['/backups', 's3://bucket', 's3://bucket/a/', 'https://s3.example:9000/bucket/a'].filter(entry => !isValid(entry)), [])
-  t.same(['backups', 's3://', 'gcs://bucket', 'https://s3.example', 'https://a:b@s3.example/bucket', 's3://bucket?a=b'].filter(isValid), [])
+  const isValid = (entry: string): boolean =>
+    loadConfig(storeSchema, { flags: {}, keys: { 'backup.allowed-locations': [entry] } }).ok
+  t.same(
+    ['/backups', 's3://bucket', 's3://bucket/a/', 'https://s3.example:9000/bucket/a'].filter(entry => !isValid(entry)),
+    [],
+  )
+  t.same(
+    [
+      'backups',
+      's3://',
+      'gcs://bucket',
+      'https://s3.example',
+      'https://a:b@s3.example/bucket',
+      's3://bucket?a=b',
+    ].filter(isValid),
+    [],
+  )
 })
 
 await t.test('who may name a location', async t => {
   const storages = storeStorages(settings, undefined, () => ['192.0.2.0/28'])
-  const open = (remote: string, { role, header }: { role?: Role; header?: string } = {}, backend: object = { noop: {} }): Promise<string> =>
-    openBackend(storages, { remote, identity: role && new Identity('name', role, () => {}), metadata: name => name === header ? '1' : undefined },
-      backend as StorageBackend).then(() => 'opened', (error: Error) => error.message)
+  const open = (
+    remote: string,
+    { role, header }: { role?: Role; header?: string } = {},
+    backend: object = { noop: {} },
+  ): Promise<string> =>
+    openBackend(
+      storages,
+      {
+        remote,
+        identity: role && new Identity('name', role, () => {}),
+        metadata: name => (name === header ? '1' : undefined),
+      },
+      backend as StorageBackend,
+    ).then(
+      () => 'opened',
+      (error: Error) => error.message,
+    )
   for (const remote of ['127.0.0.1:9', '::1:9', '192.0.2.7:9', '::ffff:192.0.2.7:9']) {
     t.equal(await open(remote), 'opened', remote)
     t.match(await open(remote, { header: 'via' }), /a forwarded call cannot/)

@@ -15,16 +15,32 @@ useSteadyClock()
 
 function folder(t: Test): string {
   const path = mkdtempSync(join(tmpdir(), 'karst-parts-'))
-  t.teardown(() => { rmSync(path, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(path, { recursive: true, force: true })
+  })
   return path
 }
 
-const noNetwork = { listen: () => Promise.reject(new Error('none')), dial: () => { throw new Error('none') } }
+const noNetwork = {
+  listen: () => Promise.reject(new Error('none')),
+  dial: () => {
+    throw new Error('none')
+  },
+}
 const env = (): RealEnv => new RealEnv({ name: 'n', log: () => {}, network: () => noNetwork })
 
 t.test('log lines: one event, one line, whatever its fields say', async t => {
-  t.equal(formatLine('T', 'store-1', 'info', 'a.b', { n: 1, big: 2n ** 60n, text: 'two words', evil: 'a\nb="c"', none: undefined, yes: true }),
-    'T INFO  store-1 a.b n=1 big=1152921504606846976 text="two words" evil="a\\nb=\\"c\\"" yes=true')
+  t.equal(
+    formatLine('T', 'store-1', 'info', 'a.b', {
+      n: 1,
+      big: 2n ** 60n,
+      text: 'two words',
+      evil: 'a\nb="c"',
+      none: undefined,
+      yes: true,
+    }),
+    'T INFO  store-1 a.b n=1 big=1152921504606846976 text="two words" evil="a\\nb=\\"c\\"" yes=true',
+  )
   const dir = folder(t)
   const text = createLog({ level: 'warn', format: 'text', file: join(dir, 'deep', 'text.log') })
   text('n', 'info', 'not.written')
@@ -33,45 +49,80 @@ t.test('log lines: one event, one line, whatever its fields say', async t => {
   const json = createLog({ level: 'info', format: 'json', file: join(dir, 'json.log') })
   json('n', 'debug', 'not.written')
   json('n', 'error', 'it.broke', { cluster: 2n ** 60n, reason: 'why' })
-  t.match(JSON.parse(readFileSync(join(dir, 'json.log'), 'utf8')),
-    { level: 'error', node: 'n', event: 'it.broke', cluster: '1152921504606846976', reason: 'why', time: /Z$/ })
-  t.throws(() => createLog({ level: 'info', format: 'text', file: '/dev/null/x.log' }), { name: 'StartupError', code: 'config' })
+  t.match(JSON.parse(readFileSync(join(dir, 'json.log'), 'utf8')), {
+    level: 'error',
+    node: 'n',
+    event: 'it.broke',
+    cluster: '1152921504606846976',
+    reason: 'why',
+    time: /Z$/,
+  })
+  t.throws(() => createLog({ level: 'info', format: 'text', file: '/dev/null/x.log' }), {
+    name: 'StartupError',
+    code: 'config',
+  })
 })
 
 t.test('timers are never early; deferred calls run after what has arrived; a dead env does nothing', async t => {
   const real = env()
   const startedAtMs = real.clock.monotonicMs()
-  await new Promise<void>(resolve => { real.setTimer(20.5, resolve) })
+  await new Promise<void>(resolve => {
+    real.setTimer(20.5, resolve)
+  })
   t.ok(real.clock.monotonicMs() - startedAtMs >= 20.5)
   // On a loop that is never idle a plain timer of Node is often early.
   let isBusy = true
-  const spin = (): void => { if (isBusy) setImmediate(spin) }
+  const spin = (): void => {
+    if (isBusy) setImmediate(spin)
+  }
   spin()
-  const early = await Promise.all(Array.from({ length: 300 }, (_, i) => new Promise<boolean>(resolve => {
-    setTimeout(() => {
-      const delayMs = 2 + i % 7 * 0.7
-      const dueMs = real.clock.monotonicMs() + delayMs
-      real.setTimer(delayMs, () => { resolve(real.clock.monotonicMs() < dueMs) })
-    }, i / 3)
-  })))
+  const early = await Promise.all(
+    Array.from(
+      { length: 300 },
+      (_, i) =>
+        new Promise<boolean>(resolve => {
+          setTimeout(() => {
+            const delayMs = 2 + (i % 7) * 0.7
+            const dueMs = real.clock.monotonicMs() + delayMs
+            real.setTimer(delayMs, () => {
+              resolve(real.clock.monotonicMs() < dueMs)
+            })
+          }, i / 3)
+        }),
+    ),
+  )
   isBusy = false
   t.equal(early.filter(Boolean).length, 0)
   const order: string[] = []
   real.defer(() => {
     order.push('deferred')
-    real.defer(() => { order.push('by a deferred one') })
+    real.defer(() => {
+      order.push('by a deferred one')
+    })
   })
   order.push('now')
   await new Promise(resolve => setTimeout(resolve, 20))
   t.strictSame(order, ['now', 'deferred', 'by a deferred one'])
-  const patient = real.setTimer(2 ** 40, () => { order.push('after 35 years') })
+  const patient = real.setTimer(2 ** 40, () => {
+    order.push('after 35 years')
+  })
   await new Promise(resolve => setTimeout(resolve, 10))
   patient.cancel()
-  real.setTimer(5, () => { order.push('timer of the dead') })
-  real.defer(() => { order.push('call of the dead') })
-  real.setTimer(1, () => { order.push('cancelled') }).cancel()
+  real.setTimer(5, () => {
+    order.push('timer of the dead')
+  })
+  real.defer(() => {
+    order.push('call of the dead')
+  })
+  real
+    .setTimer(1, () => {
+      order.push('cancelled')
+    })
+    .cancel()
   real.close()
-  real.setTimer(1, () => { order.push('too late') })
+  real.setTimer(1, () => {
+    order.push('too late')
+  })
   await new Promise(resolve => setTimeout(resolve, 30))
   t.equal(order.length, 3)
   const rolls = Array.from({ length: 1_000 }, () => real.random.below(6))
@@ -87,7 +138,12 @@ t.test('fail-points', async t => {
   t.equal(createFailpoints([]), undefined)
   const hit = createFailpoints(['x=2*throw'])
   hit?.('x')
-  t.throws(() => { hit?.('x') }, { message: 'failpoint x' })
+  t.throws(
+    () => {
+      hit?.('x')
+    },
+    { message: 'failpoint x' },
+  )
   hit?.('x')
   hit?.('y')
 })
@@ -95,9 +151,15 @@ t.test('fail-points', async t => {
 t.test('what was opened is closed in the opposite order, once, also behind a failure', async t => {
   const closers = new Closers()
   const order: number[] = []
-  closers.add(() => { order.push(1) })
-  closers.add(() => { throw new Error('two') })
-  closers.add(async () => { order.push(3) })
+  closers.add(() => {
+    order.push(1)
+  })
+  closers.add(() => {
+    throw new Error('two')
+  })
+  closers.add(async () => {
+    order.push(3)
+  })
   await t.rejects(closers.run(), { message: 'two' })
   await closers.run()
   t.strictSame(order, [3, 1])
@@ -113,10 +175,16 @@ t.test('preferred ports are used if they are free, and no port is returned twice
 
 t.test('reserved ports are not given to another process, nor twice to this one', async t => {
   const some = (): Promise<number[]> => loopbackPorts(new Array<number>(200).fill(0))
-  const own = [...await some(), ...await some()]
+  const own = [...(await some()), ...(await some())]
   const program = `import { loopbackPorts } from '${new URL('../../src/server/network/loopback-ports.js', import.meta.url).href}'
     for (let at = 0; at < 50; at++) console.log((await loopbackPorts(new Array(100).fill(0))).join('\\n'))`
-  const theirs = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' }).trim().split('\n').map(Number)
+  const theirs = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' })
+    .trim()
+    .split('\n')
+    .map(Number)
   t.same([new Set(own).size, theirs.length], [400, 5_000])
-  t.same(theirs.filter(port => own.includes(port)), [])
+  t.same(
+    theirs.filter(port => own.includes(port)),
+    [],
+  )
 })

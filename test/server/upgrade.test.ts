@@ -15,12 +15,13 @@ import { useSteadyClock } from '../steady-clock.js'
 useSteadyClock()
 
 const quick = {
-  'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms',
+  'raftstore.raft-base-tick-interval': '40ms',
+  'raftstore.raft-store-max-leader-lease': '200ms',
   'raftstore.pd-store-heartbeat-tick-interval': '200ms',
 }
 
 async function until(what: string, condition: () => boolean): Promise<void> {
-  for (const endMs = Date.now() + 60_000; !condition();) {
+  for (const endMs = Date.now() + 60_000; !condition(); ) {
     if (Date.now() > endMs) throw new Error(`never: ${what}`)
     await new Promise(resolve => setTimeout(resolve, 20))
   }
@@ -28,7 +29,9 @@ async function until(what: string, condition: () => boolean): Promise<void> {
 
 t.test('a feature stays off until the last store is upgraded, and the old version is then refused', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-upgrade-'))
-  t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(folder, { recursive: true, force: true })
+  })
   const file = join(folder, 'secret')
   createClusterSecretFile(file)
   const shared = { 'security.cluster-secret-file': file }
@@ -38,10 +41,23 @@ t.test('a feature stays off until the last store is upgraded, and the old versio
   t.teardown(() => cluster.close())
 
   const store = (its: bigint, on = disk): StoreNode => {
-    const keys = { 'server.addr': '127.0.0.1:0', 'server.status-addr': '', 'pd.endpoints': cluster.pdAddresses, ...quick, ...shared }
+    const keys = {
+      'server.addr': '127.0.0.1:0',
+      'server.status-addr': '',
+      'pd.endpoints': cluster.pdAddresses,
+      ...quick,
+      ...shared,
+    }
     const node = new StoreNode({
-      name: 'store', settings: storeSettings(mustLoadConfig(storeSchema, { flags: {}, keys })), secret: openClusterSecret(file), features: its,
-      log: () => {}, onFatal: error => { t.fail(error.stack ?? error.message) }, openStorage: async env => on.open(env),
+      name: 'store',
+      settings: storeSettings(mustLoadConfig(storeSchema, { flags: {}, keys })),
+      secret: openClusterSecret(file),
+      features: its,
+      log: () => {},
+      onFatal: error => {
+        t.fail(error.stack ?? error.message)
+      },
+      openStorage: async env => on.open(env),
     })
     t.teardown(() => node.stop(0))
     return node
@@ -61,9 +77,15 @@ t.test('a feature stays off until the last store is upgraded, and the old versio
   const upgraded = store(ownFeatures)
   await upgraded.start()
   t.equal(upgraded.storeId, old.storeId)
-  await until('the feature is on', () => upgraded.store!.supports('clusterFeatures') && today.store!.supports('clusterFeatures'))
+  await until(
+    'the feature is on',
+    () => upgraded.store!.supports('clusterFeatures') && today.store!.supports('clusterFeatures'),
+  )
   t.ok(await client.raw.get('before', { timeoutMs: 60_000 }))
   await upgraded.stop(0)
 
-  await t.rejects(store(0n).start(), { code: 'storeRefused', message: /too old for this cluster, which uses .*clusterFeatures.* start it with the version/ })
+  await t.rejects(store(0n).start(), {
+    code: 'storeRefused',
+    message: /too old for this cluster, which uses .*clusterFeatures.* start it with the version/,
+  })
 })

@@ -10,7 +10,8 @@ import { caseNames } from '../../src/verify/cases/table.js'
 
 t.test('the cases pass, and a seed replays exactly', async t => {
   t.equal(caseNames.length, 33)
-  for (const name of caseNames.filter(one => one in scripts)) t.equal((await simulateCase(name, 1)).failure, undefined, name)
+  for (const name of caseNames.filter(one => one in scripts))
+    t.equal((await simulateCase(name, 1)).failure, undefined, name)
   t.same(await simulateCase('ConfChangeRemoveLeader', 2), await simulateCase('ConfChangeRemoveLeader', 2))
 })
 
@@ -22,9 +23,13 @@ t.test('the case with all traits passes, with splits and restarts', async t => {
 
 t.test('a gap, a duplicate, a wrong order and a row that outlives its delete are noticed', async t => {
   let shown = [0, 1]
-  const toArray = async (): Promise<unknown> => shown.map(at => ({ key: utf8(`c/00000${at}`), value: utf8(`c/00000${at}`) }))
+  const toArray = async (): Promise<unknown> =>
+    shown.map(at => ({ key: utf8(`c/00000${at}`), value: utf8(`c/00000${at}`) }))
   const raw = { put: async () => {}, batchDelete: async () => {}, scan: () => ({ toArray }) }
-  const sequence = new Sequence(new CaseDriver({ client: { raw }, nowMs: () => 0, valueBytes: 0 } as unknown as CaseCluster), 'c')
+  const sequence = new Sequence(
+    new CaseDriver({ client: { raw }, nowMs: () => 0, valueBytes: 0 } as unknown as CaseCluster),
+    'c',
+  )
   await sequence.append()
   await sequence.append()
   await t.resolves(sequence.check())

@@ -33,7 +33,8 @@ t.test('seeds at cluster level break no rule, and do something', async t => {
   // Seed 207 is short, and its faults are mild enough for the clients to make progress whatever the timing of the code.
   let [seed, seeds] = [isLong ? 0 : 206, 0]
   while (seeds < (unseen.size > 0 ? clusterSeeds.max : clusterSeeds.min)) {
-    do seed++; while (!isLong && !plansEveryEvent(seed))
+    do seed++
+    while (!isLong && !plansEveryEvent(seed))
     seeds++
     const outcome = await mustPass(t, 'cluster', seed)
     for (const event of Object.keys(outcome.logged ?? {})) unseen.delete(event)

@@ -5,7 +5,10 @@ import { runSeed, runTwice } from '../../src/sim/run.js'
 import { isLong, rounds } from '../long.js'
 import { run } from './runs.js'
 
-for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(2, 3)]] as [Level, number][]) {
+for (const [level, seeds] of [
+  ['raft', rounds(3, 8)],
+  ['cluster', rounds(2, 3)],
+] as [Level, number][]) {
   const hashes = new Map<number, string>()
   // `npm run check` compares whole runs at both levels.
   const untilMs = isLong || level === 'raft' ? undefined : 4_000
@@ -19,7 +22,13 @@ for (const [level, seeds] of [['raft', rounds(3, 8)], ['cluster', rounds(2, 3)]]
 
   t.test(`${level} level: another seed gives another trace; logging changes nothing`, async t => {
     let lines = 0
-    const { outcome, otherHash } = await runTwice(level, { seed: 1, untilMs, print: () => { lines++ } })
+    const { outcome, otherHash } = await runTwice(level, {
+      seed: 1,
+      untilMs,
+      print: () => {
+        lines++
+      },
+    })
     t.equal(new Set([outcome.hash, ...hashes.values()]).size, seeds)
     t.equal(otherHash, undefined)
     t.ok(lines > 100, `${lines} lines`)
@@ -37,8 +46,11 @@ t.test('the real world is shut out while simulated code runs, and back afterward
   guard.up()
   const caught: string[] = []
   for (const [name, reach] of [
-    ['Math.random', () => Math.random()], ['Date.now', () => Date.now()], ['setTimeout', () => setTimeout(() => {}, 0)],
-    ['performance.now', () => performance.now()], ['process.hrtime', () => process.hrtime()],
+    ['Math.random', () => Math.random()],
+    ['Date.now', () => Date.now()],
+    ['setTimeout', () => setTimeout(() => {}, 0)],
+    ['performance.now', () => performance.now()],
+    ['process.hrtime', () => process.hrtime()],
   ] as const) {
     try {
       reach()

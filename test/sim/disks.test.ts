@@ -13,15 +13,31 @@ import { Rot, rottenEngine } from '../../src/sim/rot.js'
 const all = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 10, bytesMax: 1_000 }
 
 /** An engine with one row, which is rotten, and whoever waits for a read. */
-function rottenRow(): { readonly inner: MemEngine; readonly rot: Rot; readonly engine: ReturnType<typeof rottenEngine>; run(): void } {
+function rottenRow(): {
+  readonly inner: MemEngine
+  readonly rot: Rot
+  readonly engine: ReturnType<typeof rottenEngine>
+  run(): void
+} {
   const runs: (() => void)[] = []
-  const inner = new MemEngine({ defer: run => { runs.push(run) } })
+  const inner = new MemEngine({
+    defer: run => {
+      runs.push(run)
+    },
+  })
   inner.write(new BatchWriter().put(Cf.Default, utf8('b'), utf8('1')).finish())
   const rot = new Rot(inner)
   const random = new SimRandom(1, 'rot')
   // Which family is hit is drawn; the others are empty.
   while (!rot.isThere) rot.spoil(random)
-  return { inner, rot, engine: rottenEngine(inner, rot, () => false), run: () => { for (const one of runs.splice(0)) one() } }
+  return {
+    inner,
+    rot,
+    engine: rottenEngine(inner, rot, () => false),
+    run: () => {
+      for (const one of runs.splice(0)) one()
+    },
+  }
 }
 
 t.test('no kind of read returns a damaged row, and the rows around it stay readable', t => {
@@ -36,12 +52,17 @@ t.test('no kind of read returns a damaged row, and the rows around it stay reada
     t.equal(reader.tryMultiGet(Cf.Default, PackedKeys.of([utf8('b')]), 1_000), 'cold')
     t.equal(reader.tryScan(all), 'cold')
     const reported: unknown[] = []
-    const done: ReadDone<unknown> = found => { reported.push(found) }
+    const done: ReadDone<unknown> = found => {
+      reported.push(found)
+    }
     reader.getLater(Cf.Default, utf8('b'), 10, done)
     reader.multiGetLater(Cf.Default, PackedKeys.of([utf8('b')]), 1_000, done)
     reader.scanLater(all, done)
     run()
-    t.match(reported, Array.from({ length: 3 }, () => ({ ok: false, error: damaged })))
+    t.match(
+      reported,
+      Array.from({ length: 3 }, () => ({ ok: false, error: damaged })),
+    )
     t.equal(fromUtf8(reader.get(Cf.Default, utf8('c'))!), '2')
     t.equal(reader.scan({ ...all, end: utf8('b') }).rows.length, 1)
   }
@@ -65,7 +86,9 @@ t.test('a damaged file is reported once per incarnation; new writes go to other 
 
 t.test('files are dropped only when no region has rows in them', t => {
   const { inner, rot, engine } = rottenRow()
-  t.throws(() => { engine.dropFiles(Cf.Default, utf8('b'), utf8('b')) }, OracleFailure)
+  t.throws(() => {
+    engine.dropFiles(Cf.Default, utf8('b'), utf8('b'))
+  }, OracleFailure)
   inner.write(new BatchWriter().del(Cf.Default, utf8('b')).finish())
   engine.dropFiles(Cf.Default, utf8('b'), utf8('b'))
   t.equal(rot.isThere, false)

@@ -25,8 +25,15 @@ class TwoZones {
     const { scheduler, random, geography } = this
     const network = new SimNetwork(new Links(random.fork('links'), geography), random.fork('network'))
     const world: SimWorld = {
-      scheduler, random, trace: new Trace(undefined), networkOf: env => network.of(env),
-      onCrash: (_node, error) => { throw error }, onEnded: () => undefined, onFailpoint: () => undefined,
+      scheduler,
+      random,
+      trace: new Trace(undefined),
+      networkOf: env => network.of(env),
+      onCrash: (_node, error) => {
+        throw error
+      },
+      onEnded: () => undefined,
+      onFailpoint: () => undefined,
     }
     const [sender, receiver] = ['a', 'b'].map(name => {
       const node = new SimNode(world, name)
@@ -38,24 +45,36 @@ class TwoZones {
     geography.setPath('a', 'b', quality)
     this.#sender = sender!
     void receiver!.env!.network.listen('b:1', () => ({
-      onMessage: ({ length }) => { this.arrivals.push({ bytes: length, at: scheduler.now }) },
-      onClose: () => { this.closedAt = scheduler.now },
+      onMessage: ({ length }) => {
+        this.arrivals.push({ bytes: length, at: scheduler.now })
+      },
+      onClose: () => {
+        this.closedAt = scheduler.now
+      },
     }))
   }
 
-  pass(ms: number): void { for (const until = this.scheduler.now + ms; this.scheduler.step(until);); }
+  pass(ms: number): void {
+    for (const until = this.scheduler.now + ms; this.scheduler.step(until); );
+  }
 
   dial(): Connection {
     const state = { isOpen: false }
-    const connection = this.#sender.env!.network.dial('b:1',
-      { onOpen: () => { state.isOpen = true }, onMessage: () => undefined, onClose: () => undefined })
+    const connection = this.#sender.env!.network.dial('b:1', {
+      onOpen: () => {
+        state.isOpen = true
+      },
+      onMessage: () => undefined,
+      onClose: () => undefined,
+    })
     while (!state.isOpen && this.scheduler.step(Infinity));
     connection.sendWhole?.()
     return connection
   }
 }
 
-const isNear = (value: number | undefined, wanted: number, margin: number): boolean => Math.abs((value ?? Infinity) - wanted) <= margin
+const isNear = (value: number | undefined, wanted: number, margin: number): boolean =>
+  Math.abs((value ?? Infinity) - wanted) <= margin
 
 void t.test('a dial takes a round trip, and a message its size over the rate plus half a round trip', async t => {
   const net = new TwoZones({ rttMs: 70, mbitPerSecond: 8 })
@@ -71,20 +90,27 @@ void t.test('a dial takes a round trip, and a message its size over the rate plu
   t.equal(net.geography.bytes('b', 'a'), 0)
 })
 
-void t.test('connections share the rate, and a small message waits only for the queue, or for its own connection', async t => {
-  const net = new TwoZones({ rttMs: 60, mbitPerSecond: 8, queueMs: 50 })
-  const [first, second, third] = [net.dial(), net.dial(), net.dial()]
-  const start = net.scheduler.now
-  first.send(new Uint8Array(1e6))
-  first.send(new Uint8Array(1))
-  second.send(new Uint8Array(1e6))
-  net.pass(500)
-  third.send(new Uint8Array(2))
-  net.pass(2_000)
-  const after = (bytes: number): number[] => net.arrivals.filter(one => one.bytes === bytes).map(({ at }) => at - start)
-  t.ok(isNear(after(2)[0], 500 + 30 + 65, 20), `on another connection: ${after(2)[0]}`)
-  t.same([...after(1e6), ...after(1)].map(ms => isNear(ms, 2_000, 150)), [true, true, true])
-})
+void t.test(
+  'connections share the rate, and a small message waits only for the queue, or for its own connection',
+  async t => {
+    const net = new TwoZones({ rttMs: 60, mbitPerSecond: 8, queueMs: 50 })
+    const [first, second, third] = [net.dial(), net.dial(), net.dial()]
+    const start = net.scheduler.now
+    first.send(new Uint8Array(1e6))
+    first.send(new Uint8Array(1))
+    second.send(new Uint8Array(1e6))
+    net.pass(500)
+    third.send(new Uint8Array(2))
+    net.pass(2_000)
+    const after = (bytes: number): number[] =>
+      net.arrivals.filter(one => one.bytes === bytes).map(({ at }) => at - start)
+    t.ok(isNear(after(2)[0], 500 + 30 + 65, 20), `on another connection: ${after(2)[0]}`)
+    t.same(
+      [...after(1e6), ...after(1)].map(ms => isNear(ms, 2_000, 150)),
+      [true, true, true],
+    )
+  },
+)
 
 void t.test('a lost packet arrives a timeout later, in order', async t => {
   const net = new TwoZones({ rttMs: 300, loss: 0.05 })
@@ -94,7 +120,10 @@ void t.test('a lost packet arrives a timeout later, in order', async t => {
     connection.send(new Uint8Array(at + 1))
     net.pass(10_000)
   }
-  t.same(net.arrivals.map(({ bytes }) => bytes), Array.from({ length: 400 }, (_, at) => at + 1))
+  t.same(
+    net.arrivals.map(({ bytes }) => bytes),
+    Array.from({ length: 400 }, (_, at) => at + 1),
+  )
   const late = net.arrivals.map(({ at }, index) => at - start - index * 10_000).filter(ms => ms > 160)
   t.ok(late.length > 4 && late.length < 45, `${late.length} of 400 were lost`)
   t.ok(late.every(ms => ms >= 650))
@@ -113,6 +142,9 @@ void t.test('a cut holds the data back until it heals, and a close follows the d
   connection.send(new Uint8Array(50_000))
   connection.close('done')
   net.pass(2_000)
-  t.same(net.arrivals.map(({ bytes }) => bytes), [200_000, 50_000])
+  t.same(
+    net.arrivals.map(({ bytes }) => bytes),
+    [200_000, 50_000],
+  )
   t.ok(net.closedAt! > net.arrivals[1]!.at)
 })

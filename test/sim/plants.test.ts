@@ -23,14 +23,16 @@ interface Hunted {
 
 function hunt(...words: readonly string[]): readonly Hunted[] {
   // The simulations get the V8 flags of the test processes.
-  const { stdout, stderr } = spawnSync(process.execPath, [...process.execArgv, hunter, '--json', ...words], { encoding: 'utf8' })
+  const { stdout, stderr } = spawnSync(process.execPath, [...process.execArgv, hunter, '--json', ...words], {
+    encoding: 'utf8',
+  })
   const lines = stdout.split('\n').filter(line => line !== '')
   if (lines.length === 0) throw new Error(stderr)
   return lines.map(line => JSON.parse(line) as Hunted)
 }
 
 t.test('raft level: each is found by the rule that its file names, and its seed passes without it', async t => {
-  const names = ['P1', 'P5', 'P8', ...isLong ? ['P2', 'P4', 'P9', 'P48', 'forgetful'] : []]
+  const names = ['P1', 'P5', 'P8', ...(isLong ? ['P2', 'P4', 'P9', 'P48', 'forgetful'] : [])]
   const all = hunt(...names, '--level', 'raft', '--seeds', '60')
   t.equal(all.length, names.length)
   for (const { name, what, oracle, rule, cleanRule } of all) {
@@ -39,17 +41,27 @@ t.test('raft level: each is found by the rule that its file names, and its seed 
   }
 })
 
-t.test('the seed in a bug\'s file is tried first, unless --from is given', async t => {
+t.test("the seed in a bug's file is tried first, unless --from is given", async t => {
   const folder = mkdtempSync(join(tmpdir(), 'plants-'))
-  t.teardown(() => { rmSync(folder, { recursive: true }) })
-  writeFileSync(join(folder, 'known.toml'), readFileSync(join(plants, 'P1.toml'), 'utf8').replace(/^seed = \d+$/m, 'seed = 7'))
+  t.teardown(() => {
+    rmSync(folder, { recursive: true })
+  })
+  writeFileSync(
+    join(folder, 'known.toml'),
+    readFileSync(join(plants, 'P1.toml'), 'utf8').replace(/^seed = \d+$/m, 'seed = 7'),
+  )
   t.match(hunt('--dir', folder, '--level', 'raft', '--seeds', '60'), [{ status: 'found', seed: 7 }])
   t.match(hunt('--dir', folder, '--level', 'raft', '--seeds', '60', '--from', '1'), [{ status: 'found', seed: 1 }])
 })
 
 t.test('cluster level: some that are found soon', async t => {
   // The plan of seed 13 has contended transactions, and faults that let many of them commit.
-  for (const { name, what, status, cleanRule } of hunt('P27', ...isLong ? ['P10'] : ['--from', '13'], '--seeds', '20')) {
+  for (const { name, what, status, cleanRule } of hunt(
+    'P27',
+    ...(isLong ? ['P10'] : ['--from', '13']),
+    '--seeds',
+    '20',
+  )) {
     t.equal(status, 'found', `${name}: ${what}`)
     t.equal(cleanRule, undefined)
   }
@@ -57,10 +69,15 @@ t.test('cluster level: some that are found soon', async t => {
 
 t.test('cluster level: those of ingest', { skip: !isLong }, async t => {
   // These seeds ingest often, and their faults are mild enough for most ingests to succeed. The first one usually suffices.
-  const seeds = { 'ingest-no-flush': [183, 9], 'ingest-missing-file': [183, 9, 365, 46], 'ingest-skipped': [365, 9, 46, 183] }
+  const seeds = {
+    'ingest-no-flush': [183, 9],
+    'ingest-missing-file': [183, 9, 365, 46],
+    'ingest-skipped': [365, 9, 46, 183],
+  }
   for (const [name, candidates] of Object.entries(seeds)) {
     let found: Hunted | undefined
-    for (const seed of candidates) found ??= hunt(name, '--from', String(seed), '--seeds', '1').find(({ status }) => status === 'found')
+    for (const seed of candidates)
+      found ??= hunt(name, '--from', String(seed), '--seeds', '1').find(({ status }) => status === 'found')
     t.ok(found, name)
     t.equal(found?.cleanRule, undefined)
   }
@@ -68,8 +85,11 @@ t.test('cluster level: those of ingest', { skip: !isLong }, async t => {
 
 t.test('external injected bugs: one is caught, and each invalid file is explained', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'plants-'))
-  const plant = (name: string, text: string): void => { writeFileSync(join(folder, `${name}.toml`), text) }
-  const change = (file: string, find: string): string => `[[change]]\nfile = "${file}"\nfind = '''${find}'''\nput = '''return true'''\n`
+  const plant = (name: string, text: string): void => {
+    writeFileSync(join(folder, `${name}.toml`), text)
+  }
+  const change = (file: string, find: string): string =>
+    `[[change]]\nfile = "${file}"\nfind = '''${find}'''\nput = '''return true'''\n`
   plant('found', change('src/raft/raft-log.ts', 'return term > ours || (term === ours && index >= this.lastIndex())'))
   plant('moved', change('src/raft/raft-log.ts', 'what nobody wrote'))
   plant('nowhere', change('src/raft/no-such-file.ts', 'x'))

@@ -3,13 +3,18 @@ import type { Level, Outcome } from '../../src/sim/outcome.js'
 import { report } from '../../src/sim/outcome.js'
 import { runSeed } from '../../src/sim/run.js'
 
-type Test = (typeof t)
+type Test = typeof t
 
 export const run = (level: Level, seed: number, isOneZone = false): Promise<Outcome> =>
   runSeed(level, { seed, untilMs: undefined, print: undefined, isOneZone })
 
 /** A clean run, or the whole report of what broke. */
-export async function mustPass(t: Pick<Test, 'equal'>, level: Level, seed: number, isOneZone = false): Promise<Outcome> {
+export async function mustPass(
+  t: Pick<Test, 'equal'>,
+  level: Level,
+  seed: number,
+  isOneZone = false,
+): Promise<Outcome> {
   const outcome = await run(level, seed, isOneZone)
   t.equal(outcome.failure === undefined ? 'passes' : report(outcome, 'this'), 'passes', `${level} level, seed ${seed}`)
   return outcome

@@ -27,15 +27,21 @@ class Rig implements SimWorld {
     return node
   }
 
-  onCrash(_node: SimNode, error: unknown): void { throw error as Error }
+  onCrash(_node: SimNode, error: unknown): void {
+    throw error as Error
+  }
   onEnded(): void {}
   onFailpoint(): void {}
   networkOf(env: SimEnv): ReturnType<SimNetwork['of']> {
-    env.onEnd(() => { this.network.ended(env, !env.node.isMachineUp) })
+    env.onEnd(() => {
+      this.network.ended(env, !env.node.isMachineUp)
+    })
     return this.network.of(env)
   }
 
-  run(ms: number): void { for (const until = this.scheduler.now + ms; this.scheduler.step(until);) continue }
+  run(ms: number): void {
+    for (const until = this.scheduler.now + ms; this.scheduler.step(until); ) continue
+  }
 
   async listen(): Promise<void> {
     await this.b.boot().network.listen('b:1', connection => {
@@ -52,14 +58,24 @@ class Rig implements SimWorld {
 
   #noting(who: string): ConnectionHandler {
     return {
-      onOpen: () => { this.log.push(`${who} open`) },
-      onMessage: bytes => { this.log.push(`${who} ${bytes.join(',')}`) },
-      onClose: () => { this.log.push(`${who} closed`) },
-      onDrain: () => { this.log.push(`${who} drained`) },
+      onOpen: () => {
+        this.log.push(`${who} open`)
+      },
+      onMessage: bytes => {
+        this.log.push(`${who} ${bytes.join(',')}`)
+      },
+      onClose: () => {
+        this.log.push(`${who} closed`)
+      },
+      onDrain: () => {
+        this.log.push(`${who} drained`)
+      },
     }
   }
 
-  take(): string[] { return this.log.splice(0) }
+  take(): string[] {
+    return this.log.splice(0)
+  }
 }
 
 async function connected(): Promise<{ rig: Rig; connection: Connection }> {
@@ -77,14 +93,25 @@ t.test('messages arrive once, in order, both ways, whatever the links do to sing
   rig.atB!.send(Uint8Array.of(99))
   rig.run(60_000)
   const got = rig.take()
-  t.same(got.filter(line => line.startsWith('b ')), Array.from({ length: 50 }, (_, i) => `b ${i}`))
-  t.same(got.filter(line => line.startsWith('a ')), ['a 99'])
+  t.same(
+    got.filter(line => line.startsWith('b ')),
+    Array.from({ length: 50 }, (_, i) => `b ${i}`),
+  )
+  t.same(
+    got.filter(line => line.startsWith('a ')),
+    ['a 99'],
+  )
 })
 
 t.test('borrowed bytes are overwritten when the handler has returned', async t => {
   const rig = new Rig()
   const kept: Uint8Array[] = []
-  await rig.b.boot().network.listen('b:1', () => ({ onMessage: bytes => { kept.push(bytes) }, onClose: () => {} }))
+  await rig.b.boot().network.listen('b:1', () => ({
+    onMessage: bytes => {
+      kept.push(bytes)
+    },
+    onClose: () => {},
+  }))
   rig.dial().send(Uint8Array.of(1, 2))
   rig.run(10)
   t.same([...kept[0]!], [0xcc, 0xcc])
@@ -114,28 +141,34 @@ t.test('a cut that lasts breaks the stream; what was sent is lost', async t => {
   t.same(rig.take(), ['b closed'])
 })
 
-t.test('a close follows the sent data; a killed process closes its connections, a machine without power does not', async t => {
-  const { rig, connection } = await connected()
-  connection.send(Uint8Array.of(1))
-  connection.close('done')
-  rig.run(100)
-  t.same(rig.take(), ['a closed', 'b 1', 'b closed'].sort((left, right) => (left === 'a closed' ? -1 : right === 'a closed' ? 1 : 0)))
+t.test(
+  'a close follows the sent data; a killed process closes its connections, a machine without power does not',
+  async t => {
+    const { rig, connection } = await connected()
+    connection.send(Uint8Array.of(1))
+    connection.close('done')
+    rig.run(100)
+    t.same(
+      rig.take(),
+      ['a closed', 'b 1', 'b closed'].sort((left, right) => (left === 'a closed' ? -1 : right === 'a closed' ? 1 : 0)),
+    )
 
-  const killed = await connected()
-  killed.rig.b.kill('kill')
-  killed.rig.run(100)
-  t.same(killed.rig.take(), ['a closed'])
+    const killed = await connected()
+    killed.rig.b.kill('kill')
+    killed.rig.run(100)
+    t.same(killed.rig.take(), ['a closed'])
 
-  const dark = await connected()
-  dark.rig.b.kill('power loss', 'off')
-  dark.connection.send(Uint8Array.of(1))
-  dark.rig.run(5_000)
-  t.same(dark.rig.take(), [], 'nobody says anything')
-  await dark.rig.listen()
-  dark.connection.send(Uint8Array.of(2))
-  dark.rig.run(100)
-  t.same(dark.rig.take(), ['a closed'], 'the machine that came back knows no such stream')
-})
+    const dark = await connected()
+    dark.rig.b.kill('power loss', 'off')
+    dark.connection.send(Uint8Array.of(1))
+    dark.rig.run(5_000)
+    t.same(dark.rig.take(), [], 'nobody says anything')
+    await dark.rig.listen()
+    dark.connection.send(Uint8Array.of(2))
+    dark.rig.run(100)
+    t.same(dark.rig.take(), ['a closed'], 'the machine that came back knows no such stream')
+  },
+)
 
 t.test('dials: refused without a listener, timed out without a machine or a way', async t => {
   const rig = new Rig()
@@ -151,7 +184,10 @@ t.test('dials: refused without a listener, timed out without a machine or a way'
   other.links.cut('b', 'a')
   other.dial()
   other.run(4_000)
-  t.same(other.take().filter(line => line.startsWith('a')), ['a closed'])
+  t.same(
+    other.take().filter(line => line.startsWith('a')),
+    ['a closed'],
+  )
 })
 
 t.test('a slow reader shows in bufferedBytes, and drains', async t => {
@@ -170,5 +206,8 @@ t.test('a killed process receives nothing more', async t => {
   rig.a.kill('kill')
   rig.a.boot()
   rig.run(1_000)
-  t.same(rig.take().filter(line => line.startsWith('a')), [])
+  t.same(
+    rig.take().filter(line => line.startsWith('a')),
+    [],
+  )
 })

@@ -6,30 +6,45 @@ import t from 'tap'
 import { runSeed } from '../../src/sim/run.js'
 import { isLong } from '../long.js'
 
-interface Plant { readonly name: string; readonly what: string; readonly oracle: string; readonly mistakes: readonly string[] }
-interface Tools { readonly ownPlants: string; readPlants(folder: string): Plant[]; buildPlanted(plant: Plant, outfile: string): Promise<void> }
+interface Plant {
+  readonly name: string
+  readonly what: string
+  readonly oracle: string
+  readonly mistakes: readonly string[]
+}
+interface Tools {
+  readonly ownPlants: string
+  readPlants(folder: string): Plant[]
+  buildPlanted(plant: Plant, outfile: string): Promise<void>
+}
 
-const tools = await import(new URL('../../../scripts/plants.mjs', import.meta.url).href) as Tools
+const tools = (await import(new URL('../../../scripts/plants.mjs', import.meta.url).href)) as Tools
 const plants = tools.readPlants(tools.ownPlants).filter(({ name }) => name.startsWith('obtained-'))
 const onlyDrill = { seed: 1, untilMs: 0, print: undefined }
 
 t.test('the drill passes without a bug, and every bug fits the sources', async t => {
   t.equal((await runSeed('cluster', onlyDrill)).failure, undefined)
   t.equal(plants.length, 10)
-  t.same(plants.flatMap(({ mistakes }) => mistakes), [])
+  t.same(
+    plants.flatMap(({ mistakes }) => mistakes),
+    [],
+  )
 })
 
 // A build for each bug takes a second.
-if (isLong) t.test('the drill catches the bugs', async t => {
-  // Inside the checkout, where a bundle finds its packages.
-  const parent = fileURLToPath(new URL('../../plants', import.meta.url))
-  mkdirSync(parent, { recursive: true })
-  const folder = mkdtempSync(join(parent, 'drill-'))
-  t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
-  for (const plant of plants) {
-    const bundle = join(folder, `${plant.name}.js`)
-    await tools.buildPlanted(plant, bundle)
-    const planted = await import(pathToFileURL(bundle).href) as { readonly runSeed: typeof runSeed }
-    t.equal((await planted.runSeed('cluster', onlyDrill)).failure?.rule, plant.oracle, `${plant.name}: ${plant.what}`)
-  }
-})
+if (isLong)
+  t.test('the drill catches the bugs', async t => {
+    // Inside the checkout, where a bundle finds its packages.
+    const parent = fileURLToPath(new URL('../../plants', import.meta.url))
+    mkdirSync(parent, { recursive: true })
+    const folder = mkdtempSync(join(parent, 'drill-'))
+    t.teardown(() => {
+      rmSync(folder, { recursive: true, force: true })
+    })
+    for (const plant of plants) {
+      const bundle = join(folder, `${plant.name}.js`)
+      await tools.buildPlanted(plant, bundle)
+      const planted = (await import(pathToFileURL(bundle).href)) as { readonly runSeed: typeof runSeed }
+      t.equal((await planted.runSeed('cluster', onlyDrill)).failure?.rule, plant.oracle, `${plant.name}: ${plant.what}`)
+    }
+  })

@@ -15,7 +15,9 @@ type Answer = Result<readonly Region[], ServerError>
 
 function split(cluster: StoreCluster, leader: Machine, key: Uint8Array): { result?: Answer } {
   const outcome: { result?: Answer } = {}
-  leader.store!.splitRegion(cluster.context(cluster.region()), [key], result => { outcome.result = result })
+  leader.store!.splitRegion(cluster.context(cluster.region()), [key], result => {
+    outcome.result = result
+  })
   return outcome
 }
 
@@ -27,7 +29,13 @@ t.test('region boundaries are valid keys, whoever requests the split', t => {
   cluster.validateBoundary = validateBoundary
   cluster.bootstrap(3)
   const leader = cluster.elect()
-  for (const bad of [utf8('m'), engineKeyOf(utf8('m')), engineKeyOf(utf8('s')), engineKeyOf(utf8('rr')), engineKeyOf(new Uint8Array(9_000).fill(0x72))]) {
+  for (const bad of [
+    utf8('m'),
+    engineKeyOf(utf8('m')),
+    engineKeyOf(utf8('s')),
+    engineKeyOf(utf8('rr')),
+    engineKeyOf(new Uint8Array(9_000).fill(0x72)),
+  ]) {
     const outcome = split(cluster, leader, bad)
     cluster.world.runFor(200)
     t.equal(kindOf(outcome), 'InvalidArgument')
@@ -66,11 +74,16 @@ t.test('a split with an unknown outcome is undetermined, and may be applied late
   const outcome = split(cluster, leader, utf8('m'))
   cluster.world.runFor(500)
   const answered: string[] = []
-  leader.store!.stop(50, () => { answered.push(kindOf(outcome) ?? 'nothing') })
+  leader.store!.stop(50, () => {
+    answered.push(kindOf(outcome) ?? 'nothing')
+  })
   cluster.world.runFor(500)
   t.same(answered, ['Undetermined'])
   cluster.kill(leader)
-  t.ok(cluster.world.until(() => (cluster.leader()?.store?.peers(0).length ?? 0) > 1, 10_000), 'as here, by the next leader')
+  t.ok(
+    cluster.world.until(() => (cluster.leader()?.store?.peers(0).length ?? 0) > 1, 10_000),
+    'as here, by the next leader',
+  )
   t.end()
 })
 
@@ -98,10 +111,15 @@ t.test('PD receives all of many regions, in batches', t => {
   const machine = cluster.machines[0]!
   const store = cluster.start(machine)
   const count = 700
-  const key = (at: number): Uint8Array => at === 0 || at === count ? new Uint8Array(0) : Uint8Array.of(at >>> 8, at)
+  const key = (at: number): Uint8Array => (at === 0 || at === count ? new Uint8Array(0) : Uint8Array.of(at >>> 8, at))
   for (let at = 0; at < count; at++) {
-    store.bootstrapRegion({ regionId: regionId(at + 1), startKey: key(at), endKey: key(at + 1), epoch: { confVer: 1, version: 1 },
-      peers: [{ peerId: peerId(10_000 + at), storeId: machine.id, role: 'voter' }] })
+    store.bootstrapRegion({
+      regionId: regionId(at + 1),
+      startKey: key(at),
+      endKey: key(at + 1),
+      epoch: { confVer: 1, version: 1 },
+      peers: [{ peerId: peerId(10_000 + at), storeId: machine.id, role: 'voter' }],
+    })
   }
   cluster.kill(machine, 1)
   const asked: { atMs: number }[] = []
@@ -148,7 +166,8 @@ t.test('a write during a leader transfer waits: it gets the new leader, or succe
     cluster.bootstrap(3)
     const leader = cluster.elect()
     const heir = cluster.machines.find(machine => machine !== leader)!
-    cluster.keeps = ({ from, message }) => !takesOver && from.storeId === heir.id && message.type === MessageType.AppendResponse
+    cluster.keeps = ({ from, message }) =>
+      !takesOver && from.storeId === heir.id && message.type === MessageType.AppendResponse
     cluster.mustPut('before', 'value')
     leader.store!.transferLeader(cluster.context(cluster.region()), heir.id, () => {})
     const write = cluster.put(leader, 'row', 'value')

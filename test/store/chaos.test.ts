@@ -25,13 +25,21 @@ class Chaos {
   #isOver = false
 
   constructor(readonly seed: number) {
-    const shrink = { logGcCountLimit: 3 + (seed % 40), idleFlushMs: 200 + (seed % 7) * 300, snapshotChunkBytes: 64 + (seed % 5) * 400 }
+    const shrink = {
+      logGcCountLimit: 3 + (seed % 40),
+      idleFlushMs: 200 + (seed % 7) * 300,
+      snapshotChunkBytes: 64 + (seed % 5) * 400,
+    }
     this.cluster = new StoreCluster(storesMax, seed, { ...shrink, peerStaleMs: 5_000 })
     this.cluster.bootstrap(3)
   }
 
-  get #world() { return this.cluster.world }
-  #below(bound: number): number { return this.#world.below(bound) }
+  get #world() {
+    return this.cluster.world
+  }
+  #below(bound: number): number {
+    return this.#world.below(bound)
+  }
 
   run(ms: number): void {
     for (let i = 0; i < 4; i++) this.#client()
@@ -74,11 +82,16 @@ class Chaos {
       done(type, seen)
       this.#world.at(this.#world.nowMs + 5 + this.#below(40), next)
     }
-    this.#world.at(this.#world.nowMs + 4_000, () => { end('info') })
+    this.#world.at(this.#world.nowMs + 4_000, () => {
+      end('info')
+    })
     if (isRead) {
       leader.store!.read(context, range, result => {
         const bytes = result.ok ? result.value.reader.get(Cf.Default, utf8(key)) : undefined
-        end(result.ok ? 'ok' : 'fail', result.ok ? (bytes === undefined ? null : Buffer.from(bytes).toString()) : undefined)
+        end(
+          result.ok ? 'ok' : 'fail',
+          result.ok ? (bytes === undefined ? null : Buffer.from(bytes).toString()) : undefined,
+        )
       })
       return
     }
@@ -95,11 +108,15 @@ class Chaos {
     const draw = this.#below(6)
     if (draw < 2 && machine.store !== undefined) {
       cluster.kill(machine, this.#world.random() < 0.5 ? 1 : this.#world.random())
-      this.#world.at(this.#world.nowMs + this.#below(1_500), () => { if (machine.store === undefined) cluster.start(machine) })
+      this.#world.at(this.#world.nowMs + this.#below(1_500), () => {
+        if (machine.store === undefined) cluster.start(machine)
+      })
     } else if (draw === 2) cluster.isolate(machine.id)
     else if (draw === 3) cluster.cut.add(`${1 + this.#below(storesMax)}>${1 + this.#below(storesMax)}`)
     else cluster.cut.clear()
-    this.#world.at(this.#world.nowMs + 50 + this.#below(900), () => { this.#nemesis() })
+    this.#world.at(this.#world.nowMs + 50 + this.#below(900), () => {
+      this.#nemesis()
+    })
   }
 
   #admin(): void {
@@ -110,7 +127,9 @@ class Chaos {
     const leader = cluster.leader(id)
     const region = leader?.store?.peers(regionId(id))[0]?.region
     if (leader?.store !== undefined && region !== undefined) this.#act(leader, region, key)
-    this.#world.at(this.#world.nowMs + 100 + this.#below(800), () => { this.#admin() })
+    this.#world.at(this.#world.nowMs + 100 + this.#below(800), () => {
+      this.#admin()
+    })
   }
 
   #act(leader: Machine, region: Region, key: string): void {
@@ -124,9 +143,15 @@ class Chaos {
       const free = cluster.machines.find(machine => !region.peers.some(peer => peer.storeId === machine.id))
       const { epoch, regionId: of } = region
       cluster.operators.length = 0
-      if (learner !== undefined) cluster.operators.push({ kind: 'promoteLearner', regionId: of, epoch, peer: { ...learner, role: 'voter' } })
+      if (learner !== undefined)
+        cluster.operators.push({ kind: 'promoteLearner', regionId: of, epoch, peer: { ...learner, role: 'voter' } })
       else if (region.peers.length > 3) {
-        cluster.operators.push({ kind: 'removePeer', regionId: of, epoch, peer: region.peers[this.#below(region.peers.length)]! })
+        cluster.operators.push({
+          kind: 'removePeer',
+          regionId: of,
+          epoch,
+          peer: region.peers[this.#below(region.peers.length)]!,
+        })
       } else if (free !== undefined) {
         const peer = { peerId: peerId(cluster.nextId++), storeId: free.id, role: 'learner' as const }
         cluster.operators.push({ kind: 'addLearner', regionId: of, epoch, peer })
@@ -154,7 +179,9 @@ class Chaos {
   /** Replicas of one region at one applied index hold the same rows. @returns what differs */
   differences(): string[] {
     const found: string[] = []
-    const ids = new Set(this.cluster.machines.flatMap(machine => machine.store!.peers(0).map(peer => peer.region.regionId)))
+    const ids = new Set(
+      this.cluster.machines.flatMap(machine => machine.store!.peers(0).map(peer => peer.region.regionId)),
+    )
     for (const id of ids) {
       const shape = this.cluster.leader(id)?.store?.peers(id)[0]?.region
       if (shape === undefined) {
@@ -162,11 +189,21 @@ class Chaos {
         continue
       }
       const holders = shape.peers.map(peer => this.cluster.machines[peer.storeId - 1]!)
-      const rows = (machine: Machine): string => JSON.stringify(machine.engine!.scan({
-        cf: Cf.Default, start: shape.startKey, end: shape.endKey, rowsMax: 1e6, bytesMax: 1e9,
-      }).rows.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString()]))
+      const rows = (machine: Machine): string =>
+        JSON.stringify(
+          machine
+            .engine!.scan({
+              cf: Cf.Default,
+              start: shape.startKey,
+              end: shape.endKey,
+              rowsMax: 1e6,
+              bytesMax: 1e9,
+            })
+            .rows.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString()]),
+        )
       const isEqual = this.#world.until(() => new Set(holders.map(rows)).size === 1, 20_000)
-      if (!isEqual) found.push(`region ${id} differs: ${holders.map(machine => `${machine.id}: ${rows(machine)}`).join(' | ')}`)
+      if (!isEqual)
+        found.push(`region ${id} differs: ${holders.map(machine => `${machine.id}: ${rows(machine)}`).join(' | ')}`)
     }
     return found
   }
@@ -190,7 +227,7 @@ t.test('whatever happens, one register per key and equal replicas in the end', t
       t.same(chaos.differences(), [], `seed ${seed}: replicas are equal`)
       t.ok(chaos.history.counts.ok > 100, `seed ${seed}: ${JSON.stringify(chaos.history.counts)}`)
     } catch (error) {
-      const text = error instanceof Error ? error.stack ?? error.message : String(error)
+      const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
       t.fail(`seed ${seed} (--seed=${seed} --seeds=1): ${text} ${chaos.cluster.fatal.join('; ')}`)
     }
   }

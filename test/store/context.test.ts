@@ -29,7 +29,9 @@ class Endpoint {
 
   read(extras: Partial<RequestExtras>, at = this.leader): Outcome {
     const heard: { outcome?: Outcome } = {}
-    at.store!.read(this.context(extras), key, result => { heard.outcome = result.ok ? 'ok' : result.error })
+    at.store!.read(this.context(extras), key, result => {
+      heard.outcome = result.ok ? 'ok' : result.error
+    })
     this.cluster.world.until(() => heard.outcome !== undefined, 5_000)
     return heard.outcome
   }
@@ -38,7 +40,9 @@ class Endpoint {
   write(extras: Partial<RequestExtras>, bytes = 1): { outcome?: Outcome } {
     const heard: { outcome?: Outcome } = {}
     const records = new BatchWriter().add(BatchOp.Put, Cf.Default, key.start, new Uint8Array(bytes)).finish()
-    this.leader.store!.write(this.context(extras), key, records, result => { heard.outcome = result.ok ? 'ok' : result.error })
+    this.leader.store!.write(this.context(extras), key, records, result => {
+      heard.outcome = result.ok ? 'ok' : result.error
+    })
     return heard
   }
 }
@@ -59,9 +63,17 @@ t.test('only leaders serve reads: a follower names its leader, and refuses stale
   const endpoint = new Endpoint()
   const follower = endpoint.cluster.machines.find(machine => machine !== endpoint.leader)!
   t.equal(endpoint.read({ readMode: 'replica' }), 'ok')
-  t.match(endpoint.read({ readMode: 'replica' }, follower), { kind: 'NotLeader', leader: { storeId: endpoint.leader.id } })
+  t.match(endpoint.read({ readMode: 'replica' }, follower), {
+    kind: 'NotLeader',
+    leader: { storeId: endpoint.leader.id },
+  })
   for (const machine of [endpoint.leader, follower]) {
-    t.same(endpoint.read({ readMode: 'stale' }, machine), { kind: 'DataIsNotReady', regionId: 1, peerId: 0, safeTs: ts(0n) })
+    t.same(endpoint.read({ readMode: 'stale' }, machine), {
+      kind: 'DataIsNotReady',
+      regionId: 1,
+      peerId: 0,
+      safeTs: ts(0n),
+    })
   }
   t.end()
 })
@@ -72,7 +84,10 @@ t.test('low-priority requests are refused when half of the in-flight limit is us
   t.match(endpoint.write({ priority: 'low' }).outcome, { kind: 'ServerIsBusy', reason: /too many bytes/ })
   const urgent = [endpoint.write({ priority: 'normal' }), endpoint.write({ priority: 'high' })]
   endpoint.cluster.world.until(() => urgent.every(one => one.outcome !== undefined), 5_000)
-  t.same([first, ...urgent].map(one => one.outcome), ['ok', 'ok', 'ok'])
+  t.same(
+    [first, ...urgent].map(one => one.outcome),
+    ['ok', 'ok', 'ok'],
+  )
   const later = endpoint.write({ priority: 'low' })
   endpoint.cluster.world.until(() => later.outcome !== undefined, 5_000)
   t.equal(later.outcome, 'ok')

@@ -24,8 +24,14 @@ type Outcome<T> = Result<T, ServerError>
 const rowsOf = (value: string, ...keys: string[]): Uint8Array =>
   keys.reduce((writer, key) => writer.put(Cf.Default, utf8(key), utf8(value)), new BatchWriter()).finish()
 
-const version = (key: string, at: bigint, type: WriteType): Uint8Array => new BatchWriter()
-  .put(Cf.Write, versionKey(encodeBytes(utf8(key)), ts(at)), encodeWrite(newWrite(type, ts(at), undefined, unknownChange, 0n))).finish()
+const version = (key: string, at: bigint, type: WriteType): Uint8Array =>
+  new BatchWriter()
+    .put(
+      Cf.Write,
+      versionKey(encodeBytes(utf8(key)), ts(at)),
+      encodeWrite(newWrite(type, ts(at), undefined, unknownChange, 0n)),
+    )
+    .finish()
 
 class Importing extends Stores {
   files = 0
@@ -34,11 +40,15 @@ class Importing extends Stores {
     super(3, { ingestIdleMs: 5_000, ...config })
   }
 
-  metric(store: number, name: string): number { return this.on(store).store!.metrics()[name]! }
+  metric(store: number, name: string): number {
+    return this.on(store).store!.metrics()[name]!
+  }
 
   wait<T>(start: (done: (result: Outcome<T>) => void) => void): Outcome<T> {
     let outcome: Outcome<T> | undefined
-    start(result => { outcome = result })
+    start(result => {
+      outcome = result
+    })
     this.must('a response', () => outcome !== undefined)
     return outcome!
   }
@@ -46,30 +56,55 @@ class Importing extends Stores {
   /** Stages a file on the region's leader only. */
   stage(records: Uint8Array, id = 1): Outcome<Uint8Array> {
     const fileId = new Uint8Array(16).fill(++this.files)
-    const opened = this.elect(id).store!.ingests.open(fileId, { regionId: regionId(id), version: this.region(id).epoch.version })
+    const opened = this.elect(id).store!.ingests.open(fileId, {
+      regionId: regionId(id),
+      version: this.region(id).epoch.version,
+    })
     if (!opened.ok) return opened
-    const added = this.wait<undefined>(done => { opened.value.add(records, done) })
-    const sealed = added.ok ? this.wait<unknown>(done => { opened.value.seal(done) }) : added
+    const added = this.wait<undefined>(done => {
+      opened.value.add(records, done)
+    })
+    const sealed = added.ok
+      ? this.wait<unknown>(done => {
+          opened.value.seal(done)
+        })
+      : added
     return sealed.ok ? { ok: true, value: fileId } : sealed
   }
 
   prepare(records: Uint8Array, id = 1): Outcome<PreparedIngest> {
     const staged = this.stage(records, id)
-    return staged.ok ? this.wait(done => { this.leader(id)!.store!.ingests.prepare(this.context(this.region(id)), [staged.value], done) }) : staged
+    return staged.ok
+      ? this.wait(done => {
+          this.leader(id)!.store!.ingests.prepare(this.context(this.region(id)), [staged.value], done)
+        })
+      : staged
   }
 
   propose(prepared: Outcome<PreparedIngest>): Outcome<unknown> {
-    return prepared.ok ? this.wait(done => { prepared.value.propose(() => {}, done) }) : prepared
+    return prepared.ok
+      ? this.wait(done => {
+          prepared.value.propose(() => {}, done)
+        })
+      : prepared
   }
 
-  ingest(records: Uint8Array, id = 1): Outcome<unknown> { return this.propose(this.prepare(records, id)) }
+  ingest(records: Uint8Array, id = 1): Outcome<unknown> {
+    return this.propose(this.prepare(records, id))
+  }
 
   /** Every store gets these rows, and removes its files. */
   mustHave(t: Test, rows: Record<string, string | undefined>): void {
     const seen = (machine: Machine): unknown[] => Object.keys(rows).map(key => this.row(machine, key))
     const isClean = ({ engine }: Machine): boolean => engine!.ingestFiles.list().length === 0
-    this.world.until(() => this.machines.every(one => String(seen(one)) === String(Object.values(rows)) && isClean(one)), 40_000)
-    t.same(this.machines.map(one => [seen(one), isClean(one)]), this.machines.map(() => [Object.values(rows), true]))
+    this.world.until(
+      () => this.machines.every(one => String(seen(one)) === String(Object.values(rows)) && isClean(one)),
+      40_000,
+    )
+    t.same(
+      this.machines.map(one => [seen(one), isClean(one)]),
+      this.machines.map(() => [Object.values(rows), true]),
+    )
     t.same(this.fatal, [])
   }
 }
@@ -80,15 +115,25 @@ await t.test('no replica serves a read while its engine ingests', async t => {
   const held = stores.machines.map(({ engine }) => {
     const files = engine!.ingestFiles
     const [ingest, calls] = [files.ingest.bind(files), [] as (() => void)[]]
-    files.ingest = (...call) => { calls.push(() => { ingest(...call) }) }
+    files.ingest = (...call) => {
+      calls.push(() => {
+        ingest(...call)
+      })
+    }
     return calls
   })
-  if (prepared.ok) prepared.value.propose(() => {}, () => {})
+  if (prepared.ok)
+    prepared.value.propose(
+      () => {},
+      () => {},
+    )
   stores.must('every replica ingests', () => held.every(calls => calls.length > 0))
   const seen: unknown[] = []
   for (const machine of stores.machines) {
     const context = { ...stores.context(stores.region(1)), peerId: peerId(0) }
-    const done = (result: Outcome<unknown>): void => { seen.push(result.ok && stores.row(machine, 'b')) }
+    const done = (result: Outcome<unknown>): void => {
+      seen.push(result.ok && stores.row(machine, 'b'))
+    }
     machine.store!.readReplica(context, singleKey(utf8('b')), logIndex(0), done)
     if (machine === stores.leader(1)) machine.store!.read(context, singleKey(utf8('b')), done)
   }
@@ -103,13 +148,18 @@ await t.test('followers fetch a file before its small entry, and every store rem
   const stores = new Importing()
   stores.mustPut('a', 'old')
   let entryBytes = 0
-  stores.onSend = ({ message }) => { for (const { data } of message.entries) entryBytes = Math.max(entryBytes, data.length) }
+  stores.onSend = ({ message }) => {
+    for (const { data } of message.entries) entryBytes = Math.max(entryBytes, data.length)
+  }
   const value = 'x'.repeat(10_000)
   t.match(stores.ingest(rowsOf(value, 'a', 'b')), { ok: true })
   t.equal(stores.mustGet('a'), value)
   t.ok(entryBytes < 100)
   stores.mustHave(t, { a: value, b: value })
-  t.same([1, 2, 3].map(store => stores.metric(store, 'ingest_files_fetched_total')), [0, 1, 1])
+  t.same(
+    [1, 2, 3].map(store => stores.metric(store, 'ingest_files_fetched_total')),
+    [0, 1, 1],
+  )
   t.equal(stores.snapshots, 0)
 })
 
@@ -131,7 +181,9 @@ await t.test('an entry that follows a split in the log has no effect', async t =
   stores.keeps = ({ message }) => message.type === MessageType.AppendResponse
   stores.on(1).store!.splitRegion(stores.context(stores.region()), [utf8('m')], () => {})
   stores.world.runFor(50)
-  stores.world.at(stores.world.nowMs + 20, () => { stores.keeps = undefined })
+  stores.world.at(stores.world.nowMs + 20, () => {
+    stores.keeps = undefined
+  })
   t.match(stores.propose(prepared), { error: { kind: 'EpochNotMatch' } })
   stores.mustHave(t, { a: undefined, z: undefined })
 })
@@ -147,7 +199,9 @@ for (const point of ['ingest.before-flush', 'ingest.flushed', 'ingest.ingested',
       if (node !== 'store-3') return
       isIngested ||= name === 'ingest.ingested'
       if (name !== point || (!name.startsWith('ingest') && !isIngested) || crashes++ > 0) return
-      stores.world.at(stores.world.nowMs, () => { stores.kill(victim) })
+      stores.world.at(stores.world.nowMs, () => {
+        stores.kill(victim)
+      })
     }
     t.match(stores.propose(prepared), { ok: true })
     stores.mustPut('b', 'after')
@@ -159,20 +213,23 @@ for (const point of ['ingest.before-flush', 'ingest.flushed', 'ingest.ingested',
   })
 }
 
-await t.test('a replica that was down fetches the file, or gets a snapshot once the others have removed it', async t => {
-  for (const downMs of [1_000, 15_000]) {
-    const stores = new Importing()
-    stores.kill(stores.on(3))
-    t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
-    stores.mustPut('b', 'after')
-    stores.world.runFor(downMs)
-    stores.start(stores.on(3))
-    stores.mustHave(t, { a: 'file', b: 'after' })
-    t.equal(stores.snapshots > 0, downMs > 5_000)
-    stores.mustPut('c', 'later')
-    stores.mustHave(t, { c: 'later' })
-  }
-})
+await t.test(
+  'a replica that was down fetches the file, or gets a snapshot once the others have removed it',
+  async t => {
+    for (const downMs of [1_000, 15_000]) {
+      const stores = new Importing()
+      stores.kill(stores.on(3))
+      t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
+      stores.mustPut('b', 'after')
+      stores.world.runFor(downMs)
+      stores.start(stores.on(3))
+      stores.mustHave(t, { a: 'file', b: 'after' })
+      t.equal(stores.snapshots > 0, downMs > 5_000)
+      stores.mustPut('c', 'later')
+      stores.mustHave(t, { c: 'later' })
+    }
+  },
+)
 
 await t.test('a replica without the file keeps the region available while it is needed for the quorum', async t => {
   const stores = new Importing()
@@ -213,7 +270,9 @@ await t.test('a snapshot that a crash interrupts is requested again', async t =>
   stores.world.onFailpoint = (_node, name) => {
     if (name !== 'store.snapshot-vacant') return
     stores.world.onFailpoint = undefined
-    stores.world.at(stores.world.nowMs, () => { stores.kill(stores.on(3)) })
+    stores.world.at(stores.world.nowMs, () => {
+      stores.kill(stores.on(3))
+    })
   }
   stores.start(stores.on(3))
   stores.must('the crash', () => stores.on(3).store === undefined)
@@ -232,7 +291,10 @@ await t.test('staging is bounded in size and rate, and orphans are removed', asy
   t.ok(Math.abs(timed() - 900) < 100)
   t.match(stores.stage(large), { error: { reason: /at most 150000.*import.max-staged-size/ } })
   stores.mustHave(t, { a: undefined })
-  for (let ms = 0; ms < 3_000; ms += 2) stores.world.at(stores.world.nowMs + ms, () => { stores.get(stores.on(1), 'a') })
+  for (let ms = 0; ms < 3_000; ms += 2)
+    stores.world.at(stores.world.nowMs + ms, () => {
+      stores.get(stores.on(1), 'a')
+    })
   stores.world.runFor(2_500)
   t.ok(timed() > 7_000, 'it gives way to reads')
   stores.availableBytes = 1_000
@@ -244,7 +306,9 @@ await t.test('a version under a delete below the GC safe point is refused', asyn
   const stores = new Importing()
   t.match(stores.ingest(version('a', 20n, WriteType.Delete)), { ok: true })
   stores.on(1).store!.onSafePoint(ts(30n))
-  t.match(stores.ingest(version('a', 10n, WriteType.Put)), { error: { reason: /was deleted at 20, below the GC safe point 30/ } })
+  t.match(stores.ingest(version('a', 10n, WriteType.Put)), {
+    error: { reason: /was deleted at 20, below the GC safe point 30/ },
+  })
   t.match(stores.ingest(version('a', 25n, WriteType.Put)), { ok: true })
   t.match(stores.ingest(version('b', 10n, WriteType.Put)), { ok: true })
 })
@@ -257,7 +321,10 @@ await t.test('until every node has the feature, the rows go through the log', as
   stores.world.runFor(100)
   t.match(stores.ingest(rowsOf('file', 'a', 'b')), { ok: true })
   stores.mustHave(t, { a: 'file', b: 'file' })
-  t.same([1, 2, 3].map(store => stores.metric(store, 'ingests_total')), [0, 0, 0])
+  t.same(
+    [1, 2, 3].map(store => stores.metric(store, 'ingests_total')),
+    [0, 0, 0],
+  )
 })
 
 await t.test('through the log, long values are written before the commit records that point to them', async t => {
@@ -266,10 +333,21 @@ await t.test('through the log, long values are written before the commit records
   for (const store of [1, 2, 3]) stores.restart(store)
   const { store } = stores.elect()
   stores.world.runFor(100)
-  const ids = [version('a', 5n, WriteType.Put), rowsOf('long', 'a')].map(records => stores.stage(records)).flatMap(id => id.ok ? [id.value] : [])
+  const ids = [version('a', 5n, WriteType.Put), rowsOf('long', 'a')]
+    .map(records => stores.stage(records))
+    .flatMap(id => (id.ok ? [id.value] : []))
   const longValueFirst: boolean[] = []
-  stores.onSend = ({ message }) => { for (const { data } of message.entries) longValueFirst.push(Buffer.from(data).includes('long')) }
-  t.match(stores.propose(stores.wait(done => { store!.ingests.prepare(stores.context(stores.region()), ids, done) })), { ok: true })
+  stores.onSend = ({ message }) => {
+    for (const { data } of message.entries) longValueFirst.push(Buffer.from(data).includes('long'))
+  }
+  t.match(
+    stores.propose(
+      stores.wait(done => {
+        store!.ingests.prepare(stores.context(stores.region()), ids, done)
+      }),
+    ),
+    { ok: true },
+  )
   t.same([...new Set(longValueFirst)], [true, false])
 })
 
@@ -287,30 +365,37 @@ await t.test('after a restart, a file stays for a second entry that names it', a
   t.same([stores.metric(3, 'ingests_total'), stores.snapshots], [2, 0])
 })
 
-await t.test('a replica without the file neither collects entries that it cannot apply, nor prevents an election', async t => {
-  const stores = new Importing({ applyPendingBytesMax: 100_000 })
-  const other = stores.splitOff('m')
-  stores.kill(stores.on(3))
-  stores.ingest(rowsOf('file', 'x'))
-  for (let at = 0; at < 20; at++) stores.mustPut(`x${at}`, 'v'.repeat(10_000))
-  stores.world.runFor(15_000)
-  stores.kill(stores.on(2))
-  stores.start(stores.on(3))
-  stores.remove(1, 2)
-  stores.lead(other, 3)
-  stores.mustPut('a', 'other')
-  stores.must('the rows', () => stores.row(stores.on(3), 'x') === 'file')
-  stores.kill(stores.on(1))
-  stores.start(stores.on(1))
-  stores.mustPut('y', 'after')
-  t.same(stores.fatal, [])
-})
+await t.test(
+  'a replica without the file neither collects entries that it cannot apply, nor prevents an election',
+  async t => {
+    const stores = new Importing({ applyPendingBytesMax: 100_000 })
+    const other = stores.splitOff('m')
+    stores.kill(stores.on(3))
+    stores.ingest(rowsOf('file', 'x'))
+    for (let at = 0; at < 20; at++) stores.mustPut(`x${at}`, 'v'.repeat(10_000))
+    stores.world.runFor(15_000)
+    stores.kill(stores.on(2))
+    stores.start(stores.on(3))
+    stores.remove(1, 2)
+    stores.lead(other, 3)
+    stores.mustPut('a', 'other')
+    stores.must('the rows', () => stores.row(stores.on(3), 'x') === 'file')
+    stores.kill(stores.on(1))
+    stores.start(stores.on(1))
+    stores.mustPut('y', 'after')
+    t.same(stores.fatal, [])
+  },
+)
 
 await t.test('a follower that has lost a file of an entry in its log gets a snapshot', async t => {
   const stores = new Importing()
   const { ingestFiles: files } = stores.on(3).engine!
   const [ingest, held] = [files.ingest.bind(files), [] as (() => void)[]]
-  files.ingest = (...call) => { held.push(() => { ingest(...call) }) }
+  files.ingest = (...call) => {
+    held.push(() => {
+      ingest(...call)
+    })
+  }
   t.match(stores.ingest(rowsOf('file', 'a')), { ok: true })
   stores.must('the removal', () => [1, 2].every(store => stores.metric(store, 'ingest_staged_files') === 0))
   for (const file of files.list()) files.remove(file)
@@ -328,7 +413,9 @@ await t.test('a follower accepts an entry without effect although its file is go
   stores.keeps = ({ message }) => message.type === MessageType.AppendResponse
   stores.on(1).store!.splitRegion(stores.context(stores.region()), [utf8('m')], () => {})
   stores.world.runFor(50)
-  stores.world.at(stores.world.nowMs + 20, () => { stores.keeps = undefined })
+  stores.world.at(stores.world.nowMs + 20, () => {
+    stores.keeps = undefined
+  })
   t.match(stores.propose(prepared), { error: { kind: 'EpochNotMatch' } })
   stores.world.runFor(10_000)
   stores.start(stores.on(3))
@@ -341,16 +428,29 @@ await t.test('a bad record fails one ingest, and leaves the region open', async 
   const { store, engine } = stores.elect()
   let bars = 0
   const handler = ingestFiles({
-    store: store!, watchRefusal: () => undefined, checkTs: (_ts, done) => { done({ ok: true, value: {} }) },
+    store: store!,
+    watchRefusal: () => undefined,
+    checkTs: (_ts, done) => {
+      done({ ok: true, value: {} })
+    },
     bar: () => {
       bars++
-      return { isDisturbed: () => false, lift: () => { bars-- } }
+      return {
+        isDisturbed: () => false,
+        lift: () => {
+          bars--
+        },
+      }
     },
   })
   const ingest = (records: Uint8Array): Outcome<unknown> => {
     const staged = stores.stage(records)
     const context = stores.context(stores.region())
-    return staged.ok ? stores.wait(done => { handler({ context, fileIds: [staged.value] }, done, {} as RpcHandlerContext) }) : staged
+    return staged.ok
+      ? stores.wait(done => {
+          handler({ context, fileIds: [staged.value] }, done, {} as RpcHandlerContext)
+        })
+      : staged
   }
   engine!.write(new BatchWriter().put(Cf.Lock, encodeBytes(utf8('a')), utf8('junk')).finish())
   t.match(ingest(version('a', 5n, WriteType.Put)), { error: { reason: /not a lock record/ } })
@@ -365,7 +465,12 @@ await t.test('a download and its conversion keep to the free space', async t => 
   const { store, engine } = stores.elect()
   const create = engine!.ingestFiles.create.bind(engine!.ingestFiles)
   const limits: number[] = []
-  engine!.ingestFiles.create = () => ({ ...create(), convert: (_file, bytesMax) => { limits.push(bytesMax) } })
+  engine!.ingestFiles.create = () => ({
+    ...create(),
+    convert: (_file, bytesMax) => {
+      limits.push(bytesMax)
+    },
+  })
   const opened = store!.ingests.open(new Uint8Array(16), { regionId: regionId(1), version: 1 })
   if (!opened.ok) throw new Error(opened.error.kind)
   t.equal(opened.value.touch(), undefined)

@@ -17,8 +17,25 @@ import { ApplyOp } from '../../src/store/api.js'
 import type { ApplyEvaluator, StoreApi, StoreConfig, StorePd, Topology } from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { createStore } from '../../src/store/store.js'
-import type { CallOptions, CallResult, RpcChannel, RpcHandler, RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
-import type { Operator, RaftEnvelope, ReceivedOperator, RegionBeat, RequestContext, RpcName, RpcResult, Requests, SplitIds } from '../../src/wire/messages.js'
+import type {
+  CallOptions,
+  CallResult,
+  RpcChannel,
+  RpcHandler,
+  RpcHandlerContext,
+  RpcHandlers,
+} from '../../src/transport/api.js'
+import type {
+  Operator,
+  RaftEnvelope,
+  ReceivedOperator,
+  RegionBeat,
+  RequestContext,
+  RpcName,
+  RpcResult,
+  Requests,
+  SplitIds,
+} from '../../src/wire/messages.js'
 import { ownFeatures } from '../../src/wire/features.js'
 import { TestDisk, TestEnv, World } from '../pd/kit.js'
 
@@ -37,7 +54,12 @@ export function swap(key: string, expected: string, value: string): Uint8Array {
   return new BatchWriter().add(ApplyOp.CompareAndSwap, Cf.Default, utf8(key), bytes).finish()
 }
 
-const small: Partial<StoreConfig> = { reserveDiskBytes: 0, regionHeartbeatMs: 1_000, storeHeartbeatMs: 1_000, logGcTickMs: 200 }
+const small: Partial<StoreConfig> = {
+  reserveDiskBytes: 0,
+  regionHeartbeatMs: 1_000,
+  storeHeartbeatMs: 1_000,
+  logGcTickMs: 200,
+}
 
 /** One machine: a log and an engine that outlive the store on it. */
 export interface Machine {
@@ -89,17 +111,33 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   features = ownFeatures
   snapshots = 0
 
-  constructor(count: number, seed = 1, readonly config: Partial<StoreConfig> = {}) {
+  constructor(
+    count: number,
+    seed = 1,
+    readonly config: Partial<StoreConfig> = {},
+  ) {
     this.world = new World(seed)
     this.machines = Array.from({ length: count }, (_, at) => ({
-      id: storeId(at + 1), disk: new TestDisk(), engine: undefined, store: undefined, env: new TestEnv(this.world, `store-${at + 1}`),
-      isStalled: false, waiting: [],
+      id: storeId(at + 1),
+      disk: new TestDisk(),
+      engine: undefined,
+      store: undefined,
+      env: new TestEnv(this.world, `store-${at + 1}`),
+      isStalled: false,
+      waiting: [],
     }))
   }
 
   /** The first region, with a voter on each of the first `voters` stores; each is written as bootstrap would. */
-  bootstrap(voters: number, range: Pick<Region, 'startKey' | 'endKey'> = { startKey: emptyBytes, endKey: emptyBytes }): Region {
-    const peers = Array.from({ length: voters }, (_, at) => ({ peerId: peerId(at + 11), storeId: storeId(at + 1), role: 'voter' as const }))
+  bootstrap(
+    voters: number,
+    range: Pick<Region, 'startKey' | 'endKey'> = { startKey: emptyBytes, endKey: emptyBytes },
+  ): Region {
+    const peers = Array.from({ length: voters }, (_, at) => ({
+      peerId: peerId(at + 11),
+      storeId: storeId(at + 1),
+      role: 'voter' as const,
+    }))
     const region: Region = { regionId: regionId(1), ...range, epoch: { confVer: 1, version: 1 }, peers }
     for (const machine of this.machines) this.start(machine, machine.id <= voters ? region : undefined)
     // A store that forgot that it is a voter would be another one's disk.
@@ -108,27 +146,43 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   }
 
   start(machine: Machine, first?: Region): StoreApi {
-    const env = machine.env = new TestEnv(this.world, `store-${machine.id}`)
+    const env = (machine.env = new TestEnv(this.world, `store-${machine.id}`))
     const later = (run: () => void): void => {
       if (machine.isStalled) machine.waiting.push(run)
       else env.defer(run)
     }
     const options = {
-      versions: versionRules, defer: later, deferFlush: (run: () => void): void => { env.setTimer(3, run) },
-      get inlineBytesMax() { return machine.isStalled ? -1 : 64 << 10 },
+      versions: versionRules,
+      defer: later,
+      deferFlush: (run: () => void): void => {
+        env.setTimer(3, run)
+      },
+      get inlineBytesMax() {
+        return machine.isStalled ? -1 : 64 << 10
+      },
     }
     if (machine.engine === undefined) machine.engine = new MemEngine(options)
     else machine.engine.reopen(options)
     machine.log = machine.disk.open(env)
     const store = createStore({
-      env, storeId: machine.id, engine: machine.engine, raftLog: machine.log,
-      evaluator: this.evaluatorOf(machine), expiring: rawExpiring, versions: { versionsAt, garbageOf, isDelete: isDeleteRecord },
-      config: { ...defaultStoreConfig, ...small, ...this.config }, pd: this.#pd(machine),
+      env,
+      storeId: machine.id,
+      engine: machine.engine,
+      raftLog: machine.log,
+      evaluator: this.evaluatorOf(machine),
+      expiring: rawExpiring,
+      versions: { versionsAt, garbageOf, isDelete: isDeleteRecord },
+      config: { ...defaultStoreConfig, ...small, ...this.config },
+      pd: this.#pd(machine),
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },
-      bulkChannel: to => this.#channel(machine, to), ...(this.topology && { topology: this.topology }),
-      onFatal: error => { this.fatal.push(`store ${machine.id}: ${error.stack ?? error.message}`) },
+      bulkChannel: to => this.#channel(machine, to),
+      ...(this.topology && { topology: this.topology }),
+      onFatal: error => {
+        this.fatal.push(`store ${machine.id}: ${error.stack ?? error.message}`)
+      },
       diskSpace: () => ({ capacityBytes: 1e9, availableBytes: this.availableBytes }),
-      validateBoundary: key => this.validateBoundary?.(key), boundaryOf: row => this.boundaryOf(row),
+      validateBoundary: key => this.validateBoundary?.(key),
+      boundaryOf: row => this.boundaryOf(row),
     })
     machine.store = store
     if (first !== undefined) store.bootstrapRegion(first)
@@ -154,7 +208,9 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     for (const run of machine.waiting.splice(0)) machine.env.defer(run)
   }
 
-  isCut(from: number, to: number): boolean { return this.cut.has(`${from}>${to}`) }
+  isCut(from: number, to: number): boolean {
+    return this.cut.has(`${from}>${to}`)
+  }
   /** Connections stand between all that run: without them nobody sleeps. */
   link(): void {
     const running = this.machines.filter(({ store }) => store !== undefined)
@@ -162,7 +218,8 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   }
 
   isolate(id: number): void {
-    for (const { id: other } of this.machines) if (other !== id) for (const link of [`${id}>${other}`, `${other}>${id}`]) this.cut.add(link)
+    for (const { id: other } of this.machines)
+      if (other !== id) for (const link of [`${id}>${other}`, `${other}>${id}`]) this.cut.add(link)
   }
 
   #send(from: StoreId, to: StoreId, envelope: RaftEnvelope): boolean {
@@ -176,63 +233,103 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
 
   #channel(machine: Machine, to: StoreId): RpcChannel {
     let brokenUntilMs = 0
-    const send = <N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void => {
+    const send = <N extends RpcName>(
+      name: N,
+      request: Requests[N],
+      options: CallOptions,
+      done: (result: CallResult<N>) => void,
+    ): void => {
       const target = this.machines[to - 1]?.store
       const answer = (result: CallResult<N>): void => {
         if (!this.#unanswered.delete(lose)) return
-        machine.env.setTimer(0.5, () => { done(result) })
+        machine.env.setTimer(0.5, () => {
+          done(result)
+        })
       }
       const reply = (error: ServerError | undefined): void => {
         const result = (error === undefined ? { ok: true, value: {} } : { ok: false, error }) as RpcResult<N>
         answer({ answered: true, result })
       }
-      const lose = (): void => { answer({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'cut' } }) }
+      const lose = (): void => {
+        answer({ answered: false, failure: { kind: 'ConnectionLost', sent: true, reason: 'cut' } })
+      }
       this.#unanswered.set(lose, to)
       if (target === undefined || this.isCut(machine.id, to) || this.world.nowMs < brokenUntilMs) return lose()
       if (name === 'WarmLog') {
         const { regionId: id, fromIndex } = request as Requests['WarmLog']
         machine.env.setTimer(options.timeoutMs, lose)
-        return target.warmLog(id, fromIndex, () => { reply(undefined) })
+        return target.warmLog(id, fromIndex, () => {
+          reply(undefined)
+        })
       }
       const handler = (target.ingests.handlers as RpcHandlers)[name] as RpcHandler<N> | undefined
       if (handler !== undefined) {
         machine.env.setTimer(options.timeoutMs, lose)
-        return handler(request, result => { answer({ answered: true, result }) }, { nodeId: machine.id as number } as RpcHandlerContext)
+        return handler(
+          request,
+          result => {
+            answer({ answered: true, result })
+          },
+          { nodeId: machine.id as number } as RpcHandlerContext,
+        )
       }
       if (name === 'SnapshotBegin') this.snapshots++
       const asked = request as Requests['SnapshotBegin'] & Requests['SnapshotChunk'] & Requests['SnapshotEnd']
       if (name === 'SnapshotBegin') target.snapshots.begin(asked.snapshotId, asked.envelope, asked.totalBytes, reply)
       else if (name === 'SnapshotChunk') {
         const chunk = this.onChunk?.(asked) ?? asked
-        if (typeof chunk !== 'string') return target.snapshots.chunk(chunk.snapshotId, chunk.sequence, chunk.rows, chunk.crc32c, reply)
+        if (typeof chunk !== 'string')
+          return target.snapshots.chunk(chunk.snapshotId, chunk.sequence, chunk.rows, chunk.crc32c, reply)
         brokenUntilMs = this.world.nowMs + 1
         if (chunk === 'lost') lose()
         else target.snapshots.chunk(asked.snapshotId, asked.sequence, asked.rows, asked.crc32c, lose)
       } else target.snapshots.end(asked.snapshotId, asked.chunks, asked.crc32c, reply)
     }
     return {
-      address: '', isConnected: true, send, close: () => {},
+      address: '',
+      isConnected: true,
+      send,
+      close: () => {},
       call: () => Promise.reject(new Error('not used')),
     }
   }
 
   askSplit(region: Region, count: number, done: (ids: readonly SplitIds[] | undefined) => void): void {
     const ids = Array.from({ length: count }, () => ({
-      regionId: regionId(this.nextId++), peerIds: region.peers.map(() => peerId(this.nextId++)),
+      regionId: regionId(this.nextId++),
+      peerIds: region.peers.map(() => peerId(this.nextId++)),
     }))
-    this.world.at(this.world.nowMs + 1, () => { done(ids) })
+    this.world.at(this.world.nowMs + 1, () => {
+      done(ids)
+    })
   }
 
   #pd(machine: Machine): StorePd {
-    const later = (run: () => void): void => { machine.env.setTimer(1, run) }
+    const later = (run: () => void): void => {
+      machine.env.setTimer(1, run)
+    }
     return {
-      allocIds: (_count, done) => { later(() => { done(undefined) }) },
-      askSplit: (region, count, done) => { this.askSplit(region, count, done) },
+      allocIds: (_count, done) => {
+        later(() => {
+          done(undefined)
+        })
+      },
+      askSplit: (region, count, done) => {
+        this.askSplit(region, count, done)
+      },
       reportSplit: () => {},
       storeHeartbeat: () => {},
       storeIds: () => this.machines.map(({ id }) => id),
-      getRegionById: (id, done) => { later(() => { done(this.shapes.get(id)) }) },
-      getRegion: (key, done) => { later(() => { done([...this.shapes.values()].find(region => regionContains(region, key))) }) },
+      getRegionById: (id, done) => {
+        later(() => {
+          done(this.shapes.get(id))
+        })
+      },
+      getRegion: (key, done) => {
+        later(() => {
+          done([...this.shapes.values()].find(region => regionContains(region, key)))
+        })
+      },
       regionHeartbeat: (beats, done, led) => {
         for (const beat of beats) {
           this.shapes.set(beat.region.regionId, beat.region)
@@ -240,9 +337,13 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
           this.reportedRegions.push(beat.region.regionId)
         }
         // The operators of a region that sends no heartbeats come with the response to the digest.
-        const wanted = this.operators.filter(one => led !== undefined || beats.some(beat => beat.region.regionId === one.regionId))
+        const wanted = this.operators.filter(
+          one => led !== undefined || beats.some(beat => beat.region.regionId === one.regionId),
+        )
         const isKnown = led && !this.pdForgets
-        later(() => { done(wanted, isKnown) })
+        later(() => {
+          done(wanted, isKnown)
+        })
       },
     }
   }
@@ -254,9 +355,15 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     return leaders.sort((left, right) => this.term(right, id) - this.term(left, id))[0]
   }
 
-  term(machine: Machine, id = 1): number { return machine.store?.peers(regionId(id))[0]?.term ?? 0 }
-  region(id = 1): Region { return this.leader(id)!.store!.peers(regionId(id))[0]!.region }
-  context(region: Region): RequestContext { return { regionId: region.regionId, epoch: region.epoch, peerId: peerId(0), timeoutMs: 0 } }
+  term(machine: Machine, id = 1): number {
+    return machine.store?.peers(regionId(id))[0]?.term ?? 0
+  }
+  region(id = 1): Region {
+    return this.leader(id)!.store!.peers(regionId(id))[0]!.region
+  }
+  context(region: Region): RequestContext {
+    return { regionId: region.regionId, epoch: region.epoch, peerId: peerId(0), timeoutMs: 0 }
+  }
 
   /** Waits for a leader that can serve. */
   elect(id = 1, msMax = 10_000): Machine {
@@ -269,13 +376,25 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     return this.leader(id)!
   }
 
-  put(machine: Machine, key: string, value: string, region = this.region(this.at(key))): { result?: Result<unknown, ServerError> } {
-    return this.write(machine, key, new BatchWriter().add(BatchOp.Put, Cf.Default, utf8(key), utf8(value)).finish(), region)
+  put(
+    machine: Machine,
+    key: string,
+    value: string,
+    region = this.region(this.at(key)),
+  ): { result?: Result<unknown, ServerError> } {
+    return this.write(
+      machine,
+      key,
+      new BatchWriter().add(BatchOp.Put, Cf.Default, utf8(key), utf8(value)).finish(),
+      region,
+    )
   }
 
   write(machine: Machine, key: string, records: Uint8Array, region: Region): { result?: Result<unknown, ServerError> } {
     const outcome: { result?: Result<unknown, ServerError> } = {}
-    machine.store!.write(this.context(region), { start: utf8(key), end: emptyBytes, single: true }, records, result => { outcome.result = result })
+    machine.store!.write(this.context(region), { start: utf8(key), end: emptyBytes, single: true }, records, result => {
+      outcome.result = result
+    })
     return outcome
   }
 
@@ -284,8 +403,10 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     let newest: Region | undefined
     for (const machine of this.machines) {
       for (const { region } of machine.store?.peers(0) ?? []) {
-        const isIn = region.peers.length > 0 && Buffer.compare(utf8(key), region.startKey) >= 0
-          && (region.endKey.length === 0 || Buffer.compare(utf8(key), region.endKey) < 0)
+        const isIn =
+          region.peers.length > 0 &&
+          Buffer.compare(utf8(key), region.startKey) >= 0 &&
+          (region.endKey.length === 0 || Buffer.compare(utf8(key), region.endKey) < 0)
         if (isIn && (newest === undefined || region.epoch.version > newest.epoch.version)) newest = region
       }
     }
@@ -298,7 +419,11 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     if (!outcome.result!.ok) throw new Error(`put ${key}: ${JSON.stringify(outcome.result)}`)
   }
 
-  get(machine: Machine, key: string, region = this.region(this.at(key))): { value?: string | undefined; error?: ServerError; done?: true } {
+  get(
+    machine: Machine,
+    key: string,
+    region = this.region(this.at(key)),
+  ): { value?: string | undefined; error?: ServerError; done?: true } {
     const outcome: { value?: string | undefined; error?: ServerError; done?: true } = {}
     machine.store!.read(this.context(region), { start: utf8(key), end: emptyBytes, single: true }, result => {
       outcome.done = true
@@ -328,7 +453,9 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
     const id = this.at(key)
     const leader = this.elect(id)
     const outcome: { result?: Result<readonly Region[], ServerError> } = {}
-    leader.store!.splitRegion(this.context(this.region(id)), [utf8(key)], result => { outcome.result = result })
+    leader.store!.splitRegion(this.context(this.region(id)), [utf8(key)], result => {
+      outcome.result = result
+    })
     if (!this.world.until(() => outcome.result !== undefined, 5_000)) throw new Error(`split at ${key} has no answer`)
     if (!outcome.result!.ok) throw new Error(`split at ${key}: ${JSON.stringify(outcome.result)}`)
     return outcome.result!.value
@@ -337,7 +464,10 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   /** Carries an operator out, however often it must be asked for. */
   mustOperate(operator: Operator, isDone: (region: Region) => boolean): void {
     this.operators.push(operator)
-    const done = this.world.until(() => this.leader(operator.regionId) !== undefined && isDone(this.region(operator.regionId)), 20_000)
+    const done = this.world.until(
+      () => this.leader(operator.regionId) !== undefined && isDone(this.region(operator.regionId)),
+      20_000,
+    )
     this.operators.splice(this.operators.indexOf(operator), 1)
     if (!done) throw new Error(`operator ${operator.kind} did not come through; ${this.fatal.join('; ')}`)
   }

@@ -12,27 +12,52 @@ import { StoreCluster } from './kit.js'
 t.test('a stopping store hands its leader to another node, and never to a sibling', async t => {
   for (const outsider of [1, 2, undefined]) {
     const cluster = new StoreCluster(3)
-    const topology = cluster.topology = new StoreTopology({ getPlacement: () => Promise.resolve('') }, new PeerPaths())
+    const topology = (cluster.topology = new StoreTopology(
+      { getPlacement: () => Promise.resolve('') },
+      new PeerPaths(),
+    ))
     cluster.bootstrap(3)
     cluster.mustPut('a', '1')
     const leader = cluster.elect()
     const other = outsider && cluster.machines[(leader.id - 1 + outsider) % 3]
-    const stores = cluster.machines.map(one => ({ storeId: one.id, state: 'up', labels: { [nodeLabel]: one === other ? 'b' : 'a' } }))
+    const stores = cluster.machines.map(one => ({
+      storeId: one.id,
+      state: 'up',
+      labels: { [nodeLabel]: one === other ? 'b' : 'a' },
+    }))
     topology.learn({ stores } as unknown as Responses['StoreHeartbeat'])
     let isStopped = false
-    leader.store!.stop(10_000, () => { isStopped = true })
-    t.ok(cluster.world.until(() => isStopped, 1_000), 'it does not wait for its deadline')
-    t.same(cluster.machines.filter(one => one !== leader && one.store!.stats().leaderCount > 0).map(one => one.id), other ? [other.id] : [])
+    leader.store!.stop(10_000, () => {
+      isStopped = true
+    })
+    t.ok(
+      cluster.world.until(() => isStopped, 1_000),
+      'it does not wait for its deadline',
+    )
+    t.same(
+      cluster.machines.filter(one => one !== leader && one.store!.stats().leaderCount > 0).map(one => one.id),
+      other ? [other.id] : [],
+    )
   }
 })
 
 t.test('a store reports its share of a disk, and is full only when the disk is', async t => {
   const report = (availableBytes: number, quota = 0): readonly unknown[] => {
     const [watch, disk] = [new DiskWatch(storeId(1), 100), { capacityBytes: 4_000, availableBytes }]
-    watch.look(withShare(withinCapacity(disk, quota, () => 150), disk, 4))
+    watch.look(
+      withShare(
+        withinCapacity(disk, quota, () => 150),
+        disk,
+        4,
+      ),
+    )
     return [watch.reported, watch.isFull]
   }
   t.same(report(200), [{ capacityBytes: 1_000, availableBytes: 50, reserveBytes: 25 }, false])
   t.same(report(80), [{ capacityBytes: 1_000, availableBytes: 20, reserveBytes: 25 }, true])
-  t.same(report(2_000, 400), [{ capacityBytes: 400, availableBytes: 250, reserveBytes: 100 }, false], 'a quota is not divided again')
+  t.same(
+    report(2_000, 400),
+    [{ capacityBytes: 400, availableBytes: 250, reserveBytes: 100 }, false],
+    'a quota is not divided again',
+  )
 })

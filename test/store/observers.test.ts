@@ -12,16 +12,27 @@ import type { RegionObserver } from '../../src/store/api.js'
 import { StoreCluster } from './kit.js'
 import type { Machine } from './kit.js'
 
-const rangeOf = ({ regionId, startKey, endKey }: Region): string => `${regionId} [${fromUtf8(startKey)}, ${fromUtf8(endKey)})`
+const rangeOf = ({ regionId, startKey, endKey }: Region): string =>
+  `${regionId} [${fromUtf8(startKey)}, ${fromUtf8(endKey)})`
 
 /** Writes down all that it hears. */
 class Diary implements RegionObserver {
   readonly lines: string[] = []
-  onLeading(region: Region, term: number): void { this.lines.push(`leading ${rangeOf(region)} in term ${term}`) }
-  onFollowing(id: number): void { this.lines.push(`following ${id}`) }
-  onSplit(regions: readonly Region[]): void { this.lines.push(`split ${regions.map(rangeOf).join(' ')}`) }
-  onInstalled(region: Region): void { this.lines.push(`installed ${rangeOf(region)}`) }
-  onDestroyed(id: number): void { this.lines.push(`destroyed ${id}`) }
+  onLeading(region: Region, term: number): void {
+    this.lines.push(`leading ${rangeOf(region)} in term ${term}`)
+  }
+  onFollowing(id: number): void {
+    this.lines.push(`following ${id}`)
+  }
+  onSplit(regions: readonly Region[]): void {
+    this.lines.push(`split ${regions.map(rangeOf).join(' ')}`)
+  }
+  onInstalled(region: Region): void {
+    this.lines.push(`installed ${rangeOf(region)}`)
+  }
+  onDestroyed(id: number): void {
+    this.lines.push(`destroyed ${id}`)
+  }
 }
 
 function observed(machine: Machine): string[] {
@@ -30,9 +41,15 @@ function observed(machine: Machine): string[] {
   return diary.lines
 }
 
-function transfer(cluster: StoreCluster, from: Machine, to: Machine): { error?: ServerError | undefined; isDone?: true } {
+function transfer(
+  cluster: StoreCluster,
+  from: Machine,
+  to: Machine,
+): { error?: ServerError | undefined; isDone?: true } {
   const outcome: { error?: ServerError | undefined; isDone?: true } = {}
-  from.store!.transferLeader(cluster.context(cluster.region()), to.id, error => { Object.assign(outcome, { error, isDone: true }) })
+  from.store!.transferLeader(cluster.context(cluster.region()), to.id, error => {
+    Object.assign(outcome, { error, isDone: true })
+  })
   return outcome
 }
 
@@ -50,7 +67,10 @@ t.test('a leadership is announced with its term once the leader has its region, 
   t.same(atSecond, [`leading 1 [, ) in term ${cluster.term(second)}`])
   t.same(atFirst.slice(1), ['following 1'])
   cluster.isolate(second.id)
-  t.ok(cluster.world.until(() => atSecond.includes('following 1'), 10_000), 'also when nobody can tell it of another leader')
+  t.ok(
+    cluster.world.until(() => atSecond.includes('following 1'), 10_000),
+    'also when nobody can tell it of another leader',
+  )
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -97,7 +117,10 @@ t.test('before a transfer, a stop and a split, what is in memory goes through ra
         if (what !== event) return ready()
         leader.env.defer(() => {
           saved = cluster.put(leader, 'only-in-memory', event)
-          const look = (): void => { if (saved.result === undefined) leader.env.setTimer(1, look); else ready() }
+          const look = (): void => {
+            if (saved.result === undefined) leader.env.setTimer(1, look)
+            else ready()
+          }
           look()
         })
       },
@@ -105,13 +128,23 @@ t.test('before a transfer, a stop and a split, what is in memory goes through ra
     const atHeir = observed(heir)
     let seen: string | undefined
     heir.store!.observe({
-      onLeading: () => { seen ??= cluster.row(heir, 'only-in-memory') },
-      onSplit: () => { seen ??= cluster.row(heir, 'only-in-memory') },
+      onLeading: () => {
+        seen ??= cluster.row(heir, 'only-in-memory')
+      },
+      onSplit: () => {
+        seen ??= cluster.row(heir, 'only-in-memory')
+      },
     })
     if (event === 'transfer') transfer(cluster, leader, heir)
     if (event === 'stop') leader.store!.stop(5_000, () => {})
     if (event === 'split') cluster.mustSplit('m')
-    t.ok(cluster.world.until(() => cluster.machines.some(machine => machine !== leader && cluster.row(machine, 'only-in-memory') === event), 5_000), event)
+    t.ok(
+      cluster.world.until(
+        () => cluster.machines.some(machine => machine !== leader && cluster.row(machine, 'only-in-memory') === event),
+        5_000,
+      ),
+      event,
+    )
     if (event !== 'stop') t.ok(cluster.world.until(() => atHeir.length > 0, 5_000))
     if (event !== 'stop') t.equal(seen, event, 'before the event')
   }
@@ -133,13 +166,17 @@ t.test('an observer that is never ready holds nothing up for long', t => {
   t.end()
 })
 
-t.test('entries are delivered in order on the leader, also those with another client\'s conditional write', t => {
+t.test("entries are delivered in order on the leader, also those with another client's conditional write", t => {
   const cluster = new StoreCluster(3)
   cluster.bootstrap(3)
   const leader = cluster.elect()
   const heard = cluster.machines.map(machine => {
     const keys: string[] = []
-    machine.store!.observe({ onApplied: (_regionId, index, records) => { for (const { key } of readBatch(records)) keys.push(`${index} ${fromUtf8(key)}`) } })
+    machine.store!.observe({
+      onApplied: (_regionId, index, records) => {
+        for (const { key } of readBatch(records)) keys.push(`${index} ${fromUtf8(key)}`)
+      },
+    })
     return keys
   })
   const operand = { expected: undefined, value: utf8('swapped'), ttlSeconds: 0 }
@@ -147,12 +184,21 @@ t.test('entries are delivered in order on the leader, also those with another cl
   writeCasOperand(cas, 0, operand)
   const writes = [
     cluster.put(leader, 'a', 'plain'),
-    cluster.write(leader, 'b', new BatchWriter().add(ApplyOp.CompareAndSwap, Cf.Default, utf8('b'), cas).finish(), cluster.region()),
+    cluster.write(
+      leader,
+      'b',
+      new BatchWriter().add(ApplyOp.CompareAndSwap, Cf.Default, utf8('b'), cas).finish(),
+      cluster.region(),
+    ),
   ]
   t.ok(cluster.world.until(() => writes.every(({ result }) => result?.ok), 5_000))
   const atLeader = heard[cluster.machines.indexOf(leader)]!
   const [index] = atLeader[0]!.split(' ')
-  t.same(atLeader.filter(line => !line.endsWith(' ')), [`${index} a`, `${index} b`], 'one entry')
+  t.same(
+    atLeader.filter(line => !line.endsWith(' ')),
+    [`${index} a`, `${index} b`],
+    'one entry',
+  )
   t.same(heard.flat().length, atLeader.length, 'followers hear nothing')
   t.end()
 })

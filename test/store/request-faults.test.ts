@@ -25,12 +25,16 @@ import { StoreCluster } from './kit.js'
 
 const three = { members: 1, stores: 3 }
 const long = 'v'.repeat(3_000)
-const bug = (): never => { throw new TypeError('injected bug') }
+const bug = (): never => {
+  throw new TypeError('injected bug')
+}
 const enginesOf = (c: Cluster): Engine[] => [...c.stores.keys()].map(name => c.machine(name).disk.engine)
 const leaderOf = async (c: Cluster): Promise<string> => c.nameOf((await c.routes())[0]!.leader!.storeId)
 const peersOf = async (c: Cluster): Promise<number[]> => (await c.routes())[0]!.region.peers.map(({ peerId }) => peerId)
-const total = (c: Cluster, metric: string): number => [...c.figures.values()].reduce((sum, figures) => sum + figures()[metric]!, 0)
-const loggedBy = (c: Cluster, event: string): string[] => [...c.stores.keys()].filter(name => c.logged.has(`${name} ${event}`))
+const total = (c: Cluster, metric: string): number =>
+  [...c.figures.values()].reduce((sum, figures) => sum + figures()[metric]!, 0)
+const loggedBy = (c: Cluster, event: string): string[] =>
+  [...c.stores.keys()].filter(name => c.logged.has(`${name} ${event}`))
 
 async function drain(rows: AsyncIterable<unknown>): Promise<unknown[]> {
   const all = []
@@ -43,34 +47,44 @@ function dropFirstLongValue(engine: Engine): void {
   engine.write(new BatchWriter().del(Cf.Default, rows.find(({ key }) => isTxnValueKey(key.length))!.key).finish())
 }
 
-t.test('a value that every replica lacks fails its key, and no replica is rebuilt', t => play(t, three, async c => {
-  const client = c.client()
-  await client.transact(async txn => { for (const key of ['a', 'b']) txn.put(key, long) })
-  await c.sleep(1_000)
-  const peers = await peersOf(c)
-  enginesOf(c).forEach(dropFirstLongValue)
-  for (let round = 0; round < 10; round++) {
-    t.match(await refusalOf(client.transact(txn => txn.get('a'))), /is invalid \(no value in CF default/)
-    await c.sleep(3_000)
-  }
-  t.equal((await client.transact(txn => txn.get('b')))?.length, long.length)
-  t.same([await peersOf(c), loggedBy(c, 'peer.damaged')], [peers, []])
-  t.equal(total(c, 'store_bad_record_reads_total'), 10)
-  t.equal(total(c, 'store_replicas_checked_total{verdict="equal"}'), 3, 'the replicas were compared once')
-  await client.transact(async txn => { txn.delete('a') })
-  t.equal(await client.transact(txn => txn.get('a')), undefined)
-}))
+t.test('a value that every replica lacks fails its key, and no replica is rebuilt', t =>
+  play(t, three, async c => {
+    const client = c.client()
+    await client.transact(async txn => {
+      for (const key of ['a', 'b']) txn.put(key, long)
+    })
+    await c.sleep(1_000)
+    const peers = await peersOf(c)
+    enginesOf(c).forEach(dropFirstLongValue)
+    for (let round = 0; round < 10; round++) {
+      t.match(await refusalOf(client.transact(txn => txn.get('a'))), /is invalid \(no value in CF default/)
+      await c.sleep(3_000)
+    }
+    t.equal((await client.transact(txn => txn.get('b')))?.length, long.length)
+    t.same([await peersOf(c), loggedBy(c, 'peer.damaged')], [peers, []])
+    t.equal(total(c, 'store_bad_record_reads_total'), 10)
+    t.equal(total(c, 'store_replicas_checked_total{verdict="equal"}'), 3, 'the replicas were compared once')
+    await client.transact(async txn => {
+      txn.delete('a')
+    })
+    t.equal(await client.transact(txn => txn.get('a')), undefined)
+  }),
+)
 
-t.test('a value that only one replica lacks gets that replica rebuilt', t => play(t, three, async c => {
-  const client = c.client()
-  await client.transact(async txn => { txn.put('a', long) })
-  await c.sleep(1_000)
-  const [leader, peers] = [await leaderOf(c), await peersOf(c)]
-  dropFirstLongValue(c.machine(leader).disk.engine)
-  await c.until('the key is readable', async () => await refusalOf(client.transact(txn => txn.get('a'))) === '')
-  await c.until('a new replica', async () => (await peersOf(c)).some(id => !peers.includes(id)))
-  t.same(loggedBy(c, 'peer.damaged'), [leader])
-}))
+t.test('a value that only one replica lacks gets that replica rebuilt', t =>
+  play(t, three, async c => {
+    const client = c.client()
+    await client.transact(async txn => {
+      txn.put('a', long)
+    })
+    await c.sleep(1_000)
+    const [leader, peers] = [await leaderOf(c), await peersOf(c)]
+    dropFirstLongValue(c.machine(leader).disk.engine)
+    await c.until('the key is readable', async () => (await refusalOf(client.transact(txn => txn.get('a')))) === '')
+    await c.until('a new replica', async () => (await peersOf(c)).some(id => !peers.includes(id)))
+    t.same(loggedBy(c, 'peer.damaged'), [leader])
+  }),
+)
 
 t.test('a malformed raw value fails each operation that reads it, and the sweeper passes it', t =>
   play(t, { ...three, store: { ttlCheckMs: 1_000 } }, async c => {
@@ -78,10 +92,15 @@ t.test('a malformed raw value fails each operation that reads it, and the sweepe
     for (const key of ['a', 'z']) await raw.put(key, long, { ttlSeconds: 5 })
     await c.sleep(1_000)
     const peers = await peersOf(c)
-    for (const engine of enginesOf(c)) engine.write(new BatchWriter().put(Cf.Default, engineKey('k'), Uint8Array.of(0xff)).finish())
+    for (const engine of enginesOf(c))
+      engine.write(new BatchWriter().put(Cf.Default, engineKey('k'), Uint8Array.of(0xff)).finish())
     const reads = [
-      () => raw.get('k'), () => raw.batchGet(['a', 'k']), () => raw.getTtl('k'), () => raw.compareAndSwap('k', undefined, 'v'),
-      () => drain(raw.scan()), () => drain(raw.reverseScan({}, { keysOnly: true })),
+      () => raw.get('k'),
+      () => raw.batchGet(['a', 'k']),
+      () => raw.getTtl('k'),
+      () => raw.compareAndSwap('k', undefined, 'v'),
+      () => drain(raw.scan()),
+      () => drain(raw.reverseScan({}, { keysOnly: true })),
     ]
     for (const read of reads) t.match(await refusalOf(read()), /a stored record in region \d+ is invalid/, String(read))
     await c.sleep(15_000)
@@ -89,43 +108,69 @@ t.test('a malformed raw value fails each operation that reads it, and the sweepe
     await raw.put('k', 'v')
     t.equal((await raw.get('k'))?.length, 1)
     t.same([await peersOf(c), loggedBy(c, 'peer.damaged'), loggedBy(c, 'request.exception')], [peers, [], []])
-  }))
+  }),
+)
 
-t.test('an exception fails one request of a client, cached or cold, and releases its latches', t => play(t, three, async c => {
-  const client = c.client()
-  await client.raw.put('k', 'v')
-  const put = (pessimistic: boolean): Promise<void> => client.transact(async txn => {
-    if (pessimistic) await txn.getForUpdate('k')
-    txn.put('k', long)
-  }, { pessimistic })
-  await put(false)
-  const requests = [
-    () => client.raw.get('k'), () => client.raw.getTtl('k'), () => client.raw.batchGet(['k', 'l']), () => drain(client.raw.scan()),
-    () => client.transact(txn => txn.get('k')), () => client.transact(txn => drain(txn.scan())), () => put(false), () => put(true),
-  ]
-  const { engine } = c.machine(await leaderOf(c)).disk
-  // Using this answer throws.
-  const poisoned = (...args: unknown[]): object => {
-    c.scheduler.after(1, () => { (args.at(-1) as (result: unknown) => void)(ok(new Proxy({}, { get: bug }))) })
-    return { cancel: () => {} }
-  }
-  const cold = (): 'cold' => 'cold'
-  const faults = {
-    cached: { tryGet: bug, tryMultiGet: bug, tryScan: bug },
-    cold: { tryGet: cold, tryMultiGet: cold, tryScan: cold, getLater: poisoned, multiGetLater: poisoned, scanLater: poisoned },
-  }
-  const snapshot = engine.snapshot.bind(engine)
-  for (const [path, fault] of Object.entries(faults)) {
-    for (const request of requests) {
-      const patch = { ...fault, snapshot: () => Object.assign(snapshot(), fault) }
-      Object.assign(engine, patch)
-      t.match(await refusalOf(request()), /failed to process this request \(injected bug\)/, `${path}: ${String(request)}`)
-      for (const name of Object.keys(patch)) Reflect.deleteProperty(engine, name)
-      t.equal(await refusalOf(request()), '', 'the same request succeeds afterwards')
+t.test('an exception fails one request of a client, cached or cold, and releases its latches', t =>
+  play(t, three, async c => {
+    const client = c.client()
+    await client.raw.put('k', 'v')
+    const put = (pessimistic: boolean): Promise<void> =>
+      client.transact(
+        async txn => {
+          if (pessimistic) await txn.getForUpdate('k')
+          txn.put('k', long)
+        },
+        { pessimistic },
+      )
+    await put(false)
+    const requests = [
+      () => client.raw.get('k'),
+      () => client.raw.getTtl('k'),
+      () => client.raw.batchGet(['k', 'l']),
+      () => drain(client.raw.scan()),
+      () => client.transact(txn => txn.get('k')),
+      () => client.transact(txn => drain(txn.scan())),
+      () => put(false),
+      () => put(true),
+    ]
+    const { engine } = c.machine(await leaderOf(c)).disk
+    // Using this answer throws.
+    const poisoned = (...args: unknown[]): object => {
+      c.scheduler.after(1, () => {
+        ;(args.at(-1) as (result: unknown) => void)(ok(new Proxy({}, { get: bug })))
+      })
+      return { cancel: () => {} }
     }
-  }
-  t.same([loggedBy(c, 'peer.damaged'), total(c, 'store_pins')], [[], 0])
-}))
+    const cold = (): 'cold' => 'cold'
+    const faults = {
+      cached: { tryGet: bug, tryMultiGet: bug, tryScan: bug },
+      cold: {
+        tryGet: cold,
+        tryMultiGet: cold,
+        tryScan: cold,
+        getLater: poisoned,
+        multiGetLater: poisoned,
+        scanLater: poisoned,
+      },
+    }
+    const snapshot = engine.snapshot.bind(engine)
+    for (const [path, fault] of Object.entries(faults)) {
+      for (const request of requests) {
+        const patch = { ...fault, snapshot: () => Object.assign(snapshot(), fault) }
+        Object.assign(engine, patch)
+        t.match(
+          await refusalOf(request()),
+          /failed to process this request \(injected bug\)/,
+          `${path}: ${String(request)}`,
+        )
+        for (const name of Object.keys(patch)) Reflect.deleteProperty(engine, name)
+        t.equal(await refusalOf(request()), '', 'the same request succeeds afterwards')
+      }
+    }
+    t.same([loggedBy(c, 'peer.damaged'), total(c, 'store_pins')], [[], 0])
+  }),
+)
 
 t.test('callbacks that run inside the turn of a store cannot stop it', async t => {
   const cluster = new StoreCluster(3)
@@ -139,29 +184,49 @@ t.test('callbacks that run inside the turn of a store cannot stop it', async t =
   }
   cluster.world.runFor(3_000)
   store.read(context, range, throwing)
-  store.readReplica(context, range, store.peers(0)[0]!.applied + 1 as RegionView['visibleIndex'], throwing)
+  store.readReplica(context, range, (store.peers(0)[0]!.applied + 1) as RegionView['visibleIndex'], throwing)
   cluster.world.runFor(100)
   const records = new BatchWriter().put(Cf.Default, utf8('k'), utf8('v')).finish()
   store.write(context, range, records, throwing, { onProposed: bug, onCommitted: bug, onSettled: bug })
-  store.read(context, range, viewed => { if (viewed.ok) viewed.value.reader.getLater(Cf.Default, utf8('k'), wholeValue, bug) })
+  store.read(context, range, viewed => {
+    if (viewed.ok) viewed.value.reader.getLater(Cf.Default, utf8('k'), wholeValue, bug)
+  })
   cluster.world.runFor(100)
   t.equal(store.metrics()['store_index_reads_total'], 1, 'the first read waited for a quorum')
-  t.same(errors.sort(), ['OtherFailure', 'OtherFailure', 'Undetermined'], 'a write whose callback threw is not reported as rejected')
+  t.same(
+    errors.sort(),
+    ['OtherFailure', 'OtherFailure', 'Undetermined'],
+    'a write whose callback threw is not reported as rejected',
+  )
   t.same([cluster.fatal, cluster.mustGet('k')], [[], 'v'])
 })
 
 t.test('a handler that throws gets exactly one response, and a timer that throws is logged', async t => {
   const env = new FakeEnv()
   let logged = 0
-  env.log = () => { logged++ }
+  env.log = () => {
+    logged++
+  }
   const outcomes = (name: RpcName, handler: RpcHandler<RpcName>): string[] => {
     const seen: string[] = []
-    containedHandler(env, name, handler)({}, result => { seen.push(result.ok ? 'ok' : result.error.kind) }, undefined as never)
+    containedHandler(env, name, handler)(
+      {},
+      result => {
+        seen.push(result.ok ? 'ok' : result.error.kind)
+      },
+      undefined as never,
+    )
     return seen
   }
   t.same(outcomes('RawGet', bug), ['OtherFailure'])
   t.same(outcomes('KvCommit', bug), ['Undetermined'])
-  t.same(outcomes('RawPut', (_request, respond) => { respond(ok({})); bug() }), ['ok'])
+  t.same(
+    outcomes('RawPut', (_request, respond) => {
+      respond(ok({}))
+      bug()
+    }),
+    ['ok'],
+  )
   containedEnv(env).setTimer(5, bug)
   containedEnv(env).defer(bug)
   await env.advance(10)
@@ -177,19 +242,40 @@ t.test('a raw range delete keeps a value that a transaction writes at any moment
     const wire = (last: number): Uint8Array => Uint8Array.of(...sharedSpace, step, last)
     const [rawKey, txnKey] = [encodeBytes(wire(1)), encodeBytes(wire(2))]
     const valueKey = Uint8Array.of(...txnKey, ...new Uint8Array(8))
-    leader.store!.write(context, singleKey(rawKey), new BatchWriter().put(Cf.Default, rawKey, Uint8Array.of(0)).finish(), () => {})
+    leader.store!.write(
+      context,
+      singleKey(rawKey),
+      new BatchWriter().put(Cf.Default, rawKey, Uint8Array.of(0)).finish(),
+      () => {},
+    )
     cluster.world.runFor(300)
     const prewrite = (): void => {
-      const records = new BatchWriter().put(Cf.Lock, txnKey, utf8('lock')).put(Cf.Default, valueKey, utf8('value')).finish()
-      leader.store!.write(context, singleKey(txnKey), records, () => {}, { term: cluster.term(leader) as RegionView['term'] })
+      const records = new BatchWriter()
+        .put(Cf.Lock, txnKey, utf8('lock'))
+        .put(Cf.Default, valueKey, utf8('value'))
+        .finish()
+      leader.store!.write(context, singleKey(txnKey), records, () => {}, {
+        term: cluster.term(leader) as RegionView['term'],
+      })
     }
     let outcome: unknown
     cluster.world.at(cluster.world.nowMs + step / 2, prewrite)
     cluster.world.at(cluster.world.nowMs + 6, () => {
-      deleteRawRange(leader.store!, { context, start: wire(0), end: wire(9) }, () => false, result => { outcome = result.ok })
+      deleteRawRange(
+        leader.store!,
+        { context, start: wire(0), end: wire(9) },
+        () => false,
+        result => {
+          outcome = result.ok
+        },
+      )
     })
     cluster.world.runFor(300)
-    t.same([outcome, ...[rawKey, valueKey].map(key => leader.engine!.get(Cf.Default, key) !== undefined)], [true, false, true], `step ${step}`)
+    t.same(
+      [outcome, ...[rawKey, valueKey].map(key => leader.engine!.get(Cf.Default, key) !== undefined)],
+      [true, false, true],
+      `step ${step}`,
+    )
   }
 })
 
@@ -200,7 +286,10 @@ t.test('the expiry sweep keeps a transactional value that looks expired', async 
   const keys = [engineKey('k'), versionKey(engineKey('k'), ts(5n))]
   for (const key of keys) engine.write(new BatchWriter().put(Cf.Default, key, storedValue(utf8(long), 1)).finish())
   cluster.world.runFor(3_000)
-  t.same(keys.map(key => engine.get(Cf.Default, key) !== undefined), [false, true])
+  t.same(
+    keys.map(key => engine.get(Cf.Default, key) !== undefined),
+    [false, true],
+  )
 })
 
 t.test('version GC passes a key with a malformed commit record', async t => {

@@ -20,16 +20,27 @@ export class Stores extends StoreCluster {
     this.lead(1, 1)
   }
 
-  on(store: number): Machine { return this.machines[store - 1]! }
-  infoOn(store: number, id: number): PeerInfo | undefined { return this.on(store).store?.peers(regionId(id))[0] }
-  placeOf(id: number): Pick<Region, 'regionId' | 'epoch'> { return { regionId: regionId(id), epoch: this.region(id).epoch } }
-  figure(name: string): number { return this.machines.reduce((sum, { store }) => sum + (store?.metrics()[name] ?? 0), 0) }
-  #peer(id: number, store: number): PeerRef | undefined { return peerOnStore(this.region(id), storeId(store)) }
+  on(store: number): Machine {
+    return this.machines[store - 1]!
+  }
+  infoOn(store: number, id: number): PeerInfo | undefined {
+    return this.on(store).store?.peers(regionId(id))[0]
+  }
+  placeOf(id: number): Pick<Region, 'regionId' | 'epoch'> {
+    return { regionId: regionId(id), epoch: this.region(id).epoch }
+  }
+  figure(name: string): number {
+    return this.machines.reduce((sum, { store }) => sum + (store?.metrics()[name] ?? 0), 0)
+  }
+  #peer(id: number, store: number): PeerRef | undefined {
+    return peerOnStore(this.region(id), storeId(store))
+  }
 
   /** Looks after each millisecond at first, then more rarely. @throws when it does not come true */
   must(what: string, isSo: () => boolean, msMax = 20_000): void {
     for (const fromMs = this.world.nowMs; !isSo(); this.world.runFor(1 + (this.world.nowMs - fromMs) / 50)) {
-      if (this.world.nowMs - fromMs > msMax) throw new Error(`${what}: not within ${msMax} ms; ${this.fatal.join('; ')}`)
+      if (this.world.nowMs - fromMs > msMax)
+        throw new Error(`${what}: not within ${msMax} ms; ${this.fatal.join('; ')}`)
     }
   }
 
@@ -56,7 +67,10 @@ export class Stores extends StoreCluster {
 
   merge(source: number, target: number): void {
     const store = this.elect(target).id
-    this.runOperator({ kind: 'mergeRegion', ...this.placeOf(source), target: regionId(target) }, () => this.infoOn(store, source) === undefined)
+    this.runOperator(
+      { kind: 'mergeRegion', ...this.placeOf(source), target: regionId(target) },
+      () => this.infoOn(store, source) === undefined,
+    )
     this.world.runFor(100)
     this.shapes.delete(regionId(source))
   }
@@ -67,11 +81,16 @@ export class Stores extends StoreCluster {
   }
 
   remove(id: number, store: number): void {
-    this.runOperator({ kind: 'removePeer', ...this.placeOf(id), peer: this.#peer(id, store)! }, () => this.#peer(id, store) === undefined)
+    this.runOperator(
+      { kind: 'removePeer', ...this.placeOf(id), peer: this.#peer(id, store)! },
+      () => this.#peer(id, store) === undefined,
+    )
   }
 
   change(id: number, joining: readonly number[], leaving: readonly number[]): Operator {
-    const peers = [...joining, ...leaving].map((store): PeerRef => ({ ...this.#peer(id, store)!, role: joining.includes(store) ? 'voter' : 'learner' }))
+    const peers = [...joining, ...leaving].map(
+      (store): PeerRef => ({ ...this.#peer(id, store)!, role: joining.includes(store) ? 'voter' : 'learner' }),
+    )
     return { kind: 'changePeers', ...this.placeOf(id), peers }
   }
 
@@ -82,7 +101,10 @@ export class Stores extends StoreCluster {
 
   /** Both ways. @param isNoticed  the connection ends; else it is only silent */
   sever(one: number, other: number, isNoticed = true): void {
-    for (const [from, to] of [[one, other], [other, one]] as const) {
+    for (const [from, to] of [
+      [one, other],
+      [other, one],
+    ] as const) {
       this.cut.add(`${from}>${to}`)
       if (isNoticed) this.on(from).store!.onLinkDown(storeId(to))
     }
@@ -90,17 +112,32 @@ export class Stores extends StoreCluster {
 
   sleep(): void {
     this.link()
-    this.must('sleep', () => this.figure('store_regions_asleep') === this.machines.flatMap(({ store }) => store!.peers(0)).length)
+    this.must(
+      'sleep',
+      () => this.figure('store_regions_asleep') === this.machines.flatMap(({ store }) => store!.peers(0)).length,
+    )
   }
 
   /** All members of all regions come to their leader's index, with its rows. */
   mustAgree(t: Test, msMax = 20_000): void {
-    const leaders = (): PeerInfo[] => this.machines.flatMap(({ store }) => store!.peers(0)).filter(({ role }) => role === 'leader')
-    this.must('replicas that have caught up', () => leaders().every(({ region, lastIndex }) =>
-      region.peers.every(peer => this.infoOn(peer.storeId, region.regionId)?.applied === lastIndex)), msMax)
-    const rowsOn = (store: number, { startKey: start, endKey: end }: Region): string => this.on(store).engine!
-      .scan({ cf: Cf.Default, start, end, rowsMax: 1e6, bytesMax: Infinity }).rows.map(({ key, value }) => `${key.join()}=${value.join()}`).join()
-    const unequal = leaders().filter(({ region }) => new Set(region.peers.map(peer => rowsOn(peer.storeId, region))).size > 1)
+    const leaders = (): PeerInfo[] =>
+      this.machines.flatMap(({ store }) => store!.peers(0)).filter(({ role }) => role === 'leader')
+    this.must(
+      'replicas that have caught up',
+      () =>
+        leaders().every(({ region, lastIndex }) =>
+          region.peers.every(peer => this.infoOn(peer.storeId, region.regionId)?.applied === lastIndex),
+        ),
+      msMax,
+    )
+    const rowsOn = (store: number, { startKey: start, endKey: end }: Region): string =>
+      this.on(store)
+        .engine!.scan({ cf: Cf.Default, start, end, rowsMax: 1e6, bytesMax: Infinity })
+        .rows.map(({ key, value }) => `${key.join()}=${value.join()}`)
+        .join()
+    const unequal = leaders().filter(
+      ({ region }) => new Set(region.peers.map(peer => rowsOn(peer.storeId, region))).size > 1,
+    )
     t.same([leaders().length > 0, unequal, this.fatal], [true, [], []], 'replicas are equal')
   }
 }

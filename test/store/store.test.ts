@@ -8,7 +8,10 @@ t.test('three stores elect a leader and replicate what is written to it', t => {
   cluster.bootstrap(3)
   cluster.mustPut('a', '1')
   t.equal(cluster.mustGet('a'), '1')
-  t.ok(cluster.world.until(() => cluster.machines.every(machine => cluster.row(machine, 'a') === '1'), 1_000), 'on every store')
+  t.ok(
+    cluster.world.until(() => cluster.machines.every(machine => cluster.row(machine, 'a') === '1'), 1_000),
+    'on every store',
+  )
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -37,7 +40,10 @@ t.test('a killed leader is replaced, and what it acknowledged is there', t => {
   t.ok(cluster.world.nowMs - before < 1_500, `writes again after ${cluster.world.nowMs - before} ms`)
   for (let i = 0; i < 20; i++) t.equal(cluster.mustGet(`k${i}`), `v${i}`)
   cluster.start(old)
-  t.ok(cluster.world.until(() => cluster.row(old, 'after') === 'x', 5_000), 'the old leader catches up')
+  t.ok(
+    cluster.world.until(() => cluster.row(old, 'after') === 'x', 5_000),
+    'the old leader catches up',
+  )
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -81,19 +87,31 @@ t.test('a new member gets a snapshot, becomes a voter, and an old one goes witho
   cluster.bootstrap(3)
   for (let i = 0; i < 50; i++) cluster.mustPut(`k${i}`, 'x'.repeat(100))
   const peer = { peerId: peerId(99), storeId: storeId(4), role: 'learner' as const }
-  cluster.mustOperate({ kind: 'addLearner', regionId: regionId(1), epoch: cluster.region().epoch, peer }, region => region.peers.length === 4)
-  t.ok(cluster.world.until(() => cluster.row(cluster.machines[3]!, 'k49') !== undefined, 10_000), 'rows arrive')
+  cluster.mustOperate(
+    { kind: 'addLearner', regionId: regionId(1), epoch: cluster.region().epoch, peer },
+    region => region.peers.length === 4,
+  )
+  t.ok(
+    cluster.world.until(() => cluster.row(cluster.machines[3]!, 'k49') !== undefined, 10_000),
+    'rows arrive',
+  )
   t.ok(cluster.snapshots > 0, 'by a snapshot')
   const voter = { ...peer, role: 'voter' as const }
-  cluster.mustOperate({ kind: 'promoteLearner', regionId: regionId(1), epoch: cluster.region().epoch, peer: voter },
-    region => region.peers.find(one => one.peerId === 99)?.role === 'voter')
+  cluster.mustOperate(
+    { kind: 'promoteLearner', regionId: regionId(1), epoch: cluster.region().epoch, peer: voter },
+    region => region.peers.find(one => one.peerId === 99)?.role === 'voter',
+  )
   const leader = cluster.elect()
   const out = cluster.region().peers.find(one => one.storeId !== leader.id && one.storeId !== 4)!
-  cluster.mustOperate({ kind: 'removePeer', regionId: regionId(1), epoch: cluster.region().epoch, peer: out },
-    region => region.peers.length === 3)
+  cluster.mustOperate(
+    { kind: 'removePeer', regionId: regionId(1), epoch: cluster.region().epoch, peer: out },
+    region => region.peers.length === 3,
+  )
   const machine = cluster.machines[out.storeId - 1]!
-  t.ok(cluster.world.until(() => machine.store!.peers(0).length === 0 && cluster.row(machine, 'k1') === undefined, 20_000),
-    'the removed peer and its rows are gone')
+  t.ok(
+    cluster.world.until(() => machine.store!.peers(0).length === 0 && cluster.row(machine, 'k1') === undefined, 20_000),
+    'the removed peer and its rows are gone',
+  )
   cluster.kill(machine, 1)
   cluster.start(machine)
   t.same(machine.store!.peers(0), [], 'also after a restart')
@@ -119,8 +137,13 @@ t.test('a follower behind the end of the log gets a snapshot, across kills at an
       cluster.kill(slow, cluster.world.random())
       cluster.start(slow)
     }
-    const isThere = cluster.world.until(() => cluster.row(slow, 'k39') === cluster.row(leader, 'k39')
-      && cluster.row(slow, 'k0') === cluster.row(leader, 'k0') && cluster.row(slow, 'k0') !== undefined, 60_000)
+    const isThere = cluster.world.until(
+      () =>
+        cluster.row(slow, 'k39') === cluster.row(leader, 'k39') &&
+        cluster.row(slow, 'k0') === cluster.row(leader, 'k0') &&
+        cluster.row(slow, 'k0') !== undefined,
+      60_000,
+    )
     t.ok(isThere, `seed ${seed} catches up`)
     t.ok(cluster.snapshots > 0, 'by a snapshot')
     t.same(cluster.fatal, [])
@@ -136,7 +159,10 @@ t.test('power lost amid a snapshot, and again before what was wiped is flushed, 
     const fourth = cluster.machines[3]!
     const peer = { peerId: peerId(99), storeId: storeId(4), role: 'learner' as const }
     cluster.operators.push({ kind: 'addLearner', regionId: regionId(1), epoch: cluster.region().epoch, peer })
-    t.ok(cluster.world.until(() => fourth.engine!.stats().diskBytes > 5_000, 10_000), 'the rows are on its disk, their state is not')
+    t.ok(
+      cluster.world.until(() => fourth.engine!.stats().diskBytes > 5_000, 10_000),
+      'the rows are on its disk, their state is not',
+    )
     cluster.isolate(4)
     for (const ms of [goneMs, 1_000]) {
       cluster.kill(fourth, 1)
@@ -145,43 +171,64 @@ t.test('power lost amid a snapshot, and again before what was wiped is flushed, 
     }
     t.equal(cluster.row(fourth, 'k10'), undefined, `the second time after ${goneMs} ms`)
     cluster.cut.clear()
-    t.ok(cluster.world.until(() => cluster.row(fourth, 'k59') !== undefined, 20_000), 'then another snapshot comes')
+    t.ok(
+      cluster.world.until(() => cluster.row(fourth, 'k59') !== undefined, 20_000),
+      'then another snapshot comes',
+    )
     t.same(cluster.fatal, [])
   }
   t.end()
 })
 
-t.test('power lost amid a snapshot of a region whose split the engine has not flushed: the split gives it its rows back', t => {
-  for (const step of ['store.snapshot-staged', 'store.snapshot-marked', 'store.snapshot-cleared']) {
-    const cluster = new StoreCluster(3, 1, { logGcCountLimit: 20, idleFlushMs: 1e9, snapshotChunkBytes: 200 })
-    cluster.bootstrap(3)
-    for (let i = 10; i < 50; i++) cluster.mustPut(`k${i}`, 'old')
-    const slow = cluster.machines.find(machine => machine !== cluster.elect())!
-    cluster.world.runFor(1_000)
-    slow.engine!.persist()
-    const [child] = cluster.mustSplit('k30')
-    t.ok(cluster.world.until(() => slow.store!.peers(0).length === 2), 'the split is applied')
-    cluster.isolate(slow.id)
-    for (let i = 0; i < 60; i++) cluster.mustPut('k29', `${i}`)
-    for (const { id, engine } of cluster.machines) if (id !== slow.id) engine!.persist()
-    cluster.world.runFor(10_000)
-    let isThere = false
-    cluster.world.onFailpoint = (node, name) => { if (node === `store-${slow.id}` && name === step) isThere = true }
-    cluster.cut.clear()
-    t.ok(cluster.world.until(() => isThere), step)
-    cluster.kill(slow, 1)
-    cluster.isolate(slow.id)
-    cluster.start(slow)
-    cluster.world.runFor(1_000)
-    t.ok(cluster.snapshots > 0)
-    t.equal(slow.store!.peers(child!.regionId)[0]?.applied, slow.store!.peers(child!.regionId)[0]?.lastIndex, 'all that it had')
-    for (const key of ['k10', 'k40']) t.equal(cluster.row(slow, key), 'old', key)
-    cluster.cut.clear()
-    t.ok(cluster.world.until(() => cluster.row(slow, 'k29') === cluster.row(cluster.elect(), 'k29'), 20_000), 'it catches up')
-    t.same(cluster.fatal, [])
-  }
-  t.end()
-})
+t.test(
+  'power lost amid a snapshot of a region whose split the engine has not flushed: the split gives it its rows back',
+  t => {
+    for (const step of ['store.snapshot-staged', 'store.snapshot-marked', 'store.snapshot-cleared']) {
+      const cluster = new StoreCluster(3, 1, { logGcCountLimit: 20, idleFlushMs: 1e9, snapshotChunkBytes: 200 })
+      cluster.bootstrap(3)
+      for (let i = 10; i < 50; i++) cluster.mustPut(`k${i}`, 'old')
+      const slow = cluster.machines.find(machine => machine !== cluster.elect())!
+      cluster.world.runFor(1_000)
+      slow.engine!.persist()
+      const [child] = cluster.mustSplit('k30')
+      t.ok(
+        cluster.world.until(() => slow.store!.peers(0).length === 2),
+        'the split is applied',
+      )
+      cluster.isolate(slow.id)
+      for (let i = 0; i < 60; i++) cluster.mustPut('k29', `${i}`)
+      for (const { id, engine } of cluster.machines) if (id !== slow.id) engine!.persist()
+      cluster.world.runFor(10_000)
+      let isThere = false
+      cluster.world.onFailpoint = (node, name) => {
+        if (node === `store-${slow.id}` && name === step) isThere = true
+      }
+      cluster.cut.clear()
+      t.ok(
+        cluster.world.until(() => isThere),
+        step,
+      )
+      cluster.kill(slow, 1)
+      cluster.isolate(slow.id)
+      cluster.start(slow)
+      cluster.world.runFor(1_000)
+      t.ok(cluster.snapshots > 0)
+      t.equal(
+        slow.store!.peers(child!.regionId)[0]?.applied,
+        slow.store!.peers(child!.regionId)[0]?.lastIndex,
+        'all that it had',
+      )
+      for (const key of ['k10', 'k40']) t.equal(cluster.row(slow, key), 'old', key)
+      cluster.cut.clear()
+      t.ok(
+        cluster.world.until(() => cluster.row(slow, 'k29') === cluster.row(cluster.elect(), 'k29'), 20_000),
+        'it catches up',
+      )
+      t.same(cluster.fatal, [])
+    }
+    t.end()
+  },
+)
 
 t.test('leadership moves on request, and a graceful stop hands it over', t => {
   const cluster = new StoreCluster(3)
@@ -198,8 +245,13 @@ t.test('leadership moves on request, and a graceful stop hands it over', t => {
   t.equal(outcome.error, undefined)
   t.ok(cluster.world.until(() => cluster.leader() === to, 500))
   let stopped = false
-  to.store!.stop(5_000, () => { stopped = true })
-  t.ok(cluster.world.until(() => stopped, 2_000), 'stops')
+  to.store!.stop(5_000, () => {
+    stopped = true
+  })
+  t.ok(
+    cluster.world.until(() => stopped, 2_000),
+    'stops',
+  )
   const before = cluster.world.nowMs
   cluster.kill(to)
   cluster.mustPut('b', '2')
@@ -217,8 +269,14 @@ t.test('stores that stop together do not pass a region back and forth', t => {
   const termOf = (): number => Math.max(...cluster.machines.map(machine => machine.store!.peers(0)[0]?.term ?? 0))
   const before = termOf()
   let stopped = 0
-  for (const machine of [leader, other]) machine.store!.stop(10_000, () => { stopped++ })
-  t.ok(cluster.world.until(() => stopped === 2, 10_000), 'both stop')
+  for (const machine of [leader, other])
+    machine.store!.stop(10_000, () => {
+      stopped++
+    })
+  t.ok(
+    cluster.world.until(() => stopped === 2, 10_000),
+    'both stop',
+  )
   t.ok(termOf() - before <= 6, `${termOf() - before} terms`)
   t.same(cluster.fatal, [])
   t.end()
@@ -238,7 +296,9 @@ t.test('an isolated leader stops reading from its lease before another can write
     const atMs = cluster.world.nowMs
     const read = cluster.get(old, 'a', region)
     if (read.done && read.error === undefined) reads.push({ atMs, value: read.value })
-    const other = cluster.machines.find(machine => machine !== old && machine.store?.peers(regionId(1))[0]?.role === 'leader')
+    const other = cluster.machines.find(
+      machine => machine !== old && machine.store?.peers(regionId(1))[0]?.role === 'leader',
+    )
     if (other === undefined) continue
     const put = cluster.put(other, 'a', 'new', region)
     cluster.world.runFor(20)

@@ -17,17 +17,56 @@ import { hello, secret } from './real.js'
 
 const names = Object.keys(requests) as RpcName[]
 const peersOnly: readonly RpcName[] = [
-  'SnapshotBegin', 'SnapshotChunk', 'SnapshotEnd', 'Bootstrap', 'AllocId', 'StoreHeartbeat', 'RegionHeartbeat', 'AskSplit', 'ReportSplit',
-  'ForwardHttp', 'WarmLog', 'DelegateSnapshot', 'PrepareIngest', 'ReadStagedFile', 'RequestSnapshot',
-  'JoinMember', 'SurveyStore', 'ReportWaits', 'TellSafeTs', 'KvReadIndex', 'GreetMember', 'SyncRegions', 'GetDigest', 'SurveyReplicas', 'Salvage',
+  'SnapshotBegin',
+  'SnapshotChunk',
+  'SnapshotEnd',
+  'Bootstrap',
+  'AllocId',
+  'StoreHeartbeat',
+  'RegionHeartbeat',
+  'AskSplit',
+  'ReportSplit',
+  'ForwardHttp',
+  'WarmLog',
+  'DelegateSnapshot',
+  'PrepareIngest',
+  'ReadStagedFile',
+  'RequestSnapshot',
+  'JoinMember',
+  'SurveyStore',
+  'ReportWaits',
+  'TellSafeTs',
+  'KvReadIndex',
+  'GreetMember',
+  'SyncRegions',
+  'GetDigest',
+  'SurveyReplicas',
+  'Salvage',
   'SyncHeat',
   'PollOperators',
 ]
-const adminsOnly: readonly RpcName[] =
-  ['KvIngest', 'RawIngest', 'StageRows', 'IngestFiles', 'Export', 'StageBackup', 'PdExport', 'PdIngest',
-    'AddOperator', 'SetPlacement', 'SetStoreLabels', 'ReplaceMember', 'AddMember', 'RemoveMember', 'TransferPdLeader', 'SetLeaderPriority',
-    'ChangeScheduling', 'PutStore',
-    'CompactRange', 'Configure']
+const adminsOnly: readonly RpcName[] = [
+  'KvIngest',
+  'RawIngest',
+  'StageRows',
+  'IngestFiles',
+  'Export',
+  'StageBackup',
+  'PdExport',
+  'PdIngest',
+  'AddOperator',
+  'SetPlacement',
+  'SetStoreLabels',
+  'ReplaceMember',
+  'AddMember',
+  'RemoveMember',
+  'TransferPdLeader',
+  'SetLeaderPriority',
+  'ChangeScheduling',
+  'PutStore',
+  'CompactRange',
+  'Configure',
+]
 
 /** Every handler here answers StaleCommand: it was asked. */
 function answers(message: Uint8Array): string[] {
@@ -37,7 +76,12 @@ function answers(message: Uint8Array): string[] {
   while (reader.next() === 'frame') {
     const name = rpcNameOf(reader.kind)
     const answer = name && new FrameDecoder().decodeResponse(name, reader)
-    if (answer === undefined) words.push(...describe(reader.bytes.subarray(0, reader.bodyEnd)).slice(-1).map(text => text.split(':')[0]!))
+    if (answer === undefined)
+      words.push(
+        ...describe(reader.bytes.subarray(0, reader.bodyEnd))
+          .slice(-1)
+          .map(text => text.split(':')[0]!),
+      )
     else if (!answer.ok || answer.value.ok) words.push('damaged')
     else words.push(answer.value.error.kind === 'StaleCommand' ? 'ok' : answer.value.error.kind)
   }
@@ -49,17 +93,28 @@ class Endpoint {
   isLocal = true
   readonly served: RpcName[] = []
   readonly raft: RaftEnvelope[] = []
-  readonly #handlers = Object.fromEntries(names.map(name => [name, (_request: unknown, respond: (result: unknown) => void) => {
-    this.served.push(name)
-    respond(err({ kind: 'StaleCommand' }))
-  }])) as RpcHandlers
+  readonly #handlers = Object.fromEntries(
+    names.map(name => [
+      name,
+      (_request: unknown, respond: (result: unknown) => void) => {
+        this.served.push(name)
+        respond(err({ kind: 'StaleCommand' }))
+      },
+    ]),
+  ) as RpcHandlers
 
   constructor(readonly role: Hello['role'] = 'store') {}
 
   async listen(): Promise<this> {
     await listenRpc({
-      env: this.world.env('server'), address: 'here:1', secret, hello: () => hello(this.role, 1, 7n), handlers: this.#handlers,
-      onRaft: one => { this.raft.push(one) },
+      env: this.world.env('server'),
+      address: 'here:1',
+      secret,
+      hello: () => hello(this.role, 1, 7n),
+      handlers: this.#handlers,
+      onRaft: one => {
+        this.raft.push(one)
+      },
     })
     return this
   }
@@ -73,7 +128,10 @@ class Endpoint {
         heard.push(...answers(bytes))
         const owed = greeting.answerTo(bytes)
         if (owed !== undefined) end.send(join(owed, ...frames))
-      }, onClose: () => { heard.push('closed') },
+      },
+      onClose: () => {
+        heard.push('closed')
+      },
     })
     const end = this.world.wires.at(-1)!.dialler
     this.world.run(5)
@@ -90,7 +148,13 @@ class Endpoint {
 
 const asStore = (id: number): Hello => hello('store', id, 7n)
 const meta: StoreMeta = {
-  storeId: storeId(3), address: 'a:1', statusAddress: '', labels: {}, version: '', state: 'up', startedAtWallMs: 0,
+  storeId: storeId(3),
+  address: 'a:1',
+  statusAddress: '',
+  labels: {},
+  version: '',
+  state: 'up',
+  startedAtWallMs: 0,
 }
 
 t.test('a client may send client requests, but none of those between nodes', async t => {
@@ -100,10 +164,17 @@ t.test('a client may send client requests, but none of those between nodes', asy
     const isDenied = peersOnly.includes(name) || name === 'PutStore'
     t.equal(heard, isDenied ? 'PermissionDenied' : 'ok', name)
   }
-  t.same(endpoint.served, names.filter(name => !peersOnly.includes(name) && name !== 'PutStore'))
+  t.same(
+    endpoint.served,
+    names.filter(name => !peersOnly.includes(name) && name !== 'PutStore'),
+  )
   const wanted = { store: { ...meta, state: 'offline' as const }, force: false, incarnation: 0, previous: [] }
   t.equal(endpoint.ask(hello('client'), 'PutStore', wanted), 'ok', 'what an operator decides')
-  t.equal(endpoint.ask(hello('client'), 'PutStore', { store: meta, force: true, incarnation: 0, previous: [] }), 'ok', 'an operator takes a store back')
+  t.equal(
+    endpoint.ask(hello('client'), 'PutStore', { store: meta, force: true, incarnation: 0, previous: [] }),
+    'ok',
+    'an operator takes a store back',
+  )
   t.equal(endpoint.ask(hello('pd', 5), 'AllocId', { count: 1 }), 'PermissionDenied', 'PD is no store')
   t.equal(endpoint.ask(hello('pd', 0), 'JoinMember', requests.JoinMember[0]!), 'ok', 'a member that has no id yet')
 })
@@ -112,8 +183,14 @@ t.test('remote administration needs the cluster secret', async t => {
   const endpoint = await new Endpoint('pd').listen()
   endpoint.isLocal = false
   const removal = { store: { ...meta, state: 'offline' }, force: false, incarnation: 0, previous: [] }
-  const denied = (as: Hello): RpcName[] => names.filter(name => !peersOnly.includes(name)
-    && endpoint.ask(as, name, (name === 'PutStore' ? removal : requests[name][0]) as never) !== 'ok').sort()
+  const denied = (as: Hello): RpcName[] =>
+    names
+      .filter(
+        name =>
+          !peersOnly.includes(name) &&
+          endpoint.ask(as, name, (name === 'PutStore' ? removal : requests[name][0]) as never) !== 'ok',
+      )
+      .sort()
   t.same(denied(hello('client')), [...adminsOnly].sort())
   t.same(denied(hello('pd')), [])
 })
@@ -121,33 +198,76 @@ t.test('remote administration needs the cluster secret', async t => {
 t.test('a store can act only in its own name', async t => {
   const endpoint = await new Endpoint().listen()
   const stats = {
-    storeId: storeId(3), capacityBytes: 0, availableBytes: 0, usedBytes: 0, regionCount: 0, leaderCount: 0, isBusy: false,
-    snapshotsReceiving: 0, snapshotsSending: 0, isDiskFull: false, reserveBytes: 0, wallMs: 0, regionHeartbeatMs: 0, regionSplitBytes: 0, regionSplitKeys: 0,
-    resolvedTs: tsZero, heldBy: undefined,
+    storeId: storeId(3),
+    capacityBytes: 0,
+    availableBytes: 0,
+    usedBytes: 0,
+    regionCount: 0,
+    leaderCount: 0,
+    isBusy: false,
+    snapshotsReceiving: 0,
+    snapshotsSending: 0,
+    isDiskFull: false,
+    reserveBytes: 0,
+    wallMs: 0,
+    regionHeartbeatMs: 0,
+    regionSplitBytes: 0,
+    regionSplitKeys: 0,
+    resolvedTs: tsZero,
+    heldBy: undefined,
   }
   const leader = { ...peer, storeId: storeId(3) }
   const beat = {
-    region, leader, term: 1, downPeers: [], pendingPeers: [], approximateBytes: 0, approximateKeys: 0, pendingProgress: 0, unknownOperator: false,
+    region,
+    leader,
+    term: 1,
+    downPeers: [],
+    pendingPeers: [],
+    approximateBytes: 0,
+    approximateKeys: 0,
+    pendingProgress: 0,
+    unknownOperator: false,
     requestsPerSecond: 0,
   }
   const snapshotOfThree = { ...envelopes.find(one => one.message.snapshot)!, from: { ...peer, storeId: storeId(3) } }
   const begin = { ...requests.SnapshotBegin[0]!, snapshotId: '3-1-1-1', envelope: snapshotOfThree }
   const own: { [N in RpcName]?: Requests[N] } = {
-    StoreHeartbeat: { stats, incarnation: 0, tsoBoundMs: 0 }, PutStore: { store: meta, force: false, incarnation: 0, previous: [] },
-    Bootstrap: { store: meta, region }, RegionHeartbeat: { beats: [beat, beat] },
-    SnapshotBegin: begin, SnapshotChunk: { snapshotId: '3-1-1-1', sequence: 0, rows: emptyBytes, crc32c: 0 },
+    StoreHeartbeat: { stats, incarnation: 0, tsoBoundMs: 0 },
+    PutStore: { store: meta, force: false, incarnation: 0, previous: [] },
+    Bootstrap: { store: meta, region },
+    RegionHeartbeat: { beats: [beat, beat] },
+    SnapshotBegin: begin,
+    SnapshotChunk: { snapshotId: '3-1-1-1', sequence: 0, rows: emptyBytes, crc32c: 0 },
     SnapshotEnd: { snapshotId: '3-1-1-1', chunks: 0, crc32c: 0 },
   }
   for (const name of Object.keys(own) as RpcName[]) {
     t.equal(endpoint.ask(asStore(3), name, own[name] as never), 'ok', name)
     t.equal(endpoint.ask(asStore(4), name, own[name] as never), 'PermissionDenied', `${name} in the name of another`)
   }
-  t.equal(endpoint.ask(asStore(4), 'SnapshotChunk', { snapshotId: '44-1-1-1', sequence: 0, rows: emptyBytes, crc32c: 0 }), 'PermissionDenied')
-  for (const name of ['StoreHeartbeat', 'RegionHeartbeat', 'SnapshotBegin', 'AskSplit', 'ReportSplit', 'ReportWaits'] as const) {
-    t.equal(endpoint.ask(asStore(0), name, (own[name] ?? requests[name][0]) as never), 'PermissionDenied', `${name} of a store without an id`)
+  t.equal(
+    endpoint.ask(asStore(4), 'SnapshotChunk', { snapshotId: '44-1-1-1', sequence: 0, rows: emptyBytes, crc32c: 0 }),
+    'PermissionDenied',
+  )
+  for (const name of [
+    'StoreHeartbeat',
+    'RegionHeartbeat',
+    'SnapshotBegin',
+    'AskSplit',
+    'ReportSplit',
+    'ReportWaits',
+  ] as const) {
+    t.equal(
+      endpoint.ask(asStore(0), name, (own[name] ?? requests[name][0]) as never),
+      'PermissionDenied',
+      `${name} of a store without an id`,
+    )
   }
   for (const name of ['PutStore', 'Bootstrap', 'AllocId', 'IsBootstrapped', 'GetMembers'] as const) {
-    t.equal(endpoint.ask(asStore(0), name, (own[name] ?? requests[name][0]) as never), 'ok', `${name} of a store that joins`)
+    t.equal(
+      endpoint.ask(asStore(0), name, (own[name] ?? requests[name][0]) as never),
+      'ok',
+      `${name} of a store that joins`,
+    )
   }
 })
 
@@ -169,19 +289,30 @@ t.test('raft comes from the node that it names, and from nodes of the same role'
 
 t.test('messages that stay inside a node, from outside', async t => {
   const mayCome: Record<'store' | 'pd', readonly number[]> = {
-    store: [3, 4, 5, 6, 8, 9, 14, 17, 18], pd: [2, 3, 4, 5, 6, 7, 8, 9, 14, 17, 18],
+    store: [3, 4, 5, 6, 8, 9, 14, 17, 18],
+    pd: [2, 3, 4, 5, 6, 7, 8, 9, 14, 17, 18],
   }
   for (const role of ['store', 'pd'] as const) {
     const endpoint = await new Endpoint(role).listen()
     for (const [name, type] of Object.entries(MessageType)) {
       const { snapshot } = envelopes.find(one => one.message.snapshot)!.message
       const message = {
-        ...envelope.message, type, term: term(type === MessageType.Propose ? 0 : 7), ...(type === MessageType.Snapshot && { snapshot }),
+        ...envelope.message,
+        type,
+        term: term(type === MessageType.Propose ? 0 : 7),
+        ...(type === MessageType.Snapshot && { snapshot }),
       }
       const heard = endpoint.say(hello(role, 1), raft({ ...envelope, message }))
-      t.same(heard, mayCome[role].includes(type) ? ['Hello'] : ['Hello', 'ProtocolError', 'closed'], `${name} to ${role}`)
+      t.same(
+        heard,
+        mayCome[role].includes(type) ? ['Hello'] : ['Hello', 'ProtocolError', 'closed'],
+        `${name} to ${role}`,
+      )
     }
-    t.same(endpoint.raft.map(one => one.message.type), mayCome[role])
+    t.same(
+      endpoint.raft.map(one => one.message.type),
+      mayCome[role],
+    )
   }
 })
 
@@ -193,7 +324,8 @@ t.test('numbers, entries and members that no raft would write', async t => {
   const three = appendEnvelope(3, 4)
   const entries = three.message.entries
   const inSnapshot = (change: object): RaftEnvelope => ({
-    ...withSnapshot, message: { ...withSnapshot.message, snapshot: { data: emptyBytes, meta: { ...good, ...change } } },
+    ...withSnapshot,
+    message: { ...withSnapshot.message, snapshot: { data: emptyBytes, meta: { ...good, ...change } } },
   })
   const members = (change: object): RaftEnvelope => inSnapshot({ confState: { ...good.confState, ...change } })
   const bad: Record<string, RaftEnvelope> = {
@@ -210,7 +342,10 @@ t.test('numbers, entries and members that no raft would write', async t => {
     'entries of a vote': { ...three, message: { ...three.message, type: MessageType.Vote } },
     'a gap': { ...three, message: { ...three.message, entries: [entries[0]!, entries[2]!] } },
     'not behind index': { ...three, message: { ...three.message, index: logIndex(5) } },
-    'terms go back': { ...three, message: { ...three.message, entries: [entries[0]!, { ...entries[1]!, term: term(6) }] } },
+    'terms go back': {
+      ...three,
+      message: { ...three.message, entries: [entries[0]!, { ...entries[1]!, term: term(6) }] },
+    },
     'a term of the future': { ...three, message: { ...three.message, entries: [{ ...entries[0]!, term: term(8) }] } },
     'a snapshot in an append': { ...withSnapshot, message: { ...withSnapshot.message, type: MessageType.Append } },
     'no snapshot': { ...envelope, message: { ...message, type: MessageType.Snapshot } },

@@ -12,22 +12,34 @@ import { hello, patienceMs, realNode, secret, usedSockets } from './real.js'
 
 useSteadyClock()
 
-const limits: ListenerLimits = { sockets: usedSockets(), connectionsMax: 50, connectionsPerAddressMax: 20, largeMessageConnectionsMax: 4, filesMax: Infinity }
+const limits: ListenerLimits = {
+  sockets: usedSockets(),
+  connectionsMax: 50,
+  connectionsPerAddressMax: 20,
+  largeMessageConnectionsMax: 4,
+  filesMax: Infinity,
+}
 
 t.test('clients of one address fill their share and no more; peers of that address still come', t => {
   const admission = new Admission(limits)
-  const come = (standing: 'client' | 'peer'): boolean => admission.onOpen('a') && admission.admit('a', standing) === standing
+  const come = (standing: 'client' | 'peer'): boolean =>
+    admission.onOpen('a') && admission.admit('a', standing) === standing
   t.equal(Array.from({ length: 20 }, () => come('client')).filter(Boolean).length, 20)
   t.notOk(come('client'), 'the address has its share')
   admission.onClose('a', 'refused')
   for (let peer = 0; peer < 10; peer++) t.ok(come('peer'), `peer ${peer}`)
   admission.onClose('a', 'client')
   t.ok(come('client'), 'one went')
-  t.match(admission.metrics(), { transport_clients: 20, transport_peers: 10, transport_strangers: 0, transport_refused_connections_total: 1 })
+  t.match(admission.metrics(), {
+    transport_clients: 20,
+    transport_peers: 10,
+    transport_strangers: 0,
+    transport_refused_connections_total: 1,
+  })
   t.end()
 })
 
-t.test('unauthenticated connections and clients leave the peers\' share free; closed ones leave no state', t => {
+t.test("unauthenticated connections and clients leave the peers' share free; closed ones leave no state", t => {
   const admission = new Admission({ ...limits, connectionsMax: 1_000 })
   for (let at = 0; at < 900; at++) t.ok(admission.onOpen(`a${at}`) && admission.admit(`a${at}`, 'client') === 'client')
   t.ok(admission.onOpen('b'), 'it may be a peer')
@@ -47,11 +59,16 @@ t.test('clients above the limit are sent away with a reason, and a healthy one g
     server.close()
   })
   const rpc = await listenRpc({
-    env: server.env, address: '127.0.0.1:0', secret, hello: () => hello('store', 1),
+    env: server.env,
+    address: '127.0.0.1:0',
+    secret,
+    hello: () => hello('store', 1),
     handlers: { RawGet: (request, respond) => respond(ok({ value: request.key })) },
   })
-  const channels = Array.from({ length: 40 }, () => openChannel({ env: client.env, address: rpc.address, hello: () => hello('client') }))
-  const get = async (channel: typeof channels[number]): Promise<boolean> =>
+  const channels = Array.from({ length: 40 }, () =>
+    openChannel({ env: client.env, address: rpc.address, hello: () => hello('client') }),
+  )
+  const get = async (channel: (typeof channels)[number]): Promise<boolean> =>
     (await channel.call('RawGet', { context, key: utf8('k') }, { timeoutMs: patienceMs })).answered
   const answers = await Promise.all(channels.map(get))
   t.equal(answers.filter(Boolean).length, 20, 'as many as one address may have')

@@ -38,9 +38,26 @@ function setup(clusterId = 0n): Setup {
   const owed: ((result: RpcResult<'RawGet'>) => void)[] = []
   let count = 0
   const made: Setup = {
-    world, channel, ends, owed, rpc: undefined,
-    serve: async (handlers = { RawGet: (request, respond) => { owed.push(respond) } }, serverCluster = 0n) =>
-      made.rpc = await listenRpc({ env: world.env('server'), address, secret, hello: () => hello('store', 1, serverCluster), handlers }),
+    world,
+    channel,
+    ends,
+    owed,
+    rpc: undefined,
+    serve: async (
+      handlers = {
+        RawGet: (request, respond) => {
+          owed.push(respond)
+        },
+      },
+      serverCluster = 0n,
+    ) =>
+      (made.rpc = await listenRpc({
+        env: world.env('server'),
+        address,
+        secret,
+        hello: () => hello('store', 1, serverCluster),
+        handlers,
+      })),
     get: (options = {}) => {
       const number = ++count
       let isDone = false
@@ -62,26 +79,38 @@ function inWords(result: CallResult<RpcName>): string {
   return result.result.ok ? 'ok' : result.result.error.kind
 }
 
-t.test('the first call dials; Hello is sent first and alone; one event-loop iteration is one message each way', async t => {
-  const s = setup()
-  await s.serve({ RawGet: (request, respond) => respond(ok({ value: request.key })) })
-  s.world.run(100)
-  t.equal(s.world.dials.length, 0)
-  for (let i = 0; i < 3; i++) s.get()
-  t.notOk(s.channel.isConnected)
-  s.world.run(10)
-  t.ok(s.channel.isConnected)
-  s.get()
-  s.get()
-  s.world.run(10)
-  t.same(s.dialler().sent.map(describe), [['Hello'], ['RawGet 1', 'RawGet 2', 'RawGet 3'], ['RawGet 4', 'RawGet 5']])
-  t.same(s.acceptor().sent.map(describe), [['Hello'], ['RawGet 1 →', 'RawGet 2 →', 'RawGet 3 →'], ['RawGet 4 →', 'RawGet 5 →']])
-  t.same(s.ends, ['1 ok', '2 ok', '3 ok', '4 ok', '5 ok'])
-  t.equal(s.world.dials.length, 1)
-})
+t.test(
+  'the first call dials; Hello is sent first and alone; one event-loop iteration is one message each way',
+  async t => {
+    const s = setup()
+    await s.serve({ RawGet: (request, respond) => respond(ok({ value: request.key })) })
+    s.world.run(100)
+    t.equal(s.world.dials.length, 0)
+    for (let i = 0; i < 3; i++) s.get()
+    t.notOk(s.channel.isConnected)
+    s.world.run(10)
+    t.ok(s.channel.isConnected)
+    s.get()
+    s.get()
+    s.world.run(10)
+    t.same(s.dialler().sent.map(describe), [['Hello'], ['RawGet 1', 'RawGet 2', 'RawGet 3'], ['RawGet 4', 'RawGet 5']])
+    t.same(s.acceptor().sent.map(describe), [
+      ['Hello'],
+      ['RawGet 1 →', 'RawGet 2 →', 'RawGet 3 →'],
+      ['RawGet 4 →', 'RawGet 5 →'],
+    ])
+    t.same(s.ends, ['1 ok', '2 ok', '3 ok', '4 ok', '5 ok'])
+    t.equal(s.world.dials.length, 1)
+  },
+)
 
 t.test('clusters that know themselves different do not talk; an unknown one fits any', async t => {
-  for (const [ours, theirs, end] of [[1n, 2n, '1 Refused sent=false'], [1n, 1n, '1 ok'], [0n, 2n, '1 ok'], [1n, 0n, '1 ok']] as const) {
+  for (const [ours, theirs, end] of [
+    [1n, 2n, '1 Refused sent=false'],
+    [1n, 1n, '1 ok'],
+    [0n, 2n, '1 ok'],
+    [1n, 0n, '1 ok'],
+  ] as const) {
     const s = setup(ours)
     const rpc = await s.serve({ RawGet: (request, respond) => respond(ok({ value: undefined })) }, theirs)
     s.get()
@@ -95,7 +124,9 @@ t.test('clusters that know themselves different do not talk; an unknown one fits
 
 t.test('the client looks at the Hello it gets, too', async t => {
   const s = setup(1n)
-  s.world.listeners.set(address, { accept: end => ({ onMessage: () => end.send(helloFrame(hello('store', 1, 2n))), onClose: () => undefined }) })
+  s.world.listeners.set(address, {
+    accept: end => ({ onMessage: () => end.send(helloFrame(hello('store', 1, 2n))), onClose: () => undefined }),
+  })
   s.get()
   s.world.run(10)
   t.same(s.ends, ['1 Refused sent=false'])
@@ -238,8 +269,14 @@ t.test('abort: before, while waiting, in flight, after; once and later', async t
   aborts[4]!.abort() // in the writer: it will leave
   s.world.run(10)
   t.same(s.ends.slice(2), ['3 Aborted sent=true', '5 Aborted sent=true'])
-  t.same(s.dialler().sent.slice(1).map(describe), [['RawGet 2', 'RawGet 3'], ['Cancel 2', 'RawGet 4', 'Cancel 4']],
-    'aborted while waiting: never sent')
+  t.same(
+    s.dialler().sent.slice(1).map(describe),
+    [
+      ['RawGet 2', 'RawGet 3'],
+      ['Cancel 2', 'RawGet 4', 'Cancel 4'],
+    ],
+    'aborted while waiting: never sent',
+  )
   s.owed[1]!(ok({ value: undefined }))
   s.world.run(10)
   aborts[3]!.abort()
@@ -255,17 +292,28 @@ t.test('the queue of a dial is limited in items and bytes', async t => {
   s.world.dark.add(address)
   for (let i = 0; i < transportLimits.requestsInFlightMax + 2; i++) s.get()
   s.world.run(0)
-  t.same(s.ends, [`${transportLimits.requestsInFlightMax + 1} QueueFull sent=false`, `${transportLimits.requestsInFlightMax + 2} QueueFull sent=false`])
+  t.same(s.ends, [
+    `${transportLimits.requestsInFlightMax + 1} QueueFull sent=false`,
+    `${transportLimits.requestsInFlightMax + 2} QueueFull sent=false`,
+  ])
   const bytes = setup()
   bytes.world.dark.add(address)
   const ends: string[] = []
   const put = { context, key, value: new Uint8Array(8 << 20), ttlSeconds: 0 }
-  for (let i = 0; i < fitting + 4; i++) bytes.channel.send('RawPut', put, { timeoutMs: 500 }, result => { ends.push(inWords(result)) })
+  for (let i = 0; i < fitting + 4; i++)
+    bytes.channel.send('RawPut', put, { timeoutMs: 500 }, result => {
+      ends.push(inWords(result))
+    })
   bytes.world.run(0)
   t.same(ends, ['QueueFull sent=false', 'QueueFull sent=false', 'QueueFull sent=false', 'QueueFull sent=false'])
   bytes.world.run(600)
-  t.same(ends.slice(4), Array.from({ length: fitting }, () => 'Timeout sent=false'))
-  bytes.channel.send('RawPut', put, { timeoutMs: 100 }, result => { ends.push(inWords(result)) })
+  t.same(
+    ends.slice(4),
+    Array.from({ length: fitting }, () => 'Timeout sent=false'),
+  )
+  bytes.channel.send('RawPut', put, { timeoutMs: 100 }, result => {
+    ends.push(inWords(result))
+  })
   bytes.world.run(200)
   t.same(ends.slice(4 + fitting), ['Timeout sent=false'], 'what ended has made room')
 })
@@ -278,7 +326,10 @@ t.test('a connection that does not take bytes fills up, and takes calls again wh
   s.dialler().isStalled = true
   const ends: string[] = []
   const put = { context, key, value: new Uint8Array(8 << 20), ttlSeconds: 0 }
-  const send = (): void => s.channel.send('RawPut', put, { timeoutMs }, result => { ends.push(inWords(result)) })
+  const send = (): void =>
+    s.channel.send('RawPut', put, { timeoutMs }, result => {
+      ends.push(inWords(result))
+    })
   for (let i = 0; i < fitting + 4; i++) {
     send()
     s.world.run(1)
@@ -289,7 +340,10 @@ t.test('a connection that does not take bytes fills up, and takes calls again wh
   s.world.run(200)
   send()
   s.world.run(100)
-  t.same(ends.slice(4), Array.from({ length: fitting + 1 }, () => 'ok'))
+  t.same(
+    ends.slice(4),
+    Array.from({ length: fitting + 1 }, () => 'ok'),
+  )
 })
 
 t.test('close in every state ends every call once', async t => {
@@ -380,13 +434,15 @@ t.test('a process that was paused does not declare its peers dead', async t => {
 
 t.test('a malformed frame from a server closes the connection with a reason', async t => {
   const s = setup()
-  s.world.listeners.set(address, { accept: end => ({
-    onMessage: bytes => {
-      if (describe(bytes)[0] === 'Hello') end.send(helloFrame(hello('store', 1)))
-      else end.send(join(utf8('this is not a frame, it only pretends')))
-    },
-    onClose: () => undefined,
-  }) })
+  s.world.listeners.set(address, {
+    accept: end => ({
+      onMessage: bytes => {
+        if (describe(bytes)[0] === 'Hello') end.send(helloFrame(hello('store', 1)))
+        else end.send(join(utf8('this is not a frame, it only pretends')))
+      },
+      onClose: () => undefined,
+    }),
+  })
   s.get()
   s.world.run(10)
   t.same(s.ends, ['1 ConnectionLost sent=true'])
@@ -397,10 +453,12 @@ t.test('a malformed frame from a server closes the connection with a reason', as
 t.test('bytes of a request may be reused by its caller at once', async t => {
   const s = setup()
   const keys: string[] = []
-  await s.serve({ RawGet: (request, respond) => {
-    keys.push(Buffer.from(request.key).toString())
-    respond(ok({ value: request.key }))
-  } })
+  await s.serve({
+    RawGet: (request, respond) => {
+      keys.push(Buffer.from(request.key).toString())
+      respond(ok({ value: request.key }))
+    },
+  })
   const mine = utf8('aaaa')
   s.channel.send('RawGet', { context, key: mine }, { timeoutMs }, () => undefined)
   mine.fill(98)

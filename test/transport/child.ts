@@ -12,7 +12,11 @@ const [, , address = '', mode = ''] = process.argv
 
 async function serve(): Promise<void> {
   const rpc = await listenRpc({
-    env: realNode('child').env, address, secret, hello: () => hello('store', 1), onRaft: () => undefined,
+    env: realNode('child').env,
+    address,
+    secret,
+    hello: () => hello('store', 1),
+    onRaft: () => undefined,
     handlers: {
       RawGet: (request, respond) => {
         if (mode === 'throws') throw new Error('a broken invariant')
@@ -27,7 +31,11 @@ async function serve(): Promise<void> {
 async function comeAndGo(): Promise<void> {
   const node = realNode('both')
   const rpc = await listenRpc({
-    env: node.env, address, secret, hello: () => hello('store', 1), onRaft: () => undefined,
+    env: node.env,
+    address,
+    secret,
+    hello: () => hello('store', 1),
+    onRaft: () => undefined,
     handlers: { RawGet: (request, respond) => respond(ok({ value: request.key })) },
   })
   const channel = openChannel({ env: node.env, address: rpc.address, hello: () => hello('client') })

@@ -1,6 +1,13 @@
 import { copyBytes } from '../../src/common/bytes.js'
 import type {
-  Connection, ConnectionHandler, Env, LogFields, LogLevel, Listener, Network, Timer,
+  Connection,
+  ConnectionHandler,
+  Env,
+  LogFields,
+  LogLevel,
+  Listener,
+  Network,
+  Timer,
 } from '../../src/common/env.js'
 
 /** A world in memory with its own time. Same calls, same order of events. */
@@ -20,7 +27,11 @@ export class FakeWorld {
   at(delayMs: number, run: () => void): Timer {
     const event = { atMs: this.nowMs + delayMs, order: this.#order++, run: run as (() => void) | undefined }
     this.#events.push(event)
-    return { cancel: () => { event.run = undefined } }
+    return {
+      cancel: () => {
+        event.run = undefined
+      },
+    }
   }
 
   /** Lets `ms` pass. */
@@ -33,7 +44,8 @@ export class FakeWorld {
         const event = this.#events[i]!
         if (event.atMs > endMs) continue
         const best = this.#events[first]
-        if (best === undefined || event.atMs < best.atMs || (event.atMs === best.atMs && event.order < best.order)) first = i
+        if (best === undefined || event.atMs < best.atMs || (event.atMs === best.atMs && event.order < best.order))
+          first = i
       }
       if (first < 0) break
       const [event] = this.#events.splice(first, 1)
@@ -44,9 +56,13 @@ export class FakeWorld {
   }
 
   /** Nothing ran here for so long, as when a process was stopped: time has passed, events are late. */
-  sleep(ms: number): void { this.nowMs += ms }
+  sleep(ms: number): void {
+    this.nowMs += ms
+  }
 
-  env(name: string): FakeEnv { return new FakeEnv(this, name) }
+  env(name: string): FakeEnv {
+    return new FakeEnv(this, name)
+  }
 
   /** The process behind an address ends: its connections break, nobody listens. */
   kill(address: string): void {
@@ -77,15 +93,30 @@ export class FakeEnv implements Env {
     bytes: (count: number) => new Uint8Array(count),
   }
 
-  constructor(readonly world: FakeWorld, readonly name: string) { this.network = new FakeNetwork(world) }
+  constructor(
+    readonly world: FakeWorld,
+    readonly name: string,
+  ) {
+    this.network = new FakeNetwork(world)
+  }
 
-  setTimer(delayMs: number, run: () => void): Timer { return this.world.at(Math.max(0, delayMs), run) }
-  defer(run: () => void): void { this.world.at(0, run) }
-  log(level: LogLevel, event: string, fields?: LogFields): void { this.log_.push({ level, event, fields }) }
-  failpoint(): void { return }
+  setTimer(delayMs: number, run: () => void): Timer {
+    return this.world.at(Math.max(0, delayMs), run)
+  }
+  defer(run: () => void): void {
+    this.world.at(0, run)
+  }
+  log(level: LogLevel, event: string, fields?: LogFields): void {
+    this.log_.push({ level, event, fields })
+  }
+  failpoint(): void {
+    return
+  }
 }
 
-export interface FakeListener { readonly accept: (connection: Connection) => ConnectionHandler }
+export interface FakeListener {
+  readonly accept: (connection: Connection) => ConnectionHandler
+}
 
 class FakeNetwork implements Network {
   constructor(readonly world: FakeWorld) {}
@@ -94,7 +125,12 @@ class FakeNetwork implements Network {
     if (this.world.listeners.has(address)) throw new Error(`${address} is taken`)
     const { listeners } = this.world
     listeners.set(address, { accept })
-    return { address, close: () => { listeners.delete(address) } }
+    return {
+      address,
+      close: () => {
+        listeners.delete(address)
+      },
+    }
   }
 
   dial(address: string, handler: ConnectionHandler): Connection {
@@ -111,7 +147,11 @@ export class FakeWire {
   readonly dialler: FakeEnd
   readonly acceptor: FakeEnd
 
-  constructor(readonly world: FakeWorld, readonly address: string, handler: ConnectionHandler) {
+  constructor(
+    readonly world: FakeWorld,
+    readonly address: string,
+    handler: ConnectionHandler,
+  ) {
     this.dialler = new FakeEnd(this, address)
     this.acceptor = new FakeEnd(this, 'client')
     this.dialler.handler = handler
@@ -128,7 +168,9 @@ export class FakeWire {
     })
   }
 
-  get isDark(): boolean { return this.world.dark.has(this.address) }
+  get isDark(): boolean {
+    return this.world.dark.has(this.address)
+  }
 
   cut(reason: string): void {
     this.dialler.end(reason)
@@ -151,7 +193,10 @@ export class FakeEnd implements Connection {
   #held: Uint8Array[] = []
   #heldBytes = 0
 
-  constructor(readonly wire: FakeWire, readonly remote: string) {}
+  constructor(
+    readonly wire: FakeWire,
+    readonly remote: string,
+  ) {}
 
   send(bytes: Uint8Array): boolean {
     if (this.isEnded || !this.isOpen) return false
@@ -164,9 +209,13 @@ export class FakeEnd implements Connection {
     return true
   }
 
-  bufferedBytes(): number { return this.#heldBytes }
+  bufferedBytes(): number {
+    return this.#heldBytes
+  }
 
-  sendWhole(): void { this.isWhole = true }
+  sendWhole(): void {
+    this.isWhole = true
+  }
 
   unstall(): void {
     this.isStalled = false

@@ -2,7 +2,15 @@ import { randomBytes } from 'node:crypto'
 import { copyBytes } from '../../src/common/bytes.js'
 import type { Random } from '../../src/common/env.js'
 import { DiallerHandshake } from '../../src/transport/auth/handshake.js'
-import { FrameDecoder, encodeCancel, encodeHello, encodeProof, encodeRaft, encodeRequest, rpcNameOf } from '../../src/wire/codec.js'
+import {
+  FrameDecoder,
+  encodeCancel,
+  encodeHello,
+  encodeProof,
+  encodeRaft,
+  encodeRequest,
+  rpcNameOf,
+} from '../../src/wire/codec.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { FrameKind } from '../../src/wire/messages.js'
@@ -38,23 +46,35 @@ export class Greeting {
   }
 }
 
-const rng: Random = { float: Math.random, below: bound => Math.floor(Math.random() * bound), bytes: count => new Uint8Array(randomBytes(count)) }
+const rng: Random = {
+  float: Math.random,
+  below: bound => Math.floor(Math.random() * bound),
+  bytes: count => new Uint8Array(randomBytes(count)),
+}
 
 export const proofFrame = (proof: Uint8Array): Uint8Array => made(w => encodeProof(proof, w))
 export const helloFrame = (hello: Hello): Uint8Array => made(w => encodeHello(hello, w))
 export const requestFrame = <N extends RpcName>(name: N, id: number, request: Requests[N]): Uint8Array =>
-  made(w => { encodeRequest(name, id, request, w) })
+  made(w => {
+    encodeRequest(name, id, request, w)
+  })
 export const cancelFrame = (id: number): Uint8Array => made(w => encodeCancel(id, w))
-export const raftFrame = (envelopes: readonly RaftEnvelope[]): Uint8Array => made(w => { encodeRaft(envelopes, w) })
+export const raftFrame = (envelopes: readonly RaftEnvelope[]): Uint8Array =>
+  made(w => {
+    encodeRaft(envelopes, w)
+  })
 /** A frame with a body of no meaning. */
-export const emptyFrame = (kind: number, id: number): Uint8Array => made(w => {
-  encodeCancel(id, w)
-  w.reset()
-  w.beginFrame(kind, id)
-  w.endFrame(0)
-})
+export const emptyFrame = (kind: number, id: number): Uint8Array =>
+  made(w => {
+    encodeCancel(id, w)
+    w.reset()
+    w.beginFrame(kind, id)
+    w.endFrame(0)
+  })
 
-export function join(...parts: readonly Uint8Array[]): Uint8Array { return new Uint8Array(Buffer.concat(parts)) }
+export function join(...parts: readonly Uint8Array[]): Uint8Array {
+  return new Uint8Array(Buffer.concat(parts))
+}
 
 /** The frames of a message in words: `Hello`, `RawGet 3`, `RawGet 3 →` for a response. */
 export function describe(message: Uint8Array): string[] {

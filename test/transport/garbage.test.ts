@@ -30,10 +30,15 @@ t.teardown(() => {
   server.close()
 })
 const rpc: RpcServer = await listenRpc({
-  env: server.env, address: '127.0.0.1:0', secret, hello: () => hello('store', 1), onRaft: () => undefined,
+  env: server.env,
+  address: '127.0.0.1:0',
+  secret,
+  hello: () => hello('store', 1),
+  onRaft: () => undefined,
   handlers: {
     RawGet: (request, respond) => respond(ok({ value: request.key })),
-    RawScan: (request, respond) => respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: new Uint8Array(1 << 20) }]), more: false })),
+    RawScan: (request, respond) =>
+      respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: new Uint8Array(1 << 20) }]), more: false })),
   },
 })
 const [host = '', port = ''] = rpc.address.split(':')
@@ -50,21 +55,25 @@ async function healthy(): Promise<void> {
   }
 }
 
-const damages = (): number => Object.entries(rpc.metrics())
-  .reduce((sum, [name, value]) => name.startsWith('transport_damaged_frames_total') ? sum + value : sum, 0)
+const damages = (): number =>
+  Object.entries(rpc.metrics()).reduce(
+    (sum, [name, value]) => (name.startsWith('transport_damaged_frames_total') ? sum + value : sum),
+    0,
+  )
 
 const lastId = 2 ** 40
 const lastWord = requestFrame('Ping', lastId, { sentAtMs: 1 })
 
 /** Sent as a server takes it. */
 function sendAll(socket: WebSocket, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; at += transportLimits.pieceBytesMax) socket.send(bytes.subarray(at, at + transportLimits.pieceBytesMax))
+  for (let at = 0; at < bytes.length; at += transportLimits.pieceBytesMax)
+    socket.send(bytes.subarray(at, at + transportLimits.pieceBytesMax))
 }
 
 /** Behind half a frame a server waits for the rest: here it comes, as nonsense. */
 function finished(garbage: Uint8Array): Uint8Array {
   const reader = new FrameReader()
-  for (let whole = garbage; ;) {
+  for (let whole = garbage; ; ) {
     reader.reset(whole)
     while (reader.next() === 'frame') continue
     if (reader.error?.kind !== 'Truncated') return whole
@@ -100,12 +109,14 @@ t.test(`${garbageCount} mutated messages (--seed=${seed} repeats)`, async t => {
   const mutator = new Mutator(seed)
   const ends = { ended: 0, served: 0 }
   let left = garbageCount
-  await Promise.all(Array.from({ length: lanes }, async () => {
-    while (left-- > 0) {
-      ends[await offer(finished(mutator.next()))]++
-      if (left % 20 === 0) await healthy()
-    }
-  }))
+  await Promise.all(
+    Array.from({ length: lanes }, async () => {
+      while (left-- > 0) {
+        ends[await offer(finished(mutator.next()))]++
+        if (left % 20 === 0) await healthy()
+      }
+    }),
+  )
   t.equal(ends.ended + ends.served, garbageCount)
   t.ok(ends.ended > garbageCount / 4 && ends.served > garbageCount / 100, JSON.stringify(ends))
   // The rest said ProtocolError themselves.
@@ -120,7 +131,9 @@ function say(...bytes: (string | Uint8Array)[]): Promise<void> {
   return new Promise(resolve => {
     const socket = connect({ host, port: Number(port) })
     const timer = setTimeout(() => socket.destroy(), 300)
-    socket.on('connect', () => { for (const one of bytes) socket.write(one) })
+    socket.on('connect', () => {
+      for (const one of bytes) socket.write(one)
+    })
     socket.on('error', () => undefined)
     socket.on('data', () => undefined)
     socket.on('close', () => {
@@ -130,16 +143,24 @@ function say(...bytes: (string | Uint8Array)[]): Promise<void> {
   })
 }
 
-const upgrade = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${
-  Buffer.alloc(16, 1).toString('base64')}\r\nSec-WebSocket-Version: 13\r\n\r\n`
+const upgrade = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${Buffer.alloc(
+  16,
+  1,
+).toString('base64')}\r\nSec-WebSocket-Version: 13\r\n\r\n`
 
 t.test('bytes that are not even WebSocket', async t => {
   const hex = (text: string): Uint8Array => Buffer.from(text.replaceAll(' ', ''), 'hex')
   const cases: (string | Uint8Array)[][] = [
-    ['\r\n\r\n\r\n'], ['GET'], ['GET / HTTP/1.1\r\n\r\n'], ['DELETE /etc HTTP/9.9\r\nHost: x\r\n\r\n'],
-    [`GET /${'a'.repeat(100_000)} HTTP/1.1\r\n\r\n`], [Buffer.alloc(70_000, 0xff)], [Buffer.alloc(70_000)],
+    ['\r\n\r\n\r\n'],
+    ['GET'],
+    ['GET / HTTP/1.1\r\n\r\n'],
+    ['DELETE /etc HTTP/9.9\r\nHost: x\r\n\r\n'],
+    [`GET /${'a'.repeat(100_000)} HTTP/1.1\r\n\r\n`],
+    [Buffer.alloc(70_000, 0xff)],
+    [Buffer.alloc(70_000)],
     [`POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\nabc`],
-    [upgrade.replace('13', '99')], [upgrade.replace(/Sec-WebSocket-Key.*\r\n/, '')],
+    [upgrade.replace('13', '99')],
+    [upgrade.replace(/Sec-WebSocket-Key.*\r\n/, '')],
     [upgrade, hex('ff ff ff ff ff ff ff ff')], // reserved bits
     [upgrade, hex('82 05 01 02 03 04 05')], // without a mask
     [upgrade, hex('82 ff ff ff ff ff ff ff ff ff 00 00 00 00')], // 2^64 - 1 bytes
@@ -154,25 +175,37 @@ t.test('bytes that are not even WebSocket', async t => {
   ]
   // Several at a time, because most of them wait for the timer of `say`.
   for (let at = 0; at < cases.length; at += 7) {
-    await Promise.all(cases.slice(at, at + 7).map(async bytes => {
-      await say(...bytes)
-      await healthy()
-    }))
+    await Promise.all(
+      cases.slice(at, at + 7).map(async bytes => {
+        await say(...bytes)
+        await healthy()
+      }),
+    )
   }
   await until('all of them are gone', () => rpc.metrics().transport_connections === 1)
   t.pass(`${cases.length} kinds of noise`)
 })
 
-interface Client { readonly socket: WebSocket; readonly heard: string[]; isClosed(): boolean }
+interface Client {
+  readonly socket: WebSocket
+  readonly heard: string[]
+  isClosed(): boolean
+}
 
 async function greeted(): Promise<Client> {
   const socket = new WebSocket(url, { perMessageDeflate: false, maxPayload: 64 << 20 })
   const heard: string[] = []
   let isClosed = false
-  socket.on('message', (data: Buffer) => { heard.push(...describe(data)) })
-  socket.on('close', () => { isClosed = true })
+  socket.on('message', (data: Buffer) => {
+    heard.push(...describe(data))
+  })
+  socket.on('close', () => {
+    isClosed = true
+  })
   socket.on('error', () => undefined)
-  await new Promise(resolve => { socket.once('open', resolve) })
+  await new Promise(resolve => {
+    socket.once('open', resolve)
+  })
   socket.send(helloFrame(hello('client')))
   await until('Hello', () => heard.includes('Hello'))
   return { socket, heard, isClosed: () => isClosed }
@@ -180,7 +213,10 @@ async function greeted(): Promise<Client> {
 
 t.test('a message may come in fragments, and a text message ends the connection', async t => {
   const { socket, heard, isClosed } = await greeted()
-  const message = join(requestFrame('RawGet', 1, { context, key: utf8('a') }), requestFrame('RawGet', 2, { context, key: utf8('b') }))
+  const message = join(
+    requestFrame('RawGet', 1, { context, key: utf8('a') }),
+    requestFrame('RawGet', 2, { context, key: utf8('b') }),
+  )
   socket.send(message.subarray(0, 10), { fin: false, binary: true })
   await waitMs(20)
   socket.send(message.subarray(10, 100), { fin: false, binary: true })
@@ -204,7 +240,12 @@ t.test('a message over the limit ends the connection', async t => {
 
 t.test('a frame over the limit is refused with a message', async t => {
   const { socket, heard, isClosed } = await greeted()
-  const frame = requestFrame('RawPut', 1, { context, key: utf8('k'), value: new Uint8Array((16 << 20) - 300), ttlSeconds: 0 })
+  const frame = requestFrame('RawPut', 1, {
+    context,
+    key: utf8('k'),
+    value: new Uint8Array((16 << 20) - 300),
+    ttlSeconds: 0,
+  })
   const before = damages()
   sendAll(socket, frame)
   await until('answered', () => heard.includes('RawPut 1 →'))
@@ -216,24 +257,27 @@ t.test('a frame over the limit is refused with a message', async t => {
   t.equal(damages(), before + 1)
 })
 
-t.test('a client that asks and does not read costs its share, and the others go on; each request has its answer', async t => {
-  const { socket, heard, isClosed } = await greeted()
-  socket.pause()
-  const scan = { context, start: utf8('a'), end: utf8('b'), rowsMax: 1, keysOnly: false, reverse: false }
-  // Each response has 1 MiB, so together they are several times the connection's share.
-  const count = rounds(100, 300)
-  sendAll(socket, join(...Array.from({ length: count }, (unused, i) => requestFrame('RawScan', i, scan))))
-  await until('they wait', () => rpc.metrics().transport_waiting_reads! > 0)
-  for (let i = 0; i < 20; i++) await healthy()
-  t.ok(rpc.metrics().transport_answer_bytes! <= transportLimits.unreadBytesBusy + (1 << 20), 'its share')
-  socket.resume()
-  await until('all answered', () => heard.filter(word => word.startsWith('RawScan')).length === count)
-  t.notOk(isClosed())
-  socket.terminate()
-  await until('given back', () => rpc.metrics().transport_connections === 1)
-  t.equal(rpc.metrics().transport_answer_bytes, 0)
-  t.equal(rpc.metrics().transport_inbox_bytes, 0)
-})
+t.test(
+  'a client that asks and does not read costs its share, and the others go on; each request has its answer',
+  async t => {
+    const { socket, heard, isClosed } = await greeted()
+    socket.pause()
+    const scan = { context, start: utf8('a'), end: utf8('b'), rowsMax: 1, keysOnly: false, reverse: false }
+    // Each response has 1 MiB, so together they are several times the connection's share.
+    const count = rounds(100, 300)
+    sendAll(socket, join(...Array.from({ length: count }, (unused, i) => requestFrame('RawScan', i, scan))))
+    await until('they wait', () => rpc.metrics().transport_waiting_reads! > 0)
+    for (let i = 0; i < 20; i++) await healthy()
+    t.ok(rpc.metrics().transport_answer_bytes! <= transportLimits.unreadBytesBusy + (1 << 20), 'its share')
+    socket.resume()
+    await until('all answered', () => heard.filter(word => word.startsWith('RawScan')).length === count)
+    t.notOk(isClosed())
+    socket.terminate()
+    await until('given back', () => rpc.metrics().transport_connections === 1)
+    t.equal(rpc.metrics().transport_answer_bytes, 0)
+    t.equal(rpc.metrics().transport_inbox_bytes, 0)
+  },
+)
 
 t.test('small reads whose responses pile up get a busy error', async t => {
   const { socket, heard } = await greeted()

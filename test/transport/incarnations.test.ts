@@ -13,7 +13,11 @@ import { envelopeFrom } from '../wire/samples.js'
 import { FakeWorld } from './fake.js'
 import { hello, secret } from './real.js'
 
-const life = (id: number, incarnation: number | undefined): Hello => ({ ...hello('store', id), features: ownFeatures, incarnation })
+const life = (id: number, incarnation: number | undefined): Hello => ({
+  ...hello('store', id),
+  features: ownFeatures,
+  incarnation,
+})
 
 class Node {
   readonly got: string[] = []
@@ -22,17 +26,38 @@ class Node {
   readonly links: RaftLinksHandle
   readonly #incarnations = new Incarnations()
 
-  constructor(readonly world: FakeWorld, readonly address: string, readonly own: Hello, readonly book: Map<number, string>) {
+  constructor(
+    readonly world: FakeWorld,
+    readonly address: string,
+    readonly own: Hello,
+    readonly book: Map<number, string>,
+  ) {
     this.links = createRaftLinks({
-      env: world.env(address), secret, incarnations: this.#incarnations, hello: () => own, addressOf: to => book.get(to),
-      onDown: to => { this.downs.push(to) }, onSuperseded: () => { this.superseded++ },
+      env: world.env(address),
+      secret,
+      incarnations: this.#incarnations,
+      hello: () => own,
+      addressOf: to => book.get(to),
+      onDown: to => {
+        this.downs.push(to)
+      },
+      onSuperseded: () => {
+        this.superseded++
+      },
     })
   }
 
   async serve(): Promise<this> {
     await listenRpc({
-      env: this.world.env(this.address), address: this.address, secret, incarnations: this.#incarnations, hello: () => this.own, handlers: {},
-      onRaft: ({ from, epoch }) => { this.got.push(`${from.storeId}: ${epoch.confVer}`) },
+      env: this.world.env(this.address),
+      address: this.address,
+      secret,
+      incarnations: this.#incarnations,
+      hello: () => this.own,
+      handlers: {},
+      onRaft: ({ from, epoch }) => {
+        this.got.push(`${from.storeId}: ${epoch.confVer}`)
+      },
     })
     return this
   }
@@ -46,7 +71,10 @@ class Node {
 
 t.test('a node that has seen a newer incarnation of a store rejects the older one, and notifies it', async t => {
   const world = new FakeWorld()
-  const book = new Map([[1, 'one'], [2, 'two']])
+  const book = new Map([
+    [1, 'one'],
+    [2, 'two'],
+  ])
   const two = await new Node(world, 'two', life(2, 500), book).serve()
   const older = await new Node(world, 'one', life(1, 10), book).serve()
   older.say(2, 1)
@@ -91,39 +119,48 @@ t.test('a restarted node is accepted at once, whatever its old connections send'
 let drawn = 0
 const random = { float: () => 0.5, below: () => 0, bytes: (count: number) => new Uint8Array(count).fill(++drawn) }
 
-t.test('a notice of a newer incarnation is authenticated: an intermediary can neither stop a store nor forge its incarnation', t => {
-  const incarnations = new Incarnations()
-  incarnations.enter(life(1, 20), () => {})
-  const dial = (incarnation: number): DiallerHandshake => new DiallerHandshake(random, () => life(1, incarnation), secret)
-  const answerTo = (greeting: Hello): { readonly accept: AcceptorHandshake; readonly answer: Hello } => {
-    const accept = new AcceptorHandshake(random, () => life(2, 1), secret, incarnations)
-    const outcome = accept.onHello(greeting)
-    if (!('answer' in outcome)) throw new Error(outcome.reason)
-    return { accept, answer: outcome.answer }
-  }
-  const old = dial(19)
-  const { accept, answer } = answerTo(old.greeting)
-  t.equal(answer.newerIncarnation, 20)
-  const outcome = old.onHello(answer)
-  t.ok('proof' in outcome)
-  if ('proof' in outcome) t.match(accept.onProof(outcome.proof!), { reason: /store 1 has since been started/, isForged: false })
-  t.notOk(accept.peer)
+t.test(
+  'a notice of a newer incarnation is authenticated: an intermediary can neither stop a store nor forge its incarnation',
+  t => {
+    const incarnations = new Incarnations()
+    incarnations.enter(life(1, 20), () => {})
+    const dial = (incarnation: number): DiallerHandshake =>
+      new DiallerHandshake(random, () => life(1, incarnation), secret)
+    const answerTo = (greeting: Hello): { readonly accept: AcceptorHandshake; readonly answer: Hello } => {
+      const accept = new AcceptorHandshake(random, () => life(2, 1), secret, incarnations)
+      const outcome = accept.onHello(greeting)
+      if (!('answer' in outcome)) throw new Error(outcome.reason)
+      return { accept, answer: outcome.answer }
+    }
+    const old = dial(19)
+    const { accept, answer } = answerTo(old.greeting)
+    t.equal(answer.newerIncarnation, 20)
+    const outcome = old.onHello(answer)
+    t.ok('proof' in outcome)
+    if ('proof' in outcome)
+      t.match(accept.onProof(outcome.proof!), { reason: /store 1 has since been started/, isForged: false })
+    t.notOk(accept.peer)
 
-  const present = dial(20)
-  const good = answerTo(present.greeting).answer
-  t.equal(good.newerIncarnation, undefined)
-  for (const forged of [{ newerIncarnation: 21 }, { incarnation: 2 }, { features: 0n }]) {
-    t.match(present.onHello({ ...good, ...forged }), { isForged: true }, JSON.stringify(Object.keys(forged)))
-  }
-  const raised = answerTo({ ...present.greeting, incarnation: 1_000 })
-  t.match(present.onHello(raised.answer), { isForged: true })
-  t.match(raised.accept.onProof(new Uint8Array(32)), { isForged: true })
-  t.equal(incarnations.newerThan(life(1, 20)), undefined, 'nothing was learned of it')
-  t.end()
-})
+    const present = dial(20)
+    const good = answerTo(present.greeting).answer
+    t.equal(good.newerIncarnation, undefined)
+    for (const forged of [{ newerIncarnation: 21 }, { incarnation: 2 }, { features: 0n }]) {
+      t.match(present.onHello({ ...good, ...forged }), { isForged: true }, JSON.stringify(Object.keys(forged)))
+    }
+    const raised = answerTo({ ...present.greeting, incarnation: 1_000 })
+    t.match(present.onHello(raised.answer), { isForged: true })
+    t.match(raised.accept.onProof(new Uint8Array(32)), { isForged: true })
+    t.equal(incarnations.newerThan(life(1, 20)), undefined, 'nothing was learned of it')
+    t.end()
+  },
+)
 
 t.test('a store that has followed a newer PD refuses an older one, whichever side dials', t => {
-  const pd = (pdGeneration?: number, nodeId = 9): Hello => ({ ...hello('pd', nodeId), features: ownFeatures, pdGeneration })
+  const pd = (pdGeneration?: number, nodeId = 9): Hello => ({
+    ...hello('pd', nodeId),
+    features: ownFeatures,
+    pdGeneration,
+  })
   const one = (pdGeneration?: number): Hello => ({ ...life(1, 5), pdGeneration })
   const meet = (dialler: Hello, acceptor: Hello): string => {
     const dial = new DiallerHandshake(random, () => dialler, secret)
@@ -132,11 +169,20 @@ t.test('a store that has followed a newer PD refuses an older one, whichever sid
     const back = dial.onHello(outcome.answer)
     return 'reason' in back ? back.reason : 'ok'
   }
-  for (const [store, old] of [[7, undefined], [7, 6]] as const) {
+  for (const [store, old] of [
+    [7, undefined],
+    [7, 6],
+  ] as const) {
     t.match(meet(one(store), pd(old)), /PD has been rebuilt/)
     t.match(meet(pd(old), one(store)), /PD has been rebuilt/)
   }
-  for (const [store, now] of [[undefined, undefined], [7, 7], [undefined, 7], [7, 8]] as const) t.equal(meet(one(store), pd(now)), 'ok')
+  for (const [store, now] of [
+    [undefined, undefined],
+    [7, 7],
+    [undefined, 7],
+    [7, 8],
+  ] as const)
+    t.equal(meet(one(store), pd(now)), 'ok')
   t.equal(meet(pd(undefined, 0), one(7)), 'ok', 'who makes PD anew has none yet')
   t.end()
 })

@@ -19,14 +19,22 @@ useSteadyClock()
 const put = (id: number, valueBytes: number): Uint8Array =>
   requestFrame('RawPut', id, { context, key: utf8('k'), value: new Uint8Array(valueBytes), ttlSeconds: 0 })
 
-interface Client { readonly socket: WebSocket; isClosed(): boolean }
+interface Client {
+  readonly socket: WebSocket
+  isClosed(): boolean
+}
 
 async function serve(t: Test, sockets: ListenerLimits['sockets'], largeMessageConnectionsMax: number) {
   const server = realNode('server', { ...defaultListenerLimits, sockets, largeMessageConnectionsMax })
-  t.teardown(() => { server.close() })
+  t.teardown(() => {
+    server.close()
+  })
   const written: number[] = []
   const { address } = await listenRpc({
-    env: server.env, address: '127.0.0.1:0', secret, hello: () => hello('store', 1),
+    env: server.env,
+    address: '127.0.0.1:0',
+    secret,
+    hello: () => hello('store', 1),
     handlers: {
       RawPut: (request, respond) => {
         written.push(request.value.length)
@@ -36,14 +44,20 @@ async function serve(t: Test, sockets: ListenerLimits['sockets'], largeMessageCo
   })
   const open = async (headers: Record<string, string> = {}, path = '/'): Promise<Client> => {
     const socket = new WebSocket(`ws://${address}${path}`, { headers })
-    t.teardown(() => { socket.terminate() })
-    await new Promise((resolve, reject) => { socket.on('open', resolve).on('error', reject) })
+    t.teardown(() => {
+      socket.terminate()
+    })
+    await new Promise((resolve, reject) => {
+      socket.on('open', resolve).on('error', reject)
+    })
     return { socket, isClosed: () => socket.readyState === WebSocket.CLOSED }
   }
   const greeted = async (...args: Parameters<typeof open>): Promise<Client> => {
     const client = await open(...args)
     client.socket.send(helloFrame(hello('client')))
-    await new Promise(resolve => { client.socket.once('message', resolve) })
+    await new Promise(resolve => {
+      client.socket.once('message', resolve)
+    })
     return client
   }
   /** Sends one put as one message. @returns whether the server executed it; otherwise it closed the connection */
@@ -53,7 +67,15 @@ async function serve(t: Test, sockets: ListenerLimits['sockets'], largeMessageCo
     await until('executed or closed', () => written.length > before || client.isClosed())
     return written.length > before
   }
-  return { server, address, written, open, greeted, accepts, slotsUsed: () => server.metrics().transport_large_message_connections }
+  return {
+    server,
+    address,
+    written,
+    open,
+    greeted,
+    accepts,
+    slotsUsed: () => server.metrics().transport_large_message_connections,
+  }
 }
 
 // `auto` is uWebSockets.js wherever it has a binary.
@@ -89,23 +111,31 @@ for (const sockets of ['auto', 'ws'] as const) {
     t.same(written, [])
   })
 
-  t.test(`${sockets}: connections beyond the limit are served with small messages, and a freed slot is reused`, async t => {
-    const { server, greeted, accepts, slotsUsed } = await serve(t, sockets, 2)
-    const [first, second, third] = [await greeted(), await greeted(), await greeted()]
-    t.match(server.metrics(), { transport_large_message_connections: 2, transport_large_message_denials_total: 1 })
-    t.match(server.log.filter(line => line.level === 'warn'), [{ event: 'transport.large-messages-denied' }])
-    t.ok(await accepts(third, 16_000))
-    t.notOk(await accepts(third, 17_000))
-    t.ok(await accepts(second, 17_000))
-    first.socket.terminate()
-    await until('its slot is free', () => slotsUsed() === 1)
-    t.ok(await accepts(await greeted(), 17_000))
-  })
+  t.test(
+    `${sockets}: connections beyond the limit are served with small messages, and a freed slot is reused`,
+    async t => {
+      const { server, greeted, accepts, slotsUsed } = await serve(t, sockets, 2)
+      const [first, second, third] = [await greeted(), await greeted(), await greeted()]
+      t.match(server.metrics(), { transport_large_message_connections: 2, transport_large_message_denials_total: 1 })
+      t.match(
+        server.log.filter(line => line.level === 'warn'),
+        [{ event: 'transport.large-messages-denied' }],
+      )
+      t.ok(await accepts(third, 16_000))
+      t.notOk(await accepts(third, 17_000))
+      t.ok(await accepts(second, 17_000))
+      first.socket.terminate()
+      await until('its slot is free', () => slotsUsed() === 1)
+      t.ok(await accepts(await greeted(), 17_000))
+    },
+  )
 
   t.test(`${sockets}: clients that announce small messages and authenticated nodes hold no slot`, async t => {
     const { server, address, open, greeted, accepts, slotsUsed } = await serve(t, sockets, 1)
     const node = realNode('client')
-    t.teardown(() => { node.close() })
+    t.teardown(() => {
+      node.close()
+    })
     const channel = openChannel({ env: node.env, address, hello: () => hello('client') })
     const request = { context, key: utf8('k'), value: new Uint8Array(100_000), ttlSeconds: 0 }
     t.ok((await channel.call('RawPut', request, { timeoutMs: patienceMs })).answered)
@@ -116,7 +146,11 @@ for (const sockets of ['auto', 'ws'] as const) {
     const { socket } = await open()
     t.equal(slotsUsed(), 1)
     const greeting = new Greeting(hello('store', 2))
-    socket.once('message', (bytes: Buffer) => { socket.send(greeting.answerTo(bytes)!) }).send(greeting.frame)
+    socket
+      .once('message', (bytes: Buffer) => {
+        socket.send(greeting.answerTo(bytes)!)
+      })
+      .send(greeting.frame)
     await until('the node is authenticated', () => server.metrics().transport_peers === 1)
     t.equal(slotsUsed(), 0)
     socket.terminate()

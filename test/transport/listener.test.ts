@@ -24,20 +24,34 @@ const kib = 1 << 10
 const mib = 1 << 20
 const { pieceBytesMax } = transportLimits
 const sockets = usedSockets()
-const upgrade = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${
-  Buffer.alloc(16, 1).toString('base64')}\r\nSec-WebSocket-Version: 13\r\n\r\n`
+const upgrade = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${Buffer.alloc(
+  16,
+  1,
+).toString('base64')}\r\nSec-WebSocket-Version: 13\r\n\r\n`
 
-interface RawClient { readonly socket: Socket; heard(): string; isEnded(): boolean }
+interface RawClient {
+  readonly socket: Socket
+  heard(): string
+  isEnded(): boolean
+}
 
 async function rawClient(address: string, ...bytes: (string | Uint8Array)[]): Promise<RawClient> {
   const [host = '', port = ''] = address.split(':')
   const socket = connect({ host, port: Number(port) })
   let text = ''
   let isEnded = false
-  socket.on('data', (data: Buffer) => { text += data.toString('latin1') })
-  socket.on('error', () => { isEnded = true })
-  socket.on('close', () => { isEnded = true })
-  await new Promise<void>(resolve => { socket.once('connect', resolve) })
+  socket.on('data', (data: Buffer) => {
+    text += data.toString('latin1')
+  })
+  socket.on('error', () => {
+    isEnded = true
+  })
+  socket.on('close', () => {
+    isEnded = true
+  })
+  await new Promise<void>(resolve => {
+    socket.once('connect', resolve)
+  })
   for (const one of bytes) socket.write(one)
   return { socket, heard: () => text, isEnded: () => isEnded }
 }
@@ -50,16 +64,28 @@ async function greeted(address: string): Promise<RawClient> {
   return one
 }
 
-interface Served { readonly server: RealNode; readonly address: string; metric(name: string): number; check(): Promise<void>; served(): number }
+interface Served {
+  readonly server: RealNode
+  readonly address: string
+  metric(name: string): number
+  check(): Promise<void>
+  served(): number
+}
 
 async function serve(
-  t: { teardown(run: () => void): void }, budgets?: Partial<ServerBudgets>, limits?: Partial<ListenerLimits>,
+  t: { teardown(run: () => void): void },
+  budgets?: Partial<ServerBudgets>,
+  limits?: Partial<ListenerLimits>,
 ): Promise<Served> {
   const server = realNode('server', { ...defaultListenerLimits, sockets, ...limits })
   const client = realNode('client')
   let puts = 0
   const rpc = await listenRpc({
-    env: server.env, address: '127.0.0.1:0', secret, hello: () => hello('store', 1), budgets: { ...defaultBudgets, ...budgets },
+    env: server.env,
+    address: '127.0.0.1:0',
+    secret,
+    hello: () => hello('store', 1),
+    budgets: { ...defaultBudgets, ...budgets },
     handlers: {
       RawGet: (request, respond) => respond(ok({ value: request.key })),
       RawPut: (request, respond) => {
@@ -82,7 +108,9 @@ async function serve(
 }
 
 const put = (valueBytes: number): Uint8Array =>
-  messagesToServer(requestFrame('RawPut', 1, { context, key: utf8('k'), value: new Uint8Array(valueBytes), ttlSeconds: 0 }))
+  messagesToServer(
+    requestFrame('RawPut', 1, { context, key: utf8('k'), value: new Uint8Array(valueBytes), ttlSeconds: 0 }),
+  )
 
 t.test('partial frames of unauthenticated clients share one budget, and use no more than that', async t => {
   const { address, metric, check } = await serve(t, { unfinishedBytesMax: 18 * mib })
@@ -128,11 +156,16 @@ t.test('pongs that are not read do not pile up', async t => {
   const { address, check } = await serve(t)
   const one = await greeted(address)
   one.socket.pause()
-  const pings = Buffer.concat(Array.from({ length: 1_000 }, () => Buffer.concat([Buffer.from([0x89, 0xfd, 0, 0, 0, 0]), Buffer.alloc(125)])))
+  const pings = Buffer.concat(
+    Array.from({ length: 1_000 }, () => Buffer.concat([Buffer.from([0x89, 0xfd, 0, 0, 0, 0]), Buffer.alloc(125)])),
+  )
   const before = process.memoryUsage().rss
   for (let i = 0; i < 1_000 && !one.socket.destroyed && one.socket.writableLength < 64 * mib; i++) {
     one.socket.write(pings)
-    if (i % 20 === 0) await new Promise(resolve => { setImmediate(resolve) })
+    if (i % 20 === 0)
+      await new Promise(resolve => {
+        setImmediate(resolve)
+      })
   }
   one.socket.resume()
   await until('ended', () => one.isEnded())
@@ -141,7 +174,9 @@ t.test('pongs that are not read do not pile up', async t => {
 })
 
 /** As on a machine that gives this process no time: its loop stands still. */
-function standStill(ms: number): void { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms) }
+function standStill(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+}
 
 t.test('a server that was paused reads its input before it closes any connection as late', async t => {
   const { address } = await serve(t, { helloMsMax: 1_000 })
@@ -159,7 +194,9 @@ t.test('a server that was paused reads its input before it closes any connection
 t.test('a client that was paused continues its dial', async t => {
   const { address, metric } = await serve(t)
   const client = realNode('client')
-  t.teardown(() => { client.close() })
+  t.teardown(() => {
+    client.close()
+  })
   const before = metric('transport_connections_accepted_total')
   const channel = openChannel({ env: client.env, address, hello: () => hello('client') })
   const asked = channel.call('RawGet', { context, key: utf8('k') }, { timeoutMs: patienceMs })
@@ -199,10 +236,14 @@ t.test('a client that sends faster than it is served loses nothing', async t => 
   const one = await greeted(address)
   const bytes = put(4 * mib)
   let most = 0
-  const look = (): void => { most = Math.max(most, metric('transport_inbox_bytes')) }
+  const look = (): void => {
+    most = Math.max(most, metric('transport_inbox_bytes'))
+  }
   for (let i = 0; i < 15; i++) {
     one.socket.write(bytes)
-    await new Promise(resolve => { setImmediate(resolve) })
+    await new Promise(resolve => {
+      setImmediate(resolve)
+    })
     look()
   }
   await until('all served', () => {
@@ -216,7 +257,9 @@ t.test('a client that sends faster than it is served loses nothing', async t => 
 
 t.test('a connection over loopback is local, unless a browser or a proxy has made it', async t => {
   const node = realNode('server')
-  t.teardown(() => { node.close() })
+  t.teardown(() => {
+    node.close()
+  })
   const seen: unknown[] = []
   const { address } = await node.env.network.listen('127.0.0.1:0', connection => {
     seen.push(connection.isLocal)

@@ -14,19 +14,33 @@ const kib = 1 << 10
 const { pieceBytesMax } = transportLimits
 const { unfinishedBytesMax, unfinishedMsMax } = defaultBudgets
 
-interface Client { readonly end: FakeEnd; heard(): string[]; isEnded(): boolean }
-interface Served { readonly world: FakeWorld; readonly rpc: RpcServer; readonly puts: number[]; client(): Client }
+interface Client {
+  readonly end: FakeEnd
+  heard(): string[]
+  isEnded(): boolean
+}
+interface Served {
+  readonly world: FakeWorld
+  readonly rpc: RpcServer
+  readonly puts: number[]
+  client(): Client
+}
 
 async function serve(): Promise<Served> {
   const world = new FakeWorld()
   const puts: number[] = []
   const rpc = await listenRpc({
-    env: world.env('server'), address: 'server:1', secret, hello: () => hello('store', 1),
-    handlers: { RawPut: ({ value }, respond) => {
-      puts.push(value.length)
-      if (!value.every(byte => byte === 7)) throw new Error('the value came in another order')
-      respond(ok({}))
-    } },
+    env: world.env('server'),
+    address: 'server:1',
+    secret,
+    hello: () => hello('store', 1),
+    handlers: {
+      RawPut: ({ value }, respond) => {
+        puts.push(value.length)
+        if (!value.every(byte => byte === 7)) throw new Error('the value came in another order')
+        respond(ok({}))
+      },
+    },
   })
   const client = (): Client => {
     const heard: string[] = []
@@ -34,7 +48,12 @@ async function serve(): Promise<Served> {
     world.dials.length = 0
     const { network } = world.env('client')
     const end = network.dial('server:1', {
-      onMessage: bytes => { heard.push(...describe(new Uint8Array(bytes))) }, onClose: () => { isEnded = true },
+      onMessage: bytes => {
+        heard.push(...describe(new Uint8Array(bytes)))
+      },
+      onClose: () => {
+        isEnded = true
+      },
     }) as FakeEnd
     world.run(2)
     end.send(helloFrame(hello('client')))
@@ -45,7 +64,12 @@ async function serve(): Promise<Served> {
 }
 
 const put = (id: number, valueBytes: number): Uint8Array =>
-  requestFrame('RawPut', id, { context, key: new Uint8Array(3), value: new Uint8Array(valueBytes).fill(7), ttlSeconds: 0 })
+  requestFrame('RawPut', id, {
+    context,
+    key: new Uint8Array(3),
+    value: new Uint8Array(valueBytes).fill(7),
+    ttlSeconds: 0,
+  })
 
 function sendCut(end: FakeEnd, bytes: Uint8Array, pieceBytes: (index: number) => number): void {
   for (let at = 0, index = 0; at < bytes.length; index++) {
@@ -59,7 +83,9 @@ t.test('frames are served however the stream is cut', async t => {
   const sizes = [0, 1, 100, 5 * kib, 70 * kib, 9, 200 * kib]
   const stream = join(...sizes.map((size, index) => put(index + 1, size)))
   const cuts: Readonly<Record<string, (index: number) => number>> = {
-    'at the limit': () => pieceBytesMax, 'in small pieces': index => 1 + index % 301, 'in odd pieces': index => 1 + index * 7_919 % 100_003,
+    'at the limit': () => pieceBytesMax,
+    'in small pieces': index => 1 + (index % 301),
+    'in odd pieces': index => 1 + ((index * 7_919) % 100_003),
     'in one': () => stream.length,
   }
   for (const [name, cut] of Object.entries(cuts)) {
@@ -82,7 +108,10 @@ t.test('a frame that is not finished in time closes its connection with a messag
   t.notOk(slow.isEnded())
   t.ok(rpc.metrics().transport_unfinished_bytes! >= 90 * kib)
   world.run(4_000)
-  t.match(slow.heard().at(-1), /ProtocolError: a frame is still incomplete, and 30 s behind the minimum rate of 8000 bytes per second/)
+  t.match(
+    slow.heard().at(-1),
+    /ProtocolError: a frame is still incomplete, and 30 s behind the minimum rate of 8000 bytes per second/,
+  )
   t.ok(slow.isEnded())
   t.equal(rpc.metrics().transport_unfinished_bytes, 0)
   healthy.end.send(put(2, 1))
@@ -102,7 +131,11 @@ t.test('frames that are not finished share one budget: the oldest goes first', a
   const held = rpc.metrics().transport_unfinished_bytes!
   t.ok(held <= unfinishedBytesMax && held > unfinishedBytesMax / 2, `${held} bytes`)
   const ended = clients.map(one => one.isEnded())
-  t.same(ended, [...ended].sort((left, right) => Number(right) - Number(left)), 'the oldest')
+  t.same(
+    ended,
+    [...ended].sort((left, right) => Number(right) - Number(left)),
+    'the oldest',
+  )
   t.match(clients[0]!.heard().at(-1), /ProtocolError: too many frames are incomplete/)
   t.equal(rpc.metrics().transport_unfinished_connections_total, ended.filter(Boolean).length)
   for (const one of clients) one.end.close('done')

@@ -12,7 +12,10 @@ function fill(quota: Quota, clientAt: (at: number) => Client): number {
 
 t.test('a connection leaves an eighth of what it finds, and nothing keeps a node out', async t => {
   const quota = new Quota(512)
-  t.same(['a', 'b', 'c', 'd', 'e'].map(remote => fill(quota, () => ({ remote }))), [448, 56, 7, 1, 0])
+  t.same(
+    ['a', 'b', 'c', 'd', 'e'].map(remote => fill(quota, () => ({ remote }))),
+    [448, 56, 7, 1, 0],
+  )
   t.ok(quota.take({ remote: 'f', role: 'store' }))
   quota.release({ remote: 'a' }, 448)
   t.ok(quota.take({ remote: 'e' }))
@@ -22,7 +25,10 @@ t.test('the connections of a certificate share its quota, and certificates leave
   const quota = new Quota(512)
   const taken = ['a', 'b', 'c', 'd'].map(name => fill(quota, at => certified(name, 'read-write', `${name}:${at}`)))
   t.same(taken, [392, 49, 7, 0])
-  t.equal(fill(quota, () => certified('ops', 'admin')), 56)
+  t.equal(
+    fill(quota, () => certified('ops', 'admin')),
+    56,
+  )
 })
 
 t.test('shares that are in use survive many short-lived clients', async t => {

@@ -25,7 +25,7 @@ const scan = (id: number, start = utf8('a')): Uint8Array =>
 
 function* outcomesOf(message: Uint8Array): Generator<string> {
   const reader = new FrameReader()
-  for (reader.reset(message); reader.next() === 'frame';) {
+  for (reader.reset(message); reader.next() === 'frame'; ) {
     const name = rpcNameOf(reader.kind)
     const decoded = name && new FrameDecoder().decodeResponse(name, reader)
     if (decoded?.ok === true) yield decoded.value.ok ? 'ok' : decoded.value.error.kind
@@ -36,10 +36,23 @@ async function serve(handlers: RpcHandlers, budgets = defaultBudgets) {
   const world = new FakeWorld()
   const env = world.env('server')
   let identity: unknown
-  const network: Pick<Network, 'listen'> =
-    { listen: (address, accept) => env.network.listen(address, connection => accept(Object.assign(connection, { identity }))) }
-  const rpc = await listenRpc({ env, network, address: 'store:1', secret, hello: () => hello('store', 1), handlers, budgets })
-  const connect = (role: Role | undefined, { as = hello('client'), isStalled = false }: { as?: Hello; isStalled?: boolean } = {}) => {
+  const network: Pick<Network, 'listen'> = {
+    listen: (address, accept) =>
+      env.network.listen(address, connection => accept(Object.assign(connection, { identity }))),
+  }
+  const rpc = await listenRpc({
+    env,
+    network,
+    address: 'store:1',
+    secret,
+    hello: () => hello('store', 1),
+    handlers,
+    budgets,
+  })
+  const connect = (
+    role: Role | undefined,
+    { as = hello('client'), isStalled = false }: { as?: Hello; isStalled?: boolean } = {},
+  ) => {
     identity = role && certified(role, role).identity
     const [heard, greeting] = [[] as string[], new Greeting(as)]
     world.env('raw').network.dial('store:1', {
@@ -75,14 +88,23 @@ t.test('requests in flight', async t => {
   for (const role of ['read-write', 'admin'] as const) t.same(connect(role)(get(1, 8_000)), [], `${role} is served`)
   for (let count = 0; count < 8; count++) connect(undefined)(...gets)
   t.same(connect(undefined)(get(1, 8_000)), ['ServerIsBusy'])
-  t.same(connect(undefined, { as: hello('store', 2) })(get(1, 8_000)), [], 'a node is served when the budget is used up')
+  t.same(
+    connect(undefined, { as: hello('store', 2) })(get(1, 8_000)),
+    [],
+    'a node is served when the budget is used up',
+  )
 })
 
 t.test('unread pages, and the reads that wait behind them', async t => {
   const rows = PackedRows.of([{ key: utf8('k'), value: new Uint8Array(4 * mib - 1_000) }])
-  const { world, connect, metric } = await serve({ RawScan: (_request, respond) => { respond(ok({ rows, more: true })) } })
-  for (let count = 0; count < 14; count++) connect('read-only', { isStalled: true })(scan(1), scan(2, new Uint8Array(8_000)))
-  t.ok(metric('transport_request_bytes') > 14 * 8_000 / 2, 'waiting reads are counted')
+  const { world, connect, metric } = await serve({
+    RawScan: (_request, respond) => {
+      respond(ok({ rows, more: true }))
+    },
+  })
+  for (let count = 0; count < 14; count++)
+    connect('read-only', { isStalled: true })(scan(1), scan(2, new Uint8Array(8_000)))
+  t.ok(metric('transport_request_bytes') > (14 * 8_000) / 2, 'waiting reads are counted')
   for (const role of ['read-write', 'admin'] as const) t.same(connect(role)(scan(1)), ['ok'], role)
   world.run(5 * transportLimits.stalledMsMax)
   t.equal(metric('transport_request_bytes'), 0)
@@ -91,8 +113,18 @@ t.test('unread pages, and the reads that wait behind them', async t => {
 t.test('unread values, for which nothing is reserved', async t => {
   const value = new Uint8Array(mib / 2)
   const budgets = { ...defaultBudgets, answerBytesMax: 4 * mib }
-  for (const [role, heldMax] of [['read-only', 4 * mib], [undefined, 17 * mib]] as const) {
-    const { world, connect, metric } = await serve({ RawGet: (_request, respond) => { respond(ok({ value })) } }, budgets)
+  for (const [role, heldMax] of [
+    ['read-only', 4 * mib],
+    [undefined, 17 * mib],
+  ] as const) {
+    const { world, connect, metric } = await serve(
+      {
+        RawGet: (_request, respond) => {
+          respond(ok({ value }))
+        },
+      },
+      budgets,
+    )
     for (let count = 0; count < 40; count++) connect(role, { isStalled: true })(get(1))
     t.ok(metric('transport_answer_bytes') < heldMax, `${metric('transport_answer_bytes')} bytes`)
     if (role !== undefined) t.same(connect('admin')(get(1)), ['ok'])

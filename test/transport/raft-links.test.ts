@@ -19,8 +19,19 @@ const home = 'store-2:20160'
 
 /** A message that tells its number: small ones are heartbeats, others carry an entry. */
 function numbered(number: number, dataBytes = 0): RaftEnvelope {
-  const base = dataBytes === 0 ? envelope : { ...envelope, message: { ...envelope.message, index: logIndex(number), entries: [
-    { term: term(7), index: logIndex(number + 1), type: 0 as const, data: new Uint8Array(dataBytes) }] } }
+  const base =
+    dataBytes === 0
+      ? envelope
+      : {
+          ...envelope,
+          message: {
+            ...envelope.message,
+            index: logIndex(number),
+            entries: [
+              { term: term(7), index: logIndex(number + 1), type: 0 as const, data: new Uint8Array(dataBytes) },
+            ],
+          },
+        }
   return { ...base, epoch: { confVer: number, version: 1 } }
 }
 
@@ -38,15 +49,25 @@ class Setup {
       this.events.push(`${what} ${to} at ${this.world.nowMs}${this.#isSending ? ' IN SEND' : ''}`)
     }
     this.links = createRaftLinks({
-      env: this.world.env('store-1'), secret, hello: () => hello('store', 1), addressOf: to => this.addresses.get(to),
-      onUp: note('up'), onDown: note('down'),
+      env: this.world.env('store-1'),
+      secret,
+      hello: () => hello('store', 1),
+      addressOf: to => this.addresses.get(to),
+      onUp: note('up'),
+      onDown: note('down'),
     })
   }
 
   async serve(address = home, nodeId = 2): Promise<this> {
     this.rpc = await listenRpc({
-      env: this.world.env('store-2'), address, secret, hello: () => ({ ...hello('store', nodeId), ...this.theirs }), handlers: {},
-      onRaft: one => { this.got.push(one.epoch.confVer) },
+      env: this.world.env('store-2'),
+      address,
+      secret,
+      hello: () => ({ ...hello('store', nodeId), ...this.theirs }),
+      handlers: {},
+      onRaft: one => {
+        this.got.push(one.epoch.confVer)
+      },
     })
     return this
   }
@@ -68,9 +89,18 @@ class Setup {
     return this
   }
 
-  end(): FakeEnd { return this.world.wires.at(-1)!.dialler }
-  dropped(reason: string): number | undefined { return this.links.metrics()[`transport_raft_dropped_total{reason="${reason}"}`] }
-  sentRaft(): string[][] { return this.end().sent.map(copyBytes).map(describe).filter(words => words[0]!.startsWith('Raft')) }
+  end(): FakeEnd {
+    return this.world.wires.at(-1)!.dialler
+  }
+  dropped(reason: string): number | undefined {
+    return this.links.metrics()[`transport_raft_dropped_total{reason="${reason}"}`]
+  }
+  sentRaft(): string[][] {
+    return this.end()
+      .sent.map(copyBytes)
+      .map(describe)
+      .filter(words => words[0]!.startsWith('Raft'))
+  }
 }
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (unused, i) => from + i)
@@ -87,21 +117,34 @@ t.test('nothing goes before flush; a flush is one frame; both directions say Hel
   t.same(s.sentRaft(), [['Raft x1'], ['Raft x5']])
   t.equal(s.events.length, 1)
   t.match(s.events[0], /^up 2 at \d+(\.\d+)?$/)
-  t.match(s.links.metrics(), { transport_raft_links: 1, transport_raft_links_connected: 1, transport_raft_queued_bytes: 0 })
+  t.match(s.links.metrics(), {
+    transport_raft_links: 1,
+    transport_raft_links_connected: 1,
+    transport_raft_queued_bytes: 0,
+  })
 })
 
-t.test('a flush of many bytes is cut into messages, each within the frame limit, also for a node without segments', async t => {
-  const s = await new Setup({ framing: undefined }).up()
-  s.send(...range(1, 11).map(number => numbered(number, 200_000)), numbered(11, 15 << 20), numbered(12))
-  s.world.run(10)
-  t.same(s.got, range(1, 13))
-  const sizes = s.end().sent.slice(2).map(bytes => bytes.length)
-  t.ok(sizes.every(size => size <= transportLimits.raftFrameBytesSoft || size < (15 << 20) + 1_000), String(sizes))
-  t.same(s.sentRaft().slice(1).flat(), ['Raft x2', 'Raft x2', 'Raft x2', 'Raft x2', 'Raft x2', 'Raft x1', 'Raft x1'])
-  s.send(...range(13, 10_013).map(number => numbered(number)))
-  s.world.run(10)
-  t.equal(s.got.length, 10_012)
-})
+t.test(
+  'a flush of many bytes is cut into messages, each within the frame limit, also for a node without segments',
+  async t => {
+    const s = await new Setup({ framing: undefined }).up()
+    s.send(...range(1, 11).map(number => numbered(number, 200_000)), numbered(11, 15 << 20), numbered(12))
+    s.world.run(10)
+    t.same(s.got, range(1, 13))
+    const sizes = s
+      .end()
+      .sent.slice(2)
+      .map(bytes => bytes.length)
+    t.ok(
+      sizes.every(size => size <= transportLimits.raftFrameBytesSoft || size < (15 << 20) + 1_000),
+      String(sizes),
+    )
+    t.same(s.sentRaft().slice(1).flat(), ['Raft x2', 'Raft x2', 'Raft x2', 'Raft x2', 'Raft x2', 'Raft x1', 'Raft x1'])
+    s.send(...range(13, 10_013).map(number => numbered(number)))
+    s.world.run(10)
+    t.equal(s.got.length, 10_012)
+  },
+)
 
 t.test('an envelope that no frame can hold is dropped and counted; the others go', async t => {
   const s = await new Setup().up()
@@ -256,7 +299,10 @@ t.test('the address is asked at every dial', async t => {
   s.world.kill('elsewhere:1')
   await s.serve('moved:1')
   s.world.run(10)
-  t.same(s.world.dials.map(dial => dial.address), ['elsewhere:1', 'moved:1'])
+  t.same(
+    s.world.dials.map(dial => dial.address),
+    ['elsewhere:1', 'moved:1'],
+  )
   s.send(numbered(3))
   s.world.run(10)
   t.same(s.got, [2, 3])
@@ -281,22 +327,29 @@ t.test('nothing is overtaken or doubled, whatever breaks when', async t => {
     let randomState = seed * 7_919
     const roll = (bound: number): number => {
       randomState = (Math.imul(randomState, 1_664_525) + 1_013_904_223) >>> 0
-      return Math.floor(randomState / 2 ** 32 * bound)
+      return Math.floor((randomState / 2 ** 32) * bound)
     }
     const s = await new Setup().up()
     let number = 1
     for (let step = 0; step < 300; step++) {
       switch (roll(12)) {
-        case 0: s.world.wires.at(-1)!.cut('cut'); break
+        case 0:
+          s.world.wires.at(-1)!.cut('cut')
+          break
         case 1:
           s.world.kill(home)
           break
         case 2:
           if (!s.world.listeners.has(home)) await s.serve()
           break
-        case 3: s.end().isStalled = true; break
-        case 4: s.end().unstall(); break
-        default: s.send(...range(0, roll(5)).map(() => numbered(number++, roll(3) * 1_000)))
+        case 3:
+          s.end().isStalled = true
+          break
+        case 4:
+          s.end().unstall()
+          break
+        default:
+          s.send(...range(0, roll(5)).map(() => numbered(number++, roll(3) * 1_000)))
       }
       s.world.run(roll(30))
     }

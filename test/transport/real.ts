@@ -9,7 +9,11 @@ import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
 import type { WsNetworkHandle } from '../../src/transport/sockets/ws-network.js'
 import type { Hello } from '../../src/wire/messages.js'
 
-export interface LogLine { readonly level: LogLevel; readonly event: string; readonly fields: LogFields | undefined }
+export interface LogLine {
+  readonly level: LogLevel
+  readonly event: string
+  readonly fields: LogFields | undefined
+}
 
 export interface RealNode {
   readonly env: Env
@@ -20,7 +24,9 @@ export interface RealNode {
 
 let sockets = defaultListenerLimits.sockets
 /** The tests of sockets run once for each kind (over-ws.test.ts). */
-export function useSockets(kind: ListenerLimits['sockets']): void { sockets = kind }
+export function useSockets(kind: ListenerLimits['sockets']): void {
+  sockets = kind
+}
 export const usedSockets = (): ListenerLimits['sockets'] => sockets
 
 /** A node of the real world: sockets on loopback, real time. */
@@ -29,11 +35,16 @@ export function realNode(name: string, limits: ListenerLimits = { ...defaultList
   let network: WsNetworkHandle | undefined
   const env = new RealEnv({
     clock: bootClock(),
-    name, log: (node, level, event, fields) => { log.push({ level, event, fields }) },
-    network: of => network = createWsNetwork(of, limits),
+    name,
+    log: (node, level, event, fields) => {
+      log.push({ level, event, fields })
+    },
+    network: of => (network = createWsNetwork(of, limits)),
   })
   return {
-    env, log, metrics: () => network?.metrics() ?? {},
+    env,
+    log,
+    metrics: () => network?.metrics() ?? {},
     close: () => {
       network?.close()
       env.close()
@@ -41,19 +52,27 @@ export function realNode(name: string, limits: ListenerLimits = { ...defaultList
   }
 }
 
-export const hello = (role: Hello['role'], nodeId = 0, clusterId = 0n): Hello => ({ protocolVersion: 1, clusterId, role, nodeId })
+export const hello = (role: Hello['role'], nodeId = 0, clusterId = 0n): Hello => ({
+  protocolVersion: 1,
+  clusterId,
+  role,
+  nodeId,
+})
 
 /** Of all nodes in these tests. */
 export const secret: ClusterSecret = clusterSecretOf('the secret of the nodes in these tests')
 
-export const waitMs = (ms: number): Promise<void> => new Promise(resolve => { setTimeout(resolve, ms) })
+export const waitMs = (ms: number): Promise<void> =>
+  new Promise(resolve => {
+    setTimeout(resolve, ms)
+  })
 
 /** For what takes moments on a machine that has time, and must come on one that has none. */
 export const patienceMs = 60_000
 
 /** Throws when it does not become true in time. */
 export async function until(what: string, isTrue: () => boolean): Promise<void> {
-  for (const end = performance.now() + patienceMs; !isTrue();) {
+  for (const end = performance.now() + patienceMs; !isTrue(); ) {
     if (performance.now() > end) throw new Error(`not in ${patienceMs} ms: ${what}`)
     await waitMs(2)
   }

@@ -36,8 +36,16 @@ class Setup {
 
   async serve(handlers: RpcHandlers = echo, withRaft = true): Promise<this> {
     this.rpc = await listenRpc({
-      env: this.env, address, secret, hello: () => hello('store', 1, 7n), handlers,
-      onRaft: withRaft ? envelope => { this.raft.push(envelope) } : undefined,
+      env: this.env,
+      address,
+      secret,
+      hello: () => hello('store', 1, 7n),
+      handlers,
+      onRaft: withRaft
+        ? envelope => {
+            this.raft.push(envelope)
+          }
+        : undefined,
     })
     return this
   }
@@ -52,7 +60,9 @@ class Setup {
         const owed = greeting?.answerTo(bytes)
         if (owed !== undefined && owed.length > 0) end.send(owed)
       },
-      onClose: () => { said.push(['closed']) },
+      onClose: () => {
+        said.push(['closed'])
+      },
     })
     const end = this.world.wires.at(-1)!.dialler
     this.world.run(5)
@@ -62,7 +72,9 @@ class Setup {
         this.world.run(5)
         return said.splice(0)
       },
-      say: (...frames) => { end.send(join(...frames)) },
+      say: (...frames) => {
+        end.send(join(...frames))
+      },
     }
     if (greeting !== undefined) {
       raw.say(greeting.frame)
@@ -71,8 +83,12 @@ class Setup {
     return raw
   }
 
-  metric(name: string): number | undefined { return this.rpc.metrics()[name] }
-  damage(kind: FrameError['kind']): number | undefined { return this.metric(`transport_damaged_frames_total{kind="${kind}"}`) }
+  metric(name: string): number | undefined {
+    return this.rpc.metrics()[name]
+  }
+  damage(kind: FrameError['kind']): number | undefined {
+    return this.metric(`transport_damaged_frames_total{kind="${kind}"}`)
+  }
 }
 
 function patched(bytes: Uint8Array, at: number, value: number, fixChecksum = false): Uint8Array {
@@ -131,7 +147,11 @@ t.test('a flood of damage is a line a second in the log', async t => {
   s.world.run(2_000)
   const lines = s.env.log_.length
   t.ok(lines >= 3 && lines <= 6, `${lines} lines in ${s.world.nowMs - 1_000} ms`)
-  t.match(s.env.log_[1], { level: 'warn', event: 'transport.damaged', fields: { remote: 'client', reason: /bad magic/, unsaid: Number } })
+  t.match(s.env.log_[1], {
+    level: 'warn',
+    event: 'transport.damaged',
+    fields: { remote: 'client', reason: /bad magic/, unsaid: Number },
+  })
   t.equal(s.damage('BadMagic'), 300)
 })
 
@@ -184,12 +204,14 @@ t.test('every server responds to Ping; a request without a handler or codec is U
   t.same(raw.heard(), [['Ping 1 →', 'RawGet 2 →', 'kind 255 3', 'kind 253 4']])
 })
 
-t.test('handlers get the caller\'s identity and the arrival time', async t => {
+t.test("handlers get the caller's identity and the arrival time", async t => {
   const contexts: RpcHandlerContext[] = []
-  const s = await new Setup().serve({ RawGet: (request, respond, from) => {
-    contexts.push(from)
-    respond(ok({ value: undefined }))
-  } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond, from) => {
+      contexts.push(from)
+      respond(ok({ value: undefined }))
+    },
+  })
   const raw = s.connect(hello('store', 44))
   raw.say(getFrame(1))
   raw.heard()
@@ -203,18 +225,24 @@ t.test('an answer that does not fit becomes an error that names the limit', asyn
   t.same(raw.heard(), [['RawGet 1 →']])
 })
 
-t.test('the transport does not catch a handler\'s exception', async t => {
-  const s = await new Setup().serve({ RawGet: () => { throw new Error('a broken invariant') } })
+t.test("the transport does not catch a handler's exception", async t => {
+  const s = await new Setup().serve({
+    RawGet: () => {
+      throw new Error('a broken invariant')
+    },
+  })
   s.connect().say(getFrame(1))
   s.world.run(5)
   t.match(s.world.crashes, [{ message: 'a broken invariant' }])
 })
 
 t.test('answering twice is a broken invariant', async t => {
-  const s = await new Setup().serve({ RawGet: (request, respond) => {
-    respond(ok({ value: undefined }))
-    respond(err({ kind: 'DeadlineExceeded' }))
-  } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond) => {
+      respond(ok({ value: undefined }))
+      respond(err({ kind: 'DeadlineExceeded' }))
+    },
+  })
   s.connect().say(getFrame(1))
   s.world.run(5)
   t.match(s.world.crashes, [{ name: 'AssertionError', message: 'RawGet was answered twice' }])
@@ -222,7 +250,11 @@ t.test('answering twice is a broken invariant', async t => {
 
 t.test('requests in flight are limited per connection', async t => {
   const owed: ((result: RpcResult<'RawGet'>) => void)[] = []
-  const s = await new Setup().serve({ RawGet: (request, respond) => { owed.push(respond) } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond) => {
+      owed.push(respond)
+    },
+  })
   const raw = s.connect()
   const max = transportLimits.requestsInFlightMax
   raw.say(...Array.from({ length: max + 2 }, (unused, i) => getFrame(i + 1)))
@@ -239,10 +271,12 @@ t.test('requests in flight are limited per connection', async t => {
 t.test('a client that does not read gets a busy error before its request starts, also within one message', async t => {
   const value = new Uint8Array(3 << 20)
   let asked = 0
-  const s = await new Setup().serve({ RawGet: (request, respond) => {
-    asked++
-    respond(ok({ value }))
-  } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond) => {
+      asked++
+      respond(ok({ value }))
+    },
+  })
   const raw = s.connect()
   const server = s.world.wires.at(-1)!.acceptor
   server.isStalled = true
@@ -271,7 +305,11 @@ t.test('a client that does not read gets a busy error before its request starts,
 
 t.test('cancelled requests are not answered, answered ones not cancelled', async t => {
   const owed = new Map<string, (result: RpcResult<'RawGet'>) => void>()
-  const s = await new Setup().serve({ RawGet: (request, respond) => { owed.set(Buffer.from(request.key).toString(), respond) } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond) => {
+      owed.set(Buffer.from(request.key).toString(), respond)
+    },
+  })
   const raw = s.connect()
   for (const id of [1, 2, 3]) raw.say(requestFrame('RawGet', id, { context, key: utf8(String(id)) }))
   raw.say(cancelFrame(2))
@@ -304,7 +342,11 @@ t.test('Raft messages are accepted only from stores, in order', async t => {
 
 t.test('answers after the end of a connection or of the server go nowhere', async t => {
   const owed: ((result: RpcResult<'RawGet'>) => void)[] = []
-  const s = await new Setup().serve({ RawGet: (request, respond) => { owed.push(respond) } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond) => {
+      owed.push(respond)
+    },
+  })
   const gone = s.connect()
   const staying = s.connect()
   gone.say(getFrame(1))
@@ -324,11 +366,13 @@ t.test('answers after the end of a connection or of the server go nowhere', asyn
 
 t.test('a handler that closes the server in the middle of a message ends it there', async t => {
   let asked = 0
-  const s = await new Setup().serve({ RawGet: (request, respond) => {
-    asked++
-    s.rpc.close()
-    respond(ok({ value: undefined }))
-  } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond) => {
+      asked++
+      s.rpc.close()
+      respond(ok({ value: undefined }))
+    },
+  })
   const raw = s.connect()
   raw.say(getFrame(1), getFrame(2), getFrame(3))
   t.same(raw.heard(), [['closed']])

@@ -20,9 +20,21 @@ const mib = 1 << 20
 const ping = (id: number): Uint8Array => requestFrame('Ping', id, { sentAtMs: 1 })
 const get = (id: number): Uint8Array => requestFrame('RawGet', id, { context, key: utf8('k') })
 const scan = (id: number): Uint8Array =>
-  requestFrame('RawScan', id, { context, start: utf8('a'), end: utf8('b'), rowsMax: 9, keysOnly: false, reverse: false })
+  requestFrame('RawScan', id, {
+    context,
+    start: utf8('a'),
+    end: utf8('b'),
+    rowsMax: 9,
+    keysOnly: false,
+    reverse: false,
+  })
 
-interface Peer { readonly end: FakeEnd; readonly server: FakeEnd; readonly heard: string[]; say(...frames: Uint8Array[]): void }
+interface Peer {
+  readonly end: FakeEnd
+  readonly server: FakeEnd
+  readonly heard: string[]
+  say(...frames: Uint8Array[]): void
+}
 
 /** A server that counts what it does between two turns. The clock stands still, or runs while handlers work. */
 class Setup {
@@ -36,7 +48,13 @@ class Setup {
 
   async serve(handlers: RpcHandlers = {}): Promise<this> {
     this.rpc = await listenRpc({
-      env: this.env, address, secret, hello: () => hello('store', 1), onRaft: () => { this.begun.push('raft') },
+      env: this.env,
+      address,
+      secret,
+      hello: () => hello('store', 1),
+      onRaft: () => {
+        this.begun.push('raft')
+      },
       handlers: {
         RawGet: (request, respond) => {
           this.count('get')
@@ -50,7 +68,10 @@ class Setup {
 
   count(what: string): void {
     this.begun.push(what)
-    if (this.inTurn++ === 0) this.world.at(0, () => { this.inTurn = 0 })
+    if (this.inTurn++ === 0)
+      this.world.at(0, () => {
+        this.inTurn = 0
+      })
     this.mostInTurn = Math.max(this.mostInTurn, this.inTurn)
   }
 
@@ -63,50 +84,67 @@ class Setup {
         heard.push(...describe(bytes))
         const owed = greeting.answerTo(bytes)
         if (owed !== undefined && owed.length > 0) this.world.wires[at]!.dialler.send(owed)
-      }, onClose: reason => { heard.push(`closed: ${reason}`) },
+      },
+      onClose: reason => {
+        heard.push(`closed: ${reason}`)
+      },
     })
     const wire = this.world.wires.at(-1)!
     this.world.run(5)
     wire.dialler.send(greeting.frame)
     this.world.run(5)
     heard.length = 0
-    return { end: wire.dialler, server: wire.acceptor, heard, say: (...frames) => { wire.dialler.send(join(...frames)) } }
+    return {
+      end: wire.dialler,
+      server: wire.acceptor,
+      heard,
+      say: (...frames) => {
+        wire.dialler.send(join(...frames))
+      },
+    }
   }
 
-  metric(name: string): number { return this.rpc.metrics()[name]! }
+  metric(name: string): number {
+    return this.rpc.metrics()[name]!
+  }
 }
 
 const framesOfTurn = turnUnits / frameUnits
 
-t.test('a message of very many frames is served over many turns; a ping of another connection is not behind them', async t => {
-  const s = await new Setup().serve()
-  const flood = s.connect()
-  const other = s.connect()
-  const count = 20 * framesOfTurn
-  const one = emptyFrame(127, 1)
-  flood.say(...Array.from({ length: count }, () => one))
-  let turns = 0
-  const { defer } = s.env
-  s.env.defer = run => {
-    turns++
-    defer.call(s.env, run)
-  }
-  other.say(ping(1))
-  s.world.run(1)
-  s.world.run(1)
-  t.same(other.heard, ['Ping 1 →'])
-  s.world.run(1_000)
-  t.ok(turns >= 19, `${turns} turns`)
-  t.equal(flood.heard.length, count, 'and nothing is lost')
-  t.equal(s.metric('transport_inbox_bytes'), 0)
-})
+t.test(
+  'a message of very many frames is served over many turns; a ping of another connection is not behind them',
+  async t => {
+    const s = await new Setup().serve()
+    const flood = s.connect()
+    const other = s.connect()
+    const count = 20 * framesOfTurn
+    const one = emptyFrame(127, 1)
+    flood.say(...Array.from({ length: count }, () => one))
+    let turns = 0
+    const { defer } = s.env
+    s.env.defer = run => {
+      turns++
+      defer.call(s.env, run)
+    }
+    other.say(ping(1))
+    s.world.run(1)
+    s.world.run(1)
+    t.same(other.heard, ['Ping 1 →'])
+    s.world.run(1_000)
+    t.ok(turns >= 19, `${turns} turns`)
+    t.equal(flood.heard.length, count, 'and nothing is lost')
+    t.equal(s.metric('transport_inbox_bytes'), 0)
+  },
+)
 
 t.test('time counts as well: handlers that are slow have fewer requests in a turn', async t => {
-  const s = await new Setup().serve({ RawGet: (request, respond) => {
-    s.count('get')
-    s.world.sleep(0.5)
-    respond(ok({ value: undefined }))
-  } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond) => {
+      s.count('get')
+      s.world.sleep(0.5)
+      respond(ok({ value: undefined }))
+    },
+  })
   const flood = s.connect()
   flood.say(...Array.from({ length: 100 }, (unused, i) => get(i)))
   s.world.run(200)
@@ -117,11 +155,13 @@ t.test('time counts as well: handlers that are slow have fewer requests in a tur
 t.test('time in which others had our core does not end a turn: what came together goes on together', async t => {
   const s = new Setup()
   Object.assign(s.env.clock, { cpuMs: () => 0 })
-  await s.serve({ RawGet: (request, respond) => {
-    s.count('get')
-    s.world.sleep(0.5)
-    respond(ok({ value: undefined }))
-  } })
+  await s.serve({
+    RawGet: (request, respond) => {
+      s.count('get')
+      s.world.sleep(0.5)
+      respond(ok({ value: undefined }))
+    },
+  })
   const client = s.connect()
   client.say(...Array.from({ length: 100 }, (unused, i) => get(i)))
   s.world.run(200)
@@ -157,10 +197,12 @@ t.test('raft of stores does not wait for clients', async t => {
 
 t.test('a large read starts when there is memory for its response; all are served, and none is refused', async t => {
   const page = new Uint8Array(4 * mib - 1_000)
-  const s = await new Setup().serve({ RawScan: (request, respond) => {
-    s.count('scan')
-    respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))
-  } })
+  const s = await new Setup().serve({
+    RawScan: (request, respond) => {
+      s.count('scan')
+      respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))
+    },
+  })
   const [slow, reads] = [s.connect(), rounds(16, 300)]
   slow.server.isStalled = true
   for (let id = 1; id <= reads; id++) slow.say(scan(id))
@@ -170,7 +212,10 @@ t.test('a large read starts when there is memory for its response; all are serve
   t.ok(unread <= transportLimits.unreadBytesBusy && unread > 4 * mib, `${unread} bytes unread`)
   t.equal(s.mostInTurn, 1, 'one in a turn')
   t.equal(s.metric('transport_busy_answers_total'), 0)
-  t.ok(slow.server.sent.some(message => describe(message).includes('Ping 999 →')), 'what came behind them does not wait')
+  t.ok(
+    slow.server.sent.some(message => describe(message).includes('Ping 999 →')),
+    'what came behind them does not wait',
+  )
   slow.server.unstall()
   s.world.run(5_000)
   t.equal(slow.heard.filter(word => word.startsWith('RawScan')).length, reads)
@@ -180,9 +225,11 @@ t.test('a large read starts when there is memory for its response; all are serve
 
 t.test('however many clients do not read, the next one gets memory, and all stay within one budget', async t => {
   const page = new Uint8Array(3 * mib)
-  const s = await new Setup().serve({ RawScan: (request, respond) => {
-    respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))
-  } })
+  const s = await new Setup().serve({
+    RawScan: (request, respond) => {
+      respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))
+    },
+  })
   const hogs = Array.from({ length: 12 }, () => s.connect())
   for (const hog of hogs) {
     hog.server.isStalled = true
@@ -207,7 +254,11 @@ t.test('however many clients do not read, the next one gets memory, and all stay
 t.test('answers that come all at once, later than asked for, stop at the limit', async t => {
   const value = new Uint8Array(mib)
   const owed: ((result: RpcResult<'RawGet'>) => void)[] = []
-  const s = await new Setup().serve({ RawGet: (request, respond) => { owed.push(respond) } })
+  const s = await new Setup().serve({
+    RawGet: (request, respond) => {
+      owed.push(respond)
+    },
+  })
   const raw = s.connect()
   raw.server.isStalled = true
   raw.say(...Array.from({ length: 1_000 }, (unused, i) => get(i)))
@@ -224,10 +275,12 @@ t.test('answers that come all at once, later than asked for, stop at the limit',
 t.test('a large read that is cancelled while it waits never begins; the end of its connection lets it go', async t => {
   let begun = 0
   const owed: ((result: RpcResult<'RawScan'>) => void)[] = []
-  const s = await new Setup().serve({ RawScan: (request, respond) => {
-    begun++
-    owed.push(respond)
-  } })
+  const s = await new Setup().serve({
+    RawScan: (request, respond) => {
+      begun++
+      owed.push(respond)
+    },
+  })
   const raw = s.connect()
   raw.say(...Array.from({ length: 10 }, (unused, i) => scan(i)))
   s.world.run(20)
@@ -251,7 +304,12 @@ t.test('before Hello a message is small', async t => {
   const s = await new Setup().serve()
   const heard: string[] = []
   s.world.env('raw').network.dial(address, {
-    onMessage: bytes => { heard.push(...describe(bytes)) }, onClose: () => { heard.push('closed') },
+    onMessage: bytes => {
+      heard.push(...describe(bytes))
+    },
+    onClose: () => {
+      heard.push('closed')
+    },
   })
   s.world.run(5)
   s.world.wires.at(-1)!.dialler.send(join(helloFrame(hello('client')), new Uint8Array(defaultBudgets.helloBytesMax)))

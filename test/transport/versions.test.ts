@@ -34,20 +34,26 @@ class Pair {
   /** Asks twice a second. */
   askFor(seconds: number): void {
     for (let i = 0; i < 2 * seconds; i++) {
-      this.channel.send('Ping', { sentAtMs: i }, { timeoutMs: 400 }, answer => { this.answers.push(answer) })
+      this.channel.send('Ping', { sentAtMs: i }, { timeoutMs: 400 }, answer => {
+        this.answers.push(answer)
+      })
       this.world.run(500)
     }
   }
 
   lines(env: FakeEnv, level: string): string[] {
-    return env.log_.filter(line => line.level === level).map(({ event, fields }) => `${event} ${String(fields?.reason ?? '')}`)
+    return env.log_
+      .filter(line => line.level === level)
+      .map(({ event, fields }) => `${event} ${String(fields?.reason ?? '')}`)
   }
 }
 
-t.test('version next and today\'s understand each other, whoever dials, clients and nodes', async t => {
+t.test("version next and today's understand each other, whoever dials, clients and nodes", async t => {
   for (const [asks, served] of [
-    [{ ...hello('client'), ...next }, hello('store', 1)], [hello('client'), { ...hello('store', 1), ...next }],
-    [{ ...hello('store', 2), ...next }, hello('store', 1)], [hello('store', 2), { ...hello('store', 1), ...next }],
+    [{ ...hello('client'), ...next }, hello('store', 1)],
+    [hello('client'), { ...hello('store', 1), ...next }],
+    [{ ...hello('store', 2), ...next }, hello('store', 1)],
+    [hello('store', 2), { ...hello('store', 1), ...next }],
   ] as const) {
     const pair = await new Pair(asks).serve()
     pair.served = served
@@ -61,14 +67,21 @@ t.test('nodes without a common version log that once on each side, and again whe
   const pair = await new Pair(hello('client')).serve()
   pair.served = { ...pair.served, protocolVersion: 2, protocolVersionMax: 3 }
   pair.askFor(50)
-  t.match(pair.answers[0], { answered: false, failure: { sent: false, reason: /protocol version 1 is not spoken here, 2 to 3 is/ } })
+  t.match(pair.answers[0], {
+    answered: false,
+    failure: { sent: false, reason: /protocol version 1 is not spoken here, 2 to 3 is/ },
+  })
   t.same(pair.lines(pair.client, 'warn'), ['transport.refused protocol version 1 is not spoken here, 2 to 3 is'])
   t.same(pair.lines(pair.server, 'warn'), ['transport.refuses protocol version 1 is not spoken here, 2 to 3 is'])
   t.ok(pair.lines(pair.client, 'debug').length > 10, 'each attempt is there for who looks')
   pair.served = { ...pair.served, protocolVersion: 1 }
   pair.askFor(3)
   t.match(pair.answers.at(-1), { answered: true })
-  t.match(pair.client.log_.at(-1), { level: 'info', event: 'transport.connects-again', fields: { remote: address, failures: Number } })
+  t.match(pair.client.log_.at(-1), {
+    level: 'info',
+    event: 'transport.connects-again',
+    fields: { remote: address, failures: Number },
+  })
 })
 
 t.test('a refusal that goes on is said again after a minute', async t => {

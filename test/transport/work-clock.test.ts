@@ -7,7 +7,8 @@ class Machine {
   cpuMs = 50
   asked = 0
   readonly clock = {
-    monotonicMs: (): number => this.atMs, wallMs: (): number => 0,
+    monotonicMs: (): number => this.atMs,
+    wallMs: (): number => 0,
     cpuMs: (): number => {
       this.asked++
       return this.cpuMs

@@ -24,10 +24,18 @@ class Heard {
   readonly words: string[] = []
   isDiscarding = false
   readonly reader = new MessageReader({
-    onFrames: bytes => { this.frames.push(bytes) },
-    onPing: payload => { this.words.push(`ping ${toHex(payload)}`) },
-    onCloseFrame: (code, reason) => { this.words.push(`close ${code} ${reason}`) },
-    get isDiscarding() { return false },
+    onFrames: bytes => {
+      this.frames.push(bytes)
+    },
+    onPing: payload => {
+      this.words.push(`ping ${toHex(payload)}`)
+    },
+    onCloseFrame: (code, reason) => {
+      this.words.push(`close ${code} ${reason}`)
+    },
+    get isDiscarding() {
+      return false
+    },
   })
 
   /** @param sizes  of the reads, over and over */
@@ -47,29 +55,43 @@ class Heard {
 }
 
 const put = (valueBytes: number, id: number): Uint8Array =>
-  requestFrame('RawPut', id, { context, key: Uint8Array.of(1), value: new Uint8Array(valueBytes).fill(id), ttlSeconds: 0 })
+  requestFrame('RawPut', id, {
+    context,
+    key: Uint8Array.of(1),
+    value: new Uint8Array(valueBytes).fill(id),
+    ttlSeconds: 0,
+  })
 
 t.test('messages of many frames, cut anywhere by the sender and the kernel, with pings between', t => {
   const size = fc.oneof(fc.nat(300), fc.nat(300), fc.nat(40 * kib), fc.nat(200 * kib))
   const cuts = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 3 })
   const message = fc.record({ sizes: fc.array(size, { minLength: 1, maxLength: 6 }), cuts, isPinged: fc.boolean() })
-  const reads = fc.array(fc.oneof(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1_000, max: 64 * kib })), { minLength: 1, maxLength: 5 })
-  fc.assert(fc.property(fc.array(message, { minLength: 1, maxLength: 5 }), reads, (messages, sizes) => {
-    const heard = new Heard()
-    const all: Uint8Array[] = []
-    const wire = messages.flatMap(({ sizes, cuts, isPinged }) => {
-      const payload = join(...sizes.map((bytes, id) => put(bytes, id + 1)))
-      all.push(payload)
-      const ends = [...cuts.map(cut => Math.floor(cut * payload.length)), payload.length].sort((left, right) => left - right)
-      return ends.flatMap((end, i) => [
-        wsFrame(i === 0 ? 2 : 0, payload.subarray(ends[i - 1] ?? 0, end), i === ends.length - 1), ...isPinged ? [wsFrame(9, Uint8Array.of(i))] : [],
-      ])
-    })
-    if (heard.hear(join(...wire), sizes) !== undefined) return false
-    const pings = messages.reduce((sum, { cuts, isPinged }) => sum + (isPinged ? cuts.length + 1 : 0), 0)
-    // Looked at last: what was given away is written over by nobody.
-    return equalBytes(join(...heard.frames), join(...all)) && heard.words.length === pings
-  }), { numRuns: 40 })
+  const reads = fc.array(fc.oneof(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1_000, max: 64 * kib })), {
+    minLength: 1,
+    maxLength: 5,
+  })
+  fc.assert(
+    fc.property(fc.array(message, { minLength: 1, maxLength: 5 }), reads, (messages, sizes) => {
+      const heard = new Heard()
+      const all: Uint8Array[] = []
+      const wire = messages.flatMap(({ sizes, cuts, isPinged }) => {
+        const payload = join(...sizes.map((bytes, id) => put(bytes, id + 1)))
+        all.push(payload)
+        const ends = [...cuts.map(cut => Math.floor(cut * payload.length)), payload.length].sort(
+          (left, right) => left - right,
+        )
+        return ends.flatMap((end, i) => [
+          wsFrame(i === 0 ? 2 : 0, payload.subarray(ends[i - 1] ?? 0, end), i === ends.length - 1),
+          ...(isPinged ? [wsFrame(9, Uint8Array.of(i))] : []),
+        ])
+      })
+      if (heard.hear(join(...wire), sizes) !== undefined) return false
+      const pings = messages.reduce((sum, { cuts, isPinged }) => sum + (isPinged ? cuts.length + 1 : 0), 0)
+      // Looked at last: what was given away is written over by nobody.
+      return equalBytes(join(...heard.frames), join(...all)) && heard.words.length === pings
+    }),
+    { numRuns: 40 },
+  )
   t.end()
 })
 

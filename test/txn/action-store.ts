@@ -53,7 +53,8 @@ export class ActionStore {
       return { kind: 'Abort', reason: 'InvalidMaxTsUpdate', startTs: read.ts, key: emptyBytes, detail: 'far ahead' }
     }
     const reader = new Reader(read)
-    if (read.kind === 'scan') return this.concurrency.blockingIn(reader, read.start, read.end) ?? scanKeys(this.engine, read)
+    if (read.kind === 'scan')
+      return this.concurrency.blockingIn(reader, read.start, read.end) ?? scanKeys(this.engine, read)
     for (const key of read.keys) {
       const error = this.concurrency.blocking(reader, encodeBytes(key))
       if (error !== undefined) return error

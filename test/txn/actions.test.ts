@@ -17,7 +17,9 @@ for (const name of readdirSync(folder).sort()) {
     const cases = casesOf(parseDataFile(text))
     const outputs = cases.map(line => script.run(line))
     if (rewrite) writeFileSync(join(folder, name), renderDataFile(text, outputs))
-    else for (const [at, { line, command, expected }] of cases.entries()) t.equal(outputs[at], expected, `line ${line}: ${command}`)
+    else
+      for (const [at, { line, command, expected }] of cases.entries())
+        t.equal(outputs[at], expected, `line ${line}: ${command}`)
     t.ok(cases.length > 0)
   })
 }

@@ -16,7 +16,10 @@ const cluster = await SimCluster.start()
 const { test } = cluster
 const { pd } = cluster.connection()
 const client = new TestClient(cluster)
-const rows = [0, 1, 255, 256, 1_024, 1_025, 70_000].map((bytes, at) => ({ key: key('k'.repeat(at + 1)), value: utf8('v'.repeat(bytes)) }))
+const rows = [0, 1, 255, 256, 1_024, 1_025, 70_000].map((bytes, at) => ({
+  key: key('k'.repeat(at + 1)),
+  value: utf8('v'.repeat(bytes)),
+}))
 
 async function ingest(commitTs: Ts): Promise<readonly KeyError[] | undefined> {
   const route = await client.routeOf(key(''))
@@ -31,24 +34,37 @@ test('the records are those of the MVCC codec, for both limits of a short value'
     const expected = rows.flatMap(row => {
       const [version, isLong] = [versionKey(encodeBytes(row.key), commitTs), row.value.length > shortValueBytes]
       const write = encodeWrite(newWrite(WriteType.Put, commitTs, isLong ? undefined : row.value, unknownChange, 0n))
-      return [[Cf.Write, version, write], ...isLong ? [[Cf.Default, version, row.value]] : []]
+      return [[Cf.Write, version, write], ...(isLong ? [[Cf.Default, version, row.value]] : [])]
     })
     const records = [...readBatch(recordsOf(PackedRows.of(rows), commitTs, shortValueBytes))]
-    t.same(records.map(record => [record.cf, record.key, record.value]), expected)
+    t.same(
+      records.map(record => [record.cf, record.key, record.value]),
+      expected,
+    )
   }
 })
 
 test('rows are readable from their timestamp on, and a repeated request changes nothing', async t => {
   const [before, commitTs] = [await pd.tso(1), await pd.tso(1)]
   for (let round = 0; round < 2; round++) t.same(await ingest(commitTs), [])
-  for (const [ts, expected] of [[before, []], [commitTs, rows]] as const) {
-    const at = { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false } as const
+  for (const [ts, expected] of [
+    [before, []],
+    [commitTs, rows],
+  ] as const) {
+    const at = {
+      ts,
+      isolation: 'SI',
+      resolvedLocks: [],
+      committedLocks: [],
+      isReplicaRead: false,
+      needCommitTs: false,
+    } as const
     t.same((await client.ask('KvGet', key(''), { at, keys: rows.map(row => row.key) })).rows.unpack(), expected)
   }
 })
 
 test('a timestamp ahead of PD, unordered keys and raw keys are refused', async t => {
-  t.match(await ingest(await pd.tso(1) + (1n << 50n) as Ts), [{ kind: 'Abort' }])
+  t.match(await ingest(((await pd.tso(1)) + (1n << 50n)) as Ts), [{ kind: 'Abort' }])
   const check = (...keys: Uint8Array[]) => boundsOf(PackedRows.of(keys.map(one => ({ key: one, value: utf8('v') }))))
   t.same(check(key('a'), key('ab'), key('b')), [key('a'), key('b')])
   for (const second of ['b', 'ab', '']) t.match(check(key('b'), key(second)), { reason: /ascending/ })

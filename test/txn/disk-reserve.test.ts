@@ -23,26 +23,48 @@ function fullStores(): TxnStores {
 }
 
 const flushOf = (startTs: Ts, mutations: readonly Mutation[]) =>
-  ({ mutations, primary: mutations[0]!.key, startTs, generation: 1n, lockTtl: 3_000n, assertionLevel: 'Off', txnSource: 0n }) as const
+  ({
+    mutations,
+    primary: mutations[0]!.key,
+    startTs,
+    generation: 1n,
+    lockTtl: 3_000n,
+    assertionLevel: 'Off',
+    txnSource: 0n,
+  }) as const
 
 t.test('every way to lock a delete passes, and so does every way to finish it', t => {
   const stores = fullStores()
   const begins: Record<string, (name: string, startTs: Ts) => readonly unknown[]> = {
-    'two-phase': (name, startTs) => stores.must('KvPrewrite', stores.prewriteOf(startTs, [
-      remove(name), put(`${name} read`, '', { op: 'Lock' }), put(`${name} absent`, '', { op: 'CheckNotExists' }),
-    ])).errors,
-    'async commit': (name, startTs) => stores.must('KvPrewrite', stores.prewriteOf(startTs, [remove(name)], { secondaries: [] })).errors,
+    'two-phase': (name, startTs) =>
+      stores.must(
+        'KvPrewrite',
+        stores.prewriteOf(startTs, [
+          remove(name),
+          put(`${name} read`, '', { op: 'Lock' }),
+          put(`${name} absent`, '', { op: 'CheckNotExists' }),
+        ]),
+      ).errors,
+    'async commit': (name, startTs) =>
+      stores.must('KvPrewrite', stores.prewriteOf(startTs, [remove(name)], { secondaries: [] })).errors,
     pessimistic: (name, startTs) => [
       ...stores.must('KvPessimisticLock', stores.lockOf(startTs, name)).errors,
-      ...stores.must('KvPrewrite', stores.prewriteOf(startTs, [remove(name, { pessimisticAction: 'DoPessimisticCheck' })], { forUpdateTs: startTs })).errors,
+      ...stores.must(
+        'KvPrewrite',
+        stores.prewriteOf(startTs, [remove(name, { pessimisticAction: 'DoPessimisticCheck' })], {
+          forUpdateTs: startTs,
+        }),
+      ).errors,
     ],
     large: (name, startTs) => stores.must('KvFlush', flushOf(startTs, [remove(name)])).errors,
   }
   const ends: Record<string, (name: string, startTs: Ts) => readonly unknown[]> = {
     commit: (name, startTs) => stores.must('KvCommit', { keys: [key(name)], startTs, commitTs: stores.now() }).errors,
     rollback: (name, startTs) => stores.must('KvBatchRollback', { keys: [key(name)], startTs }).errors,
-    'resolve as committed': (_, startTs) => stores.must('KvResolveLock', { keys: [], fates: [{ startTs, commitTs: stores.now() }] }).errors,
-    'resolve as rolled back': (_, startTs) => stores.must('KvResolveLock', { keys: [], fates: [{ startTs, commitTs: tsZero }] }).errors,
+    'resolve as committed': (_, startTs) =>
+      stores.must('KvResolveLock', { keys: [], fates: [{ startTs, commitTs: stores.now() }] }).errors,
+    'resolve as rolled back': (_, startTs) =>
+      stores.must('KvResolveLock', { keys: [], fates: [{ startTs, commitTs: tsZero }] }).errors,
   }
   for (const [how, begin] of Object.entries(begins)) {
     for (const [fate, end] of Object.entries(ends)) {
@@ -50,7 +72,11 @@ t.test('every way to lock a delete passes, and so does every way to finish it', 
       t.same([...begin(name, startTs), ...end(name, startTs)], [], name)
     }
   }
-  t.not(stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [remove('one')], { tryOnePc: true })).onePcCommitTs, tsZero, 'one-phase')
+  t.not(
+    stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [remove('one')], { tryOnePc: true })).onePcCommitTs,
+    tsZero,
+    'one-phase',
+  )
   t.end()
 })
 
@@ -59,11 +85,16 @@ t.test('a value is refused, also beside a delete', t => {
   for (const value of ['', 'short', 'long'.repeat(1_000)]) {
     for (const op of ['Put', 'Insert'] as const) {
       const mutations = [remove('a'), put('b', value, { op })]
-      const asked = [{}, { tryOnePc: true }, { secondaries: [key('b')] }]
-        .map(more => stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), mutations, more)))
+      const asked = [{}, { tryOnePc: true }, { secondaries: [key('b')] }].map(more =>
+        stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), mutations, more)),
+      )
       const flushed = stores.ask('KvFlush', flushOf(stores.now(), mutations))
       stores.cluster.world.runFor(100)
-      t.match([...asked, flushed], Array(4).fill({ result: { ok: false, error: { kind: 'DiskFull' } } }), `${op} of ${value.length} bytes`)
+      t.match(
+        [...asked, flushed],
+        Array(4).fill({ result: { ok: false, error: { kind: 'DiskFull' } } }),
+        `${op} of ${value.length} bytes`,
+      )
     }
   }
   t.end()
@@ -71,19 +102,41 @@ t.test('a value is refused, also beside a delete', t => {
 
 t.test('the client deletes in optimistic, pessimistic and large transactions', async t => {
   const dataDir = mkdtempSync(join(tmpdir(), 'karst-reserve-'))
-  t.teardown(() => { rmSync(dataDir, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(dataDir, { recursive: true, force: true })
+  })
   const keys = ['optimistic', 'pessimistic', 'large']
   const before = await startCluster({ dataDir, stores: 1, timeoutMs: 120_000 })
-  await before.client({ timeoutMs: 60_000 }).transact(txn => { for (const name of keys) txn.put(name, 'v'.repeat(5_000)) })
+  await before
+    .client({ timeoutMs: 60_000 })
+    .transact(txn => {
+      for (const name of keys) txn.put(name, 'v'.repeat(5_000))
+    })
     .finally(() => before.close())
 
-  const cluster = await startCluster({ dataDir, stores: 1, timeoutMs: 120_000, storeConfig: { 'storage.reserve-space': '1000TiB' } })
+  const cluster = await startCluster({
+    dataDir,
+    stores: 1,
+    timeoutMs: 120_000,
+    storeConfig: { 'storage.reserve-space': '1000TiB' },
+  })
   try {
     const client = cluster.client({ timeoutMs: 60_000 })
-    await waitFor('DiskFull', 60_000, () => client.raw.put('probe', '1', { timeoutMs: 300 })
-      .then(() => undefined, (error: Error) => error.message.includes('DiskFull') || undefined))
-    await client.transact(txn => { txn.delete('optimistic') })
-    await client.transact(async txn => { if (await txn.getForUpdate('pessimistic')) txn.delete('pessimistic') }, { pessimistic: true })
+    await waitFor('DiskFull', 60_000, () =>
+      client.raw.put('probe', '1', { timeoutMs: 300 }).then(
+        () => undefined,
+        (error: Error) => error.message.includes('DiskFull') || undefined,
+      ),
+    )
+    await client.transact(txn => {
+      txn.delete('optimistic')
+    })
+    await client.transact(
+      async txn => {
+        if (await txn.getForUpdate('pessimistic')) txn.delete('pessimistic')
+      },
+      { pessimistic: true },
+    )
     const large = client.beginLarge()
     await large.delete('large')
     await large.commit()

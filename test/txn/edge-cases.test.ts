@@ -48,7 +48,14 @@ t.test('so does a 1PC, whose lock is in memory: a reader meets it until its valu
   const lost = stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put('row', 'first')], { tryOnePc: true }))
   t.ok(cluster.world.until(() => lost.result !== undefined, 15_000))
   t.match(lost.result, { ok: false, error: { kind: 'Undetermined' } })
-  const at: ReadAt = { ts: stores.now(), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
+  const at: ReadAt = {
+    ts: stores.now(),
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    needCommitTs: false,
+  }
   const read = { at, keys: [key('row')] }
   t.equal(stores.must('KvGet', read).errors[0]?.kind, 'Locked')
   stores.stallLogs(false)
@@ -71,8 +78,17 @@ t.test('a leader without a timestamp from PD falls back from 1PC to two phases, 
     const startTs = stores.now()
     const prewritten = stores.ask('KvPrewrite', stores.prewriteOf(startTs, [put('row', 'value')], { tryOnePc: true }))
     t.ok(stores.cluster.world.until(() => prewritten.result !== undefined))
-    t.match(prewritten.result, takesNoFallback ? { ok: false, error: { kind: 'MaxTimestampNotSynced' } } : { ok: true, value: { onePcCommitTs: tsZero } })
-    t.equal(stores.must('KvScanLock', { start: new Uint8Array(0), end: new Uint8Array(0), maxTs: startTs, locksMax: 10 }).locks.length, takesNoFallback ? 0 : 1)
+    t.match(
+      prewritten.result,
+      takesNoFallback
+        ? { ok: false, error: { kind: 'MaxTimestampNotSynced' } }
+        : { ok: true, value: { onePcCommitTs: tsZero } },
+    )
+    t.equal(
+      stores.must('KvScanLock', { start: new Uint8Array(0), end: new Uint8Array(0), maxTs: startTs, locksMax: 10 })
+        .locks.length,
+      takesNoFallback ? 0 : 1,
+    )
   }
   t.end()
 })
@@ -97,48 +113,64 @@ t.test('a write with an unknown outcome releases its latches when another term l
   t.end()
 })
 
-t.test('a leader that is cut off for a minute answers all that it has under way in time, and holds nothing up when it is back', t => {
-  const stores = new TxnStores()
-  const { cluster } = stores
-  const old = cluster.leader()!
-  const rows = Array.from({ length: 100 }, (_, at) => `row ${at}`)
-  const begun = rows.map(name => {
-    const startTs = stores.now()
-    return { startTs, name, asked: stores.ask('KvPrewrite', stores.prewriteOf(startTs, [put(name, 'first')])) }
-  })
-  t.same(begun.flatMap(({ asked }) => stores.answerOf(asked).errors), [])
-  cluster.isolate(old.id)
-  const pending = begun.flatMap(({ startTs, name }) => [
-    stores.ask('KvCommit', { keys: [key(name)], startTs, commitTs: stores.now() }, old, 10_000),
-    stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put(`new ${name}`, 'first')]), old, 10_000),
-    stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put(`new ${name}`, 'second')]), old, 10_000),
-  ])
-  cluster.world.runFor(15_000)
-  const kinds = new Set(pending.map(({ result }) => result?.ok === false ? result.error.kind : 'none'))
-  t.notOk(kinds.has('none'), [...kinds].join())
-  t.ok(kinds.has('Undetermined'))
-  cluster.world.runFor(45_000)
-  cluster.cut.clear()
-  while (cluster.leader() !== old) {
-    cluster.leader()!.store!.transferLeader(cluster.context(cluster.region()), old.id, () => {})
-    cluster.world.runFor(200)
-  }
-  cluster.elect()
-  const again = begun.flatMap(({ startTs, name }) => [
-    stores.ask('KvCommit', { keys: [key(name)], startTs, commitTs: stores.now() }),
-    stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put(`new ${name}`, 'third')])),
-  ])
-  cluster.world.runFor(1_000)
-  t.same(again.flatMap<unknown>(({ result }) => result?.ok ? result.value.errors : [result]), [])
-  t.end()
-})
+t.test(
+  'a leader that is cut off for a minute answers all that it has under way in time, and holds nothing up when it is back',
+  t => {
+    const stores = new TxnStores()
+    const { cluster } = stores
+    const old = cluster.leader()!
+    const rows = Array.from({ length: 100 }, (_, at) => `row ${at}`)
+    const begun = rows.map(name => {
+      const startTs = stores.now()
+      return { startTs, name, asked: stores.ask('KvPrewrite', stores.prewriteOf(startTs, [put(name, 'first')])) }
+    })
+    t.same(
+      begun.flatMap(({ asked }) => stores.answerOf(asked).errors),
+      [],
+    )
+    cluster.isolate(old.id)
+    const pending = begun.flatMap(({ startTs, name }) => [
+      stores.ask('KvCommit', { keys: [key(name)], startTs, commitTs: stores.now() }, old, 10_000),
+      stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put(`new ${name}`, 'first')]), old, 10_000),
+      stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put(`new ${name}`, 'second')]), old, 10_000),
+    ])
+    cluster.world.runFor(15_000)
+    const kinds = new Set(pending.map(({ result }) => (result?.ok === false ? result.error.kind : 'none')))
+    t.notOk(kinds.has('none'), [...kinds].join())
+    t.ok(kinds.has('Undetermined'))
+    cluster.world.runFor(45_000)
+    cluster.cut.clear()
+    while (cluster.leader() !== old) {
+      cluster.leader()!.store!.transferLeader(cluster.context(cluster.region()), old.id, () => {})
+      cluster.world.runFor(200)
+    }
+    cluster.elect()
+    const again = begun.flatMap(({ startTs, name }) => [
+      stores.ask('KvCommit', { keys: [key(name)], startTs, commitTs: stores.now() }),
+      stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put(`new ${name}`, 'third')])),
+    ])
+    cluster.world.runFor(1_000)
+    t.same(
+      again.flatMap<unknown>(({ result }) => (result?.ok ? result.value.errors : [result])),
+      [],
+    )
+    t.end()
+  },
+)
 
-t.test('leadership that was lost and won between a decision\'s read and its write: the write is refused', t => {
+t.test("leadership that was lost and won between a decision's read and its write: the write is refused", t => {
   // What it reads comes late, as from a slow disk.
   let held: (() => void) | undefined
-  const slowly = (store: RegionStore): RegionStore => around(store, {
-    read: (context, range, done) => { store.read(context, range, viewed => { held = () => { done(viewed) } }) },
-  })
+  const slowly = (store: RegionStore): RegionStore =>
+    around(store, {
+      read: (context, range, done) => {
+        store.read(context, range, viewed => {
+          held = () => {
+            done(viewed)
+          }
+        })
+      },
+    })
   const stores = new TxnStores(3, {}, slowly)
   const { cluster } = stores
   const leader = cluster.leader()!
@@ -158,7 +190,12 @@ t.test('a full disk takes what ends transactions, and nothing that begins them',
   const stores = new TxnStores(3, { reserveDiskBytes: 1e8 })
   const { cluster } = stores
   const [committed, rolledBack, resolved, statusAsked] = [stores.now(), stores.now(), stores.now(), stores.now()]
-  const names = { [String(committed)]: 'a', [String(rolledBack)]: 'b', [String(resolved)]: 'c', [String(statusAsked)]: 'd' }
+  const names = {
+    [String(committed)]: 'a',
+    [String(rolledBack)]: 'b',
+    [String(resolved)]: 'c',
+    [String(statusAsked)]: 'd',
+  }
   for (const startTs of [committed, rolledBack, resolved, statusAsked]) {
     t.same(stores.must('KvPrewrite', stores.prewriteOf(startTs, [put(names[String(startTs)]!, 'value')])).errors, [])
   }
@@ -167,12 +204,20 @@ t.test('a full disk takes what ends transactions, and nothing that begins them',
   const begins = stores.ask('KvPrewrite', stores.prewriteOf(stores.now(), [put('z', 'value')]))
   cluster.world.runFor(100)
   t.match(begins.result, { ok: false, error: { kind: 'DiskFull' } })
-  t.same(stores.must('KvTxnHeartBeat', { primary: key('a'), startTs: committed, adviseLockTtl: 9_000n, minCommitTs: tsZero }).errors, [])
+  t.same(
+    stores.must('KvTxnHeartBeat', { primary: key('a'), startTs: committed, adviseLockTtl: 9_000n, minCommitTs: tsZero })
+      .errors,
+    [],
+  )
   t.same(stores.must('KvCommit', { keys: [key('a')], startTs: committed, commitTs: stores.now() }).errors, [])
   t.same(stores.must('KvBatchRollback', { keys: [key('b')], startTs: rolledBack }).errors, [])
   t.same(stores.must('KvResolveLock', { keys: [], fates: [{ startTs: resolved, commitTs: stores.now() }] }).errors, [])
   t.same(stores.must('KvCleanup', { key: key('d'), startTs: statusAsked, currentTs: tsZero }).errors, [])
-  t.same(stores.must('KvScanLock', { start: new Uint8Array(0), end: new Uint8Array(0), maxTs: stores.now(), locksMax: 10 }).locks, [])
+  t.same(
+    stores.must('KvScanLock', { start: new Uint8Array(0), end: new Uint8Array(0), maxTs: stores.now(), locksMax: 10 })
+      .locks,
+    [],
+  )
   t.end()
 })
 
@@ -193,35 +238,53 @@ t.test('a store that is busy for a moment keeps commands waiting; one that stays
   t.end()
 })
 
-t.test('the same holds for a command that is throttled after its decision: no other has decided on its keys meanwhile', t => {
-  let refusals = 0
-  const overloaded = (store: RegionStore): RegionStore => around(store, {
-    isBusy: false,
-    write: (context, range, records, done, options) => {
-      if (refusals++ % 5 < 4) done({ ok: false, error: { kind: 'ServerIsBusy', reason: 'a burst', backoffMs: 20 } })
-      else store.write(context, range, records, done, options)
-    },
-  })
-  const stores = new TxnStores(3, {}, overloaded)
-  const [first, second] = [stores.now(), stores.now()].map(startTs => stores.ask('KvPrewrite', stores.prewriteOf(startTs, [put('row', 'value')])))
-  t.same(stores.answerOf(first!).errors, [])
-  t.equal(refusals, 5)
-  t.equal(stores.answerOf(second!).errors[0]?.kind, 'Locked')
-  t.end()
-})
+t.test(
+  'the same holds for a command that is throttled after its decision: no other has decided on its keys meanwhile',
+  t => {
+    let refusals = 0
+    const overloaded = (store: RegionStore): RegionStore =>
+      around(store, {
+        isBusy: false,
+        write: (context, range, records, done, options) => {
+          if (refusals++ % 5 < 4) done({ ok: false, error: { kind: 'ServerIsBusy', reason: 'a burst', backoffMs: 20 } })
+          else store.write(context, range, records, done, options)
+        },
+      })
+    const stores = new TxnStores(3, {}, overloaded)
+    const [first, second] = [stores.now(), stores.now()].map(startTs =>
+      stores.ask('KvPrewrite', stores.prewriteOf(startTs, [put('row', 'value')])),
+    )
+    t.same(stores.answerOf(first!).errors, [])
+    t.equal(refusals, 5)
+    t.equal(stores.answerOf(second!).errors[0]?.kind, 'Locked')
+    t.end()
+  },
+)
 
-t.test('PD leads elsewhere, by a clock that runs 39 minutes before the last one\'s: its timestamps are good at once', t => {
-  const stores = new TxnStores()
-  stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [put('early', 'value')]))
-  stores.pdAheadMs = 39 * 60_000
-  const at: ReadAt = { ts: stores.now(), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
-  t.same(stores.must('KvGet', { at, keys: [key('row')] }).errors, [])
-  stores.pdAheadMs = 2 * 39 * 60_000
-  t.same(stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [put('row', 'value')])).errors, [])
-  const nextYear = ts(stores.now() + (BigInt(365 * 86_400_000) << 18n))
-  t.match(stores.must('KvPrewrite', stores.prewriteOf(nextYear, [put('row', 'value')])).errors, [{ reason: 'InvalidMaxTsUpdate' }])
-  t.end()
-})
+t.test(
+  "PD leads elsewhere, by a clock that runs 39 minutes before the last one's: its timestamps are good at once",
+  t => {
+    const stores = new TxnStores()
+    stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [put('early', 'value')]))
+    stores.pdAheadMs = 39 * 60_000
+    const at: ReadAt = {
+      ts: stores.now(),
+      isolation: 'SI',
+      resolvedLocks: [],
+      committedLocks: [],
+      isReplicaRead: false,
+      needCommitTs: false,
+    }
+    t.same(stores.must('KvGet', { at, keys: [key('row')] }).errors, [])
+    stores.pdAheadMs = 2 * 39 * 60_000
+    t.same(stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [put('row', 'value')])).errors, [])
+    const nextYear = ts(stores.now() + (BigInt(365 * 86_400_000) << 18n))
+    t.match(stores.must('KvPrewrite', stores.prewriteOf(nextYear, [put('row', 'value')])).errors, [
+      { reason: 'InvalidMaxTsUpdate' },
+    ])
+    t.end()
+  },
+)
 
 t.test('a cancelled waiter is not granted the lock, also when it is next while its rollback waits for a latch', t => {
   const stores = new TxnStores()

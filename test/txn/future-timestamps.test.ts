@@ -10,50 +10,87 @@ import { key, put, TxnStores } from './stores.js'
 import type { Asked } from './stores.js'
 import type { Name } from './test-client.js'
 
-const readAt = (ts: Ts, isolation: ReadAt['isolation'] = 'SI'): ReadAt =>
-  ({ ts, isolation, resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false })
+const readAt = (ts: Ts, isolation: ReadAt['isolation'] = 'SI'): ReadAt => ({
+  ts,
+  isolation,
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+})
 const range = { start: encodeBytes(key('a')), end: emptyBytes }
 const keys = [key('row')]
 const status = {
-  primary: key('row'), callerStartTs: tsZero, currentTs: tsZero, rollbackIfNotExist: true, forceSyncCommit: false,
-  resolvingPessimisticLock: false, verifyIsPrimary: true,
+  primary: key('row'),
+  callerStartTs: tsZero,
+  currentTs: tsZero,
+  rollbackIfNotExist: true,
+  forceSyncCommit: false,
+  resolvingPessimisticLock: false,
+  verifyIsPrimary: true,
 }
-const ahead = (stores: TxnStores, ms: number): Ts => stores.now() + (BigInt(ms) << 18n) as Ts
+const ahead = (stores: TxnStores, ms: number): Ts => (stores.now() + (BigInt(ms) << 18n)) as Ts
 
 const requests: Readonly<Record<string, (stores: TxnStores, future: Ts, now: Ts) => Asked<Name>>> = {
-  'get': (stores, future) => stores.ask('KvGet', { at: readAt(future), keys }),
+  get: (stores, future) => stores.ask('KvGet', { at: readAt(future), keys }),
   'get with RcCheckTs': (stores, future) => stores.ask('KvGet', { at: readAt(future, 'RcCheckTs'), keys }),
-  'follower get': (stores, future) => stores.ask('KvGet', { at: readAt(future), keys },
-    stores.cluster.machines.find(machine => machine !== stores.cluster.leader()), 5_000, { ...noExtras, readMode: 'replica' }),
-  'scan': (stores, future) =>
-    stores.ask('KvScan', { at: readAt(future), ...range, isReverse: false, rowsMax: 1, keysOnly: false, sampleStep: 0 }),
+  'follower get': (stores, future) =>
+    stores.ask(
+      'KvGet',
+      { at: readAt(future), keys },
+      stores.cluster.machines.find(machine => machine !== stores.cluster.leader()),
+      5_000,
+      { ...noExtras, readMode: 'replica' },
+    ),
+  scan: (stores, future) =>
+    stores.ask('KvScan', {
+      at: readAt(future),
+      ...range,
+      isReverse: false,
+      rowsMax: 1,
+      keysOnly: false,
+      sampleStep: 0,
+    }),
   'scan lock': (stores, maxTs) => stores.ask('KvScanLock', { ...range, maxTs, locksMax: 1 }),
-  'prewrite startTs': (stores, future) => stores.ask('KvPrewrite', stores.prewriteOf(future, [put('row', '')], { tryOnePc: true })),
+  'prewrite startTs': (stores, future) =>
+    stores.ask('KvPrewrite', stores.prewriteOf(future, [put('row', '')], { tryOnePc: true })),
   'prewrite minCommitTs': (stores, minCommitTs, now) =>
     stores.ask('KvPrewrite', stores.prewriteOf(now, [put('row', '')], { tryOnePc: true, minCommitTs })),
   'prewrite forUpdateTs': (stores, forUpdateTs, now) =>
     stores.ask('KvPrewrite', stores.prewriteOf(now, [put('row', '')], { tryOnePc: true, forUpdateTs })),
   'lock forUpdateTs': (stores, forUpdateTs, now) =>
     stores.ask('KvPessimisticLock', stores.lockOf(now, 'row', 0, { forUpdateTs, returnValues: true })),
-  'lock minCommitTs': (stores, minCommitTs, now) => stores.ask('KvPessimisticLock', stores.lockOf(now, 'row', 0, { minCommitTs })),
-  'flush': (stores, startTs) => stores.ask('KvFlush', {
-    mutations: [put('row', '')], primary: key('row'), startTs, generation: 1n, lockTtl: 1n, assertionLevel: 'Off', txnSource: 0n,
-  }),
-  'commit': (stores, commitTs, startTs) => stores.ask('KvCommit', { keys, startTs, commitTs }),
-  'resolve': (stores, commitTs, startTs) => stores.ask('KvResolveLock', { keys, fates: [{ startTs, commitTs }] }),
-  'rollback': (stores, startTs) => stores.ask('KvBatchRollback', { keys, startTs }),
-  'cleanup': (stores, startTs) => stores.ask('KvCleanup', { key: key('row'), startTs, currentTs: tsZero }),
-  'heartbeat': (stores, minCommitTs, startTs) =>
+  'lock minCommitTs': (stores, minCommitTs, now) =>
+    stores.ask('KvPessimisticLock', stores.lockOf(now, 'row', 0, { minCommitTs })),
+  flush: (stores, startTs) =>
+    stores.ask('KvFlush', {
+      mutations: [put('row', '')],
+      primary: key('row'),
+      startTs,
+      generation: 1n,
+      lockTtl: 1n,
+      assertionLevel: 'Off',
+      txnSource: 0n,
+    }),
+  commit: (stores, commitTs, startTs) => stores.ask('KvCommit', { keys, startTs, commitTs }),
+  resolve: (stores, commitTs, startTs) => stores.ask('KvResolveLock', { keys, fates: [{ startTs, commitTs }] }),
+  rollback: (stores, startTs) => stores.ask('KvBatchRollback', { keys, startTs }),
+  cleanup: (stores, startTs) => stores.ask('KvCleanup', { key: key('row'), startTs, currentTs: tsZero }),
+  heartbeat: (stores, minCommitTs, startTs) =>
     stores.ask('KvTxnHeartBeat', { primary: key('row'), startTs, adviseLockTtl: 1n, minCommitTs }),
   'status lockTs': (stores, lockTs) => stores.ask('KvCheckTxnStatus', { ...status, lockTs }),
-  'status callerStartTs': (stores, callerStartTs, lockTs) => stores.ask('KvCheckTxnStatus', { ...status, lockTs, callerStartTs }),
+  'status callerStartTs': (stores, callerStartTs, lockTs) =>
+    stores.ask('KvCheckTxnStatus', { ...status, lockTs, callerStartTs }),
   'status currentTs': (stores, currentTs, lockTs) => stores.ask('KvCheckTxnStatus', { ...status, lockTs, currentTs }),
   'check secondaries': (stores, startTs) => stores.ask('KvCheckSecondaryLocks', { keys, startTs }),
 }
 
 /** A one-phase commit is visible to the next timestamp of PD. */
 function isCommitVisible(stores: TxnStores): boolean {
-  const { onePcCommitTs } = stores.must('KvPrewrite', stores.prewriteOf(stores.now(), [put('row', 'value')], { tryOnePc: true }))
+  const { onePcCommitTs } = stores.must(
+    'KvPrewrite',
+    stores.prewriteOf(stores.now(), [put('row', 'value')], { tryOnePc: true }),
+  )
   return onePcCommitTs > 0n && onePcCommitTs <= stores.now()
 }
 
@@ -63,7 +100,11 @@ t.test('a timestamp ahead of PD is rejected in every field, and later commits st
   for (const aheadMs of [20, 15_000]) {
     for (const [name, send] of Object.entries(requests)) {
       const now = stores.now()
-      t.match(stores.answerOf(send(stores, ahead(stores, aheadMs), now)), { errors: [{ reason: 'InvalidMaxTsUpdate' }] }, `${name} +${aheadMs} ms`)
+      t.match(
+        stores.answerOf(send(stores, ahead(stores, aheadMs), now)),
+        { errors: [{ reason: 'InvalidMaxTsUpdate' }] },
+        `${name} +${aheadMs} ms`,
+      )
       t.ok(isCommitVisible(stores))
     }
   }
@@ -89,7 +130,11 @@ t.test('current timestamps are served without waiting for PD', t => {
   }
   t.equal(immediate, 100)
   stores.pdAheadMs = 300
-  t.same(stores.answerOf(stores.ask('KvGet', { at: readAt(stores.now()), keys }), 400).errors, [], 'clock drift while PD is silent only delays')
+  t.same(
+    stores.answerOf(stores.ask('KvGet', { at: readAt(stores.now()), keys }), 400).errors,
+    [],
+    'clock drift while PD is silent only delays',
+  )
   t.end()
 })
 
@@ -99,15 +144,21 @@ t.test('a follower that has never requested a timestamp serves stale reads while
   stores.cluster.world.runFor(3_000)
   stores.timestampMs = 60_000
   const follower = stores.cluster.machines.find(machine => machine !== stores.cluster.leader())
-  t.same(stores.answerOf(stores.ask('KvGet', { at, keys }, follower, 5_000, { ...noExtras, readMode: 'stale' }), 10).errors, [])
+  t.same(
+    stores.answerOf(stores.ask('KvGet', { at, keys }, follower, 5_000, { ...noExtras, readMode: 'stale' }), 10).errors,
+    [],
+  )
   t.end()
 })
 
-t.test('after PD has jumped ahead, a read of the latest version in the same batch does not get a valid read rejected', t => {
-  const stores = new TxnStores()
-  stores.cluster.world.runFor(50)
-  stores.pdAheadMs = 3_600_000
-  const reads = [tsMax, stores.now()].map(ts => ({ at: readAt(ts), keys: [encodeBytes(key('row'))], isRange: false }))
-  t.same(stores.must('KvReadIndex', { reads }).blocked, [])
-  t.end()
-})
+t.test(
+  'after PD has jumped ahead, a read of the latest version in the same batch does not get a valid read rejected',
+  t => {
+    const stores = new TxnStores()
+    stores.cluster.world.runFor(50)
+    stores.pdAheadMs = 3_600_000
+    const reads = [tsMax, stores.now()].map(ts => ({ at: readAt(ts), keys: [encodeBytes(key('row'))], isRange: false }))
+    t.same(stores.must('KvReadIndex', { reads }).blocked, [])
+    t.end()
+  },
+)

@@ -10,7 +10,8 @@ import type { Machine } from '../store/kit.js'
 import { key, put, TxnStores } from './stores.js'
 
 const names = ['a', 'b', 'c']
-const inEngine = ({ engine }: Machine): string[] => names.filter(name => engine!.get(Cf.Lock, encodeBytes(key(name))) !== undefined)
+const inEngine = ({ engine }: Machine): string[] =>
+  names.filter(name => engine!.get(Cf.Lock, encodeBytes(key(name))) !== undefined)
 const logEnd = ({ cluster }: TxnStores): number => cluster.leader()!.store!.peers(0)[0]!.applied
 
 /** Whoever leads tells of them, wherever they stand. */
@@ -31,9 +32,15 @@ t.test('locking, locking again, a heartbeat and giving back need no round of raf
   const before = logEnd(stores)
   const startTs = lockAll(stores)
   lockAll(stores, { startTs, forUpdateTs: stores.now() })
-  t.equal(stores.must('KvTxnHeartBeat', { primary: key('a'), startTs, adviseLockTtl: 99_000n, minCommitTs: tsNext(startTs) }).lockTtl, 99_000n)
+  t.equal(
+    stores.must('KvTxnHeartBeat', { primary: key('a'), startTs, adviseLockTtl: 99_000n, minCommitTs: tsNext(startTs) })
+      .lockTtl,
+    99_000n,
+  )
   const other = stores.now()
-  t.match(stores.must('KvPessimisticLock', stores.lockOf(other, 'b')).errors, [{ kind: 'Locked', lock: { lockVersion: startTs } }])
+  t.match(stores.must('KvPessimisticLock', stores.lockOf(other, 'b')).errors, [
+    { kind: 'Locked', lock: { lockVersion: startTs } },
+  ])
   t.match(stores.must('KvPrewrite', stores.prewriteOf(other, [put('b', 'x')])).errors, [{ kind: 'Locked' }])
   t.same(locked(stores), names)
   const waits = stores.ask('KvPessimisticLock', stores.lockOf(other, 'b', 10_000))
@@ -55,7 +62,9 @@ t.test('a lock that is held for longer than a short transaction takes survives i
   t.ok(cluster.world.until(() => cluster.leader() !== undefined && cluster.leader() !== dead))
   cluster.elect()
   t.same(locked(stores), names)
-  t.match(stores.must('KvPessimisticLock', stores.lockOf(stores.now(), 'b')).errors, [{ kind: 'Locked', lock: { lockVersion: startTs } }])
+  t.match(stores.must('KvPessimisticLock', stores.lockOf(stores.now(), 'b')).errors, [
+    { kind: 'Locked', lock: { lockVersion: startTs } },
+  ])
   t.end()
 })
 
@@ -63,7 +72,10 @@ t.test('prewrite and commit find them, and leave nothing behind', t => {
   const stores = new TxnStores()
   const startTs = lockAll(stores)
   const mutations = names.map(name => put(name, 'value', { pessimisticAction: 'DoPessimisticCheck' }))
-  t.same(stores.must('KvPrewrite', stores.prewriteOf(startTs, mutations.slice(0, 2), { forUpdateTs: startTs })).errors, [])
+  t.same(
+    stores.must('KvPrewrite', stores.prewriteOf(startTs, mutations.slice(0, 2), { forUpdateTs: startTs })).errors,
+    [],
+  )
   t.same(inEngine(stores.cluster.leader()!), ['a', 'b'])
   t.same(locked(stores), names, 'each once')
   t.same(stores.must('KvPrewrite', stores.prewriteOf(startTs, mutations.slice(2), { forUpdateTs: startTs })).errors, [])
@@ -108,7 +120,11 @@ t.test('after a transfer that failed each lock stands in one place, and can be g
   const forUpdateTs = stores.now()
   lockAll(stores, { startTs, forUpdateTs })
   const { locks } = stores.must('KvScanLock', { start: emptyBytes, end: emptyBytes, maxTs: tsMax, locksMax: 100 })
-  t.same(locks.map(lock => lock.lockForUpdateTs), [forUpdateTs, forUpdateTs, forUpdateTs], 'a later statement finds them where they are')
+  t.same(
+    locks.map(lock => lock.lockForUpdateTs),
+    [forUpdateTs, forUpdateTs, forUpdateTs],
+    'a later statement finds them where they are',
+  )
   stores.must('KvPessimisticRollback', { keys: names.map(key), startTs, forUpdateTs })
   t.same(locked(stores), [])
   t.same(inEngine(leader), [])
@@ -145,13 +161,18 @@ t.test('a crash loses recent in-memory locks: prewrite succeeds unless another t
   t.same(stores.must('KvPrewrite', stores.prewriteOf(other, [put('b', 'other')])).errors, [])
   t.same(stores.must('KvCommit', { keys: [key('b')], startTs: other, commitTs: stores.now() }).errors, [])
   const prewrite = (name: string): unknown =>
-    stores.must('KvPrewrite', stores.prewriteOf(startTs, [put(name, 'mine', { pessimisticAction: 'DoPessimisticCheck' })], { forUpdateTs: startTs })).errors
+    stores.must(
+      'KvPrewrite',
+      stores.prewriteOf(startTs, [put(name, 'mine', { pessimisticAction: 'DoPessimisticCheck' })], {
+        forUpdateTs: startTs,
+      }),
+    ).errors
   t.same(prewrite('a'), [])
   t.match(prewrite('b'), [{ kind: 'Abort', reason: 'PessimisticLockNotFound' }])
   t.end()
 })
 
-t.test('locks beyond a region\'s memory limit go through Raft, and so do all locks if so configured', t => {
+t.test("locks beyond a region's memory limit go through Raft, and so do all locks if so configured", t => {
   for (const regionBytesMax of [0, 600]) {
     const stores = new TxnStores(3, {}, undefined, { regionBytesMax, storeBytesMax: 1e9 })
     const startTs = stores.now()
@@ -175,7 +196,10 @@ t.test('a lock that was taken in memory, and again through Raft when memory was 
     t.same(inEngine(stores.cluster.leader()!), ['a'])
     if (isMoved) stores.transfer()
     const { locks } = stores.must('KvScanLock', { start: emptyBytes, end: emptyBytes, maxTs: tsMax, locksMax: 100 })
-    t.same(locks.map(lock => lock.lockForUpdateTs), [forUpdateTs, startTs])
+    t.same(
+      locks.map(lock => lock.lockForUpdateTs),
+      [forUpdateTs, startTs],
+    )
     const demanding = put('a', 'value', { pessimisticAction: 'DoPessimisticCheck', expectedForUpdateTs: forUpdateTs })
     t.same(stores.must('KvPrewrite', stores.prewriteOf(startTs, [demanding], { forUpdateTs })).errors, [])
   }

@@ -32,12 +32,28 @@ t.test('other keys of the request are read, and none counts as absent', t => {
     concurrency.lock({ key, engineKey: encodeBytes(key), lock })
   }
   const view = { reader: engine, countRead: () => {} } as unknown as RegionView
-  const reads = new TxnReads({ read: (_context, _range, done) => { done(ok(view)) } } as Partial<RegionStore> as RegionStore, concurrency)
+  const reads = new TxnReads(
+    {
+      read: (_context, _range, done) => {
+        done(ok(view))
+      },
+    } as Partial<RegionStore> as RegionStore,
+    concurrency,
+  )
   const story: string[] = []
-  for (let open = keys; open.length > 0;) {
+  for (let open = keys; open.length > 0; ) {
     let answer: Responses['KvGet'] | undefined
-    const at = { ts: ts(9), isolation: 'SI' as const, resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
-    reads.get({ context: {} as RequestContext, at, keys: open }, result => { if (result.ok) answer = result.value })
+    const at = {
+      ts: ts(9),
+      isolation: 'SI' as const,
+      resolvedLocks: [],
+      committedLocks: [],
+      isReplicaRead: false,
+      needCommitTs: false,
+    }
+    reads.get({ context: {} as RequestContext, at, keys: open }, result => {
+      if (result.ok) answer = result.value
+    })
     const { rows, errors, keysRead } = answer!
     story.push(...rows.unpack().map(row => `${fromUtf8(row.key)}=${fromUtf8(row.value)}`))
     story.push(...errors.map(error => `${error.kind} ${'lock' in error ? fromUtf8(error.lock.key) : ''}`))

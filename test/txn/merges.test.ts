@@ -22,22 +22,32 @@ class Halves extends TxnStores {
 
   atSource<N extends Name>(name: N, request: Omit<Requests[N], 'context'>): Responses[N] {
     const context = this.cluster.context(this.cluster.region(this.source))
-    return this.answerOf(this.send(name, { ...request, context } as unknown as Requests[N], this.cluster.leader(this.source)!))
+    return this.answerOf(
+      this.send(name, { ...request, context } as unknown as Requests[N], this.cluster.leader(this.source)!),
+    )
   }
 
   /** @param last  runs in the moment before the source's leader hears of it */
   merge(last: () => void = () => {}): void {
     const { cluster, source } = this
-    cluster.operators.push({ kind: 'mergeRegion', regionId: source, epoch: cluster.region(source).epoch, target: regionId(1) })
+    cluster.operators.push({
+      kind: 'mergeRegion',
+      regionId: source,
+      epoch: cluster.region(source).epoch,
+      target: regionId(1),
+    })
     last()
     cluster.leader(source)!.store!.onPdForgot()
-    if (!cluster.world.until(() => cluster.machines.every(({ store }) => store!.peers(0).length === 1), 5_000)) throw new Error('no merge')
+    if (!cluster.world.until(() => cluster.machines.every(({ store }) => store!.peers(0).length === 1), 5_000))
+      throw new Error('no merge')
     cluster.operators.length = 0
   }
 }
 
-const getOf = (name: string, ts: Ts): Omit<Requests['KvGet'], 'context'> =>
-  ({ at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }, keys: [key(name)] })
+const getOf = (name: string, ts: Ts): Omit<Requests['KvGet'], 'context'> => ({
+  at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false },
+  keys: [key(name)],
+})
 
 t.test('the safe timestamp of the target says nothing of the keys that it takes', t => {
   const stores = new Halves()
@@ -47,15 +57,23 @@ t.test('the safe timestamp of the target says nothing of the keys that it takes'
   const commitTs = stores.now()
   world.runFor(3_000)
   stores.merge()
-  const staleReads = (ts: Ts) => machines.map(machine => stores.ask('KvGet', getOf('a', ts), machine, 5_000, { ...noExtras, readMode: 'stale' }))
+  const staleReads = (ts: Ts) =>
+    machines.map(machine => stores.ask('KvGet', getOf('a', ts), machine, 5_000, { ...noExtras, readMode: 'stale' }))
   for (const { result } of staleReads(commitTs)) t.match(result, { ok: false, error: { kind: 'DataIsNotReady' } })
   world.runFor(50)
-  const watch = (after: Ts) => stores.must('KvWatch', {
-    start: encodeBytes(key('a')), end: encodeBytes(key('z')), after, afterKey: emptyBytes, wanted: tsZero, waitMs: 3_000,
-  })
+  const watch = (after: Ts) =>
+    stores.must('KvWatch', {
+      start: encodeBytes(key('a')),
+      end: encodeBytes(key('z')),
+      after,
+      afterKey: emptyBytes,
+      wanted: tsZero,
+      waitMs: 3_000,
+    })
   const { next } = watch(startTs)
   t.ok(next < commitTs, 'nor does the mark of a watch pass the lock')
-  for (const asked of staleReads(startTs)) t.equal(stores.answerOf(asked).rows.length, 0, 'what is older than the lock is answered')
+  for (const asked of staleReads(startTs))
+    t.equal(stores.answerOf(asked).rows.length, 0, 'what is older than the lock is answered')
   stores.must('KvCommit', { keys: [key('a')], startTs, commitTs })
   t.equal(watch(next).changes.length, 1)
   world.runFor(2_000)
@@ -71,7 +89,9 @@ t.test('no commit timestamp is calculated below what the source has served', t =
     const startTs = stores.now()
     stores.cluster.world.runFor(10)
     const readTs = stores.now()
-    stores.merge(() => { stores.atSource('KvGet', getOf('a', readTs)) })
+    stores.merge(() => {
+      stores.atSource('KvGet', getOf('a', readTs))
+    })
     const prewrite = stores.prewriteOf(startTs, [put('a', 'value')], how)
     const early = stores.ask('KvPrewrite', prewrite)
     stores.cluster.world.runFor(3_100)
@@ -86,9 +106,15 @@ t.test('locks in the memory of the source, and its rollbacks, hold in the target
   const stores = new Halves()
   const [owner, rolledBack] = [stores.now(), stores.now()]
   stores.atSource('KvBatchRollback', { keys: [key('b')], startTs: rolledBack })
-  stores.merge(() => { t.same(stores.atSource('KvPessimisticLock', stores.lockOf(owner, 'a')).errors, []) })
-  t.match(stores.must('KvPessimisticLock', stores.lockOf(stores.now(), 'a')).errors, [{ kind: 'Locked', lock: { lockVersion: owner } }])
-  t.match(stores.must('KvPrewrite', stores.prewriteOf(rolledBack, [put('b', 'again')])).errors, [{ kind: 'WriteConflict' }])
+  stores.merge(() => {
+    t.same(stores.atSource('KvPessimisticLock', stores.lockOf(owner, 'a')).errors, [])
+  })
+  t.match(stores.must('KvPessimisticLock', stores.lockOf(stores.now(), 'a')).errors, [
+    { kind: 'Locked', lock: { lockVersion: owner } },
+  ])
+  t.match(stores.must('KvPrewrite', stores.prewriteOf(rolledBack, [put('b', 'again')])).errors, [
+    { kind: 'WriteConflict' },
+  ])
   const locked = put('a', 'mine', { pessimisticAction: 'DoPessimisticCheck' })
   t.same(stores.must('KvPrewrite', stores.prewriteOf(owner, [locked], { forUpdateTs: owner })).errors, [])
   t.end()
@@ -99,7 +125,13 @@ t.test('lock waiters and watchers in the source are redirected at once', t => {
   const { cluster, source } = stores
   stores.atSource('KvPessimisticLock', stores.lockOf(stores.now(), 'a'))
   const [context, leader] = [cluster.context(cluster.region(source)), cluster.leader(source)!]
-  const range = { start: encodeBytes(key('a')), end: encodeBytes(key('c')), afterKey: emptyBytes, wanted: tsZero, waitMs: 9_000 }
+  const range = {
+    start: encodeBytes(key('a')),
+    end: encodeBytes(key('c')),
+    afterKey: emptyBytes,
+    wanted: tsZero,
+    waitMs: 9_000,
+  }
   const { next } = stores.atSource('KvWatch', { ...range, after: stores.now() })
   const waiting = [
     stores.send('KvPessimisticLock', { ...stores.lockOf(stores.now(), 'a', 9_000), context }, leader),
@@ -108,6 +140,9 @@ t.test('lock waiters and watchers in the source are redirected at once', t => {
   cluster.world.runFor(100)
   t.same(waiting, [{}, {}])
   stores.merge()
-  t.same(waiting.map(({ result }) => result?.ok), [false, false])
+  t.same(
+    waiting.map(({ result }) => result?.ok),
+    [false, false],
+  )
   t.end()
 })

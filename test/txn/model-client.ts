@@ -11,8 +11,14 @@ import { pessimisticRollback } from '../../src/txn/actions/pessimistic-rollback.
 import { resolveLock } from '../../src/txn/actions/resolve-lock.js'
 import type { Client, World } from './model-world.js'
 
-export const readAt = (ts: Ts, resolvedLocks: readonly Ts[] = []): ReadAt =>
-  ({ ts, isolation: 'SI', resolvedLocks, committedLocks: [], isReplicaRead: false, needCommitTs: false })
+export const readAt = (ts: Ts, resolvedLocks: readonly Ts[] = []): ReadAt => ({
+  ts,
+  isolation: 'SI',
+  resolvedLocks,
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+})
 
 /** Keys belong to two regions, so that a request never has all of a larger transaction. */
 export const regionOf = (key: string): number => key.charCodeAt(key.length - 1) % 2
@@ -35,8 +41,14 @@ export function* resolve(world: World, lock: LockInfo, readTs: Ts): Client<'push
   for (;;) {
     const now = lock.lockTtl === 0n ? tsMax : world.now()
     const asked = yield* world.act(checkTxnStatus, {
-      primary: lock.primaryLock, lockTs: lock.lockVersion, callerStartTs: readTs, currentTs: now, rollbackIfNotExist, forceSyncCommit,
-      resolvingPessimisticLock: isPessimistic, verifyIsPrimary: true,
+      primary: lock.primaryLock,
+      lockTs: lock.lockVersion,
+      callerStartTs: readTs,
+      currentTs: now,
+      rollbackIfNotExist,
+      forceSyncCommit,
+      resolvingPessimisticLock: isPessimistic,
+      verifyIsPrimary: true,
     })
     if (asked === 'lost') continue
     if (!asked.ok) {
@@ -48,8 +60,12 @@ export function* resolve(world: World, lock: LockInfo, readTs: Ts): Client<'push
       continue
     }
     const status = asked.value
-    if (status.lock === undefined) return isPessimistic ? yield* giveBack(world, lock) : yield* finish(world, lock.lockVersion, [lock.key], status.commitTs)
-    if (!status.lock.useAsyncCommit || forceSyncCommit) return status.action === 'MinCommitTSPushed' ? 'pushed' : 'alive'
+    if (status.lock === undefined)
+      return isPessimistic
+        ? yield* giveBack(world, lock)
+        : yield* finish(world, lock.lockVersion, [lock.key], status.commitTs)
+    if (!status.lock.useAsyncCommit || forceSyncCommit)
+      return status.action === 'MinCommitTSPushed' ? 'pushed' : 'alive'
     if (!hasExpired(status.lock, now)) return 'alive'
     const fate = yield* fateOfAsyncCommit(world, status)
     if (fate === 'fell back') forceSyncCommit = true
@@ -69,7 +85,10 @@ function* finish(world: World, startTs: Ts, keys: readonly Uint8Array[], commitT
     for (;;) {
       const outcome = yield* world.act(resolveLock, { isLite: true, locks })
       if (outcome === 'lost') continue
-      assert(outcome.ok, () => `decided ${commitTs}, but ${outcome.ok ? '' : outcome.error.map(describeKeyError).join()}`)
+      assert(
+        outcome.ok,
+        () => `decided ${commitTs}, but ${outcome.ok ? '' : outcome.error.map(describeKeyError).join()}`,
+      )
       break
     }
   }

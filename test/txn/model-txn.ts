@@ -10,14 +10,20 @@ import { prewrite } from '../../src/txn/actions/prewrite.js'
 import { byRegion, resolve, snapshot } from './model-client.js'
 import type { Client, Reply, World } from './model-world.js'
 
-export type Fate = { readonly kind: 'committed'; readonly commitTs: Ts } | { readonly kind: 'failed' } | { readonly kind: 'unknown' }
+export type Fate =
+  { readonly kind: 'committed'; readonly commitTs: Ts } | { readonly kind: 'failed' } | { readonly kind: 'unknown' }
 
 /** All that a client has read and received, for the checkers. */
 export interface TxnRecord {
   readonly startTs: Ts
   readonly mode: string
   /** What it read, and where: its start ts, or the forUpdateTs of a lock. */
-  readonly reads: { readonly key: string; readonly ts: Ts; readonly value: string | undefined; readonly isLocked: boolean }[]
+  readonly reads: {
+    readonly key: string
+    readonly ts: Ts
+    readonly value: string | undefined
+    readonly isLocked: boolean
+  }[]
   readonly writes: Map<string, string | undefined>
   fate: Fate
   /** PD's time when the client was told. */
@@ -37,10 +43,20 @@ export class ModelTxn {
   /** By key: where it was locked. */
   readonly #locked = new Map<string, Ts>()
 
-  constructor(readonly world: World, readonly isPessimistic: boolean) {
+  constructor(
+    readonly world: World,
+    readonly isPessimistic: boolean,
+  ) {
     this.#mode = modes[world.random.below(modes.length)]!
     const startTs = world.now()
-    this.record = { startTs, mode: `${isPessimistic ? 'pessimistic ' : ''}${this.#mode}`, reads: [], writes: new Map(), fate: unknown, acknowledgedTs: tsZero }
+    this.record = {
+      startTs,
+      mode: `${isPessimistic ? 'pessimistic ' : ''}${this.#mode}`,
+      reads: [],
+      writes: new Map(),
+      fate: unknown,
+      acknowledgedTs: tsZero,
+    }
   }
 
   *get(keys: readonly string[]): Client<ReadonlyMap<string, string>> {
@@ -57,8 +73,16 @@ export class ModelTxn {
     let forUpdateTs = this.world.now()
     for (let tries = 0; tries < triesMax; tries++) {
       const outcome = yield* this.world.act(acquirePessimisticLock, {
-        keys: [{ key: parseBytes(key), shouldNotExist: false }], primary: parseBytes(this.#primary.key), startTs: this.record.startTs,
-        forUpdateTs, lockTtl: 40n, minCommitTs: tsZero, returnValues: true, checkExistence: false, lockOnlyIfExists: false, allowLockWithConflict: isFair,
+        keys: [{ key: parseBytes(key), shouldNotExist: false }],
+        primary: parseBytes(this.#primary.key),
+        startTs: this.record.startTs,
+        forUpdateTs,
+        lockTtl: 40n,
+        minCommitTs: tsZero,
+        returnValues: true,
+        checkExistence: false,
+        lockOnlyIfExists: false,
+        allowLockWithConflict: isFair,
       })
       if (outcome === 'lost') continue
       if (outcome.ok) {
@@ -78,8 +102,12 @@ export class ModelTxn {
     return undefined
   }
 
-  put(key: string, value: string): void { this.record.writes.set(key, value) }
-  delete(key: string): void { this.record.writes.set(key, undefined) }
+  put(key: string, value: string): void {
+    this.record.writes.set(key, value)
+  }
+  delete(key: string): void {
+    this.record.writes.set(key, undefined)
+  }
 
   *commit(): Client<void> {
     const keys = [...new Set([...this.record.writes.keys(), ...this.#locked.keys()])]
@@ -97,12 +125,17 @@ export class ModelTxn {
     let commitTs = tsZero
     let fellBack = !isAsync
     for (const group of groups) {
-      const secondaries = isAsync ? group.includes(primary) ? keys.filter(key => key !== primary).map(parseBytes) : [] : undefined
+      const secondaries = isAsync
+        ? group.includes(primary)
+          ? keys.filter(key => key !== primary).map(parseBytes)
+          : []
+        : undefined
       const outcome = yield* this.#prewriteGroup(group, primary, secondaries, tryOnePc)
       // A copy of a request that was refused may still succeed, and be the last that an async commit has waited for.
       if (outcome === 'refused') return { fate: isAsync || tryOnePc ? yield* this.#giveUp(keys) : failed }
       if (outcome === 'lost') return { fate: isAsync || tryOnePc ? unknown : failed }
-      if (tryOnePc && outcome.onePcCommitTs !== tsZero) return { fate: { kind: 'committed', commitTs: outcome.onePcCommitTs } }
+      if (tryOnePc && outcome.onePcCommitTs !== tsZero)
+        return { fate: { kind: 'committed', commitTs: outcome.onePcCommitTs } }
       fellBack ||= outcome.minCommitTs === tsZero
       commitTs = laterTs(commitTs, outcome.minCommitTs)
     }
@@ -110,23 +143,39 @@ export class ModelTxn {
   }
 
   *#prewriteGroup(
-    group: readonly string[], primary: string, secondaries: readonly Uint8Array[] | undefined, tryOnePc: boolean,
+    group: readonly string[],
+    primary: string,
+    secondaries: readonly Uint8Array[] | undefined,
+    tryOnePc: boolean,
   ): Client<Reply<{ minCommitTs: Ts; onePcCommitTs: Ts }> | 'refused'> {
     const { startTs } = this.record
     let wasLost = false
     for (let tries = 0; tries < triesMax; tries++) {
       const outcome = yield* this.world.act(prewrite, {
-        mutations: group.map(key => this.#mutation(key)), primary: parseBytes(primary), startTs, lockTtl: 40n, txnSize: 2n,
-        minCommitTs: this.world.random.below(2) === 0 ? tsZero : (startTs + 1n) as Ts, maxCommitTs: tsZero, secondaries, tryOnePc, txnSource: 0n,
-        forUpdateTs: this.isPessimistic ? [...this.#locked.values()].reduce(laterTs, startTs) : tsZero, skipConstraintCheck: false,
-        isRetryRequest: wasLost && this.world.random.below(2) === 0, assertionLevel: 'Off', generation: 0n,
+        mutations: group.map(key => this.#mutation(key)),
+        primary: parseBytes(primary),
+        startTs,
+        lockTtl: 40n,
+        txnSize: 2n,
+        minCommitTs: this.world.random.below(2) === 0 ? tsZero : ((startTs + 1n) as Ts),
+        maxCommitTs: tsZero,
+        secondaries,
+        tryOnePc,
+        txnSource: 0n,
+        forUpdateTs: this.isPessimistic ? [...this.#locked.values()].reduce(laterTs, startTs) : tsZero,
+        skipConstraintCheck: false,
+        isRetryRequest: wasLost && this.world.random.below(2) === 0,
+        assertionLevel: 'Off',
+        generation: 0n,
       })
       if (outcome === 'lost') {
         wasLost = true
         continue
       }
       if (outcome.ok) return outcome.value
-      const locked = outcome.error.filter((error): error is Extract<KeyError, { kind: 'Locked' }> => error.kind === 'Locked')
+      const locked = outcome.error.filter(
+        (error): error is Extract<KeyError, { kind: 'Locked' }> => error.kind === 'Locked',
+      )
       if (locked.length === 0) return 'refused'
       for (const { lock } of locked) yield* resolve(this.world, lock, tsZero)
     }
@@ -137,7 +186,11 @@ export class ModelTxn {
     const value = this.record.writes.get(key)
     const op = !this.record.writes.has(key) ? 'Lock' : value === undefined ? 'Del' : 'Put'
     return {
-      op, key: parseBytes(key), value: parseBytes(value ?? '0x'), assertion: 'None', expectedForUpdateTs: this.#locked.get(key),
+      op,
+      key: parseBytes(key),
+      value: parseBytes(value ?? '0x'),
+      assertion: 'None',
+      expectedForUpdateTs: this.#locked.get(key),
       pessimisticAction: this.#locked.has(key) ? 'DoPessimisticCheck' : 'SkipPessimisticCheck',
     }
   }
@@ -149,7 +202,8 @@ export class ModelTxn {
       const outcome = yield* this.world.act(commit, { startTs, commitTs, keys: [parseBytes(primary)] })
       if (outcome === 'lost') continue
       if (outcome.ok) {
-        for (const group of byRegion(keys.filter(key => key !== primary))) yield* this.world.act(commit, { startTs, commitTs, keys: group.map(parseBytes) })
+        for (const group of byRegion(keys.filter(key => key !== primary)))
+          yield* this.world.act(commit, { startTs, commitTs, keys: group.map(parseBytes) })
         return { kind: 'committed', commitTs }
       }
       if (outcome.error[0]?.kind !== 'CommitTsExpired') return failed
@@ -161,7 +215,10 @@ export class ModelTxn {
   /** Certain only when one key says so. */
   *#giveUp(keys: readonly string[]): Client<Fate> {
     for (const group of byRegion(keys)) {
-      const outcome = yield* this.world.act(batchRollback, { keys: group.map(parseBytes), startTs: this.record.startTs })
+      const outcome = yield* this.world.act(batchRollback, {
+        keys: group.map(parseBytes),
+        startTs: this.record.startTs,
+      })
       if (outcome === 'lost') continue
       const [error] = outcome.ok ? [] : outcome.error
       return error?.kind === 'Committed' ? { kind: 'committed', commitTs: error.commitTs } : failed

@@ -13,7 +13,11 @@ export type Reply<T> = T | 'lost'
 type Attempt = (answer: (reply: unknown) => void) => boolean
 export type Client<T> = Generator<Attempt, T, unknown>
 
-interface Faults { readonly lost: number; readonly doubled: number; readonly dies: number }
+interface Faults {
+  readonly lost: number
+  readonly doubled: number
+  readonly dies: number
+}
 
 /**
  * Clients, a network that loses, doubles and reorders, and one store that takes a while to make visible what it has
@@ -30,20 +34,30 @@ export class World {
   deaths = 0
 
   constructor(readonly random: Random) {
-    const chance = (most: number): number => random.below(3) === 0 ? 0 : random.float() * most
+    const chance = (most: number): number => (random.below(3) === 0 ? 0 : random.float() * most)
     this.#faults = { lost: chance(0.15), doubled: chance(0.5), dies: chance(0.03) }
   }
 
   /** PD's next timestamp: dense, so that calculated commit timestamps meet it. */
-  now(): Ts { return tsAt(this.#ms, this.#logical++) }
+  now(): Ts {
+    return tsAt(this.#ms, this.#logical++)
+  }
 
   /** From here on nobody dies and nothing is lost; what is under way still comes. */
-  calm(): void { this.#calm = true }
-  storm(): void { this.#calm = false }
+  calm(): void {
+    this.#calm = true
+  }
+  storm(): void {
+    this.#calm = false
+  }
 
-  chance(probability: number): boolean { return !this.#calm && this.random.float() < probability }
+  chance(probability: number): boolean {
+    return !this.#calm && this.random.float() < probability
+  }
 
-  start(client: Client<void>): void { this.#resume(client, undefined) }
+  start(client: Client<void>): void {
+    this.#resume(client, undefined)
+  }
 
   run(): void {
     for (let steps = 0; this.#next.length > 0; steps++) {
@@ -72,7 +86,12 @@ export class World {
   #send(client: Client<void>, attempt: Attempt): void {
     const isLost = this.chance(this.#faults.lost)
     const answerIsLost = isLost || this.chance(this.#faults.lost)
-    const resume = (reply: unknown): void => { this.#next.push(() => { this.#resume(client, reply); return true }) }
+    const resume = (reply: unknown): void => {
+      this.#next.push(() => {
+        this.#resume(client, reply)
+        return true
+      })
+    }
     const forget = (): void => {}
     if (!isLost) this.#next.push(() => attempt(answerIsLost ? forget : resume))
     if (this.chance(this.#faults.doubled)) this.#next.push(() => attempt(forget))
@@ -104,7 +123,11 @@ export class World {
     return (yield answer => {
       const found = this.store.read({ ...at, kind: 'get', keys, bytesMax: Infinity })
       if ('kind' in found) answer(found)
-      else answer(found.rows.find(row => row.error !== undefined)?.error ?? new Map(found.rows.map(row => [bytesText(row.key), bytesText(row.value)])))
+      else
+        answer(
+          found.rows.find(row => row.error !== undefined)?.error ??
+            new Map(found.rows.map(row => [bytesText(row.key), bytesText(row.value)])),
+        )
       return true
     }) as Reply<ReadonlyMap<string, string> | KeyError>
   }

@@ -31,7 +31,8 @@ const option = (name: string): number | undefined => {
 }
 
 /** Some balances are so long that they stand in CF default. */
-const balanceText = (world: World, balance: number): string => `${balance}${world.random.below(4) === 0 ? `.${'0'.repeat(1_100)}` : ''}`
+const balanceText = (world: World, balance: number): string =>
+  `${balance}${world.random.below(4) === 0 ? `.${'0'.repeat(1_100)}` : ''}`
 const balanceOf = (value: string | undefined): number => Number(value ?? 0)
 
 function* transfer(world: World, records: TxnRecord[]): Client<void> {
@@ -88,18 +89,44 @@ function* loseLocks(world: World): Client<void> {
 
 /** After the storm: whoever finds a lock asks for its owner's fate as if it had expired. */
 function* clearLocks(world: World): Client<void> {
-  const scan = { start: emptyBytes, end: emptyBytes, maxTs: tsMax, startTs: undefined, forUpdateTsMax: undefined, locksMax: 99 }
-  for (const { key, lock } of scanLocks(world.store.engine, scan).locks) yield* resolve(world, { ...lockInfo(key, lock), lockTtl: 0n }, tsZero)
+  const scan = {
+    start: emptyBytes,
+    end: emptyBytes,
+    maxTs: tsMax,
+    startTs: undefined,
+    forUpdateTsMax: undefined,
+    locksMax: 99,
+  }
+  for (const { key, lock } of scanLocks(world.store.engine, scan).locks)
+    yield* resolve(world, { ...lockInfo(key, lock), lockTtl: 0n }, tsZero)
 }
 
-interface Written { readonly key: string; readonly startTs: Ts; readonly commitTs: Ts }
+interface Written {
+  readonly key: string
+  readonly startTs: Ts
+  readonly commitTs: Ts
+}
 
 function commitRecords(world: World): Written[] {
-  const rows = world.store.engine.scan({ cf: Cf.Write, start: emptyBytes, end: emptyBytes, rowsMax: 1e6, bytesMax: 1 << 30 }).rows
+  const rows = world.store.engine.scan({
+    cf: Cf.Write,
+    start: emptyBytes,
+    end: emptyBytes,
+    rowsMax: 1e6,
+    bytesMax: 1 << 30,
+  }).rows
   return rows.flatMap(row => {
     const write = decodeWrite(row.value)
     const isChange = write.type === WriteType.Put || write.type === WriteType.Delete
-    return isChange ? [{ key: bytesText(userKey(engineKeyOfVersion(row.key))), startTs: write.startTs, commitTs: readTs(row.key, row.key.length - 8) }] : []
+    return isChange
+      ? [
+          {
+            key: bytesText(userKey(engineKeyOfVersion(row.key))),
+            startTs: write.startTs,
+            commitTs: readTs(row.key, row.key.length - 8),
+          },
+        ]
+      : []
   })
 }
 
@@ -116,12 +143,16 @@ function check(world: World, records: readonly TxnRecord[]): string[] {
     if (fate.kind === 'failed' && own.length > 0) say('was told that it failed, but it is committed')
     if (fate.kind === 'committed' && fate.commitTs > acknowledgedTs) say('committed in the future')
     for (const { key, ts, value, isLocked } of reads) {
-      const row = readKeys(world.store.engine, { ...readAt(ts), kind: 'get', keys: [parseBytes(key)], bytesMax: 1 }).rows[0]
+      const row = readKeys(world.store.engine, { ...readAt(ts), kind: 'get', keys: [parseBytes(key)], bytesMax: 1 })
+        .rows[0]
       const now = row && bytesText(row.value)
       if (now !== value) say(`read ${key} at ${ts} as ${value?.slice(0, 9)}, it is ${now?.slice(0, 9)}`)
       // What was read is still so when it is overwritten: nobody's update is lost.
-      const between = written.find(each => each.key === key && each.commitTs > ts && commitTs !== undefined && each.commitTs < commitTs)
-      if (between !== undefined && (isLocked || writes.has(key))) say(`overwrote ${between.startTs} on ${key} without having seen it`)
+      const between = written.find(
+        each => each.key === key && each.commitTs > ts && commitTs !== undefined && each.commitTs < commitTs,
+      )
+      if (between !== undefined && (isLocked || writes.has(key)))
+        say(`overwrote ${between.startTs} on ${key} without having seen it`)
     }
   }
   return findings
@@ -144,11 +175,13 @@ function play(seed: number): { findings: string[]; records: TxnRecord[]; world: 
   world.run()
   const findings = check(world, records)
   if (world.store.concurrency.memoryLocks !== 0) findings.push('locks are left in memory')
-  world.start((function* (): Client<void> {
-    const values = yield* snapshot(world, accounts, world.now())
-    const sum = accounts.reduce((total, key) => total + balanceOf(values.get(key)), 0)
-    if (sum !== accounts.length * startBalance) findings.push(`in the end the bank has ${sum}`)
-  })())
+  world.start(
+    (function* (): Client<void> {
+      const values = yield* snapshot(world, accounts, world.now())
+      const sum = accounts.reduce((total, key) => total + balanceOf(values.get(key)), 0)
+      if (sum !== accounts.length * startBalance) findings.push(`in the end the bank has ${sum}`)
+    })(),
+  )
   world.run()
   return { findings, records, world }
 }
@@ -162,7 +195,8 @@ t.test('whatever is lost, doubled, late or dead: snapshot isolation, all or noth
     try {
       const { findings, records, world } = play(seed)
       for (const text of findings) t.fail(`${text}\n  replay: npm test -- txn/model --seed=${seed}`)
-      for (const { mode, fate } of records) fates.set(`${mode} ${fate.kind}`, (fates.get(`${mode} ${fate.kind}`) ?? 0) + 1)
+      for (const { mode, fate } of records)
+        fates.set(`${mode} ${fate.kind}`, (fates.get(`${mode} ${fate.kind}`) ?? 0) + 1)
       deaths += world.deaths
       fetchedAgain += world.store.fetchedAgain
     } catch (error) {
@@ -174,9 +208,13 @@ t.test('whatever is lost, doubled, late or dead: snapshot isolation, all or noth
 })
 
 /** A model in which nothing goes wrong proves nothing. */
-function hadWeather(t: Tap, { fates, deaths, fetchedAgain }: { fates: ReadonlyMap<string, number>; deaths: number; fetchedAgain: number }): void {
+function hadWeather(
+  t: Tap,
+  { fates, deaths, fetchedAgain }: { fates: ReadonlyMap<string, number>; deaths: number; fetchedAgain: number },
+): void {
   for (const mode of ['2pc', 'async', '1pc', 'pessimistic 2pc', 'pessimistic async', 'pessimistic 1pc']) {
-    for (const fate of ['committed', 'failed']) t.ok(fates.get(`${mode} ${fate}`)! > 20, `${mode} ${fate}: ${fates.get(`${mode} ${fate}`)}`)
+    for (const fate of ['committed', 'failed'])
+      t.ok(fates.get(`${mode} ${fate}`)! > 20, `${mode} ${fate}: ${fates.get(`${mode} ${fate}`)}`)
   }
   t.ok(deaths > 50, `${deaths} clients died`)
   t.ok(fetchedAgain > 50, `${fetchedAgain} decisions needed more than was fetched at first`)

@@ -24,8 +24,18 @@ function commit(stores: TxnStores, name: string, value: string): Ts {
   return commitTs
 }
 
-const readAt = (ts: Ts): { readonly at: { ts: Ts; isolation: 'SI'; resolvedLocks: []; committedLocks: []; isReplicaRead: false; needCommitTs: false } } =>
-  ({ at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false } })
+const readAt = (
+  ts: Ts,
+): {
+  readonly at: {
+    ts: Ts
+    isolation: 'SI'
+    resolvedLocks: []
+    committedLocks: []
+    isReplicaRead: false
+    needCommitTs: false
+  }
+} => ({ at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false } })
 
 /** @returns the value, or why there is no answer */
 function get(stores: TxnStores, name: string, ts: Ts): string {
@@ -37,7 +47,9 @@ function get(stores: TxnStores, name: string, ts: Ts): string {
 
 const versions = ({ engine }: Machine, cf: Cf = Cf.Write): number =>
   engine!.scan({ cf, start: encodeBytes(key('')), end: emptyBytes, rowsMax: 1e5, bytesMax: 1e9 }).rows.length
-const letGo = (stores: TxnStores, safePoint: Ts): void => { for (const { store } of stores.cluster.machines) store?.onSafePoint(safePoint) }
+const letGo = (stores: TxnStores, safePoint: Ts): void => {
+  for (const { store } of stores.cluster.machines) store?.onSafePoint(safePoint)
+}
 const settled = (stores: TxnStores, count: number): boolean =>
   stores.cluster.world.until(() => stores.cluster.machines.every(machine => versions(machine) === count), 20_000)
 
@@ -85,24 +97,43 @@ t.test('reads at the safe point see everything; below it reads and locks are ref
   const tooOld = { ok: false, error: { kind: 'BelowSafePoint', safeTs: safePoint } }
   t.match(refusal(stores.ask('KvPrewrite', stores.prewriteOf(old, [put('new', 'late')]))), tooOld)
   t.match(refusal(stores.ask('KvPessimisticLock', stores.lockOf(old, 'new'))), tooOld)
-  t.match(refusal(stores.ask('KvFlush', {
-    mutations: [put('new', 'late')], primary: key('new'), startTs: old, generation: 1n, lockTtl: 3_000n, assertionLevel: 'Off', txnSource: 0n,
-  })), tooOld)
-  t.same(stores.must('KvCommit', { keys: [key('idle')], startTs: idle, commitTs: stores.now() }).errors, [], 'what was prewritten before commits')
+  t.match(
+    refusal(
+      stores.ask('KvFlush', {
+        mutations: [put('new', 'late')],
+        primary: key('new'),
+        startTs: old,
+        generation: 1n,
+        lockTtl: 3_000n,
+        assertionLevel: 'Off',
+        txnSource: 0n,
+      }),
+    ),
+    tooOld,
+  )
+  t.same(
+    stores.must('KvCommit', { keys: [key('idle')], startTs: idle, commitTs: stores.now() }).errors,
+    [],
+    'what was prewritten before commits',
+  )
   t.equal(get(stores, 'idle', stores.now()), 'written')
 })
 
 t.test('a command that has read, and decides when the safe point has passed it, decides nothing', async t => {
   let held: (() => void) | undefined
   let isSlow = false
-  const slowly = (store: RegionStore): RegionStore => around(store, {
-    read: (context, range, done) => {
-      store.read(context, range, viewed => {
-        if (isSlow) held = () => { done(viewed) }
-        else done(viewed)
-      })
-    },
-  })
+  const slowly = (store: RegionStore): RegionStore =>
+    around(store, {
+      read: (context, range, done) => {
+        store.read(context, range, viewed => {
+          if (isSlow)
+            held = () => {
+              done(viewed)
+            }
+          else done(viewed)
+        })
+      },
+    })
   const stores = new TxnStores(1, config, slowly)
   const { world } = stores.cluster
   const startTs = stores.now()
@@ -173,7 +204,14 @@ t.test('versions that are collected while a read fetches from disk do not corrup
   const last = stores.now()
   // All is cold, and a compaction comes in between any two questions.
   machine!.engine!.reopen({
-    versions: versionRules, defer: run => { machine!.env.defer(run) }, isCold: () => true, deferRead: run => { machine!.env.setTimer(40, run) },
+    versions: versionRules,
+    defer: run => {
+      machine!.env.defer(run)
+    },
+    isCold: () => true,
+    deferRead: run => {
+      machine!.env.setTimer(40, run)
+    },
   })
   const asked = stores.ask('KvInspect', { key: key('k'), versionsMax: 100 })
   letGo(stores, last)

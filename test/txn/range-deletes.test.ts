@@ -15,14 +15,41 @@ const long = 'x'.repeat(1_100)
 const range = { start: encodeBytes(key('b')), end: encodeBytes(key('d')) }
 
 function namesOf(stores: TxnStores): string {
-  const at: ReadAt = { ts: stores.now(), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
-  const { rows, errors } = stores.must('KvScan', { at, start: emptyBytes, end: emptyBytes, isReverse: false, rowsMax: 10, keysOnly: false, sampleStep: 0 })
-  return [...rows.unpack().map(row => Buffer.from(row.key.subarray(4)).toString()), ...errors.map(error => error.kind)].join(' ')
+  const at: ReadAt = {
+    ts: stores.now(),
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    needCommitTs: false,
+  }
+  const { rows, errors } = stores.must('KvScan', {
+    at,
+    start: emptyBytes,
+    end: emptyBytes,
+    isReverse: false,
+    rowsMax: 10,
+    keysOnly: false,
+    sampleStep: 0,
+  })
+  return [
+    ...rows.unpack().map(row => Buffer.from(row.key.subarray(4)).toString()),
+    ...errors.map(error => error.kind),
+  ].join(' ')
 }
 
 function commit(stores: TxnStores, ...names: readonly string[]): Ts {
   const startTs = stores.now()
-  t.same(stores.must('KvPrewrite', stores.prewriteOf(startTs, names.map(name => put(name, long)))).errors, [])
+  t.same(
+    stores.must(
+      'KvPrewrite',
+      stores.prewriteOf(
+        startTs,
+        names.map(name => put(name, long)),
+      ),
+    ).errors,
+    [],
+  )
   t.same(stores.must('KvCommit', { keys: names.map(key), startTs, commitTs: stores.now() }).errors, [])
   return startTs
 }
@@ -38,7 +65,8 @@ t.test('all versions, long values and locks are deleted, both replicated and in-
   t.same(stores.must('KvScanLock', { start: emptyBytes, end: emptyBytes, maxTs: stores.now(), locksMax: 10 }).locks, [])
   stores.cluster.world.runFor(1_000)
   for (const { engine } of stores.cluster.machines) {
-    for (const cf of [Cf.Default, Cf.Lock, Cf.Write]) t.equal(engine!.scan({ cf, ...range, rowsMax: 10, bytesMax: 1e6 }).rows.length, 0)
+    for (const cf of [Cf.Default, Cf.Lock, Cf.Write])
+      t.equal(engine!.scan({ cf, ...range, rowsMax: 10, bytesMax: 1e6 }).rows.length, 0)
   }
   commit(stores, 'b')
   t.equal(namesOf(stores), 'a b d')
@@ -49,13 +77,17 @@ t.test('all versions, long values and locks are deleted, both replicated and in-
 
 t.test('the same delete from several stores is one entry, and is repeated only after a write', t => {
   const stores = new TxnStores()
-  const entries = (): number => Math.max(...stores.cluster.machines.map(({ log }) => log!.region(regionId(1))!.lastIndex))
+  const entries = (): number =>
+    Math.max(...stores.cluster.machines.map(({ log }) => log!.region(regionId(1))!.lastIndex))
   commit(stores, 'b')
   const before = entries()
   stores.stallLogs(true)
   const together = [1, 2, 3].map(() => stores.ask('KvDeleteRange', range))
   stores.cluster.world.runFor(10)
-  t.same(together.map(({ result }) => result), [undefined, undefined, undefined])
+  t.same(
+    together.map(({ result }) => result),
+    [undefined, undefined, undefined],
+  )
   stores.stallLogs(false)
   for (const one of together) stores.answerOf(one)
   stores.must('KvDeleteRange', range)
@@ -88,26 +120,39 @@ t.test('a commit during the range delete waits, and finds its lock gone', t => {
 class SlowDisk {
   #held: (() => void)[] | undefined
 
-  hold(): void { this.#held = [] }
-  get isHolding(): boolean { return (this.#held?.length ?? 0) > 0 }
+  hold(): void {
+    this.#held = []
+  }
+  get isHolding(): boolean {
+    return (this.#held?.length ?? 0) > 0
+  }
   release(): void {
     const held = this.#held ?? []
     this.#held = undefined
     for (const run of held) run()
   }
 
-  readonly between = (store: RegionStore): RegionStore => around(store, {
-    read: (context, range, done) => {
-      store.read(context, range, viewed => { done(viewed.ok && this.#held !== undefined ? ok(this.#cold(viewed.value)) : viewed) })
-    },
-  })
+  readonly between = (store: RegionStore): RegionStore =>
+    around(store, {
+      read: (context, range, done) => {
+        store.read(context, range, viewed => {
+          done(viewed.ok && this.#held !== undefined ? ok(this.#cold(viewed.value)) : viewed)
+        })
+      },
+    })
 
   #cold(view: RegionView): RegionView {
     const reader = { tryGet: () => 'cold', tryScan: () => 'cold' } as unknown as EngineReader
     return {
       indexForReplica: () => view.indexForReplica(),
-      region: view.region, term: view.term, visibleIndex: view.visibleIndex, nowMs: view.nowMs, reader,
-      ended: at => view.ended(at), failed: (...failure) => view.failed(...failure), countRead: () => {},
+      region: view.region,
+      term: view.term,
+      visibleIndex: view.visibleIndex,
+      nowMs: view.nowMs,
+      reader,
+      ended: at => view.ended(at),
+      failed: (...failure) => view.failed(...failure),
+      countRead: () => {},
       pin: pinRequest => {
         const pinned = view.pin(pinRequest)
         if (!pinned.ok) return pinned
@@ -118,9 +163,18 @@ class SlowDisk {
           return { cancel: () => {} }
         }
         return ok({
-          ...reader, release: () => { pin.release() },
-          getLater: (...asked: Parameters<Pin['getLater']>) => later(() => { pin.getLater(...asked) }),
-          scanLater: (...asked: Parameters<Pin['scanLater']>) => later(() => { pin.scanLater(...asked) }),
+          ...reader,
+          release: () => {
+            pin.release()
+          },
+          getLater: (...asked: Parameters<Pin['getLater']>) =>
+            later(() => {
+              pin.getLater(...asked)
+            }),
+          scanLater: (...asked: Parameters<Pin['scanLater']>) =>
+            later(() => {
+              pin.scanLater(...asked)
+            }),
         } as unknown as Pin)
       },
     }

@@ -14,29 +14,56 @@ const cluster = await SimCluster.start()
 const { test } = cluster
 const { pd } = cluster.connection()
 const client = new TestClient(cluster)
-const ask = <N extends Name>(name: N, request: Omit<Requests[N], 'context'>): Promise<Responses[N]> => client.ask(name, key(''), request)
-const lock = (startTs: Ts, name: string, waitMs: number): Promise<Responses['KvPessimisticLock']> => client.lock(startTs, name, waitMs)
+const ask = <N extends Name>(name: N, request: Omit<Requests[N], 'context'>): Promise<Responses[N]> =>
+  client.ask(name, key(''), request)
+const lock = (startTs: Ts, name: string, waitMs: number): Promise<Responses['KvPessimisticLock']> =>
+  client.lock(startTs, name, waitMs)
 
 const put = (name: string, value: string): Mutation => ({
-  op: 'Put', key: key(name), value: utf8(value), assertion: 'None', pessimisticAction: 'SkipPessimisticCheck', expectedForUpdateTs: undefined,
+  op: 'Put',
+  key: key(name),
+  value: utf8(value),
+  assertion: 'None',
+  pessimisticAction: 'SkipPessimisticCheck',
+  expectedForUpdateTs: undefined,
 })
-const at = (ts: Ts): ReadAt => ({ ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false })
+const at = (ts: Ts): ReadAt => ({
+  ts,
+  isolation: 'SI',
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+})
 
-const prewrite = (startTs: Ts, mutations: readonly Mutation[], more: Partial<Requests['KvPrewrite']> = {}): Promise<Responses['KvPrewrite']> =>
-  client.prewrite(startTs, mutations, more)
-const rowsOf = ({ rows }: Pick<Responses['KvGet'], 'rows'>): string[] => rows.unpack().map(row => `${fromUtf8(row.key.subarray(4))}=${fromUtf8(row.value)}`)
+const prewrite = (
+  startTs: Ts,
+  mutations: readonly Mutation[],
+  more: Partial<Requests['KvPrewrite']> = {},
+): Promise<Responses['KvPrewrite']> => client.prewrite(startTs, mutations, more)
+const rowsOf = ({ rows }: Pick<Responses['KvGet'], 'rows'>): string[] =>
+  rows.unpack().map(row => `${fromUtf8(row.key.subarray(4))}=${fromUtf8(row.value)}`)
 
 test('two phases; a reader meets the lock, then the value, and the past stays as it was', async t => {
   const [before, startTs] = [await pd.tso(1), await pd.tso(1)]
   t.same((await prewrite(startTs, [put('a', 'one'), put('b', 'x'.repeat(1_100))])).errors, [])
   const met = await ask('KvGet', { at: at(await pd.tso(1)), keys: [key('a'), key('b')] })
-  t.same(met.errors.map(error => error.kind), ['Locked', 'Locked'])
+  t.same(
+    met.errors.map(error => error.kind),
+    ['Locked', 'Locked'],
+  )
   const commitTs = await pd.tso(1)
   t.same((await ask('KvCommit', { keys: [key('a'), key('b')], startTs, commitTs })).errors, [])
   t.same(rowsOf(await ask('KvGet', { at: at(commitTs), keys: [key('a'), key('c')] })), ['a=one'])
   t.same(rowsOf(await ask('KvGet', { at: at(before), keys: [key('a')] })), [])
   const scanned = await ask('KvScan', {
-    at: at(commitTs), start: encodeBytes(key('')), end: new Uint8Array(0), isReverse: false, rowsMax: 10, keysOnly: false, sampleStep: 0,
+    at: at(commitTs),
+    start: encodeBytes(key('')),
+    end: new Uint8Array(0),
+    isReverse: false,
+    rowsMax: 10,
+    keysOnly: false,
+    sampleStep: 0,
   })
   t.same(rowsOf(scanned), ['a=one', `b=${'x'.repeat(1_100)}`])
   t.equal((await prewrite(startTs, [put('a', 'late')])).errors.length, 0, 'a late copy is told what the first one was')
@@ -44,7 +71,8 @@ test('two phases; a reader meets the lock, then the value, and the past stays as
 })
 
 test('one phase, as soon as the leader knows what others have read', async t => {
-  const once = async (): Promise<Ts> => (await prewrite(await pd.tso(1), [put('one-pc', 'v')], { tryOnePc: true })).onePcCommitTs
+  const once = async (): Promise<Ts> =>
+    (await prewrite(await pd.tso(1), [put('one-pc', 'v')], { tryOnePc: true })).onePcCommitTs
   let commitTs = await once()
   for (let tries = 0; commitTs === tsZero && tries < 20; tries++) {
     const startTs = await pd.tso(1)
@@ -57,7 +85,12 @@ test('one phase, as soon as the leader knows what others have read', async t => 
 })
 
 async function locksOf(): Promise<{ startTs: Ts; commitTs: Ts }[]> {
-  const found = await ask('KvScanLock', { start: encodeBytes(key('')), end: new Uint8Array(0), maxTs: await pd.tso(1), locksMax: 100 })
+  const found = await ask('KvScanLock', {
+    start: encodeBytes(key('')),
+    end: new Uint8Array(0),
+    maxTs: await pd.tso(1),
+    locksMax: 100,
+  })
   return found.locks.map(one => ({ startTs: one.lockVersion, commitTs: tsZero }))
 }
 
@@ -78,7 +111,9 @@ test('of two transactions that wait for each other, one gets a deadlock error an
   await lock(first, 'left', 0)
   await lock(second, 'right', 0)
   const asked = [lock(first, 'right', 10_000), lock(second, 'left', 10_000)] as const
-  const { errors: [error] } = await Promise.race(asked)
+  const {
+    errors: [error],
+  } = await Promise.race(asked)
   // Whoever closed the circle; the order in which they came to wait is theirs.
   const isFirst = error?.kind === 'Deadlock' && error.startTs === first
   const [victim, other, held] = isFirst ? [first, second, 'left'] : [second, first, 'right']
@@ -90,7 +125,8 @@ test('of two transactions that wait for each other, one gets a deadlock error an
 
 test('a deadlock through a lock that has just changed hands is found at once', async t => {
   const [holder, heir, other] = [await pd.tso(1), await pd.tso(1), await pd.tso(1)]
-  const release = (startTs: Ts): Promise<unknown> => ask('KvPessimisticRollback', { keys: [], startTs, forUpdateTs: startTs })
+  const release = (startTs: Ts): Promise<unknown> =>
+    ask('KvPessimisticRollback', { keys: [], startTs, forUpdateTs: startTs })
   await lock(holder, 'hot', 0)
   await lock(other, 'cold', 0)
   const [inherited, waiting] = [lock(heir, 'hot', 10_000), lock(other, 'hot', 10_000)]
@@ -98,7 +134,9 @@ test('a deadlock through a lock that has just changed hands is found at once', a
   await release(holder)
   t.same((await inherited).errors, [])
   const [startMs, closing] = [cluster.nowMs, lock(heir, 'cold', 10_000)]
-  const { errors: [error] } = await Promise.race([waiting, closing])
+  const {
+    errors: [error],
+  } = await Promise.race([waiting, closing])
   t.match(error, { kind: 'Deadlock', startTs: other, waitChain: [{ txn: heir, waitForTxn: other, key: key('cold') }] })
   t.ok(cluster.nowMs - startMs < 100, `after ${cluster.nowMs - startMs} simulated ms`)
   await release(other)

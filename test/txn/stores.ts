@@ -15,20 +15,29 @@ import type { Machine } from '../store/kit.js'
 import { tsAt } from './action-store.js'
 import type { Name } from './test-client.js'
 
-export interface Asked<N extends Name> { result?: RpcResult<N> }
+export interface Asked<N extends Name> {
+  result?: RpcResult<N>
+}
 
 export const key = (name: string): Uint8Array => utf8(`x\0\0\0${name}`)
 export const put = (name: string, value: string, more: Partial<Mutation> = {}): Mutation => ({
-  op: 'Put', key: key(name), value: utf8(value), assertion: 'None', pessimisticAction: 'SkipPessimisticCheck', expectedForUpdateTs: undefined, ...more,
+  op: 'Put',
+  key: key(name),
+  value: utf8(value),
+  assertion: 'None',
+  pessimisticAction: 'SkipPessimisticCheck',
+  expectedForUpdateTs: undefined,
+  ...more,
 })
 
 /** A store that does some things in another way. */
-export const around = (store: RegionStore, changes: Partial<RegionStore>): RegionStore => new Proxy(store, {
-  get: (target, name) => {
-    const own = (name in changes ? changes : target)[name as keyof RegionStore]
-    return typeof own === 'function' ? (own as () => void).bind(target) : own
-  },
-})
+export const around = (store: RegionStore, changes: Partial<RegionStore>): RegionStore =>
+  new Proxy(store, {
+    get: (target, name) => {
+      const own = (name in changes ? changes : target)[name as keyof RegionStore]
+      return typeof own === 'function' ? (own as () => void).bind(target) : own
+    },
+  })
 
 export class TxnStores {
   readonly cluster: StoreCluster
@@ -39,7 +48,9 @@ export class TxnStores {
 
   /** @param between  what transactions take for their store */
   constructor(
-    count = 3, config: Partial<StoreConfig> = {}, readonly between: (store: RegionStore) => RegionStore = store => store,
+    count = 3,
+    config: Partial<StoreConfig> = {},
+    readonly between: (store: RegionStore) => RegionStore = store => store,
     readonly leaderLocks = defaultLeaderLockLimits,
   ) {
     this.cluster = new StoreCluster(count, 1, config)
@@ -60,23 +71,38 @@ export class TxnStores {
   pdAheadMs = 0
 
   /** As PD tells it. */
-  now(): Ts { return tsAt(1_000_000 + this.pdAheadMs + Math.floor(this.cluster.world.nowMs), ++this.#logical) }
+  now(): Ts {
+    return tsAt(1_000_000 + this.pdAheadMs + Math.floor(this.cluster.world.nowMs), ++this.#logical)
+  }
 
-  #handlersOf(machine: Machine): RpcHandlers { return this.txnsOf(machine).handlers }
+  #handlersOf(machine: Machine): RpcHandlers {
+    return this.txnsOf(machine).handlers
+  }
 
   txnsOf(machine: Machine): Txns {
     const known = this.#txns.get(machine.id)
     if (known?.store === machine.store) return known!.txns
     const { env } = machine
     const txns = openTxns({
-      env, store: this.between(machine.store!), storeId: machine.id, askTimestamp: done => {
+      env,
+      store: this.between(machine.store!),
+      storeId: machine.id,
+      askTimestamp: done => {
         env.setTimer(this.timestampMs, () => {
           const now = this.now()
           if (this.timestampWayMs === 0) done(now)
-          else env.setTimer(this.timestampWayMs, () => { done(now) })
+          else
+            env.setTimer(this.timestampWayMs, () => {
+              done(now)
+            })
         })
       },
-      findDetector: done => { env.defer(() => { done(undefined) }) }, leaderLocks: this.leaderLocks,
+      findDetector: done => {
+        env.defer(() => {
+          done(undefined)
+        })
+      },
+      leaderLocks: this.leaderLocks,
       channelTo: to => this.#channel(machine, this.cluster.machines[to - 1]!),
     })
     this.#txns.set(machine.id, { store: machine.store, txns })
@@ -86,7 +112,12 @@ export class TxnStores {
   /** What stores ask each other, half a millisecond each way; a cut link is silent. */
   #channel(from: Machine, to: Machine): RpcChannel {
     const { cluster } = this
-    const send = <N extends RpcName>(name: N, request: Requests[N], { timeoutMs }: CallOptions, done: (result: CallResult<N>) => void): void => {
+    const send = <N extends RpcName>(
+      name: N,
+      request: Requests[N],
+      { timeoutMs }: CallOptions,
+      done: (result: CallResult<N>) => void,
+    ): void => {
       if (name === 'TellSafeTs') this.safeTsUpdates.push(request as Requests['TellSafeTs'])
       let isDone = false
       const end = (result: CallResult<N>): void => {
@@ -94,22 +125,42 @@ export class TxnStores {
         isDone = true
         done(result)
       }
-      from.env.setTimer(timeoutMs, () => { end({ answered: false, failure: { kind: 'Timeout', sent: true, reason: 'silence' } }) })
+      from.env.setTimer(timeoutMs, () => {
+        end({ answered: false, failure: { kind: 'Timeout', sent: true, reason: 'silence' } })
+      })
       cluster.world.at(cluster.world.nowMs + 0.5, () => {
         if (to.store === undefined || cluster.isCut(from.id, to.id)) return
         const handler = this.#handlersOf(to)[name] as RpcHandler<N>
-        const rpc = { remote: from.env.name, role: 'store', nodeId: from.id, features: 0n, arrivedAtMs: to.env.clock.monotonicMs() } as const
-        handler(request, result => {
-          if (!cluster.isCut(to.id, from.id)) from.env.setTimer(0.5, () => { end({ answered: true, result }) })
-        }, rpc)
+        const rpc = {
+          remote: from.env.name,
+          role: 'store',
+          nodeId: from.id,
+          features: 0n,
+          arrivedAtMs: to.env.clock.monotonicMs(),
+        } as const
+        handler(
+          request,
+          result => {
+            if (!cluster.isCut(to.id, from.id))
+              from.env.setTimer(0.5, () => {
+                end({ answered: true, result })
+              })
+          },
+          rpc,
+        )
       })
     }
     return { address: '', isConnected: true, send, close: () => {}, call: () => Promise.reject(new Error('not used')) }
   }
 
   /** Once, of one store; by default of whoever leads. The region is as that store knows it. */
-  ask<N extends Name>(name: N, request: Omit<Requests[N], 'context'>, machine = this.cluster.leader()!, timeoutMs = 60_000,
-    extras?: RequestExtras): Asked<N> {
+  ask<N extends Name>(
+    name: N,
+    request: Omit<Requests[N], 'context'>,
+    machine = this.cluster.leader()!,
+    timeoutMs = 60_000,
+    extras?: RequestExtras,
+  ): Asked<N> {
     const context = { ...this.cluster.context(machine.store!.peers(0)[0]!.region), timeoutMs, extras }
     return this.send(name, { ...request, context } as unknown as Requests[N], machine)
   }
@@ -119,32 +170,72 @@ export class TxnStores {
     const handler = this.#handlersOf(machine)[name] as RpcHandler<N>
     const arrivedAtMs = machine.env.clock.monotonicMs()
     const { takesNoFallback, waitsForCommits } = this
-    handler(request, result => { asked.result = result },
-      { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback, waitsForCommits })
+    handler(
+      request,
+      result => {
+        asked.result = result
+      },
+      { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback, waitsForCommits },
+    )
     return asked
   }
 
   /** The answer, which must be one. */
-  must<N extends Name>(name: N, request: Omit<Requests[N], 'context'>): Responses[N] { return this.answerOf(this.ask(name, request)) }
+  must<N extends Name>(name: N, request: Omit<Requests[N], 'context'>): Responses[N] {
+    return this.answerOf(this.ask(name, request))
+  }
 
   answerOf<N extends Name>(asked: Asked<N>, msMax = 5_000): Responses[N] {
     this.cluster.world.until(() => asked.result !== undefined, msMax)
-    if (asked.result?.ok !== true) throw new Error(`no answer: ${JSON.stringify(asked.result)}; ${this.cluster.fatal.join('; ')}`)
+    if (asked.result?.ok !== true)
+      throw new Error(`no answer: ${JSON.stringify(asked.result)}; ${this.cluster.fatal.join('; ')}`)
     return asked.result.value
   }
 
-  lockOf(startTs: Ts, name: string, waitMs = 0, more: Partial<Requests['KvPessimisticLock']> = {}): Omit<Requests['KvPessimisticLock'], 'context'> {
+  lockOf(
+    startTs: Ts,
+    name: string,
+    waitMs = 0,
+    more: Partial<Requests['KvPessimisticLock']> = {},
+  ): Omit<Requests['KvPessimisticLock'], 'context'> {
     return {
-      keys: [{ key: key(name), shouldNotExist: false }], primary: key(name), startTs, forUpdateTs: startTs, lockTtl: 20_000n, minCommitTs: tsZero,
-      returnValues: false, checkExistence: false, lockOnlyIfExists: false, allowLockWithConflict: false, waitMs, ...more,
+      keys: [{ key: key(name), shouldNotExist: false }],
+      primary: key(name),
+      startTs,
+      forUpdateTs: startTs,
+      lockTtl: 20_000n,
+      minCommitTs: tsZero,
+      returnValues: false,
+      checkExistence: false,
+      lockOnlyIfExists: false,
+      allowLockWithConflict: false,
+      waitMs,
+      ...more,
     }
   }
 
-  prewriteOf(startTs: Ts, mutations: readonly Mutation[], more: Partial<Requests['KvPrewrite']> = {}): Omit<Requests['KvPrewrite'], 'context'> {
+  prewriteOf(
+    startTs: Ts,
+    mutations: readonly Mutation[],
+    more: Partial<Requests['KvPrewrite']> = {},
+  ): Omit<Requests['KvPrewrite'], 'context'> {
     return {
-      mutations, primary: mutations[0]!.key, startTs, forUpdateTs: tsZero, skipConstraintCheck: false, isRetryRequest: false, assertionLevel: 'Off',
-      generation: 0n, lockTtl: 3_000n, txnSize: 1n, minCommitTs: tsNext(startTs), maxCommitTs: tsZero, secondaries: undefined, tryOnePc: false,
-      txnSource: 0n, ...more,
+      mutations,
+      primary: mutations[0]!.key,
+      startTs,
+      forUpdateTs: tsZero,
+      skipConstraintCheck: false,
+      isRetryRequest: false,
+      assertionLevel: 'Off',
+      generation: 0n,
+      lockTtl: 3_000n,
+      txnSize: 1n,
+      minCommitTs: tsNext(startTs),
+      maxCommitTs: tsZero,
+      secondaries: undefined,
+      tryOnePc: false,
+      txnSource: 0n,
+      ...more,
     }
   }
 

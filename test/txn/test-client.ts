@@ -14,8 +14,12 @@ export type Name = Exclude<keyof TxnRequests, 'ReportWaits' | 'ListLockWaits'>
 const timeoutMs = 20_000
 
 export const key = (name: string): Uint8Array => utf8(`x\0\0\0${name}`)
-export const contextOf = ({ region, leader }: RegionRoute): RequestContext =>
-  ({ regionId: region.regionId, epoch: region.epoch, peerId: leader!.peerId, timeoutMs })
+export const contextOf = ({ region, leader }: RegionRoute): RequestContext => ({
+  regionId: region.regionId,
+  epoch: region.epoch,
+  peerId: leader!.peerId,
+  timeoutMs,
+})
 
 /** A real cluster or a simulated one. */
 type Reached = Pick<SimCluster, 'stores' | 'connection' | 'pause'>
@@ -30,7 +34,9 @@ export class TestClient {
     this.#connection = cluster.connection()
   }
 
-  now(): Promise<Ts> { return this.#connection.pd.tso(1) }
+  now(): Promise<Ts> {
+    return this.#connection.pd.tso(1)
+  }
 
   async routeOf(at: Uint8Array): Promise<RegionRoute> {
     for (;;) {
@@ -51,32 +57,68 @@ export class TestClient {
     let answer: CallResult<N> | undefined
     for (let tries = 0; tries < 3_000; tries++) {
       const route = await this.routeOf(at)
-      answer = await this.call(name, route.leader!.storeId, { ...request, context: contextOf(route) } as unknown as Requests[N])
+      answer = await this.call(name, route.leader!.storeId, {
+        ...request,
+        context: contextOf(route),
+      } as unknown as Requests[N])
       if (answer.answered && answer.result.ok) return answer.result.value
       await this.#cluster.pause(20)
     }
     throw new Error(`${name} is not answered: ${JSON.stringify(answer)}`)
   }
 
-  prewrite(startTs: Ts, mutations: readonly Mutation[], more: Partial<Requests['KvPrewrite']> = {}): Promise<Responses['KvPrewrite']> {
+  prewrite(
+    startTs: Ts,
+    mutations: readonly Mutation[],
+    more: Partial<Requests['KvPrewrite']> = {},
+  ): Promise<Responses['KvPrewrite']> {
     const [{ key: primary }] = mutations as readonly [Mutation]
     return this.ask('KvPrewrite', primary, {
-      mutations, primary, startTs, forUpdateTs: tsZero, skipConstraintCheck: false, isRetryRequest: false, assertionLevel: 'Off',
-      generation: 0n, lockTtl: 3_000n, txnSize: 1n, minCommitTs: tsNext(startTs), maxCommitTs: tsZero, secondaries: undefined, tryOnePc: false,
-      txnSource: 0n, ...more,
+      mutations,
+      primary,
+      startTs,
+      forUpdateTs: tsZero,
+      skipConstraintCheck: false,
+      isRetryRequest: false,
+      assertionLevel: 'Off',
+      generation: 0n,
+      lockTtl: 3_000n,
+      txnSize: 1n,
+      minCommitTs: tsNext(startTs),
+      maxCommitTs: tsZero,
+      secondaries: undefined,
+      tryOnePc: false,
+      txnSource: 0n,
+      ...more,
     })
   }
 
   /** A pessimistic lock on one key. */
-  lock(startTs: Ts, name: string, waitMs: number, more: Partial<Requests['KvPessimisticLock']> = {}): Promise<Responses['KvPessimisticLock']> {
+  lock(
+    startTs: Ts,
+    name: string,
+    waitMs: number,
+    more: Partial<Requests['KvPessimisticLock']> = {},
+  ): Promise<Responses['KvPessimisticLock']> {
     return this.ask('KvPessimisticLock', key(name), {
-      keys: [{ key: key(name), shouldNotExist: false }], primary: key(name), startTs, forUpdateTs: startTs, lockTtl: 20_000n, minCommitTs: tsZero,
-      returnValues: true, checkExistence: false, lockOnlyIfExists: false, allowLockWithConflict: false, waitMs, ...more,
+      keys: [{ key: key(name), shouldNotExist: false }],
+      primary: key(name),
+      startTs,
+      forUpdateTs: startTs,
+      lockTtl: 20_000n,
+      minCommitTs: tsZero,
+      returnValues: true,
+      checkExistence: false,
+      lockOnlyIfExists: false,
+      allowLockWithConflict: false,
+      waitMs,
+      ...more,
     })
   }
 
   async unlock(startTs: Ts, ...names: readonly string[]): Promise<void> {
-    for (const name of names) await this.ask('KvPessimisticRollback', key(name), { keys: [key(name)], startTs, forUpdateTs: startTs })
+    for (const name of names)
+      await this.ask('KvPessimisticRollback', key(name), { keys: [key(name)], startTs, forUpdateTs: startTs })
   }
 
   /** Cuts the region so that a new one begins at this key. */

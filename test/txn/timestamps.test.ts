@@ -17,16 +17,27 @@ class Setup {
   readonly concurrency = new ConcurrencyManager()
   readonly asked: ((ts: Ts | undefined) => void)[] = []
   readonly timestamps = new Timestamps(
-    { clock: { monotonicMs: () => this.nowMs } } as unknown as Env, done => { this.asked.push(done) }, this.concurrency)
+    { clock: { monotonicMs: () => this.nowMs } } as unknown as Env,
+    done => {
+      this.asked.push(done)
+    },
+    this.concurrency,
+  )
 
   pdAheadMs = 0
 
-  get pdNow(): Ts { return tsAt(hour + this.nowMs + this.pdAheadMs) }
-  answer(): void { for (const done of this.asked.splice(0)) done(this.pdNow) }
-  isAway(): void { for (const done of this.asked.splice(0)) done(undefined) }
+  get pdNow(): Ts {
+    return tsAt(hour + this.nowMs + this.pdAheadMs)
+  }
+  answer(): void {
+    for (const done of this.asked.splice(0)) done(this.pdNow)
+  }
+  isAway(): void {
+    for (const done of this.asked.splice(0)) done(undefined)
+  }
 }
 
-t.test('after an idle hour, PD\'s current timestamp is accepted, and one of next year is not', t => {
+t.test("after an idle hour, PD's current timestamp is accepted, and one of next year is not", t => {
   const setup = new Setup()
   setup.timestamps.confirm(tsZero, () => {})
   setup.answer()
@@ -61,7 +72,9 @@ t.test('a new leader calculates no commit timestamp before it knows one of PD of
 t.test('regions that a store begins to lead share one timestamp, and are forgotten when it does not lead them', t => {
   const setup = new Setup()
   const { timestamps } = setup
-  const leads = (id: number): void => { timestamps.onLeading({ regionId: regionId(id) } as Region, term(6)) }
+  const leads = (id: number): void => {
+    timestamps.onLeading({ regionId: regionId(id) } as Region, term(6))
+  }
   for (let id = 1; id <= 1_000; id++) leads(id)
   t.equal(setup.asked.length, 1)
   setup.answer()
@@ -80,7 +93,11 @@ t.test('a timestamp that seems too far ahead is checked against PD, whose new le
   timestamps.confirm(tsZero, () => {})
   setup.answer()
   const reported: boolean[] = []
-  const confirm = (ts: Ts): void => { timestamps.confirm(ts, isKnown => { reported.push(isKnown) }) }
+  const confirm = (ts: Ts): void => {
+    timestamps.confirm(ts, isKnown => {
+      reported.push(isKnown)
+    })
+  }
   confirm(setup.pdNow)
   confirm(tsMax)
   t.same([reported, setup.asked.length], [[true, true], 0], 'nothing to ask')

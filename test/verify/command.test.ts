@@ -23,8 +23,12 @@ function karst(...args: string[]): Promise<{ code: number | null; out: string; e
     const child = spawn(process.execPath, [program, 'verify', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
     const timer = setTimeout(() => child.kill('SIGKILL'), 600_000)
     const text = { out: '', err: '' }
-    child.stdout.on('data', (part: Buffer) => { text.out += String(part) })
-    child.stderr.on('data', (part: Buffer) => { text.err += String(part) })
+    child.stdout.on('data', (part: Buffer) => {
+      text.out += String(part)
+    })
+    child.stderr.on('data', (part: Buffer) => {
+      text.err += String(part)
+    })
     child.on('error', reject)
     child.on('close', code => {
       clearTimeout(timer)
@@ -43,8 +47,10 @@ const clients = ['--clients', String(rounds(3, 8))]
 function history(name: string, value: number): string {
   const path = join(folder, name)
   const lines = [
-    { process: 1, type: 'invoke', f: 'write', key: 'k', value: 7, time_ns: 1 }, { process: 1, type: 'ok', f: 'write', key: 'k', time_ns: 2 },
-    { process: 1, type: 'invoke', f: 'read', key: 'k', time_ns: 3 }, { process: 1, type: 'ok', f: 'read', key: 'k', value, time_ns: 4 },
+    { process: 1, type: 'invoke', f: 'write', key: 'k', value: 7, time_ns: 1 },
+    { process: 1, type: 'ok', f: 'write', key: 'k', time_ns: 2 },
+    { process: 1, type: 'invoke', f: 'read', key: 'k', time_ns: 3 },
+    { process: 1, type: 'ok', f: 'read', key: 'k', value, time_ns: 4 },
   ]
   writeFileSync(path, lines.map(line => JSON.stringify(line)).join('\n'))
   return path
@@ -60,7 +66,8 @@ t.test('check: 0 for an order that explains it, 1 for none, 2 for what is no his
   const snapshots = (name: string, list: number[]): string => {
     const path = join(folder, name)
     const lines = [
-      { process: 1, type: 'invoke', f: 'txn', value: [['append', 'x', 1]], time_ns: 1 }, { process: 1, type: 'ok', f: 'txn', time_ns: 2 },
+      { process: 1, type: 'invoke', f: 'txn', value: [['append', 'x', 1]], time_ns: 1 },
+      { process: 1, type: 'ok', f: 'txn', time_ns: 2 },
       { process: 2, type: 'invoke', f: 'txn', value: [['r', 'x', null]], time_ns: 3 },
       { process: 2, type: 'ok', f: 'txn', value: [['r', 'x', list]], time_ns: 4 },
     ]
@@ -100,8 +107,19 @@ t.test('register against a cluster that runs: a verdict, and a history that says
   const cluster = await startCluster()
   t.teardown(() => cluster.close())
   const path = join(folder, 'register.jsonl')
-  const run = await karst('register', '--pd', cluster.pdAddresses.join(','), '--seconds', String(rounds(2, 5)), ...clients, '--seed', '5',
-    '--history', path, '--json')
+  const run = await karst(
+    'register',
+    '--pd',
+    cluster.pdAddresses.join(','),
+    '--seconds',
+    String(rounds(2, 5)),
+    ...clients,
+    '--seed',
+    '5',
+    '--history',
+    path,
+    '--json',
+  )
   t.equal(run.code, 0, run.err)
   const report = JSON.parse(run.out) as { verdict: string; seed: number; replay: string; operations: { ok: number } }
   t.equal(report.verdict, 'passed')
@@ -113,15 +131,40 @@ t.test('register against a cluster that runs: a verdict, and a history that says
 })
 
 t.test('register with own processes and faults', async t => {
-  const run = await karst('register', '--seconds', '2', '--rounds', '2', '--every', '5000', ...clients, '--seed', '5', '--faults', 'kill-leader,pause',
-    '--json')
+  const run = await karst(
+    'register',
+    '--seconds',
+    '2',
+    '--rounds',
+    '2',
+    '--every',
+    '5000',
+    ...clients,
+    '--seed',
+    '5',
+    '--faults',
+    'kill-leader,pause',
+    '--json',
+  )
   t.equal(run.code, 0, run.out + run.err)
   const report = JSON.parse(run.out) as { verdict: string; faults: { kind: string; bit: boolean }[] }
-  t.same([report.verdict, report.faults.map(fault => [fault.kind, fault.bit])], ['passed', [['kill-leader', true], ['pause', true]]])
+  t.same(
+    [report.verdict, report.faults.map(fault => [fault.kind, fault.bit])],
+    [
+      'passed',
+      [
+        ['kill-leader', true],
+        ['pause', true],
+      ],
+    ],
+  )
 })
 
 t.test('tso: each fault has an effect, and timestamps only rise', async t => {
   const { code, out } = await karst('tso', '--rounds', '6', '--seed', '5', '--json')
-  t.match(JSON.parse(out), { verdict: 'passed', faults: ['kill', 'clock', 'pause', 'transfer', 'kill-all', 'partition'].map(kind => ({ kind, bit: true })) })
+  t.match(JSON.parse(out), {
+    verdict: 'passed',
+    faults: ['kill', 'clock', 'pause', 'transfer', 'kill-all', 'partition'].map(kind => ({ kind, bit: true })),
+  })
   t.equal(code, 0)
 })

@@ -28,7 +28,10 @@ function story(...txns: (readonly [number, number, string, (Type | 'pessimistic'
   const lines = txns.flatMap(([begin, end, text, how = 'ok'], process) => {
     const type = how === 'pessimistic' ? 'ok' : how
     const line = { process, f: 'txn', value: micros(text), pessimistic: how === 'pessimistic' }
-    return [{ ...line, type: 'invoke' as const, time_ns: begin }, { ...line, type, time_ns: end }]
+    return [
+      { ...line, type: 'invoke' as const, time_ns: begin },
+      { ...line, type, time_ns: end },
+    ]
   })
   return lines.sort((left, right) => left.time_ns - right.time_ns)
 }
@@ -38,16 +41,26 @@ const kinds = (...txns: Parameters<typeof story>): string =>
 t.test('list-append: what strict snapshot isolation allows', async t => {
   t.equal(kinds([1, 2, 'x: x+1'], [3, 4, 'x:1 x+2'], [5, 6, 'x:1,2']), '')
   t.equal(kinds([1, 9, 'x: y: x+1'], [1, 9, 'x: y: y+2'], [10, 11, 'x:1 y:2']), '', 'write skew')
-  t.equal(kinds([1, 2, 'x: x+1', 'info'], [3, 4, 'x:'], [5, 6, 'x:1'], [7, 8, 'x:1']), '', 'an unknown outcome comes late')
+  t.equal(
+    kinds([1, 2, 'x: x+1', 'info'], [3, 4, 'x:'], [5, 6, 'x:1'], [7, 8, 'x:1']),
+    '',
+    'an unknown outcome comes late',
+  )
   t.equal(kinds([1, 2, 'x: x+1', 'info'], [3, 4, 'x:'], [5, 6, 'x:']), '', 'or never')
   t.equal(kinds([1, 2, 'x: x+1', 'fail'], [3, 4, 'x:']), '')
   t.equal(kinds([1, 5, 'x: x+1'], [5, 6, 'x:']), '', 'equal stamps are concurrent')
-  t.equal(kinds([1, 9, 'y: x!1 x+2', 'pessimistic'], [2, 3, 'x: x+1'], [10, 11, 'x:1,2']), '', 'who locks reads what is newest')
+  t.equal(
+    kinds([1, 9, 'y: x!1 x+2', 'pessimistic'], [2, 3, 'x: x+1'], [10, 11, 'x:1,2']),
+    '',
+    'who locks reads what is newest',
+  )
   t.equal(kinds([1, 2, 'x: x+1 x:1 x+2 x:1,2'], [3, 4, 'x:1,2']), '', 'own appends')
 })
 
 t.test('list-append: what it forbids has a name', async t => {
-  const is = (name: string, ...txns: Parameters<typeof story>): void => { t.equal(kinds(...txns), name) }
+  const is = (name: string, ...txns: Parameters<typeof story>): void => {
+    t.equal(kinds(...txns), name)
+  }
   is('G0', [1, 9, 'x+1 y+1'], [1, 9, 'x+2 y+2'], [10, 11, 'x:1,2 y:2,1'])
   is('G1a', [1, 2, 'x: x+1', 'fail'], [3, 4, 'x:1'])
   is('G1b', [1, 9, 'x: x+1 x+2'], [2, 3, 'x:1'], [10, 11, 'x:1,2'])
@@ -70,7 +83,12 @@ t.test('list-append: what it forbids has a name', async t => {
 t.test('list-append: histories of a store that has snapshots pass; those of one with a bug do not', async t => {
   for (let seed = 1; seed <= 60; seed++) {
     const { findings } = checkListAppend(appendHistory(seededRandom(seed), undefined), 'byIndex')
-    if (findings.length > 0) t.same(findings.map(({ text }) => text), [], `seed ${seed}`)
+    if (findings.length > 0)
+      t.same(
+        findings.map(({ text }) => text),
+        [],
+        `seed ${seed}`,
+      )
   }
   for (const bug of storeBugs) {
     let found = 0
@@ -91,9 +109,13 @@ t.test('write skew is counted where each key is written once', async t => {
 
 t.test('timestamps', async t => {
   const found = (...given: (readonly [begin: number, end: number, ts: number])[]): string => {
-    const lines = given.flatMap(([begin, end, ts], process): TxnLine[] =>
-      [{ process, type: 'invoke', f: 'tso', time_ns: begin }, { process, type: 'ok', f: 'tso', time_ns: end, value: String(ts) }])
-    return checkTimestamps(lines.toSorted((left, right) => Number(left.time_ns) - Number(right.time_ns))).map(({ kind }) => kind).join()
+    const lines = given.flatMap(([begin, end, ts], process): TxnLine[] => [
+      { process, type: 'invoke', f: 'tso', time_ns: begin },
+      { process, type: 'ok', f: 'tso', time_ns: end, value: String(ts) },
+    ])
+    return checkTimestamps(lines.toSorted((left, right) => Number(left.time_ns) - Number(right.time_ns)))
+      .map(({ kind }) => kind)
+      .join()
   }
   t.equal(found([1, 2, 10], [3, 4, 11], [3, 5, 13], [4, 6, 12]), '')
   t.equal(found([1, 9, 12], [2, 3, 11], [4, 5, 13]), '', 'an answer may come late')
@@ -104,10 +126,20 @@ t.test('timestamps', async t => {
 t.test('bank', async t => {
   const rules = { accounts: ['a', 'b'], balance: 10 }
   type Line = readonly [string, unknown, Type?]
-  const lines = (...calls: Line[]): TxnLine[] => calls.flatMap(([f, value, type = 'ok'], process): TxnLine[] =>
-    [{ process, f, type: 'invoke', value: f === 'read' ? null : value }, { process, f, type, value }])
-  const found = (...calls: Line[]): string => checkBank(lines(...calls), rules, 'byIndex').map(({ text }) => text).join()
-  const move = (amount: number, type: Type = 'ok'): [string, unknown, Type] => ['transfer', { from: 'a', to: 'b', amount }, type]
+  const lines = (...calls: Line[]): TxnLine[] =>
+    calls.flatMap(([f, value, type = 'ok'], process): TxnLine[] => [
+      { process, f, type: 'invoke', value: f === 'read' ? null : value },
+      { process, f, type, value },
+    ])
+  const found = (...calls: Line[]): string =>
+    checkBank(lines(...calls), rules, 'byIndex')
+      .map(({ text }) => text)
+      .join()
+  const move = (amount: number, type: Type = 'ok'): [string, unknown, Type] => [
+    'transfer',
+    { from: 'a', to: 'b', amount },
+    type,
+  ]
   t.equal(found(move(3), ['read', { a: 7, b: 13 }]), '')
   t.equal(found(move(3, 'info'), ['read', { a: 10, b: 10 }]), '', 'nobody knows')
   t.equal(found(move(3, 'info'), move(2, 'info'), move(1), ['read', { a: 7, b: 13 }]), '', 'one of them has happened')
@@ -122,20 +154,34 @@ t.test('bank', async t => {
 t.test('stored versions are compared with the outcomes that clients received', async t => {
   const ts = (value: number): Ts => BigInt(value) as Ts
   const record = (more: Partial<TxnRecord>): TxnRecord => ({
-    startTs: ts(5), mode: '2pc', floorTs: ts(0), reads: [], writes: new Map([['x', 'new'], ['y', 'new']]),
-    fate: { kind: 'committed', commitTs: ts(8) }, ...more,
+    startTs: ts(5),
+    mode: '2pc',
+    floorTs: ts(0),
+    reads: [],
+    writes: new Map([
+      ['x', 'new'],
+      ['y', 'new'],
+    ]),
+    fate: { kind: 'committed', commitTs: ts(8) },
+    ...more,
   })
   const stored = [
-    { key: 'x', startTs: ts(1), commitTs: ts(2), value: 'old' }, { key: 'x', startTs: ts(5), commitTs: ts(8), value: 'new' },
+    { key: 'x', startTs: ts(1), commitTs: ts(2), value: 'old' },
+    { key: 'x', startTs: ts(5), commitTs: ts(8), value: 'new' },
     { key: 'y', startTs: ts(5), commitTs: ts(8), value: 'new' },
   ]
   const found = (more: Partial<TxnRecord>, versions = stored): string =>
-    checkStoredVersions(versions, [record(more)]).map(({ kind }) => kind).join()
+    checkStoredVersions(versions, [record(more)])
+      .map(({ kind }) => kind)
+      .join()
   const read = (value: string | undefined): TxnRecord['reads'] => [{ key: 'x', value, isLocked: false }]
   t.equal(found({ reads: read('old') }), '')
   t.equal(found({ fate: { kind: 'unknown', reason: '' } }), '')
   t.equal(found({ reads: read(undefined) }), 'wrong-version,lost-update')
-  t.equal(found({ reads: read('old') }, [...stored, { key: 'x', startTs: ts(6), commitTs: ts(7), value: 'between' }]), 'lost-update')
+  t.equal(
+    found({ reads: read('old') }, [...stored, { key: 'x', startTs: ts(6), commitTs: ts(7), value: 'between' }]),
+    'lost-update',
+  )
   t.equal(found({}, stored.slice(0, 2)), 'partial')
   t.equal(found({}, [...stored.slice(0, 2), { ...stored[2]!, commitTs: ts(9) }]), 'partial')
   t.equal(found({}, stored.slice(0, 1)), 'lost-write')
@@ -144,10 +190,13 @@ t.test('stored versions are compared with the outcomes that clients received', a
 })
 
 t.test('exact reads: what is committed at or below the start timestamp, and nothing else', async t => {
-  const checked = (startTs: number, read: string): string => checkExactReads([
-    { process: 0, type: 'ok', f: 'txn', value: micros('x: x+1 x:1'), start_ts: '5', commit_ts: '10' },
-    { process: 1, type: 'ok', f: 'txn', value: micros(read), start_ts: String(startTs) },
-  ]).map(({ text }) => text).join()
+  const checked = (startTs: number, read: string): string =>
+    checkExactReads([
+      { process: 0, type: 'ok', f: 'txn', value: micros('x: x+1 x:1'), start_ts: '5', commit_ts: '10' },
+      { process: 1, type: 'ok', f: 'txn', value: micros(read), start_ts: String(startTs) },
+    ])
+      .map(({ text }) => text)
+      .join()
   t.same([checked(9, 'x:'), checked(10, 'x:1'), checked(9, 'x!1'), checked(11, 'x:1,2')], ['', '', '', ''])
   t.equal(checked(10, 'x:'), 'a read of x at 10 lacks 1, which was committed at 10')
   t.equal(checked(9, 'x:1'), 'a read of x at 9 shows 1, which was committed at 10')

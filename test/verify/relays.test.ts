@@ -12,7 +12,7 @@ const sent = randomBytes(300_000)
 
 /** @param draw  what the relay's random source always returns @returns what has arrived behind the relay when the connection is over */
 async function through(t: Test, kind: Disturbance, draw: number): Promise<Buffer> {
-  const [front, back] = await freePorts(2) as [number, number]
+  const [front, back] = (await freePorts(2)) as [number, number]
   const address = `127.0.0.1:${front}`
   const server = createServer().listen(back, '127.0.0.1')
   await once(server, 'listening')
@@ -20,10 +20,15 @@ async function through(t: Test, kind: Disturbance, draw: number): Promise<Buffer
   await relays.open(address, `127.0.0.1:${back}`)
   relays.disturb({ address, nodeId: 1 }, kind, () => draw)
   const caller = connect(front, '127.0.0.1').on('error', () => {})
-  const [callee] = await once(server, 'connection') as [Socket]
+  const [callee] = (await once(server, 'connection')) as [Socket]
   const pieces: Buffer[] = []
   caller.end(sent)
-  await new Promise(resolve => callee.on('data', (bytes: Buffer) => pieces.push(bytes)).on('error', () => {}).on('close', resolve))
+  await new Promise(resolve =>
+    callee
+      .on('data', (bytes: Buffer) => pieces.push(bytes))
+      .on('error', () => {})
+      .on('close', resolve),
+  )
   t.same([relays.heal(), relays.heal()], [true, false], 'it bit')
   caller.destroy()
   relays.close()

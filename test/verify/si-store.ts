@@ -2,14 +2,28 @@ import type { Random } from '../../src/common/env.js'
 import type { TxnLine } from '../../src/verify/isolation/history.js'
 
 /** What a store may do wrong: a checker of its histories must see it. */
-export const storeBugs = ['no conflict check', 'old snapshot', 'keys become visible one by one', 'dirty reads', 'commits get lost',
-  'said to have failed'] as const
+export const storeBugs = [
+  'no conflict check',
+  'old snapshot',
+  'keys become visible one by one',
+  'dirty reads',
+  'commits get lost',
+  'said to have failed',
+] as const
 export type StoreBug = (typeof storeBugs)[number]
 
-interface Version { readonly at: number; readonly list: readonly number[]; readonly txn: number }
+interface Version {
+  readonly at: number
+  readonly list: readonly number[]
+  readonly txn: number
+}
 interface Running {
-  readonly process: number; readonly snapshot: number; readonly keys: readonly string[]; readonly reads: Map<string, readonly number[]>
-  readonly appends: Map<string, number>; left: readonly string[]
+  readonly process: number
+  readonly snapshot: number
+  readonly keys: readonly string[]
+  readonly reads: Map<string, readonly number[]>
+  readonly appends: Map<string, number>
+  left: readonly string[]
 }
 
 const keys = ['x', 'y', 'z']
@@ -21,16 +35,23 @@ export function appendHistory(random: Random, bug: StoreBug | undefined): TxnLin
   const lines: TxnLine[] = []
   const running: Running[] = []
   let [clock, process, element] = [0, 0, 0]
-  const micros = ({ keys: all, reads, appends }: Running): unknown[] => all.flatMap(key =>
-    [['r', key, reads.get(key) ?? null], ...(appends.has(key) ? [['append', key, appends.get(key)]] : [])])
+  const micros = ({ keys: all, reads, appends }: Running): unknown[] =>
+    all.flatMap(key => [
+      ['r', key, reads.get(key) ?? null],
+      ...(appends.has(key) ? [['append', key, appends.get(key)]] : []),
+    ])
 
   const begin = (): void => {
     const count = 1 + random.below(keys.length)
     const chosen = keys.filter((_key, at) => (at + process) % keys.length < count)
     const isOld = bug === 'old snapshot' && random.below(8) === 0
     const txn: Running = {
-      process: process++, snapshot: isOld ? Math.max(0, clock - 3) : clock, keys: chosen, reads: new Map(),
-      appends: new Map(chosen.filter(() => random.below(2) === 0).map(key => [key, ++element])), left: chosen,
+      process: process++,
+      snapshot: isOld ? Math.max(0, clock - 3) : clock,
+      keys: chosen,
+      reads: new Map(),
+      appends: new Map(chosen.filter(() => random.below(2) === 0).map(key => [key, ++element])),
+      left: chosen,
     }
     running.push(txn)
     lines.push({ process: txn.process, type: 'invoke', f: 'txn', value: micros(txn) })
@@ -40,27 +61,36 @@ export function appendHistory(random: Random, bug: StoreBug | undefined): TxnLin
     txn.left = left
     const seen = versions.get(key!)!.findLast(({ at }) => at <= txn.snapshot)?.list ?? []
     const isDirty = bug === 'dirty reads' && random.below(8) === 0
-    const dirty = isDirty ? running.find(other => other !== txn && other.reads.has(key!) && other.appends.has(key!)) : undefined
+    const dirty = isDirty
+      ? running.find(other => other !== txn && other.reads.has(key!) && other.appends.has(key!))
+      : undefined
     txn.reads.set(key!, dirty === undefined ? seen : [...dirty.reads.get(key!)!, dirty.appends.get(key!)!])
   }
   const end = (txn: Running): void => {
     running.splice(running.indexOf(txn), 1)
-    const isBeaten = [...txn.appends.keys()].some(key =>
-      (versions.get(key)!.at(-1)?.at ?? 0) > txn.snapshot || late.some(one => one.key === key))
+    const isBeaten = [...txn.appends.keys()].some(
+      key => (versions.get(key)!.at(-1)?.at ?? 0) > txn.snapshot || late.some(one => one.key === key),
+    )
     const isRefused = isBeaten && !(bug === 'no conflict check' && random.below(4) === 0)
     const at = ++clock
     const isLost = bug === 'commits get lost' && random.below(15) === 0
     if (!isRefused && !isLost) {
       for (const [key, value] of txn.appends) {
-        const newest = bug === 'no conflict check' ? versions.get(key)!.at(-1)?.list ?? [] : txn.reads.get(key)!
+        const newest = bug === 'no conflict check' ? (versions.get(key)!.at(-1)?.list ?? []) : txn.reads.get(key)!
         const version = { at, list: [...newest, value], txn: txn.process }
-        if (bug === 'keys become visible one by one' && txn.appends.size > 1 && random.below(3) === 0) late.push({ key, version })
+        if (bug === 'keys become visible one by one' && txn.appends.size > 1 && random.below(3) === 0)
+          late.push({ key, version })
         else versions.get(key)!.push(version)
       }
     }
     const isLie = bug === 'said to have failed' && random.below(10) === 0
     const isOpen = random.below(12) === 0
-    lines.push({ process: txn.process, type: isRefused || isLie ? 'fail' : isOpen ? 'info' : 'ok', f: 'txn', value: micros(txn) })
+    lines.push({
+      process: txn.process,
+      type: isRefused || isLie ? 'fail' : isOpen ? 'info' : 'ok',
+      f: 'txn',
+      value: micros(txn),
+    })
   }
 
   for (let steps = 0; steps < 600 || running.length > 0; steps++) {

@@ -18,7 +18,14 @@ t.teardown(() => cluster.close())
 await cluster.settled()
 const { pdAddresses } = cluster
 const common = {
-  pdAddresses, cluster: undefined, seconds: 1, rounds: undefined, clients: 6, faults: [], historyPath: undefined, okPerSecondMin: 1,
+  pdAddresses,
+  cluster: undefined,
+  seconds: 1,
+  rounds: undefined,
+  clients: 6,
+  faults: [],
+  historyPath: undefined,
+  okPerSecondMin: 1,
 }
 
 for (const workload of ['append', 'bank', 'skew'] as const) {
@@ -31,8 +38,19 @@ for (const workload of ['append', 'bank', 'skew'] as const) {
 
 t.test('a short run that leaves most accounts unchanged', async t => {
   const keys = 2_000
-  const run = await runTxnCheck({ ...common, workload: 'bank', keys, seed: 10, seconds: 0.2, clients: 1, okPerSecondMin: 0 })
-  t.same(run.reasons.filter(reason => /changes/.test(reason)), [])
+  const run = await runTxnCheck({
+    ...common,
+    workload: 'bank',
+    keys,
+    seed: 10,
+    seconds: 0.2,
+    clients: 1,
+    okPerSecondMin: 0,
+  })
+  t.same(
+    run.reasons.filter(reason => /changes/.test(reason)),
+    [],
+  )
   t.ok(run.versionsWatched < keys, `${run.versionsWatched} versions`)
 })
 
@@ -50,24 +68,46 @@ t.test('registers of which each operation is a transaction', async t => {
 t.test('after a client crashes between any two steps, the next reader finds all or nothing', async t => {
   const { pd } = cluster.connection()
   const border = engineKeyOf('right')
-  await waitFor('two regions', patienceMs, async () => {
-    const region = (await pd.getRegion(border))!.region
-    if (equalBytes(region.startKey, border)) return true
-    await pd.addOperator({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: [border] })
-    return undefined
-  }, 100)
-  const living = openTxnClient(pdAddresses, patienceMs, error => { throw error })
+  await waitFor(
+    'two regions',
+    patienceMs,
+    async () => {
+      const region = (await pd.getRegion(border))!.region
+      if (equalBytes(region.startKey, border)) return true
+      await pd.addOperator({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: [border] })
+      return undefined
+    },
+    100,
+  )
+  const living = openTxnClient(pdAddresses, patienceMs, error => {
+    throw error
+  })
   const found = new Map<string, number>()
   const one = async (mode: (typeof commitModes)[number], steps: number): Promise<void> => {
     let left = steps
-    const dying = openTxnClient(pdAddresses, patienceMs, () => {}, () => { if (left-- <= 0) throw new Error('died') })
+    const dying = openTxnClient(
+      pdAddresses,
+      patienceMs,
+      () => {},
+      () => {
+        if (left-- <= 0) throw new Error('died')
+      },
+    )
     const keys = ['left', 'right'].map(side => `${side}/${mode}/${steps}`)
-    const end = await dying.client.begin({ isPessimistic: steps % 2 === 0, mode }).then(async txn => {
-      for (const key of keys) txn.put(key, 'new')
-      return (await txn.commit()).kind
-    }).catch((error: Error) => error.message)
+    const end = await dying.client
+      .begin({ isPessimistic: steps % 2 === 0, mode })
+      .then(async txn => {
+        for (const key of keys) txn.put(key, 'new')
+        return (await txn.commit()).kind
+      })
+      .catch((error: Error) => error.message)
     const values = await (await living.client.begin({ isPessimistic: false, mode })).get(keys)
-    const isRight = end === 'committed' ? values.size === 2 : end === 'failed' ? values.size === 0 : values.size === 0 || values.size === 2
+    const isRight =
+      end === 'committed'
+        ? values.size === 2
+        : end === 'failed'
+          ? values.size === 0
+          : values.size === 0 || values.size === 2
     t.ok(isRight, `${mode}, ${steps} steps: ${end}, and ${values.size} of 2 keys`)
     found.set(`${end} ${values.size}`, (found.get(`${end} ${values.size}`) ?? 0) + 1)
     dying.close()

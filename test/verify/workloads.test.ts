@@ -16,16 +16,23 @@ import { exitCodeOf, assess } from '../../src/verify/verdict.js'
 import type { Evidence } from '../../src/verify/verdict.js'
 import { classify, sleep, waitFor } from '../../src/verify/waiting.js'
 
-const bytes = (text: string | undefined): Uint8Array | undefined => text === undefined ? undefined : new TextEncoder().encode(text)
+const bytes = (text: string | undefined): Uint8Array | undefined =>
+  text === undefined ? undefined : new TextEncoder().encode(text)
 
 type Lie = 'none' | 'lost write' | 'stale read' | 'refused but done' | 'double swap' | 'delete ignored' | 'unknown'
 
 /** A register per key that takes a moment for everything, and lies now and then. */
 class MemoryRegister implements RegisterClient {
   readonly #old = new Map<string, string | undefined>()
-  constructor(readonly values: Map<string, string | undefined>, readonly lie: Lie, readonly random: () => number) {}
+  constructor(
+    readonly values: Map<string, string | undefined>,
+    readonly lie: Lie,
+    readonly random: () => number,
+  ) {}
 
-  #lies(lie: Lie, part = 0.1): boolean { return this.lie === lie && this.random() < part }
+  #lies(lie: Lie, part = 0.1): boolean {
+    return this.lie === lie && this.random() < part
+  }
 
   async #apply(key: string, value: string | undefined): Promise<void> {
     await sleep(this.random() * 2)
@@ -45,10 +52,18 @@ class MemoryRegister implements RegisterClient {
     return bytes(this.#lies('stale read') ? this.#old.get(key) : this.values.get(key))
   }
 
-  put(key: string, value: string): Promise<void> { return this.#apply(key, value) }
-  delete(key: string): Promise<void> { return this.#lies('delete ignored', 0.5) ? sleep(1) : this.#apply(key, undefined) }
+  put(key: string, value: string): Promise<void> {
+    return this.#apply(key, value)
+  }
+  delete(key: string): Promise<void> {
+    return this.#lies('delete ignored', 0.5) ? sleep(1) : this.#apply(key, undefined)
+  }
 
-  async compareAndSwap(key: string, expected: string | undefined, value: string): Promise<{ swapped: boolean; previous: Uint8Array | undefined }> {
+  async compareAndSwap(
+    key: string,
+    expected: string | undefined,
+    value: string,
+  ): Promise<{ swapped: boolean; previous: Uint8Array | undefined }> {
     await sleep(this.random())
     const previous = this.values.get(key)
     const swapped = previous === expected || this.#lies('double swap')
@@ -57,16 +72,25 @@ class MemoryRegister implements RegisterClient {
   }
 }
 
-async function runOn(lie: Lie, seed: number, path?: string): Promise<{ verdict: string; ok: number; info: number; fail: number }> {
+async function runOn(
+  lie: Lie,
+  seed: number,
+  path?: string,
+): Promise<{ verdict: string; ok: number; info: number; fail: number }> {
   const values = new Map<string, string | undefined>()
   const random = seededRandom(seed)
   const recorder = new HistoryRecorder(path)
   const stop = new AbortController()
   const running = runRegister({
-    clients: Array.from({ length: 6 }, () => new MemoryRegister(values, lie, random)), keys: ['a', 'b'], recorder, classify, random,
-    signal: stop.signal, thinkMs: 0,
+    clients: Array.from({ length: 6 }, () => new MemoryRegister(values, lie, random)),
+    keys: ['a', 'b'],
+    recorder,
+    classify,
+    random,
+    signal: stop.signal,
+    thinkMs: 0,
   })
-  await waitFor('enough operations', 60_000, () => recorder.lines.length > 2_000 ? true : undefined, 5)
+  await waitFor('enough operations', 60_000, () => (recorder.lines.length > 2_000 ? true : undefined), 5)
   stop.abort()
   const totals = await running
   recorder.close()
@@ -96,21 +120,28 @@ t.test('the audit of acknowledged writes', async t => {
   const stored = new Map<string, string>()
   let calls = 0
   let isBroken = false
-  const client = (treat: (call: number, key: string, value: string) => void) => ({ raw: {
-    put: async (key: string, value: string): Promise<void> => {
-      await sleep(0)
-      treat(calls++, key, value)
+  const client = (treat: (call: number, key: string, value: string) => void) => ({
+    raw: {
+      put: async (key: string, value: string): Promise<void> => {
+        await sleep(0)
+        treat(calls++, key, value)
+      },
+      batchGet: async (keys: readonly string[]): Promise<(Uint8Array | undefined)[]> =>
+        keys.map(key => bytes(stored.get(key))),
     },
-    batchGet: async (keys: readonly string[]): Promise<(Uint8Array | undefined)[]> => keys.map(key => bytes(stored.get(key))),
-  } })
-  const audit = async (treat: (call: number, key: string, value: string) => void): Promise<{ wrong: string[]; survival: Survival }> => {
+  })
+  const audit = async (
+    treat: (call: number, key: string, value: string) => void,
+  ): Promise<{ wrong: string[]; survival: Survival }> => {
     stored.clear()
     calls = 0
     const survival = new Survival('s/')
     const stop = new AbortController()
     const one = client(treat)
-    await Promise.all([survival.load([one, one], 4, stop.signal, 100),
-      waitFor('enough writes', 60_000, () => calls > 100 || isBroken ? true : undefined, 5).then(() => stop.abort())])
+    await Promise.all([
+      survival.load([one, one], 4, stop.signal, 100),
+      waitFor('enough writes', 60_000, () => (calls > 100 || isBroken ? true : undefined), 5).then(() => stop.abort()),
+    ])
     return { wrong: await survival.check(one), survival }
   }
   const good = await audit((call, key, value) => {
@@ -120,9 +151,18 @@ t.test('the audit of acknowledged writes', async t => {
   })
   t.same(good.wrong, [])
   t.ok(good.survival.acknowledged.length > 5 && good.survival.unknown > 5 && good.survival.refused.length > 5)
-  const lost = await audit((call, key, value) => { if (call !== 7) stored.set(key, value) })
+  const lost = await audit((call, key, value) => {
+    if (call !== 7) stored.set(key, value)
+  })
   t.match(lost.wrong, [/acknowledged write of s\/000000007 is lost/])
-  t.same(await lost.survival.check(client(() => {}), 8), [], 'what was looked at already may be left out')
+  t.same(
+    await lost.survival.check(
+      client(() => {}),
+      8,
+    ),
+    [],
+    'what was looked at already may be left out',
+  )
   const changed = await audit((call, key, value) => stored.set(key, call === 3 ? 'other' : value))
   t.match(changed.wrong, [/000000003 holds "other"/])
   const late = await audit((call, key, value) => {
@@ -130,16 +170,27 @@ t.test('the audit of acknowledged writes', async t => {
     if (call === 5) throw new TimeoutError(1, 'a lie')
   })
   t.match(late.wrong, [/000000005 is there although/])
-  await t.rejects(audit(() => {
-    isBroken = true
-    throw new RangeError('a bug of the client')
-  }), RangeError, 'an error that is no KarstError ends the run')
+  await t.rejects(
+    audit(() => {
+      isBroken = true
+      throw new RangeError('a bug of the client')
+    }),
+    RangeError,
+    'an error that is no KarstError ends the run',
+  )
 })
 
 t.test('verdict: too little of anything is void, a violation always counts', async t => {
   const good: Evidence = {
-    violations: [], undecided: [], operations: { ok: 100, fail: 1, info: 1 }, okMin: 100, faultsWanted: ['kill'],
-    faults: [{ kind: 'kill', nodes: ['store-1'], bit: false, struckAtMs: 0 }, { kind: 'kill', nodes: ['store-1'], bit: true, struckAtMs: 0 }],
+    violations: [],
+    undecided: [],
+    operations: { ok: 100, fail: 1, info: 1 },
+    okMin: 100,
+    faultsWanted: ['kill'],
+    faults: [
+      { kind: 'kill', nodes: ['store-1'], bit: false, struckAtMs: 0 },
+      { kind: 'kill', nodes: ['store-1'], bit: true, struckAtMs: 0 },
+    ],
   }
   const verdict = (change: Partial<Evidence>): string => assess({ ...good, ...change }).verdict
   t.equal(verdict({}), 'passed')

@@ -19,13 +19,17 @@ function virtualLink(): { link: ZoneLink; runUntil(ms: number): void; send(size:
     nowMs: () => nowMs,
     setTimer: (delayMs, run) => {
       next = { atMs: nowMs + delayMs + 1e-6, run }
-      return { cancel: () => { next = undefined } }
+      return {
+        cancel: () => {
+          next = undefined
+        },
+      }
     },
   })
   link.shape = { rttMs: 70, mbitPerS: 8 }
   const runUntil = (endMs: number): void => {
     for (let due = next; due !== undefined && due.atMs <= endMs; due = next) {
-      [nowMs, next] = [due.atMs, undefined]
+      ;[nowMs, next] = [due.atMs, undefined]
       due.run()
     }
     nowMs = endMs
@@ -37,7 +41,14 @@ function virtualLink(): { link: ZoneLink; runUntil(ms: number): void; send(size:
       take: bytesMax => {
         const size = Math.min(left, bytesMax)
         left -= size
-        return size === 0 ? undefined : { size, deliver: () => { arrival.atMs = Math.round(nowMs) } }
+        return size === 0
+          ? undefined
+          : {
+              size,
+              deliver: () => {
+                arrival.atMs = Math.round(nowMs)
+              },
+            }
       },
     })
     return arrival
@@ -51,9 +62,15 @@ t.test('connections share the rate of a link, and a small message waits at most 
   runUntil(500)
   const small = send(10)
   runUntil(5_000)
-  t.ok(small.atMs > 500 + 35 + 80 && small.atMs <= 500 + 35 + queueMsMax + 8, `the small message arrives at ${small.atMs}`)
+  t.ok(
+    small.atMs > 500 + 35 + 80 && small.atMs <= 500 + 35 + queueMsMax + 8,
+    `the small message arrives at ${small.atMs}`,
+  )
   t.equal(Math.max(...bulk.map(one => one.atMs)), 2_035)
-  t.ok(bulk.every(one => one.atMs > 1_900), 'neither is starved')
+  t.ok(
+    bulk.every(one => one.atMs > 1_900),
+    'neither is starved',
+  )
   t.equal(link.bytes, 2_000_010)
 })
 
@@ -77,7 +94,10 @@ async function echoes(t: Test): Promise<{ network: ZoneNetwork; a: string; b: st
   await once(server, 'listening')
   const network = new ZoneNetwork(['a', 'b', 'c'])
   const [a, b] = (await freePorts(2)).map(port => `127.0.0.1:${port}`) as [string, string]
-  for (const [zone, address] of [['a', a], ['b', b]] as const) {
+  for (const [zone, address] of [
+    ['a', a],
+    ['b', b],
+  ] as const) {
     await network.open(zone, address, `127.0.0.1:${(server.address() as AddressInfo).port}`)
   }
   t.teardown(() => {
@@ -88,7 +108,7 @@ async function echoes(t: Test): Promise<{ network: ZoneNetwork; a: string; b: st
 }
 
 const echo = async (address: string, bytes: Buffer): Promise<Buffer> =>
-  Buffer.concat(await connect(portOf(address), '127.0.0.1').end(bytes).toArray() as Buffer[])
+  Buffer.concat((await connect(portOf(address), '127.0.0.1').end(bytes).toArray()) as Buffer[])
 
 t.test('data crosses zones whole, after a handshake, and is counted by direction', async t => {
   const { network, a } = await echoes(t)
@@ -120,11 +140,16 @@ t.test('another program is in the zone where it was placed, or else in the zone 
   const { network, a, b } = await echoes(t)
   const script = 'read -r _; for port in "$@"; do exec 3<>/dev/tcp/127.0.0.1/$port; echo 1234 >&3; read -r _ <&3; done'
   for (const zone of ['c', undefined]) {
-    const child = spawn('bash', ['-c', script, 'bash', String(portOf(b)), String(portOf(a))], { stdio: ['pipe', 'ignore', 'inherit'] })
+    const child = spawn('bash', ['-c', script, 'bash', String(portOf(b)), String(portOf(a))], {
+      stdio: ['pipe', 'ignore', 'inherit'],
+    })
     if (zone !== undefined) network.place(child.pid!, zone)
     child.stdin.end('\n')
     await waitFor('the program exits', patienceMs, () => child.exitCode ?? undefined)
   }
-  t.same([network.bytes('c', 'b'), network.bytes('c', 'a'), network.bytes('b', 'b'), network.bytes('b', 'a')], [5, 5, 10, 5],
-    'within a zone, the request and its echo use one link')
+  t.same(
+    [network.bytes('c', 'b'), network.bytes('c', 'a'), network.bytes('b', 'b'), network.bytes('b', 'a')],
+    [5, 5, 10, 5],
+    'within a zone, the request and its echo use one link',
+  )
 })

@@ -3,7 +3,14 @@ import { utf8 } from '../../src/common/bytes.js'
 import { PackedKeys } from '../../src/common/packed-keys.js'
 import { err, ok } from '../../src/common/result.js'
 import {
-  FrameDecoder, encodeCancel, encodeErrorOfKind, encodeHello, encodeProtocolError, encodeRaft, encodeRequest, encodeResponse,
+  FrameDecoder,
+  encodeCancel,
+  encodeErrorOfKind,
+  encodeHello,
+  encodeProtocolError,
+  encodeRaft,
+  encodeRequest,
+  encodeResponse,
 } from '../../src/wire/codec.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
@@ -23,7 +30,12 @@ function frames(w: FrameWriter): FrameReader {
 }
 
 t.test('every RPC has the frame kind of messages.ts', async t => {
-  t.same(Object.keys(rpcCodecs).sort(), Object.keys(FrameKind).filter(name => !['Hello', 'Raft', 'ProtocolError', 'Cancel', 'Proof'].includes(name)).sort())
+  t.same(
+    Object.keys(rpcCodecs).sort(),
+    Object.keys(FrameKind)
+      .filter(name => !['Hello', 'Raft', 'ProtocolError', 'Cancel', 'Proof'].includes(name))
+      .sort(),
+  )
   for (const name of names) t.equal(rpcCodecs[name].kind, FrameKind[name], name)
 })
 
@@ -121,11 +133,21 @@ t.test('what does not fit is not appended and names its limit', async t => {
   const w = new FrameWriter(4_096)
   encodeRequest('RawGet', 1, { context, key: utf8('a') }, w)
   const before = Uint8Array.from(w.view())
-  t.match(encodeRequest('RawPut', 2, { context, key: utf8('a'), value: new Uint8Array(5_000), ttlSeconds: 0 }, w),
-    { kind: 'LimitExceeded', limit: 'frameBytesMax', max: 4_096 })
+  t.match(encodeRequest('RawPut', 2, { context, key: utf8('a'), value: new Uint8Array(5_000), ttlSeconds: 0 }, w), {
+    kind: 'LimitExceeded',
+    limit: 'frameBytesMax',
+    max: 4_096,
+  })
   t.same(w.view(), before)
-  t.match(encodeRequest('RawBatchGet', 3, { context, keys: PackedKeys.of(new Array(70_000).fill(utf8(''))), prefixWelcome: false }, w),
-    { kind: 'LimitExceeded', limit: 'keys.items', actual: 70_000, max: 65_536 })
+  t.match(
+    encodeRequest(
+      'RawBatchGet',
+      3,
+      { context, keys: PackedKeys.of(new Array(70_000).fill(utf8(''))), prefixWelcome: false },
+      w,
+    ),
+    { kind: 'LimitExceeded', limit: 'keys.items', actual: 70_000, max: 65_536 },
+  )
   t.same(w.view(), before)
   t.throws(() => encodeRequest('AllocId', 4, { count: -1 }, w), /53-bit/)
   t.throws(() => encodeRequest('AllocId', 4, { count: NaN }, w), /53-bit/)

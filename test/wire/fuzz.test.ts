@@ -24,7 +24,9 @@ t.test('the frames to start from are all good', async t => {
 
 t.test(`${count} mutated frames: read or refused in a typed way, in bounded time (--seed=${seed} repeats)`, async t => {
   const { frames, good, damaged, slowestMs } = fuzz({ seed, count })
-  t.comment(`seed ${seed}: ${frames} frames, ${good} good, damaged ${JSON.stringify(damaged)}, slowest ${slowestMs.toFixed(1)} ms`)
+  t.comment(
+    `seed ${seed}: ${frames} frames, ${good} good, damaged ${JSON.stringify(damaged)}, slowest ${slowestMs.toFixed(1)} ms`,
+  )
   t.ok(slowestMs < inputMsMax, `slowest input ${slowestMs} ms`)
   t.ok(good > count / 20, 'some get through: the mutations are not too coarse')
   t.ok((damaged['BadBody'] ?? 0) > count / 5, 'most get as far as the body')

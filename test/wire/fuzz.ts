@@ -3,8 +3,15 @@ import { copyBytes } from '../../src/common/bytes.js'
 import { ok } from '../../src/common/result.js'
 import type { Result } from '../../src/common/result.js'
 import {
-  FrameDecoder, encodeCancel, encodeErrorOfKind, encodeHello, encodeProtocolError, encodeRaft, encodeRequest,
-  encodeResponse, rpcNameOf,
+  FrameDecoder,
+  encodeCancel,
+  encodeErrorOfKind,
+  encodeHello,
+  encodeProtocolError,
+  encodeRaft,
+  encodeRequest,
+  encodeResponse,
+  rpcNameOf,
 } from '../../src/wire/codec.js'
 import { crc32c } from '../../src/wire/crc32c.js'
 import { FrameReader, frameErrorKinds, frameHeaderBytes } from '../../src/wire/frame.js'
@@ -17,7 +24,9 @@ import { appendEnvelope, envelopes, errors, requests, responses } from './sample
 /** A seeded random generator (mulberry32). */
 export class Rng {
   #state: number
-  constructor(seed: number) { this.#state = seed >>> 0 }
+  constructor(seed: number) {
+    this.#state = seed >>> 0
+  }
 
   next(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0
@@ -26,8 +35,12 @@ export class Rng {
     return (mixed ^ (mixed >>> 14)) >>> 0
   }
 
-  below(bound: number): number { return Math.floor(this.next() / 2 ** 32 * bound) }
-  pick<T>(list: readonly T[]): T { return list[this.below(list.length)]! }
+  below(bound: number): number {
+    return Math.floor((this.next() / 2 ** 32) * bound)
+  }
+  pick<T>(list: readonly T[]): T {
+    return list[this.below(list.length)]!
+  }
 }
 
 const names = Object.keys(requests) as RpcName[]
@@ -59,8 +72,8 @@ export function validFrames(): Uint8Array[] {
 
 /** Numbers that break arithmetic: offsets backwards, counts near overflow, one more than there is. */
 const hostile = [
-  0, 1, 2, 3, 4, 7, 8, 15, 16, 0x7f, 0x80, 0xff, 0x100, 0x7fff, 0x8000, 0xffff, 0x10000, 0x1fffff, 0x200000,
-  0x3fffffff, 0x40000000, 0x7ffffffc, 0x7fffffff, 0x80000000, 0x80000001, 0xfffffff0, 0xfffffffc, 0xffffffff,
+  0, 1, 2, 3, 4, 7, 8, 15, 16, 0x7f, 0x80, 0xff, 0x100, 0x7fff, 0x8000, 0xffff, 0x10000, 0x1fffff, 0x200000, 0x3fffffff,
+  0x40000000, 0x7ffffffc, 0x7fffffff, 0x80000000, 0x80000001, 0xfffffff0, 0xfffffffc, 0xffffffff,
 ]
 
 export class Mutator {
@@ -76,7 +89,9 @@ export class Mutator {
   next(): Uint8Array {
     const count = this.rng.below(8) === 0 ? 2 + this.rng.below(3) : 1
     if (count === 1) return this.#damaged()
-    const parts = Array.from({ length: count }, () => this.rng.below(3) === 0 ? this.#damaged() : this.rng.pick(this.#frames))
+    const parts = Array.from({ length: count }, () =>
+      this.rng.below(3) === 0 ? this.#damaged() : this.rng.pick(this.#frames),
+    )
     return new Uint8Array(Buffer.concat(parts))
   }
 
@@ -92,14 +107,24 @@ export class Mutator {
     const { rng } = this
     if (frame.length === 0) return frame
     switch (rng.below(10)) {
-      case 0: return this.#flipBits(frame)
-      case 1: return this.#setByte(frame)
-      case 2: case 3: case 4: return this.#setNumber(frame)
-      case 5: return frame.subarray(0, rng.below(frame.length))
-      case 6: return this.#splice(frame)
-      case 7: return this.#cut(frame)
-      case 8: return this.#swapKind(frame)
-      default: return this.#moveOffset(frame)
+      case 0:
+        return this.#flipBits(frame)
+      case 1:
+        return this.#setByte(frame)
+      case 2:
+      case 3:
+      case 4:
+        return this.#setNumber(frame)
+      case 5:
+        return frame.subarray(0, rng.below(frame.length))
+      case 6:
+        return this.#splice(frame)
+      case 7:
+        return this.#cut(frame)
+      case 8:
+        return this.#swapKind(frame)
+      default:
+        return this.#moveOffset(frame)
     }
   }
 
@@ -227,16 +252,31 @@ export class Target {
   #decode(frame: FrameReader): boolean {
     const name = rpcNameOf(frame.kind)
     switch (frame.kind) {
-      case FrameKind.Hello: return this.#check(frame, f => this.#decoder.decodeHello(f))
-      case FrameKind.Raft: return this.#check(frame, f => this.#decoder.decodeRaft(f), (value, w) => encodeRaft(value, w))
-      case FrameKind.ProtocolError: return this.#check(frame, f => this.#decoder.decodeProtocolError(f))
-      case FrameKind.Cancel: return this.#check(frame, f => this.#decoder.decodeCancel(f))
+      case FrameKind.Hello:
+        return this.#check(frame, f => this.#decoder.decodeHello(f))
+      case FrameKind.Raft:
+        return this.#check(
+          frame,
+          f => this.#decoder.decodeRaft(f),
+          (value, w) => encodeRaft(value, w),
+        )
+      case FrameKind.ProtocolError:
+        return this.#check(frame, f => this.#decoder.decodeProtocolError(f))
+      case FrameKind.Cancel:
+        return this.#check(frame, f => this.#decoder.decodeCancel(f))
     }
     if (frame.kind < 0x80 || name === undefined) {
-      return this.#check(frame, f => this.#decoder.decodeRequest(f),
-        (value, w) => encodeRequest(value.name, 1, value.request as Requests[RpcName], w))
+      return this.#check(
+        frame,
+        f => this.#decoder.decodeRequest(f),
+        (value, w) => encodeRequest(value.name, 1, value.request as Requests[RpcName], w),
+      )
     }
-    return this.#check(frame, f => this.#decoder.decodeResponse(name, f), (value, w) => encodeResponse(name, 1, value, w))
+    return this.#check(
+      frame,
+      f => this.#decoder.decodeResponse(name, f),
+      (value, w) => encodeResponse(name, 1, value, w),
+    )
   }
 
   #check<T>(frame: FrameReader, decode: Decode<T>, encode?: Encode<T>): boolean {
@@ -252,7 +292,8 @@ export class Target {
   }
 
   #count(error: FrameError | undefined): void {
-    if (error === undefined || !frameErrorKinds.includes(error.kind)) throw new Error(`not a frame error: ${JSON.stringify(error)}`)
+    if (error === undefined || !frameErrorKinds.includes(error.kind))
+      throw new Error(`not a frame error: ${JSON.stringify(error)}`)
     this.outcome.damaged[error.kind] = (this.outcome.damaged[error.kind] ?? 0) + 1
   }
 }
@@ -267,7 +308,8 @@ function inspect(value: unknown, frame: FrameReader): void {
   } else if (value instanceof Uint8Array) {
     const at = value.byteOffset - frame.bytes.byteOffset
     const isInside = value.buffer === frame.bytes.buffer && at >= frame.bodyStart && at + value.length <= frame.bodyEnd
-    if (value.length > 0 && !isInside) throw new Error(`${value.length} bytes at ${at} are outside ${frame.bodyStart}..${frame.bodyEnd}`)
+    if (value.length > 0 && !isInside)
+      throw new Error(`${value.length} bytes at ${at} are outside ${frame.bodyStart}..${frame.bodyEnd}`)
   } else if (typeof value === 'object' && value !== null) {
     for (const field of Object.values(value)) inspect(field, frame)
   }
@@ -282,16 +324,22 @@ function roundTrip<T>(value: T, decode: Decode<T>, encode: Encode<T>): void {
   if (reader.next() !== 'frame') throw new Error('what was decoded cannot be encoded')
   const again = decode(reader)
   if (!again.ok) throw new Error(`what was decoded and encoded is damaged: ${JSON.stringify(again.error)}`)
-  if (asText(again.value) !== asText(value)) throw new Error(`reads differently: ${asText(value)} and ${asText(again.value)}`)
+  if (asText(again.value) !== asText(value))
+    throw new Error(`reads differently: ${asText(value)} and ${asText(again.value)}`)
 }
 
-const asText = (value: unknown): string => JSON.stringify(value, (key, field: unknown) => {
-  if (typeof field === 'bigint') return `${field}n`
-  return field instanceof Uint8Array ? Buffer.from(field).toString('hex') : field
-})
+const asText = (value: unknown): string =>
+  JSON.stringify(value, (key, field: unknown) => {
+    if (typeof field === 'bigint') return `${field}n`
+    return field instanceof Uint8Array ? Buffer.from(field).toString('hex') : field
+  })
 
 /** @returns the time of the slowest input and what came of all */
-export function fuzz(options: { readonly seed: number; readonly count: number; readonly onProgress?: (done: number) => void }): Outcome {
+export function fuzz(options: {
+  readonly seed: number
+  readonly count: number
+  readonly onProgress?: (done: number) => void
+}): Outcome {
   const mutator = new Mutator(options.seed)
   const target = new Target()
   for (let i = 0; i < options.count; i++) {

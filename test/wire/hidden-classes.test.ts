@@ -9,7 +9,10 @@ import { flattenKeyError } from '../../src/wire/txn-variants.js'
 import { flattenServerError } from '../../src/wire/variants.js'
 
 setFlagsFromString('--allow-natives-syntax')
-const haveSameClass = runInThisContext('(left, right) => %HaveSameMap(left, right)') as (left: object, right: object) => boolean
+const haveSameClass = runInThisContext('(left, right) => %HaveSameMap(left, right)') as (
+  left: object,
+  right: object,
+) => boolean
 
 const key = Uint8Array.of(1)
 const makers: Record<string, () => object> = {

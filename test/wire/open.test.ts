@@ -25,7 +25,11 @@ function frameOf(write: (w: FrameWriter) => void): FrameReader {
   return reader
 }
 
-interface Place { readonly at: number; readonly names: NameList; readonly path: string }
+interface Place {
+  readonly at: number
+  readonly names: NameList
+  readonly path: string
+}
 
 /** Where the enum values of a table are, with all that hangs on it. */
 class Places {
@@ -55,7 +59,8 @@ class Places {
 
   #struct(at: number, struct: StructLayout, path: string): void {
     for (const field of struct.fields) {
-      if (field.kind === FieldKind.Name) this.found.push({ at: at + field.offset, names: field.names!, path: `${path}.${field.path}` })
+      if (field.kind === FieldKind.Name)
+        this.found.push({ at: at + field.offset, names: field.names!, path: `${path}.${field.path}` })
     }
   }
 }
@@ -86,28 +91,45 @@ t.test('no number of an open enumeration is damage, in any message', async t => 
   }
   for (const name of Object.keys(requests) as RpcName[]) {
     for (const request of requests[name]) {
-      const frame = frameOf(w => { encodeRequest(name, 1, request as Requests[typeof name], w) })
+      const frame = frameOf(w => {
+        encodeRequest(name, 1, request as Requests[typeof name], w)
+      })
       look(frame, rpcCodecs[name].requestLayout, () => decoder.decodeRequest(frame))
     }
     for (const response of responses[name]) {
-      const frame = frameOf(w => { encodeResponse(name, 1, ok(response as Responses[typeof name]), w) })
+      const frame = frameOf(w => {
+        encodeResponse(name, 1, ok(response as Responses[typeof name]), w)
+      })
       look(frame, rpcCodecs[name].responseLayout, () => decoder.decodeResponse(name, frame))
     }
   }
   for (const error of errors) {
-    const frame = frameOf(w => { encodeResponse('RawPut', 1, err(error), w) })
+    const frame = frameOf(w => {
+      encodeResponse('RawPut', 1, err(error), w)
+    })
     look(frame, layouts.emptyResponseLayout, () => decoder.decodeResponse('RawPut', frame))
   }
-  const hello = frameOf(w => { encodeHello({ protocolVersion: 1, clusterId: 1n, role: 'store', nodeId: 3 }, w) })
+  const hello = frameOf(w => {
+    encodeHello({ protocolVersion: 1, clusterId: 1n, role: 'store', nodeId: 3 }, w)
+  })
   look(hello, layouts.helloLayout, () => decoder.decodeHello(hello))
-  for (const path of ['ServerError.kind', 'ServerError.leader.role', 'Operator.kind', 'StoreMeta.state', 'Hello.role', 'DownPeer.peer.role']) {
+  for (const path of [
+    'ServerError.kind',
+    'ServerError.leader.role',
+    'Operator.kind',
+    'StoreMeta.state',
+    'Hello.role',
+    'DownPeer.peer.role',
+  ]) {
     t.ok(seen.has(path), path)
   }
 })
 
 t.test('the number of an unknown error says what may be concluded', async t => {
   const errorOf = (number: number): unknown => {
-    const frame = frameOf(w => { encodeResponse('RawPut', 1, err({ kind: 'Undetermined', reason: 'why' }), w) })
+    const frame = frameOf(w => {
+      encodeResponse('RawPut', 1, err({ kind: 'Undetermined', reason: 'why' }), w)
+    })
     const places = new Places(frame.view)
     places.table(frame.bodyStart + frame.view.getUint32(frame.bodyStart, true), layouts.emptyResponseLayout)
     frame.view.setUint8(places.found.find(place => place.path === 'ServerError.kind')!.at, number)
@@ -127,11 +149,14 @@ t.test('what other unknown numbers are taken for', async t => {
 })
 
 t.test('a replica whose role is wider than a byte does not vote', async t => {
-  const frame = frameOf(w => { encodeResponse('SplitRegion', 1, ok({ regions: [region] }), w) })
+  const frame = frameOf(w => {
+    encodeResponse('SplitRegion', 1, ok({ regions: [region] }), w)
+  })
   // Peer record: u64 peer id, u64 store id, u32 role.
   const { view } = frame
   for (let at = frame.bodyStart; at < frame.bodyEnd - 20; at++) {
-    if (view.getBigUint64(at, true) !== BigInt(peer.peerId) || view.getBigUint64(at + 8, true) !== BigInt(peer.storeId)) continue
+    if (view.getBigUint64(at, true) !== BigInt(peer.peerId) || view.getBigUint64(at + 8, true) !== BigInt(peer.storeId))
+      continue
     view.setUint32(at + 16, 0x8000_0001, true)
     break
   }
@@ -140,10 +165,22 @@ t.test('a replica whose role is wider than a byte does not vote', async t => {
 })
 
 t.test('Hello of a client with a role to come', async t => {
-  const frame = frameOf(w => { encodeHello({ protocolVersion: 1, protocolVersionMax: 7, features: 2n ** 63n, clusterId: 1n, role: 'store', nodeId: 3 }, w) })
+  const frame = frameOf(w => {
+    encodeHello(
+      { protocolVersion: 1, protocolVersionMax: 7, features: 2n ** 63n, clusterId: 1n, role: 'store', nodeId: 3 },
+      w,
+    )
+  })
   const places = new Places(frame.view)
   places.table(frame.bodyStart + frame.view.getUint32(frame.bodyStart, true), layouts.helloLayout)
   frame.view.setUint8(places.found[0]!.at, 77)
-  const expected: Hello = { protocolVersion: 1, protocolVersionMax: 7, features: 2n ** 63n, clusterId: 1n, role: 'client', nodeId: 3 }
+  const expected: Hello = {
+    protocolVersion: 1,
+    protocolVersionMax: 7,
+    features: 2n ** 63n,
+    clusterId: 1n,
+    role: 'client',
+    nodeId: 3,
+  }
   t.match(decoder.decodeHello(frame), ok(expected))
 })

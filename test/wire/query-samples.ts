@@ -8,9 +8,18 @@ const [start, end] = [utf8('x-start'), utf8('x-end')]
 
 export const queryRequests: readonly QueryRequests['Query'][] = [
   { context, at, keyspace: 7, bounds: [start, end], plan: utf8('plan'), rows: PackedRows.of([]), skipsCache: true },
-  { context, at, keyspace: 0, bounds: [], plan: emptyBytes, rows: PackedRows.of([{ key: start, value: end }]), skipsCache: false },
+  {
+    context,
+    at,
+    keyspace: 0,
+    bounds: [],
+    plan: emptyBytes,
+    rows: PackedRows.of([{ key: start, value: end }]),
+    skipsCache: false,
+  },
 ]
 
 export const queryResponses: readonly QueryResponses['Query'][] = [
-  { errors: [], result: utf8('result'), resume: end }, { errors: keyErrors, result: emptyBytes, resume: undefined },
+  { errors: [], result: utf8('result'), resume: end },
+  { errors: keyErrors, result: emptyBytes, resume: undefined },
 ]

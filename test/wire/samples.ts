@@ -10,54 +10,143 @@ import { load, scheduleRequests, scheduleResponses } from './schedule-samples.js
 import { bulkRequests, bulkResponses } from './bulk-samples.js'
 import { queryRequests, queryResponses } from './query-samples.js'
 import { txnRequests, txnResponses } from './txn-samples.js'
-import type { RaftEnvelope, ReceivedOperator, RequestContext, Requests, Responses, RpcName, StoreMeta } from '../../src/wire/messages.js'
+import type {
+  RaftEnvelope,
+  ReceivedOperator,
+  RequestContext,
+  Requests,
+  Responses,
+  RpcName,
+  StoreMeta,
+} from '../../src/wire/messages.js'
 
 const position = { generation: 3, epoch: 9, token: 2 ** 52, idBound: 4_000, tsoBoundMs: 1_790_000_000_123 }
 
 export const top = Number.MAX_SAFE_INTEGER
 
-export const context: RequestContext = { regionId: regionId(2), epoch: { confVer: 3, version: top }, peerId: peerId(5), timeoutMs: 4_000,
-  extras: { storeId: storeId(top), term: term(9), apiVersion: 2, priority: 'low', readMode: 'stale', explain: true } }
-const noContext: RequestContext =
-  { regionId: regionId(0), epoch: { confVer: 0, version: 0 }, peerId: peerId(0), timeoutMs: 0, extras: undefined }
+export const context: RequestContext = {
+  regionId: regionId(2),
+  epoch: { confVer: 3, version: top },
+  peerId: peerId(5),
+  timeoutMs: 4_000,
+  extras: { storeId: storeId(top), term: term(9), apiVersion: 2, priority: 'low', readMode: 'stale', explain: true },
+}
+const noContext: RequestContext = {
+  regionId: regionId(0),
+  epoch: { confVer: 0, version: 0 },
+  peerId: peerId(0),
+  timeoutMs: 0,
+  extras: undefined,
+}
 export const peer: PeerRef = { peerId: peerId(101), storeId: storeId(1), role: 'voter' }
 export const learner: PeerRef = { peerId: peerId(top), storeId: storeId(2 ** 40), role: 'learner' }
 export const region: Region = {
-  regionId: regionId(7), startKey: utf8('a'), endKey: utf8('m'), epoch: { confVer: 5, version: 2 ** 33 },
+  regionId: regionId(7),
+  startKey: utf8('a'),
+  endKey: utf8('m'),
+  epoch: { confVer: 5, version: 2 ** 33 },
   peers: [peer, learner, { ...peer, role: 'incomingVoter' }, { ...peer, role: 'demotingVoter' }],
 }
-export const wholeRegion: Region =
-  { regionId: regionId(1), startKey: emptyBytes, endKey: emptyBytes, epoch: { confVer: 1, version: 1 }, peers: [] }
-const store: StoreMeta = {
-  storeId: storeId(4), address: '127.0.0.1:20160', statusAddress: '127.0.0.1:20180', labels: { zone: 'a', host: 'löwe' },
-  version: '0.1.0', state: 'up', startedAtWallMs: 1_790_000_000_123,
+export const wholeRegion: Region = {
+  regionId: regionId(1),
+  startKey: emptyBytes,
+  endKey: emptyBytes,
+  epoch: { confVer: 1, version: 1 },
+  peers: [],
 }
-const bareStore: StoreMeta =
-  { ...store, labels: {}, version: '', state: 'tombstone', startedAtWallMs: 0, address: '', statusAddress: '' }
-const bytes = (count: number, seed: number): Uint8Array => Uint8Array.from({ length: count }, (unused, i) => (i * 31 + seed) & 0xff)
+const store: StoreMeta = {
+  storeId: storeId(4),
+  address: '127.0.0.1:20160',
+  statusAddress: '127.0.0.1:20180',
+  labels: { zone: 'a', host: 'löwe' },
+  version: '0.1.0',
+  state: 'up',
+  startedAtWallMs: 1_790_000_000_123,
+}
+const bareStore: StoreMeta = {
+  ...store,
+  labels: {},
+  version: '',
+  state: 'tombstone',
+  startedAtWallMs: 0,
+  address: '',
+  statusAddress: '',
+}
+const bytes = (count: number, seed: number): Uint8Array =>
+  Uint8Array.from({ length: count }, (unused, i) => (i * 31 + seed) & 0xff)
 
 export const message: Message = {
-  type: 3, to: peerId(9), from: peerId(101), term: term(7), logTerm: term(6), index: logIndex(2 ** 45), entries: [], commit: logIndex(3),
-  vote: peerId(0), reject: false, rejectHint: logIndex(0), context: emptyBytes, snapshot: undefined, responses: [],
+  type: 3,
+  to: peerId(9),
+  from: peerId(101),
+  term: term(7),
+  logTerm: term(6),
+  index: logIndex(2 ** 45),
+  entries: [],
+  commit: logIndex(3),
+  vote: peerId(0),
+  reject: false,
+  rejectHint: logIndex(0),
+  context: emptyBytes,
+  snapshot: undefined,
+  responses: [],
 }
 export const envelope: RaftEnvelope = {
-  regionId: regionId(7), epoch: { confVer: 2, version: 3 }, from: peer, to: { ...learner, peerId: peerId(9) }, message, startKey: utf8('a'), endKey: utf8('zz'),
+  regionId: regionId(7),
+  epoch: { confVer: 2, version: 3 },
+  from: peer,
+  to: { ...learner, peerId: peerId(9) },
+  message,
+  startKey: utf8('a'),
+  endKey: utf8('zz'),
   isTombstone: false,
 }
 export const envelopeFrom = (id: number): RaftEnvelope => ({ ...envelope, from: { ...peer, storeId: storeId(id) } })
 export const appendEnvelope = (entries: number, dataBytes: number): RaftEnvelope => ({
-  ...envelope, message: { ...message, entries: Array.from({ length: entries }, (unused, i) => ({
-    term: term(7), index: logIndex(2 ** 45 + 1 + i), type: 0, data: bytes(dataBytes, i) })) },
+  ...envelope,
+  message: {
+    ...message,
+    entries: Array.from({ length: entries }, (unused, i) => ({
+      term: term(7),
+      index: logIndex(2 ** 45 + 1 + i),
+      type: 0,
+      data: bytes(dataBytes, i),
+    })),
+  },
 })
 export const envelopes: readonly RaftEnvelope[] = [
   envelope,
   appendEnvelope(3, 100),
   { ...appendEnvelope(1, 0), isTombstone: true, startKey: emptyBytes, endKey: emptyBytes },
-  { ...envelope, message: { ...message, type: 17, reject: true, rejectHint: logIndex(11), context: utf8('ctx'), vote: peerId(3) } },
-  { ...envelope, message: { ...message, entries: [{ term: term(6), index: logIndex(2 ** 45 + 1), type: 2, data: utf8('cc') }] } },
-  { ...envelope, message: { ...message, type: 7, snapshot: { data: utf8('stream-7'), meta: { index: logIndex(90), term: term(4),
-    confState: { voters: [peerId(1), peerId(2)], learners: [peerId(2 ** 50)], votersOutgoing: [peerId(1), peerId(3)], learnersNext: [peerId(3)],
-      autoLeave: true } } } } },
+  {
+    ...envelope,
+    message: { ...message, type: 17, reject: true, rejectHint: logIndex(11), context: utf8('ctx'), vote: peerId(3) },
+  },
+  {
+    ...envelope,
+    message: { ...message, entries: [{ term: term(6), index: logIndex(2 ** 45 + 1), type: 2, data: utf8('cc') }] },
+  },
+  {
+    ...envelope,
+    message: {
+      ...message,
+      type: 7,
+      snapshot: {
+        data: utf8('stream-7'),
+        meta: {
+          index: logIndex(90),
+          term: term(4),
+          confState: {
+            voters: [peerId(1), peerId(2)],
+            learners: [peerId(2 ** 50)],
+            votersOutgoing: [peerId(1), peerId(3)],
+            learnersNext: [peerId(3)],
+            autoLeave: true,
+          },
+        },
+      },
+    },
+  },
 ]
 
 export const errors: readonly ServerError[] = [
@@ -101,7 +190,13 @@ const operators: readonly ReceivedOperator[] = [
   { kind: 'removePeer', regionId: regionId(1), epoch: { confVer: 1, version: 2 }, peer },
   { kind: 'transferLeader', regionId: regionId(1), epoch: { confVer: 1, version: 2 }, peer },
   { kind: 'splitRegion', regionId: regionId(1), epoch: { confVer: 1, version: 2 }, keys: [utf8('g'), utf8('t')] },
-  { kind: 'changePeers', regionId: regionId(1), epoch: { confVer: 1, version: 2 }, peers: [learner, peer], isForced: true },
+  {
+    kind: 'changePeers',
+    regionId: regionId(1),
+    epoch: { confVer: 1, version: 2 },
+    peers: [learner, peer],
+    isForced: true,
+  },
   { kind: 'mergeRegion', regionId: regionId(1), epoch: { confVer: 1, version: 2 }, target: regionId(9) },
   { kind: 'other', regionId: regionId(1) },
 ]
@@ -110,10 +205,25 @@ const keys = [key, emptyBytes, bytes(300, 1)]
 const range = { context, start: utf8('a'), end: emptyBytes }
 
 const stats = {
-  storeId: storeId(1), capacityBytes: 2 ** 50, availableBytes: 2 ** 49, usedBytes: 17, regionCount: 3, leaderCount: 2, isBusy: true,
-  snapshotsReceiving: 4, snapshotsSending: 2, isDiskFull: true, reserveBytes: 2 ** 28, wallMs: 1_790_000_000_123.5,
-  regionHeartbeatMs: 10_000, regionSplitBytes: 2 ** 28, regionSplitKeys: 2_560_000, hasV1Transactions: true,
-  resolvedTs: ts(460_000_000_000_000_001n), heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) }, load,
+  storeId: storeId(1),
+  capacityBytes: 2 ** 50,
+  availableBytes: 2 ** 49,
+  usedBytes: 17,
+  regionCount: 3,
+  leaderCount: 2,
+  isBusy: true,
+  snapshotsReceiving: 4,
+  snapshotsSending: 2,
+  isDiskFull: true,
+  reserveBytes: 2 ** 28,
+  wallMs: 1_790_000_000_123.5,
+  regionHeartbeatMs: 10_000,
+  regionSplitBytes: 2 ** 28,
+  regionSplitKeys: 2_560_000,
+  hasV1Transactions: true,
+  resolvedTs: ts(460_000_000_000_000_001n),
+  heldBy: { key: utf8('k'), primary: utf8('p'), startTs: ts(1n) },
+  load,
   traffic: { sequence: 3, ms: 5_000, rows: [7, 1, 100, 2, 300] },
   links: [{ storeId: storeId(2), rttMs: 70.5, sentBytes: 2 ** 40, receivedBytes: 9, savedBytes: 5, isConnected: true }],
   unstableStoreIds: [storeId(2)],
@@ -121,28 +231,55 @@ const stats = {
 const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
 
 export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
-  RawGet: [{ context, key }, { context: noContext, key: emptyBytes }],
-  RawPut: [{ context, key, value: bytes(256, 3), ttlSeconds: 0 }, { context, key, value: emptyBytes, ttlSeconds: 60 }],
+  RawGet: [
+    { context, key },
+    { context: noContext, key: emptyBytes },
+  ],
+  RawPut: [
+    { context, key, value: bytes(256, 3), ttlSeconds: 0 },
+    { context, key, value: emptyBytes, ttlSeconds: 60 },
+  ],
   RawDelete: [{ context, key }],
-  RawBatchGet: [{ context, keys: PackedKeys.of(keys), prefixWelcome: true }, { context, keys: PackedKeys.of([]), prefixWelcome: false }],
-  RawBatchPut: [{ context, pairs: [{ key, value: bytes(40, 9), ttlSeconds: 5 }, { key: emptyBytes, value: emptyBytes, ttlSeconds: 0 }] }],
+  RawBatchGet: [
+    { context, keys: PackedKeys.of(keys), prefixWelcome: true },
+    { context, keys: PackedKeys.of([]), prefixWelcome: false },
+  ],
+  RawBatchPut: [
+    {
+      context,
+      pairs: [
+        { key, value: bytes(40, 9), ttlSeconds: 5 },
+        { key: emptyBytes, value: emptyBytes, ttlSeconds: 0 },
+      ],
+    },
+  ],
   RawBatchDelete: [{ context, keys }],
-  RawScan: [{ ...range, rowsMax: 100, keysOnly: true, reverse: false }, { ...range, rowsMax: 0, keysOnly: false, reverse: true }],
+  RawScan: [
+    { ...range, rowsMax: 100, keysOnly: true, reverse: false },
+    { ...range, rowsMax: 0, keysOnly: false, reverse: true },
+  ],
   RawDeleteRange: [range],
-  RawCas: [{ context, key, expected: undefined, value: utf8('v'), ttlSeconds: 1 },
-    { context, key, expected: emptyBytes, value: undefined, ttlSeconds: 0 }],
+  RawCas: [
+    { context, key, expected: undefined, value: utf8('v'), ttlSeconds: 1 },
+    { context, key, expected: emptyBytes, value: undefined, ttlSeconds: 0 },
+  ],
   RawGetTtl: [{ context, key }],
   SplitRegion: [{ context, keys }],
   TransferLeader: [{ context, toStoreId: storeId(3) }],
   ListPeers: [{ regionId: regionId(9) }],
-  SnapshotBegin: [{ regionId: regionId(7), envelope: envelopes[4]!, snapshotId: '7-90-1', totalBytes: 2 ** 40, isDelegated: true }],
+  SnapshotBegin: [
+    { regionId: regionId(7), envelope: envelopes[4]!, snapshotId: '7-90-1', totalBytes: 2 ** 40, isDelegated: true },
+  ],
   DelegateSnapshot: [{ envelope: envelopes[4]!, snapshotId: '7-90-1', isFirst: true, hasLeisure: true }],
   SnapshotChunk: [{ snapshotId: '7-90-1', sequence: 3, rows: bytes(5_000, 5), crc32c: 0xffff_ffff }],
   SnapshotEnd: [{ snapshotId: '7-90-1', chunks: 4, crc32c: 1 }],
   WarmLog: [{ regionId: regionId(7), fromIndex: 90 }],
   GetMembers: [{}],
   IsBootstrapped: [{}],
-  Bootstrap: [{ store, region }, { store: bareStore, region: wholeRegion }],
+  Bootstrap: [
+    { store, region },
+    { store: bareStore, region: wholeRegion },
+  ],
   AllocId: [{ count: 1_000 }],
   PutStore: [
     { store, force: false, incarnation: 77, previous: [1, 2 ** 52], position },
@@ -152,12 +289,38 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   ...scheduleRequests,
   PollOperators: [{}],
   StoreHeartbeat: [{ stats, incarnation: 77, tsoBoundMs: 1_790_000_000_123, position }],
-  RegionHeartbeat: [{ beats: [
-    { region, leader: peer, term: 9, downPeers: [{ peer: learner, downSeconds: 61 }], pendingPeers: [learner, peer],
-      approximateBytes: 1, approximateKeys: 2, pendingProgress: 2 ** 40, unknownOperator: true, requestsPerSecond: 3_000 },
-    { region: wholeRegion, leader: peer, term: 9, downPeers: [], pendingPeers: [], approximateBytes: 0, approximateKeys: 0,
-      pendingProgress: 0, unknownOperator: false, requestsPerSecond: 0 }],
-      led: undefined }, { beats: [], led: { storeId: storeId(7), count: 3, digest: 2 ** 32 - 1 } }],
+  RegionHeartbeat: [
+    {
+      beats: [
+        {
+          region,
+          leader: peer,
+          term: 9,
+          downPeers: [{ peer: learner, downSeconds: 61 }],
+          pendingPeers: [learner, peer],
+          approximateBytes: 1,
+          approximateKeys: 2,
+          pendingProgress: 2 ** 40,
+          unknownOperator: true,
+          requestsPerSecond: 3_000,
+        },
+        {
+          region: wholeRegion,
+          leader: peer,
+          term: 9,
+          downPeers: [],
+          pendingPeers: [],
+          approximateBytes: 0,
+          approximateKeys: 0,
+          pendingProgress: 0,
+          unknownOperator: false,
+          requestsPerSecond: 0,
+        },
+      ],
+      led: undefined,
+    },
+    { beats: [], led: { storeId: storeId(7), count: 3, digest: 2 ** 32 - 1 } },
+  ],
   AskSplit: [{ region, count: 2 }],
   ReportSplit: [{ regions: [region, wholeRegion], isAutomatic: true }],
   GetRegion: [{ key }],
@@ -173,94 +336,219 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   TransferPdLeader: [{ memberId: 7 }],
   SetLeaderPriority: [{ memberId: 7, priority: -5 }],
   SyncHeat: [{ untilMs: 1_800_000_000_000 }],
-  SyncRegions: [{ term: 0, sequence: 0, copyFrom: undefined }, { term: 3, sequence: 9, copyFrom: new Uint8Array(0) }],
+  SyncRegions: [
+    { term: 0, sequence: 0, copyFrom: undefined },
+    { term: 3, sequence: 9, copyFrom: new Uint8Array(0) },
+  ],
   CheckRegion: [{ context, safePoint: ts(2n ** 60n) }],
   Configure: [{ changes: '{"split.qps-threshold":1}' }],
   CompactRange: [{ start: Uint8Array.of(1), end: Uint8Array.of(2), isPoll: true }],
   GetDigest: [{ regionId: regionId(9), index: logIndex(77) }],
   StoreVitals: [{ slowMax: 10, slowWithinMs: 60_000 }],
   SurveyReplicas: [{ afterRegionId: 0 }],
-  Salvage: [{ action: 'refound', regionId: regionId(9), lastIndex: 77, bounds: [new Uint8Array(0), Uint8Array.of(1)], version: 1_003 }],
+  Salvage: [
+    {
+      action: 'refound',
+      regionId: regionId(9),
+      lastIndex: 77,
+      bounds: [new Uint8Array(0), Uint8Array.of(1)],
+      version: 1_003,
+    },
+  ],
   ForwardHttp: [{ method: 'POST', path: '/a', search: '?b=%FF', body: '{}', trust: 'loopback', cursor: 'c' }],
   GreetMember: [{ peerUrls: ['http://a:1'], searchingStoreIds: [storeId(7)] }],
-  ReplaceMember: [{ name: 'pd-2', peerUrls: ['http://a:1', 'http://b:1'] }, { name: 'x', peerUrls: [] }],
+  ReplaceMember: [
+    { name: 'pd-2', peerUrls: ['http://a:1', 'http://b:1'] },
+    { name: 'x', peerUrls: [] },
+  ],
   GetGcStatus: [{ isPoll: true }, { isPoll: false }],
-  SetGcBarrier: [{ owner: 'backup-7', ts: ts(2n ** 60n), reason: 'a backup', ttlMs: 60_000 }, { owner: 'x', ts: ts(0n), reason: '', ttlMs: 0 }],
-  RaiseSafePoint: [{ safePoint: ts(2n ** 60n), resetsAge: false }, { safePoint: ts(0n), resetsAge: true }],
+  SetGcBarrier: [
+    { owner: 'backup-7', ts: ts(2n ** 60n), reason: 'a backup', ttlMs: 60_000 },
+    { owner: 'x', ts: ts(0n), reason: '', ttlMs: 0 },
+  ],
+  RaiseSafePoint: [
+    { safePoint: ts(2n ** 60n), resetsAge: false },
+    { safePoint: ts(0n), resetsAge: true },
+  ],
   GetPlacement: [{}],
   SetPlacement: [{ rules: '{"group_id":"pd","id":"default","role":"voter","count":3}' }],
   CheckPlacement: [{}],
   SetStoreLabels: [{ storeId: storeId(7), labels: { zone: 'dc1', host: '' } }],
-  SurveyStore: [{ generation: 0, afterRegionId: 0 }, { generation: 2 ** 52, afterRegionId: regionId(9) }],
+  SurveyStore: [
+    { generation: 0, afterRegionId: 0 },
+    { generation: 2 ** 52, afterRegionId: regionId(9) },
+  ],
   Ping: [{ sentAtMs: 1234.5678 }],
-  ...txnRequests, Query: queryRequests, ...bulkRequests,
+  ...txnRequests,
+  Query: queryRequests,
+  ...bulkRequests,
 }
 
 const gcStatus = {
-  safePoint: ts(2n ** 60n), lifeTimeMs: 600_000, now: ts(2n ** 60n + 9n), heldBy: 'backup-7: a backup',
+  safePoint: ts(2n ** 60n),
+  lifeTimeMs: 600_000,
+  now: ts(2n ** 60n + 9n),
+  heldBy: 'backup-7: a backup',
   barriers: [{ owner: 'backup-7', ts: ts(2n ** 60n), reason: 'a backup', leftMs: 1_000, unmovedMs: 5 }],
 }
 const route = { region, leader: peer }
 const routes = [route, { region: wholeRegion, leader: undefined }]
 export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
-  RawGet: [{ value: bytes(256, 1), waterfall: undefined }, { value: emptyBytes, waterfall }, { value: undefined, waterfall: undefined }],
+  RawGet: [
+    { value: bytes(256, 1), waterfall: undefined },
+    { value: emptyBytes, waterfall },
+    { value: undefined, waterfall: undefined },
+  ],
   RawPut: [{ waterfall: undefined }, { waterfall }],
   RawDelete: [{}],
-  RawBatchGet: [{ values: [key, undefined, emptyBytes], more: false }, { values: [], more: true }],
+  RawBatchGet: [
+    { values: [key, undefined, emptyBytes], more: false },
+    { values: [], more: true },
+  ],
   RawBatchPut: [{}],
   RawBatchDelete: [{}],
   RawScan: [
-    { rows: PackedRows.of([{ key, value: bytes(90, 2) }, { key: emptyBytes, value: emptyBytes }]), more: true },
+    {
+      rows: PackedRows.of([
+        { key, value: bytes(90, 2) },
+        { key: emptyBytes, value: emptyBytes },
+      ]),
+      more: true,
+    },
     { rows: PackedRows.of([]), more: false },
   ],
   RawDeleteRange: [{}],
-  RawCas: [{ swapped: true, previous: undefined }, { swapped: false, previous: emptyBytes }],
+  RawCas: [
+    { swapped: true, previous: undefined },
+    { swapped: false, previous: emptyBytes },
+  ],
   RawGetTtl: [{ ttlSeconds: undefined }, { ttlSeconds: 0 }, { ttlSeconds: 86_400 }],
   SplitRegion: [{ regions: [region] }],
   TransferLeader: [{}],
-  ListPeers: [{ peers: [{ region, peerId: peerId(5), role: 'leader', leaderId: peerId(5), term: 8, committed: 20, applied: 19, firstIndex: 6,
-    lastIndex: 21, leaseValid: true }] }, { peers: [] }],
+  ListPeers: [
+    {
+      peers: [
+        {
+          region,
+          peerId: peerId(5),
+          role: 'leader',
+          leaderId: peerId(5),
+          term: 8,
+          committed: 20,
+          applied: 19,
+          firstIndex: 6,
+          lastIndex: 21,
+          leaseValid: true,
+        },
+      ],
+    },
+    { peers: [] },
+  ],
   SnapshotBegin: [{}],
   DelegateSnapshot: [{ isDone: true, sentBytes: 2 ** 40 }],
   SnapshotChunk: [{}],
   SnapshotEnd: [{}],
   WarmLog: [{}],
-  GetMembers: [{ clusterId: 2n ** 64n - 1n, members: [
-    { name: 'pd-1', memberId: 1, clientUrls: ['127.0.0.1:2379', 'b'], peerUrls: [], isLeader: true, role: 'voter', leaderPriority: -3 }],
-  generation: 2 ** 52 },
-  { clusterId: 0n, members: [], generation: 0 }],
+  GetMembers: [
+    {
+      clusterId: 2n ** 64n - 1n,
+      members: [
+        {
+          name: 'pd-1',
+          memberId: 1,
+          clientUrls: ['127.0.0.1:2379', 'b'],
+          peerUrls: [],
+          isLeader: true,
+          role: 'voter',
+          leaderPriority: -3,
+        },
+      ],
+      generation: 2 ** 52,
+    },
+    { clusterId: 0n, members: [], generation: 0 },
+  ],
   IsBootstrapped: [{ bootstrapped: true }, { bootstrapped: false }],
   Bootstrap: [{ bootstrapped: true }],
   AllocId: [{ first: top }],
   PutStore: [{}],
   GetStores: [{ stores: [store, bareStore] }],
-  StoreHeartbeat: [{
-    stores: [], fullStoreIds: [storeId(2)], lowStoreIds: [storeId(2), storeId(3)], features: 2n ** 63n + 1n, tsoBoundMs: 1_790_000_000_123,
-    safePoint: ts(2n ** 60n), pollMs: 100, position, hasV1Transactions: true, placementDigest: 2 ** 32 - 1, barredStoreIds: [storeId(3)],
-  }],
+  StoreHeartbeat: [
+    {
+      stores: [],
+      fullStoreIds: [storeId(2)],
+      lowStoreIds: [storeId(2), storeId(3)],
+      features: 2n ** 63n + 1n,
+      tsoBoundMs: 1_790_000_000_123,
+      safePoint: ts(2n ** 60n),
+      pollMs: 100,
+      position,
+      hasV1Transactions: true,
+      placementDigest: 2 ** 32 - 1,
+      barredStoreIds: [storeId(3)],
+    },
+  ],
   PollOperators: [{ operators, pollMs: 100 }],
   ...scheduleResponses,
   RegionHeartbeat: [{ operators, knowsAll: true }],
-  AskSplit: [{ ids: [{ regionId: regionId(9), peerIds: [peerId(10), peerId(top)] }, { regionId: regionId(1), peerIds: [] }] }],
+  AskSplit: [
+    {
+      ids: [
+        { regionId: regionId(9), peerIds: [peerId(10), peerId(top)] },
+        { regionId: regionId(1), peerIds: [] },
+      ],
+    },
+  ],
   ReportSplit: [{}],
-  GetRegion: [{ route, heardStoreId: storeId(2), heardMsAgo: 1_500 }, { route: undefined, heardStoreId: 0, heardMsAgo: 0 }],
+  GetRegion: [
+    { route, heardStoreId: storeId(2), heardMsAgo: 1_500 },
+    { route: undefined, heardStoreId: 0, heardMsAgo: 0 },
+  ],
   GetPreviousRegion: [{ route: routes[1], heardStoreId: 0, heardMsAgo: 0 }],
   GetRegionById: [{ route, heardStoreId: storeId(2), heardMsAgo: 0 }],
-  ScanRegions: [{ routes, heardStoreIds: [storeId(2), storeId(7)], heardMsAgo: [0, 41_000] },
-    { routes: [], heardStoreIds: [], heardMsAgo: [] }],
+  ScanRegions: [
+    { routes, heardStoreIds: [storeId(2), storeId(7)], heardMsAgo: [0, 41_000] },
+    { routes: [], heardStoreIds: [], heardMsAgo: [] },
+  ],
   Tso: [{ physicalMs: 1_790_000_000_123, logical: 262_143, count: 10 }],
   AddOperator: [{}],
-  GetHealth: [{
-    regions: 3, withoutLeader: 1, withMissingReplicas: 2, withPendingReplicas: 0, withDownReplicas: 1, withExtraReplicas: 0, learners: 1,
-    holes: 0, countedMsAgo: 120, problemCount: 101, problems: [{ kind: 'region-without-leader', subject: 4, text: 'region 4 …' }],
-    stores: [{ storeId: storeId(1), liveness: 'down', silentMs: 2e6, isLowSpace: true, clockAheadMs: -1_500.25, stats }],
-  }],
+  GetHealth: [
+    {
+      regions: 3,
+      withoutLeader: 1,
+      withMissingReplicas: 2,
+      withPendingReplicas: 0,
+      withDownReplicas: 1,
+      withExtraReplicas: 0,
+      learners: 1,
+      holes: 0,
+      countedMsAgo: 120,
+      problemCount: 101,
+      problems: [{ kind: 'region-without-leader', subject: 4, text: 'region 4 …' }],
+      stores: [
+        { storeId: storeId(1), liveness: 'down', silentMs: 2e6, isLowSpace: true, clockAheadMs: -1_500.25, stats },
+      ],
+    },
+  ],
   JoinMember: [
     { verdict: 'fresh', reason: '', name: 'pd-1', token: 2 ** 52, memberId: 0, members: [], founders: [] },
     {
-      verdict: 'granted', reason: '', name: 'pd-1', token: 0, memberId: 2 ** 40, founders: [1, 2, 3],
-      members: [{ name: 'pd', memberId: 7, clientUrls: ['http://a:1'], peerUrls: ['http://a:2'], isLeader: true, role: undefined,
-        leaderPriority: 0 }],
+      verdict: 'granted',
+      reason: '',
+      name: 'pd-1',
+      token: 0,
+      memberId: 2 ** 40,
+      founders: [1, 2, 3],
+      members: [
+        {
+          name: 'pd',
+          memberId: 7,
+          clientUrls: ['http://a:1'],
+          peerUrls: ['http://a:2'],
+          isLeader: true,
+          role: undefined,
+          leaderPriority: 0,
+        },
+      ],
     },
   ],
   ReplaceMember: [{ memberId: 2 ** 40 }],
@@ -270,16 +558,48 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SetLeaderPriority: [{}],
   SyncHeat: [{ column: undefined }, { column: Uint8Array.of(1, 2) }],
   SyncRegions: [{ term: 3, sequence: 9, behind: 2, copyFrom: Uint8Array.of(1), beats: [] }],
-  CheckRegion: [{ region, index: logIndex(77), replicas: [{ storeId: storeId(7), verdict: 'differs', detail: 'locks' }] }],
-  StoreVitals: [{
-    storeId: storeId(7), uptimeMs: 9_000, slowThresholdMs: 100, requests: [{ kind: 'RawPut', buckets: [0, 2, 1], count: 3, sumMs: 0.1, errors: 1 }],
-    slow: [{ kind: 'RawPut', msAgo: 5, regionId: regionId(9), key: Uint8Array.of(1), client: '10.0.0.1:5', outcome: 'ok', waterfall }],
-  }],
+  CheckRegion: [
+    { region, index: logIndex(77), replicas: [{ storeId: storeId(7), verdict: 'differs', detail: 'locks' }] },
+  ],
+  StoreVitals: [
+    {
+      storeId: storeId(7),
+      uptimeMs: 9_000,
+      slowThresholdMs: 100,
+      requests: [{ kind: 'RawPut', buckets: [0, 2, 1], count: 3, sumMs: 0.1, errors: 1 }],
+      slow: [
+        {
+          kind: 'RawPut',
+          msAgo: 5,
+          regionId: regionId(9),
+          key: Uint8Array.of(1),
+          client: '10.0.0.1:5',
+          outcome: 'ok',
+          waterfall,
+        },
+      ],
+    },
+  ],
   Configure: [{ values: '{}', online: 'a,b' }],
   CompactRange: [{ pending: 3, failed: 1, diskBytes: 2 ** 40 }],
   GetDigest: [{ state: 'done', reason: '', parts: ['1 ab', '0 cd'] }],
-  SurveyReplicas: [{ storeId: storeId(7), replicas: [
-    { region, peerId: peerId(3), lastTerm: 6, lastIndex: 77, hasTail: true, isLeader: false, isDamaged: true, mergesInto: regionId(9) }] }],
+  SurveyReplicas: [
+    {
+      storeId: storeId(7),
+      replicas: [
+        {
+          region,
+          peerId: peerId(3),
+          lastTerm: 6,
+          lastIndex: 77,
+          hasTail: true,
+          isLeader: false,
+          isDamaged: true,
+          mergesInto: regionId(9),
+        },
+      ],
+    },
+  ],
   Salvage: [{ regions: [region] }],
   ForwardHttp: [{ code: 200, contentType: 'text/plain', body: Uint8Array.of(1), cursor: 'c' }],
   GreetMember: [{ memberId: 7, members: [], isRemoved: true, majorityRttMs: 2.5, isUnfit: true }],
@@ -289,16 +609,48 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   GetPlacement: [{ rules: '[]' }],
   SetPlacement: [{}],
   CheckPlacement: [
-    { regions: 3, holes: 1, countedMsAgo: 20, violations: [{ kind: 'region-placement', subject: 7, text: 'region 7: …' }], violationCount: 2_000 },
+    {
+      regions: 3,
+      holes: 1,
+      countedMsAgo: 20,
+      violations: [{ kind: 'region-placement', subject: 7, text: 'region 7: …' }],
+      violationCount: 2_000,
+    },
     { regions: 0, holes: 0, countedMsAgo: 0, violations: [], violationCount: 0 },
   ],
   SetStoreLabels: [{}],
   SurveyStore: [
-    { clusterId: 2n ** 63n, store, incarnation: 2 ** 52, generation: 7, pdAnswers: ['a:1'], knownStores: [store, bareStore], idMax: top,
-      timestampMs: 1_790_000_000_123, regions: [region, wholeRegion], more: true, features: 2n ** 63n, safePoint: ts(2n ** 60n) },
-    { clusterId: 1n, store: bareStore, incarnation: 0, generation: 0, pdAnswers: [], knownStores: [], idMax: 0, timestampMs: 0, regions: [],
-      more: false, features: 0n, safePoint: ts(0n) },
+    {
+      clusterId: 2n ** 63n,
+      store,
+      incarnation: 2 ** 52,
+      generation: 7,
+      pdAnswers: ['a:1'],
+      knownStores: [store, bareStore],
+      idMax: top,
+      timestampMs: 1_790_000_000_123,
+      regions: [region, wholeRegion],
+      more: true,
+      features: 2n ** 63n,
+      safePoint: ts(2n ** 60n),
+    },
+    {
+      clusterId: 1n,
+      store: bareStore,
+      incarnation: 0,
+      generation: 0,
+      pdAnswers: [],
+      knownStores: [],
+      idMax: 0,
+      timestampMs: 0,
+      regions: [],
+      more: false,
+      features: 0n,
+      safePoint: ts(0n),
+    },
   ],
   Ping: [{ sentAtMs: 0 }, { sentAtMs: 1, pdTime: ts(2n ** 60n), pdRoundTripMs: 0 }],
-  ...txnResponses, Query: queryResponses, ...bulkResponses,
+  ...txnResponses,
+  Query: queryResponses,
+  ...bulkResponses,
 }

@@ -16,9 +16,13 @@ export class DirectoryStorage implements BackupStorage {
     this.#create = create
   }
 
-  describe(path: string): string { return join(this.#root, path) }
+  describe(path: string): string {
+    return join(this.#root, path)
+  }
 
-  location(): Promise<SharedLocation> { return Promise.resolve({ directory: this.#root, s3: undefined }) }
+  location(): Promise<SharedLocation> {
+    return Promise.resolve({ directory: this.#root, s3: undefined })
+  }
 
   async write(path: string, bytes: Uint8Array): Promise<void> {
     const target = this.describe(path)
@@ -32,18 +36,24 @@ export class DirectoryStorage implements BackupStorage {
         if (firstNew === undefined || folder === dirname(firstNew)) break
       }
     } catch (error) {
-      await rm(temporary, { force: true }).catch((second: unknown) => { ignore(second, 'the first error is reported') })
+      await rm(temporary, { force: true }).catch((second: unknown) => {
+        ignore(second, 'the first error is reported')
+      })
       throw failure('write', target, error)
     }
   }
 
-  read(path: string): Promise<Buffer | undefined> { return this.#ifPresent<Buffer>(path, target => readFile(target)) }
+  read(path: string): Promise<Buffer | undefined> {
+    return this.#ifPresent<Buffer>(path, target => readFile(target))
+  }
 
-  async folders(): Promise<string[]> { return await this.#ifPresent('', target => readdir(target)) ?? [] }
+  async folders(): Promise<string[]> {
+    return (await this.#ifPresent('', target => readdir(target))) ?? []
+  }
 
   async sizes(folder: string): Promise<Map<string, number>> {
     const sizes = new Map<string, number>()
-    for (const name of await this.#ifPresent(folder, target => readdir(target)) ?? []) {
+    for (const name of (await this.#ifPresent(folder, target => readdir(target))) ?? []) {
       const found = await this.#ifPresent(`${folder}/${name}`, target => stat(target))
       if (found !== undefined) sizes.set(name, found.size)
     }
@@ -72,6 +82,10 @@ async function syncAndClose(file: FileHandle, bytes?: Uint8Array): Promise<void>
 function failure(action: string, path: string, cause: unknown): BackupError {
   const { code, message } = cause as NodeJS.ErrnoException
   return code === 'ENOSPC' || code === 'EDQUOT'
-    ? new BackupError('DiskFull', `cannot write ${path}: the disk is full (${code}). Free some space and run the command again`, { cause })
+    ? new BackupError(
+        'DiskFull',
+        `cannot write ${path}: the disk is full (${code}). Free some space and run the command again`,
+        { cause },
+      )
     : new BackupError('StorageRefused', `cannot ${action} ${path}: ${message}`, { cause })
 }

@@ -23,18 +23,22 @@ export function isEndpoint(text: string): boolean {
 /** @param location  a directory, or `s3://BUCKET/PREFIX` @throws BackupError */
 export async function openStorage(location: string, options: StorageOptions): Promise<BackupStorage> {
   const { s3Endpoint, s3Region, retryMs, environment } = options
-  const invalid = (reason: string): BackupError => new BackupError('InvalidLocation', `cannot use "${location}": ${reason}`)
+  const invalid = (reason: string): BackupError =>
+    new BackupError('InvalidLocation', `cannot use "${location}": ${reason}`)
   if (location !== '' && !/^\w+:\/\//.test(location)) return new DirectoryStorage(location)
   const [, bucket, path = ''] = /^s3:\/\/([a-z0-9][a-z0-9.-]+)(?:\/([^?]*))?$/.exec(location) ?? []
   if (bucket === undefined) throw invalid('give a directory or s3://BUCKET/PREFIX')
   const parts = path.split('/').filter(part => part !== '')
   // Servers and proxies resolve these in the URL of an object, but not in the prefix of a listing.
-  if (parts.some(part => part === '.' || part === '..')) throw invalid('an S3 prefix cannot have a part "." or "..". Give the plain path')
+  if (parts.some(part => part === '.' || part === '..'))
+    throw invalid('an S3 prefix cannot have a part "." or "..". Give the plain path')
   const prefix = parts.map(part => `${part}/`).join('')
   if (Buffer.byteLength(prefix) > prefixBytesMax) {
-    throw invalid(`the prefix has ${Buffer.byteLength(prefix)} bytes, and at most ${prefixBytesMax} fit into S3's keys. Give a shorter one`)
+    throw invalid(
+      `the prefix has ${Buffer.byteLength(prefix)} bytes, and at most ${prefixBytesMax} fit into S3's keys. Give a shorter one`,
+    )
   }
-  const variable = (name: string): string | undefined => environment[name] === '' ? undefined : environment[name]
+  const variable = (name: string): string | undefined => (environment[name] === '' ? undefined : environment[name])
   const [accessKeyId, secretAccessKey] = [variable('AWS_ACCESS_KEY_ID'), variable('AWS_SECRET_ACCESS_KEY')]
   if ((accessKeyId === undefined) !== (secretAccessKey === undefined)) {
     throw invalid('set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY together, or neither')
@@ -47,8 +51,14 @@ export async function openStorage(location: string, options: StorageOptions): Pr
   // The S3 client is large, so only a command that needs it loads it.
   const { S3Storage } = await import('./s3.js')
   return new S3Storage({
-    bucket, prefix, endpoint, retryMs, region: s3Region ?? variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION'),
-    credentials: accessKeyId === undefined || secretAccessKey === undefined ? undefined
-      : { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) },
+    bucket,
+    prefix,
+    endpoint,
+    retryMs,
+    region: s3Region ?? variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION'),
+    credentials:
+      accessKeyId === undefined || secretAccessKey === undefined
+        ? undefined
+        : { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) },
   })
 }

@@ -2,7 +2,13 @@ import { createHash, subtle } from 'node:crypto'
 import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import { GetObjectCommand, ListObjectsV2Command, PutObjectCommand, S3Client, S3ServiceException } from '@aws-sdk/client-s3'
+import {
+  GetObjectCommand,
+  ListObjectsV2Command,
+  PutObjectCommand,
+  S3Client,
+  S3ServiceException,
+} from '@aws-sdk/client-s3'
 import type { ListObjectsV2CommandOutput, PutObjectCommandInput, S3ClientConfig } from '@aws-sdk/client-s3'
 import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from './api.js'
@@ -47,14 +53,18 @@ const agent = { maxSockets: 64 }
 type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
 type RetryToken = Awaited<ReturnType<RetryStrategy['acquireInitialRetryToken']>>
 
-const retryToken = (count: number): RetryToken =>
-  ({ getRetryCount: () => count, getRetryDelay: () => Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random()) / 2 })
+const retryToken = (count: number): RetryToken => ({
+  getRetryCount: () => count,
+  getRetryDelay: () => (Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random())) / 2,
+})
 
 /** The client's own strategies count attempts. This one retries what the client classifies as temporary until the request is aborted. */
 const untilAborted: RetryStrategy = {
   acquireInitialRetryToken: () => Promise.resolve(retryToken(0)),
   refreshRetryTokenForRetry: (token, { errorType }) =>
-    errorType === 'CLIENT_ERROR' ? Promise.reject(new Error('not temporary')) : Promise.resolve(retryToken(token.getRetryCount() + 1)),
+    errorType === 'CLIENT_ERROR'
+      ? Promise.reject(new Error('not temporary'))
+      : Promise.resolve(retryToken(token.getRetryCount() + 1)),
   recordSuccess: () => {},
 }
 
@@ -63,14 +73,18 @@ function openClient({ endpoint, region, credentials, retryMs, isPathStyle = true
   process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
   const silenceMs = Math.ceil(Math.max(silenceMsMin, retryMs / 3))
   let found: Promise<string> | undefined
-  const findRegion = (): Promise<string> => found ??= new S3Client().config.region().catch(() => defaultRegion)
+  const findRegion = (): Promise<string> => (found ??= new S3Client().config.region().catch(() => defaultRegion))
   return new S3Client({
-    ...(endpoint !== undefined && { endpoint, forcePathStyle: isPathStyle }), ...(credentials && { credentials }),
-    region: region ?? (credentials === undefined ? findRegion : defaultRegion), retryStrategy: untilAborted,
+    ...(endpoint !== undefined && { endpoint, forcePathStyle: isPathStyle }),
+    ...(credentials && { credentials }),
+    region: region ?? (credentials === undefined ? findRegion : defaultRegion),
+    retryStrategy: untilAborted,
     requestHandler: { connectionTimeout: silenceMs, socketTimeout: silenceMs, httpAgent: agent, httpsAgent: agent },
     // Use the SDK's checksums only where required, because many other servers lack them. Uploads carry Content-MD5, and every file of a
     // backup has a checksum of its own.
-    requestChecksumCalculation: 'WHEN_REQUIRED', responseChecksumValidation: 'WHEN_REQUIRED', expectContinueHeader: false,
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+    expectContinueHeader: false,
   })
 }
 
@@ -88,7 +102,8 @@ interface AttemptOptions {
   readonly consume?: (body: Readable) => Promise<void>
 }
 
-const headersOf = (args: unknown): Record<string, string> => (args as { request: { headers: Record<string, string> } }).request.headers
+const headersOf = (args: unknown): Record<string, string> =>
+  (args as { request: { headers: Record<string, string> } }).request.headers
 
 /** Computes an MD5 in slices, because hashing a large file at once would block the event loop of a store. */
 async function md5Of(bytes: Uint8Array): Promise<string> {
@@ -111,7 +126,8 @@ async function* limitedDocument(body: AsyncIterable<Buffer>): AsyncIterable<Buff
 }
 
 const lastName = (key = ''): string => key.split('/').findLast(part => part !== '') ?? ''
-const statusOf = (error: unknown): number | undefined => (error as Partial<S3ServiceException>).$metadata?.httpStatusCode
+const statusOf = (error: unknown): number | undefined =>
+  (error as Partial<S3ServiceException>).$metadata?.httpStatusCode
 
 function reasonOf(error: unknown): string {
   const { name, message, code } = error as NodeJS.ErrnoException
@@ -121,8 +137,10 @@ function reasonOf(error: unknown): string {
 }
 
 /** Runs around each attempt, after signing. It reads an object's body there, so that a connection that breaks during it is retried too. */
-const watch = (attempts: Attempts, { headers, consume }: AttemptOptions) =>
-  <Args, Result extends { readonly output?: object }>(next: (args: Args) => Promise<Result>) => async (args: Args): Promise<Result> => {
+const watch =
+  (attempts: Attempts, { headers, consume }: AttemptOptions) =>
+  <Args, Result extends { readonly output?: object }>(next: (args: Args) => Promise<Result>) =>
+  async (args: Args): Promise<Result> => {
     const { authorization = '', 'x-amz-security-token': token } = Object.assign(headersOf(args), headers)
     const signing = /Credential=([^/]+).*Signature=(\w+)/.exec(authorization)?.slice(1) ?? []
     for (const secret of [token, ...signing]) if (secret) attempts.secrets.add(secret)
@@ -149,19 +167,29 @@ export class S3Storage implements BackupStorage {
     this.#options = options
     this.endpoint = options.endpoint?.replace(/\/+$/, '') ?? ''
     this.#client = openClient(options)
-    this.#client.middlewareStack.add(next => args => {
-      this.#host = (args.request as { hostname: string }).hostname
-      return next(args)
-    }, { step: 'finalizeRequest' })
-    this.#client.middlewareStack.add((next, { commandName }) => async args => {
-      const result = await next(args)
-      const response = result.response as { readonly statusCode: number; body: Readable }
-      if (commandName !== 'GetObjectCommand' || response.statusCode >= 300) response.body = Readable.from(limitedDocument(response.body))
-      return result
-    }, { step: 'deserialize', priority: 'low' })
+    this.#client.middlewareStack.add(
+      next => args => {
+        this.#host = (args.request as { hostname: string }).hostname
+        return next(args)
+      },
+      { step: 'finalizeRequest' },
+    )
+    this.#client.middlewareStack.add(
+      (next, { commandName }) =>
+        async args => {
+          const result = await next(args)
+          const response = result.response as { readonly statusCode: number; body: Readable }
+          if (commandName !== 'GetObjectCommand' || response.statusCode >= 300)
+            response.body = Readable.from(limitedDocument(response.body))
+          return result
+        },
+      { step: 'deserialize', priority: 'low' },
+    )
   }
 
-  describe(path: string): string { return `s3://${this.#options.bucket}/${this.#options.prefix}${path}` }
+  describe(path: string): string {
+    return `s3://${this.#options.bucket}/${this.#options.prefix}${path}`
+  }
 
   async location(): Promise<SharedLocation | undefined> {
     const { bucket, prefix } = this.#options
@@ -170,36 +198,60 @@ export class S3Storage implements BackupStorage {
     const { config } = this.#client
     const { accessKeyId: accessKey, secretAccessKey, sessionToken = '' } = await config.credentials()
     const region = await config.region()
-    return { directory: '', s3: { bucket, prefix, endpoint: this.endpoint, region, accessKey, secretAccessKey, sessionToken } }
+    return {
+      directory: '',
+      s3: { bucket, prefix, endpoint: this.endpoint, region, accessKey, secretAccessKey, sessionToken },
+    }
   }
 
   async write(path: string, body: Uint8Array, signal?: AbortSignal): Promise<void> {
     const { storageClass, sse, sseKmsKeyId, acl } = this.#options.upload ?? {}
-    const given = Object.entries({ StorageClass: storageClass, ServerSideEncryption: sse, SSEKMSKeyId: sseKmsKeyId, ACL: acl })
+    const given = Object.entries({
+      StorageClass: storageClass,
+      ServerSideEncryption: sse,
+      SSEKMSKeyId: sseKmsKeyId,
+      ACL: acl,
+    })
     const [md5, sha256] = await Promise.all([md5Of(body), subtle.digest('SHA-256', body)])
     const command = new PutObjectCommand({
-      ...Object.fromEntries(given.filter(([, value]) => value)) as Partial<PutObjectCommandInput>,
-      ...this.#object(path), Body: body, ContentMD5: md5,
+      ...(Object.fromEntries(given.filter(([, value]) => value)) as Partial<PutObjectCommandInput>),
+      ...this.#object(path),
+      Body: body,
+      ContentMD5: md5,
     })
     // Without this header, the client would hash the body on the event loop.
-    command.middlewareStack.add(next => args => {
-      headersOf(args)['x-amz-content-sha256'] = Buffer.from(sha256).toString('hex')
-      return next(args)
-    }, { step: 'build' })
-    await this.#request('write', path, attempts => {
-      command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
-      return this.#client.send(command, attempts)
-    }, signal)
+    command.middlewareStack.add(
+      next => args => {
+        headersOf(args)['x-amz-content-sha256'] = Buffer.from(sha256).toString('hex')
+        return next(args)
+      },
+      { step: 'build' },
+    )
+    await this.#request(
+      'write',
+      path,
+      attempts => {
+        command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
+        return this.#client.send(command, attempts)
+      },
+      signal,
+    )
   }
 
   async read(path: string): Promise<Buffer | undefined> {
     let bytes: Buffer | undefined
-    await this.#get(path, async body => { bytes = Buffer.concat(await body.toArray()) })
+    await this.#get(path, async body => {
+      bytes = Buffer.concat(await body.toArray())
+    })
     return bytes
   }
 
   /** @param consume  is called again, from the object's start, after a broken connection @returns false: there is no such object */
-  stream(path: string, consume: (chunks: AsyncIterable<Buffer>) => Promise<void>, signal: AbortSignal): Promise<boolean> {
+  stream(
+    path: string,
+    consume: (chunks: AsyncIterable<Buffer>) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<boolean> {
     let furthest = 0
     async function* extending(body: Readable, { extendLimit }: Attempts): AsyncIterable<Buffer> {
       let position = 0
@@ -213,24 +265,45 @@ export class S3Storage implements BackupStorage {
     return this.#get(path, (body, attempts) => consume(extending(body, attempts)), signal)
   }
 
-  close(): void { this.#client.destroy() }
-
-  #get(path: string, consume: (body: Readable, attempts: Attempts) => Promise<void>, signal?: AbortSignal): Promise<boolean> {
-    const command = new GetObjectCommand(this.#object(path))
-    return this.#request('read', path, attempts => {
-      command.middlewareStack.add(watch(attempts, { headers: this.#headers, consume: body => consume(body, attempts) }), aroundSending)
-      return this.#client.send(command, attempts).then(() => true, (error: unknown) => {
-        // Another 404, such as a proxy's, does not prove that the object is absent.
-        if ((error as Error).name === 'NoSuchKey') return false
-        throw error
-      })
-    }, signal)
+  close(): void {
+    this.#client.destroy()
   }
 
-  get #headers(): Record<string, string> { return this.#options.isOnBehalf === true ? { via: '1.1 karst' } : {} }
+  #get(
+    path: string,
+    consume: (body: Readable, attempts: Attempts) => Promise<void>,
+    signal?: AbortSignal,
+  ): Promise<boolean> {
+    const command = new GetObjectCommand(this.#object(path))
+    return this.#request(
+      'read',
+      path,
+      attempts => {
+        command.middlewareStack.add(
+          watch(attempts, { headers: this.#headers, consume: body => consume(body, attempts) }),
+          aroundSending,
+        )
+        return this.#client.send(command, attempts).then(
+          () => true,
+          (error: unknown) => {
+            // Another 404, such as a proxy's, does not prove that the object is absent.
+            if ((error as Error).name === 'NoSuchKey') return false
+            throw error
+          },
+        )
+      },
+      signal,
+    )
+  }
+
+  get #headers(): Record<string, string> {
+    return this.#options.isOnBehalf === true ? { via: '1.1 karst' } : {}
+  }
 
   async folders(): Promise<string[]> {
-    return (await this.#list('')).flatMap(page => page.CommonPrefixes ?? []).map(({ Prefix: prefix }) => lastName(prefix))
+    return (await this.#list(''))
+      .flatMap(page => page.CommonPrefixes ?? [])
+      .map(({ Prefix: prefix }) => lastName(prefix))
   }
 
   async sizes(folder: string): Promise<Map<string, number>> {
@@ -250,8 +323,13 @@ export class S3Storage implements BackupStorage {
     const { bucket, prefix } = this.#options
     const pages: ListObjectsV2CommandOutput[] = []
     const tokens = new Set<string>()
-    for (let token: string | undefined; ;) {
-      const command = new ListObjectsV2Command({ Bucket: bucket, Prefix: prefix + path, Delimiter: '/', ContinuationToken: token })
+    for (let token: string | undefined; ; ) {
+      const command = new ListObjectsV2Command({
+        Bucket: bucket,
+        Prefix: prefix + path,
+        Delimiter: '/',
+        ContinuationToken: token,
+      })
       const page = await this.#request('list', path, attempts => {
         command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
         return this.#client.send(command, attempts)
@@ -259,29 +337,51 @@ export class S3Storage implements BackupStorage {
       pages.push(page)
       token = page.NextContinuationToken
       if (page.IsTruncated === false) return pages
-      if (page.IsTruncated === undefined) throw this.#malformed('list', path, 'it does not say whether the listing is complete')
-      if (!token || tokens.has(token)) throw this.#malformed('list', path, 'the listing is truncated, and has no new continuation token')
+      if (page.IsTruncated === undefined)
+        throw this.#malformed('list', path, 'it does not say whether the listing is complete')
+      if (!token || tokens.has(token))
+        throw this.#malformed('list', path, 'the listing is truncated, and has no new continuation token')
       tokens.add(token)
     }
   }
 
   #malformed(action: string, path: string, reason: string): BackupError {
-    return new BackupError('StorageRefused', `cannot ${action} ${this.describe(path)}: the response is cut short or is not S3's (${
-      reason}). Check the endpoint, and run the command again`)
+    return new BackupError(
+      'StorageRefused',
+      `cannot ${action} ${this.describe(path)}: the response is cut short or is not S3's (${
+        reason
+      }). Check the endpoint, and run the command again`,
+    )
   }
 
-  async #request<T>(action: string, path: string, send: (attempts: Attempts) => Promise<T>, signal?: AbortSignal): Promise<T> {
+  async #request<T>(
+    action: string,
+    path: string,
+    send: (attempts: Attempts) => Promise<T>,
+    signal?: AbortSignal,
+  ): Promise<T> {
     const { retryMs, credentials } = this.#options
     const controller = new AbortController()
-    const abort = (): void => { controller.abort() }
+    const abort = (): void => {
+      controller.abort()
+    }
     const timer = setTimeout(abort, Math.min(retryMs, 2 ** 31 - 1))
     const secrets = new Set(typeof credentials === 'object' ? [credentials.secretAccessKey] : [])
-    const attempts: Attempts = { abortSignal: controller.signal, extendLimit: () => { timer.refresh() }, secrets }
+    const attempts: Attempts = {
+      abortSignal: controller.signal,
+      extendLimit: () => {
+        timer.refresh()
+      },
+      secrets,
+    }
     signal?.addEventListener('abort', abort)
     try {
       signal?.throwIfAborted()
       // Race against the abort signal, because it does not reach every source of credentials.
-      return await Promise.race([send(attempts), once(controller.signal, 'abort').then(() => Promise.reject(new Error('no response')))])
+      return await Promise.race([
+        send(attempts),
+        once(controller.signal, 'abort').then(() => Promise.reject(new Error('no response'))),
+      ])
     } catch (cause) {
       if (signal?.aborted !== true) throw this.#failure(action, path, cause, attempts)
       throw new BackupError('StorageUnavailable', `cannot ${action} ${this.describe(path)}: the request was cancelled`)
@@ -295,18 +395,31 @@ export class S3Storage implements BackupStorage {
     const { retryMs, advice = commandAdvice } = this.#options
     // The reason for a failure, without credentials: a server may quote the request in its error.
     const reasonFor = (error: unknown): string =>
-      [...secrets].reduce((text, secret) => text.replaceAll(secret, '***'), reasonOf(error)).substring(0, reasonCharsMax)
+      [...secrets]
+        .reduce((text, secret) => text.replaceAll(secret, '***'), reasonOf(error))
+        .substring(0, reasonCharsMax)
     const failed = `cannot ${action} ${this.describe(path)}`
     const status = statusOf(cause)
     if (abortSignal.aborted || (status === undefined && cause === failure)) {
       const reason = failure === undefined ? `no response within ${retryMs} ms` : reasonFor(failure)
-      return new BackupError('StorageUnavailable',
-        `${failed}: S3 at ${this.endpoint || 'AWS'} is unavailable (${reason}). ${advice.unavailable}`, { cause })
+      return new BackupError(
+        'StorageUnavailable',
+        `${failed}: S3 at ${this.endpoint || 'AWS'} is unavailable (${reason}). ${advice.unavailable}`,
+        { cause },
+      )
     }
     if (status !== undefined && status < 300) return this.#malformed(action, path, reasonFor(cause))
     if ((cause as Error).name === 'CredentialsProviderError') {
-      return new BackupError('InvalidLocation', `${failed}: no S3 credentials (${reasonFor(cause)}). ${advice.credentials}`, { cause })
+      return new BackupError(
+        'InvalidLocation',
+        `${failed}: no S3 credentials (${reasonFor(cause)}). ${advice.credentials}`,
+        { cause },
+      )
     }
-    return new BackupError('StorageRefused', `${failed}: ${reasonFor(cause)}. Check the bucket, the region and the credentials`, { cause })
+    return new BackupError(
+      'StorageRefused',
+      `${failed}: ${reasonFor(cause)}. Check the bucket, the region and the credentials`,
+      { cause },
+    )
   }
 }

@@ -54,63 +54,119 @@ function rateOption(text: string): number {
 }
 
 export function register(program: Command): void {
-  const backup = program.command('backup').description('create, list, verify and restore backups').addHelpText('after', help)
-  const add = (name: string, about: string, action: Action): Command => backup.command(name).description(about)
-    .argument('<location>', 'a directory or s3://BUCKET/PREFIX').option('--json', 'print JSON')
-    .option('--s3-endpoint <url>', 'an S3 server other than AWS (default: AWS_ENDPOINT_URL)')
-    .option('--s3-region <name>', 'the bucket\'s region (default: AWS_REGION, or us-east-1)')
-    .addOption(new Option('--timeout <duration>', 'the time limit of one request with its retries')
-      .argParser(durationOption).default(60_000, '60s'))
-    .action((...args: unknown[]) => run(action, args.at(-1) as Command))
-  const named = (command: Command): Command => command.argument('[name]', 'as `list` shows it (default: the newest finished backup)')
-  const paced = (command: Command, rate = 'no limit'): Command => command
-    .option('--concurrency <count>', `regions or files to work on at a time (default: ${defaults.concurrency}, and `
-      + `${defaults.tasksPerStore} for each store where stores do the work)`, integerOption(1, 64))
-    .option('--rate <size>', `uncompressed bytes per second; 0: no limit (default: ${rate})`, rateOption)
+  const backup = program
+    .command('backup')
+    .description('create, list, verify and restore backups')
+    .addHelpText('after', help)
+  const add = (name: string, about: string, action: Action): Command =>
+    backup
+      .command(name)
+      .description(about)
+      .argument('<location>', 'a directory or s3://BUCKET/PREFIX')
+      .option('--json', 'print JSON')
+      .option('--s3-endpoint <url>', 'an S3 server other than AWS (default: AWS_ENDPOINT_URL)')
+      .option('--s3-region <name>', "the bucket's region (default: AWS_REGION, or us-east-1)")
+      .addOption(
+        new Option('--timeout <duration>', 'the time limit of one request with its retries')
+          .argParser(durationOption)
+          .default(60_000, '60s'),
+      )
+      .action((...args: unknown[]) => run(action, args.at(-1) as Command))
+  const named = (command: Command): Command =>
+    command.argument('[name]', 'as `list` shows it (default: the newest finished backup)')
+  const paced = (command: Command, rate = 'no limit'): Command =>
+    command
+      .option(
+        '--concurrency <count>',
+        `regions or files to work on at a time (default: ${defaults.concurrency}, and ` +
+          `${defaults.tasksPerStore} for each store where stores do the work)`,
+        integerOption(1, 64),
+      )
+      .option('--rate <size>', `uncompressed bytes per second; 0: no limit (default: ${rate})`, rateOption)
   const direct = (command: Command): Command =>
-    command.option('--no-direct', 'pass all rows through this command, and send the stores neither the location nor its credentials')
-  const connected = (command: Command): Command => command
-    .addOption(new Option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)').argParser(addressesOption)
-      .default(['127.0.0.1:2379'], '127.0.0.1:2379'))
-    .option('--cluster-secret-file <path>', 'the nodes\' cluster secret; required without TLS unless all nodes are reached over loopback')
+    command.option(
+      '--no-direct',
+      'pass all rows through this command, and send the stores neither the location nor its credentials',
+    )
+  const connected = (command: Command): Command =>
+    command
+      .addOption(
+        new Option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)')
+          .argParser(addressesOption)
+          .default(['127.0.0.1:2379'], '127.0.0.1:2379'),
+      )
+      .option(
+        '--cluster-secret-file <path>',
+        "the nodes' cluster secret; required without TLS unless all nodes are reached over loopback",
+      )
 
-  direct(connected(paced(add('create', 'back up a running cluster', create), `${defaults.createRate} for rows that the command reads`)))
+  direct(
+    connected(
+      paced(
+        add('create', 'back up a running cluster', create),
+        `${defaults.createRate} for rows that the command reads`,
+      ),
+    ),
+  )
     .option('--incremental', 'copy only the transactional changes since the newest backup, and all raw data')
     .option('--hold <duration>', 'hold GC for this long, so that the next backup can be incremental', durationOption)
   add('list', 'list the backups of a location', list)
   paced(named(add('verify', 'check every file of a backup and of those that it builds on', verify)))
-  direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore)))))
-    .option('--no-metadata', 'leave out placement rules and etcd keys')
+  direct(connected(paced(named(add('restore', 'restore a backup into an empty cluster', restore))))).option(
+    '--no-metadata',
+    'leave out placement rules and etcd keys',
+  )
   connected(paced(add('abandon', 'end an unfinished restore, and delete the rows that it has written', abandon)))
-    .option('--force', 'delete all rows of the backup\'s keyspaces, even if clients have written some of them')
-    .addOption(new Option('--keep-data', 'delete nothing, and accept the incomplete data; the location is not read').conflicts('force'))
+    .option('--force', "delete all rows of the backup's keyspaces, even if clients have written some of them")
+    .addOption(
+      new Option('--keep-data', 'delete nothing, and accept the incomplete data; the location is not read').conflicts(
+        'force',
+      ),
+    )
 }
 
 async function run(action: Action, command: Command): Promise<void> {
   const options = command.opts<Options>()
   const [location, name] = command.args
   try {
-    await action(await openStorage(location!, { ...options, retryMs: options.timeout, environment: process.env }), options, name)
+    await action(
+      await openStorage(location!, { ...options, retryMs: options.timeout, environment: process.env }),
+      options,
+      name,
+    )
   } catch (error) {
     if (!(error instanceof BackupError)) throw error
-    throw new CommandError(error.code, error.message, error.code === 'InvalidLocation' ? exitCodes.usage : exitCodes.failed)
+    throw new CommandError(
+      error.code,
+      error.message,
+      error.code === 'InvalidLocation' ? exitCodes.usage : exitCodes.failed,
+    )
   }
 }
 
 type Work<T> = (options: WorkOptions & { readonly onProgress: OnProgress }) => Promise<T>
 
 const working = <T>(unit: string, { concurrency, rate }: Options, work: Work<T>, usualRate = '0'): Promise<T> =>
-  withProgressBar(unit, onProgress => work({
-    concurrency: concurrency ?? defaults.concurrency, tasksPerStore: concurrency === undefined ? defaults.tasksPerStore : undefined,
-    bytesPerSecond: rate ?? rateOption(usualRate), isRateOfCommand: rate === undefined, onProgress,
-  }))
+  withProgressBar(unit, onProgress =>
+    work({
+      concurrency: concurrency ?? defaults.concurrency,
+      tasksPerStore: concurrency === undefined ? defaults.tasksPerStore : undefined,
+      bytesPerSecond: rate ?? rateOption(usualRate),
+      isRateOfCommand: rate === undefined,
+      onProgress,
+    }),
+  )
 
 const create: Action = async (storage, options) => {
   const settings = {
-    isIncremental: options.incremental === true, holdMs: options.hold ?? 0, karstVersion: karstVersion(), isDirect: options.direct,
+    isIncremental: options.incremental === true,
+    holdMs: options.hold ?? 0,
+    karstVersion: karstVersion(),
+    isDirect: options.direct,
   }
   const created = await withLink(options, link =>
-    working('ranges', options, work => createBackup(link, storage, { ...work, ...settings }), defaults.createRate))
+    working('ranges', options, work => createBackup(link, storage, { ...work, ...settings }), defaults.createRate),
+  )
   if (options.json) return printJson(created)
   const { name, base, rows, bytes = 0, storedBytes = 0, isResumed } = created
   const what = `${isResumed ? 'resumed and finished' : 'created'} ${base === undefined ? 'full' : 'incremental'} backup ${name}`
@@ -122,8 +178,17 @@ const list: Action = async (storage, options) => {
   const backups = await listBackups(storage)
   if (options.json) return printJson({ backups })
   if (backups.length === 0) return printLine(`no backups in ${storage.describe('')}`)
-  printTable(['NAME', 'STATUS', 'BASE', 'ROWS', 'STORED', 'TIMESTAMP'], backups.map(({ name, status, base, rows, storedBytes, ts }) =>
-    [name, status, base ?? '-', rows, storedBytes === undefined ? undefined : sizeText(storedBytes), ts]))
+  printTable(
+    ['NAME', 'STATUS', 'BASE', 'ROWS', 'STORED', 'TIMESTAMP'],
+    backups.map(({ name, status, base, rows, storedBytes, ts }) => [
+      name,
+      status,
+      base ?? '-',
+      rows,
+      storedBytes === undefined ? undefined : sizeText(storedBytes),
+      ts,
+    ]),
+  )
   for (const { name, problem } of backups) if (problem !== undefined) printLine(`! ${name}: ${problem}`)
 }
 
@@ -133,8 +198,12 @@ const verify: Action = async (storage, options, name) => {
   const summary = summaryOf(chain.at(-1)!)
   const messages = problems.map(({ message }) => message)
   if (problems.length > 0) {
-    throw new CommandError(problems[0]!.code, `backup ${summary.name} cannot be restored:\n${messages.join('\n')}`, exitCodes.failed,
-      { problems: messages })
+    throw new CommandError(
+      problems[0]!.code,
+      `backup ${summary.name} cannot be restored:\n${messages.join('\n')}`,
+      exitCodes.failed,
+      { problems: messages },
+    )
   }
   const files = chain.reduce((sum, { manifest }) => sum + manifest.files.length, 0)
   if (options.json) printJson({ ...summary, files })
@@ -142,21 +211,39 @@ const verify: Action = async (storage, options, name) => {
 }
 
 const restore: Action = async (storage, options, name) => {
-  const restored = await withLink(options, link => working('files', options, work => restoreBackup(link, storage, {
-    ...work, name, withMetadata: options.metadata, isDirect: options.direct,
-    onCompareProgress: progress => { work.onProgress(progress, 'files compared') },
-  })))
+  const restored = await withLink(options, link =>
+    working('files', options, work =>
+      restoreBackup(link, storage, {
+        ...work,
+        name,
+        withMetadata: options.metadata,
+        isDirect: options.direct,
+        onCompareProgress: progress => {
+          work.onProgress(progress, 'files compared')
+        },
+      }),
+    ),
+  )
   if (options.json) return printJson(restored)
   const { rows, bytes, keys, isResumed, warnings } = restored
-  printLine(`${isResumed ? 'resumed and finished the restore of' : 'restored'} backup ${restored.name}: ${rows} rows, ${sizeText(bytes)}`)
+  printLine(
+    `${isResumed ? 'resumed and finished the restore of' : 'restored'} backup ${restored.name}: ${rows} rows, ${sizeText(bytes)}`,
+  )
   printLine(`verified ${keys} keys and their values in the target`)
   for (const warning of warnings) printLine(`! ${warning}`)
 }
 
 const abandon: Action = async (storage, options) => {
-  const abandoned = await withLink(options, link => options.keepData ? forgetRestore(link)
-    : working('files compared', options, work => abandonRestore(link, storage, { ...work, isForced: options.force === true })))
+  const abandoned = await withLink(options, link =>
+    options.keepData
+      ? forgetRestore(link)
+      : working('files compared', options, work =>
+          abandonRestore(link, storage, { ...work, isForced: options.force === true }),
+        ),
+  )
   if (options.json) return printJson(abandoned)
-  const outcome = options.keepData ? 'its rows are kept, and may be incomplete' : `emptied ${abandoned.emptied.join(', ') || 'nothing'}`
+  const outcome = options.keepData
+    ? 'its rows are kept, and may be incomplete'
+    : `emptied ${abandoned.emptied.join(', ') || 'nothing'}`
   printLine(`abandoned the restore of backup ${abandoned.name}: ${outcome}`)
 }

@@ -21,8 +21,18 @@ export async function withLink<T>(options: LinkOptions, run: (link: ClusterLink)
   return await withConnection({ pd: options.pd, timeoutMs, ...(secret && { secret }) }, async ({ pd }) => {
     await pd.getMembers()
     const { env, close } = openClientEnv({ name: 'backup', log: quietLog(), tls: commandTls() })
-    const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: secret === undefined ? 'client' : 'pd', nodeId: 0 })
-    const link = new ClusterLink({ env, pd, timeoutMs, openChannel: address => openChannel({ env, address, hello, secret }) })
+    const hello = (): Hello => ({
+      protocolVersion,
+      clusterId: pd.clusterId,
+      role: secret === undefined ? 'client' : 'pd',
+      nodeId: 0,
+    })
+    const link = new ClusterLink({
+      env,
+      pd,
+      timeoutMs,
+      openChannel: address => openChannel({ env, address, hello, secret }),
+    })
     try {
       return await run(link)
     } finally {

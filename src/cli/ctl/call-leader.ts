@@ -10,9 +10,14 @@ export const attempts = 120
 export const pauseMs = 100
 
 /** Sends a request to a region's leader. Looks the region up again and retries while its leader or boundaries change. */
-export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'KvInspect' | 'KvScanLock' | 'CheckRegion'>(
-  connection: Connection, find: () => Promise<RegionRoute | undefined>, name: N,
-  request: (context: RequestContext) => Requests[N], timeoutMs = 5_000,
+export async function callLeader<
+  N extends 'SplitRegion' | 'TransferLeader' | 'KvInspect' | 'KvScanLock' | 'CheckRegion',
+>(
+  connection: Connection,
+  find: () => Promise<RegionRoute | undefined>,
+  name: N,
+  request: (context: RequestContext) => Requests[N],
+  timeoutMs = 5_000,
 ): Promise<Responses[N]> {
   let reason = 'the region has no leader'
   // With --timeout there is no end time here, because `pause()` throws when the command's time is up.
@@ -38,4 +43,11 @@ export async function callLeader<N extends 'SplitRegion' | 'TransferLeader' | 'K
   throw new CommandError('Timeout', `gave up: ${reason}`)
 }
 
-const transient = new Set(['NotLeader', 'EpochNotMatch', 'ServerIsBusy', 'RegionNotFound', 'StaleCommand', 'ReadIndexNotReady'])
+const transient = new Set([
+  'NotLeader',
+  'EpochNotMatch',
+  'ServerIsBusy',
+  'RegionNotFound',
+  'StaleCommand',
+  'ReadIndexNotReady',
+])

@@ -26,8 +26,11 @@ interface Checked {
 }
 
 export function addCheck(parent: Command): void {
-  parent.command('check').argument('[id]', 'region id; omit it to check every region in turn', idOption)
-    .description('compare the replicas of a region and report those that differ').addHelpText('after', help)
+  parent
+    .command('check')
+    .argument('[id]', 'region id; omit it to check every region in turn', idOption)
+    .description('compare the replicas of a region and report those that differ')
+    .addHelpText('after', help)
     .action(async (given: number | undefined, _options: unknown, command: Command) => {
       const id = given ?? command.optsWithGlobals<{ id?: number }>().id
       await onCluster(command, async (connection, { json }) => {
@@ -36,9 +39,14 @@ export function addCheck(parent: Command): void {
         // Iterate by key, so that regions that split or merge during the check are not skipped.
         do {
           const key = all.at(-1)?.region.endKey ?? emptyBytes
-          const checked = await check(connection, () => id === undefined ? pd.getRegion(key) : pd.getRegionById(regionId(id)))
+          const checked = await check(connection, () =>
+            id === undefined ? pd.getRegion(key) : pd.getRegionById(regionId(id)),
+          )
           if (checked === undefined) {
-            throw new CommandError('RegionNotFound', `PD knows no region ${id ?? `after the ${all.length} that were checked`}`)
+            throw new CommandError(
+              'RegionNotFound',
+              `PD knows no region ${id ?? `after the ${all.length} that were checked`}`,
+            )
           }
           if (!json) print(checked)
           all.push(checked)
@@ -48,16 +56,27 @@ export function addCheck(parent: Command): void {
     })
 }
 
-async function check(connection: Connection, find: () => Promise<RegionRoute | undefined>, tries = triesMax): Promise<Checked | undefined> {
+async function check(
+  connection: Connection,
+  find: () => Promise<RegionRoute | undefined>,
+  tries = triesMax,
+): Promise<Checked | undefined> {
   const { safePoint } = await connection.pd.getGcStatus()
-  const checked = await callLeader(connection, find, 'CheckRegion', context => ({ context, safePoint }), regionMsMax)
-    .catch(async (error: unknown) => {
-      if (!(error instanceof CommandError) || timeLeftMs() === 0) throw error
-      const region = (await find())?.region
-      const skipped = { verdict: 'skipped', detail: error.message }
-      return region && { region, index: null, replicas: region.peers.map(({ storeId }) => ({ storeId, ...skipped })) }
-    })
-  return checked !== undefined && tries > 1 && verdictOf(checked) === 'incomplete' ? await check(connection, find, tries - 1) : checked
+  const checked = await callLeader(
+    connection,
+    find,
+    'CheckRegion',
+    context => ({ context, safePoint }),
+    regionMsMax,
+  ).catch(async (error: unknown) => {
+    if (!(error instanceof CommandError) || timeLeftMs() === 0) throw error
+    const region = (await find())?.region
+    const skipped = { verdict: 'skipped', detail: error.message }
+    return region && { region, index: null, replicas: region.peers.map(({ storeId }) => ({ storeId, ...skipped })) }
+  })
+  return checked !== undefined && tries > 1 && verdictOf(checked) === 'incomplete'
+    ? await check(connection, find, tries - 1)
+    : checked
 }
 
 function verdictOf({ replicas }: Checked): 'equal' | 'incomplete' | 'inconsistent' {
@@ -66,16 +85,30 @@ function verdictOf({ replicas }: Checked): 'equal' | 'incomplete' | 'inconsisten
 }
 
 function print(checked: Checked): void {
-  const { region: { regionId: id, epoch }, index, replicas } = checked
-  printLine(`region ${id}, epoch ${epoch.confVer}:${epoch.version}${index === null ? '' : `, entry ${index}`}: ${verdictOf(checked)}`)
-  for (const { storeId, verdict, detail } of replicas) if (verdict !== 'equal') printLine(`  store ${storeId} ${verdict}: ${detail}`)
+  const {
+    region: { regionId: id, epoch },
+    index,
+    replicas,
+  } = checked
+  printLine(
+    `region ${id}, epoch ${epoch.confVer}:${epoch.version}${index === null ? '' : `, entry ${index}`}: ${verdictOf(checked)}`,
+  )
+  for (const { storeId, verdict, detail } of replicas)
+    if (verdict !== 'equal') printLine(`  store ${storeId} ${verdict}: ${detail}`)
 }
 
 function conclude(all: readonly Checked[], isJson: boolean): void {
   const count = { equal: 0, inconsistent: 0, incomplete: 0 }
   for (const checked of all) count[verdictOf(checked)]++
-  process.exitCode = count.inconsistent > 0 ? exitCodes.failed : count.incomplete > 0 ? exitCodes.undetermined : exitCodes.ok
-  if (!isJson) return printLine(`${count.equal} equal, ${count.inconsistent} inconsistent, ${count.incomplete} incomplete`)
-  const regions = all.map(one => ({ ...one, region: one.region.regionId, epoch: one.region.epoch, verdict: verdictOf(one) }))
+  process.exitCode =
+    count.inconsistent > 0 ? exitCodes.failed : count.incomplete > 0 ? exitCodes.undetermined : exitCodes.ok
+  if (!isJson)
+    return printLine(`${count.equal} equal, ${count.inconsistent} inconsistent, ${count.incomplete} incomplete`)
+  const regions = all.map(one => ({
+    ...one,
+    region: one.region.regionId,
+    epoch: one.region.epoch,
+    verdict: verdictOf(one),
+  }))
   printJson({ ...count, regions })
 }

@@ -18,15 +18,23 @@ export interface CtlOptions {
 export const idOption = integerOption(1, Number.MAX_SAFE_INTEGER)
 
 /** Connects and runs a `ctl` subcommand. Its options may appear before or after the subcommand's name. */
-export async function onCluster<T>(command: Command, run: (connection: Connection, options: CtlOptions) => Promise<T>): Promise<T> {
+export async function onCluster<T>(
+  command: Command,
+  run: (connection: Connection, options: CtlOptions) => Promise<T>,
+): Promise<T> {
   const options = command.optsWithGlobals<CtlOptions>()
   const { pd, timeout: timeoutMs, clusterSecretFile: file } = options
   const proof = file !== undefined && { secret: openClusterSecret(file) }
-  return await withConnection({ pd, timeoutMs, isTotal: hasTimeout(command), ...proof }, connection => run(connection, options))
+  return await withConnection({ pd, timeoutMs, isTotal: hasTimeout(command), ...proof }, connection =>
+    run(connection, options),
+  )
 }
 
 /** Every region PD knows, in key order. */
-export async function allRegions(pd: Connection['pd'], limit = Infinity): Promise<Awaited<ReturnType<Connection['pd']['scanRegions']>>> {
+export async function allRegions(
+  pd: Connection['pd'],
+  limit = Infinity,
+): Promise<Awaited<ReturnType<Connection['pd']['scanRegions']>>> {
   const found: (typeof page)[number][] = []
   let start: Uint8Array = new Uint8Array(0)
   let page: Awaited<ReturnType<Connection['pd']['scanRegions']>>
@@ -39,7 +47,10 @@ export async function allRegions(pd: Connection['pd'], limit = Infinity): Promis
 }
 
 /** @throws CommandError NotFound, whose message lists the existing stores */
-export function mustStore<T extends { readonly storeId: number; readonly state: string }>(stores: readonly T[], id: number): T {
+export function mustStore<T extends { readonly storeId: number; readonly state: string }>(
+  stores: readonly T[],
+  id: number,
+): T {
   const found = stores.find(store => store.storeId === id)
   if (found === undefined) throw new CommandError('NotFound', noStoreText(id, stores))
   return found

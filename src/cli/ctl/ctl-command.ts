@@ -105,24 +105,40 @@ function addCommonOptions(command: Command): void {
   for (const child of command.commands) {
     addCommonOptions(child)
     child
-      .option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)', addressesOption, ['127.0.0.1:2379'])
+      .option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)', addressesOption, [
+        '127.0.0.1:2379',
+      ])
       .option('--timeout <duration>', timeoutHelp, durationOption, 10_000)
       .option('--json', 'print one JSON object on stdout')
     if (child.options.some(option => option.long === '--cluster-secret-file')) continue
-    child.option('--cluster-secret-file <path>', 'the nodes\' cluster secret; required for changes unless PD is reached over loopback')
+    child.option(
+      '--cluster-secret-file <path>',
+      "the nodes' cluster secret; required for changes unless PD is reached over loopback",
+    )
   }
 }
 
 const storeJson = (store: StoreMeta): Record<string, unknown> => ({
-  id: store.storeId, address: store.address, statusAddress: store.statusAddress, state: store.state, labels: store.labels,
-  version: store.version, startedAt: new Date(store.startedAtWallMs).toISOString(),
+  id: store.storeId,
+  address: store.address,
+  statusAddress: store.statusAddress,
+  state: store.state,
+  labels: store.labels,
+  version: store.version,
+  startedAt: new Date(store.startedAtWallMs).toISOString(),
 })
 
 const labelsText = (labels: Readonly<Record<string, string>>): string =>
-  Object.entries(labels).filter(([name]) => name !== diskLabel).map(([name, value]) => `${name}=${value}`).join(',')
+  Object.entries(labels)
+    .filter(([name]) => name !== diskLabel)
+    .map(([name, value]) => `${name}=${value}`)
+    .join(',')
 
 function addStores(ctl: Command): void {
-  const store = ctl.command('store').description('list all stores, or show one').argument('[id]', 'store id', idOption)
+  const store = ctl
+    .command('store')
+    .description('list all stores, or show one')
+    .argument('[id]', 'store id', idOption)
     .action(async (id: number | undefined, _options: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
         const { pd } = connection
@@ -130,25 +146,39 @@ function addStores(ctl: Command): void {
         const stores = id === undefined ? all : [mustStore(all, id)]
         const silent = new Set<number>((await silentStores(connection, stores)).map(one => one.storeId))
         const rows = stores.map(one => ({
-          ...storeJson(one), answers: one.state === 'tombstone' ? null : !silent.has(one.storeId),
+          ...storeJson(one),
+          answers: one.state === 'tombstone' ? null : !silent.has(one.storeId),
           leaders: regions.filter(route => route.leader?.storeId === one.storeId).length,
           regions: regions.filter(route => route.region.peers.some(peer => peer.storeId === one.storeId)).length,
         }))
         if (options.json) printJson({ stores: rows })
         else {
-          printTable(['id', 'address', 'state', 'leaders', 'regions', 'labels', 'started'], stores.map((one, at) =>
-            [one.storeId, one.address, stateText(one, silent), rows[at]?.leaders, rows[at]?.regions, labelsText(one.labels),
-              new Date(one.startedAtWallMs).toISOString()]))
+          printTable(
+            ['id', 'address', 'state', 'leaders', 'regions', 'labels', 'started'],
+            stores.map((one, at) => [
+              one.storeId,
+              one.address,
+              stateText(one, silent),
+              rows[at]?.leaders,
+              rows[at]?.regions,
+              labelsText(one.labels),
+              new Date(one.startedAtWallMs).toISOString(),
+            ]),
+          )
         }
       })
     })
   addStoreLabels(store)
   addStoreLifecycle(store)
-  const states = [['offline', 'start moving a store\'s replicas to other stores'], ['up', 'return an offline store to service'],
-    ['tombstone', 'remove an offline store permanently']] as const
+  const states = [
+    ['offline', "start moving a store's replicas to other stores"],
+    ['up', 'return an offline store to service'],
+    ['tombstone', 'remove an offline store permanently'],
+  ] as const
   for (const [state, about] of states) {
     const child = store.command(`${state} <id>`).description(about)
-    if (state === 'tombstone') child.option('--force', 'proceed even if replicas are lost; without it, PD reports what would be lost')
+    if (state === 'tombstone')
+      child.option('--force', 'proceed even if replicas are lost; without it, PD reports what would be lost')
     child.action(async (text: string, given: { readonly force?: true }, command: Command) => {
       const id = idOption(text)
       await onCluster(command, async ({ pd }, options) => {
@@ -156,7 +186,9 @@ function addStores(ctl: Command): void {
         await pd.putStore({ ...known, storeId: storeId(id), state }, state === 'up' || given.force === true)
         const obstacles = state === 'offline' ? await obstaclesOf(pd, id) : []
         if (options.json) return printJson({ ok: true, id, state, ...(obstacles.length > 0 && { obstacles }) })
-        printLine([`store ${id} is ${state}`, ...obstacles.map(text => `! it cannot be emptied yet: ${text}`)].join('\n'))
+        printLine(
+          [`store ${id} is ${state}`, ...obstacles.map(text => `! it cannot be emptied yet: ${text}`)].join('\n'),
+        )
         if (given.force === true) await adviseUnsafeRecovery(pd)
       })
     })
@@ -164,14 +196,21 @@ function addStores(ctl: Command): void {
 }
 
 function addTso(ctl: Command): void {
-  ctl.command('tso').description('get a timestamp and show its physical and '
-    + 'logical parts').action(async (_options: unknown, command: Command) => {
-    await onCluster(command, async ({ pd }, options) => {
-      const ts = await pd.tso(1)
-      const physicalMs = physicalOf(ts)
-      const view = { ts: ts.toString(), physical: new Date(physicalMs).toISOString(), physicalMs, logical: Number(ts & 0x3ffffn) }
-      if (options.json) printJson(view)
-      else printLine(`${view.ts}  ${view.physical} logical ${view.logical}`)
+  ctl
+    .command('tso')
+    .description('get a timestamp and show its physical and ' + 'logical parts')
+    .action(async (_options: unknown, command: Command) => {
+      await onCluster(command, async ({ pd }, options) => {
+        const ts = await pd.tso(1)
+        const physicalMs = physicalOf(ts)
+        const view = {
+          ts: ts.toString(),
+          physical: new Date(physicalMs).toISOString(),
+          physicalMs,
+          logical: Number(ts & 0x3ffffn),
+        }
+        if (options.json) printJson(view)
+        else printLine(`${view.ts}  ${view.physical} logical ${view.logical}`)
+      })
     })
-  })
 }

@@ -23,8 +23,14 @@ interface CompactOptions extends KeyOptions {
   readonly wait: boolean
 }
 
-interface Range { readonly start: Uint8Array; readonly end: Uint8Array }
-interface Sizes { readonly bytesBefore: number; readonly bytesAfter: number | null }
+interface Range {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
+interface Sizes {
+  readonly bytesBefore: number
+  readonly bytesAfter: number | null
+}
 
 const help = `
 Examples:
@@ -41,20 +47,27 @@ const pollMs = 200
 
 export function addCompact(ctl: Command): void {
   withKeyOptions(ctl.command('compact'), boundaryModes)
-    .description('compact the files of a store or a key range, to reclaim the space of deleted data').addHelpText('after', help)
-    .option('--store <id>', 'only this store', idOption).option('--all', 'all data of all stores')
-    .option('--start <key>', 'start key (inclusive)').option('--end <key>', 'end key (exclusive)').option('--prefix <key>', 'key prefix')
-    .option('--no-wait', 'return once the compactions are queued').action(run)
+    .description('compact the files of a store or a key range, to reclaim the space of deleted data')
+    .addHelpText('after', help)
+    .option('--store <id>', 'only this store', idOption)
+    .option('--all', 'all data of all stores')
+    .option('--start <key>', 'start key (inclusive)')
+    .option('--end <key>', 'end key (exclusive)')
+    .option('--prefix <key>', 'key prefix')
+    .option('--no-wait', 'return once the compactions are queued')
+    .action(run)
 }
 
 async function rangeOf(given: CompactOptions, pd: PdClient): Promise<Range> {
-  const [prefix, start = prefix, givenEnd] = [given.prefix, given.start, given.end]
-    .map(text => text === undefined ? undefined : keyArgument(text, given.hex === true))
+  const [prefix, start = prefix, givenEnd] = [given.prefix, given.start, given.end].map(text =>
+    text === undefined ? undefined : keyArgument(text, given.hex === true),
+  )
   if (start === undefined && givenEnd === undefined) return { start: emptyBytes, end: emptyBytes }
   const end = prefix?.some(byte => byte !== 0xff) ? prefixEnd(prefix) : givenEnd
   const [engineKey, space] = [await engineKeysOf(given, pd), await engineSpaceOf(given, pd)]
   const range = { start: start?.length ? engineKey(start) : space.start, end: end?.length ? engineKey(end) : space.end }
-  if (range.end.length > 0 && compareBytes(range.start, range.end) >= 0) throw usageError('the range is empty: --end must be above --start')
+  if (range.end.length > 0 && compareBytes(range.start, range.end) >= 0)
+    throw usageError('the range is empty: --end must be above --start')
   return range
 }
 
@@ -66,18 +79,23 @@ async function run(given: CompactOptions, command: Command): Promise<void> {
   }
   await onCluster(command, async (connection, options) => {
     const [known, range] = [await connection.pd.getStores(), await rangeOf(given, connection.pd)]
-    const stores = given.store === undefined ? known.filter(store => store.state !== 'tombstone') : [mustStore(known, given.store)]
-    const trusted = options.clusterSecretFile === undefined ? undefined : openTrusted('compact', options.clusterSecretFile)
+    const stores =
+      given.store === undefined ? known.filter(store => store.state !== 'tombstone') : [mustStore(known, given.store)]
+    const trusted =
+      options.clusterSecretFile === undefined ? undefined : openTrusted('compact', options.clusterSecretFile)
     const results: object[] = []
     try {
       for (const { storeId: store, address } of stores) {
-        const result = await compact(trusted?.open(address) ?? connection.channel(address), range, given.wait).catch((error: unknown) => {
-          if (!(error instanceof CommandError) || error.code === 'Timeout') throw error
-          process.exitCode = exitCodes.failed
-          return { error: error.message }
-        })
+        const result = await compact(trusted?.open(address) ?? connection.channel(address), range, given.wait).catch(
+          (error: unknown) => {
+            if (!(error instanceof CommandError) || error.code === 'Timeout') throw error
+            process.exitCode = exitCodes.failed
+            return { error: error.message }
+          },
+        )
         results.push({ store, ...result })
-        if (!options.json) printLine(`store ${store}: ${'error' in result ? `failed: ${result.error}` : sizesText(result)}`)
+        if (!options.json)
+          printLine(`store ${store}: ${'error' in result ? `failed: ${result.error}` : sizesText(result)}`)
       }
     } finally {
       trusted?.close()
@@ -87,12 +105,15 @@ async function run(given: CompactOptions, command: Command): Promise<void> {
 }
 
 const sizesText = ({ bytesBefore, bytesAfter }: Sizes): string =>
-  bytesAfter === null ? 'queued' : `compacted; its files had ${bytesText(bytesBefore)} and now have ${bytesText(bytesAfter)}`
+  bytesAfter === null
+    ? 'queued'
+    : `compacted; its files had ${bytesText(bytesBefore)} and now have ${bytesText(bytesAfter)}`
 
 async function compact(channel: RpcChannel, range: Range, shouldWait: boolean): Promise<Sizes> {
   const ask = async (isPoll: boolean): Promise<Responses['CompactRange']> => {
     const answer = await channel.call('CompactRange', { ...range, isPoll }, { timeoutMs: askMsMax })
-    if (!answer.answered) throw new CommandError('Unavailable', `no response from ${channel.address} (${answer.failure.reason})`)
+    if (!answer.answered)
+      throw new CommandError('Unavailable', `no response from ${channel.address} (${answer.failure.reason})`)
     if (!answer.result.ok) throw new CommandError(answer.result.error.kind, errorText(answer.result.error))
     return answer.result.value
   }
@@ -101,7 +122,8 @@ async function compact(channel: RpcChannel, range: Range, shouldWait: boolean): 
   for (;;) {
     await pause(pollMs, 'a compaction is still running')
     const { pending, failed, diskBytes } = await ask(true)
-    if (failed > first.failed) throw new CommandError('Failed', 'a compaction was given up: files are damaged or busy, or the disk is full')
+    if (failed > first.failed)
+      throw new CommandError('Failed', 'a compaction was given up: files are damaged or busy, or the disk is full')
     if (pending === 0) return { bytesBefore: first.diskBytes, bytesAfter: diskBytes }
   }
 }

@@ -28,30 +28,54 @@ const shownWaiters = 5
 
 export function addLock(ctl: Command): void {
   const about = 'list lock waits (longest queue first), then locks in key order'
-  withRecordOptions(ctl.command('lock').description(about), 100)
-    .action(async (given: RecordOptions, command: Command) => {
+  withRecordOptions(ctl.command('lock').description(about), 100).action(
+    async (given: RecordOptions, command: Command) => {
       await onCluster(command, async (connection, options) => {
-        const [waits, locks] = [await waitsOf(connection, given), await locksOf(connection, given, txnCodecOf(given).space)]
+        const [waits, locks] = [
+          await waitsOf(connection, given),
+          await locksOf(connection, given, txnCodecOf(given).space),
+        ]
         const view = new LockView(await connection.pd.tso(1), given.hex === true, txnCodecOf(given))
-        if (options.json) return printJson({ locks: locks.map(lock => view.lockJson(lock)), waits: waits.map(wait => view.waitJson(wait)) })
+        if (options.json)
+          return printJson({
+            locks: locks.map(lock => view.lockJson(lock)),
+            waits: waits.map(wait => view.waitJson(wait)),
+          })
         if (waits.length > 0) {
-          printTable(['key', 'locked by', 'holder began', 'waiter', 'since'], waits.flatMap(wait => view.waitRows(wait)))
+          printTable(
+            ['key', 'locked by', 'holder began', 'waiter', 'since'],
+            waits.flatMap(wait => view.waitRows(wait)),
+          )
           printLine('')
         }
-        printTable(['key', 'type', 'transaction', 'began', 'ttl', 'primary'], locks.map(lock => view.lockRow(lock)))
+        printTable(
+          ['key', 'type', 'transaction', 'began', 'ttl', 'primary'],
+          locks.map(lock => view.lockRow(lock)),
+        )
       })
-    })
+    },
+  )
 }
 
 const ago = (ms: number): string => `${seconds(ms)} ago`
 const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
 
 class LockView {
-  constructor(readonly now: Ts, readonly isHex: boolean, readonly codec: KeyCodec) {}
+  constructor(
+    readonly now: Ts,
+    readonly isHex: boolean,
+    readonly codec: KeyCodec,
+  ) {}
 
-  #ageMs(txn: Ts): number { return physicalOf(this.now) - physicalOf(txn) }
-  #key(key: Uint8Array): string | { hex: string } { return bytesJson(this.codec.toLogical(key), this.isHex) }
-  #text(key: Uint8Array): string { return showKey(this.codec.toLogical(key)) }
+  #ageMs(txn: Ts): number {
+    return physicalOf(this.now) - physicalOf(txn)
+  }
+  #key(key: Uint8Array): string | { hex: string } {
+    return bytesJson(this.codec.toLogical(key), this.isHex)
+  }
+  #text(key: Uint8Array): string {
+    return showKey(this.codec.toLogical(key))
+  }
 
   lockRow({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): unknown[] {
     const [began, ttl] = [ago(this.#ageMs(lockVersion)), seconds(Number(lockTtl))]
@@ -60,7 +84,11 @@ class LockView {
 
   lockJson({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): object {
     return {
-      key: this.#key(key), type: lockType, txn: String(lockVersion), ageMs: this.#ageMs(lockVersion), ttlMs: Number(lockTtl),
+      key: this.#key(key),
+      type: lockType,
+      txn: String(lockVersion),
+      ageMs: this.#ageMs(lockVersion),
+      ttlMs: Number(lockTtl),
       primary: this.#key(primaryLock),
     }
   }
@@ -69,14 +97,16 @@ class LockView {
   waitRows({ key, holder, waiting, waiters }: Wait): unknown[][] {
     const owner = holder === undefined ? ['none', ''] : [holder.lockVersion, ago(this.#ageMs(holder.lockVersion))]
     const lock = [this.#text(key), ...owner]
-    const rows = waiters.map(({ txn, waitedMs }, at) => [...at === 0 ? lock : ['', '', ''], txn, ago(waitedMs)])
+    const rows = waiters.map(({ txn, waitedMs }, at) => [...(at === 0 ? lock : ['', '', '']), txn, ago(waitedMs)])
     return waiting > waiters.length ? [...rows, ['', '', '', `and ${waiting - waiters.length} more`, '']] : rows
   }
 
   waitJson({ key, holder, waiting, waiters }: Wait): object {
     return {
-      key: this.#key(key), lockedBy: holder === undefined ? null : String(holder.lockVersion),
-      lockedByAgeMs: holder === undefined ? null : this.#ageMs(holder.lockVersion), waiting,
+      key: this.#key(key),
+      lockedBy: holder === undefined ? null : String(holder.lockVersion),
+      lockedByAgeMs: holder === undefined ? null : this.#ageMs(holder.lockVersion),
+      waiting,
       waiters: waiters.map(({ txn, waitedMs }) => ({ txn: String(txn), waitedMs: Math.round(waitedMs) })),
     }
   }
@@ -85,21 +115,28 @@ class LockView {
 /** Asks every store, because each knows only the lock waits of the regions that it leads. */
 async function waitsOf(connection: Connection, given: RecordOptions): Promise<Wait[]> {
   const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
-  const queues = await Promise.all(stores.map(async ({ storeId, address }) => {
-    const request = { queuesMax: given.limit, waitersMax: shownWaiters }
-    const answer = await connection.channel(address).call('ListLockWaits', request, { timeoutMs: askMsMax })
-    if (answer.answered && answer.result.ok) return answer.result.value.queues
-    const reason = !answer.answered ? answer.failure.reason : answer.result.ok ? '' : answer.result.error.kind
-    process.stderr.write(`could not get lock waits from store ${storeId}: ${reason}\n`)
-    return []
-  }))
-  const ours = queues.flat().filter(({ key }) => txnCodecOf(given).contains(key))
-    .sort((left, right) => right.waiting - left.waiting).slice(0, given.limit)
-  return await Promise.all(ours.map(async queue => {
-    const alone = { start: engineKeyOf(queue.key), end: engineKeyOf(Buffer.concat([queue.key, Buffer.alloc(1)])) }
-    const [holder] = await locksOf(connection, { ...given, limit: 1 }, alone)
-    return { ...queue, holder }
-  }))
+  const queues = await Promise.all(
+    stores.map(async ({ storeId, address }) => {
+      const request = { queuesMax: given.limit, waitersMax: shownWaiters }
+      const answer = await connection.channel(address).call('ListLockWaits', request, { timeoutMs: askMsMax })
+      if (answer.answered && answer.result.ok) return answer.result.value.queues
+      const reason = !answer.answered ? answer.failure.reason : answer.result.ok ? '' : answer.result.error.kind
+      process.stderr.write(`could not get lock waits from store ${storeId}: ${reason}\n`)
+      return []
+    }),
+  )
+  const ours = queues
+    .flat()
+    .filter(({ key }) => txnCodecOf(given).contains(key))
+    .sort((left, right) => right.waiting - left.waiting)
+    .slice(0, given.limit)
+  return await Promise.all(
+    ours.map(async queue => {
+      const alone = { start: engineKeyOf(queue.key), end: engineKeyOf(Buffer.concat([queue.key, Buffer.alloc(1)])) }
+      const [holder] = await locksOf(connection, { ...given, limit: 1 }, alone)
+      return { ...queue, holder }
+    }),
+  )
 }
 
 /** Scans the locks of a range, one region at a time. */
@@ -107,13 +144,18 @@ async function locksOf(connection: Connection, { limit }: RecordOptions, range: 
   const { end } = range
   const maxTs = await connection.pd.tso(1)
   const locks: LockInfo[] = []
-  for (let start = range.start; locks.length < limit && compareBytes(start, end) < 0;) {
+  for (let start = range.start; locks.length < limit && compareBytes(start, end) < 0; ) {
     const from = start
     // Remember the route of the last attempt, because the region's boundaries can change between retries.
     let route: RegionRoute | undefined
-    const find = async (): Promise<RegionRoute | undefined> => route = await connection.pd.getRegion(from)
-    const page = await callLeader(connection, find, 'KvScanLock',
-      context => ({ context, start: from, end, maxTs, locksMax: limit - locks.length }))
+    const find = async (): Promise<RegionRoute | undefined> => (route = await connection.pd.getRegion(from))
+    const page = await callLeader(connection, find, 'KvScanLock', context => ({
+      context,
+      start: from,
+      end,
+      maxTs,
+      locksMax: limit - locks.length,
+    }))
     locks.push(...page.locks, ...page.errors.flatMap(error => lockOf(error) ?? []))
     const border = route?.region.endKey
     start = page.resume ?? (border === undefined || border.length === 0 ? end : border)

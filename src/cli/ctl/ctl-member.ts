@@ -25,47 +25,76 @@ interface Seen {
 }
 
 export function addMembers(ctl: Command): void {
-  const member = ctl.command('member').description('list PD members and whether they respond')
+  const member = ctl
+    .command('member')
+    .description('list PD members and whether they respond')
     .action(async (_options: unknown, command: Command) => {
-      await onCluster(command, async (connection, options) => { printMembers(await look(connection, options.pd), options.json === true) })
+      await onCluster(command, async (connection, options) => {
+        printMembers(await look(connection, options.pd), options.json === true)
+      })
     })
   addChanges(member)
   addPriority(member)
-  member.command('replace <name>').description('replace a lost member with an empty one of the same name')
-    .option('--peer-urls <urls>', 'peer URLs of the new member, if they differ from the old member\'s')
+  member
+    .command('replace <name>')
+    .description('replace a lost member with an empty one of the same name')
+    .option('--peer-urls <urls>', "peer URLs of the new member, if they differ from the old member's")
     .addHelpText('after', replaceHelp)
     .action(async (name: string, _options: unknown, command: Command) => {
       const { peerUrls } = command.opts<{ peerUrls?: string }>()
       await onCluster(command, async ({ pd }, options) => {
         const memberId = await pd.replaceMember(name, peerUrls === undefined ? [] : peerUrls.split(','))
         if (options.json) printJson({ ok: true, name, memberId })
-        else printLine(`${name} is removed and member ${memberId} will replace it: start ${name} with an empty --data-dir`)
+        else
+          printLine(`${name} is removed and member ${memberId} will replace it: start ${name} with an empty --data-dir`)
       })
     })
 }
 
 function addChanges(member: Command): void {
-  const add = (usage: string, about: string, run: (pd: PdClient, name: string) => Promise<number>, done: string): void => {
-    member.command(usage).description(about).action(async (name: string, _options: unknown, command: Command) => {
-      await onCluster(command, async ({ pd }, options) => {
-        const memberId = await run(pd, name)
-        const voters = (await pd.getMembers()).filter(one => one.role === 'voter').map(one => one.name)
-        if (options.json) printJson({ ok: true, name, memberId, voters })
-        else printLine(`${name} ${done}. Voters: ${voters.join(', ')}`)
+  const add = (
+    usage: string,
+    about: string,
+    run: (pd: PdClient, name: string) => Promise<number>,
+    done: string,
+  ): void => {
+    member
+      .command(usage)
+      .description(about)
+      .action(async (name: string, _options: unknown, command: Command) => {
+        await onCluster(command, async ({ pd }, options) => {
+          const memberId = await run(pd, name)
+          const voters = (await pd.getMembers()).filter(one => one.role === 'voter').map(one => one.name)
+          if (options.json) printJson({ ok: true, name, memberId, voters })
+          else printLine(`${name} ${done}. Voters: ${voters.join(', ')}`)
+        })
       })
-    })
   }
-  add('add <name>', 'register a new member; `karst pd --join` does this automatically', (pd, name) => pd.addMember(name),
-    'is registered: start it with --join and an empty --data-dir')
-  add('remove <name>', 'remove a member permanently, unless PD would lose quorum; a leader transfers leadership first',
-    (pd, name) => withMember(pd, name, id => pd.removeMember(id)), 'is removed and will exit in a few seconds')
-  add('transfer-leader <name>', 'make this member the '
-    + 'PD leader', (pd, name) => withMember(pd, name, id => pd.transferPdLeader(id)), 'leads PD')
+  add(
+    'add <name>',
+    'register a new member; `karst pd --join` does this automatically',
+    (pd, name) => pd.addMember(name),
+    'is registered: start it with --join and an empty --data-dir',
+  )
+  add(
+    'remove <name>',
+    'remove a member permanently, unless PD would lose quorum; a leader transfers leadership first',
+    (pd, name) => withMember(pd, name, id => pd.removeMember(id)),
+    'is removed and will exit in a few seconds',
+  )
+  add(
+    'transfer-leader <name>',
+    'make this member the ' + 'PD leader',
+    (pd, name) => withMember(pd, name, id => pd.transferPdLeader(id)),
+    'leads PD',
+  )
 }
 
 function addPriority(member: Command): void {
-  member.command('leader-priority <name> <priority>').alias('leader_priority')
-    .description('set a member\'s priority (default 0); the available member with the highest one leads PD')
+  member
+    .command('leader-priority <name> <priority>')
+    .alias('leader_priority')
+    .description("set a member's priority (default 0); the available member with the highest one leads PD")
     .action(async (name: string, text: string, _options: unknown, command: Command) => {
       const priority = /^-?\d+$/.test(text) ? Number(text) : NaN
       if (!(priority >= priorityMin && priority <= priorityMax)) {
@@ -83,7 +112,8 @@ function addPriority(member: Command): void {
 async function withMember(pd: PdClient, name: string, run: (memberId: number) => Promise<void>): Promise<number> {
   const members = await pd.getMembers()
   const found = members.find(member => member.name === name)
-  if (found === undefined) throw new CommandError('NotFound', `PD has no member ${name}; it has ${members.map(one => one.name).join(', ')}`)
+  if (found === undefined)
+    throw new CommandError('NotFound', `PD has no member ${name}; it has ${members.map(one => one.name).join(', ')}`)
   await run(found.memberId)
   return found.memberId
 }
@@ -92,22 +122,30 @@ async function withMember(pd: PdClient, name: string, run: (memberId: number) =>
 async function look(connection: Connection, addresses: readonly string[]): Promise<readonly Seen[]> {
   const asked = new Map<string, readonly Member[] | undefined>()
   const failures: string[] = []
-  for (let left = addresses.map(addressOf); left.length > 0;) {
-    const answers = await Promise.all(left.map(async address => {
-      const answer = await connection.channel(address).call('GetMembers', {}, attemptOf(askMsMax))
-      if (!answer.answered) failures.push(answer.failure.reason)
-      return answer.answered && answer.result.ok ? answer.result.value.members : undefined
-    }))
+  for (let left = addresses.map(addressOf); left.length > 0; ) {
+    const answers = await Promise.all(
+      left.map(async address => {
+        const answer = await connection.channel(address).call('GetMembers', {}, attemptOf(askMsMax))
+        if (!answer.answered) failures.push(answer.failure.reason)
+        return answer.answered && answer.result.ok ? answer.result.value.members : undefined
+      }),
+    )
     left.forEach((address, at) => asked.set(address, answers[at]))
     const named = answers.flatMap(members => members ?? []).flatMap(member => member.clientUrls.map(addressOf))
     left = [...new Set(named)].filter(address => !asked.has(address))
   }
   const views = [...asked.values()].filter(members => members !== undefined)
-  if (views.length === 0) throw new PdUnavailableError(`no PD member responds at ${addresses.join(', ')}${tlsCause(failures)}`)
+  if (views.length === 0)
+    throw new PdUnavailableError(`no PD member responds at ${addresses.join(', ')}${tlsCause(failures)}`)
   // Prefer the leader's own list, then the list of a member that knows a leader.
-  const ofLeader = [...asked].find(([at, members]) => members?.some(one => one.isLeader && one.clientUrls.map(addressOf).includes(at)))
+  const ofLeader = [...asked].find(([at, members]) =>
+    members?.some(one => one.isLeader && one.clientUrls.map(addressOf).includes(at)),
+  )
   const best = ofLeader?.[1] ?? views.find(members => members.some(member => member.isLeader)) ?? views[0]!
-  return best.map(member => ({ member, answers: member.clientUrls.some(url => asked.get(addressOf(url)) !== undefined) }))
+  return best.map(member => ({
+    member,
+    answers: member.clientUrls.some(url => asked.get(addressOf(url)) !== undefined),
+  }))
 }
 
 function printMembers(seen: readonly Seen[], isJson: boolean): void {
@@ -117,8 +155,19 @@ function printMembers(seen: readonly Seen[], isJson: boolean): void {
     printJson({ members: seen.map(one => ({ ...one.member, isLeader: leads(one), answers: one.answers })) })
     return
   }
-  printTable(['name', 'id', 'role', 'leader', 'responds', 'clients', 'peers', 'priority'], seen.map(one => [one.member.name,
-    one.member.memberId, one.member.role, leads(one) ? 'yes' : '', one.answers ? 'yes' : 'no', one.member.clientUrls.join(' '),
-    one.member.peerUrls.join(' '), one.member.leaderPriority ?? 0]))
-  if (!seen.some(leads)) process.stderr.write('PD has no leader: it serves no other requests until a majority of its members is up\n')
+  printTable(
+    ['name', 'id', 'role', 'leader', 'responds', 'clients', 'peers', 'priority'],
+    seen.map(one => [
+      one.member.name,
+      one.member.memberId,
+      one.member.role,
+      leads(one) ? 'yes' : '',
+      one.answers ? 'yes' : 'no',
+      one.member.clientUrls.join(' '),
+      one.member.peerUrls.join(' '),
+      one.member.leaderPriority ?? 0,
+    ]),
+  )
+  if (!seen.some(leads))
+    process.stderr.write('PD has no leader: it serves no other requests until a majority of its members is up\n')
 }

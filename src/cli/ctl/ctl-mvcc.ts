@@ -12,36 +12,51 @@ import { printJson, printLine } from '../output.js'
 import { callLeader } from './call-leader.js'
 import { onCluster } from './ctl-cluster.js'
 
-export interface RecordOptions extends KeyOptions { readonly limit: number }
+export interface RecordOptions extends KeyOptions {
+  readonly limit: number
+}
 
 export const withRecordOptions = (command: Command, limit: number): Command =>
-  withKeyOptions(command, [...txnModes, 'unprefixed'], 'read and print keys as hex')
-    .option('--limit <count>', 'maximum number of versions or locks', integerOption(1, 1_024), limit)
+  withKeyOptions(command, [...txnModes, 'unprefixed'], 'read and print keys as hex').option(
+    '--limit <count>',
+    'maximum number of versions or locks',
+    integerOption(1, 1_024),
+    limit,
+  )
 
 export function addMvcc(ctl: Command): void {
   const about = 'show the lock, commit records and values of a transactional key, newest first'
-  withRecordOptions(ctl.command('mvcc <key>').description(about), 20)
-    .action(async (text: string, given: RecordOptions, command: Command) => {
+  withRecordOptions(ctl.command('mvcc <key>').description(about), 20).action(
+    async (text: string, given: RecordOptions, command: Command) => {
       const [codec, asked] = [txnCodecOf(given), keyArgument(text, given.hex === true)]
       await onCluster(command, async (connection, options) => {
         const key = storedTxnKey(codec, asked)
-        const { writes, values, ...found } = await callLeader(connection, () => connection.pd.getRegion(engineKeyOf(key)), 'KvInspect',
-          context => ({ context, key, versionsMax: given.limit }))
-        const inspection = forPeople(codec, decodeInspection(key, { ...found, writes: writes.unpack(), values: values.unpack() }))
+        const { writes, values, ...found } = await callLeader(
+          connection,
+          () => connection.pd.getRegion(engineKeyOf(key)),
+          'KvInspect',
+          context => ({ context, key, versionsMax: given.limit }),
+        )
+        const inspection = forPeople(
+          codec,
+          decodeInspection(key, { ...found, writes: writes.unpack(), values: values.unpack() }),
+        )
         if (options.json) return printJson(jsonOf(inspection, given.hex === true))
         printLine(respelled(describeInspection(inspection)) || `no records for ${showKey(asked)}`)
       })
-    })
+    },
+  )
 }
 
 /**
  * Rewrites the `0x6b00` keys of the record text in the CLI's spelling; `records` in the JSON output keeps them unchanged. Keys
  * that contain a field separator stay in hex.
  */
-const respelled = (records: string): string => records.replace(/(?<=^|[=(,])0x([0-9a-f]*)/gm, (_all, digits: string) => {
-  const shown = showKey(fromHex(digits)!)
-  return /[\s,()]/.test(shown) ? `x'${digits}'` : shown
-})
+const respelled = (records: string): string =>
+  records.replace(/(?<=^|[=(,])0x([0-9a-f]*)/gm, (_all, digits: string) => {
+    const shown = showKey(fromHex(digits)!)
+    return /[\s,()]/.test(shown) ? `x'${digits}'` : shown
+  })
 
 /** Strips the mode and keyspace prefix from the keys. */
 function forPeople(codec: KeyCodec, { key, lock, ...rest }: KeyInspection): KeyInspection {
@@ -51,6 +66,9 @@ function forPeople(codec: KeyCodec, { key, lock, ...rest }: KeyInspection): KeyI
 }
 
 const jsonOf = (inspection: KeyInspection, isHex: boolean): unknown => ({
-  key: bytesJson(inspection.key, isHex), records: describeInspection(inspection).split('\n').filter(line => line !== ''),
+  key: bytesJson(inspection.key, isHex),
+  records: describeInspection(inspection)
+    .split('\n')
+    .filter(line => line !== ''),
   more: inspection.more,
 })

@@ -20,18 +20,33 @@ const stuckPollsMax = 120
 const checksMax = { before: 6, after: 40 }
 
 export function addNodes(ctl: Command): void {
-  const nameHelp = 'the node\'s name, id or host label'
-  const node = ctl.command('node').description('list the nodes, which are hosts with one or more stores, or show one')
+  const nameHelp = "the node's name, id or host label"
+  const node = ctl
+    .command('node')
+    .description('list the nodes, which are hosts with one or more stores, or show one')
     .argument('[name]', nameHelp)
     .action((name: string | undefined, given: unknown, command: Command) =>
-      name === undefined ? list(given, command) : show(name, given, command))
+      name === undefined ? list(given, command) : show(name, given, command),
+    )
   node.command('list').description('list the nodes with their stores, load and disk space').action(list)
-  node.command('show').description('show a node\'s stores, and whether it is safe to stop').argument('<name>', nameHelp).action(show)
-  node.command('maintenance').description('move all leaders off a node, and wait until it is safe to stop').argument('<name>', nameHelp)
+  node
+    .command('show')
+    .description("show a node's stores, and whether it is safe to stop")
+    .argument('<name>', nameHelp)
+    .action(show)
+  node
+    .command('maintenance')
+    .description('move all leaders off a node, and wait until it is safe to stop')
+    .argument('<name>', nameHelp)
     .option('--end', 'let the node lead regions again')
-    .option('--force', 'move the leaders even if stopping the node would cost regions their quorum').action(maintenance)
-  node.command('remove').description('drain all stores of a node, unless the other nodes cannot take their replicas')
-    .argument('<name>', nameHelp).option('--wait', 'wait until the node is empty and safe to stop').action(remove)
+    .option('--force', 'move the leaders even if stopping the node would cost regions their quorum')
+    .action(maintenance)
+  node
+    .command('remove')
+    .description('drain all stores of a node, unless the other nodes cannot take their replicas')
+    .argument('<name>', nameHelp)
+    .option('--wait', 'wait until the node is empty and safe to stop')
+    .action(remove)
   node.command('up').description('cancel the removal of a node').argument('<name>', nameHelp).action(up)
 }
 
@@ -43,16 +58,28 @@ async function mustNode(pd: PdClient, name: string): Promise<NodeView> {
 }
 
 const infeasible = ({ name }: NodeView, what: string, obstacles: readonly string[], advice: string): CommandError =>
-  new CommandError('Infeasible', `node ${name} ${what}: ${obstacles.join('; ')}. ${advice}`, exitCodes.failed, { obstacles })
+  new CommandError('Infeasible', `node ${name} ${what}: ${obstacles.join('; ')}. ${advice}`, exitCodes.failed, {
+    obstacles,
+  })
 
 const spaceText = ({ capacityBytes, availableBytes }: Pick<NodeStatus, 'capacityBytes' | 'availableBytes'>): string =>
   capacityBytes === 0 ? '' : `${bytesText(availableBytes)} of ${bytesText(capacityBytes)}`
 
 function printNodes(nodes: readonly NodeStatus[]): void {
-  printTable(['node', 'state', 'liveness', 'stores', 'leaders', 'regions', 'data', 'requests/s', 'free'], nodes.map(one => [
-    one.name, one.state, one.liveness, one.storeIds.join(','), one.leaders, one.regions, bytesText(one.regionBytes), one.requests,
-    spaceText(one),
-  ]))
+  printTable(
+    ['node', 'state', 'liveness', 'stores', 'leaders', 'regions', 'data', 'requests/s', 'free'],
+    nodes.map(one => [
+      one.name,
+      one.state,
+      one.liveness,
+      one.storeIds.join(','),
+      one.leaders,
+      one.regions,
+      bytesText(one.regionBytes),
+      one.requests,
+      spaceText(one),
+    ]),
+  )
 }
 
 async function list(_given: unknown, command: Command): Promise<void> {
@@ -60,7 +87,8 @@ async function list(_given: unknown, command: Command): Promise<void> {
     const [stores, scheduling, health] = await Promise.all([pd.getStores(), pd.getScheduling(), pd.getHealth()])
     const nodes = new Nodes(stores)
     const statuses = nodeStatuses(nodes.all, scheduling, health.stores)
-    if (options.json) return printJson({ nodes: statuses, warning: nodes.warning ?? null, unknown: scheduling.unknown || null })
+    if (options.json)
+      return printJson({ nodes: statuses, warning: nodes.warning ?? null, unknown: scheduling.unknown || null })
     printNodes(statuses)
     if (scheduling.unknown !== '') printAdvice(`! the figures are not complete: ${scheduling.unknown}`)
     if (nodes.warning !== undefined) printAdvice(`! ${nodes.warning}`)
@@ -70,56 +98,98 @@ async function list(_given: unknown, command: Command): Promise<void> {
 /** PD's reasons against stopping the node, and the stores of other nodes that have failed too recently for PD to know. */
 async function stopObstacles(connection: Connection, node: NodeView): Promise<readonly string[]> {
   const { pd } = connection
-  const [{ obstacles }, stores, { stores: statuses }] =
-    await Promise.all([pd.explain('node-stop', node.name), pd.getStores(), pd.getScheduling()])
-  const trusted = new Set<number>(statuses.filter(one => one.liveness === 'up' && one.regions > 0).map(one => one.storeId))
-  const others = stores.filter(({ storeId }) => trusted.has(storeId) && node.stores.every(own => own.storeId !== storeId))
+  const [{ obstacles }, stores, { stores: statuses }] = await Promise.all([
+    pd.explain('node-stop', node.name),
+    pd.getStores(),
+    pd.getScheduling(),
+  ])
+  const trusted = new Set<number>(
+    statuses.filter(one => one.liveness === 'up' && one.regions > 0).map(one => one.storeId),
+  )
+  const others = stores.filter(
+    ({ storeId }) => trusted.has(storeId) && node.stores.every(own => own.storeId !== storeId),
+  )
   const silent = await silentStores(connection, others)
-  return [...obstacles, ...silent.map(({ storeId, address }) => `store ${storeId} of another node does not respond at ${address}`)]
+  return [
+    ...obstacles,
+    ...silent.map(({ storeId, address }) => `store ${storeId} of another node does not respond at ${address}`),
+  ]
 }
 
 async function show(name: string, _given: unknown, command: Command): Promise<void> {
   await onCluster(command, async (connection, options) => {
     const { pd } = connection
     const node = await mustNode(pd, name)
-    const [scheduling, health, obstacles] = await Promise.all([pd.getScheduling(), pd.getHealth(), stopObstacles(connection, node)])
+    const [scheduling, health, obstacles] = await Promise.all([
+      pd.getScheduling(),
+      pd.getHealth(),
+      stopObstacles(connection, node),
+    ])
     const status = nodeStatuses([node], scheduling, health.stores)[0]!
     const stores = node.stores.flatMap(({ storeId, address }) => {
       const { capacityBytes = 0, availableBytes = 0 } = health.stores.find(one => one.storeId === storeId)?.stats ?? {}
-      return scheduling.stores.filter(one => one.storeId === storeId).map(one => ({ ...one, address, capacityBytes, availableBytes }))
+      return scheduling.stores
+        .filter(one => one.storeId === storeId)
+        .map(one => ({ ...one, address, capacityBytes, availableBytes }))
     })
     if (options.json) return printJson({ ...status, stores, isSafeToStop: obstacles.length === 0, obstacles })
     printNodes([status])
     printLine('')
-    printTable(['store', 'address', 'state', 'liveness', 'leaders', 'regions', 'requests/s', 'slow score', 'free'], stores.map(one =>
-      [one.storeId, one.address, one.state, one.liveness, one.leaders, one.regions, one.requests, one.slowScore || '', spaceText(one)]))
+    printTable(
+      ['store', 'address', 'state', 'liveness', 'leaders', 'regions', 'requests/s', 'slow score', 'free'],
+      stores.map(one => [
+        one.storeId,
+        one.address,
+        one.state,
+        one.liveness,
+        one.leaders,
+        one.regions,
+        one.requests,
+        one.slowScore || '',
+        spaceText(one),
+      ]),
+    )
     printLine(obstacles.length === 0 ? '\nit is safe to stop' : '')
     for (const obstacle of obstacles) printAdvice(`! not safe to stop: ${obstacle}`)
   })
 }
 
-async function maintenance(name: string, { end, force }: { readonly end?: true; readonly force?: true }, command: Command): Promise<void> {
+async function maintenance(
+  name: string,
+  { end, force }: { readonly end?: true; readonly force?: true },
+  command: Command,
+): Promise<void> {
   await onCluster(command, async (connection, options) => {
     const { pd } = connection
     const node = await mustNode(pd, name)
     const evictions = node.stores.map(({ storeId }) => `evict-leader-${storeId}`)
     if (end) {
       const { schedulers } = await pd.getScheduling()
-      await Promise.all(schedulers.filter(one => evictions.includes(one.name))
-        .map(one => pd.changeScheduling({ action: 'remove', scheduler: one.name })))
-      return options.json ? printJson({ ok: true, name: node.name }) : printLine(`node ${node.name} can lead regions again`)
+      await Promise.all(
+        schedulers
+          .filter(one => evictions.includes(one.name))
+          .map(one => pd.changeScheduling({ action: 'remove', scheduler: one.name })),
+      )
+      return options.json
+        ? printJson({ ok: true, name: node.name })
+        : printLine(`node ${node.name} can lead regions again`)
     }
     await untilKnown(pd)
     const before = force ? [] : await lastingObstacles(connection, node, checksMax.before)
-    if (before.length > 0) throw infeasible(node, 'is not safe to stop', before, 'Nothing was changed; --force moves its leaders anyway')
+    if (before.length > 0)
+      throw infeasible(node, 'is not safe to stop', before, 'Nothing was changed; --force moves its leaders anyway')
     await Promise.all(evictions.map(scheduler => pd.changeScheduling({ action: 'add', scheduler })))
     const leaders = await leadersLeft(pd, node)
     // Check again, because another node may have failed or entered maintenance meanwhile.
     const after = await lastingObstacles(connection, node, force ? 1 : checksMax.after)
-    const obstacles = [...leaders === 0 ? [] : [`it still leads ${leaders} regions`], ...after]
-    if (obstacles.length > 0 && !force) throw infeasible(node, 'is not safe to stop', obstacles, 'It stays in maintenance; --end ends that')
-    if (options.json) return printJson({ ok: true, name: node.name, leaders, isSafeToStop: obstacles.length === 0, obstacles })
-    printLine(`node ${node.name} is in maintenance${obstacles.length === 0 ? ', leads no region, and is safe to stop' : ''}`)
+    const obstacles = [...(leaders === 0 ? [] : [`it still leads ${leaders} regions`]), ...after]
+    if (obstacles.length > 0 && !force)
+      throw infeasible(node, 'is not safe to stop', obstacles, 'It stays in maintenance; --end ends that')
+    if (options.json)
+      return printJson({ ok: true, name: node.name, leaders, isSafeToStop: obstacles.length === 0, obstacles })
+    printLine(
+      `node ${node.name} is in maintenance${obstacles.length === 0 ? ', leads no region, and is safe to stop' : ''}`,
+    )
     for (const obstacle of obstacles) printAdvice(`! not safe to stop: ${obstacle}`)
   })
 }
@@ -147,19 +217,38 @@ async function remove(name: string, { wait }: { readonly wait?: true }, command:
     await untilKnown(pd)
     const { obstacles } = await pd.explain('node', node.name)
     if (obstacles.length > 0) throw infeasible(node, 'cannot be emptied', obstacles, 'Nothing was changed')
-    await Promise.all(node.stores.filter(store => store.state === 'up').map(store => pd.putStore({ ...store, state: 'offline' })))
+    await Promise.all(
+      node.stores.filter(store => store.state === 'up').map(store => pd.putStore({ ...store, state: 'offline' })),
+    )
     const storeIds = node.stores.map(store => store.storeId)
-    for (const id of wait ? storeIds : []) await untilRemoved(pd, id, line => { if (!options.json) printLine(`store ${id}: ${line}`) })
-    const isRemoved = (await pd.getStores()).every(store => store.state === 'tombstone' || !storeIds.includes(store.storeId))
-    if (options.json) printJson({ ok: true, name: node.name, storeIds, state: isRemoved ? 'removed' : 'removing', isSafeToStop: isRemoved })
-    else printLine(`node ${node.name} is ${isRemoved ? 'removed, and safe to stop' : 'being emptied; keep it running meanwhile'}`)
+    for (const id of wait ? storeIds : [])
+      await untilRemoved(pd, id, line => {
+        if (!options.json) printLine(`store ${id}: ${line}`)
+      })
+    const isRemoved = (await pd.getStores()).every(
+      store => store.state === 'tombstone' || !storeIds.includes(store.storeId),
+    )
+    if (options.json)
+      printJson({
+        ok: true,
+        name: node.name,
+        storeIds,
+        state: isRemoved ? 'removed' : 'removing',
+        isSafeToStop: isRemoved,
+      })
+    else
+      printLine(
+        `node ${node.name} is ${isRemoved ? 'removed, and safe to stop' : 'being emptied; keep it running meanwhile'}`,
+      )
   })
 }
 
 async function up(name: string, _given: unknown, command: Command): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {
     const node = await mustNode(pd, name)
-    await Promise.all(node.stores.filter(store => store.state === 'offline').map(store => pd.putStore({ ...store, state: 'up' }, true)))
+    await Promise.all(
+      node.stores.filter(store => store.state === 'offline').map(store => pd.putStore({ ...store, state: 'up' }, true)),
+    )
     const storeIds = node.stores.map(store => store.storeId)
     if (options.json) printJson({ ok: true, name: node.name, storeIds })
     else printLine(`node ${node.name} is in service with stores ${storeIds.join(', ')}`)

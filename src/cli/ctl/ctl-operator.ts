@@ -10,7 +10,10 @@ import { addOperatorLists } from './ctl-scheduler.js'
 import { CommandError, printJson, printLine, usageError } from '../output.js'
 
 const kinds: Readonly<Record<string, Kind>> = {
-  'add-learner': 'addLearner', 'promote-learner': 'promoteLearner', 'remove-peer': 'removePeer', 'transfer-leader': 'transferLeader',
+  'add-learner': 'addLearner',
+  'promote-learner': 'promoteLearner',
+  'remove-peer': 'removePeer',
+  'transfer-leader': 'transferLeader',
 }
 
 type Kind = Exclude<Operator['kind'], 'splitRegion' | 'changePeers' | 'mergeRegion'>
@@ -22,41 +25,62 @@ interface OperatorOptions {
   readonly to?: number
 }
 
-const withPlace = (command: Command): Command => command
-  .requiredOption('--region <id>', 'region id', idOption).requiredOption('--store <id>', 'id of the replica\'s store', idOption)
-  .option('--force', 'proceed even if the region would lose quorum; without it, PD reports what would be lost')
+const withPlace = (command: Command): Command =>
+  command
+    .requiredOption('--region <id>', 'region id', idOption)
+    .requiredOption('--store <id>', "id of the replica's store", idOption)
+    .option('--force', 'proceed even if the region would lose quorum; without it, PD reports what would be lost')
 
 export function addOperators(ctl: Command): void {
   const operator = ctl.command('operator').description('list and add scheduling operators')
   addOperatorLists(operator)
-  withPlace(operator.command('add <kind>').description(`add an operator: ${Object.keys(kinds).join(', ')}`))
-    .action(async (word: string, _given: unknown, command: Command) => {
+  withPlace(operator.command('add <kind>').description(`add an operator: ${Object.keys(kinds).join(', ')}`)).action(
+    async (word: string, _given: unknown, command: Command) => {
       const kind = Object.hasOwn(kinds, word) ? kinds[word] : undefined
-      if (kind === undefined) throw usageError(`unknown operator "${word}"; choose from ${Object.keys(kinds).join(', ')}`)
+      if (kind === undefined)
+        throw usageError(`unknown operator "${word}"; choose from ${Object.keys(kinds).join(', ')}`)
       await ask(command, kind, word)
-    })
+    },
+  )
 }
 
 /** Adds shortcuts for the most common operators under `ctl region`. */
 export function addReplicaCommands(region: Command): void {
-  withPlace(region.command('add-peer').description('add a replica on a store, first as a learner and then as a voter'))
-    .action(async (_given: unknown, command: Command) => { await ask(command, 'addLearner', 'add-peer') })
-  withPlace(region.command('remove-peer').description('remove the replica on a store; PD adds a replacement elsewhere if it can'))
-    .action(async (_given: unknown, command: Command) => { await ask(command, 'removePeer', 'remove-peer') })
+  withPlace(
+    region.command('add-peer').description('add a replica on a store, first as a learner and then as a voter'),
+  ).action(async (_given: unknown, command: Command) => {
+    await ask(command, 'addLearner', 'add-peer')
+  })
+  withPlace(
+    region
+      .command('remove-peer')
+      .description('remove the replica on a store; PD adds a replacement elsewhere if it can'),
+  ).action(async (_given: unknown, command: Command) => {
+    await ask(command, 'removePeer', 'remove-peer')
+  })
   withPlace(region.command('move-peer').description('move a replica to another store'))
     .requiredOption('--to <id>', 'id of the destination store', idOption)
-    .action(async (_given: unknown, command: Command) => { await move(command) })
+    .action(async (_given: unknown, command: Command) => {
+      await move(command)
+    })
 }
 
 /** Adds `ctl region merge`. The adjacent region `into` takes over the keys. */
 export function addMergeCommand(region: Command): void {
-  region.command('merge <region> <into>').description('merge a region into an adjacent one, moving its replicas first if needed')
+  region
+    .command('merge <region> <into>')
+    .description('merge a region into an adjacent one, moving its replicas first if needed')
     .action(async (source: string, into: string, _given: unknown, command: Command) => {
       const [from, target] = [idOption(source), idOption(into)]
       await onCluster(command, async ({ pd }, options) => {
         const route = await pd.getRegionById(regionId(from))
         if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(from))
-        await pd.addOperator({ kind: 'mergeRegion', regionId: regionId(from), epoch: route.region.epoch, target: regionId(target) })
+        await pd.addOperator({
+          kind: 'mergeRegion',
+          regionId: regionId(from),
+          epoch: route.region.epoch,
+          target: regionId(target),
+        })
         if (options.json) printJson({ ok: true, kind: 'mergeRegion', region: from, target })
         else printLine(`PD will merge region ${from} into region ${target}`)
       })
@@ -69,7 +93,10 @@ async function move(command: Command): Promise<void> {
     const { region: found, existing } = await find(pd, region, store)
     if (existing === undefined) throw new CommandError('InvalidArgument', noReplicaText(found, store))
     const { regionId: id, epoch } = found
-    const peers: PeerRef[] = [{ peerId: peerId(0), storeId: storeId(to), role: 'voter' }, { ...existing, role: 'learner' }]
+    const peers: PeerRef[] = [
+      { peerId: peerId(0), storeId: storeId(to), role: 'voter' },
+      { ...existing, role: 'learner' },
+    ]
     await pd.addOperator({ kind: 'changePeers', regionId: id, epoch, peers, ...(force === true && { isForced: true }) })
     if (options.json) printJson({ ok: true, kind: 'changePeers', region, store, to })
     else printLine(`PD will move region ${region} from store ${store} to store ${to}`)
@@ -112,6 +139,12 @@ async function ask(command: Command, kind: Kind, word: string): Promise<void> {
     const place = { regionId: region.regionId, epoch: region.epoch }
     await pd.addOperator({ kind, ...place, peer, ...(given.force === true && { isForced: true }) })
     if (!options.json) return printLine(`operator added for region ${given.region}: ${word} on store ${given.store}`)
-    printJson({ ok: true, kind, region: given.region, store: given.store, peer: existing?.peerId ?? await newPeerId(pd, given) })
+    printJson({
+      ok: true,
+      kind,
+      region: given.region,
+      store: given.store,
+      peer: existing?.peerId ?? (await newPeerId(pd, given)),
+    })
   })
 }

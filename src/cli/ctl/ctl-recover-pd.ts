@@ -30,7 +30,12 @@ It also applies when PD refuses to serve because its data is an old copy: first 
 New ids and timestamps are higher than all that were issued before. Stores reject members of the old PD if they return.
 All scheduling is paused until step 5: no replica is moved or repaired.`
 
-const lost = ['placement rules', 'labels given by ctl', 'schedulers and store limits', 'barriers against garbage collection']
+const lost = [
+  'placement rules',
+  'labels given by ctl',
+  'schedulers and store limits',
+  'barriers against garbage collection',
+]
 
 interface RecoverOptions extends NodeOptions {
   readonly stores: readonly string[]
@@ -41,20 +46,30 @@ interface RecoverOptions extends NodeOptions {
 
 /** Adds `ctl recover-pd`. It writes a local data directory, so it takes the options of `karst pd` instead of the usual `ctl` ones. */
 export function addRecoverPd(ctl: Command): void {
-  const command = ctl.command('recover-pd').description('rebuild PD\'s lost data from the stores')
-    .requiredOption('--stores <addresses>', 'addresses of running stores (host:port); the others are discovered from them', addressesOption)
+  const command = ctl
+    .command('recover-pd')
+    .description("rebuild PD's lost data from the stores")
+    .requiredOption(
+      '--stores <addresses>',
+      'addresses of running stores (host:port); the others are discovered from them',
+      addressesOption,
+    )
     .option('--yes', 'write the new state; without it, this is a dry run')
     .option('--force', 'write the new state even if information is missing or contradictory')
-  addNodeOptions(command, pdSchema).addHelpText('after', help).action(async (options: RecoverOptions) => {
-    const values = await readNodeOptions(command, pdSchema)
-    if (values !== undefined) await recover(pdSettings(values), tlsSettings(values), options)
-  })
+  addNodeOptions(command, pdSchema)
+    .addHelpText('after', help)
+    .action(async (options: RecoverOptions) => {
+      const values = await readNodeOptions(command, pdSchema)
+      if (values !== undefined) await recover(pdSettings(values), tlsSettings(values), options)
+    })
 }
 
 async function recover(settings: PdSettings, tls: TlsSettings | undefined, options: RecoverOptions): Promise<void> {
   // Loaded here because they bring all of PD, which no other ctl command needs.
   const { membersOf } = await import('../../server/pd/pd-member.js')
-  const { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } = await import('../../server/pd/pd-rebuild.js')
+  const { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } = await import(
+    '../../server/pd/pd-rebuild.js'
+  )
   const { env, open, close } = openTrusted('recover-pd', settings.clusterSecretFile, commandTls(tls))
   const look = async (generation: number): Promise<{ readonly found: Surveyed; readonly rebuild: Rebuild }> => {
     const found = await surveyStores(options.stores, open, generation)
@@ -92,34 +107,59 @@ async function recover(settings: PdSettings, tls: TlsSettings | undefined, optio
 
 function refuseUsedFolder({ dataDir }: PdSettings): void {
   if (!existsSync(join(resolve(dataDir), 'PD.json'))) return
-  throw new CommandError('Refused', `${resolve(dataDir)} has the data of a PD member: start \`karst pd\` with it. `
-    + 'If it is an old copy that PD refuses, or was created after the data was lost, move it away: recover-pd needs an empty --data-dir')
+  throw new CommandError(
+    'Refused',
+    `${resolve(dataDir)} has the data of a PD member: start \`karst pd\` with it. ` +
+      'If it is an old copy that PD refuses, or was created after the data was lost, move it away: recover-pd needs an empty --data-dir',
+  )
 }
 
 /** The systemd unit names a member, its configuration file and its folder alike, and passes that name with --name. */
 function refuseUnclearName({ name, dataDir }: PdSettings, { config, name: flag }: RecoverOptions): void {
   const instance = basename(resolve(dataDir))
   if (flag !== undefined || instance === name || basename(config ?? '') !== `${instance}.toml`) return
-  throw usageError(`this would create a member called ${name}, which the unit karst-pd@${instance} cannot start. Nothing was changed. `
-    + `Add --name ${instance} for that unit, or --name ${name} if you start the member with that name`)
+  throw usageError(
+    `this would create a member called ${name}, which the unit karst-pd@${instance} cannot start. Nothing was changed. ` +
+      `Add --name ${instance} for that unit, or --name ${name} if you start the member with that name`,
+  )
 }
 
 const listed = (doubts: readonly string[]): string => doubts.map(doubt => `\n  ${doubt}`).join('')
 
 function mustBeSure({ doubts }: Rebuild, { force }: RecoverOptions): void {
   if (doubts.length === 0 || force === true) return
-  throw new CommandError('Doubtful', `information is missing or contradictory:${listed(doubts)}\nNothing was changed. Start the missing `
-    + 'stores, or use --force to proceed without them', exitCodes.failed, { doubts })
+  throw new CommandError(
+    'Doubtful',
+    `information is missing or contradictory:${listed(doubts)}\nNothing was changed. Start the missing ` +
+      'stores, or use --force to proceed without them',
+    exitCodes.failed,
+    { doubts },
+  )
 }
 
-function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Rebuild, { json }: RecoverOptions, isDone = false): void {
+function print(
+  { dataDir, name }: PdSettings,
+  { silent }: Surveyed,
+  rebuild: Rebuild,
+  { json }: RecoverOptions,
+  isDone = false,
+): void {
   const { parts, doubts, regionCount } = rebuild
   if (!isDone && doubts.length > 0) process.exitCode = exitCodes.failed
   if (json) {
     return printJson({
-      done: isDone, name, dataDir: resolve(dataDir), clusterId: parts.clusterId.toString(), idsAbove: parts.idBound, regions: regionCount,
-      timestampsFrom: new Date(parts.tsoBoundMs).toISOString(), stores: parts.stores, doubts, silent: Object.fromEntries(silent),
-      lost, schedulingPaused: true,
+      done: isDone,
+      name,
+      dataDir: resolve(dataDir),
+      clusterId: parts.clusterId.toString(),
+      idsAbove: parts.idBound,
+      regions: regionCount,
+      timestampsFrom: new Date(parts.tsoBoundMs).toISOString(),
+      stores: parts.stores,
+      doubts,
+      silent: Object.fromEntries(silent),
+      lost,
+      schedulingPaused: true,
     })
   }
   printLine(`cluster     ${parts.clusterId}`)
@@ -132,7 +172,10 @@ function print({ dataDir, name }: PdSettings, { silent }: Surveyed, rebuild: Reb
   if (doubts.length > 0) printLine(`missing or contradictory:${listed(doubts)}`)
   printLine(`Stores do not keep these settings, so set them again once PD is running: ${lost.join(', ')}.`)
   printLine('Scheduling and repairs stay paused until you run: karst ctl scheduler resume all')
-  printLine(isDone ? `Created in ${resolve(dataDir)}. Start PD with its usual flags: `
-    + `karst pd --name ${name} --data-dir ${shellWord(dataDir)}`
-    : `Nothing was changed. ${doubts.length > 0 ? '--force' : '--yes'} creates this PD in ${resolve(dataDir)}.`)
+  printLine(
+    isDone
+      ? `Created in ${resolve(dataDir)}. Start PD with its usual flags: ` +
+          `karst pd --name ${name} --data-dir ${shellWord(dataDir)}`
+      : `Nothing was changed. ${doubts.length > 0 ? '--force' : '--yes'} creates this PD in ${resolve(dataDir)}.`,
+  )
 }

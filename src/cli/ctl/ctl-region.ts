@@ -29,8 +29,10 @@ interface RegionOptions extends KeyOptions {
 }
 
 export function addRegions(ctl: Command): void {
-  const region = withKeyOptions(ctl.command('region'), boundaryModes).description('list regions with their key range, leader and replicas')
-    .option('--key <key>', 'show the region that contains this key').option('--id <id>', 'show the region with this id', idOption)
+  const region = withKeyOptions(ctl.command('region'), boundaryModes)
+    .description('list regions with their key range, leader and replicas')
+    .option('--key <key>', 'show the region that contains this key')
+    .option('--id <id>', 'show the region with this id', idOption)
     .option('--limit <count>', 'maximum number of regions', integerOption(1, 1e9))
     .action(async (given: RegionOptions, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
@@ -40,7 +42,9 @@ export function addRegions(ctl: Command): void {
         else printRegions(routes)
       })
     })
-  region.command('list').description('list all regions')
+  region
+    .command('list')
+    .description('list all regions')
     .action(async (_given: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
         const routes = await allRegions(pd, command.optsWithGlobals<RegionOptions>().limit)
@@ -59,7 +63,10 @@ export function addRegions(ctl: Command): void {
 
 /** Adds `ctl region show`, which asks each replica for its Raft state. */
 function addShow(region: Command): void {
-  region.command('show').argument('<id>', 'region id', idOption).description('show a region and the Raft state of each replica')
+  region
+    .command('show')
+    .argument('<id>', 'region id', idOption)
+    .description('show a region and the Raft state of each replica')
     .action(async (id: number, _given: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
         const route = await mustRegion(connection.pd, id)
@@ -68,20 +75,42 @@ function addShow(region: Command): void {
         printRegions([route])
         printLine('')
         const head = ['store', 'peer', 'role', 'raft', 'term', 'committed', 'applied', 'log', 'lease']
-        printTable(head, replicas.map(({ store, peer, role, raft }) =>
-          [store, peer, role, ...raft === null ? ['no response'] : [raft.role, raft.term, raft.committed, raft.applied,
-            `${raft.firstIndex}..${raft.lastIndex}`, raft.leaseValid ? 'valid' : '']]))
+        printTable(
+          head,
+          replicas.map(({ store, peer, role, raft }) => [
+            store,
+            peer,
+            role,
+            ...(raft === null
+              ? ['no response']
+              : [
+                  raft.role,
+                  raft.term,
+                  raft.committed,
+                  raft.applied,
+                  `${raft.firstIndex}..${raft.lastIndex}`,
+                  raft.leaseValid ? 'valid' : '',
+                ]),
+          ]),
+        )
       })
     })
 }
 
-interface Replica { readonly store: number; readonly peer: number; readonly role: string; readonly raft: PeerInfo | null }
+interface Replica {
+  readonly store: number
+  readonly peer: number
+  readonly role: string
+  readonly raft: PeerInfo | null
+}
 
 async function replicaOf(connection: Connection, { region }: RegionRoute, peer: PeerRef): Promise<Replica> {
   const address = (await connection.pd.getStores()).find(store => store.storeId === peer.storeId)?.address
-  const answer = address === undefined ? undefined
-    : await connection.channel(address).call('ListPeers', { regionId: region.regionId }, attemptOf(1_000))
-  const raft = answer?.answered === true && answer.result.ok ? answer.result.value.peers[0] ?? null : null
+  const answer =
+    address === undefined
+      ? undefined
+      : await connection.channel(address).call('ListPeers', { regionId: region.regionId }, attemptOf(1_000))
+  const raft = answer?.answered === true && answer.result.ok ? (answer.result.value.peers[0] ?? null) : null
   return { store: peer.storeId, peer: peer.peerId, role: peer.role, raft }
 }
 
@@ -108,9 +137,16 @@ function regionJson({ region, leader, heard }: RegionRoute): Record<string, unkn
     return plain === undefined ? null : fromUtf8(plain.subarray(4))
   }
   return {
-    id: region.regionId, startKey: toHex(region.startKey), endKey: toHex(region.endKey), start: userKey(region.startKey),
-    end: userKey(region.endKey), epoch: region.epoch, leaderStore: leader?.storeId ?? null, leader: leader ?? null,
-    heard: heard === undefined ? null : { store: heard.storeId, msAgo: heard.msAgo }, peers: region.peers,
+    id: region.regionId,
+    startKey: toHex(region.startKey),
+    endKey: toHex(region.endKey),
+    start: userKey(region.startKey),
+    end: userKey(region.endKey),
+    epoch: region.epoch,
+    leaderStore: leader?.storeId ?? null,
+    leader: leader ?? null,
+    heard: heard === undefined ? null : { store: heard.storeId, msAgo: heard.msAgo },
+    peers: region.peers,
   }
 }
 
@@ -121,25 +157,37 @@ function leaderText({ leader, heard }: RegionRoute): string {
 }
 
 function printRegions(routes: readonly RegionRoute[]): void {
-  printTable(['id', 'from', 'to', 'epoch', 'leader', 'replicas'], routes.map(({ region, leader, heard }) => [
-    region.regionId, boundText(region.startKey, '-∞'), boundText(region.endKey, '∞'), `${region.epoch.confVer}:${region.epoch.version}`,
-    leaderText({ region, leader, ...(heard && { heard }) }),
-    region.peers.map(peer => `store ${peer.storeId}${peer.role === 'voter' ? '' : ` (${peer.role})`}`).join(', '),
-  ]))
+  printTable(
+    ['id', 'from', 'to', 'epoch', 'leader', 'replicas'],
+    routes.map(({ region, leader, heard }) => [
+      region.regionId,
+      boundText(region.startKey, '-∞'),
+      boundText(region.endKey, '∞'),
+      `${region.epoch.confVer}:${region.epoch.version}`,
+      leaderText({ region, leader, ...(heard && { heard }) }),
+      region.peers.map(peer => `store ${peer.storeId}${peer.role === 'voter' ? '' : ` (${peer.role})`}`).join(', '),
+    ]),
+  )
 }
 
 function addSplit(region: Command): void {
-  withKeyOptions(region.command('split'), boundaryModes).description('split a region at a key, or roughly in half')
-    .option('--key <key>', 'split key: the first key of the right region').option('--region <id>', 'region to split in half', idOption)
+  withKeyOptions(region.command('split'), boundaryModes)
+    .description('split a region at a key, or roughly in half')
+    .option('--key <key>', 'split key: the first key of the right region')
+    .option('--region <id>', 'region to split in half', idOption)
     .action(async (_given: RegionOptions, command: Command) => {
       const given = command.optsWithGlobals<RegionOptions>()
       if (given.key === undefined && given.region === undefined) throw usageError('give --key KEY or --region ID')
       await onCluster(command, async (connection, options) => {
         const key = given.key === undefined ? undefined : await engineKey(given.key, given, connection.pd)
-        const find = async (): Promise<RegionRoute | undefined> => given.region === undefined
-          ? await connection.pd.getRegion(key ?? new Uint8Array(0)) : await mustRegion(connection.pd, given.region)
-        const { regions } = await callLeader(connection, find, 'SplitRegion',
-          context => ({ context, keys: key === undefined ? [] : [key] }))
+        const find = async (): Promise<RegionRoute | undefined> =>
+          given.region === undefined
+            ? await connection.pd.getRegion(key ?? new Uint8Array(0))
+            : await mustRegion(connection.pd, given.region)
+        const { regions } = await callLeader(connection, find, 'SplitRegion', context => ({
+          context,
+          keys: key === undefined ? [] : [key],
+        }))
         const routes = await routesOf(connection.pd, regions)
         if (options.json) printJson({ regions: routes.map(regionJson) })
         else printRegions(routes)
@@ -148,7 +196,10 @@ function addSplit(region: Command): void {
 }
 
 /** Waits briefly for the new regions to elect leaders and report them to PD. */
-export async function routesOf(pd: Pick<Connection['pd'], 'getRegionById'>, regions: readonly Region[]): Promise<readonly RegionRoute[]> {
+export async function routesOf(
+  pd: Pick<Connection['pd'], 'getRegionById'>,
+  regions: readonly Region[],
+): Promise<readonly RegionRoute[]> {
   const one = async (region: Region): Promise<RegionRoute> => {
     for (let attempt = 0; attempt < attempts; attempt++) {
       const route = await pd.getRegionById(region.regionId)
@@ -164,8 +215,11 @@ export async function routesOf(pd: Pick<Connection['pd'], 'getRegionById'>, regi
 }
 
 function addTransfer(region: Command): void {
-  region.command('transfer-leader').description('transfer a region\'s leadership to another store')
-    .requiredOption('--region <id>', 'region id', idOption).requiredOption('--to-store <id>', 'store id of the new leader', idOption)
+  region
+    .command('transfer-leader')
+    .description("transfer a region's leadership to another store")
+    .requiredOption('--region <id>', 'region id', idOption)
+    .requiredOption('--to-store <id>', 'store id of the new leader', idOption)
     .action(async (_given: RegionOptions, command: Command) => {
       const { region: id = 0, toStore = 0 } = command.optsWithGlobals<RegionOptions>()
       await onCluster(command, async (connection, options) => {
@@ -173,8 +227,12 @@ function addTransfer(region: Command): void {
         if (peerOnStore(found, storeId(toStore)) === undefined) {
           throw new CommandError('InvalidArgument', noReplicaText(found, toStore))
         }
-        await callLeader(connection, () => mustRegion(connection.pd, id), 'TransferLeader',
-          context => ({ context, toStoreId: storeId(toStore) }))
+        await callLeader(
+          connection,
+          () => mustRegion(connection.pd, id),
+          'TransferLeader',
+          context => ({ context, toStoreId: storeId(toStore) }),
+        )
         if (options.json) printJson({ ok: true, region: id, toStore })
         else printLine(`transferring the leadership of region ${id} to store ${toStore}`)
       })

@@ -22,7 +22,10 @@ interface ScatterOptions extends KeyOptions {
   readonly wait: number
 }
 
-interface Failure { readonly region: number; readonly reason: string }
+interface Failure {
+  readonly region: number
+  readonly reason: string
+}
 
 /** Maximum number of regions in one request. */
 const regionsMax = 1_024
@@ -32,16 +35,18 @@ export function addScatter(region: Command): void {
   withKeyOptions(region.command('scatter'), boundaryModes)
     .description('spread regions and their leaders over the stores; exits with 1 if any region fails')
     .argument('[ids...]', 'region ids', (text: string, ids: readonly number[]) => [...ids, idOption(text)], [])
-    .option('--all', 'scatter all regions').option('--split-at <keys...>', 'split at these keys first, then scatter the regions that '
-      + 'start at them')
+    .option('--all', 'scatter all regions')
+    .option('--split-at <keys...>', 'split at these keys first, then scatter the regions that ' + 'start at them')
     .option('--group <name>', 'spread evenly together with other regions scattered under this group name')
-    .option('--wait <duration>', 'how long to wait for the moves to finish', durationOption, 600_000).action(run)
+    .option('--wait <duration>', 'how long to wait for the moves to finish', durationOption, 600_000)
+    .action(run)
 }
 
 async function run(named: readonly number[], _given: unknown, command: Command): Promise<void> {
   const given = command.optsWithGlobals<ScatterOptions>()
   const splitAt = (given.splitAt ?? []).map(text => keyArgument(text, given.hex === true))
-  if (named.length + splitAt.length === 0 && given.all !== true) throw usageError('give region ids, --split-at KEY… or --all')
+  if (named.length + splitAt.length === 0 && given.all !== true)
+    throw usageError('give region ids, --split-at KEY… or --all')
   await onCluster(command, async (connection, options) => {
     const { pd } = connection
     const keys = splitAt.map(await engineKeysOf(given, pd)).sort(compareBytes)
@@ -52,7 +57,8 @@ async function run(named: readonly number[], _given: unknown, command: Command):
     for (const { region } of given.all ? await allRegions(pd) : []) wanted.add(region.regionId)
     const [ids, untilMs, group] = [[...wanted], performance.now() + given.wait, given.group ?? `ctl-${Date.now()}`]
     const failed: Failure[] = []
-    for (let at = 0; at < ids.length; at += regionsMax) failed.push(...await scatter(pd, ids.slice(at, at + regionsMax), group, untilMs))
+    for (let at = 0; at < ids.length; at += regionsMax)
+      failed.push(...(await scatter(pd, ids.slice(at, at + regionsMax), group, untilMs)))
     for (const { region } of failed) wanted.delete(regionId(region))
     if (failed.length > 0) process.exitCode = exitCodes.failed
     if (options.json) return printJson({ ok: failed.length === 0, scattered: [...wanted], failed })
@@ -67,20 +73,38 @@ export async function regionFrom(connection: Connection, key: Uint8Array): Promi
   for (let attempt = 0; attempt < attempts; attempt++) {
     const route = await pd.getRegion(key)
     if (route !== undefined && equalBytes(route.region.startKey, key)) return route.region.regionId
-    if (attempt === 0) await callLeader(connection, () => pd.getRegion(key), 'SplitRegion', context => ({ context, keys: [key] }))
-    else await pause(attempt * pauseMs / 4, 'a split has not been reported to PD yet')
+    if (attempt === 0)
+      await callLeader(
+        connection,
+        () => pd.getRegion(key),
+        'SplitRegion',
+        context => ({ context, keys: [key] }),
+      )
+    else await pause((attempt * pauseMs) / 4, 'a split has not been reported to PD yet')
   }
-  throw new CommandError('Timeout', 'a split was not reported to PD in time; the earlier keys are split, but nothing was scattered')
+  throw new CommandError(
+    'Timeout',
+    'a split was not reported to PD in time; the earlier keys are split, but nothing was scattered',
+  )
 }
 
-async function scatter(pd: PdClient, ids: readonly RegionId[], group: string, untilMs: number): Promise<readonly Failure[]> {
-  const failed: Failure[] = (await pd.scatterRegions(ids, group)).map(({ regionId: region, reason }) => ({ region, reason }))
+async function scatter(
+  pd: PdClient,
+  ids: readonly RegionId[],
+  group: string,
+  untilMs: number,
+): Promise<readonly Failure[]> {
+  const failed: Failure[] = (await pd.scatterRegions(ids, group)).map(({ regionId: region, reason }) => ({
+    region,
+    reason,
+  }))
   const open = new Set(ids.filter(id => !failed.some(one => one.region === id)))
   while (open.size > 0) {
     await pause(lookMs, `${open.size} regions are still being scattered`)
     const records = (await pd.getOperators([...open])).filter(one => one.by === scatterName)
     for (const region of open) {
-      const { status = 'not known', detail = 'another member leads PD now' } = records.find(one => one.regionId === region) ?? {}
+      const { status = 'not known', detail = 'another member leads PD now' } =
+        records.find(one => one.regionId === region) ?? {}
       if (isOpen({ status }) && performance.now() < untilMs) continue
       open.delete(region)
       if (status !== 'done') failed.push({ region, reason: detail === '' ? status : `${status}: ${detail}` })

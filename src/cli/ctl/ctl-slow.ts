@@ -18,25 +18,38 @@ type Found = SlowRequest & { readonly storeId: number }
 const askMsMax = 5_000
 
 export function addSlow(ctl: Command): void {
-  ctl.command('slow').description('list the slowest requests of the last hour on all stores; exits with 1 if a store does not respond')
+  ctl
+    .command('slow')
+    .description('list the slowest requests of the last hour on all stores; exits with 1 if a store does not respond')
     .option('--limit <requests>', 'maximum number of requests', integerOption(1, slowRequestsMax), 20)
     .option('--since <duration>', 'show only requests that finished within this time', durationOption, slowKeptMs)
     .action(async ({ limit, since }: { readonly limit: number; readonly since: number }, command: Command) => {
-      if (since < 1 || since > slowKeptMs) throw usageError('--since must be from 1ms to 1h: stores keep slow requests for one hour')
+      if (since < 1 || since > slowKeptMs)
+        throw usageError('--since must be from 1ms to 1h: stores keep slow requests for one hour')
       await onCluster(command, async (connection, options) => {
         const stores = (await connection.pd.getStores()).filter(store => store.state !== 'tombstone')
-        const answers = await Promise.all(stores.map(store => ask(connection, store, { slowMax: limit, slowWithinMs: Math.ceil(since) })))
+        const answers = await Promise.all(
+          stores.map(store => ask(connection, store, { slowMax: limit, slowWithinMs: Math.ceil(since) })),
+        )
         const storesWithoutAnswer = stores.filter((_store, at) => answers[at] === undefined).map(store => store.storeId)
-        const worst = worstOf(answers.flatMap(answer => answer ?? []), limit)
+        const worst = worstOf(
+          answers.flatMap(answer => answer ?? []),
+          limit,
+        )
         if (options.json) printJson({ requests: worst.map(jsonOf), storesWithoutAnswer })
         else if (worst.length === 0) printLine('no slow requests')
-        else printTable(['took', 'on', 'request', 'region', 'key', 'ended', 'outcome', 'time breakdown'], worst.map(rowOf))
+        else
+          printTable(['took', 'on', 'request', 'region', 'key', 'ended', 'outcome', 'time breakdown'], worst.map(rowOf))
         if (storesWithoutAnswer.length > 0) process.exitCode = exitCodes.failed
       })
     })
 }
 
-async function ask(connection: Connection, store: StoreMeta, request: Requests['StoreVitals']): Promise<Found[] | undefined> {
+async function ask(
+  connection: Connection,
+  store: StoreMeta,
+  request: Requests['StoreVitals'],
+): Promise<Found[] | undefined> {
   const { storeId, address } = store
   const answer = await connection.channel(address).call('StoreVitals', request, { timeoutMs: askMsMax })
   const result = answer.answered ? answer.result : { ok: false as const, error: answer.failure }
@@ -45,9 +58,19 @@ async function ask(connection: Connection, store: StoreMeta, request: Requests['
   return undefined
 }
 
-const jsonOf = (found: Found): object => ({ ...found, key: bytesJson(userKey(found.key), false), wireKey: toHex(found.key) })
+const jsonOf = (found: Found): object => ({
+  ...found,
+  key: bytesJson(userKey(found.key), false),
+  wireKey: toHex(found.key),
+})
 
 const rowOf = ({ storeId, kind, regionId, key, msAgo, outcome, waterfall }: Found): unknown[] => [
-  msText(waterfall.totalMs), `store ${storeId}`, kind, regionId || '', key.length === 0 ? '' : storedKeyText(key),
-  `${Math.round(msAgo / 1_000)} s ago`, outcome, waterfallSummary(waterfall),
+  msText(waterfall.totalMs),
+  `store ${storeId}`,
+  kind,
+  regionId || '',
+  key.length === 0 ? '' : storedKeyText(key),
+  `${Math.round(msAgo / 1_000)} s ago`,
+  outcome,
+  waterfallSummary(waterfall),
 ]

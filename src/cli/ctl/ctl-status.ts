@@ -28,7 +28,9 @@ interface MemberView extends Member {
 }
 
 export function addStatus(ctl: Command): void {
-  ctl.command('status').description('check the health of PD, stores and regions; lists problems and exits with 1 if there are any')
+  ctl
+    .command('status')
+    .description('check the health of PD, stores and regions; lists problems and exits with 1 if there are any')
     .action(async (_options: unknown, command: Command) => {
       await onCluster(command, async (connection, options) => {
         const members = await askMembers(connection, options.pd)
@@ -37,18 +39,33 @@ export function addStatus(ctl: Command): void {
         const failures = new Map<number, string>()
         const silent = await silentStores(connection, stores, failures)
         const problems = [
-          ...memberProblems(members, known !== undefined), ...storeProblems(silent, failures),
-          ...known?.scheduling?.isPaused ? [pausedProblem] : [],
-          ...await laggingReplicas(connection, stores.filter(store => !silent.includes(store))), ...known?.health.problems ?? [],
+          ...memberProblems(members, known !== undefined),
+          ...storeProblems(silent, failures),
+          ...(known?.scheduling?.isPaused ? [pausedProblem] : []),
+          ...(await laggingReplicas(
+            connection,
+            stores.filter(store => !silent.includes(store)),
+          )),
+          ...(known?.health.problems ?? []),
         ]
         const nodes = new Nodes(stores)
         const view = {
-          isWell: problems.length === 0, clusterId: connection.pd.clusterId.toString(), members, stores: stores.length,
-          storesWithoutAnswer: silent.map(store => store.storeId), health: known?.health ?? null,
-          pdLeader: members.find(member => member.isLeader)?.name ?? null, regions: known?.health.regions ?? null,
-          regionsWithoutLeader: known?.health.withoutLeader ?? null, gc: gcView(known?.gc), scheduling: schedulingView(known?.scheduling),
-          problems, problemCount: problems.length + (known === undefined ? 0 : known.health.problemCount - known.health.problems.length),
-          nodes: nodes.all.length, warnings: nodeWarnings(nodes),
+          isWell: problems.length === 0,
+          clusterId: connection.pd.clusterId.toString(),
+          members,
+          stores: stores.length,
+          storesWithoutAnswer: silent.map(store => store.storeId),
+          health: known?.health ?? null,
+          pdLeader: members.find(member => member.isLeader)?.name ?? null,
+          regions: known?.health.regions ?? null,
+          regionsWithoutLeader: known?.health.withoutLeader ?? null,
+          gc: gcView(known?.gc),
+          scheduling: schedulingView(known?.scheduling),
+          problems,
+          problemCount:
+            problems.length + (known === undefined ? 0 : known.health.problemCount - known.health.problems.length),
+          nodes: nodes.all.length,
+          warnings: nodeWarnings(nodes),
         }
         if (options.json) printJson(view)
         else print(view, nodes, new Set(view.storesWithoutAnswer))
@@ -65,24 +82,36 @@ async function askMembers(connection: Connection, addresses: readonly string[]):
   const asked = new Map<string, Promise<readonly Member[] | undefined>>()
   const failures: string[] = []
   const ask = (address: string): Promise<readonly Member[] | undefined> => {
-    const known = asked.get(address) ?? connection.channel(address).call('GetMembers', {}, attemptOf(askMsMax))
-      .then(answer => {
-        if (!answer.answered) failures.push(answer.failure.reason)
-        return answer.answered && answer.result.ok ? answer.result.value.members : undefined
-      })
+    const known =
+      asked.get(address) ??
+      connection
+        .channel(address)
+        .call('GetMembers', {}, attemptOf(askMsMax))
+        .then(answer => {
+          if (!answer.answered) failures.push(answer.failure.reason)
+          return answer.answered && answer.result.ok ? answer.result.value.members : undefined
+        })
     asked.set(address, known)
     return known
   }
   const lists = (await Promise.all(addresses.map(ask))).filter(list => list !== undefined)
   // Prefer the list of a member that knows a leader, because it is more likely to be current.
   const members = lists.find(list => list.some(member => member.isLeader)) ?? lists[0]
-  if (members === undefined) throw new PdUnavailableError(`GetMembers: no response from ${addresses.join(', ')}${tlsCause(failures)}`)
-  return await Promise.all(members.map(async member => {
-    // A single member may not know its own address, so use the addresses that were given.
-    const urls = member.clientUrls.length > 0 ? member.clientUrls.map(addressOf) : members.length === 1 ? addresses : []
-    const answers = (await Promise.all(urls.map(ask))).filter(list => list !== undefined)
-    return { ...member, answers: answers.length > 0, knowsLeader: answers.some(list => list.some(one => one.isLeader)) }
-  }))
+  if (members === undefined)
+    throw new PdUnavailableError(`GetMembers: no response from ${addresses.join(', ')}${tlsCause(failures)}`)
+  return await Promise.all(
+    members.map(async member => {
+      // A single member may not know its own address, so use the addresses that were given.
+      const urls =
+        member.clientUrls.length > 0 ? member.clientUrls.map(addressOf) : members.length === 1 ? addresses : []
+      const answers = (await Promise.all(urls.map(ask))).filter(list => list !== undefined)
+      return {
+        ...member,
+        answers: answers.length > 0,
+        knowsLeader: answers.some(list => list.some(one => one.isLeader)),
+      }
+    }),
+  )
 }
 
 interface PdView {
@@ -102,7 +131,10 @@ function ignoreUnimplemented(error: unknown): undefined {
 async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
   try {
     const [stores, health, gc, scheduling] = await Promise.all([
-      pd.getStores(), pd.getHealth(), pd.getGcStatus().catch(ignoreUnimplemented), pd.getScheduling().catch(ignoreUnimplemented),
+      pd.getStores(),
+      pd.getHealth(),
+      pd.getGcStatus().catch(ignoreUnimplemented),
+      pd.getScheduling().catch(ignoreUnimplemented),
     ])
     return { stores, health, gc, scheduling }
   } catch (error) {
@@ -116,12 +148,16 @@ async function fromPd({ pd }: Connection): Promise<PdView | undefined> {
  * @param failures  receives the reasons, by store id
  */
 export async function silentStores(
-  connection: Connection, stores: readonly StoreMeta[], failures?: Map<number, string>,
+  connection: Connection,
+  stores: readonly StoreMeta[],
+  failures?: Map<number, string>,
 ): Promise<readonly StoreMeta[]> {
   const asked = stores.filter(store => store.state !== 'tombstone')
-  const answers = await Promise.all(asked.map(store =>
-    connection.channel(store.address).call('Ping', { sentAtMs: 0 }, attemptOf(askMsMax))))
-  for (const [at, answer] of answers.entries()) if (!answer.answered) failures?.set(asked[at]!.storeId, answer.failure.reason)
+  const answers = await Promise.all(
+    asked.map(store => connection.channel(store.address).call('Ping', { sentAtMs: 0 }, attemptOf(askMsMax))),
+  )
+  for (const [at, answer] of answers.entries())
+    if (!answer.answered) failures?.set(asked[at]!.storeId, answer.failure.reason)
   return asked.filter((_store, at) => answers[at]?.answered !== true)
 }
 
@@ -129,7 +165,8 @@ function memberProblems(members: readonly MemberView[], hasLeader: boolean): rea
   const problems: Problem[] = []
   for (const { name, answers, knowsLeader } of members) {
     if (!answers) problems.push({ kind: 'pd-member-down', subject: name, text: `PD member ${name} does not respond` })
-    else if (!knowsLeader) problems.push({ kind: 'pd-member-leaderless', subject: name, text: `PD member ${name} knows no leader` })
+    else if (!knowsLeader)
+      problems.push({ kind: 'pd-member-leaderless', subject: name, text: `PD member ${name} knows no leader` })
   }
   const up = members.filter(member => member.answers).length
   const needed = Math.floor(members.length / 2) + 1
@@ -144,7 +181,8 @@ function memberProblems(members: readonly MemberView[], hasLeader: boolean): rea
 
 const storeProblems = (silent: readonly StoreMeta[], failures: ReadonlyMap<number, string>): readonly Problem[] =>
   silent.map(({ storeId, address }) => ({
-    kind: 'store-no-answer', subject: storeId,
+    kind: 'store-no-answer',
+    subject: storeId,
     text: `store ${storeId} does not respond at ${address}${tlsCause([failures.get(storeId) ?? ''])}`,
   }))
 
@@ -152,7 +190,8 @@ const nodeWarnings = ({ warning }: Nodes): readonly Problem[] =>
   warning === undefined ? [] : [{ kind: 'too-few-nodes', subject: 0, text: warning }]
 
 const pausedProblem: Problem = {
-  kind: 'scheduling-paused', subject: 0,
+  kind: 'scheduling-paused',
+  subject: 0,
   text: 'all scheduling is paused, so lost replicas are not replaced. To resume it, run: karst ctl scheduler resume all',
 }
 
@@ -161,8 +200,13 @@ interface SchedulingView {
   readonly pausedSchedulers: readonly string[]
 }
 
-const schedulingView = (status: SchedulingStatus | undefined): SchedulingView | null => status === undefined ? null
-  : { isPaused: status.isPaused, pausedSchedulers: status.schedulers.filter(one => one.isPaused).map(one => one.name) }
+const schedulingView = (status: SchedulingStatus | undefined): SchedulingView | null =>
+  status === undefined
+    ? null
+    : {
+        isPaused: status.isPaused,
+        pausedSchedulers: status.schedulers.filter(one => one.isPaused).map(one => one.name),
+      }
 
 function schedulingRows(view: SchedulingView | null): readonly string[][] {
   if (view === null || (!view.isPaused && view.pausedSchedulers.length === 0)) return []
@@ -175,17 +219,27 @@ interface GcView {
   readonly unlimitedHolds: readonly { readonly owner: string; readonly ts: string; readonly unmovedMs: number }[]
 }
 
-const gcView = (status: GcStatus | undefined): GcView | null => status === undefined ? null : {
-  safePoint: String(status.safePoint), heldBy: status.heldBy === '' ? null : status.heldBy,
-  unlimitedHolds: status.barriers.flatMap(({ owner, ts, unmovedMs }) =>
-    unmovedMs === undefined ? [] : { owner, ts: String(ts), unmovedMs }),
-}
+const gcView = (status: GcStatus | undefined): GcView | null =>
+  status === undefined
+    ? null
+    : {
+        safePoint: String(status.safePoint),
+        heldBy: status.heldBy === '' ? null : status.heldBy,
+        unlimitedHolds: status.barriers.flatMap(({ owner, ts, unmovedMs }) =>
+          unmovedMs === undefined ? [] : { owner, ts: String(ts), unmovedMs },
+        ),
+      }
 
-const gcRows = (view: GcView | null): readonly string[][] => view === null ? [] : [
-  ...view.heldBy === null ? [] : [['GC', `held by ${view.heldBy}`]],
-  ...view.unlimitedHolds.map(({ owner, ts, unmovedMs }) =>
-    ['GC hold', `${owner} at ${ts}, unlimited, not moved for ${Math.round(unmovedMs / 1_000)} s`]),
-]
+const gcRows = (view: GcView | null): readonly string[][] =>
+  view === null
+    ? []
+    : [
+        ...(view.heldBy === null ? [] : [['GC', `held by ${view.heldBy}`]]),
+        ...view.unlimitedHolds.map(({ owner, ts, unmovedMs }) => [
+          'GC hold',
+          `${owner} at ${ts}, unlimited, not moved for ${Math.round(unmovedMs / 1_000)} s`,
+        ]),
+      ]
 
 interface View {
   readonly clusterId: string
@@ -200,7 +254,8 @@ interface View {
 }
 
 function storeRows({ all, hasIds }: Nodes, silent: ReadonlySet<number>): readonly string[][] {
-  const text = (stores: readonly StoreMeta[]): string => stores.map(store => `${store.storeId} ${stateText(store, silent)}`).join(', ')
+  const text = (stores: readonly StoreMeta[]): string =>
+    stores.map(store => `${store.storeId} ${stateText(store, silent)}`).join(', ')
   if (!hasIds) return [['stores', text(all.flatMap(node => node.stores))]]
   return all.map(({ name, stores }) => [`node ${name}`, `stores ${text(stores)}`])
 }
@@ -208,12 +263,16 @@ function storeRows({ all, hasIds }: Nodes, silent: ReadonlySet<number>): readonl
 function print(view: View, nodes: Nodes, silent: ReadonlySet<number>): void {
   const { members, health, problems, warnings } = view
   const leader = members.find(member => member.isLeader)?.name ?? 'none'
-  printTable(['cluster', view.clusterId], [
-    ['PD', `${members.length} ${members.length === 1 ? 'member' : 'members'}, leader ${leader}`],
-    ...storeRows(nodes, silent),
-    ['regions', health === null ? 'not known' : regionsText(health)],
-    ...schedulingRows(view.scheduling), ...gcRows(view.gc),
-  ])
+  printTable(
+    ['cluster', view.clusterId],
+    [
+      ['PD', `${members.length} ${members.length === 1 ? 'member' : 'members'}, leader ${leader}`],
+      ...storeRows(nodes, silent),
+      ['regions', health === null ? 'not known' : regionsText(health)],
+      ...schedulingRows(view.scheduling),
+      ...gcRows(view.gc),
+    ],
+  )
   if (problems.length + warnings.length === 0) return
   printLine('')
   for (const { text } of warnings) printAdvice(`warning: ${text}`)
@@ -226,9 +285,14 @@ export const stateText = (store: StoreMeta, silent: ReadonlySet<number>): string
 
 function regionsText(health: ClusterHealth): string {
   const counts: readonly (readonly [number, string])[] = [
-    [health.withoutLeader, 'without a leader'], [health.withMissingReplicas, 'with too few replicas'],
-    [health.withDownReplicas, 'with a down replica'], [health.withPendingReplicas, 'with a lagging replica'],
+    [health.withoutLeader, 'without a leader'],
+    [health.withMissingReplicas, 'with too few replicas'],
+    [health.withDownReplicas, 'with a down replica'],
+    [health.withPendingReplicas, 'with a lagging replica'],
     [health.withExtraReplicas, 'with too many replicas'],
   ]
-  return [String(health.regions), ...counts.filter(([count]) => count > 0).map(([count, text]) => `${count} ${text}`)].join(', ')
+  return [
+    String(health.regions),
+    ...counts.filter(([count]) => count > 0).map(([count, text]) => `${count} ${text}`),
+  ].join(', ')
 }

@@ -22,12 +22,20 @@ function progressText({ state, progress }: StoreStatus): string {
 
 /** Adds `progress`, `remove` and `limit` under `ctl store`. */
 export function addStoreLifecycle(store: Command): void {
-  store.command('progress').description('show each store\'s state (preparing, serving, removing, removed), progress and '
-    + 'remaining time').action(showProgress)
-  store.command('remove').description('drain a store like "offline", but fail if the other stores cannot take its replicas')
-    .argument('<id>', 'store id', idOption).option('--wait', 'wait until the store is empty and safe to stop').action(remove)
-  store.command('limit').description('set how many regions per minute a store may receive, and how many it '
-    + 'may give up').argument('<id>', 'store id', idOption)
+  store
+    .command('progress')
+    .description("show each store's state (preparing, serving, removing, removed), progress and " + 'remaining time')
+    .action(showProgress)
+  store
+    .command('remove')
+    .description('drain a store like "offline", but fail if the other stores cannot take its replicas')
+    .argument('<id>', 'store id', idOption)
+    .option('--wait', 'wait until the store is empty and safe to stop')
+    .action(remove)
+  store
+    .command('limit')
+    .description('set how many regions per minute a store may receive, and how many it ' + 'may give up')
+    .argument('<id>', 'store id', idOption)
     .argument('<regions>', 'regions per minute; 0 restores schedule.store-limit', integerOption(0, storeLimitMax))
     .action(async (id: number, wanted: number, _given: unknown, command: Command) => {
       await onCluster(command, async ({ pd }, options) => {
@@ -44,11 +52,33 @@ async function showProgress(_given: unknown, command: Command): Promise<void> {
     const { unknown, stores } = await pd.getScheduling()
     if (options.json) return printJson({ unknown: unknown || null, stores })
     if (unknown !== '') printLine(`! the figures are not complete: ${unknown}`)
-    const head = ['id', 'state', 'liveness', 'leaders', 'regions', 'MiB', 'requests/s', 'slow score', 'limit', 'progress']
-    printTable(head, stores.map(one => [
-      one.storeId, one.state, one.liveness, one.leaders, one.regions, Math.round(one.regionBytes / 2 ** 20), one.requests,
-      one.slowScore || '', one.limit, progressText(one),
-    ]))
+    const head = [
+      'id',
+      'state',
+      'liveness',
+      'leaders',
+      'regions',
+      'MiB',
+      'requests/s',
+      'slow score',
+      'limit',
+      'progress',
+    ]
+    printTable(
+      head,
+      stores.map(one => [
+        one.storeId,
+        one.state,
+        one.liveness,
+        one.leaders,
+        one.regions,
+        Math.round(one.regionBytes / 2 ** 20),
+        one.requests,
+        one.slowScore || '',
+        one.limit,
+        progressText(one),
+      ]),
+    )
   })
 }
 
@@ -67,19 +97,28 @@ export async function obstaclesOf(pd: PdClient, id: number): Promise<readonly st
 }
 
 const infeasible = (id: number, obstacles: readonly string[], advice: string): CommandError =>
-  new CommandError('Infeasible', `store ${id} cannot be emptied: ${obstacles.join('; ')}. ${advice}`, exitCodes.failed, { obstacles })
+  new CommandError(
+    'Infeasible',
+    `store ${id} cannot be emptied: ${obstacles.join('; ')}. ${advice}`,
+    exitCodes.failed,
+    { obstacles },
+  )
 
 async function remove(id: number, { wait }: { readonly wait?: true }, command: Command): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {
     const known = mustStore(await pd.getStores(), id)
     await untilKnown(pd)
     const obstacles = await obstaclesOf(pd, id)
-    if (obstacles.length > 0) throw infeasible(id, obstacles, `Nothing was changed; "store offline ${id}" moves what can be moved`)
+    if (obstacles.length > 0)
+      throw infeasible(id, obstacles, `Nothing was changed; "store offline ${id}" moves what can be moved`)
     if (known.state === 'up') await pd.putStore({ ...known, state: 'offline' })
     if (wait) await untilRemoved(pd, id, options.json ? () => {} : printLine)
     const { state } = await statusOf(pd, id)
     if (options.json) printJson({ ok: true, id, state, isSafeToStop: state === 'removed' })
-    else printLine(`store ${id} is ${state === 'removed' ? 'removed, and safe to stop' : 'being emptied; keep it running meanwhile'}`)
+    else
+      printLine(
+        `store ${id} is ${state === 'removed' ? 'removed, and safe to stop' : 'being emptied; keep it running meanwhile'}`,
+      )
   })
 }
 
@@ -88,7 +127,8 @@ export async function untilKnown(pd: PdClient): Promise<void> {
   for (let looks = 0; ; looks++) {
     const { unknown } = await pd.getScheduling()
     if (unknown === '') return
-    if (looks === unknownLooksMax) throw new CommandError('Timeout', `PD does not know the store's regions yet: ${unknown}`)
+    if (looks === unknownLooksMax)
+      throw new CommandError('Timeout', `PD does not know the store's regions yet: ${unknown}`)
     await pause(lookMs, unknown)
   }
 }
@@ -97,7 +137,8 @@ export async function untilRemoved(pd: PdClient, id: number, tell: (line: string
   for (let [stuckLooks, before] = [0, -1]; ; await pause(lookMs, `store ${id} is still being emptied`)) {
     const status = await statusOf(pd, id)
     if (status.state === 'removed') return
-    if (status.state !== 'removing') throw new CommandError('Cancelled', `the removal was cancelled: store ${id} was returned to service`)
+    if (status.state !== 'removing')
+      throw new CommandError('Cancelled', `the removal was cancelled: store ${id} was returned to service`)
     if (status.regions !== before) tell(`${status.regions} regions left: ${progressText(status)}`)
     const obstacles = status.regions === before ? await obstaclesOf(pd, id) : []
     stuckLooks = obstacles.length === 0 ? 0 : stuckLooks + 1

@@ -30,26 +30,40 @@ interface Flags {
 }
 
 export function addUnsafeRecover(ctl: Command): void {
-  ctl.command('unsafe-recover').description('recover regions that permanently lost quorum (may lose data)')
-    .requiredOption('--stores <ids>', 'ids of the lost stores, '
-      + 'comma-separated', text => [...new Set(text.split(',').map(id => storeId(idOption(id))))])
+  ctl
+    .command('unsafe-recover')
+    .description('recover regions that permanently lost quorum (may lose data)')
+    .requiredOption('--stores <ids>', 'ids of the lost stores, ' + 'comma-separated', text => [
+      ...new Set(text.split(',').map(id => storeId(idOption(id)))),
+    ])
     .option('--yes', 'run the recovery; without it, this is a dry run')
-    .option('--cluster-secret-file <path>', 'the nodes\' cluster secret (empty: ~/.karst/cluster-secret)', '')
+    .option('--cluster-secret-file <path>', "the nodes' cluster secret (empty: ~/.karst/cluster-secret)", '')
     .addHelpText('after', help)
     .action(async (flags: Flags, command: Command) => {
       await onCluster(command, async ({ pd }, { json }) => {
         const { env, open, close } = openTrusted('unsafe-recover', flags.clusterSecretFile)
         let isAborted = false
-        if (flags.yes) for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => { isAborted = true })
+        if (flags.yes)
+          for (const signal of ['SIGINT', 'SIGTERM'])
+            process.once(signal, () => {
+              isAborted = true
+            })
         const recovery = new UnsafeRecovery({
-          env, pd, channel: address => withinTimeLimit(open(address)), failed: flags.stores,
+          env,
+          pd,
+          channel: address => withinTimeLimit(open(address)),
+          failed: flags.stores,
           isAborted: () => isAborted || timeLeftMs() === 0,
-          onRecovered: loss => { (json ? process.stderr : process.stdout).write(`${lossText(loss)}\n`) },
+          onRecovered: loss => {
+            ;(json ? process.stderr : process.stdout).write(`${lossText(loss)}\n`)
+          },
         })
         try {
           print(await (flags.yes ? recovery.run() : recovery.plan()), json === true)
         } catch (error) {
-          throw error instanceof RecoveryRefusedError ? new CommandError('Refused', `${error.message}. Nothing was changed`) : error
+          throw error instanceof RecoveryRefusedError
+            ? new CommandError('Refused', `${error.message}. Nothing was changed`)
+            : error
         } finally {
           close()
         }
@@ -60,17 +74,25 @@ export function addUnsafeRecover(ctl: Command): void {
 /** Suggests unsafe recovery after a forced tombstone. PD cannot repair a region whose majority was on tombstones, even with new stores. */
 export async function adviseUnsafeRecovery(pd: PdClient): Promise<void> {
   const [stores, routes] = await Promise.all([pd.getStores(), allRegions(pd)])
-  const lost = stores.filter(({ state }) => state === 'tombstone').map(store => store.storeId).sort((left, right) => left - right)
+  const lost = stores
+    .filter(({ state }) => state === 'tombstone')
+    .map(store => store.storeId)
+    .sort((left, right) => left - right)
   const count = routes.filter(({ region }) => !haveMajority(region.peers, peer => !lost.includes(peer.storeId))).length
   if (count === 0 && lost.length < stores.length) return
-  const what = lost.length === stores.length ? 'no store is left. Start new ones, and' : `regions without a majority: ${count}. For them,`
+  const what =
+    lost.length === stores.length
+      ? 'no store is left. Start new ones, and'
+      : `regions without a majority: ${count}. For them,`
   printAdvice(`! ${what} run: karst ctl unsafe-recover --stores ${lost.join()}`)
 }
 
 function lossText({ startKey, endKey, source, isBehind, regionId }: RecoveredLoss): string {
-  const fate = source === undefined ? 'ALL ROWS LOST: no replica is left'
-    : `from region ${source.region.regionId} on store ${source.storeId}; writes after its entry ${source.lastIndex}, if any, are lost`
-      + `${isBehind ? '; it is known to be behind' : ''}${source.isDamaged ? '; it is damaged' : ''}`
+  const fate =
+    source === undefined
+      ? 'ALL ROWS LOST: no replica is left'
+      : `from region ${source.region.regionId} on store ${source.storeId}; writes after its entry ${source.lastIndex}, if any, are lost` +
+        `${isBehind ? '; it is known to be behind' : ''}${source.isDamaged ? '; it is damaged' : ''}`
   return `[${boundText(startKey, '-∞')}, ${boundText(endKey, '∞')})  ${regionId === undefined ? 'to do' : `region ${regionId}`}  ${fate}`
 }
 
@@ -85,13 +107,27 @@ function print({ outcome, losses, obstacles }: RecoveryReport, isJson: boolean):
   if (outcome === 'aborted' || outcome === 'stuck') process.exitCode = exitCodes.failed
   if (isJson) {
     const ranges = losses.map(({ startKey, endKey, source, isBehind, regionId }) => ({
-      startKey: toHex(startKey), endKey: toHex(endKey), region: regionId ?? null, allRowsLost: source === undefined,
-      source: source === undefined ? null
-        : { store: source.storeId, region: source.region.regionId, lastIndex: source.lastIndex, isBehind, isDamaged: source.isDamaged },
+      startKey: toHex(startKey),
+      endKey: toHex(endKey),
+      region: regionId ?? null,
+      allRowsLost: source === undefined,
+      source:
+        source === undefined
+          ? null
+          : {
+              store: source.storeId,
+              region: source.region.regionId,
+              lastIndex: source.lastIndex,
+              isBehind,
+              isDamaged: source.isDamaged,
+            },
     }))
     return printJson({ outcome, ranges, obstacles })
   }
-  for (const line of [...losses.filter(loss => loss.regionId === undefined).map(lossText), ...obstacles]) printLine(line)
-  printLine(`Ranges that lost their majority: ${losses.length}; all replicas: ${losses.filter(loss => loss.source === undefined).length}.`)
+  for (const line of [...losses.filter(loss => loss.regionId === undefined).map(lossText), ...obstacles])
+    printLine(line)
+  printLine(
+    `Ranges that lost their majority: ${losses.length}; all replicas: ${losses.filter(loss => loss.source === undefined).length}.`,
+  )
   printLine(lastWords[outcome])
 }

@@ -12,23 +12,32 @@ import { timeLeftMs } from '../time-limit.js'
 
 /** Each store's replicas by region id. A store that did not respond is absent. */
 export type Sample = ReadonlyMap<number, ReadonlyMap<number, PeerInfo>>
-export interface Lag { readonly storeId: number; readonly regionId: number; readonly has: number; readonly needs: number }
+export interface Lag {
+  readonly storeId: number
+  readonly regionId: number
+  readonly has: number
+  readonly needs: number
+}
 
 const askMsMax = 3_000
 const [looksMax, lookMs] = [6, 500]
 
-const lastIndexOf = (sample: Sample, storeId: number, regionId: number): number => sample.get(storeId)?.get(regionId)?.lastIndex ?? 0
+const lastIndexOf = (sample: Sample, storeId: number, regionId: number): number =>
+  sample.get(storeId)?.get(regionId)?.lastIndex ?? 0
 
 /** The replicas whose log ends before their leader's commit index. */
 export function lagsOf(sample: Sample): Lag[] {
   const leaders = new Map<number, PeerInfo>()
   for (const peers of sample.values()) {
-    for (const [id, peer] of peers) if (peer.role === 'leader' && peer.term >= (leaders.get(id)?.term ?? 0)) leaders.set(id, peer)
+    for (const [id, peer] of peers)
+      if (peer.role === 'leader' && peer.term >= (leaders.get(id)?.term ?? 0)) leaders.set(id, peer)
   }
-  return [...leaders].flatMap(([regionId, { region, committed }]) => region.peers
-    .filter(({ storeId, role }) => role !== 'learner' && sample.has(storeId))
-    .map(({ storeId }) => ({ storeId, regionId, has: lastIndexOf(sample, storeId, regionId), needs: committed }))
-    .filter(({ has, needs }) => has < needs))
+  return [...leaders].flatMap(([regionId, { region, committed }]) =>
+    region.peers
+      .filter(({ storeId, role }) => role !== 'learner' && sample.has(storeId))
+      .map(({ storeId }) => ({ storeId, regionId, has: lastIndexOf(sample, storeId, regionId), needs: committed }))
+      .filter(({ has, needs }) => has < needs),
+  )
 }
 
 /** The lags of `before` whose replica is still behind and has received nothing since. Under load, a brief lag is normal. */
@@ -38,17 +47,23 @@ export function stuck(before: readonly Lag[], sample: Sample): Lag[] {
 }
 
 async function sampleOf(connection: Connection, stores: readonly StoreMeta[]): Promise<Sample> {
-  const answers = await Promise.all(stores.map(async ({ storeId, address }) => {
-    const answer = await connection.channel(address).call('ListPeers', { regionId: 0 as RegionId }, attemptOf(askMsMax))
-    if (!answer.answered || !answer.result.ok) return []
-    return [[storeId, new Map(answer.result.value.peers.map(peer => [peer.region.regionId, peer]))] as const]
-  }))
+  const answers = await Promise.all(
+    stores.map(async ({ storeId, address }) => {
+      const answer = await connection
+        .channel(address)
+        .call('ListPeers', { regionId: 0 as RegionId }, attemptOf(askMsMax))
+      if (!answer.answered || !answer.result.ok) return []
+      return [[storeId, new Map(answer.result.value.peers.map(peer => [peer.region.regionId, peer]))] as const]
+    }),
+  )
   return new Map(answers.flat())
 }
 
 /** Finds the replicas that are stuck behind their leader, and reports one problem per store. */
-export async function laggingReplicas(connection: Connection, stores: readonly StoreMeta[]):
-Promise<{ readonly kind: string; readonly subject: number; readonly text: string }[]> {
+export async function laggingReplicas(
+  connection: Connection,
+  stores: readonly StoreMeta[],
+): Promise<{ readonly kind: string; readonly subject: number; readonly text: string }[]> {
   let lags = lagsOf(await sampleOf(connection, stores))
   for (let look = 0; look < looksMax && lags.length > 0 && timeLeftMs() > 2 * lookMs; look++) {
     await sleep(lookMs)
@@ -58,9 +73,10 @@ Promise<{ readonly kind: string; readonly subject: number; readonly text: string
     const own = lags.filter(lag => lag.storeId === storeId)
     if (own[0] === undefined) return []
     const { regionId, has, needs } = own[0]
-    const text = `store ${storeId} is behind and not catching up in regions ${listText(own.map(lag => lag.regionId))} (region ${regionId}: `
-      + `entry ${has} of ${needs}). If this lasts, as after a restore from a disk snapshot, rebuild each replica. For the first, `
-      + `run: karst ctl region remove-peer --region ${regionId} --store ${storeId}`
+    const text =
+      `store ${storeId} is behind and not catching up in regions ${listText(own.map(lag => lag.regionId))} (region ${regionId}: ` +
+      `entry ${has} of ${needs}). If this lasts, as after a restore from a disk snapshot, rebuild each replica. For the first, ` +
+      `run: karst ctl region remove-peer --region ${regionId} --store ${storeId}`
     return [{ kind: 'store-behind', subject: storeId, text }]
   })
 }

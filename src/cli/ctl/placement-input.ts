@@ -21,7 +21,15 @@ function brokenLine(lines: readonly TextLine[]): number {
   let [low, high] = [1, lines.length]
   while (low < high) {
     const middle = (low + high) >> 1
-    if (isBroken(lines.slice(0, middle).map(line => `${line.text}\n`).join(''))) high = middle
+    if (
+      isBroken(
+        lines
+          .slice(0, middle)
+          .map(line => `${line.text}\n`)
+          .join(''),
+      )
+    )
+      high = middle
     else low = middle + 1
   }
   return low
@@ -46,21 +54,25 @@ export async function readPlacement(path: string): Promise<unknown> {
   }
 }
 
-const hasOnly = (value: object, names: readonly string[]): boolean => Object.keys(value).every(name => names.includes(name))
+const hasOnly = (value: object, names: readonly string[]): boolean =>
+  Object.keys(value).every(name => names.includes(name))
 
 /** Converts the input to PD's list of changes. Unrecognised input is passed on for PD to reject. @param current  the cluster's rules */
 export function placementChanges(input: unknown, current: readonly BundleJson[]): unknown[] {
-  const items: unknown = isObject(input) && hasOnly(input, ['groups']) && Array.isArray(input['groups']) ? input['groups'] : input
-  return (Array.isArray(items) ? items as unknown[] : [items]).flatMap((item): unknown => {
+  const items: unknown =
+    isObject(input) && hasOnly(input, ['groups']) && Array.isArray(input['groups']) ? input['groups'] : input
+  return (Array.isArray(items) ? (items as unknown[]) : [items]).flatMap((item): unknown => {
     if (!isObject(item) || typeof item['id'] !== 'string') return [item]
     const { group_id: group, id, action, index, override } = item
-    if (hasOnly(item, ['id', 'index', 'override'])) return { action: 'group', group_id: id, group_index: index, group_override: override }
+    if (hasOnly(item, ['id', 'index', 'override']))
+      return { action: 'group', group_id: id, group_index: index, group_override: override }
     if (action === 'del' && item['delete_by_id_prefix'] === true) {
       const rules = current.find(bundle => bundle.group_id === group)?.rules ?? []
       return rules.filter(rule => rule.id.startsWith(id)).map(rule => ({ action, group_id: group, id: rule.id }))
     }
     // pd-ctl deletes every rule without a count. Here a rule that has other fields and lacks its count stays an error.
-    if (action === undefined && (item['count'] === 0 || hasOnly(item, ['group_id', 'id']))) return { action: 'del', group_id: group, id }
+    if (action === undefined && (item['count'] === 0 || hasOnly(item, ['group_id', 'id'])))
+      return { action: 'del', group_id: group, id }
     return item['delete_by_id_prefix'] === false ? { ...item, delete_by_id_prefix: undefined } : item
   })
 }

@@ -24,7 +24,7 @@ export function openTrusted(name: string, secretFile: string, tls = commandTls()
     let channel = channels.get(address)
     if (channel === undefined) {
       const hello = { ...spoken, features: ownFeatures, clusterId: 0n, role: 'pd', nodeId: 0 } as const
-      channels.set(address, channel = openChannel({ env, address, hello: () => hello, secret }))
+      channels.set(address, (channel = openChannel({ env, address, hello: () => hello, secret })))
     }
     return channel
   }

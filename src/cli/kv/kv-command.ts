@@ -36,7 +36,10 @@ Examples:
 Exit codes: 0 success, 1 not found, not swapped or failed, 2 usage error, 3 the write may or may not have been applied.`
 
 export function register(program: Command): void {
-  const kv = program.command('kv').description('read, write, scan and watch keys, and run transactions').addHelpText('after', help)
+  const kv = program
+    .command('kv')
+    .description('read, write, scan and watch keys, and run transactions')
+    .addHelpText('after', help)
   addGet(kv)
   addPut(kv)
   addDelete(kv)
@@ -48,13 +51,25 @@ export function register(program: Command): void {
   addTxn(kv)
   addWatch(kv)
   for (const command of kv.commands) {
-    withKeyOptions(command, ['txn', 'watch'].includes(command.name()) ? txnModes : dataModes, 'read and print keys and values as hex')
-      .option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)', addressesOption, ['127.0.0.1:2379'])
-      .option('--timeout <duration>', command.name() === 'watch' ? 'time limit for connecting and for each request' : timeoutHelp,
-        durationOption, 10_000)
+    withKeyOptions(
+      command,
+      ['txn', 'watch'].includes(command.name()) ? txnModes : dataModes,
+      'read and print keys and values as hex',
+    )
+      .option('--pd <addresses>', 'PD client addresses (host:port, comma-separated)', addressesOption, [
+        '127.0.0.1:2379',
+      ])
+      .option(
+        '--timeout <duration>',
+        command.name() === 'watch' ? 'time limit for connecting and for each request' : timeoutHelp,
+        durationOption,
+        10_000,
+      )
       .option('--json', 'print one JSON object on stdout')
       // Exempt `kv watch` from the overall time limit, because it runs until it is interrupted.
-      .hook('preAction', () => { command.setOptionValue('isTotal', hasTimeout(command) && command.name() !== 'watch') })
+      .hook('preAction', () => {
+        command.setOptionValue('isTotal', hasTimeout(command) && command.name() !== 'watch')
+      })
   }
 }
 
@@ -70,12 +85,16 @@ function printValue(bytes: Uint8Array, options: KvOptions): void {
 function notFound(key: string, options: KvOptions, more: object = {}): void {
   process.exitCode = exitCodes.failed
   if (options.json) return printJson({ found: false, key, ...more })
-  const hint = /^x([0-9a-f]{2})+$/.test(key) ? `. If the shell removed the quotes of a binary key, write "x'${key.substring(1)}'"` : ''
+  const hint = /^x([0-9a-f]{2})+$/.test(key)
+    ? `. If the shell removed the quotes of a binary key, write "x'${key.substring(1)}'"`
+    : ''
   printNote(`no key ${isHex(options) ? key : showKey(keyOf(key, options))}${hint}`)
 }
 
 function addGet(kv: Command): void {
-  kv.command('get <key>').description('print the value of a key').option('--explain', 'also show the store\'s time breakdown')
+  kv.command('get <key>')
+    .description('print the value of a key')
+    .option('--explain', "also show the store's time breakdown")
     .action(async (key: string, options: KvOptions & { explain?: true }) => {
       const [bytes, { explain }] = [keyOf(key, options), options]
       const { value, waterfall } = await withKeys(options, keys => keys.get(bytes, explain === true))
@@ -85,18 +104,20 @@ function addGet(kv: Command): void {
       else printValue(value, options)
       if (explain && !options.json) printWaterfall(waterfall)
     })
-  kv.command('ttl <key>').description('print the seconds until a key expires; 0 '
-    + 'means never').action(async (key: string, options: KvOptions) => {
-    const bytes = keyOf(key, options)
-    const ttl = await withKeys(options, keys => keys.getTtl(bytes))
-    if (ttl === undefined) notFound(key, options)
-    else if (options.json) printJson({ found: true, key, ttlSeconds: ttl })
-    else printLine(String(ttl))
-  })
+  kv.command('ttl <key>')
+    .description('print the seconds until a key expires; 0 ' + 'means never')
+    .action(async (key: string, options: KvOptions) => {
+      const bytes = keyOf(key, options)
+      const ttl = await withKeys(options, keys => keys.getTtl(bytes))
+      if (ttl === undefined) notFound(key, options)
+      else if (options.json) printJson({ found: true, key, ttlSeconds: ttl })
+      else printLine(String(ttl))
+    })
 }
 
 function addPut(kv: Command): void {
-  kv.command('put <key> <value>').description('write a key')
+  kv.command('put <key> <value>')
+    .description('write a key')
     .option('--ttl <seconds>', 'expire the key after this many seconds', integerOption(1, ttlSecondsMax))
     .option('--if-absent', 'write only if the key does not exist')
     .action(async (key: string, value: string, options: KvOptions & { ifAbsent?: true }) => {
@@ -109,7 +130,9 @@ function addPut(kv: Command): void {
 }
 
 function addDelete(kv: Command): void {
-  kv.command('del <key>').alias('delete').description('delete a key; succeeds if the key does not exist')
+  kv.command('del <key>')
+    .alias('delete')
+    .description('delete a key; succeeds if the key does not exist')
     .action(async (key: string, options: KvOptions) => {
       const bytes = keyOf(key, options)
       await withKeys(options, keys => keys.delete([bytes], false))
@@ -119,60 +142,83 @@ function addDelete(kv: Command): void {
 }
 
 function addSwap(kv: Command): void {
-  kv.command('cas <key> [value]').description('write only if the key has the expected value')
+  kv.command('cas <key> [value]')
+    .description('write only if the key has the expected value')
     .option('--expect <value>', 'the value that the key must have')
     .option('--absent', 'require that the key does not exist')
     .option('--delete', 'delete instead of writing')
     .option('--ttl <seconds>', 'expire the key after this many seconds', integerOption(1, ttlSecondsMax))
-    .action(async (key: string, value: string | undefined,
-      options: KvOptions & { expect?: string; absent?: true; delete?: true }) => {
-      if ((options.expect === undefined) === (options.absent === undefined)) throw usageError('give either --expect VALUE or --absent')
-      if ((value === undefined) !== (options.delete === true)) throw usageError('give a value to write, or --delete')
-      if (options.delete && options.absent) throw usageError('--delete needs --expect')
-      await swap(key, options.expect, value, options)
-    })
+    .action(
+      async (
+        key: string,
+        value: string | undefined,
+        options: KvOptions & { expect?: string; absent?: true; delete?: true },
+      ) => {
+        if ((options.expect === undefined) === (options.absent === undefined))
+          throw usageError('give either --expect VALUE or --absent')
+        if ((value === undefined) !== (options.delete === true)) throw usageError('give a value to write, or --delete')
+        if (options.delete && options.absent) throw usageError('--delete needs --expect')
+        await swap(key, options.expect, value, options)
+      },
+    )
 }
 
-async function swap(key: string, expected: string | undefined, value: string | undefined, options: KvOptions): Promise<void> {
-  const [before, after] = [expected, value].map(text => text === undefined ? undefined : valueOf(text, options))
+async function swap(
+  key: string,
+  expected: string | undefined,
+  value: string | undefined,
+  options: KvOptions,
+): Promise<void> {
+  const [before, after] = [expected, value].map(text => (text === undefined ? undefined : valueOf(text, options)))
   const bytes = keyOf(key, options)
   const { swapped, previous } = await withKeys(options, keys => keys.swap(bytes, before, after))
   if (!swapped) process.exitCode = exitCodes.failed
-  if (options.json) printJson({ swapped, key, previous: previous === undefined ? null : bytesJson(previous, isHex(options)) })
+  if (options.json)
+    printJson({ swapped, key, previous: previous === undefined ? null : bytesJson(previous, isHex(options)) })
   else if (swapped) printLine('ok')
   else if (previous === undefined) printNote('not swapped, there is no such key')
   else {
     const shown = bytesJson(previous, isHex(options))
-    printNote(`not swapped, the value is ${typeof shown === 'string' ? JSON.stringify(shown) : rowValue(previous, false)}`)
+    printNote(
+      `not swapped, the value is ${typeof shown === 'string' ? JSON.stringify(shown) : rowValue(previous, false)}`,
+    )
   }
 }
 
 function addBatches(kv: Command): void {
-  kv.command('batch-put <pairs...>').description('write several keys: key value key value …')
+  kv.command('batch-put <pairs...>')
+    .description('write several keys: key value key value …')
     .option('--ttl <seconds>', 'expire the keys after this many seconds', integerOption(1, ttlSecondsMax))
     .action(async (words: string[], options: KvOptions) => {
       if (words.length % 2 !== 0) throw usageError('batch-put takes key-value pairs: give an even number of arguments')
-      const pairs = Array.from({ length: words.length / 2 }, (_, at) =>
-        [keyOf(words[at * 2] ?? '', options), valueOf(words[at * 2 + 1] ?? '', options)] as const)
+      const pairs = Array.from(
+        { length: words.length / 2 },
+        (_, at) => [keyOf(words[at * 2] ?? '', options), valueOf(words[at * 2 + 1] ?? '', options)] as const,
+      )
       await withKeys(options, keys => keys.put(pairs, true))
       if (options.json) printJson({ ok: true, keys: pairs.length })
       else printLine(`ok, ${pairs.length} keys`)
     })
-  kv.command('batch-del <keys...>').description('delete several keys').action(async (keys: string[], options: KvOptions) => {
-    const doomed = keys.map(key => keyOf(key, options))
-    await withKeys(options, all => all.delete(doomed, true))
-    if (options.json) printJson({ ok: true, keys: keys.length })
-    else printLine(`ok, ${keys.length} keys`)
-  })
+  kv.command('batch-del <keys...>')
+    .description('delete several keys')
+    .action(async (keys: string[], options: KvOptions) => {
+      const doomed = keys.map(key => keyOf(key, options))
+      await withKeys(options, all => all.delete(doomed, true))
+      if (options.json) printJson({ ok: true, keys: keys.length })
+      else printLine(`ok, ${keys.length} keys`)
+    })
 }
 
 function addDeleteRange(kv: Command): void {
-  withRange(kv.command('del-range').description('delete all keys of a range or prefix')).action(async (options: RangeOptions) => {
-    const range = rangeOf(options)
-    const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
-    if (!isBounded) throw usageError('give --start or --end, or --prefix (--prefix "" deletes all keys of the mode and keyspace)')
-    await withKeys(options, keys => keys.deleteRange(range))
-    if (options.json) printJson({ ok: true })
-    else printLine('ok')
-  })
+  withRange(kv.command('del-range').description('delete all keys of a range or prefix')).action(
+    async (options: RangeOptions) => {
+      const range = rangeOf(options)
+      const isBounded = range.prefix !== undefined || Boolean(range.start?.length) || Boolean(range.end?.length)
+      if (!isBounded)
+        throw usageError('give --start or --end, or --prefix (--prefix "" deletes all keys of the mode and keyspace)')
+      await withKeys(options, keys => keys.deleteRange(range))
+      if (options.json) printJson({ ok: true })
+      else printLine('ok')
+    },
+  )
 }

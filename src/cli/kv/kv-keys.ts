@@ -22,12 +22,23 @@ export interface KvOptions extends KeyOptions {
 }
 
 export type Range = KeyRangeInput<Uint8Array>
-export interface RangeOptions extends KvOptions { readonly start?: string; readonly end?: string; readonly prefix?: string }
-interface ScanOptions { readonly limit: number; readonly keysOnly: boolean; readonly isReverse: boolean }
+export interface RangeOptions extends KvOptions {
+  readonly start?: string
+  readonly end?: string
+  readonly prefix?: string
+}
+interface ScanOptions {
+  readonly limit: number
+  readonly keysOnly: boolean
+  readonly isReverse: boolean
+}
 type Value = Uint8Array | undefined
 
 export interface Keys {
-  get(key: Uint8Array, isExplained: boolean): Promise<{ readonly value: Value; readonly waterfall?: Waterfall | undefined }>
+  get(
+    key: Uint8Array,
+    isExplained: boolean,
+  ): Promise<{ readonly value: Value; readonly waterfall?: Waterfall | undefined }>
   batchGet(keys: readonly Uint8Array[]): Promise<readonly Value[]>
   getTtl(key: Uint8Array): Promise<number | undefined>
   put(pairs: readonly (readonly [Uint8Array, Uint8Array])[], isBatch: boolean): Promise<void>
@@ -43,23 +54,29 @@ export const isHex = (options: KeyOptions): boolean => options.hex === true
 export function rangeOf(options: RangeOptions): Range {
   const { start, end, prefix } = options
   const key = (text: string): Uint8Array => keyArgument(text, isHex(options))
-  if (prefix === undefined) return { ...(start !== undefined && { start: key(start) }), ...(end !== undefined && { end: key(end) }) }
+  if (prefix === undefined)
+    return { ...(start !== undefined && { start: key(start) }), ...(end !== undefined && { end: key(end) }) }
   if (start !== undefined || end !== undefined) throw usageError('--prefix cannot be combined with --start or --end')
   return { prefix: key(prefix) }
 }
 
 export async function onCluster<T>(options: KvOptions, run: (client: KarstClient) => Promise<T>): Promise<T> {
   const { pd, timeout: timeoutMs, isTotal, mode } = options
-  return await withClient({ pd, timeoutMs, isTotal, keyspace: mode.startsWith('v1-') ? v1Keyspace : options.keyspace }, run)
+  return await withClient(
+    { pd, timeoutMs, isTotal, keyspace: mode.startsWith('v1-') ? v1Keyspace : options.keyspace },
+    run,
+  )
 }
 
 export async function withKeys<T>(options: KvOptions, run: (keys: Keys) => Promise<T>): Promise<T> {
   const { mode, ttl } = options
-  if (ttl !== undefined && mode.endsWith('txn')) throw usageError('transactional keys do not expire: remove --ttl, or use --mode raw')
+  if (ttl !== undefined && mode.endsWith('txn'))
+    throw usageError('transactional keys do not expire: remove --ttl, or use --mode raw')
   return await onCluster(options, async client => {
     if (mode.endsWith('txn')) return await run(txnKeys(client, txnTranslation(options)))
-    if (mode === 'raw' || await hasV1Ttl(client.pd)) return await run(rawKeys(client.raw, ttl))
-    if (ttl !== undefined) throw usageError('API V1 keys expire only in a cluster that was created with storage.enable-ttl: remove --ttl')
+    if (mode === 'raw' || (await hasV1Ttl(client.pd))) return await run(rawKeys(client.raw, ttl))
+    if (ttl !== undefined)
+      throw usageError('API V1 keys expire only in a cluster that was created with storage.enable-ttl: remove --ttl')
     return await run(rawKeys(RawClient.overSharedSpace(client.raw), undefined))
   })
 }
@@ -67,14 +84,15 @@ export async function withKeys<T>(options: KvOptions, run: (keys: Keys) => Promi
 function rawKeys(raw: RawClient, ttlSeconds: number | undefined): Keys {
   const ttl = ttlSeconds === undefined ? {} : { ttlSeconds }
   return {
-    get: async (key, explain) => explain ? await raw.get(key, { explain }) : { value: await raw.get(key) },
+    get: async (key, explain) => (explain ? await raw.get(key, { explain }) : { value: await raw.get(key) }),
     batchGet: keys => raw.batchGet(keys),
     getTtl: key => raw.getTtl(key),
-    put: (pairs, isBatch) => isBatch ? raw.batchPut(pairs, ttl) : raw.put(...pairs[0]!, ttl),
-    delete: (keys, isBatch) => isBatch ? raw.batchDelete(keys) : raw.delete(keys[0]!),
+    put: (pairs, isBatch) => (isBatch ? raw.batchPut(pairs, ttl) : raw.put(...pairs[0]!, ttl)),
+    delete: (keys, isBatch) => (isBatch ? raw.batchDelete(keys) : raw.delete(keys[0]!)),
     swap: (key, expected, value) =>
       value === undefined ? raw.compareAndDelete(key, expected!) : raw.compareAndSwap(key, expected, value, ttl),
-    scan: (range, { isReverse, ...options }) => isReverse ? raw.reverseScan(range, options) : raw.scan(range, options),
+    scan: (range, { isReverse, ...options }) =>
+      isReverse ? raw.reverseScan(range, options) : raw.scan(range, options),
     deleteRange: range => raw.deleteRange(range),
   }
 }
@@ -91,36 +109,48 @@ const unchanged: TxnTranslation = { key: key => key, range: range => range, back
 /** In `v1Keyspace`, a transactional key of API V1 is memcomparable. */
 const memcomparable: TxnTranslation = {
   key: key => encodeBytes(key),
-  range: ({ prefix, start = prefix, end = prefix?.some(byte => byte !== 0xff) ? prefixEnd(prefix) : undefined }) =>
-    ({ ...start?.length && { start: encodeBytes(start) }, ...end?.length && { end: encodeBytes(end) } }),
+  range: ({ prefix, start = prefix, end = prefix?.some(byte => byte !== 0xff) ? prefixEnd(prefix) : undefined }) => ({
+    ...(start?.length && { start: encodeBytes(start) }),
+    ...(end?.length && { end: encodeBytes(end) }),
+  }),
   back: key => decodeBytes(key)?.plain ?? key,
 }
 
-export const txnTranslation = ({ mode }: KeyOptions): TxnTranslation => mode === 'v1-txn' ? memcomparable : unchanged
+export const txnTranslation = ({ mode }: KeyOptions): TxnTranslation => (mode === 'v1-txn' ? memcomparable : unchanged)
 
 /** Each write is one transaction, and all reads of a command share a snapshot. */
 function txnKeys(client: KarstClient, { key: keyOf, range: rangeOf, back }: TxnTranslation): Keys {
   let opened: ReturnType<KarstClient['snapshot']> | undefined
-  const snapshot = (): NonNullable<typeof opened> => opened ??= client.snapshot()
+  const snapshot = (): NonNullable<typeof opened> => (opened ??= client.snapshot())
   return {
-    get: async (key, explain) => explain ? await snapshot().get(keyOf(key), { explain }) : { value: await snapshot().get(keyOf(key)) },
+    get: async (key, explain) =>
+      explain ? await snapshot().get(keyOf(key), { explain }) : { value: await snapshot().get(keyOf(key)) },
     batchGet: keys => snapshot().batchGet(keys.map(keyOf)),
-    getTtl: async key => await snapshot().get(keyOf(key)) === undefined ? undefined : 0,
-    put: pairs => client.transact(txn => { for (const [key, value] of pairs) txn.put(keyOf(key), value) }),
-    delete: keys => client.transact(txn => { for (const key of keys) txn.delete(keyOf(key)) }),
-    swap: (key, expected, value) => client.transact(async txn => {
-      const previous = await txn.get(keyOf(key))
-      const swapped = previous === undefined || expected === undefined ? previous === expected : equalBytes(previous, expected)
-      if (swapped && value === undefined) txn.delete(keyOf(key))
-      else if (swapped && value !== undefined) txn.put(keyOf(key), value)
-      return { swapped, previous }
-    }),
-    async* scan(range, { isReverse, ...options }) {
+    getTtl: async key => ((await snapshot().get(keyOf(key))) === undefined ? undefined : 0),
+    put: pairs =>
+      client.transact(txn => {
+        for (const [key, value] of pairs) txn.put(keyOf(key), value)
+      }),
+    delete: keys =>
+      client.transact(txn => {
+        for (const key of keys) txn.delete(keyOf(key))
+      }),
+    swap: (key, expected, value) =>
+      client.transact(async txn => {
+        const previous = await txn.get(keyOf(key))
+        const swapped =
+          previous === undefined || expected === undefined ? previous === expected : equalBytes(previous, expected)
+        if (swapped && value === undefined) txn.delete(keyOf(key))
+        else if (swapped && value !== undefined) txn.put(keyOf(key), value)
+        return { swapped, previous }
+      }),
+    async *scan(range, { isReverse, ...options }) {
       const rows = snapshot()[isReverse ? 'reverseScan' : 'scan'](rangeOf(range), options)
       for await (const { key, value } of rows) yield { key: back(key), value }
     },
-    deleteRange: range => client.transact(async txn => {
-      for await (const { key } of txn.scan(rangeOf(range), { keysOnly: true })) txn.delete(key)
-    }),
+    deleteRange: range =>
+      client.transact(async txn => {
+        for await (const { key } of txn.scan(rangeOf(range), { keysOnly: true })) txn.delete(key)
+      }),
   }
 }

@@ -10,9 +10,11 @@ import type { KvOptions, RangeOptions } from './kv-keys.js'
 /** Maximum number of keys in one request. Their values are in memory at the same time. */
 const batchKeysMax = 16
 
-export const withRange = (command: Command): Command => command
-  .option('--start <key>', 'start key (inclusive)').option('--end <key>', 'end key (exclusive); "" means no upper bound')
-  .option('--prefix <key>', 'all keys with this prefix')
+export const withRange = (command: Command): Command =>
+  command
+    .option('--start <key>', 'start key (inclusive)')
+    .option('--end <key>', 'end key (exclusive); "" means no upper bound')
+    .option('--prefix <key>', 'all keys with this prefix')
 
 /**
  * Streams `{"rows":[…],…}`. If a failure occurs after the first row, the object ends with an `error` field.
@@ -20,63 +22,90 @@ export const withRange = (command: Command): Command => command
  */
 async function printJsonRows(produce: (add: (row: object) => Promise<boolean>) => Promise<object>): Promise<void> {
   let count = 0
-  const rest = await produce(row => writeSlowly(`${count++ === 0 ? '{"rows":[' : ','}${jsonText(row)}`)).catch((error: unknown) => {
-    if (count === 0) throw error
-    const { exitCode, ...failure } = failureOf(error)
-    process.exitCode = exitCode
-    return { error: failure }
-  })
-  await writeSlowly(`${count === 0 ? '{"rows":[' : ''}]${jsonText(rest).replace(/^\{(?=")/, ',').replace(/^\{/, '')}\n`)
+  const rest = await produce(row => writeSlowly(`${count++ === 0 ? '{"rows":[' : ','}${jsonText(row)}`)).catch(
+    (error: unknown) => {
+      if (count === 0) throw error
+      const { exitCode, ...failure } = failureOf(error)
+      process.exitCode = exitCode
+      return { error: failure }
+    },
+  )
+  await writeSlowly(
+    `${count === 0 ? '{"rows":[' : ''}]${jsonText(rest)
+      .replace(/^\{(?=")/, ',')
+      .replace(/^\{/, '')}\n`,
+  )
 }
 
 export function addScan(kv: Command): void {
   withRange(kv.command('scan').description('list keys and values in key order'))
     .option('--limit <rows>', 'maximum number of rows', integerOption(1, 1e9), 100)
-    .option('--reverse', 'scan in descending order').option('--keys-only', 'omit the values')
-    .action(async (options: RangeOptions & { readonly limit: number; readonly reverse?: true; readonly keysOnly?: true }) => {
-      const [{ limit, keysOnly = false }, range, hex] = [options, rangeOf(options), isHex(options)]
-      const scan = (print: (key: Uint8Array, value: Uint8Array) => Promise<boolean>): Promise<{ count: number; more: boolean }> =>
-        withKeys(options, async keys => {
-          let count = 0
-          // One row beyond the limit shows whether there are more.
-          for await (const { key, value } of keys.scan(range, { limit: limit + 1, keysOnly, isReverse: options.reverse === true })) {
-            if (count === limit) return { count, more: true }
-            if (!await print(key, value)) break
-            count++
-          }
-          return { count, more: false }
-        })
-      if (options.json) {
-        return await printJsonRows(add =>
-          scan((key, value) => add({ key: bytesJson(key, hex), ...!keysOnly && { value: bytesJson(value, hex) } })))
-      }
-      const { more } = await scan((key, value) => writeSlowly(`${rowKey(key, hex)}${keysOnly ? '' : `\t${rowValue(value, hex)}`}\n`))
-      if (more) printNote(`${limit} rows shown, there are more: raise --limit to see them`)
-    })
+    .option('--reverse', 'scan in descending order')
+    .option('--keys-only', 'omit the values')
+    .action(
+      async (options: RangeOptions & { readonly limit: number; readonly reverse?: true; readonly keysOnly?: true }) => {
+        const [{ limit, keysOnly = false }, range, hex] = [options, rangeOf(options), isHex(options)]
+        const scan = (
+          print: (key: Uint8Array, value: Uint8Array) => Promise<boolean>,
+        ): Promise<{ count: number; more: boolean }> =>
+          withKeys(options, async keys => {
+            let count = 0
+            // One row beyond the limit shows whether there are more.
+            for await (const { key, value } of keys.scan(range, {
+              limit: limit + 1,
+              keysOnly,
+              isReverse: options.reverse === true,
+            })) {
+              if (count === limit) return { count, more: true }
+              if (!(await print(key, value))) break
+              count++
+            }
+            return { count, more: false }
+          })
+        if (options.json) {
+          return await printJsonRows(add =>
+            scan((key, value) => add({ key: bytesJson(key, hex), ...(!keysOnly && { value: bytesJson(value, hex) }) })),
+          )
+        }
+        const { more } = await scan((key, value) =>
+          writeSlowly(`${rowKey(key, hex)}${keysOnly ? '' : `\t${rowValue(value, hex)}`}\n`),
+        )
+        if (more) printNote(`${limit} rows shown, there are more: raise --limit to see them`)
+      },
+    )
 }
 
 /** @returns false if the reader has closed the output */
 type PrintValue = (at: number, value: Uint8Array | undefined) => Promise<boolean>
 
 export function addBatchGet(kv: Command): void {
-  kv.command('batch-get <keys...>').description('print the values of several keys').action(async (texts: string[], options: KvOptions) => {
-    const hex = isHex(options)
-    const wanted = texts.map(text => keyArgument(text, hex))
-    const read = (print: PrintValue): Promise<object> => withKeys(options, async keys => {
-      for (let first = 0; first < wanted.length; first += batchKeysMax) {
-        for (const [at, value] of (await keys.batchGet(wanted.slice(first, first + batchKeysMax))).entries()) {
-          if (value === undefined) process.exitCode = exitCodes.failed
-          if (!await print(first + at, value)) return {}
-        }
+  kv.command('batch-get <keys...>')
+    .description('print the values of several keys')
+    .action(async (texts: string[], options: KvOptions) => {
+      const hex = isHex(options)
+      const wanted = texts.map(text => keyArgument(text, hex))
+      const read = (print: PrintValue): Promise<object> =>
+        withKeys(options, async keys => {
+          for (let first = 0; first < wanted.length; first += batchKeysMax) {
+            for (const [at, value] of (await keys.batchGet(wanted.slice(first, first + batchKeysMax))).entries()) {
+              if (value === undefined) process.exitCode = exitCodes.failed
+              if (!(await print(first + at, value))) return {}
+            }
+          }
+          return {}
+        })
+      if (options.json) {
+        return await printJsonRows(add =>
+          read((at, value) => add({ key: texts[at], value: value ? bytesJson(value, hex) : null })),
+        )
       }
-      return {}
+      const names = hex ? texts : wanted.map(key => rowKey(key, false))
+      const width = names.reduce((most, name) => Math.max(most, widthOf(name)), 'key'.length) + 2
+      await read((at, value) =>
+        writeSlowly(
+          `${at === 0 ? `${padded('key', width)}value\n` : ''}${padded(names[at]!, width)}` +
+            `${value === undefined ? '(absent)' : rowValue(value, hex)}\n`,
+        ),
+      )
     })
-    if (options.json) {
-      return await printJsonRows(add => read((at, value) => add({ key: texts[at], value: value ? bytesJson(value, hex) : null })))
-    }
-    const names = hex ? texts : wanted.map(key => rowKey(key, false))
-    const width = names.reduce((most, name) => Math.max(most, widthOf(name)), 'key'.length) + 2
-    await read((at, value) => writeSlowly(`${at === 0 ? `${padded('key', width)}value\n` : ''}${padded(names[at]!, width)}`
-      + `${value === undefined ? '(absent)' : rowValue(value, hex)}\n`))
-  })
 }

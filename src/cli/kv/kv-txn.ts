@@ -15,7 +15,10 @@ import { statementsOfArgument, statementsOfLine } from './txn-syntax.js'
 import type { Statement } from './txn-syntax.js'
 
 /** The line of a script that is being read or run. */
-interface Place { readonly file: string; line: number | undefined }
+interface Place {
+  readonly file: string
+  line: number | undefined
+}
 
 /** The idle limit of an interactive transaction: long enough for someone who is thinking at the prompt. */
 const idleMs = 30 * 60_000
@@ -39,7 +42,8 @@ A script stops at the first statement that fails, and rolls back its open transa
 Transactional keys are separate from raw keys: karst kv get sees them only with --mode txn.`
 
 export function addTxn(kv: Command): void {
-  kv.command('txn [words...]').description('run transactions at a prompt, from a file or from the command line')
+  kv.command('txn [words...]')
+    .description('run transactions at a prompt, from a file or from the command line')
     .option('--file <path>', 'file of statements to run; - reads standard input')
     .addHelpText('after', examples)
     .action(async (words: string[], options: KvOptions & { readonly file?: string }) => {
@@ -58,7 +62,10 @@ export function addTxn(kv: Command): void {
       } catch (error) {
         if (place.line === undefined || error instanceof TextFileError) throw error
         const { code, message, exitCode, details } = failureOf(error)
-        throw new CommandError(code, `${nameOfFile(place.file)}:${place.line}: ${message}`, exitCode, { ...details, ...place })
+        throw new CommandError(code, `${nameOfFile(place.file)}:${place.line}: ${message}`, exitCode, {
+          ...details,
+          ...place,
+        })
       }
     })
 }
@@ -100,7 +107,8 @@ class TxnSession {
   async script(statements: Iterable<Statement> | AsyncIterable<Statement>): Promise<void> {
     try {
       await this.#runAll(statements)
-      if (this.#txn !== undefined) throw new CommandError('TxnOpen', 'the input ended before commit: the transaction was rolled back')
+      if (this.#txn !== undefined)
+        throw new CommandError('TxnOpen', 'the input ended before commit: the transaction was rolled back')
     } finally {
       await this.#txn?.rollback()
     }
@@ -111,8 +119,9 @@ class TxnSession {
     lines.prompt()
     for await (const line of lines) {
       try {
-        if (line.includes('\ufffd')) throw usageError('the line is not valid UTF-8. Enter binary keys and values with --hex')
-        if (await this.#runAll(statementsOfLine(line)) === 'quit') break
+        if (line.includes('\ufffd'))
+          throw usageError('the line is not valid UTF-8. Enter binary keys and values with --hex')
+        if ((await this.#runAll(statementsOfLine(line))) === 'quit') break
       } catch (error) {
         if (!(error instanceof KarstError) && !(error instanceof CommandError)) throw error
         printNote(failureOf(error).message)
@@ -135,7 +144,8 @@ class TxnSession {
 
   async #statement(word: string, rest: Statement): Promise<void> {
     switch (word.toLowerCase()) {
-      case 'help': return printLine(help)
+      case 'help':
+        return printLine(help)
       case 'begin': {
         if (this.#txn !== undefined) throw usageError('a transaction is open: commit or rollback')
         const kind = rest.map(one => one.text.toLowerCase()).join(' ')
@@ -143,7 +153,8 @@ class TxnSession {
         this.#txn = this.#client.begin({ pessimistic: kind !== '', idleMs })
         return
       }
-      case 'commit': case 'rollback': {
+      case 'commit':
+      case 'rollback': {
         const txn = this.#txn
         if (txn === undefined) throw usageError(`${word} without begin`)
         this.#txn = undefined
@@ -170,14 +181,17 @@ class TxnSession {
     }
     const name = word.toLowerCase()
     switch (name) {
-      case 'get': case 'getforupdate':
+      case 'get':
+      case 'getforupdate':
         takes(1)
         await this.#row(given(0), name === 'get' ? await txn.get(key()) : await txn.getForUpdate(key()), words[0]!.text)
         return
-      case 'put': case 'insert':
+      case 'put':
+      case 'insert':
         takes(2)
         return txn[name](key(), bytesArgument(words[1]!.text, hex))
-      case 'del': case 'delete':
+      case 'del':
+      case 'delete':
         takes(1)
         return txn.delete(key())
       case 'lock':
@@ -185,11 +199,14 @@ class TxnSession {
         return await txn.lock(words.map((_word, at) => key(at)))
       case 'scan': {
         takes(0, 2)
-        const rows = txn.scan(translation.range(words.length === 0 ? {} : { prefix: given(0) }), { limit: Number(words[1]?.text ?? 100) })
-        for await (const row of rows) if (!await this.#row(translation.back(row.key), row.value)) break
+        const rows = txn.scan(translation.range(words.length === 0 ? {} : { prefix: given(0) }), {
+          limit: Number(words[1]?.text ?? 100),
+        })
+        for await (const row of rows) if (!(await this.#row(translation.back(row.key), row.value))) break
         return
       }
-      default: throw usageError(`unknown statement ${word}; run "help" to list the statements`)
+      default:
+        throw usageError(`unknown statement ${word}; run "help" to list the statements`)
     }
   }
 
@@ -197,7 +214,10 @@ class TxnSession {
   #row(key: Uint8Array, value: Uint8Array | undefined, asTyped?: string): Promise<boolean> {
     const hex = isHex(this.#options)
     const line = this.#options.json
-      ? jsonText({ key: asTyped ?? rowValue(key, hex, false), value: value === undefined ? null : bytesJson(value, hex) })
+      ? jsonText({
+          key: asTyped ?? rowValue(key, hex, false),
+          value: value === undefined ? null : bytesJson(value, hex),
+        })
       : `${rowKey(key, hex)}\t${value === undefined ? '(absent)' : rowValue(value, hex)}`
     return writeSlowly(`${line}\n`)
   }

@@ -15,25 +15,37 @@ interface WatchCommandOptions extends RangeOptions {
 
 /** Prints one line per committed change, until it is interrupted or its reader exits. */
 export function addWatch(kv: Command): void {
-  kv.command('watch [key]').description('stream the changes that transactions commit to a key, prefix or range')
+  kv.command('watch [key]')
+    .description('stream the changes that transactions commit to a key, prefix or range')
     .option('--prefix <key>', 'all keys with this prefix')
-    .option('--start <key>', 'start key (inclusive)').option('--end <key>', 'end key (exclusive)')
-    .option('--from <timestamp>', 'replay changes committed after this timestamp; each output line starts with its commit timestamp')
+    .option('--start <key>', 'start key (inclusive)')
+    .option('--end <key>', 'end key (exclusive)')
+    .option(
+      '--from <timestamp>',
+      'replay changes committed after this timestamp; each output line starts with its commit timestamp',
+    )
     .option('--state', 'print the current values first')
     .option('--limit <changes>', 'exit after this many changes', integerOption(1, Number.MAX_SAFE_INTEGER))
     .action(async (key: string | undefined, options: WatchCommandOptions) => {
       const asked = askedFor(key, options)
       const [hex, { back }] = [isHex(options), txnTranslation(options)]
       // Scripts written for earlier releases expect binary data on a pipe as bare hex digits.
-      const text = (show: typeof rowKey, bytes: Uint8Array): string => show(bytes, hex || (!process.stdout.isTTY && !isUtf8(bytes)))
+      const text = (show: typeof rowKey, bytes: Uint8Array): string =>
+        show(bytes, hex || (!process.stdout.isTTY && !isUtf8(bytes)))
       await onCluster(options, async client => {
         let left = options.limit ?? Infinity
         for await (const { key: stored, value, commitTs } of client.watch(asked)) {
           const changed = back(stored)
           const line = options.json
-            ? jsonText({ commitTs, key: bytesJson(changed, hex), value: value === undefined ? null : bytesJson(value, hex) })
-            : [commitTs, value ? 'put' : 'del', text(rowKey, changed), ...value ? [text(rowValue, value)] : []].join('\t')
-          if (!await writeSlowly(`${line}\n`) || --left <= 0) return
+            ? jsonText({
+                commitTs,
+                key: bytesJson(changed, hex),
+                value: value === undefined ? null : bytesJson(value, hex),
+              })
+            : [commitTs, value ? 'put' : 'del', text(rowKey, changed), ...(value ? [text(rowValue, value)] : [])].join(
+                '\t',
+              )
+          if (!(await writeSlowly(`${line}\n`)) || --left <= 0) return
         }
       })
     })
@@ -43,8 +55,8 @@ function askedFor(key: string | undefined, options: WatchCommandOptions): WatchO
   const [{ prefix, start, end, from, state }, translation] = [options, txnTranslation(options)]
   const given = [key, prefix, start ?? end].filter(one => one !== undefined)
   if (given.length > 1) throw usageError('give a key, --prefix, or --start and --end')
-  if (from !== undefined && !/^\d{1,20}$/.test(from)) throw usageError('--from takes a timestamp, such as the first column of this '
-    + 'command\'s output')
+  if (from !== undefined && !/^\d{1,20}$/.test(from))
+    throw usageError('--from takes a timestamp, such as the first column of this ' + "command's output")
   if (from !== undefined && state) throw usageError('--state cannot be combined with --from')
   const since = { ...(from !== undefined && { from: BigInt(from) }), ...(state && { withState: true }) }
   if (key !== undefined) return { key: translation.key(keyArgument(key, isHex(options))), ...since }

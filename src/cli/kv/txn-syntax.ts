@@ -1,11 +1,15 @@
 /** The syntax of `karst kv txn`: statements, words and quotes. */
 import { usageError } from '../output.js'
 
-export interface Word { readonly text: string; readonly isQuoted: boolean }
+export interface Word {
+  readonly text: string
+  readonly isQuoted: boolean
+}
 export type Statement = readonly Word[]
 
 /** In a line, `;` may be part of a word. It ends a statement at the end of the line, and before a comment or another statement. */
-const lineEnd = /;(?=\s*$|\s+#|\s+(?:begin|commit|rollback|get|getForUpdate|put|insert|del|delete|lock|scan|quit|exit|help)(?:[\s;]|$))/iy
+const lineEnd =
+  /;(?=\s*$|\s+#|\s+(?:begin|commit|rollback|get|getForUpdate|put|insert|del|delete|lock|scan|quit|exit|help)(?:[\s;]|$))/iy
 const argumentEnd = /[;\n]/y
 
 function endsAt(pattern: RegExp, text: string, at: number): boolean {
@@ -16,14 +20,16 @@ function endsAt(pattern: RegExp, text: string, at: number): boolean {
 /** Finds the closing quote. It uses a loop, because a regular expression overflows the stack on a value of megabytes. */
 function closingQuote(text: string, opening: number): number {
   for (let at = opening + 1; at < text.length; at += text[at] === '\\' ? 2 : 1) if (text[at] === '"') return at
-  throw usageError(`a quote is not closed: ${text.substring(opening, opening + 80)}. `
-    + `Inside quotes, write \\" for a quote and \\\\ for a backslash`)
+  throw usageError(
+    `a quote is not closed: ${text.substring(opening, opening + 80)}. ` +
+      `Inside quotes, write \\" for a quote and \\\\ for a backslash`,
+  )
 }
 
 function parse(text: string, end: RegExp): Statement[] {
   const statements: Word[][] = [[]]
   const isEnd = (at: number): boolean => endsAt(end, text, at)
-  for (let at = 0; at < text.length;) {
+  for (let at = 0; at < text.length; ) {
     const [words, start] = [statements.at(-1)!, at]
     if (isEnd(at)) {
       statements.push([])

@@ -22,7 +22,10 @@ SIGHUP reopens the log file and reloads --config, including node.stores. Changed
 Exit codes: 0 clean stop, 1 failed to start or was removed, 2 invalid configuration, 70 bug (see the last log line).`
 
 export function register(program: Command): void {
-  addNodeOptions(program.command('node').description('run the stores of one host, as many as its cores and memory suit'), nodeSchema)
+  addNodeOptions(
+    program.command('node').description('run the stores of one host, as many as its cores and memory suit'),
+    nodeSchema,
+  )
     .addHelpText('after', help)
     .action(async (options: NodeOptions, command: Command) => {
       const values = await readNodeOptions(command, nodeSchema)
@@ -33,15 +36,22 @@ export function register(program: Command): void {
 
 async function run(config: LiveConfig, options: NodeOptions): Promise<number> {
   const [{ runNode }, { Supervisor }, { createLog }, { openClusterSecret }] = await Promise.all([
-    import('../../server/process/run-node.js'), import('../../server/node/supervisor.js'),
-    import('../../server/process/logging.js'), import('../../server/network/cluster-secret.js')])
+    import('../../server/process/run-node.js'),
+    import('../../server/node/supervisor.js'),
+    import('../../server/process/logging.js'),
+    import('../../server/network/cluster-secret.js'),
+  ])
   const secret = openClusterSecret(config.values.text('security.cluster-secret-file'))
   const log = createLog(config.log)
   for (const text of config.values.warnings) log('node', 'warn', 'config.warning', { text })
   return await runNode({
-    log, config, stopWithStdin: options.stopWithStdin === true,
+    log,
+    config,
+    stopWithStdin: options.stopWithStdin === true,
     create: onFatal => new Supervisor({ config, log, secret, failpoints: options.failpoint ?? [], onFatal }),
-    onReloaded: node => { node.reloaded() },
+    onReloaded: node => {
+      node.reloaded()
+    },
     onReady: options.json ? printReadyLine : printStores,
   })
 }
@@ -52,8 +62,16 @@ function printReadyLine({ nodeId, host, statusAddress, stores }: Supervisor): vo
 
 function printStores({ nodeId, host, statusAddress, stores }: Supervisor): void {
   printLine(`node ${host} (id ${nodeId})${statusAddress && `, status address ${statusAddress}`}`)
-  printTable(['store', 'state', 'address', 'gRPC', 'status', 'pid', 'folder'], stores.map(store => [
-    store.storeId || '', store.state, store.address, [store.standardGrpcAddress, store.grpcAddress].filter(Boolean).join(','),
-    store.statusAddress, store.pid ?? '', store.dataDir,
-  ]))
+  printTable(
+    ['store', 'state', 'address', 'gRPC', 'status', 'pid', 'folder'],
+    stores.map(store => [
+      store.storeId || '',
+      store.state,
+      store.address,
+      [store.standardGrpcAddress, store.grpcAddress].filter(Boolean).join(','),
+      store.statusAddress,
+      store.pid ?? '',
+      store.dataDir,
+    ]),
+  )
 }

@@ -30,7 +30,10 @@ const collect = (text: string, before: readonly string[] = []): readonly string[
 export function addNodeOptions(command: Command, schema: Schema): Command {
   for (const field of schema.fields) {
     if (field.flag === undefined) continue
-    const option = new Option(`--${field.flag} <${placeholder(field)}>`, `${field.doc} [${field.key}${defaultText(field)}]`)
+    const option = new Option(
+      `--${field.flag} <${placeholder(field)}>`,
+      `${field.doc} [${field.key}${defaultText(field)}]`,
+    )
     command.addOption(field.isRepeated ? option.argParser(collect) : option)
   }
   for (const flag of Object.keys(schema.upstream.flags)) {
@@ -43,28 +46,42 @@ export function addNodeOptions(command: Command, schema: Schema): Command {
     .option('--config <file>', 'TOML configuration file; flags override it')
     .option('--set <key=value>', 'set any configuration key; may be repeated', collect)
     .option('--config-check', 'validate the file and flags, report all errors, and exit')
-    .addOption(new Option('--config-info <format>', 'print every key with its description and default').choices(['json']))
+    .addOption(
+      new Option('--config-info <format>', 'print every key with its description and default').choices(['json']),
+    )
     .option('--json', 'print one JSON line when the node is ready, or the error as JSON')
     .addOption(new Option('--failpoint <name=action>', 'for tests').argParser(collect).hideHelp())
     .addOption(new Option('--stop-with-stdin', 'stop when standard input closes').hideHelp())
     .addOption(new Option('--in-playground', 'let the parent process inject faults').hideHelp())
-    .allowUnknownOption().allowExcessArguments()
+    .allowUnknownOption()
+    .allowExcessArguments()
 }
 
 function placeholder(field: Field): string {
   switch (field.kind) {
-    case 'address': return 'host:port'
-    case 'addresses': return 'host:port,…'
-    case 'urls': return 'url,…'
-    case 'labels': return 'name=value,…'
-    case 'choice': return (field.choices ?? []).join('|')
-    case 'text': return 'text'
-    case 'duration': return 'duration'
-    case 'size': return 'size'
+    case 'address':
+      return 'host:port'
+    case 'addresses':
+      return 'host:port,…'
+    case 'urls':
+      return 'url,…'
+    case 'labels':
+      return 'name=value,…'
+    case 'choice':
+      return (field.choices ?? []).join('|')
+    case 'text':
+      return 'text'
+    case 'duration':
+      return 'duration'
+    case 'size':
+      return 'size'
     case 'integer':
-    case 'ratio': return 'number'
-    case 'boolean': return 'true|false'
-    case 'list': return field.isRepeated ? 'text' : 'text,…'
+    case 'ratio':
+      return 'number'
+    case 'boolean':
+      return 'true|false'
+    case 'list':
+      return field.isRepeated ? 'text' : 'text,…'
   }
 }
 
@@ -75,7 +92,10 @@ function defaultText(field: Field): string {
 
 function shown(value: Value): string {
   if (Array.isArray(value)) return value.join(',')
-  if (typeof value === 'object') return Object.entries(value).map(([name, one]) => `${name}=${one}`).join(',')
+  if (typeof value === 'object')
+    return Object.entries(value)
+      .map(([name, one]) => `${name}=${one}`)
+      .join(',')
   return String(value)
 }
 
@@ -91,13 +111,15 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
   }
   const mistakes: ConfigMistake[] = [...unknownWords(command), ...badSets(options.set ?? [])]
   const loaded = loadConfig(schema, {
-    ...await readConfigFile(options.config, mistakes), flags: flagsOf(command, schema), keys: setsOf(options.set ?? []),
+    ...(await readConfigFile(options.config, mistakes)),
+    flags: flagsOf(command, schema),
+    keys: setsOf(options.set ?? []),
     exists: existsSync,
   })
   if (!loaded.ok) mistakes.push(...loaded.mistakes)
   if (mistakes.length > 0 || !loaded.ok) throw mistakesError(mistakes)
   if (options.configCheck === undefined) return loaded.values
-  const warnings = [...loaded.values.warnings, ...await checkTls(loaded.values)]
+  const warnings = [...loaded.values.warnings, ...(await checkTls(loaded.values))]
   if (options.json) printJson({ ok: true, mistakes: [], warnings, config: loaded.values.all() })
   else {
     for (const warning of warnings) printNote(`warning: ${warning}`)
@@ -118,13 +140,15 @@ async function checkTls(values: ConfigValues): Promise<readonly string[]> {
 
 /** Wraps the configuration so that SIGHUP can reload it. */
 export function liveConfig(values: ConfigValues, command: Command, schema: Schema): LiveConfig {
-  return new LiveConfig(values, async () => await readNodeOptions(command, schema) ?? values)
+  return new LiveConfig(values, async () => (await readNodeOptions(command, schema)) ?? values)
 }
 
 function mistakesError(mistakes: readonly ConfigMistake[]): CommandError {
   const count = mistakes.length === 1 ? '1 error' : `${mistakes.length} errors`
   const lines = mistakes.map(mistake => `  ${mistakeText(mistake)}`)
-  return new CommandError('config', `${count} in the configuration:\n${lines.join('\n')}`, exitCodes.usage, { mistakes })
+  return new CommandError('config', `${count} in the configuration:\n${lines.join('\n')}`, exitCodes.usage, {
+    mistakes,
+  })
 }
 
 async function readConfigFile(path: string | undefined, mistakes: ConfigMistake[]): Promise<Pick<ConfigInput, 'file'>> {
@@ -135,7 +159,10 @@ async function readConfigFile(path: string | undefined, mistakes: ConfigMistake[
     return { file: { path, toml: readTomlLines(lines) } }
   } catch (error) {
     const { message } = error as Error
-    mistakes.push({ where: '--config', text: `--config ${error instanceof TextFileError ? message : `${path}: ${message}`}` })
+    mistakes.push({
+      where: '--config',
+      text: `--config ${error instanceof TextFileError ? message : `${path}: ${message}`}`,
+    })
     return {}
   }
 }
@@ -145,29 +172,40 @@ function flagsOf(command: Command, schema: Schema): Record<string, unknown> {
   const options = command.opts<Record<string, unknown>>()
   const flags: Record<string, unknown> = {}
   for (const flag of [...schema.fields.map(field => field.flag), ...Object.keys(schema.upstream.flags)]) {
-    if (flag !== undefined) flags[flag] = options[flag.replace(/-([a-z])/g, (_all, letter: string) => letter.toUpperCase())]
+    if (flag !== undefined)
+      flags[flag] = options[flag.replace(/-([a-z])/g, (_all, letter: string) => letter.toUpperCase())]
   }
   return flags
 }
 
 const setPattern = /^([^=]+)=(.*)$/s
-const badSets = (sets: readonly string[]): ConfigMistake[] => sets.filter(text => !setPattern.test(text))
-  .map(text => ({ where: '--set', text: `--set ${text}: key=value is expected` }))
-const setsOf = (sets: readonly string[]): Record<string, string> => Object.fromEntries(sets.flatMap(text => {
-  const match = setPattern.exec(text)
-  return match === null ? [] : [[match[1] ?? '', match[2] ?? ''] as const]
-}))
+const badSets = (sets: readonly string[]): ConfigMistake[] =>
+  sets
+    .filter(text => !setPattern.test(text))
+    .map(text => ({ where: '--set', text: `--set ${text}: key=value is expected` }))
+const setsOf = (sets: readonly string[]): Record<string, string> =>
+  Object.fromEntries(
+    sets.flatMap(text => {
+      const match = setPattern.exec(text)
+      return match === null ? [] : [[match[1] ?? '', match[2] ?? ''] as const]
+    }),
+  )
 
 /** Reports the unknown flags and arguments, which commander leaves in `args`. */
 function unknownWords(command: Command): ConfigMistake[] {
-  const known = command.options.flatMap(option => option.hidden && option.description !== '' ? [] : option.long ?? [])
+  const known = command.options.flatMap(option =>
+    option.hidden && option.description !== '' ? [] : (option.long ?? []),
+  )
   const mistakes: ConfigMistake[] = []
   let isValue = false
   for (const word of command.args) {
     if (word.startsWith('-') && word !== '-') {
       const name = word.replace(/=.*$/, '')
       const meant = nearest(name, known)
-      mistakes.push({ where: name, text: `${name} is not a flag of this command${meant === undefined ? '' : `; did you mean ${meant}?`}` })
+      mistakes.push({
+        where: name,
+        text: `${name} is not a flag of this command${meant === undefined ? '' : `; did you mean ${meant}?`}`,
+      })
       isValue = !word.includes('=')
     } else {
       // The word after an unknown flag is probably its value, so it is not a second error.

@@ -26,8 +26,12 @@ SIGHUP reopens the log file and reloads [log] from --config. Other changed keys 
 Exit codes: 0 clean stop, 1 failed to start or was removed, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
 
 export function register(program: Command): void {
-  addNodeOptions(program.command('pd').description('run a Placement Driver (PD) member, which issues ids and timestamps and '
-    + 'schedules regions'), pdSchema)
+  addNodeOptions(
+    program
+      .command('pd')
+      .description('run a Placement Driver (PD) member, which issues ids and timestamps and ' + 'schedules regions'),
+    pdSchema,
+  )
     .addHelpText('after', help)
     .action(async (options: NodeOptions, command: Command) => {
       const values = await readNodeOptions(command, pdSchema)
@@ -39,9 +43,13 @@ export function register(program: Command): void {
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions): Promise<number> {
   keepHeapContiguous()
   const [{ runNode }, { PdProcess }, { createLog }, { openLogOnDisk }, { openClusterSecret }] = await Promise.all([
-    import('../../server/process/run-node.js'), import('../../server/pd/pd-member.js'),
-    import('../../server/process/logging.js'), import('../../server/data/storage.js'),
-    import('../../server/network/cluster-secret.js'), import('../../engine/native-raft-log.js')])
+    import('../../server/process/run-node.js'),
+    import('../../server/pd/pd-member.js'),
+    import('../../server/process/logging.js'),
+    import('../../server/data/storage.js'),
+    import('../../server/network/cluster-secret.js'),
+    import('../../engine/native-raft-log.js'),
+  ])
   const settings = pdSettings(values)
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
@@ -50,18 +58,35 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   growHeapAs('pd')
   inlineMore()
   return await runNode({
-    log, config, stopWithStdin: options.stopWithStdin === true,
-    create: onFatal => new PdProcess({
-      settings, log, secret, tls, onFatal, failpoints: options.failpoint ?? [], config,
-      playground: options.inPlayground && playgroundOfParent(),
-      openStorage: () => openLogOnDisk('pd', settings.dataDir, {}),
-    }),
-    onReloaded: member => { member.applyClusterLogLevel() },
+    log,
+    config,
+    stopWithStdin: options.stopWithStdin === true,
+    create: onFatal =>
+      new PdProcess({
+        settings,
+        log,
+        secret,
+        tls,
+        onFatal,
+        failpoints: options.failpoint ?? [],
+        config,
+        playground: options.inPlayground && playgroundOfParent(),
+        openStorage: () => openLogOnDisk('pd', settings.dataDir, {}),
+      }),
+    onReloaded: member => {
+      member.applyClusterLogLevel()
+    },
     onReady: member => {
       if (options.json) {
         printJson({
-          ready: true, role: 'pd', pid: process.pid, name: member.name, addresses: member.clientAddresses,
-          statusAddress: member.statusAddress, grpcAddress: member.grpcAddress, dataDir: settings.dataDir,
+          ready: true,
+          role: 'pd',
+          pid: process.pid,
+          name: member.name,
+          addresses: member.clientAddresses,
+          statusAddress: member.statusAddress,
+          grpcAddress: member.grpcAddress,
+          dataDir: settings.dataDir,
         })
       }
     },

@@ -16,7 +16,9 @@ Examples:
 Exit codes: 0 ready, 1 the addon cannot be built or loaded, 2 wrong usage.`
 
 export function register(program: Command): void {
-  program.command('setup').description('compile the storage addon if needed, and show what this installation uses')
+  program
+    .command('setup')
+    .description('compile the storage addon if needed, and show what this installation uses')
     .addHelpText('after', help)
     .option('--json', 'print one JSON object')
     .action(async ({ json }: { readonly json?: true }) => {

@@ -8,7 +8,12 @@ import { keepHeapContiguous, useHugePagesWhileBusy } from '../../server/process/
 import { measureBusyTime } from '../../server/process/busy-clock.js'
 import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
 import {
-  collectWhileBusy, collectYoungGarbageInline, growHeapAs, inlineMore, keepOptimizedCode, shrinkHeapWhenIdle,
+  collectWhileBusy,
+  collectYoungGarbageInline,
+  growHeapAs,
+  inlineMore,
+  keepOptimizedCode,
+  shrinkHeapWhenIdle,
 } from '../../server/process/v8-tuning.js'
 import type { NodeLink } from '../../server/node/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
@@ -38,7 +43,10 @@ SIGHUP reopens the log file and reloads --config. Changed keys that need a resta
 Exit codes: 0 clean stop, 1 failed to start, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
 
 export function register(program: Command): void {
-  addNodeOptions(program.command('store').description('run a single store; karst node runs all those of a host'), storeSchema)
+  addNodeOptions(
+    program.command('store').description('run a single store; karst node runs all those of a host'),
+    storeSchema,
+  )
     .addOption(new Option('--in-node <folder>', 'take the settings from the parent process').hideHelp())
     .addHelpText('after', help)
     .action(async (options: NodeOptions & { readonly inNode?: string }, command: Command) => {
@@ -64,10 +72,15 @@ async function runInNode(): Promise<number> {
 async function run(values: ConfigValues, config: LiveConfig, options: NodeOptions, link?: NodeLink): Promise<number> {
   keepHeapContiguous()
   const [{ runNode }, { StoreNode }, { createLog }, { openStoreOnDisk }, { openClusterSecret }] = await Promise.all([
-    import('../../server/process/run-node.js'), import('../../server/store/store-node.js'),
-    import('../../server/process/logging.js'), import('../../server/data/storage.js'),
+    import('../../server/process/run-node.js'),
+    import('../../server/store/store-node.js'),
+    import('../../server/process/logging.js'),
+    import('../../server/data/storage.js'),
     // Preload the engines in parallel, because the store needs them immediately.
-    import('../../server/network/cluster-secret.js'), import('../../engine/native-raft-log.js'), import('../../engine/rocks-engine.js')])
+    import('../../server/network/cluster-secret.js'),
+    import('../../engine/native-raft-log.js'),
+    import('../../engine/rocks-engine.js'),
+  ])
   const settings = storeSettings(values)
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
@@ -83,24 +96,47 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   yieldOnSharedCores()
   measureBusyTime()
   return await runNode({
-    log, config, stopWithStdin: options.stopWithStdin === true,
-    onControls: controls => { link?.attach(controls) },
-    create: onFatal => new StoreNode({
-      name: 'store', settings, log, secret, tls, failpoints: options.failpoint ?? [], config, cores: link?.start.cores,
-      onFatal: error => {
-        link?.failed(error)
-        onFatal(error)
-      },
-      faults: options.inPlayground && faultsOfParent(),
-      openStorage: (_env, onDiskError) => openStoreOnDisk(
-        settings.dataDir, { ...settings, reserveDiskBytes: settings.raft.reserveDiskBytes }, onDiskError),
-    }),
+    log,
+    config,
+    stopWithStdin: options.stopWithStdin === true,
+    onControls: controls => {
+      link?.attach(controls)
+    },
+    create: onFatal =>
+      new StoreNode({
+        name: 'store',
+        settings,
+        log,
+        secret,
+        tls,
+        failpoints: options.failpoint ?? [],
+        config,
+        cores: link?.start.cores,
+        onFatal: error => {
+          link?.failed(error)
+          onFatal(error)
+        },
+        faults: options.inPlayground && faultsOfParent(),
+        openStorage: (_env, onDiskError) =>
+          openStoreOnDisk(
+            settings.dataDir,
+            { ...settings, reserveDiskBytes: settings.raft.reserveDiskBytes },
+            onDiskError,
+          ),
+      }),
     onReady: node => {
       link?.serving(node)
       if (options.json) {
         printJson({
-          ready: true, role: 'store', pid: process.pid, storeId: node.storeId, clusterId: node.clusterId, address: node.address,
-          statusAddress: node.statusAddress, grpcAddress: node.grpcAddress, standardGrpcAddress: node.standardGrpcAddress,
+          ready: true,
+          role: 'store',
+          pid: process.pid,
+          storeId: node.storeId,
+          clusterId: node.clusterId,
+          address: node.address,
+          statusAddress: node.statusAddress,
+          grpcAddress: node.grpcAddress,
+          standardGrpcAddress: node.standardGrpcAddress,
           dataDir: settings.dataDir,
         })
       }

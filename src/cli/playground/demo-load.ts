@@ -18,7 +18,9 @@ const lockHeldMs = 1_500
 
 const keyOf = (table: string, row: number): string => `demo/${table}/${String(Math.floor(row)).padStart(4, '0')}`
 const rowsOf = (step: number): string[] =>
-  Object.entries(tables).flatMap(([table, rows]) => Array.from({ length: rows / step }, (_, at) => keyOf(table, at * step)))
+  Object.entries(tables).flatMap(([table, rows]) =>
+    Array.from({ length: rows / step }, (_, at) => keyOf(table, at * step)),
+  )
 
 /** Extra load on top of the steady load. */
 export type Stress = 'hot reads' | 'hot lock' | 'none'
@@ -39,14 +41,17 @@ export class DemoLoad {
   #open = 0
   #queued = 0
 
-  constructor(client: KarstClient) { this.#client = client }
+  constructor(client: KarstClient) {
+    this.#client = client
+  }
 
   /** Starts the requests of one 100 ms tick. @param seconds  time since the demo began */
   tick(seconds: number, stress: Stress): void {
     const { raw } = this.#client
     const bell = (): number => Math.random() + Math.random() + Math.random() - 1.5
     const user = (): string => keyOf('user', tables.user * (0.5 + 0.25 * Math.sin(seconds / 20) + bell() / 6))
-    const order = (): string => keyOf('order', (seconds * orderRowsPerSecond + Math.random() * regionRows) % tables.order)
+    const order = (): string =>
+      keyOf('order', (seconds * orderRowsPerSecond + Math.random() * regionRows) % tables.order)
     this.#begin(8, () => raw.get(keyOf('item', tables.item * Math.random() ** 2)))
     this.#begin(10, () => raw.get(user()))
     this.#begin(3, () => raw.get(order()))
@@ -57,23 +62,34 @@ export class DemoLoad {
     if (stress === 'hot lock' && this.#queued < 3) {
       this.#begin(1, () => {
         this.#queued++
-        return this.#pay(0, lockHeldMs).finally(() => { this.#queued-- })
+        return this.#pay(0, lockHeldMs).finally(() => {
+          this.#queued--
+        })
       })
     }
   }
 
   async #pay(account: number, holdMs: number): Promise<void> {
-    await this.#client.transact(async txn => {
-      await txn.getForUpdate(keyOf('account', account))
-      await sleep(holdMs)
-      txn.put(keyOf('account', account), String(Date.now()))
-    }, { pessimistic: true })
+    await this.#client.transact(
+      async txn => {
+        await txn.getForUpdate(keyOf('account', account))
+        await sleep(holdMs)
+        txn.put(keyOf('account', account), String(Date.now()))
+      },
+      { pessimistic: true },
+    )
   }
 
   #begin(count: number, request: () => Promise<unknown>): void {
     for (let left = count; left > 0 && this.#open < openMax; left--) {
       this.#open++
-      void request().catch((error: unknown) => { ignore(error, 'people may break the cluster as they like') }).then(() => { this.#open-- })
+      void request()
+        .catch((error: unknown) => {
+          ignore(error, 'people may break the cluster as they like')
+        })
+        .then(() => {
+          this.#open--
+        })
     }
   }
 }

@@ -15,12 +15,31 @@ export interface Scene {
 }
 
 const scenes: readonly Scene[] = [
-  { seconds: 20, text: 'Normal load: clients read items and users, and write orders in key order. PD balances the leaders.' },
-  { seconds: 40, stress: 'hot reads', text: `A hot spot: many clients read the items near ${hotItem}. A band appears in the heat map.` },
-  { seconds: 25, fault: 'kill', text: 'A crash: STORE is killed. The other stores elect new leaders, and requests continue.' },
-  { seconds: 30, stress: 'hot lock', text: 'Lock contention: slow payments wait for the lock on one account. See the lock waits below.' },
-  { seconds: 30, fault: 'slow', text: 'A slow disk: STORE syncs slowly. Writes are slow until PD has moved its leaders away.' },
-  { seconds: 35, text: 'Your turn: inject a fault with a store\'s buttons, or click the heat map and split a region.' },
+  {
+    seconds: 20,
+    text: 'Normal load: clients read items and users, and write orders in key order. PD balances the leaders.',
+  },
+  {
+    seconds: 40,
+    stress: 'hot reads',
+    text: `A hot spot: many clients read the items near ${hotItem}. A band appears in the heat map.`,
+  },
+  {
+    seconds: 25,
+    fault: 'kill',
+    text: 'A crash: STORE is killed. The other stores elect new leaders, and requests continue.',
+  },
+  {
+    seconds: 30,
+    stress: 'hot lock',
+    text: 'Lock contention: slow payments wait for the lock on one account. See the lock waits below.',
+  },
+  {
+    seconds: 30,
+    fault: 'slow',
+    text: 'A slow disk: STORE syncs slowly. Writes are slow until PD has moved its leaders away.',
+  },
+  { seconds: 35, text: "Your turn: inject a fault with a store's buttons, or click the heat map and split a region." },
 ]
 
 const tickMs = 100
@@ -36,7 +55,11 @@ export async function playScenes(playground: Playground, show: (scene: Scene) =>
   for (const [at, scene] of scenes.entries()) {
     const { stores, zones = [] } = await playground.state()
     if (scene.fault === undefined) await show(scene)
-    else if (stores.length >= storesMin && stores.every(({ fault }) => fault === null) && !zones.some(zone => zone.isCutOff)) {
+    else if (
+      stores.length >= storesMin &&
+      stores.every(({ fault }) => fault === null) &&
+      !zones.some(zone => zone.isCutOff)
+    ) {
       const id = stores[at % stores.length]!.storeId
       await playground.act({ action: scene.fault, id })
       await show({ ...scene, text: scene.text.replace('STORE', `store ${id}`) })
@@ -47,17 +70,27 @@ export async function playScenes(playground: Playground, show: (scene: Scene) =>
 }
 
 /** Runs the demo until `signal` aborts, which closes the connection. Never rejects: it reports a failure and starts again. */
-export async function runDemo(playground: Playground & { scene: string }, connection: Connection, signal: AbortSignal): Promise<void> {
+export async function runDemo(
+  playground: Playground & { scene: string },
+  connection: Connection,
+  signal: AbortSignal,
+): Promise<void> {
   const load = new DemoLoad(connection.client)
-  const say = (text: string): void => { process.stderr.write(`demo: ${playground.scene = text}\n`) }
+  const say = (text: string): void => {
+    process.stderr.write(`demo: ${(playground.scene = text)}\n`)
+  }
   let stress: Stress = 'none'
   let ticker: NodeJS.Timeout | undefined
-  signal.addEventListener('abort', () => { connection.close() })
+  signal.addEventListener('abort', () => {
+    connection.close()
+  })
   playground.scene = 'Loading the demo data.'
   while (!signal.aborted) {
     try {
       if (ticker === undefined) await prepareDemo(connection)
-      ticker ??= setInterval(() => { load.tick(performance.now() / 1_000, stress) }, tickMs)
+      ticker ??= setInterval(() => {
+        load.tick(performance.now() / 1_000, stress)
+      }, tickMs)
       await playScenes(playground, async scene => {
         stress = scene.stress ?? 'none'
         say(scene.text)
@@ -65,7 +98,9 @@ export async function runDemo(playground: Playground & { scene: string }, connec
       })
     } catch (error) {
       if (!signal.aborted) say(`Restarting the demo after an error: ${(error as Error).message}`)
-      await sleep(againMs, undefined, { signal }).catch((end: unknown) => { ignore(end, 'the loop ends') })
+      await sleep(againMs, undefined, { signal }).catch((end: unknown) => {
+        ignore(end, 'the loop ends')
+      })
     }
   }
   clearInterval(ticker)

@@ -36,31 +36,53 @@ Exit codes: 0 clean stop, 1 a node failed to start, 2 usage error.`
 const settleMsMax = 30_000
 const stopMsMax = 30_000
 /** Short cooldowns let PD use a store again during the scene after its fault. Merging is off, to keep the small regions. */
-const demoSettings = ['schedule.move-cooldown=15s', 'schedule.slow-store-recovery=10s', 'schedule.enable-region-merge=false']
+const demoSettings = [
+  'schedule.move-cooldown=15s',
+  'schedule.slow-store-recovery=10s',
+  'schedule.enable-region-merge=false',
+]
 const anyPort = '127.0.0.1:0'
 /** Signals this close together count as one, because npm forwards the terminal's Ctrl-C a second time. */
 const sameSignalMs = 500
 
 export function register(program: Command): void {
-  program.command('playground').description('run a local cluster').addHelpText('after', help)
+  program
+    .command('playground')
+    .description('run a local cluster')
+    .addHelpText('after', help)
     .option('--stores <count>', 'number of stores', integerOption(1, 32), 3)
     .option('--pd <count>', 'number of PD members, usually 1, 3 or 5', integerOption(1, 7), 1)
-    .option('--data-dir <folder>', 'parent directory of the nodes\' data directories', './karst-data')
-    .option('--pd-port <port>', 'client port of the first PD member (a free one if it is taken); 0 picks free ports for all nodes',
-      integerOption(0, 65_000), defaultPdPort)
+    .option('--data-dir <folder>', "parent directory of the nodes' data directories", './karst-data')
+    .option(
+      '--pd-port <port>',
+      'client port of the first PD member (a free one if it is taken); 0 picks free ports for all nodes',
+      integerOption(0, 65_000),
+      defaultPdPort,
+    )
     .option('--in-memory', 'run all nodes in this process and write nothing to disk')
     .option('--demo', 'generate load on keys under demo/, with a hot spot and a series of faults')
     .option('--geo', 'run a PD member and a store in each of three zones, with the delays of two distant cities')
-    .addOption(new Option('--set <key=value>', 'set a key on every store, or on PD (schedule.*, replication.*, gc.life-time); may be '
-      + 'repeated')
-      .argParser((text: string, before: readonly string[] = []) => [...before, text]))
+    .addOption(
+      new Option(
+        '--set <key=value>',
+        'set a key on every store, or on PD (schedule.*, replication.*, gc.life-time); may be ' + 'repeated',
+      ).argParser((text: string, before: readonly string[] = []) => [...before, text]),
+    )
     .option('--tls', 'require mutual TLS; creates a test CA and certificates with the openssl program')
-    .option('--tidb [path]', 'start tidb-server on loopback: the given program, or the pinned version, which is built once with Go')
-    .option('--tidb-port <port>', 'SQL port of TiDB (a free one if it is taken)', integerOption(0, 65_535), defaultTidbPort)
+    .option(
+      '--tidb [path]',
+      'start tidb-server on loopback: the given program, or the pinned version, which is built once with Go',
+    )
+    .option(
+      '--tidb-port <port>',
+      'SQL port of TiDB (a free one if it is taken)',
+      integerOption(0, 65_535),
+      defaultTidbPort,
+    )
     .option('--json', 'print endpoints and pids as one JSON line when the cluster is ready')
     .action(async (typed: PlaygroundOptions, command: Command) => {
       const given = typed.geo ? geoOptions(typed, option => command.getOptionValueSource(option) !== 'default') : typed
-      const options = given.demo ? { ...given, set: [...demoSettings, ...given.set ?? []] } : given
+      const options = given.demo ? { ...given, set: [...demoSettings, ...(given.set ?? [])] } : given
       const tidb = await PlaygroundTidb.prepare(options)
       const tls = options.tls && openPlaygroundTls(options)
       process.exitCode = await (options.inMemory ? runInMemory : runProcesses)(options, tidb, tls)
@@ -69,7 +91,11 @@ export function register(program: Command): void {
 
 // --- processes ---------------------------------------------------------------------------------------------------
 
-async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tls: PlaygroundTls | undefined): Promise<number> {
+async function runProcesses(
+  options: PlaygroundOptions,
+  tidb: PlaygroundTidb,
+  tls: PlaygroundTls | undefined,
+): Promise<number> {
   const startedAtMs = performance.now()
   const { dataDir, pd, stores, pdPort, set = [] } = options
   const network = options.geo && twoCitiesNetwork()
@@ -83,22 +109,44 @@ async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tl
   const all = (): readonly Child[] => [...children.pd, ...children.stores]
   const [control, stopping] = [new PlaygroundControl(faults), new AbortController()]
   for (const member of children.pd) member.serve(control)
-  const stopped = onStopSignal(() => {
-    stopping.abort()
-    // Nodes hand over their leaders as they stop, and must reach each other for that.
-    network?.heal()
-    void tidb.stop().then(() => { stopChildren(children) })
-  }, () => { for (const child of all()) child.kill() })
+  const stopped = onStopSignal(
+    () => {
+      stopping.abort()
+      // Nodes hand over their leaders as they stop, and must reach each other for that.
+      network?.heal()
+      void tidb.stop().then(() => {
+        stopChildren(children)
+      })
+    },
+    () => {
+      for (const child of all()) child.kill()
+    },
+  )
   const watch = (child: Child): void => {
-    void child.gone.then(end => { if (!stopping.signal.aborted && !child.isKilled) reportExit(child, end) })
+    void child.gone.then(end => {
+      if (!stopping.signal.aborted && !child.isKilled) reportExit(child, end)
+    })
   }
   let running: Running
   try {
-    running = await Promise.race([rowsOf(children), stopped.then(() => { throw new CommandError('Stopped', 'stopped during startup') })])
+    running = await Promise.race([
+      rowsOf(children),
+      stopped.then(() => {
+        throw new CommandError('Stopped', 'stopped during startup')
+      }),
+    ])
     const pdAddresses = running.pd.map(one => one.address)
     const problem = await settle(pdAddresses, options, tls)
-    const geo = network && { network, dashboards: running.pd.map(one => `${tls ? 'https' : 'http'}://${one.statusAddress}/`) }
-    await takeControl(control, options, { pd: pdAddresses, stores: faulty(children.stores, watch), geo, tls }, stopping.signal)
+    const geo = network && {
+      network,
+      dashboards: running.pd.map(one => `${tls ? 'https' : 'http'}://${one.statusAddress}/`),
+    }
+    await takeControl(
+      control,
+      options,
+      { pd: pdAddresses, stores: faulty(children.stores, watch), geo, tls },
+      stopping.signal,
+    )
     // Offer no command to add a store with --geo, because the store would be behind no relay. TiDB is in the zone of its only PD address.
     const addStore = network ? undefined : commandLine(extraStoreArgs(plan, pdAddresses))
     const tidbRow = await tidb.start(network ? pdAddresses.slice(0, 1) : pdAddresses, tls?.tidb)
@@ -119,18 +167,23 @@ async function runProcesses(options: PlaygroundOptions, tidb: PlaygroundTidb, tl
 }
 
 /** Wraps the store processes for fault injection. @param stores  a restarted store replaces its dead entry in this array */
-const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore[] => stores.map(({ line, plan, logDir }, at) => ({
-  storeId: line?.storeId ?? 0, isUp: () => stores[at]!.end === undefined, suffer: fault => { stores[at]!.suffer(fault) },
-  kill: () => {
-    stores[at]!.kill()
-    return stores[at]!.gone
-  },
-  restart: async () => {
-    const child = stores[at] = new Child(plan, logDir)
-    await child.ready
-    onStarted(child)
-  },
-}))
+const faulty = (stores: Child[], onStarted: (child: Child) => void): FaultyStore[] =>
+  stores.map(({ line, plan, logDir }, at) => ({
+    storeId: line?.storeId ?? 0,
+    isUp: () => stores[at]!.end === undefined,
+    suffer: fault => {
+      stores[at]!.suffer(fault)
+    },
+    kill: () => {
+      stores[at]!.kill()
+      return stores[at]!.gone
+    },
+    restart: async () => {
+      const child = (stores[at] = new Child(plan, logDir))
+      await child.ready
+      onStarted(child)
+    },
+  }))
 
 interface Target {
   readonly pd: readonly string[]
@@ -140,23 +193,45 @@ interface Target {
 }
 
 /** Enables the dashboard's fault buttons and starts the demo, if requested. Both end when `signal` aborts. */
-async function takeControl(control: PlaygroundControl, { demo }: PlaygroundOptions,
-  { pd, stores, geo, tls }: Target, signal: AbortSignal): Promise<void> {
+async function takeControl(
+  control: PlaygroundControl,
+  { demo }: PlaygroundOptions,
+  { pd, stores, geo, tls }: Target,
+  signal: AbortSignal,
+): Promise<void> {
   const [{ openConnection }, { noLog }, { runDemo }] = await Promise.all([
-    import('../../server/connection.js'), import('../../server/process/logging.js'), import('./demo.js')])
+    import('../../server/connection.js'),
+    import('../../server/process/logging.js'),
+    import('./demo.js'),
+  ])
   if (signal.aborted) return
   const credentials = tls && commandTls(tls.admin)
-  control.cluster = { stores, geo, connect: () => openConnection({ name: 'playground', log: noLog, pdAddresses: pd, tls: credentials }) }
-  signal.addEventListener('abort', () => { control.cluster = undefined })
+  control.cluster = {
+    stores,
+    geo,
+    connect: () => openConnection({ name: 'playground', log: noLog, pdAddresses: pd, tls: credentials }),
+  }
+  signal.addEventListener('abort', () => {
+    control.cluster = undefined
+  })
   if (demo) void runDemo(control, control.cluster.connect(), signal)
 }
 
-async function rowsOf(children: { readonly pd: readonly Child[]; readonly stores: readonly Child[] }): Promise<Running> {
+async function rowsOf(children: {
+  readonly pd: readonly Child[]
+  readonly stores: readonly Child[]
+}): Promise<Running> {
   const row = async (child: Child): Promise<NodeRow> => {
     const { pid, address, addresses, statusAddress, grpcAddress, storeId, dataDir } = await child.ready
     return {
-      name: child.plan.name, address: address ?? addresses?.[0] ?? '', statusAddress, grpcAddress, pid, dataDir,
-      ...(storeId !== undefined && { storeId }), ...(child.plan.site && { zone: child.plan.site.zone }),
+      name: child.plan.name,
+      address: address ?? addresses?.[0] ?? '',
+      statusAddress,
+      grpcAddress,
+      pid,
+      dataDir,
+      ...(storeId !== undefined && { storeId }),
+      ...(child.plan.site && { zone: child.plan.site.zone }),
     }
   }
   const [pd, stores] = await Promise.all([Promise.all(children.pd.map(row)), Promise.all(children.stores.map(row))])
@@ -164,12 +239,22 @@ async function rowsOf(children: { readonly pd: readonly Child[]; readonly stores
 }
 
 /** Waits until the cluster has settled. @returns the problem, if it did not settle in time */
-async function settle(pdAddresses: readonly string[], { stores, geo }: PlaygroundOptions, tls: PlaygroundTls | undefined):
-  Promise<string | undefined> {
+async function settle(
+  pdAddresses: readonly string[],
+  { stores, geo }: PlaygroundOptions,
+  tls: PlaygroundTls | undefined,
+): Promise<string | undefined> {
   const [{ openConnection }, { untilSettled }, { noLog }] = await Promise.all([
-    import('../../server/connection.js'), import('../../server/settled.js'), import('../../server/process/logging.js')])
+    import('../../server/connection.js'),
+    import('../../server/settled.js'),
+    import('../../server/process/logging.js'),
+  ])
   const connection = openConnection({
-    name: 'playground', log: noLog, pdAddresses, timeoutMs: settleMsMax, tls: tls && commandTls(tls.admin),
+    name: 'playground',
+    log: noLog,
+    pdAddresses,
+    timeoutMs: settleMsMax,
+    tls: tls && commandTls(tls.admin),
   })
   try {
     await untilSettled(connection.pd, Math.min(stores, 3), settleMsMax)
@@ -185,7 +270,9 @@ async function settle(pdAddresses: readonly string[], { stores, geo }: Playgroun
 /** Stops the stores first, so that they can still reach PD while they shut down. */
 function stopChildren(children: { readonly pd: readonly Child[]; readonly stores: readonly Child[] }): void {
   for (const store of children.stores) store.stop()
-  const limit = setTimeout(() => { for (const child of [...children.stores, ...children.pd]) child.kill() }, stopMsMax)
+  const limit = setTimeout(() => {
+    for (const child of [...children.stores, ...children.pd]) child.kill()
+  }, stopMsMax)
   void Promise.all(children.stores.map(store => store.gone)).then(async () => {
     for (const member of children.pd) member.stop()
     await Promise.all(children.pd.map(member => member.gone))
@@ -193,7 +280,9 @@ function stopChildren(children: { readonly pd: readonly Child[]; readonly stores
   })
 }
 
-const allGone = async (children: readonly Child[]): Promise<void> => { await Promise.all(children.map(child => child.gone)) }
+const allGone = async (children: readonly Child[]): Promise<void> => {
+  await Promise.all(children.map(child => child.gone))
+}
 
 /** The first signal calls `stop` and resolves the promise. A second signal calls `kill` and exits. */
 function onStopSignal(stop: () => void, kill: () => void): Promise<void> {
@@ -217,11 +306,16 @@ function onStopSignal(stop: () => void, kill: () => void): Promise<void> {
 
 // --- in memory ---------------------------------------------------------------------------------------------------
 
-async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb, tls: PlaygroundTls | undefined): Promise<number> {
+async function runInMemory(
+  options: PlaygroundOptions,
+  tidb: PlaygroundTidb,
+  tls: PlaygroundTls | undefined,
+): Promise<number> {
   const startedAtMs = performance.now()
   const { startCluster } = await import('../../server/cluster.js')
   const { pdPort, stores, pd, set = [] } = options
-  const preferred = (count: number, first: number, step: number): number[] => Array.from({ length: count }, (_, at) => first + at * step)
+  const preferred = (count: number, first: number, step: number): number[] =>
+    Array.from({ length: count }, (_, at) => first + at * step)
   const entry = (text: string): readonly [string, string] => {
     const at = text.indexOf('=')
     return [text.substring(0, at < 0 ? text.length : at), at < 0 ? '' : text.substring(at + 1)]
@@ -230,17 +324,35 @@ async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb, tls
   const inner = Array.from({ length: stores }, () => new StoreFaults())
   const cluster = await startCluster({
     playground: { control, faults: inner },
-    stores, pd, timeoutMs: settleMsMax, ...(tls && { tls: tls.node }),
+    stores,
+    pd,
+    timeoutMs: settleMsMax,
+    ...(tls && { tls: tls.node }),
     pdConfig: { 'grpc-addr': anyPort, ...tls?.nodeKeys, ...Object.fromEntries(set.filter(isOfPd).map(entry)) },
-    storeConfig: { 'server.grpc-addr': anyPort, ...tls?.nodeKeys, ...Object.fromEntries(set.filter(one => !isOfPd(one)).map(entry)) },
+    storeConfig: {
+      'server.grpc-addr': anyPort,
+      ...tls?.nodeKeys,
+      ...Object.fromEntries(set.filter(one => !isOfPd(one)).map(entry)),
+    },
     ...(pdPort !== 0 && {
-      ports: { pd: preferred(pd, pdPort, 10), status: preferred(pd, pdPort + 1, 10), stores: preferred(stores, 20_160, 1) },
+      ports: {
+        pd: preferred(pd, pdPort, 10),
+        status: preferred(pd, pdPort + 1, 10),
+        stores: preferred(stores, 20_160, 1),
+      },
     }),
   })
-  const inMemory = cluster.stores.map((store, at): FaultyStore => ({
-    storeId: store.storeId, isUp: () => store.isUp, kill: () => cluster.killStore(at), restart: () => cluster.startStore(at),
-    suffer: fault => { if (fault !== 'pause') inner[at]!.set(fault) },
-  }))
+  const inMemory = cluster.stores.map(
+    (store, at): FaultyStore => ({
+      storeId: store.storeId,
+      isUp: () => store.isUp,
+      kill: () => cluster.killStore(at),
+      restart: () => cluster.startStore(at),
+      suffer: fault => {
+        if (fault !== 'pause') inner[at]!.set(fault)
+      },
+    }),
+  )
   await takeControl(control, options, { pd: cluster.pdAddresses, stores: inMemory, tls }, stopping.signal)
   const tidbRow = await tidb.start(cluster.pdAddresses, tls?.tidb).catch(async (error: unknown) => {
     stopping.abort()
@@ -249,15 +361,33 @@ async function runInMemory(options: PlaygroundOptions, tidb: PlaygroundTidb, tls
     throw error
   })
   const { pid } = process
-  announce(options, {
-    pd: cluster.pdAddresses.map((address, at) => ({
-      name: `pd-${at + 1}`, address, statusAddress: cluster.pdStatusAddresses[at] ?? '',
-      grpcAddress: cluster.pdGrpcAddresses[at] ?? '', pid,
-    })),
-    stores: cluster.stores.map(({ storeId, address, statusAddress, grpcAddress }, at) =>
-      ({ name: `store-${at + 1}`, storeId, address, statusAddress, grpcAddress, pid })),
-  }, { startedAtMs, problem: undefined, tidb: tidbRow, tls })
-  await onStopSignal(() => { stopping.abort() }, () => {})
+  announce(
+    options,
+    {
+      pd: cluster.pdAddresses.map((address, at) => ({
+        name: `pd-${at + 1}`,
+        address,
+        statusAddress: cluster.pdStatusAddresses[at] ?? '',
+        grpcAddress: cluster.pdGrpcAddresses[at] ?? '',
+        pid,
+      })),
+      stores: cluster.stores.map(({ storeId, address, statusAddress, grpcAddress }, at) => ({
+        name: `store-${at + 1}`,
+        storeId,
+        address,
+        statusAddress,
+        grpcAddress,
+        pid,
+      })),
+    },
+    { startedAtMs, problem: undefined, tidb: tidbRow, tls },
+  )
+  await onStopSignal(
+    () => {
+      stopping.abort()
+    },
+    () => {},
+  )
   await tidb.stop()
   await cluster.close()
   return exitCodes.ok

@@ -28,7 +28,9 @@ export interface ControlledCluster {
 
 const notesMax = 30
 const words: Record<Fault, readonly [caused: string, healed: string]> = {
-  kill: ['is killed', 'is restarted'], pause: ['is paused', 'is resumed'], cut: ['is cut off', 'is reconnected'],
+  kill: ['is killed', 'is restarted'],
+  pause: ['is paused', 'is resumed'],
+  cut: ['is cut off', 'is reconnected'],
   slow: [`gets a slow disk: +${slowDiskMs} ms for each write`, 'has its disk repaired'],
 }
 
@@ -44,13 +46,19 @@ export class PlaygroundControl implements Playground {
   constructor(readonly faults: readonly Fault[]) {}
 
   /** A store that died for any other reason also counts as killed, so that it can be restarted. */
-  #faultOf(store: FaultyStore): Fault | null { return store.isUp() ? this.#suffered.get(store.storeId) ?? null : 'kill' }
+  #faultOf(store: FaultyStore): Fault | null {
+    return store.isUp() ? (this.#suffered.get(store.storeId) ?? null) : 'kill'
+  }
 
   async state(): Promise<PlaygroundState> {
     const stores = (this.cluster?.stores ?? []).map(store => ({ storeId: store.storeId, fault: this.#faultOf(store) }))
     const geo = this.cluster?.geo
-    const zones = geo?.network.zones
-      .map((name, at) => ({ id: at + 1, name, isCutOff: geo.network.isIsolated(name), dashboard: geo.dashboards[at]! }))
+    const zones = geo?.network.zones.map((name, at) => ({
+      id: at + 1,
+      name,
+      isCutOff: geo.network.isIsolated(name),
+      dashboard: geo.dashboards[at]!,
+    }))
     return { faults: this.faults, stores, ...(zones && { zones }), scene: this.scene, notes: this.#notes }
   }
 
@@ -58,14 +66,19 @@ export class PlaygroundControl implements Playground {
     const { cluster } = this
     if (cluster === undefined) throw new Error('the playground is starting or stopping')
     const atMs = Date.now()
-    const text = action === 'split' || action === 'scatter' ? await onRegion(cluster, action, id)
-      : action === 'cut-zone' || action === 'heal-zone' ? onZone(cluster, action, id) : await this.#onStore(cluster, action, id)
+    const text =
+      action === 'split' || action === 'scatter'
+        ? await onRegion(cluster, action, id)
+        : action === 'cut-zone' || action === 'heal-zone'
+          ? onZone(cluster, action, id)
+          : await this.#onStore(cluster, action, id)
     this.#notes = [...this.#notes, { atMs, text }].slice(-notesMax)
   }
 
   async #onStore({ stores }: ControlledCluster, action: Fault | 'heal', id: number): Promise<string> {
     const store = stores.find(one => one.storeId === id)
-    if (store === undefined) throw new Error(`the stores of this playground are ${stores.map(one => one.storeId).join(', ')}`)
+    if (store === undefined)
+      throw new Error(`the stores of this playground are ${stores.map(one => one.storeId).join(', ')}`)
     if (this.#changing.has(id)) throw new Error(`store ${id} is being killed or started`)
     this.#changing.add(id)
     try {
@@ -76,7 +89,8 @@ export class PlaygroundControl implements Playground {
   }
 
   async #harm(store: FaultyStore, fault: Fault): Promise<string> {
-    if (!this.faults.includes(fault)) throw new Error(`this playground supports only these faults: ${this.faults.join(', ')}`)
+    if (!this.faults.includes(fault))
+      throw new Error(`this playground supports only these faults: ${this.faults.join(', ')}`)
     if (this.#faultOf(store) !== null) throw new Error(`store ${store.storeId} has a fault already: heal it first`)
     this.#suffered.set(store.storeId, fault)
     if (fault === 'kill') await store.kill()
@@ -96,9 +110,13 @@ export class PlaygroundControl implements Playground {
 
 function onZone({ geo }: ControlledCluster, action: 'cut-zone' | 'heal-zone', id: number): string {
   if (geo === undefined) throw new Error('this playground has no network of zones: start it with --geo')
-  const { network, network: { zones } } = geo
+  const {
+    network,
+    network: { zones },
+  } = geo
   const [zone, cutOff] = [zones[id - 1], zones.find(one => network.isIsolated(one))]
-  if (zone === undefined) throw new Error(`the zones of this playground are ${zones.map((one, at) => `${at + 1} (${one})`).join(', ')}`)
+  if (zone === undefined)
+    throw new Error(`the zones of this playground are ${zones.map((one, at) => `${at + 1} (${one})`).join(', ')}`)
   if (action === 'heal-zone') {
     if (zone !== cutOff) throw new Error(`zone ${zone} is not cut off`)
     network.heal()
@@ -114,7 +132,7 @@ async function onRegion({ connect }: ControlledCluster, action: 'split' | 'scatt
   const connection = connect()
   const find = () => connection.pd.getRegionById(regionId(id))
   try {
-    if (await find() === undefined) throw new Error(`PD knows no region ${id}`)
+    if ((await find()) === undefined) throw new Error(`PD knows no region ${id}`)
     if (action === 'split') {
       const { regions } = await callLeader(connection, find, 'SplitRegion', context => ({ context, keys: [] }))
       return `region ${id} is split into ${regions.map(one => one.regionId).join(' and ')}`

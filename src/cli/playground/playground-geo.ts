@@ -11,11 +11,18 @@ export const geoDataDir = './karst-data/geo'
 const memberInA = 'pd-1'
 
 /** Applies the defaults of `--geo`. @throws CommandError if the other options do not fit */
-export function geoOptions(options: PlaygroundOptions, isGiven: (option: keyof PlaygroundOptions) => boolean): PlaygroundOptions {
+export function geoOptions(
+  options: PlaygroundOptions,
+  isGiven: (option: keyof PlaygroundOptions) => boolean,
+): PlaygroundOptions {
   if (options.inMemory) throw usageError('--geo needs a process for each node: remove --in-memory')
   const pd = isGiven('pd') ? options.pd : threeZones.length
-  for (const [flag, count] of [['--pd', pd], ['--stores', options.stores]] as const) {
-    if (count < threeZones.length) throw usageError(`${flag} ${count}: --geo needs at least ${threeZones.length}, one for each zone`)
+  for (const [flag, count] of [
+    ['--pd', pd],
+    ['--stores', options.stores],
+  ] as const) {
+    if (count < threeZones.length)
+      throw usageError(`${flag} ${count}: --geo needs at least ${threeZones.length}, one for each zone`)
   }
   return { ...options, pd, dataDir: isGiven('dataDir') ? options.dataDir : geoDataDir }
 }

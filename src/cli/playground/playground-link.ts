@@ -7,11 +7,16 @@ import type { InnerFault } from '../../server/store/store-faults.js'
 import { usageError } from '../output.js'
 
 /** A request from PD. Without an action, it only asks for the state. */
-interface Question { readonly id: number; readonly action?: Action | undefined }
+interface Question {
+  readonly id: number
+  readonly action?: Action | undefined
+}
 type Answer = { readonly id: number } & ({ readonly state: PlaygroundState } | { readonly refusal: string })
 
 export function sendToChild(child: ChildProcess, message: Answer | InnerFault): void {
-  child.send(message, error => { ignore(error, 'a node that is gone needs no message') })
+  child.send(message, error => {
+    ignore(error, 'a node that is gone needs no message')
+  })
 }
 
 export function answerQuestions(child: ChildProcess, playground: Playground): void {
@@ -27,14 +32,18 @@ export function answerQuestions(child: ChildProcess, playground: Playground): vo
 
 function listenToParent<T>(onMessage: (message: T) => void): void {
   if (process.channel === undefined) throw usageError('--in-playground is for nodes that `karst playground` starts')
-  process.on('message', message => { onMessage(message as T) })
+  process.on('message', message => {
+    onMessage(message as T)
+  })
   process.channel.unref()
 }
 
 /** Runs in a store: applies the faults that the parent process sends. */
 export function faultsOfParent(): StoreFaults {
   const faults = new StoreFaults()
-  listenToParent<InnerFault>(fault => { faults.set(fault) })
+  listenToParent<InnerFault>(fault => {
+    faults.set(fault)
+  })
   return faults
 }
 
@@ -46,13 +55,19 @@ export function playgroundOfParent(): Playground {
     waiting.delete(answer.id)
   }
   let lastId = 0
-  const ask = (action?: Action): Promise<PlaygroundState> => new Promise((resolve, reject) => {
-    const id = ++lastId
-    waiting.set(id, answer => 'state' in answer ? resolve(answer.state) : reject(new Error(answer.refusal)))
-    process.send!({ id, action } satisfies Question, (error: Error | null) => {
-      if (error) settle({ id, refusal: 'the playground has ended' })
+  const ask = (action?: Action): Promise<PlaygroundState> =>
+    new Promise((resolve, reject) => {
+      const id = ++lastId
+      waiting.set(id, answer => ('state' in answer ? resolve(answer.state) : reject(new Error(answer.refusal))))
+      process.send!({ id, action } satisfies Question, (error: Error | null) => {
+        if (error) settle({ id, refusal: 'the playground has ended' })
+      })
     })
-  })
   listenToParent(settle)
-  return { state: ask, act: async action => { await ask(action) } }
+  return {
+    state: ask,
+    act: async action => {
+      await ask(action)
+    },
+  }
 }

@@ -45,73 +45,120 @@ interface Outcome {
   readonly tls: PlaygroundTls | undefined
 }
 
-export function announce(options: PlaygroundOptions, running: Running, { startedAtMs, problem, addStore, tidb, tls }: Outcome): void {
+export function announce(
+  options: PlaygroundOptions,
+  running: Running,
+  { startedAtMs, problem, addStore, tidb, tls }: Outcome,
+): void {
   const tookMs = Math.round(performance.now() - startedAtMs)
   const scheme = tls === undefined ? 'http' : 'https'
   const dashboard = `${scheme}://${running.pd[0]?.statusAddress}/`
   const dataDir = options.inMemory ? null : options.dataDir
-  const zones = options.geo && threeZones.map((name, at) =>
-    ({ name, pd: running.pd[at]!.address, dashboard: `${scheme}://${running.pd[at]!.statusAddress}/` }))
+  const zones =
+    options.geo &&
+    threeZones.map((name, at) => ({
+      name,
+      pd: running.pd[at]!.address,
+      dashboard: `${scheme}://${running.pd[at]!.statusAddress}/`,
+    }))
   const extraGrpc = running.pd.map(one => one.grpcAddress).filter(address => address !== '')
   if (options.json) {
     printJson({
-      ready: problem === undefined, ...(problem !== undefined && { problem }), tookMs, pid: process.pid, dashboard, dataDir, ...running,
-      endpoints: running.pd.map(one => one.address), gateway: { pd: extraGrpc }, ...(zones && { zones }),
-      pids: [...running.pd, ...running.stores, ...tidb === undefined ? [] : [tidb]].map(one => one.pid), ...(tidb && { tidb }),
+      ready: problem === undefined,
+      ...(problem !== undefined && { problem }),
+      tookMs,
+      pid: process.pid,
+      dashboard,
+      dataDir,
+      ...running,
+      endpoints: running.pd.map(one => one.address),
+      gateway: { pd: extraGrpc },
+      ...(zones && { zones }),
+      pids: [...running.pd, ...running.stores, ...(tidb === undefined ? [] : [tidb])].map(one => one.pid),
+      ...(tidb && { tidb }),
       ...(tls && { tls: { admin: tls.admin, writer: tls.writer, reader: tls.reader } }),
     })
     return
   }
-  const pdFlag = running.pd[0]?.address === `127.0.0.1:${defaultPdPort}` ? ''
-    : ` --pd ${zones?.[0]?.pd ?? running.pd.map(one => one.address).join(',')}`
+  const pdFlag =
+    running.pd[0]?.address === `127.0.0.1:${defaultPdPort}`
+      ? ''
+      : ` --pd ${zones?.[0]?.pd ?? running.pd.map(one => one.address).join(',')}`
   const width = Math.max(...[...running.pd, ...running.stores].map(one => one.address.length))
-  const row = (who: string, one: Pick<TidbRow, 'address' | 'statusAddress' | 'pid'> & Pick<NodeRow, 'name' | 'zone'>): string =>
-    [`  ${who.padEnd(10)} ${one.address.padEnd(width)}`, `pid ${String(one.pid).padEnd(7)}`, `${scheme}://${one.statusAddress}/`,
-      ...(dataDir === null ? [] : [one.name]), ...(one.zone === undefined ? [] : [`zone ${one.zone}`])].join('   ')
+  const row = (
+    who: string,
+    one: Pick<TidbRow, 'address' | 'statusAddress' | 'pid'> & Pick<NodeRow, 'name' | 'zone'>,
+  ): string =>
+    [
+      `  ${who.padEnd(10)} ${one.address.padEnd(width)}`,
+      `pid ${String(one.pid).padEnd(7)}`,
+      `${scheme}://${one.statusAddress}/`,
+      ...(dataDir === null ? [] : [one.name]),
+      ...(one.zone === undefined ? [] : [`zone ${one.zone}`]),
+    ].join('   ')
   const stores = [...running.stores].sort((left, right) => (left.storeId ?? 0) - (right.storeId ?? 0))
   const victim = stores[stores.length - 1]
-  printLine([
-    problem === undefined ? `karst is ready (${(tookMs / 1000).toFixed(1)} s)`
-      : `karst is up, but ${problem}; run karst ctl status for details`, '',
-    ...running.pd.map(one => row(running.pd.length === 1 ? 'PD' : `PD ${one.name}`, one)),
-    ...stores.map(one => row(`store ${one.storeId}`, one)),
-    ...tidb === undefined ? [] : [row('TiDB', { ...tidb, name: 'tidb' })], '',
-    `  dashboard  ${dashboard}`,
-    ...zones ? [] : [`  for TiKV's clients, PD is at ${running.pd.map(one => one.address).join(',')}`
-      + ` (with API V2 and karst's keyspaces: ${extraGrpc.join(',')})`],
-    dataDir === null ? '  data       in memory, lost on exit'
-      : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`, '',
-    ...tls === undefined ? [] : certificateLines(tls),
-    ...zones ? zoneLines(zones) : [],
-    'Try it, in another shell:', '',
-    ...tls === undefined ? [] : tlsCommands(tls, dashboard),
-    ...tidb === undefined ? [] : [`  ${tidb.mysql}`],
-    `  ${karst()} kv put hello world${pdFlag}`, `  ${karst()} kv get hello${pdFlag}`, `  ${karst()} ctl region${pdFlag}`,
-    ...zones ? [`  ${karst()} kv get hello --pd ${zones[2]?.pd}   # from zone c`] : [],
-    `  ${karst()} top${dashboard.endsWith(`:${defaultPdPort + 1}/`) ? '' : ` --status-addr ${running.pd[0]?.statusAddress}`}`,
-    ...(dataDir === null || running.stores.length < 3 ? []
-      : [`  kill -9 ${victim?.pid}   # kills store ${victim?.storeId}; the others keep serving`]), '',
-    ...addStore === undefined ? [] : ['Add a store:', '', `  ${addStore}`, ''],
-    'Ctrl-C stops the playground.',
-  ].join('\n'))
+  printLine(
+    [
+      problem === undefined
+        ? `karst is ready (${(tookMs / 1000).toFixed(1)} s)`
+        : `karst is up, but ${problem}; run karst ctl status for details`,
+      '',
+      ...running.pd.map(one => row(running.pd.length === 1 ? 'PD' : `PD ${one.name}`, one)),
+      ...stores.map(one => row(`store ${one.storeId}`, one)),
+      ...(tidb === undefined ? [] : [row('TiDB', { ...tidb, name: 'tidb' })]),
+      '',
+      `  dashboard  ${dashboard}`,
+      ...(zones
+        ? []
+        : [
+            `  for TiKV's clients, PD is at ${running.pd.map(one => one.address).join(',')}` +
+              ` (with API V2 and karst's keyspaces: ${extraGrpc.join(',')})`,
+          ]),
+      dataDir === null
+        ? '  data       in memory, lost on exit'
+        : `  data       ${dataDir} (one directory per node, logs in ${dataDir}/logs)`,
+      '',
+      ...(tls === undefined ? [] : certificateLines(tls)),
+      ...(zones ? zoneLines(zones) : []),
+      'Try it, in another shell:',
+      '',
+      ...(tls === undefined ? [] : tlsCommands(tls, dashboard)),
+      ...(tidb === undefined ? [] : [`  ${tidb.mysql}`]),
+      `  ${karst()} kv put hello world${pdFlag}`,
+      `  ${karst()} kv get hello${pdFlag}`,
+      `  ${karst()} ctl region${pdFlag}`,
+      ...(zones ? [`  ${karst()} kv get hello --pd ${zones[2]?.pd}   # from zone c`] : []),
+      `  ${karst()} top${dashboard.endsWith(`:${defaultPdPort + 1}/`) ? '' : ` --status-addr ${running.pd[0]?.statusAddress}`}`,
+      ...(dataDir === null || running.stores.length < 3
+        ? []
+        : [`  kill -9 ${victim?.pid}   # kills store ${victim?.storeId}; the others keep serving`]),
+      '',
+      ...(addStore === undefined ? [] : ['Add a store:', '', `  ${addStore}`, '']),
+      'Ctrl-C stops the playground.',
+    ].join('\n'),
+  )
 }
 
 const zoneLines = (zones: readonly { readonly name: string; readonly pd: string }[]): readonly string[] => [
   `Zones a and b are ${nearRttMs} ms apart, and c is ${farRttMs} ms from both. The dashboard can cut a zone off.`,
-  'A program is in the zone of the first address that it connects to, with karst\'s client or with TiKV\'s:', '',
-  ...zones.map(({ name, pd }) => `  zone ${name}     --pd ${pd}`), '',
+  "A program is in the zone of the first address that it connects to, with karst's client or with TiKV's:",
+  '',
+  ...zones.map(({ name, pd }) => `  zone ${name}     --pd ${pd}`),
+  '',
 ]
 
 const certificateLines = ({ folder, browserPassword }: PlaygroundTls): readonly string[] => [
   `  TLS        ${folder}: ca.pem, and NAME.pem with NAME-key.pem for admin, writer (read-write) and reader (read-only)`,
-  `             for the dashboard, import ca.pem and admin.p12 (password "${browserPassword}") into your browser`, '',
+  `             for the dashboard, import ca.pem and admin.p12 (password "${browserPassword}") into your browser`,
+  '',
 ]
 
 const tlsCommands = ({ admin, reader }: PlaygroundTls, dashboard: string): readonly string[] => [
-  `  export KARST_CA_PATH=${shellWord(admin.caPath)} KARST_CERT_PATH=${shellWord(admin.certPath)}`
-    + ` KARST_KEY_PATH=${shellWord(admin.keyPath)}`,
-  `  curl --cacert ${shellWord(reader.caPath)} --cert ${shellWord(reader.certPath)}`
-    + ` --key ${shellWord(reader.keyPath)} ${dashboard}ready`,
+  `  export KARST_CA_PATH=${shellWord(admin.caPath)} KARST_CERT_PATH=${shellWord(admin.certPath)}` +
+    ` KARST_KEY_PATH=${shellWord(admin.keyPath)}`,
+  `  curl --cacert ${shellWord(reader.caPath)} --cert ${shellWord(reader.certPath)}` +
+    ` --key ${shellWord(reader.keyPath)} ${dashboard}ready`,
 ]
 
 /** The command that started this program, for use in printed command lines. */
@@ -126,8 +173,12 @@ export function reportExit(child: Child, end: string): void {
   const { plan, line, errors } = child
   const who = line?.storeId === undefined ? plan.name : `store ${line.storeId}`
   const rest = plan.kind === 'store' ? 'The other nodes keep running.' : 'Stores keep serving their regions.'
-  process.stderr.write(`\n${who} (pid ${line?.pid}) exited: ${end}. ${rest}\n${errors.slice(-3).map(text => `  ${text}\n`).join('')}To `
-    + `restart it, run in another shell:\n  ${commandLine(plan.args)}\n`)
+  process.stderr.write(
+    `\n${who} (pid ${line?.pid}) exited: ${end}. ${rest}\n${errors
+      .slice(-3)
+      .map(text => `  ${text}\n`)
+      .join('')}To ` + `restart it, run in another shell:\n  ${commandLine(plan.args)}\n`,
+  )
 }
 
 export const commandLine = (args: readonly string[]): string => [karst(), ...args.map(shellWord)].join(' ')

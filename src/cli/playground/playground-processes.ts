@@ -65,24 +65,43 @@ export class Child {
   end: string | undefined
   line: ReadyLine | undefined
 
-  constructor(readonly plan: ChildPlan, readonly logDir: string) {
-    const args = [...plan.args, '--json', '--stop-with-stdin', '--in-playground', '--log-file', join(logDir, `${plan.name}.log`)]
+  constructor(
+    readonly plan: ChildPlan,
+    readonly logDir: string,
+  ) {
+    const args = [
+      ...plan.args,
+      '--json',
+      '--stop-with-stdin',
+      '--in-playground',
+      '--log-file',
+      join(logDir, `${plan.name}.log`),
+    ]
     // Use a separate process group, so that Ctrl-C reaches only the playground, which then stops the nodes in order.
-    this.#process = spawn(process.execPath, [programPath, ...args], { stdio: ['pipe', 'pipe', 'pipe', 'ipc'], detached: true })
+    this.#process = spawn(process.execPath, [programPath, ...args], {
+      stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
+      detached: true,
+    })
     if (this.#process.pid !== undefined) plan.site?.network.place(this.#process.pid, plan.site.zone)
-    this.#process.stdin?.on('error', () => { /* The child has exited, which `gone` reports. */ })
+    this.#process.stdin?.on('error', () => {
+      /* The child has exited, which `gone` reports. */
+    })
     createInterface({ input: this.#process.stderr! }).on('line', line => {
       this.#errors.push(line)
       if (this.#errors.length > 20) this.#errors.shift()
     })
     this.gone = new Promise(resolve => {
-      this.#process.once('error', error => { resolve(this.end = error.message) })
-      this.#process.once('close', (code, signal) => { resolve(this.end = signal ?? `exit code ${code}`) })
+      this.#process.once('error', error => {
+        resolve((this.end = error.message))
+      })
+      this.#process.once('close', (code, signal) => {
+        resolve((this.end = signal ?? `exit code ${code}`))
+      })
     })
     this.ready = new Promise((resolve, reject) => {
       createInterface({ input: this.#process.stdout! }).on('line', line => {
         const said = parseLine(line)
-        if (said.ready === true) resolve(this.line = said as unknown as ReadyLine)
+        if (said.ready === true) resolve((this.line = said as unknown as ReadyLine))
         else if (said.error !== undefined) this.#errors.push(said.error.message)
       })
       void this.gone.then(end => {
@@ -92,12 +111,18 @@ export class Child {
     })
     // The caller awaits all children together, so prevent an unhandled rejection here.
     this.ready.catch(() => {})
-    void this.gone.then(() => { this.#resume() })
+    void this.gone.then(() => {
+      this.#resume()
+    })
   }
 
-  get pid(): number | undefined { return this.#process.pid }
+  get pid(): number | undefined {
+    return this.#process.pid
+  }
   /** The errors that the child process has reported. */
-  get errors(): readonly string[] { return this.#errors }
+  get errors(): readonly string[] {
+    return this.#errors
+  }
 
   stop(): void {
     if (this.plan.kind === 'store') this.suffer('none')
@@ -110,7 +135,9 @@ export class Child {
   }
 
   /** Answers the playground requests of a PD member. */
-  serve(playground: Playground): void { answerQuestions(this.#process, playground) }
+  serve(playground: Playground): void {
+    answerQuestions(this.#process, playground)
+  }
 
   /** Injects a fault into a store, or heals it. */
   readonly suffer: FaultyStore['suffer'] = fault => {
@@ -118,10 +145,15 @@ export class Child {
     if (fault !== 'pause') return sendToChild(this.#process, fault)
     // A helper shell sends SIGCONT when its input closes, so no stopped process remains however the playground dies.
     const script = 'kill -STOP "$0"; read -r _; kill -CONT "$0"'
-    this.#pauser = spawn('/bin/sh', ['-c', script, String(this.pid)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
+    this.#pauser = spawn('/bin/sh', ['-c', script, String(this.pid)], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+      detached: true,
+    })
   }
 
-  #resume(): void { this.#pauser?.stdin?.destroy() }
+  #resume(): void {
+    this.#pauser?.stdin?.destroy()
+  }
 }
 
 function parseLine(line: string): { readonly ready?: boolean; readonly error?: { readonly message: string } } {
@@ -137,9 +169,23 @@ const secretFileOf = (dataDir: string): string => join(dataDir, 'cluster-secret'
 /** Arguments of `karst` that add a store to a running playground. Its paths are absolute. */
 export function extraStoreArgs(plan: PlaygroundPlan, pdAddresses: readonly string[]): readonly string[] {
   const [dataDir, anyPort, number] = [resolvePath(plan.dataDir), '127.0.0.1:0', plan.stores + 1]
-  return ['store', '--addr', anyPort, '--status-addr', anyPort, '--grpc-addr', anyPort, '--pd', pdAddresses.join(','),
-    '--data-dir', join(dataDir, `store-${number}`), '--cluster-secret-file', secretFileOf(dataDir),
-    ...zoneLabels(plan, plan.stores), ...storeSets(plan)]
+  return [
+    'store',
+    '--addr',
+    anyPort,
+    '--status-addr',
+    anyPort,
+    '--grpc-addr',
+    anyPort,
+    '--pd',
+    pdAddresses.join(','),
+    '--data-dir',
+    join(dataDir, `store-${number}`),
+    '--cluster-secret-file',
+    secretFileOf(dataDir),
+    ...zoneLabels(plan, plan.stores),
+    ...storeSets(plan),
+  ]
 }
 
 /** Assigns PD members and stores to the zones round-robin. */
@@ -147,47 +193,105 @@ const zoneAt = (index: number): string => threeZones[index % threeZones.length]!
 const zoneLabels = (plan: PlaygroundPlan, at: number): readonly string[] =>
   plan.hasZones ? ['--labels', `zone=${zoneAt(at)},host=host-${at + 1}`] : []
 const setFlags = (plan: PlaygroundPlan, isWanted: (text: string) => boolean): readonly string[] =>
-  [...Object.entries(plan.security).map(entry => entry.join('=')), ...plan.set.filter(isWanted)].flatMap(one => ['--set', one])
+  [...Object.entries(plan.security).map(entry => entry.join('=')), ...plan.set.filter(isWanted)].flatMap(one => [
+    '--set',
+    one,
+  ])
 const storeSets = (plan: PlaygroundPlan): readonly string[] => setFlags(plan, one => !isOfPd(one))
 
 const firstPorts = { store: 20_160, status: 20_180, grpc: 20_260, standardGrpc: 21_160 }
 
 /** Starts all nodes at once. The stores retry until PD responds. */
-export async function spawnPlayground(plan: PlaygroundPlan): Promise<{ readonly pd: readonly Child[]; readonly stores: Child[] }> {
+export async function spawnPlayground(
+  plan: PlaygroundPlan,
+): Promise<{ readonly pd: readonly Child[]; readonly stores: Child[] }> {
   // Compile the addon here if necessary, because the children's standard error is not shown.
   addonPath()
   const preferred = (count: number, first: number, step: number): number[] =>
-    Array.from({ length: count }, (_, at) => plan.pdPort === 0 ? 0 : first + at * step)
+    Array.from({ length: count }, (_, at) => (plan.pdPort === 0 ? 0 : first + at * step))
   const groups = [
-    preferred(plan.pd, plan.pdPort, 10), preferred(plan.pd, plan.pdPort + 1, 10), Array.from({ length: plan.pd }, () => 0),
-    preferred(plan.stores, firstPorts.store, 1), preferred(plan.stores, firstPorts.status, 1),
-    preferred(plan.pd, plan.pdPort + 2, 10), preferred(plan.stores, firstPorts.grpc, 1), preferred(plan.stores, firstPorts.standardGrpc, 1),
+    preferred(plan.pd, plan.pdPort, 10),
+    preferred(plan.pd, plan.pdPort + 1, 10),
+    Array.from({ length: plan.pd }, () => 0),
+    preferred(plan.stores, firstPorts.store, 1),
+    preferred(plan.stores, firstPorts.status, 1),
+    preferred(plan.pd, plan.pdPort + 2, 10),
+    preferred(plan.stores, firstPorts.grpc, 1),
+    preferred(plan.stores, firstPorts.standardGrpc, 1),
   ]
   const ports = await loopbackPorts(groups.flat())
-  const [clients = [], pages = [], peers = [], addresses = [], statuses = [], pdGrpcPorts = [], grpcPorts = [], standards = []] =
-    groups.map(({ length }) => ports.splice(0, length))
+  const [
+    clients = [],
+    pages = [],
+    peers = [],
+    addresses = [],
+    statuses = [],
+    pdGrpcPorts = [],
+    grpcPorts = [],
+    standards = [],
+  ] = groups.map(({ length }) => ports.splice(0, length))
   const local = (port: number | undefined): string => `127.0.0.1:${port}`
   // The extra gRPC servers cannot advertise a relay, so their clients would bypass the zones' network.
-  const extraGrpc = (port: number | undefined): readonly string[] => plan.network === undefined ? ['--grpc-addr', local(port)] : []
+  const extraGrpc = (port: number | undefined): readonly string[] =>
+    plan.network === undefined ? ['--grpc-addr', local(port)] : []
   const logDir = join(plan.dataDir, 'logs')
   mkdirSync(logDir, { recursive: true })
   const secret = secretFileOf(plan.dataDir)
   createClusterSecretFile(secret)
   const cluster = peers.map((port, at) => `pd-${at + 1}=http://${local(port)}`).join(',')
-  const pd = clients.map((port, at): ChildPlan => ({
-    kind: 'pd', name: `pd-${at + 1}`, args: ['pd', '--name', `pd-${at + 1}`, '--client-urls', `http://${local(port)}`,
-      '--peer-urls', `http://${local(peers[at])}`, '--status-addr', local(pages[at]), ...extraGrpc(pdGrpcPorts[at]),
-      '--initial-cluster', cluster,
-      '--data-dir', join(plan.dataDir, `pd-${at + 1}`), '--cluster-secret-file', secret,
-      ...setFlags(plan, isOfPd)],
-  }))
-  const stores = addresses.map((port, at): ChildPlan => ({
-    kind: 'store', name: `store-${at + 1}`, args: ['store', '--addr', local(port), '--status-addr', local(statuses[at]),
-      ...extraGrpc(grpcPorts[at]), '--standard-grpc-addr', local(standards[at]),
-      '--pd', clients.map(local).join(','), '--data-dir', join(plan.dataDir, `store-${at + 1}`),
-      '--cluster-secret-file', secret, '--set', `pd.register-after=${at}`, '--set', `pd.serve-after=${plan.stores}`,
-      ...zoneLabels(plan, at), ...storeSets(plan)],
-  }))
+  const pd = clients.map(
+    (port, at): ChildPlan => ({
+      kind: 'pd',
+      name: `pd-${at + 1}`,
+      args: [
+        'pd',
+        '--name',
+        `pd-${at + 1}`,
+        '--client-urls',
+        `http://${local(port)}`,
+        '--peer-urls',
+        `http://${local(peers[at])}`,
+        '--status-addr',
+        local(pages[at]),
+        ...extraGrpc(pdGrpcPorts[at]),
+        '--initial-cluster',
+        cluster,
+        '--data-dir',
+        join(plan.dataDir, `pd-${at + 1}`),
+        '--cluster-secret-file',
+        secret,
+        ...setFlags(plan, isOfPd),
+      ],
+    }),
+  )
+  const stores = addresses.map(
+    (port, at): ChildPlan => ({
+      kind: 'store',
+      name: `store-${at + 1}`,
+      args: [
+        'store',
+        '--addr',
+        local(port),
+        '--status-addr',
+        local(statuses[at]),
+        ...extraGrpc(grpcPorts[at]),
+        '--standard-grpc-addr',
+        local(standards[at]),
+        '--pd',
+        clients.map(local).join(','),
+        '--data-dir',
+        join(plan.dataDir, `store-${at + 1}`),
+        '--cluster-secret-file',
+        secret,
+        '--set',
+        `pd.register-after=${at}`,
+        '--set',
+        `pd.serve-after=${plan.stores}`,
+        ...zoneLabels(plan, at),
+        ...storeSets(plan),
+      ],
+    }),
+  )
   const [pdPlans, storePlans] = [await inZones(pd, plan.network), await inZones(stores, plan.network)]
   return { pd: pdPlans.map(one => new Child(one, logDir)), stores: storePlans.map(one => new Child(one, logDir)) }
 }

@@ -31,26 +31,44 @@ export class PlaygroundTidb {
   #process: TidbProcess | undefined
   #isStopping = false
 
-  private constructor(readonly options: PlaygroundTidbOptions, readonly program: string | undefined) {}
+  private constructor(
+    readonly options: PlaygroundTidbOptions,
+    readonly program: string | undefined,
+  ) {}
 
   /** Finds or builds the program, before any node is started. */
   static async prepare(options: PlaygroundTidbOptions): Promise<PlaygroundTidb> {
     const { tidb } = options
-    return new PlaygroundTidb(options, tidb === undefined ? undefined : await tidbProgram(tidb === true ? undefined : tidb))
+    return new PlaygroundTidb(
+      options,
+      tidb === undefined ? undefined : await tidbProgram(tidb === true ? undefined : tidb),
+    )
   }
 
   async start(pd: readonly string[], tls?: CertificateFiles): Promise<TidbRow | undefined> {
-    const { program, options: { tidbPort, pdPort, json } } = this
+    const {
+      program,
+      options: { tidbPort, pdPort, json },
+    } = this
     if (program === undefined) return undefined
     if (!json) process.stderr.write('starting TiDB …\n')
-    const ports = pdPort === 0 ? [tidbPort === defaultTidbPort ? 0 : tidbPort, 0] as const : [tidbPort, defaultStatusPort] as const
-    const tidb = this.#process = await TidbProcess.spawn({ program, pd, ports, tls, folder: this.#folder() })
+    const ports =
+      pdPort === 0
+        ? ([tidbPort === defaultTidbPort ? 0 : tidbPort, 0] as const)
+        : ([tidbPort, defaultStatusPort] as const)
+    const tidb = (this.#process = await TidbProcess.spawn({ program, pd, ports, tls, folder: this.#folder() }))
     if (this.#isStopping) await tidb.kill()
     await tidb.ready()
     void tidb.exited.then(end => {
-      if (!this.#isStopping) process.stderr.write(`\nTiDB (pid ${tidb.pid}) exited: ${end}. See ${tidb.logFile}. The nodes keep running.\n`)
+      if (!this.#isStopping)
+        process.stderr.write(`\nTiDB (pid ${tidb.pid}) exited: ${end}. See ${tidb.logFile}. The nodes keep running.\n`)
     })
-    return { address: `127.0.0.1:${tidb.port}`, statusAddress: `127.0.0.1:${tidb.statusPort}`, pid: tidb.pid, mysql: tidb.mysqlCommand }
+    return {
+      address: `127.0.0.1:${tidb.port}`,
+      statusAddress: `127.0.0.1:${tidb.statusPort}`,
+      pid: tidb.pid,
+      mysql: tidb.mysqlCommand,
+    }
   }
 
   /** Stops TiDB. Call it while the nodes still run, because TiDB revokes its leases as it stops. */
@@ -62,7 +80,9 @@ export class PlaygroundTidb {
   #folder(): string {
     if (!this.options.inMemory) return join(this.options.dataDir, 'tidb')
     const folder = mkdtempSync(join(tmpdir(), 'karst-tidb-'))
-    process.once('exit', () => { rmSync(folder, { recursive: true, force: true, maxRetries: 3 }) })
+    process.once('exit', () => {
+      rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
+    })
     return folder
   }
 }

@@ -19,11 +19,21 @@ export interface PlaygroundTls extends Readonly<Record<(typeof names)[number], C
 }
 
 /** The certificates are kept with the data, so a browser imports them only once. @throws StartupError('config') */
-export function openPlaygroundTls({ dataDir, inMemory }: { readonly dataDir: string; readonly inMemory?: true }): PlaygroundTls {
+export function openPlaygroundTls({
+  dataDir,
+  inMemory,
+}: {
+  readonly dataDir: string
+  readonly inMemory?: true
+}): PlaygroundTls {
   const authority = new TestAuthority(inMemory ? temporaryFolder() : join(dataDir, 'tls'))
   const [node, tidb, admin, writer, reader] = [
-    authority.filesOf('node'), authority.filesOf('tidb'), authority.filesOf('admin'), authority.filesOf('writer'),
-    authority.filesOf('reader')]
+    authority.filesOf('node'),
+    authority.filesOf('tidb'),
+    authority.filesOf('admin'),
+    authority.filesOf('writer'),
+    authority.filesOf('reader'),
+  ]
   const isNew = !isUsable(authority.filesOf('ca'))
   if (isNew) authority.create()
   for (const name of names) {
@@ -32,8 +42,12 @@ export function openPlaygroundTls({ dataDir, inMemory }: { readonly dataDir: str
     if (name === 'admin') authority.exportForBrowser(name, password)
   }
   const nodeKeys = {
-    'security.ca-path': node.caPath, 'security.cert-path': node.certPath, 'security.key-path': node.keyPath,
-    'security.admin-cn': 'admin,tidb', 'security.read-write-cn': 'writer', 'security.read-only-cn': 'reader',
+    'security.ca-path': node.caPath,
+    'security.cert-path': node.certPath,
+    'security.key-path': node.keyPath,
+    'security.admin-cn': 'admin,tidb',
+    'security.read-write-cn': 'writer',
+    'security.read-only-cn': 'reader',
   }
   return { folder: authority.folder, node, tidb, admin, writer, reader, nodeKeys, browserPassword: password }
 }
@@ -48,6 +62,8 @@ function isUsable({ certPath, keyPath }: CertificateFiles): boolean {
 
 function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'karst-tls-'))
-  process.once('exit', () => { rmSync(folder, { recursive: true, force: true }) })
+  process.once('exit', () => {
+    rmSync(folder, { recursive: true, force: true })
+  })
   return folder
 }

@@ -35,10 +35,17 @@ const answerMsMax = 10_000
 const terminal = { enter: '\x1b[?1049h\x1b[?25l\x1b[?7l', leave: '\x1b[?7h\x1b[?25h\x1b[?1049l', home: '\x1b[H\x1b[J' }
 
 export function register(program: Command): void {
-  program.command('top').description('show a live view of stores, hot ranges, slow requests and lock waits').addHelpText('after', help)
-    .option('--status-addr <host:port,…>', 'HTTP addresses of PD members; the first that '
-      + 'responds is used', addressesOption, ['127.0.0.1:2380'])
-    .option('--token-file <file>', 'file with PD\'s status token; required from other machines')
+  program
+    .command('top')
+    .description('show a live view of stores, hot ranges, slow requests and lock waits')
+    .addHelpText('after', help)
+    .option(
+      '--status-addr <host:port,…>',
+      'HTTP addresses of PD members; the first that ' + 'responds is used',
+      addressesOption,
+      ['127.0.0.1:2380'],
+    )
+    .option('--token-file <file>', "file with PD's status token; required from other machines")
     .option('--interval <duration>', 'refresh interval', durationOption, 2_000)
     .option('--json', 'print one JSON object and exit')
     .action(async (options: TopOptions) => {
@@ -55,49 +62,79 @@ export function register(program: Command): void {
 }
 
 /** @throws CommandError */
-async function fetchOverview(addresses: readonly string[], token: string | undefined, signal: AbortSignal | undefined): Promise<Overview> {
+async function fetchOverview(
+  addresses: readonly string[],
+  token: string | undefined,
+  signal: AbortSignal | undefined,
+): Promise<Overview> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
   const [failures, tls] = [[] as string[], commandTls()]
   for (const address of addresses) {
     try {
       const request = httpGet(address, `${apiPrefix}overview`, tls, { headers, signal, timeout: answerMsMax })
-      request.on('timeout', () => request.destroy(new Error('no '
-        + 'response'))).on('error', error => { ignore(error, 'the awaits hear of it') })
-      const [response] = await once(request, 'response') as [IncomingMessage]
-      const body = await json(response) as Overview | { readonly error?: string }
+      request
+        .on('timeout', () => request.destroy(new Error('no ' + 'response')))
+        .on('error', error => {
+          ignore(error, 'the awaits hear of it')
+        })
+      const [response] = (await once(request, 'response')) as [IncomingMessage]
+      const body = (await json(response)) as Overview | { readonly error?: string }
       if ('hottest' in body) return body
       failures.push(`${address}: ${body.error ?? 'this is not PD'}`)
     } catch (error) {
-      failures.push(`${address}: ${error instanceof SyntaxError ? 'this is not PD\'s HTTP address' : dialProblem(error as Error)}`)
+      failures.push(
+        `${address}: ${error instanceof SyntaxError ? "this is not PD's HTTP address" : dialProblem(error as Error)}`,
+      )
     }
   }
-  throw new CommandError('PdUnreachable', printable(`${failures.join('; ')}. Pass the dashboard's address to --status-addr`))
+  throw new CommandError(
+    'PdUnreachable',
+    printable(`${failures.join('; ')}. Pass the dashboard's address to --status-addr`),
+  )
 }
 
 /** Redraws until a key or a signal ends it. */
-async function refresh(first: Overview, fetchNext: (signal: AbortSignal) => Promise<Overview>, intervalMs: number): Promise<void> {
+async function refresh(
+  first: Overview,
+  fetchNext: (signal: AbortSignal) => Promise<Overview>,
+  intervalMs: number,
+): Promise<void> {
   const { stdin, stdout } = process
   const end = new AbortController()
   let shown = { overview: first, failure: '' }
   const draw = (): void => {
     const size = { columns: stdout.columns || 80, rows: stdout.rows || 24 }
     const lines = shown.failure === '' ? screenOf(shown.overview, size) : staleScreenOf(shown.overview, shown.failure)
-    const styled = (line: string, at: number): string => lines[at - 1] === '' || line.startsWith('!') ? `\x1b[1m${line}\x1b[0m` : line
+    const styled = (line: string, at: number): string =>
+      lines[at - 1] === '' || line.startsWith('!') ? `\x1b[1m${line}\x1b[0m` : line
     stdout.write(terminal.home + lines.map(styled).join('\n'))
   }
-  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => { end.abort() })
-  if (stdin.isTTY) stdin.setRawMode(true).on('data', keys => { if (keys.includes('q') || keys.includes('\x03')) end.abort() })
+  for (const signal of ['SIGINT', 'SIGTERM'])
+    process.once(signal, () => {
+      end.abort()
+    })
+  if (stdin.isTTY)
+    stdin.setRawMode(true).on('data', keys => {
+      if (keys.includes('q') || keys.includes('\x03')) end.abort()
+    })
   stdout.on('resize', draw).write(terminal.enter)
   try {
     while (!end.signal.aborted) {
       draw()
       // Mark the screen as stale on a timer, because a request to a hung PD fails only after its timeout.
-      const overdue = setTimeout(() => {
-        shown = { ...shown, failure: shown.failure || 'waiting for PD' }
-        draw()
-      }, Math.min(2 ** 31 - 1, intervalMs + staleAfterMs(shown.overview)))
-      shown = await sleep(intervalMs, end.signal, { signal: end.signal }).then(fetchNext)
-        .then(overview => ({ overview, failure: '' }), (error: unknown) => ({ ...shown, failure: (error as Error).message }))
+      const overdue = setTimeout(
+        () => {
+          shown = { ...shown, failure: shown.failure || 'waiting for PD' }
+          draw()
+        },
+        Math.min(2 ** 31 - 1, intervalMs + staleAfterMs(shown.overview)),
+      )
+      shown = await sleep(intervalMs, end.signal, { signal: end.signal })
+        .then(fetchNext)
+        .then(
+          overview => ({ overview, failure: '' }),
+          (error: unknown) => ({ ...shown, failure: (error as Error).message }),
+        )
       clearTimeout(overdue)
     }
   } finally {

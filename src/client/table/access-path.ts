@@ -31,8 +31,11 @@ function constraintOn(column: Column, conditions: readonly Term[]): Constraint {
   const constraint: Constraint = { values: undefined, bounds: [] }
   for (const condition of conditions) {
     if (condition.kind !== 'call') continue
-    const { operator, args: [subject, ...operands] } = condition
-    const cells = operands.flatMap(term => term.kind === 'constant' && isShort(term.cell) ? [term.cell] : [])
+    const {
+      operator,
+      args: [subject, ...operands],
+    } = condition
+    const cells = operands.flatMap(term => (term.kind === 'constant' && isShort(term.cell) ? [term.cell] : []))
     if (subject?.kind !== 'column' || subject.column !== column || cells.length < operands.length) continue
     if (['LT', 'LE', 'GT', 'GE'].includes(operator)) {
       constraint.bounds.push({ operator, cell: cells[0]! })
@@ -63,13 +66,15 @@ function directionOf({ orderBy }: Statement, order: KeyOrder, fixed: ReadonlySet
   const varying = order.columns.filter(column => !fixed.has(column))
   // A key is unique, so sort keys after its last column decide nothing.
   const keys = orderBy.filter(({ term }) => term.kind !== 'column' || !fixed.has(term.column)).slice(0, varying.length)
-  const isKeyOrder = keys.every(({ term, descending }, at) =>
-    term.kind === 'column' && term.column === varying[at] && descending === keys[0]!.descending)
+  const isKeyOrder = keys.every(
+    ({ term, descending }, at) =>
+      term.kind === 'column' && term.column === varying[at] && descending === keys[0]!.descending,
+  )
   return orderBy.length === 0 || !isKeyOrder ? undefined : keys[0]?.descending === true ? 'desc' : 'asc'
 }
 
 export function termsOf({ fields, conditions, orderBy, aggregation }: Statement): Term[] {
-  const aggregated = [...aggregation?.aggregates.values() ?? []].map(({ argument }) => argument)
+  const aggregated = [...(aggregation?.aggregates.values() ?? [])].map(({ argument }) => argument)
   return [...fields.values(), ...conditions, ...orderBy.map(({ term }) => term), ...aggregated]
 }
 
@@ -89,7 +94,10 @@ function pathThrough(statement: Statement, order: KeyOrder, needed: readonly Col
     if (values.length === 1) fixed.add(column)
     equalities++
   }
-  const ranges = prefixes.sort().map(prefix => rangeOf(order, prefix, order.columns[equalities], bounds)).filter(one => one.start < one.end)
+  const ranges = prefixes
+    .sort()
+    .map(prefix => rangeOf(order, prefix, order.columns[equalities], bounds))
+    .filter(one => one.start < one.end)
   const { index } = order
   // A row that the transaction has written or locked replaces the snapshot's row, whatever the index says about either.
   const looksUpRows = index !== undefined && (hasOwnRows || !needed.every(column => order.columns.includes(column)))
@@ -104,8 +112,13 @@ function pathThrough(statement: Statement, order: KeyOrder, needed: readonly Col
 
 /** There are no statistics. The best key has the most leading columns with an equality, then a range, then the wanted order. */
 export function choosePath(statement: Statement, hasOwnRows: boolean): AccessPath {
-  const { layout: { rows, entries }, indexName } = statement
+  const {
+    layout: { rows, entries },
+    indexName,
+  } = statement
   const needed = [...new Set(termsOf(statement).flatMap(columnsIn))]
-  return [rows, ...entries].filter(({ name }) => indexName === undefined || name === indexName)
-    .map(order => pathThrough(statement, order, needed, hasOwnRows)).reduce((best, path) => path.score > best.score ? path : best)
+  return [rows, ...entries]
+    .filter(({ name }) => indexName === undefined || name === indexName)
+    .map(order => pathThrough(statement, order, needed, hasOwnRows))
+    .reduce((best, path) => (path.score > best.score ? path : best))
 }

@@ -17,8 +17,11 @@ interface Stored {
 export type Declared = Omit<Stored, 'id'> & { readonly name: string }
 
 function checkName(name: unknown, what: string): string {
-  if (typeof name === 'string' && name !== '' && name !== '__proto__' && name.length <= tableLimits.nameLengthMax) return name
-  throw new InvalidArgumentError(`${what} needs a name of 1 to ${tableLimits.nameLengthMax} characters, not ${describe(name)}`)
+  if (typeof name === 'string' && name !== '' && name !== '__proto__' && name.length <= tableLimits.nameLengthMax)
+    return name
+  throw new InvalidArgumentError(
+    `${what} needs a name of 1 to ${tableLimits.nameLengthMax} characters, not ${describe(name)}`,
+  )
 }
 
 function checkCount<T>(items: T[], limit: 'columnsMax' | 'indexesMax' | 'keyColumnsMax'): T[] {
@@ -29,31 +32,41 @@ function checkCount<T>(items: T[], limit: 'columnsMax' | 'indexesMax' | 'keyColu
 /** @returns a validated copy @throws InvalidArgumentError, LimitExceededError */
 export function checkDefinition(definition: TableDefinition): Declared {
   if (!isRecord(definition) || !isRecord(definition.columns) || !isRecord(definition.indexes ?? {})) {
-    throw new InvalidArgumentError('a table definition is an object with a name, columns, a primaryKey and optionally indexes')
+    throw new InvalidArgumentError(
+      'a table definition is an object with a name, columns, a primaryKey and optionally indexes',
+    )
   }
   const name = checkName(definition.name, 'a table')
   const columns = checkCount(Object.entries(definition.columns), 'columnsMax')
   for (const [column, spec] of columns) {
     checkName(column, 'a column')
     if (typeof spec !== 'string' || !isColumnType(spec.replace(/\?$/, ''))) {
-      throw new InvalidArgumentError(`column ${column} has type ${describe(spec)}: use integer, bigint, double, text, bytes or boolean`)
+      throw new InvalidArgumentError(
+        `column ${column} has type ${describe(spec)}: use integer, bigint, double, text, bytes or boolean`,
+      )
     }
   }
   const keyOf = (names: unknown, what: string): string[] => {
-    const list: unknown[] = Array.isArray(names) ? [...names as unknown[]] : []
-    if (list.length === 0 || new Set(list).size < list.length || !list.every(one => columns.some(([column]) => column === one))) {
+    const list: unknown[] = Array.isArray(names) ? [...(names as unknown[])] : []
+    if (
+      list.length === 0 ||
+      new Set(list).size < list.length ||
+      !list.every(one => columns.some(([column]) => column === one))
+    ) {
       throw new InvalidArgumentError(`${what} of table ${name} must list one or more of its columns, each once`)
     }
     return checkCount(list as string[], 'keyColumnsMax')
   }
   const primaryKey = keyOf(definition.primaryKey, 'the primary key')
   const nullable = primaryKey.find(column => definition.columns[column]!.endsWith('?'))
-  if (nullable !== undefined) throw new InvalidArgumentError(`column ${nullable} is in the primary key, so it cannot be nullable`)
+  if (nullable !== undefined)
+    throw new InvalidArgumentError(`column ${nullable} is in the primary key, so it cannot be nullable`)
   const indexes = checkCount(Object.entries(definition.indexes ?? {}), 'indexesMax').map(([index, given]) => {
-    if (checkName(index, 'an index') === 'primary') throw new InvalidArgumentError('the index name primary is reserved for the primary key')
+    if (checkName(index, 'an index') === 'primary')
+      throw new InvalidArgumentError('the index name primary is reserved for the primary key')
     return [index, keyOf(isRecord(given) && given.columns, `index ${index}`), Boolean(given.unique)] as const
   })
-  return { name, columns, primaryKey, indexes: indexes.sort(([left], [right]) => left < right ? -1 : 1) }
+  return { name, columns, primaryKey, indexes: indexes.sort(([left], [right]) => (left < right ? -1 : 1)) }
 }
 
 /** Creates the table, or checks the definition against the stored one and adds its new nullable columns. */
@@ -75,8 +88,10 @@ export async function register(txn: Transaction, declared: Declared): Promise<Sc
 
 function extended(stored: Stored, declared: Declared): Stored {
   const refuse = (difference: string): never => {
-    throw new InvalidArgumentError(`table ${declared.name} exists, and ${difference}. Only nullable columns can be added or left out: `
-      + 'for any other change, copy the rows to a new table')
+    throw new InvalidArgumentError(
+      `table ${declared.name} exists, and ${difference}. Only nullable columns can be added or left out: ` +
+        'for any other change, copy the rows to a new table',
+    )
   }
   const [has, wants] = [new Map(stored.columns), new Map(declared.columns)]
   for (const name of new Set([...has.keys(), ...wants.keys()])) {
@@ -89,18 +104,29 @@ function extended(stored: Stored, declared: Declared): Stored {
     refuse(`its primary key is ${stored.primaryKey.join(', ')}`)
   }
   if (JSON.stringify(stored.indexes) !== JSON.stringify(declared.indexes)) {
-    const indexes = stored.indexes.map(([name, columns, isUnique]) => `${isUnique ? 'unique ' : ''}${name} (${columns.join(', ')})`)
+    const indexes = stored.indexes.map(
+      ([name, columns, isUnique]) => `${isUnique ? 'unique ' : ''}${name} (${columns.join(', ')})`,
+    )
     refuse(indexes.length === 0 ? 'it has no indexes' : `its indexes are ${indexes.join(', ')}`)
   }
-  return { ...stored, columns: checkCount([...stored.columns, ...declared.columns.filter(([name]) => !has.has(name))], 'columnsMax') }
+  return {
+    ...stored,
+    columns: checkCount([...stored.columns, ...declared.columns.filter(([name]) => !has.has(name))], 'columnsMax'),
+  }
 }
 
 function schemaOf(stored: Stored, { name: table, columns: declared }: Declared): Schema {
-  const columns = declared.map(([name, spec]): Column => ({
-    name, id: stored.columns.findIndex(([other]) => other === name) + 1, type: spec.replace('?', '') as Column['type'],
-    isNullable: spec.endsWith('?'),
-  }))
+  const columns = declared.map(
+    ([name, spec]): Column => ({
+      name,
+      id: stored.columns.findIndex(([other]) => other === name) + 1,
+      type: spec.replace('?', '') as Column['type'],
+      isNullable: spec.endsWith('?'),
+    }),
+  )
   const named = (names: readonly string[]): Column[] => names.map(name => columns.find(column => column.name === name)!)
-  const indexes = stored.indexes.map(([name, names, isUnique], at): Index => ({ name, id: at + 1, columns: named(names), isUnique }))
+  const indexes = stored.indexes.map(
+    ([name, names, isUnique], at): Index => ({ name, id: at + 1, columns: named(names), isUnique }),
+  )
   return { name: table, id: stored.id, columns, primaryKey: named(stored.primaryKey), indexes }
 }

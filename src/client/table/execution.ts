@@ -35,7 +35,9 @@ function whole(name: string, value: number, max: number): number {
 }
 
 export async function* execute(
-  statement: Statement, open: () => ReadAccess, options: QueryOptions = {},
+  statement: Statement,
+  open: () => ReadAccess,
+  options: QueryOptions = {},
 ): AsyncGenerator<Record<string, Value>[], void, undefined> {
   checkOptions(options)
   checkSignal(options.signal)
@@ -44,15 +46,25 @@ export async function* execute(
   whole('bufferRows', bufferRows, bufferRowsMax)
   const [access, left, { layout }] = [open(), new AbortController(), statement]
   const either = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal])
-  const each = { ...timeoutMs !== undefined && { timeoutMs }, signal: either }
+  const each = { ...(timeoutMs !== undefined && { timeoutMs }), signal: either }
   const { keyspace } = access
-  const own = access.ownWrites(wireKeyOf(keyspace, layout.rows.prefix), wireKeyOf(keyspace, prefixEnd(layout.rows.prefix)))
+  const own = access.ownWrites(
+    wireKeyOf(keyspace, layout.rows.prefix),
+    wireKeyOf(keyspace, prefixEnd(layout.rows.prefix)),
+  )
   try {
-    const run = { reads: await access.reads(each), keyspace, deadline: () => access.deadline(each), concurrency, skipsCache: !cache }
+    const run = {
+      reads: await access.reads(each),
+      keyspace,
+      deadline: () => access.deadline(each),
+      concurrency,
+      skipsCache: !cache,
+    }
     if (statement.limit === 0) return
     const sources = new Sources(run, statement, choosePath(statement, own.length > 0), own)
     const { aggregation } = statement
-    const pages = aggregation === undefined ? plainRows(sources, bufferRows) : aggregatedRows(sources, aggregation, bufferRows)
+    const pages =
+      aggregation === undefined ? plainRows(sources, bufferRows) : aggregatedRows(sources, aggregation, bufferRows)
     for await (const page of access.pages(typedPages(statement, pages))) {
       if (signal?.aborted === true) throw new AbortedError({ cause: signal.reason })
       yield page
@@ -63,9 +75,13 @@ export async function* execute(
 }
 
 async function* plainRows(sources: Sources, bufferRows: number): AsyncGenerator<Cell[][], void> {
-  const { statement, statement: { fields, orderBy, limit }, path } = sources
+  const {
+    statement,
+    statement: { fields, orderBy, limit },
+    path,
+  } = sources
   const isSorted = orderBy.length > 0 && (path.direction === undefined || path.looksUpRows)
-  const types = [...fields.values(), ...isSorted ? orderBy.map(({ term }) => term) : []].map(({ type }) => type)
+  const types = [...fields.values(), ...(isSorted ? orderBy.map(({ term }) => term) : [])].map(({ type }) => type)
   const keys = orderBy.map(({ descending }, at) => ({ offset: fields.size + at, descending }))
   const sorter = isSorted && path.direction === undefined ? new Sorter(keys, limit, bufferRows) : undefined
   for await (const chunks of sources.pages(resultPlan(statement, path, isSorted))) {
@@ -76,9 +92,17 @@ async function* plainRows(sources: Sources, bufferRows: number): AsyncGenerator<
   if (sorter !== undefined) yield sorter.sorted()
 }
 
-async function* aggregatedRows(sources: Sources, { aggregates, orderBy }: Aggregation, bufferRows: number): AsyncGenerator<Cell[][], void> {
+async function* aggregatedRows(
+  sources: Sources,
+  { aggregates, orderBy }: Aggregation,
+  bufferRows: number,
+): AsyncGenerator<Cell[][], void> {
   const { statement, path } = sources
-  const groups = new GroupMerger([...aggregates.values()], [...statement.fields.values()].map(({ type }) => type), bufferRows)
+  const groups = new GroupMerger(
+    [...aggregates.values()],
+    [...statement.fields.values()].map(({ type }) => type),
+    bufferRows,
+  )
   for await (const chunks of sources.pages(resultPlan(statement, path, false))) {
     for (const chunk of chunks) groups.add(checkedChunk(chunk, groups.types))
   }
@@ -86,10 +110,16 @@ async function* aggregatedRows(sources: Sources, { aggregates, orderBy }: Aggreg
 }
 
 /** Applies the limit, and turns cells into the program's objects. */
-async function* typedPages(statement: Statement, pages: AsyncIterable<Cell[][]>): AsyncGenerator<Record<string, Value>[], void> {
+async function* typedPages(
+  statement: Statement,
+  pages: AsyncIterable<Cell[][]>,
+): AsyncGenerator<Record<string, Value>[], void> {
   const columns = [
     ...[...statement.fields].map(([name, { type }]) => ({ name, type })),
-    ...[...statement.aggregation?.aggregates ?? []].map(([name, aggregate]) => ({ name, type: resultTypeOf(aggregate) })),
+    ...[...(statement.aggregation?.aggregates ?? [])].map(([name, aggregate]) => ({
+      name,
+      type: resultTypeOf(aggregate),
+    })),
   ]
   const objectOf = (cells: readonly Cell[]): Record<string, Value> => {
     const row: Record<string, Value> = {}
@@ -102,7 +132,8 @@ async function* typedPages(statement: Statement, pages: AsyncIterable<Cell[][]>)
   let wanted = statement.limit
   for await (const rows of pages) {
     const count = Math.min(rows.length, wanted)
-    for (let from = 0; from < count; from += pageRows) yield rows.slice(from, Math.min(count, from + pageRows)).map(objectOf)
+    for (let from = 0; from < count; from += pageRows)
+      yield rows.slice(from, Math.min(count, from + pageRows)).map(objectOf)
     if ((wanted -= count) === 0) return
   }
 }

@@ -25,7 +25,10 @@ export class Aggregate<T> {
   /** Carries the value type for the compiler; it has no value at run time. */
   declare readonly valueType?: T
 
-  constructor(readonly name: 'count' | 'sum' | 'avg' | 'min' | 'max', readonly argument: Term) {}
+  constructor(
+    readonly name: 'count' | 'sum' | 'avg' | 'min' | 'max',
+    readonly argument: Term,
+  ) {}
 }
 
 /** The number of rows. */
@@ -38,26 +41,50 @@ export class Expr<T> {
 
   constructor(readonly term: Term) {}
 
-  eq(other: Operand<T>): Condition { return this.#compare('EQ', 'eq', [other]) }
-  ne(other: Operand<T>): Condition { return this.#compare('NE', 'ne', [other]) }
-  lt(other: Operand<T>): Condition { return this.#compare('LT', 'lt', [other]) }
-  lte(other: Operand<T>): Condition { return this.#compare('LE', 'lte', [other]) }
-  gt(other: Operand<T>): Condition { return this.#compare('GT', 'gt', [other]) }
-  gte(other: Operand<T>): Condition { return this.#compare('GE', 'gte', [other]) }
+  eq(other: Operand<T>): Condition {
+    return this.#compare('EQ', 'eq', [other])
+  }
+  ne(other: Operand<T>): Condition {
+    return this.#compare('NE', 'ne', [other])
+  }
+  lt(other: Operand<T>): Condition {
+    return this.#compare('LT', 'lt', [other])
+  }
+  lte(other: Operand<T>): Condition {
+    return this.#compare('LE', 'lte', [other])
+  }
+  gt(other: Operand<T>): Condition {
+    return this.#compare('GT', 'gt', [other])
+  }
+  gte(other: Operand<T>): Condition {
+    return this.#compare('GE', 'gte', [other])
+  }
   /** True for values in the range, including both ends. */
-  between(low: Operand<T>, high: Operand<T>): Condition { return this.gte(low).and(this.lte(high)) }
+  between(low: Operand<T>, high: Operand<T>): Condition {
+    return this.gte(low).and(this.lte(high))
+  }
 
   in(values: readonly NonNullable<T>[]): Condition {
     if (!Array.isArray(values)) throw new InvalidArgumentError(`in needs an array, not ${describe(values)}`)
     return values.length === 0 ? new Expr(constantTerm('boolean', 0)) : this.#compare('In', 'in', values)
   }
 
-  isNull(): Expr<boolean> { return new Expr(callTerm('IsNull', 'boolean', [this.term], `${kindName(this.term.type)}IsNull`)) }
-  isNotNull(): Expr<boolean> { return this.isNull().not() }
+  isNull(): Expr<boolean> {
+    return new Expr(callTerm('IsNull', 'boolean', [this.term], `${kindName(this.term.type)}IsNull`))
+  }
+  isNotNull(): Expr<boolean> {
+    return this.isNull().not()
+  }
 
-  and(this: Condition, other: Condition): Condition { return logical('LogicalAnd', 'and', this, other) }
-  or(this: Condition, other: Condition): Condition { return logical('LogicalOr', 'or', this, other) }
-  not(this: Condition): Expr<T> { return logical('UnaryNotInt', 'not', this) }
+  and(this: Condition, other: Condition): Condition {
+    return logical('LogicalAnd', 'and', this, other)
+  }
+  or(this: Condition, other: Condition): Condition {
+    return logical('LogicalOr', 'or', this, other)
+  }
+  not(this: Condition): Expr<T> {
+    return logical('UnaryNotInt', 'not', this)
+  }
 
   /** Unlike `like`, it can use an index. */
   startsWith(this: Textual, prefix: NonNullable<T>): Condition {
@@ -70,12 +97,20 @@ export class Expr<T> {
 
   /** SQL's LIKE, case-sensitive: `%` matches any text and `_` one character. A backslash escapes them. */
   like(this: Expr<string | null>, pattern: string): Condition {
-    const args = [checkType(this.term, ['text'], 'like'), literal(pattern, 'text', 'like'), constantTerm('integer', backslash)]
+    const args = [
+      checkType(this.term, ['text'], 'like'),
+      literal(pattern, 'text', 'like'),
+      constantTerm('integer', backslash),
+    ]
     return new Expr(callTerm('LikeSig', 'boolean', args))
   }
 
-  plus<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> { return computed('Plus', 'plus', this, other) }
-  minus<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> { return computed('Minus', 'minus', this, other) }
+  plus<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> {
+    return computed('Plus', 'plus', this, other)
+  }
+  minus<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> {
+    return computed('Minus', 'minus', this, other)
+  }
   times<Other extends Operand<T>>(this: Numeric, other: Other): Expr<T | NullIn<Other>> {
     return computed('Multiply', 'times', this, other)
   }
@@ -87,12 +122,22 @@ export class Expr<T> {
   }
 
   /** The number of rows in which the value is not null. */
-  count(): Aggregate<number> { return new Aggregate('count', this.term) }
+  count(): Aggregate<number> {
+    return new Aggregate('count', this.term)
+  }
   /** Aggregates skip null values, and are null if there is no other. Integers are summed exactly. */
-  sum(this: Numeric): Aggregate<T | null> { return new Aggregate('sum', checkType(this.term, numeric, 'sum')) }
-  avg(this: Numeric): Aggregate<number | null> { return new Aggregate('avg', checkType(this.term, numeric, 'avg')) }
-  min(): Aggregate<T | null> { return new Aggregate('min', this.term) }
-  max(): Aggregate<T | null> { return new Aggregate('max', this.term) }
+  sum(this: Numeric): Aggregate<T | null> {
+    return new Aggregate('sum', checkType(this.term, numeric, 'sum'))
+  }
+  avg(this: Numeric): Aggregate<number | null> {
+    return new Aggregate('avg', checkType(this.term, numeric, 'avg'))
+  }
+  min(): Aggregate<T | null> {
+    return new Aggregate('min', this.term)
+  }
+  max(): Aggregate<T | null> {
+    return new Aggregate('max', this.term)
+  }
 
   #compare(operator: string, operation: string, others: readonly unknown[]): Condition {
     return new Expr(typedCall(operator, 'boolean', operandsOf(this.term, others, operation)))
@@ -106,10 +151,22 @@ export function termOf(given: unknown, operation: string): Term {
 }
 
 const operandsOf = (first: Term, others: readonly unknown[], operation: string): readonly Term[] =>
-  unified([first, ...Array.from(others, other => other instanceof Expr ? other.term : literal(other, first.type, operation))], operation)
+  unified(
+    [
+      first,
+      ...Array.from(others, other => (other instanceof Expr ? other.term : literal(other, first.type, operation))),
+    ],
+    operation,
+  )
 
 const logical = <T>(operator: string, operation: string, ...args: unknown[]): Expr<T> =>
-  new Expr(callTerm(operator, 'boolean', args.map(arg => checkType(termOf(arg, operation), ['boolean'], operation))))
+  new Expr(
+    callTerm(
+      operator,
+      'boolean',
+      args.map(arg => checkType(termOf(arg, operation), ['boolean'], operation)),
+    ),
+  )
 
 function computed<T>(operator: string, operation: string, { term }: Numeric, other: unknown): Expr<T> {
   const args = operandsOf(checkType(term, numeric, operation), [other], operation)

@@ -14,7 +14,12 @@ class Lane<T> {
   /** Set once the item has arrived. */
   step: PromiseSettledResult<IteratorResult<T, void>> | undefined
 
-  constructor(readonly stream: AsyncIterator<T, void>, readonly onReady: () => void) { this.fetch() }
+  constructor(
+    readonly stream: AsyncIterator<T, void>,
+    readonly onReady: () => void,
+  ) {
+    this.fetch()
+  }
 
   fetch(): void {
     this.step = undefined
@@ -27,7 +32,8 @@ class Lane<T> {
 
 /** Reads several streams concurrently, and no faster than its consumer. A caller that stops early must abort the streams' requests. */
 export async function* fanOut<Part, T>(
-  parts: AsyncIterator<Part, void> | Iterator<Part, void>, open: (part: Part) => AsyncIterator<T, void>,
+  parts: AsyncIterator<Part, void> | Iterator<Part, void>,
+  open: (part: Part) => AsyncIterator<T, void>,
   { concurrency, keepsOrder, startsSmall }: FanOut,
 ): AsyncGenerator<T, void> {
   const lanes: Lane<T>[] = []
@@ -39,9 +45,16 @@ export async function* fanOut<Part, T>(
       if (hasMore && lanes.length < width) {
         const part = await parts.next()
         if (part.done === true) hasMore = false
-        else lanes.push(new Lane(open(part.value), () => { wake() }))
+        else
+          lanes.push(
+            new Lane(open(part.value), () => {
+              wake()
+            }),
+          )
       } else if (lane?.step === undefined) {
-        await new Promise<void>(resolve => { wake = resolve })
+        await new Promise<void>(resolve => {
+          wake = resolve
+        })
       } else if (lane.step.status === 'rejected') {
         throw lane.step.reason
       } else if (lane.step.value.done === true) {
@@ -54,6 +67,8 @@ export async function* fanOut<Part, T>(
       }
     }
   } finally {
-    Promise.resolve(parts.return?.()).catch((error: unknown) => { ignore(error, 'the consumer has left') })
+    Promise.resolve(parts.return?.()).catch((error: unknown) => {
+      ignore(error, 'the consumer has left')
+    })
   }
 }

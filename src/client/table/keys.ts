@@ -43,7 +43,8 @@ function datum({ type }: Column, cell: Cell): string {
 }
 
 export const lastTableIdKey = `t${orderedInteger(catalogId)}_n`
-export const catalogKey = (name: string): string => `t${orderedInteger(catalogId)}_m${Buffer.from(name).toString('latin1')}`
+export const catalogKey = (name: string): string =>
+  `t${orderedInteger(catalogId)}_m${Buffer.from(name).toString('latin1')}`
 
 /** The first string above all that start with `prefix`. Empty if there is none. */
 export function prefixEnd(prefix: string): string {
@@ -53,7 +54,10 @@ export function prefixEnd(prefix: string): string {
 }
 
 /** A half-open key range: [start, end). */
-export interface KeyRange { readonly start: string; readonly end: string }
+export interface KeyRange {
+  readonly start: string
+  readonly end: string
+}
 
 /** The keys of a table's rows, or of one of its indexes. */
 export class KeyOrder {
@@ -63,16 +67,24 @@ export class KeyOrder {
   /** The key is a single integer, which is stored without a type flag. */
   readonly isHandle: boolean
 
-  constructor({ id, primaryKey }: Schema, readonly index?: Index) {
+  constructor(
+    { id, primaryKey }: Schema,
+    readonly index?: Index,
+  ) {
     this.prefix = `t${orderedInteger(id)}${index === undefined ? '_r' : `_i${orderedInteger(index.id)}`}`
-    this.columns = [...new Set([...index?.columns ?? [], ...primaryKey])]
-    this.isHandle = index === undefined && primaryKey.length === 1 && ['integer', 'bigint'].includes(primaryKey[0]!.type)
+    this.columns = [...new Set([...(index?.columns ?? []), ...primaryKey])]
+    this.isHandle =
+      index === undefined && primaryKey.length === 1 && ['integer', 'bigint'].includes(primaryKey[0]!.type)
   }
 
-  get name(): string { return this.index?.name ?? 'primary' }
+  get name(): string {
+    return this.index?.name ?? 'primary'
+  }
 
   /** Encodes one column of the key. @param cell  must not be null if the key is an integer handle */
-  part(column: Column, cell: Cell): string { return this.isHandle ? orderedInteger(cell as number | bigint) : datum(column, cell) }
+  part(column: Column, cell: Cell): string {
+    return this.isHandle ? orderedInteger(cell as number | bigint) : datum(column, cell)
+  }
 
   keyOf(cellOf: (column: Column) => Cell): string {
     let key = this.prefix
@@ -88,7 +100,13 @@ export class KeyOrder {
 }
 
 /** A table with the keys of its rows and indexes. */
-export interface Layout extends Schema { readonly rows: KeyOrder; readonly entries: readonly KeyOrder[] }
+export interface Layout extends Schema {
+  readonly rows: KeyOrder
+  readonly entries: readonly KeyOrder[]
+}
 
-export const layoutOf = (schema: Schema): Layout =>
-  ({ ...schema, rows: new KeyOrder(schema), entries: schema.indexes.map(index => new KeyOrder(schema, index)) })
+export const layoutOf = (schema: Schema): Layout => ({
+  ...schema,
+  rows: new KeyOrder(schema),
+  entries: schema.indexes.map(index => new KeyOrder(schema, index)),
+})

@@ -5,21 +5,30 @@ import type { Chunk } from './result-chunks.js'
 import { compareCells, narrowed } from './values.js'
 import type { Cell, ColumnType } from './values.js'
 
-export interface SortOffset { readonly offset: number; readonly descending: boolean }
-
-export const comparatorOf = (keys: readonly SortOffset[]) => (left: readonly Cell[], right: readonly Cell[]): number => {
-  for (const { offset, descending } of keys) {
-    const order = compareCells(left[offset]!, right[offset]!)
-    if (order !== 0) return descending ? -order : order
-  }
-  return 0
+export interface SortOffset {
+  readonly offset: number
+  readonly descending: boolean
 }
+
+export const comparatorOf =
+  (keys: readonly SortOffset[]) =>
+  (left: readonly Cell[], right: readonly Cell[]): number => {
+    for (const { offset, descending } of keys) {
+      const order = compareCells(left[offset]!, right[offset]!)
+      if (order !== 0) return descending ? -order : order
+    }
+    return 0
+  }
 
 /** Collects rows, and keeps the first `limit` in an order. */
 export class Sorter {
   readonly #rows: Cell[][] = []
 
-  constructor(readonly keys: readonly SortOffset[], readonly limit: number, readonly rowsMax: number) {}
+  constructor(
+    readonly keys: readonly SortOffset[],
+    readonly limit: number,
+    readonly rowsMax: number,
+  ) {}
 
   add(rows: readonly Cell[][]): void {
     for (const row of rows) this.#rows.push(row)
@@ -36,17 +45,23 @@ export class Sorter {
 type Combine = (left: NonNullable<Cell>, right: NonNullable<Cell>) => Cell
 
 const addDoubles: Combine = (left, right) => (left as number) + (right as number)
-const addIntegers: Combine = (left, right) => typeof left === 'number' && typeof right === 'number' && Number.isSafeInteger(left + right)
-  ? left + right : narrowed(BigInt(left) + BigInt(right))
+const addIntegers: Combine = (left, right) =>
+  typeof left === 'number' && typeof right === 'number' && Number.isSafeInteger(left + right)
+    ? left + right
+    : narrowed(BigInt(left) + BigInt(right))
 
 /** One column of the stores' partial aggregates. */
-interface Part { readonly type: ColumnType; readonly combine: Combine; readonly cells: Cell[] }
+interface Part {
+  readonly type: ColumnType
+  readonly combine: Combine
+  readonly cells: Cell[]
+}
 
 function partsOf({ name, argument: { type } }: Aggregate<unknown>): Part[] {
   const count: Part = { type: 'integer', combine: addIntegers, cells: [] }
   const sum: Part = { type, combine: type === 'double' ? addDoubles : addIntegers, cells: [] }
   if (name === 'min' || name === 'max') {
-    return [{ type, combine: (left, right) => left < right === (name === 'min') ? left : right, cells: [] }]
+    return [{ type, combine: (left, right) => (left < right === (name === 'min') ? left : right), cells: [] }]
   }
   return name === 'avg' ? [sum, count] : [name === 'sum' ? sum : count]
 }
@@ -62,7 +77,11 @@ export class GroupMerger {
   readonly #keys: Cell[][]
   readonly #groups = new Map<Cell, number>()
 
-  constructor(readonly aggregates: readonly Aggregate<unknown>[], keyTypes: readonly ColumnType[], readonly groupsMax: number) {
+  constructor(
+    readonly aggregates: readonly Aggregate<unknown>[],
+    keyTypes: readonly ColumnType[],
+    readonly groupsMax: number,
+  ) {
     this.#parts = aggregates.map(partsOf)
     this.#keys = keyTypes.map(() => [])
     this.types = [...this.#parts.flat().map(({ type }) => type), ...keyTypes]
@@ -85,13 +104,20 @@ export class GroupMerger {
 
   /** The group keys, then the aggregates. */
   rows(): Cell[][] {
-    const columns = [...this.#keys, ...this.aggregates.map(({ name }, at) => {
-      const [{ cells }, counts] = this.#parts[at]! as [Part, Part?]
-      return Array.from({ length: this.#groups.size }, (_, group): Cell => {
-        const cell = cells[group] ?? null
-        return name === 'count' ? cell ?? 0 : counts === undefined || cell === null ? cell : Number(cell) / Number(counts.cells[group])
-      })
-    })]
+    const columns = [
+      ...this.#keys,
+      ...this.aggregates.map(({ name }, at) => {
+        const [{ cells }, counts] = this.#parts[at]! as [Part, Part?]
+        return Array.from({ length: this.#groups.size }, (_, group): Cell => {
+          const cell = cells[group] ?? null
+          return name === 'count'
+            ? (cell ?? 0)
+            : counts === undefined || cell === null
+              ? cell
+              : Number(cell) / Number(counts.cells[group])
+        })
+      }),
+    ]
     return Array.from({ length: this.#groups.size }, (_, group) => columns.map(cells => cells[group]!))
   }
 
@@ -108,4 +134,4 @@ export class GroupMerger {
 }
 
 /** Encodes a cell as part of a group key. A string gets a length prefix, so it cannot be confused with adjacent cells or with null. */
-const spelled = (cell: Cell): string => typeof cell === 'string' ? `${cell.length}:${cell}` : String(cell)
+const spelled = (cell: Cell): string => (typeof cell === 'string' ? `${cell.length}:${cell}` : String(cell))

@@ -14,7 +14,9 @@ import type { Term } from './term.js'
 import { describe, isRecord } from './values.js'
 
 export type Direction = 'asc' | 'desc'
-type Computed<Shape> = { -readonly [Name in keyof Shape]: Shape[Name] extends Expr<infer T> | Aggregate<infer T> ? T : never } & unknown
+type Computed<Shape> = {
+  -readonly [Name in keyof Shape]: Shape[Name] extends Expr<infer T> | Aggregate<infer T> ? T : never
+} & unknown
 type Picked<Row, Name extends keyof Row> = { [Each in Name]: Row[Each] } & unknown
 type Aggregates = Readonly<Record<string, Aggregate<unknown>>>
 
@@ -34,7 +36,10 @@ export interface QueryExplanation {
 
 /** The rows of a query. Nothing is read until you iterate, and leaving the loop cancels the rest. */
 export class QueryRows<Row> implements AsyncIterable<Row> {
-  constructor(protected readonly statement: Statement, protected readonly access: () => ReadAccess) {}
+  constructor(
+    protected readonly statement: Statement,
+    protected readonly access: () => ReadAccess,
+  ) {}
 
   /** Yields the rows in arrays, which is the fastest way to read many. No page is empty. */
   pages(options?: QueryOptions): AsyncGenerator<Row[], void, undefined> {
@@ -42,11 +47,13 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
   }
 
   /** Iterates over the rows with `for await`, with options. */
-  async* rows(options?: QueryOptions): AsyncGenerator<Row, void, undefined> {
+  async *rows(options?: QueryOptions): AsyncGenerator<Row, void, undefined> {
     for await (const page of this.pages(options)) yield* page
   }
 
-  [Symbol.asyncIterator](): AsyncGenerator<Row, void, undefined> { return this.rows() }
+  [Symbol.asyncIterator](): AsyncGenerator<Row, void, undefined> {
+    return this.rows()
+  }
 
   /** Returns all rows in one array. Set a limit unless you know that they are few. */
   async toArray(options?: QueryOptions): Promise<Row[]> {
@@ -56,11 +63,14 @@ export class QueryRows<Row> implements AsyncIterable<Row> {
   }
 
   /** @returns undefined if there is no row */
-  async first(options?: QueryOptions): Promise<Row | undefined> { return (await this.limit(1).toArray(options))[0] }
+  async first(options?: QueryOptions): Promise<Row | undefined> {
+    return (await this.limit(1).toArray(options))[0]
+  }
 
   /** Keeps the first rows. */
   limit(rows: number): QueryRows<Row> {
-    if (!Number.isSafeInteger(rows) || rows < 0) throw new InvalidArgumentError(`limit must be a whole number, not ${describe(rows)}`)
+    if (!Number.isSafeInteger(rows) || rows < 0)
+      throw new InvalidArgumentError(`limit must be a whole number, not ${describe(rows)}`)
     return new QueryRows({ ...this.statement, limit: Math.min(rows, this.statement.limit) }, this.access)
   }
 
@@ -103,24 +113,32 @@ export class Query<Row> extends QueryRows<Row> {
   /** Keeps only the named columns. */
   select<Name extends keyof Row & string>(...names: Name[]): Query<Picked<Row, Name>>
   /** Computes new columns. Later calls refer to these. */
-  select<Shape extends Readonly<Record<string, Expr<unknown>>>>(build: (row: Fields<Row>) => Shape): Query<Computed<Shape>>
+  select<Shape extends Readonly<Record<string, Expr<unknown>>>>(
+    build: (row: Fields<Row>) => Shape,
+  ): Query<Computed<Shape>>
   select(...args: unknown[]): Query<never> {
-    const fields = typeof args[0] !== 'function' ? this.#named(args)
-      : new Map(entriesOf(this.#built(args[0], 'select'), 'select').map(([name, given]) => [name, termOf(given, 'select')]))
+    const fields =
+      typeof args[0] !== 'function'
+        ? this.#named(args)
+        : new Map(
+            entriesOf(this.#built(args[0], 'select'), 'select').map(([name, given]) => [name, termOf(given, 'select')]),
+          )
     if (fields.size === 0) throw new InvalidArgumentError('select needs at least one column')
     return this.#with({ fields })
   }
 
   /** A further call breaks ties. Null is smallest, and text sorts by code point. Without it, rows come in no particular order. */
-  orderBy(key: keyof Row & string | ((row: Fields<Row>) => Expr<unknown>), direction: Direction = 'asc'): Query<Row> {
-    const term = typeof key === 'function' ? termOf(this.#built(key, 'orderBy'), 'orderBy') : this.#named([key]).get(key)!
+  orderBy(key: (keyof Row & string) | ((row: Fields<Row>) => Expr<unknown>), direction: Direction = 'asc'): Query<Row> {
+    const term =
+      typeof key === 'function' ? termOf(this.#built(key, 'orderBy'), 'orderBy') : this.#named([key]).get(key)!
     return this.#with({ orderBy: [...this.statement.orderBy, { term, descending: isDescending(direction) }] })
   }
 
   /** Overrides the choice of index. @param name  an index of the table, or `primary` */
   useIndex(name: string): Query<Row> {
     const names = ['primary', ...this.statement.layout.indexes.map(index => index.name)]
-    if (!names.includes(name)) throw new InvalidArgumentError(`there is no index ${describe(name)}; choose from ${names.join(', ')}`)
+    if (!names.includes(name))
+      throw new InvalidArgumentError(`there is no index ${describe(name)}; choose from ${names.join(', ')}`)
     return this.#with({ indexName: name })
   }
 
@@ -136,33 +154,47 @@ export class Query<Row> extends QueryRows<Row> {
 
   /** The number of rows. */
   async count(options?: QueryOptions): Promise<number> {
-    return (await this.#with<Row>({ orderBy: [] }).aggregate(() => ({ rows: count() })).first(options))!.rows
+    return (await this.#with<Row>({ orderBy: [] })
+      .aggregate(() => ({ rows: count() }))
+      .first(options))!.rows
   }
 
   #aggregated<Result>(fields: ReadonlyMap<string, Term>, build: unknown): AggregateQuery<Result> {
-    if (this.statement.orderBy.length > 0) throw new InvalidArgumentError('call orderBy after aggregate: grouping does not keep an order')
-    const aggregates = new Map(entriesOf(this.#built(build, 'aggregate'), 'aggregate').map(([name, given]) => {
-      if (fields.has(name)) throw new InvalidArgumentError(`${name} is both a group key and an aggregate: rename the aggregate`)
-      if (given instanceof Aggregate) return [name, given as Aggregate<unknown>]
-      throw new InvalidArgumentError(`${name} must be an aggregate such as count() or row.price.sum()`)
-    }))
-    if (fields.size + aggregates.size === 0) throw new InvalidArgumentError('aggregate needs at least one aggregate or group key')
+    if (this.statement.orderBy.length > 0)
+      throw new InvalidArgumentError('call orderBy after aggregate: grouping does not keep an order')
+    const aggregates = new Map(
+      entriesOf(this.#built(build, 'aggregate'), 'aggregate').map(([name, given]) => {
+        if (fields.has(name))
+          throw new InvalidArgumentError(`${name} is both a group key and an aggregate: rename the aggregate`)
+        if (given instanceof Aggregate) return [name, given as Aggregate<unknown>]
+        throw new InvalidArgumentError(`${name} must be an aggregate such as count() or row.price.sum()`)
+      }),
+    )
+    if (fields.size + aggregates.size === 0)
+      throw new InvalidArgumentError('aggregate needs at least one aggregate or group key')
     return new AggregateQuery({ ...this.statement, fields, aggregation: { aggregates, orderBy: [] } }, this.access)
   }
 
-  #with<Result>(changes: Partial<Statement>): Query<Result> { return new Query({ ...this.statement, ...changes }, this.access) }
+  #with<Result>(changes: Partial<Statement>): Query<Result> {
+    return new Query({ ...this.statement, ...changes }, this.access)
+  }
 
   #built(build: unknown, operation: string): unknown {
-    if (typeof build !== 'function') throw new InvalidArgumentError(`${operation} needs a function of the row, not ${describe(build)}`)
-    return (build as (row: object) => unknown)(Object.fromEntries([...this.statement.fields].map(([name, term]) => [name, new Expr(term)])))
+    if (typeof build !== 'function')
+      throw new InvalidArgumentError(`${operation} needs a function of the row, not ${describe(build)}`)
+    return (build as (row: object) => unknown)(
+      Object.fromEntries([...this.statement.fields].map(([name, term]) => [name, new Expr(term)])),
+    )
   }
 
   #named(names: readonly unknown[]): Map<string, Term> {
     const { fields } = this.statement
-    return new Map((names as string[]).map(name => {
-      if (!fields.has(name)) throw unknownField(name, [...fields.keys()])
-      return [name, fields.get(name)!]
-    }))
+    return new Map(
+      (names as string[]).map(name => {
+        if (!fields.has(name)) throw unknownField(name, [...fields.keys()])
+        return [name, fields.get(name)!]
+      }),
+    )
   }
 }
 
@@ -170,7 +202,8 @@ const unknownField = (name: unknown, known: readonly string[]): Error =>
   new InvalidArgumentError(`the query has no column ${describe(name)}; choose from ${known.join(', ')}`)
 
 function isDescending(direction: unknown): boolean {
-  if (direction !== 'asc' && direction !== 'desc') throw new InvalidArgumentError(`sort asc or desc, not ${describe(direction)}`)
+  if (direction !== 'asc' && direction !== 'desc')
+    throw new InvalidArgumentError(`sort asc or desc, not ${describe(direction)}`)
   return direction === 'desc'
 }
 

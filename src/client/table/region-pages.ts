@@ -33,11 +33,16 @@ export class RangeQueue {
   readonly #ranges: EngineRange[]
   #next = 0
 
-  constructor(ranges: readonly EngineRange[], readonly descending: boolean) {
+  constructor(
+    ranges: readonly EngineRange[],
+    readonly descending: boolean,
+  ) {
     this.#ranges = descending ? [...ranges].reverse() : [...ranges]
   }
 
-  get isEmpty(): boolean { return this.#next === this.#ranges.length }
+  get isEmpty(): boolean {
+    return this.#next === this.#ranges.length
+  }
 
   get place(): Place {
     const { start, end } = this.#ranges[this.#next]!
@@ -47,7 +52,11 @@ export class RangeQueue {
   /** The next ranges, cut to the region that holds `place`, and as many as fit into a request. They are in key order. */
   within({ startKey, endKey }: Region): EngineRange[] {
     const part: EngineRange[] = []
-    for (let at = this.#next, bytes = 0; at < this.#ranges.length && part.length < requestRangesMax && bytes < requestBoundBytesMax; at++) {
+    for (
+      let at = this.#next, bytes = 0;
+      at < this.#ranges.length && part.length < requestRangesMax && bytes < requestBoundBytesMax;
+      at++
+    ) {
       let { start, end } = this.#ranges[at]!
       if (compareBytes(start, startKey) < 0) start = startKey
       if (endKey.length > 0 && compareBytes(end, endKey) > 0) end = endKey
@@ -73,9 +82,13 @@ export class RangeQueue {
 }
 
 /** Splits the ranges by the regions that hold them now, in scan order. It looks up a region only when asked for the next part. */
-export async function* regionParts(run: Run, ranges: readonly EngineRange[], descending: boolean): AsyncGenerator<EngineRange[], void> {
+export async function* regionParts(
+  run: Run,
+  ranges: readonly EngineRange[],
+  descending: boolean,
+): AsyncGenerator<EngineRange[], void> {
   const { calls } = run.reads
-  for (const queue = new RangeQueue(ranges, descending); !queue.isEmpty;) {
+  for (const queue = new RangeQueue(ranges, descending); !queue.isEmpty; ) {
     const part = queue.within((await calls.router.locate(queue.place, run.reads.reading(run.deadline()))).region)
     queue.drop(part)
     yield part
@@ -87,12 +100,15 @@ export async function* regionParts(run: Run, ranges: readonly EngineRange[], des
  * @param growsTo  `scanRowsMax` doubles with each page up to this
  */
 export async function* pagesOf(
-  run: Run, given: QueryPlan, ranges: readonly EngineRange[], growsTo = 0,
+  run: Run,
+  given: QueryPlan,
+  ranges: readonly EngineRange[],
+  growsTo = 0,
 ): AsyncGenerator<readonly ResultChunk[], void> {
   let plan = given
-  for (const queue = new RangeQueue(ranges, plan.descending); !queue.isEmpty;) {
+  for (const queue = new RangeQueue(ranges, plan.descending); !queue.isEmpty; ) {
     let part: EngineRange[] = []
-    const { result, resume } = await request(run, plan, queue.place, region => part = queue.within(region), noRows)
+    const { result, resume } = await request(run, plan, queue.place, region => (part = queue.within(region)), noRows)
     const { chunks, tooLargeAt, splitKeys } = result
     if (splitKeys !== undefined) {
       yield* pagesOfParts(run, plan, part, splitKeys)
@@ -110,10 +126,18 @@ export async function* pagesOf(
 
 /** Reads the parts into which a store has divided a range, all at once and in no particular order. */
 function pagesOfParts(
-  run: Run, { partsMax = 1, ...plan }: QueryPlan, [range, ...others]: readonly EngineRange[], splitKeys: readonly Uint8Array[],
+  run: Run,
+  { partsMax = 1, ...plan }: QueryPlan,
+  [range, ...others]: readonly EngineRange[],
+  splitKeys: readonly Uint8Array[],
 ): AsyncGenerator<readonly ResultChunk[], void> {
   const parts = [range!.start, ...splitKeys].map((start, at) => ({ start, end: splitKeys[at] ?? range!.end }))
-  if (others.length > 0 || parts.length < 2 || parts.length > partsMax || parts.some(({ start, end }) => compareBytes(start, end) >= 0)) {
+  if (
+    others.length > 0 ||
+    parts.length < 2 ||
+    parts.length > partsMax ||
+    parts.some(({ start, end }) => compareBytes(start, end) >= 0)
+  ) {
     throw new RefusedError('its split keys do not divide the range of the request')
   }
   const open = (part: EngineRange) => pagesOf(run, { ...plan, isPart: true }, [part])
@@ -121,31 +145,53 @@ function pagesOfParts(
 }
 
 /** The result for rows that are not stored. Any store can compute it; `place` chooses one. */
-export async function resultOfRows(run: Run, plan: QueryPlan, place: Place, rows: PackedRows): Promise<readonly ResultChunk[]> {
+export async function resultOfRows(
+  run: Run,
+  plan: QueryPlan,
+  place: Place,
+  rows: PackedRows,
+): Promise<readonly ResultChunk[]> {
   const { chunks, tooLargeAt } = (await request(run, plan, place, () => [], rows)).result
   if (tooLargeAt !== undefined) throw tooLarge()
   return chunks
 }
 
-const tooLarge = (): Error => new InvalidArgumentError(`a result exceeds ${resultBytesMax} bytes and cannot be split: select fewer columns`)
+const tooLarge = (): Error =>
+  new InvalidArgumentError(`a result exceeds ${resultBytesMax} bytes and cannot be split: select fewer columns`)
 
 /** Retries until a store responds with a result, and resolves the locks in the way. */
 async function request(
-  run: Run, plan: QueryPlan, place: Place, rangesIn: (region: Region) => readonly EngineRange[], rows: PackedRows,
+  run: Run,
+  plan: QueryPlan,
+  place: Place,
+  rangesIn: (region: Region) => readonly EngineRange[],
+  rows: PackedRows,
 ): Promise<{ readonly result: QueryResult; readonly resume: Uint8Array | undefined }> {
   const { reads, keyspace, skipsCache } = run
   const [deadline, encoded] = [run.deadline(), encodePlan(plan)]
-  for (const backoff = reads.calls.backoff(); ;) {
+  for (const backoff = reads.calls.backoff(); ; ) {
     const settings = reads.reading(deadline)
     // Give an attempt more time: a busy store runs scans at a low priority, and another attempt would start from the beginning.
     const attemptMs = Math.max(settings.attemptMs ?? 0, Math.ceil(deadline.timeoutMs / 2))
-    const outcome = await reads.calls.router.call('Query', place, (context, { region }) => ({
-      context, at: reads.readAt(), keyspace, plan: encoded, rows, skipsCache,
-      bounds: rangesIn(region).flatMap(({ start, end }) => [start, end]),
-    }), { ...settings, attemptMs })
+    const outcome = await reads.calls.router.call(
+      'Query',
+      place,
+      (context, { region }) => ({
+        context,
+        at: reads.readAt(),
+        keyspace,
+        plan: encoded,
+        rows,
+        skipsCache,
+        bounds: rangesIn(region).flatMap(({ start, end }) => [start, end]),
+      }),
+      { ...settings, attemptMs },
+    )
     if (outcome.kind !== 'done') {
       const error = outcomeError(outcome)
-      throw error instanceof UnsupportedError ? new UnsupportedError('table queries: upgrade every store to this release') : error
+      throw error instanceof UnsupportedError
+        ? new UnsupportedError('table queries: upgrade every store to this release')
+        : error
     }
     const { errors, result, resume } = outcome.value
     if (errors.length > 0) {
@@ -154,7 +200,8 @@ async function request(
     }
     const decoded = decodeResult(result)
     if (!decoded.ok) throw new RefusedError(`its result is malformed: ${decoded.error}`)
-    if (decoded.value.failure !== undefined) throw new InvalidArgumentError(`an expression of the query failed: ${decoded.value.failure}`)
+    if (decoded.value.failure !== undefined)
+      throw new InvalidArgumentError(`an expression of the query failed: ${decoded.value.failure}`)
     return { result: decoded.value, resume }
   }
 }

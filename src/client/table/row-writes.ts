@@ -14,18 +14,33 @@ import { bytesOf, describe, toValue } from './values.js'
 /** A row would repeat a primary key, or the values of a unique index. Nothing of the call was written, and the transaction stays open. */
 export class DuplicateRowError extends KeyExistsError {
   /** @param index  the name of the unique index, or `primary` */
-  constructor(readonly table: string, readonly index: string, values: string, key: Uint8Array) {
+  constructor(
+    readonly table: string,
+    readonly index: string,
+    values: string,
+    key: Uint8Array,
+  ) {
     super(key)
     this.message = `table ${table} already has a row with ${values} (${index === 'primary' ? 'primary key' : `unique index ${index}`})`
   }
 }
 
 /** An insert has no `before`, and a delete no `after`. Both have the same primary key. */
-export interface RowChange { readonly before?: StoredRow; readonly after?: StoredRow }
+export interface RowChange {
+  readonly before?: StoredRow
+  readonly after?: StoredRow
+}
 
-interface Write { readonly key: Uint8Array; readonly value: Uint8Array | undefined }
+interface Write {
+  readonly key: Uint8Array
+  readonly value: Uint8Array | undefined
+}
 /** A key that must not exist yet. */
-interface Claim { readonly key: Uint8Array; readonly order: KeyOrder; readonly row: StoredRow }
+interface Claim {
+  readonly key: Uint8Array
+  readonly order: KeyOrder
+  readonly row: StoredRow
+}
 
 /** TiDB's value of an index entry. */
 export const present = Uint8Array.of(0x30)
@@ -65,8 +80,16 @@ export class RowWrites {
     const claims = [...this.#claims.values()]
     // Lock the keys, so that a pessimistic transaction reads the latest unique-index claims, and its commit does not fail on an entry
     // that changed after its start.
-    await txn.lock(this.#writes.map(({ key }) => key), options)
-    const taken = (await txn.batchGet(claims.map(({ key }) => key), options)).findIndex(value => value !== undefined)
+    await txn.lock(
+      this.#writes.map(({ key }) => key),
+      options,
+    )
+    const taken = (
+      await txn.batchGet(
+        claims.map(({ key }) => key),
+        options,
+      )
+    ).findIndex(value => value !== undefined)
     if (taken >= 0) throw this.#duplicate(claims[taken]!)
     bytes += access.bufferedBytes()
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
@@ -88,7 +111,9 @@ export class RowWrites {
   }
 
   #duplicate({ key, order, row }: Claim): DuplicateRowError {
-    const values = (order.index?.columns ?? order.columns).map(one => `${one.name} ${describe(toValue(one.type, row.get(one), one.name))}`)
+    const values = (order.index?.columns ?? order.columns).map(
+      one => `${one.name} ${describe(toValue(one.type, row.get(one), one.name))}`,
+    )
     return new DuplicateRowError(this.layout.name, order.name, values.join(', '), new Uint8Array(key))
   }
 }

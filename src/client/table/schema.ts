@@ -23,15 +23,26 @@ export type Flat<T> = { -readonly [Name in keyof T]: T[Name] } & unknown
 type NullableNames<Row> = { [Name in keyof Row]: null extends Row[Name] ? Name : never }[keyof Row]
 
 export type RowOf<Columns extends ColumnSpecs> = Flat<{
-  [Name in keyof Columns]: Columns[Name] extends `${infer Type extends ColumnType}?` ? ColumnValues[Type] | null
+  [Name in keyof Columns]: Columns[Name] extends `${infer Type extends ColumnType}?`
+    ? ColumnValues[Type] | null
     : ColumnValues[Columns[Name] & ColumnType]
 }>
 
 /** A row to insert. Nullable columns may be left out. */
 export type NewRow<Row> = Flat<Omit<Row, NullableNames<Row>> & Partial<Pick<Row, NullableNames<Row>>>>
 
-export interface Column { readonly name: string; readonly id: number; readonly type: ColumnType; readonly isNullable: boolean }
-export interface Index { readonly name: string; readonly id: number; readonly columns: readonly Column[]; readonly isUnique: boolean }
+export interface Column {
+  readonly name: string
+  readonly id: number
+  readonly type: ColumnType
+  readonly isNullable: boolean
+}
+export interface Index {
+  readonly name: string
+  readonly id: number
+  readonly columns: readonly Column[]
+  readonly isUnique: boolean
+}
 
 /** A checked definition, with the ids that the catalog has assigned. */
 export interface Schema {

@@ -59,14 +59,23 @@ export class Sources {
   readonly #ownKeys: readonly EngineRange[]
 
   /** @param own  the transaction's versions of the table's rows, in key order */
-  constructor(readonly run: Run, readonly statement: Statement, readonly path: AccessPath, readonly own: readonly OwnWrite[]) {
+  constructor(
+    readonly run: Run,
+    readonly statement: Statement,
+    readonly path: AccessPath,
+    readonly own: readonly OwnWrite[],
+  ) {
     this.#ownKeys = own.map(({ key }) => ({ start: engineKeyOf(key), end: engineKeyOf(nextKey(key)) }))
   }
 
   /** If the path has a direction, each page comes before all later ones in that order. Rows that were looked up are unsorted in a page. */
-  async* pages(plan: QueryPlan): Pages {
-    const { path, statement: { limit, aggregation, orderBy } } = this
-    const stopsEarly = limit < Infinity && aggregation === undefined && (orderBy.length === 0 || path.direction !== undefined)
+  async *pages(plan: QueryPlan): Pages {
+    const {
+      path,
+      statement: { limit, aggregation, orderBy },
+    } = this
+    const stopsEarly =
+      limit < Infinity && aggregation === undefined && (orderBy.length === 0 || path.direction !== undefined)
     yield* this.#ownPages(plan)
     const ranges = path.ranges.map(range => this.#engineRange(range))
     if (path.looksUpRows) yield* this.#lookedUp(plan, ranges, stopsEarly)
@@ -76,32 +85,53 @@ export class Sources {
   /** Lets stores divide a region among their workers. Each part has a result of its own, so that result must be small. */
   #divisible(plan: QueryPlan): QueryPlan {
     const last = plan.steps.at(-1)
-    const isSmall = last?.kind === 'aggregation' ? last.expressions.length === 0 : last?.kind === 'topN' && last.limit <= partRowsMax
+    const isSmall =
+      last?.kind === 'aggregation' ? last.expressions.length === 0 : last?.kind === 'topN' && last.limit <= partRowsMax
     return isSmall && this.path.direction === undefined ? { ...plan, partsMax: this.run.concurrency } : plan
   }
 
   #engineRange({ start, end }: KeyRange): EngineRange {
-    return { start: engineKeyOf(wireKeyOf(this.run.keyspace, start)), end: engineKeyOf(wireKeyOf(this.run.keyspace, end)) }
+    return {
+      start: engineKeyOf(wireKeyOf(this.run.keyspace, start)),
+      end: engineKeyOf(wireKeyOf(this.run.keyspace, end)),
+    }
   }
 
   #scanned(plan: QueryPlan, ranges: readonly EngineRange[], startsSmall: boolean): Pages {
     const { run, path } = this
-    return fanOut(regionParts(run, ranges, plan.descending), part => pagesOf(run, plan, part),
-      { concurrency: run.concurrency, keepsOrder: path.direction !== undefined, startsSmall })
+    return fanOut(regionParts(run, ranges, plan.descending), part => pagesOf(run, plan, part), {
+      concurrency: run.concurrency,
+      keepsOrder: path.direction !== undefined,
+      startsSmall,
+    })
   }
 
   /** Reads the index one page ahead, and the rows of that page from their regions concurrently. */
-  async* #lookedUp(plan: QueryPlan, ranges: readonly EngineRange[], stopsEarly: boolean): Pages {
+  async *#lookedUp(plan: QueryPlan, ranges: readonly EngineRange[], stopsEarly: boolean): Pages {
     const { run, statement, path } = this
     const { primaryKey, rows } = statement.layout
     const scanRowsMax = stopsEarly ? Math.min(lookUpRowsMax, Math.max(lookUpRowsMin, statement.limit)) : lookUpRowsMax
     const indexPlan = { ...lookUpPlan(statement, path), scanRowsMax }
-    const indexPages = fanOut(regionParts(run, ranges, indexPlan.descending), part => pagesOf(run, indexPlan, part, lookUpRowsMax),
-      { concurrency: 1, keepsOrder: true, startsSmall: false })
+    const indexPages = fanOut(
+      regionParts(run, ranges, indexPlan.descending),
+      part => pagesOf(run, indexPlan, part, lookUpRowsMax),
+      { concurrency: 1, keepsOrder: true, startsSmall: false },
+    )
     for await (const entries of indexPages) {
-      const keys = entries.map(chunk => checkedChunk(chunk, primaryKey.map(({ type }) => type))).flatMap(({ rows: length, columns }) =>
-        Array.from({ length }, (_, row) => rows.keyOf(column => columns[primaryKey.indexOf(column)]![row]!)))
-      const points = without(keys.sort().map(key => this.#engineRange({ start: key, end: `${key}\0` })), this.#ownKeys)
+      const keys = entries
+        .map(chunk =>
+          checkedChunk(
+            chunk,
+            primaryKey.map(({ type }) => type),
+          ),
+        )
+        .flatMap(({ rows: length, columns }) =>
+          Array.from({ length }, (_, row) => rows.keyOf(column => columns[primaryKey.indexOf(column)]![row]!)),
+        )
+      const points = without(
+        keys.sort().map(key => this.#engineRange({ start: key, end: `${key}\0` })),
+        this.#ownKeys,
+      )
       const found = this.#scanned(plan, points, false)
       if (path.direction === undefined) {
         yield* found
@@ -114,13 +144,18 @@ export class Sources {
   }
 
   /** The stores evaluate the plan for own rows too, so that expressions have a single implementation. */
-  async* #ownPages(plan: QueryPlan): Pages {
+  async *#ownPages(plan: QueryPlan): Pages {
     const rows = this.own.filter((write): write is Row => write.value !== undefined)
     for (let from = 0, to = 0; from < rows.length; from = to) {
       for (let bytes = 0; to < rows.length && to - from < ownRowsMax && bytes < ownBytesMax; to++) {
         bytes += rows[to]!.key.length + rows[to]!.value.length
       }
-      yield await resultOfRows(this.run, plan, { key: engineKeyOf(rows[from]!.key), isBefore: false }, PackedRows.of(rows.slice(from, to)))
+      yield await resultOfRows(
+        this.run,
+        plan,
+        { key: engineKeyOf(rows[from]!.key), isBefore: false },
+        PackedRows.of(rows.slice(from, to)),
+      )
     }
   }
 }

@@ -2,7 +2,10 @@ import type { Aggregate } from './expressions.js'
 import type { Layout } from './keys.js'
 import type { Term } from './term.js'
 
-export interface SortKey { readonly term: Term; readonly descending: boolean }
+export interface SortKey {
+  readonly term: Term
+  readonly descending: boolean
+}
 
 export interface Aggregation {
   /** The aggregates, by name. In the result they follow the group keys, which are the statement's fields. */

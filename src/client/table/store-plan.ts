@@ -12,7 +12,12 @@ import { bytesOf } from './values.js'
 import type { ColumnType } from './values.js'
 
 const valueTypes: Readonly<Record<ColumnType, ValueType>> = {
-  integer: 'integer', bigint: 'integer', boolean: 'integer', double: 'real', text: 'text', bytes: 'bytes',
+  integer: 'integer',
+  bigint: 'integer',
+  boolean: 'integer',
+  double: 'real',
+  text: 'text',
+  bytes: 'bytes',
 }
 /** The highest row limit for which the stores sort. Above it, they return every row and the client sorts. */
 const topRowsMax = 100_000
@@ -21,7 +26,10 @@ class PlanBuilder {
   readonly #steps: PlanStep[] = []
 
   /** @param columns  for an index, all columns of its key */
-  constructor(readonly order: KeyOrder, readonly columns: readonly Column[]) {}
+  constructor(
+    readonly order: KeyOrder,
+    readonly columns: readonly Column[],
+  ) {}
 
   expression(term: Term, rest: Partial<PlanExpression> = {}): PlanExpression {
     const nodes: PlanNode[] = []
@@ -36,7 +44,11 @@ class PlanBuilder {
 
   finish(descending: boolean): QueryPlan {
     const { index, isHandle, columns: key } = this.order
-    const columns = this.columns.map(column => ({ id: column.id, type: valueTypes[column.type], isHandle: isHandle && column === key[0] }))
+    const columns = this.columns.map(column => ({
+      id: column.id,
+      type: valueTypes[column.type],
+      isHandle: isHandle && column === key[0],
+    }))
     return { isIndex: index !== undefined, descending, columns, steps: this.#steps, scanRowsMax: 0 }
   }
 
@@ -45,7 +57,12 @@ class PlanBuilder {
     if (term.kind === 'column') {
       nodes.push({ kind: 'column', type, number: this.columns.indexOf(term.column) })
     } else if (term.kind === 'constant') {
-      nodes.push({ kind: 'constant', type, number: 0, value: term.cell === null ? undefined : bytesOf(String(term.cell)) })
+      nodes.push({
+        kind: 'constant',
+        type,
+        number: 0,
+        value: term.cell === null ? undefined : bytesOf(String(term.cell)),
+      })
     } else {
       for (const arg of term.args) this.#append(arg, nodes)
       nodes.push({ kind: 'call', type, number: term.args.length, signature: term.signature })
@@ -62,19 +79,25 @@ export function resultPlan(statement: Statement, path: AccessPath, isSorted: boo
   const order = path.looksUpRows ? layout.rows : path.order
   const needed = [...new Set(termsOf(statement).flatMap(columnsIn))]
   const foreign = needed.find(column => !layout.columns.includes(column))
-  if (foreign !== undefined) throw new InvalidArgumentError(`the query on ${layout.name} uses column ${foreign.name} of another table`)
+  if (foreign !== undefined)
+    throw new InvalidArgumentError(`the query on ${layout.name} uses column ${foreign.name} of another table`)
   const plan = new PlanBuilder(order, order.index === undefined ? needed : order.columns)
   plan.add('filter', conditions)
   if (aggregation !== undefined) {
     const aggregates = [...aggregation.aggregates.values()].flatMap(({ name, argument }) =>
-      (name === 'avg' ? ['sum', 'count'] : [name]).map(aggregate => plan.expression(argument, { aggregate })))
+      (name === 'avg' ? ['sum', 'count'] : [name]).map(aggregate => plan.expression(argument, { aggregate })),
+    )
     plan.add('aggregation', [...fields.values()], { aggregates })
     return plan.finish(false)
   }
-  plan.add('projection', [...fields.values(), ...isSorted ? orderBy.map(({ term }) => term) : []])
+  plan.add('projection', [...fields.values(), ...(isSorted ? orderBy.map(({ term }) => term) : [])])
   if (isSorted && limit <= topRowsMax) {
-    const expressions = orderBy.map(({ term, descending }, at): PlanExpression =>
-      ({ nodes: [{ kind: 'column', type: valueTypes[term.type], number: fields.size + at }], descending }))
+    const expressions = orderBy.map(
+      ({ term, descending }, at): PlanExpression => ({
+        nodes: [{ kind: 'column', type: valueTypes[term.type], number: fields.size + at }],
+        descending,
+      }),
+    )
     plan.add('topN', [], { expressions, limit })
   } else if (!isSorted && limit < 2 ** 32) {
     plan.add('limit', [], { limit })
@@ -85,7 +108,10 @@ export function resultPlan(statement: Statement, path: AccessPath, isSorted: boo
 /** The plan that finds the primary keys of the rows to look up. */
 export function lookUpPlan({ layout, conditions }: Statement, { order, direction }: AccessPath): QueryPlan {
   const plan = new PlanBuilder(order, order.columns)
-  plan.add('filter', conditions.filter(condition => columnsIn(condition).every(column => order.columns.includes(column))))
+  plan.add(
+    'filter',
+    conditions.filter(condition => columnsIn(condition).every(column => order.columns.includes(column))),
+  )
   plan.add('projection', layout.primaryKey.map(columnTerm))
   return plan.finish(direction === 'desc')
 }

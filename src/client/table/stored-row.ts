@@ -16,7 +16,9 @@ export class StoredRow {
   /** @throws InvalidArgumentError */
   static decode(stored: Uint8Array): StoredRow {
     const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.length)
-    const foreign = (): never => { throw new InvalidArgumentError('a key of the table holds a value that is not one of its rows') }
+    const foreign = (): never => {
+      throw new InvalidArgumentError('a key of the table holds a value that is not one of its rows')
+    }
     if (bytes.length < headerBytes || bytes[0] !== version) foreign()
     const [idBytes, endBytes] = (bytes[1]! & 1) === 1 ? [4, 4] : [1, 2]
     const count = bytes.readUInt16LE(2)
@@ -27,7 +29,7 @@ export class StoredRow {
     for (let at = 0, start = 0; at < count; at++) {
       const end = bytes.readUIntLE(endsAt + at * endBytes, endBytes)
       if (end < start || end > data.length) foreign()
-      row.#values.set(bytes.readUIntLE(headerBytes + at * idBytes, idBytes), data.slice(start, start = end))
+      row.#values.set(bytes.readUIntLE(headerBytes + at * idBytes, idBytes), data.slice(start, (start = end)))
     }
     return row
   }
@@ -42,7 +44,11 @@ export class StoredRow {
 
   set({ id, type }: Column, cell: Cell): void {
     if (cell === null) this.#values.delete(id)
-    else this.#values.set(id, typeof cell === 'string' ? cell : type === 'double' ? orderedDouble(cell as number) : compactInteger(cell))
+    else
+      this.#values.set(
+        id,
+        typeof cell === 'string' ? cell : type === 'double' ? orderedDouble(cell as number) : compactInteger(cell),
+      )
   }
 
   encode(): Uint8Array {
@@ -55,7 +61,7 @@ export class StoredRow {
     let at = bytes.writeUInt32LE(ids.length, 2)
     let end = 0
     for (const id of ids) at = bytes.writeUIntLE(id, at, idBytes)
-    for (const id of ids) at = bytes.writeUIntLE(end += this.#values.get(id)!.length, at, endBytes)
+    for (const id of ids) at = bytes.writeUIntLE((end += this.#values.get(id)!.length), at, endBytes)
     bytes.write(data, at, 'latin1')
     return bytes
   }

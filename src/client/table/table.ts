@@ -21,7 +21,9 @@ import type { Cell } from './values.js'
  * one only in nullable columns.
  */
 export async function openTable<const Columns extends ColumnSpecs, const Key extends keyof Columns & string>(
-  client: KarstClient, definition: TableDefinition<Columns, Key>, options: ReadOptions = {},
+  client: KarstClient,
+  definition: TableDefinition<Columns, Key>,
+  options: ReadOptions = {},
 ): Promise<Table<RowOf<Columns>, Key>> {
   const declared = checkDefinition(definition as unknown as TableDefinition)
   return new Table(client, layoutOf(await client.transact(txn => register(txn, declared), options)))
@@ -44,7 +46,9 @@ export class Table<Row, Key extends keyof Row> {
     this.#keyspace = Snapshot.accessOf(client.snapshot()).keyspace
   }
 
-  get name(): string { return this.#layout.name }
+  get name(): string {
+    return this.#layout.name
+  }
 
   /** Adds one row or many. If any of them is invalid or a duplicate (DuplicateRowError), none is added. */
   async insert(txn: Transaction, rows: NewRow<Row> | readonly NewRow<Row>[], options?: LockOptions): Promise<void> {
@@ -77,15 +81,23 @@ export class Table<Row, Key extends keyof Row> {
    * Sets the given columns of a row. The primary key cannot change.
    * @returns the new row, or undefined if no row has this primary key
    */
-  async update(txn: Transaction, key: Pick<Row, Key>, changes: Partial<Omit<Row, Key>>, options?: LockOptions): Promise<Row | undefined> {
+  async update(
+    txn: Transaction,
+    key: Pick<Row, Key>,
+    changes: Partial<Omit<Row, Key>>,
+    options?: LockOptions,
+  ): Promise<Row | undefined> {
     const values = this.#known(changes, 'the changes')
-    const cells = this.#layout.columns.filter(({ name }) => ownValue(values, name) !== undefined)
+    const cells = this.#layout.columns
+      .filter(({ name }) => ownValue(values, name) !== undefined)
       .map(column => [column, this.#cellOf(column, values)] as const)
     const change = await this.#change(txn, key, options, stored => {
       const [before, after] = [StoredRow.decode(stored), StoredRow.decode(stored)]
       for (const [column, cell] of cells) {
         if (this.#layout.primaryKey.includes(column) && cell !== before.get(column)) {
-          throw new InvalidArgumentError(`${column.name} is in the primary key of table ${this.name}: delete the row and insert a new one`)
+          throw new InvalidArgumentError(
+            `${column.name} is in the primary key of table ${this.name}: delete the row and insert a new one`,
+          )
         }
         after.set(column, cell)
       }
@@ -96,7 +108,7 @@ export class Table<Row, Key extends keyof Row> {
 
   /** @returns false if no row has this primary key */
   async delete(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<boolean> {
-    return await this.#change(txn, key, options, stored => ({ before: StoredRow.decode(stored) })) !== undefined
+    return (await this.#change(txn, key, options, stored => ({ before: StoredRow.decode(stored) }))) !== undefined
   }
 
   /**
@@ -109,7 +121,10 @@ export class Table<Row, Key extends keyof Row> {
   }
 
   #change(
-    txn: Transaction, key: unknown, options: LockOptions | undefined, changeOf: (stored: Uint8Array) => RowChange,
+    txn: Transaction,
+    key: unknown,
+    options: LockOptions | undefined,
+    changeOf: (stored: Uint8Array) => RowChange,
   ): Promise<RowChange | undefined> {
     const [access, rowKey] = [this.#writable(txn), this.#keyOf(key)]
     return inTurn(txn, async () => {
@@ -121,10 +136,15 @@ export class Table<Row, Key extends keyof Row> {
   }
 
   #accessOf(source: unknown): ReadAccess {
-    const access = source instanceof Transaction ? Transaction.accessOf(source) : source instanceof Snapshot && Snapshot.accessOf(source)
+    const access =
+      source instanceof Transaction
+        ? Transaction.accessOf(source)
+        : source instanceof Snapshot && Snapshot.accessOf(source)
     if (access === false) throw new InvalidArgumentError('the first argument must be a Transaction or a Snapshot')
     if (access.keyspace !== this.#keyspace) {
-      throw new InvalidArgumentError(`table ${this.name} was opened in keyspace ${this.#keyspace}, not in keyspace ${access.keyspace}`)
+      throw new InvalidArgumentError(
+        `table ${this.name} was opened in keyspace ${this.#keyspace}, not in keyspace ${access.keyspace}`,
+      )
     }
     return access
   }
@@ -147,12 +167,15 @@ export class Table<Row, Key extends keyof Row> {
   }
 
   #keyOf(key: unknown): Uint8Array {
-    if (!isRecord(key)) throw new InvalidArgumentError(`a primary key must be an object of its columns, not ${describe(key)}`)
+    if (!isRecord(key))
+      throw new InvalidArgumentError(`a primary key must be an object of its columns, not ${describe(key)}`)
     return bytesOf(this.#layout.rows.keyOf(column => this.#cellOf(column, key)))
   }
 
   #rowOf(row: StoredRow): Row {
-    return Object.fromEntries(this.#layout.columns.map(column => [column.name, toValue(column.type, row.get(column), column.name)])) as Row
+    return Object.fromEntries(
+      this.#layout.columns.map(column => [column.name, toValue(column.type, row.get(column), column.name)]),
+    ) as Row
   }
 }
 

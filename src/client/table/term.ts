@@ -5,15 +5,27 @@ import type { Column } from './schema.js'
 import { isString, toCell } from './values.js'
 import type { Cell, ColumnType } from './values.js'
 
-interface Typed { readonly type: ColumnType; readonly size: number; readonly depth: number }
-export type Term = Typed & (
-  | { readonly kind: 'column'; readonly column: Column }
-  | { readonly kind: 'constant'; readonly cell: Cell }
-  /** `operator` is the function's name without its type, such as `EQ`. */
-  | { readonly kind: 'call'; readonly operator: string; readonly signature: string; readonly args: readonly Term[] })
+interface Typed {
+  readonly type: ColumnType
+  readonly size: number
+  readonly depth: number
+}
+export type Term = Typed &
+  (
+    | { readonly kind: 'column'; readonly column: Column }
+    | { readonly kind: 'constant'; readonly cell: Cell }
+    /** `operator` is the function's name without its type, such as `EQ`. */
+    | { readonly kind: 'call'; readonly operator: string; readonly signature: string; readonly args: readonly Term[] }
+  )
 
 export const columnTerm = (column: Column): Term => ({ kind: 'column', type: column.type, column, size: 1, depth: 1 })
-export const constantTerm = (type: ColumnType, cell: Cell): Term => ({ kind: 'constant', type, cell, size: 1, depth: 1 })
+export const constantTerm = (type: ColumnType, cell: Cell): Term => ({
+  kind: 'constant',
+  type,
+  cell,
+  size: 1,
+  depth: 1,
+})
 
 /** @throws LimitExceededError */
 export function callTerm(operator: string, type: ColumnType, args: readonly Term[], signature = operator): Term {
@@ -25,7 +37,7 @@ export function callTerm(operator: string, type: ColumnType, args: readonly Term
   return { kind: 'call', type, operator, signature, args, size, depth }
 }
 
-export const kindName = (type: ColumnType): string => type === 'double' ? 'Real' : isString(type) ? 'String' : 'Int'
+export const kindName = (type: ColumnType): string => (type === 'double' ? 'Real' : isString(type) ? 'String' : 'Int')
 
 /** A call of the variant of `operator` for the type of the first argument. */
 export const typedCall = (operator: string, type: ColumnType, args: readonly Term[]): Term =>
@@ -33,12 +45,15 @@ export const typedCall = (operator: string, type: ColumnType, args: readonly Ter
 
 export function asDouble(term: Term): Term {
   if (term.type === 'double') return term
-  return term.kind === 'constant' ? constantTerm('double', Number(term.cell)) : callTerm('CastIntAsReal', 'double', [term])
+  return term.kind === 'constant'
+    ? constantTerm('double', Number(term.cell))
+    : callTerm('CastIntAsReal', 'double', [term])
 }
 
 /** A program's value as an operand next to a term of this type. Any number may stand next to an integer. */
 export function literal(value: unknown, beside: ColumnType, operation: string): Term {
-  if (value === null) throw new InvalidArgumentError(`${operation} with null is never true: use isNull() or isNotNull()`)
+  if (value === null)
+    throw new InvalidArgumentError(`${operation} with null is never true: use isNull() or isNotNull()`)
   const type = beside === 'integer' && typeof value === 'number' && !Number.isSafeInteger(value) ? 'double' : beside
   return constantTerm(type, toCell(type, value, `the operand of ${operation}`))
 }

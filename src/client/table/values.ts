@@ -23,8 +23,12 @@ export type Value = ColumnValues[ColumnType] | null
 export type Cell = number | bigint | string | null
 
 const expected: Readonly<Record<ColumnType, string>> = {
-  integer: 'a safe integer', bigint: 'a bigint of at most 64 bits', double: 'a finite number', text: 'a well-formed string',
-  bytes: 'a Uint8Array', boolean: 'a boolean',
+  integer: 'a safe integer',
+  bigint: 'a bigint of at most 64 bits',
+  double: 'a finite number',
+  text: 'a well-formed string',
+  bytes: 'a Uint8Array',
+  boolean: 'a boolean',
 }
 export const isColumnType = (name: string): name is ColumnType => Object.hasOwn(expected, name)
 export const isString = (type: ColumnType): boolean => type === 'text' || type === 'bytes'
@@ -32,14 +36,19 @@ export const isString = (type: ColumnType): boolean => type === 'text' || type =
 const nonAscii = /[\u0080-\uffff]/
 const loneSurrogate = /\p{Surrogate}/u
 
-export const latin1Of = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
+export const latin1Of = (bytes: Uint8Array): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
 export const bytesOf = (latin1: string): Buffer => Buffer.from(latin1, 'latin1')
-export const narrowed = (value: bigint): number | bigint => Number.isSafeInteger(Number(value)) ? Number(value) : value
+export const narrowed = (value: bigint): number | bigint =>
+  Number.isSafeInteger(Number(value)) ? Number(value) : value
 
 /** @param what  names the value in an error @throws InvalidArgumentError */
 export function toCell(type: ColumnType, value: unknown, what: string): NonNullable<Cell> {
   // Adding 0 turns -0 into 0, so that equal numbers have equal keys.
-  if (typeof value === 'number' && (type === 'integer' ? Number.isSafeInteger(value) : type === 'double' && Number.isFinite(value))) {
+  if (
+    typeof value === 'number' &&
+    (type === 'integer' ? Number.isSafeInteger(value) : type === 'double' && Number.isFinite(value))
+  ) {
     return value + 0
   }
   if (typeof value === 'string' && type === 'text') {
@@ -59,7 +68,8 @@ export function toValue(type: ColumnType, cell: Cell, name: string): Value {
     return type === 'bytes' ? new Uint8Array(bytesOf(cell)) : nonAscii.test(cell) ? bytesOf(cell).toString() : cell
   }
   if (type === 'bigint') return BigInt(cell)
-  if (typeof cell === 'bigint') throw new InvalidArgumentError(`${name} is ${cell}, which is not a safe integer: use a bigint column`)
+  if (typeof cell === 'bigint')
+    throw new InvalidArgumentError(`${name} is ${cell}, which is not a safe integer: use a bigint column`)
   if (!Number.isFinite(cell)) throw new InvalidArgumentError(`${name} is beyond the range of a double`)
   return type === 'boolean' ? cell !== 0 : cell
 }

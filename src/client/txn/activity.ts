@@ -10,9 +10,13 @@ export class Activity {
   }
 
   /** When the transaction became idle; undefined while an operation is running. */
-  get idleSinceMs(): number | undefined { return this.#running > 0 ? undefined : this.#usedAtMs }
+  get idleSinceMs(): number | undefined {
+    return this.#running > 0 ? undefined : this.#usedAtMs
+  }
 
-  readonly touch = (): void => { this.#usedAtMs = this.#clock.nowMs }
+  readonly touch = (): void => {
+    this.#usedAtMs = this.#clock.nowMs
+  }
 
   async during<T>(operation: () => Promise<T>): Promise<T> {
     this.#running++
@@ -25,7 +29,7 @@ export class Activity {
   }
 
   /** Counts the fetch of each page of a scan as an operation. */
-  async* pages<T>(pages: AsyncIterator<T, void>): AsyncGenerator<T, void, undefined> {
+  async *pages<T>(pages: AsyncIterator<T, void>): AsyncGenerator<T, void, undefined> {
     for (;;) {
       const page = await this.during(() => pages.next())
       if (page.done === true) return

@@ -1,6 +1,8 @@
 import { ignore } from '../../common/assert.js'
 
-interface Hold { readonly onClose: (() => void) | undefined }
+interface Hold {
+  readonly onClose: (() => void) | undefined
+}
 
 /**
  * The work that `client.close()` waits for: background tasks (commits of secondary keys, lock resolution, rollbacks) and operations
@@ -12,11 +14,17 @@ export class Background {
   #tasks = 0
   #onIdle: (() => void)[] = []
 
-  constructor(tasksMax = 1_024) { this.#tasksMax = tasksMax }
+  constructor(tasksMax = 1_024) {
+    this.#tasksMax = tasksMax
+  }
 
-  get isIdle(): boolean { return this.#tasks === 0 && this.#holds.size === 0 }
+  get isIdle(): boolean {
+    return this.#tasks === 0 && this.#holds.size === 0
+  }
   /** The task limit is reached, so a caller that adds a task now should wait for that task. */
-  get isFull(): boolean { return this.#tasks > this.#tasksMax }
+  get isFull(): boolean {
+    return this.#tasks > this.#tasksMax
+  }
 
   /** @returns when the task has ended; never rejects */
   run(task: () => Promise<unknown>): Promise<void> {
@@ -47,11 +55,17 @@ export class Background {
     }
   }
 
-  interrupt(): void { for (const { onClose } of [...this.#holds]) onClose?.() }
+  interrupt(): void {
+    for (const { onClose } of [...this.#holds]) onClose?.()
+  }
 
   /** Resolves when nothing is running, including tasks that other tasks have started meanwhile. */
   drained(): Promise<void> {
-    return this.isIdle ? Promise.resolve() : new Promise(resolve => { this.#onIdle.push(resolve) })
+    return this.isIdle
+      ? Promise.resolve()
+      : new Promise(resolve => {
+          this.#onIdle.push(resolve)
+        })
   }
 
   #notify(): void {

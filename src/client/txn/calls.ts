@@ -48,7 +48,7 @@ const savingMsMin = 10
 const pdIsSilent = 'PD did not return a timestamp'
 /** Only these requests can decide a transaction, so only their unknown outcomes are tracked. The others are retried like reads. */
 const deciding: ReadonlySet<TxnRpc> = new Set<TxnRpc>(['KvPrewrite', 'KvCommit'])
-const kindOf = (name: TxnRpc): CallKind => deciding.has(name) ? 'idempotentWrite' : 'read'
+const kindOf = (name: TxnRpc): CallKind => (deciding.has(name) ? 'idempotentWrite' : 'read')
 
 /** Sends transactional requests to the regions of their keys, within a deadline. */
 export class TxnCalls {
@@ -66,14 +66,22 @@ export class TxnCalls {
     this.#waits = new Waits(parts.env, parts.aborts)
   }
 
-  get nowMs(): number { return this.router.nowMs }
-  get aborts(): AbortWatch { return this.#parts.aborts }
+  get nowMs(): number {
+    return this.router.nowMs
+  }
+  get aborts(): AbortWatch {
+    return this.#parts.aborts
+  }
 
   /** An estimate of PD's time, from the last timestamp. It is too low if there has been none, or if PD's clock has jumped since. */
-  get about(): Ts { return this.#last + (BigInt(Math.floor(this.nowMs - this.#lastAtMs)) << tsLogicalBits) as Ts }
+  get about(): Ts {
+    return (this.#last + (BigInt(Math.floor(this.nowMs - this.#lastAtMs)) << tsLogicalBits)) as Ts
+  }
 
   /** The time since the last timestamp arrived. */
-  get sampleAgeMs(): number { return this.#last === tsZero ? Infinity : this.nowMs - this.#lastAtMs }
+  get sampleAgeMs(): number {
+    return this.#last === tsZero ? Infinity : this.nowMs - this.#lastAtMs
+  }
 
   /** Records a timestamp that PD has just issued. */
   observe(ts: Ts): void {
@@ -83,25 +91,34 @@ export class TxnCalls {
   }
 
   /** Whether any store could save time by obtaining a timestamp. */
-  get isPdFar(): boolean { return (this.#parts.pd.path?.roundTripMs ?? 0) >= savingMsMin || this.#parts.prefersStoreTimestamps === true }
+  get isPdFar(): boolean {
+    return (this.#parts.pd.path?.roundTripMs ?? 0) >= savingMsMin || this.#parts.prefersStoreTimestamps === true
+  }
 
   /** Whether letting this store obtain a timestamp saves enough time, compared with the client's own round trip to PD. */
   isShortcut(storeId: StoreId): boolean {
     const [ownMs, storeMs] = [this.#parts.pd.path?.roundTripMs ?? 0, this.router.pool.pdRoundTripMs(storeId)]
-    return this.#parts.prefersStoreTimestamps === true ? storeMs < Infinity : ownMs - storeMs >= Math.max(savingMsMin, ownMs / 4)
+    return this.#parts.prefersStoreTimestamps === true
+      ? storeMs < Infinity
+      : ownMs - storeMs >= Math.max(savingMsMin, ownMs / 4)
   }
 
   /** Whether `isShortcut` holds for the leaders of all these wire keys, as far as the cache knows them. */
   isShortcutFor(keys: readonly Uint8Array[]): boolean {
-    return this.isPdFar && keys.every(key => {
-      const leader = this.router.find({ key: engineKeyOf(key), isBefore: false })?.leader
-      return leader !== undefined && this.isShortcut(leader.storeId)
-    })
+    return (
+      this.isPdFar &&
+      keys.every(key => {
+        const leader = this.router.find({ key: engineKeyOf(key), isBefore: false })?.leader
+        return leader !== undefined && this.isShortcut(leader.storeId)
+      })
+    )
   }
 
   /** An estimate of PD's time, based on a timestamp that is at most a second old. */
   async recent(deadline: Deadline): Promise<Ts> {
-    return this.#last !== tsZero && this.nowMs - this.#lastAtMs <= recentMs ? this.about : await this.timestamp(deadline)
+    return this.#last !== tsZero && this.nowMs - this.#lastAtMs <= recentMs
+      ? this.about
+      : await this.timestamp(deadline)
   }
 
   deadline(timeoutMs: number, signal?: AbortSignal, latestMs = Infinity, priority?: Priority): Deadline {
@@ -109,7 +126,11 @@ export class TxnCalls {
   }
 
   /** @throws AbortedError, TimeoutError */
-  settings(kind: CallKind, { atMs, timeoutMs: given, signal, priority }: Deadline, obstacle = 'no time was left'): CallSettings {
+  settings(
+    kind: CallKind,
+    { atMs, timeoutMs: given, signal, priority }: Deadline,
+    obstacle = 'no time was left',
+  ): CallSettings {
     if (signal?.aborted) throw new AbortedError({ cause: signal.reason })
     const timeoutMs = Math.ceil(atMs - this.nowMs)
     if (timeoutMs <= 0) throw new TimeoutError(given, obstacle)
@@ -123,11 +144,18 @@ export class TxnCalls {
   }
 
   /** Sends a request to the region of the wire key `key`. */
-  ask<N extends TxnRpc>(name: N, key: Uint8Array, build: Build<N>, deadline: Deadline, readFrom?: ReadSource): Promise<Responses[N]> {
+  ask<N extends TxnRpc>(
+    name: N,
+    key: Uint8Array,
+    build: Build<N>,
+    deadline: Deadline,
+    readFrom?: ReadSource,
+  ): Promise<Responses[N]> {
     return new Promise((resolve, reject) => {
       const settings = this.reading(deadline, readFrom, kindOf(name))
       this.router.request(name, { key: engineKeyOf(key), isBefore: false }, build, settings, outcome =>
-        outcome.kind === 'done' ? resolve(outcome.value) : reject(outcomeError(outcome)))
+        outcome.kind === 'done' ? resolve(outcome.value) : reject(outcomeError(outcome)),
+      )
     })
   }
 
@@ -142,12 +170,25 @@ export class TxnCalls {
 
   /** Like `batch`, but ignores the responses. For cleanup that another client can finish. */
   each<N extends TxnRpc>(
-    name: N, keys: readonly Uint8Array[], request: (context: RequestContext, keys: readonly Uint8Array[]) => Requests[N],
+    name: N,
+    keys: readonly Uint8Array[],
+    request: (context: RequestContext, keys: readonly Uint8Array[]) => Requests[N],
     deadline: Deadline,
   ): Promise<void> {
-    return this.batch({
-      name, keys, valueBytes: () => 0, request: (context, part) => request(context, part.map(at => keys[at]!)), take: part => part.length,
-    }, deadline)
+    return this.batch(
+      {
+        name,
+        keys,
+        valueBytes: () => 0,
+        request: (context, part) =>
+          request(
+            context,
+            part.map(at => keys[at]!),
+          ),
+        take: part => part.length,
+      },
+      deadline,
+    )
   }
 
   /** A new timestamp from PD. */
@@ -167,15 +208,16 @@ export class TxnCalls {
   async safePoint(deadline: Deadline): Promise<Ts> {
     this.settings('read', deadline)
     const request = (): Promise<GcStatus> => this.#parts.pd.getGcStatus()
-    const status = await this.within(request(), deadline, pdIsSilent)
-      .catch((error: unknown) => this.#retryAtPd(error, 'no safe point', request, deadline))
+    const status = await this.within(request(), deadline, pdIsSilent).catch((error: unknown) =>
+      this.#retryAtPd(error, 'no safe point', request, deadline),
+    )
     return status.safePoint
   }
 
   /** The PD client gives up after the client's timeout, and an operation may have a longer one. */
   async #retryAtPd<T>(first: unknown, what: string, request: () => Promise<T>, deadline: Deadline): Promise<T> {
     if (!(first instanceof PdUnavailableError)) throw first
-    for (const backoff = this.backoff(); ;) {
+    for (const backoff = this.backoff(); ; ) {
       try {
         await this.pause(backoff.nextMs('pd'), deadline, pdIsSilent)
         return await this.within(request(), deadline, pdIsSilent)
@@ -187,9 +229,13 @@ export class TxnCalls {
   }
 
   /** See Waits.within. */
-  within<T>(work: Promise<T>, deadline: Deadline, obstacle: string): Promise<T> { return this.#waits.within(work, deadline, obstacle) }
+  within<T>(work: Promise<T>, deadline: Deadline, obstacle: string): Promise<T> {
+    return this.#waits.within(work, deadline, obstacle)
+  }
 
-  backoff(): Backoff { return new Backoff(this.env.random, this.router.retries) }
+  backoff(): Backoff {
+    return new Backoff(this.env.random, this.router.retries)
+  }
 
   /** @param obstacle  what the caller waits for, reported if the deadline expires */
   async pause(ms: number, deadline: Deadline, obstacle: string): Promise<void> {

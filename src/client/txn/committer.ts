@@ -89,11 +89,14 @@ export class Committer {
     this.#plan = plan
     this.#locking = plan.mutations.filter(({ op }) => op !== 'CheckNotExists').map(({ key }) => key)
     this.#prewritten = this.#locking
-    const isSmall = this.#locking.length <= asyncKeysMax && this.#locking.reduce((sum, key) => sum + key.length, 0) <= asyncKeyBytesMax
+    const isSmall =
+      this.#locking.length <= asyncKeysMax &&
+      this.#locking.reduce((sum, key) => sum + key.length, 0) <= asyncKeyBytesMax
     // CheckNotExists leaves no lock or record. A resolver would commit an async commit whose check failed, and a repeated one-phase
     // prewrite could fail the check after its first copy has committed.
     const mayDecideEarly = isSmall && this.#locking.length === plan.mutations.length
-    this.#isAsync = plan.asyncCommit && mayDecideEarly && plan.mutations.every(({ value }) => value.length <= asyncValueBytesMax)
+    this.#isAsync =
+      plan.asyncCommit && mayDecideEarly && plan.mutations.every(({ value }) => value.length <= asyncValueBytesMax)
     this.#tryOnePc = plan.onePc && mayDecideEarly
     this.#secondaries = this.#isAsync ? this.#locking.filter(key => !equalBytes(key, plan.primary)) : undefined
   }
@@ -127,7 +130,8 @@ export class Committer {
       if (this.#isAsync || this.#tryOnePc) {
         this.#obtainsTs = this.#plan.minCommitTs === undefined && this.#calls.isShortcutFor(this.#locking)
         if (this.#obtainsTs) this.#calls.router.counts.add('client_store_timestamps_total')
-        this.#minCommitTs = this.#plan.minCommitTs ?? tsNext(this.#obtainsTs ? this.#plan.startTs : await this.#calls.timestamp(deadline))
+        this.#minCommitTs =
+          this.#plan.minCommitTs ?? tsNext(this.#obtainsTs ? this.#plan.startTs : await this.#calls.timestamp(deadline))
       } else this.#minCommitTs = tsNext(this.#plan.startTs)
       const refusal = await this.#prewrite(deadline)
       if (refusal !== undefined) return await this.#giveUp(refusal, deadline)
@@ -137,7 +141,7 @@ export class Committer {
     }
     if (this.#onePcCommitTs !== tsZero) return this.#onePcCommitTs
     if (this.#locking.length === 0) return this.#plan.startTs
-    if (!this.#isAsync) return await this.#committedInOnePhase(deadline) ?? await this.#commitPrimary(deadline)
+    if (!this.#isAsync) return (await this.#committedInOnePhase(deadline)) ?? (await this.#commitPrimary(deadline))
     await this.#commitLater(this.#locking, this.#asyncCommitTs)
     return this.#asyncCommitTs
   }
@@ -149,15 +153,22 @@ export class Committer {
     const { mutations } = this.#plan
     const backoff = this.#calls.backoff()
     const granted: Uint8Array[] = []
-    for (let wanted: readonly Mutation[] = mutations; wanted.length > 0;) {
+    for (let wanted: readonly Mutation[] = mutations; wanted.length > 0; ) {
       if (this.#parts.isClosed()) throw new ClosedError()
       const round = wanted
       const left: Mutation[] = []
       const locks: LockInfo[] = []
       let refusal: KeyError | undefined
       const shape = {
-        name: 'KvPrewrite' as const, keys: round.map(({ key }) => key), valueBytes: (at: number) => round[at]!.value.length,
-        request: (context: RequestContext, part: readonly number[]) => this.#request(context, part.map(at => round[at]!), deadline),
+        name: 'KvPrewrite' as const,
+        keys: round.map(({ key }) => key),
+        valueBytes: (at: number) => round[at]!.value.length,
+        request: (context: RequestContext, part: readonly number[]) =>
+          this.#request(
+            context,
+            part.map(at => round[at]!),
+            deadline,
+          ),
         take: (part: readonly number[], answer: Responses['KvPrewrite']): number => {
           for (const error of answer.errors) {
             const lock = lockOf(error)
@@ -182,7 +193,11 @@ export class Committer {
       if (refusal !== undefined) return refusal
       const rival = this.#rivalIn(locks, granted.length > 0)
       // On the first encounter, only back off briefly.
-      if (rival !== undefined && backoff.times('lock') > 0 && await this.#parts.resolver.clearDead([rival], deadline) !== undefined) {
+      if (
+        rival !== undefined &&
+        backoff.times('lock') > 0 &&
+        (await this.#parts.resolver.clearDead([rival], deadline)) !== undefined
+      ) {
         this.#prewritten = granted
         return { kind: 'Locked', lock: rival }
       }
@@ -217,9 +232,22 @@ export class Committer {
     else if (this.#askedOnePc) this.#isCut = true
     const hasPrimary = this.#secondaries !== undefined && mutations.some(({ key }) => equalBytes(key, primary))
     return {
-      context, mutations, primary, startTs, forUpdateTs, tryOnePc, skipConstraintCheck: false, isRetryRequest: false, assertionLevel: 'Off',
-      generation: 0n, lockTtl: ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs), txnSize: BigInt(this.#locking.length),
-      minCommitTs: this.#minCommitTs, obtainsTs: this.#obtainsTs, maxCommitTs: this.#obtainsTs ? tooLow : tsZero, txnSource: 0n,
+      context,
+      mutations,
+      primary,
+      startTs,
+      forUpdateTs,
+      tryOnePc,
+      skipConstraintCheck: false,
+      isRetryRequest: false,
+      assertionLevel: 'Off',
+      generation: 0n,
+      lockTtl: ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs),
+      txnSize: BigInt(this.#locking.length),
+      minCommitTs: this.#minCommitTs,
+      obtainsTs: this.#obtainsTs,
+      maxCommitTs: this.#obtainsTs ? tooLow : tsZero,
+      txnSource: 0n,
       waitMs: (this.#hotKeys?.size ?? 0) > 0 ? queueMsWithin(deadline, this.#calls.nowMs) : undefined,
       secondaries: tryOnePc || this.#secondaries === undefined ? undefined : hasPrimary ? this.#secondaries : [],
     }
@@ -240,7 +268,9 @@ export class Committer {
   }
 
   #undetermined(error: KarstError): CommitUndeterminedError {
-    return new CommitUndeterminedError(this.#plan.startTs, userKey(this.#plan.primary), causeOf(error).message, { cause: error })
+    return new CommitUndeterminedError(this.#plan.startTs, userKey(this.#plan.primary), causeOf(error).message, {
+      cause: error,
+    })
   }
 
   /**
@@ -268,27 +298,57 @@ export class Committer {
   async #committedInOnePhase(deadline: Deadline): Promise<Ts | undefined> {
     if (!this.#isCut) return undefined
     const { startTs, primary } = this.#plan
-    const { commitTs } = await this.#calls.ask('KvCheckTxnStatus', primary, context => ({
-      context, primary, lockTs: startTs, callerStartTs: tsZero, currentTs: startTs, rollbackIfNotExist: false, forceSyncCommit: false,
-      resolvingPessimisticLock: false, verifyIsPrimary: false,
-    }), deadline).catch((error: unknown) => { throw error instanceof KarstError ? this.#undetermined(error) : error })
+    const { commitTs } = await this.#calls
+      .ask(
+        'KvCheckTxnStatus',
+        primary,
+        context => ({
+          context,
+          primary,
+          lockTs: startTs,
+          callerStartTs: tsZero,
+          currentTs: startTs,
+          rollbackIfNotExist: false,
+          forceSyncCommit: false,
+          resolvingPessimisticLock: false,
+          verifyIsPrimary: false,
+        }),
+        deadline,
+      )
+      .catch((error: unknown) => {
+        throw error instanceof KarstError ? this.#undetermined(error) : error
+      })
     return commitTs === tsZero ? undefined : commitTs
   }
 
   async #commitPrimary(deadline: Deadline): Promise<Ts> {
     const { startTs, primary } = this.#plan
-    const places = this.#locking.length <= togetherMax ? this.#locking.map(key => ({ key, engineKey: engineKeyOf(key) })) : []
+    const places =
+      this.#locking.length <= togetherMax ? this.#locking.map(key => ({ key, engineKey: engineKeyOf(key) })) : []
     for (;;) {
       let together: readonly Uint8Array[] = [primary]
       try {
         const commitTs = await this.#calls.timestamp(deadline)
-        const { errors: [error] } = await this.#calls.ask('KvCommit', primary, (context, { region }) => {
-          together = places.length === 0 ? [primary] : places.filter(place => regionContains(region, place.engineKey)).map(({ key }) => key)
-          return { context, keys: together, startTs, commitTs }
-        }, deadline)
+        const {
+          errors: [error],
+        } = await this.#calls.ask(
+          'KvCommit',
+          primary,
+          (context, { region }) => {
+            together =
+              places.length === 0
+                ? [primary]
+                : places.filter(place => regionContains(region, place.engineKey)).map(({ key }) => key)
+            return { context, keys: together, startTs, commitTs }
+          },
+          deadline,
+        )
         if (error === undefined) {
           const done = new Set(together)
-          await this.#commitLater(this.#locking.filter(key => !done.has(key)), commitTs)
+          await this.#commitLater(
+            this.#locking.filter(key => !done.has(key)),
+            commitTs,
+          )
           return commitTs
         }
         // A reader has pushed the lock's minimum commit timestamp, so retry with a new one.
@@ -307,19 +367,33 @@ export class Committer {
     if (keys.length === 0) return
     const { startTs } = this.#plan
     const { background } = this.#parts
-    const done = background.run(() => this.#calls.each('KvCommit', keys, (context, part) => ({ context, startTs, commitTs, keys: part }),
-      this.#afterwards()))
+    const done = background.run(() =>
+      this.#calls.each(
+        'KvCommit',
+        keys,
+        (context, part) => ({ context, startTs, commitTs, keys: part }),
+        this.#afterwards(),
+      ),
+    )
     if (background.isFull) await done
   }
 
   /** The deadline for background cleanup. Reusing a short commit timeout would leave locks behind. */
-  #afterwards(): Deadline { return this.#calls.deadline(Math.max(afterwardsMsMin, this.#plan.ttlMs)) }
+  #afterwards(): Deadline {
+    return this.#calls.deadline(Math.max(afterwardsMsMin, this.#plan.ttlMs))
+  }
 
   #rollBack(): void {
     const { startTs } = this.#plan
     if (this.#prewritten.length === 0) return
-    void this.#parts.background.run(() => this.#calls.each('KvBatchRollback', this.#prewritten, (context, keys) =>
-      ({ context, startTs, keys }), this.#afterwards()))
+    void this.#parts.background.run(() =>
+      this.#calls.each(
+        'KvBatchRollback',
+        this.#prewritten,
+        (context, keys) => ({ context, startTs, keys }),
+        this.#afterwards(),
+      ),
+    )
   }
 }
 

@@ -28,6 +28,11 @@ export function checkPut(key: Uint8Array, valueBytes: number): void {
 const extraLockBytes = { optimistic: 0, pessimistic: tsBytes, flushed: 20 } as const
 
 /** Rejects a value that does not fit into a raft entry together with its lock, which contains the primary key. */
-export function checkLockedPut(key: Uint8Array, valueBytes: number, primary: Uint8Array, kind: keyof typeof extraLockBytes): void {
+export function checkLockedPut(
+  key: Uint8Array,
+  valueBytes: number,
+  primary: Uint8Array,
+  kind: keyof typeof extraLockBytes,
+): void {
   check(key, valueBytes, entryBytes(key, lockBytes + primary.length + extraLockBytes[kind]))
 }

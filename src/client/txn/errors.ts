@@ -21,8 +21,13 @@ export abstract class RetryableTxnError extends KarstError {
 export class WriteConflictError extends RetryableTxnError {
   override readonly name = 'WriteConflictError'
   /** @param conflictCommitTs  0 if the other transaction has not committed yet */
-  constructor(readonly key: Uint8Array, readonly startTs: bigint, readonly conflictCommitTs: bigint) {
-    const what = conflictCommitTs === 0n ? 'is being changed by another transaction' : `was changed at ${conflictCommitTs}`
+  constructor(
+    readonly key: Uint8Array,
+    readonly startTs: bigint,
+    readonly conflictCommitTs: bigint,
+  ) {
+    const what =
+      conflictCommitTs === 0n ? 'is being changed by another transaction' : `was changed at ${conflictCommitTs}`
     super('WriteConflict', `${keyText(key)} ${what}; this transaction began at ${startTs}: run it again`)
   }
 }
@@ -37,7 +42,10 @@ export interface DeadlockEdge {
 export class DeadlockError extends RetryableTxnError {
   override readonly name = 'DeadlockError'
   /** @param circle  the cycle, starting with this transaction; each waits for the next */
-  constructor(readonly key: Uint8Array, readonly circle: readonly DeadlockEdge[]) {
+  constructor(
+    readonly key: Uint8Array,
+    readonly circle: readonly DeadlockEdge[],
+  ) {
     const text = circle.map(edge => `${edge.txn} waits for ${keyText(edge.key)}`).join(', ')
     super('Deadlock', `deadlock on ${keyText(key)} (${text}): run it again`)
   }
@@ -46,7 +54,10 @@ export class DeadlockError extends RetryableTxnError {
 /** The transaction lost its locks: they expired and another transaction rolled it back, or they were lost with a leader. */
 export class TxnLostError extends RetryableTxnError {
   override readonly name = 'TxnLostError'
-  constructor(readonly startTs: bigint, reason: string) {
+  constructor(
+    readonly startTs: bigint,
+    reason: string,
+  ) {
     super('TxnLost', `transaction ${startTs} was rolled back by another transaction (${reason}): run it again`)
   }
 }
@@ -54,28 +65,39 @@ export class TxnLostError extends RetryableTxnError {
 /** Another transaction held the lock for longer than this call could wait. This transaction stays open, without the lock. */
 export class LockTimeoutError extends KarstError {
   override readonly name = 'LockTimeoutError'
-  constructor(readonly key: Uint8Array, readonly heldBy: bigint, readonly waitMs: number) {
-    super('LockTimeout', `${keyText(key)} is locked by transaction ${heldBy}${waitMs > 0 ? `, still after ${waitMs} ms` : ''}`)
+  constructor(
+    readonly key: Uint8Array,
+    readonly heldBy: bigint,
+    readonly waitMs: number,
+  ) {
+    super(
+      'LockTimeout',
+      `${keyText(key)} is locked by transaction ${heldBy}${waitMs > 0 ? `, still after ${waitMs} ms` : ''}`,
+    )
   }
 }
 
 /** `insert` found that the key already exists. */
 export class KeyExistsError extends KarstError {
   override readonly name = 'KeyExistsError'
-  constructor(readonly key: Uint8Array) { super('KeyExists', `${keyText(key)} exists`) }
+  constructor(readonly key: Uint8Array) {
+    super('KeyExists', `${keyText(key)} exists`)
+  }
 }
 
 export type TxnEnd = 'committed' | 'rolled back' | 'forgotten' | 'being committed' | 'undetermined'
 
 const endTexts: Partial<Record<TxnEnd, string>> = {
   forgotten: 'the transaction was rolled back because it was idle for longer than its idleMs',
-  undetermined: 'the outcome of the transaction\'s commit is unknown: pass its CommitUndeterminedError to fateOf',
+  undetermined: "the outcome of the transaction's commit is unknown: pass its CommitUndeterminedError to fateOf",
 }
 
 /** An operation on a transaction that has ended. */
 export class TxnEndedError extends KarstError {
   override readonly name = 'TxnEndedError'
-  constructor(readonly end: TxnEnd) { super('TxnEnded', endTexts[end] ?? `the transaction is ${end}: begin another`) }
+  constructor(readonly end: TxnEnd) {
+    super('TxnEnded', endTexts[end] ?? `the transaction is ${end}: begin another`)
+  }
 }
 
 /** Identifies a transaction for `client.fateOf`, also in another process. */
@@ -87,35 +109,49 @@ export interface TxnTicket {
 /** The commit request was sent, but its outcome is unknown. `client.fateOf(error)` returns the outcome, deciding it if needed. */
 export class CommitUndeterminedError extends UndeterminedError implements TxnTicket {
   override readonly name = 'CommitUndeterminedError'
-  constructor(readonly startTs: bigint, readonly primary: Uint8Array, reason: string, options?: ErrorOptions) {
+  constructor(
+    readonly startTs: bigint,
+    readonly primary: Uint8Array,
+    reason: string,
+    options?: ErrorOptions,
+  ) {
     super(`commit of transaction ${startTs}: ${reason}; call fateOf(error) for the outcome`, options)
   }
 }
 
 type Locked = Extract<KeyError, { kind: 'Locked' }>
-export const lockOf = (error: KeyError): LockInfo | undefined => (error as Locked).kind === 'Locked' ? (error as Locked).lock : undefined
+export const lockOf = (error: KeyError): LockInfo | undefined =>
+  (error as Locked).kind === 'Locked' ? (error as Locked).lock : undefined
 
 /** Converts a key error that a retry of the same request cannot fix into the error for the caller. */
 export function txnErrorOf(error: KeyError, startTs: Ts): KarstError {
   switch (error.kind) {
     case 'WriteConflict':
-      return error.reason === 'SelfRolledBack' ? new TxnLostError(startTs, 'its locks had expired')
+      return error.reason === 'SelfRolledBack'
+        ? new TxnLostError(startTs, 'its locks had expired')
         : new WriteConflictError(userKey(error.key), startTs, error.conflictCommitTs)
-    case 'Locked': return new WriteConflictError(userKey(error.lock.key), startTs, 0n)
-    case 'AlreadyExist': return new KeyExistsError(userKey(error.key))
+    case 'Locked':
+      return new WriteConflictError(userKey(error.lock.key), startTs, 0n)
+    case 'AlreadyExist':
+      return new KeyExistsError(userKey(error.key))
     case 'Deadlock': {
       const first = { txn: startTs, waitsFor: error.lock.lockVersion, key: userKey(error.lock.key) }
       const others = error.waitChain.map(edge => ({ txn: edge.txn, waitsFor: edge.waitForTxn, key: userKey(edge.key) }))
       return new DeadlockError(first.key, [first, ...others])
     }
-    case 'TxnNotFound': case 'TxnLockNotFound': return new TxnLostError(startTs, 'its locks are gone')
-    case 'Committed': return new KarstError('Refused', `transaction ${startTs} was already committed at ${error.commitTs}`)
+    case 'TxnNotFound':
+    case 'TxnLockNotFound':
+      return new TxnLostError(startTs, 'its locks are gone')
+    case 'Committed':
+      return new KarstError('Refused', `transaction ${startTs} was already committed at ${error.commitTs}`)
     case 'Abort':
       if (error.reason === 'PessimisticLockNotFound' || error.reason === 'PessimisticLockRolledBack') {
         return new TxnLostError(startTs, `the lock on ${keyText(userKey(error.key))} is gone (${error.detail})`)
       }
-      if (error.reason === 'InvalidMaxTsUpdate') return new InvalidArgumentError(`a timestamp ahead of the cluster's time: ${error.detail}`)
+      if (error.reason === 'InvalidMaxTsUpdate')
+        return new InvalidArgumentError(`a timestamp ahead of the cluster's time: ${error.detail}`)
       return new KarstError('Refused', `${error.reason}: ${error.detail}`)
-    default: return new KarstError('Refused', `the store returned ${error.kind}`)
+    default:
+      return new KarstError('Refused', `the store returned ${error.kind}`)
   }
 }

@@ -26,8 +26,14 @@ export interface Unstarted {
 }
 
 /** The read's fallback timestamp. An older store ignores `obtainsTs` and reads the latest version, which has no side effect there. */
-const at: Requests['KvGet']['at'] =
-  { ts: tsMax, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
+const at: Requests['KvGet']['at'] = {
+  ts: tsMax,
+  isolation: 'SI',
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+}
 
 /** The outcome of the first read. `done` is its response, if that is complete and was read at the timestamp of `reads`. */
 interface Tried<N extends 'KvGet' | 'KvScan'> {
@@ -51,25 +57,39 @@ export class FirstRead implements Reads {
   }
 
   async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
-    const { reads, done } = await this.#try('KvGet', { key: engineKeyOf(key), isBefore: false }, deadline,
-      context => ({ context: isExplained ? explaining(context) : context, at, keys: [key], obtainsTs: true }))
+    const { reads, done } = await this.#try('KvGet', { key: engineKeyOf(key), isBefore: false }, deadline, context => ({
+      context: isExplained ? explaining(context) : context,
+      at,
+      keys: [key],
+      obtainsTs: true,
+    }))
     return done === undefined ? await reads.get(key, deadline, isExplained) : foundIn(done.value)
   }
 
   async batchGet(keys: readonly Uint8Array[], deadline: Deadline): Promise<(Uint8Array | undefined)[]> {
-    const fits = keys.length > 0 && keys.length <= requestKeysMax && keys.reduce((sum, key) => sum + key.length, 0) <= requestBytesMax
+    const fits =
+      keys.length > 0 &&
+      keys.length <= requestKeysMax &&
+      keys.reduce((sum, key) => sum + key.length, 0) <= requestBytesMax
     if (!fits) return await (await this.#owner.start(deadline)).batchGet(keys, deadline)
-    const { reads, done } = await this.#try('KvGet', { key: engineKeyOf(keys[0]!), isBefore: false }, deadline,
-      (context, route) => keys.every(key => route.holds(key)) ? { context, at, keys, obtainsTs: true } : undefined)
+    const { reads, done } = await this.#try(
+      'KvGet',
+      { key: engineKeyOf(keys[0]!), isBefore: false },
+      deadline,
+      (context, route) => (keys.every(key => route.holds(key)) ? { context, at, keys, obtainsTs: true } : undefined),
+    )
     const values = done === undefined ? [] : valuesIn(done.value, keys)
     return values.concat(await reads.batchGet(keys.slice(values.length), deadline))
   }
 
-  async* pages(range: PageRange, deadline: () => Deadline): AsyncGenerator<Row[], void, undefined> {
+  async *pages(range: PageRange, deadline: () => Deadline): AsyncGenerator<Row[], void, undefined> {
     const first = deadline()
-    const { reads, done }: Tried<'KvScan'> = compareBytes(range.start, range.end) >= 0 ? { reads: await this.#owner.start(first) }
-      : await this.#try('KvScan', placeOf(range), first,
-        (context, route) => extend(scanRequest(context, route, at, range), { obtainsTs: true }))
+    const { reads, done }: Tried<'KvScan'> =
+      compareBytes(range.start, range.end) >= 0
+        ? { reads: await this.#owner.start(first) }
+        : await this.#try('KvScan', placeOf(range), first, (context, route) =>
+            extend(scanRequest(context, route, at, range), { obtainsTs: true }),
+          )
     let isFirst = done === undefined
     const next = (): Deadline => {
       const own = isFirst ? first : deadline()
@@ -79,7 +99,12 @@ export class FirstRead implements Reads {
     yield* reads.pages(range, next, done && pageOf(done.value, done.route))
   }
 
-  async #try<N extends 'KvGet' | 'KvScan'>(name: N, place: Place, deadline: Deadline, build: Build<N>): Promise<Tried<N>> {
+  async #try<N extends 'KvGet' | 'KvScan'>(
+    name: N,
+    place: Place,
+    deadline: Deadline,
+    build: Build<N>,
+  ): Promise<Tried<N>> {
     const calls = this.#calls
     const { leader } = await calls.router.locate(place, calls.settings('read', deadline))
     if (leader === undefined || !calls.isShortcut(leader.storeId)) return { reads: await this.#owner.start(deadline) }

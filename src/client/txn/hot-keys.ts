@@ -15,7 +15,9 @@ export class HotKeys {
   readonly #lastLocks = new Map<string, LockInfo>()
   readonly #hot = new Set<string>()
 
-  get size(): number { return this.#hot.size }
+  get size(): number {
+    return this.#hot.size
+  }
 
   /** Records the locks that blocked a request. @returns one of them that is on a hot key */
   add(locks: readonly LockInfo[]): LockInfo | undefined {

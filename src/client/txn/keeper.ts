@@ -27,14 +27,19 @@ export interface LockHolder {
 
 /** The LockUser of a commit in progress, which is never idle and learns its outcome from the stores. */
 export const committing: LockUser = {
-  idleSinceMs: () => undefined, idleMsMax: Infinity, onLost: () => undefined, onForgotten: () => undefined, onClosed: () => undefined,
+  idleSinceMs: () => undefined,
+  idleMsMax: Infinity,
+  onLost: () => undefined,
+  onForgotten: () => undefined,
+  onClosed: () => undefined,
 }
 
 const lookMs = 500
 const heartbeatMsMax = 5_000
 
 /** A lock's TTL counts from the start timestamp, so the time since then is added. */
-export const ttlFrom = (startedAtMs: number, nowMs: number, ttlMs: number): bigint => BigInt(Math.ceil(nowMs - startedAtMs + ttlMs))
+export const ttlFrom = (startedAtMs: number, nowMs: number, ttlMs: number): bigint =>
+  BigInt(Math.ceil(nowMs - startedAtMs + ttlMs))
 
 /** Sends heartbeats for transactions that hold locks, and rolls back idle ones. One timer serves all of them. */
 export class Keeper {
@@ -44,9 +49,13 @@ export class Keeper {
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(calls: TxnCalls) { this.#calls = calls }
+  constructor(calls: TxnCalls) {
+    this.#calls = calls
+  }
 
-  get size(): number { return this.#kept.size }
+  get size(): number {
+    return this.#kept.size
+  }
 
   keep(txn: LockHolder): void {
     if (this.#isClosed) return txn.user.onClosed()
@@ -54,7 +63,9 @@ export class Keeper {
     this.#timer ??= this.#calls.env.setTimer(lookMs, this.#look)
   }
 
-  leave(txn: LockHolder): void { this.#kept.delete(txn) }
+  leave(txn: LockHolder): void {
+    this.#kept.delete(txn)
+  }
 
   readonly #look = (): void => {
     this.#timer = undefined
@@ -67,7 +78,9 @@ export class Keeper {
         user.onForgotten()
       } else if (nowMs - heartbeatAtMs >= Math.min(heartbeatMsMax, txn.ttlMs / 3)) {
         this.#kept.set(txn, nowMs)
-        this.#heartbeat(txn).catch((error: unknown) => { ignore(error, 'the next heartbeat comes soon') })
+        this.#heartbeat(txn).catch((error: unknown) => {
+          ignore(error, 'the next heartbeat comes soon')
+        })
       }
     }
     if (this.#kept.size > 0) this.#timer = this.#calls.env.setTimer(lookMs, this.#look)
@@ -76,8 +89,12 @@ export class Keeper {
   async #heartbeat(txn: LockHolder): Promise<void> {
     const { startTs, primary, ttlMs, startedAtMs } = txn
     const adviseLockTtl = ttlFrom(startedAtMs, this.#calls.nowMs, ttlMs)
-    const { errors } = await this.#calls.ask('KvTxnHeartBeat', primary, context =>
-      ({ context, primary, startTs, adviseLockTtl, minCommitTs: 0n as Ts }), this.#calls.deadline(ttlMs))
+    const { errors } = await this.#calls.ask(
+      'KvTxnHeartBeat',
+      primary,
+      context => ({ context, primary, startTs, adviseLockTtl, minCommitTs: 0n as Ts }),
+      this.#calls.deadline(ttlMs),
+    )
     if (errors.length > 0 && this.#kept.delete(txn)) txn.user.onLost()
   }
 

@@ -14,7 +14,10 @@ export function inTxnMode(key: Uint8Array): Uint8Array {
 /** @throws InvalidArgumentError, LimitExceededError */
 export const toTxnKey = (keyspace: number, input: Bytes): Uint8Array => inTxnMode(toWireKey(keyspace, input))
 
-export function toTxnRange(keyspace: number, range: KeyRangeInput): { readonly start: Uint8Array; readonly end: Uint8Array } {
+export function toTxnRange(
+  keyspace: number,
+  range: KeyRangeInput,
+): { readonly start: Uint8Array; readonly end: Uint8Array } {
   const { start, end } = toWireRange(keyspace, range)
   return { start: inTxnMode(start), end: inTxnMode(end) }
 }

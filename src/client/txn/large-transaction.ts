@@ -85,20 +85,34 @@ export class LargeTransaction {
     this.#flushBytes = options.flushBytes ?? flushBytesDefault
   }
 
-  get isOpen(): boolean { return this.#end === undefined }
+  get isOpen(): boolean {
+    return this.#end === undefined
+  }
   /** How the transaction ended; undefined while it can still take locks, which includes the commit. */
-  get #left(): TxnEnd | undefined { return this.#end === 'being committed' ? undefined : this.#end }
+  get #left(): TxnEnd | undefined {
+    return this.#end === 'being committed' ? undefined : this.#end
+  }
 
   // ---- writes ----
 
   /** @throws the error that ended the transaction, which may come from an earlier write */
   async put(key: TxnKeyInput, value: Bytes): Promise<void> {
-    await this.#write(key, toBytes(value, 'a value'), (wire, bytes) => { this.#buffer.put(wire, bytes) })
+    await this.#write(key, toBytes(value, 'a value'), (wire, bytes) => {
+      this.#buffer.put(wire, bytes)
+    })
   }
 
-  delete(key: TxnKeyInput): Promise<void> { return this.#write(key, emptyBytes, wire => { this.#buffer.delete(wire) }) }
+  delete(key: TxnKeyInput): Promise<void> {
+    return this.#write(key, emptyBytes, wire => {
+      this.#buffer.delete(wire)
+    })
+  }
 
-  async #write(key: TxnKeyInput, value: Uint8Array, write: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
+  async #write(
+    key: TxnKeyInput,
+    value: Uint8Array,
+    write: (key: Uint8Array, value: Uint8Array) => void,
+  ): Promise<void> {
     this.#check()
     if (this.#services.isClosed()) throw new ClosedError()
     const wire = toTxnKey(this.#services.keyspace, key)
@@ -131,16 +145,23 @@ export class LargeTransaction {
       const wire = keys.map(key => toTxnKey(this.#services.keyspace, key))
       const own = wire.map(key => this.#own(key))
       const deadline = this.#deadline(options)
-      const values = await (await this.#at(deadline)).batchGet(wire.filter((_, at) => own[at] === undefined), deadline)
+      const values = await (await this.#at(deadline)).batchGet(
+        wire.filter((_, at) => own[at] === undefined),
+        deadline,
+      )
       let next = 0
-      return own.map(entry => entry === undefined ? values[next++] : valueOf(entry))
+      return own.map(entry => (entry === undefined ? values[next++] : valueOf(entry)))
     })
   }
 
   /** Scans in ascending key order. It includes this transaction's earlier writes, and may include those made while it runs. */
-  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, false) }
+  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+    return this.#scan(range, options, false)
+  }
   /** Like `scan`, in descending key order. The range is still [start, end). */
-  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
+  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+    return this.#scan(range, options, true)
+  }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
     const settings = toScanSettings(options)
@@ -150,31 +171,47 @@ export class LargeTransaction {
       this.#check()
       return this.#deadline(settings)
     }
-    const open = (): Promise<AsyncIterable<Row[]>> => this.#use(async () => {
-      const runs = [...this.#buffer.runs(), ...this.#sending?.runs() ?? []]
-      const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
-      const first = deadline()
-      return this.#activity.pages(overlaid((await this.#at(first)).pages(asked, pageDeadlines(first, deadline)), runs, scan))
-    })
-    return new TxnScan(async function* rows() { yield* await open() }, scan.limit, this.#activity.touch)
+    const open = (): Promise<AsyncIterable<Row[]>> =>
+      this.#use(async () => {
+        const runs = [...this.#buffer.runs(), ...(this.#sending?.runs() ?? [])]
+        const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
+        const first = deadline()
+        return this.#activity.pages(
+          overlaid((await this.#at(first)).pages(asked, pageDeadlines(first, deadline)), runs, scan),
+        )
+      })
+    return new TxnScan(
+      async function* rows() {
+        yield* await open()
+      },
+      scan.limit,
+      this.#activity.touch,
+    )
   }
 
-  #own(key: Uint8Array): Entry | undefined { return this.#buffer.get(key) ?? this.#sending?.get(key) }
+  #own(key: Uint8Array): Entry | undefined {
+    return this.#buffer.get(key) ?? this.#sending?.get(key)
+  }
 
   async #at(deadline: Deadline): Promise<SnapshotReads> {
     const startTs = await this.#start(deadline)
-    return this.#reads ??= new SnapshotReads(this.#services.calls, this.#services.resolver, startTs, { isOwn: true })
+    return (this.#reads ??= new SnapshotReads(this.#services.calls, this.#services.resolver, startTs, { isOwn: true }))
   }
 
   // ---- flushes: one at a time ----
 
   #flush(): void {
-    const sending = this.#sending = this.#buffer
+    const sending = (this.#sending = this.#buffer)
     this.#buffer = new WriteBuffer()
-    const send = (): Promise<void> => this.#send(sending.all())
-      .catch((error: unknown) => { this.#interrupt('rolled back', error as Error) })
-    this.#flight = this.#activity.during(() => this.#services.background.hold(send))
-      .then(() => { this.#sending = this.#flight = undefined })
+    const send = (): Promise<void> =>
+      this.#send(sending.all()).catch((error: unknown) => {
+        this.#interrupt('rolled back', error as Error)
+      })
+    this.#flight = this.#activity
+      .during(() => this.#services.background.hold(send))
+      .then(() => {
+        this.#sending = this.#flight = undefined
+      })
   }
 
   async #send(entries: readonly Entry[]): Promise<void> {
@@ -187,10 +224,16 @@ export class LargeTransaction {
       if (compareBytes(key, this.#last) > 0) this.#last = key
     }
     this.#generation++
-    const mutations = entries.map(({ key, value }): Mutation => ({
-      key, op: value === undefined ? 'Del' : 'Put', value: value ?? emptyBytes, assertion: 'None', expectedForUpdateTs: undefined,
-      pessimisticAction: 'SkipPessimisticCheck',
-    }))
+    const mutations = entries.map(
+      ({ key, value }): Mutation => ({
+        key,
+        op: value === undefined ? 'Del' : 'Put',
+        value: value ?? emptyBytes,
+        assertion: 'None',
+        expectedForUpdateTs: undefined,
+        pessimisticAction: 'SkipPessimisticCheck',
+      }),
+    )
     const primary = this.#primary!
     if (this.#kept === undefined) {
       // The primary lock is written first, because it determines the status of all the others.
@@ -207,7 +250,7 @@ export class LargeTransaction {
     const backoff = calls.backoff()
     const hotKeys = new HotKeys()
     let hot: Uint8Array | undefined
-    for (let wanted = mutations; wanted.length > 0;) {
+    for (let wanted = mutations; wanted.length > 0; ) {
       this.#checkFlushing()
       // A hot key is flushed alone, and waits in the store's queue.
       const isSent = ({ key }: Mutation): boolean => hot === undefined || equalBytes(key, hot)
@@ -215,26 +258,39 @@ export class LargeTransaction {
       const left = wanted.filter(mutation => !isSent(mutation))
       const locks: LockInfo[] = []
       let refusal: KeyError | undefined
-      await calls.batch({
-        name: 'KvFlush', keys: round.map(({ key }) => key), valueBytes: at => round[at]!.value.length,
-        request: (context, part) => ({
-          context, mutations: part.map(at => round[at]!), primary, startTs, generation: this.#generation,
-          lockTtl: ttlFrom(this.#startedAtMs, calls.nowMs, this.#ttlMs), assertionLevel: 'Off', txnSource: 0n,
-          waitMs: hot === undefined ? undefined : queueMsWithin(deadline, calls.nowMs),
-        }),
-        take: (part, { errors }: Responses['KvFlush']) => {
-          for (const error of errors) {
-            const lock = lockOf(error)
-            if (lock === undefined) refusal ??= error
-            else locks.push(lock)
-          }
-          if (errors.length > 0) left.push(...part.map(at => round[at]!))
-          return part.length
-        },
-      }, deadline).catch((error: unknown) => {
-        this.#abandoned = round.map(({ key }) => key)
-        throw error
-      })
+      await calls
+        .batch(
+          {
+            name: 'KvFlush',
+            keys: round.map(({ key }) => key),
+            valueBytes: at => round[at]!.value.length,
+            request: (context, part) => ({
+              context,
+              mutations: part.map(at => round[at]!),
+              primary,
+              startTs,
+              generation: this.#generation,
+              lockTtl: ttlFrom(this.#startedAtMs, calls.nowMs, this.#ttlMs),
+              assertionLevel: 'Off',
+              txnSource: 0n,
+              waitMs: hot === undefined ? undefined : queueMsWithin(deadline, calls.nowMs),
+            }),
+            take: (part, { errors }: Responses['KvFlush']) => {
+              for (const error of errors) {
+                const lock = lockOf(error)
+                if (lock === undefined) refusal ??= error
+                else locks.push(lock)
+              }
+              if (errors.length > 0) left.push(...part.map(at => round[at]!))
+              return part.length
+            },
+          },
+          deadline,
+        )
+        .catch((error: unknown) => {
+          this.#abandoned = round.map(({ key }) => key)
+          throw error
+        })
       if (refusal !== undefined) throw txnErrorOf(refusal, startTs)
       hot = hotKeys.add(locks)?.key
       if (locks.length > 0) await resolver.clear(locks, deadline, backoff)
@@ -250,10 +306,15 @@ export class LargeTransaction {
   #user(startTs: Ts): LockUser {
     const idleMsMax = this.#options.idleMs ?? idleMsDefault
     return {
-      idleMsMax, idleSinceMs: () => this.#activity.idleSinceMs,
+      idleMsMax,
+      idleSinceMs: () => this.#activity.idleSinceMs,
       // Closing the client rolls back only an open transaction. A commit in progress finds out from the stores, or from its next flush.
-      onClosed: () => { if (this.isOpen) this.#interrupt('rolled back') },
-      onLost: () => { if (this.isOpen) this.#interrupt('rolled back', new TxnLostError(startTs, 'its locks had expired')) },
+      onClosed: () => {
+        if (this.isOpen) this.#interrupt('rolled back')
+      },
+      onLost: () => {
+        if (this.isOpen) this.#interrupt('rolled back', new TxnLostError(startTs, 'its locks had expired'))
+      },
       onForgotten: () => {
         this.#services.calls.env.log('warn', 'txn.forgotten', { startTs, idleMs: idleMsMax })
         this.#interrupt('forgotten')
@@ -289,7 +350,11 @@ export class LargeTransaction {
     try {
       while (this.#left === undefined && (this.#flight !== undefined || !this.#buffer.isEmpty)) {
         if (this.#flight === undefined) this.#flush()
-        await calls.within(this.#flight!, isBounded ? deadline : { ...deadline, atMs: Infinity }, 'writes are still being flushed')
+        await calls.within(
+          this.#flight!,
+          isBounded ? deadline : { ...deadline, atMs: Infinity },
+          'writes are still being flushed',
+        )
       }
       if (this.#left !== undefined) this.#check()
       const last = isBounded ? deadline : calls.deadline(deadline.timeoutMs, deadline.signal)
@@ -315,11 +380,12 @@ export class LargeTransaction {
     for (;;) {
       const commitTs = await calls.timestamp(deadline)
       const toCommit = (context: RequestContext) => ({ context, keys: [primary], startTs, commitTs })
-      const { errors: [error] } = await calls.ask('KvCommit', primary, toCommit, deadline)
-        .catch((error: unknown) => {
-          if (!(error instanceof KarstError) || !error.isUndetermined) throw error
-          throw new CommitUndeterminedError(startTs, userKey(primary), error.message, { cause: error })
-        })
+      const {
+        errors: [error],
+      } = await calls.ask('KvCommit', primary, toCommit, deadline).catch((error: unknown) => {
+        if (!(error instanceof KarstError) || !error.isUndetermined) throw error
+        throw new CommitUndeterminedError(startTs, userKey(primary), error.message, { cause: error })
+      })
       if (error === undefined) return commitTs
       // A reader has pushed the lock's minimum commit timestamp, so retry with a new one.
       if (error.kind !== 'CommitTsExpired') throw txnErrorOf(error, startTs)
@@ -332,7 +398,9 @@ export class LargeTransaction {
     const released = this.#leave('rolled back')
     const { calls, isClosed } = this.#services
     const { timeoutMs } = this.#options
-    await (timeoutMs === undefined || isClosed() ? released : calls.within(released, calls.deadline(timeoutMs), '').catch(() => undefined))
+    await (timeoutMs === undefined || isClosed()
+      ? released
+      : calls.within(released, calls.deadline(timeoutMs), '').catch(() => undefined))
   }
 
   /** Records the outcome at the primary key, then resolves the other locks region by region. */
@@ -357,9 +425,13 @@ export class LargeTransaction {
   async #resolve(startTs: Ts, commitTs: Ts): Promise<void> {
     const { calls } = this.#services
     const last = engineKeyOf(this.#last)
-    for (let key = engineKeyOf(this.#first); key.length > 0 && compareBytes(key, last) <= 0;) {
-      const outcome = await calls.router.call('KvResolveLock', { key, isBefore: false },
-        context => ({ context, fates: [{ startTs, commitTs }], keys: [] }), calls.settings('read', calls.deadline(flushMs)))
+    for (let key = engineKeyOf(this.#first); key.length > 0 && compareBytes(key, last) <= 0; ) {
+      const outcome = await calls.router.call(
+        'KvResolveLock',
+        { key, isBefore: false },
+        context => ({ context, fates: [{ startTs, commitTs }], keys: [] }),
+        calls.settings('read', calls.deadline(flushMs)),
+      )
       if (outcome.kind !== 'done') throw outcomeError(outcome)
       key = outcome.route.region.endKey
     }
@@ -367,7 +439,9 @@ export class LargeTransaction {
 
   // ---- common ----
 
-  #deadline(options: ReadOptions | undefined): Deadline { return deadlineOf(this.#services, options, this.#options) }
+  #deadline(options: ReadOptions | undefined): Deadline {
+    return deadlineOf(this.#services, options, this.#options)
+  }
 
   /** @throws the error that ended the transaction */
   #check(): void {
@@ -385,6 +459,6 @@ export class LargeTransaction {
   async #start(deadline: Deadline): Promise<Ts> {
     if (this.#startTs !== undefined) return this.#startTs
     const ts = await this.#services.calls.timestamp(deadline)
-    return this.#startTs ??= ts
+    return (this.#startTs ??= ts)
   }
 }

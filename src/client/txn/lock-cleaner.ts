@@ -56,7 +56,7 @@ export class LockCleaner {
     const clean = (await this.#survey(maxTs)).sort((left, right) => compareBytes(right.start, left.start))
     const backoff = this.#calls.backoff()
     let oldest: LockInfo | undefined
-    for (let at: Uint8Array | undefined = emptyBytes; at !== undefined;) {
+    for (let at: Uint8Array | undefined = emptyBytes; at !== undefined; ) {
       const from: Uint8Array = at
       const skipped = takeStretchAt(clean, from)
       if (skipped !== undefined) at = skipped.end.length === 0 ? undefined : skipped.end
@@ -68,7 +68,12 @@ export class LockCleaner {
         }
         // The page is incomplete while a commit at or below maxTs is in flight. No new one can start, so a retry soon succeeds.
         if (inFlight.length === 0) at = next
-        else await this.#calls.pause(backoff.nextMs('lock'), deadline, `transaction ${inFlight[0]!.lockVersion} is still being written`)
+        else
+          await this.#calls.pause(
+            backoff.nextMs('lock'),
+            deadline,
+            `transaction ${inFlight[0]!.lockVersion} is still being written`,
+          )
       }
     }
     return oldest
@@ -77,30 +82,46 @@ export class LockCleaner {
   /** The ranges that stores report as free of old locks. The regions of a store that does not respond are scanned instead. */
   async #survey(maxTs: Ts): Promise<Stretch[]> {
     const stores = (await this.#parts.pd.getStores()).filter(store => store.state !== 'tombstone')
-    const answers = await Promise.all(stores.map(async ({ storeId }) => {
-      const channel = await this.#connected(storeId)
-      const answer = await channel?.call('SurveyLocks', { maxTs }, { timeoutMs: surveyMsMax })
-      return answer?.answered === true && answer.result.ok ? answer.result.value.clean : []
-    }))
-    return answers.flatMap(keys => Array.from({ length: keys.length >>> 1 }, (_, i) => ({ start: keys[2 * i]!, end: keys[2 * i + 1]! })))
+    const answers = await Promise.all(
+      stores.map(async ({ storeId }) => {
+        const channel = await this.#connected(storeId)
+        const answer = await channel?.call('SurveyLocks', { maxTs }, { timeoutMs: surveyMsMax })
+        return answer?.answered === true && answer.result.ok ? answer.result.value.clean : []
+      }),
+    )
+    return answers.flatMap(keys =>
+      Array.from({ length: keys.length >>> 1 }, (_, i) => ({ start: keys[2 * i]!, end: keys[2 * i + 1]! })),
+    )
   }
 
   #connected(storeId: StoreId): Promise<RpcChannel | undefined> {
-    return new Promise(resolve => { this.#pool.connect(storeId, resolve) })
+    return new Promise(resolve => {
+      this.#pool.connect(storeId, resolve)
+    })
   }
 
-  #page(start: Uint8Array, maxTs: Ts, deadline: Deadline): Promise<{
-    readonly page: Responses['KvScanLock']; readonly next: Uint8Array | undefined
+  #page(
+    start: Uint8Array,
+    maxTs: Ts,
+    deadline: Deadline,
+  ): Promise<{
+    readonly page: Responses['KvScanLock']
+    readonly next: Uint8Array | undefined
   }> {
     return new Promise((resolve, reject) => {
       const place = { key: start, isBefore: false }
-      this.#router.request('KvScanLock', place, context => ({ context, start, end: emptyBytes, maxTs, locksMax: locksPerPage }),
-        this.#calls.settings('read', deadline), outcome => {
+      this.#router.request(
+        'KvScanLock',
+        place,
+        context => ({ context, start, end: emptyBytes, maxTs, locksMax: locksPerPage }),
+        this.#calls.settings('read', deadline),
+        outcome => {
           if (outcome.kind !== 'done') return reject(outcomeError(outcome))
           const { endKey } = outcome.route.region
           const next = outcome.value.resume ?? (endKey.length === 0 ? undefined : endKey)
           resolve({ page: outcome.value, next })
-        })
+        },
+      )
     })
   }
 

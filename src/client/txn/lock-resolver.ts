@@ -34,7 +34,8 @@ const passesMax = 256
 /** A transaction with at least this many keys has its locks resolved per region instead of per key. */
 const largeTxnSize = 16n
 
-const hasExpired = (lock: LockInfo, now: Ts): boolean => (lock.lockVersion >> tsLogicalBits) + lock.lockTtl < now >> tsLogicalBits
+const hasExpired = (lock: LockInfo, now: Ts): boolean =>
+  (lock.lockVersion >> tsLogicalBits) + lock.lockTtl < now >> tsLogicalBits
 
 /** An outcome holds for one primary only: at any other key, a committed transaction looks rolled back. */
 const txnOf = ({ lockVersion, primaryLock }: LockInfo): string => `${lockVersion} ${textKey(primaryLock)}`
@@ -58,7 +59,8 @@ export class LockResolver {
     const met = locksOf(errors, passes.ts)
     if (this.#isBrief(met, backoff)) return await this.#wait(met[0]!, deadline, backoff)
     let living: LockInfo | undefined
-    const plus = (known: readonly Ts[], ts: Ts): Ts[] => [...known, ts].slice(-Math.max(passesMax, known.length, 2 * met.length))
+    const plus = (known: readonly Ts[], ts: Ts): Ts[] =>
+      [...known, ts].slice(-Math.max(passesMax, known.length, 2 * met.length))
     for (const locks of groupsOf(met)) {
       const [lock] = locks as [LockInfo]
       const verdict = await this.#checkStatus(lock, passes.ts, deadline)
@@ -80,7 +82,10 @@ export class LockResolver {
 
   /** True if it is better to back off once before a status check. Most locks belong to running commits, which a check would slow down. */
   #isBrief(locks: readonly LockInfo[], backoff: Backoff): boolean {
-    return backoff.times('lock') === 0 && locks.every(lock => !hasExpired(lock, this.#calls.about) && !this.#fates.has(txnOf(lock)))
+    return (
+      backoff.times('lock') === 0 &&
+      locks.every(lock => !hasExpired(lock, this.#calls.about) && !this.#fates.has(txnOf(lock)))
+    )
   }
 
   /** Removes the locks of finished and expired transactions. @returns a lock that remains */
@@ -90,7 +95,7 @@ export class LockResolver {
       const [lock] = group as [LockInfo]
       // Skip the status check of an unexpired pessimistic lock. All waiters would query the same primary, and hardly ever learn anything.
       const isHeld = lock.lockType === 'PessimisticLock' && !hasExpired(lock, await this.#calls.recent(deadline))
-      if (isHeld || !await this.#remove(group, deadline)) living = lock
+      if (isHeld || !(await this.#remove(group, deadline))) living = lock
     }
     return living
   }
@@ -98,7 +103,7 @@ export class LockResolver {
   /** For GC: checks every transaction, whether or not its locks have expired. @returns a lock of each that still has any */
   async clearAll(locks: readonly LockInfo[], deadline: Deadline): Promise<LockInfo[]> {
     const remaining: LockInfo[] = []
-    for (const group of groupsOf(locks)) if (!await this.#remove(group, deadline)) remaining.push(group[0]!)
+    for (const group of groupsOf(locks)) if (!(await this.#remove(group, deadline))) remaining.push(group[0]!)
     return remaining
   }
 
@@ -114,7 +119,11 @@ export class LockResolver {
    * For watches: the outcome of a prewritten lock's transaction (`commitTs` 0: rolled back), or else the lowest timestamp at which it
    * can still commit (0: unknown). That one is pushed above `readTs` where the transaction allows it.
    */
-  async status(lock: LockInfo, readTs: Ts, deadline: Deadline): Promise<{ readonly commitTs: Ts } | { readonly minCommitTs: Ts }> {
+  async status(
+    lock: LockInfo,
+    readTs: Ts,
+    deadline: Deadline,
+  ): Promise<{ readonly commitTs: Ts } | { readonly minCommitTs: Ts }> {
     const verdict = await this.#checkStatus(lock, readTs, deadline)
     return verdict.kind === 'stray' ? { minCommitTs: tsZero } : verdict
   }
@@ -122,10 +131,18 @@ export class LockResolver {
   /** Decides the transaction if it is still undecided. @returns its commit timestamp, or 0 if it is rolled back */
   async end(startTs: Ts, primary: Uint8Array, deadline: Deadline): Promise<Ts> {
     const lock: LockInfo = {
-      primaryLock: primary, key: primary, lockVersion: startTs, lockTtl: 0n, txnSize: 0n, lockType: 'Put', lockForUpdateTs: tsZero,
-      useAsyncCommit: false, minCommitTs: tsZero, secondaries: [],
+      primaryLock: primary,
+      key: primary,
+      lockVersion: startTs,
+      lockTtl: 0n,
+      txnSize: 0n,
+      lockType: 'Put',
+      lockForUpdateTs: tsZero,
+      useAsyncCommit: false,
+      minCommitTs: tsZero,
+      secondaries: [],
     }
-    for (const backoff = this.#calls.backoff(); ;) {
+    for (const backoff = this.#calls.backoff(); ; ) {
       const verdict = await this.#checkStatus(lock, tsZero, deadline)
       if (verdict.kind === 'ended') return verdict.commitTs
       await this.#wait(lock, deadline, backoff)
@@ -133,7 +150,11 @@ export class LockResolver {
   }
 
   #wait(lock: LockInfo, deadline: Deadline, backoff: Backoff): Promise<void> {
-    return this.#calls.pause(backoff.nextMs('lock'), deadline, `transaction ${lock.lockVersion} has ${keyText(userKey(lock.key))} locked`)
+    return this.#calls.pause(
+      backoff.nextMs('lock'),
+      deadline,
+      `transaction ${lock.lockVersion} has ${keyText(userKey(lock.key))} locked`,
+    )
   }
 
   /** Checks the status of a lock's transaction at its primary key. @param readTs  0 if the caller is a writer */
@@ -141,13 +162,26 @@ export class LockResolver {
     const { lockVersion: lockTs, primaryLock: primary } = lock
     const known = this.#fates.get(txnOf(lock))
     const resolvingPessimisticLock = lock.lockType === 'PessimisticLock'
-    if (known !== undefined) return resolvingPessimisticLock ? { kind: 'stray', isAll: true } : { kind: 'ended', commitTs: known }
+    if (known !== undefined)
+      return resolvingPessimisticLock ? { kind: 'stray', isAll: true } : { kind: 'ended', commitTs: known }
     const currentTs = lock.lockTtl === 0n ? tsMax : await this.#calls.timestamp(deadline)
-    for (let [rollbackIfNotExist, forceSyncCommit] = [false, false]; ;) {
-      const { errors, ...status } = await this.#calls.ask('KvCheckTxnStatus', primary, context => ({
-        context, primary, lockTs, callerStartTs: readTs, currentTs, rollbackIfNotExist, forceSyncCommit, resolvingPessimisticLock,
-        verifyIsPrimary: true,
-      }), deadline)
+    for (let [rollbackIfNotExist, forceSyncCommit] = [false, false]; ; ) {
+      const { errors, ...status } = await this.#calls.ask(
+        'KvCheckTxnStatus',
+        primary,
+        context => ({
+          context,
+          primary,
+          lockTs,
+          callerStartTs: readTs,
+          currentTs,
+          rollbackIfNotExist,
+          forceSyncCommit,
+          resolvingPessimisticLock,
+          verifyIsPrimary: true,
+        }),
+        deadline,
+      )
       const [error] = errors
       if (error !== undefined) {
         if (error.kind === 'PrimaryMismatch' && resolvingPessimisticLock) return { kind: 'stray', isAll: false }
@@ -168,7 +202,11 @@ export class LockResolver {
         const commitTs = await this.#endOfAsyncCommit(status.lock, deadline)
         if (commitTs === undefined) forceSyncCommit = true
         else {
-          await this.#finish([status.lock, ...status.lock.secondaries.map(key => ({ ...lock, key, txnSize: 1n }))], commitTs, deadline)
+          await this.#finish(
+            [status.lock, ...status.lock.secondaries.map(key => ({ ...lock, key, txnSize: 1n }))],
+            commitTs,
+            deadline,
+          )
           return this.#learn(lock, commitTs)
         }
       }
@@ -185,23 +223,31 @@ export class LockResolver {
    * An async commit is committed if and only if all its keys were prewritten.
    * @returns the commit timestamp; 0 if it is rolled back; undefined if it has fallen back to two phases
    */
-  async #endOfAsyncCommit({ lockVersion: startTs, minCommitTs, secondaries }: LockInfo, deadline: Deadline): Promise<Ts | undefined> {
+  async #endOfAsyncCommit(
+    { lockVersion: startTs, minCommitTs, secondaries }: LockInfo,
+    deadline: Deadline,
+  ): Promise<Ts | undefined> {
     let commitTs = minCommitTs
     let ended: Ts | undefined
     let isAsync = true
-    await this.#calls.batch({
-      name: 'KvCheckSecondaryLocks', keys: secondaries, valueBytes: () => 0,
-      request: (context, part) => ({ context, startTs, keys: part.map(at => secondaries[at]!) }),
-      take: (part, { errors: [error], locks, commitTs: committed }) => {
-        if (error !== undefined) throw txnErrorOf(error, startTs)
-        if (committed !== tsZero || locks.length < part.length) ended = laterTs(ended ?? tsZero, committed)
-        for (const lock of locks) {
-          isAsync &&= lock.useAsyncCommit
-          commitTs = laterTs(commitTs, lock.minCommitTs)
-        }
-        return part.length
+    await this.#calls.batch(
+      {
+        name: 'KvCheckSecondaryLocks',
+        keys: secondaries,
+        valueBytes: () => 0,
+        request: (context, part) => ({ context, startTs, keys: part.map(at => secondaries[at]!) }),
+        take: (part, { errors: [error], locks, commitTs: committed }) => {
+          if (error !== undefined) throw txnErrorOf(error, startTs)
+          if (committed !== tsZero || locks.length < part.length) ended = laterTs(ended ?? tsZero, committed)
+          for (const lock of locks) {
+            isAsync &&= lock.useAsyncCommit
+            commitTs = laterTs(commitTs, lock.minCommitTs)
+          }
+          return part.length
+        },
       },
-    }, deadline)
+      deadline,
+    )
     return ended ?? (isAsync ? commitTs : undefined)
   }
 
@@ -211,21 +257,30 @@ export class LockResolver {
     const isLarge = locks.some(lock => lock.txnSize >= largeTxnSize && !lock.useAsyncCommit)
     const keys = locks.map(lock => lock.key)
     let isDone = true
-    await this.#calls.batch({
-      name: 'KvResolveLock', keys, valueBytes: () => 0,
-      request: (context, part) => ({ context, fates, keys: isLarge ? [] : part.map(at => keys[at]!) }),
-      take: (part, { errors }) => {
-        isDone &&= errors.length === 0
-        return part.length
+    await this.#calls.batch(
+      {
+        name: 'KvResolveLock',
+        keys,
+        valueBytes: () => 0,
+        request: (context, part) => ({ context, fates, keys: isLarge ? [] : part.map(at => keys[at]!) }),
+        take: (part, { errors }) => {
+          isDone &&= errors.length === 0
+          return part.length
+        },
       },
-    }, deadline)
+      deadline,
+    )
     return isDone
   }
 
   #giveBack(locks: readonly LockInfo[], isAll: boolean, deadline: Deadline): Promise<void> {
     const startTs = locks[0]!.lockVersion
-    return this.#calls.each('KvPessimisticRollback', locks.map(lock => lock.key), (context, keys) =>
-      ({ context, startTs, forUpdateTs: tsMax, keys: isAll ? [] : keys }), deadline)
+    return this.#calls.each(
+      'KvPessimisticRollback',
+      locks.map(lock => lock.key),
+      (context, keys) => ({ context, startTs, forUpdateTs: tsMax, keys: isAll ? [] : keys }),
+      deadline,
+    )
   }
 }
 

@@ -59,7 +59,8 @@ export interface OwnScan {
 
 /** The newest write of each key in the range, in the order of the scan. */
 export function* writesIn(
-  runs: readonly Run[], { start, end, isReverse }: Pick<OwnScan, 'start' | 'end' | 'isReverse'>,
+  runs: readonly Run[],
+  { start, end, isReverse }: Pick<OwnScan, 'start' | 'end' | 'isReverse'>,
 ): Generator<OwnWrite, undefined, undefined> {
   const step = isReverse ? -1 : 1
   const cursors = runs.map(run => {
@@ -94,7 +95,11 @@ export function pageRowsOf(runs: readonly Run[], scan: OwnScan): number {
 }
 
 /** Merges a transaction's own writes, as copies, into the pages of a snapshot scan. */
-export async function* overlaid(pages: AsyncIterable<Row[]>, runs: readonly Run[], scan: OwnScan): AsyncGenerator<Row[], void, undefined> {
+export async function* overlaid(
+  pages: AsyncIterable<Row[]>,
+  runs: readonly Run[],
+  scan: OwnScan,
+): AsyncGenerator<Row[], void, undefined> {
   const writes = writesIn(runs, scan)
   const step = scan.isReverse ? -1 : 1
   const pageRows = Math.min(scan.limit, scan.pageRows)

@@ -39,13 +39,24 @@ export interface LockOwner {
   readonly checkCapacity: (locks: readonly TakenLock[]) => void
 }
 
-interface LockParts { readonly calls: TxnCalls; readonly resolver: LockResolver; readonly background: Background }
+interface LockParts {
+  readonly calls: TxnCalls
+  readonly resolver: LockResolver
+  readonly background: Background
+}
 
 /** The lock that currently blocks the call. */
-interface Met { living: LockInfo | undefined }
+interface Met {
+  living: LockInfo | undefined
+}
 
-interface How extends LockWait { readonly forUpdateTs: Ts }
-interface Round { readonly errors: readonly KeyError[]; readonly left: readonly LockRequest[] }
+interface How extends LockWait {
+  readonly forUpdateTs: Ts
+}
+interface Round {
+  readonly errors: readonly KeyError[]
+  readonly left: readonly LockRequest[]
+}
 
 /**
  * Several keys are locked at one timestamp, which fails if any has changed since. After this many conflicts, each key is locked
@@ -89,7 +100,12 @@ export class PessimisticLocks {
       return taken
     } catch (error) {
       // Release the locks that the call took, including those whose response was lost.
-      void this.#background.run(() => this.#giveBackNow(keyLocks.map(lock => lock.key), this.#owner.ttlMs))
+      void this.#background.run(() =>
+        this.#giveBackNow(
+          keyLocks.map(lock => lock.key),
+          this.#owner.ttlMs,
+        ),
+      )
       if (!(error instanceof TimeoutError) || met.living === undefined) throw error
       throw new LockTimeoutError(userKey(met.living.key), met.living.lockVersion, wait.deadline.timeoutMs)
     }
@@ -101,7 +117,11 @@ export class PessimisticLocks {
    *
    * @throws TxnLostError
    */
-  async confirm(held: readonly Pick<TakenLock, 'key' | 'forUpdateTs'>[], primary: Uint8Array, deadline: Deadline): Promise<void> {
+  async confirm(
+    held: readonly Pick<TakenLock, 'key' | 'forUpdateTs'>[],
+    primary: Uint8Array,
+    deadline: Deadline,
+  ): Promise<void> {
     const byTs = new Map<Ts, LockRequest[]>()
     for (const { key, forUpdateTs } of held) {
       if (!byTs.has(forUpdateTs)) byTs.set(forUpdateTs, [])
@@ -109,23 +129,33 @@ export class PessimisticLocks {
     }
     const groups = [...byTs]
     for (let at = 0; at < groups.length; at += requestsAtOnceMax) {
-      await allEnded(groups.slice(at, at + requestsAtOnceMax).map(async ([forUpdateTs, keyLocks]) => {
-        const how = { deadline, waitMs: 0, forUpdateTs, unchangedSince: forUpdateTs, withValues: false }
-        const { errors: [error] } = await this.#ask(keyLocks, primary, how, [])
-        if (error === undefined) return
-        const key = error.kind === 'WriteConflict' ? error.key : lockOf(error)?.key
-        if (key === undefined) throw txnErrorOf(error, this.#owner.startTs)
-        throw new TxnLostError(this.#owner.startTs, `the lock on ${keyText(userKey(key))} was lost`)
-      }))
+      await allEnded(
+        groups.slice(at, at + requestsAtOnceMax).map(async ([forUpdateTs, keyLocks]) => {
+          const how = { deadline, waitMs: 0, forUpdateTs, unchangedSince: forUpdateTs, withValues: false }
+          const {
+            errors: [error],
+          } = await this.#ask(keyLocks, primary, how, [])
+          if (error === undefined) return
+          const key = error.kind === 'WriteConflict' ? error.key : lockOf(error)?.key
+          if (key === undefined) throw txnErrorOf(error, this.#owner.startTs)
+          throw new TxnLostError(this.#owner.startTs, `the lock on ${keyText(userKey(key))} was lost`)
+        }),
+      )
     }
   }
 
-  async #rounds(keyLocks: readonly LockRequest[], primary: Uint8Array, wait: LockWait, taken: TakenLock[], met: Met): Promise<void> {
+  async #rounds(
+    keyLocks: readonly LockRequest[],
+    primary: Uint8Array,
+    wait: LockWait,
+    taken: TakenLock[],
+    met: Met,
+  ): Promise<void> {
     const startedAtMs = this.#calls.nowMs
     let slice = firstWaitMs
     let conflicts = 0
     let hotKeys: HotKeys | undefined
-    for (let wanted = keyLocks; wanted.length > 0;) {
+    for (let wanted = keyLocks; wanted.length > 0; ) {
       this.#checkEnd()
       const { timeoutMs } = this.#calls.settings('read', wait.deadline, 'waiting for locks of other transactions')
       const waitMs = Math.max(0, Math.min(slice, startedAtMs + wait.waitMs - this.#calls.nowMs, timeoutMs - 10))
@@ -133,20 +163,27 @@ export class PessimisticLocks {
       const isFair = wanted.length === 1 && conflicts === 0 && this.#givenBackAt === undefined
       const forUpdateTs = wait.unchangedSince ?? (isFair ? this.#owner.startTs : await this.#now(wait.deadline))
       const how = extend(wait, { waitMs, forUpdateTs })
-      const round = await (conflicts < conflictsMax ? this.#ask(wanted, primary, how, taken) : this.#askEach(wanted, primary, how, taken))
+      const round = await (conflicts < conflictsMax
+        ? this.#ask(wanted, primary, how, taken)
+        : this.#askEach(wanted, primary, how, taken))
       const locks: LockInfo[] = []
       for (const error of round.errors) {
         const lock = lockOf(error)
         if (lock !== undefined) locks.push(lock)
         // Another transaction committed first. A retry at a new timestamp resolves the conflict.
-        else if (error.kind !== 'WriteConflict' || error.reason === 'SelfRolledBack' || wait.unchangedSince !== undefined) {
+        else if (
+          error.kind !== 'WriteConflict' ||
+          error.reason === 'SelfRolledBack' ||
+          wait.unchangedSince !== undefined
+        ) {
           throw txnErrorOf(error, this.#owner.startTs)
         } else conflicts++
       }
       // Lock the keys one by one, because a single request needs all of them free together, which hot keys never are.
-      if (wanted.length > 1 && locks.length > 0 && (hotKeys ??= new HotKeys()).add(locks) !== undefined) conflicts = conflictsMax
+      if (wanted.length > 1 && locks.length > 0 && (hotKeys ??= new HotKeys()).add(locks) !== undefined)
+        conflicts = conflictsMax
       met.living = locks[0]
-      const living = met.living && await this.#resolver.clearDead(locks, wait.deadline)
+      const living = met.living && (await this.#resolver.clearDead(locks, wait.deadline))
       if (living !== undefined && this.#calls.nowMs - startedAtMs >= wait.waitMs) {
         throw new LockTimeoutError(userKey(living.key), living.lockVersion, wait.waitMs)
       }
@@ -163,14 +200,18 @@ export class PessimisticLocks {
   }
 
   async #now(deadline: Deadline): Promise<Ts> {
-    await this.#givenBackAt?.catch((error: unknown) => { ignore(error, 'then it was not given back') })
+    await this.#givenBackAt?.catch((error: unknown) => {
+      ignore(error, 'then it was not given back')
+    })
     return await this.#calls.timestamp(deadline)
   }
 
   async #askEach(keyLocks: readonly LockRequest[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
-    for (let at = 0; at < keyLocks.length;) {
+    for (let at = 0; at < keyLocks.length; ) {
       this.#checkEnd()
-      const rounds = await allEnded(keyLocks.slice(at, at += requestsAtOnceMax).map(lock => this.#ask([lock], primary, how, taken)))
+      const rounds = await allEnded(
+        keyLocks.slice(at, (at += requestsAtOnceMax)).map(lock => this.#ask([lock], primary, how, taken)),
+      )
       const errors = rounds.flatMap(round => round.errors)
       if (errors.length > 0) return { errors, left: rounds.flatMap(round => round.left).concat(keyLocks.slice(at)) }
     }
@@ -183,30 +224,60 @@ export class PessimisticLocks {
     const take = (part: readonly LockRequest[], answer: Responses['KvPessimisticLock']): void => {
       errors.push(...answer.errors)
       if (answer.errors.length > 0) left.push(...part)
-      else part.forEach(({ key }, at) => {
-        const { value, exists, lockedWithConflictTs } = answer.locked[at]!
-        const forUpdateTs = laterTs(how.forUpdateTs, lockedWithConflictTs)
-        taken.push({ key, forUpdateTs, existed: exists, isKnown: how.withValues, value: exists && how.withValues ? value : undefined })
-      })
+      else
+        part.forEach(({ key }, at) => {
+          const { value, exists, lockedWithConflictTs } = answer.locked[at]!
+          const forUpdateTs = laterTs(how.forUpdateTs, lockedWithConflictTs)
+          taken.push({
+            key,
+            forUpdateTs,
+            existed: exists,
+            isKnown: how.withValues,
+            value: exists && how.withValues ? value : undefined,
+          })
+        })
     }
     const request = (part: readonly LockRequest[]): Omit<Requests['KvPessimisticLock'], 'context'> => ({
-      keys: part, primary, startTs: this.#owner.startTs, forUpdateTs: how.forUpdateTs, waitMs: how.waitMs, minCommitTs: tsZero,
-      lockTtl: ttlFrom(this.#owner.startedAtMs, this.#calls.nowMs, this.#owner.ttlMs), lockOnlyIfExists: false,
-      returnValues: how.withValues, checkExistence: !how.withValues && how.unchangedSince === undefined,
+      keys: part,
+      primary,
+      startTs: this.#owner.startTs,
+      forUpdateTs: how.forUpdateTs,
+      waitMs: how.waitMs,
+      minCommitTs: tsZero,
+      lockTtl: ttlFrom(this.#owner.startedAtMs, this.#calls.nowMs, this.#owner.ttlMs),
+      lockOnlyIfExists: false,
+      returnValues: how.withValues,
+      checkExistence: !how.withValues && how.unchangedSince === undefined,
       allowLockWithConflict: part.length === 1 && how.unchangedSince === undefined,
     })
     const [only] = keyLocks
     if (keyLocks.length === 1) {
-      take(keyLocks, await this.#calls.ask('KvPessimisticLock', only!.key, context => ({ context, ...request(keyLocks) }), how.deadline))
+      take(
+        keyLocks,
+        await this.#calls.ask(
+          'KvPessimisticLock',
+          only!.key,
+          context => ({ context, ...request(keyLocks) }),
+          how.deadline,
+        ),
+      )
     } else {
-      await this.#calls.batch({
-        name: 'KvPessimisticLock', keys: keyLocks.map(lock => lock.key), valueBytes: () => 0,
-        request: (context, part) => ({ context, ...request(part.map(at => keyLocks[at]!)) }),
-        take: (part, answer) => {
-          take(part.map(at => keyLocks[at]!), answer)
-          return part.length
+      await this.#calls.batch(
+        {
+          name: 'KvPessimisticLock',
+          keys: keyLocks.map(lock => lock.key),
+          valueBytes: () => 0,
+          request: (context, part) => ({ context, ...request(part.map(at => keyLocks[at]!)) }),
+          take: (part, answer) => {
+            take(
+              part.map(at => keyLocks[at]!),
+              answer,
+            )
+            return part.length
+          },
         },
-      }, how.deadline)
+        how.deadline,
+      )
     }
     return { errors, left }
   }
@@ -220,8 +291,12 @@ export class PessimisticLocks {
   /** @param until  locks with a later for-update timestamp are kept */
   giveBack(keys: readonly Uint8Array[], timeoutMs: number, until = tsMax): Promise<void> {
     const { startTs } = this.#owner
-    return this.#calls.each('KvPessimisticRollback', keys, (context, part) => ({ context, startTs, forUpdateTs: until, keys: part }),
-      this.#calls.deadline(timeoutMs))
+    return this.#calls.each(
+      'KvPessimisticRollback',
+      keys,
+      (context, part) => ({ context, startTs, forUpdateTs: until, keys: part }),
+      this.#calls.deadline(timeoutMs),
+    )
   }
 }
 

@@ -7,9 +7,12 @@ import type { OwnScan } from './own-writes.js'
 const gapsMax = 16
 
 /** Wire keys [start, end) in which the transaction sees no row. */
-interface Gap { readonly start: Uint8Array; readonly end: Uint8Array }
+interface Gap {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
 
-const nameOf = ({ start, end, isReverse }: OwnScan): string => isReverse ? `<${textKey(end)}` : `>${textKey(start)}`
+const nameOf = ({ start, end, isReverse }: OwnScan): string => (isReverse ? `<${textKey(end)}` : `>${textKey(start)}`)
 
 /**
  * Remembers where a transaction's recent scans found their first row. A loop that scans for the first row and deletes it would
@@ -39,11 +42,17 @@ export class ScanStarts {
       this.#gaps.set(name, scan.isReverse ? { start: nextKey(key), end: scan.end } : { start: scan.start, end: key })
       if (this.#gaps.size > gapsMax) this.#gaps.delete(this.#gaps.keys().next().value!)
     }
-    return { scan: gap === undefined ? scan : scan.isReverse ? { ...scan, end: gap.start } : { ...scan, start: gap.end }, onFirstRow }
+    return {
+      scan: gap === undefined ? scan : scan.isReverse ? { ...scan, end: gap.start } : { ...scan, start: gap.end },
+      onFirstRow,
+    }
   }
 }
 
-export async function* withFirstRow(pages: AsyncIterable<Row[]>, onFirstRow: (row: Row) => void): AsyncGenerator<Row[], void, undefined> {
+export async function* withFirstRow(
+  pages: AsyncIterable<Row[]>,
+  onFirstRow: (row: Row) => void,
+): AsyncGenerator<Row[], void, undefined> {
   let isFirst = true
   for await (const rows of pages) {
     if (isFirst) onFirstRow(rows[0]!)

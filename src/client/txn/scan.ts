@@ -48,12 +48,16 @@ export class TxnScan implements AsyncIterable<Row> {
   }
 
   /** Returns all rows in one array. Set `limit` unless you know that the range is small. */
-  toArray(): Promise<Row[]> { return allRows(this.pages()) }
+  toArray(): Promise<Row[]> {
+    return allRows(this.pages())
+  }
 
-  [Symbol.asyncIterator](): AsyncIterableIterator<Row> { return new RowIterator(this.pages(), this.#onRow) }
+  [Symbol.asyncIterator](): AsyncIterableIterator<Row> {
+    return new RowIterator(this.pages(), this.#onRow)
+  }
 
   /** Yields the rows page by page, which is the fastest way to read many. No page is empty. */
-  async* pages(): AsyncGenerator<Row[], void, undefined> {
+  async *pages(): AsyncGenerator<Row[], void, undefined> {
     let left = this.#limit
     if (left === 0) return
     for await (const rows of this.#open()) {

@@ -52,7 +52,11 @@ type ReadAt = Requests['KvGet']['at']
 
 export type Reads = Pick<SnapshotReads, 'get' | 'batchGet' | 'pages'>
 
-interface Page { readonly rows: Row[]; readonly resume: Uint8Array | undefined; readonly route: Route }
+interface Page {
+  readonly rows: Row[]
+  readonly resume: Uint8Array | undefined
+  readonly route: Route
+}
 
 /** Reads the data committed at a timestamp, resolving the locks in the way. It takes wire keys. */
 export class SnapshotReads implements Passes {
@@ -83,43 +87,62 @@ export class SnapshotReads implements Passes {
   // Hot path: measure changes with bench txn.
   async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
     for (let backoff: Backoff | undefined; ; backoff ??= this.calls.backoff()) {
-      const answer = await this.calls.ask('KvGet', key,
-        context => ({ context: isExplained ? explaining(context) : context, at: this.readAt(), keys: [key] }), deadline, this.#from)
+      const answer = await this.calls.ask(
+        'KvGet',
+        key,
+        context => ({ context: isExplained ? explaining(context) : context, at: this.readAt(), keys: [key] }),
+        deadline,
+        this.#from,
+      )
       if (answer.errors.length === 0) return foundIn(answer)
       await this.#resolver.pass(answer.errors, this, deadline, backoff ?? this.calls.backoff())
     }
   }
 
   /** @returns the values in the order of `keys`, with undefined for each missing key */
-  async batchGet(keys: readonly Uint8Array[], deadline: Deadline, backoff?: Backoff): Promise<(Uint8Array | undefined)[]> {
+  async batchGet(
+    keys: readonly Uint8Array[],
+    deadline: Deadline,
+    backoff?: Backoff,
+  ): Promise<(Uint8Array | undefined)[]> {
     const values = new Array<Uint8Array | undefined>(keys.length).fill(undefined)
     const errors: KeyError[] = []
     const blocked: number[] = []
-    await this.calls.batch({
-      name: 'KvGet', keys, valueBytes: noBytes,
-      request: (context, part) => ({ context, at: this.readAt(), keys: part.map(at => keys[at]!) }),
-      take: (part, answer) => {
-        if (answer.errors.length === 0) {
-          fill(values, keys, part, answer.rows)
-          return answer.keysRead
-        }
-        errors.push(...answer.errors)
-        blocked.push(...part)
-        return part.length
+    await this.calls.batch(
+      {
+        name: 'KvGet',
+        keys,
+        valueBytes: noBytes,
+        request: (context, part) => ({ context, at: this.readAt(), keys: part.map(at => keys[at]!) }),
+        take: (part, answer) => {
+          if (answer.errors.length === 0) {
+            fill(values, keys, part, answer.rows)
+            return answer.keysRead
+          }
+          errors.push(...answer.errors)
+          blocked.push(...part)
+          return part.length
+        },
       },
-    }, deadline, this.#from)
+      deadline,
+      this.#from,
+    )
     if (errors.length === 0) return values
-    await this.#resolver.pass(errors, this, deadline, backoff ??= this.calls.backoff())
-    const again = await this.batchGet(blocked.map(at => keys[at]!), deadline, backoff)
+    await this.#resolver.pass(errors, this, deadline, (backoff ??= this.calls.backoff()))
+    const again = await this.batchGet(
+      blocked.map(at => keys[at]!),
+      deadline,
+      backoff,
+    )
     for (const [position, at] of blocked.entries()) values[at] = again[position]
     return values
   }
 
   /** Rows of a range, page by page; keys without their prefix. No page is empty. @param first  if it has been read already */
-  async* pages(range: PageRange, deadline: () => Deadline, first?: Page): AsyncGenerator<Row[], void, undefined> {
+  async *pages(range: PageRange, deadline: () => Deadline, first?: Page): AsyncGenerator<Row[], void, undefined> {
     let { start, end } = range
     for (let page = first; compareBytes(start, end) < 0; page = undefined) {
-      const { rows, resume, route } = page ?? await this.#page({ ...range, start, end }, deadline())
+      const { rows, resume, route } = page ?? (await this.#page({ ...range, start, end }, deadline()))
       const { startKey, endKey } = route.region
       if (range.isReverse) end = resume ?? (compareBytes(startKey, start) > 0 ? startKey : start)
       else start = resume ?? (endKey.length > 0 && compareBytes(endKey, end) < 0 ? endKey : end)
@@ -128,9 +151,13 @@ export class SnapshotReads implements Passes {
   }
 
   async #page(range: PageRange, deadline: Deadline): Promise<Page> {
-    for (const backoff = this.calls.backoff(); ;) {
-      const outcome = await this.calls.router.call('KvScan', placeOf(range),
-        (context, route) => scanRequest(context, route, this.readAt(), range), this.calls.reading(deadline, this.#from))
+    for (const backoff = this.calls.backoff(); ; ) {
+      const outcome = await this.calls.router.call(
+        'KvScan',
+        placeOf(range),
+        (context, route) => scanRequest(context, route, this.readAt(), range),
+        this.calls.reading(deadline, this.#from),
+      )
       if (outcome.kind !== 'done') throw outcomeError(outcome)
       const { errors } = outcome.value
       if (errors.length === 0) return pageOf(outcome.value, outcome.route)
@@ -139,7 +166,9 @@ export class SnapshotReads implements Passes {
   }
 
   /** The settings of a read that another module sends. */
-  reading(deadline: Deadline): CallSettings { return this.calls.reading(deadline, this.#from) }
+  reading(deadline: Deadline): CallSettings {
+    return this.calls.reading(deadline, this.#from)
+  }
 
   /** Resolves the locks that blocked a read sent by another module. Resend the read afterwards, with a new `readAt`. */
   pass(errors: readonly KeyError[], deadline: Deadline, backoff: Backoff): Promise<void> {
@@ -149,35 +178,62 @@ export class SnapshotReads implements Passes {
   readAt(): ReadAt {
     const committedLocks = this.#own.length === 0 ? this.committed : [...this.#own, ...this.committed]
     return {
-      ts: this.ts, isolation: 'SI', resolvedLocks: this.resolved, committedLocks, isReplicaRead: false, needCommitTs: false,
+      ts: this.ts,
+      isolation: 'SI',
+      resolvedLocks: this.resolved,
+      committedLocks,
+      isReplicaRead: false,
+      needCommitTs: false,
     }
   }
 }
 
 const noBytes = (): number => 0
 
-export const foundIn = ({ rows, waterfall }: Responses['KvGet']): Explained<Uint8Array | undefined> =>
-  ({ value: rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value), waterfall })
+export const foundIn = ({ rows, waterfall }: Responses['KvGet']): Explained<Uint8Array | undefined> => ({
+  value: rows.length === 0 ? undefined : ownValue(rows.unpack()[0]!.value),
+  waterfall,
+})
 
 /** The values of the first keys, as many as the response covers. */
-export function valuesIn({ rows, keysRead }: Responses['KvGet'], keys: readonly Uint8Array[]): (Uint8Array | undefined)[] {
+export function valuesIn(
+  { rows, keysRead }: Responses['KvGet'],
+  keys: readonly Uint8Array[],
+): (Uint8Array | undefined)[] {
   const values = new Array<Uint8Array | undefined>(keysRead).fill(undefined)
   fill(values, keys, [...values.keys()], rows)
   return values
 }
 
-export const placeOf = ({ start, end, isReverse }: PageRange): Place => ({ key: isReverse ? end : start, isBefore: isReverse })
+export const placeOf = ({ start, end, isReverse }: PageRange): Place => ({
+  key: isReverse ? end : start,
+  isBefore: isReverse,
+})
 
-export function scanRequest(context: RequestContext, { region }: Route, at: ReadAt, range: PageRange): Requests['KvScan'] {
+export function scanRequest(
+  context: RequestContext,
+  { region }: Route,
+  at: ReadAt,
+  range: PageRange,
+): Requests['KvScan'] {
   const { end, isReverse, keysOnly, pageRows: rowsMax } = range
   const start = isReverse && compareBytes(region.startKey, range.start) > 0 ? region.startKey : range.start
   return { context, at, start, end, isReverse, rowsMax, keysOnly, sampleStep: 0 }
 }
 
-export const pageOf = ({ rows, resume }: Responses['KvScan'], route: Route): Page => ({ rows: rows.unpack(wirePrefixBytes), resume, route })
+export const pageOf = ({ rows, resume }: Responses['KvScan'], route: Route): Page => ({
+  rows: rows.unpack(wirePrefixBytes),
+  resume,
+  route,
+})
 
 /** Matches rows to keys. The rows are in request order, without the absent keys. */
-function fill(values: (Uint8Array | undefined)[], keys: readonly Uint8Array[], asked: readonly number[], { bytes }: PackedRows): void {
+function fill(
+  values: (Uint8Array | undefined)[],
+  keys: readonly Uint8Array[],
+  asked: readonly number[],
+  { bytes }: PackedRows,
+): void {
   const { buffer, byteOffset } = bytes
   let row = 0
   for (const at of asked) {
@@ -197,5 +253,8 @@ function isAt(bytes: Uint8Array, at: number, key: Uint8Array): boolean {
 }
 
 export const pageRange = (
-  { start, end }: { readonly start: Uint8Array; readonly end: Uint8Array }, isReverse: boolean, keysOnly: boolean, pageRows: number,
+  { start, end }: { readonly start: Uint8Array; readonly end: Uint8Array },
+  isReverse: boolean,
+  keysOnly: boolean,
+  pageRows: number,
 ): PageRange => ({ start: engineKeyOf(start), end: engineKeyOf(end), isReverse, keysOnly, pageRows })

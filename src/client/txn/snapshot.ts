@@ -47,7 +47,9 @@ export interface SnapshotOptions {
  * @throws InvalidArgumentError, ClosedError
  */
 export function deadlineOf(
-  { calls, timeoutMs, isClosed }: TxnContext, options: ReadOptions | undefined, own: ReadOptions & { readonly priority?: Priority } = {},
+  { calls, timeoutMs, isClosed }: TxnContext,
+  options: ReadOptions | undefined,
+  own: ReadOptions & { readonly priority?: Priority } = {},
   latestMs = Infinity,
 ): Deadline {
   checkOptions(options)
@@ -58,12 +60,12 @@ export function deadlineOf(
 }
 
 const eitherSignal = (one: AbortSignal | undefined, other: AbortSignal | undefined): AbortSignal | undefined =>
-  one === undefined || other === undefined || one === other ? one ?? other : AbortSignal.any([one, other])
+  one === undefined || other === undefined || one === other ? (one ?? other) : AbortSignal.any([one, other])
 
 /** The deadline for each page of a scan. The first page shares `first` with the work that preceded it. */
 export function pageDeadlines(first: Deadline, next: () => Deadline): () => Deadline {
   let pages = 0
-  return () => pages++ === 0 ? first : next()
+  return () => (pages++ === 0 ? first : next())
 }
 
 /**
@@ -88,13 +90,19 @@ export class Snapshot {
   static accessOf(snapshot: Snapshot): ReadAccess {
     const deadline = (options: ReadOptions): Deadline => deadlineOf(snapshot.#context, options)
     return {
-      keyspace: snapshot.#context.keyspace, deadline, reads: options => snapshot.#at(deadline(options)), ownWrites: () => [],
-      bufferedBytes: () => 0, pages: pages => pages,
+      keyspace: snapshot.#context.keyspace,
+      deadline,
+      reads: options => snapshot.#at(deadline(options)),
+      ownWrites: () => [],
+      bufferedBytes: () => 0,
+      pages: pages => pages,
     }
   }
 
   /** The snapshot's timestamp. If none was passed, it is undefined until the first read. */
-  get ts(): bigint | undefined { return this.#reads?.ts }
+  get ts(): bigint | undefined {
+    return this.#reads?.ts
+  }
 
   /** @returns undefined if the key does not exist */
   get(key: TxnKeyInput, options: ReadOptions & ExplainOption): Promise<Explained<Uint8Array | undefined>>
@@ -116,10 +124,14 @@ export class Snapshot {
   }
 
   /** Scans in ascending key order: `for await (const { key, value } of snapshot.scan({ prefix: 'user/' }))`, or `.toArray()`. */
-  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, false) }
+  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+    return this.#scan(range, options, false)
+  }
 
   /** Like `scan`, in descending key order. The range is still [start, end). */
-  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
+  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+    return this.#scan(range, options, true)
+  }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
     const settings = toScanSettings(options)
@@ -128,7 +140,9 @@ export class Snapshot {
     const deadline = (): Deadline => deadlineOf(this.#context, settings)
     const open = async (first: Deadline): Promise<AsyncIterable<Row[]>> =>
       (await this.#reader(first)).pages(asked, pageDeadlines(first, deadline))
-    return new TxnScan(async function* pages() { yield* await open(deadline()) }, limit)
+    return new TxnScan(async function* pages() {
+      yield* await open(deadline())
+    }, limit)
   }
 
   /** Only one read lets a store obtain the timestamp: concurrent ones would have to be repeated at the one that is adopted. */
@@ -147,6 +161,6 @@ export class Snapshot {
   }
 
   #adopt(ts: Ts): SnapshotReads {
-    return this.#reads ??= new SnapshotReads(this.#context.calls, this.#context.resolver, ts, this.#source)
+    return (this.#reads ??= new SnapshotReads(this.#context.calls, this.#context.resolver, ts, this.#source))
   }
 }

@@ -22,10 +22,16 @@ export class StaleTime {
   #borrowed: { readonly ts: Ts; readonly atMs: number } | undefined
   #isRenewing = false
 
-  constructor(calls: TxnCalls) { this.#calls = calls }
+  constructor(calls: TxnCalls) {
+    this.#calls = calls
+  }
 
-  get #borrowedAgeMs(): number { return this.#calls.nowMs - (this.#borrowed?.atMs ?? -Infinity) }
-  get #ageMs(): number { return Math.min(this.#calls.sampleAgeMs, this.#borrowedAgeMs) }
+  get #borrowedAgeMs(): number {
+    return this.#calls.nowMs - (this.#borrowed?.atMs ?? -Infinity)
+  }
+  get #ageMs(): number {
+    return Math.min(this.#calls.sampleAgeMs, this.#borrowedAgeMs)
+  }
 
   async ago(agoMs: number, deadline: Deadline): Promise<Ts> {
     const calls = this.#calls
@@ -35,13 +41,16 @@ export class StaleTime {
     if (clock === 'estimate' && calls.sampleAgeMs > renewMs) this.#renewLater()
     calls.router.counts.add(`client_stale_snapshots_total{clock="${clock}"}`)
     const borrowedAgeMs = this.#borrowedAgeMs
-    return borrowedAgeMs < calls.sampleAgeMs ? minus(this.#borrowed!.ts, agoMs - Math.floor(borrowedAgeMs)) : minus(calls.about, agoMs)
+    return borrowedAgeMs < calls.sampleAgeMs
+      ? minus(this.#borrowed!.ts, agoMs - Math.floor(borrowedAgeMs))
+      : minus(calls.about, agoMs)
   }
 
   async #renew(deadline: Deadline): Promise<'pd' | 'store' | 'estimate'> {
     const calls = this.#calls
     const fromPd = calls.timestamp(deadline)
-    if (await calls.router.orTimeout(fromPd, Math.min(pdWaitMs, (deadline.atMs - calls.nowMs) / 2)) !== undefined) return 'pd'
+    if ((await calls.router.orTimeout(fromPd, Math.min(pdWaitMs, (deadline.atMs - calls.nowMs) / 2))) !== undefined)
+      return 'pd'
     const ts = await Promise.race([calls.router.localStores.time(), fromPd.then(() => undefined)])
     if (ts !== undefined) {
       this.#borrowed = { ts, atMs: calls.nowMs }
@@ -55,7 +64,13 @@ export class StaleTime {
   #renewLater(): void {
     if (this.#isRenewing) return
     this.#isRenewing = true
-    void this.#calls.timestamp(this.#calls.deadline(renewTimeoutMs))
-      .catch((error: unknown) => { ignore(error, 'the estimate stays in use') }).finally(() => { this.#isRenewing = false })
+    void this.#calls
+      .timestamp(this.#calls.deadline(renewTimeoutMs))
+      .catch((error: unknown) => {
+        ignore(error, 'the estimate stays in use')
+      })
+      .finally(() => {
+        this.#isRenewing = false
+      })
   }
 }

@@ -56,10 +56,18 @@ export async function transact<T>(services: TxnServices, body: Body<T>, options:
 /** The default time limit applies to requests only. A limit or signal that the caller passed also ends a body that waits elsewhere. */
 function bodyDeadline(whole: Deadline, { withinMs, signal }: TransactOptions): Deadline | undefined {
   if (withinMs === undefined && signal === undefined) return undefined
-  return { ...whole, atMs: withinMs === undefined ? Infinity : whole.atMs + Math.min(graceMs, timeoutMsMax - whole.timeoutMs) }
+  return {
+    ...whole,
+    atMs: withinMs === undefined ? Infinity : whole.atMs + Math.min(graceMs, timeoutMsMax - whole.timeoutMs),
+  }
 }
 
-function runBody<T>({ calls }: TxnServices, run: () => Promise<T>, attempt: Attempt, deadline: Deadline | undefined): Promise<T> {
+function runBody<T>(
+  { calls }: TxnServices,
+  run: () => Promise<T>,
+  attempt: Attempt,
+  deadline: Deadline | undefined,
+): Promise<T> {
   const running = run()
   if (deadline === undefined) return running
   return calls.within(running, deadline, 'the body of transact() has not returned').catch((error: unknown) => {
@@ -74,6 +82,10 @@ const causeOf = (error: unknown, interruption: KarstError | undefined): unknown 
   error instanceof TxnEndedError && interruption !== undefined ? interruption : error
 
 /** The keys that the next attempt locks before it reads, so that faster transactions cannot starve it. */
-function contendedKeys(written: readonly Uint8Array[], conflict: Uint8Array, isFirstConflict: boolean): readonly Uint8Array[] {
+function contendedKeys(
+  written: readonly Uint8Array[],
+  conflict: Uint8Array,
+  isFirstConflict: boolean,
+): readonly Uint8Array[] {
   return isFirstConflict && written.length > contendedMax ? [conflict] : [...written].sort(compareBytes)
 }

@@ -17,7 +17,14 @@ import type { Background } from './background.js'
 import type { Deadline } from './calls.js'
 import { Committer } from './committer.js'
 import { checkPut } from './entry-size.js'
-import { CommitUndeterminedError, DeadlockError, KeyExistsError, TxnEndedError, TxnLostError, userKey } from './errors.js'
+import {
+  CommitUndeterminedError,
+  DeadlockError,
+  KeyExistsError,
+  TxnEndedError,
+  TxnLostError,
+  userKey,
+} from './errors.js'
 import type { TxnEnd } from './errors.js'
 import { FirstRead } from './first-read.js'
 import { committing } from './keeper.js'
@@ -107,17 +114,26 @@ export class Transaction {
 
   static accessOf(txn: Transaction): ReadAccess {
     return {
-      keyspace: txn.#services.keyspace, reads: options => txn.#use(options, deadline => txn.#at(deadline)),
-      deadline: options => txn.#deadline(options), pages: pages => txn.#activity.pages(pages), bufferedBytes: () => txn.#buffer.bytes,
+      keyspace: txn.#services.keyspace,
+      reads: options => txn.#use(options, deadline => txn.#at(deadline)),
+      deadline: options => txn.#deadline(options),
+      pages: pages => txn.#activity.pages(pages),
+      bufferedBytes: () => txn.#buffer.bytes,
       ownWrites: (start, end) => [...writesIn(txn.#buffer.runs(), { start, end, isReverse: false })],
     }
   }
 
   /** The start timestamp. undefined before the first read, lock or commit. */
-  get startTs(): bigint | undefined { return this.#startTs }
-  get isOpen(): boolean { return this.#end === undefined }
+  get startTs(): bigint | undefined {
+    return this.#startTs
+  }
+  get isOpen(): boolean {
+    return this.#end === undefined
+  }
   /** How the transaction ended; undefined while it still needs its locks, which includes the commit. */
-  get #left(): TxnEnd | undefined { return this.#end === 'being committed' ? undefined : this.#end }
+  get #left(): TxnEnd | undefined {
+    return this.#end === 'being committed' ? undefined : this.#end
+  }
 
   // ---- reads ----
 
@@ -150,41 +166,67 @@ export class Transaction {
       const asked = wire.filter((_, at) => !own[at]?.isKnown)
       const values = asked.length === 0 ? [] : await (await this.#reader(deadline)).batchGet(asked, deadline)
       let next = 0
-      return own.map(entry => entry?.isKnown ? valueOf(entry) : values[next++])
+      return own.map(entry => (entry?.isKnown ? valueOf(entry) : values[next++]))
     })
   }
 
   /** Scans in ascending key order. It includes the writes that this transaction made before the scan began. */
-  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, false) }
+  scan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+    return this.#scan(range, options, false)
+  }
   /** Like `scan`, in descending key order. The range is still [start, end). */
-  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan { return this.#scan(range, options, true) }
+  reverseScan(range: KeyRangeInput<TxnKeyInput> = {}, options: TxnScanOptions = {}): TxnScan {
+    return this.#scan(range, options, true)
+  }
 
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
     const settings = toScanSettings(options)
     const whole = extend(settings, extend(toTxnRange(this.#services.keyspace, range), { isReverse }))
-    const open = (): Promise<AsyncIterable<Row[]>> => this.#use(settings, async first => {
-      const runs = this.#buffer.runs()
-      const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
-      const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
-      const pages = (await this.#reader(first)).pages(asked, pageDeadlines(first, () => this.#deadline(settings)))
-      if (runs.length === 0) return this.#activity.pages(pages)
-      const merged = overlaid(pages, runs, scan)
-      return this.#activity.pages(this.#options.isolation === 'committed' ? merged : withFirstRow(merged, onFirstRow))
-    })
-    return new TxnScan(async function* rows() { yield* await open() }, settings.limit, this.#activity.touch)
+    const open = (): Promise<AsyncIterable<Row[]>> =>
+      this.#use(settings, async first => {
+        const runs = this.#buffer.runs()
+        const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
+        const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
+        const pages = (await this.#reader(first)).pages(
+          asked,
+          pageDeadlines(first, () => this.#deadline(settings)),
+        )
+        if (runs.length === 0) return this.#activity.pages(pages)
+        const merged = overlaid(pages, runs, scan)
+        return this.#activity.pages(this.#options.isolation === 'committed' ? merged : withFirstRow(merged, onFirstRow))
+      })
+    return new TxnScan(
+      async function* rows() {
+        yield* await open()
+      },
+      settings.limit,
+      this.#activity.touch,
+    )
   }
 
   // ---- writes: in memory until commit ----
 
   /** Buffers a write until `commit`. @throws LimitExceededError, TxnEndedError */
-  put(key: TxnKeyInput, value: Bytes): void { this.#write(key, value, (wire, bytes) => { this.#buffer.put(wire, bytes) }) }
+  put(key: TxnKeyInput, value: Bytes): void {
+    this.#write(key, value, (wire, bytes) => {
+      this.#buffer.put(wire, bytes)
+    })
+  }
   /**
    * Like `put`, for a key that must not exist yet.
    * @throws KeyExistsError if the key is already known to exist; otherwise `commit` rejects with it
    */
-  insert(key: TxnKeyInput, value: Bytes): void { this.#write(key, value, (wire, bytes) => { this.#buffer.insert(wire, bytes) }) }
+  insert(key: TxnKeyInput, value: Bytes): void {
+    this.#write(key, value, (wire, bytes) => {
+      this.#buffer.insert(wire, bytes)
+    })
+  }
   /** Buffers a delete until `commit`. */
-  delete(key: TxnKeyInput): void { this.#write(key, emptyBytes, wire => { this.#buffer.delete(wire) }) }
+  delete(key: TxnKeyInput): void {
+    this.#write(key, emptyBytes, wire => {
+      this.#buffer.delete(wire)
+    })
+  }
 
   #write(key: TxnKeyInput, value: Bytes, write: (key: Uint8Array, value: Uint8Array) => void): void {
     this.#check()
@@ -215,7 +257,11 @@ export class Transaction {
   async lock(keys: readonly TxnKeyInput[], options?: LockOptions): Promise<void> {
     await this.#use(this.#withTimeToWait(options), deadline => {
       checkList(keys, 'keys')
-      return this.#lock(keys.map(key => this.#key(key)), deadline, options?.waitMs)
+      return this.#lock(
+        keys.map(key => this.#key(key)),
+        deadline,
+        options?.waitMs,
+      )
     })
   }
 
@@ -223,16 +269,30 @@ export class Transaction {
     checkOptions(options)
     const waitMs = options?.waitMs
     if (waitMs === undefined || waitMs === 0) return options
-    const timeoutMs = Math.min(timeoutMsMax, toTimeoutMs(waitMs, 'waitMs') + (this.#options.timeoutMs ?? this.#services.timeoutMs))
+    const timeoutMs = Math.min(
+      timeoutMsMax,
+      toTimeoutMs(waitMs, 'waitMs') + (this.#options.timeoutMs ?? this.#services.timeoutMs),
+    )
     return { ...options, timeoutMs: options?.timeoutMs ?? timeoutMs }
   }
 
-  #lock(keys: readonly Uint8Array[], deadline: Deadline, waitMs = deadline.timeoutMs, firstRead?: Promise<unknown>): Promise<void> {
+  #lock(
+    keys: readonly Uint8Array[],
+    deadline: Deadline,
+    waitMs = deadline.timeoutMs,
+    firstRead?: Promise<unknown>,
+  ): Promise<void> {
     const distinct = [...new Map(keys.map(key => [textKey(key), key])).values()]
-    const locking = this.#isPessimistic ? this.#take(distinct, { deadline, waitMs, withValues: true })
-      : (firstRead?.then(() => this.#moment(deadline)) ?? this.#at(deadline))
-        .then(() => { for (const key of distinct) this.#buffer.guard(key) })
-    const ended = locking.catch(() => undefined).then(() => { this.#locking.delete(ended) })
+    const locking = this.#isPessimistic
+      ? this.#take(distinct, { deadline, waitMs, withValues: true })
+      : (firstRead?.then(() => this.#moment(deadline)) ?? this.#at(deadline)).then(() => {
+          for (const key of distinct) this.#buffer.guard(key)
+        })
+    const ended = locking
+      .catch(() => undefined)
+      .then(() => {
+        this.#locking.delete(ended)
+      })
     this.#locking.add(ended)
     return locking
   }
@@ -248,27 +308,46 @@ export class Transaction {
     const keys = wanted.filter(key => this.#buffer.get(key)?.forUpdateTs === undefined)
     if (keys.length === 0) return
     const ttlMs = this.#ttlMs(pessimisticTtlMs)
-    const locks = this.#locks ??= new PessimisticLocks(this.#services, {
-      startTs, startedAtMs: this.#startedAtMs, ttlMs, end: () => this.#left, checkCapacity: taken => { this.#buffer.checkCapacity(taken) },
-    })
+    const locks = (this.#locks ??= new PessimisticLocks(this.#services, {
+      startTs,
+      startedAtMs: this.#startedAtMs,
+      ttlMs,
+      end: () => this.#left,
+      checkCapacity: taken => {
+        this.#buffer.checkCapacity(taken)
+      },
+    }))
     if (this.#kept !== undefined) return this.#takeAll(locks, keys, this.#kept.primary, wait)
     const [primary, ...others] = keys as [Uint8Array]
     const first = this.#takeAll(locks, [primary], primary, wait).then(() => {
       if (this.#left === undefined) this.#keep(startTs, primary, ttlMs, this.#user(startTs))
     })
-    this.#choosing = first.catch(() => undefined).then(() => { this.#choosing = undefined })
+    this.#choosing = first
+      .catch(() => undefined)
+      .then(() => {
+        this.#choosing = undefined
+      })
     await first
     if (others.length > 0) await this.#takeAll(locks, others, primary, wait)
   }
 
-  async #takeAll(locks: PessimisticLocks, keys: readonly Uint8Array[], primary: Uint8Array, wait: LockWait): Promise<void> {
+  async #takeAll(
+    locks: PessimisticLocks,
+    keys: readonly Uint8Array[],
+    primary: Uint8Array,
+    wait: LockWait,
+  ): Promise<void> {
     this.#asked.add(keys)
     let taken: TakenLock[]
     try {
-      taken = await locks.take(keys.map(key => ({ key, shouldNotExist: requiresAbsence(this.#buffer.get(key)) })), primary, wait)
+      taken = await locks.take(
+        keys.map(key => ({ key, shouldNotExist: requiresAbsence(this.#buffer.get(key)) })),
+        primary,
+        wait,
+      )
     } catch (error) {
       if (error instanceof DeadlockError || error instanceof TxnLostError) this.#interrupt('rolled back', error)
-      throw error instanceof TxnEndedError ? this.#attempt.interruption ?? error : error
+      throw error instanceof TxnEndedError ? (this.#attempt.interruption ?? error) : error
     }
     for (const lock of taken) this.#buffer.locked(lock)
     this.#asked.delete(keys)
@@ -282,7 +361,9 @@ export class Transaction {
   #user(startTs: Ts): LockUser {
     const idleMsMax = this.#options.idleMs ?? idleMsDefault
     return {
-      idleMsMax, idleSinceMs: () => this.#activity.idleSinceMs, onClosed: this.#onClosed,
+      idleMsMax,
+      idleSinceMs: () => this.#activity.idleSinceMs,
+      onClosed: this.#onClosed,
       onLost: () => {
         const error = new TxnLostError(startTs, 'its locks had expired')
         if (this.isOpen) this.#unreported = error
@@ -295,7 +376,9 @@ export class Transaction {
     }
   }
 
-  readonly #onClosed = (): void => { this.#interrupt('rolled back', new ClosedError()) }
+  readonly #onClosed = (): void => {
+    this.#interrupt('rolled back', new ClosedError())
+  }
 
   /** Ends the transaction for a reason other than `commit` or `rollback`, and releases its locks. */
   #interrupt(end: TxnEnd, cause: KarstError): void {
@@ -321,7 +404,8 @@ export class Transaction {
     this.#end = 'being committed'
     this.#attempt.mayBeCommitted = true
     try {
-      const commit = (): Promise<Ts> => this.#services.background.hold(() => this.#commitAndLeave(deadline), this.#onClosed)
+      const commit = (): Promise<Ts> =>
+        this.#services.background.hold(() => this.#commitAndLeave(deadline), this.#onClosed)
       return await (this.#attempt.pendingCommit = this.#activity.during(commit))
     } finally {
       this.#attempt.pendingCommit = undefined
@@ -354,19 +438,25 @@ export class Transaction {
       void this.#leave('committed', [])
       return commitTs
     } catch (error) {
-      const isUndetermined = this.#attempt.mayBeCommitted = error instanceof CommitUndeterminedError
-      this.#attempt.written = this.#buffer.all().filter(entry => entry.op !== undefined).map(({ key }) => key)
+      const isUndetermined = (this.#attempt.mayBeCommitted = error instanceof CommitUndeterminedError)
+      this.#attempt.written = this.#buffer
+        .all()
+        .filter(entry => entry.op !== undefined)
+        .map(({ key }) => key)
       void this.#leave(isUndetermined ? 'undetermined' : 'rolled back')
       throw error
     }
   }
 
-  #checkInterrupted(): void { if (this.#attempt.interruption !== undefined) throw this.#attempt.interruption }
+  #checkInterrupted(): void {
+    if (this.#attempt.interruption !== undefined) throw this.#attempt.interruption
+  }
 
   /** The commit of a transaction without writes. No prewrite checks its locks, so they are checked here. */
   async #confirmLocks(guarded: readonly Entry[], deadline: Deadline): Promise<void> {
-    const held = (this.#isPessimistic ? this.#buffer.all() : guarded)
-      .flatMap(({ key, forUpdateTs }) => forUpdateTs === undefined ? [] : [{ key, forUpdateTs }])
+    const held = (this.#isPessimistic ? this.#buffer.all() : guarded).flatMap(({ key, forUpdateTs }) =>
+      forUpdateTs === undefined ? [] : [{ key, forUpdateTs }],
+    )
     await this.#lockWritten(guarded, deadline)
     if (held.length > 0) await this.#locks!.confirm(held, this.#kept!.primary, deadline)
   }
@@ -374,7 +464,8 @@ export class Transaction {
   /** A key that was written without a lock must be unchanged since the snapshot, if there is one, so that no update is lost. */
   async #lockWritten(written: readonly Entry[], deadline: Deadline): Promise<void> {
     const keys = written.filter(entry => entry.forUpdateTs === undefined).map(({ key }) => key)
-    if (keys.length > 0) await this.#take(keys, { deadline, waitMs: deadline.timeoutMs, unchangedSince: this.#readTs, withValues: false })
+    if (keys.length > 0)
+      await this.#take(keys, { deadline, waitMs: deadline.timeoutMs, unchangedSince: this.#readTs, withValues: false })
   }
 
   async #commit(startTs: Ts, isFresh: boolean, deadline: Deadline): Promise<Ts> {
@@ -391,7 +482,14 @@ export class Transaction {
     const ttlMs = this.#ttlMs(this.#kept === undefined ? commitTtlMs : pessimisticTtlMs)
     if (this.#kept === undefined) this.#keep(startTs, primary, ttlMs, committing)
     return await new Committer(this.#services, {
-      startTs, startedAtMs: this.#startedAtMs, ttlMs, mutations, primary, asyncCommit, onePc, minCommitTs,
+      startTs,
+      startedAtMs: this.#startedAtMs,
+      ttlMs,
+      mutations,
+      primary,
+      asyncCommit,
+      onePc,
+      minCommitTs,
       forUpdateTs: entries.reduce((latest, entry) => laterTs(latest, entry.forUpdateTs ?? tsZero), tsZero),
     }).run(deadline)
   }
@@ -403,7 +501,9 @@ export class Transaction {
     const released = this.#leave('rolled back')
     const { calls, isClosed } = this.#services
     const { timeoutMs = this.#services.timeoutMs } = this.#options
-    await (this.#locks === undefined || isClosed() ? released : this.#within(released, calls.deadline(timeoutMs)).catch(() => undefined))
+    await (this.#locks === undefined || isClosed()
+      ? released
+      : this.#within(released, calls.deadline(timeoutMs)).catch(() => undefined))
   }
 
   /** Ends the transaction, and resolves when its locks are released. @param held  the locks to release; by default, all */
@@ -412,18 +512,30 @@ export class Transaction {
     if (this.#kept !== undefined) this.#services.keeper.leave(this.#kept)
     const locks = this.#locks
     if (locks === undefined) return
-    const all = held ?? this.#buffer.all().filter(entry => entry.forUpdateTs !== undefined).map(({ key }) => key)
+    const all =
+      held ??
+      this.#buffer
+        .all()
+        .filter(entry => entry.forUpdateTs !== undefined)
+        .map(({ key }) => key)
     const keys = [...all, ...[...this.#asked].flat()]
-    if (keys.length > 0) await this.#services.background.run(() => locks.giveBack(keys, Math.max(releaseMsMin, this.#services.timeoutMs)))
+    if (keys.length > 0)
+      await this.#services.background.run(() => locks.giveBack(keys, Math.max(releaseMsMin, this.#services.timeoutMs)))
   }
 
   // ---- common ----
 
-  #ttlMs(usual: number): number { return this.#options.lockTtlMs ?? usual }
+  #ttlMs(usual: number): number {
+    return this.#options.lockTtlMs ?? usual
+  }
 
-  #key(key: TxnKeyInput): Uint8Array { return toTxnKey(this.#services.keyspace, key) }
+  #key(key: TxnKeyInput): Uint8Array {
+    return toTxnKey(this.#services.keyspace, key)
+  }
 
-  #deadline(options: ReadOptions | undefined): Deadline { return deadlineOf(this.#services, options, this.#options, this.#latestMs) }
+  #deadline(options: ReadOptions | undefined): Deadline {
+    return deadlineOf(this.#services, options, this.#options, this.#latestMs)
+  }
 
   #within<T>(work: Promise<T>, deadline: Deadline): Promise<T> {
     return this.#services.calls.within(work, deadline, 'another call of this transaction is still waiting for a lock')
@@ -446,17 +558,24 @@ export class Transaction {
   async #start(deadline: Deadline): Promise<Ts> {
     if (this.#startTs !== undefined) return this.#startTs
     const ts = await this.#services.calls.timestamp(deadline)
-    return this.#startTs ??= ts
+    return (this.#startTs ??= ts)
   }
 
   /** The snapshot's timestamp, which is chosen on first use. */
   async #moment(deadline: Deadline): Promise<Ts> {
     const startTs = await this.#start(deadline)
-    if (this.#attempt.contended.length === 0) return this.#readTs ??= startTs
+    if (this.#attempt.contended.length === 0) return (this.#readTs ??= startTs)
     while (this.#readTs === undefined) {
       // A concurrent read waits within its own deadline, and takes over if the first one fails.
-      if (this.#starting !== undefined) await this.#within(this.#starting.catch(() => undefined), deadline)
-      else await (this.#starting = this.#lockContended(this.#attempt.contended, deadline).finally(() => { this.#starting = undefined }))
+      if (this.#starting !== undefined)
+        await this.#within(
+          this.#starting.catch(() => undefined),
+          deadline,
+        )
+      else
+        await (this.#starting = this.#lockContended(this.#attempt.contended, deadline).finally(() => {
+          this.#starting = undefined
+        }))
     }
     return this.#readTs
   }
@@ -486,12 +605,15 @@ export class Transaction {
 
   async #at(deadline: Deadline): Promise<SnapshotReads> {
     const readTs = await this.#moment(deadline)
-    return this.#readsAt(this.#options.isolation === 'committed' ? await this.#services.calls.timestamp(deadline) : readTs)
+    return this.#readsAt(
+      this.#options.isolation === 'committed' ? await this.#services.calls.timestamp(deadline) : readTs,
+    )
   }
 
   #readsAt(ts: Ts): SnapshotReads {
     const { calls, resolver, readFrom } = this.#services
-    if (this.#reads?.ts !== ts) this.#reads = new SnapshotReads(calls, resolver, ts, { readFrom: this.#options.readFrom ?? readFrom })
+    if (this.#reads?.ts !== ts)
+      this.#reads = new SnapshotReads(calls, resolver, ts, { readFrom: this.#options.readFrom ?? readFrom })
     return this.#reads
   }
 }

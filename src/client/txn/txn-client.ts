@@ -46,13 +46,21 @@ export class TxnClient {
     this.#env = parts.env
     const [resolver, keeper] = [new LockResolver(calls, background), new Keeper(calls)]
     this.#services = {
-      ...defaults, calls, background, resolver, keeper, staleTime: new StaleTime(calls), slab: new ByteSlab(),
+      ...defaults,
+      calls,
+      background,
+      resolver,
+      keeper,
+      staleTime: new StaleTime(calls),
+      slab: new ByteSlab(),
       isClosed: () => this.#isClosed,
     }
     this.#feeds = new WatchFeeds(this.#services, new WatchBarrier(parts.env, parts.pd))
   }
 
-  begin(options: TxnOptions = {}): Transaction { return new Transaction(this.#services, toTxnOptions(options, this.#services.labels)) }
+  begin(options: TxnOptions = {}): Transaction {
+    return new Transaction(this.#services, toTxnOptions(options, this.#services.labels))
+  }
 
   beginLarge(options: LargeTxnOptions = {}): LargeTransaction {
     checkLifetime(options)
@@ -72,7 +80,9 @@ export class TxnClient {
     const { readFrom, agoMs = 0 } = options
     toReadFrom(readFrom, this.#services.labels)
     if (!Number.isSafeInteger(agoMs) || agoMs < 0 || (agoMs > 0 && ts !== undefined)) {
-      throw new InvalidArgumentError('agoMs must be a whole number of milliseconds, and cannot be combined with a timestamp')
+      throw new InvalidArgumentError(
+        'agoMs must be a whole number of milliseconds, and cannot be combined with a timestamp',
+      )
     }
     if (ts !== undefined && (typeof ts !== 'bigint' || ts <= 0n || ts >= tsMax)) {
       throw new InvalidArgumentError('a timestamp must be a bigint above 0')
@@ -80,7 +90,9 @@ export class TxnClient {
     return new Snapshot(this.#services, ts === undefined ? undefined : toTs(ts), options)
   }
 
-  watch(options: WatchOptions): Watch { return new Watch(this.#feeds, options) }
+  watch(options: WatchOptions): Watch {
+    return new Watch(this.#feeds, options)
+  }
 
   async fateOf({ startTs, primary }: TxnTicket, options?: ReadOptions): Promise<TxnFate> {
     const { resolver, keyspace, calls } = this.#services

@@ -63,7 +63,9 @@ export function checkLifetime(options: Pick<TxnOptions, 'idleMs' | 'lockTtlMs' |
   if (timeoutMs !== undefined) toTimeoutMs(timeoutMs)
   if (idleMs !== undefined) toTimeoutMs(idleMs, 'idleMs')
   if (lockTtlMs !== undefined && toTimeoutMs(lockTtlMs, 'lockTtlMs') < lockTtlMsMin) {
-    throw new InvalidArgumentError(`lockTtlMs must be at least ${lockTtlMsMin}, so that the client can renew locks in time`)
+    throw new InvalidArgumentError(
+      `lockTtlMs must be at least ${lockTtlMsMin}, so that the client can renew locks in time`,
+    )
   }
 }
 

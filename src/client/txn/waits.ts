@@ -38,15 +38,22 @@ export class Waits {
       const wait: Wait = { limit, obstacle, reject, onAbort: undefined }
       this.#waits.add(wait)
       if (limit.atMs < this.#timerAtMs) this.#arm(limit.atMs)
-      work.then(value => {
-        this.#end(wait)
-        resolve(value)
-      }, (error: unknown) => { this.#fail(wait, error as Error) })
+      work.then(
+        value => {
+          this.#end(wait)
+          resolve(value)
+        },
+        (error: unknown) => {
+          this.#fail(wait, error as Error)
+        },
+      )
       const { signal } = limit
       if (signal === undefined) return
-      const onAbort = (): void => { this.#fail(wait, new AbortedError({ cause: signal.reason })) }
+      const onAbort = (): void => {
+        this.#fail(wait, new AbortedError({ cause: signal.reason }))
+      }
       if (signal.aborted) onAbort()
-      else this.#aborts.add(signal, wait.onAbort = onAbort)
+      else this.#aborts.add(signal, (wait.onAbort = onAbort))
     })
   }
 
@@ -64,7 +71,10 @@ export class Waits {
   #arm(atMs: number): void {
     this.#timer?.cancel()
     this.#timerAtMs = atMs
-    this.#timer = atMs === Infinity ? undefined : this.#env.setTimer(Math.max(0, atMs - this.#env.clock.monotonicMs()), this.#expire)
+    this.#timer =
+      atMs === Infinity
+        ? undefined
+        : this.#env.setTimer(Math.max(0, atMs - this.#env.clock.monotonicMs()), this.#expire)
   }
 
   readonly #expire = (): void => {

@@ -34,7 +34,9 @@ export class WatchBarrier {
   }
 
   /** Resolves when PD has the current state, or cannot be reached. undefined: no request is in flight. */
-  get updating(): Promise<void> | undefined { return this.#updating }
+  get updating(): Promise<void> | undefined {
+    return this.#updating
+  }
 
   /** Records that a watch has delivered all changes up to `ts`, and lowers the GC barrier to it if needed. */
   hold(watch: object, ts: Ts): void {
@@ -65,9 +67,12 @@ export class WatchBarrier {
   async #update(): Promise<void> {
     while (this.#isStale) {
       this.#isStale = false
-      const held = this.#held = this.#oldest()
+      const held = (this.#held = this.#oldest())
       const [owner, reason] = [this.#owner, `${this.#places.size} watching`]
-      const sent = held === undefined ? this.#pd.dropGcBarrier(owner) : this.#pd.setGcBarrier({ owner, ts: held.ts, ttlMs, reason })
+      const sent =
+        held === undefined
+          ? this.#pd.dropGcBarrier(owner)
+          : this.#pd.setGcBarrier({ owner, ts: held.ts, ttlMs, reason })
       // Watches work without a barrier as long as they keep up, and one that was not dropped expires.
       await sent.catch(() => undefined)
     }

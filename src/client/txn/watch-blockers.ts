@@ -39,18 +39,24 @@ export class WatchBlockers {
     try {
       const now = await calls.timestamp(deadline)
       const queue = own.values()
-      await Promise.all(own.slice(0, checksMax).map(async () => {
-        for (const lock of queue) {
-          const startTs = lock.lockVersion
-          const status = await this.#resolver.status(lock, now, deadline).catch(skip)
-          if (status === undefined) continue
-          if ('commitTs' in status) fates.push({ startTs, commitTs: status.commitTs })
-          else if (status.minCommitTs > startTs) bounds.push(startTs, status.minCommitTs)
-        }
-      }))
+      await Promise.all(
+        own.slice(0, checksMax).map(async () => {
+          for (const lock of queue) {
+            const startTs = lock.lockVersion
+            const status = await this.#resolver.status(lock, now, deadline).catch(skip)
+            if (status === undefined) continue
+            if ('commitTs' in status) fates.push({ startTs, commitTs: status.commitTs })
+            else if (status.minCommitTs > startTs) bounds.push(startTs, status.minCommitTs)
+          }
+        }),
+      )
       if (fates.length > 0) {
-        await calls.router.call('KvResolveLock', { key, isBefore: false }, context => ({ context, fates, keys: [] }),
-          calls.settings('read', calls.deadline(timeoutMs, signal)))
+        await calls.router.call(
+          'KvResolveLock',
+          { key, isBefore: false },
+          context => ({ context, fates, keys: [] }),
+          calls.settings('read', calls.deadline(timeoutMs, signal)),
+        )
       }
     } catch (error) {
       skip(error)

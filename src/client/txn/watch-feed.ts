@@ -65,7 +65,7 @@ const pollMsMax = Math.ceil(waitMs + msAtMinimumRate(limits.responseBytesMax))
 const aheadBytesMax = 4 << 20
 const changeHeaderBytes = 9
 
-const markOf = ({ cursor: { ts, key } }: Stretch): Ts => key.length === 0 ? ts : tsPrevious(ts)
+const markOf = ({ cursor: { ts, key } }: Stretch): Ts => (key.length === 0 ? ts : tsPrevious(ts))
 
 /**
  * The changes committed in a range after a cursor, in timestamp order across regions. Each region is polled separately, and resumes
@@ -84,7 +84,12 @@ export class WatchFeed {
   #wake: (() => void) | undefined
 
   /** @param range  wire keys */
-  constructor(calls: TxnCalls, blockers: WatchBlockers, range: { readonly start: Uint8Array; readonly end: Uint8Array }, cursor: Cursor) {
+  constructor(
+    calls: TxnCalls,
+    blockers: WatchBlockers,
+    range: { readonly start: Uint8Array; readonly end: Uint8Array },
+    cursor: Cursor,
+  ) {
     this.#calls = calls
     this.#blockers = blockers
     this.#deliveredTs = tsZero
@@ -102,7 +107,9 @@ export class WatchFeed {
       }
       if (this.#failure !== undefined) throw this.#failure
       this.#askAll()
-      await new Promise<void>(resolve => { this.#wake = resolve })
+      await new Promise<void>(resolve => {
+        this.#wake = resolve
+      })
     }
   }
 
@@ -129,7 +136,7 @@ export class WatchFeed {
     for (const stretch of this.#stretches) if (markOf(stretch) < resolvedTs) resolvedTs = markOf(stretch)
     const due: Found[] = []
     for (const stretch of this.#stretches) take(stretch, resolvedTs, due)
-    due.sort((left, right) => left.ts === right.ts ? compareBytes(left.key, right.key) : left.ts < right.ts ? -1 : 1)
+    due.sort((left, right) => (left.ts === right.ts ? compareBytes(left.key, right.key) : left.ts < right.ts ? -1 : 1))
     // A transaction that exceeds one response is delivered in key order, as far as its keys have been received.
     for (const stretch of this.#stretches) {
       take(stretch, (resolvedTs + 1n) as Ts, due)
@@ -142,7 +149,10 @@ export class WatchFeed {
 
   #askAll(): void {
     // Stretches that are behind are asked to confirm the timestamp that buffered changes are waiting for.
-    const wanted = this.#stretches.reduce((latest, { found }) => found.length > 0 && found[0]!.ts > latest ? found[0]!.ts : latest, tsZero)
+    const wanted = this.#stretches.reduce(
+      (latest, { found }) => (found.length > 0 && found[0]!.ts > latest ? found[0]!.ts : latest),
+      tsZero,
+    )
     for (const stretch of this.#stretches) {
       if (stretch.pause !== undefined) continue
       const isLate = markOf(stretch) < wanted
@@ -157,29 +167,48 @@ export class WatchFeed {
   }
 
   #ask(stretch: Stretch, wanted: Ts): void {
-    const asking = stretch.asking = { wanted, abort: new AbortController() }
+    const asking = (stretch.asking = { wanted, abort: new AbortController() })
     const { start, end, cursor, bounds } = stretch
     stretch.bounds = undefined
     const isOurs = (): boolean => stretch.asking === asking && !this.#isClosed
-    const settings = { kind: 'read', timeoutMs: pollMsMax, attemptMs: waitMs + answerMs / 2, signal: asking.abort.signal } as const
-    this.#calls.router.request('KvWatch', { key: start, isBefore: false }, (context, { region: { endKey } }) => {
-      if (endKey.length > 0 && compareBytes(endKey, end) < 0) return undefined
-      return { context, start, end, after: cursor.ts, afterKey: cursor.key, wanted, waitMs, bounds }
-    }, settings, outcome => {
-      if (!isOurs()) return
-      stretch.asking = undefined
-      if (outcome.kind === 'done') this.#learn(stretch, outcome.route.region.regionId, outcome.value)
-      else if (outcome.kind === 'reroute') this.#cut(stretch)
-      else this.#trouble(stretch, outcomeError(outcome))
-    })
+    const settings = {
+      kind: 'read',
+      timeoutMs: pollMsMax,
+      attemptMs: waitMs + answerMs / 2,
+      signal: asking.abort.signal,
+    } as const
+    this.#calls.router.request(
+      'KvWatch',
+      { key: start, isBefore: false },
+      (context, { region: { endKey } }) => {
+        if (endKey.length > 0 && compareBytes(endKey, end) < 0) return undefined
+        return { context, start, end, after: cursor.ts, afterKey: cursor.key, wanted, waitMs, bounds }
+      },
+      settings,
+      outcome => {
+        if (!isOurs()) return
+        stretch.asking = undefined
+        if (outcome.kind === 'done') this.#learn(stretch, outcome.route.region.regionId, outcome.value)
+        else if (outcome.kind === 'reroute') this.#cut(stretch)
+        else this.#trouble(stretch, outcomeError(outcome))
+      },
+    )
   }
 
-  #learn(stretch: Stretch, regionId: RegionId, { changes, next, nextKey, heldBy, alsoHeldBy = [] }: Responses['KvWatch']): void {
+  #learn(
+    stretch: Stretch,
+    regionId: RegionId,
+    { changes, next, nextKey, heldBy, alsoHeldBy = [] }: Responses['KvWatch'],
+  ): void {
     stretch.backoff = undefined
     for (const { key, value } of changes.unpack()) {
       const ts = readU64(value, 1) as Ts
       const isDelete = value[0] === 2
-      const change = { key: key.subarray(wirePrefixBytes), value: isDelete ? undefined : value.subarray(changeHeaderBytes), commitTs: ts }
+      const change = {
+        key: key.subarray(wirePrefixBytes),
+        value: isDelete ? undefined : value.subarray(changeHeaderBytes),
+        commitTs: ts,
+      }
       stretch.found.push({ change, ts, key: engineKeyOf(key) })
     }
     stretch.bytes += changes.bytes.length
@@ -190,11 +219,16 @@ export class WatchFeed {
 
   #unblock(stretch: Stretch, regionId: RegionId, locks: readonly LockInfo[]): void {
     this.#clearing ??= new AbortController()
-    this.#blockers.clear(regionId, stretch.start, locks, this.#clearing.signal).then(bounds => {
-      if (bounds.length === 0) return
-      stretch.bounds = [...stretch.bounds ?? [], ...bounds]
-      this.#awake()
-    }, (error: unknown) => { this.#fail(error as Error) })
+    this.#blockers.clear(regionId, stretch.start, locks, this.#clearing.signal).then(
+      bounds => {
+        if (bounds.length === 0) return
+        stretch.bounds = [...(stretch.bounds ?? []), ...bounds]
+        this.#awake()
+      },
+      (error: unknown) => {
+        this.#fail(error as Error)
+      },
+    )
   }
 
   /** Splits a stretch that spans several regions. */
@@ -213,7 +247,8 @@ export class WatchFeed {
 
   /** Retries for as long as the cluster is unavailable. */
   #trouble(stretch: Stretch, error: Error): void {
-    const isPassing = error instanceof TimeoutError || error instanceof PdUnreachableError || error instanceof AbortedError
+    const isPassing =
+      error instanceof TimeoutError || error instanceof PdUnreachableError || error instanceof AbortedError
     if (!isPassing) return this.#fail(error)
     stretch.backoff ??= this.#calls.backoff()
     stretch.pause = this.#calls.env.setTimer(stretch.backoff.nextMs('noLeader'), () => {
@@ -228,8 +263,17 @@ export class WatchFeed {
   }
 }
 
-const newStretch = (start: Uint8Array, end: Uint8Array, cursor: Cursor): Stretch =>
-  ({ start, end, cursor, found: [], bytes: 0, asking: undefined, backoff: undefined, pause: undefined, bounds: undefined })
+const newStretch = (start: Uint8Array, end: Uint8Array, cursor: Cursor): Stretch => ({
+  start,
+  end,
+  cursor,
+  found: [],
+  bytes: 0,
+  asking: undefined,
+  backoff: undefined,
+  pause: undefined,
+  bounds: undefined,
+})
 
 /** Moves the stretch's changes up to `ts` into `due`. */
 function take(stretch: Stretch, ts: Ts, due: Found[]): void {

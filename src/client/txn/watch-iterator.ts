@@ -8,7 +8,10 @@ import { Listener } from './watch-shared.js'
 export type Batches = AsyncGenerator<Batch | Listener, void, undefined>
 
 type Next = IteratorResult<Change, undefined>
-interface Asked { readonly resolve: (next: Next) => void; readonly reject: (error: unknown) => void }
+interface Asked {
+  readonly resolve: (next: Next) => void
+  readonly reject: (error: unknown) => void
+}
 
 const over: Next = { value: undefined, done: true }
 
@@ -36,7 +39,9 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     this.#stop = stop
   }
 
-  [Symbol.asyncIterator](): this { return this }
+  [Symbol.asyncIterator](): this {
+    return this
+  }
 
   next(): Promise<Next> {
     if (this.#at < this.#batch.changes.length) return Promise.resolve(this.#take())

@@ -2,7 +2,10 @@ import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/ts-codec.js'
 import type { Batch, WatchFeed } from './watch-feed.js'
 
-interface Heard { readonly batch: Batch; readonly bytes: number }
+interface Heard {
+  readonly batch: Batch
+  readonly bytes: number
+}
 
 /** The most bytes queued for a consumer. A slower one leaves the shared feed and continues with its own. */
 const waitingBytesMax = 8 << 20
@@ -18,7 +21,11 @@ export class SharedFeed {
   #deliveredTs: Ts
   #isOver = false
 
-  constructor(readonly feed: WatchFeed, from: Ts, readonly onOver: () => void) {
+  constructor(
+    readonly feed: WatchFeed,
+    from: Ts,
+    readonly onOver: () => void,
+  ) {
     this.#deliveredTs = from
     void this.#run()
   }
@@ -70,7 +77,10 @@ export class Listener {
   /** Called when `poll` has a new result. */
   onNews: (() => void) | undefined
 
-  constructor(readonly from: Ts, readonly leave: () => void) {}
+  constructor(
+    readonly from: Ts,
+    readonly leave: () => void,
+  ) {}
 
   onPoll(heard: Heard): void {
     if (this.#bytes + heard.bytes > waitingBytesMax && this.#waiting.length > 0) {
@@ -90,7 +100,9 @@ export class Listener {
   }
 
   /** Drops the batches that are waiting. */
-  clear(): void { this.#waiting = [] }
+  clear(): void {
+    this.#waiting = []
+  }
 
   /** Takes the next queued batch. With none queued, returns the error, 'behind' if a batch was missed, or else undefined. */
   poll(): Batch | Error | 'behind' | undefined {
@@ -101,7 +113,8 @@ export class Listener {
     // Filter out changes from before this watch began, which the shared feed may still be delivering.
     const { from } = this
     const hasOlder = resolvedTs < from || (changes.length > 0 && changes[0]!.commitTs <= from)
-    this.last = !hasOlder ? heard.batch
+    this.last = !hasOlder
+      ? heard.batch
       : { changes: changes.filter(({ commitTs }) => commitTs > from), resolvedTs: laterTs(resolvedTs, from) }
     if (this.last.changes.length > 0) this.lastChanged = this.last
     return this.last

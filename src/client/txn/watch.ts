@@ -58,9 +58,13 @@ export class WatchFeeds {
     this.#blockers = new WatchBlockers(context.calls, context.resolver)
   }
 
-  get isClosed(): boolean { return this.#isClosed }
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
 
-  open(range: Range, cursor: Cursor): WatchFeed { return new WatchFeed(this.context.calls, this.#blockers, range, cursor) }
+  open(range: Range, cursor: Cursor): WatchFeed {
+    return new WatchFeed(this.context.calls, this.#blockers, range, cursor)
+  }
 
   /** @returns undefined: the shared feed of this range is past `from`, or there is none and `from` is old */
   join(range: Range, from: Ts): Listener | undefined {
@@ -68,7 +72,9 @@ export class WatchFeeds {
     let shared = this.#shared.get(name)
     if (shared === undefined) {
       if (physicalOf(this.context.calls.about) - physicalOf(from) > sharedAgeMsMax) return undefined
-      shared = new SharedFeed(this.open(range, { ts: from, key: emptyBytes }), from, () => { this.#shared.delete(name) })
+      shared = new SharedFeed(this.open(range, { ts: from, key: emptyBytes }), from, () => {
+        this.#shared.delete(name)
+      })
       this.#shared.set(name, shared)
     }
     return shared.join(from)
@@ -83,7 +89,10 @@ export class WatchFeeds {
   }
 }
 
-interface Range { readonly start: Uint8Array; readonly end: Uint8Array }
+interface Range {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
 
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
@@ -110,8 +119,10 @@ export class Watch implements AsyncIterable<Change> {
     this.#withState = withState
     this.#signal = signal
     const { keyspace, calls, timeoutMs } = feeds.context
-    const range = prefix !== undefined ? { prefix }
-      : { ...(first !== undefined && { start: first }), ...(last !== undefined && { end: last }) }
+    const range =
+      prefix !== undefined
+        ? { prefix }
+        : { ...(first !== undefined && { start: first }), ...(last !== undefined && { end: last }) }
     if (key === undefined) this.#range = toTxnRange(keyspace, range)
     else {
       const start = toTxnKey(keyspace, key)
@@ -119,7 +130,8 @@ export class Watch implements AsyncIterable<Change> {
       end.set(start)
       this.#range = { start, end }
     }
-    if (compareBytes(this.#range.start, this.#range.end) >= 0) throw new InvalidArgumentError('the start of a watch must be before its end')
+    if (compareBytes(this.#range.start, this.#range.end) >= 0)
+      throw new InvalidArgumentError('the start of a watch must be before its end')
     if (from !== undefined) {
       this.#begin = cursorOf(from, keyspace)
       return
@@ -127,23 +139,34 @@ export class Watch implements AsyncIterable<Change> {
     // The watch begins now, not when it is first iterated. Until then it holds only this timestamp, so an unused watch costs nothing.
     this.#attach()
     this.#begin = calls.timestamp(calls.deadline(timeoutMs, this.#requests.signal))
-    const idle = (): void => { if (!this.#isUsed) this.#detach() }
+    const idle = (): void => {
+      if (!this.#isUsed) this.#detach()
+    }
     this.#begin.then(idle, idle)
   }
 
   /** Everything committed up to this timestamp has been delivered, so a new watch can resume from it. 0: nothing yet. */
-  get resolvedTs(): bigint { return this.#resolvedTs }
+  get resolvedTs(): bigint {
+    return this.#resolvedTs
+  }
 
   /** @throws InvalidArgumentError if the watch was already iterated */
   [Symbol.asyncIterator](): AsyncIterableIterator<Change> {
-    if (this.#isUsed) throw new InvalidArgumentError('a watch can be iterated only once; start a new one from the last change')
+    if (this.#isUsed)
+      throw new InvalidArgumentError('a watch can be iterated only once; start a new one from the last change')
     this.#isUsed = true
     this.#detach()
     this.#attach()
-    return new ChangeIterator(this.#batches(), resolvedTs => {
-      if (resolvedTs > this.#resolvedTs) this.#resolvedTs = resolvedTs
-      if (resolvedTs > 0n && this.#reason === undefined) this.#feeds.barrier.hold(this, resolvedTs)
-    }, () => { this.#end(this.#reason ?? new ClosedError()) })
+    return new ChangeIterator(
+      this.#batches(),
+      resolvedTs => {
+        if (resolvedTs > this.#resolvedTs) this.#resolvedTs = resolvedTs
+        if (resolvedTs > 0n && this.#reason === undefined) this.#feeds.barrier.hold(this, resolvedTs)
+      },
+      () => {
+        this.#end(this.#reason ?? new ClosedError())
+      },
+    )
   }
 
   #attach(): void {
@@ -158,7 +181,9 @@ export class Watch implements AsyncIterable<Change> {
     if (wasAttached && this.#signal !== undefined) this.#feeds.context.calls.aborts.remove(this.#signal, this.#onAbort)
   }
 
-  readonly #onAbort = (): void => { this.#end(new AbortedError({ cause: this.#signal?.reason })) }
+  readonly #onAbort = (): void => {
+    this.#end(new AbortedError({ cause: this.#signal?.reason }))
+  }
 
   /**
    * Ends the watch and releases its resources, whether or not the consumer is waiting. A consumer that continues gets the first reason.
@@ -178,13 +203,15 @@ export class Watch implements AsyncIterable<Change> {
     this.#feeds.barrier.hold(this, ts)
   }
 
-  async* #batches(): Batches {
+  async *#batches(): Batches {
     try {
       const begin = await this.#begin
       const cursor = typeof begin === 'bigint' ? yield* this.#fromNow(begin) : begin
       this.#hold(cursor.key.length === 0 ? cursor.ts : tsPrevious(cursor.ts))
       const feed = this.#feeds.open(this.#range, cursor)
-      this.#leave = () => { feed.close() }
+      this.#leave = () => {
+        feed.close()
+      }
       for (;;) yield await feed.next()
     } catch (error) {
       throw this.#reason ?? error
@@ -192,7 +219,7 @@ export class Watch implements AsyncIterable<Change> {
   }
 
   /** Delivers the initial state or the shared feed. @returns the cursor from which the watch continues with a feed of its own */
-  async* #fromNow(ts: Ts): AsyncGenerator<Batch | Listener, Cursor, undefined> {
+  async *#fromNow(ts: Ts): AsyncGenerator<Batch | Listener, Cursor, undefined> {
     const cursor = { ts, key: emptyBytes }
     this.#hold(ts)
     if (this.#withState) yield* this.#state(ts)
@@ -215,7 +242,7 @@ export class Watch implements AsyncIterable<Change> {
     return resolvedTs > before.ts ? { ts: resolvedTs, key: emptyBytes } : before
   }
 
-  async* #state(ts: Ts): AsyncGenerator<Batch, void, undefined> {
+  async *#state(ts: Ts): AsyncGenerator<Batch, void, undefined> {
     const { calls, resolver, timeoutMs, readFrom } = this.#feeds.context
     const reads = new SnapshotReads(calls, resolver, ts, { readFrom })
     const deadline = (): ReturnType<typeof calls.deadline> => calls.deadline(timeoutMs, this.#requests.signal)
@@ -236,11 +263,14 @@ function checked(options: WatchOptions): WatchOptions {
   if (from !== undefined && withState === true) throw new InvalidArgumentError('withState cannot be combined with from')
   const ts: unknown = typeof from === 'object' ? (from as Partial<Change> | null)?.commitTs : from
   if (from !== undefined && (typeof ts !== 'bigint' || ts <= 0n || ts >= tsMax)) {
-    throw new InvalidArgumentError('from must be a timestamp (a 64-bit bigint above 0) or a change from an earlier watch')
+    throw new InvalidArgumentError(
+      'from must be a timestamp (a 64-bit bigint above 0) or a change from an earlier watch',
+    )
   }
   return options
 }
 
 const cursorOf = (from: NonNullable<WatchOptions['from']>, keyspace: number): Cursor =>
-  typeof from === 'bigint' ? { ts: toTs(from), key: emptyBytes }
+  typeof from === 'bigint'
+    ? { ts: toTs(from), key: emptyBytes }
     : { ts: toTs(from.commitTs), key: engineKeyOf(toTxnKey(keyspace, from.key)) }

@@ -48,12 +48,22 @@ export class WriteBuffer {
   #scanStarts: ScanStarts | undefined
   #bytes = 0
 
-  get scanStarts(): ScanStarts { return this.#scanStarts ??= new ScanStarts() }
-  get(key: Uint8Array): Entry | undefined { return this.isEmpty ? undefined : this.#entries.get(textKey(key)) }
+  get scanStarts(): ScanStarts {
+    return (this.#scanStarts ??= new ScanStarts())
+  }
+  get(key: Uint8Array): Entry | undefined {
+    return this.isEmpty ? undefined : this.#entries.get(textKey(key))
+  }
   /** All entries, in insertion order. */
-  all(): Entry[] { return [...this.#entries.values()] }
-  get isEmpty(): boolean { return this.#entries.size === 0 }
-  get bytes(): number { return this.#bytes }
+  all(): Entry[] {
+    return [...this.#entries.values()]
+  }
+  get isEmpty(): boolean {
+    return this.#entries.size === 0
+  }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   put(key: Uint8Array, value: Uint8Array): void {
     const before = this.get(key)
@@ -77,7 +87,10 @@ export class WriteBuffer {
   guard(key: Uint8Array): void {
     const before = this.get(key)
     if (before?.op !== undefined) return
-    this.#set({ key, isKnown: false, value: undefined, forUpdateTs: undefined, existed: false, ...before, op: 'Lock' }, before)
+    this.#set(
+      { key, isKnown: false, value: undefined, forUpdateTs: undefined, existed: false, ...before, op: 'Lock' },
+      before,
+    )
   }
 
   /** Records a pessimistic lock and the value under it. An own write of the key takes precedence over that value. */
@@ -89,12 +102,18 @@ export class WriteBuffer {
 
   /** @throws LimitExceededError if recording these locks would exceed txnBytesMax */
   checkCapacity(locks: readonly TakenLock[]): void {
-    const bytes = locks.reduce((sum, lock) => this.get(lock.key) === undefined ? sum + bytesOf(lock) : sum, this.#bytes)
+    const bytes = locks.reduce(
+      (sum, lock) => (this.get(lock.key) === undefined ? sum + bytesOf(lock) : sum),
+      this.#bytes,
+    )
     if (bytes > txnBytesMax) throw new LimitExceededError('txnBytesMax', bytes, txnBytesMax)
   }
 
   #write(key: Uint8Array, op: Mutation['op'], value: Uint8Array | undefined, before: Entry | undefined): void {
-    this.#set({ key, op, isKnown: true, value, forUpdateTs: before?.forUpdateTs, existed: before?.existed ?? false }, before)
+    this.#set(
+      { key, op, isKnown: true, value, forUpdateTs: before?.forUpdateTs, existed: before?.existed ?? false },
+      before,
+    )
   }
 
   #set(entry: Entry, before: Entry | undefined): void {
@@ -109,17 +128,25 @@ export class WriteBuffer {
 
   /** What a scan shows instead of the snapshot, as of now. */
   runs(): readonly Run[] {
-    const added = [...(this.#runs === undefined ? this.#entries : this.#unindexed).values()].filter(({ isKnown }) => isKnown)
+    const added = [...(this.#runs === undefined ? this.#entries : this.#unindexed).values()].filter(
+      ({ isKnown }) => isKnown,
+    )
     this.#unindexed.clear()
     this.#runs ??= []
-    if (added.length > 0) this.#runs = withRun(this.#runs, added.sort((left, right) => compareBytes(left.key, right.key)))
+    if (added.length > 0)
+      this.#runs = withRun(
+        this.#runs,
+        added.sort((left, right) => compareBytes(left.key, right.key)),
+      )
     return this.#runs
   }
 }
 
-const bytesOf = ({ key, value }: Pick<Entry, 'key' | 'value'>): number => key.length + (value?.length ?? 0) + entryOverheadBytes
+const bytesOf = ({ key, value }: Pick<Entry, 'key' | 'value'>): number =>
+  key.length + (value?.length ?? 0) + entryOverheadBytes
 
-export const requiresAbsence = (entry: Entry | undefined): boolean => entry?.op === 'Insert' || entry?.op === 'CheckNotExists'
+export const requiresAbsence = (entry: Entry | undefined): boolean =>
+  entry?.op === 'Insert' || entry?.op === 'CheckNotExists'
 
 /** A copy for the caller: changing it must not change what is committed. */
 export const valueOf = ({ value }: Entry): Uint8Array | undefined => value && copyBytes(value)
@@ -130,7 +157,11 @@ const lockedOps = { Put: 'Put', Insert: 'Put', Del: 'Del', Lock: 'Lock', CheckNo
 export function mutationOf({ key, op = 'Lock', value, forUpdateTs }: Entry): Mutation {
   const isWritten = value !== undefined && (op === 'Put' || op === 'Insert')
   return {
-    key, op: forUpdateTs === undefined ? op : lockedOps[op], value: isWritten ? value : emptyBytes, assertion: 'None',
-    expectedForUpdateTs: forUpdateTs, pessimisticAction: forUpdateTs === undefined ? 'SkipPessimisticCheck' : 'DoPessimisticCheck',
+    key,
+    op: forUpdateTs === undefined ? op : lockedOps[op],
+    value: isWritten ? value : emptyBytes,
+    assertion: 'None',
+    expectedForUpdateTs: forUpdateTs,
+    pessimisticAction: forUpdateTs === undefined ? 'SkipPessimisticCheck' : 'DoPessimisticCheck',
   }
 }

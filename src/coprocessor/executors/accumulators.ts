@@ -25,14 +25,16 @@ class Numbers {
     const values = new Float64Array(2 * count)
     this.held.add(values.byteLength - this.values.byteLength)
     values.set(this.values)
-    return this.values = values
+    return (this.values = values)
   }
 }
 
 export class Count implements Accumulator {
   readonly #counts: Numbers
 
-  constructor(held: HeldValues) { this.#counts = new Numbers(held) }
+  constructor(held: HeldValues) {
+    this.#counts = new Numbers(held)
+  }
 
   add({ nulls }: Vector<unknown>, { rows, count }: Selection, ids: Int32Array, groupCount: number): void {
     const counts = this.#counts.reserve(groupCount)
@@ -46,9 +48,13 @@ export class Count implements Accumulator {
   }
 
   /** Gives each group from `first` on a count of one. */
-  markFrom(first: number, groupCount: number): void { this.#counts.reserve(groupCount).fill(1, first, groupCount) }
+  markFrom(first: number, groupCount: number): void {
+    this.#counts.reserve(groupCount).fill(1, first, groupCount)
+  }
 
-  result(group: number): number { return this.#counts.values[group]! }
+  result(group: number): number {
+    return this.#counts.values[group]!
+  }
 }
 
 /** A sum that is NULL for a group without values. With `withCount`, the count comes first, as AVG needs. */
@@ -57,7 +63,13 @@ export class NullableSum implements Accumulator {
   #groupCount = 0
   #hasSeenNull = false
 
-  constructor(readonly sum: Accumulator, readonly withCount: boolean, held: HeldValues) { this.#count = new Count(held) }
+  constructor(
+    readonly sum: Accumulator,
+    readonly withCount: boolean,
+    held: HeldValues,
+  ) {
+    this.#count = new Count(held)
+  }
 
   add(input: Vector<unknown>, selection: Selection, ids: Int32Array, groupCount: number): void {
     // Until a NULL appears every group has a value, which saves a pass over the rows.
@@ -77,7 +89,9 @@ export class NullableSum implements Accumulator {
 export class RealSum implements Accumulator {
   readonly #sums: Numbers
 
-  constructor(held: HeldValues) { this.#sums = new Numbers(held) }
+  constructor(held: HeldValues) {
+    this.#sums = new Numbers(held)
+  }
 
   add({ values, nulls }: Vector<unknown>, { rows, count }: Selection, ids: Int32Array, groupCount: number): void {
     const sums = this.#sums.reserve(groupCount)
@@ -87,7 +101,9 @@ export class RealSum implements Accumulator {
     }
   }
 
-  result(group: number): number { return this.#sums.values[group]! }
+  result(group: number): number {
+    return this.#sums.values[group]!
+  }
 }
 
 /** Adds in a double while that is exact, and carries the rest in a bigint. */
@@ -95,7 +111,9 @@ export class IntSum implements Accumulator {
   readonly #sums: Numbers
   readonly #carried = new Map<number, bigint>()
 
-  constructor(readonly held: HeldValues) { this.#sums = new Numbers(held) }
+  constructor(readonly held: HeldValues) {
+    this.#sums = new Numbers(held)
+  }
 
   add({ values, nulls }: Vector<unknown>, { rows, count }: Selection, ids: Int32Array, groupCount: number): void {
     const sums = this.#sums.reserve(groupCount)
@@ -116,16 +134,24 @@ export class IntSum implements Accumulator {
     this.#sums.values[group] = 0
   }
 
-  #total(group: number): bigint { return BigInt(this.#sums.values[group]!) + (this.#carried.get(group) ?? 0n) }
+  #total(group: number): bigint {
+    return BigInt(this.#sums.values[group]!) + (this.#carried.get(group) ?? 0n)
+  }
 
-  result(group: number): Decimal { return Decimal.fromInt(this.#total(group)) }
+  result(group: number): Decimal {
+    return Decimal.fromInt(this.#total(group))
+  }
 }
 
 /** Folds the values of each group that are not NULL. */
 export class Fold<T> implements Accumulator {
   readonly #states: (T | null)[] = []
 
-  constructor(readonly initial: T | null, readonly step: (state: T | null, value: never) => T, readonly held: HeldValues) {}
+  constructor(
+    readonly initial: T | null,
+    readonly step: (state: T | null, value: never) => T,
+    readonly held: HeldValues,
+  ) {}
 
   add({ values, nulls }: Vector<unknown>, { rows, count }: Selection, ids: Int32Array, groupCount: number): void {
     const states = this.#states
@@ -137,7 +163,9 @@ export class Fold<T> implements Accumulator {
     }
   }
 
-  result(group: number): unknown { return this.#states[group] }
+  result(group: number): unknown {
+    return this.#states[group]
+  }
 }
 
 export const decimalSum = (held: HeldValues): Accumulator =>
@@ -145,13 +173,21 @@ export const decimalSum = (held: HeldValues): Accumulator =>
 
 /** @param sign  1 for MAX, -1 for MIN */
 export const extremum = (compare: Comparator<unknown>, sign: number, held: HeldValues): Accumulator =>
-  new Fold<unknown>(null, (best, value) => {
-    if (best !== null && sign * compare(value, best) <= 0) return best
-    if (best !== null) held.drop(best)
-    return held.hold(value)
-  }, held)
+  new Fold<unknown>(
+    null,
+    (best, value) => {
+      if (best !== null && sign * compare(value, best) <= 0) return best
+      if (best !== null) held.drop(best)
+      return held.hold(value)
+    },
+    held,
+  )
 
-export const bitFold = (initial: Int, combine: (left: bigint, right: bigint) => bigint, held: HeldValues): Accumulator =>
+export const bitFold = (
+  initial: Int,
+  combine: (left: bigint, right: bigint) => bigint,
+  held: HeldValues,
+): Accumulator =>
   new Fold<Int>(initial, (bits, value: Int) => toInt(BigInt.asUintN(64, combine(BigInt(bits!), BigInt(value)))), held)
 
 /** The value in the first row of each group, even if it is NULL. Groups are numbered in order of first appearance. */
@@ -167,5 +203,7 @@ export class First implements Accumulator {
     }
   }
 
-  result(group: number): unknown { return this.#values[group] }
+  result(group: number): unknown {
+    return this.#values[group]
+  }
 }

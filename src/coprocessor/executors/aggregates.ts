@@ -28,7 +28,11 @@ const bitOperations = {
 }
 
 /** @throws PlanError */
-export function compileAggregate(aggregate: Aggregate, schema: readonly FieldType[], compiler: Compiler): CompiledAggregate {
+export function compileAggregate(
+  aggregate: Aggregate,
+  schema: readonly FieldType[],
+  compiler: Compiler,
+): CompiledAggregate {
   const { name, type } = aggregate
   if (name === 'min' || name === 'max' || name === 'first') {
     const argument = compiler.compile(aggregate.argument, schema, kindOf(type))
@@ -41,13 +45,18 @@ export function compileAggregate(aggregate: Aggregate, schema: readonly FieldTyp
   if (name === 'count') return { argument, outputs: [countType], newAccumulator: held => new Count(held) }
   if (name === 'sum' || name === 'avg') return compileSum(argument, type, name === 'avg', compiler)
   if (name === 'sumInt') return compileIntSum(argument, type)
-  const integers = compiler.cast(argument, fieldType(MysqlType.longLong, { flags: argument.type.flags & FieldFlag.unsigned }))
+  const integers = compiler.cast(
+    argument,
+    fieldType(MysqlType.longLong, { flags: argument.type.flags & FieldFlag.unsigned }),
+  )
   return { argument: integers, outputs: [bitsType], newAccumulator: bitOperations[name] }
 }
 
 function compileIntSum(argument: Operand, type: FieldType): CompiledAggregate {
   if (argument.kind !== 'int' || kindOf(type) !== 'int') {
-    throw new PlanError(`SUM_INT needs an integer argument and result, not the kinds ${argument.kind} and ${kindOf(type)}`)
+    throw new PlanError(
+      `SUM_INT needs an integer argument and result, not the kinds ${argument.kind} and ${kindOf(type)}`,
+    )
   }
   const unsigned = isUnsigned(type)
   const add = (sum: Int | null, value: Int): Int => {
@@ -60,11 +69,15 @@ function compileIntSum(argument: Operand, type: FieldType): CompiledAggregate {
 
 function compileSum(input: Operand, type: FieldType, withCount: boolean, compiler: Compiler): CompiledAggregate {
   const kind = kindOf(type)
-  if (kind !== 'real' && kind !== 'decimal') throw new PlanError(`the result of a sum must be a decimal or a double, not of kind ${kind}`)
+  if (kind !== 'real' && kind !== 'decimal')
+    throw new PlanError(`the result of a sum must be a decimal or a double, not of kind ${kind}`)
   const addsIntegers = kind === 'decimal' && input.kind === 'int'
-  const newSum = (held: HeldValues): Accumulator => addsIntegers ? new IntSum(held) : kind === 'real' ? new RealSum(held) : decimalSum(held)
+  const newSum = (held: HeldValues): Accumulator =>
+    addsIntegers ? new IntSum(held) : kind === 'real' ? new RealSum(held) : decimalSum(held)
   return {
-    argument: addsIntegers ? input : compiler.cast(input, fieldType(kind === 'real' ? MysqlType.double : MysqlType.decimal)),
+    argument: addsIntegers
+      ? input
+      : compiler.cast(input, fieldType(kind === 'real' ? MysqlType.double : MysqlType.decimal)),
     outputs: withCount ? [countType, type] : [type],
     newAccumulator: held => new NullableSum(newSum(held), withCount, held),
   }

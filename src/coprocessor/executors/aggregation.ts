@@ -16,8 +16,10 @@ export interface Aggregation {
   readonly memory: TaskMemory
 }
 
-const schemaOf = ({ aggregates, keys }: Aggregation): FieldType[] =>
-  [...aggregates.flatMap(({ outputs }) => outputs), ...keys.map(key => key.type)]
+const schemaOf = ({ aggregates, keys }: Aggregation): FieldType[] => [
+  ...aggregates.flatMap(({ outputs }) => outputs),
+  ...keys.map(key => key.type),
+]
 const newGroups = ({ aggregates, keys, memory }: Aggregation): Groups => new Groups(aggregates, keys.length, memory)
 
 /** Reads all its input, then produces the groups. Without keys, all rows are in group 0. */
@@ -28,7 +30,10 @@ export class HashAggregationExecutor implements Executor {
   readonly #groupIds: GroupIds
   #isInputEnded = false
 
-  constructor(readonly input: Executor, readonly aggregation: Aggregation) {
+  constructor(
+    readonly input: Executor,
+    readonly aggregation: Aggregation,
+  ) {
     this.schema = schemaOf(aggregation)
     this.#groups = newGroups(aggregation)
     this.#groupIds = new GroupIds(aggregation.keys, this.#groups.held)
@@ -59,7 +64,10 @@ export class StreamAggregationExecutor implements Executor {
   #isInputEnded = false
   #batchSize = 0
 
-  constructor(readonly input: Executor, readonly aggregation: Aggregation) {
+  constructor(
+    readonly input: Executor,
+    readonly aggregation: Aggregation,
+  ) {
     this.schema = schemaOf(aggregation)
     this.#runs = new Runs(aggregation.keys)
     this.#open = newGroups(aggregation)
@@ -68,7 +76,9 @@ export class StreamAggregationExecutor implements Executor {
   next(rowsWanted: number): Rows | undefined {
     const closedRows = this.#closed?.take()
     if (closedRows !== undefined) return closedRows
-    const rows = this.#isInputEnded ? undefined : this.input.next(this.#batchSize = grownBatchSize(this.#batchSize, rowsWanted))
+    const rows = this.#isInputEnded
+      ? undefined
+      : this.input.next((this.#batchSize = grownBatchSize(this.#batchSize, rowsWanted)))
     if (rows === undefined) {
       this.#isInputEnded = true
       return this.#open.take()
@@ -85,7 +95,13 @@ export class StreamAggregationExecutor implements Executor {
     return this.#closed?.take() ?? noRows
   }
 
-  #add({ batch, selection }: Rows, keys: readonly Vector<unknown>[], starts: Uint8Array, from: number, to: number): void {
+  #add(
+    { batch, selection }: Rows,
+    keys: readonly Vector<unknown>[],
+    starts: Uint8Array,
+    from: number,
+    to: number,
+  ): void {
     for (let at = from, group = this.#open.count - 1; at < to; at++) this.#ids[at - from] = group += starts[at]!
     this.#open.add({ batch, selection: { rows: selection.rows.subarray(from), count: to - from } }, keys, this.#ids)
   }

@@ -12,17 +12,24 @@ export class FilterExecutor implements Executor {
   #batchSize = 0
 
   /** @param conditions  integers or reals, where zero and NULL are false */
-  constructor(readonly input: Executor, readonly conditions: readonly Operand[]) { this.schema = input.schema }
+  constructor(
+    readonly input: Executor,
+    readonly conditions: readonly Operand[],
+  ) {
+    this.schema = input.schema
+  }
 
   next(rowsWanted: number): Rows | undefined {
-    const rows = this.input.next(this.#batchSize = grownBatchSize(this.#batchSize, rowsWanted))
+    const rows = this.input.next((this.#batchSize = grownBatchSize(this.#batchSize, rowsWanted)))
     if (rows === undefined) return undefined
     let { selection } = rows
     for (const condition of this.conditions) {
       if (selection.count === 0) break
       const truth = condition.evaluate(rows.batch, selection)
-      const count = truth.values instanceof Float64Array ? keepNonZero(truth.values, truth.nulls, selection, this.#kept.rows)
-        : keepTrue(truth, selection, this.#kept.rows)
+      const count =
+        truth.values instanceof Float64Array
+          ? keepNonZero(truth.values, truth.nulls, selection, this.#kept.rows)
+          : keepTrue(truth, selection, this.#kept.rows)
       selection = { rows: this.#kept.rows, count }
     }
     return { batch: rows.batch, selection }

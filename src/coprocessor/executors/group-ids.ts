@@ -20,7 +20,7 @@ class Dictionary {
 
   idOfPair(first: number, second: number): number {
     const slots = this.#slots
-    for (let at = 3 * (Math.imul(first ^ Math.imul(second, 0x85ebca6b), 0x9e3779b1) >>> this.#shift); ;) {
+    for (let at = 3 * (Math.imul(first ^ Math.imul(second, 0x85ebca6b), 0x9e3779b1) >>> this.#shift); ; ) {
       const id = slots[at + 2]!
       if (id === 0) return this.#addPair(at, first, second)
       if (slots[at] === first && slots[at + 1] === second) return id - 1
@@ -54,11 +54,11 @@ class Dictionary {
 
   #grow(): void {
     const old = this.#slots
-    const direct = new Int32Array(2 * old.length / 3)
+    const direct = new Int32Array((2 * old.length) / 3)
     this.held.add(old.byteLength + direct.byteLength - this.#direct.byteLength)
     direct.set(this.#direct)
     this.#direct = direct
-    const slots = this.#slots = new Int32Array(2 * old.length)
+    const slots = (this.#slots = new Int32Array(2 * old.length))
     this.#shift--
     for (let from = 0; from < old.length; from += 3) {
       if (old[from + 2] === 0) continue
@@ -75,8 +75,11 @@ export class GroupIds {
   readonly #columnIds = new Int32Array(batchRowsMax)
 
   constructor(operands: readonly Operand[], held: HeldValues) {
-    this.#columns = operands.map(({ type, kind }) =>
-      ({ hashKey: hashKeyOf(type, kind), values: new Dictionary(held), prefixes: new Dictionary(held) }))
+    this.#columns = operands.map(({ type, kind }) => ({
+      hashKey: hashKeyOf(type, kind),
+      values: new Dictionary(held),
+      prefixes: new Dictionary(held),
+    }))
   }
 
   /** Writes the group of each position in the selection to `ids`. */
@@ -91,7 +94,13 @@ export class GroupIds {
   }
 }
 
-function assignNumbers(dictionary: Dictionary, values: Float64Array, nulls: Uint8Array, { rows, count }: Selection, ids: Int32Array): void {
+function assignNumbers(
+  dictionary: Dictionary,
+  values: Float64Array,
+  nulls: Uint8Array,
+  { rows, count }: Selection,
+  ids: Int32Array,
+): void {
   for (let at = 0; at < count; at++) {
     const row = rows[at]!
     const value = values[row]!
@@ -101,7 +110,10 @@ function assignNumbers(dictionary: Dictionary, values: Float64Array, nulls: Uint
 }
 
 function assignValues(
-  dictionary: Dictionary, hashKey: (value: unknown) => HashKey, { values, nulls }: Vector<unknown>, { rows, count }: Selection,
+  dictionary: Dictionary,
+  hashKey: (value: unknown) => HashKey,
+  { values, nulls }: Vector<unknown>,
+  { rows, count }: Selection,
   ids: Int32Array,
 ): void {
   for (let at = 0; at < count; at++) {

@@ -15,7 +15,11 @@ export class Groups {
   readonly #accumulators: readonly Accumulator[]
   readonly #keys: readonly Accumulator[]
 
-  constructor(readonly aggregates: readonly CompiledAggregate[], keyCount: number, memory: TaskMemory) {
+  constructor(
+    readonly aggregates: readonly CompiledAggregate[],
+    keyCount: number,
+    memory: TaskMemory,
+  ) {
     this.held = new HeldValues(memory)
     this.#accumulators = aggregates.map(({ newAccumulator }) => newAccumulator(this.held))
     this.#keys = Array.from({ length: keyCount }, () => new First(this.held))
@@ -30,7 +34,8 @@ export class Groups {
     this.count = last + 1
     this.#keys.forEach((key, column) => key.add(keys[column]!, selection, ids, this.count))
     this.#accumulators.forEach((accumulator, at) =>
-      accumulator.add(this.aggregates[at]!.argument.evaluate(batch, selection), selection, ids, this.count))
+      accumulator.add(this.aggregates[at]!.argument.evaluate(batch, selection), selection, ids, this.count),
+    )
   }
 
   /** @returns the next groups, or undefined after the last */
@@ -45,7 +50,9 @@ export class Groups {
     const columnOf = (accumulator: Accumulator, part: number): Vector<unknown> =>
       vectorOf(count, row => accumulator.result(first + row, part))
     const columns = [
-      ...this.#accumulators.flatMap((accumulator, at) => this.aggregates[at]!.outputs.map((_, part) => columnOf(accumulator, part))),
+      ...this.#accumulators.flatMap((accumulator, at) =>
+        this.aggregates[at]!.outputs.map((_, part) => columnOf(accumulator, part)),
+      ),
       ...this.#keys.map(key => columnOf(key, 0)),
     ]
     return { batch: { column: offset => columns[offset]! }, selection: firstRows(count) }

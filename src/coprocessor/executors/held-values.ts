@@ -7,7 +7,7 @@ import type { TaskMemory } from './memory.js'
 /** V8 represents a substring of at least this length as a view, which keeps the whole batch's string alive. */
 const viewLengthMin = 13
 
-const copied = (text: string): string => text.length < viewLengthMin ? text : arrayOf(text).toString('latin1')
+const copied = (text: string): string => (text.length < viewLengthMin ? text : arrayOf(text).toString('latin1'))
 
 /** Estimates the memory of a value, including the reference to it. */
 export function bytesHeldBy(value: unknown): number {
@@ -30,11 +30,21 @@ export class HeldValues {
   /** @returns a copy that can outlive its batch */
   hold<T>(value: T): T {
     this.add(bytesHeldBy(value))
-    return (typeof value === 'string' ? copied(value) : value instanceof Json ? new Json(value.type, copied(value.body)) : value) as T
+    return (
+      typeof value === 'string'
+        ? copied(value)
+        : value instanceof Json
+          ? new Json(value.type, copied(value.body))
+          : value
+    ) as T
   }
 
-  drop(value: unknown): void { this.add(-bytesHeldBy(value)) }
-  clear(): void { this.add(-this.#bytes) }
+  drop(value: unknown): void {
+    this.add(-bytesHeldBy(value))
+  }
+  clear(): void {
+    this.add(-this.#bytes)
+  }
 }
 
 /** Builds a column of an executor's output. */

@@ -9,7 +9,10 @@ export class LimitExecutor implements Executor {
   readonly schema: readonly FieldType[]
   #remaining: number
 
-  constructor(readonly input: Executor, limit: number) {
+  constructor(
+    readonly input: Executor,
+    limit: number,
+  ) {
     this.schema = input.schema
     this.#remaining = limit
   }
@@ -30,7 +33,11 @@ export class TiesLimitExecutor implements Executor {
   #isEnded: boolean
   #batchSize = 0
 
-  constructor(readonly input: Executor, limit: number, readonly ties: Runs) {
+  constructor(
+    readonly input: Executor,
+    limit: number,
+    readonly ties: Runs,
+  ) {
     this.schema = input.schema
     this.#remaining = limit
     this.#isEnded = limit === 0
@@ -38,7 +45,9 @@ export class TiesLimitExecutor implements Executor {
 
   next(rowsWanted: number): Rows | undefined {
     if (this.#isEnded) return undefined
-    const rows = this.input.next(this.#batchSize = grownBatchSize(this.#batchSize, Math.min(rowsWanted, this.#remaining + 1)))
+    const rows = this.input.next(
+      (this.#batchSize = grownBatchSize(this.#batchSize, Math.min(rowsWanted, this.#remaining + 1))),
+    )
     if (rows === undefined) return undefined
     const { count } = rows.selection
     if (count === 0) return noRows
@@ -56,10 +65,16 @@ export class PartitionLimitExecutor implements Executor {
   #remaining = 0
   #batchSize = 0
 
-  constructor(readonly input: Executor, readonly limit: number, readonly partitions: Runs) { this.schema = input.schema }
+  constructor(
+    readonly input: Executor,
+    readonly limit: number,
+    readonly partitions: Runs,
+  ) {
+    this.schema = input.schema
+  }
 
   next(rowsWanted: number): Rows | undefined {
-    const rows = this.input.next(this.#batchSize = grownBatchSize(this.#batchSize, rowsWanted))
+    const rows = this.input.next((this.#batchSize = grownBatchSize(this.#batchSize, rowsWanted)))
     if (rows === undefined) return undefined
     if (rows.selection.count === 0) return noRows
     const { starts } = this.partitions.find(rows)

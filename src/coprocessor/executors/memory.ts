@@ -19,7 +19,10 @@ export class TaskMemory {
   #retainedBytes = 0
 
   /** @throws MemoryLimitError */
-  constructor(readonly bytesMax: number, plan: PlanSize = { batchRows: batchRowsMax, bytes: 0 }) {
+  constructor(
+    readonly bytesMax: number,
+    plan: PlanSize = { batchRows: batchRowsMax, bytes: 0 },
+  ) {
     this.batchRows = plan.batchRows
     this.#planBytes = plan.bytes
     this.#check()
@@ -28,9 +31,13 @@ export class TaskMemory {
   /**
    * Whether the task should end its page or flush, to free memory. The margin covers one more batch and the copies that encoding makes.
    */
-  get isLow(): boolean { return this.#retainedBytes > this.bytesMax / 4 }
+  get isLow(): boolean {
+    return this.#retainedBytes > this.bytesMax / 4
+  }
 
-  startBatch(): void { this.#batchBytes = 0 }
+  startBatch(): void {
+    this.#batchBytes = 0
+  }
 
   /** Accounts for bytes until the next batch starts. */
   allocate(bytes: number): void {
@@ -48,11 +55,16 @@ export class TaskMemory {
     const bytes = this.#planBytes + this.#batchBytes + this.#retainedBytes
     if (bytes <= this.bytesMax) return
     throw new MemoryLimitError(
-      `a coprocessor task needs at least ${bytes} bytes of memory, over its limit of ${this.bytesMax}: enable paging or read less data`)
+      `a coprocessor task needs at least ${bytes} bytes of memory, over its limit of ${this.bytesMax}: enable paging or read less data`,
+    )
   }
 }
 
 export function newContext(session: Session, { host }: TaskEnvironment, memory: TaskMemory): Context {
   const { checkpoint, wallMs, randomBytes } = host
-  return new Context(session, { checkpoint, wallMs, randomBytes, allocate: bytes => memory.allocate(bytes) }, memory.batchRows)
+  return new Context(
+    session,
+    { checkpoint, wallMs, randomBytes, allocate: bytes => memory.allocate(bytes) },
+    memory.batchRows,
+  )
 }

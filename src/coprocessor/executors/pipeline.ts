@@ -30,7 +30,12 @@ export class MeasuredExecutor implements Executor {
   rowCount = 0
   iterations = 0
 
-  constructor(readonly executor: Executor, readonly nowMs: () => number) { this.schema = executor.schema }
+  constructor(
+    readonly executor: Executor,
+    readonly nowMs: () => number,
+  ) {
+    this.schema = executor.schema
+  }
 
   next(rowsWanted: number): Rows | undefined {
     const startMs = this.nowMs()
@@ -56,14 +61,22 @@ export class Pipeline {
   readonly #scan: ScanExecutor
 
   /** Reads no rows. @throws PlanError, MemoryLimitError */
-  constructor(readonly plan: Plan, readonly environment: TaskEnvironment) {
-    if (plan.steps.length > stepsMax) throw new PlanError(`a plan has ${plan.steps.length} steps, more than the limit of ${stepsMax}`)
+  constructor(
+    readonly plan: Plan,
+    readonly environment: TaskEnvironment,
+  ) {
+    if (plan.steps.length > stepsMax)
+      throw new PlanError(`a plan has ${plan.steps.length} steps, more than the limit of ${stepsMax}`)
     this.#memory = new TaskMemory(environment.memoryBytesMax, sizeOf(plan, environment.memoryBytesMax))
     this.context = newContext(plan.session, environment, this.#memory)
     this.#compiler = new Compiler(this.context, signatures)
-    this.#scan = new ScanExecutor(plan.scan.columns.map(({ type }) => type), this.#memory.batchRows)
+    this.#scan = new ScanExecutor(
+      plan.scan.columns.map(({ type }) => type),
+      this.#memory.batchRows,
+    )
     this.executors = [new MeasuredExecutor(this.#scan, environment.nowMs)]
-    for (const step of plan.steps) this.executors.push(new MeasuredExecutor(this.#build(step, this.executors.at(-1)!), environment.nowMs))
+    for (const step of plan.steps)
+      this.executors.push(new MeasuredExecutor(this.#build(step, this.executors.at(-1)!), environment.nowMs))
     const { schema } = this.executors.at(-1)!
     this.outputTypes = plan.outputOffsets.map(offset => {
       if (offset >= 0 && offset < schema.length) return schema[offset]!
@@ -71,13 +84,20 @@ export class Pipeline {
     })
   }
 
-  get isVolatile(): boolean { return this.#compiler.isVolatile }
+  get isVolatile(): boolean {
+    return this.#compiler.isVolatile
+  }
 
-  rangeCounts(): readonly number[] { return this.#scan.source?.rangeCounts() ?? [] }
+  rangeCounts(): readonly number[] {
+    return this.#scan.source?.rangeCounts() ?? []
+  }
 
   /** @returns whether the result is complete. If not, it covers the rows that the source delivered. @throws SqlError */
-  * run(sink: RowSink): Task<boolean> {
-    const { plan: { scan, steps, outputOffsets }, environment: { openSource, pagingSize } } = this
+  *run(sink: RowSink): Task<boolean> {
+    const {
+      plan: { scan, steps, outputOffsets },
+      environment: { openSource, pagingSize },
+    } = this
     const last = this.executors.at(-1)!
     // Whether the plan can be paged. Not if a step lies above an aggregation or a top-n, because it would treat partial results as final.
     const canPage = pagingSize > 0 && !steps.slice(0, -1).some(({ step }) => step === 'aggregation' || step === 'topN')
@@ -99,28 +119,40 @@ export class Pipeline {
   #build(step: Step, input: Executor): Executor {
     const compiler = this.#compiler
     const { schema } = input
-    const outputs = (expressions: readonly Expression[]) => expressions.map(expression => compiler.compileOutput(expression, schema))
+    const outputs = (expressions: readonly Expression[]) =>
+      expressions.map(expression => compiler.compileOutput(expression, schema))
     switch (step.step) {
       case 'filter':
-        return new FilterExecutor(input, step.conditions.map(condition => {
-          const list = tupleListOf(condition)
-          return list === undefined ? compiler.compileCondition(condition, schema) : compileTupleList(list, schema, compiler)
-        }))
-      case 'projection': return new ProjectionExecutor(input, outputs(step.expressions))
+        return new FilterExecutor(
+          input,
+          step.conditions.map(condition => {
+            const list = tupleListOf(condition)
+            return list === undefined
+              ? compiler.compileCondition(condition, schema)
+              : compileTupleList(list, schema, compiler)
+          }),
+        )
+      case 'projection':
+        return new ProjectionExecutor(input, outputs(step.expressions))
       case 'limit':
-        if (step.partitionBy.length > 0) return new PartitionLimitExecutor(input, step.limit, new Runs(outputs(step.partitionBy)))
-        return step.withTiesBy === undefined || step.withTiesBy.length === 0 ? new LimitExecutor(input, step.limit)
+        if (step.partitionBy.length > 0)
+          return new PartitionLimitExecutor(input, step.limit, new Runs(outputs(step.partitionBy)))
+        return step.withTiesBy === undefined || step.withTiesBy.length === 0
+          ? new LimitExecutor(input, step.limit)
           : new TiesLimitExecutor(input, step.limit, new Runs(outputs(step.withTiesBy)))
       case 'topN': {
-        const sortKeys = outputs(step.orderBy.map(({ expression }) => expression))
-          .map((operand, at) => ({ operand, sign: step.orderBy[at]!.descending ? -1 : 1 }))
+        const sortKeys = outputs(step.orderBy.map(({ expression }) => expression)).map((operand, at) => ({
+          operand,
+          sign: step.orderBy[at]!.descending ? -1 : 1,
+        }))
         const partitions = step.partitionBy.length === 0 ? undefined : new Runs(outputs(step.partitionBy))
         return new TopNExecutor(input, sortKeys, step.limit, partitions, this.#memory)
       }
       case 'aggregation': {
         const aggregates = step.aggregates.map(it => compileAggregate(it, schema, compiler))
         const aggregation = { aggregates, keys: outputs(step.groupBy), memory: this.#memory }
-        return step.isInputGrouped && step.groupBy.length > 0 ? new StreamAggregationExecutor(input, aggregation)
+        return step.isInputGrouped && step.groupBy.length > 0
+          ? new StreamAggregationExecutor(input, aggregation)
           : new HashAggregationExecutor(input, aggregation)
       }
     }

@@ -17,11 +17,16 @@ const batchRowsMin = 16
 /** The expressions whose values a step keeps or returns. */
 function outputsOf(step: Step): readonly Expression[] {
   switch (step.step) {
-    case 'filter': return []
-    case 'projection': return step.expressions
-    case 'aggregation': return [...step.aggregates.map(({ argument }) => argument), ...step.groupBy]
-    case 'topN': return [...step.orderBy.map(({ expression }) => expression), ...step.partitionBy]
-    case 'limit': return [...step.partitionBy, ...step.withTiesBy ?? []]
+    case 'filter':
+      return []
+    case 'projection':
+      return step.expressions
+    case 'aggregation':
+      return [...step.aggregates.map(({ argument }) => argument), ...step.groupBy]
+    case 'topN':
+      return [...step.orderBy.map(({ expression }) => expression), ...step.partitionBy]
+    case 'limit':
+      return [...step.partitionBy, ...(step.withTiesBy ?? [])]
   }
 }
 
@@ -48,6 +53,9 @@ export function sizeOf({ steps, outputOffsets }: Plan, memoryBytesMax: number): 
       else nodes += 3 * list.tuples.length * list.columns.length
     }
   }
-  const batchRows = Math.max(batchRowsMin, Math.min(batchRowsMax, Math.floor(memoryBytesMax / 4 / (vectors * slotBytes))))
+  const batchRows = Math.max(
+    batchRowsMin,
+    Math.min(batchRowsMax, Math.floor(memoryBytesMax / 4 / (vectors * slotBytes))),
+  )
   return { batchRows, bytes: nodes * nodeBytes + vectors * (vectorBytes + batchRows * slotBytes) }
 }

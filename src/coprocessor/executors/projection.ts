@@ -7,7 +7,12 @@ import type { Executor, Rows } from './executor.js'
 export class ProjectionExecutor implements Executor {
   readonly schema: readonly FieldType[]
 
-  constructor(readonly input: Executor, readonly operands: readonly Operand[]) { this.schema = operands.map(({ type }) => type) }
+  constructor(
+    readonly input: Executor,
+    readonly operands: readonly Operand[],
+  ) {
+    this.schema = operands.map(({ type }) => type)
+  }
 
   next(rowsWanted: number): Rows | undefined {
     const rows = this.input.next(rowsWanted)

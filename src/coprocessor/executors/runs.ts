@@ -11,7 +11,9 @@ export class Runs {
   readonly #hashKeys: readonly ((value: unknown) => HashKey)[]
   readonly #previous: (HashKey | null | undefined)[] = []
 
-  constructor(readonly operands: readonly Operand[]) { this.#hashKeys = operands.map(({ type, kind }) => hashKeyOf(type, kind)) }
+  constructor(readonly operands: readonly Operand[]) {
+    this.#hashKeys = operands.map(({ type, kind }) => hashKeyOf(type, kind))
+  }
 
   /** @returns the keys, and a 1 for each position in the selection where a run starts */
   find({ batch, selection }: Rows): { readonly keys: readonly Vector<unknown>[]; readonly starts: Uint8Array } {

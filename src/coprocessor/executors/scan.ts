@@ -10,9 +10,14 @@ export class ScanExecutor implements Executor {
   wasInterrupted = false
   #isPageEnded = false
 
-  constructor(readonly schema: readonly FieldType[], readonly batchRows: number) {}
+  constructor(
+    readonly schema: readonly FieldType[],
+    readonly batchRows: number,
+  ) {}
 
-  endPage(): void { this.#isPageEnded = true }
+  endPage(): void {
+    this.#isPageEnded = true
+  }
 
   next(rowsWanted: number): Rows | undefined {
     if (this.#isPageEnded) {

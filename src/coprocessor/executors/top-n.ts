@@ -11,7 +11,10 @@ import type { TaskMemory } from './memory.js'
 import type { Runs } from './runs.js'
 
 /** `sign` is 1 for ascending order and -1 for descending order. */
-export interface SortKey { readonly operand: Operand; readonly sign: number }
+export interface SortKey {
+  readonly operand: Operand
+  readonly sign: number
+}
 
 interface Entry {
   keys: unknown[]
@@ -40,7 +43,10 @@ export class TopNExecutor implements Executor {
   #isInputEnded: boolean
 
   constructor(
-    readonly input: Executor, readonly sortKeys: readonly SortKey[], readonly limit: number, readonly partitions: Runs | undefined,
+    readonly input: Executor,
+    readonly sortKeys: readonly SortKey[],
+    readonly limit: number,
+    readonly partitions: Runs | undefined,
     memory: TaskMemory,
   ) {
     this.schema = input.schema
@@ -73,7 +79,8 @@ export class TopNExecutor implements Executor {
     if (count === 0) return
     // Add the batch in reverse if it is sorted the wrong way. Otherwise every row would displace the one before it.
     const first = this.#entry(keys, rows[0]!)
-    if (this.#precedes(keys, rows[count - 1]!, first)) for (let at = count - 1; at >= 0; at--) this.#add(keys, rows[at]!)
+    if (this.#precedes(keys, rows[count - 1]!, first))
+      for (let at = count - 1; at >= 0; at--) this.#add(keys, rows[at]!)
     else for (let at = 0; at < count; at++) this.#add(keys, rows[at]!)
   }
 
@@ -117,7 +124,8 @@ export class TopNExecutor implements Executor {
   }
 
   #compareKey(column: number, left: unknown, right: unknown): number {
-    const order = left === null || right === null ? +(right === null) - +(left === null) : this.#comparators[column]!(left, right)
+    const order =
+      left === null || right === null ? +(right === null) - +(left === null) : this.#comparators[column]!(left, right)
     return this.sortKeys[column]!.sign * order
   }
 
@@ -142,10 +150,16 @@ export class TopNExecutor implements Executor {
 
   #copyNewEntries(batch: Batch): void {
     const isNew = (entry: Entry): boolean => entry.values === undefined
-    const entries = [...this.#ready.filter(isNew), ...this.#candidates.filter(isNew)].sort((left, right) => left.row - right.row)
+    const entries = [...this.#ready.filter(isNew), ...this.#candidates.filter(isNew)].sort(
+      (left, right) => left.row - right.row,
+    )
     if (entries.length === 0) return
-    entries.forEach(({ row }, at) => { this.#scratch.rows[at] = row })
-    const columns = this.schema.map((_, offset) => batch.column(offset, { rows: this.#scratch.rows, count: entries.length }))
+    entries.forEach(({ row }, at) => {
+      this.#scratch.rows[at] = row
+    })
+    const columns = this.schema.map((_, offset) =>
+      batch.column(offset, { rows: this.#scratch.rows, count: entries.length }),
+    )
     this.#held.add(entryBytes * entries.length)
     for (const entry of entries) {
       entry.keys = entry.keys.map(key => this.#held.hold(key))
@@ -160,7 +174,7 @@ export class TopNExecutor implements Executor {
   }
 
   #takeReady(): Rows {
-    const entries = this.#ready.slice(this.#readyAt, this.#readyAt += this.#held.memory.batchRows)
+    const entries = this.#ready.slice(this.#readyAt, (this.#readyAt += this.#held.memory.batchRows))
     const columns = this.schema.map((_, offset) => vectorOf(entries.length, row => entries[row]!.values![offset]))
     for (const entry of entries) this.#release(entry)
     return { batch: { column: offset => columns[offset]! }, selection: firstRows(entries.length) }

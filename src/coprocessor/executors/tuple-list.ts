@@ -13,12 +13,23 @@ const tuplesMin = 16
 
 /** The equality functions that a tuple list may use. JSON's is excluded, because it has no hash key. */
 const equalities: ReadonlyMap<string, Kind> = new Map([
-  ['EQInt', 'int'], ['EQReal', 'real'], ['EQDecimal', 'decimal'], ['EQString', 'string'], ['EQTime', 'time'], ['EQDuration', 'duration'],
+  ['EQInt', 'int'],
+  ['EQReal', 'real'],
+  ['EQDecimal', 'decimal'],
+  ['EQString', 'string'],
+  ['EQTime', 'time'],
+  ['EQDuration', 'duration'],
 ])
 
 /** A column of a tuple list. `type` is the comparison's type, which carries the collation. */
-interface ComparedColumn { readonly column: ColumnExpression; readonly kind: Kind; readonly type: FieldType }
-interface Equality extends ComparedColumn { readonly value: Value }
+interface ComparedColumn {
+  readonly column: ColumnExpression
+  readonly kind: Kind
+  readonly type: FieldType
+}
+interface Equality extends ComparedColumn {
+  readonly value: Value
+}
 
 export interface TupleList {
   readonly columns: readonly ComparedColumn[]
@@ -28,9 +39,10 @@ export interface TupleList {
 /** The operands of nested calls of one binary operator, from left to right. */
 function operandsOf(root: Expression, signature: string): Expression[] {
   const operands: Expression[] = []
-  for (const open = [root]; open.length > 0;) {
+  for (const open = [root]; open.length > 0; ) {
     const next = open.pop()!
-    if (next.node === 'call' && next.signature === signature && next.args.length === 2) open.push(next.args[1]!, next.args[0]!)
+    if (next.node === 'call' && next.signature === signature && next.args.length === 2)
+      open.push(next.args[1]!, next.args[0]!)
     else operands.push(next)
   }
   return operands
@@ -53,9 +65,9 @@ export function tupleListOf(condition: Expression): TupleList | undefined {
   let columns: readonly Equality[] | undefined
   const tuples: Value[][] = []
   for (const term of terms) {
-    const parts = operandsOf(term, 'LogicalAnd').map(part => part.node === 'call' ? equalityOf(part) : undefined)
+    const parts = operandsOf(term, 'LogicalAnd').map(part => (part.node === 'call' ? equalityOf(part) : undefined))
     if (!parts.every(part => part !== undefined)) return undefined
-    const first = columns ??= parts
+    const first = (columns ??= parts)
     if (parts.length !== first.length || !parts.every((part, at) => areAlike(part, first[at]!))) return undefined
     tuples.push(parts.map(({ value }) => value))
   }
@@ -63,22 +75,36 @@ export function tupleListOf(condition: Expression): TupleList | undefined {
 }
 
 /** Compiles a tuple list into a hash lookup. It gives 0 where SQL gives NULL, which a filter treats alike. @throws PlanError */
-export function compileTupleList({ columns, tuples }: TupleList, schema: readonly FieldType[], compiler: Compiler): Operand {
+export function compileTupleList(
+  { columns, tuples }: TupleList,
+  schema: readonly FieldType[],
+  compiler: Compiler,
+): Operand {
   const operands = columns.map(({ column, kind }) => compiler.compile(column, schema, kind))
   const hashKeys = columns.map(({ type, kind }) => hashKeyOf(type, kind))
   // Each column numbers its values, and a tuple is the list of those numbers.
   const numbers = columns.map(() => new Map<HashKey, number>())
-  const listed = new Set(tuples.map(tuple => tuple.map((value, at) => {
-    const [known, key] = [numbers[at]!, hashKeys[at]!(value)]
-    if (!known.has(key)) known.set(key, known.size)
-    return known.get(key)
-  }).join()))
+  const listed = new Set(
+    tuples.map(tuple =>
+      tuple
+        .map((value, at) => {
+          const [known, key] = [numbers[at]!, hashKeys[at]!(value)]
+          if (!known.has(key)) known.set(key, known.size)
+          return known.get(key)
+        })
+        .join(),
+    ),
+  )
   const out = newNumberVector(compiler.context.batchRows)
   return {
-    type: columns[0]!.type, kind: 'int', evaluate: (batch, selection) => {
+    type: columns[0]!.type,
+    kind: 'int',
+    evaluate: (batch, selection) => {
       const inputs = operands.map(operand => operand.evaluate(batch, selection))
       for (const row of selection.rows.subarray(0, selection.count)) {
-        const tuple = inputs.map(({ values, nulls }, at) => nulls[row] === 1 ? undefined : numbers[at]!.get(hashKeys[at]!(values[row])))
+        const tuple = inputs.map(({ values, nulls }, at) =>
+          nulls[row] === 1 ? undefined : numbers[at]!.get(hashKeys[at]!(values[row])),
+        )
         out.values[row] = +(!tuple.includes(undefined) && listed.has(tuple.join()))
       }
       return out

@@ -21,7 +21,10 @@ export class Compiler {
   isVolatile = false
   #calls = 0
 
-  constructor(readonly context: Context, readonly signatures: ReadonlyMap<string, Signature>) {}
+  constructor(
+    readonly context: Context,
+    readonly signatures: ReadonlyMap<string, Signature>,
+  ) {}
 
   /**
    * @param schema  the types of the input columns
@@ -29,9 +32,14 @@ export class Compiler {
    * @throws PlanError
    */
   compile(expression: Expression, schema: readonly FieldType[], wanted: Kind | 'any' = 'any', depth = 1): Operand {
-    if (depth > expressionDepthMax) throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
-    const operand = expression.node === 'call' ? this.#call(expression, schema, depth)
-      : expression.node === 'column' ? column(expression, schema) : constant(expression, wanted, this.context)
+    if (depth > expressionDepthMax)
+      throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
+    const operand =
+      expression.node === 'call'
+        ? this.#call(expression, schema, depth)
+        : expression.node === 'column'
+          ? column(expression, schema)
+          : constant(expression, wanted, this.context)
     if (wanted === 'any' || operand.kind === wanted) return operand
     const stored = expression.node === 'column' ? schema[expression.offset]! : expression.type
     if (wanted === 'string' && operand.kind === 'int' && isHybrid(stored)) {
@@ -42,7 +50,7 @@ export class Compiler {
 
   /** An expression whose values leave the executor, so its type must describe them. */
   compileOutput(expression: Expression, schema: readonly FieldType[]): Operand {
-    const type = expression.node === 'column' ? schema[expression.offset] ?? expression.type : expression.type
+    const type = expression.node === 'column' ? (schema[expression.offset] ?? expression.type) : expression.type
     return { ...this.compile(expression, schema, kindOf(type)), type }
   }
 
@@ -51,7 +59,12 @@ export class Compiler {
     const operand = this.compile(expression, schema)
     if (operand.kind === 'int' || operand.kind === 'real') return operand
     const isTrue = truthOf(this.context, operand.kind)
-    return this.#bind(strict([operand.kind], 'int', () => value => +isTrue(value)), [operand], fieldType(MysqlType.longLong), false)
+    return this.#bind(
+      strict([operand.kind], 'int', () => value => +isTrue(value)),
+      [operand],
+      fieldType(MysqlType.longLong),
+      false,
+    )
   }
 
   /** Converts an operand to the kind of a type, for the aggregates whose argument TiDB sends without a cast. */
@@ -67,7 +80,11 @@ export class Compiler {
     return { type, kind: signature.result, evaluate: signature.bind({ context: this.context, type, args, inUnion }) }
   }
 
-  #call({ signature: name, args, type, inUnion = false }: CallExpression, schema: readonly FieldType[], depth: number): Operand {
+  #call(
+    { signature: name, args, type, inUnion = false }: CallExpression,
+    schema: readonly FieldType[],
+    depth: number,
+  ): Operand {
     const signature = this.signatures.get(name)
     if (signature === undefined) throw new PlanError(`the function ${name} is not supported`)
     if (++this.#calls % callsPerCheckpoint === 0) this.context.host.checkpoint()
@@ -83,7 +100,8 @@ const capitalized = (word: string): string => word[0]!.toUpperCase() + word.slic
 
 function column({ offset, type }: ColumnExpression, schema: readonly FieldType[]): Operand {
   const stored = schema[offset]
-  if (stored === undefined) throw new PlanError(`column offset ${offset} is out of range: the input has ${schema.length} columns`)
+  if (stored === undefined)
+    throw new PlanError(`column offset ${offset} is out of range: the input has ${schema.length} columns`)
   return { type, kind: kindOf(stored), evaluate: (batch, selection) => batch.column(offset, selection) }
 }
 
@@ -94,23 +112,36 @@ function constant({ type, kind, value }: ConstantExpression, wanted: Kind | 'any
   // The vector is made on first use, because a long IN list reads its constants without evaluating them.
   let vector: Vector<unknown> | undefined
   const fill = (): Vector<unknown> => {
-    const values = typeof value === 'number' ? new Float64Array(batchRows).fill(value) : new Array<unknown>(batchRows).fill(value)
+    const values =
+      typeof value === 'number' ? new Float64Array(batchRows).fill(value) : new Array<unknown>(batchRows).fill(value)
     return { values, nulls: value === null ? allNull : noneNull }
   }
-  return { type, kind: value === null && wanted !== 'any' ? wanted : kind, constant: { value }, evaluate: () => vector ??= fill() }
+  return {
+    type,
+    kind: value === null && wanted !== 'any' ? wanted : kind,
+    constant: { value },
+    evaluate: () => (vector ??= fill()),
+  }
 }
 
 function hybridAsString(input: Operand<Int>, stored: FieldType, context: Context): Operand {
-  const textOf = (value: Int | null): string | null => value === null ? null : hybridText(value, stored)
+  const textOf = (value: Int | null): string | null => (value === null ? null : hybridText(value, stored))
   if (input.constant !== undefined) {
-    return constant({ node: 'constant', type: input.type, kind: 'string', value: textOf(input.constant.value) }, 'string', context)
+    return constant(
+      { node: 'constant', type: input.type, kind: 'string', value: textOf(input.constant.value) },
+      'string',
+      context,
+    )
   }
   context.host.allocate(9 * context.batchRows)
   const out = newVector<string>(context.batchRows)
   return {
-    type: input.type, kind: 'string', evaluate: (batch, selection) => {
+    type: input.type,
+    kind: 'string',
+    evaluate: (batch, selection) => {
       const numbers = input.evaluate(batch, selection)
-      for (let at = 0; at < selection.count; at++) setValue(out, selection.rows[at]!, textOf(valueAt(numbers, selection.rows[at]!)))
+      for (let at = 0; at < selection.count; at++)
+        setValue(out, selection.rows[at]!, textOf(valueAt(numbers, selection.rows[at]!)))
       return out
     },
   }

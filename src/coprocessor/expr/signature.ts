@@ -47,21 +47,27 @@ export type Family = Readonly<Record<string, Signature>>
 
 /** A function that works on whole vectors: for speed, or because it evaluates an argument only for some rows. */
 export function vectorized<const Kinds extends readonly Kind[], Result extends Kind>(
-  kinds: Kinds, result: Result, bind: (call: Call<OperandsOf<Kinds>>) => Evaluate<Values[Result]>,
+  kinds: Kinds,
+  result: Result,
+  bind: (call: Call<OperandsOf<Kinds>>) => Evaluate<Values[Result]>,
 ): Signature {
-  return { result, kindsFor: count => count === kinds.length ? kinds : undefined, bind: bind as Signature['bind'] }
+  return { result, kindsFor: count => (count === kinds.length ? kinds : undefined), bind: bind as Signature['bind'] }
 }
 
 /** A function of one row, which is NULL if any argument is NULL. */
 export function strict<const Kinds extends readonly Kind[], Result extends Kind>(
-  kinds: Kinds, result: Result, bind: (call: Call<OperandsOf<Kinds>>) => (...values: ValuesOf<Kinds>) => Values[Result] | null,
+  kinds: Kinds,
+  result: Result,
+  bind: (call: Call<OperandsOf<Kinds>>) => (...values: ValuesOf<Kinds>) => Values[Result] | null,
 ): Signature {
   return vectorized(kinds, result, call => strictRows(call, bind(call) as RowFunction<Values[Result]>))
 }
 
 /** A function of one row, which also receives NULL arguments. */
 export function nullable<const Kinds extends readonly Kind[], Result extends Kind>(
-  kinds: Kinds, result: Result, bind: (call: Call<OperandsOf<Kinds>>) => (...values: NullableOf<Kinds>) => Values[Result] | null,
+  kinds: Kinds,
+  result: Result,
+  bind: (call: Call<OperandsOf<Kinds>>) => (...values: NullableOf<Kinds>) => Values[Result] | null,
 ): Signature {
   return vectorized(kinds, result, call => {
     const compute = bind(call) as RowFunction<Values[Result]>
@@ -71,21 +77,28 @@ export function nullable<const Kinds extends readonly Kind[], Result extends Kin
 
 /** A function of one row with a variable number of arguments, which receives NULL arguments too. It must not keep the array. */
 export function variadic<Result extends Kind>(
-  kindsFor: Signature['kindsFor'], result: Result, bind: (call: Call) => (values: readonly unknown[]) => Values[Result] | null,
+  kindsFor: Signature['kindsFor'],
+  result: Result,
+  bind: (call: Call) => (values: readonly unknown[]) => Values[Result] | null,
 ): Signature {
   return { result, kindsFor, bind: call => eachRow(call, bind(call)) }
 }
 
 /** Arguments of the `leading` kinds, followed by at least `timesMin` repetitions of `group`. */
-export const repeating = (leading: readonly (Kind | 'any')[], group: readonly (Kind | 'any')[], timesMin = 1): Signature['kindsFor'] =>
+export const repeating =
+  (leading: readonly (Kind | 'any')[], group: readonly (Kind | 'any')[], timesMin = 1): Signature['kindsFor'] =>
   count => {
     const times = (count - leading.length) / group.length
-    return Number.isInteger(times) && times >= timesMin ? [...leading, ...Array.from({ length: times }, () => group).flat()] : undefined
+    return Number.isInteger(times) && times >= timesMin
+      ? [...leading, ...Array.from({ length: times }, () => group).flat()]
+      : undefined
   }
 
 /** Arguments of these kinds, of which all after the first `countMin` may be left out. */
-export const optional = (kinds: readonly Kind[], countMin: number): Signature['kindsFor'] =>
-  count => count >= countMin && count <= kinds.length ? kinds.slice(0, count) : undefined
+export const optional =
+  (kinds: readonly Kind[], countMin: number): Signature['kindsFor'] =>
+  count =>
+    count >= countMin && count <= kinds.length ? kinds.slice(0, count) : undefined
 
 type RowFunction<T> = (...values: unknown[]) => T | null
 
@@ -105,7 +118,8 @@ function eachRow<T>({ context, args }: Call, compute: (values: unknown[]) => T |
 
 function strictRows<T>(call: Call, compute: RowFunction<T>): Evaluate<T> {
   const { context, args } = call
-  if (args.length === 0 || args.length > 2) return eachRow(call, values => values.includes(null) ? null : compute(...values))
+  if (args.length === 0 || args.length > 2)
+    return eachRow(call, values => (values.includes(null) ? null : compute(...values)))
   const out = newVector<T>(context.batchRows)
   const [first, second] = args as [Operand, Operand | undefined]
   return (batch, selection) => {
@@ -114,7 +128,11 @@ function strictRows<T>(call: Call, compute: RowFunction<T>): Evaluate<T> {
     const { rows, count } = selection
     for (let at = 0; at < count; at++) {
       const row = rows[at]!
-      setValue(out, row, (left.nulls[row]! | right.nulls[row]!) === 1 ? null : compute(left.values[row], right.values[row]))
+      setValue(
+        out,
+        row,
+        (left.nulls[row]! | right.nulls[row]!) === 1 ? null : compute(left.values[row], right.values[row]),
+      )
     }
     return out
   }

@@ -22,15 +22,22 @@ export interface Batch {
 }
 
 // A function passes `context.batchRows`, because a plan may have hundreds of thousands of calls.
-export const newVector = <T>(rows = batchRowsMax): Vector<T> => ({ values: new Array<T>(rows), nulls: new Uint8Array(rows) })
-export const newNumberVector = (rows: number): Vector<number> => ({ values: new Float64Array(rows), nulls: new Uint8Array(rows) })
+export const newVector = <T>(rows = batchRowsMax): Vector<T> => ({
+  values: new Array<T>(rows),
+  nulls: new Uint8Array(rows),
+})
+export const newNumberVector = (rows: number): Vector<number> => ({
+  values: new Float64Array(rows),
+  nulls: new Uint8Array(rows),
+})
 export const newSelection = (rows = batchRowsMax): Selection => ({ rows: new Uint16Array(rows), count: 0 })
 
 const everyRow = Uint16Array.from({ length: batchRowsMax }, (_, row) => row)
 /** Selects the first `count` rows. The `rows` array is shared and must not be written. */
 export const firstRows = (count: number): Selection => ({ rows: everyRow, count })
 
-export const valueAt = <T>(vector: Vector<T>, row: number): T | null => vector.nulls[row] === 1 ? null : vector.values[row]!
+export const valueAt = <T>(vector: Vector<T>, row: number): T | null =>
+  vector.nulls[row] === 1 ? null : vector.values[row]!
 
 export function setValue<T>(vector: Vector<T>, row: number, value: T | null): void {
   if (value === null) {

@@ -16,9 +16,15 @@ export interface Plan {
 export type Step = FilterStep | ProjectionStep | AggregationStep | TopNStep | LimitStep
 
 /** Keeps the rows for which every condition is true. */
-export interface FilterStep { readonly step: 'filter'; readonly conditions: readonly Expression[] }
+export interface FilterStep {
+  readonly step: 'filter'
+  readonly conditions: readonly Expression[]
+}
 
-export interface ProjectionStep { readonly step: 'projection'; readonly expressions: readonly Expression[] }
+export interface ProjectionStep {
+  readonly step: 'projection'
+  readonly expressions: readonly Expression[]
+}
 
 /**
  * Produces the aggregates, then the group keys. No input gives no row, even without `groupBy`. A group may appear on several
@@ -40,7 +46,10 @@ export interface Aggregate {
   readonly type: FieldType
 }
 
-export interface OrderItem { readonly expression: Expression; readonly descending: boolean }
+export interface OrderItem {
+  readonly expression: Expression
+  readonly descending: boolean
+}
 
 /** Keeps the first rows in an order where NULL is smallest. Each page is sorted on its own, so the client must merge the pages. */
 export interface TopNStep {

@@ -36,12 +36,16 @@ export interface IndexScan {
 }
 
 /** Undecoded pairs in ascending order, as two `string` columns: the key without any keyspace prefix, and the value. */
-export interface PairScan { readonly kind: 'pairs' }
+export interface PairScan {
+  readonly kind: 'pairs'
+}
 
 export type Scan = TableScan | IndexScan | PairScan
 
 /** Rows 0 to `count - 1`. Column `n` has the representation `kindOf(columns[n].type)`, and a TIMESTAMP is in the session's time zone. */
-export interface ScanBatch extends Batch { readonly count: number }
+export interface ScanBatch extends Batch {
+  readonly count: number
+}
 
 /** The visible rows of a request's key ranges. The code that opens a source also closes it. */
 export interface RowSource {

@@ -37,16 +37,28 @@ export class PoolWorker<Task extends WorkerTask> {
     const library = createRequire(import.meta.url)('piscina') as typeof Piscina
     this.#events = events
     this.#piscina = new library<TaskMessage, TaskOutcome>({
-      filename: new URL('./worker.js', import.meta.url).href, workerData: { lane, programsUrl, flags: this.#flags } satisfies WorkerData,
-      minThreads: 0, maxThreads: 1, idleTimeout: Infinity, concurrentTasksPerWorker: slotsPerWorker,
+      filename: new URL('./worker.js', import.meta.url).href,
+      workerData: { lane, programsUrl, flags: this.#flags } satisfies WorkerData,
+      minThreads: 0,
+      maxThreads: 1,
+      idleTimeout: Infinity,
+      concurrentTasksPerWorker: slotsPerWorker,
       // Waiting on atomics would block the event loop that interleaves the tasks. The program's own options, such as --eval, do not apply.
-      atomics: 'disabled', execArgv: [], recordTiming: false,
+      atomics: 'disabled',
+      execArgv: [],
+      recordTiming: false,
     })
-    this.#piscina.on('error', (error: unknown) => { this.kill(error) })
+    this.#piscina.on('error', (error: unknown) => {
+      this.kill(error)
+    })
   }
 
-  get isFull(): boolean { return this.load === slotsPerWorker }
-  get running(): Task | undefined { return this.#slots[Atomics.load(this.#flags, runningFlag) - 1] }
+  get isFull(): boolean {
+    return this.load === slotsPerWorker
+  }
+  get running(): Task | undefined {
+    return this.#slots[Atomics.load(this.#flags, runningFlag) - 1]
+  }
 
   run(task: Task): void {
     const slot = this.#slots.indexOf(undefined)
@@ -55,30 +67,43 @@ export class PoolWorker<Task extends WorkerTask> {
     Atomics.store(this.#flags, slot, 0)
     const { spec, readPage } = task
     const pages = readPage && new MessageChannel()
-    pages?.port1.on('message', (request: PageRequest) => { pages.port1.postMessage(readPage!(request)) })
-    this.#piscina.run({ spec, slot, pages: pages?.port2 }, pages && { transferList: [pages.port2] as never }).then(outcome => {
-      pages?.port1.close()
-      if (this.#isStopped) return
-      this.#slots[slot] = undefined
-      this.load--
-      this.#events.finished(task, outcome)
-    }, (error: unknown) => {
-      pages?.port1.close()
-      this.kill(error)
+    pages?.port1.on('message', (request: PageRequest) => {
+      pages.port1.postMessage(readPage!(request))
     })
-    this.#exited ??= new Promise(resolve => { this.#piscina.threads[0]!.once('exit', resolve) }).then(() => {
+    this.#piscina.run({ spec, slot, pages: pages?.port2 }, pages && { transferList: [pages.port2] as never }).then(
+      outcome => {
+        pages?.port1.close()
+        if (this.#isStopped) return
+        this.#slots[slot] = undefined
+        this.load--
+        this.#events.finished(task, outcome)
+      },
+      (error: unknown) => {
+        pages?.port1.close()
+        this.kill(error)
+      },
+    )
+    this.#exited ??= new Promise(resolve => {
+      this.#piscina.threads[0]!.once('exit', resolve)
+    }).then(() => {
       this.kill(new Error('the worker thread exited'))
     })
   }
 
-  cancel(task: Task): void { Atomics.store(this.#flags, this.#slots.indexOf(task), 1) }
+  cancel(task: Task): void {
+    Atomics.store(this.#flags, this.#slots.indexOf(task), 1)
+  }
 
   /** Stops the worker and reports it as crashed. */
   kill(error: unknown): void {
     if (this.#isStopped) return
     const { running } = this
     void this.stop()
-    this.#events.crashed(error, this.#slots.filter(task => task !== undefined), running)
+    this.#events.crashed(
+      error,
+      this.#slots.filter(task => task !== undefined),
+      running,
+    )
   }
 
   /** Drops the tasks without reporting them. Resolves when the thread has detached from the engine. */
@@ -87,7 +112,9 @@ export class PoolWorker<Task extends WorkerTask> {
       this.#isStopped = true
       // Termination waits for a native call, which polls these flags.
       this.#flags.fill(1, 0, slotsPerWorker)
-      this.#piscina.destroy().catch((error: unknown) => { ignore(error, 'the thread is terminated either way') })
+      this.#piscina.destroy().catch((error: unknown) => {
+        ignore(error, 'the thread is terminated either way')
+      })
     }
     await this.#exited
   }

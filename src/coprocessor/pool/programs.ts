@@ -4,6 +4,8 @@ import { runQuery } from '../query/run.js'
 import { runRequest } from '../tipb/request.js'
 
 /** How a worker starts a plan of each wire format. */
-export type Programs = Readonly<Record<Program['format'], (type: number, bytes: Uint8Array, environment: TaskEnvironment) => Task>>
+export type Programs = Readonly<
+  Record<Program['format'], (type: number, bytes: Uint8Array, environment: TaskEnvironment) => Task>
+>
 
 export const programs: Programs = { tipb: runRequest, query: runQuery }

@@ -35,7 +35,9 @@ export interface WorkerState extends WorkerData {
 }
 
 class Interrupted extends Error {
-  constructor(readonly kind: 'cancelled' | 'tooLong') { super(kind) }
+  constructor(readonly kind: 'cancelled' | 'tooLong') {
+    super(kind)
+  }
 }
 
 /** One task inside a worker. */
@@ -54,15 +56,25 @@ export class TaskRun {
     this.#message = message
     this.#worker = worker
     this.#task = worker.programs[program.format](program.type, program.bytes, {
-      openSource: (scan, context) => this.#open(scan, context), host: { checkpoint: this.#checkpoint, wallMs: Date.now, randomBytes },
-      nowMs: () => performance.now(), memoryBytesMax, pagingSize, splitKeys: partsMax => this.#splitKeys(partsMax),
-      expectLongScan: () => { if (worker.lane === 'short') throw new Interrupted('tooLong') },
+      openSource: (scan, context) => this.#open(scan, context),
+      host: { checkpoint: this.#checkpoint, wallMs: Date.now, randomBytes },
+      nowMs: () => performance.now(),
+      memoryBytesMax,
+      pagingSize,
+      splitKeys: partsMax => this.#splitKeys(partsMax),
+      expectLongScan: () => {
+        if (worker.lane === 'short') throw new Interrupted('tooLong')
+      },
     })
   }
 
-  get isCancelled(): boolean { return Atomics.load(this.#worker.flags, this.#message.slot) !== 0 }
+  get isCancelled(): boolean {
+    return Atomics.load(this.#worker.flags, this.#message.slot) !== 0
+  }
   /** Set while the task waits for rows. Await it before running the next time slice. */
-  get pending(): Promise<void> | undefined { return this.#source?.reader.pending }
+  get pending(): Promise<void> | undefined {
+    return this.#source?.reader.pending
+  }
 
   /** @returns undefined if the task needs another slice */
   runSlice(): TaskOutcome | undefined {
@@ -83,31 +95,48 @@ export class TaskRun {
     }
   }
 
-  close(): void { this.#source?.close() }
+  close(): void {
+    this.#source?.close()
+  }
 
-  get #sliceMs(): number { return performance.now() - this.#sliceStartMs }
+  get #sliceMs(): number {
+    return performance.now() - this.#sliceStartMs
+  }
 
   readonly #checkpoint = (): void => {
     if (this.isCancelled) throw new Interrupted('cancelled')
     if (this.#worker.lane !== 'short') return
     const source = this.#source
-    const hasReadMuch = source !== undefined && source.statistics.steps >= shortStepsMax && source.reader.resume !== undefined
+    const hasReadMuch =
+      source !== undefined && source.statistics.steps >= shortStepsMax && source.reader.resume !== undefined
     if (hasReadMuch || this.#shortTime.isSpent(this.processMs + this.#sliceMs)) throw new Interrupted('tooLong')
   }
 
   #open(scan: Scan, context: Context): ScanSource {
-    return this.#source = new ScanSource(scan, context, this.#message.spec.layout, this.#readerOf(isDescending(scan)), this.#worker.memory)
+    return (this.#source = new ScanSource(
+      scan,
+      context,
+      this.#message.spec.layout,
+      this.#readerOf(isDescending(scan)),
+      this.#worker.memory,
+    ))
   }
 
   #splitKeys(wanted: number): Uint8Array[] {
     const { snapshot, ranges, partsMax = 1 } = this.#message.spec
     if (snapshot === undefined || rangeCountOf(ranges) !== 1) return []
     const engine = this.#worker.engineAt(snapshot.path)
-    return splitKeysOf(rangeAt(ranges, 0), Math.min(wanted, partsMax), ({ start, end }) => engine.approximateBytes(Cf.Write, start, end))
+    return splitKeysOf(rangeAt(ranges, 0), Math.min(wanted, partsMax), ({ start, end }) =>
+      engine.approximateBytes(Cf.Write, start, end),
+    )
   }
 
   #readerOf(descending: boolean): BatchReader {
-    const { spec: { snapshot, at, ranges, cached }, slot, pages } = this.#message
+    const {
+      spec: { snapshot, at, ranges, cached },
+      slot,
+      pages,
+    } = this.#message
     if (snapshot !== undefined) {
       const cancelled = this.#worker.flags.subarray(slot, slot + 1)
       const engine = this.#worker.engineAt(snapshot.path).handle
@@ -124,7 +153,10 @@ export class TaskRun {
     const key = isComplete ? undefined : source?.reader.resume
     const statistics = source?.statistics ?? { rows: 0, bytes: 0, versions: 0, steps: 0, hasMetNewer: false }
     return {
-      kind: 'data', data, resume: key && { key: new Uint8Array(key), descending: isDescending(source!.scan) }, statistics,
+      kind: 'data',
+      data,
+      resume: key && { key: new Uint8Array(key), descending: isDescending(source!.scan) },
+      statistics,
       // Results from the in-memory engine are not cacheable, because its pages do not report newer versions.
       isCacheable: isCacheable && !statistics.hasMetNewer && this.#message.spec.snapshot !== undefined,
       processMs: this.processMs + this.#sliceMs,
@@ -139,5 +171,9 @@ function outcomeOf(thrown: unknown): TaskOutcome {
   if (thrown instanceof DecodeError) return { kind: 'failed', reason: thrown.message }
   if (thrown instanceof MemoryLimitError) return { kind: 'tooLarge', reason: thrown.message }
   if (thrown instanceof StorageError) return { kind: 'storageError', code: thrown.code, reason: thrown.message }
-  return { kind: 'exception', reason: String(thrown), stack: (thrown instanceof Error ? thrown.stack : undefined) ?? '' }
+  return {
+    kind: 'exception',
+    reason: String(thrown),
+    stack: (thrown instanceof Error ? thrown.stack : undefined) ?? '',
+  }
 }

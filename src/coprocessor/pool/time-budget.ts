@@ -20,7 +20,9 @@ export class TimeBudget {
   /** The thread's CPU time at which the second half of the budget is used up. */
   #cpuEndMs: number | undefined
 
-  constructor(readonly ms: number) { this.#checkAtMs = ms / 2 }
+  constructor(readonly ms: number) {
+    this.#checkAtMs = ms / 2
+  }
 
   /** @param elapsedMs  the duration of the task's slices so far */
   isSpent(elapsedMs: number): boolean {

@@ -17,11 +17,13 @@ export class TimeSlices {
 
   /** Resolves when the task may run again. @param order  lower for an older task */
   wait(order: number, servedMs: () => number): Promise<void> {
-    return new Promise(resume => { if (this.#waiters.push({ order, servedMs, resume }) === 1) this.defer(this.#grant) })
+    return new Promise(resume => {
+      if (this.#waiters.push({ order, servedMs, resume }) === 1) this.defer(this.#grant)
+    })
   }
 
   readonly #grant = (): void => {
-    const ranks = this.#waiters.map(({ order, servedMs }) => this.#isOldestNext ? order : servedMs())
+    const ranks = this.#waiters.map(({ order, servedMs }) => (this.#isOldestNext ? order : servedMs()))
     this.#isOldestNext = !this.#isOldestNext
     this.#waiters.splice(ranks.indexOf(Math.min(...ranks)), 1)[0]!.resume()
     if (this.#waiters.length > 0) this.defer(this.#grant)

@@ -50,7 +50,8 @@ interface Lane {
  * The memory that a task counts for. It is capped, so that a task of any size fits and leaves capacity for others. The server's request
  * memory limits the very large ones.
  */
-const bytesOf = ({ spec }: PoolTask): number => Math.min(taskBytesMax / 2, spec.program.bytes.length + spec.ranges.length)
+const bytesOf = ({ spec }: PoolTask): number =>
+  Math.min(taskBytesMax / 2, spec.program.bytes.length + spec.ranges.length)
 const insider: Client = { remote: '', role: 'store' }
 
 /**
@@ -75,16 +76,28 @@ export class WorkerPool {
   #crashes = 0
   #longTasks = 0
 
-  constructor(env: Env, { workers, tasksMax }: CoprocessorSettings, readonly programsUrl = new URL('./programs.js', import.meta.url).href) {
+  constructor(
+    env: Env,
+    { workers, tasksMax }: CoprocessorSettings,
+    readonly programsUrl = new URL('./programs.js', import.meta.url).href,
+  ) {
     const workersMax = workers || Math.min(availableParallelism(), defaultWorkersMax)
     this.#env = env
     this.#tasks = new Quota(tasksMax)
-    this.#short = { name: 'short', workersMax: Math.ceil(workersMax / 4), busyLoad: 8, workers: new Set(), queue: new Set() }
+    this.#short = {
+      name: 'short',
+      workersMax: Math.ceil(workersMax / 4),
+      busyLoad: 8,
+      workers: new Set(),
+      queue: new Set(),
+    }
     this.#long = { name: 'long', workersMax, busyLoad: 1, workers: new Set(), queue: new Set() }
   }
 
   /** The threads that run long tasks. */
-  get workersMax(): number { return this.#long.workersMax }
+  get workersMax(): number {
+    return this.#long.workersMax
+  }
 
   /** @returns a function that cancels the task; undefined if the pool is full, or the client has used up its quota */
   submit(task: PoolTask): (() => void) | undefined {
@@ -94,7 +107,9 @@ export class WorkerPool {
     const job: Job = extend(task, { lane: this.#short, worker: undefined, crashes: 0, watchdog: undefined })
     this.#jobs.add(job)
     this.#enqueue(job, this.#short)
-    return () => { this.#cancel(job) }
+    return () => {
+      this.#cancel(job)
+    }
   }
 
   /** Drops all tasks. Resolves when no worker is attached to the engine. */
@@ -108,7 +123,8 @@ export class WorkerPool {
 
   metrics(): Readonly<Record<string, number>> {
     const metrics: Record<string, number> = {
-      coprocessor_long_tasks_total: this.#longTasks, coprocessor_worker_crashes_total: this.#crashes,
+      coprocessor_long_tasks_total: this.#longTasks,
+      coprocessor_worker_crashes_total: this.#crashes,
     }
     for (const { name, workers, queue } of [this.#short, this.#long]) {
       metrics[`coprocessor_workers{lane="${name}"}`] = workers.size
@@ -128,7 +144,8 @@ export class WorkerPool {
     for (const job of lane.queue) {
       let worker: PoolWorker<Job> | undefined
       for (const other of lane.workers) if (worker === undefined || other.load < worker.load) worker = other
-      if (worker === undefined || (worker.load >= lane.busyLoad && lane.workers.size < lane.workersMax)) worker = this.#start(lane)
+      if (worker === undefined || (worker.load >= lane.busyLoad && lane.workers.size < lane.workersMax))
+        worker = this.#start(lane)
       if (worker.isFull) return
       lane.queue.delete(job)
       job.worker = worker
@@ -139,7 +156,9 @@ export class WorkerPool {
 
   #start(lane: Lane): PoolWorker<Job> {
     const worker: PoolWorker<Job> = new PoolWorker<Job>(lane.name, this.programsUrl, {
-      finished: (job, outcome) => { this.#finished(job, outcome) },
+      finished: (job, outcome) => {
+        this.#finished(job, outcome)
+      },
       crashed: (error, jobs, running) => {
         this.#retire(lane, worker)
         this.#crashed(error, jobs, running)
@@ -177,7 +196,10 @@ export class WorkerPool {
         this.#enqueue(job, job.lane)
       } else {
         this.#forget(job)
-        job.done({ kind: 'failed', reason: `the coprocessor worker crashed while it had this request: ${String(error)}` })
+        job.done({
+          kind: 'failed',
+          reason: `the coprocessor worker crashed while it had this request: ${String(error)}`,
+        })
       }
     }
   }
@@ -188,9 +210,14 @@ export class WorkerPool {
     const { worker } = job
     if (worker === undefined) return
     worker.cancel(job)
-    job.watchdog = this.#env.setTimer(stuckMs, () => {
-      if (worker.running === job) worker.kill(new Error(`a task was still running ${stuckMs} ms after its cancellation`))
-    }, true)
+    job.watchdog = this.#env.setTimer(
+      stuckMs,
+      () => {
+        if (worker.running === job)
+          worker.kill(new Error(`a task was still running ${stuckMs} ms after its cancellation`))
+      },
+      true,
+    )
   }
 
   #forget(job: Job): void {
@@ -205,13 +232,16 @@ export class WorkerPool {
 
   #retire(lane: Lane, worker: PoolWorker<Job>): void {
     lane.workers.delete(worker)
-    const stopped: Promise<void> = worker.stop().then(() => { this.#stopping.delete(stopped) })
+    const stopped: Promise<void> = worker.stop().then(() => {
+      this.#stopping.delete(stopped)
+    })
     this.#stopping.add(stopped)
   }
 
   readonly #stopIdle = (): void => {
     for (const lane of [this.#short, this.#long]) {
-      for (const worker of lane.workers) if (worker.load === 0 && !this.#usedLately.has(worker)) this.#retire(lane, worker)
+      for (const worker of lane.workers)
+        if (worker.load === 0 && !this.#usedLately.has(worker)) this.#retire(lane, worker)
     }
     this.#usedLately.clear()
     const hasWorkers = this.#short.workers.size + this.#long.workers.size > 0

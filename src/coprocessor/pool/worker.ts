@@ -14,11 +14,14 @@ import { TimeSlices } from './time-slices.js'
 const longLaneNice = 10
 
 const data = workerData as WorkerData
-const { programs } = await import(data.programsUrl) as { readonly programs: Programs }
+const { programs } = (await import(data.programsUrl)) as { readonly programs: Programs }
 /** The store's engine. The attachment ends with the thread. */
 let engine: RocksEngine | undefined
 const state: WorkerState = {
-  ...data, programs, memory: new BatchMemoryPool(), engineAt: path => engine ??= openRocksEngine({ path }),
+  ...data,
+  programs,
+  memory: new BatchMemoryPool(),
+  engineAt: path => (engine ??= openRocksEngine({ path })),
 }
 const slices = new TimeSlices(setImmediate)
 let started = 0
@@ -34,7 +37,7 @@ export default async function runTask(message: TaskMessage): Promise<unknown> {
       if (outcome !== undefined) return transferred(outcome)
       await run.pending
       // A cancelled task goes first, to free its memory.
-      await slices.wait(order, () => run.isCancelled ? 0 : run.processMs)
+      await slices.wait(order, () => (run.isCancelled ? 0 : run.processMs))
     }
   } finally {
     run.close()
@@ -43,4 +46,6 @@ export default async function runTask(message: TaskMessage): Promise<unknown> {
 
 /** Sends the response's bytes without copying them. */
 const transferred = (outcome: TaskOutcome): unknown =>
-  outcome.kind === 'data' ? move({ [transferableSymbol]: [outcome.data.buffer], [valueSymbol]: outcome } as never) : outcome
+  outcome.kind === 'data'
+    ? move({ [transferableSymbol]: [outcome.data.buffer], [valueSymbol]: outcome } as never)
+    : outcome

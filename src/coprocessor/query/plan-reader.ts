@@ -13,8 +13,11 @@ import type { Value } from '../types/values.js'
 const textCollation = -309
 
 const types: Readonly<Record<ValueType, FieldType>> = {
-  integer: fieldType(MysqlType.longLong), real: fieldType(MysqlType.double), decimal: fieldType(MysqlType.decimal, { decimals: 0 }),
-  text: fieldType(MysqlType.longBlob, { collation: textCollation, charset: 'utf8mb4' }), bytes: fieldType(MysqlType.longBlob),
+  integer: fieldType(MysqlType.longLong),
+  real: fieldType(MysqlType.double),
+  decimal: fieldType(MysqlType.decimal, { decimals: 0 }),
+  text: fieldType(MysqlType.longBlob, { collation: textCollation, charset: 'utf8mb4' }),
+  bytes: fieldType(MysqlType.longBlob),
 }
 
 const aggregateNames: readonly Aggregate['name'][] = ['count', 'sum', 'min', 'max']
@@ -24,7 +27,8 @@ function constantOf({ type, value }: PlanNode): Value | null {
   const text = bytesOf(value)
   if (type === 'text' || type === 'bytes') return text
   if (type === 'real' && text !== '' && Number.isFinite(Number(text))) return Number(text)
-  if (type === 'integer' && /^-?\d{1,19}$/.test(text) && BigInt(text) >= int64Min && BigInt(text) <= int64Max) return toInt(BigInt(text))
+  if (type === 'integer' && /^-?\d{1,19}$/.test(text) && BigInt(text) >= int64Min && BigInt(text) <= int64Max)
+    return toInt(BigInt(text))
   throw new PlanError(`${JSON.stringify(text.slice(0, 40))} is not a constant of type ${type}`)
 }
 
@@ -38,10 +42,16 @@ function expressionOf({ nodes }: PlanExpression): Expression {
     } else if (kind === 'constant') {
       stack.push({ node: kind, type, kind: kindOf(type), value: constantOf(node) })
     } else {
-      if (number > stack.length) throw new PlanError(`a call has ${number} arguments, but only ${stack.length} values precede it`)
+      if (number > stack.length)
+        throw new PlanError(`a call has ${number} arguments, but only ${stack.length} values precede it`)
       const args = stack.splice(stack.length - number)
       // LIKE takes its character set from the type of the call.
-      stack.push({ node: kind, type: signature === 'LikeSig' ? { ...type, collation: textCollation } : type, signature, args })
+      stack.push({
+        node: kind,
+        type: signature === 'LikeSig' ? { ...type, collation: textCollation } : type,
+        signature,
+        args,
+      })
     }
   }
   if (stack.length !== 1) throw new PlanError(`an expression has ${stack.length} values instead of one`)
@@ -59,10 +69,14 @@ function aggregateOf(given: PlanExpression): Aggregate {
 function stepOf({ kind: step, expressions: given, aggregates, limit }: PlanStep): Step {
   const expressions = given.map(expressionOf)
   switch (step) {
-    case 'filter': return { step, conditions: expressions }
-    case 'projection': return { step, expressions }
-    case 'aggregation': return { step, aggregates: aggregates.map(aggregateOf), groupBy: expressions, isInputGrouped: false }
-    case 'limit': return { step, limit, partitionBy: [] }
+    case 'filter':
+      return { step, conditions: expressions }
+    case 'projection':
+      return { step, expressions }
+    case 'aggregation':
+      return { step, aggregates: aggregates.map(aggregateOf), groupBy: expressions, isInputGrouped: false }
+    case 'limit':
+      return { step, limit, partitionBy: [] }
     case 'topN': {
       const orderBy = expressions.map((expression, at) => ({ expression, descending: given[at]!.descending }))
       return { step, limit, orderBy, partitionBy: [] }
@@ -75,9 +89,16 @@ export function planOf({ isIndex, descending, columns: given, steps }: QueryPlan
   const columns = given.map(({ id, type, isHandle }) => ({ id, type: types[type], isHandle, defaultValue: '' }))
   const common = { columns, descending, primaryColumnIds: [] }
   const last = steps.findLast(({ kind }) => kind === 'projection' || kind === 'aggregation')
-  const width = last === undefined ? columns.length : last.expressions.length + (last.kind === 'aggregation' ? last.aggregates.length : 0)
+  const width =
+    last === undefined
+      ? columns.length
+      : last.expressions.length + (last.kind === 'aggregation' ? last.aggregates.length : 0)
   return {
-    session: selectSession, steps: steps.map(stepOf), outputOffsets: Array.from({ length: width }, (_, offset) => offset),
-    scan: isIndex ? { kind: 'index', ...common, unique: false } : { kind: 'table', ...common, primaryPrefixColumnIds: [] },
+    session: selectSession,
+    steps: steps.map(stepOf),
+    outputOffsets: Array.from({ length: width }, (_, offset) => offset),
+    scan: isIndex
+      ? { kind: 'index', ...common, unique: false }
+      : { kind: 'table', ...common, primaryPrefixColumnIds: [] },
   }
 }

@@ -15,7 +15,10 @@ export class ResultWriter {
   readonly chunks: ResultChunk[] = []
   bytes = 0
 
-  constructor(readonly offsets: readonly number[], readonly bytesMax: number) {}
+  constructor(
+    readonly offsets: readonly number[],
+    readonly bytesMax: number,
+  ) {}
 
   /** @returns false if the result has become too large, and is incomplete */
   add({ batch, selection }: Rows): boolean {
@@ -34,7 +37,8 @@ export class ResultWriter {
   }
 }
 
-const plain = (value: unknown): unknown => value instanceof Decimal && value.scale === 0 ? toInt(value.unscaled) : value
+const plain = (value: unknown): unknown =>
+  value instanceof Decimal && value.scale === 0 ? toInt(value.unscaled) : value
 
 function asNumbers({ values, nulls }: Vector<unknown>, { rows, count }: Selection): ResultColumn | undefined {
   const numbers = new Float64Array(count)
@@ -47,7 +51,11 @@ function asNumbers({ values, nulls }: Vector<unknown>, { rows, count }: Selectio
   return { numbers: new Uint8Array(numbers.buffer), ends: emptyBytes, data: emptyBytes }
 }
 
-function asText({ values, nulls }: Vector<unknown>, { rows, count }: Selection, bytesMax: number): ResultColumn | undefined {
+function asText(
+  { values, nulls }: Vector<unknown>,
+  { rows, count }: Selection,
+  bytesMax: number,
+): ResultColumn | undefined {
   const ends = new Uint32Array(count)
   let text = ''
   for (let at = 0; at < count; at++) {

@@ -20,9 +20,13 @@ class Page {
   readonly #rowsMax: number
   readonly #endsAtMs: number
 
-  constructor({ scanRowsMax, steps }: QueryPlan, readonly environment: TaskEnvironment) {
+  constructor(
+    { scanRowsMax, steps }: QueryPlan,
+    readonly environment: TaskEnvironment,
+  ) {
     // Whether the plan must run without paging: a step above an aggregation or a top-n would treat partial results as final.
-    const isWhole = environment.pagingSize === 0 || steps.slice(0, -1).some(({ kind }) => kind === 'aggregation' || kind === 'topN')
+    const isWhole =
+      environment.pagingSize === 0 || steps.slice(0, -1).some(({ kind }) => kind === 'aggregation' || kind === 'topN')
     this.#rowsMax = isWhole ? Infinity : scanRowsMax || Number.MAX_SAFE_INTEGER
     this.#endsAtMs = environment.nowMs() + pageMs
   }
@@ -32,7 +36,7 @@ class Page {
     return {
       rangeCounts: () => source.rangeCounts(),
       next: rowsMax => {
-        if (this.wasCut ||= this.#isOver()) return undefined
+        if ((this.wasCut ||= this.#isOver())) return undefined
         const batch = source.next(Math.min(rowsMax, this.#rowsMax - this.rowsRead))
         this.rowsRead += batch?.count ?? 0
         return batch
@@ -46,8 +50,11 @@ class Page {
   }
 }
 
-const finished = (result: QueryResult, isComplete = true): TaskResult =>
-  ({ data: encodeResult(result).slice(), isComplete, isCacheable: false })
+const finished = (result: QueryResult, isComplete = true): TaskResult => ({
+  data: encodeResult(result).slice(),
+  isComplete,
+  isCacheable: false,
+})
 
 /** Runs a QueryPlan of the binary protocol. @throws PlanError, and whatever the pipeline throws */
 export function* runQuery(_type: number, bytes: Uint8Array, environment: TaskEnvironment): Task {
@@ -56,7 +63,7 @@ export function* runQuery(_type: number, bytes: Uint8Array, environment: TaskEnv
   const [plan, page] = [planOf(decoded.value), new Page(decoded.value, environment)]
   const { partsMax = 1, isPart } = decoded.value
   if (isPart === true) environment.expectLongScan?.()
-  const splitKeys = partsMax > 1 ? environment.splitKeys?.(partsMax) ?? [] : []
+  const splitKeys = partsMax > 1 ? (environment.splitKeys?.(partsMax) ?? []) : []
   if (splitKeys.length > 0) return finished({ chunks: [], splitKeys })
   const writer = new ResultWriter(plan.outputOffsets, resultBytesMax)
   let fits = true

@@ -27,19 +27,25 @@ export class BatchMemory {
   batchNumber = 0
   readonly #columns: ColumnBlock[] = []
 
-  constructor(readonly capacity: number) { this.blocks = new Uint8Array(capacity * blockBytes) }
+  constructor(readonly capacity: number) {
+    this.blocks = new Uint8Array(capacity * blockBytes)
+  }
 
   column(offset: number): ColumnBlock {
     const { buffer } = this.blocks
     const at = offset * blockBytes
-    return this.#columns[offset] ??= {
-      numbers: new Float64Array(buffer, at, batchRowsMax), words: new Uint32Array(buffer, at + 8 * batchRowsMax, 2 * batchRowsMax),
-      nulls: new Uint8Array(buffer, at + 16 * batchRowsMax, batchRowsMax), hasWide: new Uint8Array(buffer, at + 17 * batchRowsMax, 1),
+    return (this.#columns[offset] ??= {
+      numbers: new Float64Array(buffer, at, batchRowsMax),
+      words: new Uint32Array(buffer, at + 8 * batchRowsMax, 2 * batchRowsMax),
+      nulls: new Uint8Array(buffer, at + 16 * batchRowsMax, batchRowsMax),
+      hasWide: new Uint8Array(buffer, at + 17 * batchRowsMax, 1),
       decodedIn: new Float64Array(batchRowsMax),
-    }
+    })
   }
 
-  growHeap(bytes: number): void { this.heap = Buffer.allocUnsafeSlow(Math.max(bytes, this.heap.length + heapBytes)) }
+  growHeap(bytes: number): void {
+    this.heap = Buffer.allocUnsafeSlow(Math.max(bytes, this.heap.length + heapBytes))
+  }
 }
 
 /** Reuses batch memory between the tasks of one worker. */
@@ -47,10 +53,13 @@ export class BatchMemoryPool {
   readonly #free: BatchMemory[] = []
 
   take(columns: number): BatchMemory {
-    return (columns <= reusedColumns ? this.#free.pop() : undefined) ?? new BatchMemory(Math.max(columns, reusedColumns))
+    return (
+      (columns <= reusedColumns ? this.#free.pop() : undefined) ?? new BatchMemory(Math.max(columns, reusedColumns))
+    )
   }
 
   release(memory: BatchMemory): void {
-    if (memory.capacity === reusedColumns && memory.heap.length === heapBytes && this.#free.length < reusedMax) this.#free.push(memory)
+    if (memory.capacity === reusedColumns && memory.heap.length === heapBytes && this.#free.length < reusedMax)
+      this.#free.push(memory)
   }
 }

@@ -57,9 +57,12 @@ export class ColumnBatch implements ScanBatch {
   // Hot path: measure changes with bench coprocessor.
   column(offset: number, { rows, count }: Selection): Vector<unknown> {
     const column = this.#columns[offset]!
-    const { block: { nulls, decodedIn, hasWide }, decode } = column
+    const {
+      block: { nulls, decodedIn, hasWide },
+      decode,
+    } = column
     if (column.numbers !== undefined && hasWide[0] === 0) return column.numbers
-    const vector = column.decoded ??= { values: new Array<Value>(batchRowsMax), nulls }
+    const vector = (column.decoded ??= { values: new Array<Value>(batchRowsMax), nulls })
     const { values } = vector
     const { batchNumber } = this.#memory
     for (let at = 0; at < count; at++) {
@@ -73,22 +76,35 @@ export class ColumnBatch implements ScanBatch {
 
   #decoderOf(type: FieldType, { numbers, words }: ColumnBlock, session: Session): (row: number) => Value {
     const bytes = (row: number): Bytes => this.#text(words[2 * row]!, words[2 * row + 1]!)
-    const time = (row: number): Time => Time.fromPackedWords(words[2 * row + 1]!, words[2 * row]!, type.type, type.decimals)
+    const time = (row: number): Time =>
+      Time.fromPackedWords(words[2 * row + 1]!, words[2 * row]!, type.type, type.decimals)
     switch (kindOf(type)) {
-      case 'int': case 'real': return row => {
-        if (Number.isSafeInteger(numbers[row])) return numbers[row]!
-        return BigInt(readsUnsigned(type) ? words[2 * row + 1]! : words[2 * row + 1]! | 0) << 32n | BigInt(words[2 * row]!)
-      }
-      case 'string': return bytes
-      case 'decimal': return row => Number.isNaN(numbers[row]) ? decodeDecimal(this.#memory.heap, words[2 * row], words[2 * row + 1])
-        : new Decimal(BigInt(numbers[row]!), words[2 * row]!)
+      case 'int':
+      case 'real':
+        return row => {
+          if (Number.isSafeInteger(numbers[row])) return numbers[row]!
+          return (
+            (BigInt(readsUnsigned(type) ? words[2 * row + 1]! : words[2 * row + 1]! | 0) << 32n) |
+            BigInt(words[2 * row]!)
+          )
+        }
+      case 'string':
+        return bytes
+      case 'decimal':
+        return row =>
+          Number.isNaN(numbers[row])
+            ? decodeDecimal(this.#memory.heap, words[2 * row], words[2 * row + 1])
+            : new Decimal(BigInt(numbers[row]!), words[2 * row]!)
       case 'time': {
         const zone = type.type === MysqlType.timestamp ? zoneOf(session) : undefined
         return zone === undefined ? time : row => zone.fromUtc(time(row))
       }
-      case 'duration': return row => new Duration(numbers[row]!, fspOf(type.decimals))
-      case 'json': return row => decodeJson(bytes(row))
-      case 'vector': return row => decodeFloats(this.#memory.heap.subarray(words[2 * row], words[2 * row + 1]))
+      case 'duration':
+        return row => new Duration(numbers[row]!, fspOf(type.decimals))
+      case 'json':
+        return row => decodeJson(bytes(row))
+      case 'vector':
+        return row => decodeFloats(this.#memory.heap.subarray(words[2 * row], words[2 * row + 1]))
     }
   }
 

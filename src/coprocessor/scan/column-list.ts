@@ -11,7 +11,17 @@ export const scanColumnsMax = 4_096 + 3
 
 const modes = { table: 0, index: 1, pairs: 2 } as const
 const Source = { value: 0, intHandle: 1, commonHandle: 2, indexKey: 3, tableId: 4, wholeKey: 5, wholeValue: 6 } as const
-const nativeKinds = { int: 0, duration: 0, unsigned: 1, real: 2, string: 3, decimal: 4, time: 5, json: 6, vector: 7 } as const
+const nativeKinds = {
+  int: 0,
+  duration: 0,
+  unsigned: 1,
+  real: 2,
+  string: 3,
+  decimal: 4,
+  time: 5,
+  json: 6,
+  vector: 7,
+} as const
 const Flag = { notNull: 1, countsSpaces: 2 } as const
 const headerBytes = 8
 const entryBytes = 20
@@ -23,11 +33,14 @@ const trimmingCollations = new Set([46, 47, 65, 83])
 type Place = readonly [source: number, position: number]
 
 const pairColumn: ScanColumn = { id: 0, type: fieldType(MysqlType.longBlob), isHandle: false, defaultValue: '' }
-export const columnsOf = (scan: Scan): readonly ScanColumn[] => scan.kind === 'pairs' ? [pairColumn, pairColumn] : scan.columns
+export const columnsOf = (scan: Scan): readonly ScanColumn[] =>
+  scan.kind === 'pairs' ? [pairColumn, pairColumn] : scan.columns
 export const isDescending = (scan: Scan): boolean => scan.kind !== 'pairs' && scan.descending
-export const readsUnsigned = (type: FieldType): boolean => kindOf(type) === 'int' && (isUnsigned(type) || isHybrid(type))
+export const readsUnsigned = (type: FieldType): boolean =>
+  kindOf(type) === 'int' && (isUnsigned(type) || isHybrid(type))
 
-const isTableId = ({ id }: ScanColumn): boolean => id === PseudoColumn.partitionId || id === PseudoColumn.physicalTableId
+const isTableId = ({ id }: ScanColumn): boolean =>
+  id === PseudoColumn.partitionId || id === PseudoColumn.physicalTableId
 const isIntHandle = ({ id, isHandle }: ScanColumn): boolean => isHandle || id === PseudoColumn.handle
 
 function tablePlaces({ columns, primaryColumnIds, primaryPrefixColumnIds }: TableScan): Place[] {
@@ -44,7 +57,10 @@ function indexPlaces({ columns, primaryColumnIds }: IndexScan): Place[] {
   while (keyed > 0 && isTableId(columns[keyed - 1]!)) keyed--
   const hasIntHandle = primaryColumnIds.length === 0 && keyed > 0 && isIntHandle(columns[keyed - 1]!)
   const indexed = keyed - (hasIntHandle ? 1 : primaryColumnIds.length)
-  if (indexed < 0) throw new PlanError(`the index scan has ${keyed} columns, fewer than the ${primaryColumnIds.length} of the primary key`)
+  if (indexed < 0)
+    throw new PlanError(
+      `the index scan has ${keyed} columns, fewer than the ${primaryColumnIds.length} of the primary key`,
+    )
   return columns.map((_, at) => {
     if (at >= keyed) return [Source.tableId, 0]
     if (at < indexed) return [Source.indexKey, at]
@@ -53,8 +69,16 @@ function indexPlaces({ columns, primaryColumnIds }: IndexScan): Place[] {
 }
 
 function placesOf(scan: Scan): Place[] {
-  if (scan.kind === 'pairs') return [[Source.wholeKey, 0], [Source.wholeValue, 0]]
-  const count = Math.max(scan.columns.length, scan.primaryColumnIds.length, scan.kind === 'table' ? scan.primaryPrefixColumnIds.length : 0)
+  if (scan.kind === 'pairs')
+    return [
+      [Source.wholeKey, 0],
+      [Source.wholeValue, 0],
+    ]
+  const count = Math.max(
+    scan.columns.length,
+    scan.primaryColumnIds.length,
+    scan.kind === 'table' ? scan.primaryPrefixColumnIds.length : 0,
+  )
   if (count > scanColumnsMax) throw new PlanError(`the scan has ${count} columns; the limit is ${scanColumnsMax}`)
   return scan.kind === 'table' ? tablePlaces(scan) : indexPlaces(scan)
 }
@@ -75,8 +99,9 @@ export function encodeColumnList(scan: Scan, { prefix, isEncoded }: KeyLayout): 
     list.writeBigInt64LE(BigInt.asIntN(64, BigInt(id)), at)
     list[at + 8] = nativeKinds[readsUnsigned(type) ? 'unsigned' : kindOf(type)]
     list[at + 9] = source
-    list[at + 10] = ((type.flags & FieldFlag.notNull) === 0 ? 0 : Flag.notNull)
-      | (trimmingCollations.has(Math.abs(type.collation)) ? Flag.countsSpaces : 0)
+    list[at + 10] =
+      ((type.flags & FieldFlag.notNull) === 0 ? 0 : Flag.notNull) |
+      (trimmingCollations.has(Math.abs(type.collation)) ? Flag.countsSpaces : 0)
     list.writeUInt32LE(position, at + 12)
     at = list.writeUInt32LE(defaultValue.length, at + 16)
     if (defaultValue !== '') at += list.write(defaultValue, at, 'latin1')

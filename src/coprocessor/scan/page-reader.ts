@@ -24,7 +24,11 @@ export class PageReader implements BatchReader {
   #bytes = 0
 
   /** @param ranges  from `packRanges` */
-  constructor(readonly ranges: Uint8Array, readonly descending: boolean, readonly fetch: FetchPage) {
+  constructor(
+    readonly ranges: Uint8Array,
+    readonly descending: boolean,
+    readonly fetch: FetchPage,
+  ) {
     this.rangeCounts = new Array<number>(rangeCountOf(ranges)).fill(0)
     this.resume = this.#pageEnd()
   }
@@ -33,7 +37,9 @@ export class PageReader implements BatchReader {
     const { rows, rowRanges, next, blocked } = this.#page
     if (this.#rows === rowRanges.length) {
       if (blocked !== undefined) throw new BlockedError(blocked)
-      this.pending ??= this.fetch({ from: next, descending: this.descending, rowsMax }).then(page => { this.#take(page) })
+      this.pending ??= this.fetch({ from: next, descending: this.descending, rowsMax }).then(page => {
+        this.#take(page)
+      })
       return undefined
     }
     const summary = new BatchSummary(addon.decodeColumns(columns, rows.subarray(this.#bytes), rowsMax, blocks, heap))
@@ -46,7 +52,9 @@ export class PageReader implements BatchReader {
     if (this.#rows === rowRanges.length && blocked === undefined) {
       this.resume = this.#pageEnd()
     } else if (lastRowAt >= 0) {
-      const lastKey = encodeBytes(rows.subarray(lastRowAt + rowHeaderBytes, lastRowAt + rowHeaderBytes + readU32(rows, lastRowAt)))
+      const lastKey = encodeBytes(
+        rows.subarray(lastRowAt + rowHeaderBytes, lastRowAt + rowHeaderBytes + readU32(rows, lastRowAt)),
+      )
       this.resume = this.descending ? lastKey : afterVersions(lastKey)
     }
     return summary
@@ -64,6 +72,9 @@ export class PageReader implements BatchReader {
     const { rangesDone, key } = this.#page.next
     const count = this.rangeCounts.length
     if (rangesDone === count) return undefined
-    return key ?? (this.descending ? rangeAt(this.ranges, count - 1 - rangesDone).end : rangeAt(this.ranges, rangesDone).start)
+    return (
+      key ??
+      (this.descending ? rangeAt(this.ranges, count - 1 - rangesDone).end : rangeAt(this.ranges, rangesDone).start)
+    )
   }
 }

@@ -15,7 +15,11 @@ const tolerance = 1 / 16
  * @param bytesOf  an estimate of the stored size
  * @returns ascending engine keys strictly inside the range; none if it is too small to divide
  */
-export function splitKeysOf(range: EngineRange, partsMax: number, bytesOf: (range: EngineRange) => number): Uint8Array[] {
+export function splitKeysOf(
+  range: EngineRange,
+  partsMax: number,
+  bytesOf: (range: EngineRange) => number,
+): Uint8Array[] {
   const total = bytesOf(range)
   const parts = Math.min(partsMax, Math.floor(total / partBytesMin))
   const [first, last] = [decodeBytes(range.start)?.plain, decodeBytes(range.end)?.plain]
@@ -23,15 +27,17 @@ export function splitKeysOf(range: EngineRange, partsMax: number, bytesOf: (rang
   let common = 0
   while (common < first.length && first[common] === last[common]) common++
   const prefix = toHex(first.subarray(0, common))
-  const numberOf = (key: Uint8Array): bigint => BigInt(`0x${toHex(key.subarray(common, common + digitBytes)).padEnd(2 * digitBytes, '0')}`)
-  const keyOf = (digits: bigint): Uint8Array => encodeBytes(fromHex(prefix + digits.toString(16).padStart(2 * digitBytes, '0'))!)
+  const numberOf = (key: Uint8Array): bigint =>
+    BigInt(`0x${toHex(key.subarray(common, common + digitBytes)).padEnd(2 * digitBytes, '0')}`)
+  const keyOf = (digits: bigint): Uint8Array =>
+    encodeBytes(fromHex(prefix + digits.toString(16).padStart(2 * digitBytes, '0'))!)
   const keys: Uint8Array[] = []
   let low = numberOf(first)
   for (let part = 1; part < parts; part++) {
-    for (let high = numberOf(last); high - low > 1n;) {
+    for (let high = numberOf(last); high - low > 1n; ) {
       const middle = (low + high) / 2n
       const key = keyOf(middle)
-      const excess = bytesOf({ start: range.start, end: key }) * parts / total - part
+      const excess = (bytesOf({ start: range.start, end: key }) * parts) / total - part
       if (excess > tolerance) {
         high = middle
         continue

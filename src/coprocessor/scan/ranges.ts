@@ -6,9 +6,13 @@ import { readU32, writeU32 } from '../../common/u32.js'
 const isEmpty = ({ start, end }: EngineRange): boolean => compareBytes(start, end) >= 0
 
 /** Drops empty ranges, sorts the others, and merges those that overlap. `wasOrdered`: no sorting or merging was needed. */
-export function normalizeRanges(given: readonly EngineRange[]): { readonly ranges: readonly EngineRange[]; readonly wasOrdered: boolean } {
+export function normalizeRanges(given: readonly EngineRange[]): {
+  readonly ranges: readonly EngineRange[]
+  readonly wasOrdered: boolean
+} {
   const ranges = given.filter(range => !isEmpty(range))
-  if (ranges.every(({ start }, at) => at === 0 || compareBytes(ranges[at - 1]!.end, start) <= 0)) return { ranges, wasOrdered: true }
+  if (ranges.every(({ start }, at) => at === 0 || compareBytes(ranges[at - 1]!.end, start) <= 0))
+    return { ranges, wasOrdered: true }
   const merged: EngineRange[] = []
   for (const range of ranges.sort((left, right) => compareBytes(left.start, right.start))) {
     const last = merged.at(-1)
@@ -26,7 +30,9 @@ export function areInRegion(ranges: readonly EngineRange[], { startKey, endKey }
   if (endKey.length === 0 || compareBytes(end, endKey) <= 0) return true
   // Accept the region's end as the client sees it. A boundary that is not a key of the layout is rounded up, and no key lies in between.
   const rounded = codec.clientBound(endKey)
-  return compareBytes(endKey, codec.space.start) > 0 && rounded.length > 0 && compareBytes(end, codec.toEngine(rounded)) <= 0
+  return (
+    compareBytes(endKey, codec.space.start) > 0 && rounded.length > 0 && compareBytes(end, codec.toEngine(rounded)) <= 0
+  )
 }
 
 /** The range list of native/LAYOUT.md, in a buffer of its own. */
@@ -52,6 +58,7 @@ export function packRanges(ranges: readonly EngineRange[]): Uint8Array {
 export const rangeCountOf = (packed: Uint8Array): number => readU32(packed, 0)
 
 export function rangeAt(packed: Uint8Array, index: number): EngineRange {
-  const bound = (at: number): Uint8Array => packed.subarray(readU32(packed, 4 * (at + 1)), readU32(packed, 4 * (at + 2)))
+  const bound = (at: number): Uint8Array =>
+    packed.subarray(readU32(packed, 4 * (at + 1)), readU32(packed, 4 * (at + 2)))
   return { start: bound(2 * index), end: bound(2 * index + 1) }
 }

@@ -13,7 +13,11 @@ export interface PagePosition {
   readonly key: Uint8Array | undefined
 }
 
-export interface PageRequest { readonly from: PagePosition; readonly descending: boolean; readonly rowsMax: number }
+export interface PageRequest {
+  readonly from: PagePosition
+  readonly descending: boolean
+  readonly rowsMax: number
+}
 
 export interface RowPage {
   /** Packed rows with stored keys. */
@@ -32,10 +36,18 @@ const pageRangesMax = 256
 
 /** Wraps the rows that a request carries as the only page of a single-range scan. */
 export const givenPage = ({ bytes, length }: PackedRows): RowPage => ({
-  rows: new Uint8Array(bytes), rowRanges: new Array<number>(length).fill(0), next: { rangesDone: 1, key: undefined }, blocked: undefined,
+  rows: new Uint8Array(bytes),
+  rowRanges: new Array<number>(length).fill(0),
+  next: { rangesDone: 1, key: undefined },
+  blocked: undefined,
 })
 
-export function readPage(source: RecordSource, at: ReadAt, ranges: readonly EngineRange[], request: PageRequest): RowPage {
+export function readPage(
+  source: RecordSource,
+  at: ReadAt,
+  ranges: readonly EngineRange[],
+  request: PageRequest,
+): RowPage {
   const { from, descending } = request
   const rows: ReadRow[] = []
   const rowRanges: number[] = []
@@ -47,8 +59,15 @@ export function readPage(source: RecordSource, at: ReadAt, ranges: readonly Engi
     const index = descending ? ranges.length - 1 - rangesDone : rangesDone
     const range = { ...ranges[index]!, ...(key !== undefined && { [descending ? 'end' : 'start']: key }) }
     const found = scanKeys(source, {
-      ...at, ...range, kind: 'scan', isReverse: descending, rowsMax: request.rowsMax - rows.length, bytesMax: pageBytesMax - bytes,
-      keysMax: pageKeysMax, keysOnly: false, sampleStep: 0,
+      ...at,
+      ...range,
+      kind: 'scan',
+      isReverse: descending,
+      rowsMax: request.rowsMax - rows.length,
+      bytesMax: pageBytesMax - bytes,
+      keysMax: pageKeysMax,
+      keysOnly: false,
+      sampleStep: 0,
     })
     blocked = found.error
     for (const row of found.rows) {
@@ -64,5 +83,10 @@ export function readPage(source: RecordSource, at: ReadAt, ranges: readonly Engi
     rangesDone++
   }
   // Copy the bytes, because sending a view to another thread would clone its whole buffer.
-  return { rows: new Uint8Array(PackedRows.of(rows).bytes), rowRanges, next: { rangesDone, key: key && new Uint8Array(key) }, blocked }
+  return {
+    rows: new Uint8Array(PackedRows.of(rows).bytes),
+    rowRanges,
+    next: { rangesDone, key: key && new Uint8Array(key) },
+    blocked,
+  }
 }

@@ -16,7 +16,9 @@ import type { BatchSummary } from './summary.js'
 /** A lock, or under RcCheckTs a newer version, is in the scan's way. */
 export class BlockedError extends Error {
   override readonly name = 'BlockedError'
-  constructor(readonly keyError: KeyError) { super(keyError.kind) }
+  constructor(readonly keyError: KeyError) {
+    super(keyError.kind)
+  }
 }
 
 /** Reads the visible rows of one engine into batch memory. */
@@ -57,7 +59,10 @@ export class ScanSource implements RowSource {
 
   /** @throws PlanError */
   constructor(
-    readonly scan: Scan, readonly context: Context, readonly layout: KeyLayout, readonly reader: BatchReader,
+    readonly scan: Scan,
+    readonly context: Context,
+    readonly layout: KeyLayout,
+    readonly reader: BatchReader,
     readonly pool: BatchMemoryPool,
   ) {
     this.#columns = encodeColumnList(scan, layout)
@@ -83,9 +88,13 @@ export class ScanSource implements RowSource {
     return summary.rows === 0 && summary.status === BatchStatus.done ? undefined : this.#batch
   }
 
-  rangeCounts(): readonly number[] { return this.reader.rangeCounts }
+  rangeCounts(): readonly number[] {
+    return this.reader.rangeCounts
+  }
 
-  close(): void { this.pool.release(this.#memory) }
+  close(): void {
+    this.pool.release(this.#memory)
+  }
 
   #count(summary: BatchSummary): void {
     const { statistics } = this
@@ -98,6 +107,8 @@ export class ScanSource implements RowSource {
 
   #corrupt({ stopKey, stopReason }: BatchSummary): DecodeError {
     const key = new KeyCodec(this.layout).toLogical(decodeBytes(stopKey)?.plain ?? stopKey)
-    return new DecodeError(`cannot decode the value of key ${toHex(key.subarray(0, shownKeyBytes))}: ${bytesOf(stopReason)}`)
+    return new DecodeError(
+      `cannot decode the value of key ${toHex(key.subarray(0, shownKeyBytes))}: ${bytesOf(stopReason)}`,
+    )
   }
 }

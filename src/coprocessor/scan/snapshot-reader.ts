@@ -41,8 +41,21 @@ export class SnapshotReader implements BatchReader {
     const { ts, isolation, resolvedLocks, committedLocks, isReplicaRead } = read.at
     this.#read = read
     this.#request = packedRows({
-      ts, isolation, resolvedLocks, committedLocks, isReplicaRead, needCommitTs: false, kind: 'scan', start: emptyBytes, end: emptyBytes,
-      isReverse: read.descending, rowsMax: 1, bytesMax: 0, keysMax: stepsPerBatch, keysOnly: false, sampleStep: 0,
+      ts,
+      isolation,
+      resolvedLocks,
+      committedLocks,
+      isReplicaRead,
+      needCommitTs: false,
+      kind: 'scan',
+      start: emptyBytes,
+      end: emptyBytes,
+      isReverse: read.descending,
+      rowsMax: 1,
+      bytesMax: 0,
+      keysMax: stepsPerBatch,
+      keysOnly: false,
+      sampleStep: 0,
     }).request()
     this.rangeCounts = new Array<number>(rangeCountOf(read.ranges)).fill(0)
     this.resume = this.#rangeStart()
@@ -52,13 +65,28 @@ export class SnapshotReader implements BatchReader {
     const { engine, snapshot, at, ranges, cancelled, cached: { cache, regionId, index } = uncached } = this.#read
     try {
       this.#previous = addon.scanColumns(
-        engine, snapshot, this.#request, columns, ranges, this.#previous, rowsMax, blocks, heap, cancelled, cache, regionId, index)
+        engine,
+        snapshot,
+        this.#request,
+        columns,
+        ranges,
+        this.#previous,
+        rowsMax,
+        blocks,
+        heap,
+        cancelled,
+        cache,
+        regionId,
+        index,
+      )
     } catch (error) {
       throw storageError(error)
     }
     const summary = new BatchSummary(this.#previous)
     if (summary.status === BatchStatus.locked || summary.status === BatchStatus.newer) {
-      throw new BlockedError(blockedRead(at, decodeBytes(summary.stopKey)?.plain ?? summary.stopKey, summary.stopReason))
+      throw new BlockedError(
+        blockedRead(at, decodeBytes(summary.stopKey)?.plain ?? summary.stopKey, summary.stopReason),
+      )
     }
     this.#advance(summary)
     return summary
@@ -74,7 +102,9 @@ export class SnapshotReader implements BatchReader {
     this.resume = position.length > 0 ? position : this.#rangeStart()
   }
 
-  get #range(): number { return this.#read.descending ? this.rangeCounts.length - 1 - this.#rangesDone : this.#rangesDone }
+  get #range(): number {
+    return this.#read.descending ? this.rangeCounts.length - 1 - this.#rangesDone : this.#rangesDone
+  }
 
   #rangeStart(): Uint8Array | undefined {
     if (this.#rangesDone === this.rangeCounts.length) return undefined

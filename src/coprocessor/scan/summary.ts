@@ -6,18 +6,42 @@ export const BatchStatus = { more: 0, done: 1, locked: 2, newer: 3, corrupt: 4, 
 export class BatchSummary {
   constructor(readonly bytes: Uint8Array) {}
 
-  get status(): number { return readU32(this.bytes, 0) }
-  get rows(): number { return readU32(this.bytes, 4) }
-  get heapBytes(): number { return readU32(this.bytes, 8) }
-  get hasMetNewer(): boolean { return readU32(this.bytes, 12) !== 0 }
-  get steps(): number { return readU32(this.bytes, 16) }
-  get totalVersions(): number { return readU32(this.bytes, 20) }
-  get processedBytes(): number { return readU32(this.bytes, 24) }
-  get rangesDone(): number { return readU32(this.bytes, 28) }
-  get position(): Uint8Array { return this.#part(0) }
-  get stopKey(): Uint8Array { return this.#part(2) }
-  get stopReason(): Uint8Array { return this.#part(3) }
-  get rangeEnds(): Uint8Array { return this.#part(4) }
+  get status(): number {
+    return readU32(this.bytes, 0)
+  }
+  get rows(): number {
+    return readU32(this.bytes, 4)
+  }
+  get heapBytes(): number {
+    return readU32(this.bytes, 8)
+  }
+  get hasMetNewer(): boolean {
+    return readU32(this.bytes, 12) !== 0
+  }
+  get steps(): number {
+    return readU32(this.bytes, 16)
+  }
+  get totalVersions(): number {
+    return readU32(this.bytes, 20)
+  }
+  get processedBytes(): number {
+    return readU32(this.bytes, 24)
+  }
+  get rangesDone(): number {
+    return readU32(this.bytes, 28)
+  }
+  get position(): Uint8Array {
+    return this.#part(0)
+  }
+  get stopKey(): Uint8Array {
+    return this.#part(2)
+  }
+  get stopReason(): Uint8Array {
+    return this.#part(3)
+  }
+  get rangeEnds(): Uint8Array {
+    return this.#part(4)
+  }
 
   #part(index: number): Uint8Array {
     let at = 36

@@ -15,7 +15,7 @@ export function analyzeCollector(data: Uint8Array, resources: Resources): Collec
   let type = 0
   let index: IndexRequest | undefined
   let columns: ColumnsRequest | undefined
-  for (const message = MessageReader.of(data); message.next();) {
+  for (const message = MessageReader.of(data); message.next(); ) {
     if (message.field === 1) type = message.int32()
     else if (message.field === 5) index = decodeIndexRequest(message.message())
     else if (message.field === 6) columns = decodeColumnsRequest(message.message())
@@ -26,11 +26,17 @@ export function analyzeCollector(data: Uint8Array, resources: Resources): Collec
     return part
   }
   switch (type) {
-    case AnalyzeType.index: return indexCollector(required(index), 'index', resources.held)
-    case AnalyzeType.commonHandle: return indexCollector(required(index), 'record', resources.held)
-    case AnalyzeType.column: return columnsCollector(required(columns), resources)
-    case AnalyzeType.mixed: return mixedCollector(required(columns), required(index), resources)
-    case AnalyzeType.fullSampling: return new RowSampleCollector(required(columns), resources)
-    default: throw new PlanError(`ANALYZE of type ${type} is not supported`)
+    case AnalyzeType.index:
+      return indexCollector(required(index), 'index', resources.held)
+    case AnalyzeType.commonHandle:
+      return indexCollector(required(index), 'record', resources.held)
+    case AnalyzeType.column:
+      return columnsCollector(required(columns), resources)
+    case AnalyzeType.mixed:
+      return mixedCollector(required(columns), required(index), resources)
+    case AnalyzeType.fullSampling:
+      return new RowSampleCollector(required(columns), resources)
+    default:
+      throw new PlanError(`ANALYZE of type ${type} is not supported`)
   }
 }

@@ -18,7 +18,7 @@ function decodeRule(rule: MessageReader): [oldPrefix: Bytes, newPrefix: Bytes] {
 /** The XOR of the CRC-64 of each pair, for a `tipb.ChecksumRequest`. Its rule replaces a key prefix, as BR does when it restores. */
 export function checksumCollector(data: Uint8Array): Collector {
   let [oldPrefix, newPrefix] = ['', '']
-  for (const request = MessageReader.of(data); request.next();) {
+  for (const request = MessageReader.of(data); request.next(); ) {
     if (request.field === 4) [oldPrefix, newPrefix] = decodeRule(request.message())
     else if (request.field === 2) enumOf(request, 'ChecksumScanOn', 1)
     else if (request.field !== 3) skipField(request, 'ChecksumRequest')
@@ -31,7 +31,8 @@ export function checksumCollector(data: Uint8Array): Collector {
       const [keys, values] = [batch.column(0, selection).values, batch.column(1, selection).values]
       for (let row = 0; row < selection.count; row++) {
         const key = keys[row] as Bytes
-        if (!key.startsWith(newPrefix)) throw new PlanError('a key in the ranges does not start with the prefix of the rewrite rule')
+        if (!key.startsWith(newPrefix))
+          throw new PlanError('a key in the ranges does not start with the prefix of the rewrite rule')
         const pair = arrayOf(oldPrefix + key.slice(newPrefix.length) + (values[row] as Bytes))
         sum ^= crc64(pair)
         pairCount++

@@ -15,7 +15,10 @@ export interface Collector {
   write(out: MessageWriter): void
 }
 
-export interface Resources { readonly held: HeldValues; readonly host: Host }
+export interface Resources {
+  readonly held: HeldValues
+  readonly host: Host
+}
 
 /** Times are read in UTC, which is how statistics store them. */
 export function* collect(environment: TaskEnvironment, create: (resources: Resources) => Collector): Task {

@@ -27,7 +27,10 @@ function sampleWriter(type: FieldType): ValueWriter {
 
 /** @returns a collector that writes a `tipb.SampleCollector` */
 function columnCollector(
-  request: ColumnsRequest, offset: number, { held, host }: Resources, random: () => number,
+  request: ColumnsRequest,
+  offset: number,
+  { held, host }: Resources,
+  random: () => number,
 ): Omit<Collector, 'scan'> {
   const write = sampleWriter(request.scan.columns[offset]!.type)
   const samples = new Heaviest(request.sampleSize, held)
@@ -51,7 +54,11 @@ function columnCollector(
     },
     write(out) {
       for (const { value } of samples.items()) out.bytes(1, value)
-      out.int(2, nullCount).int(3, count).message(4, sketch => fm.write(sketch)).int(6, bytes)
+      out
+        .int(2, nullCount)
+        .int(3, count)
+        .message(4, sketch => fm.write(sketch))
+        .int(6, bytes)
       if (cm !== undefined) out.message(5, sketch => cm.write(sketch))
     },
   }
@@ -63,7 +70,9 @@ export function columnsCollector(request: ColumnsRequest, resources: Resources):
   const handle = scan.columns[0]!.isHandle ? keyDatumWriter(scan.columns[0]!.type) : undefined
   const histogram = new Histogram(request.bucketsMax, false, resources.held)
   const random = randomNumbers(resources.host)
-  const columns = [...scan.columns.keys()].slice(handle ? 1 : 0).map(offset => columnCollector(request, offset, resources, random))
+  const columns = [...scan.columns.keys()]
+    .slice(handle ? 1 : 0)
+    .map(offset => columnCollector(request, offset, resources, random))
   return {
     scan,
     add(rows) {
@@ -79,7 +88,10 @@ export function columnsCollector(request: ColumnsRequest, resources: Resources):
 
 /** Version 1 for a table with a clustered primary key, whose columns come first. It writes a `tipb.AnalyzeMixedResp`. */
 export function mixedCollector(request: ColumnsRequest, keyRequest: IndexRequest, resources: Resources): Collector {
-  const { columns, primaryColumnIds: { length: columnCount } } = request.scan
+  const {
+    columns,
+    primaryColumnIds: { length: columnCount },
+  } = request.scan
   if (columnCount === 0 || columnCount > columns.length) {
     throw new PlanError(`the ANALYZE request has ${columnCount} primary key columns among ${columns.length} columns`)
   }
@@ -93,6 +105,7 @@ export function mixedCollector(request: ColumnsRequest, keyRequest: IndexRequest
       for (let row = 0; row < rows.selection.count; row++) keys.add(datums.map(column => column[row]).join(''))
       samples.add(rows)
     },
-    write: (out: MessageWriter) => out.message(1, message => samples.write(message)).message(2, message => keys.write(message)),
+    write: (out: MessageWriter) =>
+      out.message(1, message => samples.write(message)).message(2, message => keys.write(message)),
   }
 }

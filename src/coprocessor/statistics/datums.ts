@@ -59,13 +59,23 @@ export function encodeColumn({ batch, selection }: Rows, offset: number, write: 
 export function keyDatumEnd(key: Uint8Array, at: number): number {
   let end = at + 1
   switch (key[at]) {
-    case DatumFlag.null: break
-    case DatumFlag.int: case DatumFlag.uint: case DatumFlag.float: case DatumFlag.duration: end += 8; break
-    case DatumFlag.decimal: end += encodedDecimalBytes(key, end); break
-    case DatumFlag.bytes:
-      do end += 9; while (key[end - 1] === 0xff)
+    case DatumFlag.null:
       break
-    default: end = Infinity
+    case DatumFlag.int:
+    case DatumFlag.uint:
+    case DatumFlag.float:
+    case DatumFlag.duration:
+      end += 8
+      break
+    case DatumFlag.decimal:
+      end += encodedDecimalBytes(key, end)
+      break
+    case DatumFlag.bytes:
+      do end += 9
+      while (key[end - 1] === 0xff)
+      break
+    default:
+      end = Infinity
   }
   if (end > key.length) throw new DecodeError(`a key of ${key.length} bytes has no valid column value at byte ${at}`)
   return end

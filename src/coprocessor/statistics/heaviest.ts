@@ -1,16 +1,24 @@
 import type { HeldValues } from '../executors/held-values.js'
 import type { Bytes } from '../types/values.js'
 
-export interface Weighted { readonly weight: number; readonly value: Bytes }
+export interface Weighted {
+  readonly weight: number
+  readonly value: Bytes
+}
 
 /** Keeps the items with the largest weights. With random weights, that is a uniform sample. */
 export class Heaviest {
   readonly #items: Weighted[] = []
   #weightMin = -1
 
-  constructor(readonly countMax: number, readonly held: HeldValues) {}
+  constructor(
+    readonly countMax: number,
+    readonly held: HeldValues,
+  ) {}
 
-  accepts(weight: number): boolean { return weight > this.#weightMin && this.countMax > 0 }
+  accepts(weight: number): boolean {
+    return weight > this.#weightMin && this.countMax > 0
+  }
 
   add(weight: number, value: Bytes): void {
     if (!this.accepts(weight)) return

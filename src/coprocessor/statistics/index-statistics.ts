@@ -20,7 +20,10 @@ export class KeyStatistics {
   #current = ''
   #repeats = 0
 
-  constructor(readonly request: IndexRequest, held: HeldValues) {
+  constructor(
+    readonly request: IndexRequest,
+    held: HeldValues,
+  ) {
     const isVersion2 = request.version >= 2
     this.#histogram = new Histogram(request.bucketsMax, isVersion2, held)
     this.#cm = CmSketch.create(request.cm, held)
@@ -73,7 +76,8 @@ export function indexCollector(request: IndexRequest, keyKind: 'index' | 'record
       const keys = batch.column(0, selection).values
       for (let row = 0; row < selection.count; row++) {
         const key = keys[row] as Bytes
-        if (key[0] !== 't' || !key.startsWith(marker, 9)) throw new DecodeError(`a key in the ranges is not a TiDB ${keyKind} key`)
+        if (key[0] !== 't' || !key.startsWith(marker, 9))
+          throw new DecodeError(`a key in the ranges is not a TiDB ${keyKind} key`)
         statistics.add(key.slice(prefixBytes))
       }
     },

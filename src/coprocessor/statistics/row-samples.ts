@@ -15,13 +15,18 @@ import { hashOf } from './murmur3.js'
 import { FmSketch } from './sketches.js'
 
 /** Exact totals and a sketch over all rows, for one column or one group of columns. */
-interface Totals { readonly offsets: readonly number[]; readonly sketch: FmSketch; nullCount: number; bytes: number }
+interface Totals {
+  readonly offsets: readonly number[]
+  readonly sketch: FmSketch
+  nullCount: number
+  bytes: number
+}
 
 /** Encodes a `tipb.RowSample`, overwriting `out`. One string for a row takes a fraction of the memory of one for each value. */
 function encodeSample(out: ByteWriter, columns: readonly (readonly Bytes[])[], row: number, weight: number): Bytes {
   out.length = 0
   for (const column of columns) {
-    out.byte(1 << 3 | 2)
+    out.byte((1 << 3) | 2)
     out.varint(column[row]!.length)
     out.bytes(column[row]!)
   }
@@ -41,7 +46,10 @@ export class RowSampleCollector implements Collector {
   readonly #random: () => number
   #rowCount = 0
 
-  constructor(readonly request: ColumnsRequest, readonly resources: Resources) {
+  constructor(
+    readonly request: ColumnsRequest,
+    readonly resources: Resources,
+  ) {
     const { scan, groups, fmSizeMax, sampleSize } = request
     const newTotals = (offsets: readonly number[]): Totals => {
       resources.held.add(512)
@@ -50,8 +58,13 @@ export class RowSampleCollector implements Collector {
     const columns = scan.columns.map((_, offset) => newTotals([offset]))
     this.scan = scan
     this.#writers = scan.columns.map(({ type }) => storedDatumWriter(type, true))
-    this.#sortKeys = scan.columns.map(({ type }) => kindOf(type) === 'string' ? collationOf(type.collation).sortKey : undefined)
-    this.#totals = [...columns, ...groups.map(offsets => offsets.length === 1 ? columns[offsets[0]!]! : newTotals(offsets))]
+    this.#sortKeys = scan.columns.map(({ type }) =>
+      kindOf(type) === 'string' ? collationOf(type.collation).sortKey : undefined,
+    )
+    this.#totals = [
+      ...columns,
+      ...groups.map(offsets => (offsets.length === 1 ? columns[offsets[0]!]! : newTotals(offsets))),
+    ]
     this.#samples = new Heaviest(sampleSize > 0 ? sampleSize : Infinity, resources.held)
     this.#random = randomNumbers(resources.host)
   }
@@ -63,7 +76,7 @@ export class RowSampleCollector implements Collector {
     const hashed = this.#sortKeys.map((sortKey, offset) => {
       if (sortKey === undefined) return datums[offset]!
       const { values, nulls } = rows.batch.column(offset, rows.selection)
-      return datums[offset]!.map((datum, row) => nulls[row] === 1 ? datum : sortKey(values[row] as Bytes))
+      return datums[offset]!.map((datum, row) => (nulls[row] === 1 ? datum : sortKey(values[row] as Bytes)))
     })
     for (const totals of new Set(this.#totals)) {
       host.checkpoint()
@@ -75,7 +88,7 @@ export class RowSampleCollector implements Collector {
           value += hashed[offset]![row]!
         }
         if (offsets.length === 1 && datums[offsets[0]!]![row] === nullDatum) totals.nullCount++
-        else if (value !== previous) totals.sketch.add(hashOf(previous = value))
+        else if (value !== previous) totals.sketch.add(hashOf((previous = value)))
       }
     }
     const { sampleSize, sampleRate } = this.request
@@ -93,9 +106,17 @@ export class RowSampleCollector implements Collector {
   write(out: MessageWriter): void {
     out.message(3, collector => {
       for (const { value } of this.#samples.items()) collector.bytes(1, value)
-      collector.ints(2, this.#totals.map(({ nullCount }) => nullCount)).int(3, this.#rowCount)
+      collector
+        .ints(
+          2,
+          this.#totals.map(({ nullCount }) => nullCount),
+        )
+        .int(3, this.#rowCount)
       for (const { sketch } of this.#totals) collector.message(4, message => sketch.write(message))
-      collector.ints(5, this.#totals.map(({ bytes }) => bytes))
+      collector.ints(
+        5,
+        this.#totals.map(({ bytes }) => bytes),
+      )
     })
   }
 }

@@ -9,7 +9,10 @@ export class FmSketch {
   readonly #hashes = new Set<bigint>()
   #sizeAccounted = 0
 
-  constructor(readonly sizeMax: number, readonly held: HeldValues) {}
+  constructor(
+    readonly sizeMax: number,
+    readonly held: HeldValues,
+  ) {}
 
   add(hash: Hash): void {
     if ((hash.first.low & this.#mask) !== 0) return
@@ -19,13 +22,15 @@ export class FmSketch {
       this.held.add(48)
     }
     if (this.#hashes.size <= this.sizeMax) return
-    this.#mask = (this.#mask << 1 | 1) >>> 0
+    this.#mask = ((this.#mask << 1) | 1) >>> 0
     const mask = BigInt(this.#mask)
     for (const kept of this.#hashes) if ((kept & mask) !== 0n) this.#hashes.delete(kept)
   }
 
   /** Writes a `tipb.FMSketch`. */
-  write(out: MessageWriter): void { out.int(1, this.#mask).ints(2, this.#hashes) }
+  write(out: MessageWriter): void {
+    out.int(1, this.#mask).ints(2, this.#hashes)
+  }
 }
 
 /** Count-min sketch: estimates how often a value occurs. */
@@ -33,10 +38,18 @@ export class CmSketch {
   readonly #counters: Uint32Array
   readonly #frequent: { readonly value: Bytes; readonly count: number }[] = []
 
-  private constructor(readonly depth: number, readonly width: number) { this.#counters = new Uint32Array(depth * width) }
+  private constructor(
+    readonly depth: number,
+    readonly width: number,
+  ) {
+    this.#counters = new Uint32Array(depth * width)
+  }
 
   /** @returns undefined if the request asks for no sketch */
-  static create({ depth, width }: { readonly depth: number; readonly width: number }, held: HeldValues): CmSketch | undefined {
+  static create(
+    { depth, width }: { readonly depth: number; readonly width: number },
+    held: HeldValues,
+  ): CmSketch | undefined {
     if (depth <= 0 || width <= 0) return undefined
     // Encoding a counter takes more memory than storing it.
     held.add(16 * depth * (width + 16))

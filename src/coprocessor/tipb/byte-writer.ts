@@ -55,18 +55,20 @@ export class ByteWriter {
       if (rest < 0x80n) return this.byte(Number(rest))
       this.byte(Number(rest & 0x7fn) | 0x80)
     }
-    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.byte(rest & 0x7f | 0x80)
+    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.byte((rest & 0x7f) | 0x80)
     this.byte(rest)
   }
 
   /** Writes a signed varint: zigzag, then LEB128. */
   signedVarint(value: Int): void {
     if (typeof value === 'number' && Math.abs(value) < 2 ** 52) this.varint(value < 0 ? -2 * value - 1 : 2 * value)
-    else this.varint(BigInt.asUintN(64, BigInt(value) << 1n ^ BigInt.asIntN(64, BigInt(value)) >> 63n))
+    else this.varint(BigInt.asUintN(64, (BigInt(value) << 1n) ^ (BigInt.asIntN(64, BigInt(value)) >> 63n)))
   }
 
   /** The bytes written so far, valid until the next write. */
-  get written(): Buffer { return this.buffer.subarray(0, this.length) }
+  get written(): Buffer {
+    return this.buffer.subarray(0, this.length)
+  }
 }
 
 export function setInt64(view: DataView, at: number, value: Int, isLittleEndian: boolean): void {

@@ -12,7 +12,8 @@ const newDraft = (): Draft => ({ type: 0, flags: 0, length: 0, decimals: 0, coll
 
 function typeNumberOf(message: MessageReader): number {
   const type = message.int32()
-  if ((type >= 0 && type <= MysqlType.bit) || type === MysqlType.vector || (type >= MysqlType.json && type <= 0xff)) return type
+  if ((type >= 0 && type <= MysqlType.bit) || type === MysqlType.vector || (type >= MysqlType.json && type <= 0xff))
+    return type
   throw new PlanError(`the column type ${type} is not supported`)
 }
 
@@ -30,14 +31,29 @@ export function decodeFieldType(message: MessageReader): FieldType {
   const type = newDraft()
   while (message.next()) {
     switch (message.field) {
-      case 1: type.type = typeNumberOf(message); break
-      case 2: type.flags = message.int32(); break
-      case 3: type.length = message.int32(); break
-      case 4: type.decimals = message.int32(); break
-      case 5: type.collation = message.int32(); break
-      case 6: type.charset = message.bytes(); break
-      case 7: type.members.push(message.bytes()); break
-      default: skipField(message, 'FieldType')
+      case 1:
+        type.type = typeNumberOf(message)
+        break
+      case 2:
+        type.flags = message.int32()
+        break
+      case 3:
+        type.length = message.int32()
+        break
+      case 4:
+        type.decimals = message.int32()
+        break
+      case 5:
+        type.collation = message.int32()
+        break
+      case 6:
+        type.charset = message.bytes()
+        break
+      case 7:
+        type.members.push(message.bytes())
+        break
+      default:
+        skipField(message, 'FieldType')
     }
   }
   return type
@@ -49,16 +65,35 @@ export function decodeColumnInfo(message: MessageReader): ScanColumn {
   const column = { id: 0, type, isHandle: false, defaultValue: '' }
   while (message.next()) {
     switch (message.field) {
-      case 1: column.id = columnIdOf(message); break
-      case 2: type.type = typeNumberOf(message); break
-      case 3: type.collation = message.int32(); break
-      case 4: type.length = message.int32(); break
-      case 5: type.decimals = message.int32(); break
-      case 6: type.flags = message.int32(); break
-      case 7: type.members.push(message.bytes()); break
-      case 8: column.defaultValue = message.bytes(); break
-      case 21: column.isHandle = message.bool(); break
-      default: skipField(message, 'ColumnInfo')
+      case 1:
+        column.id = columnIdOf(message)
+        break
+      case 2:
+        type.type = typeNumberOf(message)
+        break
+      case 3:
+        type.collation = message.int32()
+        break
+      case 4:
+        type.length = message.int32()
+        break
+      case 5:
+        type.decimals = message.int32()
+        break
+      case 6:
+        type.flags = message.int32()
+        break
+      case 7:
+        type.members.push(message.bytes())
+        break
+      case 8:
+        column.defaultValue = message.bytes()
+        break
+      case 21:
+        column.isHandle = message.bool()
+        break
+      default:
+        skipField(message, 'ColumnInfo')
     }
   }
   return column

@@ -22,27 +22,61 @@ export interface DagRequest {
 /** Decodes a `tipb.DAGRequest`. @throws PlanError */
 export function decodeDagRequest(data: Uint8Array): DagRequest {
   const message = MessageReader.of(data)
-  const session = { flags: 0, sqlMode: 0, timeZoneName: '', timeZoneOffset: 0, divPrecisionIncrement: 4, warningsMax: 64 }
+  const session = {
+    flags: 0,
+    sqlMode: 0,
+    timeZoneName: '',
+    timeZoneOffset: 0,
+    divPrecisionIncrement: 4,
+    warningsMax: 64,
+  }
   const executors: MessageReader[] = []
   const outputOffsets: number[] = []
   const channels: Channel[] = []
   let [wantsChunks, isBigEndian, wantsRangeCounts, wantsSummaries] = [false, false, false, false]
   while (message.next()) {
     switch (message.field) {
-      case 2: executors.push(message.message()); break
-      case 3: session.timeZoneOffset = message.int64(); break
-      case 4: session.flags = message.int32(); break
-      case 5: message.appendInts(outputOffsets); break
-      case 6: wantsRangeCounts = message.bool(); break
-      case 7: session.warningsMax = Math.min(message.uint64(), warningsMax); break
-      case 8: wantsChunks = enumOf(message, 'EncodeType', 1) === 1; break
-      case 9: session.sqlMode = message.uint64(); break
-      case 11: session.timeZoneName = message.bytes(); break
-      case 12: wantsSummaries = message.bool(); break
-      case 14: isBigEndian = decodeIsBigEndian(message.message()); break
-      case 19: session.divPrecisionIncrement = Math.min(message.uint64(), 30); break
-      case 20: channels.push(decodeChannel(message.message())); break
-      default: skipField(message, 'DAGRequest')
+      case 2:
+        executors.push(message.message())
+        break
+      case 3:
+        session.timeZoneOffset = message.int64()
+        break
+      case 4:
+        session.flags = message.int32()
+        break
+      case 5:
+        message.appendInts(outputOffsets)
+        break
+      case 6:
+        wantsRangeCounts = message.bool()
+        break
+      case 7:
+        session.warningsMax = Math.min(message.uint64(), warningsMax)
+        break
+      case 8:
+        wantsChunks = enumOf(message, 'EncodeType', 1) === 1
+        break
+      case 9:
+        session.sqlMode = message.uint64()
+        break
+      case 11:
+        session.timeZoneName = message.bytes()
+        break
+      case 12:
+        wantsSummaries = message.bool()
+        break
+      case 14:
+        isBigEndian = decodeIsBigEndian(message.message())
+        break
+      case 19:
+        session.divPrecisionIncrement = Math.min(message.uint64(), 30)
+        break
+      case 20:
+        channels.push(decodeChannel(message.message()))
+        break
+      default:
+        skipField(message, 'DAGRequest')
     }
   }
   const all = executors.map(openExecutor)
@@ -53,7 +87,10 @@ export function decodeDagRequest(data: Uint8Array): DagRequest {
   const steps = rest.map(executor => decodeStep(executor, zone))
   return {
     plan: { session, scan: decodeScan(first), steps, outputOffsets: channels[0]?.outputOffsets ?? outputOffsets },
-    usesChunks: wantsChunks && !isBigEndian, wantsRangeCounts, wantsSummaries, executorCount: all.length,
+    usesChunks: wantsChunks && !isBigEndian,
+    wantsRangeCounts,
+    wantsSummaries,
+    executorCount: all.length,
     isIndexSide: indexSide !== undefined,
   }
 }
@@ -67,7 +104,10 @@ function decodeIsBigEndian(layout: MessageReader): boolean {
   return isBigEndian
 }
 
-interface Channel { executorAt: number; readonly outputOffsets: number[] }
+interface Channel {
+  executorAt: number
+  readonly outputOffsets: number[]
+}
 
 function decodeChannel(message: MessageReader): Channel {
   const channel: Channel = { executorAt: 0, outputOffsets: [] }
@@ -84,17 +124,23 @@ function decodeChannel(message: MessageReader): Channel {
  * the table scan and the executors above it get no rows.
  * @returns the executors that produce the entries; undefined if the plan has no IndexLookUp @throws PlanError
  */
-function indexSideOf(executors: readonly OpenedExecutor[], channels: readonly Channel[]): readonly OpenedExecutor[] | undefined {
+function indexSideOf(
+  executors: readonly OpenedExecutor[],
+  channels: readonly Channel[],
+): readonly OpenedExecutor[] | undefined {
   const at = executors.findLastIndex(({ type }) => type === ExecType.indexLookUp)
   const stray = executors.findIndex(({ parentAt }, own) => (parentAt ?? own + 1) !== (own === at - 2 ? at : own + 1))
-  if (stray >= 0) throw new PlanError(`the parent_idx of executor ${stray} is not supported: only an IndexLookUp has two children`)
+  if (stray >= 0)
+    throw new PlanError(`the parent_idx of executor ${stray} is not supported: only an IndexLookUp has two children`)
   if (at < 0 && channels.length === 0) return undefined
   if (channels.length !== 1 || channels[0]!.executorAt !== at) {
-    throw new PlanError(`the plan has ${channels.length} intermediate output channels: it needs one for an IndexLookUp, and no others`)
+    throw new PlanError(
+      `the plan has ${channels.length} intermediate output channels: it needs one for an IndexLookUp, and no others`,
+    )
   }
   if (executors[0]?.type !== ExecType.indexScan || executors[at - 1]?.type !== ExecType.tableScan) {
     throw new PlanError('an IndexLookUp needs an index scan under its first child, and a table scan as its second')
   }
-  for (const { body } = executors[at]!; body.next();) skipField(body, 'IndexLookUp')
+  for (const { body } = executors[at]!; body.next(); ) skipField(body, 'IndexLookUp')
   return executors.slice(0, at - 1)
 }

@@ -13,7 +13,18 @@ import type { ByteWriter } from './byte-writer.js'
 
 /** The first byte of a value in TiDB's datum encoding. */
 export const DatumFlag = {
-  null: 0, bytes: 1, compactBytes: 2, int: 3, uint: 4, float: 5, decimal: 6, duration: 7, varint: 8, uvarint: 9, json: 10, vector: 20,
+  null: 0,
+  bytes: 1,
+  compactBytes: 2,
+  int: 3,
+  uint: 4,
+  float: 5,
+  decimal: 6,
+  duration: 7,
+  varint: 8,
+  uvarint: 9,
+  json: 10,
+  vector: 20,
 } as const
 
 /** Appends a value that is not NULL. */
@@ -23,23 +34,32 @@ export type ValueWriter = (out: ByteWriter, value: never) => void
 export function datumWriterOf(type: FieldType, zone: TimeZone, isFixedWidth = false): ValueWriter {
   const writeUnsigned = isFixedWidth ? writeUint : writeUvarint
   switch (kindOf(type)) {
-    case 'int': return isUnsigned(type) || isHybrid(type) ? writeUnsigned : isFixedWidth ? writeInt : writeVarint
-    case 'real': return writeFloat
-    case 'string': return writeCompactBytes
-    case 'decimal': return (out, value: Decimal) => {
-      out.byte(DatumFlag.decimal)
-      out.array(encodeDecimal(value))
-    }
-    case 'time': return (out, value: Time) => writeUnsigned(out, (type.type === MysqlType.timestamp ? zone.toUtc(value) : value).toPacked())
-    case 'duration': return (out, { nanos }: Duration) => writeInt(out, nanos, DatumFlag.duration)
-    case 'json': return (out, value: Json) => {
-      out.byte(DatumFlag.json)
-      out.bytes(encodeJson(value))
-    }
-    case 'vector': return (out, value: Float32Array) => {
-      out.byte(DatumFlag.vector)
-      writeFloats(out, value)
-    }
+    case 'int':
+      return isUnsigned(type) || isHybrid(type) ? writeUnsigned : isFixedWidth ? writeInt : writeVarint
+    case 'real':
+      return writeFloat
+    case 'string':
+      return writeCompactBytes
+    case 'decimal':
+      return (out, value: Decimal) => {
+        out.byte(DatumFlag.decimal)
+        out.array(encodeDecimal(value))
+      }
+    case 'time':
+      return (out, value: Time) =>
+        writeUnsigned(out, (type.type === MysqlType.timestamp ? zone.toUtc(value) : value).toPacked())
+    case 'duration':
+      return (out, { nanos }: Duration) => writeInt(out, nanos, DatumFlag.duration)
+    case 'json':
+      return (out, value: Json) => {
+        out.byte(DatumFlag.json)
+        out.bytes(encodeJson(value))
+      }
+    case 'vector':
+      return (out, value: Float32Array) => {
+        out.byte(DatumFlag.vector)
+        writeFloats(out, value)
+      }
   }
 }
 

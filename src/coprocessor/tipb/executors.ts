@@ -10,7 +10,15 @@ import type { MessageReader } from './message-reader.js'
 import { skipField } from './unread-fields.js'
 
 export const ExecType = {
-  tableScan: 0, indexScan: 1, selection: 2, aggregation: 3, topN: 4, limit: 5, streamAgg: 6, projection: 11, indexLookUp: 20,
+  tableScan: 0,
+  indexScan: 1,
+  selection: 2,
+  aggregation: 3,
+  topN: 4,
+  limit: 5,
+  streamAgg: 6,
+  projection: 11,
+  indexLookUp: 20,
 } as const
 
 /** The field of `tipb.Executor` that holds the message of each type. */
@@ -26,7 +34,7 @@ export interface OpenedExecutor {
 /** @throws PlanError */
 export function openExecutor(message: MessageReader): OpenedExecutor {
   let type = 0
-  for (const scout = message.fork(); scout.next();) if (scout.field === 1) type = scout.int32()
+  for (const scout = message.fork(); scout.next(); ) if (scout.field === 1) type = scout.int32()
   const field = bodyFields[type]
   if (field === undefined) throw new PlanError(`the executor of type ${type} is not supported`)
   let body: MessageReader | undefined
@@ -70,12 +78,19 @@ export function decodeScan({ type, body }: OpenedExecutor): TableScan | IndexSca
 /** @throws PlanError */
 export function decodeStep({ type, body }: OpenedExecutor, zone: TimeZone): Step {
   switch (type) {
-    case ExecType.selection: return { step: 'filter', conditions: decodeExpressions(body, 'Selection', zone) }
-    case ExecType.projection: return { step: 'projection', expressions: decodeExpressions(body, 'Projection', zone) }
-    case ExecType.aggregation: case ExecType.streamAgg: return decodeAggregation(body, type === ExecType.streamAgg, zone)
-    case ExecType.topN: return decodeTopN(body, zone)
-    case ExecType.limit: return decodeLimit(body, zone)
-    default: throw new PlanError('only the first executor may be a scan, and a plan may have one IndexLookUp')
+    case ExecType.selection:
+      return { step: 'filter', conditions: decodeExpressions(body, 'Selection', zone) }
+    case ExecType.projection:
+      return { step: 'projection', expressions: decodeExpressions(body, 'Projection', zone) }
+    case ExecType.aggregation:
+    case ExecType.streamAgg:
+      return decodeAggregation(body, type === ExecType.streamAgg, zone)
+    case ExecType.topN:
+      return decodeTopN(body, zone)
+    case ExecType.limit:
+      return decodeLimit(body, zone)
+    default:
+      throw new PlanError('only the first executor may be a scan, and a plan may have one IndexLookUp')
   }
 }
 

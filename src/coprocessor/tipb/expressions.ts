@@ -18,37 +18,82 @@ import { signatureNames } from './signature-names.js'
 import { enumOf, skipField } from './unread-fields.js'
 
 export const ExprType = {
-  null: 0, int64: 1, uint64: 2, float32: 3, float64: 4, string: 5, bytes: 6, bit: 101, decimal: 102, duration: 103, enum: 104, set: 106,
-  time: 107, json: 108, vector: 121, column: 201, call: 10_000,
+  null: 0,
+  int64: 1,
+  uint64: 2,
+  float32: 3,
+  float64: 4,
+  string: 5,
+  bytes: 6,
+  bit: 101,
+  decimal: 102,
+  duration: 103,
+  enum: 104,
+  set: 106,
+  time: 107,
+  json: 108,
+  vector: 121,
+  column: 201,
+  call: 10_000,
 } as const
 
 export const aggregateNames: ReadonlyMap<number, Aggregate['name']> = new Map([
-  [3001, 'count'], [3002, 'sum'], [3003, 'avg'], [3004, 'min'], [3005, 'max'], [3006, 'first'], [3008, 'bitAnd'], [3009, 'bitOr'],
-  [3010, 'bitXor'], [3021, 'sumInt'],
+  [3001, 'count'],
+  [3002, 'sum'],
+  [3003, 'avg'],
+  [3004, 'min'],
+  [3005, 'max'],
+  [3006, 'first'],
+  [3008, 'bitAnd'],
+  [3009, 'bitOr'],
+  [3010, 'bitXor'],
+  [3021, 'sumInt'],
 ])
 
 /** A `tipb.Expr` whose children are decoded. */
 interface Node {
-  exprType: number; value: Bytes; args: Expression[]; signature: number; type: FieldType; isDistinct: boolean; mode: number
+  exprType: number
+  value: Bytes
+  args: Expression[]
+  signature: number
+  type: FieldType
+  isDistinct: boolean
+  mode: number
 }
 
 const AggregateMode = { complete: 0, final: 1, partial1: 2, partial2: 3 } as const
 
 function decodeNode(message: MessageReader, zone: TimeZone, depth: number): Node {
-  if (depth > expressionDepthMax) throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
+  if (depth > expressionDepthMax)
+    throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
   const args: Expression[] = []
   let [exprType, value, signature, isDistinct, mode] = [0, '', 0, false, 0]
   let type: FieldType | undefined
   while (message.next()) {
     switch (message.field) {
-      case 1: exprType = message.int32(); break
-      case 2: value = message.bytes(); break
-      case 3: args.push(decodeExpression(message.message(), zone, depth + 1)); break
-      case 4: signature = message.int32(); break
-      case 5: type = message.shared(decodeFieldType); break
-      case 7: isDistinct = message.bool(); break
-      case 9: mode = enumOf(message, 'AggFunctionMode', AggregateMode.partial2); break
-      default: skipField(message, 'Expr')
+      case 1:
+        exprType = message.int32()
+        break
+      case 2:
+        value = message.bytes()
+        break
+      case 3:
+        args.push(decodeExpression(message.message(), zone, depth + 1))
+        break
+      case 4:
+        signature = message.int32()
+        break
+      case 5:
+        type = message.shared(decodeFieldType)
+        break
+      case 7:
+        isDistinct = message.bool()
+        break
+      case 9:
+        mode = enumOf(message, 'AggFunctionMode', AggregateMode.partial2)
+        break
+      default:
+        skipField(message, 'Expr')
     }
   }
   if (type === undefined) throw new PlanError(`an expression of type ${exprType} has no field type`)
@@ -60,7 +105,8 @@ export function decodeExpression(message: MessageReader, zone: TimeZone, depth =
   const { exprType, value, args, signature: signatureNumber, type } = decodeNode(message, zone, depth)
   if (exprType === ExprType.call) {
     const signature = signatureNames.get(signatureNumber)
-    if (signature === undefined) throw new PlanError(`the function with signature number ${signatureNumber} is not supported`)
+    if (signature === undefined)
+      throw new PlanError(`the function with signature number ${signatureNumber} is not supported`)
     return { node: 'call', type, signature, args, inUnion: value !== '' && decodeInUnion(value) }
   }
   if (exprType === ExprType.column) return { node: 'column', type, offset: Number(signedOf(value)) }
@@ -68,7 +114,9 @@ export function decodeExpression(message: MessageReader, zone: TimeZone, depth =
     const [kind, constant] = decodeConstant(exprType, value, type, zone)
     return { node: 'constant', type, kind, value: constant }
   } catch (error) {
-    throw error instanceof DecodeError ? new PlanError(`a constant of type ${exprType} is malformed: ${error.message}`) : error
+    throw error instanceof DecodeError
+      ? new PlanError(`a constant of type ${exprType} is malformed: ${error.message}`)
+      : error
   }
 }
 
@@ -96,27 +144,46 @@ function decodeInUnion(metadata: Bytes): boolean {
 
 function decodeConstant(exprType: number, bytes: Bytes, type: FieldType, zone: TimeZone): [Kind, Value | null] {
   switch (exprType) {
-    case ExprType.null: return [kindOf(type), null]
-    case ExprType.int64: return ['int', wrapInt(signedOf(bytes), isUnsigned(type) || isHybrid(type))]
-    case ExprType.uint64: return ['int', wrapInt(unsignedOf(bytes), isUnsigned(type) || isHybrid(type))]
-    case ExprType.enum: case ExprType.set: return ['int', unsignedOf(bytes)]
-    case ExprType.bit: return ['int', unsignedOf(bytes.padStart(8, '\0'))]
-    case ExprType.float32: case ExprType.float64: return ['real', realOf(bytes)]
-    case ExprType.string: case ExprType.bytes:
-      return type.type === MysqlType.bit && bytes.length <= 8 ? ['int', unsignedOf(bytes.padStart(8, '\0'))] : ['string', bytes]
-    case ExprType.decimal: return ['decimal', decodeDecimal(arrayOf(bytes))]
+    case ExprType.null:
+      return [kindOf(type), null]
+    case ExprType.int64:
+      return ['int', wrapInt(signedOf(bytes), isUnsigned(type) || isHybrid(type))]
+    case ExprType.uint64:
+      return ['int', wrapInt(unsignedOf(bytes), isUnsigned(type) || isHybrid(type))]
+    case ExprType.enum:
+    case ExprType.set:
+      return ['int', unsignedOf(bytes)]
+    case ExprType.bit:
+      return ['int', unsignedOf(bytes.padStart(8, '\0'))]
+    case ExprType.float32:
+    case ExprType.float64:
+      return ['real', realOf(bytes)]
+    case ExprType.string:
+    case ExprType.bytes:
+      return type.type === MysqlType.bit && bytes.length <= 8
+        ? ['int', unsignedOf(bytes.padStart(8, '\0'))]
+        : ['string', bytes]
+    case ExprType.decimal:
+      return ['decimal', decodeDecimal(arrayOf(bytes))]
     case ExprType.duration: {
       const nanos = Number(signedOf(bytes))
       if (Math.abs(nanos) >= durationNanosMax + 1e9) throw new DecodeError(`${nanos} ns is outside the range of TIME`)
       return ['duration', new Duration(nanos, fspOf(type.decimals))]
     }
     case ExprType.time: {
-      const time = Time.fromPacked(unsignedOf(bytes), kindOf(type) === 'time' ? type.type : MysqlType.datetime, type.decimals)
+      const time = Time.fromPacked(
+        unsignedOf(bytes),
+        kindOf(type) === 'time' ? type.type : MysqlType.datetime,
+        type.decimals,
+      )
       return ['time', type.type === MysqlType.timestamp ? zone.fromUtc(time) : time]
     }
-    case ExprType.json: return ['json', decodeJson(bytes)]
-    case ExprType.vector: return ['vector', floatsOf(arrayOf(bytes))]
-    default: throw new PlanError(`an expression of type ${exprType} is not supported here`)
+    case ExprType.json:
+      return ['json', decodeJson(bytes)]
+    case ExprType.vector:
+      return ['vector', floatsOf(arrayOf(bytes))]
+    default:
+      throw new PlanError(`an expression of type ${exprType} is not supported here`)
   }
 }
 
@@ -138,6 +205,7 @@ function realOf(bytes: Bytes): number {
 }
 
 function floatsOf(bytes: Buffer): Float32Array {
-  if (bytes.length < 4 || bytes.length !== 4 + 4 * bytes.readUInt32LE()) throw new DecodeError('a vector has the wrong length')
+  if (bytes.length < 4 || bytes.length !== 4 + 4 * bytes.readUInt32LE())
+    throw new DecodeError('a vector has the wrong length')
   return Float32Array.from({ length: bytes.readUInt32LE() }, (_, at) => bytes.readFloatLE(4 + 4 * at))
 }

@@ -13,7 +13,8 @@ class RequestReader extends protobuf.Reader {
   readonly decoded = new Map<unknown, Map<Bytes, unknown>>()
 
   countField(): void {
-    if (++this.fieldCount > fieldsMax) throw new PlanError(`the request has more than ${fieldsMax} fields: use a shorter statement`)
+    if (++this.fieldCount > fieldsMax)
+      throw new PlanError(`the request has more than ${fieldsMax} fields: use a shorter statement`)
   }
 }
 
@@ -26,7 +27,10 @@ export class MessageReader {
   #end: number
 
   private constructor(
-    private readonly reader: RequestReader, private readonly buffer: Buffer, start: number, private readonly limit: number,
+    private readonly reader: RequestReader,
+    private readonly buffer: Buffer,
+    start: number,
+    private readonly limit: number,
   ) {
     this.#end = start
   }
@@ -46,14 +50,21 @@ export class MessageReader {
     this.#wireType = tag & 7
     this.#start = tagEnd
     switch (this.#wireType) {
-      case WireType.varint: this.#end = this.#varintEnd(tagEnd, this.limit); break
-      case WireType.fixed64: this.#end = tagEnd + 8; break
-      case WireType.fixed32: this.#end = tagEnd + 4; break
+      case WireType.varint:
+        this.#end = this.#varintEnd(tagEnd, this.limit)
+        break
+      case WireType.fixed64:
+        this.#end = tagEnd + 8
+        break
+      case WireType.fixed32:
+        this.#end = tagEnd + 4
+        break
       case WireType.delimited:
         this.#start = this.#varintEnd(tagEnd, this.limit)
         this.#end = this.#start + this.#uint32(tagEnd, this.#start)
         break
-      default: throw this.#malformed()
+      default:
+        throw this.#malformed()
     }
     if (this.#end > this.limit) throw this.#malformed()
     return true
@@ -70,12 +81,20 @@ export class MessageReader {
     return this.#uint32(this.#start, this.#end) | 0
   }
 
-  bool(): boolean { return this.int32() !== 0 }
-  double(): number { return this.#value(WireType.fixed64).double() }
+  bool(): boolean {
+    return this.int32() !== 0
+  }
+  double(): number {
+    return this.#value(WireType.fixed64).double()
+  }
 
   /** Reads an int64 as a number: exact up to 2^53, which covers ids and flags. A larger limit or size only needs to stay large. */
-  int64(): number { return numberOf(this.#value(WireType.varint).int64(), false) }
-  uint64(): number { return numberOf(this.#value(WireType.varint).uint64(), true) }
+  int64(): number {
+    return numberOf(this.#value(WireType.varint).int64(), false)
+  }
+  uint64(): number {
+    return numberOf(this.#value(WireType.varint).uint64(), true)
+  }
 
   /** Appends one element of a repeated integer field, or all elements if it is packed. */
   appendInts(list: number[]): void {
@@ -83,7 +102,7 @@ export class MessageReader {
       list.push(this.int64())
       return
     }
-    for (let at = this.#start; at < this.#end;) {
+    for (let at = this.#start; at < this.#end; ) {
       const end = this.#varintEnd(at, this.#end)
       this.reader.countField()
       list.push(numberOf(this.#at(at).int64(), false))
@@ -103,7 +122,9 @@ export class MessageReader {
   }
 
   /** A reader of the fields that are left. */
-  fork(): MessageReader { return new MessageReader(this.reader, this.buffer, this.#end, this.limit) }
+  fork(): MessageReader {
+    return new MessageReader(this.reader, this.buffer, this.#end, this.limit)
+  }
 
   /** Decodes the current field, or returns what equal bytes of this request were decoded to. */
   shared<T>(decode: (message: MessageReader) => T): T {
@@ -124,14 +145,19 @@ export class MessageReader {
   }
 
   /** The library's `uint32` assumes that a varint of more than five bytes has ten. */
-  #uint32(start: number, end: number): number { return end - start <= 5 ? this.#at(start).uint32() : this.#at(start).uint64().low >>> 0 }
+  #uint32(start: number, end: number): number {
+    return end - start <= 5 ? this.#at(start).uint32() : this.#at(start).uint64().low >>> 0
+  }
 
   #varintEnd(start: number, limit: number): number {
     for (let at = start; at < limit && at < start + 10; at++) if (this.buffer[at]! < 0x80) return at + 1
     throw this.#malformed()
   }
 
-  #malformed(): PlanError { return new PlanError(`the request is not a valid tipb message near byte ${this.#start}`) }
+  #malformed(): PlanError {
+    return new PlanError(`the request is not a valid tipb message near byte ${this.#start}`)
+  }
 }
 
-const numberOf = ({ low, high }: protobuf.Long, unsigned: boolean): number => (unsigned ? high >>> 0 : high | 0) * 2 ** 32 + (low >>> 0)
+const numberOf = ({ low, high }: protobuf.Long, unsigned: boolean): number =>
+  (unsigned ? high >>> 0 : high | 0) * 2 ** 32 + (low >>> 0)

@@ -8,7 +8,10 @@ export class MessageWriter {
 
   /** Writes an integer field of any width. The value must not be negative. */
   int(field: number, value: Int): this {
-    const bits = typeof value === 'number' ? value : { low: Number(value & 0xffffffffn), high: Number(value >> 32n), unsigned: true }
+    const bits =
+      typeof value === 'number'
+        ? value
+        : { low: Number(value & 0xffffffffn), high: Number(value >> 32n), unsigned: true }
     this.#writer.uint32(field << 3).uint64(bits as number)
     return this
   }
@@ -20,12 +23,12 @@ export class MessageWriter {
 
   /** Writes a bytes field. A `Uint8Array` value must not be modified until `finish`. */
   bytes(field: number, value: Uint8Array | Bytes): this {
-    this.#writer.uint32(field << 3 | 2).bytes(typeof value === 'string' ? arrayOf(value) : value)
+    this.#writer.uint32((field << 3) | 2).bytes(typeof value === 'string' ? arrayOf(value) : value)
     return this
   }
 
   message(field: number, write: (message: this) => void): this {
-    this.#writer.uint32(field << 3 | 2).fork()
+    this.#writer.uint32((field << 3) | 2).fork()
     write(this)
     this.#writer.ldelim()
     return this

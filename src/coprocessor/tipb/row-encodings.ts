@@ -38,11 +38,12 @@ export function datumEncoder(types: readonly FieldType[], zone: TimeZone): RowEn
 /** `TypeChunk`: TiDB's in-memory columns, little-endian. */
 export function chunkEncoder(types: readonly FieldType[]): RowEncoder {
   const writers = types.map(columnWriterOf)
-  return (out, { batch, selection }) => writers.forEach((write, offset) => {
-    const vector = batch.column(offset, selection)
-    writeNulls(out, vector.nulls, selection)
-    write(out, vector, selection)
-  })
+  return (out, { batch, selection }) =>
+    writers.forEach((write, offset) => {
+      const vector = batch.column(offset, selection)
+      writeNulls(out, vector.nulls, selection)
+      write(out, vector, selection)
+    })
 }
 
 type ColumnWriter = (out: ByteWriter, vector: Vector<unknown>, selection: Selection) => void
@@ -50,7 +51,7 @@ type ColumnWriter = (out: ByteWriter, vector: Vector<unknown>, selection: Select
 function writeNulls(out: ByteWriter, nulls: Uint8Array, { rows, count }: Selection): void {
   let nullCount = 0
   for (let at = 0; at < count; at++) nullCount += nulls[rows[at]!]!
-  const header = out.reserve(nullCount === 0 ? 8 : 8 + (count + 7 >> 3))
+  const header = out.reserve(nullCount === 0 ? 8 : 8 + ((count + 7) >> 3))
   out.view.setUint32(header, count, true)
   out.view.setUint32(header + 4, nullCount, true)
   if (nullCount === 0) return
@@ -58,22 +59,26 @@ function writeNulls(out: ByteWriter, nulls: Uint8Array, { rows, count }: Selecti
   for (let at = 0; at < count; at++) bitmap[header + 8 + (at >> 3)]! |= (nulls[rows[at]!]! ^ 1) << (at & 7)
 }
 
-const fixedWidth = (width: number, set: (view: DataView, at: number, value: never) => void): ColumnWriter =>
+const fixedWidth =
+  (width: number, set: (view: DataView, at: number, value: never) => void): ColumnWriter =>
   (out, { values, nulls }, { rows, count }) => {
     const start = out.reserve(width * count)
     out.buffer.fill(0, start, out.length)
-    for (let at = 0; at < count; at++) if (nulls[rows[at]!] === 0) set(out.view, start + width * at, values[rows[at]!] as never)
+    for (let at = 0; at < count; at++)
+      if (nulls[rows[at]!] === 0) set(out.view, start + width * at, values[rows[at]!] as never)
   }
 
-const variableWidth = (write: ValueWriter): ColumnWriter => (out, { values, nulls }, { rows, count }) => {
-  const offsets = out.reserve(8 * (count + 1))
-  const start = out.length
-  out.buffer.fill(0, offsets, start)
-  for (let at = 0; at < count; at++) {
-    if (nulls[rows[at]!] === 0) write(out, values[rows[at]!] as never)
-    out.view.setUint32(offsets + 8 * (at + 1), out.length - start, true)
+const variableWidth =
+  (write: ValueWriter): ColumnWriter =>
+  (out, { values, nulls }, { rows, count }) => {
+    const offsets = out.reserve(8 * (count + 1))
+    const start = out.length
+    out.buffer.fill(0, offsets, start)
+    for (let at = 0; at < count; at++) {
+      if (nulls[rows[at]!] === 0) write(out, values[rows[at]!] as never)
+      out.view.setUint32(offsets + 8 * (at + 1), out.length - start, true)
+    }
   }
-}
 
 const floats = fixedWidth(4, (view, at, value: number) => view.setFloat32(at, value, true))
 const columnWriters = {
@@ -92,12 +97,17 @@ const columnWriters = {
 
 function columnWriterOf(type: FieldType): ColumnWriter {
   switch (type.type) {
-    case MysqlType.float: return floats
-    case MysqlType.bit: return variableWidth((out, value: Int) => out.bytes(hybridText(value, type)))
-    case MysqlType.enum: case MysqlType.set: return variableWidth((out, value: Int) => {
-      out.int64(value, true)
-      out.bytes(hybridText(value, type))
-    })
-    default: return columnWriters[kindOf(type)]
+    case MysqlType.float:
+      return floats
+    case MysqlType.bit:
+      return variableWidth((out, value: Int) => out.bytes(hybridText(value, type)))
+    case MysqlType.enum:
+    case MysqlType.set:
+      return variableWidth((out, value: Int) => {
+        out.int64(value, true)
+        out.bytes(hybridText(value, type))
+      })
+    default:
+      return columnWriters[kindOf(type)]
   }
 }

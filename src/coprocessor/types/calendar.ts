@@ -19,17 +19,23 @@ export function epochDay(year: number, month: number, day: number): number {
   return years * 365 + leapDays + Math.floor((153 * (months - years * 12) + 2) / 5) + day - 1 - epochDayOfEra
 }
 
-export interface CalendarDate { readonly year: number; readonly month: number; readonly day: number }
+export interface CalendarDate {
+  readonly year: number
+  readonly month: number
+  readonly day: number
+}
 
 export function dateOfEpochDay(days: number): CalendarDate {
   const era = Math.floor((days + epochDayOfEra) / daysPerEra)
-  const dayOfEra = days + epochDayOfEra - era * daysPerEra | 0
-  const yearOfEra = (dayOfEra - (dayOfEra / 1460 | 0) + (dayOfEra / 36_524 | 0) - (dayOfEra / 146_096 | 0)) / 365 | 0
-  const dayOfYear = dayOfEra - (365 * yearOfEra + (yearOfEra >> 2) - (yearOfEra / 100 | 0))
-  const sinceMarch = (5 * dayOfYear + 2) / 153 | 0
+  const dayOfEra = (days + epochDayOfEra - era * daysPerEra) | 0
+  const yearOfEra =
+    ((dayOfEra - ((dayOfEra / 1460) | 0) + ((dayOfEra / 36_524) | 0) - ((dayOfEra / 146_096) | 0)) / 365) | 0
+  const dayOfYear = dayOfEra - (365 * yearOfEra + (yearOfEra >> 2) - ((yearOfEra / 100) | 0))
+  const sinceMarch = ((5 * dayOfYear + 2) / 153) | 0
   return {
-    year: era * 400 + yearOfEra + (sinceMarch < 10 ? 0 : 1) | 0, month: sinceMarch < 10 ? sinceMarch + 3 : sinceMarch - 9,
-    day: dayOfYear - ((153 * sinceMarch + 2) / 5 | 0) + 1,
+    year: (era * 400 + yearOfEra + (sinceMarch < 10 ? 0 : 1)) | 0,
+    month: sinceMarch < 10 ? sinceMarch + 3 : sinceMarch - 9,
+    day: dayOfYear - (((153 * sinceMarch + 2) / 5) | 0) + 1,
   }
 }
 
@@ -37,7 +43,8 @@ export function dateOfEpochDay(days: number): CalendarDate {
 export const padded = (value: number, width = 2): string => String(value).padStart(width, '0')
 
 /** A point and the first `fsp` digits of the microseconds, or nothing if `fsp` is 0. */
-export const fractionText = (micro: number, fsp: number): string => fsp > 0 ? `.${padded(micro, 6).slice(0, fsp)}` : ''
+export const fractionText = (micro: number, fsp: number): string =>
+  fsp > 0 ? `.${padded(micro, 6).slice(0, fsp)}` : ''
 
 /** The digits of the fraction for a type's `decimals`, which may be unspecified or too large. */
 export const fspOf = (decimals: number): number => Math.min(Math.max(decimals, 0), 6)

@@ -14,7 +14,7 @@ export interface CharacterTable {
  */
 export function lazyTable(packed: string): () => CharacterTable {
   let table: CharacterTable | undefined
-  return () => table ??= unpack(brotliDecompressSync(Buffer.from(packed, 'base64')))
+  return () => (table ??= unpack(brotliDecompressSync(Buffer.from(packed, 'base64'))))
 }
 
 function unpack(bytes: Uint8Array): CharacterTable {
@@ -26,7 +26,7 @@ function unpack(bytes: Uint8Array): CharacterTable {
     for (let position = 0; position < length; position++) {
       let zigzag = 0
       for (let shift = 0, byte = 128; byte >= 128; shift += 7) zigzag |= ((byte = bytes[at++]!) & 127) << shift
-      values.push(previous[position] = (previous[position] ?? 0) + (zigzag >>> 1 ^ -(zigzag & 1)))
+      values.push((previous[position] = (previous[position] ?? 0) + ((zigzag >>> 1) ^ -(zigzag & 1))))
     }
   }
   return { count: starts.length - 1, starts: Uint32Array.from(starts), values: Uint32Array.from(values) }

@@ -26,20 +26,24 @@ export function trimPadding(text: Bytes): Bytes {
   return end === text.length ? text : text.slice(0, end)
 }
 
-export const compareBytes = (left: Bytes, right: Bytes): number => left === right ? 0 : left < right ? -1 : 1
+export const compareBytes = (left: Bytes, right: Bytes): number => (left === right ? 0 : left < right ? -1 : 1)
 
 const binary: Collation = { pads: false, isBytewise: true, compare: compareBytes, sortKey: text => text }
 const paddedBinary: Collation = {
-  pads: true, isBytewise: true, compare: (left, right) => compareBytes(trimPadding(left), trimPadding(right)), sortKey: trimPadding,
+  pads: true,
+  isBytewise: true,
+  compare: (left, right) => compareBytes(trimPadding(left), trimPadding(right)),
+  sortKey: trimPadding,
 }
 
 /** A collation whose sort key is the concatenation of each character's weight. */
 function weighted(pads: boolean, weightOf: (point: number) => Bytes): Collation {
   const trim = pads ? trimPadding : binary.sortKey
   return {
-    pads, isBytewise: false,
+    pads,
+    isBytewise: false,
     sortKey: text => mapCharacters(trim(text), weightOf),
-    compare: (left, right) => left === right ? 0 : compareWeights(trim(left), trim(right), weightOf),
+    compare: (left, right) => (left === right ? 0 : compareWeights(trim(left), trim(right), weightOf)),
   }
 }
 
@@ -48,10 +52,10 @@ function compareWeights(left: Bytes, right: Bytes, weightOf: (point: number) => 
   let [leftAt, rightAt, leftWeight, rightWeight] = [0, 0, '', '']
   for (;;) {
     for (let width; leftWeight === '' && leftAt < left.length; leftAt += width) {
-      leftWeight = weightOf(codePointAt(left, leftAt, width = widthAt(left, leftAt)))
+      leftWeight = weightOf(codePointAt(left, leftAt, (width = widthAt(left, leftAt))))
     }
     for (let width; rightWeight === '' && rightAt < right.length; rightAt += width) {
-      rightWeight = weightOf(codePointAt(right, rightAt, width = widthAt(right, rightAt)))
+      rightWeight = weightOf(codePointAt(right, rightAt, (width = widthAt(right, rightAt))))
     }
     if (leftWeight === '' || rightWeight === '') return compareBytes(leftWeight, rightWeight)
     const shared = Math.min(leftWeight.length, rightWeight.length)
@@ -65,7 +69,11 @@ function compareWeights(left: Bytes, right: Bytes, weightOf: (point: number) => 
 const twoBytes = (weight: number): Bytes => String.fromCharCode(weight >> 8, weight & 0xff)
 
 /** @param beyond  the weight of a character that is not in the table */
-function tabulated(table: () => CharacterTable, beyond: (point: number) => Bytes, encode = twoBytes): (point: number) => Bytes {
+function tabulated(
+  table: () => CharacterTable,
+  beyond: (point: number) => Bytes,
+  encode = twoBytes,
+): (point: number) => Bytes {
   const common = new Array<Bytes | undefined>(0x800).fill(undefined)
   const weigh = (point: number): Bytes => {
     const { count, starts, values } = table()
@@ -74,25 +82,39 @@ function tabulated(table: () => CharacterTable, beyond: (point: number) => Bytes
     for (let at = starts[point]!; at < starts[point + 1]!; at++) weight += encode(values[at]!)
     return weight
   }
-  return point => point < common.length ? common[point] ??= weigh(point) : weigh(point)
+  return point => (point < common.length ? (common[point] ??= weigh(point)) : weigh(point))
 }
 
 const general = tabulated(lazyTable(generalWeights), () => '\xff\xfd')
 const unicode400 = tabulated(lazyTable(unicode400Weights), () => '\xff\xfd')
-const unicode900 = tabulated(lazyTable(unicode900Weights), point => twoBytes(0xfbc0 + (point >> 15)) + twoBytes(point & 0x7fff | 0x8000))
-const gbkChinese = tabulated(lazyTable(gbkChineseWeights), () => '?', code => code > 0xff ? twoBytes(code) : String.fromCharCode(code))
+const unicode900 = tabulated(
+  lazyTable(unicode900Weights),
+  point => twoBytes(0xfbc0 + (point >> 15)) + twoBytes((point & 0x7fff) | 0x8000),
+)
+const gbkChinese = tabulated(
+  lazyTable(gbkChineseWeights),
+  () => '?',
+  code => (code > 0xff ? twoBytes(code) : String.fromCharCode(code)),
+)
 
 const generalCi: Collation = { ...weighted(true, general), characterKey: general }
 const unicodeCi: Collation = {
   ...weighted(true, unicode400),
   // In LIKE, a supplementary character or one with more than four weights equals only itself.
-  characterKey: point => point > 0xffff || unicode400(point).length > 8 ? `U+${point}` : unicode400(point),
+  characterKey: point => (point > 0xffff || unicode400(point).length > 8 ? `U+${point}` : unicode400(point)),
 }
 
 const collations = new Map<number, Collation>([
-  [63, binary], [309, binary], // Collations binary and utf8mb4_0900_bin.
-  [46, paddedBinary], [83, paddedBinary], [65, paddedBinary], [47, paddedBinary], // utf8mb4_bin, utf8_bin, ascii_bin, latin1_bin
-  [45, generalCi], [33, generalCi], [224, unicodeCi], [192, unicodeCi], // general_ci and unicode_ci, each for utf8mb4 and utf8
+  [63, binary],
+  [309, binary], // Collations binary and utf8mb4_0900_bin.
+  [46, paddedBinary],
+  [83, paddedBinary],
+  [65, paddedBinary],
+  [47, paddedBinary], // utf8mb4_bin, utf8_bin, ascii_bin, latin1_bin
+  [45, generalCi],
+  [33, generalCi],
+  [224, unicodeCi],
+  [192, unicodeCi], // general_ci and unicode_ci, each for utf8mb4 and utf8
   [255, { ...weighted(false, unicode900), characterKey: unicode900 }], // utf8mb4_0900_ai_ci
   [87, weighted(true, point => encodeGbk(point) ?? '?')], // gbk_bin
   [28, { ...weighted(true, gbkChinese), characterKey: gbkChinese }], // gbk_chinese_ci

@@ -17,7 +17,8 @@ export function incorrectValue(typeName: string, text: Bytes): string {
 }
 
 /** The text of error 1690. */
-export const outOfRange = (typeName: string, expression: string): string => `${typeName} value is out of range in '${expression}'`
+export const outOfRange = (typeName: string, expression: string): string =>
+  `${typeName} value is out of range in '${expression}'`
 
 // Unicode's white space in UTF-8.
 const space = String.raw`(?:[\t-\r ]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80)`
@@ -52,7 +53,8 @@ function realPrefix(context: Context, text: Bytes): string {
   const prefix = realPattern.exec(text)?.[0] ?? ''
   if (prefix !== '' && prefix.length === text.length) return prefix
   const rest = text.slice(prefix.length)
-  const endsAtNul = rest[0] === '\0' || (unfinishedPattern.test(rest) && /^[eE]/.test(rest) === (prefix !== '') && !/[eE]/.test(prefix))
+  const endsAtNul =
+    rest[0] === '\0' || (unfinishedPattern.test(rest) && /^[eE]/.test(rest) === (prefix !== '') && !/[eE]/.test(prefix))
   if (prefix === '' || !endsAtNul) context.truncated(1292, incorrectValue('DOUBLE', endsAtNul ? '' : text))
   return prefix === '' ? '0' : prefix
 }
@@ -80,14 +82,15 @@ export function stringToInt(context: Context, input: Bytes, unsigned: boolean): 
   const prefix = integerPattern.exec(text)?.[0] ?? '0'
   const value = integerOf(prefix)
   const overflows = value < int64Min || value > uint64Max
-  if (prefix !== text && (!overflows || context.toleratesTruncation)) context.truncated(1292, incorrectValue('INTEGER', text))
+  if (prefix !== text && (!overflows || context.toleratesTruncation))
+    context.truncated(1292, incorrectValue('INTEGER', text))
   if (overflows) {
     const message = outOfRange(value < 0 ? 'BIGINT' : 'BIGINT UNSIGNED', prefix.replace('+', ''))
     context.overflowed(1690, message, { code: 1292, message: incorrectValue('INTEGER', text) })
     return wrapInt(value < 0 ? int64Min : uint64Max, unsigned)
   }
   if (unsigned && text.length > 1 && text[0] === '-') {
-    context.warn(8031, 'Cast to unsigned converted negative integer to it\'s positive complement')
+    context.warn(8031, "Cast to unsigned converted negative integer to it's positive complement")
   } else if (!unsigned && value > int64Max) {
     context.warn(8030, 'Cast to signed converted positive out-of-range integer to its negative complement')
   }
@@ -107,7 +110,7 @@ export function stringToRoundedInt(context: Context, input: Bytes): Int {
 /** Reports the problem of `parseDecimal` or `decimalFromReal`, in the words that TiDB uses where it adds no detail. */
 export function reportDecimalProblem(context: Context, problem: ParseProblem | undefined, text: Bytes): void {
   if (problem === 'noDigits') context.truncated(1292, incorrectValue('DECIMAL', text.replace(/^[ \t]*[+-]?/, '')))
-  else if (problem === 'truncated') context.truncated(1265, 'Data truncated for column \'%s\' at row %d')
+  else if (problem === 'truncated') context.truncated(1265, "Data truncated for column '%s' at row %d")
   else if (problem === 'overflow') context.overflowed(1690, outOfRange('%s', '%s'))
   else if (problem === 'badExponent') context.truncated(8029, 'Bad Number')
 }
@@ -123,7 +126,10 @@ export function stringToDecimal(context: Context, input: Bytes): Decimal {
 export function realToDecimal(context: Context, real: number): Decimal {
   const { value, problem } = decimalFromReal(real)
   if (problem === 'overflow') {
-    context.overflowed(1690, outOfRange('%s', '%s'), { code: 1292, message: incorrectValue('DECIMAL', formatRealInMessage(real)) })
+    context.overflowed(1690, outOfRange('%s', '%s'), {
+      code: 1292,
+      message: incorrectValue('DECIMAL', formatRealInMessage(real)),
+    })
   }
   return value
 }
@@ -145,6 +151,9 @@ export function decimalToInt(context: Context, decimal: Decimal, unsigned: boole
   const lowest = unsigned ? 0n : int64Min
   const highest = unsigned ? uint64Max : int64Max
   if (value >= lowest && value <= highest) return toInt(value)
-  context.overflowed(1690, outOfRange('%s', '%s'), { code: 1292, message: incorrectValue('DECIMAL', decimal.displayed().toString()) })
+  context.overflowed(1690, outOfRange('%s', '%s'), {
+    code: 1292,
+    message: incorrectValue('DECIMAL', decimal.displayed().toString()),
+  })
   return toInt(value < lowest ? lowest : highest)
 }

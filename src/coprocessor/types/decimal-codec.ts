@@ -13,12 +13,14 @@ const layouts = new Map<number, readonly number[]>()
 
 /** The number of digits in each group of the binary form. Groups are counted outward from the point. */
 function groupsOf(precision: number, scale: number): readonly number[] {
-  let groups = layouts.get(precision << 8 | scale)
+  let groups = layouts.get((precision << 8) | scale)
   if (groups === undefined) {
     const whole = precision - scale
-    const fullWords = new Array<number>(Math.floor(whole / wordDigits) + Math.floor(scale / wordDigits)).fill(wordDigits)
+    const fullWords = new Array<number>(Math.floor(whole / wordDigits) + Math.floor(scale / wordDigits)).fill(
+      wordDigits,
+    )
     groups = [whole % wordDigits, ...fullWords, scale % wordDigits].filter(digits => digits > 0)
-    layouts.set(precision << 8 | scale, groups)
+    layouts.set((precision << 8) | scale, groups)
   }
   return groups
 }
@@ -49,7 +51,8 @@ export function decodeDecimal(bytes: Uint8Array, offset = 0, end = bytes.length)
   let at = first
   for (const digits of groupsOf(precision, scale)) {
     let group = 0
-    for (const stop = at + bytesForDigits[digits]!; at < stop; at++) group = group * 256 + (bytes[at]! ^ mask ^ (at === first ? 0x80 : 0))
+    for (const stop = at + bytesForDigits[digits]!; at < stop; at++)
+      group = group * 256 + (bytes[at]! ^ mask ^ (at === first ? 0x80 : 0))
     const limit = groupLimits[digits]!
     if (group >= limit) throw new DecodeError(`a decimal has the value ${group} in a group of ${digits} digits`)
     if (large === undefined && small * limit + group <= Number.MAX_SAFE_INTEGER) small = small * limit + group
@@ -76,7 +79,7 @@ export function encodeDecimal(value: Decimal, precision?: number, scale = Math.m
   for (const digits of groupsOf(digitCount, scale).toReversed()) {
     let group = Number(rest % powerOfTen(digits))
     rest /= powerOfTen(digits)
-    for (let left = bytesForDigits[digits]!; left > 0; left--, group >>>= 8) bytes[--at] = group & 0xff ^ mask
+    for (let left = bytesForDigits[digits]!; left > 0; left--, group >>>= 8) bytes[--at] = (group & 0xff) ^ mask
   }
   bytes[0] = digitCount
   bytes[1] = scale
@@ -108,7 +111,8 @@ export function readDecimalChunk(view: DataView, offset: number): Decimal {
   const used = wordsFor(view.getUint8(offset)) + wordsFor(scale)
   if (used > wordsMax) throw new DecodeError(`a decimal has ${used} words, more than ${wordsMax}`)
   let digits = 0n
-  for (let word = 0; word < used; word++) digits = digits * wordBase + BigInt(view.getUint32(offset + 4 + 4 * word, true))
+  for (let word = 0; word < used; word++)
+    digits = digits * wordBase + BigInt(view.getUint32(offset + 4 + 4 * word, true))
   const magnitude = digits / powerOfTen(wordsFor(scale) * wordDigits - scale)
   return new Decimal(view.getUint8(offset + 3) === 0 ? magnitude : -magnitude, scale, view.getUint8(offset + 2))
 }

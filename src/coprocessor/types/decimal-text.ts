@@ -3,7 +3,10 @@ import { int64Max, int64Min } from './values.js'
 
 /** `truncated`: text or fraction digits were dropped. `noDigits`: the text does not start with a number. */
 export type ParseProblem = 'truncated' | 'overflow' | 'noDigits' | 'badExponent'
-export interface ParsedDecimal { readonly value: Decimal; readonly problem?: ParseProblem | undefined }
+export interface ParsedDecimal {
+  readonly value: Decimal
+  readonly problem?: ParseProblem | undefined
+}
 
 const digitsMax = wordsMax * wordDigits
 const mantissaPattern = /^[ \t]*([+-]?)(\d*)(?:\.(\d*))?/
@@ -44,7 +47,10 @@ function withExponent({ value, problem: earlier }: ParsedDecimal, text: string):
   return { value: shifted.value, problem: shifted.problem ?? problem }
 }
 
-const overflow = (negative: boolean): ParsedDecimal => ({ value: Decimal.largest(digitsMax, 0, negative), problem: 'overflow' })
+const overflow = (negative: boolean): ParsedDecimal => ({
+  value: Decimal.largest(digitsMax, 0, negative),
+  problem: 'overflow',
+})
 
 function shift(value: Decimal, exponent: number): ParsedDecimal {
   if (value.isZero) return { value: Decimal.zero }
@@ -52,7 +58,8 @@ function shift(value: Decimal, exponent: number): ParsedDecimal {
   if (integerDigits > digitsMax) return overflow(value.isNegative)
   if (integerDigits <= -digitsMax) return { value: Decimal.zero, problem: 'truncated' }
   const scale = value.scale - exponent
-  const exact = scale < 0 ? new Decimal(value.unscaled * powerOfTen(-scale), 0) : new Decimal(value.unscaled, scale).normalized()
+  const exact =
+    scale < 0 ? new Decimal(value.unscaled * powerOfTen(-scale), 0) : new Decimal(value.unscaled, scale).normalized()
   const scaleLeft = (wordsMax - wordsFor(Math.max(integerDigits, 0))) * wordDigits
   return exact.scale <= scaleLeft ? { value: exact } : { value: exact.round(scaleLeft), problem: 'truncated' }
 }

@@ -16,9 +16,15 @@ export class Decimal {
   static readonly zero = new Decimal(0n, 0)
 
   /** @param resultScale  the digits that are displayed. A quotient carries more than it displays, and later arithmetic uses them. */
-  constructor(readonly unscaled: bigint, readonly scale: number, readonly resultScale = scale) {}
+  constructor(
+    readonly unscaled: bigint,
+    readonly scale: number,
+    readonly resultScale = scale,
+  ) {}
 
-  static fromInt(value: number | bigint): Decimal { return new Decimal(BigInt(value), 0) }
+  static fromInt(value: number | bigint): Decimal {
+    return new Decimal(BigInt(value), 0)
+  }
 
   /** The value with the most digits in DECIMAL(precision, scale). */
   static largest(precision: number, scale: number, negative: boolean): Decimal {
@@ -26,24 +32,44 @@ export class Decimal {
     return new Decimal(negative ? -unscaled : unscaled, scale)
   }
 
-  get isZero(): boolean { return this.unscaled === 0n }
-  get isNegative(): boolean { return this.unscaled < 0n }
-  get magnitude(): bigint { return this.unscaled < 0n ? -this.unscaled : this.unscaled }
+  get isZero(): boolean {
+    return this.unscaled === 0n
+  }
+  get isNegative(): boolean {
+    return this.unscaled < 0n
+  }
+  get magnitude(): bigint {
+    return this.unscaled < 0n ? -this.unscaled : this.unscaled
+  }
 
   /** Digits before the point, without leading zeros. */
-  get integerDigits(): number { return this.isZero ? 0 : Math.max(this.magnitude.toString().length - this.scale, 0) }
+  get integerDigits(): number {
+    return this.isZero ? 0 : Math.max(this.magnitude.toString().length - this.scale, 0)
+  }
 
-  negate(): Decimal { return new Decimal(-this.unscaled, this.scale, this.resultScale) }
-  abs(): Decimal { return this.isNegative ? this.negate() : this }
+  negate(): Decimal {
+    return new Decimal(-this.unscaled, this.scale, this.resultScale)
+  }
+  abs(): Decimal {
+    return this.isNegative ? this.negate() : this
+  }
 
   add(other: Decimal): Decimal {
     const scale = Math.max(this.scale, other.scale)
-    return new Decimal(this.#widened(scale) + other.#widened(scale), scale, Math.max(this.resultScale, other.resultScale))
+    return new Decimal(
+      this.#widened(scale) + other.#widened(scale),
+      scale,
+      Math.max(this.resultScale, other.resultScale),
+    )
   }
 
   subtract(other: Decimal): Decimal {
     const scale = Math.max(this.scale, other.scale)
-    return new Decimal(this.#widened(scale) - other.#widened(scale), scale, Math.max(this.resultScale, other.resultScale))
+    return new Decimal(
+      this.#widened(scale) - other.#widened(scale),
+      scale,
+      Math.max(this.resultScale, other.resultScale),
+    )
   }
 
   /** A product keeps one digit more than can be displayed. */
@@ -60,8 +86,14 @@ export class Decimal {
   divide(other: Decimal, increment: number): Decimal {
     const resultScale = Math.min(this.resultScale + increment, scaleMax)
     if (this.isZero) return new Decimal(0n, resultScale)
-    const scale = wordDigits * Math.max(wordsFor(this.scale) + wordsFor(other.scale), wordsFor(this.scale + other.scale + increment))
-    return new Decimal(this.unscaled * powerOfTen(scale - this.scale + other.scale) / other.unscaled, scale, resultScale)
+    const scale =
+      wordDigits *
+      Math.max(wordsFor(this.scale) + wordsFor(other.scale), wordsFor(this.scale + other.scale + increment))
+    return new Decimal(
+      (this.unscaled * powerOfTen(scale - this.scale + other.scale)) / other.unscaled,
+      scale,
+      resultScale,
+    )
   }
 
   /** The remainder has the sign of the dividend. `other` must not be zero. */
@@ -77,7 +109,9 @@ export class Decimal {
     if (this.scale <= 4 * wordDigits && this.magnitude < powerOfTen(5 * wordDigits)) return this
     const scale = (wordsMax - wordsFor(this.integerDigits)) * wordDigits
     if (scale < 0) return undefined
-    return scale >= this.scale ? this : new Decimal(this.unscaled / powerOfTen(this.scale - scale), scale, this.resultScale)
+    return scale >= this.scale
+      ? this
+      : new Decimal(this.unscaled / powerOfTen(this.scale - scale), scale, this.resultScale)
   }
 
   /** Pads or rounds to `scale` digits after the point. */
@@ -87,15 +121,19 @@ export class Decimal {
     const unit = powerOfTen(this.scale - scale)
     const kept = this.unscaled / unit
     const lost = this.unscaled % unit
-    const away = rounding === 'halfUp' ? 2n * (lost < 0n ? -lost : lost) >= unit
-      : rounding === 'ceiling' ? lost > 0n : rounding === 'floor' && lost < 0n
+    const away =
+      rounding === 'halfUp'
+        ? 2n * (lost < 0n ? -lost : lost) >= unit
+        : rounding === 'ceiling'
+          ? lost > 0n
+          : rounding === 'floor' && lost < 0n
     return new Decimal(away ? kept + (lost < 0n ? -1n : 1n) : kept, scale)
   }
 
   /** The value as a client sees it. It is padded with zeros only as far as nine words allow. */
   displayed(): Decimal {
     const rounded = this.round(this.resultScale)
-    return this.resultScale > this.scale ? rounded.limited() ?? rounded : rounded
+    return this.resultScale > this.scale ? (rounded.limited() ?? rounded) : rounded
   }
 
   /** The same value without trailing zeros in its fraction. */
@@ -112,24 +150,32 @@ export class Decimal {
     return left < right ? -1 : left > right ? 1 : 0
   }
 
-  toBigInt(rounding: Rounding = 'halfUp'): bigint { return this.round(0, rounding).unscaled }
+  toBigInt(rounding: Rounding = 'halfUp'): bigint {
+    return this.round(0, rounding).unscaled
+  }
 
   /** The double nearest to the displayed value. */
   toNumber(): number {
     const { unscaled, scale } = this.displayed()
     const digits = Number(unscaled)
     // One division of two exact doubles rounds correctly.
-    return Number.isSafeInteger(digits) && scale <= 22 ? digits / Number(powerOfTen(scale)) : Number(`${unscaled}e-${scale}`)
+    return Number.isSafeInteger(digits) && scale <= 22
+      ? digits / Number(powerOfTen(scale))
+      : Number(`${unscaled}e-${scale}`)
   }
 
   /** Formats the value with all `scale` fraction digits, which may be more than a client is shown. */
   toString(): string {
     const digits = this.magnitude.toString().padStart(this.scale + 1, '0')
     const point = digits.length - this.scale
-    return (this.isNegative ? '-' : '') + (this.scale === 0 ? digits : `${digits.slice(0, point)}.${digits.slice(point)}`)
+    return (
+      (this.isNegative ? '-' : '') + (this.scale === 0 ? digits : `${digits.slice(0, point)}.${digits.slice(point)}`)
+    )
   }
 
-  #widened(scale: number): bigint { return scale === this.scale ? this.unscaled : this.unscaled * powerOfTen(scale - this.scale) }
+  #widened(scale: number): bigint {
+    return scale === this.scale ? this.unscaled : this.unscaled * powerOfTen(scale - this.scale)
+  }
 }
 
 /** If a product would need more than nine words, MySQL drops fraction words from the factors, evenly, before it multiplies. */
@@ -137,7 +183,8 @@ function shortenedFactors(left: Decimal, right: Decimal): [Decimal, Decimal] {
   const [leftWords, rightWords] = [wordsFor(left.scale), wordsFor(right.scale)]
   const excess = wordsFor(left.integerDigits) + wordsFor(right.integerDigits) + leftWords + rightWords - wordsMax
   if (excess <= 0) return [left, right]
-  const cut = (factor: Decimal, words: number): Decimal => factor.round(Math.min(factor.scale, Math.max(words, 0) * wordDigits), 'down')
+  const cut = (factor: Decimal, words: number): Decimal =>
+    factor.round(Math.min(factor.scale, Math.max(words, 0) * wordDigits), 'down')
   const fromLeft = leftWords <= rightWords ? Math.floor(excess / 2) : Math.ceil(excess / 2)
   return [cut(left, leftWords - fromLeft), cut(right, rightWords - (excess - fromLeft))]
 }

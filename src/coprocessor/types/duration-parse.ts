@@ -11,7 +11,10 @@ import { Time } from './time.js'
 import type { Bytes, Int } from './values.js'
 
 /** The result of parsing a duration. Despite a problem there may be a value, which was clipped or read from a prefix. */
-export interface ParsedDuration { readonly value: Duration | null; readonly problem?: Warning }
+export interface ParsedDuration {
+  readonly value: Duration | null
+  readonly problem?: Warning
+}
 
 export const clockOf = (time: Time): Duration => new Duration(time.secondOfDay * 1e9 + time.micro * 1000, time.fsp)
 
@@ -26,19 +29,34 @@ const fractionPattern = new RegExp(String.raw`^${space}*(?:\.(\d*))?`)
 const punctuation = String.raw`[!-#%-*,-/:;?@[-\]_{}\xa1\xa7\xab\xb6\xb7\xbb\xbf]`
 const datetimePattern = new RegExp(String.raw`^(?:\d{12}(?:\d\d)?(?!\d)|\d+${punctuation}\d+${punctuation}\d+[ T])`)
 
-interface Clock { readonly hours: number; readonly minutes: number; readonly seconds: number; readonly length: number }
+interface Clock {
+  readonly hours: number
+  readonly minutes: number
+  readonly seconds: number
+  readonly length: number
+}
 
 /** `D h[:m[:s]]`, `h:m[:s]` or `hhmmss` at the start of the text. */
 function leadingClock(text: Bytes): Clock | undefined {
   for (const pattern of [withDays, withColon]) {
     const [whole, days = '', hours = '', minutes = '', seconds = ''] = pattern.exec(text) ?? []
     if (whole === undefined || [days, hours, minutes, seconds].some(exceedsInt64)) continue
-    return { hours: Number(days) * 24 + Number(hours), minutes: Number(minutes), seconds: Number(seconds), length: whole.length }
+    return {
+      hours: Number(days) * 24 + Number(hours),
+      minutes: Number(minutes),
+      seconds: Number(seconds),
+      length: whole.length,
+    }
   }
   const digits = /^\d+/.exec(text)?.[0]
   if (digits === undefined || exceedsInt64(digits)) return undefined
   const { length } = digits
-  return { hours: Number(digits.slice(0, -4)), minutes: Number(digits.slice(-4, -2)), seconds: Number(digits.slice(-2)), length }
+  return {
+    hours: Number(digits.slice(0, -4)),
+    minutes: Number(digits.slice(-4, -2)),
+    seconds: Number(digits.slice(-2)),
+    length,
+  }
 }
 
 function matchDuration(text: Bytes, fsp: number): { value: Duration; isExact: boolean } | undefined {
@@ -60,15 +78,20 @@ export function parseDuration(input: Bytes, fsp: number, rules: DateRules): Pars
   if (match?.isExact === true) return { value: match.value }
   if (!datetimePattern.test(text)) return { value: match?.value ?? null, problem: truncatedValue('time', input) }
   const time = parseTime(text, MysqlType.datetime, fspOfText(text), rules)
-  return time instanceof Time ? { value: clockOf(time).round(fsp) } : { value: null, problem: truncatedValue('time', input) }
+  return time instanceof Time
+    ? { value: clockOf(time).round(fsp) }
+    : { value: null, problem: truncatedValue('time', input) }
 }
 
 /** Converts a number to a duration: from hhmmss, or from the clock of a valid YYMMDDhhmmss or YYYYMMDDhhmmss. */
 export function durationFromInteger(value: Int, fsp: number, rules: DateRules): Duration | Warning {
   const digits = Math.abs(Number(value))
   if (digits > 8_385_959) {
-    const time = value >= 1e10 ? timeFromInteger(value, { ...rules, allowsZeroInDate: false, allowsInvalidDay: false }) : undefined
-    return time instanceof Time ? clockOf(time).round(fsp) : { code: 1690, message: outOfRange('Duration', String(value)) }
+    const time =
+      value >= 1e10 ? timeFromInteger(value, { ...rules, allowsZeroInDate: false, allowsInvalidDay: false }) : undefined
+    return time instanceof Time
+      ? clockOf(time).round(fsp)
+      : { code: 1690, message: outOfRange('Duration', String(value)) }
   }
   const [minutes, seconds] = [Math.floor(digits / 100) % 100, digits % 100]
   if (minutes > 59 || seconds > 59) return truncatedValue('time', String(digits))

@@ -1,7 +1,12 @@
 /** An evaluation error or a warning, with MySQL's code. It fails the SQL statement, not the request. */
 export class SqlError extends Error {
   override readonly name = 'SqlError'
-  constructor(readonly code: number, message: string) { super(message) }
+  constructor(
+    readonly code: number,
+    message: string,
+  ) {
+    super(message)
+  }
 }
 
 /** The plan is malformed, too large, or uses something that is not supported. */

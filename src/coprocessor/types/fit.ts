@@ -20,7 +20,8 @@ export function fitDecimal(context: Context, value: Decimal, type: FieldType): D
   const { length, decimals } = type
   let result = value
   if (length >= 0 && decimals >= 0) {
-    if (length < decimals) throw new SqlError(1427, 'For float(M,D), double(M,D) or decimal(M,D), M must be >= D (column \'\').')
+    if (length < decimals)
+      throw new SqlError(1427, "For float(M,D), double(M,D) or decimal(M,D), M must be >= D (column '').")
     if (value.scale !== decimals) result = value.round(Math.min(decimals, decimalDigitsMax))
     if (length <= decimalDigitsMax && result.magnitude >= powerOfTen(length)) {
       context.overflowed(1690, outOfRange('DECIMAL', `(${length}, ${decimals})`))
@@ -38,7 +39,8 @@ export function fitReal(value: number, type: FieldType): number {
   if (type.length >= 0 && type.decimals >= 0) {
     const unit = Number(`1e${type.decimals}`)
     if (Number.isFinite(value * unit)) result = roundToEven(value * unit) / unit
-    if (Math.abs(result) > Number(`1e${type.length - type.decimals}`) - 1 / unit) throw new SqlError(1690, outOfRange('DOUBLE', ''))
+    if (Math.abs(result) > Number(`1e${type.length - type.decimals}`) - 1 / unit)
+      throw new SqlError(1690, outOfRange('DOUBLE', ''))
   }
   const isFloat = type.type === MysqlType.float
   if ((result < 0 && isUnsigned(type)) || (isFloat && Math.abs(result) > floatMax)) {
@@ -51,8 +53,10 @@ export function fitReal(value: number, type: FieldType): number {
 const isBinary = (type: FieldType): boolean => type.charset === 'binary' || Math.abs(type.collation) === 63
 const isBlob = ({ type }: FieldType): boolean => type >= MysqlType.tinyBlob && type <= MysqlType.blob
 const multibyte = new RegExp(
-  String.raw`[\xc2-\xdf][\x80-\xbf]|(?:\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|[\xe1-\xec\xee\xef][\x80-\xbf])[\x80-\xbf]`
-  + String.raw`|(?:\xf0[\x90-\xbf]|[\xf1-\xf3][\x80-\xbf]|\xf4[\x80-\x8f])[\x80-\xbf]{2}`, 'y')
+  String.raw`[\xc2-\xdf][\x80-\xbf]|(?:\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|[\xe1-\xec\xee\xef][\x80-\xbf])[\x80-\xbf]` +
+    String.raw`|(?:\xf0[\x90-\xbf]|[\xf1-\xf3][\x80-\xbf]|\xf4[\x80-\x8f])[\x80-\xbf]{2}`,
+  'y',
+)
 
 /** Where the part that fits ends, and the length of the whole text in the type's unit. An invalid byte counts as a character. */
 function measure(text: Bytes, type: FieldType): { end: number; length: number } {
@@ -60,7 +64,7 @@ function measure(text: Bytes, type: FieldType): { end: number; length: number } 
   const inBytes = isBlob(type)
   let end = 0
   let characters = 0
-  for (let at = 0; at < text.length;) {
+  for (let at = 0; at < text.length; ) {
     multibyte.lastIndex = at
     at = text.charCodeAt(at) >= 0x80 && multibyte.test(text) ? multibyte.lastIndex : at + 1
     characters++
@@ -74,7 +78,8 @@ function cut(context: Context, text: Bytes, type: FieldType): Bytes {
   if (end >= text.length) return text
   const isChar = type.type === MysqlType.string || type.type === MysqlType.varchar
   const lengths = `field len ${type.length}, data len ${length}`
-  if (!isChar || isBinary(type) || /[^ \t\n\r]/.test(text.slice(end))) context.truncated(1406, `Data Too Long, ${lengths}`)
+  if (!isChar || isBinary(type) || /[^ \t\n\r]/.test(text.slice(end)))
+    context.truncated(1406, `Data Too Long, ${lengths}`)
   else if (type.type === MysqlType.varchar) context.warn(1265, `Data truncated, ${lengths}`)
   return text.slice(0, end)
 }

@@ -1,7 +1,10 @@
 import { loadIconv } from '../libraries.js'
 
 /** Both directions between code points and two-byte GBK codes. Zero means that there is no counterpart. */
-interface GbkTables { readonly codes: Uint16Array; readonly points: Uint16Array }
+interface GbkTables {
+  readonly codes: Uint16Array
+  readonly points: Uint16Array
+}
 let tables: GbkTables | undefined
 
 function load(): GbkTables {

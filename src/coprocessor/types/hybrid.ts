@@ -6,7 +6,9 @@ import type { Bytes, Int } from './values.js'
 export function hybridText(value: Int, { type, members, length }: FieldType): Bytes {
   if (type === MysqlType.enum) return members[Number(value) - 1] ?? ''
   const bits = BigInt(value)
-  if (type === MysqlType.set) return members.filter((_, at) => (bits >> BigInt(at) & 1n) === 1n).join(',')
+  if (type === MysqlType.set) return members.filter((_, at) => ((bits >> BigInt(at)) & 1n) === 1n).join(',')
   const bytes = length > 0 && length <= 64 ? Math.ceil(length / 8) : Math.ceil(bits.toString(16).length / 2)
-  return String.fromCharCode(...Array.from({ length: bytes }, (_, at) => Number(bits >> BigInt(8 * (bytes - 1 - at)) & 0xffn)))
+  return String.fromCharCode(
+    ...Array.from({ length: bytes }, (_, at) => Number((bits >> BigInt(8 * (bytes - 1 - at))) & 0xffn)),
+  )
 }

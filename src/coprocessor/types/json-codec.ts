@@ -20,7 +20,9 @@ export function decodeJson(data: Bytes, at = 0): Json {
 
 const knownTypes = new Set<number>(Object.values(JsonType))
 
-function corrupt(problem: string): never { throw new DecodeError(`a binary JSON value is corrupt: ${problem}`) }
+function corrupt(problem: string): never {
+  throw new DecodeError(`a binary JSON value is corrupt: ${problem}`)
+}
 
 /** Values must not overlap, so that the work of any later traversal is linear in the size. @returns the end of the value */
 function validate(json: Json, limit: number, depth: number): number {
@@ -30,7 +32,8 @@ function validate(json: Json, limit: number, depth: number): number {
   if (!(end <= limit)) corrupt('it is truncated')
   if (json.type === JsonType.literal && data.charCodeAt(at) > 2) corrupt('a literal is unknown')
   if (!json.isContainer) return end
-  if (depth >= storedJsonDepthMax) throw new DecodeError(`a JSON value is nested more than ${storedJsonDepthMax} levels deep`)
+  if (depth >= storedJsonDepthMax)
+    throw new DecodeError(`a JSON value is nested more than ${storedJsonDepthMax} levels deep`)
   const { count } = json
   const keyCount = json.isObject ? count : 0
   let used = at + headerBytes + keyCount * keyEntryBytes + count * valueEntryBytes

@@ -1,7 +1,16 @@
 import { Duration } from './duration.js'
 import { SqlError } from './errors.js'
 import {
-  jsonArray, jsonBoolean, jsonDepthMax, jsonDouble, jsonInt, jsonNull, jsonObject, jsonString, JsonType, tooDeep,
+  jsonArray,
+  jsonBoolean,
+  jsonDepthMax,
+  jsonDouble,
+  jsonInt,
+  jsonNull,
+  jsonObject,
+  jsonString,
+  JsonType,
+  tooDeep,
 } from './json.js'
 import type { Json } from './json.js'
 import { encodeCodePoint, isValidUtf8, mapCharacters, replacementCharacter, wellFormed } from './utf8.js'
@@ -16,35 +25,50 @@ const unescapes: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n',
 
 function quote(text: Bytes, checkpoint?: () => void): Bytes {
   if (!needsEscape.test(text) && isValidUtf8(text)) return `"${text}"`
-  return `"${mapCharacters(text, (point, at, width) => {
-    const isUnsafe = point < 0x20 || point === 0x2028 || point === 0x2029 || (point === replacementCharacter && width === 1)
-    return escapes[point] ?? (isUnsafe ? `\\u${point.toString(16).padStart(4, '0')}` : text.slice(at, at + width))
-  }, checkpoint)}"`
+  return `"${mapCharacters(
+    text,
+    (point, at, width) => {
+      const isUnsafe =
+        point < 0x20 || point === 0x2028 || point === 0x2029 || (point === replacementCharacter && width === 1)
+      return escapes[point] ?? (isUnsafe ? `\\u${point.toString(16).padStart(4, '0')}` : text.slice(at, at + width))
+    },
+    checkpoint,
+  )}"`
 }
 
 /** The text of a value as TiDB prints it. It calls `checkpoint` regularly in a large document. */
 export function formatJson(json: Json, checkpoint?: () => void): Bytes {
   switch (json.type) {
-    case JsonType.literal: return String(json.literal)
-    case JsonType.int: case JsonType.unsigned: case JsonType.double: return Object.is(json.number, -0) ? '-0' : String(json.number)
-    case JsonType.string: return quote(json.bytes, checkpoint)
-    case JsonType.opaque: return `"base64:type${json.opaqueType}:${arrayOf(json.bytes).toString('base64')}"`
-    case JsonType.array: case JsonType.object: {
+    case JsonType.literal:
+      return String(json.literal)
+    case JsonType.int:
+    case JsonType.unsigned:
+    case JsonType.double:
+      return Object.is(json.number, -0) ? '-0' : String(json.number)
+    case JsonType.string:
+      return quote(json.bytes, checkpoint)
+    case JsonType.opaque:
+      return `"base64:type${json.opaqueType}:${arrayOf(json.bytes).toString('base64')}"`
+    case JsonType.array:
+    case JsonType.object: {
       const parts = Array.from({ length: json.count }, (_, index) => {
         if (index % 1024 === 1023) checkpoint?.()
         return (json.isObject ? `${quote(json.key(index))}: ` : '') + formatJson(json.child(index), checkpoint)
       })
       return json.isObject ? `{${parts.join(', ')}}` : `[${parts.join(', ')}]`
     }
-    case JsonType.duration: return `"${new Duration(json.duration.nanos, 6).toString()}"`
-    default: return `"${json.time(6).toString()}"`
+    case JsonType.duration:
+      return `"${new Duration(json.duration.nanos, 6).toString()}"`
+    default:
+      return `"${json.time(6).toString()}"`
   }
 }
 
 /** @throws SqlError */
 export function parseJson(text: Bytes, checkpoint?: () => void): Json {
   if (text === '') throw new SqlError(3140, 'Invalid JSON text: The document is empty')
-  if (!isValidJson(text, checkpoint)) throw new SqlError(3140, 'Invalid JSON text: The document root must not be followed by other values.')
+  if (!isValidJson(text, checkpoint))
+    throw new SqlError(3140, 'Invalid JSON text: The document root must not be followed by other values.')
   const tokens = new Tokens(wellFormed(text, checkpoint), checkpoint)
   return build(tokens, tokens.next(), 0)
 }
@@ -81,7 +105,10 @@ const escapeSequence = /\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y
 class Tokens {
   #at = 0
   #steps = 0
-  constructor(readonly text: Bytes, readonly checkpoint?: () => void) {}
+  constructor(
+    readonly text: Bytes,
+    readonly checkpoint?: () => void,
+  ) {}
 
   /** @returns the text of the next token, an empty string at the end, or `?` for an invalid one */
   next(): Bytes {
@@ -96,7 +123,9 @@ class Tokens {
     }
   }
 
-  #step(): void { if (++this.#steps % 4096 === 0) this.checkpoint?.() }
+  #step(): void {
+    if (++this.#steps % 4096 === 0) this.checkpoint?.()
+  }
 
   #match(pattern: RegExp): RegExpExecArray | null {
     pattern.lastIndex = this.#at
@@ -111,7 +140,8 @@ function build(tokens: Tokens, token: Bytes, depth: number): Json {
   if (depth > jsonDepthMax) throw tooDeep()
   if (token === '[') {
     const elements: Json[] = []
-    for (let next = tokens.next(); next !== ']'; next = tokens.next()) if (next !== ',') elements.push(build(tokens, next, depth + 1))
+    for (let next = tokens.next(); next !== ']'; next = tokens.next())
+      if (next !== ',') elements.push(build(tokens, next, depth + 1))
     return jsonArray(elements)
   }
   if (token === '{') {
@@ -128,13 +158,16 @@ function build(tokens: Tokens, token: Bytes, depth: number): Json {
 
 /** The content of a valid string literal. */
 export function unquoteJson(token: Bytes): Bytes {
-  return token.slice(1, -1).replace(/\\u([dD][89abAB]..)\\u([dD][c-fC-F]..)|\\u(....)|\\(.)/g, (...groups: (string | undefined)[]) => {
-    const [, high, low, single, letter] = groups
-    if (letter !== undefined) return unescapes[letter] ?? letter
-    if (single === undefined) return encodeCodePoint(String.fromCharCode(parseInt(high!, 16), parseInt(low!, 16)).codePointAt(0)!)
-    const point = parseInt(single, 16)
-    return encodeCodePoint(point >= 0xd800 && point <= 0xdfff ? replacementCharacter : point)
-  })
+  return token
+    .slice(1, -1)
+    .replace(/\\u([dD][89abAB]..)\\u([dD][c-fC-F]..)|\\u(....)|\\(.)/g, (...groups: (string | undefined)[]) => {
+      const [, high, low, single, letter] = groups
+      if (letter !== undefined) return unescapes[letter] ?? letter
+      if (single === undefined)
+        return encodeCodePoint(String.fromCharCode(parseInt(high!, 16), parseInt(low!, 16)).codePointAt(0)!)
+      const point = parseInt(single, 16)
+      return encodeCodePoint(point >= 0xd800 && point <= 0xdfff ? replacementCharacter : point)
+    })
 }
 
 function numberOf(token: string): Json {
@@ -143,6 +176,7 @@ function numberOf(token: string): Json {
     if (value >= int64Min && value <= uint64Max) return jsonInt(value, value > int64Max)
   }
   const value = Number(token)
-  if (!Number.isFinite(value)) throw new SqlError(3140, `Invalid JSON text: strconv.ParseFloat: parsing "${token}": value out of range`)
+  if (!Number.isFinite(value))
+    throw new SqlError(3140, `Invalid JSON text: strconv.ParseFloat: parsing "${token}": value out of range`)
   return jsonDouble(value)
 }

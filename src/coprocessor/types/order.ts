@@ -12,10 +12,11 @@ export type Comparator<T = Value> = (left: T, right: T) => number
 /** Values that compare equal have keys that are `===`, and so can index a `Map`. */
 export type HashKey = string | number | bigint
 
-const compareNumbers = (left: Int, right: Int): number => left < right ? -1 : left > right ? 1 : 0
+const compareNumbers = (left: Int, right: Int): number => (left < right ? -1 : left > right ? 1 : 0)
 
 function compareVectors(left: Float32Array, right: Float32Array): number {
-  for (let at = 0; at < left.length && at < right.length; at++) if (left[at] !== right[at]) return left[at]! < right[at]! ? -1 : 1
+  for (let at = 0; at < left.length && at < right.length; at++)
+    if (left[at] !== right[at]) return left[at]! < right[at]! ? -1 : 1
   return left.length - right.length
 }
 

@@ -13,10 +13,14 @@ function shortestDigits(value: number, bits: 32 | 64): { sign: string; digits: s
     if (Math.fround(Number(text)) === magnitude) break
   }
   const [mantissa = '', exponent] = text.split('e')
-  return { sign: value < 0 || Object.is(value, -0) ? '-' : '', digits: mantissa.replace('.', ''), exponent: Number(exponent) }
+  return {
+    sign: value < 0 || Object.is(value, -0) ? '-' : '',
+    digits: mantissa.replace('.', ''),
+    exponent: Number(exponent),
+  }
 }
 
-const nonFinite = (value: number): string => Number.isNaN(value) ? 'NaN' : value > 0 ? '+Inf' : '-Inf'
+const nonFinite = (value: number): string => (Number.isNaN(value) ? 'NaN' : value > 0 ? '+Inf' : '-Inf')
 
 /** The shortest digits, never with an exponent. This is the text of a cast. @param bits  32 for a FLOAT */
 export function formatReal(value: number, bits: 32 | 64 = 64): string {

@@ -26,10 +26,14 @@ export interface DateRules {
 export function dateRules(context: Context): DateRules {
   const allowsZeroInDate = context.hasFlag(StatementFlag.ignoreZeroInDate)
   // TiDB 8.5 does not send sql_mode, but it clears this flag for DML only if NO_ZERO_DATE is on.
-  const impliesNoZeroDate = !allowsZeroInDate && context.hasFlag(StatementFlag.inInsert | StatementFlag.inUpdateOrDelete)
+  const impliesNoZeroDate =
+    !allowsZeroInDate && context.hasFlag(StatementFlag.inInsert | StatementFlag.inUpdateOrDelete)
   return {
-    zone: zoneOf(context.session), allowsZeroInDate, allowsZeroDate: !impliesNoZeroDate && !context.hasMode(SqlMode.noZeroDate),
-    allowsInvalidDay: context.hasMode(SqlMode.allowInvalidDates), warn: ({ code, message }) => context.warn(code, message),
+    zone: zoneOf(context.session),
+    allowsZeroInDate,
+    allowsZeroDate: !impliesNoZeroDate && !context.hasMode(SqlMode.noZeroDate),
+    allowsInvalidDay: context.hasMode(SqlMode.allowInvalidDates),
+    warn: ({ code, message }) => context.warn(code, message),
   }
 }
 
@@ -43,10 +47,15 @@ export function reject(context: Context, { code, message }: Warning): null {
   return null
 }
 
-export const truncatedValue = (typeName: string, text: Bytes): Warning => ({ code: 1292, message: incorrectValue(typeName, text) })
+export const truncatedValue = (typeName: string, text: Bytes): Warning => ({
+  code: 1292,
+  message: incorrectValue(typeName, text),
+})
 
-export const wrongValue = (typeName: 'datetime' | 'time', text: Bytes): Warning =>
-  ({ code: 1292, message: incorrectValue(typeName, text).replace('Truncated incorrect', 'Incorrect') })
+export const wrongValue = (typeName: 'datetime' | 'time', text: Bytes): Warning => ({
+  code: 1292,
+  message: incorrectValue(typeName, text).replace('Truncated incorrect', 'Incorrect'),
+})
 
 /** The error for fields that do not name an instant. */
 export const wrongFields = ({ year, month, day, hour, minute, second, micro }: Time): Warning =>

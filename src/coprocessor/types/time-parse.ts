@@ -2,7 +2,15 @@
 import type { Warning } from './context.js'
 import { trimSpace } from './convert.js'
 import { MysqlType } from './field-type.js'
-import { checkTime, isRepresentable, nextSecond, truncatedValue, unknownError, wrongFields, wrongValue } from './time-check.js'
+import {
+  checkTime,
+  isRepresentable,
+  nextSecond,
+  truncatedValue,
+  unknownError,
+  wrongFields,
+  wrongValue,
+} from './time-check.js'
 import type { DateRules } from './time-check.js'
 import { fieldsOf, splitDateText } from './time-split.js'
 import type { DateText, ZoneSuffix } from './time-split.js'
@@ -10,14 +18,15 @@ import { Time } from './time.js'
 import { decodeUtf8, int64Max } from './values.js'
 import type { Bytes, Int } from './values.js'
 
-export const fullYear = (year: number): number => year < 70 ? year + 2000 : year < 100 ? year + 1900 : year
+export const fullYear = (year: number): number => (year < 70 ? year + 2000 : year < 100 ? year + 1900 : year)
 
 /** The microseconds of a fraction, rounded to `fsp` digits. A carry gives 1,000,000. */
 export function microsOf(digits: string, fsp: number): number {
   return Math.floor((Number(digits.slice(0, fsp + 1).padEnd(fsp + 1, '0')) + 5) / 10) * 10 ** (6 - fsp)
 }
 
-export const exceedsInt64 = (digits: string): boolean => digits.length > 18 && (Number(digits) > 1e19 || BigInt(digits) > int64Max)
+export const exceedsInt64 = (digits: string): boolean =>
+  digits.length > 18 && (Number(digits) > 1e19 || BigInt(digits) > int64Max)
 
 /** Whether the text has the form of a date without a time. */
 export function isDateText(text: Bytes): boolean {
@@ -26,7 +35,10 @@ export function isDateText(text: Bytes): boolean {
 }
 
 /** The parsed fields of a time, from year to second. Omitted fields are zero. */
-interface Fields { readonly values: number[]; readonly hasSeconds: boolean }
+interface Fields {
+  readonly values: number[]
+  readonly hasSeconds: boolean
+}
 
 const canonical = /^(\d{4})-(\d\d)-(\d\d)(?: (\d\d):(\d\d):(\d\d)(?:\.(\d+))?)?$/
 
@@ -53,17 +65,23 @@ function separateFields(text: Bytes, { fields, fraction }: DateText, rules: Date
   const values: number[] = []
   for (const field of fields.slice(0, 6)) {
     const flaw = !/^\d+$/.test(field) ? 'invalid syntax' : exceedsInt64(field) ? 'value out of range' : undefined
-    if (flaw !== undefined) return { code: unknownError, message: `strconv.Atoi: parsing ${JSON.stringify(field.slice(0, 128))}: ${flaw}` }
+    if (flaw !== undefined)
+      return { code: unknownError, message: `strconv.Atoi: parsing ${JSON.stringify(field.slice(0, 128))}: ${flaw}` }
     values.push(Number(field))
   }
   if (fields[0]!.length <= 2 && (fraction !== '' || values.some(value => value !== 0))) values[0] = fullYear(values[0]!)
   return { values, hasSeconds: values.length === 6 }
 }
 
-const digitPairs = (digits: string): number[] => (digits.match(/..?/gs) ?? []).map(pair => /^\d/.test(pair) ? parseInt(pair, 10) : NaN)
+const digitPairs = (digits: string): number[] =>
+  (digits.match(/..?/gs) ?? []).map(pair => (/^\d/.test(pair) ? parseInt(pair, 10) : NaN))
 
 /** YYYYMMDD, YYYYMMDDhhmmss, or a prefix of YYMMDDhhmmss. After a date or the minutes, the "fraction" holds the missing fields. */
-function compactFields(text: Bytes, { fields: [digits = ''], fraction, hasTail }: DateText, rules: DateRules): Fields | Warning {
+function compactFields(
+  text: Bytes,
+  { fields: [digits = ''], fraction, hasTail }: DateText,
+  rules: DateRules,
+): Fields | Warning {
   const { length } = digits
   if (length < 5 || length === 13 || length > 14) return wrongValue('time', text)
   const yearDigits = length === 8 || length === 14 ? 4 : 2
@@ -81,7 +99,13 @@ function compactFields(text: Bytes, { fields: [digits = ''], fraction, hasTail }
   return { values: values.map(value => value || 0), hasSeconds: length > 10 }
 }
 
-function assemble(text: Bytes, { values, hasSeconds }: Fields, fraction: string, fsp: number, { zone }: DateRules): Time | Warning {
+function assemble(
+  text: Bytes,
+  { values, hasSeconds }: Fields,
+  fraction: string,
+  fsp: number,
+  { zone }: DateRules,
+): Time | Warning {
   const [year = 0, month = 0, day = 0, hour = 0, minute = 0, second = 0] = values
   const micro = hasSeconds && fraction !== '' ? microsOf(fraction, fsp) : 0
   const time = new Time(year, month, day, hour, minute, second, micro % 1e6, MysqlType.datetime, fsp)
@@ -90,7 +114,12 @@ function assemble(text: Bytes, { values, hasSeconds }: Fields, fraction: string,
   return zone.shows(time) ? nextSecond(time, zone, fsp) : wrongFields(time)
 }
 
-function inSessionZone(text: Bytes, time: Time, { sign, hours, minutes }: ZoneSuffix, { zone }: DateRules): Time | Warning {
+function inSessionZone(
+  text: Bytes,
+  time: Time,
+  { sign, hours, minutes }: ZoneSuffix,
+  { zone }: DateRules,
+): Time | Warning {
   const offset = Number(hours) * 3600 + Number(minutes) * 60
   if (offset > 14 * 3600 || Number(minutes) > 59 || (sign === '-' && offset === 0)) return wrongValue('datetime', text)
   if (!time.isValid) return wrongFields(time)
@@ -116,9 +145,17 @@ export function timeFromInteger(value: Int, rules: DateRules): Time | Warning {
   if (date < 101 || isInGap) return wrongValue('time', String(value))
   if (isShort) date += date < 700_101 ? 20_000_000 : 19_000_000
   const time = new Time(
-    Math.floor(date / 10_000), Math.floor(date / 100) % 100, date % 100, Math.floor(clock / 10_000), Math.floor(clock / 100) % 100,
-    clock % 100, 0, isDate ? MysqlType.date : MysqlType.datetime, 0)
-  return isRepresentable(time) ? checkTime(time, rules) ?? time : wrongValue('time', String(value))
+    Math.floor(date / 10_000),
+    Math.floor(date / 100) % 100,
+    date % 100,
+    Math.floor(clock / 10_000),
+    Math.floor(clock / 100) % 100,
+    clock % 100,
+    0,
+    isDate ? MysqlType.date : MysqlType.datetime,
+    0,
+  )
+  return isRepresentable(time) ? (checkTime(time, rules) ?? time) : wrongValue('time', String(value))
 }
 
 /** Parses a time from the digits of a real or a decimal. */
@@ -128,5 +165,9 @@ export function timeFromNumberText(text: string, type: number, fsp: number, rule
   const whole = /^\d{1,15}$/.test(digits) ? timeFromInteger(Number(digits), rules) : undefined
   if (!(whole instanceof Time)) return wrongValue('datetime', text)
   const values = [whole.year, whole.month, whole.day, whole.hour, whole.minute, whole.second]
-  return checked(assemble(text, { values, hasSeconds: digits === '0' || digits.length >= 9 }, fraction, fsp, rules), type, rules)
+  return checked(
+    assemble(text, { values, hasSeconds: digits === '0' || digits.length >= 9 }, fraction, fsp, rules),
+    type,
+    rules,
+  )
 }

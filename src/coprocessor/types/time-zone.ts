@@ -10,7 +10,9 @@ export class TimeZone {
   constructor(readonly offsetAt: (instant: number) => number) {}
 
   /** The instant at which the zone's clocks show `wallSeconds`. In a gap or an overlap it picks the same one as Go, and so as TiDB. */
-  instantOf(wallSeconds: number): number { return wallSeconds - this.offsetAt(wallSeconds - this.offsetAt(wallSeconds)) }
+  instantOf(wallSeconds: number): number {
+    return wallSeconds - this.offsetAt(wallSeconds - this.offsetAt(wallSeconds))
+  }
 
   /** Whether the value is valid and the zone's clocks did not skip it. */
   shows(time: Time): boolean {
@@ -28,7 +30,9 @@ export class TimeZone {
 
   /** The inverse of `fromUtc`. */
   toUtc(time: Time): Time {
-    return this === utc || !time.isValid ? time : Time.fromSeconds(this.instantOf(time.seconds), time.micro, time.type, time.fsp)
+    return this === utc || !time.isValid
+      ? time
+      : Time.fromSeconds(this.instantOf(time.seconds), time.micro, time.type, time.fsp)
   }
 }
 
@@ -41,7 +45,11 @@ const spansMax = 16_384
 /** The number of named zones that each thread caches. */
 const zonesMax = 32
 
-interface Span { readonly before: number; readonly after: number; readonly changeAt: number }
+interface Span {
+  readonly before: number
+  readonly after: number
+  readonly changeAt: number
+}
 
 /** Puts a cache in front of a slow lookup. */
 export function cachedOffsets(lookUp: (instant: number) => number): (instant: number) => number {
@@ -76,11 +84,14 @@ function icuZone(name: string): TimeZone {
     throw new PlanError(`the time zone "${name.slice(0, 64)}" is unknown: use an IANA name or an offset`)
   }
   if (format.resolvedOptions().timeZone === 'UTC') return utc
-  return new TimeZone(cachedOffsets(instant => {
-    const [, sign, hours = 0, minutes = 0, seconds = 0] = /GMT([+\-−])(\d+):(\d+)(?::(\d+))?/.exec(format.format(instant * 1000)) ?? []
-    const offset = Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds)
-    return sign === '+' ? offset : 0 - offset
-  }))
+  return new TimeZone(
+    cachedOffsets(instant => {
+      const [, sign, hours = 0, minutes = 0, seconds = 0] =
+        /GMT([+\-−])(\d+):(\d+)(?::(\d+))?/.exec(format.format(instant * 1000)) ?? []
+      const offset = Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds)
+      return sign === '+' ? offset : 0 - offset
+    }),
+  )
 }
 
 /** TiDB reads the system's zone files. ICU's rules differ for some zones, so they serve only where there is no file. */
@@ -99,7 +110,9 @@ const namedZones = new Map<string, TimeZone>()
 export function zoneOf({ timeZoneName, timeZoneOffset }: Pick<Session, 'timeZoneName' | 'timeZoneOffset'>): TimeZone {
   if (timeZoneName === '') {
     if (Math.abs(timeZoneOffset) < secondsPerDay) return timeZoneOffset === 0 ? utc : new TimeZone(() => timeZoneOffset)
-    throw new PlanError(`the time zone offset is ${timeZoneOffset} seconds: it must be less than ${secondsPerDay} either way`)
+    throw new PlanError(
+      `the time zone offset is ${timeZoneOffset} seconds: it must be less than ${secondsPerDay} either way`,
+    )
   }
   let zone = namedZones.get(timeZoneName)
   if (zone === undefined) {

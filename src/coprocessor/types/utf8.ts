@@ -25,17 +25,17 @@ export function widthAt(text: Bytes, at: number): number {
 export function codePointAt(text: Bytes, at: number, width: number): number {
   const lead = text.charCodeAt(at)
   if (width === 1) return lead < 0x80 ? lead : replacementCharacter
-  let point = lead & 0xff >> width + 1
-  for (let next = 1; next < width; next++) point = point << 6 | text.charCodeAt(at + next) & 0x3f
+  let point = lead & (0xff >> (width + 1))
+  for (let next = 1; next < width; next++) point = (point << 6) | (text.charCodeAt(at + next) & 0x3f)
   return point
 }
 
 export function encodeCodePoint(point: number): Bytes {
   if (point < 0x80) return String.fromCharCode(point)
-  const last = 0x80 | point & 0x3f
-  if (point < 0x800) return String.fromCharCode(0xc0 | point >> 6, last)
-  if (point < 0x10000) return String.fromCharCode(0xe0 | point >> 12, 0x80 | point >> 6 & 0x3f, last)
-  return String.fromCharCode(0xf0 | point >> 18, 0x80 | point >> 12 & 0x3f, 0x80 | point >> 6 & 0x3f, last)
+  const last = 0x80 | (point & 0x3f)
+  if (point < 0x800) return String.fromCharCode(0xc0 | (point >> 6), last)
+  if (point < 0x10000) return String.fromCharCode(0xe0 | (point >> 12), 0x80 | ((point >> 6) & 0x3f), last)
+  return String.fromCharCode(0xf0 | (point >> 18), 0x80 | ((point >> 12) & 0x3f), 0x80 | ((point >> 6) & 0x3f), last)
 }
 
 export function characterCount(text: Bytes): number {
@@ -53,11 +53,15 @@ export function skipCharacters(text: Bytes, count: number, from = 0): number {
 }
 
 /** Replaces each character by the bytes that `map` returns for it. It calls `checkpoint` regularly in a long text. */
-export function mapCharacters(text: Bytes, map: (point: number, at: number, width: number) => Bytes, checkpoint?: () => void): Bytes {
+export function mapCharacters(
+  text: Bytes,
+  map: (point: number, at: number, width: number) => Bytes,
+  checkpoint?: () => void,
+): Bytes {
   let result = ''
-  for (let at = 0; at < text.length;) {
+  for (let at = 0; at < text.length; ) {
     let piece = ''
-    for (const end = Math.min(text.length, at + pieceBytes); at < end;) {
+    for (const end = Math.min(text.length, at + pieceBytes); at < end; ) {
       const width = widthAt(text, at)
       piece += map(codePointAt(text, at, width), at, width)
       at += width

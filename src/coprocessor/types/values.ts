@@ -30,7 +30,7 @@ export const int64Max = (1n << 63n) - 1n
 export const uint64Max = (1n << 64n) - 1n
 const safeMax = BigInt(Number.MAX_SAFE_INTEGER)
 
-export const toInt = (value: bigint): Int => value >= -safeMax && value <= safeMax ? Number(value) : value
+export const toInt = (value: bigint): Int => (value >= -safeMax && value <= safeMax ? Number(value) : value)
 
 /** Reinterprets the low 64 bits of a value as signed or unsigned. */
 export function wrapInt(value: Int, unsigned: boolean): Int {
@@ -41,8 +41,9 @@ export function wrapInt(value: Int, unsigned: boolean): Int {
 const asciiOnly = /^[\x00-\x7f]*$/
 export const isAscii = (text: string): boolean => asciiOnly.test(text)
 
-export const bytesOf = (array: Uint8Array): Bytes => Buffer.from(array.buffer, array.byteOffset, array.length).toString('latin1')
+export const bytesOf = (array: Uint8Array): Bytes =>
+  Buffer.from(array.buffer, array.byteOffset, array.length).toString('latin1')
 export const arrayOf = (bytes: Bytes): Buffer => Buffer.from(bytes, 'latin1')
-export const encodeUtf8 = (text: string): Bytes => isAscii(text) ? text : Buffer.from(text, 'utf8').toString('latin1')
+export const encodeUtf8 = (text: string): Bytes => (isAscii(text) ? text : Buffer.from(text, 'utf8').toString('latin1'))
 /** Decodes a byte string as UTF-8. Invalid sequences become U+FFFD. */
-export const decodeUtf8 = (bytes: Bytes): string => isAscii(bytes) ? bytes : arrayOf(bytes).toString('utf8')
+export const decodeUtf8 = (bytes: Bytes): string => (isAscii(bytes) ? bytes : arrayOf(bytes).toString('utf8'))

@@ -21,7 +21,7 @@ function dayIn(year: number, day: string): number {
   if (day.startsWith('M')) {
     const [month = 1, week = 1, weekday = 0] = day.slice(1).split('.').map(Number)
     const first = epochDay(year, month, 1)
-    const days = ((weekday - first - 4) % 7 + 7) % 7 + 7 * (week - 1)
+    const days = ((((weekday - first - 4) % 7) + 7) % 7) + 7 * (week - 1)
     return first + (days < daysInMonth(year, month) ? days : days - 7)
   }
   if (!day.startsWith('J')) return epochDay(year, 1, 1) + Number(day)
@@ -40,7 +40,8 @@ function ruleOffsets(rule: string): Offsets | undefined {
   return instant => {
     const { year } = dateOfEpochDay(Math.floor(instant / secondsPerDay))
     if (!years.has(year)) {
-      const at = (day: string, time: string, offset: number): number => dayIn(year, day) * secondsPerDay + secondsOf(time) - offset
+      const at = (day: string, time: string, offset: number): number =>
+        dayIn(year, day) * secondsPerDay + secondsOf(time) - offset
       years.set(year, [at(startDay, startTime, standard), at(endDay, endTime, summer)])
     }
     const [start, end] = years.get(year)!
@@ -48,7 +49,11 @@ function ruleOffsets(rule: string): Offsets | undefined {
   }
 }
 
-interface Block { readonly changesAt: number[]; readonly offsets: number[]; readonly end: number }
+interface Block {
+  readonly changesAt: number[]
+  readonly offsets: number[]
+  readonly end: number
+}
 
 /** `offsets[n]` applies before change `n`. @throws RangeError */
 function readBlock(file: DataView, start: number, timeBytes: 4 | 8): Block {
@@ -81,8 +86,8 @@ export function zoneFileOffsets(bytes: Buffer): Offsets | undefined {
   const later = ruleOffsets(bytes.toString('latin1', end).trim())
   return instant => {
     let low = 0
-    for (let high = changesAt.length; low < high;) {
-      const middle = low + high >>> 1
+    for (let high = changesAt.length; low < high; ) {
+      const middle = (low + high) >>> 1
       if (changesAt[middle]! <= instant) low = middle + 1
       else high = middle
     }

@@ -20,18 +20,24 @@ export interface Asked<T> {
 
 /** Requests data from PD. Never rejects. */
 export async function ask<P extends keyof Answers>(
-  path: P, parameters: Parameters, method: keyof typeof answerMsMax = 'GET',
+  path: P,
+  parameters: Parameters,
+  method: keyof typeof answerMsMax = 'GET',
 ): Promise<Asked<Answers[P]>> {
   const token = sessionStorage.getItem(tokenItem)
   const query = new URLSearchParams(Object.entries(parameters).map(([name, value]) => [name, String(value)]))
   try {
     const response = await fetch(urlOf(`api/${path}?${String(query)}`), {
-      method, headers: token === null ? {} : { authorization: `Bearer ${token}` }, signal: AbortSignal.timeout(answerMsMax[method]),
+      method,
+      headers: token === null ? {} : { authorization: `Bearer ${token}` },
+      signal: AbortSignal.timeout(answerMsMax[method]),
     })
     // A reverse proxy reports a PD that is down in its own format.
-    if (response.headers.get('content-type')?.includes('json') !== true) throw new Error(`HTTP status ${response.status}`)
+    if (response.headers.get('content-type')?.includes('json') !== true)
+      throw new Error(`HTTP status ${response.status}`)
     const body: unknown = await response.json()
-    return response.ok ? { value: body as Answers[P], receivedAtMs: Date.now() }
+    return response.ok
+      ? { value: body as Answers[P], receivedAtMs: Date.now() }
       : { failure: { code: response.status, text: (body as { error: string }).error } }
   } catch (error) {
     return { failure: { code: 0, text: `PD is not responding (${(error as Error).message})` } }
@@ -42,7 +48,11 @@ export async function ask<P extends keyof Answers>(
  * A hook that returns the last response, and keeps it after a failure. It fetches again when the parameters or `version` change, one
  * request at a time.
  */
-export function useAnswer<P extends keyof Answers>(path: P, parameters: Parameters, version: unknown): Asked<Answers[P]> {
+export function useAnswer<P extends keyof Answers>(
+  path: P,
+  parameters: Parameters,
+  version: unknown,
+): Asked<Answers[P]> {
   const question = JSON.stringify([parameters, version])
   const [last, setLast] = useState<Asked<Answers[P]> & { readonly question?: string }>({})
   const isAsking = useRef(false)
@@ -51,7 +61,11 @@ export function useAnswer<P extends keyof Answers>(path: P, parameters: Paramete
     isAsking.current = true
     void ask(path, parameters).then(asked => {
       isAsking.current = false
-      setLast(({ value, receivedAtMs = 0 }) => ({ ...(value !== undefined && { value, receivedAtMs }), ...asked, question }))
+      setLast(({ value, receivedAtMs = 0 }) => ({
+        ...(value !== undefined && { value, receivedAtMs }),
+        ...asked,
+        question,
+      }))
     })
   }, [question, last])
   return last
@@ -61,7 +75,9 @@ export function useAnswer<P extends keyof Answers>(path: P, parameters: Paramete
 export function useTicks(everyMs: number): number {
   const [ticks, setTicks] = useState(0)
   useEffect(() => {
-    const tick = (): void => { if (!document.hidden) setTicks(count => count + 1) }
+    const tick = (): void => {
+      if (!document.hidden) setTicks(count => count + 1)
+    }
     const timer = setInterval(tick, everyMs)
     document.addEventListener('visibilitychange', tick)
     return () => {

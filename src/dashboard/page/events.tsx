@@ -15,10 +15,12 @@ function changesOf(before: Overview, now: Overview): string[] {
   for (const { storeId, condition, leaders } of now.stores) {
     const old = known.get(storeId) ?? { condition: 'new', leaders }
     if (old.condition !== condition) texts.push(`store ${storeId}: ${old.condition} → ${condition}`)
-    if (old.leaders !== leaders) moves.push(`store ${storeId} ${leaders > old.leaders ? '+' : '−'}${Math.abs(leaders - old.leaders)}`)
+    if (old.leaders !== leaders)
+      moves.push(`store ${storeId} ${leaders > old.leaders ? '+' : '−'}${Math.abs(leaders - old.leaders)}`)
   }
   if (before.regions !== now.regions) texts.push(`regions: ${before.regions} → ${now.regions}`)
-  if (moves.length > 0) texts.push(`leaders: ${moves.length > storesMax ? `changes on ${moves.length} stores` : moves.join(', ')}`)
+  if (moves.length > 0)
+    texts.push(`leaders: ${moves.length > storesMax ? `changes on ${moves.length} stores` : moves.join(', ')}`)
   if (before.problemCount > 0 && now.problemCount === 0) texts.push('the cluster is healthy again')
   return texts
 }
@@ -35,11 +37,24 @@ export function Events() {
   const done = playground?.notes ?? []
   const notes = [...done, ...seen].sort((left, right) => left.atMs - right.atMs).reverse()
   return (
-    <Panel id="events" title="Events" width="third"
-      help="Changes since this page was opened. Playground actions are in bold.">
-      {notes.length === 0 ? <p class="empty">No events yet.</p> : <ol class="notes" tabIndex={0} aria-label="Events">
-        {notes.map(note => <li><time>{clockText(note.atMs)}</time>{done.includes(note) ? <b>{note.text}</b> : note.text}</li>)}
-      </ol>}
+    <Panel
+      id="events"
+      title="Events"
+      width="third"
+      help="Changes since this page was opened. Playground actions are in bold."
+    >
+      {notes.length === 0 ? (
+        <p class="empty">No events yet.</p>
+      ) : (
+        <ol class="notes" tabIndex={0} aria-label="Events">
+          {notes.map(note => (
+            <li>
+              <time>{clockText(note.atMs)}</time>
+              {done.includes(note) ? <b>{note.text}</b> : note.text}
+            </li>
+          ))}
+        </ol>
+      )}
     </Panel>
   )
 }

@@ -6,37 +6,77 @@ import type { Subject } from './parts.js'
 import { RegionState } from './search.js'
 import { ActionButton } from './topology.js'
 
-const List = ({ texts }: { readonly texts: readonly string[] }) => <ul>{texts.map(text => <li>{printable(text)}</li>)}</ul>
+const List = ({ texts }: { readonly texts: readonly string[] }) => (
+  <ul>
+    {texts.map(text => (
+      <li>{printable(text)}</li>
+    ))}
+  </ul>
+)
 
 /** Shows the output of `karst ctl explain`, as of the moment at which the panel was opened. */
 export function Explanation({ subject, name }: Subject) {
   const { explain, playground } = usePage()
   const { value, failure } = useAnswer('explain', { subject, name }, 0)
   const dialog = useRef<HTMLDialogElement>(null)
-  useLayoutEffect(() => { dialog.current!.showModal() }, [])
-  const close = (): void => { dialog.current!.close() }
+  useLayoutEffect(() => {
+    dialog.current!.showModal()
+  }, [])
+  const close = (): void => {
+    dialog.current!.close()
+  }
   return (
-    <dialog ref={dialog} aria-labelledby="explained" onClose={() => explain(undefined)}
-      onClick={event => event.target === dialog.current && close()}>
+    <dialog
+      ref={dialog}
+      aria-labelledby="explained"
+      onClose={() => explain(undefined)}
+      onClick={event => event.target === dialog.current && close()}
+    >
       <article>
-        <header><h2 id="explained">{subject} {printable(String(name))}</h2><button onClick={close}>Close</button></header>
+        <header>
+          <h2 id="explained">
+            {subject} {printable(String(name))}
+          </h2>
+          <button onClick={close}>Close</button>
+        </header>
         {failure && <p>{failure.text}</p>}
-        {value?.range && <p><Keys of={value.range} /></p>}
+        {value?.range && (
+          <p>
+            <Keys of={value.range} />
+          </p>
+        )}
         {value?.range && <RegionState search={{ kind: 'region', key: name }} />}
-        {value?.range && playground && <div class="actions" onClick={close}>
-          <ActionButton action="split" id={Number(name)} text="Split here" />
-          <ActionButton action="scatter" id={Number(name)} text="Scatter here" />
-        </div>}
-        {value && <>
-          <List texts={value.facts} />
-          {value.obstacles.length > 0 && <><h3>Why it cannot be drained</h3><List texts={value.obstacles} /></>}
-          {value.decisions.length > 0 && <h3>Decisions</h3>}
-          {value.decisions.map(({ scheduler, msAgo, text, rejected }) => <div class="decision">
-            <p class="muted">{scheduler}, {agoText(msAgo)}</p>
-            <p>{printable(text)}</p>
-            <List texts={rejected.map(({ regionId, reason }) => `rejected${regionId === 0 ? '' : ` region ${regionId}`}: ${reason}`)} />
-          </div>)}
-        </>}
+        {value?.range && playground && (
+          <div class="actions" onClick={close}>
+            <ActionButton action="split" id={Number(name)} text="Split here" />
+            <ActionButton action="scatter" id={Number(name)} text="Scatter here" />
+          </div>
+        )}
+        {value && (
+          <>
+            <List texts={value.facts} />
+            {value.obstacles.length > 0 && (
+              <>
+                <h3>Why it cannot be drained</h3>
+                <List texts={value.obstacles} />
+              </>
+            )}
+            {value.decisions.length > 0 && <h3>Decisions</h3>}
+            {value.decisions.map(({ scheduler, msAgo, text, rejected }) => (
+              <div class="decision">
+                <p class="muted">
+                  {scheduler}, {agoText(msAgo)}
+                </p>
+                <p>{printable(text)}</p>
+                <List
+                  texts={rejected.map(
+                    ({ regionId, reason }) => `rejected${regionId === 0 ? '' : ` region ${regionId}`}: ${reason}`,
+                  )}
+                />
+              </div>
+            ))}
+          </>
+        )}
       </article>
     </dialog>
   )

@@ -23,22 +23,42 @@ const unauthorized = 401
 /** Added to `refreshMs`, so that PD's cached response has expired by the next request. */
 const slackMs = 500
 const sections = {
-  health: 'Health', heat: 'Heat', topology: 'Nodes', zones: 'Zones', search: 'Find', latency: 'Requests', stores: 'Stores',
-  operators: 'Operators', locks: 'Locks',
+  health: 'Health',
+  heat: 'Heat',
+  topology: 'Nodes',
+  zones: 'Zones',
+  search: 'Find',
+  latency: 'Requests',
+  stores: 'Stores',
+  operators: 'Operators',
+  locks: 'Locks',
 }
-const periods = [[300, '5 min'], [900, '15 min'], [3_600, '1 h']] as const
+const periods = [
+  [300, '5 min'],
+  [900, '15 min'],
+  [3_600, '1 h'],
+] as const
 
 /** The colour theme: the system's, until the user chooses one. */
 function useTheme(): readonly [isDark: boolean, toggle: () => void] {
   const [system] = useState(() => matchMedia('(prefers-color-scheme: dark)'))
   const wanted = (): string => localStorage.getItem(themeItem) ?? (system.matches ? 'dark' : 'light')
   const [theme, setTheme] = useState(wanted)
-  useEffect(() => { system.onchange = () => { setTheme(wanted()) } }, [])
-  useLayoutEffect(() => { document.documentElement.dataset.theme = theme }, [theme])
-  return [theme === 'dark', () => {
-    localStorage.setItem(themeItem, theme === 'dark' ? 'light' : 'dark')
-    setTheme(wanted())
-  }]
+  useEffect(() => {
+    system.onchange = () => {
+      setTheme(wanted())
+    }
+  }, [])
+  useLayoutEffect(() => {
+    document.documentElement.dataset.theme = theme
+  }, [theme])
+  return [
+    theme === 'dark',
+    () => {
+      localStorage.setItem(themeItem, theme === 'dark' ? 'light' : 'dark')
+      setTheme(wanted())
+    },
+  ]
 }
 
 function TokenForm({ why }: { readonly why: string }) {
@@ -49,7 +69,9 @@ function TokenForm({ why }: { readonly why: string }) {
   return (
     <form class="panel" onSubmit={onSubmit}>
       <p>Access denied: {why}.</p>
-      <label>Token <input type="password" required pattern="[ -~]+" autocomplete="current-password" /></label>
+      <label>
+        Token <input type="password" required pattern="[ -~]+" autocomplete="current-password" />
+      </label>
       <button class="primary">Open</button>
     </form>
   )
@@ -60,30 +82,61 @@ function subjectOf(text: string | null): Subject | undefined {
   return subject === undefined ? undefined : { subject: subject as Subject['subject'], name }
 }
 
-function Panels({ isStale, ...shown }: Pick<Page, 'overview' | 'isDark' | 'seconds' | 'route'> & { readonly isStale: boolean }) {
-  const { route, route: { path } } = shown
+function Panels({
+  isStale,
+  ...shown
+}: Pick<Page, 'overview' | 'isDark' | 'seconds' | 'route'> & { readonly isStale: boolean }) {
+  const {
+    route,
+    route: { path },
+  } = shown
   const subject = subjectOf(route.query.get('explain'))
-  const explain = (next: Subject | undefined): void => { route.set({ explain: next && `${next.subject}/${next.name}` }) }
+  const explain = (next: Subject | undefined): void => {
+    route.set({ explain: next && `${next.subject}/${next.name}` })
+  }
   const [, role, name = ''] = /^(store|pd)\/(.+)$/.exec(path) ?? []
   // Scroll to the URL's fragment here, because the panels do not exist yet when the browser looks for it.
-  useLayoutEffect(() => { (document.getElementById(path) ?? document.body).scrollIntoView() }, [path, isStale])
+  useLayoutEffect(() => {
+    ;(document.getElementById(path) ?? document.body).scrollIntoView()
+  }, [path, isStale])
   const [acted, setActed] = useState({ count: 0, refusal: '' })
   const [isPlayground, setPlayground] = useState(true)
   const { value: playground } = useAnswer('playground', {}, isPlayground && [shown.overview.atMs, acted.count])
-  useEffect(() => { setPlayground(playground !== null) }, [playground])
+  useEffect(() => {
+    setPlayground(playground !== null)
+  }, [playground])
   const act = async (action: Action): Promise<void> => {
     const { failure } = await ask('playground', { ...action }, 'POST')
     setActed(({ count }) => ({ count: count + 1, refusal: failure?.text ?? '' }))
   }
   return (
     <PageContext.Provider value={{ ...shown, playground: playground ?? null, explain, act }}>
-      {role !== undefined ? <NodePage key={path} role={role as 'store' | 'pd'} name={name} /> : <>
-        <Summary /><Heat /><Hottest /><Topology /><Events /><Zones /><Search /><Regions />
-        <Charts /><Nodes /><Stores /><Operators /><Locks /><Slowest />
-      </>}
+      {role !== undefined ? (
+        <NodePage key={path} role={role as 'store' | 'pd'} name={name} />
+      ) : (
+        <>
+          <Summary />
+          <Heat />
+          <Hottest />
+          <Topology />
+          <Events />
+          <Zones />
+          <Search />
+          <Regions />
+          <Charts />
+          <Nodes />
+          <Stores />
+          <Operators />
+          <Locks />
+          <Slowest />
+        </>
+      )}
       {subject && !isStale && <Explanation key={route.query.get('explain')} {...subject} />}
-      {acted.refusal !== '' &&
-        <p class="toast bad" role="alert">{acted.refusal} <button onClick={() => setActed({ ...acted, refusal: '' })}>Close</button></p>}
+      {acted.refusal !== '' && (
+        <p class="toast bad" role="alert">
+          {acted.refusal} <button onClick={() => setActed({ ...acted, refusal: '' })}>Close</button>
+        </p>
+      )}
     </PageContext.Provider>
   )
 }
@@ -102,7 +155,11 @@ const NoData = ({ reason, last }: { readonly reason: string; readonly last: Over
   <section id="no-data" class="panel bad" role="alert">
     <h2>No current data</h2>
     <p>{reason}.</p>
-    {last && <p>At {clockText(last.atMs)}, when PD last responded, the state was: {verdictOf(last)}. The page keeps trying.</p>}
+    {last && (
+      <p>
+        At {clockText(last.atMs)}, when PD last responded, the state was: {verdictOf(last)}. The page keeps trying.
+      </p>
+    )}
     <CutZones />
   </section>
 )
@@ -118,25 +175,61 @@ function App() {
   const staleReason = failure?.text ?? (isOverdue ? 'Waiting for PD to respond' : undefined)
   const isStale = staleReason !== undefined
   const state = isStale ? 'No data' : overview && verdictOf(overview)
-  useEffect(() => { if (overview !== undefined) setRefreshMs(overview.refreshMs) }, [overview])
-  useEffect(() => { document.title = state === undefined || state === 'Healthy' ? 'karst' : `karst: ${state.toLowerCase()}` }, [state])
-  return <>
-    <header class="top">
-      <h1><img src={urlOf('icon.svg')} alt="" />karst</h1>
-      <nav aria-label="Panels">{overview && Object.entries(sections).map(([id, name]) =>
-        (id !== 'zones' || zonesOf(overview).length > 1) &&
-        <a href={route.href(id)} onClick={() => document.getElementById(id)?.scrollIntoView()}>{name}</a>)}</nav>
-      <div class="tools">
-        {overview && <span class="muted">cluster {overview.clusterId}</span>}
-        <Choice label="Period" options={periods} value={seconds} onChange={next => route.set({ seconds: next, zoom: undefined })} />
-        <button onClick={toggleTheme}>{isDark ? 'Light' : 'Dark'}</button>
-      </div>
-    </header>
-    {failure?.code === unauthorized ? <main><TokenForm why={failure.text} /></main> : <>
-      {isStale && <main><NoData reason={staleReason} last={overview} /></main>}
-      {overview && <main hidden={isStale}><Panels {...{ overview, isDark, seconds, route, isStale }} /></main>}
-    </>}
-  </>
+  useEffect(() => {
+    if (overview !== undefined) setRefreshMs(overview.refreshMs)
+  }, [overview])
+  useEffect(() => {
+    document.title = state === undefined || state === 'Healthy' ? 'karst' : `karst: ${state.toLowerCase()}`
+  }, [state])
+  return (
+    <>
+      <header class="top">
+        <h1>
+          <img src={urlOf('icon.svg')} alt="" />
+          karst
+        </h1>
+        <nav aria-label="Panels">
+          {overview &&
+            Object.entries(sections).map(
+              ([id, name]) =>
+                (id !== 'zones' || zonesOf(overview).length > 1) && (
+                  <a href={route.href(id)} onClick={() => document.getElementById(id)?.scrollIntoView()}>
+                    {name}
+                  </a>
+                ),
+            )}
+        </nav>
+        <div class="tools">
+          {overview && <span class="muted">cluster {overview.clusterId}</span>}
+          <Choice
+            label="Period"
+            options={periods}
+            value={seconds}
+            onChange={next => route.set({ seconds: next, zoom: undefined })}
+          />
+          <button onClick={toggleTheme}>{isDark ? 'Light' : 'Dark'}</button>
+        </div>
+      </header>
+      {failure?.code === unauthorized ? (
+        <main>
+          <TokenForm why={failure.text} />
+        </main>
+      ) : (
+        <>
+          {isStale && (
+            <main>
+              <NoData reason={staleReason} last={overview} />
+            </main>
+          )}
+          {overview && (
+            <main hidden={isStale}>
+              <Panels {...{ overview, isDark, seconds, route, isStale }} />
+            </main>
+          )}
+        </>
+      )}
+    </>
+  )
 }
 
 for (const type of ['keydown', 'pointerdown']) document.addEventListener(type, closeHelp)

@@ -7,7 +7,10 @@ import type { Action, KeyLabel, Overview, PlaygroundState, RangeLabel } from '..
 import { labelText, rangeText } from '../format.js'
 import type { Route } from './route.js'
 
-export interface Subject { readonly subject: 'region' | 'store' | 'scheduler'; readonly name: string | number }
+export interface Subject {
+  readonly subject: 'region' | 'store' | 'scheduler'
+  readonly name: string | number
+}
 
 export interface Page {
   readonly overview: Overview
@@ -26,7 +29,8 @@ export const usePage = (): Page => useContext(PageContext)!
 /** The stores' colours. Red is near the end, because on this page it signals a problem. */
 const palette = [0, 3, 1, 6, 5, 4, 7, 8, 2, 9].map(at => schemeObservable10[at]!)
 export const colourAt = (index: number): string => palette[index % palette.length] ?? 'transparent'
-export const colourOf = ({ stores }: Overview, storeId: number): string => colourAt(stores.findIndex(one => one.storeId === storeId))
+export const colourOf = ({ stores }: Overview, storeId: number): string =>
+  colourAt(stores.findIndex(one => one.storeId === storeId))
 
 export const clockText = (ms: number): string => new Date(ms).toTimeString().substring(0, 8)
 
@@ -46,7 +50,10 @@ export const Panel = ({ id, title, help, width, isLinked = true, tools, children
   <section id={id} class={`panel ${width ?? ''}`} aria-labelledby={`${id}-title`}>
     <header>
       <h2 id={`${id}-title`}>{isLinked ? <a href={usePage().route.href(id)}>{title}</a> : title}</h2>
-      <details class="help"><summary aria-label={`About: ${title}`}>?</summary><p>{help}</p></details>
+      <details class="help">
+        <summary aria-label={`About: ${title}`}>?</summary>
+        <p>{help}</p>
+      </details>
       <div class="tools">{tools}</div>
     </header>
     {children}
@@ -64,13 +71,30 @@ interface TableProps {
 export function Table({ label, head, rows, empty }: TableProps) {
   if (rows.length === 0) return <p class="empty">{empty}</p>
   const nameOf = (at: number): string => head[at]!.replace('#', '')
-  const classOf = (at: number): string => head[at]!.startsWith('#') ? 'number' : ''
+  const classOf = (at: number): string => (head[at]!.startsWith('#') ? 'number' : '')
   return (
     <div class="scroll" tabIndex={0} role="group" aria-label={label}>
       <table>
-        <thead><tr>{head.map((_, at) => <th scope="col" class={classOf(at)}>{nameOf(at)}</th>)}</tr></thead>
-        <tbody>{rows.map(cells => <tr>{cells.map((cell, at) =>
-          <td class={cell === '–' ? `${classOf(at)} unknown` : classOf(at)} data-label={nameOf(at)}>{cell}</td>)}</tr>)}</tbody>
+        <thead>
+          <tr>
+            {head.map((_, at) => (
+              <th scope="col" class={classOf(at)}>
+                {nameOf(at)}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(cells => (
+            <tr>
+              {cells.map((cell, at) => (
+                <td class={cell === '–' ? `${classOf(at)} unknown` : classOf(at)} data-label={nameOf(at)}>
+                  {cell}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
       </table>
     </div>
   )
@@ -86,7 +110,11 @@ interface ChoiceProps<T> {
 export function Choice<T>({ label, options, value, onChange }: ChoiceProps<T>) {
   return (
     <div class="choice" role="group" aria-label={label}>
-      {options.map(([one, text]) => <button aria-pressed={one === value} onClick={() => onChange(one)}>{text}</button>)}
+      {options.map(([one, text]) => (
+        <button aria-pressed={one === value} onClick={() => onChange(one)}>
+          {text}
+        </button>
+      ))}
     </div>
   )
 }
@@ -98,27 +126,52 @@ export function Link({ subject, name, text }: Subject & { readonly text?: string
   const { explain, overview, route } = usePage()
   if (subject === 'store' && text === undefined) {
     const href = route.href(`store/${name}`, { explain: undefined })
-    return <a class="link" href={href}><Swatch colour={colourOf(overview, Number(name))} />store {name}</a>
+    return (
+      <a class="link" href={href}>
+        <Swatch colour={colourOf(overview, Number(name))} />
+        store {name}
+      </a>
+    )
   }
   const label = text ?? (subject === 'scheduler' ? name : `${subject} ${name}`)
-  return <button class="link" onClick={() => explain({ subject, name })}>{label}</button>
+  return (
+    <button class="link" onClick={() => explain({ subject, name })}>
+      {label}
+    </button>
+  )
 }
 
-interface FigureProps { readonly name: string; readonly value: string | number; readonly note: string; readonly tone?: string | false }
+interface FigureProps {
+  readonly name: string
+  readonly value: string | number
+  readonly note: string
+  readonly tone?: string | false
+}
 
-export const Figure = ({ name, value, note, tone }: FigureProps) =>
-  <div class={tone || ''}><dt>{name}</dt><dd><b>{value}</b> <span class="muted">{note}</span></dd></div>
+export const Figure = ({ name, value, note, tone }: FigureProps) => (
+  <div class={tone || ''}>
+    <dt>{name}</dt>
+    <dd>
+      <b>{value}</b> <span class="muted">{note}</span>
+    </dd>
+  </div>
+)
 
 const tones = {
-  good: ['up', 'done', 'leader', 'available'], plain: ['voter', 'running', 'follower'],
+  good: ['up', 'done', 'leader', 'available'],
+  plain: ['voter', 'running', 'follower'],
   bad: ['no answer', 'disconnected', 'down', 'disk full', 'unavailable', 'missing', 'cut off'],
 }
-export const toneOf = (word: string): string => Object.entries(tones).find(([, words]) => words.includes(word))?.[0] ?? 'warn'
+export const toneOf = (word: string): string =>
+  Object.entries(tones).find(([, words]) => words.includes(word))?.[0] ?? 'warn'
 export const Badge = ({ word }: { readonly word: string }) => <span class={`badge ${toneOf(word)}`}>{word}</span>
 
 /** A bar that is drawn beside its number. */
-export const Bar = ({ share, colour }: { readonly share: number; readonly colour?: string }) =>
-  <span class="bar"><i style={{ width: `${100 * Math.min(1, share || 0)}%`, background: colour }} /></span>
+export const Bar = ({ share, colour }: { readonly share: number; readonly colour?: string }) => (
+  <span class="bar">
+    <i style={{ width: `${100 * Math.min(1, share || 0)}%`, background: colour }} />
+  </span>
+)
 
 export function Keys({ of }: { readonly of: KeyLabel | RangeLabel }) {
   const text = 'hex' in of ? labelText(of) : rangeText(of)

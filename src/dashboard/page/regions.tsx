@@ -4,9 +4,10 @@ import { plural } from '../format.js'
 import { useAnswer } from './data.js'
 import { colourOf, Keys, Link, Panel, usePage } from './parts.js'
 
-const help = 'All regions in key order, coloured by leader store; the stripes below are the other replicas. A ring marks a running '
-  + 'operator, and a dashed tile is unavailable. In a large cluster a tile represents many adjacent regions and has the colours of the '
-  + 'first; click to zoom in. Keyboard: arrows move, Enter opens.'
+const help =
+  'All regions in key order, coloured by leader store; the stripes below are the other replicas. A ring marks a running ' +
+  'operator, and a dashed tile is unavailable. In a large cluster a tile represents many adjacent regions and has the colours of the ' +
+  'first; click to zoom in. Keyboard: arrows move, Enter opens.'
 
 /** The most stores in the legend. With more, colours repeat. */
 const legendMax = 10
@@ -17,11 +18,15 @@ const steps: Record<string, number> = { ArrowLeft: -1, ArrowUp: -1, ArrowRight: 
 const isDown = ({ leader, isAvailable }: RegionTile): boolean => leader === 0 || isAvailable === false
 
 const tileText = ({ regionId, count, leader, stores, isAvailable }: RegionTile): string =>
-  `${count > 1 ? `${plural(count, 'region')}, the first is ` : ''}region ${regionId}, `
-  + `${leader === 0 ? 'no leader' : isAvailable === false ? 'unavailable' : `led by store ${leader}`}, on stores ${stores.join(', ')}`
+  `${count > 1 ? `${plural(count, 'region')}, the first is ` : ''}region ${regionId}, ` +
+  `${leader === 0 ? 'no leader' : isAvailable === false ? 'unavailable' : `led by store ${leader}`}, on stores ${stores.join(', ')}`
 
 export function Regions() {
-  const { overview, overview: { stores, operators }, explain } = usePage()
+  const {
+    overview,
+    overview: { stores, operators },
+    explain,
+  } = usePage()
   const [zooms, setZooms] = useState<readonly { readonly start: string; readonly end: string }[]>([])
   const [pointed, setPointed] = useState(0)
   const version = [Math.floor(overview.atMs / staleMsMax), stores.map(one => [one.leaders, one.regions, one.condition])]
@@ -40,23 +45,41 @@ export function Regions() {
     const all = (event.currentTarget as HTMLElement).querySelectorAll('button')
     all[current + steps[event.key]!]?.focus()
   }
-  const tools = <>
-    {stores.length <= legendMax && stores.map(one => <Link subject="store" name={one.storeId} />)}
-    {zooms.length > 0 && <button onClick={() => setZooms(zooms.slice(0, -1))}>Zoom out</button>}
-  </>
+  const tools = (
+    <>
+      {stores.length <= legendMax && stores.map(one => <Link subject="store" name={one.storeId} />)}
+      {zooms.length > 0 && <button onClick={() => setZooms(zooms.slice(0, -1))}>Zoom out</button>}
+    </>
+  )
   return (
     <Panel id="regions" title="Region map" help={help} tools={tools}>
       <div class="tiles" role="toolbar" aria-label="Regions" onKeyDown={onKeyDown}>
         {tiles.map((tile, at) => (
-          <button key={tile.regionId} class={isDown(tile) ? 'leaderless' : moving.has(tile.regionId) ? 'moving' : ''}
+          <button
+            key={tile.regionId}
+            class={isDown(tile) ? 'leaderless' : moving.has(tile.regionId) ? 'moving' : ''}
             style={{ backgroundColor: colourOf(overview, isDown(tile) ? 0 : tile.leader) }}
-            aria-label={tileText(tile)} tabIndex={at === current ? 0 : -1}
-            onClick={() => open(tile, rangeAt(at))} onFocus={() => setPointed(at)} onMouseEnter={() => setPointed(at)}>
-            {tile.stores.filter(id => id !== tile.leader).map(id => <i style={{ background: colourOf(overview, id) }} />)}
+            aria-label={tileText(tile)}
+            tabIndex={at === current ? 0 : -1}
+            onClick={() => open(tile, rangeAt(at))}
+            onFocus={() => setPointed(at)}
+            onMouseEnter={() => setPointed(at)}
+          >
+            {tile.stores
+              .filter(id => id !== tile.leader)
+              .map(id => (
+                <i style={{ background: colourOf(overview, id) }} />
+              ))}
           </button>
         ))}
       </div>
-      <footer>{current >= 0 && <p>{tileText(tiles[current]!)}: <Keys of={rangeAt(current)} /></p>}</footer>
+      <footer>
+        {current >= 0 && (
+          <p>
+            {tileText(tiles[current]!)}: <Keys of={rangeAt(current)} />
+          </p>
+        )}
+      </footer>
     </Panel>
   )
 }

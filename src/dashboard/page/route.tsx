@@ -29,7 +29,11 @@ function hrefOf(path: string, changes: Changes = {}): string {
 
 export function useRoute(): Route {
   const [hash, setHash] = useState(location.hash)
-  useEffect(() => { onhashchange = () => { setHash(location.hash) } }, [])
+  useEffect(() => {
+    onhashchange = () => {
+      setHash(location.hash)
+    }
+  }, [])
   const set = (changes: Changes): void => {
     history.replaceState(null, '', hrefOf(parse(location.hash).path, changes))
     setHash(location.hash)

@@ -4,13 +4,20 @@ import { bytesText, countText } from '../format.js'
 import { useAnswer } from './data.js'
 import { Badge, Keys, Link, Panel, Table, usePage } from './parts.js'
 
-const help = 'Finds the region that contains a key, and asks each replica for its state. Write other bytes as \\xff. TiDB keys are '
-  + 'written "table 45", "table 45 row 7" or "table 45 index 2". Clients of the standard ports use API V1 unless the cluster was '
-  + 'created with storage.api-version = 2. The size is the estimate in the region\'s last heartbeat.'
+const help =
+  'Finds the region that contains a key, and asks each replica for its state. Write other bytes as \\xff. TiDB keys are ' +
+  'written "table 45", "table 45 row 7" or "table 45 index 2". Clients of the standard ports use API V1 unless the cluster was ' +
+  "created with storage.api-version = 2. The size is the estimate in the region's last heartbeat."
 
 const kinds: Record<KeyKind, string> = {
-  raw: 'Raw key', txn: 'Transactional key', 'raw-v1': 'Raw key, API V1', 'txn-v1': 'Transactional key, API V1', tidb: 'TiDB, API V1',
-  'tidb-v2': 'TiDB, API V2', engine: 'Engine key in hex', region: 'Region id',
+  raw: 'Raw key',
+  txn: 'Transactional key',
+  'raw-v1': 'Raw key, API V1',
+  'txn-v1': 'Transactional key, API V1',
+  tidb: 'TiDB, API V1',
+  'tidb-v2': 'TiDB, API V2',
+  engine: 'Engine key in hex',
+  region: 'Region id',
 }
 
 export function Search() {
@@ -18,17 +25,37 @@ export function Search() {
   const given = Object.fromEntries([...route.query].filter(([name]) => ['key', 'kind', 'keyspace'].includes(name)))
   const onSubmit = (event: SubmitEvent): void => {
     event.preventDefault()
-    const { key, kind, keyspace } = Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Record<string, string>
+    const { key, kind, keyspace } = Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Record<
+      string,
+      string
+    >
     location.hash = route.href('search', { key, kind, keyspace: keyspace || undefined })
   }
   return (
     <Panel id="search" title="Find a key" help={help}>
       <form class="search" role="search" onSubmit={onSubmit} key={JSON.stringify(given)}>
         <select name="kind" aria-label="Kind of key">
-          {Object.entries(kinds).map(([kind, text]) => <option value={kind} ref={selectedIf(kind === given.kind)}>{text}</option>)}
+          {Object.entries(kinds).map(([kind, text]) => (
+            <option value={kind} ref={selectedIf(kind === given.kind)}>
+              {text}
+            </option>
+          ))}
         </select>
-        <input name="key" aria-label="Key" placeholder="user/42, or table 45 row 7" defaultValue={given.key ?? ''} autocapitalize="off" />
-        <input name="keyspace" aria-label="Keyspace" placeholder="keyspace" type="number" min={0} defaultValue={given.keyspace ?? ''} />
+        <input
+          name="key"
+          aria-label="Key"
+          placeholder="user/42, or table 45 row 7"
+          defaultValue={given.key ?? ''}
+          autocapitalize="off"
+        />
+        <input
+          name="keyspace"
+          aria-label="Keyspace"
+          placeholder="keyspace"
+          type="number"
+          min={0}
+          defaultValue={given.keyspace ?? ''}
+        />
         <button class="primary">Find</button>
       </form>
       {given.key !== undefined && <RegionState key={JSON.stringify(given)} search={given} />}
@@ -37,26 +64,49 @@ export function Search() {
 }
 
 /** Preselects an option of a drop-down list. A `selected` property would undo the viewer's choice at each refresh. */
-const selectedIf = (isSelected: boolean) => (option: HTMLOptionElement | null): void => {
-  if (option !== null && option.defaultSelected !== isSelected) option.defaultSelected = isSelected
-}
+const selectedIf =
+  (isSelected: boolean) =>
+  (option: HTMLOptionElement | null): void => {
+    if (option !== null && option.defaultSelected !== isSelected) option.defaultSelected = isSelected
+  }
 
 export function RegionState({ search }: { readonly search: Readonly<Record<string, string | number>> }) {
   const { value, failure } = useAnswer('locate', search, usePage().overview.atMs)
-  if (failure !== undefined) return <p class="empty" role="status">{failure.text}</p>
+  if (failure !== undefined)
+    return (
+      <p class="empty" role="status">
+        {failure.text}
+      </p>
+    )
   return value === undefined ? <p class="empty">Asking the replicas…</p> : <Replicas region={value} />
 }
 
-const Replicas = ({ region }: { readonly region: Located }) => <>
-  <p class="located">
-    {region.key && <span><Keys of={region.key} /> is in <Link subject="region" name={region.regionId} /></span>}
-    <Badge word={region.isAvailable ? 'available' : 'unavailable'} />
-    <span>about {bytesText(region.approximateBytes)}, {countText(region.approximateKeys)} keys</span>
-    {region.key && <Keys of={region} />}
-  </p>
-  <Table label="Replicas" empty="No replicas." head={['Store', 'State', 'Role', '#Term', '#Committed', '#Applied']}
-    rows={region.replicas.map(({ storeId, state, role, raft }) => [
-      <Link subject="store" name={storeId} />, <Badge word={state} />, role,
-      raft?.term ?? '–', raft?.committed ?? '–', raft?.applied ?? '–',
-    ])} />
-</>
+const Replicas = ({ region }: { readonly region: Located }) => (
+  <>
+    <p class="located">
+      {region.key && (
+        <span>
+          <Keys of={region.key} /> is in <Link subject="region" name={region.regionId} />
+        </span>
+      )}
+      <Badge word={region.isAvailable ? 'available' : 'unavailable'} />
+      <span>
+        about {bytesText(region.approximateBytes)}, {countText(region.approximateKeys)} keys
+      </span>
+      {region.key && <Keys of={region} />}
+    </p>
+    <Table
+      label="Replicas"
+      empty="No replicas."
+      head={['Store', 'State', 'Role', '#Term', '#Committed', '#Applied']}
+      rows={region.replicas.map(({ storeId, state, role, raft }) => [
+        <Link subject="store" name={storeId} />,
+        <Badge word={state} />,
+        role,
+        raft?.term ?? '–',
+        raft?.committed ?? '–',
+        raft?.applied ?? '–',
+      ])}
+    />
+  </>
+)

@@ -5,22 +5,49 @@ const tones = { Healthy: 'good', Degraded: 'warn', Outage: 'bad' }
 
 /** The summary panel. Its height is constant, so that a new problem does not move the buttons below it. */
 export function Summary() {
-  const { overview, overview: { stores, causes }, playground } = usePage()
+  const {
+    overview,
+    overview: { stores, causes },
+    playground,
+  } = usePage()
   const verdict = verdictOf(overview)
-  return <>
-    {playground && <p class="scene">
-      {playground.scene === '' ? <><b>Playground</b> Inject faults with the buttons. For a workload, start with <code>--demo</code>.</>
-        : <><b>Demo</b> {playground.scene}</>}
-    </p>}
-    <section id="health" class={`panel third ${tones[verdict]}`} aria-label="Health">
-      <h2 aria-live="polite">{verdict}</h2>
-      {causes.length === 0 ? <p>{stores.length === 0 ? 'PD is waiting for stores.' : 'All stores and regions are healthy.'}</p>
-        : <ol tabIndex={0} aria-label="Problems, worst first">{causes.map(({ text, regionIds }) => <li>
-          {printable(text)}{regionIds.length > 0 && <>, such as <Link subject="region" name={regionIds[0]!} /></>}
-        </li>)}</ol>}
-    </section>
-    <Figures />
-  </>
+  return (
+    <>
+      {playground && (
+        <p class="scene">
+          {playground.scene === '' ? (
+            <>
+              <b>Playground</b> Inject faults with the buttons. For a workload, start with <code>--demo</code>.
+            </>
+          ) : (
+            <>
+              <b>Demo</b> {playground.scene}
+            </>
+          )}
+        </p>
+      )}
+      <section id="health" class={`panel third ${tones[verdict]}`} aria-label="Health">
+        <h2 aria-live="polite">{verdict}</h2>
+        {causes.length === 0 ? (
+          <p>{stores.length === 0 ? 'PD is waiting for stores.' : 'All stores and regions are healthy.'}</p>
+        ) : (
+          <ol tabIndex={0} aria-label="Problems, worst first">
+            {causes.map(({ text, regionIds }) => (
+              <li>
+                {printable(text)}
+                {regionIds.length > 0 && (
+                  <>
+                    , such as <Link subject="region" name={regionIds[0]!} />
+                  </>
+                )}
+              </li>
+            ))}
+          </ol>
+        )}
+      </section>
+      <Figures />
+    </>
+  )
 }
 
 function Figures() {
@@ -31,15 +58,41 @@ function Figures() {
   const isMostlyFailing = failed !== null && failed > latest.readsOk! + latest.writesOk!
   return (
     <dl id="figures" class="panel wide figures">
-      <Figure name="Stores" value={serving} note={`of ${stores.length} respond`} tone={serving < stores.length && 'warn'} />
+      <Figure
+        name="Stores"
+        value={serving}
+        note={`of ${stores.length} respond`}
+        tone={serving < stores.length && 'warn'}
+      />
       <Figure name="Regions" value={regions.toLocaleString('en')} note={`${bytesText(bytes)} stored`} />
-      <Figure name="Unavailable" value={countText(unavailableRegions)} note="regions" tone={unavailableRegions > 0 && 'bad'} />
-      <Figure name="Under-replicated" value={countText(underReplicatedRegions)} note="regions"
-        tone={underReplicatedRegions > 0 && 'warn'} />
-      <Figure name="Successful reads/s" value={countText(latest.readsOk)} note={`p99 ${durationText(latest.readOkP99)}`} />
-      <Figure name="Successful writes/s" value={countText(latest.writesOk)} note={`p99 ${durationText(latest.writeOkP99)}`} />
-      <Figure name="Failed requests/s" value={countText(failed)} tone={isMostlyFailing && 'bad'}
-        note={`${countText(latest.readsFailed)} reads, ${countText(latest.writesFailed)} writes`} />
+      <Figure
+        name="Unavailable"
+        value={countText(unavailableRegions)}
+        note="regions"
+        tone={unavailableRegions > 0 && 'bad'}
+      />
+      <Figure
+        name="Under-replicated"
+        value={countText(underReplicatedRegions)}
+        note="regions"
+        tone={underReplicatedRegions > 0 && 'warn'}
+      />
+      <Figure
+        name="Successful reads/s"
+        value={countText(latest.readsOk)}
+        note={`p99 ${durationText(latest.readOkP99)}`}
+      />
+      <Figure
+        name="Successful writes/s"
+        value={countText(latest.writesOk)}
+        note={`p99 ${durationText(latest.writeOkP99)}`}
+      />
+      <Figure
+        name="Failed requests/s"
+        value={countText(failed)}
+        tone={isMostlyFailing && 'bad'}
+        note={`${countText(latest.readsFailed)} reads, ${countText(latest.writesFailed)} writes`}
+      />
       <Figure name="Operators" value={operatorsRunning} note="running" />
     </dl>
   )

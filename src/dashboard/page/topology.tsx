@@ -3,13 +3,17 @@ import type { Action, Fault, StoreRow } from '../api.js'
 import { isSilent, leadersOf, nodeRows, plural, printable } from '../format.js'
 import { Badge, Bar, colourOf, Link, Panel, toneOf, usePage } from './parts.js'
 
-const help = 'PD members, and stores by zone and node. Each has its own page. "No answer" means that the last probe failed. PD marks '
-  + 'a store disconnected when its heartbeats stop, and replaces its replicas once it is down. Playground buttons inject real faults.'
+const help =
+  'PD members, and stores by zone and node. Each has its own page. "No answer" means that the last probe failed. PD marks ' +
+  'a store disconnected when its heartbeats stop, and replaces its replicas once it is down. Playground buttons inject real faults.'
 
 /** With more stores than this, the topology shows only their names. */
 const cardsMax = 32
 const words: Record<Fault, readonly [cause: string, heal: string]> = {
-  kill: ['Kill', 'Restart'], pause: ['Pause', 'Resume'], slow: ['Slow disk', 'Repair disk'], cut: ['Cut off', 'Reconnect'],
+  kill: ['Kill', 'Restart'],
+  pause: ['Pause', 'Resume'],
+  slow: ['Slow disk', 'Repair disk'],
+  cut: ['Cut off', 'Reconnect'],
 }
 
 function grouped(stores: readonly StoreRow[], by: (store: StoreRow) => string): [string, StoreRow[]][] {
@@ -19,25 +23,48 @@ function grouped(stores: readonly StoreRow[], by: (store: StoreRow) => string): 
 }
 
 export function Topology() {
-  const { overview, overview: { members, stores }, route } = usePage()
+  const {
+    overview,
+    overview: { members, stores },
+    route,
+  } = usePage()
   const nodes = new Map(nodeRows(overview).flatMap(node => node.stores.map(store => [store, node])))
-  const hostOf = (store: StoreRow): string => nodes.get(store)?.name ?? store.labels.host ?? store.address.replace(/:\d+$/, '')
+  const hostOf = (store: StoreRow): string =>
+    nodes.get(store)?.name ?? store.labels.host ?? store.address.replace(/:\d+$/, '')
   return (
     <Panel id="topology" title="Topology" help={help} width="wide">
       <ul class="members">
-        {members.map(({ name, address, role, answers }) => <li>
-          <a class="link" href={route.href(`pd/${name}`)}>PD {printable(name)}</a>{' '}
-          <span class="muted">{printable(address)}</span> <Badge word={answers ? role : 'no answer'} />
-        </li>)}
+        {members.map(({ name, address, role, answers }) => (
+          <li>
+            <a class="link" href={route.href(`pd/${name}`)}>
+              PD {printable(name)}
+            </a>{' '}
+            <span class="muted">{printable(address)}</span> <Badge word={answers ? role : 'no answer'} />
+          </li>
+        ))}
       </ul>
       <div class={stores.length > cardsMax ? 'zones many' : 'zones'}>
-        {grouped(stores, store => store.labels.zone ?? '').map(([zone, inZone]) => <div class="zone" key={zone}>
-          <h3>{zone === '' ? 'no zone' : `zone ${printable(zone)}`}</h3>
-          {grouped(inZone, hostOf).map(([host, onHost]) => <div class="host">
-            <h4>{printable(host)}{nodes.has(onHost[0]!) && <> <Badge word={nodes.get(onHost[0]!)!.condition} /></>}</h4>
-            {onHost.map(store => <StoreCard key={store.storeId} store={store} />)}
-          </div>)}
-        </div>)}
+        {grouped(stores, store => store.labels.zone ?? '').map(([zone, inZone]) => (
+          <div class="zone" key={zone}>
+            <h3>{zone === '' ? 'no zone' : `zone ${printable(zone)}`}</h3>
+            {grouped(inZone, hostOf).map(([host, onHost]) => (
+              <div class="host">
+                <h4>
+                  {printable(host)}
+                  {nodes.has(onHost[0]!) && (
+                    <>
+                      {' '}
+                      <Badge word={nodes.get(onHost[0]!)!.condition} />
+                    </>
+                  )}
+                </h4>
+                {onHost.map(store => (
+                  <StoreCard key={store.storeId} store={store} />
+                ))}
+              </div>
+            ))}
+          </div>
+        ))}
       </div>
     </Panel>
   )
@@ -48,15 +75,29 @@ function StoreCard({ store, store: { storeId, condition, regions } }: { readonly
   const leaders = leadersOf(overview, store)
   const fault = playground?.stores.find(one => one.storeId === storeId)?.fault
   const buttons: readonly (readonly [Action['action'], string])[] =
-    fault === null ? playground!.faults.map(one => [one, words[one][0]]) : fault === undefined ? [] : [['heal', words[fault][1]]]
+    fault === null
+      ? playground!.faults.map(one => [one, words[one][0]])
+      : fault === undefined
+        ? []
+        : [['heal', words[fault][1]]]
   return (
     <div class={`store ${toneOf(condition)}`} role="group" aria-label={`store ${storeId}`}>
-      <p><Link subject="store" name={storeId} /> <Badge word={condition} /></p>
-      {overview.stores.length <= cardsMax && <>
-        <p class="muted">{isSilent({ condition }) ? 'holds' : `leads ${leaders} of`} {plural(regions, 'region')}</p>
-        <Bar share={isSilent({ condition }) ? 0 : leaders / regions} colour={colourOf(overview, storeId)} />
-      </>}
-      <div class="actions">{buttons.map(([action, text]) => <ActionButton action={action} id={storeId} text={text} />)}</div>
+      <p>
+        <Link subject="store" name={storeId} /> <Badge word={condition} />
+      </p>
+      {overview.stores.length <= cardsMax && (
+        <>
+          <p class="muted">
+            {isSilent({ condition }) ? 'holds' : `leads ${leaders} of`} {plural(regions, 'region')}
+          </p>
+          <Bar share={isSilent({ condition }) ? 0 : leaders / regions} colour={colourOf(overview, storeId)} />
+        </>
+      )}
+      <div class="actions">
+        {buttons.map(([action, text]) => (
+          <ActionButton action={action} id={storeId} text={text} />
+        ))}
+      </div>
     </div>
   )
 }
@@ -67,7 +108,13 @@ export function ActionButton({ action, id, text }: Action & { readonly text: str
   const onClick = (): void => {
     if (isBusy) return
     setBusy(true)
-    void act({ action, id }).then(() => { setBusy(false) })
+    void act({ action, id }).then(() => {
+      setBusy(false)
+    })
   }
-  return <button class={action.startsWith('heal') ? 'primary' : ''} aria-disabled={isBusy} onClick={onClick}>{text}</button>
+  return (
+    <button class={action.startsWith('heal') ? 'primary' : ''} aria-disabled={isBusy} onClick={onClick}>
+      {text}
+    </button>
+  )
 }

@@ -26,7 +26,9 @@ export interface ExportRequest {
   readonly signal: AbortSignal
 }
 
-export interface ExportedFile extends BuiltFile { readonly sha256: Uint8Array }
+export interface ExportedFile extends BuiltFile {
+  readonly sha256: Uint8Array
+}
 
 export interface ExportedSet extends BuiltSet {
   readonly files: readonly ExportedFile[]
@@ -35,7 +37,10 @@ export interface ExportedSet extends BuiltSet {
 }
 
 /** `errors` has the locks that have to be resolved first, or the reason why the timestamp cannot be read. */
-export type ExportOutcome<Saved> = Result<{ readonly saved: Saved } | { readonly errors: readonly KeyError[] }, ServerError>
+export type ExportOutcome<Saved> = Result<
+  { readonly saved: Saved } | { readonly errors: readonly KeyError[] },
+  ServerError
+>
 
 /** A store's export of key ranges as SST files. src/server/export implements it. */
 export interface Exports {

@@ -56,13 +56,21 @@ const workersPerCall = 2
 /** BR retries forever unless a store sends more than 10 errors of a kind that it does not know in one round. */
 const errorsToGiveUp = 11
 const compressions = {
-  [CompressionType.UNKNOWN]: 'zstd', [CompressionType.ZSTD]: 'zstd', [CompressionType.LZ4]: 'lz4', [CompressionType.SNAPPY]: 'snappy',
+  [CompressionType.UNKNOWN]: 'zstd',
+  [CompressionType.ZSTD]: 'zstd',
+  [CompressionType.LZ4]: 'lz4',
+  [CompressionType.SNAPPY]: 'snappy',
 } as const
 
 export function addBackupService(server: GrpcServer, options: BackupServiceOptions): void {
-  server.add<pb.BackupService>('backup.Backup', {}, {
-    backup: (request, stream) => serve(options, request, stream).catch((error: unknown) => fail(options.env, stream, error)),
-  })
+  server.add<pb.BackupService>(
+    'backup.Backup',
+    {},
+    {
+      backup: (request, stream) =>
+        serve(options, request, stream).catch((error: unknown) => fail(options.env, stream, error)),
+    },
+  )
 }
 
 async function serve(options: BackupServiceOptions, request: pb.BackupRequest, stream: Stream): Promise<void> {
@@ -91,12 +99,14 @@ async function fail(env: Env, stream: Stream, error: unknown): Promise<void> {
   // BR logs a message that has the words "server closed".
   await stream.send({ error: { msg: `${reason} (so the server closed this backup request)` } })
   const code = error instanceof ExternalStorageError ? error.code : undefined
-  const msg = code === 'denied' ? `Io(PermissionDenied): ${reason}` : code === 'missing' ? `Io(NotFound): ${reason}` : reason
+  const msg =
+    code === 'denied' ? `Io(PermissionDenied): ${reason}` : code === 'missing' ? `Io(NotFound): ${reason}` : reason
   for (let sent = 0; sent < errorsToGiveUp; sent++) await stream.send({ error: { msg } })
 }
 
 function finalReason(error: ServerError): string {
-  if (error.kind !== 'BelowSafePoint') return isRegionError(error) || error.kind === 'Undetermined' ? error.kind : reasonOf(error)
+  if (error.kind !== 'BelowSafePoint')
+    return isRegionError(error) || error.kind === 'Undetermined' ? error.kind : reasonOf(error)
   return `GC has passed a timestamp of the backup (the safe point is ${error.safeTs}): take a full backup at a later one`
 }
 
@@ -106,11 +116,19 @@ function formatOf(request: pb.BackupRequest, { layout }: BackupKeys): FileFormat
   refuseCipher(request.cipherInfo)
   if (mode !== 0) refuse('karst does not support file-copy backups: use the scan mode')
   if (!isRawKv && (endVersion === 0n || endVersion === tsMax || startVersion > endVersion)) {
-    refuse(`cannot back up from timestamp ${startVersion} to ${endVersion}: get end_version from PD, and keep start_version below it`)
+    refuse(
+      `cannot back up from timestamp ${startVersion} to ${endVersion}: get end_version from PD, and keep start_version below it`,
+    )
   }
-  const compression = (compressions as Partial<Record<number, FileFormat['compression']>>)[compressionType]
-    ?? refuse(`compression type ${compressionType} is not supported: use zstd, lz4 or snappy`)
-  return { layout, compression, level: compression === 'zstd' ? Math.max(-100, Math.min(compressionLevel, 22)) : 0, isNative: false }
+  const compression =
+    (compressions as Partial<Record<number, FileFormat['compression']>>)[compressionType] ??
+    refuse(`compression type ${compressionType} is not supported: use zstd, lz4 or snappy`)
+  return {
+    layout,
+    compression,
+    level: compression === 'zstd' ? Math.max(-100, Math.min(compressionLevel, 22)) : 0,
+    isNative: false,
+  }
 }
 
 const isBefore = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0 || compareBytes(key, end) < 0
@@ -123,32 +141,44 @@ class BackupCall {
   #hasFailed = false
 
   constructor(
-    readonly options: BackupServiceOptions, readonly exports: Exports, readonly request: pb.BackupRequest, readonly stream: Stream,
+    readonly options: BackupServiceOptions,
+    readonly exports: Exports,
+    readonly request: pb.BackupRequest,
+    readonly stream: Stream,
     readonly storage: ExternalStorage,
   ) {
     this.#keys = backupKeysOf(options.bareKeys, request)
     this.#format = formatOf(request, this.#keys)
   }
 
-  get #isOver(): boolean { return this.#hasFailed || this.stream.call.isEnded }
+  get #isOver(): boolean {
+    return this.#hasFailed || this.stream.call.isEnded
+  }
 
   async run(): Promise<void> {
     const pieces = this.#pieces()
     const work = async (): Promise<void> => {
-      for (let next; !this.#isOver && (next = pieces.next()).done !== true;) await this.#backUp(next.value)
+      for (let next; !this.#isOver && (next = pieces.next()).done !== true; ) await this.#backUp(next.value)
     }
-    const outcomes = await Promise.allSettled(Array.from({ length: workersPerCall }, () => work().catch((error: unknown) => {
-      this.#hasFailed = true
-      throw error
-    })))
+    const outcomes = await Promise.allSettled(
+      Array.from({ length: workersPerCall }, () =>
+        work().catch((error: unknown) => {
+          this.#hasFailed = true
+          throw error
+        }),
+      ),
+    )
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
 
   /** A region that changes meanwhile gets a region error, and BR asks for it again. */
   *#pieces(): Generator<Piece, void> {
     const { subRanges, replicaRead, isRawKv } = this.request
-    const peers = this.exports.peers()
-      .filter(({ peerId, leaderId, region }) => region.peers.length > 0 && (peerId === leaderId || (replicaRead && !isRawKv)))
+    const peers = this.exports
+      .peers()
+      .filter(
+        ({ peerId, leaderId, region }) => region.peers.length > 0 && (peerId === leaderId || (replicaRead && !isRawKv)),
+      )
       .sort((left, right) => compareBytes(left.region.startKey, right.region.startKey))
     const v1 = this.options.hiddenKeys?.()
     const hidden = v1 === undefined ? [] : [v1.boundary(emptyBytes), v1.endBoundary(emptyBytes)]
@@ -169,16 +199,23 @@ class BackupCall {
   }
 
   async #backUp(piece: Piece): Promise<void> {
-    const { peer: { region, peerId, leaderId }, range: { start, end }, isHidden } = piece
+    const {
+      peer: { region, peerId, leaderId },
+      range: { start, end },
+      isHidden,
+    } = piece
     if (isHidden) return await this.#respond(this.#clientRange(piece, piece.range), [])
     const { endVersion, startVersion, context: asked } = this.request
     const extras = { ...noExtras, priority: 'low', readMode: peerId === leaderId ? 'leader' : 'replica' } as const
     const common = {
-      context: { regionId: region.regionId, epoch: region.epoch, peerId, timeoutMs: 0, extras }, format: this.#format,
-      ts: endVersion as Ts, sinceTs: startVersion as Ts, resolvedLocks: (asked?.resolvedLocks ?? []) as readonly Ts[],
+      context: { regionId: region.regionId, epoch: region.epoch, peerId, timeoutMs: 0, extras },
+      format: this.#format,
+      ts: endVersion as Ts,
+      sinceTs: startVersion as Ts,
+      resolvedLocks: (asked?.resolvedLocks ?? []) as readonly Ts[],
       signal: this.stream.call.signal,
     }
-    for (let from: Uint8Array | undefined = start; from !== undefined && !this.#isOver;) {
+    for (let from: Uint8Array | undefined = start; from !== undefined && !this.#isOver; ) {
       const range: EngineRange = { start: from, end }
       const outcome = await this.exports.exportFiles({ ...common, range }, set => this.#save(piece, range, set))
       if (!outcome.ok) return await this.#retryOrThrow(outcome.error)
@@ -211,8 +248,15 @@ class BackupCall {
       const name = `${stem}_${cf}.sst`
       await this.storage.write(name, bytes, this.stream.call.signal)
       saved.push({
-        name, cf, sha256, crc64xor: crc64Xor, totalKvs: BigInt(rows), totalBytes: BigInt(rowBytes), size: BigInt(bytes.length),
-        ...this.#keys.fileRange(covered), ...(!isRawKv && { startVersion, endVersion }),
+        name,
+        cf,
+        sha256,
+        crc64xor: crc64Xor,
+        totalKvs: BigInt(rows),
+        totalBytes: BigInt(rowBytes),
+        size: BigInt(bytes.length),
+        ...this.#keys.fileRange(covered),
+        ...(!isRawKv && { startVersion, endVersion }),
       })
     }
     return { covered, files: saved, resume }
@@ -224,15 +268,18 @@ class BackupCall {
 
   /** @throws Refused if a retry cannot succeed */
   #retryOrThrow(error: ServerError): Promise<void> {
-    if (isRegionError(error)) return this.stream.send({ error: { regionError: { message: regionErrorOut(error).message } } })
-    if (error.kind === 'DeadlineExceeded') return this.stream.send({ error: { regionError: { message: 'the read timed out' } } })
+    if (isRegionError(error))
+      return this.stream.send({ error: { regionError: { message: regionErrorOut(error).message } } })
+    if (error.kind === 'DeadlineExceeded')
+      return this.stream.send({ error: { regionError: { message: 'the read timed out' } } })
     throw new Refused(error)
   }
 
   /** A response holds one lock. BR resolves all of them at the end of its round. */
   async #sendLocks(errors: readonly KeyError[]): Promise<void> {
     for (const error of errors) {
-      if (error.kind !== 'Locked') refuse(`cannot read at timestamp ${this.request.endVersion}: get end_version from PD`)
+      if (error.kind !== 'Locked')
+        refuse(`cannot read at timestamp ${this.request.endVersion}: get end_version from PD`)
       await this.stream.send({ error: { kvError: { locked: lockOut(this.#keys.clientLock(error.lock)) } } })
     }
   }
@@ -241,9 +288,12 @@ class BackupCall {
   async #pace(bytes: number): Promise<void> {
     const { env } = this.options
     if (this.request.rateLimit === 0n) return
-    this.#freeAtMs = Math.max(this.#freeAtMs, env.clock.monotonicMs()) + 1_000 * bytes / Number(this.request.rateLimit)
-    for (const untilMs = this.#freeAtMs; !this.#isOver && env.clock.monotonicMs() < untilMs;) {
-      await new Promise<void>(resolve => { env.setTimer(Math.min(1_000, untilMs - env.clock.monotonicMs()), resolve) })
+    this.#freeAtMs =
+      Math.max(this.#freeAtMs, env.clock.monotonicMs()) + (1_000 * bytes) / Number(this.request.rateLimit)
+    for (const untilMs = this.#freeAtMs; !this.#isOver && env.clock.monotonicMs() < untilMs; ) {
+      await new Promise<void>(resolve => {
+        env.setTimer(Math.min(1_000, untilMs - env.clock.monotonicMs()), resolve)
+      })
     }
   }
 }

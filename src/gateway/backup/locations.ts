@@ -14,8 +14,11 @@ const plaintext = 1
 /** @throws ExternalStorageError */
 export function refuseCipher(cipher: CipherInfo | undefined): void {
   if (cipher === undefined || (cipher.cipherType <= plaintext && cipher.cipherType >= 0)) return
-  throw new ExternalStorageError('invalid', 'karst does not support encrypted backup files: leave out --crypter.method, and use S3\'s '
-    + 'server-side encryption or an encrypted file system')
+  throw new ExternalStorageError(
+    'invalid',
+    "karst does not support encrypted backup files: leave out --crypter.method, and use S3's " +
+      'server-side encryption or an encrypted file system',
+  )
 }
 
 /** @throws ExternalStorageError */
@@ -27,9 +30,15 @@ async function admit(external: ExternalStorages, client: Client): Promise<void> 
     const denial = identity.denial('a call that names a storage location')
     if (denial !== undefined) throw new ExternalStorageError('denied', denial)
   } else if (isProxied(hasHeader)) {
-    throw new ExternalStorageError('denied', 'without TLS, a forwarded call cannot name a storage location: call the store directly')
-  } else if (!isFromLoopback(host, hasHeader) && !await external.isTidbHost(host)) {
-    throw new ExternalStorageError('denied', `${host} may not name a storage location: list it in security.tidb-hosts on every PD member`)
+    throw new ExternalStorageError(
+      'denied',
+      'without TLS, a forwarded call cannot name a storage location: call the store directly',
+    )
+  } else if (!isFromLoopback(host, hasHeader) && !(await external.isTidbHost(host))) {
+    throw new ExternalStorageError(
+      'denied',
+      `${host} may not name a storage location: list it in security.tidb-hosts on every PD member`,
+    )
   }
 }
 
@@ -40,18 +49,26 @@ function locationOf(backend: StorageBackend | undefined): StorageLocation {
   if (s3 === undefined) {
     const others = { GCS: backend?.gcs, 'Azure Blob Storage': backend?.azureBlobStorage, HDFS: backend?.hdfs }
     const name = Object.entries(others).find(([, given]) => given !== undefined)?.[0] ?? 'this kind of storage'
-    throw new ExternalStorageError('invalid', `karst does not support ${name}: use a directory (local://) or S3 (s3://)`)
+    throw new ExternalStorageError(
+      'invalid',
+      `karst does not support ${name}: use a directory (local://) or S3 (s3://)`,
+    )
   }
   const { roleArn, forcePathStyle, ...rest } = s3
   if (roleArn !== '') {
-    throw new ExternalStorageError('invalid', 'karst does not assume S3 roles: leave out role-arn, and send the role\'s credentials')
+    throw new ExternalStorageError(
+      'invalid',
+      "karst does not assume S3 roles: leave out role-arn, and send the role's credentials",
+    )
   }
   return { ...rest, kind: 's3', isPathStyle: forcePathStyle }
 }
 
 /** Checks that the client may name a location, and opens it. Close the result. @throws ExternalStorageError */
 export async function openBackend(
-  external: ExternalStorages, client: Client, backend: StorageBackend | undefined,
+  external: ExternalStorages,
+  client: Client,
+  backend: StorageBackend | undefined,
 ): Promise<ExternalStorage> {
   await admit(external, client)
   return await external.open(locationOf(backend))

@@ -51,7 +51,9 @@ export class EtcdAccess {
   async isOpen(): Promise<boolean> {
     if (this.etcd.state.isImported) return true
     if (!this.etcd.isEnabled || this.env.clock.monotonicMs() < (this.#refused?.untilMs ?? 0)) return false
-    await (this.#importing ??= this.#import().finally(() => { this.#importing = undefined }))
+    await (this.#importing ??= this.#import().finally(() => {
+      this.#importing = undefined
+    }))
     return this.etcd.state.isImported
   }
 
@@ -67,15 +69,22 @@ export class EtcdAccess {
     const { env, etcd } = this
     const deadlineMs = env.clock.monotonicMs() + enableWaitMs
     while (!etcd.isEnabled && !etcd.isClosed && env.clock.monotonicMs() < deadlineMs) {
-      await new Promise<void>(resolve => { env.setTimer(50, resolve) })
+      await new Promise<void>(resolve => {
+        env.setTimer(50, resolve)
+      })
     }
     if (await this.isOpen()) return
     if (this.#refused !== undefined) throw new CallError(Status.FAILED_PRECONDITION, this.#refused.reason)
-    throw new CallError(Status.UNAVAILABLE, 'the etcd store is not enabled yet: start a store, and upgrade every PD member and store')
+    throw new CallError(
+      Status.UNAVAILABLE,
+      'the etcd store is not enabled yet: start a store, and upgrade every PD member and store',
+    )
   }
 
   /** Wraps a handler: opens the store first, and turns failures into gRPC statuses. */
-  serve<Args extends readonly unknown[], Response>(run: (...args: Args) => Promise<Response>): (...args: Args) => Promise<Response> {
+  serve<Args extends readonly unknown[], Response>(
+    run: (...args: Args) => Promise<Response>,
+  ): (...args: Args) => Promise<Response> {
     return async (...args) => {
       try {
         if (!this.etcd.state.isImported) await this.open()
@@ -92,7 +101,10 @@ export class EtcdAccess {
    * @returns resolves when the call ends; rejects when the member stops, or has no leader although one is needed
    */
   follow(call: CallContext, needsLeader: boolean, onChange: () => void): Promise<void> {
-    const { env: { clock }, etcd } = this
+    const {
+      env: { clock },
+      etcd,
+    } = this
     let ledAtMs = clock.monotonicMs()
     return new Promise((resolve, reject) => {
       const unsubscribe = etcd.subscribe(() => {

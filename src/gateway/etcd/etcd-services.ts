@@ -1,4 +1,10 @@
-import type { ClusterService, KVService, LeaseService, MaintenanceService, WatchService } from '../generated/etcdserverpb.js'
+import type {
+  ClusterService,
+  KVService,
+  LeaseService,
+  MaintenanceService,
+  WatchService,
+} from '../generated/etcdserverpb.js'
 import type { MetaStorageService } from '../generated/meta_storagepb.js'
 import type { ResourceManagerService } from '../generated/resource_manager.js'
 import type { GrpcServer } from '../grpc/grpc-server.js'
@@ -28,24 +34,54 @@ export function addEtcdServices(server: GrpcServer, access: EtcdAccess, options:
   server.add<KVService>('etcdserverpb.KV', kvCalls(access, options), {})
   server.add<LeaseService>('etcdserverpb.Lease', leaseCalls(access), leaseStreams(access))
   server.add<WatchService>('etcdserverpb.Watch', {}, watchStreams(access))
-  server.add<ClusterService>('etcdserverpb.Cluster', {
-    MemberList: async () => {
-      const all = await options.members().catch((error: unknown) => { throw etcdCallError(error) })
-      const members = all.map(({ memberId, name, peerUrls, clientUrls }) =>
-        ({ ID: memberId, name, peerURLs: peerUrls, clientURLs: clientUrls }))
-      return { header: access.header(), members }
+  server.add<ClusterService>(
+    'etcdserverpb.Cluster',
+    {
+      MemberList: async () => {
+        const all = await options.members().catch((error: unknown) => {
+          throw etcdCallError(error)
+        })
+        const members = all.map(({ memberId, name, peerUrls, clientUrls }) => ({
+          ID: memberId,
+          name,
+          peerURLs: peerUrls,
+          clientURLs: clientUrls,
+        }))
+        return { header: access.header(), members }
+      },
     },
-  }, {})
-  server.add<MaintenanceService>('etcdserverpb.Maintenance', {
-    Status: () => {
-      const { status: { leaderId, term, applied }, state: { history: { liveBytes, historyBytes } } } = options.etcd
-      const dbSize = BigInt(liveBytes + historyBytes)
-      return Promise.resolve({
-        header: access.header(), version: etcdVersion, dbSize, dbSizeInUse: dbSize, leader: BigInt(leaderId), raftTerm: BigInt(term),
-        raftIndex: BigInt(applied), raftAppliedIndex: BigInt(applied), errors: leaderId === 0 ? [etcdFailures.noLeader.message] : [],
-      })
+    {},
+  )
+  server.add<MaintenanceService>(
+    'etcdserverpb.Maintenance',
+    {
+      Status: () => {
+        const {
+          status: { leaderId, term, applied },
+          state: {
+            history: { liveBytes, historyBytes },
+          },
+        } = options.etcd
+        const dbSize = BigInt(liveBytes + historyBytes)
+        return Promise.resolve({
+          header: access.header(),
+          version: etcdVersion,
+          dbSize,
+          dbSizeInUse: dbSize,
+          leader: BigInt(leaderId),
+          raftTerm: BigInt(term),
+          raftIndex: BigInt(applied),
+          raftAppliedIndex: BigInt(applied),
+          errors: leaderId === 0 ? [etcdFailures.noLeader.message] : [],
+        })
+      },
     },
-  }, {})
+    {},
+  )
   server.add<MetaStorageService>('meta_storagepb.MetaStorage', metaStorageCalls(access), metaStorageStreams(access))
-  server.add<ResourceManagerService>('resource_manager.ResourceManager', resourceGroupCalls(access), resourceGroupStreams)
+  server.add<ResourceManagerService>(
+    'resource_manager.ResourceManager',
+    resourceGroupCalls(access),
+    resourceGroupStreams,
+  )
 }

@@ -32,9 +32,15 @@ export class EventCursor {
     this.#next = startRevision === 0n ? this.#createdAt + 1n : startRevision
   }
 
-  get isCurrent(): boolean { return this.#next > this.#etcd.state.history.revision }
-  get isCompacted(): boolean { return this.#next < this.#etcd.state.history.compactRevision && !this.#isRecent }
-  get #isRecent(): boolean { return this.#next > this.#createdAt && this.#etcd.recent.has(this.#next) }
+  get isCurrent(): boolean {
+    return this.#next > this.#etcd.state.history.revision
+  }
+  get isCompacted(): boolean {
+    return this.#next < this.#etcd.state.history.compactRevision && !this.#isRecent
+  }
+  get #isRecent(): boolean {
+    return this.#next > this.#createdAt && this.#etcd.recent.has(this.#next)
+  }
 
   /** @returns the next events, in whole revisions; none only if the cursor is current */
   take(): WatchEvent[] {
@@ -63,7 +69,10 @@ export class EventCursor {
  * @returns true if the cursor's next revision was compacted first
  */
 export function streamEvents(
-  access: EtcdAccess, call: CallContext, cursor: EventCursor, send: (events: readonly WatchEvent[]) => Promise<void>,
+  access: EtcdAccess,
+  call: CallContext,
+  cursor: EventCursor,
+  send: (events: readonly WatchEvent[]) => Promise<void>,
 ): Promise<boolean> {
   return new Promise((resolve, reject) => {
     let isSending = false
@@ -73,12 +82,16 @@ export function streamEvents(
       const events = cursor.take()
       if (events.length === 0) return
       isSending = true
-      send(events).then(() => {
-        isSending = false
-        pump()
-      }).catch(reject)
+      send(events)
+        .then(() => {
+          isSending = false
+          pump()
+        })
+        .catch(reject)
     }
-    access.follow(call, true, pump).then(() => { resolve(false) }, reject)
+    access.follow(call, true, pump).then(() => {
+      resolve(false)
+    }, reject)
     pump()
   })
 }

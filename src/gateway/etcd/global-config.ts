@@ -30,30 +30,45 @@ function opOf(path: string, { name, kind, value, payload }: GlobalConfigItem) {
   throw new CallError(Status.INVALID_ARGUMENT, `the change of "${name}" has kind ${kind}, and must be PUT or DELETE`)
 }
 
-export const globalConfigCalls = (access: EtcdAccess): Pick<UnaryCalls<PDService>, 'StoreGlobalConfig' | 'LoadGlobalConfig'> => ({
+export const globalConfigCalls = (
+  access: EtcdAccess,
+): Pick<UnaryCalls<PDService>, 'StoreGlobalConfig' | 'LoadGlobalConfig'> => ({
   StoreGlobalConfig: access.serve(async ({ configPath, changes }) => {
     await access.etcd.txn({ compare: [], success: changes.map(item => opOf(configPath, item)), failure: [] })
     return {}
   }),
   LoadGlobalConfig: access.serve(async ({ configPath, names }) => {
     if (names.length === 0) {
-      const { kvs, header: { revision } } = await readKeys(access.etcd, prefixOf(configPath))
+      const {
+        kvs,
+        header: { revision },
+      } = await readKeys(access.etcd, prefixOf(configPath))
       return { revision, items: kvs.map(({ key, value }) => ({ name: nameOf(key), payload: value })) }
     }
-    const tooMuch = new CallError(Status.RESOURCE_EXHAUSTED, `a call loads at most ${namesMax} names and ${loadedBytesMax} bytes`)
+    const tooMuch = new CallError(
+      Status.RESOURCE_EXHAUSTED,
+      `a call loads at most ${namesMax} names and ${loadedBytesMax} bytes`,
+    )
     if (names.length > namesMax) throw tooMuch
-    const found = await Promise.all(names.map(async name => (await readKeys(access.etcd, { key: keyOf(configPath, name) })).kvs[0]?.value))
+    const found = await Promise.all(
+      names.map(async name => (await readKeys(access.etcd, { key: keyOf(configPath, name) })).kvs[0]?.value),
+    )
     if (found.reduce((sum, value) => sum + (value?.length ?? 0), 0) > loadedBytesMax) throw tooMuch
     return {
-      items: names.map((name, at) => found[at] !== undefined ? { name, payload: found[at] }
-        : { name, error: { type: ErrorType.GLOBAL_CONFIG_NOT_FOUND, message: `key ${name} not found` } }),
+      items: names.map((name, at) =>
+        found[at] !== undefined
+          ? { name, payload: found[at] }
+          : { name, error: { type: ErrorType.GLOBAL_CONFIG_NOT_FOUND, message: `key ${name} not found` } },
+      ),
     }
   }),
 })
 
 /** A deletion carries the last value. */
-const changeOf = ({ type, kv, prevKv }: WatchEvent): Sent<GlobalConfigItem> => type === EtcdEvent.DELETE
-  ? { name: nameOf(kv.key), kind: EventType.DELETE, payload: prevKv?.value } : { name: nameOf(kv.key), payload: kv.value }
+const changeOf = ({ type, kv, prevKv }: WatchEvent): Sent<GlobalConfigItem> =>
+  type === EtcdEvent.DELETE
+    ? { name: nameOf(kv.key), kind: EventType.DELETE, payload: prevKv?.value }
+    : { name: nameOf(kv.key), payload: kv.value }
 
 export const globalConfigStreams = (access: EtcdAccess): Pick<StreamCalls<PDService>, 'WatchGlobalConfig'> => ({
   WatchGlobalConfig: access.serve(async ({ configPath, revision }, stream) => {
@@ -61,7 +76,8 @@ export const globalConfigStreams = (access: EtcdAccess): Pick<StreamCalls<PDServ
     await etcd.sync()
     const cursor = new EventCursor(etcd, spanOf(prefixOf(configPath)), revision, true)
     const isCompacted = await streamEvents(access, stream.call, cursor, events =>
-      stream.send({ changes: events.map(changeOf), revision: events.at(-1)!.kv.modRevision }))
+      stream.send({ changes: events.map(changeOf), revision: events.at(-1)!.kv.modRevision }),
+    )
     if (!isCompacted) return
     const reason = `the watched revision is compacted, and the oldest is ${etcd.state.history.compactRevision}: load the config again`
     await stream.send({ header: refusedHeader(etcd.status.clusterId, 'DATA_COMPACTED', reason) })

@@ -15,17 +15,29 @@ const txnResponseBytesMax = 64 << 20
 
 export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KVService> {
   const { etcd } = access
-  const headed = <Response extends Pick<TxnResponse, 'header'>>(response: Response) =>
-    ({ ...response, header: access.header(response.header.revision) })
+  const headed = <Response extends Pick<TxnResponse, 'header'>>(response: Response) => ({
+    ...response,
+    header: access.header(response.header.revision),
+  })
 
-  const failed = (error: unknown): never => { throw etcdCallError(error) }
+  const failed = (error: unknown): never => {
+    throw etcdCallError(error)
+  }
   const range = (request: RangeRequest): Promise<RangeResponse> => readKeys(etcd, request, request.serializable)
 
   return {
     Range: async (request, caller) => {
       if (!isLegacyRange(request)) return headed(claimed(await access.serve(range)(request), caller))
-      const response = await beforeImport(access, () => legacyRange(options, request), () => range(request)).catch(failed)
-      return headed(equalBytes(request.key, safePointKey) ? await withSafePoint(options, request, response).catch(failed) : response)
+      const response = await beforeImport(
+        access,
+        () => legacyRange(options, request),
+        () => range(request),
+      ).catch(failed)
+      return headed(
+        equalBytes(request.key, safePointKey)
+          ? await withSafePoint(options, request, response).catch(failed)
+          : response,
+      )
     },
     Put: async request => {
       const put = () => putKey(etcd, request)
@@ -42,11 +54,15 @@ export function kvCalls(access: EtcdAccess, options: EtcdOptions): UnaryCalls<KV
       const response = await etcd.txn(request, isSerializable(request))
       const bytes = responseBytes(response.responses)
       if (bytes <= txnResponseBytesMax) return headed(response)
-      throw new CallError(Status.RESOURCE_EXHAUSTED, `the transaction was applied, but its response has ${bytes} bytes, and the limit is `
-        + `${txnResponseBytesMax}: read fewer keys at a time`)
+      throw new CallError(
+        Status.RESOURCE_EXHAUSTED,
+        `the transaction was applied, but its response has ${bytes} bytes, and the limit is ` +
+          `${txnResponseBytesMax}: read fewer keys at a time`,
+      )
     }),
-    Compact: access.serve(async ({ revision }) =>
-      ({ header: access.header((await etcd.propose({ kind: 'compact', revision })).revision) })),
+    Compact: access.serve(async ({ revision }) => ({
+      header: access.header((await etcd.propose({ kind: 'compact', revision })).revision),
+    })),
   }
 }
 
@@ -55,14 +71,16 @@ async function beforeImport<T>(access: EtcdAccess, legacy: () => Promise<T>, cur
   if (await access.isOpen()) return await current()
   const response = await legacy()
   await access.etcd.sync()
-  return await access.isOpen() ? await current() : response
+  return (await access.isOpen()) ? await current() : response
 }
 
 /** The safe point that an external collector has written to the store; 0: none. */
 export function readSavedSafePoint(access: EtcdAccess, { kept }: EtcdOptions): Promise<bigint> {
   const legacy = async () => (await kept.getEtcd(safePointKey))?.subarray(revisionBytes)
   const current = async () => (await readKeys(access.etcd, { key: safePointKey })).kvs[0]?.value
-  return beforeImport(access, legacy, current).then(safePointIn, (error: unknown) => { throw etcdCallError(error) })
+  return beforeImport(access, legacy, current).then(safePointIn, (error: unknown) => {
+    throw etcdCallError(error)
+  })
 }
 
 /**
@@ -71,7 +89,10 @@ export function readSavedSafePoint(access: EtcdAccess, { kept }: EtcdOptions): P
 export function claimed(response: RangeResponse, { claim }: Caller): RangeResponse {
   const bytes = bytesOf(response.kvs)
   if (claim?.reach(bytes) !== false) return response
-  throw new CallError(Status.RESOURCE_EXHAUSTED, `there is no memory for a response of ${bytes} bytes now: retry, or set a limit`)
+  throw new CallError(
+    Status.RESOURCE_EXHAUSTED,
+    `there is no memory for a response of ${bytes} bytes now: retry, or set a limit`,
+  )
 }
 
 function isSerializable({ success, failure }: TxnRequest): boolean {
@@ -80,16 +101,32 @@ function isSerializable({ success, failure }: TxnRequest): boolean {
 }
 
 const bytesOf = (kvs: readonly KeyValue[] = []): number => kvs.reduce((sum, kv) => sum + sizeOf(kv), 0)
-const responseBytes = (ops: readonly ResponseOp[] = []): number => ops.reduce((sum, op) =>
-  sum + bytesOf(op.responseRange?.kvs ?? op.responseDeleteRange?.prevKvs) + responseBytes(op.responseTxn?.responses), 0)
+const responseBytes = (ops: readonly ResponseOp[] = []): number =>
+  ops.reduce(
+    (sum, op) =>
+      sum +
+      bytesOf(op.responseRange?.kvs ?? op.responseDeleteRange?.prevKvs) +
+      responseBytes(op.responseTxn?.responses),
+    0,
+  )
 
 /** client-go polls this key to check its reads, so it also shows the safe point of karst's own collector. */
 async function withSafePoint(
-  { pd }: EtcdOptions, { key, keysOnly, countOnly }: RangeRequest, found: RangeResponse,
+  { pd }: EtcdOptions,
+  { key, keysOnly, countOnly }: RangeRequest,
+  found: RangeResponse,
 ): Promise<RangeResponse> {
   const [stored] = found.kvs
   const value = await savedSafePoint(pd, stored?.value)
   if (value === undefined) return found
-  const kv = { key, createRevision: 1n, modRevision: 1n, version: 1n, lease: 0n, ...stored, value: keysOnly ? value.subarray(0, 0) : value }
+  const kv = {
+    key,
+    createRevision: 1n,
+    modRevision: 1n,
+    version: 1n,
+    lease: 0n,
+    ...stored,
+    value: keysOnly ? value.subarray(0, 0) : value,
+  }
   return { ...found, kvs: countOnly ? [] : [kv], count: 1n }
 }

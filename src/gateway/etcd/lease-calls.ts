@@ -16,13 +16,18 @@ export function leaseCalls(access: EtcdAccess): UnaryCalls<LeaseService> {
       const { revision } = await etcd.propose({ kind: 'grant', id, ttlSeconds })
       return { header: access.header(revision), ID: id, TTL: BigInt(ttlSeconds) }
     }),
-    LeaseRevoke: access.serve(async ({ ID }) => ({ header: access.header((await etcd.propose({ kind: 'revoke', id: ID })).revision) })),
+    LeaseRevoke: access.serve(async ({ ID }) => ({
+      header: access.header((await etcd.propose({ kind: 'revoke', id: ID })).revision),
+    })),
     LeaseTimeToLive: access.serve(async ({ ID, keys }) => {
       await etcd.sync()
       const [header, lease] = [access.header(), etcd.state.leases.get(ID)]
       if (lease === undefined) return { header, ID, TTL: -1n }
       return {
-        header, ID, TTL: BigInt(Math.floor(etcd.leaseLeftMs(lease) / 1_000)), grantedTTL: BigInt(lease.ttlSeconds),
+        header,
+        ID,
+        TTL: BigInt(Math.floor(etcd.leaseLeftMs(lease) / 1_000)),
+        grantedTTL: BigInt(lease.ttlSeconds),
         keys: keys ? [...lease.names].sort().map(name => etcd.state.history.get(name)!.key) : [],
       }
     }),
@@ -39,10 +44,14 @@ export const leaseStreams = (access: EtcdAccess): StreamCalls<LeaseService> => (
     const renew = access.serve((id: bigint) => access.etcd.propose({ kind: 'renew', id }))
     let [responded, renewing] = [Promise.resolve(), 0]
     for await (const { ID } of stream) {
-      responded = Promise.all([renew(ID), responded]).then(async ([{ revision, ttlSeconds = 0 }]) => {
-        await stream.send({ header: access.header(revision), ID, TTL: BigInt(ttlSeconds) })
-        renewing--
-      }).catch((error: unknown) => { stream.finish(error) })
+      responded = Promise.all([renew(ID), responded])
+        .then(async ([{ revision, ttlSeconds = 0 }]) => {
+          await stream.send({ header: access.header(revision), ID, TTL: BigInt(ttlSeconds) })
+          renewing--
+        })
+        .catch((error: unknown) => {
+          stream.finish(error)
+        })
       if (++renewing >= renewingMax) await responded
     }
     await responded

@@ -9,7 +9,10 @@ import { EventCursor, streamEvents } from './event-cursor.js'
 import { claimed } from './kv-calls.js'
 
 /** @throws CallError if the client means another cluster */
-function headerFor(access: EtcdAccess, request: Pick<GetRequest, 'header'>): (revision?: bigint) => Sent<ResponseHeader> {
+function headerFor(
+  access: EtcdAccess,
+  request: Pick<GetRequest, 'header'>,
+): (revision?: bigint) => Sent<ResponseHeader> {
   const { clusterId } = access.etcd.status
   checkCluster({ clusterId }, request.header)
   return (revision = access.etcd.state.history.revision) => ({ clusterId, revision })
@@ -38,7 +41,7 @@ export const metaStorageStreams = (access: EtcdAccess): StreamCalls<MetaStorageS
     const header = headerFor(access, request)
     await access.etcd.sync()
     const cursor = new EventCursor(access.etcd, spanOf(request), request.startRevision, request.prevKv)
-    if (!await streamEvents(access, stream.call, cursor, events => stream.send({ header: header(), events }))) return
+    if (!(await streamEvents(access, stream.call, cursor, events => stream.send({ header: header(), events })))) return
     const error = { type: ErrorType.DATA_COMPACTED, message: etcdFailures.compacted.message }
     await stream.send({ header: { ...header(), error }, compactRevision: access.etcd.state.history.compactRevision })
   }),

@@ -10,7 +10,8 @@ import { revisionBytes, storedValue } from './legacy-keys.js'
 
 const sweepIntervalMs = 60_000
 
-const revisionOf = (stored?: Uint8Array): bigint => stored === undefined || stored.length < revisionBytes ? 0n : readU64(stored, 0)
+const revisionOf = (stored?: Uint8Array): bigint =>
+  stored === undefined || stored.length < revisionBytes ? 0n : readU64(stored, 0)
 
 /** The value that the stores' copy of a key should have, according to this member's etcd replica. A leased key has no copy. */
 function wantedCopy({ etcd }: EtcdOptions, key: Uint8Array): Uint8Array | undefined {
@@ -34,12 +35,24 @@ export function keepCopiesCurrent(options: EtcdOptions): void {
   const { env, etcd } = options
   let [sweptRevision, dueAtMs] = [0n, env.clock.monotonicMs() + sweepIntervalMs]
   etcd.subscribe(() => {
-    const { isImported, history: { revision } } = etcd.state
+    const {
+      isImported,
+      history: { revision },
+    } = etcd.state
     if (!isImported || etcd.isClosed || revision === sweptRevision || env.clock.monotonicMs() < dueAtMs) return
     dueAtMs = Infinity
-    void sweep(options).then(() => { sweptRevision = revision }, (error: unknown) => {
-      if (!etcd.isClosed) env.log('warn', 'etcd.copies-not-updated', { reason: String(error) })
-    }).finally(() => { dueAtMs = env.clock.monotonicMs() + sweepIntervalMs })
+    void sweep(options)
+      .then(
+        () => {
+          sweptRevision = revision
+        },
+        (error: unknown) => {
+          if (!etcd.isClosed) env.log('warn', 'etcd.copies-not-updated', { reason: String(error) })
+        },
+      )
+      .finally(() => {
+        dueAtMs = env.clock.monotonicMs() + sweepIntervalMs
+      })
   })
 }
 

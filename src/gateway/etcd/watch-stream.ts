@@ -29,7 +29,10 @@ interface Watcher {
   sentAtMs: number
 }
 
-export function watchStreams(access: EtcdAccess, watchersMax: number = watchLimits.watchersMax): StreamCalls<WatchService> {
+export function watchStreams(
+  access: EtcdAccess,
+  watchersMax: number = watchLimits.watchersMax,
+): StreamCalls<WatchService> {
   const quota = new Quota(watchersMax)
   return { Watch: access.serve(stream => new WatchStream(access, stream, quota).run()) }
 }
@@ -54,7 +57,12 @@ class WatchStream {
   async run(): Promise<void> {
     const { call } = this.#stream
     try {
-      await Promise.all([this.#access.follow(call, requiresLeader(call), () => { this.#pump() }), this.#receive()])
+      await Promise.all([
+        this.#access.follow(call, requiresLeader(call), () => {
+          this.#pump()
+        }),
+        this.#receive(),
+      ])
     } finally {
       for (const id of this.#watchers.keys()) this.#remove(id)
     }
@@ -76,21 +84,29 @@ class WatchStream {
     if (request.startRevision === 0n) await etcd.sync()
     if (this.#stream.call.isEnded) return
     const cancelReason = this.#refusal(request) ?? this.#takePlace()
-    if (cancelReason !== undefined) return await this.#send({ watchId: noWatchId, created: true, canceled: true, cancelReason })
+    if (cancelReason !== undefined)
+      return await this.#send({ watchId: noWatchId, created: true, canceled: true, cancelReason })
     while (this.#watchers.has(this.#nextId)) this.#nextId++
     const watchId = request.watchId === 0n ? this.#nextId++ : request.watchId
     this.#watchers.set(watchId, {
       cursor: new EventCursor(etcd, spanOfWatch(request), request.startRevision, request.prevKv),
-      hiddenTypes: [[FilterType.NOPUT, EventType.PUT], [FilterType.NODELETE, EventType.DELETE]]
-        .filter(([filter]) => request.filters.includes(filter!)).map(([, type]) => type!),
-      isFragmented: request.fragment, wantsProgress: request.progressNotify, sentAtMs: env.clock.monotonicMs(),
+      hiddenTypes: [
+        [FilterType.NOPUT, EventType.PUT],
+        [FilterType.NODELETE, EventType.DELETE],
+      ]
+        .filter(([filter]) => request.filters.includes(filter!))
+        .map(([, type]) => type!),
+      isFragmented: request.fragment,
+      wantsProgress: request.progressNotify,
+      sentAtMs: env.clock.monotonicMs(),
     })
     await this.#send({ watchId, created: true })
   }
 
   #refusal(request: WatchCreateRequest): string | undefined {
     const bytes = request.key.length + request.rangeEnd.length
-    if (bytes > watchLimits.rangeBytesMax) return `the watched range has ${bytes} bytes, and the limit is ${watchLimits.rangeBytesMax}`
+    if (bytes > watchLimits.rangeBytesMax)
+      return `the watched range has ${bytes} bytes, and the limit is ${watchLimits.rangeBytesMax}`
     const { start, end } = spanOfWatch(request)
     if (start >= end) return 'mvcc: watcher range is empty'
     const isDuplicate = request.watchId !== 0n && this.#watchers.has(request.watchId)
@@ -109,7 +125,9 @@ class WatchStream {
     return existed
   }
 
-  #send(response: Sent<WatchResponse>): Promise<void> { return this.#stream.send({ header: this.#access.header(), ...response }) }
+  #send(response: Sent<WatchResponse>): Promise<void> {
+    return this.#stream.send({ header: this.#access.header(), ...response })
+  }
 
   /** Sends about one batch, and continues when the client has taken it. A watcher that was served goes to the back of the line. */
   #pump(): void {
@@ -126,7 +144,8 @@ class WatchStream {
         continue
       }
       const events = nextEvents(watcher)
-      if (events.length === 0 && !(watcher.wantsProgress && nowMs - watcher.sentAtMs >= watchLimits.progressMs)) continue
+      if (events.length === 0 && !(watcher.wantsProgress && nowMs - watcher.sentAtMs >= watchLimits.progressMs))
+        continue
       watcher.sentAtMs = nowMs
       served.push([watchId, watcher])
       bytes += events.reduce((sum, event) => sum + eventBytes(event), 0)
@@ -141,19 +160,25 @@ class WatchStream {
     }
     if (responses.length === 0) return
     this.#isSending = true
-    Promise.all(responses.map(response => this.#send(response))).then(() => {
-      this.#isSending = false
-      if (!this.#stream.call.isEnded) this.#pump()
-    }).catch((error: unknown) => { this.#stream.finish(error) })
+    Promise.all(responses.map(response => this.#send(response)))
+      .then(() => {
+        this.#isSending = false
+        if (!this.#stream.call.isEnded) this.#pump()
+      })
+      .catch((error: unknown) => {
+        this.#stream.finish(error)
+      })
   }
 }
 
 /** An empty key means the smallest key. */
-const spanOfWatch = ({ key, rangeEnd }: WatchCreateRequest) => spanOf({ key: key.length === 0 ? Uint8Array.of(0) : key, rangeEnd })
+const spanOfWatch = ({ key, rangeEnd }: WatchCreateRequest) =>
+  spanOf({ key: key.length === 0 ? Uint8Array.of(0) : key, rangeEnd })
 
 function nextEvents({ cursor, hiddenTypes }: Watcher): WatchEvent[] {
   let events: WatchEvent[] = []
-  while (events.length === 0 && !cursor.isCurrent) events = cursor.take().filter(({ type }) => !hiddenTypes.includes(type))
+  while (events.length === 0 && !cursor.isCurrent)
+    events = cursor.take().filter(({ type }) => !hiddenTypes.includes(type))
   return events
 }
 

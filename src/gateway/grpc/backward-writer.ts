@@ -17,7 +17,9 @@ export class BackwardWriter {
     this.at = bytesMax
   }
 
-  get written(): Uint8Array { return this.#bytes.subarray(this.at) }
+  get written(): Uint8Array {
+    return this.#bytes.subarray(this.at)
+  }
 
   /** Writes a varint field, unless it is zero, which proto3 omits. */
   number(field: number, value: number | bigint): void {
@@ -33,7 +35,9 @@ export class BackwardWriter {
   }
 
   /** Writes a bytes field, unless it is empty, which proto3 omits. */
-  bytes(field: number, value: Uint8Array): void { if (value.length > 0) this.item(field, value) }
+  bytes(field: number, value: Uint8Array): void {
+    if (value.length > 0) this.item(field, value)
+  }
 
   /** An item of a repeated field, which is written even if it is empty. */
   item(field: number, value: Uint8Array): void {
@@ -43,12 +47,14 @@ export class BackwardWriter {
   }
 
   /** Fields that are already encoded. */
-  encoded(fields: Uint8Array): void { this.#bytes.set(fields, this.at -= fields.length) }
+  encoded(fields: Uint8Array): void {
+    this.#bytes.set(fields, (this.at -= fields.length))
+  }
 
   /** Makes a nested message, or a packed field, of all that was written since `at` was `end`. */
   wrap(field: number, end: number): void {
     this.#varint(end - this.at, 0)
-    this.#varint(field << 3 | 2, 0)
+    this.#varint((field << 3) | 2, 0)
   }
 
   /** An item of a packed field. */
@@ -62,7 +68,7 @@ export class BackwardWriter {
     let count = 0
     for (; high > 0 || low > 0x7f; high >>>= 7) {
       digits[count++] = low | 0x80
-      low = (low >>> 7 | high << 25) >>> 0
+      low = ((low >>> 7) | (high << 25)) >>> 0
     }
     this.#bytes[--this.at] = low
     while (count > 0) this.#bytes[--this.at] = digits[--count]!

@@ -5,16 +5,35 @@ import type { MethodKind, Sent } from './proto-codec.js'
 import type { ResponseClaim } from './response-budget.js'
 
 export const Status = {
-  OK: 0, CANCELLED: 1, UNKNOWN: 2, INVALID_ARGUMENT: 3, DEADLINE_EXCEEDED: 4, NOT_FOUND: 5, ALREADY_EXISTS: 6, PERMISSION_DENIED: 7,
-  RESOURCE_EXHAUSTED: 8, FAILED_PRECONDITION: 9, ABORTED: 10, OUT_OF_RANGE: 11, UNIMPLEMENTED: 12, INTERNAL: 13, UNAVAILABLE: 14,
-  DATA_LOSS: 15, UNAUTHENTICATED: 16,
+  OK: 0,
+  CANCELLED: 1,
+  UNKNOWN: 2,
+  INVALID_ARGUMENT: 3,
+  DEADLINE_EXCEEDED: 4,
+  NOT_FOUND: 5,
+  ALREADY_EXISTS: 6,
+  PERMISSION_DENIED: 7,
+  RESOURCE_EXHAUSTED: 8,
+  FAILED_PRECONDITION: 9,
+  ABORTED: 10,
+  OUT_OF_RANGE: 11,
+  UNIMPLEMENTED: 12,
+  INTERNAL: 13,
+  UNAVAILABLE: 14,
+  DATA_LOSS: 15,
+  UNAUTHENTICATED: 16,
 } as const
-export type StatusCode = typeof Status[keyof typeof Status]
+export type StatusCode = (typeof Status)[keyof typeof Status]
 
 /** Ends a call with a gRPC status instead of a response. */
 export class CallError extends Error {
   override readonly name = 'CallError'
-  constructor(readonly code: StatusCode, message: string) { super(message) }
+  constructor(
+    readonly code: StatusCode,
+    message: string,
+  ) {
+    super(message)
+  }
 }
 
 export interface CallContext {
@@ -58,7 +77,9 @@ export interface ResponseStream<Response> {
  * The server reads from the client only as fast as this is iterated. Iteration finishes when the client half-closes. It throws a
  * CallError for a malformed message, and CANCELLED if the call ends first.
  */
-export interface RequestStream<Request> extends AsyncIterable<Request> { readonly call: CallContext }
+export interface RequestStream<Request> extends AsyncIterable<Request> {
+  readonly call: CallContext
+}
 
 export interface BidiStream<Request, Response> extends RequestStream<Request>, ResponseStream<Response> {
   /** Ends the call before its handler settles. @param error  absent: OK */
@@ -100,14 +121,20 @@ export interface MessageStream extends CallContext {
   finish(error?: unknown): void
 }
 
-interface MethodTypes { readonly request: unknown; readonly response: unknown; readonly kind: MethodKind }
-type NamesOf<Service, Kind extends MethodKind> =
-  { readonly [Name in keyof Service]: Service[Name] extends { readonly kind: Kind } ? Name : never }[keyof Service]
+interface MethodTypes {
+  readonly request: unknown
+  readonly response: unknown
+  readonly kind: MethodKind
+}
+type NamesOf<Service, Kind extends MethodKind> = {
+  readonly [Name in keyof Service]: Service[Name] extends { readonly kind: Kind } ? Name : never
+}[keyof Service]
 
 /** The handlers of a service's unary methods. */
 export type UnaryCalls<Service> = {
   readonly [Name in NamesOf<Service, 'unary'>]: Service[Name] extends MethodTypes
-    ? (request: Service[Name]['request'], caller: Caller) => Promise<Sent<Service[Name]['response']>> : never
+    ? (request: Service[Name]['request'], caller: Caller) => Promise<Sent<Service[Name]['response']>>
+    : never
 }
 
 interface StreamHandlers<Request, Response> {
@@ -131,7 +158,8 @@ export interface EncodedHandler {
 /** The handlers of its streaming methods. A call ends when its handler settles: with OK, or with the status of a CallError. */
 export type StreamCalls<Service> = {
   readonly [Name in NamesOf<Service, Exclude<MethodKind, 'unary'>>]: Service[Name] extends MethodTypes
-    ? StreamHandlers<Service[Name]['request'], Service[Name]['response']>[Service[Name]['kind']] | EncodedHandler : never
+    ? StreamHandlers<Service[Name]['request'], Service[Name]['response']>[Service[Name]['kind']] | EncodedHandler
+    : never
 }
 
 /** @throws CallError */
@@ -146,6 +174,9 @@ export function decoded<Message>(codec: { decode(bytes: Uint8Array): Message }, 
 /** Any exception but a CallError is a bug: it is logged, and fails only this call. */
 export function statusOf(env: Env, call: string, error: unknown): CallError {
   if (error instanceof CallError) return error
-  env.log('error', 'gateway.call-failed', { call, reason: error instanceof Error ? error.stack ?? error.message : String(error) })
+  env.log('error', 'gateway.call-failed', {
+    call,
+    reason: error instanceof Error ? (error.stack ?? error.message) : String(error),
+  })
   return new CallError(Status.INTERNAL, `a bug: ${error instanceof Error ? error.message : String(error)}`)
 }

@@ -75,19 +75,25 @@ export class Forwarder {
     headers[':scheme'] = this.#tls === undefined ? 'http' : 'https'
     // Mark the call as proxied. Without TLS, the target would otherwise give the client the trust that it has in this store's address.
     headers['via'] = '2 karst'
-    if (caller !== undefined) headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
+    if (caller !== undefined)
+      headers[callerHeader] = `${caller.role} ${Buffer.from(caller.commonName).toString('base64')}`
     const share = this.#calls.take(client)
-    const relay = new Relay(this.#env, stream, () => { share?.change(-1) })
+    const relay = new Relay(this.#env, stream, () => {
+      share?.change(-1)
+    })
     const address = String(host)
     try {
-      if (share === undefined) throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(client, 'forwarded calls', callsMax))
+      if (share === undefined)
+        throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(client, 'forwarded calls', callsMax))
       // Never forward diagnostics. Without TLS they trust the caller's address, which would be this store's.
       if (headers[':path']?.startsWith('/diagnosticspb.') === true) {
         throw new CallError(Status.PERMISSION_DENIED, `diagnostics are not forwarded: call ${address} directly`)
       }
-      if (!await this.#isStore(address)) {
-        throw new CallError(Status.PERMISSION_DENIED,
-          `${forwardedHostHeader} "${address}" is not a store of this cluster: use an address that PD returns`)
+      if (!(await this.#isStore(address))) {
+        throw new CallError(
+          Status.PERMISSION_DENIED,
+          `${forwardedHostHeader} "${address}" is not a store of this cluster: use an address that PD returns`,
+        )
       }
       if (!stream.isEnded) relay.start(this.#sessionTo(address).request({ ...headers, ':authority': address }), address)
     } catch (error) {
@@ -99,7 +105,12 @@ export class Forwarder {
     const isKnown = this.#addresses.has(address)
     const nowMs = this.#env.clock.monotonicMs()
     if (nowMs - this.#latest.atMs >= (isKnown ? knownMs : lookUpMs)) {
-      this.#latest = { atMs: nowMs, done: this.#lookUp().then(addresses => { this.#addresses = new Set(addresses) }) }
+      this.#latest = {
+        atMs: nowMs,
+        done: this.#lookUp().then(addresses => {
+          this.#addresses = new Set(addresses)
+        }),
+      }
       // While PD is unavailable, the known stores stay valid.
       this.#latest.done.catch(() => {})
     }
@@ -111,39 +122,71 @@ export class Forwarder {
     const known = this.#sessions.get(address)
     if (known !== undefined && !known.closed && !known.destroyed) return known
     const colon = address.lastIndexOf(':')
-    const [host, port, tls] = [address.slice(0, colon).replace(/^\[|\]$/g, ''), Number(address.slice(colon + 1)), this.#tls]
-    const socket = tls === undefined ? connectTcp({ host, port }) : connectTls({ ...tls.dialOptions(host), port, ALPNProtocols: ['h2'] })
+    const [host, port, tls] = [
+      address.slice(0, colon).replace(/^\[|\]$/g, ''),
+      Number(address.slice(colon + 1)),
+      this.#tls,
+    ]
+    const socket =
+      tls === undefined
+        ? connectTcp({ host, port })
+        : connectTls({ ...tls.dialOptions(host), port, ALPNProtocols: ['h2'] })
     if (tls !== undefined) {
-      socket.once('error', error => { this.#env.log('warn', 'gateway.forward-failed', { remote: address, reason: tls.problemOf(error) }) })
+      socket.once('error', error => {
+        this.#env.log('warn', 'gateway.forward-failed', { remote: address, reason: tls.problemOf(error) })
+      })
     }
-    const session = connect(`http://${address}`, { createConnection: () => socket, maxSessionMemory: Number.MAX_SAFE_INTEGER })
-    const ping = (): void => { if (!session.destroyed) session.ping(() => {}) }
-    const stopPinging = keepAlive({ get bytesRead() { return socket.bytesRead }, ping }, this.#keepAliveMs, () => {
-      this.#env.log('info', 'gateway.ping-timeout', { remote: address })
-      // Destroy the socket as well, because the session alone would wait for it to drain.
-      session.destroy()
-      socket.destroy()
+    const session = connect(`http://${address}`, {
+      createConnection: () => socket,
+      maxSessionMemory: Number.MAX_SAFE_INTEGER,
     })
+    const ping = (): void => {
+      if (!session.destroyed) session.ping(() => {})
+    }
+    const stopPinging = keepAlive(
+      {
+        get bytesRead() {
+          return socket.bytesRead
+        },
+        ping,
+      },
+      this.#keepAliveMs,
+      () => {
+        this.#env.log('info', 'gateway.ping-timeout', { remote: address })
+        // Destroy the socket as well, because the session alone would wait for it to drain.
+        session.destroy()
+        socket.destroy()
+      },
+    )
     const dialling = this.#env.setTimer(connectMsMax, () => {
       session.destroy(new Error(`no response within ${connectMsMax} ms`))
       socket.destroy()
     })
-    session.once('remoteSettings', () => { dialling.cancel() })
-    // Ignore the session's error, because its streams report it.
-    session.on('error', () => {}).once('close', () => {
+    session.once('remoteSettings', () => {
       dialling.cancel()
-      stopPinging()
-      if (this.#sessions.get(address) === session) this.#sessions.delete(address)
     })
+    // Ignore the session's error, because its streams report it.
+    session
+      .on('error', () => {})
+      .once('close', () => {
+        dialling.cancel()
+        stopPinging()
+        if (this.#sessions.get(address) === session) this.#sessions.delete(address)
+      })
     this.#sessions.set(address, session)
     return session
   }
 
-  close(): void { for (const session of this.#sessions.values()) session.destroy() }
+  close(): void {
+    for (const session of this.#sessions.values()) session.destroy()
+  }
 }
 
 const unavailable = (address: string, cause: unknown): CallError =>
-  new CallError(Status.UNAVAILABLE, `cannot forward to ${address}: ${cause instanceof Error ? cause.message : 'the connection was closed'}`)
+  new CallError(
+    Status.UNAVAILABLE,
+    `cannot forward to ${address}: ${cause instanceof Error ? cause.message : 'the connection was closed'}`,
+  )
 
 /** Joins a client's stream to one that leads to the target store, with backpressure in both directions. */
 class Relay implements StreamListener {
@@ -158,7 +201,9 @@ class Relay implements StreamListener {
     this.#env = env
     this.#client = client
     this.#onClosed = onClosed
-    this.#request.on('drain', () => { client.setPaused(false) })
+    this.#request.on('drain', () => {
+      client.setPaused(false)
+    })
     client.listener = this
   }
 
@@ -169,19 +214,42 @@ class Relay implements StreamListener {
     const failAtMs = this.#env.clock.monotonicMs() + failMsMin
     const end = (): void => {
       if (trailers !== undefined || client.isEnded) return endStream(client, trailers ?? unavailable(address, failure))
-      this.#env.setTimer(Math.max(0, failAtMs - this.#env.clock.monotonicMs()), () => { endStream(client, unavailable(address, failure)) })
+      this.#env.setTimer(Math.max(0, failAtMs - this.#env.clock.monotonicMs()), () => {
+        endStream(client, unavailable(address, failure))
+      })
     }
-    store.on('response', (response, flags) => { client.respond(packFields(response), (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) })
-    store.on('trailers', (received: IncomingHttpHeaders) => { trailers = packFields(received) }).on('error', error => { failure = error })
-    store.on('data', (chunk: Buffer) => { if (client.write(chunk, 0)) store.pause() }).once('end', end).once('close', end)
+    store.on('response', (response, flags) => {
+      client.respond(packFields(response), (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0)
+    })
+    store
+      .on('trailers', (received: IncomingHttpHeaders) => {
+        trailers = packFields(received)
+      })
+      .on('error', error => {
+        failure = error
+      })
+    store
+      .on('data', (chunk: Buffer) => {
+        if (client.write(chunk, 0)) store.pause()
+      })
+      .once('end', end)
+      .once('close', end)
     this.#store = this.#request.pipe(store)
   }
 
   // The copy keeps a small chunk from holding the whole event buffer.
-  onData(chunk: Buffer): void { if (!this.#request.write(Buffer.from(chunk))) this.#client.setPaused(true) }
-  onEnd(): void { this.#request.end() }
-  onWritten(): void { this.#store?.resume() }
-  isStalledSince(): boolean { return this.#store?.isPaused() === true }
+  onData(chunk: Buffer): void {
+    if (!this.#request.write(Buffer.from(chunk))) this.#client.setPaused(true)
+  }
+  onEnd(): void {
+    this.#request.end()
+  }
+  onWritten(): void {
+    this.#store?.resume()
+  }
+  isStalledSince(): boolean {
+    return this.#store?.isPaused() === true
+  }
 
   finish(error: unknown): void {
     endStream(this.#client, error as CallError)

@@ -67,17 +67,31 @@ export class GrpcServer {
     this.#forwarder = options.forwardTo && new Forwarder(env, options.forwardTo, this.#keepAliveMs, options.tls)
     this.responses = responses
     this.requests = {
-      usual: new RequestBudget(env.clock, requestBytesMax), oversized: new RequestBudget(env.clock, oversizedBytesMax, false),
+      usual: new RequestBudget(env.clock, requestBytesMax),
+      oversized: new RequestBudget(env.clock, oversizedBytesMax, false),
     }
     this.streams = new StreamBudgets(env.clock, options)
-    this.add<HealthService>('grpc.health.v1.Health', {
-      Check: ({ service }) => this.#services.has(service) ? Promise.resolve({ status: ServingStatus.SERVING })
-        : Promise.reject(new CallError(Status.NOT_FOUND, `unknown service "${service}": leave it empty to check the server`)),
-    }, {})
+    this.add<HealthService>(
+      'grpc.health.v1.Health',
+      {
+        Check: ({ service }) =>
+          this.#services.has(service)
+            ? Promise.resolve({ status: ServingStatus.SERVING })
+            : Promise.reject(
+                new CallError(Status.NOT_FOUND, `unknown service "${service}": leave it empty to check the server`),
+              ),
+      },
+      {},
+    )
   }
 
   /** Registers the handlers of a service. @param name  the service's name, including its package */
-  add<Service>(name: string, calls: UnaryCalls<Service>, streams: StreamCalls<Service>, large: Record<string, LargeRequest> = {}): void {
+  add<Service>(
+    name: string,
+    calls: UnaryCalls<Service>,
+    streams: StreamCalls<Service>,
+    large: Record<string, LargeRequest> = {},
+  ): void {
     this.#services.add(name)
     const handlers: Readonly<Record<string, unknown>> = { ...calls, ...streams }
     for (const method of methodsOf(name)) {
@@ -88,11 +102,21 @@ export class GrpcServer {
 
   #encoded(method: Method, handler: unknown, large: LargeRequest | undefined): EncodedHandler {
     if (typeof handler !== 'function') return handler as EncodedHandler
-    if (method.kind !== 'unary') return { serve: call => { serveStream(method, handler as StreamHandler, call) } }
-    const unary = large === undefined ? method : { ...method, request: { ...method.request, ...counting(large.type, method.request) } }
+    if (method.kind !== 'unary')
+      return {
+        serve: call => {
+          serveStream(method, handler as StreamHandler, call)
+        },
+      }
+    const unary =
+      large === undefined
+        ? method
+        : { ...method, request: { ...method.request, ...counting(large.type, method.request) } }
     return {
       messageBytesMax: large?.bytesMax ?? limits.frameBytesMax,
-      serve: call => { serveUnary(this.#env.clock, unary, handler as UnaryHandler, call) },
+      serve: call => {
+        serveUnary(this.#env.clock, unary, handler as UnaryHandler, call)
+      },
     }
   }
 
@@ -100,11 +124,18 @@ export class GrpcServer {
   accept(socket: Socket): void {
     if (this.#isClosed || socket.destroyed) return void socket.destroy()
     const remote = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`
-    const [identity, disconnect] = [identityOf(socket), (): void => { http2.close() }]
+    const [identity, disconnect] = [
+      identityOf(socket),
+      (): void => {
+        http2.close()
+      },
+    ]
     const responses = this.responses.open({ remote, identity }, disconnect, () => http2.bytesWritten)
     const connection = { env: this.#env, remote, identity, requests: this.requests, responses }
     const http2: Http2Connection = new Http2Connection(socket, {
-      onRequest: (stream, headers) => { this.#serve(connection, stream, headers, disconnect) },
+      onRequest: (stream, headers) => {
+        this.#serve(connection, stream, headers, disconnect)
+      },
       onClose: () => {
         stopPinging()
         responses.close()
@@ -119,7 +150,8 @@ export class GrpcServer {
   }
 
   #serve(connection: CallConnection, stream: Http2Stream, headers: Fields, disconnect: () => void): void {
-    if (headers.get('content-type')?.startsWith('application/grpc') !== true) return stream.respond(packFields({ ':status': 415 }), true)
+    if (headers.get('content-type')?.startsWith('application/grpc') !== true)
+      return stream.respond(packFields({ ':status': 415 }), true)
     const path = headers.get(':path') ?? ''
     const handler = this.#handlers.get(path)
     const forwarder = (headers.get(forwardedHostHeader) ?? '') === '' ? undefined : this.#forwarder
@@ -136,7 +168,8 @@ export class GrpcServer {
     if (forwarder !== undefined) return void forwarder.forward(stream, headers, from)
     const call = new Http2Call(from, stream, headers, handler?.messageBytesMax ?? limits.frameBytesMax)
     try {
-      if (handler === undefined) throw new CallError(Status.UNIMPLEMENTED, `karst does not implement the method ${path}`)
+      if (handler === undefined)
+        throw new CallError(Status.UNIMPLEMENTED, `karst does not implement the method ${path}`)
       handler.serve(call)
     } catch (error) {
       call.finish(error)

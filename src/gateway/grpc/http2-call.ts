@@ -28,14 +28,16 @@ const timeoutUnitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_00
 /** The longest delay that a timer accepts. Longer ones would overflow. */
 const timerMsMax = 2 ** 31 - 1
 
-const trailersOf = ({ code, message }: CallError): string => packFields({
-  'grpc-status': code, 'grpc-message': encodeURI(Buffer.from(message).toString('utf8', 0, statusMessageBytesMax)).replaceAll('%20', ' '),
-  // This status also refuses a compression, and gRPC then requires the list of those that the server accepts.
-  ...code === Status.UNIMPLEMENTED && { 'grpc-accept-encoding': 'identity,deflate,gzip' },
-})
+const trailersOf = ({ code, message }: CallError): string =>
+  packFields({
+    'grpc-status': code,
+    'grpc-message': encodeURI(Buffer.from(message).toString('utf8', 0, statusMessageBytesMax)).replaceAll('%20', ' '),
+    // This status also refuses a compression, and gRPC then requires the list of those that the server accepts.
+    ...(code === Status.UNIMPLEMENTED && { 'grpc-accept-encoding': 'identity,deflate,gzip' }),
+  })
 
 function timeoutMsOf(header: string | undefined): number {
-  const [, count, unit] = header === undefined ? [] : /^(\d{1,8})([HMSmun])$/.exec(header) ?? []
+  const [, count, unit] = header === undefined ? [] : (/^(\d{1,8})([HMSmun])$/.exec(header) ?? [])
   return unit === undefined ? Infinity : Number(count) * timeoutUnitMs[unit]!
 }
 
@@ -74,14 +76,21 @@ export class Http2Call implements MessageStream, StreamListener {
     this.#reader = new MessageReader(this, connection.requests, messageBytesMax)
     const timeoutMs = timeoutMsOf(this.metadata('grpc-timeout'))
     this.deadlineAtMs = connection.env.clock.monotonicMs() + timeoutMs
-    this.#timer = timeoutMs > timerMsMax ? undefined : connection.env.setTimer(Math.ceil(timeoutMs), () => {
-      this.finish(new CallError(Status.DEADLINE_EXCEEDED, `the call's deadline of ${timeoutMs} ms has passed`))
-    })
+    this.#timer =
+      timeoutMs > timerMsMax
+        ? undefined
+        : connection.env.setTimer(Math.ceil(timeoutMs), () => {
+            this.finish(new CallError(Status.DEADLINE_EXCEEDED, `the call's deadline of ${timeoutMs} ms has passed`))
+          })
     stream.listener = this
   }
 
-  get remote(): string { return this.#connection.remote }
-  get identity(): Identity | undefined { return this.#connection.identity }
+  get remote(): string {
+    return this.#connection.remote
+  }
+  get identity(): Identity | undefined {
+    return this.#connection.identity
+  }
 
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
@@ -93,22 +102,44 @@ export class Http2Call implements MessageStream, StreamListener {
     return this.#abort.signal
   }
 
-  metadata(name: string): string | undefined { return this.#headers.get(name) }
-  claim(): ResponseClaim { return this.#connection.responses.claim() }
-  release(): void { this.#reader.release() }
-  retain(bytes: number): void { this.#stream.retain(bytes) }
-  deliver(message: Buffer): void { this.#receiver?.onMessage(message) }
-  receive(receiver: MessageReceiver): void { this.#receiver = receiver }
-  setPaused(isPaused: boolean): void { this.#stream.setPaused((this.#isPaused = isPaused) || this.#isInputHeld) }
-  holdInput(isHeld: boolean): void { this.#stream.setPaused((this.#isInputHeld = isHeld) || this.#isPaused) }
-  defer(run: () => void): void { if (!afterDelivery(run)) this.#connection.env.defer(run) }
+  metadata(name: string): string | undefined {
+    return this.#headers.get(name)
+  }
+  claim(): ResponseClaim {
+    return this.#connection.responses.claim()
+  }
+  release(): void {
+    this.#reader.release()
+  }
+  retain(bytes: number): void {
+    this.#stream.retain(bytes)
+  }
+  deliver(message: Buffer): void {
+    this.#receiver?.onMessage(message)
+  }
+  receive(receiver: MessageReceiver): void {
+    this.#receiver = receiver
+  }
+  setPaused(isPaused: boolean): void {
+    this.#stream.setPaused((this.#isPaused = isPaused) || this.#isInputHeld)
+  }
+  holdInput(isHeld: boolean): void {
+    this.#stream.setPaused((this.#isInputHeld = isHeld) || this.#isPaused)
+  }
+  defer(run: () => void): void {
+    if (!afterDelivery(run)) this.#connection.env.defer(run)
+  }
 
   isStalledSince(sinceMs: number): boolean {
-    const isIncomplete = this.#reader.isInsideMessage ? this.#sentAtMs <= sinceMs : this.#receiver?.needsEnd === true && !this.#isHalfClosed
+    const isIncomplete = this.#reader.isInsideMessage
+      ? this.#sentAtMs <= sinceMs
+      : this.#receiver?.needsEnd === true && !this.#isHalfClosed
     const [oldest] = this.#queued
     if (isIncomplete || oldest === undefined) return isIncomplete
     // Allow time for the whole message if the connection is moving, because only the connection shows progress within a message.
-    return this.#readAtMs + (this.#connection.responses.movedAtMs > sinceMs ? msAtMinimumRate(oldest.bytes) : 0) <= sinceMs
+    return (
+      this.#readAtMs + (this.#connection.responses.movedAtMs > sinceMs ? msAtMinimumRate(oldest.bytes) : 0) <= sinceMs
+    )
   }
 
   onData(chunk: Buffer): void {
@@ -126,7 +157,8 @@ export class Http2Call implements MessageStream, StreamListener {
   onEnd(): void {
     this.#isHalfClosed = true
     try {
-      if (this.#reader.isInsideMessage) throw new CallError(Status.INVALID_ARGUMENT, 'the request ends in the middle of a message')
+      if (this.#reader.isInsideMessage)
+        throw new CallError(Status.INVALID_ARGUMENT, 'the request ends in the middle of a message')
       this.#receiver?.onEnd()
     } catch (error) {
       this.finish(error)
@@ -145,7 +177,9 @@ export class Http2Call implements MessageStream, StreamListener {
     for (const { bytes } of this.#queued.splice(0)) this.#connection.responses.onRead(bytes)
   }
 
-  write(message: Uint8Array, onWritten?: () => void): void { this.#write(message, WriteFlag.message, onWritten) }
+  write(message: Uint8Array, onWritten?: () => void): void {
+    this.#write(message, WriteFlag.message, onWritten)
+  }
 
   writeNow(message: Uint8Array, onWritten: () => void): boolean {
     return !this.#write(message, WriteFlag.message | WriteFlag.now, onWritten)
@@ -162,7 +196,10 @@ export class Http2Call implements MessageStream, StreamListener {
   }
 
   finish(error?: unknown): void {
-    endStream(this.#stream, error === undefined ? okTrailers : statusOf(this.#connection.env, this.metadata(':path') ?? '', error))
+    endStream(
+      this.#stream,
+      error === undefined ? okTrailers : statusOf(this.#connection.env, this.metadata(':path') ?? '', error),
+    )
     this.#end()
   }
 

@@ -31,10 +31,11 @@ const due: (() => void)[] = []
 
 // Hot path: measure changes with client-go raw get.
 function onEvents(start: number, end: number, buffer: Buffer | undefined): void {
-  if (buffer !== undefined) [bytes, words] = [buffer, new Int32Array(buffer.buffer, buffer.byteOffset, buffer.length >> 2)]
+  if (buffer !== undefined)
+    [bytes, words] = [buffer, new Int32Array(buffer.buffer, buffer.byteOffset, buffer.length >> 2)]
   isDelivering = true
   try {
-    for (let at = start; at < end;) {
+    for (let at = start; at < end; ) {
       const head = at >> 2
       const length = words[head + 3]!
       at += eventHeadBytes
@@ -68,8 +69,12 @@ export class Http2Connection {
     const direct = fd < 0 ? 0 : addon.http2Open(fd, windowBytes, streamsMax)
     this.#id = direct === 0 ? addon.http2Open(-1, windowBytes, streamsMax) : direct
     connections.set(this.#id, this)
-    const close = (): void => { this.close() }
-    const receive = (chunk: Buffer | null): void => { if (chunk !== null) addon.http2Receive(this.#id, chunk) }
+    const close = (): void => {
+      this.close()
+    }
+    const receive = (chunk: Buffer | null): void => {
+      if (chunk !== null) addon.http2Receive(this.#id, chunk)
+    }
     socket.on('error', close).once('close', close)
     if (direct === 0) {
       socket.setNoDelay(true).on('data', receive).once('end', close).resume()
@@ -80,9 +85,15 @@ export class Http2Connection {
     detachDescriptor(socket)
   }
 
-  get bytesRead(): number { return addon.http2BytesRead(this.#id) }
-  get bytesWritten(): number { return addon.http2BytesWritten(this.#id) }
-  ping(): void { addon.http2Ping(this.#id) }
+  get bytesRead(): number {
+    return addon.http2BytesRead(this.#id)
+  }
+  get bytesWritten(): number {
+    return addon.http2BytesWritten(this.#id)
+  }
+  ping(): void {
+    addon.http2Ping(this.#id)
+  }
 
   onEvent(kind: number, streamId: number, start: number, end: number): void {
     if (kind === Event.data) return this.#streams.get(streamId)?.onInput(bytes.subarray(start, end))
@@ -101,7 +112,11 @@ export class Http2Connection {
   }
 
   /** Writes a copy of the output to the socket, so that a client that does not read keeps no event buffer alive. */
-  #send(output: Buffer): void { this.#socket.write(Buffer.from(output), () => { addon.http2Drained(this.#id) }) }
+  #send(output: Buffer): void {
+    this.#socket.write(Buffer.from(output), () => {
+      addon.http2Drained(this.#id)
+    })
+  }
 
   close(): void {
     if (this.#isClosed) return

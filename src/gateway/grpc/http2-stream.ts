@@ -39,7 +39,9 @@ const heldPieceBytes = 4 << 10
 
 /** Header fields as the addon takes them. */
 export const packFields = (fields: Readonly<Record<string, string | number | readonly string[] | undefined>>): string =>
-  Object.entries(fields).map(([name, value]) => `${name}\0${String(value)}\0`).join('')
+  Object.entries(fields)
+    .map(([name, value]) => `${name}\0${String(value)}\0`)
+    .join('')
 
 export function unpackFields(packed: string): Fields {
   const fields = new Map<string, string>()
@@ -69,7 +71,11 @@ export class Http2Stream {
   #consumedBytes = 0
 
   /** @param fieldBytes  the memory of the request's header fields */
-  constructor(connection: number, id: number, readonly fieldBytes: number) {
+  constructor(
+    connection: number,
+    id: number,
+    readonly fieldBytes: number,
+  ) {
     this.#connection = connection
     this.#id = id
   }
@@ -106,7 +112,10 @@ export class Http2Stream {
     if (isPaused === this.#isPaused || this.isEnded) return
     this.#isPaused = isPaused
     // Resume in a microtask, because the caller may be inside this stream's listener.
-    if (!isPaused && this.#held.length > 0) queueMicrotask(() => { this.#resume() })
+    if (!isPaused && this.#held.length > 0)
+      queueMicrotask(() => {
+        this.#resume()
+      })
   }
 
   /** See `MessageStream.retain`. */
@@ -116,7 +125,9 @@ export class Http2Stream {
     this.#count()
   }
 
-  #count(): void { this.account?.setWaiting(this.#heldBytes + this.#retainedBytes) }
+  #count(): void {
+    this.account?.setWaiting(this.#heldBytes + this.#retainedBytes)
+  }
 
   #resume(): void {
     while (!this.#isPaused && this.#held.length > 0) {

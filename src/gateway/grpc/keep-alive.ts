@@ -21,5 +21,7 @@ export function keepAlive(connection: Pingable, intervalMs: number, onTimeout: (
     if (silentIntervals === 1) connection.ping()
     if (silentIntervals === silentIntervalsMax) onTimeout()
   }, intervalMs).unref()
-  return () => { clearInterval(timer) }
+  return () => {
+    clearInterval(timer)
+  }
 }

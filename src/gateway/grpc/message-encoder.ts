@@ -21,7 +21,14 @@ interface Field {
 }
 
 const kinds: Readonly<Record<string, Field['kind']>> = {
-  bool: 'varint', int32: 'varint', uint32: 'varint', int64: 'varint', uint64: 'varint', double: 'double', bytes: 'bytes', string: 'string',
+  bool: 'varint',
+  int32: 'varint',
+  uint32: 'varint',
+  int64: 'varint',
+  uint64: 'varint',
+  double: 'double',
+  bytes: 'bytes',
+  string: 'string',
 }
 const layouts = new Map<protobuf.Type, Field[]>()
 const double = Buffer.alloc(8)
@@ -31,15 +38,20 @@ function layoutOf(type: protobuf.Type): readonly Field[] {
   let fields = layouts.get(type)
   if (fields !== undefined) return fields
   // Cache the field list before filling it, because a type may contain itself.
-  layouts.set(type, fields = [])
+  layouts.set(type, (fields = []))
   for (const field of type.fieldsArray.toSorted((left, right) => right.id - left.id)) {
     const { name, id, repeated, resolvedType } = field
     const isMessage = resolvedType instanceof protobuf.Type
     const kind = field.map ? undefined : isMessage ? 'message' : resolvedType === null ? kinds[field.type] : 'varint'
     if (kind === undefined) throw new Error(`cannot encode ${type.name}.${name}: add its type to message-encoder.ts`)
     fields.push({
-      name, id, kind, isRepeated: repeated, isPacked: repeated && field.packed && (kind === 'varint' || kind === 'double'),
-      hasPresence: isMessage || field.partOf !== null, nested: isMessage ? layoutOf(resolvedType) : [],
+      name,
+      id,
+      kind,
+      isRepeated: repeated,
+      isPacked: repeated && field.packed && (kind === 'varint' || kind === 'double'),
+      hasPresence: isMessage || field.partOf !== null,
+      nested: isMessage ? layoutOf(resolvedType) : [],
     })
   }
   return fields
@@ -53,13 +65,18 @@ function isWritten(message: Message, field: Field, value: unknown): boolean {
 }
 
 /** An upper bound of a varint's size, which is exact for small numbers. */
-const varintBytes = (value: number): number => value < 0 || value >= 1 << 28 ? 10 : value < 0x80 ? 1 : value < 0x4000 ? 2 : 4
+const varintBytes = (value: number): number =>
+  value < 0 || value >= 1 << 28 ? 10 : value < 0x80 ? 1 : value < 0x4000 ? 2 : 4
 
 function valueBytes({ kind, nested }: Field, value: unknown): number {
   if (kind === 'varint') return typeof value === 'bigint' ? 10 : varintBytes(Number(value))
   if (kind === 'double') return double.length
-  const length = kind === 'message' ? messageBytes(nested, value as Message)
-    : kind === 'bytes' ? (value as Uint8Array).length : Buffer.byteLength(value as string)
+  const length =
+    kind === 'message'
+      ? messageBytes(nested, value as Message)
+      : kind === 'bytes'
+        ? (value as Uint8Array).length
+        : Buffer.byteLength(value as string)
   return varintBytes(length) + length
 }
 
@@ -90,7 +107,9 @@ function writeValue(writer: BackwardWriter, { id, kind, isPacked, nested }: Fiel
     writer.encoded(double)
   } else {
     // A negative int32 or enum is sign-extended to 64 bits.
-    writer.varint(typeof value === 'bigint' ? value : Number(value) < 0 ? BigInt(Math.trunc(Number(value))) : Number(value) >>> 0)
+    writer.varint(
+      typeof value === 'bigint' ? value : Number(value) < 0 ? BigInt(Math.trunc(Number(value))) : Number(value) >>> 0,
+    )
   }
   if (!isPacked) writer.varint(id * 8 + (kind === 'double' ? 1 : 0))
 }

@@ -48,14 +48,18 @@ export class MessageReader {
     this.#bytesMax = bytesMax
   }
 
-  get isInsideMessage(): boolean { return this.#length >= 0 || this.#prefix.length > 0 }
-  get #budget(): RequestBudget { return this.#length > limits.frameBytesMax ? this.#budgets.oversized : this.#budgets.usual }
+  get isInsideMessage(): boolean {
+    return this.#length >= 0 || this.#prefix.length > 0
+  }
+  get #budget(): RequestBudget {
+    return this.#length > limits.frameBytesMax ? this.#budgets.oversized : this.#budgets.usual
+  }
 
   /** @throws CallError */
   push(data: Buffer): void {
     const chunk = this.#prefix.length === 0 ? data : Buffer.concat([this.#prefix, data])
     this.#prefix = noBytes
-    for (let at = 0; at < chunk.length && !this.#call.isEnded;) {
+    for (let at = 0; at < chunk.length && !this.#call.isEnded; ) {
       if (this.#inflation !== undefined) {
         this.#inflation.rest = Buffer.from(chunk.subarray(at))
         return
@@ -72,10 +76,14 @@ export class MessageReader {
   #begin(chunk: Buffer, at: number): number {
     const flag = chunk[at]!
     const length = chunk.readUInt32BE(at + 1)
-    if (flag > 1) throw new CallError(Status.INVALID_ARGUMENT, `a message has the compression flag ${flag}: gRPC allows 0 and 1`)
+    if (flag > 1)
+      throw new CallError(Status.INVALID_ARGUMENT, `a message has the compression flag ${flag}: gRPC allows 0 and 1`)
     const max = this.#bytesMax
     if (length > max) {
-      throw new CallError(Status.RESOURCE_EXHAUSTED, `a message of ${length} bytes exceeds the limit of ${max}: send less at a time`)
+      throw new CallError(
+        Status.RESOURCE_EXHAUSTED,
+        `a message of ${length} bytes exceeds the limit of ${max}: send less at a time`,
+      )
     }
     this.#isCompressed = flag === 1
     const start = at + prefixBytes
@@ -129,7 +137,7 @@ export class MessageReader {
   #inflate(encoding: Encoding, compressed: Buffer): void {
     if (this.#bytesMax <= limits.frameBytesMax) throw tooLarge(this.#bytesMax)
     const stream = (encoding === 'gzip' ? createGunzip : createInflate)({ chunkSize: 1 << 20 })
-    const inflation = this.#inflation = { stream, bytes: 0, rest: noBytes }
+    const inflation = (this.#inflation = { stream, bytes: 0, rest: noBytes })
     const pieces: Buffer[] = []
     const guarded = (step: () => void): void => {
       try {
@@ -139,20 +147,26 @@ export class MessageReader {
       }
     }
     this.#call.holdInput(true)
-    stream.on('error', error => { this.#call.finish(undecodable(error)) })
-    stream.on('data', (piece: Buffer) => guarded(() => {
-      const bytes = inflation.bytes + piece.length
-      if (bytes > this.#bytesMax) throw tooLarge(this.#bytesMax)
-      this.#budgets.oversized.take(this.#call, piece.length, bytes)
-      inflation.bytes = bytes
-      pieces.push(piece)
-    }))
-    stream.on('end', () => guarded(() => {
-      this.#endInflation()
-      this.#call.holdInput(false)
-      this.#call.deliver(Buffer.concat(pieces.splice(0)))
-      this.push(inflation.rest)
-    }))
+    stream.on('error', error => {
+      this.#call.finish(undecodable(error))
+    })
+    stream.on('data', (piece: Buffer) =>
+      guarded(() => {
+        const bytes = inflation.bytes + piece.length
+        if (bytes > this.#bytesMax) throw tooLarge(this.#bytesMax)
+        this.#budgets.oversized.take(this.#call, piece.length, bytes)
+        inflation.bytes = bytes
+        pieces.push(piece)
+      }),
+    )
+    stream.on('end', () =>
+      guarded(() => {
+        this.#endInflation()
+        this.#call.holdInput(false)
+        this.#call.deliver(Buffer.concat(pieces.splice(0)))
+        this.push(inflation.rest)
+      }),
+    )
     stream.end(compressed)
   }
 
@@ -181,12 +195,19 @@ type Encoding = 'gzip' | 'deflate'
 
 function encodingOf(name: string | undefined): Encoding {
   if (name === 'gzip' || name === 'deflate') return name
-  throw new CallError(Status.UNIMPLEMENTED, `grpc-encoding "${name ?? 'identity'}" cannot be decompressed: use gzip or deflate`)
+  throw new CallError(
+    Status.UNIMPLEMENTED,
+    `grpc-encoding "${name ?? 'identity'}" cannot be decompressed: use gzip or deflate`,
+  )
 }
 
-const undecodable = (error: unknown): CallError => new CallError(Status.INVALID_ARGUMENT, `cannot decompress the request: ${String(error)}`)
+const undecodable = (error: unknown): CallError =>
+  new CallError(Status.INVALID_ARGUMENT, `cannot decompress the request: ${String(error)}`)
 const tooLarge = (max: number): CallError =>
-  new CallError(Status.RESOURCE_EXHAUSTED, `a decompressed message exceeds the limit of ${max} bytes: send less at a time`)
+  new CallError(
+    Status.RESOURCE_EXHAUSTED,
+    `a decompressed message exceeds the limit of ${max} bytes: send less at a time`,
+  )
 
 /** @returns undefined: the message is oversized */
 function decompress(encoding: Encoding, compressed: Buffer): Buffer | undefined {

@@ -9,7 +9,8 @@ import { encoderOf } from './message-encoder.js'
  */
 type Wide = ReturnType<typeof protobuf.Reader.prototype.uint64>
 
-const unsignedOf = ({ low, high }: Wide): bigint => high === 0 ? BigInt(low >>> 0) : BigInt(high >>> 0) << 32n | BigInt(low >>> 0)
+const unsignedOf = ({ low, high }: Wide): bigint =>
+  high === 0 ? BigInt(low >>> 0) : (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0)
 const signedOf = (bits: Wide): bigint => BigInt.asIntN(64, unsignedOf(bits))
 
 const word = new BigUint64Array(1)
@@ -23,7 +24,7 @@ export class WideReader extends protobuf.Reader {
     for (let at = this.pos, shift = 0; at < len && shift < 64; shift += 7) {
       const byte = buf[at++]!
       if (shift < 32) low |= (byte & 0x7f) << shift
-      if (shift >= 28) high |= shift === 28 ? (byte & 0x7f) >> 4 : (byte & 0x7f) << shift - 32
+      if (shift >= 28) high |= shift === 28 ? (byte & 0x7f) >> 4 : (byte & 0x7f) << (shift - 32)
       if (byte >= 0x80) continue
       this.pos = at
       halves[0] = low
@@ -33,16 +34,24 @@ export class WideReader extends protobuf.Reader {
     throw new RangeError(`the varint at byte ${this.pos} is cut off, or longer than 10 bytes`)
   }
 
-  override int64(): Wide { return signedOf(super.int64()) as unknown as Wide }
-  override sint64(): Wide { return signedOf(super.sint64()) as unknown as Wide }
-  override fixed64(): Wide { return unsignedOf(super.fixed64()) as unknown as Wide }
-  override sfixed64(): Wide { return signedOf(super.sfixed64()) as unknown as Wide }
+  override int64(): Wide {
+    return signedOf(super.int64()) as unknown as Wide
+  }
+  override sint64(): Wide {
+    return signedOf(super.sint64()) as unknown as Wide
+  }
+  override fixed64(): Wide {
+    return unsignedOf(super.fixed64()) as unknown as Wide
+  }
+  override sfixed64(): Wide {
+    return signedOf(super.sfixed64()) as unknown as Wide
+  }
 
   /** A uint64, without a bigint for the usual small number. */
   wide(): number | bigint {
     const { buf, pos, len } = this
     for (let at = pos, small = 0; at < len && at < pos + 4; at++) {
-      small |= (buf[at]! & 0x7f) << 7 * (at - pos)
+      small |= (buf[at]! & 0x7f) << (7 * (at - pos))
       if (buf[at]! >= 0x80) continue
       this.pos = at + 1
       return small
@@ -52,10 +61,11 @@ export class WideReader extends protobuf.Reader {
 }
 
 /** An outgoing message. An omitted field has its default value. */
-export type Sent<Message> =
-  Message extends Uint8Array | string | number | bigint | boolean | undefined ? Message
-    : Message extends readonly (infer Item)[] ? readonly Sent<Item>[]
-      : { readonly [Name in keyof Message]?: Sent<Message[Name]> | undefined }
+export type Sent<Message> = Message extends Uint8Array | string | number | bigint | boolean | undefined
+  ? Message
+  : Message extends readonly (infer Item)[]
+    ? readonly Sent<Item>[]
+    : { readonly [Name in keyof Message]?: Sent<Message[Name]> | undefined }
 
 export interface Codec<Message> {
   /** @returns bytes that share the memory of `bytes` @throws Error when they are no such message */
@@ -80,7 +90,8 @@ for (const type of typesOf(root)) setDefaults(type)
 
 function typesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
   return namespace.nestedArray.flatMap(item =>
-    item instanceof protobuf.Type ? [item, ...typesOf(item)] : item instanceof protobuf.Namespace ? typesOf(item) : [])
+    item instanceof protobuf.Type ? [item, ...typesOf(item)] : item instanceof protobuf.Namespace ? typesOf(item) : [],
+  )
 }
 
 function setDefaults({ ctor, fieldsArray }: protobuf.Type): void {
@@ -116,8 +127,14 @@ export function firstFieldOf(name: string, bytes: Uint8Array): string | undefine
 export function methodsOf(service: string): readonly Method[] {
   const { methodsArray } = root.lookupService(service)
   return methodsArray.map(({ name, resolvedRequestType, resolvedResponseType, requestStream, responseStream }) => {
-    const kind = requestStream === true ? responseStream === true ? 'bidiStream' : 'clientStream'
-      : responseStream === true ? 'serverStream' : 'unary'
+    const kind =
+      requestStream === true
+        ? responseStream === true
+          ? 'bidiStream'
+          : 'clientStream'
+        : responseStream === true
+          ? 'serverStream'
+          : 'unary'
     const [request, response] = [codec(resolvedRequestType!), codec(resolvedResponseType!)]
     return { name, path: `/${service}/${name}`, request, response, kind, isStream: kind !== 'unary' }
   })

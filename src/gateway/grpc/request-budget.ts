@@ -48,17 +48,23 @@ export class RequestBudget {
     this.#isFairAmongAdmins = isFairAmongAdmins
   }
 
-  get heldBytes(): number { return this.#heldBytes }
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
 
   /** @param messageBytes  the size of the message that these bytes are part of; 0: they belong to none @throws CallError */
   take(call: BudgetedCall, bytes: number, messageBytes = 0): void {
-    const max = messageBytes <= smallMessageBytes ? this.#bytesMax : this.#bytesMax * 3 / 4
+    const max = messageBytes <= smallMessageBytes ? this.#bytesMax : (this.#bytesMax * 3) / 4
     while (this.#heldBytes + bytes > max) {
       if (this.#endStalled(call) || this.#endGreedy(call, Math.max(bytes, messageBytes))) continue
-      throw new CallError(Status.RESOURCE_EXHAUSTED, messageBytes === 0
-        ? `open calls and their waiting input may take ${max} bytes of this node's memory together: read the responses, or make fewer calls`
-        : `no memory for a message of ${messageBytes} bytes: such requests may take ${max} bytes of this node's memory together. `
-          + 'Send fewer large values at a time')
+      throw new CallError(
+        Status.RESOURCE_EXHAUSTED,
+        messageBytes === 0
+          ? `open calls and their waiting input may take ${max} bytes of this node's memory together: ` +
+              `read the responses, or make fewer calls`
+          : `no memory for a message of ${messageBytes} bytes: such requests may take ${max} bytes of this node's memory together. ` +
+              'Send fewer large values at a time',
+      )
     }
     const held = this.#calls.get(call) ?? this.#add(call)
     held.bytes += bytes
@@ -105,7 +111,10 @@ export class RequestBudget {
       if (held.sinceMs > sinceMs) break
       if (call === taker) continue
       if (call.isStalledSince(sinceMs)) {
-        return this.#end(call, `a request was incomplete or responses unread for ${stalledMsMax} ms, and other calls need the memory`)
+        return this.#end(
+          call,
+          `a request was incomplete or responses unread for ${stalledMsMax} ms, and other calls need the memory`,
+        )
       }
       // Restart the call's waiting time, so that the next memory shortage does not examine it again.
       this.arrived(call)
@@ -118,12 +127,16 @@ export class RequestBudget {
     const isTakerLimited = isLimited(taker)
     let largest: Holder | undefined
     for (const holder of this.#holders.values()) {
-      const mustYield = holder.isLimited ? !isTakerLimited || holder.bytes > 2 * own
+      const mustYield = holder.isLimited
+        ? !isTakerLimited || holder.bytes > 2 * own
         : !isTakerLimited && this.#isFairAmongAdmins && holder.bytes > 2 * own
       if (mustYield && (largest === undefined || yieldsBefore(holder, largest))) largest = holder
     }
     const [oldest] = largest?.calls ?? []
-    return oldest !== undefined && this.#end(oldest, `this client holds ${largest!.bytes} bytes of memory, which other clients need`)
+    return (
+      oldest !== undefined &&
+      this.#end(oldest, `this client holds ${largest!.bytes} bytes of memory, which other clients need`)
+    )
   }
 
   #end(call: BudgetedCall, reason: string): true {
@@ -133,4 +146,5 @@ export class RequestBudget {
   }
 }
 
-const yieldsBefore = (one: Holder, other: Holder): boolean => one.isLimited === other.isLimited ? one.bytes > other.bytes : one.isLimited
+const yieldsBefore = (one: Holder, other: Holder): boolean =>
+  one.isLimited === other.isLimited ? one.bytes > other.bytes : one.isLimited

@@ -31,12 +31,18 @@ export class ResponseBudget {
   /** Holds the oversized response: a claim while it is assembled, and then the account that has to read it. */
   oversized: ResponseClaim | ResponseAccount | undefined
 
-  constructor(readonly env: Env, bytesMax = bytesMaxDefault, usualBytesMax = 32 << 20) {
+  constructor(
+    readonly env: Env,
+    bytesMax = bytesMaxDefault,
+    usualBytesMax = 32 << 20,
+  ) {
     this.memory = new ResponseMemory({ bytesMax, shareBytesMax: bytesMax / 2 })
     this.usualBytesMax = usualBytesMax
   }
 
-  get heldBytes(): number { return this.memory.heldBytes }
+  get heldBytes(): number {
+    return this.memory.heldBytes
+  }
 
   /** @param bytesWritten  all that the socket has taken. Without it, only whole messages count as read. */
   open(client: Client, disconnect: () => void, bytesWritten?: () => number): ResponseAccount {
@@ -69,7 +75,8 @@ export class ResponseBudget {
   evictLargest(share?: Share): void {
     let largest: ResponseAccount | undefined
     for (const account of this.accounts) {
-      if ((share === undefined || account.share === share) && account.unreadBytes > (largest?.unreadBytes ?? 0)) largest = account
+      if ((share === undefined || account.share === share) && account.unreadBytes > (largest?.unreadBytes ?? 0))
+        largest = account
     }
     largest?.evict()
   }
@@ -101,10 +108,14 @@ export class ResponseAccount {
     this.#disconnect = disconnect
   }
 
-  get stallsAtMs(): number { return this.movedAtMs + stalledMsMax + this.#oversizedBytes / slowBytesPerMs }
+  get stallsAtMs(): number {
+    return this.movedAtMs + stalledMsMax + this.#oversizedBytes / slowBytesPerMs
+  }
 
   /** End the claim when the response is encoded: from then on it counts as sent. */
-  claim(): ResponseClaim { return new ResponseClaim(this.#budget, this) }
+  claim(): ResponseClaim {
+    return new ResponseClaim(this.#budget, this)
+  }
 
   take(bytes: number): boolean {
     // Responses for a closed connection are dropped, not kept.
@@ -191,7 +202,9 @@ export class ResponseClaim {
     this.isRefused = !this.reach(smallResponseBytes)
   }
 
-  get bytes(): number { return this.#bytes }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   /** Grows the claim to `bytes`. @returns false: there is no memory for that now */
   reach(bytes: number): boolean {

@@ -29,7 +29,10 @@ export class StreamBudgets {
   /** The calls of certificates below admin. */
   readonly limitedCalls: Quota
 
-  constructor(clock: Clock, { openBytesMax = 256 << 20, waitingBytesMax = 128 << 20, limitedCallsMax = 16_384 }: StreamLimits) {
+  constructor(
+    clock: Clock,
+    { openBytesMax = 256 << 20, waitingBytesMax = 128 << 20, limitedCallsMax = 16_384 }: StreamLimits,
+  ) {
     this.limitedCalls = new Quota(limitedCallsMax)
     this.open = new RequestBudget(clock, openBytesMax)
     this.waiting = new RequestBudget(clock, waitingBytesMax)
@@ -61,7 +64,9 @@ export class StreamMemory implements BudgetedCall, StreamAccount {
     throw new CallError(Status.RESOURCE_EXHAUSTED, overQuota(this, 'open calls', budgets.limitedCalls.max))
   }
 
-  isStalledSince(sinceMs: number): boolean { return this.#stream.listener?.isStalledSince(sinceMs) ?? true }
+  isStalledSince(sinceMs: number): boolean {
+    return this.#stream.listener?.isStalledSince(sinceMs) ?? true
+  }
 
   finish(error: unknown): void {
     this.setWaiting(0)

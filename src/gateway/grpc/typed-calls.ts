@@ -10,7 +10,8 @@ export type StreamHandler = (...args: unknown[]) => Promise<unknown> | undefined
 /** `send` waits while a stream has this much unwritten. */
 const queuedBytesMax = 64 << 10
 
-const noRequest = (): CallError => new CallError(Status.INVALID_ARGUMENT, 'the call has no request message: send exactly one')
+const noRequest = (): CallError =>
+  new CallError(Status.INVALID_ARGUMENT, 'the call has no request message: send exactly one')
 
 /** A shorter message is covered by the memory that is counted for its call, and a longer one by the request budget. */
 const [shortBytesMax, frameBytesMax] = [1 << 10, 16 << 10]
@@ -29,7 +30,8 @@ function onRequest(call: MessageStream, serve: (message: Buffer) => Promise<void
   call.receive({
     needsEnd: true,
     onMessage: message => {
-      if (request !== undefined) throw new CallError(Status.INVALID_ARGUMENT, 'the call has several request messages: send exactly one')
+      if (request !== undefined)
+        throw new CallError(Status.INVALID_ARGUMENT, 'the call has several request messages: send exactly one')
       request = detached(message)
       if (message.length > shortBytesMax && message.length <= frameBytesMax) call.retain(message.length)
     },
@@ -45,10 +47,22 @@ function onRequest(call: MessageStream, serve: (message: Buffer) => Promise<void
 }
 
 function finishAfter(call: MessageStream, handled: Promise<unknown>): void {
-  handled.then(() => { call.finish() }, (error: unknown) => { call.finish(error ?? new Error('a handler failed without a reason')) })
+  handled.then(
+    () => {
+      call.finish()
+    },
+    (error: unknown) => {
+      call.finish(error ?? new Error('a handler failed without a reason'))
+    },
+  )
 }
 
-export function serveUnary(clock: Clock, { request, response }: Method, handler: UnaryHandler, call: MessageStream): void {
+export function serveUnary(
+  clock: Clock,
+  { request, response }: Method,
+  handler: UnaryHandler,
+  call: MessageStream,
+): void {
   onRequest(call, async message => {
     call.retain(0)
     const claim = call.claim()
@@ -66,17 +80,26 @@ export function serveUnary(clock: Clock, { request, response }: Method, handler:
 export function serveStream(method: Method, handler: StreamHandler, call: MessageStream): void {
   const stream = new TypedStream(method, call)
   if (method.kind === 'serverStream') {
-    return onRequest(call, async message => {
-      const request = decoded(method.request, message)
-      await handler(request, stream)
-    }, () => { stream.onClose() })
+    return onRequest(
+      call,
+      async message => {
+        const request = decoded(method.request, message)
+        await handler(request, stream)
+      },
+      () => {
+        stream.onClose()
+      },
+    )
   }
   call.receive(stream)
   const handled = handler(stream)
   if (handled === undefined) return
-  finishAfter(call, handled.then(response => {
-    if (method.kind === 'clientStream') call.write(method.response.encode(response as Sent<unknown>))
-  }))
+  finishAfter(
+    call,
+    handled.then(response => {
+      if (method.kind === 'clientStream') call.write(method.response.encode(response as Sent<unknown>))
+    }),
+  )
 }
 
 class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
@@ -89,7 +112,12 @@ class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
   #queuedBytes = 0
   readonly #blockedSenders: (() => void)[] = []
 
-  constructor(method: Method, readonly call: MessageStream) { this.#method = method }
+  constructor(
+    method: Method,
+    readonly call: MessageStream,
+  ) {
+    this.#method = method
+  }
 
   onMessage(message: Buffer): void {
     this.#received.push(detached(message))
@@ -118,9 +146,11 @@ class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
       else if (this.#isHalfClosed) return
       else {
         this.call.release()
-        this.call.retain(this.#receivedBytes = 0)
+        this.call.retain((this.#receivedBytes = 0))
         this.call.setPaused(false)
-        await new Promise<void>(resolve => { this.#wakeReader = resolve })
+        await new Promise<void>(resolve => {
+          this.#wakeReader = resolve
+        })
       }
     }
   }
@@ -136,10 +166,16 @@ class TypedStream implements BidiStream<unknown, unknown>, MessageReceiver {
       if (this.#queuedBytes < queuedBytesMax) this.#wakeSenders()
     })
     if (this.#queuedBytes < queuedBytesMax || this.call.isEnded) return Promise.resolve()
-    return new Promise(resolve => { this.#blockedSenders.push(resolve) })
+    return new Promise(resolve => {
+      this.#blockedSenders.push(resolve)
+    })
   }
 
-  finish(error?: unknown): void { this.call.finish(error) }
+  finish(error?: unknown): void {
+    this.call.finish(error)
+  }
 
-  #wakeSenders(): void { for (const wake of this.#blockedSenders.splice(0)) wake() }
+  #wakeSenders(): void {
+    for (const wake of this.#blockedSenders.splice(0)) wake()
+  }
 }

@@ -14,14 +14,18 @@ function countValues(type: protobuf.Type, reader: protobuf.Reader, end: number, 
     const tag = reader.uint32()
     const field = type.fieldsById[tag >>> 3]
     // Check the wire type here, because the decoder ignores it for a field that it knows.
-    const isDelimited = field?.resolvedType instanceof protobuf.Type || field?.type === 'bytes' || field?.type === 'string'
-    if (isDelimited && (tag & 7) !== 2) throw new Error(`field ${tag >>> 3} of ${type.name} has the wire type ${tag & 7}`)
+    const isDelimited =
+      field?.resolvedType instanceof protobuf.Type || field?.type === 'bytes' || field?.type === 'string'
+    if (isDelimited && (tag & 7) !== 2)
+      throw new Error(`field ${tag >>> 3} of ${type.name} has the wire type ${tag & 7}`)
     const start = reader.pos
-    if (field?.resolvedType instanceof protobuf.Type) count = countValues(field.resolvedType, reader, reader.uint32() + reader.pos, count)
+    if (field?.resolvedType instanceof protobuf.Type)
+      count = countValues(field.resolvedType, reader, reader.uint32() + reader.pos, count)
     else {
       reader.skipType(tag & 7)
       if (field === undefined || isDelimited || (tag & 7) === 0) continue
-      if (!field.repeated || (tag & 7) !== 2) throw new Error(`field ${tag >>> 3} of ${type.name} has the wire type ${tag & 7}`)
+      if (!field.repeated || (tag & 7) !== 2)
+        throw new Error(`field ${tag >>> 3} of ${type.name} has the wire type ${tag & 7}`)
       count += reader.pos - start
     }
   }
@@ -29,13 +33,19 @@ function countValues(type: protobuf.Type, reader: protobuf.Reader, end: number, 
 }
 
 /** A decoder that first counts the values of an oversized message. @param name  of its type, with the package */
-export function counting<Message>(name: string, codec: { decode(bytes: Uint8Array): Message }): { decode(bytes: Uint8Array): Message } {
+export function counting<Message>(
+  name: string,
+  codec: { decode(bytes: Uint8Array): Message },
+): { decode(bytes: Uint8Array): Message } {
   return {
     decode: bytes => {
       if (bytes.length <= limits.frameBytesMax) return codec.decode(bytes)
       root ??= protobuf.Root.fromJSON(definitions as protobuf.INamespace).resolveAll()
-      if (countValues(root.lookupType(name), new protobuf.Reader(bytes), bytes.length, 0) <= valuesMax) return codec.decode(bytes)
-      throw new Error(`it has ${bytes.length} bytes in more than ${valuesMax} values: send fewer keys or ranges at a time`)
+      if (countValues(root.lookupType(name), new protobuf.Reader(bytes), bytes.length, 0) <= valuesMax)
+        return codec.decode(bytes)
+      throw new Error(
+        `it has ${bytes.length} bytes in more than ${valuesMax} values: send fewer keys or ranges at a time`,
+      )
     },
   }
 }

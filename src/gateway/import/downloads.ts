@@ -27,10 +27,14 @@ const keyspaceRequest = 1
 
 /** Whether a file exists. With a size limit of 0, the read fails as `invalid` after one chunk at most. @throws ExternalStorageError */
 const exists = (storage: ExternalStorage, name: string, signal: AbortSignal): Promise<boolean> =>
-  storage.read(name, 0, signal).then(() => true, (error: unknown) => {
-    if (error instanceof ExternalStorageError && ['missing', 'invalid'].includes(error.code)) return error.code === 'invalid'
-    throw error
-  })
+  storage.read(name, 0, signal).then(
+    () => true,
+    (error: unknown) => {
+      if (error instanceof ExternalStorageError && ['missing', 'invalid'].includes(error.code))
+        return error.code === 'invalid'
+      throw error
+    },
+  )
 
 export class Downloads {
   readonly #waiting: (() => void)[] = []
@@ -38,7 +42,11 @@ export class Downloads {
   #freeAtMs = -Infinity
   #bytesPerSecond = 0
 
-  constructor(readonly env: Env, readonly calls: StoreCalls, readonly ports: ImportPorts) {}
+  constructor(
+    readonly env: Env,
+    readonly calls: StoreCalls,
+    readonly ports: ImportPorts,
+  ) {}
 
   async run(request: pb.DownloadRequest, caller: Caller): Promise<Sent<pb.DownloadResponse>> {
     try {
@@ -57,9 +65,13 @@ export class Downloads {
   }
 
   async #inTurn<T>(run: () => Promise<T>): Promise<T> {
-    if (this.#waiting.length >= waitingMax) throw exhausted(`${waitingMax} downloads are waiting, which is the limit; try again later`)
+    if (this.#waiting.length >= waitingMax)
+      throw exhausted(`${waitingMax} downloads are waiting, which is the limit; try again later`)
     if (this.#running < runningMax) this.#running++
-    else await new Promise<void>(resolve => { this.#waiting.push(resolve) })
+    else
+      await new Promise<void>(resolve => {
+        this.#waiting.push(resolve)
+      })
     try {
       return await run()
     } finally {
@@ -69,22 +81,37 @@ export class Downloads {
     }
   }
 
-  async #stage(request: pb.DownloadRequest, storage: ExternalStorage, caller: Caller): Promise<Sent<pb.DownloadResponse>> {
+  async #stage(
+    request: pb.DownloadRequest,
+    storage: ExternalStorage,
+    caller: Caller,
+  ): Promise<Sent<pb.DownloadResponse>> {
     const { name, sst = refuse('the request has no sst meta') } = request
     const { signal } = caller.call!
     if (signal.aborted) refuse('the call was cancelled')
     const context = this.calls.contextOf({ regionId: sst.regionId, regionEpoch: sst.regionEpoch } as kvrpcpb.Context)
-    const file = this.#describe(request, await this.#formatOf(request, storage, signal), await this.#regionEnd(context, caller))
+    const file = this.#describe(
+      request,
+      await this.#formatOf(request, storage, signal),
+      await this.#regionEnd(context, caller),
+    )
     const opened = stagingOf(this.ports).open(sst.uuid, { regionId: context.regionId, version: context.epoch.version })
     if (!opened.ok) throw new Refused(opened.error)
     const upload = opened.value
     try {
-      const path = upload.scratchPath ?? refuse('this store keeps its data in memory, and cannot read SST files: give it a data folder')
+      const path =
+        upload.scratchPath ??
+        refuse('this store keeps its data in memory, and cannot read SST files: give it a data folder')
       const pace = (bytes: number): Promise<void> => this.#pace(bytes, upload, signal)
       const length = await storage.download(name, path, { signal, bytesMax: fileBytesMax, pace })
-      if (sst.length > 0n && BigInt(length) !== sst.length) refuse(`it has ${length} bytes, and the backup lists ${sst.length}`)
-      const range = await awaited<pb.Range>(done => { upload.convert(file, done) })
-      const { bytes } = await awaited<{ readonly bytes: number }>(done => { upload.seal(done) })
+      if (sst.length > 0n && BigInt(length) !== sst.length)
+        refuse(`it has ${length} bytes, and the backup lists ${sst.length}`)
+      const range = await awaited<pb.Range>(done => {
+        upload.convert(file, done)
+      })
+      const { bytes } = await awaited<{ readonly bytes: number }>(done => {
+        upload.seal(done)
+      })
       return bytes === 0 ? { isEmpty: true } : { range, length: BigInt(bytes) }
     } catch (error) {
       if (!(error instanceof Refused && error.refusal.kind === 'InvalidArgument')) throw error
@@ -95,12 +122,16 @@ export class Downloads {
   }
 
   /** Detects a backup file's format. `br restore txn` also marks its files as raw, but only its default-CF files have write-CF siblings. */
-  async #formatOf({ name, sst, isRawKv }: pb.DownloadRequest, storage: ExternalStorage, signal: AbortSignal): Promise<TikvFile['format']> {
+  async #formatOf(
+    { name, sst, isRawKv }: pb.DownloadRequest,
+    storage: ExternalStorage,
+    signal: AbortSignal,
+  ): Promise<TikvFile['format']> {
     const api = this.calls.bareKeys?.api
     const cf = sst!.cfName
     if (cf !== 'write' && cf !== 'default') refuse(`column family "${cf}" cannot be restored: use default or write`)
     const sibling = name.replace(/default\.sst$/, 'write.sst')
-    if (cf === 'default' && isRawKv && (sibling === name || !await exists(storage, sibling, signal))) {
+    if (cf === 'default' && isRawKv && (sibling === name || !(await exists(storage, sibling, signal)))) {
       return api === undefined ? 'rawV2' : api === '1' ? 'rawV1' : 'rawV1Ttl'
     }
     if (api === '1ttl') refuse('this cluster has TTL (storage.enable-ttl), so it supports raw keys only')
@@ -113,20 +144,34 @@ export class Downloads {
    */
   async #regionEnd(context: RequestContext, caller: Caller): Promise<Uint8Array> {
     const { peers } = await this.calls.ask('ListPeers', { regionId: context.regionId }, caller)
-    return peers.find(({ region }) => region.regionId === context.regionId && region.epoch.version === context.epoch.version)
-      ?.region.endKey ?? emptyBytes
+    return (
+      peers.find(({ region }) => region.regionId === context.regionId && region.epoch.version === context.epoch.version)
+        ?.region.endKey ?? emptyBytes
+    )
   }
 
-  #describe({ sst, rewriteRule: rule, requestType }: pb.DownloadRequest, format: TikvFile['format'], regionEnd: Uint8Array): TikvFile {
+  #describe(
+    { sst, rewriteRule: rule, requestType }: pb.DownloadRequest,
+    format: TikvFile['format'],
+    regionEnd: Uint8Array,
+  ): TikvFile {
     if ((rule?.ignoreAfterTimestamp ?? 0n) !== 0n || (rule?.ignoreBeforeTimestamp ?? 0n) !== 0n) {
       refuse('the rewrite rule filters by timestamp, which only log backups need: karst does not support them')
     }
     const { range, endKeyExclusive } = sst!
     return {
-      format, regionEnd, ...stagedRowLimits, hasPlainKeys: requestType === keyspaceRequest,
-      oldPrefix: rule?.oldKeyPrefix ?? emptyBytes, newPrefix: rule?.newKeyPrefix ?? emptyBytes, newTs: rule?.newTimestamp ?? 0n,
-      start: range?.start ?? emptyBytes, end: range?.end ?? emptyBytes, isEndExclusive: endKeyExclusive,
-      storedPrefix: this.calls.bareKeys?.raw(emptyBytes) ?? emptyBytes, reservedPrefix: this.ports.reservedPrefix(),
+      format,
+      regionEnd,
+      ...stagedRowLimits,
+      hasPlainKeys: requestType === keyspaceRequest,
+      oldPrefix: rule?.oldKeyPrefix ?? emptyBytes,
+      newPrefix: rule?.newKeyPrefix ?? emptyBytes,
+      newTs: rule?.newTimestamp ?? 0n,
+      start: range?.start ?? emptyBytes,
+      end: range?.end ?? emptyBytes,
+      isEndExclusive: endKeyExclusive,
+      storedPrefix: this.calls.bareKeys?.raw(emptyBytes) ?? emptyBytes,
+      reservedPrefix: this.ports.reservedPrefix(),
     }
   }
 
@@ -140,9 +185,9 @@ export class Downloads {
   async #pace(bytes: number, upload: Upload, signal: AbortSignal): Promise<void> {
     const { clock } = this.env
     const rate = this.#bytesPerSecond
-    if (rate > 0) this.#freeAtMs = Math.max(this.#freeAtMs, clock.monotonicMs() - 100) + 1_000 * bytes / rate
+    if (rate > 0) this.#freeAtMs = Math.max(this.#freeAtMs, clock.monotonicMs() - 100) + (1_000 * bytes) / rate
     // Wait in short steps, so that a new limit or a cancellation takes effect.
-    for (const untilMs = this.#freeAtMs; ;) {
+    for (const untilMs = this.#freeAtMs; ; ) {
       const refusal = upload.touch()
       if (refusal !== undefined) throw new ExternalStorageError('unavailable', refusal)
       if (clock.monotonicMs() >= untilMs || this.#bytesPerSecond !== rate || signal.aborted) return

@@ -10,12 +10,23 @@ import type { Caller } from '../grpc/call.js'
 import type { StoreCalls } from '../kv/store-calls.js'
 import { importCodecOf } from '../keys/import-keys.js'
 
-interface Version extends Row { readonly commitTs: Ts }
-interface OlderValues { readonly found: Version[]; readonly keysRead: number }
+interface Version extends Row {
+  readonly commitTs: Ts
+}
+interface OlderValues {
+  readonly found: Version[]
+  readonly keysRead: number
+}
 
 /** The read settings for duplicate detection: read committed, which ignores locks and the safe point. */
-const readAt = (ts: Ts): ReadAt =>
-  ({ ts, isolation: 'RC', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: true })
+const readAt = (ts: Ts): ReadAt => ({
+  ts,
+  isolation: 'RC',
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: true,
+})
 const withTimestamps = (rows: readonly Row[], commitTs: readonly Ts[]): Version[] =>
   rows.map((row, at) => ({ ...row, commitTs: commitTs[at]! }))
 
@@ -25,25 +36,41 @@ const withTimestamps = (rows: readonly Row[], commitTs: readonly Ts[]): Version[
  * @param caller  called for each request, so that each has its own time limit
  * @throws Refused
  */
-export async function* duplicates(calls: StoreCalls, request: DuplicateDetectRequest, caller: () => Caller): AsyncGenerator<KvPair[]> {
+export async function* duplicates(
+  calls: StoreCalls,
+  request: DuplicateDetectRequest,
+  caller: () => Caller,
+): AsyncGenerator<KvPair[]> {
   const { startKey, endKey, keyOnly, minCommitTs } = request
   const codec = importCodecOf(calls.bareKeys, startKey)
   const context = calls.contextOf(request.context)
   const { start: first, end } = codec.engineRange(startKey, endKey)
-  for (let start: Uint8Array | undefined = first; start !== undefined && caller().call?.isEnded !== true;) {
-    const scan = { context, at: readAt(tsMax), start, end, isReverse: false, rowsMax: 512, keysOnly: keyOnly, sampleStep: 0 } as const
+  for (let start: Uint8Array | undefined = first; start !== undefined && caller().call?.isEnded !== true; ) {
+    const scan = {
+      context,
+      at: readAt(tsMax),
+      start,
+      end,
+      isReverse: false,
+      rowsMax: 512,
+      keysOnly: keyOnly,
+      sampleStep: 0,
+    } as const
     const page = await calls.ask('KvScan', scan, caller())
     const newest = withTimestamps(page.rows.unpack(), page.commitTs).filter(({ commitTs }) => commitTs > minCommitTs)
     const replacing = await withOlderValue(calls, context, newest, caller)
-    const pairOf = ({ key, value, commitTs }: Version): KvPair =>
-      ({ key: codec.toClient(key), value: keyOnly ? emptyBytes : value, commitTs })
+    const pairOf = ({ key, value, commitTs }: Version): KvPair => ({
+      key: codec.toClient(key),
+      value: keyOnly ? emptyBytes : value,
+      commitTs,
+    })
     // Read one value at a time, because nothing bounds the history of a key.
     for (let version of newest.filter(one => replacing.has(one))) {
       yield [pairOf(version)]
       while (version.commitTs > minCommitTs && caller().call?.isEnded !== true) {
         const [older] = (await readOlder(calls, context, [version], caller())).found
         if (older === undefined) break
-        yield [pairOf(version = older)]
+        yield [pairOf((version = older))]
       }
     }
     start = page.resume as Uint8Array | undefined
@@ -51,14 +78,28 @@ export async function* duplicates(calls: StoreCalls, request: DuplicateDetectReq
 }
 
 /** Reads the values that the first `keysRead` versions replace. @param versions  have one commit timestamp */
-async function readOlder(calls: StoreCalls, context: RequestContext, versions: readonly Version[], caller: Caller): Promise<OlderValues> {
+async function readOlder(
+  calls: StoreCalls,
+  context: RequestContext,
+  versions: readonly Version[],
+  caller: Caller,
+): Promise<OlderValues> {
   const at = readAt(tsPrevious(versions[0]!.commitTs))
-  const { rows, commitTs, keysRead } = await calls.ask('KvGet', { context, at, keys: versions.map(({ key }) => key) }, caller)
+  const { rows, commitTs, keysRead } = await calls.ask(
+    'KvGet',
+    { context, at, keys: versions.map(({ key }) => key) },
+    caller,
+  )
   return { found: withTimestamps(rows.unpack(), commitTs), keysRead }
 }
 
 /** The versions that replace a value, found with one read per commit timestamp. */
-async function withOlderValue(calls: StoreCalls, context: RequestContext, all: Version[], caller: () => Caller): Promise<Set<Version>> {
+async function withOlderValue(
+  calls: StoreCalls,
+  context: RequestContext,
+  all: Version[],
+  caller: () => Caller,
+): Promise<Set<Version>> {
   const replacing = new Set<Version>()
   const groups = new Map<Ts, Version[]>()
   for (const version of all) {

@@ -29,31 +29,56 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
   const downloads = new Downloads(env, calls, ports)
   // karst has no import mode, and compacts by itself.
   const nothing = (): Promise<object> => Promise.resolve({})
-  const onEventLoop = ({ call }: RequestStream<unknown>) => (meta: pb.SSTMeta): StagedStream =>
-    new StagedStream(calls, meta, () => service.caller(call))
-  server.add<pb.ImportSSTService>('import_sstpb.ImportSST', {
-    Ingest: ({ context, sst }, caller) => service.ingest(context, sst === undefined ? [] : [sst], caller),
-    MultiIngest: ({ context, ssts }, caller) => service.ingest(context, ssts, caller),
-    Download: (request, caller) => downloads.run(request, caller),
-    SetDownloadSpeedLimit: ({ speedLimit }) => {
-      downloads.setSpeedLimit(Number(speedLimit))
-      return nothing()
+  const onEventLoop =
+    ({ call }: RequestStream<unknown>) =>
+    (meta: pb.SSTMeta): StagedStream =>
+      new StagedStream(calls, meta, () => service.caller(call))
+  server.add<pb.ImportSSTService>(
+    'import_sstpb.ImportSST',
+    {
+      Ingest: ({ context, sst }, caller) => service.ingest(context, sst === undefined ? [] : [sst], caller),
+      MultiIngest: ({ context, ssts }, caller) => service.ingest(context, ssts, caller),
+      Download: (request, caller) => downloads.run(request, caller),
+      SetDownloadSpeedLimit: ({ speedLimit }) => {
+        downloads.setSpeedLimit(Number(speedLimit))
+        return nothing()
+      },
+      SwitchMode: nothing,
+      GetMode: nothing,
+      Compact: nothing,
     },
-    SwitchMode: nothing, GetMode: nothing, Compact: nothing,
-  }, {
-    Write: stream => ports.isInMemory
-      ? service.write(stream, 'write', onEventLoop(stream), (staged, batch) => staged.addVersions(decodeBatch(batch)))
-      : service.write(stream, 'write', meta => new VersionStream(calls, meta, stagingOf(ports)), (staged, batch) => staged.add(batch)),
-    RawWrite: stream =>
-      service.write(stream, 'default', onEventLoop(stream), (staged, { pairs, ttl }) => staged.addRaw(pairs, service.expiryOf(ttl))),
-    DuplicateDetect: (request, stream) => service.detect(request, stream),
-  })
+    {
+      Write: stream =>
+        ports.isInMemory
+          ? service.write(stream, 'write', onEventLoop(stream), (staged, batch) =>
+              staged.addVersions(decodeBatch(batch)),
+            )
+          : service.write(
+              stream,
+              'write',
+              meta => new VersionStream(calls, meta, stagingOf(ports)),
+              (staged, batch) => staged.add(batch),
+            ),
+      RawWrite: stream =>
+        service.write(stream, 'default', onEventLoop(stream), (staged, { pairs, ttl }) =>
+          staged.addRaw(pairs, service.expiryOf(ttl)),
+        ),
+      DuplicateDetect: (request, stream) => service.detect(request, stream),
+    },
+  )
 }
 
-interface StreamRequest<Batch> { readonly meta: pb.SSTMeta | undefined; readonly batch: Batch | undefined }
+interface StreamRequest<Batch> {
+  readonly meta: pb.SSTMeta | undefined
+  readonly batch: Batch | undefined
+}
 
 class ImportService {
-  constructor(readonly env: Env, readonly calls: StoreCalls, readonly ports: ImportPorts) {}
+  constructor(
+    readonly env: Env,
+    readonly calls: StoreCalls,
+    readonly ports: ImportPorts,
+  ) {}
 
   get #apiVersion(): number {
     const api = this.calls.bareKeys?.api
@@ -61,8 +86,12 @@ class ImportService {
   }
 
   /** Stages the rows of a write stream as a file. Clients send the stream to every replica, and each stages its own copy. */
-  async write<Batch, Staged extends StagedStream | VersionStream>(stream: RequestStream<StreamRequest<Batch>>, cfName: string,
-    open: (meta: pb.SSTMeta) => Staged, add: (staged: Staged, batch: Batch) => Promise<void>): Promise<Sent<pb.WriteResponse>> {
+  async write<Batch, Staged extends StagedStream | VersionStream>(
+    stream: RequestStream<StreamRequest<Batch>>,
+    cfName: string,
+    open: (meta: pb.SSTMeta) => Staged,
+    add: (staged: Staged, batch: Batch) => Promise<void>,
+  ): Promise<Sent<pb.WriteResponse>> {
     let staged: Staged | undefined
     try {
       for await (const { meta, batch } of stream) {
@@ -75,7 +104,9 @@ class ImportService {
       const totals = { length: BigInt(bytes), totalKvs: BigInt(count), totalBytes: BigInt(bytes) }
       return { metas: count === 0 ? [] : [{ ...meta, ...totals, cfName, apiVersion: this.#apiVersion }] }
     } catch (error) {
-      await staged?.abandon().catch((cause: unknown) => { ignore(cause, 'the unfinished file expires') })
+      await staged?.abandon().catch((cause: unknown) => {
+        ignore(cause, 'the unfinished file expires')
+      })
       return { error: stagingFailure(error) }
     }
   }
@@ -89,7 +120,11 @@ class ImportService {
   }
 
   /** Ingests staged files. Clients send a request without files to probe for the service. */
-  async ingest(asked: kvrpcpb.Context | undefined, metas: readonly pb.SSTMeta[], { call }: Caller): Promise<Sent<pb.IngestResponse>> {
+  async ingest(
+    asked: kvrpcpb.Context | undefined,
+    metas: readonly pb.SSTMeta[],
+    { call }: Caller,
+  ): Promise<Sent<pb.IngestResponse>> {
     if (metas.length === 0) return {}
     const untilMs = this.env.clock.monotonicMs() + busyMsMax
     for (;;) {
@@ -100,7 +135,8 @@ class ImportService {
         return {}
       } catch (error) {
         const isBusy = error instanceof Refused && error.refusal.kind === 'ServerIsBusy'
-        if (!isBusy || call?.isEnded === true || this.env.clock.monotonicMs() >= untilMs) return { error: this.#errorOut(error) }
+        if (!isBusy || call?.isEnded === true || this.env.clock.monotonicMs() >= untilMs)
+          return { error: this.#errorOut(error) }
         await this.calls.pause(100)
       }
     }
@@ -110,20 +146,28 @@ class ImportService {
   #checkFormat({ apiVersion, cfName, range }: pb.SSTMeta): void {
     const own = this.#apiVersion
     if (apiVersion === own || cfName !== 'default') return
-    const isRaw = own === APIVersion.V1TTL || apiVersion === APIVersion.V1TTL || (own === APIVersion.V1 && range?.start[0] === rawMode)
+    const isRaw =
+      own === APIVersion.V1TTL ||
+      apiVersion === APIVersion.V1TTL ||
+      (own === APIVersion.V1 && range?.start[0] === rawMode)
     const names = ['V1', 'V1 with TTL', 'V2']
     if (isRaw) {
-      refuse(`the file has raw rows of API ${names[apiVersion] ?? apiVersion}, and this port serves API ${names[own]}: use a cluster with `
-        + 'the same storage.api-version and storage.enable-ttl')
+      refuse(
+        `the file has raw rows of API ${names[apiVersion] ?? apiVersion}, and this port serves API ${names[own]}: use a cluster with ` +
+          'the same storage.api-version and storage.enable-ttl',
+      )
     }
   }
 
   async detect(request: pb.DuplicateDetectRequest, stream: ResponseStream<pb.DuplicateDetectResponse>): Promise<void> {
     try {
-      for await (const pairs of duplicates(this.calls, request, () => this.caller(stream.call))) await stream.send({ pairs })
+      for await (const pairs of duplicates(this.calls, request, () => this.caller(stream.call)))
+        await stream.send({ pairs })
     } catch (error) {
       const out = this.#errorOut(error)
-      await stream.send(isRegionError((error as Refused).refusal) ? { regionError: out } : { keyError: { message: out.message } })
+      await stream.send(
+        isRegionError((error as Refused).refusal) ? { regionError: out } : { keyError: { message: out.message } },
+      )
     }
   }
 
@@ -135,10 +179,13 @@ class ImportService {
   #errorOut(error: unknown): Sent<errorpb.Error> {
     if (!(error instanceof Refused)) throw error
     const { refusal } = error
-    if (refusal.kind === 'Undetermined') return { message: `the outcome is not known (${refusal.reason}): write the file again` }
+    if (refusal.kind === 'Undetermined')
+      return { message: `the outcome is not known (${refusal.reason}): write the file again` }
     if (!isRegionError(refusal)) return { message: reasonOf(refusal) }
     const { bareKeys } = this.calls
     const regionError = regionErrorOut(refusal)
-    return bareKeys === undefined ? regionError : answerOut({ regionError }, bareKeys)['regionError'] as Sent<errorpb.Error>
+    return bareKeys === undefined
+      ? regionError
+      : (answerOut({ regionError }, bareKeys)['regionError'] as Sent<errorpb.Error>)
   }
 }

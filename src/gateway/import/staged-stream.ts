@@ -39,7 +39,11 @@ export class StagedStream {
   bytes = 0
 
   /** @throws Refused */
-  constructor(calls: StoreCalls, readonly meta: pb.SSTMeta, caller: () => Caller) {
+  constructor(
+    calls: StoreCalls,
+    readonly meta: pb.SSTMeta,
+    caller: () => Caller,
+  ) {
     this.#calls = calls
     this.#caller = caller
     this.#context = calls.contextOf({ regionId: meta.regionId, regionEpoch: meta.regionEpoch } as kvrpcpb.Context)
@@ -51,7 +55,7 @@ export class StagedStream {
     if (commitTs === 0n) refuse('commit_ts is 0: get a timestamp from PD')
     if (commitTs !== this.#commitTs && this.#rows.length > 0) await this.#send(false)
     this.#commitTs = commitTs as Ts
-    const codec = this.#codec ??= importCodecOf(this.#calls.bareKeys, pairs[0]!.key)
+    const codec = (this.#codec ??= importCodecOf(this.#calls.bareKeys, pairs[0]!.key))
     for (const pair of pairs) {
       const key = codec.toStored(pair.key)
       if (!codec.contains(key)) refuse(`key ${shown(pair.key)} is not in the keyspace of the stream's first key`)
@@ -64,8 +68,9 @@ export class StagedStream {
     const { bareKeys } = this.#calls
     for (const pair of pairs) {
       const key = bareKeys?.raw(pair.key) ?? pair.key
-      if (bareKeys === undefined && keyspaceOf(key) === undefined) refuse('in API V2 a raw key starts with `r` and a keyspace of 3 bytes')
-      if (!startsWith(key, this.#rawKeyspace ??= key.slice(0, wirePrefixBytes))) {
+      if (bareKeys === undefined && keyspaceOf(key) === undefined)
+        refuse('in API V2 a raw key starts with `r` and a keyspace of 3 bytes')
+      if (!startsWith(key, (this.#rawKeyspace ??= key.slice(0, wirePrefixBytes)))) {
         refuse(`key ${shown(pair.key)} is not in the keyspace of the stream's first key`)
       }
       if (this.#add(pair, key, storedValue(pair.value, expirySeconds))) await this.#send(false)
@@ -73,14 +78,17 @@ export class StagedStream {
   }
 
   /** Makes the file durable. @throws Refused */
-  finish(): Promise<void> { return this.#send(true) }
+  finish(): Promise<void> {
+    return this.#send(true)
+  }
 
   /** @returns whether the pending rows fill a request */
   #add(pair: pb.Pair, key: Uint8Array, value: Uint8Array): boolean {
     if (pair.op > 1) refuse(`op ${pair.op} is not supported: use Put or Delete`)
     if (pair.value.length > valueBytesMax) refuse(`a value has ${pair.value.length} bytes, at most ${valueBytesMax}`)
     if (key.length > keyBytesMax) refuse(`a key takes ${key.length} bytes when stored, at most ${keyBytesMax}`)
-    if (compareBytes(key, this.#last) <= 0) refuse(`key ${shown(pair.key)} is not above the key before it: sort the keys`)
+    if (compareBytes(key, this.#last) <= 0)
+      refuse(`key ${shown(pair.key)} is not above the key before it: sort the keys`)
     this.#last = key
     this.#rows.push({ key, value: pair.op === 1 ? emptyBytes : value })
     this.#isDelete.push(pair.op)
@@ -90,8 +98,13 @@ export class StagedStream {
 
   async #send(isLast: boolean): Promise<void> {
     const request = {
-      context: this.#context, fileId: this.meta.uuid, sequence: this.#sequence++, commitTs: this.#commitTs, rows: PackedRows.of(this.#rows),
-      isDelete: Uint8Array.from(this.#isDelete), isLast,
+      context: this.#context,
+      fileId: this.meta.uuid,
+      sequence: this.#sequence++,
+      commitTs: this.#commitTs,
+      rows: PackedRows.of(this.#rows),
+      isDelete: Uint8Array.from(this.#isDelete),
+      isLast,
     }
     this.count += this.#rows.length
     this.bytes += this.#pendingBytes

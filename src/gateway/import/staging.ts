@@ -22,7 +22,10 @@ export interface Upload {
 }
 
 export interface Staging {
-  open(fileId: Uint8Array, target: { readonly regionId: RegionId; readonly version: number }): Result<Upload, ServerError>
+  open(
+    fileId: Uint8Array,
+    target: { readonly regionId: RegionId; readonly version: number },
+  ): Result<Upload, ServerError>
   expiryAfter(ttlSeconds: number): number
 }
 
@@ -38,7 +41,12 @@ export interface ImportPorts {
 
 /** @throws Refused */
 export const awaited = <T>(start: (done: Done<T>) => void): Promise<T> =>
-  new Promise((resolve, reject) => { start(result => { if (result.ok) resolve(result.value); else reject(new Refused(result.error)) }) })
+  new Promise((resolve, reject) => {
+    start(result => {
+      if (result.ok) resolve(result.value)
+      else reject(new Refused(result.error))
+    })
+  })
 
 /** A RESOURCE_EXHAUSTED error, which clients retry. */
 export const exhausted = (reason: string): CallError => new CallError(Status.RESOURCE_EXHAUSTED, reason)

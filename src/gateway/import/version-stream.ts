@@ -35,8 +35,15 @@ export class VersionStream {
   bytes = 0
 
   /** @throws Refused */
-  constructor(calls: StoreCalls, readonly meta: pb.SSTMeta, staging: Staging) {
-    const { regionId, epoch: { version } } = calls.contextOf({ regionId: meta.regionId, regionEpoch: meta.regionEpoch } as kvrpcpb.Context)
+  constructor(
+    calls: StoreCalls,
+    readonly meta: pb.SSTMeta,
+    staging: Staging,
+  ) {
+    const {
+      regionId,
+      epoch: { version },
+    } = calls.contextOf({ regionId: meta.regionId, regionEpoch: meta.regionEpoch } as kvrpcpb.Context)
     const opened = staging.open(meta.uuid, { regionId, version })
     if (!opened.ok) throw new Refused(opened.error)
     this.#calls = calls
@@ -58,16 +65,22 @@ export class VersionStream {
   /** Makes the file durable. @throws Refused */
   async finish(): Promise<void> {
     if (this.#batches.length > 0) await this.#send()
-    await awaited(done => { this.#upload.seal(done) })
+    await awaited(done => {
+      this.#upload.seal(done)
+    })
   }
 
-  abandon(): Promise<void> { return Promise.resolve(this.#upload.discard()) }
+  abandon(): Promise<void> {
+    return Promise.resolve(this.#upload.discard())
+  }
 
   async #send(): Promise<void> {
     const input = { batches: this.#batches, layout: this.#codec!.layout }
     this.#batches = []
     this.#pendingBytes = 0
-    const { rows, bytes } = await awaited<WrittenRows>(done => { this.#upload.addBatches(input, done) })
+    const { rows, bytes } = await awaited<WrittenRows>(done => {
+      this.#upload.addBatches(input, done)
+    })
     this.count += rows
     this.bytes += bytes
   }

@@ -11,17 +11,28 @@ const keysOf = (items: readonly { readonly key: Uint8Array }[]): Keys => items.m
 
 /** The stored keys of the requests that read, write or lock data. */
 const pointKeys: { readonly [N in RpcName]?: (request: Requests[N]) => Keys } = {
-  RawGet: ({ key }) => [key], RawPut: ({ key }) => [key], RawDelete: ({ key }) => [key], RawCas: ({ key }) => [key],
-  RawGetTtl: ({ key }) => [key], RawBatchGet: ({ keys }) => keys.unpack(), RawBatchDelete: ({ keys }) => keys,
-  RawBatchPut: ({ pairs }) => keysOf(pairs), RawScan: ({ start }) => [start], RawDeleteRange: ({ start }) => [start],
-  KvGet: ({ keys }) => keys, KvBufferGet: ({ keys }) => keys, KvPrewrite: ({ mutations }) => keysOf(mutations),
+  RawGet: ({ key }) => [key],
+  RawPut: ({ key }) => [key],
+  RawDelete: ({ key }) => [key],
+  RawCas: ({ key }) => [key],
+  RawGetTtl: ({ key }) => [key],
+  RawBatchGet: ({ keys }) => keys.unpack(),
+  RawBatchDelete: ({ keys }) => keys,
+  RawBatchPut: ({ pairs }) => keysOf(pairs),
+  RawScan: ({ start }) => [start],
+  RawDeleteRange: ({ start }) => [start],
+  KvGet: ({ keys }) => keys,
+  KvBufferGet: ({ keys }) => keys,
+  KvPrewrite: ({ mutations }) => keysOf(mutations),
   // The gateway checks the keyspace of staged versions itself.
-  StageRows: ({ commitTs, rows }) => commitTs === 0n ? keysOf(rows.unpack()) : [],
-  KvFlush: ({ mutations }) => keysOf(mutations), KvPessimisticLock: ({ keys }) => keysOf(keys),
+  StageRows: ({ commitTs, rows }) => (commitTs === 0n ? keysOf(rows.unpack()) : []),
+  KvFlush: ({ mutations }) => keysOf(mutations),
+  KvPessimisticLock: ({ keys }) => keysOf(keys),
 }
 
 const refusal = err<ServerError>({
-  kind: 'InvalidArgument', reason: 'this keyspace is reserved for API V1: connect to PD\'s client port, or use keyspace DEFAULT',
+  kind: 'InvalidArgument',
+  reason: "this keyspace is reserved for API V1: connect to PD's client port, or use keyspace DEFAULT",
 })
 
 /** Ends a range of engine keys before the V1 view. One that starts inside it becomes empty. */
@@ -35,7 +46,8 @@ function outside(hidden: BareKeys, { start, end }: EngineRange): EngineRange {
 /** The parts of a closed range that lie before and behind the V1 view. */
 export function around(hidden: BareKeys, range: EngineRange): readonly EngineRange[] {
   const behind = hidden.endBoundary(emptyBytes)
-  const parts = compareBytes(range.start, behind) >= 0 ? [range] : [outside(hidden, range), { start: behind, end: range.end }]
+  const parts =
+    compareBytes(range.start, behind) >= 0 ? [range] : [outside(hidden, range), { start: behind, end: range.end }]
   return parts.filter(({ start, end }) => compareBytes(start, end) < 0)
 }
 
@@ -46,11 +58,15 @@ export function hiding(handlers: RpcHandlers, hidden: BareKeys, isHiding: () => 
   const guarded = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
     const keys = pointKeys[name] as ((request: Requests[RpcName]) => Keys) | undefined
     if (keys !== undefined) {
-      return (request, respond, rpc) => keys(request).some(isHidden) && isHiding() ? respond(refusal) : handler(request, respond, rpc)
+      return (request, respond, rpc) =>
+        keys(request).some(isHidden) && isHiding() ? respond(refusal) : handler(request, respond, rpc)
     }
     // Raw requests need no check in the view with a TTL: it has only raw keys, and no raw range leaves its keyspace.
     if (hidden.api !== '1' || !['KvScan', 'KvScanLock', 'KvDeleteRange'].includes(name)) return handler
-    return (request, respond, rpc) => handler({ ...request, ...isHiding() && outside(hidden, request as EngineRange) }, respond, rpc)
+    return (request, respond, rpc) =>
+      handler({ ...request, ...(isHiding() && outside(hidden, request as EngineRange)) }, respond, rpc)
   }
-  return Object.fromEntries(Object.entries(handlers).map(([name, run]) => [name, guarded(name as RpcName, run as RpcHandler<RpcName>)]))
+  return Object.fromEntries(
+    Object.entries(handlers).map(([name, run]) => [name, guarded(name as RpcName, run as RpcHandler<RpcName>)]),
+  )
 }

@@ -10,6 +10,10 @@ import { txnCodecOf } from './request-codec.js'
 export function importCodecOf(bareKeys: BareKeys | undefined, key: Uint8Array): KeyCodec {
   if (bareKeys !== undefined) return txnCodecOf(bareKeys, undefined)
   if (KeyCodec.unprefixed.contains(key)) return KeyCodec.unprefixed
-  if (key[0] !== 0x78 || key.length < 4) refuse(`${wrongApiVersion}. Here, keys start with \`m\`, \`t\`, or \`x\` and a keyspace`)
-  return txnCodecOf(undefined, { apiVersion: APIVersion.V2, keyspaceId: key[1]! << 16 | key[2]! << 8 | key[3]! } as kvrpcpb.Context)
+  if (key[0] !== 0x78 || key.length < 4)
+    refuse(`${wrongApiVersion}. Here, keys start with \`m\`, \`t\`, or \`x\` and a keyspace`)
+  return txnCodecOf(undefined, {
+    apiVersion: APIVersion.V2,
+    keyspaceId: (key[1]! << 16) | (key[2]! << 8) | key[3]!,
+  } as kvrpcpb.Context)
 }

@@ -19,16 +19,17 @@ export const recordedView = (stores: readonly Labelled[]): KeyView | undefined =
 
 export function viewOf(port: Port, stores: readonly Labelled[]): KeyView {
   const api = stores[0]?.labels[apiLabel] as BareApi | undefined
-  return api ?? (port === 'extra' ? '2' : recordedView(stores) ?? '1')
+  return api ?? (port === 'extra' ? '2' : (recordedView(stores) ?? '1'))
 }
 
 /** The key translation of a view; undefined for API V2, which needs none. */
-export const bareKeysOf = (view: KeyView): BareKeys | undefined => view === '2' ? undefined : new BareKeys(view)
+export const bareKeysOf = (view: KeyView): BareKeys | undefined => (view === '2' ? undefined : new BareKeys(view))
 
 /** A store without a listener for the port keeps its native address, so that no client is sent to another view. */
 export const addressOn = (port: Port, { labels, address }: StoreMeta): string =>
   labels[port === 'standard' ? standardAddressLabel : grpcAddressLabel] ?? address
 
 /** The end of the error for a client that uses API V2 on a port with the V1 view. */
-export const useV2Advice = 'connect without a keyspace. API V2 needs a cluster with storage.api-version = 2: if that is only the default, '
-  + 'use the address of PD\'s --grpc-addr; PD\'s client port serves V2 only if it was set explicitly when the cluster was created'
+export const useV2Advice =
+  'connect without a keyspace. API V2 needs a cluster with storage.api-version = 2: if that is only the default, ' +
+  "use the address of PD's --grpc-addr; PD's client port serves V2 only if it was set explicitly when the cluster was created"

@@ -13,8 +13,9 @@ const prefixBytes = 4
 /** TiDB's meta data and tables: the only keys that clients without keyspaces may have beside those of others. */
 const oldPrefixes: readonly number[] = [0x6d, 0x74]
 
-export const wrongApiVersion = 'this port serves API V2: connect with API version V2 (keyspace DEFAULT), or use the PD client port, '
-  + 'which serves API V1 unless the cluster was created with storage.api-version = 2'
+export const wrongApiVersion =
+  'this port serves API V2: connect with API version V2 (keyspace DEFAULT), or use the PD client port, ' +
+  'which serves API V1 unless the cluster was created with storage.api-version = 2'
 
 /** The size limit of a batch of keys. A rollback writes each key up to three times, and has to fit into one Raft entry. */
 const batchBytesMax = limits.entryBytesMax / 8
@@ -26,7 +27,9 @@ export function checkTxnKeys(context: kvrpcpb.Context | undefined, keys: readonl
     const [first = 0] = key
     if (isNew ? first === txnMode && key.length >= prefixBytes : oldPrefixes.includes(first)) continue
     throw new Refused({
-      kind: 'InvalidArgument', reason: isNew ? 'a transactional key must start with `x` and a keyspace of 3 bytes'
+      kind: 'InvalidArgument',
+      reason: isNew
+        ? 'a transactional key must start with `x` and a keyspace of 3 bytes'
         : `${wrongApiVersion}. Here, keys without a keyspace must start with \`m\` or \`t\``,
     })
   }
@@ -41,7 +44,9 @@ export function checkTxnKeys(context: kvrpcpb.Context | undefined, keys: readonl
 export function deleteEndOf(start: Uint8Array, end: Uint8Array): Uint8Array {
   const modeEnd = Uint8Array.of(start[0]! + 1)
   if (compareBytes(end, modeEnd) > 0) {
-    refuse(`a range that starts with \`${String.fromCharCode(start[0]!)}\` must end at or before \`${String.fromCharCode(modeEnd[0]!)}\``)
+    refuse(
+      `a range that starts with \`${String.fromCharCode(start[0]!)}\` must end at or before \`${String.fromCharCode(modeEnd[0]!)}\``,
+    )
   }
   if (end.length > 0) return end
   if (start[0] !== txnMode) return modeEnd
@@ -62,9 +67,11 @@ type RunBatch<Item> = (items: readonly Item[]) => Promise<{ readonly errors: rea
 
 /** Runs items in batches that are limited by count and by size. An item above the size limit gets a batch of its own. */
 export async function inSizedBatches<Item>(
-  items: readonly Item[], bytesOf: (item: Item) => number, run: RunBatch<Item>,
+  items: readonly Item[],
+  bytesOf: (item: Item) => number,
+  run: RunBatch<Item>,
 ): Promise<readonly KeyError[]> {
-  for (let from = 0; ;) {
+  for (let from = 0; ; ) {
     let [to, bytes] = [from, 0]
     for (; to < items.length && to - from < limits.batchKeysMax; to++) {
       bytes += bytesOf(items[to]!)
@@ -76,10 +83,11 @@ export async function inSizedBatches<Item>(
   }
 }
 
-export const laterOf = (left: Uint8Array, right: Uint8Array): Uint8Array => compareBytes(left, right) < 0 ? right : left
+export const laterOf = (left: Uint8Array, right: Uint8Array): Uint8Array =>
+  compareBytes(left, right) < 0 ? right : left
 
 /** Encodes a range bound. An open bound stays open. */
-export const boundOf = (key: Uint8Array): Uint8Array => key.length === 0 ? emptyBytes : encodeBytes(key)
+export const boundOf = (key: Uint8Array): Uint8Array => (key.length === 0 ? emptyBytes : encodeBytes(key))
 
 /** Before ADD INDEX, TiDB checks whether the table is empty with a read at the largest signed timestamp. It means the latest version. */
-export const readTsOf = (version: bigint): Ts => version === tsMax >> 1n ? tsMax : version as Ts
+export const readTsOf = (version: bigint): Ts => (version === tsMax >> 1n ? tsMax : (version as Ts))

@@ -15,26 +15,43 @@ type Message = Readonly<Record<string, unknown>>
 type Call = (request: Message, caller: Caller) => Promise<Message>
 type Encode = (key: Uint8Array) => Uint8Array
 
-const keyFields: ReadonlySet<string> =
-  new Set(['key', 'keys', 'primaryLock', 'primaryKey', 'primary', 'secondaries', 'lockKey', 'deadlockKey', 'splitKeys', 'regionKey'])
+const keyFields: ReadonlySet<string> = new Set([
+  'key',
+  'keys',
+  'primaryLock',
+  'primaryKey',
+  'primary',
+  'secondaries',
+  'lockKey',
+  'deadlockKey',
+  'splitKeys',
+  'regionKey',
+])
 
 const keyless: ReadonlySet<string> = new Set(['context', 'regionError', 'header', 'execDetailsV2'])
 
-const isMessage = (value: unknown): value is Message => typeof value === 'object' && value !== null && !(value instanceof Uint8Array)
+const isMessage = (value: unknown): value is Message =>
+  typeof value === 'object' && value !== null && !(value instanceof Uint8Array)
 /** Copies a decoded message with its prototype, which holds the defaults of the fields that were not sent. */
 const copyOf = (message: Message): Record<string, unknown> =>
   Object.assign(Object.create(Object.getPrototypeOf(message) as object) as object, message)
 
 /** @param more  makes the changes that involve more than one field */
 function withKeys(
-  message: Message, encode: Encode, more: (copy: Record<string, unknown>) => void = () => {},
+  message: Message,
+  encode: Encode,
+  more: (copy: Record<string, unknown>) => void = () => {},
 ): Record<string, unknown> {
   const copy = copyOf(message)
   // Protobuf omits an empty key, but it still has to be translated.
   for (const name of keyFields) if (copy[name] instanceof Uint8Array) copy[name] = message[name]
   for (const [name, value] of Object.entries(copy)) {
     const each = (one: unknown): unknown =>
-      isMessage(one) ? withKeys(one, encode, more) : keyFields.has(name) && one instanceof Uint8Array ? encode(one) : one
+      isMessage(one)
+        ? withKeys(one, encode, more)
+        : keyFields.has(name) && one instanceof Uint8Array
+          ? encode(one)
+          : one
     if (!keyless.has(name)) copy[name] = Array.isArray(value) ? value.map(each) : each(value)
   }
   more(copy)
@@ -52,37 +69,52 @@ function setBounds(copy: Record<string, unknown>, isReverse: boolean, start: Enc
 // --- store calls -------------------------------------------------------------------------------------------------
 
 export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys): UnaryCalls<TikvService> {
-  const bare = (name: string, run: Call): Call => async (request, caller) => {
-    const isRaw = name.startsWith('Raw') || request['isRawKv'] === true
-    const reason = refusalOf(name, request, keys.api)
-    if (reason !== undefined) return { ...inRegionError(reason) }
-    if (takesCodec(name)) return regionErrorOnly(await run(request, caller), keys)
-    // Pass an empty bound on untranslated, so that the command refuses it. Translated, it would cover the whole key space.
-    if (name === 'UnsafeDestroyRange' && isOpen(request as unknown as kvrpcpb.KeyRange)) return await run(request, caller)
-    const encode = isRaw ? keys.raw : keys.txn
-    // Open ends are resolved first: afterwards they cannot be told from the end of the key space.
-    const closed = name !== 'RawBatchScan' ? request
-      : Object.assign(copyOf(request), { ranges: closedRanges(request['ranges'] as readonly kvrpcpb.KeyRange[]) })
-    const asked = withKeys(closed, encode, copy => {
-      setBounds(copy, request['reverse'] === true, key => keys.start(key, encode), key => keys.end(key, encode))
-    })
-    const { context, splitKey } = request
-    // Here an empty key means that the field is not used.
-    if (splitKey instanceof Uint8Array && splitKey.length > 0) asked['splitKey'] = encode(splitKey)
-    if (isMessage(context)) asked['context'] = Object.assign(copyOf(context), { apiVersion: APIVersion.V2 })
-    return answerOut(withKeys(await run(asked, caller), isRaw ? keys.rawOut : keys.txnOut), keys)
-  }
+  const bare =
+    (name: string, run: Call): Call =>
+    async (request, caller) => {
+      const isRaw = name.startsWith('Raw') || request['isRawKv'] === true
+      const reason = refusalOf(name, request, keys.api)
+      if (reason !== undefined) return { ...inRegionError(reason) }
+      if (takesCodec(name)) return regionErrorOnly(await run(request, caller), keys)
+      // Pass an empty bound on untranslated, so that the command refuses it. Translated, it would cover the whole key space.
+      if (name === 'UnsafeDestroyRange' && isOpen(request as unknown as kvrpcpb.KeyRange))
+        return await run(request, caller)
+      const encode = isRaw ? keys.raw : keys.txn
+      // Open ends are resolved first: afterwards they cannot be told from the end of the key space.
+      const closed =
+        name !== 'RawBatchScan'
+          ? request
+          : Object.assign(copyOf(request), { ranges: closedRanges(request['ranges'] as readonly kvrpcpb.KeyRange[]) })
+      const asked = withKeys(closed, encode, copy => {
+        setBounds(
+          copy,
+          request['reverse'] === true,
+          key => keys.start(key, encode),
+          key => keys.end(key, encode),
+        )
+      })
+      const { context, splitKey } = request
+      // Here an empty key means that the field is not used.
+      if (splitKey instanceof Uint8Array && splitKey.length > 0) asked['splitKey'] = encode(splitKey)
+      if (isMessage(context)) asked['context'] = Object.assign(copyOf(context), { apiVersion: APIVersion.V2 })
+      return answerOut(withKeys(await run(asked, caller), isRaw ? keys.rawOut : keys.txnOut), keys)
+    }
   const all = Object.entries(commands).map(([name, run]) => [name, bare(name, run as unknown as Call)])
   return Object.fromEntries(all) as unknown as UnaryCalls<TikvService>
 }
 
 /** These commands translate their own keys with `txnCodecOf`. New commands belong here: rewriting by field name is not extended. */
-const takesCodec = (name: string): boolean => name.includes('Coprocessor') || name === 'GetLockWaitInfo' || name === 'MvccGetByStartTs'
+const takesCodec = (name: string): boolean =>
+  name.includes('Coprocessor') || name === 'GetLockWaitInfo' || name === 'MvccGetByStartTs'
 
 function regionErrorOnly(answer: Message, keys: BareKeys): Message {
   const { regionError, batchResponses } = answer as { regionError?: unknown; batchResponses?: readonly Message[] }
   if (regionError === undefined && batchResponses === undefined) return answer
-  return { ...answer, ...answerOut({ regionError }, keys), batchResponses: batchResponses?.map(one => regionErrorOnly(one, keys)) }
+  return {
+    ...answer,
+    ...answerOut({ regionError }, keys),
+    batchResponses: batchResponses?.map(one => regionErrorOnly(one, keys)),
+  }
 }
 
 const isOpen = ({ startKey, endKey }: kvrpcpb.KeyRange): boolean => startKey.length === 0 || endKey.length === 0
@@ -92,8 +124,9 @@ const timed: ReadonlySet<string> = new Set(['RawPut', 'RawBatchPut', 'RawCompare
 function refusalOf(name: string, request: Message, api: BareApi): string | undefined {
   const { context, ttl, ttls } = request as { context?: kvrpcpb.Context; ttl?: bigint; ttls?: readonly bigint[] }
   if (context?.apiVersion === APIVersion.V2) return `this port serves API version 1: ${useV2Advice}`
-  if (api === '1ttl') return /^K[vV]/.test(name) ? 'this cluster has TTL (storage.enable-ttl), so it supports raw keys only' : undefined
-  const isTimed = name === 'RawGetKeyTTL' || (timed.has(name) && [ttl ?? 0n, ...ttls ?? []].some(one => one !== 0n))
+  if (api === '1ttl')
+    return /^K[vV]/.test(name) ? 'this cluster has TTL (storage.enable-ttl), so it supports raw keys only' : undefined
+  const isTimed = name === 'RawGetKeyTTL' || (timed.has(name) && [ttl ?? 0n, ...(ttls ?? [])].some(one => one !== 0n))
   return isTimed ? 'TTL is not enabled in this cluster (storage.enable-ttl)' : undefined
 }
 
@@ -106,21 +139,26 @@ interface WithRegions {
 
 export function answerOut(answer: Message, keys: BareKeys): Message {
   const { regionError: error, regions, left, right } = answer as WithRegions
-  const seen = (region: Sent<metapb.Region> | undefined): Sent<metapb.Region> | undefined => region && keys.region(region)
+  const seen = (region: Sent<metapb.Region> | undefined): Sent<metapb.Region> | undefined =>
+    region && keys.region(region)
   if (regions !== undefined) {
     return { ...answer, regions: regions.flatMap(region => seen(region) ?? []), left: seen(left), right: seen(right) }
   }
   if (error === undefined) return answer
   const { epochNotMatch, keyNotInRegion } = error
   return {
-    ...answer, regionError: {
+    ...answer,
+    regionError: {
       ...error,
       ...(epochNotMatch && {
         epochNotMatch: { currentRegions: (epochNotMatch.currentRegions ?? []).flatMap(region => seen(region) ?? []) },
       }),
-      ...(keyNotInRegion && { keyNotInRegion: {
-        ...seen(keyNotInRegion) ?? { regionId: keyNotInRegion.regionId }, key: seen({ startKey: keyNotInRegion.key })?.startKey,
-      } }),
+      ...(keyNotInRegion && {
+        keyNotInRegion: {
+          ...(seen(keyNotInRegion) ?? { regionId: keyNotInRegion.regionId }),
+          key: seen({ startKey: keyNotInRegion.key })?.startKey,
+        },
+      }),
     },
   }
 }
@@ -129,16 +167,23 @@ export function answerOut(answer: Message, keys: BareKeys): Message {
 
 /** @param keysOf  resolves to undefined if the cluster uses API V2, whose keys need no translation */
 export function barePdCalls<Calls extends object>(calls: Calls, keysOf: () => Promise<BareKeys | undefined>): Calls {
-  const bare = (run: Call): Call => async (request, caller) => {
-    const keys = await keysOf()
-    if (keys === undefined) return await run(request, caller)
-    const asked = withKeys(request, keys.boundary, copy => { setBounds(copy, false, keys.boundary, keys.endBoundary) })
-    return regionsOut(await run(asked, caller), keys)
-  }
+  const bare =
+    (run: Call): Call =>
+    async (request, caller) => {
+      const keys = await keysOf()
+      if (keys === undefined) return await run(request, caller)
+      const asked = withKeys(request, keys.boundary, copy => {
+        setBounds(copy, false, keys.boundary, keys.endBoundary)
+      })
+      return regionsOut(await run(asked, caller), keys)
+    }
   return Object.fromEntries(Object.entries(calls).map(([name, run]) => [name, bare(run as Call)])) as Calls
 }
 
-interface PdRegion { readonly region?: Sent<metapb.Region>; readonly leader?: Sent<metapb.Peer> }
+interface PdRegion {
+  readonly region?: Sent<metapb.Region>
+  readonly leader?: Sent<metapb.Peer>
+}
 
 function regionsOut(answer: Message, keys: BareKeys): Message {
   type Regions = PdRegion & { regions?: readonly PdRegion[]; regionMetas?: readonly Sent<metapb.Region>[] }
@@ -153,6 +198,9 @@ function regionsOut(answer: Message, keys: BareKeys): Message {
   }
   if (regions === undefined) return answer
   const shown = regions.flatMap(seen)
-  const forOldClients = regionMetas && { regionMetas: shown.map(one => one.region), leaders: shown.map(one => one.leader) }
+  const forOldClients = regionMetas && {
+    regionMetas: shown.map(one => one.region),
+    leaders: shown.map(one => one.leader),
+  }
   return { ...answer, regions: shown, ...forOldClients }
 }

@@ -31,8 +31,12 @@ export class BareKeys {
   }
 
   /** Translates the range bounds of a request. An empty bound is open, and becomes the edge of the V1 space. */
-  start(key: Uint8Array, encode: (key: Uint8Array) => Uint8Array): Uint8Array { return key.length === 0 ? this.#prefix : encode(key) }
-  end(key: Uint8Array, encode: (key: Uint8Array) => Uint8Array): Uint8Array { return key.length === 0 ? this.#behind : encode(key) }
+  start(key: Uint8Array, encode: (key: Uint8Array) => Uint8Array): Uint8Array {
+    return key.length === 0 ? this.#prefix : encode(key)
+  }
+  end(key: Uint8Array, encode: (key: Uint8Array) => Uint8Array): Uint8Array {
+    return key.length === 0 ? this.#behind : encode(key)
+  }
 
   readonly raw = (key: Uint8Array): Uint8Array => concatBytes(this.#prefix, key)
   readonly rawOut = (key: Uint8Array): Uint8Array => key.subarray(this.#prefix.length)
@@ -40,14 +44,19 @@ export class BareKeys {
   readonly txnOut = (key: Uint8Array): Uint8Array => decodeBytes(this.rawOut(key))?.plain ?? this.rawOut(key)
 
   readonly boundary = (key: Uint8Array): Uint8Array => encodeBytes(this.raw(key))
-  readonly endBoundary = (key: Uint8Array): Uint8Array => key.length === 0 ? this.#end : this.boundary(key)
+  readonly endBoundary = (key: Uint8Array): Uint8Array => (key.length === 0 ? this.#end : this.boundary(key))
 
   /** The region as the client sees it, or undefined if it lies outside the V1 space. */
   region(region: Sent<metapb.Region>): Sent<metapb.Region> | undefined {
     const { startKey = emptyBytes, endKey = emptyBytes } = region
-    const isOutside = compareBytes(startKey, this.#end) >= 0 || (endKey.length > 0 && compareBytes(endKey, this.#first) <= 0)
+    const isOutside =
+      compareBytes(startKey, this.#end) >= 0 || (endKey.length > 0 && compareBytes(endKey, this.#first) <= 0)
     if (isOutside) return undefined
-    return { ...region, startKey: this.#boundaryOut(startKey), endKey: endKey.length === 0 ? endKey : this.#boundaryOut(endKey) }
+    return {
+      ...region,
+      startKey: this.#boundaryOut(startKey),
+      endKey: endKey.length === 0 ? endKey : this.#boundaryOut(endKey),
+    }
   }
 
   #boundaryOut(key: Uint8Array): Uint8Array {

@@ -16,17 +16,40 @@ type Commands = UnaryCalls<TikvService>
 
 /** The unary method name of each command in a batch. */
 const names = {
-  Get: 'KvGet', Scan: 'KvScan', Prewrite: 'KvPrewrite', Commit: 'KvCommit', Cleanup: 'KvCleanup', BatchGet: 'KvBatchGet',
-  BatchRollback: 'KvBatchRollback', DeleteRange: 'KvDeleteRange', ScanLock: 'KvScanLock', ResolveLock: 'KvResolveLock',
+  Get: 'KvGet',
+  Scan: 'KvScan',
+  Prewrite: 'KvPrewrite',
+  Commit: 'KvCommit',
+  Cleanup: 'KvCleanup',
+  BatchGet: 'KvBatchGet',
+  BatchRollback: 'KvBatchRollback',
+  DeleteRange: 'KvDeleteRange',
+  ScanLock: 'KvScanLock',
+  ResolveLock: 'KvResolveLock',
   PessimisticLock: 'KvPessimisticLock',
-  PessimisticRollback: 'KVPessimisticRollback', CheckTxnStatus: 'KvCheckTxnStatus', TxnHeartBeat: 'KvTxnHeartBeat',
-  CheckSecondaryLocks: 'KvCheckSecondaryLocks', Flush: 'KvFlush', BufferBatchGet: 'KvBufferBatchGet',
-  BroadcastTxnStatus: 'BroadcastTxnStatus', GetHealthFeedback: 'GetHealthFeedback',
-  RawGet: 'RawGet', RawBatchGet: 'RawBatchGet', RawPut: 'RawPut', RawBatchPut: 'RawBatchPut',
-  RawDelete: 'RawDelete', RawBatchDelete: 'RawBatchDelete', RawScan: 'RawScan', RawDeleteRange: 'RawDeleteRange',
-  RawBatchScan: 'RawBatchScan', Coprocessor: 'Coprocessor',
-  Import: 'KvImport', GC: 'KvGC', FlashbackToVersion: 'KvFlashbackToVersion',
-  PrepareFlashbackToVersion: 'KvPrepareFlashbackToVersion', RawCoprocessor: 'RawCoprocessor',
+  PessimisticRollback: 'KVPessimisticRollback',
+  CheckTxnStatus: 'KvCheckTxnStatus',
+  TxnHeartBeat: 'KvTxnHeartBeat',
+  CheckSecondaryLocks: 'KvCheckSecondaryLocks',
+  Flush: 'KvFlush',
+  BufferBatchGet: 'KvBufferBatchGet',
+  BroadcastTxnStatus: 'BroadcastTxnStatus',
+  GetHealthFeedback: 'GetHealthFeedback',
+  RawGet: 'RawGet',
+  RawBatchGet: 'RawBatchGet',
+  RawPut: 'RawPut',
+  RawBatchPut: 'RawBatchPut',
+  RawDelete: 'RawDelete',
+  RawBatchDelete: 'RawBatchDelete',
+  RawScan: 'RawScan',
+  RawDeleteRange: 'RawDeleteRange',
+  RawBatchScan: 'RawBatchScan',
+  Coprocessor: 'Coprocessor',
+  Import: 'KvImport',
+  GC: 'KvGC',
+  FlashbackToVersion: 'KvFlashbackToVersion',
+  PrepareFlashbackToVersion: 'KvPrepareFlashbackToVersion',
+  RawCoprocessor: 'RawCoprocessor',
 } as const satisfies Partial<Record<NonNullable<BatchedRequest['cmd']>, keyof Commands>>
 
 const routes = new Map(Object.entries(names).map(([cmd, name]) => [cmd, `/tikvpb.Tikv/${name}`]))
@@ -45,8 +68,12 @@ const requestBytesMax = 32 << 20
 /** The size of the buffer in which the addon delivers input. */
 const chunkBytesMax = 128 << 10
 
-export const batchCommands = (env: Env, commands: Commands, points?: PointCommands): EncodedHandler =>
-  ({ messageBytesMax: batchBytesMax, serve: stream => { stream.receive(new BatchStream(env, commands, points, stream)) } })
+export const batchCommands = (env: Env, commands: Commands, points?: PointCommands): EncodedHandler => ({
+  messageBytesMax: batchBytesMax,
+  serve: stream => {
+    stream.receive(new BatchStream(env, commands, points, stream))
+  },
+})
 
 interface Answer {
   readonly id: CommandId
@@ -91,10 +118,16 @@ class BatchStream implements MessageReceiver {
     this.#goOn()
   }
 
-  onClose(): void { for (const { claim } of this.#answers.splice(0)) claim.end() }
+  onClose(): void {
+    for (const { claim } of this.#answers.splice(0)) claim.end()
+  }
 
-  get #isOver(): boolean { return this.#stream.isEnded }
-  get #isFull(): boolean { return this.#running >= commandsMax || this.#requestBytes >= requestBytesMax }
+  get #isOver(): boolean {
+    return this.#stream.isEnded
+  }
+  get #isFull(): boolean {
+    return this.#running >= commandsMax || this.#requestBytes >= requestBytesMax
+  }
 
   /** The memory of waiting commands, including the input chunk that they are views of, and of responses queued behind an unread one. */
   get #waitingBytes(): number {
@@ -104,7 +137,8 @@ class BatchStream implements MessageReceiver {
 
   /** Starts waiting commands while there is capacity. The stream is read only when none waits. */
   #goOn(): void {
-    while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length) this.#run(this.#waiting[this.#started++]!)
+    while (!this.#isOver && !this.#isFull && this.#started < this.#waiting.length)
+      this.#run(this.#waiting[this.#started++]!)
     if (this.#started === this.#waiting.length) {
       if (this.#started > 0) this.#waiting = []
       this.#started = 0
@@ -126,7 +160,9 @@ class BatchStream implements MessageReceiver {
     this.#requestBytes += counted
     const done = (response: CommandResponse | undefined): void => {
       if (response === undefined) {
-        return void this.#respond(bytes, caller).then(done, (error: unknown) => { done(this.#failure(bytes, error)) })
+        return void this.#respond(bytes, caller).then(done, (error: unknown) => {
+          done(this.#failure(bytes, error))
+        })
       }
       this.#requestBytes -= counted
       this.#answer({ id, response, claim })
@@ -151,7 +187,8 @@ class BatchStream implements MessageReceiver {
       if (cmd === undefined) return undeclaredResponse(bytes)
       const max = bytesMaxOf.get(cmd) ?? limits.frameBytesMax
       const message = `a command of ${bytes.length} bytes exceeds the limit of ${max}: send less at a time`
-      if (bytes.length > max) return { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
+      if (bytes.length > max)
+        return { [cmd]: { regionError: { message, raftEntryTooLarge: { entrySize: BigInt(bytes.length) } } } }
     }
     const request = decoded(requests, bytes)
     const { cmd } = request

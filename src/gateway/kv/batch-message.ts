@@ -18,7 +18,7 @@ export interface UnparsedCommand {
 }
 
 /** Field number and wire type of a message's `requests` or `responses`, and of `request_ids` packed and unpacked. */
-const tags = { request: 1 << 3 | 2, response: 1 << 3 | 2, ids: 2 << 3 | 2, id: 2 << 3 }
+const tags = { request: (1 << 3) | 2, response: (1 << 3) | 2, ids: (2 << 3) | 2, id: 2 << 3 }
 
 /**
  * Splits a BatchCommandsRequest into its commands without parsing them. A message can be far larger than any command, and parsing
@@ -29,10 +29,16 @@ export function commandsOf(message: Uint8Array, arrivedAtMs: number): readonly U
   // Views of a plain array are much cheaper than those of a Buffer.
   const { requests, ids } = decoded(splitter, new Uint8Array(message.buffer, message.byteOffset, message.length))
   if (requests.length > messageCommandsMax || ids.length > messageCommandsMax) {
-    throw new CallError(Status.RESOURCE_EXHAUSTED, `a message has more than ${messageCommandsMax} commands: lower max-batch-size`)
+    throw new CallError(
+      Status.RESOURCE_EXHAUSTED,
+      `a message has more than ${messageCommandsMax} commands: lower max-batch-size`,
+    )
   }
   if (requests.length !== ids.length) {
-    throw new CallError(Status.INVALID_ARGUMENT, `${ids.length} request_ids for ${requests.length} requests: send one for each`)
+    throw new CallError(
+      Status.INVALID_ARGUMENT,
+      `${ids.length} request_ids for ${requests.length} requests: send one for each`,
+    )
   }
   return requests.map((bytes, at) => ({ id: ids[at]!, arrivedAtMs, bytes }))
 }
@@ -47,7 +53,9 @@ function split(message: Uint8Array): { readonly requests: readonly Uint8Array[];
     if (tag === tags.request) requests.push(reader.bytes())
     else if (tag === tags.id) ids.push(reader.wide())
     else if (tag !== tags.ids) reader.skipType(tag & 7)
-    else for (const end = reader.uint32() + reader.pos; reader.pos < end && ids.length <= messageCommandsMax;) ids.push(reader.wide())
+    else
+      for (const end = reader.uint32() + reader.pos; reader.pos < end && ids.length <= messageCommandsMax; )
+        ids.push(reader.wide())
   }
   return { requests, ids }
 }
@@ -63,20 +71,29 @@ const refusals = codecOf<UnsupportedResponse>('tikvpb.UnsupportedResponse')
 const isDeclared = (response: CommandResponse): response is Sent<BatchedResponse> => !(response instanceof Uint8Array)
 
 /** client-go updates a store's slow score from the message's own `health_feedback`, not from the response that it asked for. */
-const encodeDeclared = (all: readonly Sent<BatchedResponse>[], requestIds?: readonly bigint[]): Uint8Array => responses.encode({
-  responses: all, requestIds, healthFeedback: all.findLast(one => one.GetHealthFeedback !== undefined)?.GetHealthFeedback?.healthFeedback,
-})
+const encodeDeclared = (all: readonly Sent<BatchedResponse>[], requestIds?: readonly bigint[]): Uint8Array =>
+  responses.encode({
+    responses: all,
+    requestIds,
+    healthFeedback: all.findLast(one => one.GetHealthFeedback !== undefined)?.GetHealthFeedback?.healthFeedback,
+  })
 
 /** The maximum size of an id, and of the header of the id list. */
 const varintBytes = 10
 
 /** Concatenated protobuf messages parse as one, with their repeated fields joined. */
 // Hot path: measure changes with client-go raw get.
-export function encodeAnswers(answers: readonly { readonly id: CommandId; readonly response: CommandResponse }[]): Uint8Array {
+export function encodeAnswers(
+  answers: readonly { readonly id: CommandId; readonly response: CommandResponse }[],
+): Uint8Array {
   const all = answers.map(({ response }) => response)
   // Large responses come from the general path, and are encoded without another copy.
-  if (all.every(isDeclared)) return encodeDeclared(all, answers.map(({ id }) => BigInt(id)))
-  const parts = all.map(response => isDeclared(response) ? encodeDeclared([response]) : response)
+  if (all.every(isDeclared))
+    return encodeDeclared(
+      all,
+      answers.map(({ id }) => BigInt(id)),
+    )
+  const parts = all.map(response => (isDeclared(response) ? encodeDeclared([response]) : response))
   const writer = new BackwardWriter(parts.reduce((sum, part) => sum + part.length + varintBytes, varintBytes))
   for (let at = answers.length - 1; at >= 0; at--) writer.varint(answers[at]!.id)
   writer.wrap(tags.ids >>> 3, writer.bytesMax)
@@ -96,7 +113,9 @@ export function undeclaredResponse(command: Uint8Array): CommandResponse {
     return {}
   }
   if (tag >>> 3 === 0 || (tag & 7) !== 2) return {}
-  const refusal = refusals.encode(inRegionError(`command ${tag >>> 3} of BatchCommandsRequest is not supported: use an older client`))
+  const refusal = refusals.encode(
+    inRegionError(`command ${tag >>> 3} of BatchCommandsRequest is not supported: use an older client`),
+  )
   const writer = new BackwardWriter(refusal.length + 2 * varintBytes)
   writer.item(tag >>> 3, refusal)
   writer.wrap(tags.response >>> 3, writer.bytesMax)

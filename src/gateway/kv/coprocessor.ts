@@ -3,7 +3,13 @@ import { emptyBytes } from '../../common/bytes.js'
 import { extend } from '../../common/extend.js'
 import type { KeyCodec } from '../../common/key-codec.js'
 import { rangesMax } from '../../coprocessor/api.js'
-import type { Coprocessor, CoprocessorData, CoprocessorRequest, CoprocessorResult, ExecutionDetails } from '../../coprocessor/api.js'
+import type {
+  Coprocessor,
+  CoprocessorData,
+  CoprocessorRequest,
+  CoprocessorResult,
+  ExecutionDetails,
+} from '../../coprocessor/api.js'
 import { describeKeyError } from '../../mvcc/text.js'
 import type * as coprocessor from '../generated/coprocessor.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
@@ -26,42 +32,57 @@ const batchedTasksMax = 64
 const syncPauseMs = 5
 const syncPausesMax = 400
 
-export function coprocessorCommands(calls: StoreCalls, service: Coprocessor | undefined): Pick<UnaryCalls<TikvService>, 'Coprocessor'> {
+export function coprocessorCommands(
+  calls: StoreCalls,
+  service: Coprocessor | undefined,
+): Pick<UnaryCalls<TikvService>, 'Coprocessor'> {
   const cancels = new CallCancels()
 
-  const runOnce = (request: CoprocessorRequest, { call }: Caller): Promise<CoprocessorResult> => new Promise(resolve => {
-    if (service === undefined) refuse('this store has no coprocessor')
-    if (call?.isEnded === true) throw new Refused({ kind: 'DeadlineExceeded' })
-    const pending = call && cancels.of(call)
-    const entry = { cancel: (): void => undefined }
-    pending?.add(entry)
-    entry.cancel = service.run(extend(request, { client: call }), result => {
-      pending?.delete(entry)
-      resolve(result)
+  const runOnce = (request: CoprocessorRequest, { call }: Caller): Promise<CoprocessorResult> =>
+    new Promise(resolve => {
+      if (service === undefined) refuse('this store has no coprocessor')
+      if (call?.isEnded === true) throw new Refused({ kind: 'DeadlineExceeded' })
+      const pending = call && cancels.of(call)
+      const entry = { cancel: (): void => undefined }
+      pending?.add(entry)
+      entry.cancel = service.run(extend(request, { client: call }), result => {
+        pending?.delete(entry)
+        resolve(result)
+      })
     })
-  })
 
-  const runTask = answered((otherError): Response => ({ otherError }), async (request: coprocessor.Request, caller): Promise<Response> => {
-    const task = requestIn(calls, request, caller)
-    let result = await runOnce(task, caller)
-    for (let pauses = 0; !result.ok && result.error.kind === 'MaxTimestampNotSynced' && pauses < syncPausesMax; pauses++) {
-      await calls.pause(syncPauseMs)
-      result = await runOnce(task, caller)
-    }
-    return responseOut(request, task.codec, result, caller)
-  })
+  const runTask = answered(
+    (otherError): Response => ({ otherError }),
+    async (request: coprocessor.Request, caller): Promise<Response> => {
+      const task = requestIn(calls, request, caller)
+      let result = await runOnce(task, caller)
+      for (
+        let pauses = 0;
+        !result.ok && result.error.kind === 'MaxTimestampNotSynced' && pauses < syncPausesMax;
+        pauses++
+      ) {
+        await calls.pause(syncPauseMs)
+        result = await runOnce(task, caller)
+      }
+      return responseOut(request, task.codec, result, caller)
+    },
+  )
 
   return {
     Coprocessor: async (request, caller) => {
       if (request.tasks.length === 0) return await runTask(request, caller)
       const tasks = request.tasks.slice(0, batchedTasksMax)
-      const [first, ...rest] = await Promise.all([request, ...tasks.map(task => batched(request, task))].map(one => runTask(one, caller)))
+      const [first, ...rest] = await Promise.all(
+        [request, ...tasks.map(task => batched(request, task))].map(one => runTask(one, caller)),
+      )
       return { ...first, batchResponses: rest.map((response, at) => ({ ...response, taskId: tasks[at]!.taskId })) }
     },
   }
 }
 
-interface Cancellable { cancel: () => void }
+interface Cancellable {
+  cancel: () => void
+}
 
 /** The requests in progress on each call. The commands of a BatchCommands stream share one abort listener. */
 class CallCancels {
@@ -72,7 +93,13 @@ class CallCancels {
     if (known !== undefined) return known
     const pending = new Set<Cancellable>()
     this.#pending.set(call, pending)
-    call.signal.addEventListener('abort', () => { for (const { cancel } of pending) cancel() }, { once: true })
+    call.signal.addEventListener(
+      'abort',
+      () => {
+        for (const { cancel } of pending) cancel()
+      },
+      { once: true },
+    )
     return pending
   }
 }
@@ -82,7 +109,10 @@ const withFields = <Message extends object>(message: Message, fields: Partial<Me
   Object.assign(Object.create(message) as Message, fields)
 
 /** The request for one batched task. Paging and caching are off, because its response has no fields for them. */
-function batched(request: coprocessor.Request, { regionId, regionEpoch, peer, ranges }: coprocessor.StoreBatchTask): coprocessor.Request {
+function batched(
+  request: coprocessor.Request,
+  { regionId, regionEpoch, peer, ranges }: coprocessor.StoreBatchTask,
+): coprocessor.Request {
   const context = request.context && withFields(request.context, { regionId, regionEpoch, peer })
   return withFields(request, { context, ranges, pagingSize: 0n, isCacheEnabled: false })
 }
@@ -93,18 +123,27 @@ function requestIn(calls: StoreCalls, request: coprocessor.Request, { arrivedAtM
   const codec = txnCodecOf(calls.bareKeys, request.context)
   const context = calls.contextOf(request.context)
   if (startTs === 0n) refuse('the coprocessor request has no start_ts: set it in the request, not in the plan')
-  if (ranges.length > rangesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'rangesMax', actual: ranges.length, max: rangesMax })
+  if (ranges.length > rangesMax)
+    throw new Refused({ kind: 'LimitExceeded', limit: 'rangesMax', actual: ranges.length, max: rangesMax })
   return {
-    context, at: readAt(request.context, readTsOf(startTs)), codec,
+    context,
+    at: readAt(request.context, readTsOf(startTs)),
+    codec,
     ranges: ranges.map(({ start, end }) => codec.engineRange(start, end)),
-    program: { format: 'tipb', type: Number(tp), bytes: data }, pagingSize: Number(pagingSize),
+    program: { format: 'tipb', type: Number(tp), bytes: data },
+    pagingSize: Number(pagingSize),
     cachedVersion: isCacheEnabled ? Number(cacheIfMatchVersion) : undefined,
     deadlineAtMs: Math.min(arrivedAtMs + context.timeoutMs, call?.deadlineAtMs ?? Infinity),
   }
 }
 
 /** @throws Refused */
-function responseOut(request: coprocessor.Request, codec: KeyCodec, result: CoprocessorResult, { claim }: Caller): Response {
+function responseOut(
+  request: coprocessor.Request,
+  codec: KeyCodec,
+  result: CoprocessorResult,
+  { claim }: Caller,
+): Response {
   if (!result.ok) throw new Refused(result.error)
   const response = result.value
   if (response.kind === 'cacheHit') return { isCacheHit: true, cacheLastVersion: BigInt(response.dataVersion) }
@@ -117,29 +156,47 @@ function responseOut(request: coprocessor.Request, codec: KeyCodec, result: Copr
   }
   // Batched tasks share one response, so their sizes add up.
   const bytes = (claim?.bytes ?? 0) + response.data.length
-  if (bytes > answerBytesMax) refuse(`the response has ${bytes} bytes; the limit is ${answerBytesMax}: enable paging (tidb_enable_paging)`)
+  if (bytes > answerBytesMax)
+    refuse(`the response has ${bytes} bytes; the limit is ${answerBytesMax}: enable paging (tidb_enable_paging)`)
   if (claim?.reach(bytes) === false) {
     throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: 1_000 })
   }
   const version = request.isCacheEnabled ? response.dataVersion : undefined
   return {
-    data: response.data, range: coveredRange(request, codec, response), execDetailsV2: detailsOut(response.details),
-    canBeCached: version !== undefined, cacheLastVersion: BigInt(version ?? 0),
+    data: response.data,
+    range: coveredRange(request, codec, response),
+    execDetailsV2: detailsOut(response.details),
+    canBeCached: version !== undefined,
+    cacheLastVersion: BigInt(version ?? 0),
   }
 }
 
 /** The part of the request's ranges that a page covers. Undefined: all of them. */
-function coveredRange({ ranges }: coprocessor.Request, codec: KeyCodec, { resume }: CoprocessorData): coprocessor.KeyRange | undefined {
+function coveredRange(
+  { ranges }: coprocessor.Request,
+  codec: KeyCodec,
+  { resume }: CoprocessorData,
+): coprocessor.KeyRange | undefined {
   if (resume === undefined) return undefined
   const bound = codec.clientBound(resume.key)
-  return resume.descending ? { start: bound, end: ranges.at(-1)?.end ?? emptyBytes } : { start: ranges[0]?.start ?? emptyBytes, end: bound }
+  return resume.descending
+    ? { start: bound, end: ranges.at(-1)?.end ?? emptyBytes }
+    : { start: ranges[0]?.start ?? emptyBytes, end: bound }
 }
 
 function detailsOut({ waitMs, processMs, rows, bytes, versions }: ExecutionDetails): Sent<kvrpcpb.ExecDetailsV2> {
   const nanos = (ms: number): bigint => BigInt(Math.round(ms * 1e6))
   return {
     timeDetail: { waitWallTimeMs: BigInt(Math.floor(waitMs)), processWallTimeMs: BigInt(Math.floor(processMs)) },
-    timeDetailV2: { waitWallTimeNs: nanos(waitMs), processWallTimeNs: nanos(processMs), totalRpcWallTimeNs: nanos(waitMs + processMs) },
-    scanDetailV2: { processedVersions: BigInt(rows), processedVersionsSize: BigInt(bytes), totalVersions: BigInt(versions) },
+    timeDetailV2: {
+      waitWallTimeNs: nanos(waitMs),
+      processWallTimeNs: nanos(processMs),
+      totalRpcWallTimeNs: nanos(waitMs + processMs),
+    },
+    scanDetailV2: {
+      processedVersions: BigInt(rows),
+      processedVersionsSize: BigInt(bytes),
+      totalVersions: BigInt(versions),
+    },
   }
 }

@@ -81,7 +81,10 @@ export function committed({ commitTs }: Requests['KvCommit'], ns: number): Uint8
  * @param stored  the keys that were read @param asked  the same keys as the client sent them
  */
 export function batchRead(
-  { rows: { bytes, length }, statistics }: Responses['KvGet'], stored: readonly Uint8Array[], asked: readonly Uint8Array[], ns: number,
+  { rows: { bytes, length }, statistics }: Responses['KvGet'],
+  stored: readonly Uint8Array[],
+  asked: readonly Uint8Array[],
+  ns: number,
 ): Uint8Array {
   const pairs: Uint8Array[] = []
   for (let at = 0, row = 0; at < stored.length && row < bytes.length; at++) {
@@ -104,8 +107,14 @@ export function batchRead(
   return finish(writer, TxnCommand.BatchGet)
 }
 
-export function locked(request: Requests['KvPessimisticLock'], { locked: keys }: Responses['KvPessimisticLock'], ns: number): Uint8Array {
-  const writer = new BackwardWriter(keys.reduce((sum, { value }) => sum + itemBytes + (value?.length ?? 0), responseBytes))
+export function locked(
+  request: Requests['KvPessimisticLock'],
+  { locked: keys }: Responses['KvPessimisticLock'],
+  ns: number,
+): Uint8Array {
+  const writer = new BackwardWriter(
+    keys.reduce((sum, { value }) => sum + itemBytes + (value?.length ?? 0), responseBytes),
+  )
   details(writer, 7, ns)
   for (let at = keys.length - 1; at >= 0; at--) {
     const { value, exists, lockedWithConflictTs } = keys[at]!

@@ -17,7 +17,9 @@ const changed = <Request extends object>(request: Request, fields: Partial<Reque
 
 /** @returns the response of the first part that ends the command, or else those of all parts */
 async function inParts<Response extends WithRegionError>(
-  count: number, run: (from: number, to: number) => Promise<Response>, isFinal: (response: NoInfer<Response>) => boolean,
+  count: number,
+  run: (from: number, to: number) => Promise<Response>,
+  isFinal: (response: NoInfer<Response>) => boolean,
 ): Promise<readonly [Response, ...Response[]]> {
   const responses: Response[] = []
   for (let from = 0; from < count; from += batchKeysMax) {
@@ -40,17 +42,25 @@ export function withLargeBatches(commands: Split): Split {
         changed(request, { pairs: pairs.slice(from, to), ttls: ttls.length > 1 ? ttls.slice(from, to) : ttls })
       return (await inParts(pairs.length, (from, to) => RawBatchPut(part(from, to), caller), hasError))[0]
     }),
-    RawBatchDelete: async (request, caller) => (await inParts(request.keys.length,
-      (from, to) => RawBatchDelete(changed(request, { keys: request.keys.slice(from, to) }), caller), hasError))[0],
+    RawBatchDelete: async (request, caller) =>
+      (
+        await inParts(
+          request.keys.length,
+          (from, to) => RawBatchDelete(changed(request, { keys: request.keys.slice(from, to) }), caller),
+          hasError,
+        )
+      )[0],
     // A part without locks has found the transaction committed or rolled back.
     KvCheckSecondaryLocks: async (request, caller) => {
-      const parts = await inParts(request.keys.length,
+      const parts = await inParts(
+        request.keys.length,
         (from, to) => KvCheckSecondaryLocks(changed(request, { keys: request.keys.slice(from, to) }), caller),
-        ({ locks = [] }) => locks.length === 0)
+        ({ locks = [] }) => locks.length === 0,
+      )
       return { ...parts[0], locks: parts.flatMap(({ locks = [] }) => locks) }
     },
   }
-  const of = (keys: readonly unknown[]): Split => keys.length > batchKeysMax ? parted : commands
+  const of = (keys: readonly unknown[]): Split => (keys.length > batchKeysMax ? parted : commands)
   return {
     RawBatchPut: (request, caller) => of(request.pairs).RawBatchPut(request, caller),
     RawBatchDelete: (request, caller) => of(request.keys).RawBatchDelete(request, caller),

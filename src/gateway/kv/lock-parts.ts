@@ -17,7 +17,11 @@ const isTooLarge = (refusal: ServerError): boolean =>
  * do, until the client rolls back.
  * @throws Refused
  */
-export async function lockInParts(calls: StoreCalls, request: Requests['KvPessimisticLock'], caller: Caller): Promise<Response> {
+export async function lockInParts(
+  calls: StoreCalls,
+  request: Requests['KvPessimisticLock'],
+  caller: Caller,
+): Promise<Response> {
   const locked: Response['locked'][number][] = []
   let [count, bytes] = [limits.batchKeysMax as number, 0]
   do {
@@ -33,7 +37,7 @@ export async function lockInParts(calls: StoreCalls, request: Requests['KvPessim
     if (part.errors.length > 0) return part
     locked.push(...part.locked)
     const valueBytes = part.locked.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
-    checkAnswerBytes(bytes += valueBytes, caller, locked.length)
+    checkAnswerBytes((bytes += valueBytes), caller, locked.length)
     if (valueBytes < limits.responseBytesMax) count = Math.min(2 * count, limits.batchKeysMax)
   } while (locked.length < request.keys.length)
   return { errors: [], locked }

@@ -29,17 +29,26 @@ async function keyHasher(codec: KeyCodec): Promise<(storedKey: Uint8Array) => bi
 
 /** The errors of a pessimistic lock request. A client retries a deadlock by itself if `deadlock_key_hash` is a key of that request. */
 export async function lockErrorsOut(
-  codec: KeyCodec, errors: readonly KeyError[], tag: Uint8Array | undefined,
+  codec: KeyCodec,
+  errors: readonly KeyError[],
+  tag: Uint8Array | undefined,
 ): Promise<readonly Sent<kvrpcpb.KeyError>[]> {
-  const sent = errors.map(error => error.kind === 'Deadlock' ? { deadlock: deadlockOut(error, tag) } : keyErrorOut(error))
+  const sent = errors.map(error =>
+    error.kind === 'Deadlock' ? { deadlock: deadlockOut(error, tag) } : keyErrorOut(error),
+  )
   if (sent.every(({ deadlock }) => deadlock === undefined)) return sent
   const hashOf = await keyHasher(codec)
-  return sent.map(error => error.deadlock === undefined ? error : {
-    deadlock: {
-      ...error.deadlock, deadlockKeyHash: error.deadlock.deadlockKey && hashOf(error.deadlock.deadlockKey),
-      waitChain: error.deadlock.waitChain?.map(entry => ({ ...entry, keyHash: entry.key && hashOf(entry.key) })),
-    },
-  })
+  return sent.map(error =>
+    error.deadlock === undefined
+      ? error
+      : {
+          deadlock: {
+            ...error.deadlock,
+            deadlockKeyHash: error.deadlock.deadlockKey && hashOf(error.deadlock.deadlockKey),
+            waitChain: error.deadlock.waitChain?.map(entry => ({ ...entry, keyHash: entry.key && hashOf(entry.key) })),
+          },
+        },
+  )
 }
 
 export const lockWaitCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService>, 'GetLockWaitInfo'> => ({
@@ -47,12 +56,23 @@ export const lockWaitCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService
     const codec = txnCodecOf(calls.bareKeys, context)
     const hashOf = await keyHasher(codec)
     const { queues } = await calls.ask('ListLockWaits', everything, caller)
-    const entries = queues.filter(({ key }) => codec.contains(key)).flatMap(({ key: stored, waiters }) => {
-      const [key, keyHash] = [codec.toClient(stored), hashOf(stored)]
-      return waiters.map(({ txn, waitForTxn, waitedMs, tag }) =>
-        ({ txn, waitForTxn, key, keyHash, resourceGroupTag: tag, waitTime: BigInt(Math.round(waitedMs)) }))
-    })
-    checkAnswerBytes(entries.reduce((bytes, one) => bytes + one.key.length + (one.resourceGroupTag?.length ?? 0), 0), caller)
+    const entries = queues
+      .filter(({ key }) => codec.contains(key))
+      .flatMap(({ key: stored, waiters }) => {
+        const [key, keyHash] = [codec.toClient(stored), hashOf(stored)]
+        return waiters.map(({ txn, waitForTxn, waitedMs, tag }) => ({
+          txn,
+          waitForTxn,
+          key,
+          keyHash,
+          resourceGroupTag: tag,
+          waitTime: BigInt(Math.round(waitedMs)),
+        }))
+      })
+    checkAnswerBytes(
+      entries.reduce((bytes, one) => bytes + one.key.length + (one.resourceGroupTag?.length ?? 0), 0),
+      caller,
+    )
     return { entries }
   }),
 })

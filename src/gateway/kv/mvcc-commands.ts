@@ -23,7 +23,9 @@ import { answered, checkAnswerBytes, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 
-export const mvccCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService>, 'MvccGetByKey' | 'MvccGetByStartTs'> => ({
+export const mvccCommands = (
+  calls: StoreCalls,
+): Pick<UnaryCalls<TikvService>, 'MvccGetByKey' | 'MvccGetByStartTs'> => ({
   MvccGetByKey: answered(inText, ({ context, key }, caller) => {
     checkTxnKeys(context, [key])
     return inspect(calls, calls.contextOf(context), key, caller)
@@ -34,7 +36,9 @@ export const mvccCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService>, '
     if (key === undefined) return {}
     const { info } = await inspect(calls, context, key, caller)
     const lock = info?.lock?.primary && {
-      ...info.lock, primary: codec.toClient(info.lock.primary), secondaries: info.lock.secondaries?.map(one => codec.toClient(one)),
+      ...info.lock,
+      primary: codec.toClient(info.lock.primary),
+      secondaries: info.lock.secondaries?.map(one => codec.toClient(one)),
     }
     return { key: codec.toClient(key), info: { ...info, lock } }
   }),
@@ -42,25 +46,34 @@ export const mvccCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService>, '
 
 /** The first key in the region that a transaction has locked, or else the first that it has written. It reads all versions. */
 async function firstKeyOf(
-  calls: StoreCalls, context: RequestContext, codec: KeyCodec, startTs: Ts, caller: Caller,
+  calls: StoreCalls,
+  context: RequestContext,
+  codec: KeyCodec,
+  startTs: Ts,
+  caller: Caller,
 ): Promise<Uint8Array | undefined> {
   const region = await calls.region(context, caller)
   const first = laterOf(codec.space.start, region.startKey)
   const end = endWithin(codec.space.end, region)
   if (end.length > 0 && compareBytes(first, end) >= 0) return undefined
-  for (let start: Uint8Array | undefined = first; start !== undefined;) {
+  for (let start: Uint8Array | undefined = first; start !== undefined; ) {
     calls.checkTime(context, caller)
-    const page: Responses['KvScanLock'] =
-      await calls.ask('KvScanLock', { context, start, end, maxTs: startTs, locksMax: limits.scanRowsMax }, caller)
+    const page: Responses['KvScanLock'] = await calls.ask(
+      'KvScanLock',
+      { context, start, end, maxTs: startTs, locksMax: limits.scanRowsMax },
+      caller,
+    )
     const lock = page.locks.find(one => one.lockVersion === startTs && codec.contains(one.key))
     if (lock !== undefined) return lock.key
     start = page.resume
   }
-  for (let start = first; ;) {
+  for (let start = first; ; ) {
     calls.checkTime(context, caller)
     const page = await calls.ask('KvInspect', { context, key: emptyBytes, versionsMax, span: { start, end } }, caller)
     const rows = page.writes.unpack()
-    const keys = rows.filter(({ value }) => decodeWrite(value).startTs === startTs).map(({ key }) => decodeBytes(key)!.plain)
+    const keys = rows
+      .filter(({ value }) => decodeWrite(value).startTs === startTs)
+      .map(({ key }) => decodeBytes(key)!.plain)
     const found = keys.find(key => codec.contains(key))
     if (found !== undefined || !page.more) return found
     start = concatBytes(rows.at(-1)!.key, Uint8Array.of(0))
@@ -70,20 +83,37 @@ async function firstKeyOf(
 /** The most versions in one page. */
 const versionsMax = 1_024
 const writeTypes = new Map<number, number>([
-  [WriteType.Put, Op.Put], [WriteType.Delete, Op.Del], [WriteType.Lock, Op.Lock], [WriteType.Rollback, Op.Rollback],
+  [WriteType.Put, Op.Put],
+  [WriteType.Delete, Op.Del],
+  [WriteType.Lock, Op.Lock],
+  [WriteType.Rollback, Op.Rollback],
 ])
 
-const lastChangeOut = ({ ts, versions }: LastChange): Pick<kvrpcpb.MvccLock, 'lastChangeTs' | 'versionsToLastChange'> =>
-  ({ lastChangeTs: ts, versionsToLastChange: BigInt(versions) })
+const lastChangeOut = ({
+  ts,
+  versions,
+}: LastChange): Pick<kvrpcpb.MvccLock, 'lastChangeTs' | 'versionsToLastChange'> => ({
+  lastChangeTs: ts,
+  versionsToLastChange: BigInt(versions),
+})
 
-interface Records { readonly lock: Uint8Array | undefined; readonly writes: readonly Row[]; readonly values: readonly Row[] }
+interface Records {
+  readonly lock: Uint8Array | undefined
+  readonly writes: readonly Row[]
+  readonly values: readonly Row[]
+}
 
 /** A page ends at another timestamp in each column family, so both are kept only down to the later one. */
-async function recordsOf(calls: StoreCalls, context: RequestContext, key: Uint8Array, caller: Caller): Promise<Records> {
+async function recordsOf(
+  calls: StoreCalls,
+  context: RequestContext,
+  key: Uint8Array,
+  caller: Caller,
+): Promise<Records> {
   const tsAt = encodeBytes(key).length
   const [writes, values]: [Row[], Row[]] = [[], []]
   let lock: Uint8Array | undefined
-  for (let [latestTs, bytes] = [tsMax, 0]; ;) {
+  for (let [latestTs, bytes] = [tsMax, 0]; ; ) {
     calls.checkTime(context, caller)
     const page = await calls.ask('KvInspect', { context, key, versionsMax, latestTs }, caller)
     if (latestTs === tsMax) lock = page.lock
@@ -98,12 +128,15 @@ async function recordsOf(calls: StoreCalls, context: RequestContext, key: Uint8A
     }
     checkAnswerBytes(bytes, caller, writes.length + values.length)
     if (oldestTs === tsZero) return { lock, writes, values }
-    latestTs = oldestTs - 1n as Ts
+    latestTs = (oldestTs - 1n) as Ts
   }
 }
 
 async function inspect(
-  calls: StoreCalls, context: RequestContext, key: Uint8Array, caller: Caller,
+  calls: StoreCalls,
+  context: RequestContext,
+  key: Uint8Array,
+  caller: Caller,
 ): Promise<Sent<kvrpcpb.MvccGetByKeyResponse>> {
   const found = await recordsOf(calls, context, key, caller)
   const tsAt = encodeBytes(key).length
@@ -111,13 +144,21 @@ async function inspect(
   return {
     info: {
       lock: lock && {
-        ...lock, type: lockOut(lockInfo(key, lock)).lockType, ...lastChangeOut(lock.lastChange),
+        ...lock,
+        type: lockOut(lockInfo(key, lock)).lockType,
+        ...lastChangeOut(lock.lastChange),
       },
       writes: found.writes.map(({ key: record, value }) => {
         const { type, startTs, shortValue, hasOverlappedRollback, gcFence, lastChange } = decodeWrite(value)
         return {
-          type: writeTypes.get(type), startTs, commitTs: readTs(record, tsAt), shortValue, hasOverlappedRollback,
-          hasGcFence: gcFence !== undefined, gcFence, ...lastChangeOut(lastChange),
+          type: writeTypes.get(type),
+          startTs,
+          commitTs: readTs(record, tsAt),
+          shortValue,
+          hasOverlappedRollback,
+          hasGcFence: gcFence !== undefined,
+          gcFence,
+          ...lastChangeOut(lastChange),
         }
       }),
       values: found.values.map(({ key: record, value }) => ({ startTs: readTs(record, tsAt), value })),

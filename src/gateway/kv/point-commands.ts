@@ -26,7 +26,9 @@ export class PointCommands {
     this.#options = options
     this.#running = running
     this.#txns = new TxnCommands({
-      options, running, storedKey: (key, apiVersion) => this.#storedKey(true, key, apiVersion),
+      options,
+      running,
+      storedKey: (key, apiVersion) => this.#storedKey(true, key, apiVersion),
       isForThisStore: one => this.#isForThisStore(one),
     })
   }
@@ -36,7 +38,9 @@ export class PointCommands {
   run(bytes: Uint8Array, caller: Caller, done: Done): void {
     const request = pointRequestOf(bytes)
     if (request === undefined) return this.#txns.run(bytes, caller, done)
-    const key = this.#isForThisStore(request) ? this.#storedKey(request.cmd === 'Get', request.key, request.apiVersion) : undefined
+    const key = this.#isForThisStore(request)
+      ? this.#storedKey(request.cmd === 'Get', request.key, request.apiVersion)
+      : undefined
     if (key === undefined || !this.#running.enter(caller)) return done(undefined)
     const leave: Done = response => {
       this.#running.leave(caller)
@@ -48,7 +52,11 @@ export class PointCommands {
   }
 
   #isForThisStore({ context, storeId, clusterId }: Addressee): boolean {
-    return context !== undefined && storeId === this.#options.storeId() && (clusterId === 0n || clusterId === this.#options.clusterId())
+    return (
+      context !== undefined &&
+      storeId === this.#options.storeId() &&
+      (clusterId === 0n || clusterId === this.#options.clusterId())
+    )
   }
 
   /** Translates a client's key. @returns undefined if it is empty, outside the DEFAULT keyspace, or not valid in this port's key view */
@@ -66,33 +74,54 @@ export class PointCommands {
   #rawGet({ context }: PointRequest, key: Uint8Array, caller: Caller, done: Done): void {
     const handler = this.#options.handlers.RawGet
     if (handler === undefined) return done(undefined)
-    handler({ context: context!, key }, result => {
-      if (!result.ok) return done(undefined)
-      const { value } = result.value
-      done(caller.claim?.reach(value?.length ?? 0) === false ? undefined : rawRead(value))
-    }, rpcOf(caller))
+    handler(
+      { context: context!, key },
+      result => {
+        if (!result.ok) return done(undefined)
+        const { value } = result.value
+        done(caller.claim?.reach(value?.length ?? 0) === false ? undefined : rawRead(value))
+      },
+      rpcOf(caller),
+    )
   }
 
   #rawPut({ context, value }: PointRequest, key: Uint8Array, caller: Caller, done: Done): void {
     const handler = this.#options.handlers.RawPut
     if (handler === undefined) return done(undefined)
-    handler({ context: context!, key, value, ttlSeconds: 0 }, result => {
-      // A write of unknown outcome must not run again. An empty response tells the client that it may have happened.
-      done(result.ok ? rawWritten : result.error.kind === 'Undetermined' ? {} : undefined)
-    }, rpcOf(caller))
+    handler(
+      { context: context!, key, value, ttlSeconds: 0 },
+      result => {
+        // A write of unknown outcome must not run again. An empty response tells the client that it may have happened.
+        done(result.ok ? rawWritten : result.error.kind === 'Undetermined' ? {} : undefined)
+      },
+      rpcOf(caller),
+    )
   }
 
   #get({ context, version }: PointRequest, key: Uint8Array, caller: Caller, done: Done): void {
     const handler = this.#options.handlers.KvGet
     if (handler === undefined) return done(undefined)
     const at = {
-      ts: version, isolation: 'SI', resolvedLocks: noLocks, committedLocks: noLocks, isReplicaRead: false, needCommitTs: false,
+      ts: version,
+      isolation: 'SI',
+      resolvedLocks: noLocks,
+      committedLocks: noLocks,
+      isReplicaRead: false,
+      needCommitTs: false,
     } as const
-    handler({ context: context!, at, keys: [key] }, result => {
-      if (!result.ok || result.value.errors.length > 0 || caller.claim?.reach(result.value.rows.bytes.length) === false) {
-        return done(undefined)
-      }
-      done(read(result.value, elapsedNs(this.#options.env, caller)))
-    }, rpcOf(caller))
+    handler(
+      { context: context!, at, keys: [key] },
+      result => {
+        if (
+          !result.ok ||
+          result.value.errors.length > 0 ||
+          caller.claim?.reach(result.value.rows.bytes.length) === false
+        ) {
+          return done(undefined)
+        }
+        done(read(result.value, elapsedNs(this.#options.env, caller)))
+      },
+      rpcOf(caller),
+    )
   }
 }

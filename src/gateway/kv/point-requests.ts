@@ -26,11 +26,18 @@ export interface PointRequest extends Addressee {
 }
 
 const varint = (field: number): number => field << 3
-const delimited = (field: number): number => field << 3 | 2
+const delimited = (field: number): number => (field << 3) | 2
 
-const commands = new Map<number, PointRequest['cmd']>([[delimited(1), 'Get'], [delimited(13), 'RawGet'], [delimited(15), 'RawPut']])
+const commands = new Map<number, PointRequest['cmd']>([
+  [delimited(1), 'Get'],
+  [delimited(13), 'RawGet'],
+  [delimited(15), 'RawPut'],
+])
 /** Fields of kvrpcpb.Context on which no command of the fast path depends: hints, diagnostics and the name of the keyspace. */
-const hints = new Set([...[8, 9, 10, 11, 16, 19, 27, 29, 32, 33, 37].map(varint), ...[18, 23, 24, 28, 31, 34, 36].map(delimited)])
+const hints = new Set([
+  ...[8, 9, 10, 11, 16, 19, 27, 29, 32, 33, 37].map(varint),
+  ...[18, 23, 24, 28, 31, 34, 36].map(delimited),
+])
 
 /** @param bytes  a tikvpb.BatchedRequest */
 // Hot path: measure changes with client-go raw get.
@@ -40,7 +47,14 @@ export function pointRequestOf(bytes: Uint8Array): PointRequest | undefined {
     const cmd = commands.get(reader.uint32())
     if (cmd === undefined || endOf(reader) !== reader.len) return undefined
     const request: PointRequest = {
-      cmd, context: undefined, storeId: 0, clusterId: 0n, apiVersion: 0, isRetry: false, key: emptyBytes, value: emptyBytes,
+      cmd,
+      context: undefined,
+      storeId: 0,
+      clusterId: 0n,
+      apiVersion: 0,
+      isRetry: false,
+      key: emptyBytes,
+      value: emptyBytes,
       version: 0n as Ts,
     }
     while (reader.pos < reader.len) {
@@ -101,8 +115,11 @@ export function readContext(reader: WideReader, request: Addressee): boolean {
   if (reader.pos !== end || epoch === undefined || peer === undefined) return false
   request.storeId = peer[1]
   request.context = {
-    regionId: regionId as RegionId, peerId: peer[0] as PeerId, epoch: { confVer: epoch[0], version: epoch[1] },
-    timeoutMs: timeoutMsOf(askedMs), extras: undefined,
+    regionId: regionId as RegionId,
+    peerId: peer[0] as PeerId,
+    epoch: { confVer: epoch[0], version: epoch[1] },
+    timeoutMs: timeoutMsOf(askedMs),
+    extras: undefined,
   }
   return true
 }

@@ -28,21 +28,31 @@ const secondsOf = (ttl: bigint): number =>
 
 function pairsOf({ pairs, ttl, ttls }: kvrpcpb.RawBatchPutRequest): readonly RawPair[] {
   if (ttls.length > 1 && ttls.length !== pairs.length) refuse(`${ttls.length} TTLs for ${pairs.length} pairs`)
-  return pairs.map(({ key, value }, at) => ({ key, value, ttlSeconds: secondsOf(ttls.length > 1 ? ttls[at]! : ttls[0] ?? ttl) }))
+  return pairs.map(({ key, value }, at) => ({
+    key,
+    value,
+    ttlSeconds: secondsOf(ttls.length > 1 ? ttls[at]! : (ttls[0] ?? ttl)),
+  }))
 }
 
 async function batchGet(
-  calls: StoreCalls, request: kvrpcpb.RawBatchGetRequest, caller: Caller,
+  calls: StoreCalls,
+  request: kvrpcpb.RawBatchGetRequest,
+  caller: Caller,
 ): Promise<Sent<kvrpcpb.RawBatchGetResponse>> {
   checkCf(request.cf)
   const context = calls.contextOf(request.context)
   const pairs: Pair[] = []
   const all = request.keys.filter(key => !isUnstorableEmptyKey(key))
   let bytes = 0
-  for (let from = 0; from < all.length;) {
+  for (let from = 0; from < all.length; ) {
     calls.checkTime(context, caller)
     const keys = all.slice(from, from + limits.batchKeysMax)
-    const { values } = await calls.ask('RawBatchGet', { context, keys: PackedKeys.of(keys), prefixWelcome: true }, caller)
+    const { values } = await calls.ask(
+      'RawBatchGet',
+      { context, keys: PackedKeys.of(keys), prefixWelcome: true },
+      caller,
+    )
     values.forEach((value, at) => {
       if (value === undefined) return
       pairs.push({ key: keys[at]!, value })
@@ -65,7 +75,9 @@ interface Scan {
 
 /** Yields pages up to the end of the range or of the region. */
 async function* pagesOf(
-  calls: StoreCalls, { limit, keysOnly, reverse, bounds, ...request }: Scan, caller: Caller,
+  calls: StoreCalls,
+  { limit, keysOnly, reverse, bounds, ...request }: Scan,
+  caller: Caller,
 ): AsyncGenerator<PackedRows> {
   const context = calls.contextOf(request.context)
   let [start, end] = reverse ? [bounds.endKey, bounds.startKey] : [bounds.startKey, bounds.endKey]
@@ -73,7 +85,7 @@ async function* pagesOf(
     const { startKey } = await calls.region(context, caller)
     if (compareBytes(engineKeyOf(start), startKey) < 0) start = ceilWireKey(startKey)
   }
-  for (let left = limit; left > 0;) {
+  for (let left = limit; left > 0; ) {
     calls.checkTime(context, caller)
     const rowsMax = Math.min(left, limits.scanRowsMax)
     const { rows, more } = await calls.ask('RawScan', { context, start, end, rowsMax, keysOnly, reverse }, caller)
@@ -94,18 +106,24 @@ async function scan(calls: StoreCalls, request: Scan, caller: Caller, bytes = 0)
   const pairs: Pair[] = []
   for await (const rows of pagesOf(calls, request, caller)) {
     pairs.push(...rows.unpack())
-    checkAnswerBytes(bytes += rows.bytes.length, caller, pairs.length)
+    checkAnswerBytes((bytes += rows.bytes.length), caller, pairs.length)
   }
   return pairs
 }
 
 /** Hashes each row separately, key first, and combines the hashes in a way that does not depend on their order. */
 async function checksum(
-  calls: StoreCalls, { context, ranges }: kvrpcpb.RawChecksumRequest, caller: Caller,
+  calls: StoreCalls,
+  { context, ranges }: kvrpcpb.RawChecksumRequest,
+  caller: Caller,
 ): Promise<Sent<kvrpcpb.RawChecksumResponse>> {
   const sum = { checksum: 0n, totalKvs: 0n, totalBytes: 0n }
   for (const bounds of ranges) {
-    for await (const rows of pagesOf(calls, { context, limit: Infinity, keysOnly: false, reverse: false, bounds }, caller)) {
+    for await (const rows of pagesOf(
+      calls,
+      { context, limit: Infinity, keysOnly: false, reverse: false, bounds },
+      caller,
+    )) {
       for (const { key: whole, value } of rows.unpack()) {
         const key = calls.bareKeys?.rawOut(whole) ?? whole
         sum.checksum ^= crc64(key, value)
@@ -119,22 +137,39 @@ async function checksum(
 
 /** In a RawBatchScan, a range without an end stops where the next range starts. Only the last may stay open. */
 export const closedRanges = (ranges: readonly kvrpcpb.KeyRange[]): readonly kvrpcpb.KeyRange[] =>
-  ranges.map(({ startKey, endKey }, at) => ({ startKey, endKey: endKey.length > 0 ? endKey : ranges[at + 1]?.startKey ?? endKey }))
+  ranges.map(({ startKey, endKey }, at) => ({
+    startKey,
+    endKey: endKey.length > 0 ? endKey : (ranges[at + 1]?.startKey ?? endKey),
+  }))
 
 async function batchScan(
-  calls: StoreCalls, request: kvrpcpb.RawBatchScanRequest, caller: Caller,
+  calls: StoreCalls,
+  request: kvrpcpb.RawBatchScanRequest,
+  caller: Caller,
 ): Promise<Sent<kvrpcpb.RawBatchScanResponse>> {
   checkCf(request.cf)
   const ranges = closedRanges(request.ranges)
   const order = request.reverse ? -1 : 1
-  const invalid = ranges.findIndex(({ startKey, endKey }) => endKey.length > 0 && order * compareBytes(startKey, endKey) >= 0)
-  if (invalid >= 0) refuse(`Invalid KeyRanges: range ${invalid} must start ${request.reverse ? 'above' : 'below'} its end`)
+  const invalid = ranges.findIndex(
+    ({ startKey, endKey }) => endKey.length > 0 && order * compareBytes(startKey, endKey) >= 0,
+  )
+  if (invalid >= 0)
+    refuse(`Invalid KeyRanges: range ${invalid} must start ${request.reverse ? 'above' : 'below'} its end`)
   const kvs: Pair[] = []
   let bytes = 0
   for (const bounds of ranges) {
-    const found = await scan(calls, {
-      context: request.context, limit: request.eachLimit, keysOnly: request.keyOnly, reverse: request.reverse, bounds,
-    }, caller, bytes)
+    const found = await scan(
+      calls,
+      {
+        context: request.context,
+        limit: request.eachLimit,
+        keysOnly: request.keyOnly,
+        reverse: request.reverse,
+        bounds,
+      },
+      caller,
+      bytes,
+    )
     for (const pair of found) {
       bytes += pair.key.length + (pair.value?.length ?? 0)
       kvs.push(pair)
@@ -144,16 +179,29 @@ async function batchScan(
   return { kvs }
 }
 
-async function compareAndSwap(calls: StoreCalls, request: kvrpcpb.RawCASRequest, caller: Caller): Promise<Sent<kvrpcpb.RawCASResponse>> {
+async function compareAndSwap(
+  calls: StoreCalls,
+  request: kvrpcpb.RawCASRequest,
+  caller: Caller,
+): Promise<Sent<kvrpcpb.RawCASResponse>> {
   const { key, value, previousNotExist, previousValue } = request
   checkCf(request.cf)
-  const { swapped, previous } = await calls.ask('RawCas', {
-    context: calls.contextOf(request.context), key, expected: previousNotExist ? undefined : previousValue,
-    ...(request.delete ? { value: undefined, ttlSeconds: 0 } : { value, ttlSeconds: secondsOf(request.ttl) }),
-  }, caller)
+  const { swapped, previous } = await calls.ask(
+    'RawCas',
+    {
+      context: calls.contextOf(request.context),
+      key,
+      expected: previousNotExist ? undefined : previousValue,
+      ...(request.delete ? { value: undefined, ttlSeconds: 0 } : { value, ttlSeconds: secondsOf(request.ttl) }),
+    },
+    caller,
+  )
   // The swap has already run, so a retry could not return the same previous value.
   if (previous !== undefined && caller.claim?.reach(previous.length) === false) {
-    throw new Refused({ kind: 'Undetermined', reason: 'responses are not being read: no memory is left for the previous value' })
+    throw new Refused({
+      kind: 'Undetermined',
+      reason: 'responses are not being read: no memory is left for the previous value',
+    })
   }
   return { succeed: swapped, previousNotExist: previous === undefined, previousValue: previous }
 }
@@ -198,7 +246,9 @@ export const rawCommands = (calls: StoreCalls): Raw => ({
   }),
   RawScan: answered(inRegionError, async ({ context, limit, keyOnly, reverse, cf, startKey, endKey }, caller) => {
     checkCf(cf)
-    return { kvs: await scan(calls, { context, limit, keysOnly: keyOnly, reverse, bounds: { startKey, endKey } }, caller) }
+    return {
+      kvs: await scan(calls, { context, limit, keysOnly: keyOnly, reverse, bounds: { startKey, endKey } }, caller),
+    }
   }),
   RawBatchScan: answered(inRegionError, (request, caller) => batchScan(calls, request, caller)),
   RawDeleteRange: answered(inText, async ({ context, startKey, endKey, cf }, caller) => {

@@ -8,10 +8,14 @@ import type { StoreCalls } from './store-calls.js'
 
 /** The fields that are checked here, of whichever request has them. */
 type Checked = Partial<
-  Pick<kvrpcpb.ResolveLockRequest, 'context' | 'isTxnFile' | 'txnInfos'> & Pick<kvrpcpb.PrewriteRequest, 'txnFileChunks'> &
-  Pick<kvrpcpb.PessimisticLockRequest, 'force'> & Pick<kvrpcpb.RawChecksumRequest, 'algorithm' | 'ranges'> &
-  Pick<kvrpcpb.RawGetRequest, 'key'> & Pick<kvrpcpb.RawBatchGetRequest, 'keys'> & Pick<kvrpcpb.RawBatchPutRequest, 'pairs'> &
-  Pick<kvrpcpb.RawScanRequest, 'startKey'>
+  Pick<kvrpcpb.ResolveLockRequest, 'context' | 'isTxnFile' | 'txnInfos'> &
+    Pick<kvrpcpb.PrewriteRequest, 'txnFileChunks'> &
+    Pick<kvrpcpb.PessimisticLockRequest, 'force'> &
+    Pick<kvrpcpb.RawChecksumRequest, 'algorithm' | 'ranges'> &
+    Pick<kvrpcpb.RawGetRequest, 'key'> &
+    Pick<kvrpcpb.RawBatchGetRequest, 'keys'> &
+    Pick<kvrpcpb.RawBatchPutRequest, 'pairs'> &
+    Pick<kvrpcpb.RawScanRequest, 'startKey'>
 >
 type Command = (request: Checked, caller: Caller) => Promise<object>
 
@@ -20,16 +24,19 @@ type Command = (request: Checked, caller: Caller) => Promise<object>
  * implement, fails the request before anything is read or written.
  */
 export function checkedCommands<Commands extends object>(commands: Commands, calls: StoreCalls): Commands {
-  const checked = (name: string, run: Command): Command => answered(inRegionError, async (request: Checked, caller) => {
-    const { context } = request
-    calls.checkCluster(context)
-    const isRaw = name.startsWith('Raw') && name !== 'RawCoprocessor'
-    checkApiVersion(context, isRaw && calls.bareKeys === undefined && !hasOwnPrefix(request))
-    checkFeatures(request)
-    if (context !== undefined && context.term !== 0n) await checkTerm(calls, context, caller)
-    return await run(request, caller)
-  })
-  return Object.fromEntries(Object.entries(commands).map(([name, run]) => [name, checked(name, run as Command)])) as Commands
+  const checked = (name: string, run: Command): Command =>
+    answered(inRegionError, async (request: Checked, caller) => {
+      const { context } = request
+      calls.checkCluster(context)
+      const isRaw = name.startsWith('Raw') && name !== 'RawCoprocessor'
+      checkApiVersion(context, isRaw && calls.bareKeys === undefined && !hasOwnPrefix(request))
+      checkFeatures(request)
+      if (context !== undefined && context.term !== 0n) await checkTerm(calls, context, caller)
+      return await run(request, caller)
+    })
+  return Object.fromEntries(
+    Object.entries(commands).map(([name, run]) => [name, checked(name, run as Command)]),
+  ) as Commands
 }
 
 /** A client without API V2 may write the prefix of a keyspace itself. No text key has a zero as its second byte. */
@@ -41,8 +48,10 @@ function hasOwnPrefix({ key, keys, pairs, startKey, ranges }: Checked): boolean 
 /** @param needsKeyspace  without API V2, the first four bytes of the client's key would be taken for a keyspace prefix */
 function checkApiVersion(context: kvrpcpb.Context | undefined, needsKeyspace: boolean): void {
   const version = context?.apiVersion ?? APIVersion.V1
-  if (version < APIVersion.V1 || version > APIVersion.V2) refuse(`api_version ${version} is not supported: use V1 or V2`)
-  if (context !== undefined && context.keyspaceIdentity.length > 0) refuse('keyspace_identity (API V3) is not supported: use API V1 or V2')
+  if (version < APIVersion.V1 || version > APIVersion.V2)
+    refuse(`api_version ${version} is not supported: use V1 or V2`)
+  if (context !== undefined && context.keyspaceIdentity.length > 0)
+    refuse('keyspace_identity (API V3) is not supported: use API V1 or V2')
   if (needsKeyspace && version !== APIVersion.V2) {
     refuse(wrongApiVersion)
   }
@@ -50,7 +59,9 @@ function checkApiVersion(context: kvrpcpb.Context | undefined, needsKeyspace: bo
 
 function checkFeatures({ isTxnFile, txnFileChunks, txnInfos, force, algorithm }: Checked): void {
   if (isTxnFile === true || (txnFileChunks?.length ?? 0) > 0 || txnInfos?.some(info => info.isTxnFile) === true) {
-    refuse('file-based transactions (is_txn_file, txn_file_chunks) are not supported: send the mutations in the request')
+    refuse(
+      'file-based transactions (is_txn_file, txn_file_chunks) are not supported: send the mutations in the request',
+    )
   }
   if (force === true) refuse('force is not supported: set wake_up_mode to WakeUpModeForceLock')
   if (algorithm !== undefined && algorithm !== ChecksumAlgorithm.Crc64_Xor) {

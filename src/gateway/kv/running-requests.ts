@@ -8,12 +8,19 @@ const overheadBytes = 4 << 10
 export class RunningRequests {
   readonly #quota: Quota
 
-  constructor(bytesMax: number) { this.#quota = new Quota(bytesMax) }
+  constructor(bytesMax: number) {
+    this.#quota = new Quota(bytesMax)
+  }
 
   /** @returns false: there is no memory for the request or its response. Otherwise call `leave`. */
   enter(caller: Caller): boolean {
-    return caller.claim?.isRefused !== true && this.#quota.take(caller.call ?? caller, caller.bytes + overheadBytes) !== undefined
+    return (
+      caller.claim?.isRefused !== true &&
+      this.#quota.take(caller.call ?? caller, caller.bytes + overheadBytes) !== undefined
+    )
   }
 
-  leave(caller: Caller): void { this.#quota.release(caller.call ?? caller, caller.bytes + overheadBytes) }
+  leave(caller: Caller): void {
+    this.#quota.release(caller.call ?? caller, caller.bytes + overheadBytes)
+  }
 }

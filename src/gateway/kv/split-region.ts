@@ -8,14 +8,19 @@ const partKeysMax = 1_024
 
 /** @param keys  engine keys, in order @returns the new regions, in order @throws Refused */
 export async function splitInParts(
-  calls: StoreCalls, first: RequestContext, keys: readonly Uint8Array[], caller: Caller,
+  calls: StoreCalls,
+  first: RequestContext,
+  keys: readonly Uint8Array[],
+  caller: Caller,
 ): Promise<readonly Region[]> {
   const regions: Region[] = []
   for (let from = 0; from < keys.length; from += partKeysMax) {
     // The last region keeps the id, and so its leader.
     const rest = regions.pop()
     const context = rest === undefined ? first : { ...first, epoch: rest.epoch }
-    regions.push(...(await calls.ask('SplitRegion', { context, keys: keys.slice(from, from + partKeysMax) }, caller)).regions)
+    regions.push(
+      ...(await calls.ask('SplitRegion', { context, keys: keys.slice(from, from + partKeysMax) }, caller)).regions,
+    )
   }
   return regions
 }

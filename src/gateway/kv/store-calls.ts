@@ -8,14 +8,30 @@ import { err } from '../../common/result.js'
 import type { ReadStatistics } from '../../mvcc/read.js'
 import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../../transport/api.js'
 import { noExtras } from '../../wire/context.js'
-import type { PeerInfo, RequestContext, RequestExtras, Requests, Responses, RpcName, RpcResult } from '../../wire/messages.js'
+import type {
+  PeerInfo,
+  RequestContext,
+  RequestExtras,
+  Requests,
+  Responses,
+  RpcName,
+  RpcResult,
+} from '../../wire/messages.js'
 import type { BareKeys } from '../keys/v1-keys.js'
 import { CommandPri } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { Caller } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
-import { checkTimestamp, finalOut, FutureTimestamp, lateOut, reasonOf, Refused, regionErrorOut } from './region-errors.js'
+import {
+  checkTimestamp,
+  finalOut,
+  FutureTimestamp,
+  lateOut,
+  reasonOf,
+  Refused,
+  regionErrorOut,
+} from './region-errors.js'
 import type * as errorpb from '../generated/errorpb.js'
 
 /** The limit on one response, which clients cannot page. It covers one region, and by default a region splits at 384 MiB. */
@@ -39,21 +55,32 @@ export interface StoreCallsOptions {
   readonly bareKeys?: BareKeys | undefined
 }
 
-export const timeoutMsOf = (askedMs: number): number => askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax)
+export const timeoutMsOf = (askedMs: number): number =>
+  askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax)
 
 /**
  * The handler context of a gRPC request. It forbids the fallback to two-phase commit, because not every client checks whether it
  * happened.
  */
 export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext => ({
-  remote, identity: call?.identity, role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback: true, waitsForCommits: true,
-  isUnpaged: true, followsTikv: true,
+  remote,
+  identity: call?.identity,
+  role: 'client',
+  nodeId: 0,
+  features: 0n,
+  arrivedAtMs,
+  takesNoFallback: true,
+  waitsForCommits: true,
+  isUnpaged: true,
+  followsTikv: true,
 })
 
 /** Nanoseconds since the request arrived. */
-export const elapsedNs = ({ clock }: Env, { arrivedAtMs }: Caller): number => Math.round((clock.monotonicMs() - arrivedAtMs) * 1e6)
+export const elapsedNs = ({ clock }: Env, { arrivedAtMs }: Caller): number =>
+  Math.round((clock.monotonicMs() - arrivedAtMs) * 1e6)
 
-const idOf = (id: bigint | undefined): number => id !== undefined && id <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(id) : 0
+const idOf = (id: bigint | undefined): number =>
+  id !== undefined && id <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(id) : 0
 
 /** The API version and the term of a context are checked before the command runs (request-checks.ts). */
 function extrasOf(context: kvrpcpb.Context | undefined): RequestExtras | undefined {
@@ -66,10 +93,16 @@ function extrasOf(context: kvrpcpb.Context | undefined): RequestExtras | undefin
 export class StoreCalls {
   readonly #options: StoreCallsOptions
 
-  constructor(options: StoreCallsOptions) { this.#options = options }
+  constructor(options: StoreCallsOptions) {
+    this.#options = options
+  }
 
-  get bareKeys(): BareKeys | undefined { return this.#options.bareKeys }
-  get #nowMs(): number { return this.#options.env.clock.monotonicMs() }
+  get bareKeys(): BareKeys | undefined {
+    return this.#options.bareKeys
+  }
+  get #nowMs(): number {
+    return this.#options.env.clock.monotonicMs()
+  }
 
   /** @throws CallError when the request is addressed to another cluster */
   checkCluster(context: kvrpcpb.Context | undefined): void {
@@ -91,9 +124,11 @@ export class StoreCalls {
     }
     const askedMs = Number(context?.maxExecutionDurationMs ?? 0n)
     return {
-      regionId: idOf(regionId) as RegionId, peerId: idOf(peer?.id) as PeerId,
+      regionId: idOf(regionId) as RegionId,
+      peerId: idOf(peer?.id) as PeerId,
       epoch: { confVer: idOf(regionEpoch?.confVer), version: idOf(regionEpoch?.version) },
-      timeoutMs: timeoutMsOf(askedMs), extras: extrasOf(context),
+      timeoutMs: timeoutMsOf(askedMs),
+      extras: extrasOf(context),
     }
   }
 
@@ -109,7 +144,8 @@ export class StoreCalls {
   async region(context: RequestContext, caller: Caller): Promise<Region> {
     const { region } = await this.peer(context, caller)
     // A replica that lags may catch up before the read, which would then pass the epoch check with outdated bounds.
-    if (region.epoch.version < context.epoch.version) throw new Refused({ kind: 'EpochNotMatch', currentRegions: [region] })
+    if (region.epoch.version < context.epoch.version)
+      throw new Refused({ kind: 'EpochNotMatch', currentRegions: [region] })
     return region
   }
 
@@ -124,19 +160,29 @@ export class StoreCalls {
         return result.value
       }
       const { error } = result
-      const waitMs = error.kind === 'ServerIsBusy' ? Math.max(1, error.backoffMs)
-        : error.kind === 'MaxTimestampNotSynced' ? stepMs : Infinity
+      const waitMs =
+        error.kind === 'ServerIsBusy'
+          ? Math.max(1, error.backoffMs)
+          : error.kind === 'MaxTimestampNotSynced'
+            ? stepMs
+            : Infinity
       if (this.#nowMs + waitMs > busyUntilMs) throw new Refused(error)
       await this.pause(waitMs)
     }
   }
 
-  pause(ms: number): Promise<void> { return new Promise(resolve => { this.#options.env.setTimer(ms, resolve) }) }
+  pause(ms: number): Promise<void> {
+    return new Promise(resolve => {
+      this.#options.env.setTimer(ms, resolve)
+    })
+  }
 
   #once<N extends RpcName>(name: N, request: Requests[N], rpc: RpcHandlerContext): Promise<RpcResult<N>> {
     const handler = this.#options.handlers[name] as RpcHandler<N> | undefined
     if (handler === undefined) return Promise.resolve(err<ServerError>({ kind: 'Unimplemented', what: name }))
-    return new Promise(resolve => { handler(request, resolve, rpc) })
+    return new Promise(resolve => {
+      handler(request, resolve, rpc)
+    })
   }
 
   /** Execution details for TiDB's EXPLAIN ANALYZE and slow log. All time since the request arrived counts as processing. */
@@ -145,7 +191,8 @@ export class StoreCalls {
     return {
       timeDetailV2: { processWallTimeNs: ns, totalRpcWallTimeNs: ns },
       scanDetailV2: statistics && {
-        processedVersions: BigInt(statistics.processedVersions), processedVersionsSize: BigInt(statistics.processedVersionsSize),
+        processedVersions: BigInt(statistics.processedVersions),
+        processedVersionsSize: BigInt(statistics.processedVersionsSize),
         totalVersions: BigInt(statistics.totalVersions),
       },
     }
@@ -162,7 +209,8 @@ const overloadBackoffMs = 1_000
 /** Reserves memory for a response that has grown to `bytes` in `pairs`. @throws Refused */
 export function checkAnswerBytes(bytes: number, { claim }: Caller, pairs = 0): void {
   const actual = bytes + pairs * pairOverheadBytes
-  if (actual > answerBytesMax) throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual, max: answerBytesMax })
+  if (actual > answerBytesMax)
+    throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual, max: answerBytesMax })
   if (claim?.reach(bytes) === false) {
     throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: overloadBackoffMs })
   }
@@ -170,16 +218,21 @@ export function checkAnswerBytes(bytes: number, { claim }: Caller, pairs = 0): v
 
 // --- where each response carries a request error -----------------
 
-export interface WithRegionError { readonly regionError?: Sent<errorpb.Error> | undefined }
+export interface WithRegionError {
+  readonly regionError?: Sent<errorpb.Error> | undefined
+}
 
 export const inKeyError = (reason: string): { readonly error: Sent<kvrpcpb.KeyError> } => ({ error: { abort: reason } })
-export const inKeyErrors = (reason: string): { readonly errors: readonly Sent<kvrpcpb.KeyError>[] } => ({ errors: [{ abort: reason }] })
+export const inKeyErrors = (reason: string): { readonly errors: readonly Sent<kvrpcpb.KeyError>[] } => ({
+  errors: [{ abort: reason }],
+})
 export const inText = (reason: string): { readonly error: string } => ({ error: reason })
 export const inRegionError = (reason: string): WithRegionError => ({ regionError: finalOut(reason) })
 
 /** Wraps a command so that a refusal becomes part of its response. An undetermined outcome fails the call instead. */
 export function answered<Request, Response, Refusal>(
-  refuse: (reason: string) => Refusal, run: (request: Request, caller: Caller) => Promise<Response>,
+  refuse: (reason: string) => Refusal,
+  run: (request: Request, caller: Caller) => Promise<Response>,
 ): (request: Request, caller: Caller) => Promise<Response | Refusal | WithRegionError> {
   return async (request, caller) => {
     try {
@@ -192,7 +245,8 @@ export function answered<Request, Response, Refusal>(
       }
       if (refusal.kind === 'DeadlineExceeded') return { regionError: lateOut }
       // A client treats a failed call as undetermined: the write may have been applied.
-      if (refusal.kind === 'Undetermined') throw new CallError(Status.UNAVAILABLE, `the outcome is not known: ${refusal.reason}`)
+      if (refusal.kind === 'Undetermined')
+        throw new CallError(Status.UNAVAILABLE, `the outcome is not known: ${refusal.reason}`)
       return refuse(reasonOf(refusal))
     }
   }

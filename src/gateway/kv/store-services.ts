@@ -54,8 +54,17 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const running = new RunningRequests(requestBytesMax)
   const commands = bounded(checkedCommands(mapped, calls), running)
   const points = new PointCommands(options, running)
-  const server = new GrpcServer(env, { oversizedBytesMax: batchBytesMax * 4 / 3, forwardTo: storeAddresses, tls: options.tls })
-  server.add<TikvService>('tikvpb.Tikv', commands, { BatchCommands: batchCommands(env, commands, points) }, largeRequests)
+  const server = new GrpcServer(env, {
+    oversizedBytesMax: (batchBytesMax * 4) / 3,
+    forwardTo: storeAddresses,
+    tls: options.tls,
+  })
+  server.add<TikvService>(
+    'tikvpb.Tikv',
+    commands,
+    { BatchCommands: batchCommands(env, commands, points) },
+    largeRequests,
+  )
   if (options.imports !== undefined) addImportService(server, env, calls, options.imports)
   addBackupService(server, options)
   addUnsupportedServices(server)
@@ -68,38 +77,60 @@ const requestBytesMax = 256 << 20
 type Command = (request: unknown, caller: Caller) => Promise<WithRegionError>
 
 const detailed = [
-  'KvPrewrite', 'KvCommit', 'KvBatchRollback', 'KvPessimisticLock', 'KVPessimisticRollback', 'KvResolveLock', 'KvTxnHeartBeat',
-  'KvCheckTxnStatus', 'KvCheckSecondaryLocks', 'KvBufferBatchGet',
+  'KvPrewrite',
+  'KvCommit',
+  'KvBatchRollback',
+  'KvPessimisticLock',
+  'KVPessimisticRollback',
+  'KvResolveLock',
+  'KvTxnHeartBeat',
+  'KvCheckTxnStatus',
+  'KvCheckSecondaryLocks',
+  'KvBufferBatchGet',
 ] as const
 
 /** As in TiKV, these responses have execution details unless they are region errors. */
 function withDetails(commands: UnaryCalls<TikvService>, calls: StoreCalls): UnaryCalls<TikvService> {
-  const timed = (run: Command): Command => async (request, caller) => {
-    const response = await run(request, caller)
-    return response.regionError === undefined ? extend(response, { execDetailsV2: calls.execDetails(caller) }) : response
-  }
+  const timed =
+    (run: Command): Command =>
+    async (request, caller) => {
+      const response = await run(request, caller)
+      return response.regionError === undefined
+        ? extend(response, { execDetailsV2: calls.execDetails(caller) })
+        : response
+    }
   return { ...commands, ...Object.fromEntries(detailed.map(name => [name, timed(commands[name] as Command)])) }
 }
 
 /** Wraps commands with a limit on the memory of running requests. Beyond it, clients get ServerIsBusy and retry. */
 export function bounded<Commands extends object>(commands: Commands, limit: RunningRequests | number): Commands {
   const running = typeof limit === 'number' ? new RunningRequests(limit) : limit
-  const overloaded = { regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }) }
-  const within = (run: Command): Command => async (request, caller) => {
-    if (!running.enter(caller)) return overloaded
-    try {
-      return await run(request, caller)
-    } finally {
-      running.leave(caller)
-    }
+  const overloaded = {
+    regionError: regionErrorOut({ kind: 'ServerIsBusy', reason: 'too many requests under way', backoffMs: 1_000 }),
   }
+  const within =
+    (run: Command): Command =>
+    async (request, caller) => {
+      if (!running.enter(caller)) return overloaded
+      try {
+        return await run(request, caller)
+      } finally {
+        running.leave(caller)
+      }
+    }
   return Object.fromEntries(Object.entries(commands).map(([name, run]) => [name, within(run as Command)])) as Commands
 }
 
 const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls<TikvService> => ({
-  ...readCommands(calls), ...writeCommands(calls), ...statusCommands(calls), ...rawCommands(calls),
-  ...rangeDeletes(calls, options.destroyRange), ...coprocessorCommands(calls, options.coprocessor),
-  ...lockWaitCommands(calls), ...mvccCommands(calls), ...unsupportedCommands,
+  ...readCommands(calls),
+  ...writeCommands(calls),
+  ...statusCommands(calls),
+  ...rawCommands(calls),
+  ...rangeDeletes(calls, options.destroyRange),
+  ...coprocessorCommands(calls, options.coprocessor),
+  ...lockWaitCommands(calls),
+  ...mvccCommands(calls),
+  ...unsupportedCommands,
   SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
     const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
     if (keys.length === 0) refuse('there is no key to split at: set split_keys')
@@ -107,9 +138,14 @@ const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls
     return { regions, ...(regions.length === 2 && { left: regions[0], right: regions[1] }) }
   }),
   /** The store does not report its slowness here, so the score is constant. */
-  GetHealthFeedback: () => Promise.resolve({
-    healthFeedback: { storeId: BigInt(options.storeId()), feedbackSeqNo: BigInt(Math.floor(options.env.clock.wallMs())), slowScore: 1 },
-  }),
+  GetHealthFeedback: () =>
+    Promise.resolve({
+      healthFeedback: {
+        storeId: BigInt(options.storeId()),
+        feedbackSeqNo: BigInt(Math.floor(options.env.clock.wallMs())),
+        slowScore: 1,
+      },
+    }),
   GetStoreSafeTS: async ({ keyRange }, caller) => {
     const [start, end] = [boundOf(keyRange?.startKey ?? emptyBytes), boundOf(keyRange?.endKey ?? emptyBytes)]
     try {

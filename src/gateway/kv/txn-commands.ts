@@ -34,28 +34,38 @@ export interface TxnCommandPorts {
 export class TxnCommands {
   readonly #ports: TxnCommandPorts
 
-  constructor(ports: TxnCommandPorts) { this.#ports = ports }
+  constructor(ports: TxnCommandPorts) {
+    this.#ports = ports
+  }
 
   /** @param bytes  a tikvpb.BatchedRequest */
   run(bytes: Uint8Array, caller: Caller, done: Done): void {
-    const { options: { handlers, env }, running } = this.#ports
+    const {
+      options: { handlers, env },
+      running,
+    } = this.#ports
     const call = this.#callOf(bytes, caller)
-    const handler = call && handlers[call.name] as RpcHandler<Name> | undefined
+    const handler = call && (handlers[call.name] as RpcHandler<Name> | undefined)
     if (call === undefined || handler === undefined || !running.enter(caller)) return done(undefined)
-    handler(call.request, result => {
-      running.leave(caller)
-      // An empty response tells the client that the write may have happened.
-      if (!result.ok) return done(result.error.kind === 'Undetermined' ? {} : undefined)
-      if ((result.value.errors as readonly KeyError[]).length > 0) return done(undefined)
-      done((call.encode as Encode<Name>)(result.value, elapsedNs(env, caller)))
-    }, rpcOf(caller))
+    handler(
+      call.request,
+      result => {
+        running.leave(caller)
+        // An empty response tells the client that the write may have happened.
+        if (!result.ok) return done(result.error.kind === 'Undetermined' ? {} : undefined)
+        if ((result.value.errors as readonly KeyError[]).length > 0) return done(undefined)
+        done((call.encode as Encode<Name>)(result.value, elapsedNs(env, caller)))
+      },
+      rpcOf(caller),
+    )
   }
 
   #callOf(bytes: Uint8Array, { claim }: Caller): Call | undefined {
     try {
       const parsed = TxnRequest.parse(bytes, this.#ports.storedKey)
       if (parsed === undefined || !this.#ports.isForThisStore(parsed)) return undefined
-      if (parsed.command === TxnCommand.Prewrite) return { name: 'KvPrewrite', request: parsed.prewrite(), encode: prewritten }
+      if (parsed.command === TxnCommand.Prewrite)
+        return { name: 'KvPrewrite', request: parsed.prewrite(), encode: prewritten }
       // The API version is checked along with the keys.
       if (parsed.command !== TxnCommand.PessimisticLock && parsed.keys.length === 0) return undefined
       if (parsed.command === TxnCommand.BatchRollback) {
@@ -70,8 +80,10 @@ export class TxnCommands {
         return { name: 'KvPessimisticLock', request, encode: (value, ns) => locked(request, value, ns) }
       }
       const request = parsed.batchGet()
-      const encode: Encode<'KvGet'> = (value, ns) => value.keysRead < request.keys.length || claim?.reach(value.rows.bytes.length) === false
-        ? undefined : batchRead(value, request.keys, parsed.keys, ns)
+      const encode: Encode<'KvGet'> = (value, ns) =>
+        value.keysRead < request.keys.length || claim?.reach(value.rows.bytes.length) === false
+          ? undefined
+          : batchRead(value, request.keys, parsed.keys, ns)
       return { name: 'KvGet', request, encode }
     } catch {
       return undefined

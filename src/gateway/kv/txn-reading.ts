@@ -18,19 +18,26 @@ import { answered, checkAnswerBytes, inKeyError, inRegionError } from './store-c
 import type { StoreCalls } from './store-calls.js'
 import { boundOf, checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 
-type Reads = Pick<UnaryCalls<TikvService>, 'KvGet' | 'KvBatchGet' | 'KvScan' | 'KvScanLock' | 'KvBufferBatchGet' | 'ReadIndex'>
+type Reads = Pick<
+  UnaryCalls<TikvService>,
+  'KvGet' | 'KvBatchGet' | 'KvScan' | 'KvScanLock' | 'KvBufferBatchGet' | 'ReadIndex'
+>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }
 
 /** Isolation levels, indexed by kvrpcpb.IsolationLevel. */
 const isolations: readonly Isolation[] = ['SI', 'RC', 'RcCheckTs']
 
 export const readAt = (context: kvrpcpb.Context | undefined, version: bigint, needCommitTs = false): ReadAt => ({
-  ts: version as Ts, isolation: knownValue('isolation_level', isolations, context?.isolationLevel ?? 0),
-  resolvedLocks: (context?.resolvedLocks ?? []) as readonly Ts[], committedLocks: (context?.committedLocks ?? []) as readonly Ts[],
-  isReplicaRead: context?.replicaRead === true, needCommitTs,
+  ts: version as Ts,
+  isolation: knownValue('isolation_level', isolations, context?.isolationLevel ?? 0),
+  resolvedLocks: (context?.resolvedLocks ?? []) as readonly Ts[],
+  committedLocks: (context?.committedLocks ?? []) as readonly Ts[],
+  isReplicaRead: context?.replicaRead === true,
+  needCommitTs,
 })
 
-const keyOf = (error: KeyError): Uint8Array => error.kind === 'Locked' ? error.lock.key : 'key' in error ? error.key : emptyBytes
+const keyOf = (error: KeyError): Uint8Array =>
+  error.kind === 'Locked' ? error.lock.key : 'key' in error ? error.key : emptyBytes
 
 /**
  * karst's reads return pages, but TiKV's clients do not page: they take a short scan as the end of the region, and a missing
@@ -40,12 +47,19 @@ export const readCommands = (calls: StoreCalls): Reads => ({
   KvGet: answered(inKeyError, async ({ context, key, version, needCommitTs }, caller) => {
     checkTxnKeys(context, [key])
     const request = { context: calls.contextOf(context), at: readAt(context, version, needCommitTs), keys: [key] }
-    const { rows, commitTs, errors: [error], statistics } = await calls.ask('KvGet', request, caller)
+    const {
+      rows,
+      commitTs,
+      errors: [error],
+      statistics,
+    } = await calls.ask('KvGet', request, caller)
     if (error !== undefined) return { error: keyErrorOut(error) }
     checkAnswerBytes(rows.bytes.length, caller)
     const [row] = rows.unpack()
     const execDetailsV2 = calls.execDetails(caller, statistics)
-    return row === undefined ? { notFound: true, execDetailsV2 } : { value: row.value, commitTs: commitTs[0], execDetailsV2 }
+    return row === undefined
+      ? { notFound: true, execDetailsV2 }
+      : { value: row.value, commitTs: commitTs[0], execDetailsV2 }
   }),
   KvBatchGet: answered(inPairs, (request, caller) => batchGet(calls, request, caller)),
   KvScan: answered(inPairs, (request, caller) => scan(calls, request, caller)),
@@ -59,14 +73,25 @@ const readIndexRangesMax = 1_024
 
 /** This is a follower's request to its leader, so only a leader serves it, even if the context allows replica reads. */
 async function readIndex(
-  calls: StoreCalls, { context, startTs, ranges }: kvrpcpb.ReadIndexRequest, caller: Caller,
+  calls: StoreCalls,
+  { context, startTs, ranges }: kvrpcpb.ReadIndexRequest,
+  caller: Caller,
 ): Promise<Sent<kvrpcpb.ReadIndexResponse>> {
-  if (ranges.length > readIndexRangesMax) return inRegionError(`a read index request may have at most ${readIndexRangesMax} ranges`)
+  if (ranges.length > readIndexRangesMax)
+    return inRegionError(`a read index request may have at most ${readIndexRangesMax} ranges`)
   const at = readAt(context, startTs)
-  const inRanges = ranges.map(({ startKey, endKey }) => ({ at, keys: [boundOf(startKey), boundOf(endKey)], isRange: true }))
+  const inRanges = ranges.map(({ startKey, endKey }) => ({
+    at,
+    keys: [boundOf(startKey), boundOf(endKey)],
+    isRange: true,
+  }))
   // Add a read without keys, so that the timestamp raises max_ts even if the request has no ranges.
   const reads = startTs === 0n ? [] : [{ at, keys: [], isRange: false }, ...inRanges]
-  const { index, blocked } = await calls.ask('KvReadIndex', { context: { ...calls.contextOf(context), extras: undefined }, reads }, caller)
+  const { index, blocked } = await calls.ask(
+    'KvReadIndex',
+    { context: { ...calls.contextOf(context), extras: undefined }, reads },
+    caller,
+  )
   const error = blocked[0]?.errors[0]
   if (error === undefined) return { readIndex: BigInt(index) }
   checkTimestamp(error)
@@ -74,18 +99,20 @@ async function readIndex(
 }
 
 async function bufferGet(
-  calls: StoreCalls, { context: asked, keys, version }: kvrpcpb.BufferBatchGetRequest, caller: Caller,
+  calls: StoreCalls,
+  { context: asked, keys, version }: kvrpcpb.BufferBatchGetRequest,
+  caller: Caller,
 ): Promise<Sent<kvrpcpb.BufferBatchGetResponse>> {
   checkTxnKeys(asked, keys)
   const context = calls.contextOf(asked)
   const pairs: Pair[] = []
   let bytes = 0
-  for (let from = 0; from < keys.length;) {
+  for (let from = 0; from < keys.length; ) {
     calls.checkTime(context, caller)
     const some = keys.slice(from, from + limits.batchKeysMax)
     const { rows, keysRead } = await calls.ask('KvBufferGet', { context, keys: some, startTs: version as Ts }, caller)
     pairs.push(...rows.unpack())
-    checkAnswerBytes(bytes += rows.bytes.length, caller, pairs.length)
+    checkAnswerBytes((bytes += rows.bytes.length), caller, pairs.length)
     from += Math.max(1, keysRead)
   }
   return { pairs }
@@ -100,14 +127,18 @@ const errorBytes = (errors: readonly KeyError[]): number =>
   errors.reduce((sum, error) => sum + (error.kind === 'Locked' ? lockBytes(error.lock) : lockOverheadBytes), 0)
 
 /** Pairs are in the order of the keys. A locked key is a pair with an error. */
-async function batchGet(calls: StoreCalls, request: kvrpcpb.BatchGetRequest, caller: Caller): Promise<Sent<kvrpcpb.BatchGetResponse>> {
+async function batchGet(
+  calls: StoreCalls,
+  request: kvrpcpb.BatchGetRequest,
+  caller: Caller,
+): Promise<Sent<kvrpcpb.BatchGetResponse>> {
   checkTxnKeys(request.context, request.keys)
   const context = calls.contextOf(request.context)
   const at = readAt(request.context, request.version, request.needCommitTs)
   const pairs: Pair[] = []
   const read = { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 }
   let bytes = 0
-  for (let from = 0; from < request.keys.length;) {
+  for (let from = 0; from < request.keys.length; ) {
     calls.checkTime(context, caller)
     const keys = request.keys.slice(from, from + limits.batchKeysMax)
     const { rows, commitTs, errors, keysRead, statistics } = await calls.ask('KvGet', { context, at, keys }, caller)
@@ -117,12 +148,13 @@ async function batchGet(calls: StoreCalls, request: kvrpcpb.BatchGetRequest, cal
     const found = rows.unpack()
     let [row, error] = [0, 0]
     for (const key of keys.slice(0, keysRead)) {
-      if (row < found.length && equalBytes(found[row]!.key, key)) pairs.push({ key, value: found[row]!.value, commitTs: commitTs[row++] })
+      if (row < found.length && equalBytes(found[row]!.key, key))
+        pairs.push({ key, value: found[row]!.value, commitTs: commitTs[row++] })
       else if (error < errors.length && equalBytes(keyOf(errors[error]!), key)) pairs.push(errorPair(errors[error++]!))
     }
     // An error that belongs to none of the keys that were read has stopped the read.
     if (error < errors.length) return failed(keyErrorOut(errors[error]!))
-    checkAnswerBytes(bytes += rows.bytes.length + errorBytes(errors), caller, pairs.length)
+    checkAnswerBytes((bytes += rows.bytes.length + errorBytes(errors)), caller, pairs.length)
     from += Math.max(1, keysRead)
   }
   return { pairs, execDetailsV2: calls.execDetails(caller, read) }
@@ -133,7 +165,11 @@ const memoryLockRetriesMax = 100
 const memoryLockPauseMs = 2
 
 /** A locked key is a pair with an error, and counts towards the limit. */
-async function scan(calls: StoreCalls, request: kvrpcpb.ScanRequest, caller: Caller): Promise<Sent<kvrpcpb.ScanResponse>> {
+async function scan(
+  calls: StoreCalls,
+  request: kvrpcpb.ScanRequest,
+  caller: Caller,
+): Promise<Sent<kvrpcpb.ScanResponse>> {
   const { limit, reverse: isReverse, keyOnly: keysOnly } = request
   // Sampling happens here, because the store would restart its count with each page.
   const step = Math.max(1, request.sampleStep)
@@ -160,7 +196,7 @@ async function scan(calls: StoreCalls, request: kvrpcpb.ScanRequest, caller: Cal
     seen += rows.length
     pairs.push(...merged(taken, errors, isReverse).slice(0, limit - pairs.length))
     for (const { key, value } of taken) bytes += key.length + value.length + rowHeaderBytes
-    checkAnswerBytes(bytes += errorBytes(errors), caller, pairs.length)
+    checkAnswerBytes((bytes += errorBytes(errors)), caller, pairs.length)
     if (resume === undefined) break
     if (isReverse) end = resume
     else start = resume
@@ -184,7 +220,11 @@ const lockOverheadBytes = 1_536
 const lockBytes = ({ key, primaryLock, secondaries }: LockInfo): number =>
   secondaries.reduce((sum, secondary) => sum + secondary.length, lockOverheadBytes + key.length + primaryLock.length)
 
-async function scanLock(calls: StoreCalls, request: kvrpcpb.ScanLockRequest, caller: Caller): Promise<Sent<kvrpcpb.ScanLockResponse>> {
+async function scanLock(
+  calls: StoreCalls,
+  request: kvrpcpb.ScanLockRequest,
+  caller: Caller,
+): Promise<Sent<kvrpcpb.ScanLockResponse>> {
   const context = calls.contextOf(request.context)
   const locksMax = request.limit === 0 ? Infinity : request.limit
   const end = boundOf(request.endKey)
@@ -194,9 +234,17 @@ async function scanLock(calls: StoreCalls, request: kvrpcpb.ScanLockRequest, cal
   let bytes = 0
   while (start !== undefined && locks.length < locksMax) {
     calls.checkTime(context, caller)
-    const page: Responses['KvScanLock'] = await calls.ask('KvScanLock', {
-      context, start, end, maxTs: request.maxVersion as Ts, locksMax: Math.min(locksMax - locks.length, limits.scanRowsMax),
-    }, caller)
+    const page: Responses['KvScanLock'] = await calls.ask(
+      'KvScanLock',
+      {
+        context,
+        start,
+        end,
+        maxTs: request.maxVersion as Ts,
+        locksMax: Math.min(locksMax - locks.length, limits.scanRowsMax),
+      },
+      caller,
+    )
     const [error] = page.errors
     if (error !== undefined) return { error: keyErrorOut(error) }
     locks.push(...page.locks.map(lockOut))

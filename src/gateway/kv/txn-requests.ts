@@ -21,8 +21,11 @@ export type TxnCommand = (typeof TxnCommand)[keyof typeof TxnCommand]
 export type StoredKey = (key: Uint8Array, apiVersion: number) => Uint8Array | undefined
 
 /** As bit sets of field numbers: the 64-bit numbers of each command, and its booleans and enums. */
-const bits = (...fields: readonly number[]): number => fields.reduce((set, field) => set | 1 << field, 0)
-const shapes = new Map<number, { readonly wide: number; readonly small: number; readonly keys: number; readonly primary: number }>([
+const bits = (...fields: readonly number[]): number => fields.reduce((set, field) => set | (1 << field), 0)
+const shapes = new Map<
+  number,
+  { readonly wide: number; readonly small: number; readonly keys: number; readonly primary: number }
+>([
   [TxnCommand.Prewrite, { wide: bits(4, 5, 8, 9, 10, 14), small: bits(6, 11, 13, 15), keys: 12, primary: 3 }],
   [TxnCommand.Commit, { wide: bits(2, 4), small: bits(6, 8), keys: 3, primary: 7 }],
   [TxnCommand.BatchGet, { wide: bits(3), small: 0, keys: 2, primary: -1 }],
@@ -35,9 +38,16 @@ const noLocks: readonly Ts[] = []
 
 /** Thrown to leave a command to the general path. */
 const unusual = new Error('not a command for the fast path')
-const giveUp = (): never => { throw unusual }
+const giveUp = (): never => {
+  throw unusual
+}
 
-interface ParsedMutation { op: number; key: Uint8Array; value: Uint8Array; assertion: number }
+interface ParsedMutation {
+  op: number
+  key: Uint8Array
+  value: Uint8Array
+  assertion: number
+}
 
 /** A parsed command. Its methods build the request of that command, and throw if the general path has to handle it. */
 // Hot path: measure changes with client-go transactions.
@@ -58,7 +68,11 @@ export class TxnRequest implements Addressee {
   readonly #buffer: ArrayBufferLike
   readonly #storedKey: StoredKey
 
-  private constructor(readonly command: TxnCommand, reader: WideReader, storedKey: StoredKey) {
+  private constructor(
+    readonly command: TxnCommand,
+    reader: WideReader,
+    storedKey: StoredKey,
+  ) {
     this.#reader = reader
     this.#buffer = reader.buf.buffer
     this.#storedKey = storedKey
@@ -70,12 +84,14 @@ export class TxnRequest implements Addressee {
     const tag = reader.uint32()
     const shape = shapes.get(tag >>> 3)
     if (shape === undefined || (tag & 7) !== delimited || reader.uint32() + reader.pos !== reader.len) return undefined
-    const request = new TxnRequest(tag >>> 3 as TxnCommand, reader, storedKey)
+    const request = new TxnRequest((tag >>> 3) as TxnCommand, reader, storedKey)
     while (reader.pos < reader.len) {
       const next = reader.uint32()
       const field = next >>> 3
-      if ((next & 7) === varint && field < 16 && (shape.wide & 1 << field) !== 0) request.#scalars[field] = request.#wide()
-      else if ((next & 7) === varint && field < 16 && (shape.small & 1 << field) !== 0) request.#scalars[field] = reader.uint32()
+      if ((next & 7) === varint && field < 16 && (shape.wide & (1 << field)) !== 0)
+        request.#scalars[field] = request.#wide()
+      else if ((next & 7) === varint && field < 16 && (shape.small & (1 << field)) !== 0)
+        request.#scalars[field] = reader.uint32()
       else if ((next & 7) !== delimited) request.#readAction(next)
       else if (field === shape.keys) request.keys.push(request.#bytes())
       else if (field === shape.primary) request.#primary = request.#bytes()
@@ -87,7 +103,12 @@ export class TxnRequest implements Addressee {
 
   batchGet(): Requests['KvGet'] {
     const at = {
-      ts: this.#ts(3), isolation: 'SI', resolvedLocks: noLocks, committedLocks: noLocks, isReplicaRead: false, needCommitTs: false,
+      ts: this.#ts(3),
+      isolation: 'SI',
+      resolvedLocks: noLocks,
+      committedLocks: noLocks,
+      isReplicaRead: false,
+      needCommitTs: false,
     } as const
     return { context: this.context!, at, keys: this.#storedKeys() }
   }
@@ -96,23 +117,42 @@ export class TxnRequest implements Addressee {
     return { context: this.context!, keys: this.#storedKeys(), startTs: this.#ts(2), commitTs: this.#ts(4) }
   }
 
-  rollback(): Requests['KvBatchRollback'] { return { context: this.context!, startTs: this.#ts(2), keys: this.#storedKeys() } }
+  rollback(): Requests['KvBatchRollback'] {
+    return { context: this.context!, startTs: this.#ts(2), keys: this.#storedKeys() }
+  }
 
   prewrite(): Requests['KvPrewrite'] {
     const forUpdateTs = this.#ts(9)
     const hasActions = forUpdateTs !== 0n && this.#actions.length > 0
     const expected = forUpdateTs === 0n ? undefined : this.#expected
     if (expected !== undefined) for (const index of expected.keys()) if (index >= this.#mutations.length) giveUp()
-    const mutations = this.#mutations.map(({ op, key, value, assertion }, at): Mutation => ({
-      op: ops.get(op) ?? giveUp(), key: this.#stored(key), value, assertion: assertions[assertion] ?? giveUp(),
-      pessimisticAction: pessimisticActions[hasActions ? this.#actions[at] ?? giveUp() : 0] ?? giveUp(),
-      expectedForUpdateTs: expected?.get(at),
-    }))
+    const mutations = this.#mutations.map(
+      ({ op, key, value, assertion }, at): Mutation => ({
+        op: ops.get(op) ?? giveUp(),
+        key: this.#stored(key),
+        value,
+        assertion: assertions[assertion] ?? giveUp(),
+        pessimisticAction: pessimisticActions[hasActions ? (this.#actions[at] ?? giveUp()) : 0] ?? giveUp(),
+        expectedForUpdateTs: expected?.get(at),
+      }),
+    )
     return {
-      context: this.context!, primary: this.#stored(this.#primary), mutations, startTs: this.#ts(4), forUpdateTs, minCommitTs: this.#ts(10),
-      maxCommitTs: this.#ts(14), lockTtl: this.#ts(5), txnSize: this.#ts(8), tryOnePc: this.#isSet(13), skipConstraintCheck: this.#isSet(6),
-      secondaries: this.#isSet(11) ? this.#storedKeys() : undefined, isRetryRequest: this.isRetry,
-      assertionLevel: assertionLevels[this.#scalars[15] as number] ?? giveUp(), generation: 0n, txnSource: 0n,
+      context: this.context!,
+      primary: this.#stored(this.#primary),
+      mutations,
+      startTs: this.#ts(4),
+      forUpdateTs,
+      minCommitTs: this.#ts(10),
+      maxCommitTs: this.#ts(14),
+      lockTtl: this.#ts(5),
+      txnSize: this.#ts(8),
+      tryOnePc: this.#isSet(13),
+      skipConstraintCheck: this.#isSet(6),
+      secondaries: this.#isSet(11) ? this.#storedKeys() : undefined,
+      isRetryRequest: this.isRetry,
+      assertionLevel: assertionLevels[this.#scalars[15] as number] ?? giveUp(),
+      generation: 0n,
+      txnSource: 0n,
     }
   }
 
@@ -122,12 +162,23 @@ export class TxnRequest implements Addressee {
    */
   lock(): Requests['KvPessimisticLock'] {
     if (this.#scalars[14]! > 1) giveUp()
-    const keys = this.#mutations.map(({ op, key, assertion }) =>
-      ({ key: op < Op.SharedLock ? this.#stored(key) : giveUp(), shouldNotExist: (assertions[assertion] ?? giveUp()) === 'NotExist' }))
+    const keys = this.#mutations.map(({ op, key, assertion }) => ({
+      key: op < Op.SharedLock ? this.#stored(key) : giveUp(),
+      shouldNotExist: (assertions[assertion] ?? giveUp()) === 'NotExist',
+    }))
     return {
-      context: this.context!, primary: this.#stored(this.#primary), startTs: this.#ts(4), keys, forUpdateTs: this.#ts(6),
-      minCommitTs: this.#ts(11), lockTtl: this.#ts(5), returnValues: this.#isSet(10), checkExistence: this.#isSet(12),
-      lockOnlyIfExists: this.#isSet(13), allowLockWithConflict: this.#isSet(14), waitMs: 0,
+      context: this.context!,
+      primary: this.#stored(this.#primary),
+      startTs: this.#ts(4),
+      keys,
+      forUpdateTs: this.#ts(6),
+      minCommitTs: this.#ts(11),
+      lockTtl: this.#ts(5),
+      returnValues: this.#isSet(10),
+      checkExistence: this.#isSet(12),
+      lockOnlyIfExists: this.#isSet(13),
+      allowLockWithConflict: this.#isSet(14),
+      waitMs: 0,
     }
   }
 
@@ -136,9 +187,15 @@ export class TxnRequest implements Addressee {
     return (value === 0 ? 0n : value) as Ts
   }
 
-  #isSet(field: number): boolean { return this.#scalars[field] !== 0 }
-  #stored(key: Uint8Array): Uint8Array { return this.#storedKey(key, this.apiVersion) ?? giveUp() }
-  #storedKeys(): Uint8Array[] { return this.keys.map(key => this.#stored(key)) }
+  #isSet(field: number): boolean {
+    return this.#scalars[field] !== 0
+  }
+  #stored(key: Uint8Array): Uint8Array {
+    return this.#storedKey(key, this.apiVersion) ?? giveUp()
+  }
+  #storedKeys(): Uint8Array[] {
+    return this.keys.map(key => this.#stored(key))
+  }
 
   #readMessage(field: number): void {
     const reader = this.#reader
@@ -153,7 +210,12 @@ export class TxnRequest implements Addressee {
   }
 
   #readAction(tag: number): void {
-    if (tag !== 7 << 3 || this.command !== TxnCommand.Prewrite || this.#actions.push(this.#reader.uint32()) > limits.batchKeysMax) giveUp()
+    if (
+      tag !== 7 << 3 ||
+      this.command !== TxnCommand.Prewrite ||
+      this.#actions.push(this.#reader.uint32()) > limits.batchKeysMax
+    )
+      giveUp()
   }
 
   #readMutation(end: number): void {
@@ -162,8 +224,8 @@ export class TxnRequest implements Addressee {
     while (reader.pos < end) {
       const tag = reader.uint32()
       if (tag === 1 << 3) mutation.op = reader.uint32()
-      else if (tag === (2 << 3 | delimited)) mutation.key = this.#bytes()
-      else if (tag === (3 << 3 | delimited)) mutation.value = this.#bytes()
+      else if (tag === ((2 << 3) | delimited)) mutation.key = this.#bytes()
+      else if (tag === ((3 << 3) | delimited)) mutation.value = this.#bytes()
       else if (tag === 4 << 3) mutation.assertion = reader.uint32()
       else giveUp()
     }
@@ -192,5 +254,7 @@ export class TxnRequest implements Addressee {
     return new Uint8Array(this.#buffer, reader.buf.byteOffset + start, length)
   }
 
-  #wide(): bigint { return this.#reader.uint64() as unknown as bigint }
+  #wide(): bigint {
+    return this.#reader.uint64() as unknown as bigint
+  }
 }

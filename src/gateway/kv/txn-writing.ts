@@ -17,11 +17,23 @@ import { answered, inKeyError, inKeyErrors } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, inBatches, inSizedBatches } from '../keys/txn-keys.js'
 
-type Writes = Pick<UnaryCalls<TikvService>,
-  'KvPrewrite' | 'KvFlush' | 'KvCommit' | 'KvBatchRollback' | 'KvCleanup' | 'KvPessimisticLock' | 'KVPessimisticRollback'>
+type Writes = Pick<
+  UnaryCalls<TikvService>,
+  | 'KvPrewrite'
+  | 'KvFlush'
+  | 'KvCommit'
+  | 'KvBatchRollback'
+  | 'KvCleanup'
+  | 'KvPessimisticLock'
+  | 'KVPessimisticRollback'
+>
 
 export const ops = new Map<number, Mutation['op']>([
-  [Op.Put, 'Put'], [Op.Del, 'Del'], [Op.Lock, 'Lock'], [Op.Insert, 'Insert'], [Op.CheckNotExists, 'CheckNotExists'],
+  [Op.Put, 'Put'],
+  [Op.Del, 'Del'],
+  [Op.Lock, 'Lock'],
+  [Op.Insert, 'Insert'],
+  [Op.CheckNotExists, 'CheckNotExists'],
 ])
 export const assertions: readonly Assertion[] = ['None', 'Exist', 'NotExist']
 export const assertionLevels = ['Off', 'Fast', 'Strict'] as const
@@ -37,31 +49,55 @@ function mutationsOf(mutations: readonly kvrpcpb.Mutation[], checks: Pessimistic
     refuse(`${actions.length} pessimistic_actions for ${mutations.length} mutations: send one for each`)
   }
   const stray = constraints.find(({ index }) => index >= mutations.length)
-  if (stray !== undefined) refuse(`for_update_ts_constraints names mutation ${stray.index}, but there are only ${mutations.length}`)
+  if (stray !== undefined)
+    refuse(`for_update_ts_constraints names mutation ${stray.index}, but there are only ${mutations.length}`)
   const expected = new Map(constraints.map(({ index, expectedForUpdateTs }) => [index, expectedForUpdateTs as Ts]))
   return mutations.map(({ op, key, value, assertion }, at) => ({
-    op: ops.get(op) ?? refuse(`a mutation of kind ${op} cannot be prewritten${op >= Op.SharedLock ? ' (karst has no shared locks)' : ''}`),
-    key, value,
+    op:
+      ops.get(op) ??
+      refuse(
+        `a mutation of kind ${op} cannot be prewritten${op >= Op.SharedLock ? ' (karst has no shared locks)' : ''}`,
+      ),
+    key,
+    value,
     assertion: knownValue('assertion', assertions, assertion),
-    pessimisticAction: knownValue('pessimistic_actions', pessimisticActions, actions[at] ?? 0), expectedForUpdateTs: expected.get(at),
+    pessimisticAction: knownValue('pessimistic_actions', pessimisticActions, actions[at] ?? 0),
+    expectedForUpdateTs: expected.get(at),
   }))
 }
 
 const keysOf = (mutations: readonly kvrpcpb.Mutation[]): readonly Uint8Array[] => mutations.map(({ key }) => key)
 
-async function prewrite(calls: StoreCalls, request: kvrpcpb.PrewriteRequest, caller: Caller): Promise<Sent<kvrpcpb.PrewriteResponse>> {
+async function prewrite(
+  calls: StoreCalls,
+  request: kvrpcpb.PrewriteRequest,
+  caller: Caller,
+): Promise<Sent<kvrpcpb.PrewriteResponse>> {
   const { context, lockTtl, txnSize, tryOnePc, skipConstraintCheck } = request
   checkTxnKeys(context, [request.primaryLock, ...keysOf(request.mutations)])
-  const { errors, minCommitTs, onePcCommitTs } = await calls.ask('KvPrewrite', {
-    context: calls.contextOf(context), primary: request.primaryLock,
-    // Without a for_update_ts the transaction is optimistic, and has no pessimistic locks to check.
-    mutations: mutationsOf(request.mutations, request.forUpdateTs === 0n ? noChecks : request),
-    startTs: request.startVersion as Ts, forUpdateTs: request.forUpdateTs as Ts, minCommitTs: request.minCommitTs as Ts,
-    maxCommitTs: request.maxCommitTs as Ts, lockTtl, txnSize, tryOnePc, skipConstraintCheck,
-    secondaries: request.useAsyncCommit ? request.secondaries : undefined, isRetryRequest: context?.isRetryRequest === true,
-    assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel), generation: 0n,
-    txnSource: context?.txnSource ?? 0n,
-  }, caller)
+  const { errors, minCommitTs, onePcCommitTs } = await calls.ask(
+    'KvPrewrite',
+    {
+      context: calls.contextOf(context),
+      primary: request.primaryLock,
+      // Without a for_update_ts the transaction is optimistic, and has no pessimistic locks to check.
+      mutations: mutationsOf(request.mutations, request.forUpdateTs === 0n ? noChecks : request),
+      startTs: request.startVersion as Ts,
+      forUpdateTs: request.forUpdateTs as Ts,
+      minCommitTs: request.minCommitTs as Ts,
+      maxCommitTs: request.maxCommitTs as Ts,
+      lockTtl,
+      txnSize,
+      tryOnePc,
+      skipConstraintCheck,
+      secondaries: request.useAsyncCommit ? request.secondaries : undefined,
+      isRetryRequest: context?.isRetryRequest === true,
+      assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel),
+      generation: 0n,
+      txnSource: context?.txnSource ?? 0n,
+    },
+    caller,
+  )
   return { errors: errors.map(keyErrorOut), minCommitTs, onePcCommitTs }
 }
 
@@ -69,54 +105,96 @@ async function prewrite(calls: StoreCalls, request: kvrpcpb.PrewriteRequest, cal
  * Runs in batches, the primary's first. After an error the client sends the whole flush again, and keys that already have its
  * generation are skipped.
  */
-async function flush(calls: StoreCalls, request: kvrpcpb.FlushRequest, caller: Caller): Promise<Sent<kvrpcpb.FlushResponse>> {
+async function flush(
+  calls: StoreCalls,
+  request: kvrpcpb.FlushRequest,
+  caller: Caller,
+): Promise<Sent<kvrpcpb.FlushResponse>> {
   const { context, primaryKey: primary, generation, lockTtl } = request
   checkTxnKeys(context, [primary, ...keysOf(request.mutations)])
   const all = [...mutationsOf(request.mutations, noChecks)]
   const primaryAt = all.findIndex(({ key }) => equalBytes(key, primary))
   if (primaryAt > 0) all.unshift(...all.splice(primaryAt, 1))
   const rest = {
-    context: calls.contextOf(context), primary, startTs: request.startTs as Ts, generation, lockTtl, txnSource: context?.txnSource ?? 0n,
+    context: calls.contextOf(context),
+    primary,
+    startTs: request.startTs as Ts,
+    generation,
+    lockTtl,
+    txnSource: context?.txnSource ?? 0n,
     assertionLevel: knownValue('assertion_level', assertionLevels, request.assertionLevel),
   }
   // Count the primary key in each mutation's size, because each lock holds it.
-  const errors = await inSizedBatches(all, ({ key, value }) => key.length + primary.length + (value?.length ?? 0),
-    mutations => calls.ask('KvFlush', { ...rest, mutations }, caller))
+  const errors = await inSizedBatches(
+    all,
+    ({ key, value }) => key.length + primary.length + (value?.length ?? 0),
+    mutations => calls.ask('KvFlush', { ...rest, mutations }, caller),
+  )
   return { errors: errors.map(keyErrorOut) }
 }
 
 /** Lock waits are cut short, so that the client can check the lock's status between them. */
 const waitMsMax = 1_000
-const waitMsOf = (asked: bigint): number => asked < 0n ? 0 : asked === 0n || asked > waitMsMax ? waitMsMax : Number(asked)
+const waitMsOf = (asked: bigint): number =>
+  asked < 0n ? 0 : asked === 0n || asked > waitMsMax ? waitMsMax : Number(asked)
 
 /** A codec for removing the prefix, which has the same length in all keyspaces. */
 const anyKeyspace = KeyCodec.keyspace(0)
 
 async function lock(
-  calls: StoreCalls, request: kvrpcpb.PessimisticLockRequest, caller: Caller,
+  calls: StoreCalls,
+  request: kvrpcpb.PessimisticLockRequest,
+  caller: Caller,
 ): Promise<Sent<kvrpcpb.PessimisticLockResponse>> {
   const { context, mutations, lockTtl, returnValues, checkExistence, lockOnlyIfExists } = request
   checkTxnKeys(context, [request.primaryLock, ...keysOf(mutations)])
   const allowLockWithConflict = knownValue('wake_up_mode', ['Normal', 'ForceLock'], request.wakeUpMode) === 'ForceLock'
   const other = mutations.find(({ op }) => op < Op.Put || op >= Op.SharedLock)
-  if (other !== undefined) refuse(`a pessimistic lock of op ${other.op} is not supported: use PessimisticLock (karst has no shared locks)`)
+  if (other !== undefined)
+    refuse(`a pessimistic lock of op ${other.op} is not supported: use PessimisticLock (karst has no shared locks)`)
   const tag = waitTagOf(context)
-  const { errors, locked } = await lockInParts(calls, {
-    context: calls.contextOf(context), primary: request.primaryLock, startTs: request.startVersion as Ts,
-    keys: mutations.map(({ key, assertion }) => ({ key, shouldNotExist: knownValue('assertion', assertions, assertion) === 'NotExist' })),
-    forUpdateTs: request.forUpdateTs as Ts, minCommitTs: request.minCommitTs as Ts, lockTtl, returnValues, checkExistence,
-    lockOnlyIfExists, allowLockWithConflict, waitMs: waitMsOf(request.waitTimeout), ...tag && { tag },
-  }, caller)
+  const { errors, locked } = await lockInParts(
+    calls,
+    {
+      context: calls.contextOf(context),
+      primary: request.primaryLock,
+      startTs: request.startVersion as Ts,
+      keys: mutations.map(({ key, assertion }) => ({
+        key,
+        shouldNotExist: knownValue('assertion', assertions, assertion) === 'NotExist',
+      })),
+      forUpdateTs: request.forUpdateTs as Ts,
+      minCommitTs: request.minCommitTs as Ts,
+      lockTtl,
+      returnValues,
+      checkExistence,
+      lockOnlyIfExists,
+      allowLockWithConflict,
+      waitMs: waitMsOf(request.waitTimeout),
+      ...(tag && { tag }),
+    },
+    caller,
+  )
   if (errors.length > 0) {
     const isFailed = allowLockWithConflict && errors[0]?.kind === 'Locked'
-    const codec = calls.bareKeys !== undefined ? KeyCodec.v1 : context?.apiVersion === APIVersion.V2 ? anyKeyspace : KeyCodec.unprefixed
-    return { errors: await lockErrorsOut(codec, errors, tag), ...(isFailed && { results: [{ type: LockResult.LockResultFailed }] }) }
+    const codec =
+      calls.bareKeys !== undefined
+        ? KeyCodec.v1
+        : context?.apiVersion === APIVersion.V2
+          ? anyKeyspace
+          : KeyCodec.unprefixed
+    return {
+      errors: await lockErrorsOut(codec, errors, tag),
+      ...(isFailed && { results: [{ type: LockResult.LockResultFailed }] }),
+    }
   }
   if (allowLockWithConflict) {
     return {
       results: locked.map(({ value, exists, lockedWithConflictTs }) => ({
         type: lockedWithConflictTs === 0n ? LockResult.LockResultNormal : LockResult.LockResultLockedWithConflict,
-        value, existence: exists, lockedWithConflictTs,
+        value,
+        existence: exists,
+        lockedWithConflictTs,
       })),
     }
   }
@@ -131,8 +209,15 @@ export const writeCommands = (calls: StoreCalls): Writes => ({
   KvFlush: answered(inKeyErrors, (request, caller) => flush(calls, request, caller)),
   KvCommit: answered(inKeyError, async ({ context, keys, startVersion, commitVersion }, caller) => {
     checkTxnKeys(context, keys)
-    const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts, commitTs: commitVersion as Ts }
-    const { errors: [error] } = await calls.ask('KvCommit', request, caller)
+    const request = {
+      context: calls.contextOf(context),
+      keys,
+      startTs: startVersion as Ts,
+      commitTs: commitVersion as Ts,
+    }
+    const {
+      errors: [error],
+    } = await calls.ask('KvCommit', request, caller)
     return error === undefined ? { commitVersion } : { error: keyErrorOut(error) }
   }),
   KvBatchRollback: answered(inKeyError, async ({ context, keys, startVersion }, caller) => {
@@ -144,7 +229,9 @@ export const writeCommands = (calls: StoreCalls): Writes => ({
   KvCleanup: answered(inKeyError, async ({ context, key, startVersion, currentTs }, caller) => {
     checkTxnKeys(context, [key])
     const request = { context: calls.contextOf(context), key, startTs: startVersion as Ts, currentTs: currentTs as Ts }
-    const { errors: [error] } = await calls.ask('KvCleanup', request, caller)
+    const {
+      errors: [error],
+    } = await calls.ask('KvCleanup', request, caller)
     if (error?.kind === 'Committed') return { commitVersion: error.commitTs }
     return error === undefined ? {} : { error: keyErrorOut(error) }
   }),

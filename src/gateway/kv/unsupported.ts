@@ -16,9 +16,12 @@ const advice = {
   RawCoprocessor: 'karst has no coprocessor plugins',
 } as const
 
-export const unsupportedCommands = Object.fromEntries(Object.entries(advice).map(([name, text]) =>
-  [name, () => Promise.resolve(inRegionError(`${name} is not supported: ${text}`))],
-)) as unknown as Pick<UnaryCalls<TikvService>, keyof typeof advice>
+export const unsupportedCommands = Object.fromEntries(
+  Object.entries(advice).map(([name, text]) => [
+    name,
+    () => Promise.resolve(inRegionError(`${name} is not supported: ${text}`)),
+  ]),
+) as unknown as Pick<UnaryCalls<TikvService>, keyof typeof advice>
 
 async function refuseFeed(stream: BidiStream<ChangeDataRequest, ChangeDataEvent>): Promise<void> {
   const error = { compatibility: { requiredVersion: 'none: karst does not support TiCDC (cdcpb.ChangeData)' } }

@@ -15,8 +15,15 @@ import { pdCall, refusedHeader } from './pd-calls.js'
 import type { Header } from './pd-calls.js'
 import { collector, ttlMsOf, ttlSecondsOf } from './pd-safe-points.js'
 
-type GcStateCalls = 'AdvanceTxnSafePoint' | 'AdvanceGCSafePoint' | 'SetGCBarrier' | 'DeleteGCBarrier' | 'SetGlobalGCBarrier'
-  | 'DeleteGlobalGCBarrier' | 'GetGCState' | 'GetAllKeyspacesGCStates'
+type GcStateCalls =
+  | 'AdvanceTxnSafePoint'
+  | 'AdvanceGCSafePoint'
+  | 'SetGCBarrier'
+  | 'DeleteGCBarrier'
+  | 'SetGlobalGCBarrier'
+  | 'DeleteGlobalGCBarrier'
+  | 'GetGCState'
+  | 'GetAllKeyspacesGCStates'
 type Request = Pick<SetGlobalGCBarrierRequest, 'header'> & { readonly keyspaceScope?: KeyspaceScope | undefined }
 
 const nullKeyspace = 0xffff_ffff
@@ -28,15 +35,20 @@ const holdMs = 30 * 60_000
 /** Rejects a request with an error in the response's header. */
 class Refusal extends Error {}
 
-const higher = (left: bigint, right: bigint): bigint => left > right ? left : right
+const higher = (left: bigint, right: bigint): bigint => (left > right ? left : right)
 const ownOf = ({ barriers }: GcStatus): GcBarrier | undefined => barriers.find(({ owner }) => owner === collector)
-const txnSafePointOf = (status: GcStatus): bigint => higher(status.safePoint, ownOf(status) === undefined ? 0n : status.barriers[0]!.ts)
+const txnSafePointOf = (status: GcStatus): bigint =>
+  higher(status.safePoint, ownOf(status) === undefined ? 0n : status.barriers[0]!.ts)
 
-const infoOf = (barrier: GcBarrier, prefix: string): Sent<GCBarrierInfo> =>
-  ({ barrierId: barrier.owner.substring(prefix.length), barrierTs: barrier.ts, ttlSeconds: ttlSecondsOf(barrier) })
-const barriersOf = ({ barriers }: GcStatus, prefix: string): Sent<GCBarrierInfo>[] => barriers
-  .filter(({ owner }) => owner !== collector && owner.startsWith(globalPrefix) === (prefix === globalPrefix))
-  .map(barrier => infoOf(barrier, prefix))
+const infoOf = (barrier: GcBarrier, prefix: string): Sent<GCBarrierInfo> => ({
+  barrierId: barrier.owner.substring(prefix.length),
+  barrierTs: barrier.ts,
+  ttlSeconds: ttlSecondsOf(barrier),
+})
+const barriersOf = ({ barriers }: GcStatus, prefix: string): Sent<GCBarrierInfo>[] =>
+  barriers
+    .filter(({ owner }) => owner !== collector && owner.startsWith(globalPrefix) === (prefix === globalPrefix))
+    .map(barrier => infoOf(barrier, prefix))
 
 function checkCollectorScope(scope: KeyspaceScope | undefined): void {
   if (scope === undefined || scope.keyspaceId === nullKeyspace) return
@@ -51,11 +63,18 @@ async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
   // Set the barrier even if the target is too low. karst's own collector must wait, or an external one that keeps more history would
   // never catch up.
   const ts = toTs(higher(oldSafePoint, blocker?.ts ?? target))
-  const after = await pd.setGcBarrier({ owner: collector, ts, ttlMs, reason: 'the transaction safe point of an external collector' })
+  const after = await pd.setGcBarrier({
+    owner: collector,
+    ts,
+    ttlMs,
+    reason: 'the transaction safe point of an external collector',
+  })
   if (target < oldSafePoint) {
     // The refusal stops the collector, so report its target now: PD must know how much history it keeps. The safe point stays.
     if (target <= before.safePoint) await pd.raiseSafePoint(toTs(target))
-    throw new Refusal(`[PD:gc:ErrDecreasingTxnSafePoint]the txn safe point is ${oldSafePoint}, and cannot go back to ${target}`)
+    throw new Refusal(
+      `[PD:gc:ErrDecreasingTxnSafePoint]the txn safe point is ${oldSafePoint}, and cannot go back to ${target}`,
+    )
   }
   const blockerDescription = blocker && `GC barrier "${blocker.owner}" at ${blocker.ts}`
   return { oldSafePoint, newSafePoint: txnSafePointOf(after), blockerDescription }
@@ -64,11 +83,15 @@ async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
 async function advanceGcSafePoint(pd: PdClient, target: bigint) {
   const before = await pd.getGcStatus(true)
   if (target < before.safePoint) {
-    throw new Refusal(`[PD:gc:ErrDecreasingGCSafePoint]the GC safe point is ${before.safePoint}, and cannot go back to ${target}`)
+    throw new Refusal(
+      `[PD:gc:ErrDecreasingGCSafePoint]the GC safe point is ${before.safePoint}, and cannot go back to ${target}`,
+    )
   }
   if (target > txnSafePointOf(before)) {
-    throw new Refusal(`[PD:gc:ErrGCSafePointExceedsTxnSafePoint]${target} is above the txn safe point ${txnSafePointOf(before)}: `
-      + 'call AdvanceTxnSafePoint first')
+    throw new Refusal(
+      `[PD:gc:ErrGCSafePointExceedsTxnSafePoint]${target} is above the txn safe point ${txnSafePointOf(before)}: ` +
+        'call AdvanceTxnSafePoint first',
+    )
   }
   return { oldSafePoint: before.safePoint, newSafePoint: (await pd.raiseSafePoint(toTs(target))).safePoint }
 }
@@ -76,16 +99,28 @@ async function advanceGcSafePoint(pd: PdClient, target: bigint) {
 function ownerOf(prefix: string, id: string, identity: Identity | undefined): string {
   const owner = prefix + (identity?.barrierOwner(id) ?? id)
   if (id !== '' && (prefix !== '' || (id !== collector && !id.startsWith(globalPrefix)))) return owner
-  throw new Refusal(`the barrier id is "${id}", and must not be empty, be "${collector}" or start with "${globalPrefix}"`)
+  throw new Refusal(
+    `the barrier id is "${id}", and must not be empty, be "${collector}" or start with "${globalPrefix}"`,
+  )
 }
 
-async function setBarrier(pd: PdClient, prefix: string, request: SetGlobalGCBarrierRequest, identity: Identity | undefined) {
+async function setBarrier(
+  pd: PdClient,
+  prefix: string,
+  request: SetGlobalGCBarrierRequest,
+  identity: Identity | undefined,
+) {
   const { barrierId, barrierTs, ttlSeconds } = request
   const denial = identity?.barrierDenial(ttlMsOf(ttlSeconds))
   if (denial !== undefined) throw new CallError(Status.PERMISSION_DENIED, denial)
   const owner = ownerOf(prefix, barrierId, identity)
   if (ttlSeconds <= 0n) throw new Refusal(`ttl_seconds is ${ttlSeconds}, and must be positive`)
-  const { barriers } = await pd.setGcBarrier({ owner, ts: toTs(barrierTs), ttlMs: ttlMsOf(ttlSeconds), reason: 'a GC barrier' })
+  const { barriers } = await pd.setGcBarrier({
+    owner,
+    ts: toTs(barrierTs),
+    ttlMs: ttlMsOf(ttlSeconds),
+    reason: 'a GC barrier',
+  })
   return { barrierInfo: barriers.filter(one => one.owner === owner).map(one => infoOf(one, prefix))[0] }
 }
 
@@ -97,23 +132,36 @@ async function deleteBarrier(pd: PdClient, prefix: string, id: string, identity:
 }
 
 /** @param savedSafePoint  what older collectors publish in the etcd store. Clients that have this API do not look there. */
-export function gcStateCalls(pd: PdClient, savedSafePoint: () => Promise<bigint>): Pick<UnaryCalls<PDService>, GcStateCalls> {
-  const call = <Asked extends Request, Response>(run: (request: Asked, identity: Identity | undefined) => Promise<Response>) =>
-    pdCall(pd, async (request: Asked, header, caller): Promise<{ readonly header: Header } & (Partial<Response> | object)> => {
-      try {
-        if (request.keyspaceScope?.keyspaceIdentity.length) throw new Refusal('keyspace_identity (API V3) is not supported')
-        return { header, ...await run(request, caller.call?.identity) }
-      } catch (error) {
-        if (!(error instanceof Refusal || error instanceof PdRefusedError)) throw error
-        const isBehind = error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint'
-        const code = isBehind ? '[PD:gc:ErrGCBarrierTSBehindTxnSafePoint]' : ''
-        return { header: refusedHeader(pd.clusterId, 'UNKNOWN', code + error.message) }
-      }
-    })
-  const read = async (excludeBarriers: boolean): Promise<{ readonly state: Sent<GCState>; readonly global: Sent<GCBarrierInfo>[] }> => {
+export function gcStateCalls(
+  pd: PdClient,
+  savedSafePoint: () => Promise<bigint>,
+): Pick<UnaryCalls<PDService>, GcStateCalls> {
+  const call = <Asked extends Request, Response>(
+    run: (request: Asked, identity: Identity | undefined) => Promise<Response>,
+  ) =>
+    pdCall(
+      pd,
+      async (request: Asked, header, caller): Promise<{ readonly header: Header } & (Partial<Response> | object)> => {
+        try {
+          if (request.keyspaceScope?.keyspaceIdentity.length)
+            throw new Refusal('keyspace_identity (API V3) is not supported')
+          return { header, ...(await run(request, caller.call?.identity)) }
+        } catch (error) {
+          if (!(error instanceof Refusal || error instanceof PdRefusedError)) throw error
+          const isBehind = error instanceof PdRefusedError && error.error.kind === 'BelowSafePoint'
+          const code = isBehind ? '[PD:gc:ErrGCBarrierTSBehindTxnSafePoint]' : ''
+          return { header: refusedHeader(pd.clusterId, 'UNKNOWN', code + error.message) }
+        }
+      },
+    )
+  const read = async (
+    excludeBarriers: boolean,
+  ): Promise<{ readonly state: Sent<GCState>; readonly global: Sent<GCBarrierInfo>[] }> => {
     const [status, saved] = await Promise.all([pd.getGcStatus(true), savedSafePoint()])
     const state = {
-      keyspaceScope: { keyspaceId: nullKeyspace }, txnSafePoint: higher(txnSafePointOf(status), saved), gcSafePoint: status.safePoint,
+      keyspaceScope: { keyspaceId: nullKeyspace },
+      txnSafePoint: higher(txnSafePointOf(status), saved),
+      gcSafePoint: status.safePoint,
       gcBarriers: excludeBarriers ? [] : barriersOf(status, ''),
     }
     return { state, global: barriersOf(status, globalPrefix) }

@@ -23,7 +23,9 @@ export class MemberUrls {
   #urls: ReadonlyMap<string, string> = new Map()
   #refreshedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: MemberUrlsOptions) { this.#options = options }
+  constructor(options: MemberUrlsOptions) {
+    this.#options = options
+  }
 
   /** The gRPC URLs, by member name. Never rejects. */
   readonly all = async (): Promise<ReadonlyMap<string, string>> => {
@@ -35,7 +37,10 @@ export class MemberUrls {
   async announce(): Promise<void> {
     const { env, name, url } = this.#options
     await this.#refresh()
-    if (this.#urls.get(name) !== url) env.setTimer(refreshSoonMs, () => { void this.announce() })
+    if (this.#urls.get(name) !== url)
+      env.setTimer(refreshSoonMs, () => {
+        void this.announce()
+      })
   }
 
   async #refresh(): Promise<void> {
@@ -48,7 +53,14 @@ export class MemberUrls {
       if (urls.get(name) !== url) await metadata.announce(name, url)
       this.#urls = urls.set(name, url)
     }
-    const late = new Promise<void>(resolve => { env.setTimer(refreshTimeoutMs, resolve) })
-    await Promise.race([refreshed().catch((error: unknown) => { ignore(error, 'the next refresh retries') }), late])
+    const late = new Promise<void>(resolve => {
+      env.setTimer(refreshTimeoutMs, resolve)
+    })
+    await Promise.race([
+      refreshed().catch((error: unknown) => {
+        ignore(error, 'the next refresh retries')
+      }),
+      late,
+    ])
   }
 }

@@ -16,17 +16,22 @@ const externalTsKey = 'external-ts'
 /** The prefixes of all keys that the metadata store writes. */
 export const metadataPrefixes = [memberUrlPrefix, etcdPrefix, externalTsKey] as const
 
-const tsOf = (text: Uint8Array | undefined): bigint => text === undefined ? 0n : BigInt(new TextDecoder().decode(text))
+const tsOf = (text: Uint8Array | undefined): bigint =>
+  text === undefined ? 0n : BigInt(new TextDecoder().decode(text))
 
 /** Reads and writes the PD gateway's metadata, which is kept as raw keys in the stores. */
 export class MetadataStore {
   readonly #raw: RawClient
 
-  constructor(raw: RawClient) { this.#raw = raw }
+  constructor(raw: RawClient) {
+    this.#raw = raw
+  }
 
   // --- the gRPC URLs of PD members ---------------------------------------------------------------------------------
 
-  async announce(member: string, url: string): Promise<void> { await this.#raw.put(memberUrlPrefix + member, url) }
+  async announce(member: string, url: string): Promise<void> {
+    await this.#raw.put(memberUrlPrefix + member, url)
+  }
 
   async memberUrls(): Promise<ReadonlyMap<string, string>> {
     const rows = await this.#raw.scan({ prefix: memberUrlPrefix }).toArray()
@@ -37,7 +42,9 @@ export class MetadataStore {
   // --- the external timestamp --------------------------------------------------------------------------------------
 
   /** 0 if none has been set. */
-  async externalTs(): Promise<bigint> { return tsOf(await this.#raw.get(externalTsKey)) }
+  async externalTs(): Promise<bigint> {
+    return tsOf(await this.#raw.get(externalTsKey))
+  }
 
   /** @returns false if `ts` is not above the current value */
   async raiseExternalTs(ts: bigint): Promise<boolean> {
@@ -50,10 +57,14 @@ export class MetadataStore {
 
   // --- etcd keys of earlier releases, and their copies (etcd/legacy-keys.ts, etcd/store-copies.ts)
 
-  getEtcd(key: Uint8Array): Promise<Uint8Array | undefined> { return this.#raw.get(etcdKey(key)) }
-  async putEtcd(key: Uint8Array, value: Uint8Array): Promise<void> { await this.#raw.put(etcdKey(key), value) }
+  getEtcd(key: Uint8Array): Promise<Uint8Array | undefined> {
+    return this.#raw.get(etcdKey(key))
+  }
+  async putEtcd(key: Uint8Array, value: Uint8Array): Promise<void> {
+    await this.#raw.put(etcdKey(key), value)
+  }
 
-  async * scanEtcd(): AsyncGenerator<{ readonly key: Uint8Array; readonly value: Uint8Array }> {
+  async *scanEtcd(): AsyncGenerator<{ readonly key: Uint8Array; readonly value: Uint8Array }> {
     for await (const { key, value } of this.#raw.scan({ prefix: etcdPrefix })) {
       yield { key: copyBytes(key.subarray(etcdPrefix.length)), value }
     }

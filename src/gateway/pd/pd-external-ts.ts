@@ -10,8 +10,8 @@ type ExternalTs = Pick<UnaryCalls<PDService>, 'GetExternalTimestamp' | 'SetExter
 export const externalTsCalls = (pd: PdClient, kept: MetadataStore): ExternalTs => ({
   GetExternalTimestamp: pdCall(pd, async (_request, header) => ({ header, timestamp: await kept.externalTs() })),
   SetExternalTimestamp: pdCall(pd, async ({ timestamp }, header) => {
-    const isPast = timestamp <= await pd.tso(1)
-    if (isPast && await kept.raiseExternalTs(timestamp)) return { header }
+    const isPast = timestamp <= (await pd.tso(1))
+    if (isPast && (await kept.raiseExternalTs(timestamp))) return { header }
     const reason = isPast ? 'should be larger than the current one' : 'should not be larger than the time of PD'
     return { header: refusedHeader(pd.clusterId, 'INVALID_VALUE', `the external timestamp ${reason}`) }
   }),

@@ -16,41 +16,67 @@ import type { Header } from './pd-calls.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { peerOut, regionOut } from '../regions.js'
 
-type Queries = Pick<UnaryCalls<PDService>,
-  'GetStore' | 'GetAllStores' | 'GetRegion' | 'GetPrevRegion' | 'GetRegionByID' | 'ScanRegions' | 'BatchScanRegions'>
+type Queries = Pick<
+  UnaryCalls<PDService>,
+  'GetStore' | 'GetAllStores' | 'GetRegion' | 'GetPrevRegion' | 'GetRegionByID' | 'ScanRegions' | 'BatchScanRegions'
+>
 
 const states: Readonly<Record<StoreMeta['state'], readonly [state: number, node: number]>> = {
-  up: [StoreState.Up, NodeState.Serving], offline: [StoreState.Offline, NodeState.Removing],
-  tombstone: [StoreState.Tombstone, NodeState.Removed], other: [StoreState.Offline, NodeState.Removing],
+  up: [StoreState.Up, NodeState.Serving],
+  offline: [StoreState.Offline, NodeState.Removing],
+  tombstone: [StoreState.Tombstone, NodeState.Removed],
+  other: [StoreState.Offline, NodeState.Removing],
 }
 
 function storeOut(store: StoreMeta, port: Port): Sent<metapb.Store> {
   const { storeId, statusAddress, labels, state, startedAtWallMs } = store
   const [storeState, nodeState] = states[state]
   return {
-    id: BigInt(storeId), address: addressOn(port, store), statusAddress, state: storeState, nodeState, version: tikvVersion,
-    labels: Object.entries(labels).filter(([key]) => !key.startsWith('karst-')).map(([key, value]) => ({ key, value })),
+    id: BigInt(storeId),
+    address: addressOn(port, store),
+    statusAddress,
+    state: storeState,
+    nodeState,
+    version: tikvVersion,
+    labels: Object.entries(labels)
+      .filter(([key]) => !key.startsWith('karst-'))
+      .map(([key, value]) => ({ key, value })),
     startTimestamp: BigInt(Math.floor(startedAtWallMs / 1_000)),
   }
 }
 
 /** Converts stores to kvproto. It queries the schedulers, because only they know whether a store is still being filled. */
 async function storesOut(pd: PdClient, port: Port): Promise<readonly Sent<metapb.Store>[]> {
-  const [stores, scheduling] = await Promise.all([pd.getStores(), pd.getScheduling().catch((error: unknown) => {
-    ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
-  })])
-  const preparing = new Set(scheduling?.stores.filter(({ state }) => state === 'preparing').map(({ storeId }) => storeId))
-  return stores.map(store => ({ ...storeOut(store, port), ...(preparing.has(store.storeId) && { nodeState: NodeState.Preparing }) }))
+  const [stores, scheduling] = await Promise.all([
+    pd.getStores(),
+    pd.getScheduling().catch((error: unknown) => {
+      ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
+    }),
+  ])
+  const preparing = new Set(
+    scheduling?.stores.filter(({ state }) => state === 'preparing').map(({ storeId }) => storeId),
+  )
+  return stores.map(store => ({
+    ...storeOut(store, port),
+    ...(preparing.has(store.storeId) && { nodeState: NodeState.Preparing }),
+  }))
 }
 
-export const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> =>
-  ({ region: regionOut(region), leader: leader && peerOut(leader) })
+export const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> => ({
+  region: regionOut(region),
+  leader: leader && peerOut(leader),
+})
 
 /** In the result of a scan, PD gives a region without a leader an empty peer. */
-const scannedOut = (route: RegionRoute): Sent<pdpb.Region> => ({ ...routeOut(route), ...(route.leader === undefined && { leader: {} }) })
+const scannedOut = (route: RegionRoute): Sent<pdpb.Region> => ({
+  ...routeOut(route),
+  ...(route.leader === undefined && { leader: {} }),
+})
 
-const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetRegionResponse> =>
-  ({ header, ...(route && routeOut(route)) })
+const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetRegionResponse> => ({
+  header,
+  ...(route && routeOut(route)),
+})
 
 export const regionQueries = (pd: PdClient, port: Port): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
@@ -59,12 +85,20 @@ export const regionQueries = (pd: PdClient, port: Port): Queries => ({
     if (store === undefined) throw new CallError(Status.UNKNOWN, `invalid store ID ${storeId}, not found`)
     return { header, store }
   }),
-  GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) =>
-    ({ header, stores: (await storesOut(pd, port)).filter(({ state }) => !excludeTombstoneStores || state !== StoreState.Tombstone) })),
+  GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) => ({
+    header,
+    stores: (await storesOut(pd, port)).filter(
+      ({ state }) => !excludeTombstoneStores || state !== StoreState.Tombstone,
+    ),
+  })),
   GetRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await pd.getRegion(regionKey))),
   GetPrevRegion: pdCall(pd, async ({ regionKey }, header) => found(header, await previousRegion(pd, regionKey))),
   GetRegionByID: pdCall(pd, async ({ regionId }, header) =>
-    found(header, regionId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getRegionById(Number(regionId) as RegionId))),
+    found(
+      header,
+      regionId > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : await pd.getRegionById(Number(regionId) as RegionId),
+    ),
+  ),
   ScanRegions: pdCall(pd, async ({ startKey, endKey, limit }, header) => {
     const routes = await scanRegions(pd, { startKey, endKey }, limit > 0 ? limit : Infinity)
     const regions = routes.map(scannedOut)
@@ -73,7 +107,8 @@ export const regionQueries = (pd: PdClient, port: Port): Queries => ({
   }),
   BatchScanRegions: pdCall(pd, async ({ ranges, limit, containAllKeyRange }, header) => {
     const mistake = validateRanges(ranges)
-    if (mistake !== undefined) return { header: refusedHeader(pd.clusterId, 'UNKNOWN', `invalid key range, ${mistake}`) }
+    if (mistake !== undefined)
+      return { header: refusedHeader(pd.clusterId, 'UNKNOWN', `invalid key range, ${mistake}`) }
     const routes = new Map<RegionId, RegionRoute>()
     const regionsMax = limit > 0 ? limit : Infinity
     for (const range of ranges) {
@@ -86,7 +121,13 @@ export const regionQueries = (pd: PdClient, port: Port): Queries => ({
         taken.push(route)
       }
       if (containAllKeyRange && hasHole(range, taken, routes.size >= regionsMax)) {
-        return { header: refusedHeader(pd.clusterId, 'REGIONS_NOT_CONTAIN_ALL_KEY_RANGE', 'no region is known for a part of the keys') }
+        return {
+          header: refusedHeader(
+            pd.clusterId,
+            'REGIONS_NOT_CONTAIN_ALL_KEY_RANGE',
+            'no region is known for a part of the keys',
+          ),
+        }
       }
     }
     return { header, regions: [...routes.values()].map(scannedOut) }
@@ -95,7 +136,8 @@ export const regionQueries = (pd: PdClient, port: Port): Queries => ({
 
 function validateRanges(ranges: readonly Range[]): string | undefined {
   for (const [at, { startKey, endKey }] of ranges.entries()) {
-    if (at > 0 && compareBytes(startKey, ranges[at - 1]!.endKey) < 0) return `ranges overlapped at range ${at}: sort and merge them`
+    if (at > 0 && compareBytes(startKey, ranges[at - 1]!.endKey) < 0)
+      return `ranges overlapped at range ${at}: sort and merge them`
     if (endKey.length > 0 && compareBytes(startKey, endKey) > 0) return `start key > end key in range ${at}`
   }
   return undefined
@@ -104,15 +146,21 @@ function validateRanges(ranges: readonly Range[]): string | undefined {
 /** The region before the one that contains `key`. */
 export async function previousRegion(pd: PdClient, key: Uint8Array): Promise<RegionRoute | undefined> {
   const route = await pd.getRegion(key)
-  return route === undefined || route.region.startKey.length === 0 ? undefined : await pd.getPreviousRegion(route.region.startKey)
+  return route === undefined || route.region.startKey.length === 0
+    ? undefined
+    : await pd.getPreviousRegion(route.region.startKey)
 }
 
 type Range = Pick<pdpb.KeyRange, 'startKey' | 'endKey'>
 
 /** Lists up to `regionsMax` regions of a range, fetching them from PD page by page. */
-async function scanRegions(pd: PdClient, { startKey, endKey }: Range, regionsMax: number): Promise<readonly RegionRoute[]> {
+async function scanRegions(
+  pd: PdClient,
+  { startKey, endKey }: Range,
+  regionsMax: number,
+): Promise<readonly RegionRoute[]> {
   const routes: RegionRoute[] = []
-  for (let start = startKey; routes.length < regionsMax;) {
+  for (let start = startKey; routes.length < regionsMax; ) {
     const page = await pd.scanRegions(start, endKey, Number.isFinite(regionsMax) ? regionsMax - routes.length : 0)
     routes.push(...page)
     const last = page.at(-1)?.region.endKey

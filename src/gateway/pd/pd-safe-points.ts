@@ -15,7 +15,8 @@ export const collector = 'gc_worker'
 const unlimited = 2n ** 63n - 1n
 const msMax = BigInt(Number.MAX_SAFE_INTEGER)
 
-export const ttlMsOf = (seconds: bigint): number => seconds <= 0n ? 0 : Number(seconds * 1_000n < msMax ? seconds * 1_000n : msMax)
+export const ttlMsOf = (seconds: bigint): number =>
+  seconds <= 0n ? 0 : Number(seconds * 1_000n < msMax ? seconds * 1_000n : msMax)
 export const ttlSecondsOf = ({ unmovedMs, leftMs }: GcBarrier): bigint =>
   unmovedMs === undefined ? BigInt(Math.ceil(leftMs / 1_000)) : unlimited
 

@@ -56,36 +56,55 @@ const defaultKeyspace = { id: 0, name: 'DEFAULT', state: KeyspaceState.ENABLED }
 
 /** The gRPC services that PD offers to TiKV's clients. Every member serves all calls, and asks the leader where needed. */
 export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServer } {
-  const { env, client: { pd, raw }, port = 'extra' } = options
+  const {
+    env,
+    client: { pd, raw },
+    port = 'extra',
+  } = options
   const kept = new MetadataStore(raw)
   const api = new PortKeys(pd, port)
   const etcdOptions = { env, pd, kept, etcd: options.etcd, savesCopies: port === 'extra' }
   const access = new EtcdAccess(etcdOptions)
   const server = new GrpcServer(env)
-  server.add<PDService>('pdpb.PD', {
-    ...memberCalls(options), ...safePointCalls(pd), ...externalTsCalls(pd, kept),
-    ...scatterCalls(env, pd, () => api.keys()), ...barePdCalls(regionCalls(options, port), () => api.keys()),
-    ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)), ...globalConfigCalls(access),
-  }, {
-    Tso: tsoStream({ env, pd, ownTso: options.ownTso, pdFor: options.pdFor }), QueryRegion: queryRegionStream(pd, () => api.keys()),
-    ...globalConfigStreams(access),
+  server.add<PDService>(
+    'pdpb.PD',
+    {
+      ...memberCalls(options),
+      ...safePointCalls(pd),
+      ...externalTsCalls(pd, kept),
+      ...scatterCalls(env, pd, () => api.keys()),
+      ...barePdCalls(regionCalls(options, port), () => api.keys()),
+      ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)),
+      ...globalConfigCalls(access),
+    },
+    {
+      Tso: tsoStream({ env, pd, ownTso: options.ownTso, pdFor: options.pdFor }),
+      QueryRegion: queryRegionStream(pd, () => api.keys()),
+      ...globalConfigStreams(access),
+    },
+  )
+  const noNamespaces = (): { readonly header: Header } => ({
+    header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2'),
   })
-  const noNamespaces = (): { readonly header: Header } =>
-    ({ header: refusedHeader(pd.clusterId, 'INVALID_VALUE', 'namespaces (API V3) are not supported: use API V1 or V2') })
-  server.add<KeyspaceService>('keyspacepb.Keyspace', {
-    LoadKeyspace: pdCall(pd, async ({ name, namespace }, header) => {
-      if (namespace.length > 0) return noNamespaces()
-      const hasKeyspaces = await api.keys() === undefined
-      if (hasKeyspaces && name === defaultKeyspace.name) return { header, keyspace: defaultKeyspace }
-      const reason = hasKeyspaces ? `keyspace does not exist: "${name}"; there is ${defaultKeyspace.name}`
-        : `this port serves API version 1, which has no keyspaces: ${useV2Advice}`
-      return { header: refusedHeader(pd.clusterId, 'ENTRY_NOT_FOUND', reason) }
-    }),
-    GetAllKeyspaces: pdCall(pd, async ({ startId, namespace, startKeyspaceIdentity }, header) => {
-      if (namespace.length > 0 || startKeyspaceIdentity.length > 0) return noNamespaces()
-      return { header, keyspaces: startId === 0 && await api.keys() === undefined ? [defaultKeyspace] : [] }
-    }),
-  }, {})
+  server.add<KeyspaceService>(
+    'keyspacepb.Keyspace',
+    {
+      LoadKeyspace: pdCall(pd, async ({ name, namespace }, header) => {
+        if (namespace.length > 0) return noNamespaces()
+        const hasKeyspaces = (await api.keys()) === undefined
+        if (hasKeyspaces && name === defaultKeyspace.name) return { header, keyspace: defaultKeyspace }
+        const reason = hasKeyspaces
+          ? `keyspace does not exist: "${name}"; there is ${defaultKeyspace.name}`
+          : `this port serves API version 1, which has no keyspaces: ${useV2Advice}`
+        return { header: refusedHeader(pd.clusterId, 'ENTRY_NOT_FOUND', reason) }
+      }),
+      GetAllKeyspaces: pdCall(pd, async ({ startId, namespace, startKeyspaceIdentity }, header) => {
+        if (namespace.length > 0 || startKeyspaceIdentity.length > 0) return noNamespaces()
+        return { header, keyspaces: startId === 0 && (await api.keys()) === undefined ? [defaultKeyspace] : [] }
+      }),
+    },
+    {},
+  )
   addEtcdServices(server, access, { ...etcdOptions, members: async () => (await membersNow(options)).all })
   return { server }
 }
@@ -105,8 +124,10 @@ const regionCalls = (options: PdGrpcOptions, port: Port): ReturnType<typeof regi
     const { finishedPercentage, regionsId, refusal } = await splitRegions(options, splitKeys)
     const scattered = await scatterRegions(options.env, options.client.pd, regionsId, group, caller)
     return {
-      header: splitHeader(options, header, refusal), splitFinishedPercentage: finishedPercentage,
-      scatterFinishedPercentage: scattered.finishedPercentage, regionsId,
+      header: splitHeader(options, header, refusal),
+      splitFinishedPercentage: finishedPercentage,
+      scatterFinishedPercentage: scattered.finishedPercentage,
+      regionsId,
     }
   }),
 })
@@ -140,7 +161,9 @@ const memberCalls = (options: PdGrpcOptions, { pd } = options.client): Pick<Unar
     const { all, leader } = await membersNow(options)
     return { header, members: all, leader, etcdLeader: leader }
   }),
-  GetClusterInfo: pdCall(pd, (_request, header) => Promise.resolve({ header, serviceModes: [ServiceMode.PD_SVC_MODE] })),
+  GetClusterInfo: pdCall(pd, (_request, header) =>
+    Promise.resolve({ header, serviceModes: [ServiceMode.PD_SVC_MODE] }),
+  ),
   IsBootstrapped: pdCall(pd, async (_request, header) => ({ header, bootstrapped: await pd.isBootstrapped() })),
   GetClusterConfig: pdCall(pd, (_request, header) => Promise.resolve({ header, cluster: { id: pd.clusterId } })),
 })
@@ -151,7 +174,13 @@ interface MembersNow {
 }
 
 /** Lists the PD members that have a URL for this port. If the leader has none, this member is reported as the leader. */
-async function membersNow({ client: { pd }, name: ownName, memberId: ownId, url, memberUrls }: PdGrpcOptions): Promise<MembersNow> {
+async function membersNow({
+  client: { pd },
+  name: ownName,
+  memberId: ownId,
+  url,
+  memberUrls,
+}: PdGrpcOptions): Promise<MembersNow> {
   const [members, urls] = await Promise.all([pd.getMembers(), memberUrls?.()])
   const own = { name: ownName, memberId: BigInt(ownId()), clientUrls: [url()], peerUrls: [url()] }
   const all = members.flatMap(({ name, memberId, peerUrls, clientUrls: standard, isLeader }) => {

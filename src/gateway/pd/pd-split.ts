@@ -12,7 +12,9 @@ interface SplitPlace {
   readonly channel: (address: string) => RpcChannel
 }
 
-type Split = Pick<pdpb.SplitRegionsResponse, 'finishedPercentage' | 'regionsId'> & { readonly refusal: string | undefined }
+type Split = Pick<pdpb.SplitRegionsResponse, 'finishedPercentage' | 'regionsId'> & {
+  readonly refusal: string | undefined
+}
 
 /** How long splits are retried: less than the three seconds that clients wait. */
 const waitMsMax = 2_500
@@ -26,13 +28,18 @@ const splitKeysMax = 1_024
  * @returns the regions that start at the keys, as far as it got in time or until a store refused a key
  */
 export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array[]): Promise<Split> {
-  const { env, client: { pd } } = place
+  const {
+    env,
+    client: { pd },
+  } = place
   const untilMs = env.clock.monotonicMs() + waitMsMax
   const keys = [...asked].sort(compareBytes).filter((key, at, all) => at === 0 || !equalBytes(key, all[at - 1]!))
   /** The regions that start at the keys handled so far, in key order. */
   const regionsId: bigint[] = []
   const take = (regions: readonly Region[]): void => {
-    for (const { startKey, regionId } of [...regions].sort((left, right) => compareBytes(left.startKey, right.startKey))) {
+    for (const { startKey, regionId } of [...regions].sort((left, right) =>
+      compareBytes(left.startKey, right.startKey),
+    )) {
       const key = keys[regionsId.length]
       if (key !== undefined && equalBytes(startKey, key)) regionsId.push(BigInt(regionId))
     }
@@ -48,9 +55,16 @@ export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array
       if (typeof parts === 'string') refusal = parts
       else take(parts)
     }
-    if (regionsId.length === done) await new Promise<void>(resolve => { env.setTimer(pauseMs, resolve) })
+    if (regionsId.length === done)
+      await new Promise<void>(resolve => {
+        env.setTimer(pauseMs, resolve)
+      })
   }
-  return { finishedPercentage: BigInt(keys.length === 0 ? 100 : Math.floor(100 * regionsId.length / keys.length)), regionsId, refusal }
+  return {
+    finishedPercentage: BigInt(keys.length === 0 ? 100 : Math.floor((100 * regionsId.length) / keys.length)),
+    regionsId,
+    refusal,
+  }
 }
 
 const isInside = ({ startKey, endKey }: Region, key: Uint8Array): boolean =>
@@ -58,13 +72,20 @@ const isInside = ({ startKey, endKey }: Region, key: Uint8Array): boolean =>
 
 /** @returns the resulting regions, an empty list if a retry may succeed, or the reason for a permanent failure */
 async function splitAt(
-  { client: { pd }, channel }: SplitPlace, { region, leader }: RegionRoute, keys: readonly Uint8Array[], timeoutMs: number,
+  { client: { pd }, channel }: SplitPlace,
+  { region, leader }: RegionRoute,
+  keys: readonly Uint8Array[],
+  timeoutMs: number,
 ): Promise<readonly Region[] | string> {
   const store = leader && (await pd.getStores()).find(one => one.storeId === leader.storeId)
   if (leader === undefined || store === undefined || timeoutMs <= 0) return []
   const { regionId, epoch } = region
   const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: Math.ceil(timeoutMs) }
-  const answer = await channel(store.address).call('SplitRegion', { context, keys }, { timeoutMs: Math.ceil(timeoutMs) })
+  const answer = await channel(store.address).call(
+    'SplitRegion',
+    { context, keys },
+    { timeoutMs: Math.ceil(timeoutMs) },
+  )
   if (!answer.answered) return []
   const { result } = answer
   return result.ok ? result.value.regions : result.error.kind === 'InvalidArgument' ? result.error.reason : []

@@ -19,11 +19,14 @@ const concurrency = 64
 type Found = RegionRoute | undefined
 
 /** Runs a few lookups at a time. @param lookUp  also gets the last result of the lookups before it */
-export async function lookUpAll<Item>(items: readonly Item[], lookUp: (item: Item, last: Found) => Promise<Found>): Promise<Found[]> {
+export async function lookUpAll<Item>(
+  items: readonly Item[],
+  lookUp: (item: Item, last: Found) => Promise<Found>,
+): Promise<Found[]> {
   const found: Found[] = []
   for (let at = 0; at < items.length; at += concurrency) {
     const last = found.at(-1)
-    found.push(...await Promise.all(items.slice(at, at + concurrency).map(item => lookUp(item, last))))
+    found.push(...(await Promise.all(items.slice(at, at + concurrency).map(item => lookUp(item, last)))))
   }
   return found
 }
@@ -32,20 +35,29 @@ export async function lookUpAll<Item>(items: readonly Item[], lookUp: (item: Ite
 async function byKeys(pd: PdClient, keys: readonly Uint8Array[]): Promise<readonly Found[]> {
   const sorted = keys.toSorted(compareBytes)
   const routes = await lookUpAll(sorted, (key, last) =>
-    last !== undefined && regionContains(last.region, key) ? Promise.resolve(last) : pd.getRegion(key))
+    last !== undefined && regionContains(last.region, key) ? Promise.resolve(last) : pd.getRegion(key),
+  )
   const byKey = new Map(sorted.map((key, at) => [key, routes[at]]))
   return keys.map(key => byKey.get(key))
 }
 
-async function query(pd: PdClient, view: BareKeys | undefined, request: pdpb.QueryRegionRequest): Promise<Sent<pdpb.QueryRegionResponse>> {
+async function query(
+  pd: PdClient,
+  view: BareKeys | undefined,
+  request: pdpb.QueryRegionRequest,
+): Promise<Sent<pdpb.QueryRegionResponse>> {
   const count = request.keys.length + request.prevKeys.length + request.ids.length
   if (count > lookupsMax) {
-    throw new CallError(Status.RESOURCE_EXHAUSTED, `a message has ${count} lookups, and the limit is ${lookupsMax}: send several messages`)
+    throw new CallError(
+      Status.RESOURCE_EXHAUSTED,
+      `a message has ${count} lookups, and the limit is ${lookupsMax}: send several messages`,
+    )
   }
   const engineKey = (key: Uint8Array): Uint8Array => view?.boundary(key) ?? key
   const ids = [...new Set(request.ids)].filter(id => id > 0n && id <= BigInt(Number.MAX_SAFE_INTEGER))
   const [ofKeys, ofPrevKeys, ofIds] = await Promise.all([
-    byKeys(pd, request.keys.map(engineKey)), lookUpAll(request.prevKeys, key => previousRegion(pd, engineKey(key))),
+    byKeys(pd, request.keys.map(engineKey)),
+    lookUpAll(request.prevKeys, key => previousRegion(pd, engineKey(key))),
     lookUpAll(ids, id => pd.getRegionById(Number(id) as RegionId)),
   ])
   const newest = new Map<RegionId, RegionRoute>()
@@ -64,21 +76,29 @@ async function query(pd: PdClient, view: BareKeys | undefined, request: pdpb.Que
   // 0 means "not found", and the client retries. That includes a region that was split or merged between two of the lookups.
   const idOf = (route: Found): bigint =>
     route !== undefined && newest.get(route.region.regionId)?.region.epoch.version === route.region.epoch.version
-      ? BigInt(route.region.regionId) : 0n
-  return { header: { clusterId: pd.clusterId }, keyIdMap: ofKeys.map(idOf), prevKeyIdMap: ofPrevKeys.map(idOf), regionsById }
+      ? BigInt(route.region.regionId)
+      : 0n
+  return {
+    header: { clusterId: pd.clusterId },
+    keyIdMap: ofKeys.map(idOf),
+    prevKeyIdMap: ofPrevKeys.map(idOf),
+    regionsById,
+  }
 }
 
 type Stream = BidiStream<pdpb.QueryRegionRequest, pdpb.QueryRegionResponse>
 
 /** Serves a QueryRegion stream. @param viewOf  resolves to the port's key translation, or to undefined for API V2 */
-export const queryRegionStream = (pd: PdClient, viewOf: () => Promise<BareKeys | undefined>) => async (stream: Stream): Promise<void> => {
-  try {
-    for await (const request of stream) {
-      if (pd.clusterId === 0n) await pd.getMembers()
-      checkCluster(pd, request.header)
-      await stream.send(await query(pd, await viewOf(), request))
+export const queryRegionStream =
+  (pd: PdClient, viewOf: () => Promise<BareKeys | undefined>) =>
+  async (stream: Stream): Promise<void> => {
+    try {
+      for await (const request of stream) {
+        if (pd.clusterId === 0n) await pd.getMembers()
+        checkCluster(pd, request.header)
+        await stream.send(await query(pd, await viewOf(), request))
+      }
+    } catch (error) {
+      throw callErrorOf(error)
     }
-  } catch (error) {
-    throw callErrorOf(error)
   }
-}

@@ -19,7 +19,8 @@ const responses = codecOf<TsoResponse>('pdpb.TsoResponse')
 const retryMs = 250
 
 /** Whether PD throttled the request. It also returns ServerIsBusy while it waits for the stores after a restart. */
-const isThrottled = (error: ServerError): boolean => error.kind === 'ServerIsBusy' && error.reason.includes('timestamps')
+const isThrottled = (error: ServerError): boolean =>
+  error.kind === 'ServerIsBusy' && error.reason.includes('timestamps')
 
 export interface TsoSources {
   readonly env: Env
@@ -33,7 +34,11 @@ export interface TsoSources {
 /** The last timestamp of a batch. */
 type Last = NonNullable<Sent<TsoResponse>['timestamp']>
 
-export const tsoStream = (sources: TsoSources): EncodedHandler => ({ serve: call => { call.receive(new TsoStream(sources, call)) } })
+export const tsoStream = (sources: TsoSources): EncodedHandler => ({
+  serve: call => {
+    call.receive(new TsoStream(sources, call))
+  },
+})
 
 /** Responds in request order, one at a time: clients already merge the requests of many callers into one. */
 class TsoStream implements MessageReceiver {
@@ -60,7 +65,9 @@ class TsoStream implements MessageReceiver {
     this.#serve()
   }
 
-  onClose(): void { this.#waiting.length = 0 }
+  onClose(): void {
+    this.#waiting.length = 0
+  }
 
   // Hot path: measure changes with client-go transactions.
   #serve(): void {
@@ -84,28 +91,45 @@ class TsoStream implements MessageReceiver {
     const { count, dcLocation } = request
     if (count === 0) throw new CallError(Status.INVALID_ARGUMENT, 'tso count should be positive')
     if (dcLocation !== '' && dcLocation !== 'global') {
-      throw new CallError(Status.INVALID_ARGUMENT, `local timestamps (dc_location "${dcLocation}") are not supported: use "global"`)
+      throw new CallError(
+        Status.INVALID_ARGUMENT,
+        `local timestamps (dc_location "${dcLocation}") are not supported: use "global"`,
+      )
     }
     this.#isBusy = true
     // `pd` learns the cluster's id with its first request to the leader.
     if (ownTso === undefined || pd.clusterId === 0n) return this.#forward(request)
     const { remote, identity } = this.#call
-    ownTso({ count }, result => {
-      if (result.ok) this.#respond(request, { physical: BigInt(result.value.physicalMs), logical: BigInt(result.value.logical) })
-      else if (isThrottled(result.error)) this.#retry(request)
-      else this.#forward(request)
-    }, { remote, identity, role: 'client', nodeId: 0, features: 0n, arrivedAtMs: env.clock.monotonicMs() })
+    ownTso(
+      { count },
+      result => {
+        if (result.ok)
+          this.#respond(request, { physical: BigInt(result.value.physicalMs), logical: BigInt(result.value.logical) })
+        else if (isThrottled(result.error)) this.#retry(request)
+        else this.#forward(request)
+      },
+      { remote, identity, role: 'client', nodeId: 0, features: 0n, arrivedAtMs: env.clock.monotonicMs() },
+    )
   }
 
   /** As with TiKV's PD, a client that requests too many timestamps waits. */
   #retry(request: TsoRequest): void {
-    this.#sources.env.setTimer(retryMs, () => { if (!this.#call.isEnded) this.#start(request) })
+    this.#sources.env.setTimer(retryMs, () => {
+      if (!this.#call.isEnded) this.#start(request)
+    })
   }
 
   #forward(request: TsoRequest): void {
     const { pd, pdFor } = this.#sources
     const own = pd.clusterId !== 0n && isLimited(this.#call) ? pdFor?.(this.#call.identity!) : undefined
-    fromLeader(own ?? pd, request.count).then(last => { this.#respond(request, last) }, (error: unknown) => { this.#fail(error) })
+    fromLeader(own ?? pd, request.count).then(
+      last => {
+        this.#respond(request, last)
+      },
+      (error: unknown) => {
+        this.#fail(error)
+      },
+    )
   }
 
   #respond({ header, count }: TsoRequest, timestamp: Last): void {
@@ -124,10 +148,12 @@ class TsoStream implements MessageReceiver {
     this.#serve()
   }
 
-  #fail(error: unknown): void { this.#call.finish(callErrorOf(error)) }
+  #fail(error: unknown): void {
+    this.#call.finish(callErrorOf(error))
+  }
 }
 
 async function fromLeader(pd: PdClient, count: number): Promise<Last> {
-  const last = await pd.tso(count) + BigInt(count - 1) as Ts
+  const last = ((await pd.tso(count)) + BigInt(count - 1)) as Ts
   return { physical: BigInt(physicalOf(last)), logical: last & logicalMask }
 }

@@ -29,7 +29,17 @@ export type CommandResult = Result<number, RequestError>
  * incarnations. A state is written in the lowest version that can hold it.
  */
 const stateVersions = {
-  first: 1, incarnations: 2, features: 3, rebuilt: 4, gc: 5, placement: 6, scheduling: 7, tuning: 8, epochs: 9, etcd: 10, priorities: 11,
+  first: 1,
+  incarnations: 2,
+  features: 3,
+  rebuilt: 4,
+  gc: 5,
+  placement: 6,
+  scheduling: 7,
+  tuning: 8,
+  epochs: 9,
+  etcd: 10,
+  priorities: 11,
   threeNodes: 12,
 } as const
 /** One command takes at most this many ids. */
@@ -40,9 +50,11 @@ function addressTaken({ storeId: id, address }: StoreMeta, before: string | unde
   if (before === undefined || before === '') {
     return `address ${address} belongs to store ${owner}; take that store offline first, or restore its data folder`
   }
-  return `store ${id} was at ${before} and now reports ${address}, the address of store ${owner}. Were their addresses or `
-    + `data folders swapped? Then start each where it was: store ${id} at ${before}, store ${owner} at ${address}. To move store ${id} to `
-    + `${address} for good, start store ${owner} at a third address first. Do not empty either folder`
+  return (
+    `store ${id} was at ${before} and now reports ${address}, the address of store ${owner}. Were their addresses or ` +
+    `data folders swapped? Then start each where it was: store ${id} at ${before}, store ${owner} at ${address}. To move store ${id} to ` +
+    `${address} for good, start store ${owner} at a third address first. Do not empty either folder`
+  )
 }
 
 /** The parts of a lost PD state that could be recovered from the stores (core/rebuild.ts). */
@@ -105,7 +117,11 @@ export class ClusterState {
    * @param members  the new group, each with the token of its data directory; 0 if it has not joined yet
    * @param retired  the members of the old group
    */
-  static rebuild(parts: RebuiltParts, members: ReadonlyMap<PdMember, number>, retired: readonly number[]): ClusterState {
+  static rebuild(
+    parts: RebuiltParts,
+    members: ReadonlyMap<PdMember, number>,
+    retired: readonly number[],
+  ): ClusterState {
     const state = new ClusterState()
     state.#clusterId = parts.clusterId
     state.#generation = parts.generation
@@ -129,33 +145,69 @@ export class ClusterState {
     return state
   }
 
-  get placement(): PlacementState { return this.#placement }
-  get generation(): number { return this.#generation }
-  get clusterId(): bigint { return this.#clusterId }
-  get idBound(): number { return this.#idBound }
+  get placement(): PlacementState {
+    return this.#placement
+  }
+  get generation(): number {
+    return this.#generation
+  }
+  get clusterId(): bigint {
+    return this.#clusterId
+  }
+  get idBound(): number {
+    return this.#idBound
+  }
   /** Every timestamp ever issued has a physical part below this. */
-  get tsoBoundMs(): number { return this.#tsoBoundMs }
+  get tsoBoundMs(): number {
+    return this.#tsoBoundMs
+  }
   /** Where the next leader's timestamps may start: the bound, unless the previous leader released part of its window. */
-  get tsoResumeMs(): number { return this.#tsoReleasedMs ?? this.#tsoBoundMs }
-  get isBootstrapped(): boolean { return this.#bootstrap !== undefined }
+  get tsoResumeMs(): number {
+    return this.#tsoReleasedMs ?? this.#tsoBoundMs
+  }
+  get isBootstrapped(): boolean {
+    return this.#bootstrap !== undefined
+  }
   /** The first region, as it was when the cluster was bootstrapped. */
-  get firstRegion(): Region | undefined { return this.#bootstrap?.region }
-  get stores(): ReadonlyMap<StoreId, StoreMeta> { return this.#stores }
-  get nodes(): Nodes { return this.#nodes ??= new Nodes(this.#stores.values(), this.#hadThreeNodes) }
-  get members(): ReadonlyMap<number, PdMember> { return this.#members }
-  get incarnations(): ReadonlyMap<StoreId, number> { return this.#incarnations }
-  get awaitedMembers(): ReadonlyMap<number, number> { return this.#awaited }
+  get firstRegion(): Region | undefined {
+    return this.#bootstrap?.region
+  }
+  get stores(): ReadonlyMap<StoreId, StoreMeta> {
+    return this.#stores
+  }
+  get nodes(): Nodes {
+    return (this.#nodes ??= new Nodes(this.#stores.values(), this.#hadThreeNodes))
+  }
+  get members(): ReadonlyMap<number, PdMember> {
+    return this.#members
+  }
+  get incarnations(): ReadonlyMap<StoreId, number> {
+    return this.#incarnations
+  }
+  get awaitedMembers(): ReadonlyMap<number, number> {
+    return this.#awaited
+  }
   /** The bits of the enabled features. A feature is never disabled. */
-  get features(): bigint { return this.#features }
+  get features(): bigint {
+    return this.#features
+  }
   /** The number of commands applied by this process, except for the periodic ones. Not replicated. */
-  get changes(): number { return this.#changes }
-  get retiredMembers(): ReadonlySet<number> { return this.#retired }
-  leaderPriorityOf(memberId: number): number { return this.#priorities.get(memberId) ?? 0 }
+  get changes(): number {
+    return this.#changes
+  }
+  get retiredMembers(): ReadonlySet<number> {
+    return this.#retired
+  }
+  leaderPriorityOf(memberId: number): number {
+    return this.#priorities.get(memberId) ?? 0
+  }
 
   /** The position in this state's history, which stores remember; undefined before the first epoch. */
   get position(): PdPosition | undefined {
     const { count: epoch, token } = this.epochs
-    return epoch === 0 ? undefined : { generation: this.#generation, epoch, token, idBound: this.#idBound, tsoBoundMs: this.#tsoBoundMs }
+    return epoch === 0
+      ? undefined
+      : { generation: this.#generation, epoch, token, idBound: this.#idBound, tsoBoundMs: this.#tsoBoundMs }
   }
 
   /**
@@ -173,16 +225,20 @@ export class ClusterState {
       case 'initCluster':
         if (this.#clusterId === 0n) this.#clusterId = command.clusterId
         return ok(0)
-      case 'bootstrap': return this.#applyBootstrap(command.store, command.region)
+      case 'bootstrap':
+        return this.#applyBootstrap(command.store, command.region)
       case 'allocIds': {
         if (command.count < 1 || command.count > idsPerCommandMax) return invalid(`count of ids: ${command.count}`)
         const first = this.#idBound + 1
         this.#idBound += command.count
         return ok(first)
       }
-      case 'putStore': return this.#applyPutStore(command.store)
-      case 'registerStore': return this.#applyRegister(command.store, command.incarnation, command.previous)
-      case 'setStoreState': return this.#applyStoreState(command.storeId, command.state)
+      case 'putStore':
+        return this.#applyPutStore(command.store)
+      case 'registerStore':
+        return this.#applyRegister(command.store, command.incarnation, command.previous)
+      case 'setStoreState':
+        return this.#applyStoreState(command.storeId, command.state)
       case 'recordEpoch':
         this.epochs.record(command.token, command.isVerified, this)
         return ok(0)
@@ -196,27 +252,38 @@ export class ClusterState {
       case 'putMember':
         if (!this.#retired.has(command.member.memberId)) this.#members.set(command.member.memberId, command.member)
         return ok(0)
-      case 'replaceMember': return this.#applyReplaceMember(command.oldId, command.member)
-      case 'addMember': return this.#applyAddMember(command.member)
-      case 'removeMember': return this.#applyRemoveMember(command.memberId)
-      case 'leaderPriority': return this.#applyPriority(command.memberId, command.priority)
-      case 'claimMember': return this.#applyClaimMember(command.token, command.member)
+      case 'replaceMember':
+        return this.#applyReplaceMember(command.oldId, command.member)
+      case 'addMember':
+        return this.#applyAddMember(command.member)
+      case 'removeMember':
+        return this.#applyRemoveMember(command.memberId)
+      case 'leaderPriority':
+        return this.#applyPriority(command.memberId, command.priority)
+      case 'claimMember':
+        return this.#applyClaimMember(command.token, command.member)
       case 'enableFeatures':
         this.#features |= command.features
         this.#regroup()
         return ok(0)
-      case 'gcBarrier': return this.gc.setBarrier(command.barrier, command.nowMs)
-      case 'gcSafePoint': return this.gc.raise(command.safePoint, command.nowMs, command.foreignMs)
+      case 'gcBarrier':
+        return this.gc.setBarrier(command.barrier, command.nowMs)
+      case 'gcSafePoint':
+        return this.gc.raise(command.safePoint, command.nowMs, command.foreignMs)
       case 'changePlacement': {
         const changed = this.#placement.changed(command.changes)
         if (!changed.ok) return changed
         this.#placement = changed.value
         return ok(0)
       }
-      case 'changeScheduling': return this.scheduling.apply(command.change, this.#stores)
-      case 'labelStore': return this.#applyLabels(command.storeId, command.labels)
-      case 'etcd': return invalid('an etcd command needs the term of its entry: apply it through EtcdReplica')
-      default: return unreachable(command, 'command')
+      case 'changeScheduling':
+        return this.scheduling.apply(command.change, this.#stores)
+      case 'labelStore':
+        return this.#applyLabels(command.storeId, command.labels)
+      case 'etcd':
+        return invalid('an etcd command needs the term of its entry: apply it through EtcdReplica')
+      default:
+        return unreachable(command, 'command')
     }
   }
 
@@ -263,8 +330,10 @@ export class ClusterState {
   #applyRegister(store: StoreMeta, incarnation: number, previous: readonly number[]): CommandResult {
     const known = this.#incarnations.get(store.storeId)
     if (known !== undefined && known !== incarnation && !previous.includes(known)) {
-      return invalid(`store ${store.storeId} was started from another copy of this folder, at `
-        + `${this.#stores.get(store.storeId)?.address}; this copy is outdated and cannot be used`)
+      return invalid(
+        `store ${store.storeId} was started from another copy of this folder, at ` +
+          `${this.#stores.get(store.storeId)?.address}; this copy is outdated and cannot be used`,
+      )
     }
     const put = this.#applyPutStore(store)
     if (put.ok) this.#incarnations.set(store.storeId, incarnation)
@@ -292,10 +361,12 @@ export class ClusterState {
     if (known === undefined) return invalid(noStoreText(id, this.#stores.values()))
     if (known.state === state) return ok(0)
     if (known.state === 'tombstone') return invalid(`store ${id} is a tombstone`)
-    if (state === 'tombstone' && known.state === 'up') return invalid(`store ${id} must be offline before it can become a tombstone`)
+    if (state === 'tombstone' && known.state === 'up')
+      return invalid(`store ${id} must be offline before it can become a tombstone`)
     if (state === 'up') {
-      const twin = [...this.#stores.values()].find(other => other.storeId !== id && other.address === known.address
-        && other.state === 'up')
+      const twin = [...this.#stores.values()].find(
+        other => other.storeId !== id && other.address === known.address && other.state === 'up',
+      )
       if (twin !== undefined) return invalid(`address ${known.address} belongs to store ${twin.storeId} now`)
     }
     this.#stores.set(id, { ...known, state })
@@ -318,7 +389,8 @@ export class ClusterState {
 
   #applyReplaceMember(oldId: number, member: PdMember): CommandResult {
     if (this.#retired.has(oldId)) return invalid(`member ${oldId} was replaced already`)
-    if (member.memberId === oldId || this.#members.has(member.memberId)) return invalid(`member id ${member.memberId} is taken`)
+    if (member.memberId === oldId || this.#members.has(member.memberId))
+      return invalid(`member id ${member.memberId} is taken`)
     const priority = this.leaderPriorityOf(oldId)
     this.#applyRemoveMember(oldId)
     const added = this.#applyAddMember(member)
@@ -341,7 +413,8 @@ export class ClusterState {
   }
 
   #applyAddMember(member: PdMember): CommandResult {
-    if (this.#members.has(member.memberId) || this.#retired.has(member.memberId)) return invalid(`member id ${member.memberId} is taken`)
+    if (this.#members.has(member.memberId) || this.#retired.has(member.memberId))
+      return invalid(`member id ${member.memberId} is taken`)
     this.#awaited.set(member.memberId, 0)
     this.#members.set(member.memberId, member)
     return ok(0)
@@ -358,13 +431,29 @@ export class ClusterState {
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
     const hasPlacement = !this.#placement.isEmpty || !this.#labels.isEmpty
-    const version = this.#hadThreeNodes ? stateVersions.threeNodes : this.#priorities.size > 0 ? stateVersions.priorities
-      : !this.etcd.isUntouched ? stateVersions.etcd : this.epochs.count > 0 ? stateVersions.epochs
-      : !this.scheduling.tuning.isEmpty ? stateVersions.tuning : !this.scheduling.isUntouched ? stateVersions.scheduling
-      : hasPlacement ? stateVersions.placement : !this.gc.isEmpty ? stateVersions.gc
-      : this.#generation > 0 ? stateVersions.rebuilt
-      : this.#features !== 0n ? stateVersions.features
-      : this.#retired.size + this.#awaited.size + this.#incarnations.size === 0 ? stateVersions.first : stateVersions.incarnations
+    const version = this.#hadThreeNodes
+      ? stateVersions.threeNodes
+      : this.#priorities.size > 0
+        ? stateVersions.priorities
+        : !this.etcd.isUntouched
+          ? stateVersions.etcd
+          : this.epochs.count > 0
+            ? stateVersions.epochs
+            : !this.scheduling.tuning.isEmpty
+              ? stateVersions.tuning
+              : !this.scheduling.isUntouched
+                ? stateVersions.scheduling
+                : hasPlacement
+                  ? stateVersions.placement
+                  : !this.gc.isEmpty
+                    ? stateVersions.gc
+                    : this.#generation > 0
+                      ? stateVersions.rebuilt
+                      : this.#features !== 0n
+                        ? stateVersions.features
+                        : this.#retired.size + this.#awaited.size + this.#incarnations.size === 0
+                          ? stateVersions.first
+                          : stateVersions.incarnations
     const writer = new ByteWriter('varint').u8(version).u64(this.#clusterId).uint(this.#idBound).uint(this.#tsoBoundMs)
     writer.u8(this.#bootstrap === undefined ? 0 : 1)
     if (this.#bootstrap !== undefined) {

@@ -10,7 +10,15 @@ import { readEtcdCommand, writeEtcdCommand } from './etcd/command-codec.js'
 import type { EtcdCommand } from './etcd/types.js'
 import type { BarrierUpdate } from './gc-state.js'
 import {
-  priorityMin, readLabels, readMember, readStore, readStoreState, storeStateCode, writeLabels, writeMember, writeStore,
+  priorityMin,
+  readLabels,
+  readMember,
+  readStore,
+  readStoreState,
+  storeStateCode,
+  writeLabels,
+  writeMember,
+  writeStore,
 } from './records.js'
 import type { PdMember } from './records.js'
 import { readChange, writeChange } from './rules/placement-state.js'
@@ -33,8 +41,11 @@ export type PdCommand =
   | { readonly kind: 'putStore'; readonly store: StoreMeta }
   /** Registers a starting store. `previous`: the incarnations under which its data directory was registered before. */
   | {
-    readonly kind: 'registerStore'; readonly store: StoreMeta; readonly incarnation: number; readonly previous: readonly number[]
-  }
+      readonly kind: 'registerStore'
+      readonly store: StoreMeta
+      readonly incarnation: number
+      readonly previous: readonly number[]
+    }
   | { readonly kind: 'setStoreState'; readonly storeId: StoreId; readonly state: StoreMeta['state'] }
   /** Timestamps with a physical part below `boundMs` may be issued by the proposer. */
   | { readonly kind: 'tsoWindow'; readonly boundMs: number }
@@ -71,15 +82,38 @@ export type PdCommand =
  * A command of the etcd store, which requires the feature `etcd`. It is not safe to repeat, so it takes effect only in an entry
  * of `term`: a proposer that applies a later term without seeing it knows that it was lost.
  */
-export interface EtcdProposal { readonly kind: 'etcd'; readonly term: number; readonly command: EtcdCommand }
+export interface EtcdProposal {
+  readonly kind: 'etcd'
+  readonly term: number
+  readonly command: EtcdCommand
+}
 type LoggedCommand = PdCommand | EtcdProposal
 
 const commandVersion = 1
-const kinds: readonly LoggedCommand['kind'][] =
-  ['initCluster', 'bootstrap', 'allocIds', 'putStore', 'setStoreState', 'tsoWindow', 'putMember', 'replaceMember',
-    'claimMember', 'registerStore', 'enableFeatures', 'gcBarrier', 'gcSafePoint',
-    'changePlacement', 'labelStore', 'addMember', 'removeMember', 'tsoRelease', 'changeScheduling', 'recordEpoch', 'etcd',
-    'leaderPriority']
+const kinds: readonly LoggedCommand['kind'][] = [
+  'initCluster',
+  'bootstrap',
+  'allocIds',
+  'putStore',
+  'setStoreState',
+  'tsoWindow',
+  'putMember',
+  'replaceMember',
+  'claimMember',
+  'registerStore',
+  'enableFeatures',
+  'gcBarrier',
+  'gcSafePoint',
+  'changePlacement',
+  'labelStore',
+  'addMember',
+  'removeMember',
+  'tsoRelease',
+  'changeScheduling',
+  'recordEpoch',
+  'etcd',
+  'leaderPriority',
+]
 
 export const tooOld = 'the other nodes of this cluster run a newer version of karst; upgrade this member'
 
@@ -94,26 +128,46 @@ export function encodeProposal(id: ProposalId, command: LoggedCommand): Uint8Arr
   const writer = new ByteWriter('varint').u8(commandVersion).uint(id.incarnation).uint(id.sequence)
   writer.u8(kinds.indexOf(command.kind))
   switch (command.kind) {
-    case 'initCluster': writer.u64(command.clusterId); break
+    case 'initCluster':
+      writer.u64(command.clusterId)
+      break
     case 'bootstrap':
       writeStore(writer, command.store)
       writeRegion(writer, command.region)
       break
-    case 'allocIds': writer.uint(command.count); break
-    case 'putStore': writeStore(writer, command.store); break
+    case 'allocIds':
+      writer.uint(command.count)
+      break
+    case 'putStore':
+      writeStore(writer, command.store)
+      break
     case 'registerStore':
       writeStore(writer, command.store)
       writer.uint(command.incarnation).uint(command.previous.length)
       for (const one of command.previous) writer.uint(one)
       break
-    case 'setStoreState': writer.uint(command.storeId).u8(storeStateCode(command.state)); break
-    case 'tsoWindow': writer.uint(command.boundMs); break
-    case 'recordEpoch': writer.uint(command.token).u8(Number(command.isVerified)); break
-    case 'tsoRelease': writer.uint(command.fromMs); break
-    case 'removeMember': writer.uint(command.memberId); break
-    case 'leaderPriority': writer.uint(command.memberId).uint(command.priority - priorityMin); break
+    case 'setStoreState':
+      writer.uint(command.storeId).u8(storeStateCode(command.state))
+      break
+    case 'tsoWindow':
+      writer.uint(command.boundMs)
+      break
+    case 'recordEpoch':
+      writer.uint(command.token).u8(Number(command.isVerified))
+      break
+    case 'tsoRelease':
+      writer.uint(command.fromMs)
+      break
+    case 'removeMember':
+      writer.uint(command.memberId)
+      break
+    case 'leaderPriority':
+      writer.uint(command.memberId).uint(command.priority - priorityMin)
+      break
     case 'addMember':
-    case 'putMember': writeMember(writer, command.member); break
+    case 'putMember':
+      writeMember(writer, command.member)
+      break
     case 'replaceMember':
       writer.uint(command.oldId)
       writeMember(writer, command.member)
@@ -122,21 +176,32 @@ export function encodeProposal(id: ProposalId, command: LoggedCommand): Uint8Arr
       writer.uint(command.token)
       writeMember(writer, command.member)
       break
-    case 'enableFeatures': writer.u64(command.features); break
+    case 'enableFeatures':
+      writer.u64(command.features)
+      break
     case 'gcBarrier': {
       const { owner, ts: from, untilMs, reason } = command.barrier
       writer.uint(command.nowMs).text(owner).u64(from).uint(untilMs).text(reason)
       break
     }
-    case 'gcSafePoint': writer.uint(command.nowMs).u64(command.safePoint).uint(command.foreignMs); break
+    case 'gcSafePoint':
+      writer.uint(command.nowMs).u64(command.safePoint).uint(command.foreignMs)
+      break
     case 'changePlacement':
       writer.uint(command.changes.length)
       for (const change of command.changes) writeChange(writer, change)
       break
-    case 'changeScheduling': writeSchedulingChange(writer, command.change); break
-    case 'labelStore': writeLabels(writer.uint(command.storeId), command.labels); break
-    case 'etcd': writeEtcdCommand(writer.uint(command.term), command.command); break
-    default: return unreachable(command, 'command')
+    case 'changeScheduling':
+      writeSchedulingChange(writer, command.change)
+      break
+    case 'labelStore':
+      writeLabels(writer.uint(command.storeId), command.labels)
+      break
+    case 'etcd':
+      writeEtcdCommand(writer.uint(command.term), command.command)
+      break
+    default:
+      return unreachable(command, 'command')
   }
   return writer.finish()
 }
@@ -156,34 +221,60 @@ export function decodeProposal(bytes: Uint8Array): { readonly id: ProposalId; re
 
 function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCommand {
   switch (kind) {
-    case 'initCluster': return { kind, clusterId: reader.u64() }
-    case 'bootstrap': return { kind, store: readStore(reader), region: readRegion(reader) }
-    case 'allocIds': return { kind, count: reader.uint() }
-    case 'putStore': return { kind, store: readStore(reader) }
+    case 'initCluster':
+      return { kind, clusterId: reader.u64() }
+    case 'bootstrap':
+      return { kind, store: readStore(reader), region: readRegion(reader) }
+    case 'allocIds':
+      return { kind, count: reader.uint() }
+    case 'putStore':
+      return { kind, store: readStore(reader) }
     case 'registerStore': {
       const [store, incarnation] = [readStore(reader), reader.uint()]
       return { kind, store, incarnation, previous: Array.from({ length: reader.uint() }, () => reader.uint()) }
     }
-    case 'setStoreState': return { kind, storeId: storeId(reader.uint()), state: readStoreState(reader) }
-    case 'tsoWindow': return { kind, boundMs: reader.uint() }
-    case 'recordEpoch': return { kind, token: reader.uint(), isVerified: reader.u8() === 1 }
-    case 'tsoRelease': return { kind, fromMs: reader.uint() }
-    case 'removeMember': return { kind, memberId: reader.uint() }
-    case 'leaderPriority': return { kind, memberId: reader.uint(), priority: reader.uint() + priorityMin }
+    case 'setStoreState':
+      return { kind, storeId: storeId(reader.uint()), state: readStoreState(reader) }
+    case 'tsoWindow':
+      return { kind, boundMs: reader.uint() }
+    case 'recordEpoch':
+      return { kind, token: reader.uint(), isVerified: reader.u8() === 1 }
+    case 'tsoRelease':
+      return { kind, fromMs: reader.uint() }
+    case 'removeMember':
+      return { kind, memberId: reader.uint() }
+    case 'leaderPriority':
+      return { kind, memberId: reader.uint(), priority: reader.uint() + priorityMin }
     case 'addMember':
-    case 'putMember': return { kind, member: readMember(reader) }
-    case 'replaceMember': return { kind, oldId: reader.uint(), member: readMember(reader) }
-    case 'claimMember': return { kind, token: reader.uint(), member: readMember(reader) }
-    case 'enableFeatures': return { kind, features: reader.u64() }
+    case 'putMember':
+      return { kind, member: readMember(reader) }
+    case 'replaceMember':
+      return { kind, oldId: reader.uint(), member: readMember(reader) }
+    case 'claimMember':
+      return { kind, token: reader.uint(), member: readMember(reader) }
+    case 'enableFeatures':
+      return { kind, features: reader.u64() }
     case 'gcBarrier': {
-      const [nowMs, owner, from, untilMs, reason] = [reader.uint(), reader.text(), ts(reader.u64()), reader.uint(), reader.text()]
+      const [nowMs, owner, from, untilMs, reason] = [
+        reader.uint(),
+        reader.text(),
+        ts(reader.u64()),
+        reader.uint(),
+        reader.text(),
+      ]
       return { kind, nowMs, barrier: { owner, ts: from, untilMs, reason } }
     }
-    case 'gcSafePoint': return { kind, nowMs: reader.uint(), safePoint: ts(reader.u64()), foreignMs: reader.uint() }
-    case 'changePlacement': return { kind, changes: Array.from({ length: reader.uint() }, () => readChange(reader)) }
-    case 'changeScheduling': return { kind, change: readSchedulingChange(reader) }
-    case 'labelStore': return { kind, storeId: storeId(reader.uint()), labels: readLabels(reader) }
-    case 'etcd': return { kind, term: reader.uint(), command: readEtcdCommand(reader) }
-    default: return unreachable(kind, 'command kind')
+    case 'gcSafePoint':
+      return { kind, nowMs: reader.uint(), safePoint: ts(reader.u64()), foreignMs: reader.uint() }
+    case 'changePlacement':
+      return { kind, changes: Array.from({ length: reader.uint() }, () => readChange(reader)) }
+    case 'changeScheduling':
+      return { kind, change: readSchedulingChange(reader) }
+    case 'labelStore':
+      return { kind, storeId: storeId(reader.uint()), labels: readLabels(reader) }
+    case 'etcd':
+      return { kind, term: reader.uint(), command: readEtcdCommand(reader) }
+    default:
+      return unreachable(kind, 'command kind')
   }
 }

@@ -23,10 +23,16 @@ export class EpochHistory {
   #isVerified = true
 
   /** The number of the current epoch; 0: none was recorded yet. */
-  get count(): number { return this.#count }
-  get token(): number { return this.#epochs.at(-1)?.token ?? 0 }
+  get count(): number {
+    return this.#count
+  }
+  get token(): number {
+    return this.#epochs.at(-1)?.token ?? 0
+  }
   /** False from a cold start of PD until the stores have confirmed its state. */
-  get isVerified(): boolean { return this.#isVerified }
+  get isVerified(): boolean {
+    return this.#isVerified
+  }
 
   /** Starts a new epoch. Repeating the current epoch's token changes only `isVerified`. */
   record(token: number, isVerified: boolean, { idBound, tsoBoundMs }: Bounds): void {
@@ -39,10 +45,13 @@ export class EpochHistory {
   /** Checks a position that a store has seen. @returns a description of what this history lacks; undefined if it contains the position */
   missing(seen: PdPosition, current: Bounds): string | undefined {
     const at = seen.epoch - (this.#count - this.#epochs.length) - 1
-    if (at >= 0 && this.#epochs[at]?.token !== seen.token) return `a PD leadership (number ${seen.epoch}) that this data does not contain`
+    if (at >= 0 && this.#epochs[at]?.token !== seen.token)
+      return `a PD leadership (number ${seen.epoch}) that this data does not contain`
     const end = this.#epochs[Math.max(0, at + 1)] ?? current
     if (seen.idBound > end.idBound) return `ids up to ${seen.idBound}, while this data ended at ${end.idBound}`
-    return seen.tsoBoundMs > end.tsoBoundMs ? `timestamps ${seen.tsoBoundMs - end.tsoBoundMs} ms above the end of this data` : undefined
+    return seen.tsoBoundMs > end.tsoBoundMs
+      ? `timestamps ${seen.tsoBoundMs - end.tsoBoundMs} ms above the end of this data`
+      : undefined
   }
 
   write(writer: ByteWriter): void {

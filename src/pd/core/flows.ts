@@ -21,7 +21,9 @@ export class Flows {
   readonly #formerlyLed = new Map<StoreId, Map<RegionId, number>>()
   readonly #isUp: (store: StoreId) => boolean
 
-  constructor(isUp: (store: StoreId) => boolean) { this.#isUp = isUp }
+  constructor(isUp: (store: StoreId) => boolean) {
+    this.#isUp = isUp
+  }
 
   heard(store: StoreId, traffic: Traffic | undefined): void {
     this.#reports.set(store, traffic === undefined ? idle : reportOf(traffic))
@@ -44,28 +46,43 @@ export class Flows {
     this.#formerlyLed.delete(store)
   }
 
-  ofStore(store: StoreId): Rates { return this.#of(store).total }
-  busiestOn(store: StoreId): Report['busiest'] { return this.#of(store).busiest }
+  ofStore(store: StoreId): Rates {
+    return this.#of(store).total
+  }
+  busiestOn(store: StoreId): Report['busiest'] {
+    return this.#of(store).busiest
+  }
 
   /** A region's traffic over all replicas, because followers serve reads too. undefined if no store lists it among its busiest. */
   ofRegion(region: RegionRecord): Rates | undefined {
     const served = region.peers().flatMap(({ storeId }) => this.busiestOn(storeId).get(region.regionId) ?? [])
     const sum = (measure: Measure): number => served.reduce((total, rates) => total + rates[measure], 0)
     if (served.length === 0) return undefined
-    return { reads: sum('reads'), readBytes: sum('readBytes'), writes: sum('writes'), writtenBytes: sum('writtenBytes') }
+    return {
+      reads: sum('reads'),
+      readBytes: sum('readBytes'),
+      writes: sum('writes'),
+      writtenBytes: sum('writtenBytes'),
+    }
   }
 
   /** Follower reads and stale reads per second that replicas other than the leader served. */
   followerReadsOf(region: RegionRecord): number {
     const { regionId, leaderStore } = region
-    return region.peers().filter(({ storeId }) => storeId !== leaderStore && this.#formerlyLed.get(storeId)?.has(regionId) !== true)
+    return region
+      .peers()
+      .filter(({ storeId }) => storeId !== leaderStore && this.#formerlyLed.get(storeId)?.has(regionId) !== true)
       .reduce((sum, { storeId }) => sum + (this.busiestOn(storeId).get(regionId)?.reads ?? 0), 0)
   }
 
   /** The regions that are among the busiest of any store. */
-  busyRegions(): ReadonlySet<RegionId> { return new Set([...this.#reports.keys()].flatMap(store => [...this.busiestOn(store).keys()])) }
+  busyRegions(): ReadonlySet<RegionId> {
+    return new Set([...this.#reports.keys()].flatMap(store => [...this.busiestOn(store).keys()]))
+  }
 
-  #of(store: StoreId): Report { return this.#isUp(store) ? this.#reports.get(store) ?? idle : idle }
+  #of(store: StoreId): Report {
+    return this.#isUp(store) ? (this.#reports.get(store) ?? idle) : idle
+  }
 }
 
 function reportOf({ rows, ms }: Traffic): Report {
@@ -74,16 +91,20 @@ function reportOf({ rows, ms }: Traffic): Report {
   const totals = measures.map((_measure, at) => {
     let total = 0
     for (let row = 0; row < shares.length; row++) total += rows[row * rowLength + 1 + at]!
-    for (let row = 0; row < shares.length; row++) shares[row] = Math.max(shares[row]!, rows[row * rowLength + 1 + at]! / (total || 1))
+    for (let row = 0; row < shares.length; row++)
+      shares[row] = Math.max(shares[row]!, rows[row * rowLength + 1 + at]! / (total || 1))
     return total
   })
   const plus = (rates: Rates, counts: readonly number[], from: number): Rates => {
     const sum = { ...rates }
-    for (const [at, measure] of measures.entries()) sum[measure] += Math.ceil(1_000 * counts[from + at]! / Math.max(1, ms))
+    for (const [at, measure] of measures.entries())
+      sum[measure] += Math.ceil((1_000 * counts[from + at]!) / Math.max(1, ms))
     return sum
   }
   const bar = Float64Array.from(shares).sort().at(-busiestMax) ?? 0
-  const chosen = [...shares.keys()].filter(row => shares[row]! >= bar).sort((left, right) => shares[right]! - shares[left]!)
+  const chosen = [...shares.keys()]
+    .filter(row => shares[row]! >= bar)
+    .sort((left, right) => shares[right]! - shares[left]!)
   const busiest = new Map<RegionId, Rates>()
   for (const row of chosen.slice(0, busiestMax)) {
     // A sampled report has a row for each measure of a region.

@@ -37,19 +37,28 @@ export class GcState {
   #clockMs = 0
   readonly #barriers = new Map<string, Held>()
 
-  get safePoint(): Ts { return this.#safePoint }
+  get safePoint(): Ts {
+    return this.#safePoint
+  }
   /** The latest time of the clock for barriers; 0 if it never ran. A new leader continues from it. */
-  get clockMs(): number { return this.#clockMs }
-  get isEmpty(): boolean { return this.#clockMs === 0 }
+  get clockMs(): number {
+    return this.#clockMs
+  }
+  get isEmpty(): boolean {
+    return this.#clockMs === 0
+  }
 
   /** The unexpired barriers, lowest timestamp first. */
   barriers(nowMs: number): readonly GcBarrier[] {
-    return [...this.#barriers].filter(([, held]) => held.untilMs > nowMs)
+    return [...this.#barriers]
+      .filter(([, held]) => held.untilMs > nowMs)
       .map(([owner, { ts, reason, untilMs }]) => ({ owner, ts, reason, leftMs: untilMs - nowMs }))
-      .sort((left, right) => left.ts < right.ts ? -1 : left.ts > right.ts ? 1 : left.owner < right.owner ? -1 : 1)
+      .sort((left, right) => (left.ts < right.ts ? -1 : left.ts > right.ts ? 1 : left.owner < right.owner ? -1 : 1))
   }
 
-  isForeign(nowMs: number): boolean { return (this.#barriers.get(foreignCollector)?.untilMs ?? 0) > nowMs }
+  isForeign(nowMs: number): boolean {
+    return (this.#barriers.get(foreignCollector)?.untilMs ?? 0) > nowMs
+  }
 
   /** Sets, renews, moves or drops the barrier of its owner. */
   setBarrier({ owner, ts, untilMs, reason }: BarrierUpdate, nowMs: number): Result<number, RequestError> {
@@ -60,7 +69,9 @@ export class GcState {
       return ok(0)
     }
     if (owner === '' || owner.length > gcLimits.ownerLengthMax || reason.length > gcLimits.reasonLengthMax) {
-      return invalid(`the owner must have 1 to ${gcLimits.ownerLengthMax} characters, the reason at most ${gcLimits.reasonLengthMax}`)
+      return invalid(
+        `the owner must have 1 to ${gcLimits.ownerLengthMax} characters, the reason at most ${gcLimits.reasonLengthMax}`,
+      )
     }
     // An external collector that starts below the current safe point is moved up to it.
     const from = owner === foreignCollector ? laterTs(ts, this.#safePoint) : ts
@@ -70,7 +81,12 @@ export class GcState {
     if (from < safeTs) return err({ kind: 'BelowSafePoint', safeTs })
     if (from === tsZero && owner !== foreignCollector) return invalid('a barrier needs a timestamp above 0')
     if (!this.#barriers.has(owner) && this.#barriers.size >= gcLimits.barriersMax) {
-      return err({ kind: 'LimitExceeded', limit: 'barriersMax', actual: this.#barriers.size + 1, max: gcLimits.barriersMax })
+      return err({
+        kind: 'LimitExceeded',
+        limit: 'barriersMax',
+        actual: this.#barriers.size + 1,
+        max: gcLimits.barriersMax,
+      })
     }
     this.#barriers.set(owner, { ts: from, untilMs, reason })
     return ok(0)
@@ -88,14 +104,20 @@ export class GcState {
     this.#safePoint = laterTs(this.#safePoint, least)
     if (foreignMs > 0) {
       const ts = laterTs(this.#safePoint, this.#barriers.get(foreignCollector)?.ts ?? tsZero)
-      this.#barriers.set(foreignCollector, { ts, untilMs: nowMs + foreignMs, reason: 'an external collector sets the safe point' })
+      this.#barriers.set(foreignCollector, {
+        ts,
+        untilMs: nowMs + foreignMs,
+        reason: 'an external collector sets the safe point',
+      })
     }
     return ok(0)
   }
 
   write(writer: ByteWriter): void {
     writer.u64(this.#safePoint).uint(this.#clockMs).uint(this.#barriers.size)
-    for (const [owner, { ts, untilMs, reason }] of [...this.#barriers].sort(([left], [right]) => left < right ? -1 : 1)) {
+    for (const [owner, { ts, untilMs, reason }] of [...this.#barriers].sort(([left], [right]) =>
+      left < right ? -1 : 1,
+    )) {
       writer.text(owner).u64(ts).uint(untilMs).text(reason)
     }
   }

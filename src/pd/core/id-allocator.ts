@@ -13,7 +13,9 @@ export class IdAllocator {
     assert(windowIds > 0, 'the id window must not be empty')
   }
 
-  get remaining(): number { return this.#end - this.#next }
+  get remaining(): number {
+    return this.#end - this.#next
+  }
 
   /** @returns the first of `count` consecutive ids, or undefined if a new window is needed first */
   take(count: number): number | undefined {
@@ -42,5 +44,7 @@ export class IdAllocator {
     this.#end = first + count
   }
 
-  failed(): void { this.#isAsked = false }
+  failed(): void {
+    this.#isAsked = false
+  }
 }

@@ -5,8 +5,14 @@ export type Span = Pick<Region, 'startKey' | 'endKey'>
 
 /** A sentinel that is greater than the text of any key, whose characters are bytes. */
 const noEnd = '\u0100'
-const textsOf = ({ startKey, endKey }: Span): [string, string] => [keyText(startKey), endKey.length === 0 ? noEnd : keyText(endKey)]
-const spanOf = (start: string, end: string): Span => ({ startKey: keyBytes(start), endKey: keyBytes(end === noEnd ? '' : end) })
+const textsOf = ({ startKey, endKey }: Span): [string, string] => [
+  keyText(startKey),
+  endKey.length === 0 ? noEnd : keyText(endKey),
+]
+const spanOf = (start: string, end: string): Span => ({
+  startKey: keyBytes(start),
+  endKey: keyBytes(end === noEnd ? '' : end),
+})
 
 export const allKeys = spanOf('', noEnd)
 
@@ -15,7 +21,9 @@ export class KeyCover {
   /** The covered ranges: sorted, and neither overlapping nor adjacent. */
   readonly #ranges: (readonly [start: string, end: string])[] = []
 
-  constructor(spans: readonly Span[] = []) { for (const span of spans) this.add(span) }
+  constructor(spans: readonly Span[] = []) {
+    for (const span of spans) this.add(span)
+  }
 
   add(span: Span): void {
     let [start, end] = textsOf(span)

@@ -30,9 +30,15 @@ export class Learners {
   readonly #joining = new Map<RegionId, Joining>()
   readonly #perStore = new Map<StoreId, number>()
 
-  get size(): number { return this.#joining.size }
-  on(store: StoreId): number { return this.#perStore.get(store) ?? 0 }
-  has(region: RegionId): boolean { return this.#joining.has(region) }
+  get size(): number {
+    return this.#joining.size
+  }
+  on(store: StoreId): number {
+    return this.#perStore.get(store) ?? 0
+  }
+  has(region: RegionId): boolean {
+    return this.#joining.has(region)
+  }
 
   /** The store of the region's learner, if that learner is known to be new. */
   newOn(region: RegionId): StoreId | undefined {
@@ -40,10 +46,14 @@ export class Learners {
     return joining?.isNew === true ? joining.storeId : undefined
   }
 
-  requested(region: RegionId, peer: PeerRef, nowMs: number): void { this.#begin(region, peer, false, nowMs) }
+  requested(region: RegionId, peer: PeerRef, nowMs: number): void {
+    this.#begin(region, peer, false, nowMs)
+  }
 
   /** Frees the slot of an operator that was not executed. `observe` frees that of an executed one. */
-  givenUp(region: RegionId): void { if (this.#joining.get(region)?.isSeen === false) this.#end(region) }
+  givenUp(region: RegionId): void {
+    if (this.#joining.get(region)?.isSeen === false) this.#end(region)
+  }
 
   /**
    * Updates from a region heartbeat, which also discovers learners that an earlier PD leader added.
@@ -70,7 +80,9 @@ export class Learners {
   }
 
   /** How long the region's learner has made no progress. */
-  stuckMs(region: RegionId, nowMs: number): number { return nowMs - (this.#joining.get(region)?.movedAtMs ?? nowMs) }
+  stuckMs(region: RegionId, nowMs: number): number {
+    return nowMs - (this.#joining.get(region)?.movedAtMs ?? nowMs)
+  }
 
   /** Frees the slots of regions that no longer exist or have not reported for `silentMsMax`. */
   expire(nowMs: number, silentMsMax: number): void {

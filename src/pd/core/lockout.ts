@@ -32,6 +32,10 @@ export class Lockout {
   /** Whether more stores are locked out than served. A minority does not justify a transfer, which would only lock others out. */
   isMajority(nowMs: number): boolean {
     const count = this.count(nowMs)
-    return count > 0 && count > [...this.#heardAtMs].filter(([store, atMs]) => nowMs - atMs < recentMs && !this.#searches.has(store)).length
+    return (
+      count > 0 &&
+      count >
+        [...this.#heardAtMs].filter(([store, atMs]) => nowMs - atMs < recentMs && !this.#searches.has(store)).length
+    )
   }
 }

@@ -54,7 +54,11 @@ function hasSettledRoles(region: RegionRecord, rules: MergeBounds['rules']): boo
   const others = peers.filter(({ role }) => role !== 'voter')
   if (others.length === 0) return true
   const { voters = 0, learners = 0 } = rules?.at(region.start) ?? {}
-  return others.every(({ role }) => role === 'learner') && others.length <= learners && peers.length - others.length >= voters
+  return (
+    others.every(({ role }) => role === 'learner') &&
+    others.length <= learners &&
+    peers.length - others.length >= voters
+  )
 }
 
 /**
@@ -62,10 +66,14 @@ function hasSettledRoles(region: RegionRecord, rules: MergeBounds['rules']): boo
  * @param isMoving  the source's replicas are being moved to the target's stores
  */
 export function validateMerge(
-  source: RegionRecord, target: RegionRecord | undefined, rules: MergeBounds['rules'], isMoving = false,
+  source: RegionRecord,
+  target: RegionRecord | undefined,
+  rules: MergeBounds['rules'],
+  isMoving = false,
 ): string | undefined {
   if (target === undefined) return 'PD does not know the region to merge into'
-  if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is not adjacent to region ${source.regionId}`
+  if (!touches(source, target) && !touches(target, source))
+    return `region ${target.regionId} is not adjacent to region ${source.regionId}`
   const refusal = borderRefusal(source, target, rules === undefined ? {} : { rules })
   if (refusal !== undefined) return refusal
   if (!isMoving) return illText(source, rules) ?? illText(target, rules)
@@ -86,14 +94,19 @@ export function mergePlan(source: RegionRecord, target: RegionRecord, ids: reado
   const place = { regionId: source.regionId, epoch: { confVer: source.confVer, version: source.version } }
   const merge: MergeOperator = { kind: 'mergeRegion', ...place, target: target.regionId }
   const roles = new Map(target.peers().map(({ storeId, role }) => [storeId, role]))
-  const added = missingStores(source, target).map(({ storeId }, at): PeerRef => ({ peerId: peerId(ids[at]!), storeId, role: 'learner' }))
+  const added = missingStores(source, target).map(
+    ({ storeId }, at): PeerRef => ({ peerId: peerId(ids[at]!), storeId, role: 'learner' }),
+  )
   // A replica that must be removed is demoted to a learner first.
   const asWanted = (peer: PeerRef): PeerRef => ({ ...peer, role: roles.get(peer.storeId) ?? 'learner' })
   const changed = [...added, ...source.peers()].filter(peer => asWanted(peer).role !== peer.role).map(asWanted)
-  const removed = source.peers().filter(({ storeId }) => !roles.has(storeId)).map(asWanted)
+  const removed = source
+    .peers()
+    .filter(({ storeId }) => !roles.has(storeId))
+    .map(asWanted)
   const steps: Operator[] = [
     ...added.map((peer): Operator => ({ kind: 'addLearner', ...place, peer })),
-    ...changed.length === 0 ? [] : [{ kind: 'changePeers', ...place, peers: changed } as const],
+    ...(changed.length === 0 ? [] : [{ kind: 'changePeers', ...place, peers: changed } as const]),
     ...removed.map((peer): Operator => ({ kind: 'removePeer', ...place, peer })),
   ]
   const [first = merge, ...rest] = [...steps, merge]
@@ -102,8 +115,9 @@ export function mergePlan(source: RegionRecord, target: RegionRecord, ids: reado
 
 /** Whether a region is small enough to be merged into a neighbour. */
 export const isSmall = (region: RegionRecord, config: MergeConfig, { bytes, keys }: MergeBounds): boolean =>
-  region.term > 0 && region.approximateBytes <= Math.min(config.maxMergeRegionBytes, bytes / smallShare)
-    && region.approximateKeys <= Math.min(config.maxMergeRegionKeys, keys / smallShare)
+  region.term > 0 &&
+  region.approximateBytes <= Math.min(config.maxMergeRegionBytes, bytes / smallShare) &&
+  region.approximateKeys <= Math.min(config.maxMergeRegionKeys, keys / smallShare)
 
 /**
  * Chooses the smaller neighbour as the merge target, unless the result would be split again.
@@ -111,19 +125,26 @@ export const isSmall = (region: RegionRecord, config: MergeConfig, { bytes, keys
  * @returns the target, or the reason why there is none
  */
 export function targetFor(
-  source: RegionRecord, neighbours: readonly RegionRecord[], config: MergeConfig, bounds: MergeBounds,
+  source: RegionRecord,
+  neighbours: readonly RegionRecord[],
+  config: MergeConfig,
+  bounds: MergeBounds,
 ): RegionRecord | string {
   const bytesMax = Math.min(Math.max(targetBytesMin, targetShare * config.maxMergeRegionBytes), bounds.bytes)
   const isTooLarge = (target: RegionRecord): boolean =>
-    target.approximateBytes + source.approximateBytes > bytesMax || target.approximateKeys + source.approximateKeys > bounds.keys
+    target.approximateBytes + source.approximateBytes > bytesMax ||
+    target.approximateKeys + source.approximateKeys > bounds.keys
   const reasons: string[] = []
   const able = neighbours.filter(target => {
-    const reason = validateMerge(source, target, bounds.rules)
-      ?? (target.term === 0 ? `region ${target.regionId} has not reported yet` : undefined)
-      ?? (isTooLarge(target) ? `region ${target.regionId} is too large to be the target` : undefined)
+    const reason =
+      validateMerge(source, target, bounds.rules) ??
+      (target.term === 0 ? `region ${target.regionId} has not reported yet` : undefined) ??
+      (isTooLarge(target) ? `region ${target.regionId} is too large to be the target` : undefined)
     if (reason !== undefined) reasons.push(reason)
     return reason === undefined
   })
-  const [best] = able.sort((left, right) => left.approximateBytes - right.approximateBytes || left.regionId - right.regionId)
+  const [best] = able.sort(
+    (left, right) => left.approximateBytes - right.approximateBytes || left.regionId - right.regionId,
+  )
   return best ?? reasons[0] ?? 'its neighbours are busy'
 }

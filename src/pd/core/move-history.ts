@@ -16,7 +16,8 @@ export class MoveHistory {
 
   observe(before: RegionRecord, after: RegionRecord, atMs: number): void {
     const note = (kind: Move['kind'], from: StoreId | undefined, to: StoreId | undefined): void => {
-      if (from !== undefined && to !== undefined && from !== to) this.#ring[this.#count++ % movesMax] = { move: { kind, from, to }, atMs }
+      if (from !== undefined && to !== undefined && from !== to)
+        this.#ring[this.#count++ % movesMax] = { move: { kind, from, to }, atMs }
     }
     // With term 0 the previous leader was only a guess.
     if (before.term > 0) note('leader', before.leaderStore, after.leaderStore)
@@ -24,7 +25,8 @@ export class MoveHistory {
     // A replica is removed after its replacement was added, and ids only grow, so the newest peers are the replacements.
     const newest = after.peers().sort((left, right) => right.peerId - left.peerId)
     const gone = before.peers().filter(peer => after.peerOn(peer.storeId) === undefined)
-    for (const [at, peer] of gone.entries()) if ((newest[at]?.peerId ?? 0) > peer.peerId) note('region', peer.storeId, newest[at]?.storeId)
+    for (const [at, peer] of gone.entries())
+      if ((newest[at]?.peerId ?? 0) > peer.peerId) note('region', peer.storeId, newest[at]?.storeId)
   }
 
   since(fromMs: number): readonly (Move & { readonly count: number })[] {

@@ -27,7 +27,9 @@ export interface NodeStatus {
 }
 
 export function nodeStatuses(
-  nodes: readonly NodeView[], { schedulers, stores }: SchedulingStatus, health: readonly StoreHealth[],
+  nodes: readonly NodeView[],
+  { schedulers, stores }: SchedulingStatus,
+  health: readonly StoreHealth[],
 ): readonly NodeStatus[] {
   const running = new Set(schedulers.filter(one => !one.isPaused).map(one => one.name))
   const statuses = new Map<number, StoreStatus>(stores.map(one => [one.storeId, one]))
@@ -39,12 +41,22 @@ export function nodeStatuses(
     // A store that has not reported to a new PD leader yet counts as up.
     const storesUp = storeIds.filter(id => ['up', 'unheard'].includes(statuses.get(id)?.liveness ?? '')).length
     return {
-      name: node.name, nodeIds: [...new Set(node.stores.map(store => labelOf(store.labels, nodeLabel)))].filter(Boolean),
-      state: node.stores.every(store => store.state === 'offline') ? 'removing'
-        : isInMaintenance(name => running.has(name), node) ? 'maintenance' : 'serving',
-      liveness: storesUp === storeIds.length ? 'up' : storesUp === 0 ? 'down' : 'degraded', storeIds, storesUp,
-      leaders: sum(statuses, 'leaders'), regions: sum(statuses, 'regions'), regionBytes: sum(statuses, 'regionBytes'),
-      requests: sum(statuses, 'requests'), capacityBytes: sum(spaces, 'capacityBytes'), availableBytes: sum(spaces, 'availableBytes'),
+      name: node.name,
+      nodeIds: [...new Set(node.stores.map(store => labelOf(store.labels, nodeLabel)))].filter(Boolean),
+      state: node.stores.every(store => store.state === 'offline')
+        ? 'removing'
+        : isInMaintenance(name => running.has(name), node)
+          ? 'maintenance'
+          : 'serving',
+      liveness: storesUp === storeIds.length ? 'up' : storesUp === 0 ? 'down' : 'degraded',
+      storeIds,
+      storesUp,
+      leaders: sum(statuses, 'leaders'),
+      regions: sum(statuses, 'regions'),
+      regionBytes: sum(statuses, 'regionBytes'),
+      requests: sum(statuses, 'requests'),
+      capacityBytes: sum(spaces, 'capacityBytes'),
+      availableBytes: sum(spaces, 'availableBytes'),
     }
   })
 }

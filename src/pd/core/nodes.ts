@@ -33,7 +33,9 @@ export class Nodes {
 
   /** @param hadThree  the cluster has had `safeNodesMin` nodes before */
   constructor(stores: Iterable<StoreMeta>, hadThree = false) {
-    const live = [...stores].filter(store => store.state !== 'tombstone').sort((left, right) => left.storeId - right.storeId)
+    const live = [...stores]
+      .filter(store => store.state !== 'tombstone')
+      .sort((left, right) => left.storeId - right.storeId)
     const groups = groupByNode(live)
     this.hasIds = hasNodeIds(live)
     this.inService = groups.filter(group => group.stores.some(store => store.state === 'up')).length
@@ -43,27 +45,37 @@ export class Nodes {
     const disks = new Map<string, StoreId[]>()
     for (const { storeId, labels } of live) {
       const disk = labelOf(labels, diskLabel)
-      if (disk !== '') disks.set(disk, [...disks.get(disk) ?? [], storeId])
+      if (disk !== '') disks.set(disk, [...(disks.get(disk) ?? []), storeId])
     }
     for (const ids of disks.values()) for (const id of ids.length > 1 ? ids : []) this.#onDisk.set(id, ids.length)
   }
 
-  of(store: StoreId): NodeView | undefined { return this.#byStore.get(store) }
+  of(store: StoreId): NodeView | undefined {
+    return this.#byStore.get(store)
+  }
 
   /** The stores that fail together with this one, including itself. */
-  storesWith(store: StoreId): readonly StoreId[] { return this.of(store)?.stores.map(one => one.storeId) ?? [store] }
+  storesWith(store: StoreId): readonly StoreId[] {
+    return this.of(store)?.stores.map(one => one.storeId) ?? [store]
+  }
 
   /** Adds to a store's report how many stores share its disk. */
   spaceOf(store: StoreId, reported: StoreSpace): StoreSpace {
     const storesOnDisk = this.#onDisk.get(store)
     const { capacityBytes, availableBytes, reserveBytes, isDiskFull } = reported
-    return storesOnDisk === undefined ? reported : { capacityBytes, availableBytes, reserveBytes, isDiskFull, storesOnDisk }
+    return storesOnDisk === undefined
+      ? reported
+      : { capacityBytes, availableBytes, reserveBytes, isDiskFull, storesOnDisk }
   }
 
   /** Finds a node by its name, or by the node id or `host` label of one of its stores. */
   named(name: string): NodeView | undefined {
-    const isNamed = ({ labels }: StoreMeta): boolean => name !== '' && [nodeLabel, 'host'].some(label => labelOf(labels, label) === name)
-    return this.all.find(node => node.name === name) ?? (this.hasIds ? this.all.find(node => node.stores.some(isNamed)) : undefined)
+    const isNamed = ({ labels }: StoreMeta): boolean =>
+      name !== '' && [nodeLabel, 'host'].some(label => labelOf(labels, label) === name)
+    return (
+      this.all.find(node => node.name === name) ??
+      (this.hasIds ? this.all.find(node => node.stores.some(isNamed)) : undefined)
+    )
   }
 
   /** A warning if the cluster has too few nodes to survive the loss of one. */
@@ -88,7 +100,11 @@ export const secondVoterText = (node: NodeView, other: StoreId): string =>
   `node ${node.name} has a voter of the region on store ${other} already, and a node takes only one`
 
 /** Rejects a membership change that would give a node a second voter of the region. @returns the reason, or undefined */
-export function secondVoterRefusal(nodeOf: NodeOf, before: readonly PeerRef[], after: readonly PeerRef[]): string | undefined {
+export function secondVoterRefusal(
+  nodeOf: NodeOf,
+  before: readonly PeerRef[],
+  after: readonly PeerRef[],
+): string | undefined {
   const votersOn = (peers: readonly PeerRef[], node: NodeView): readonly PeerRef[] =>
     peers.filter(peer => keepsVote(peer) && nodeOf(peer.storeId) === node)
   for (const { storeId } of after) {
@@ -107,5 +123,8 @@ export function secondVoterRefusal(nodeOf: NodeOf, before: readonly PeerRef[], a
 export function stepRefusal(nodeOf: NodeOf, step: Operator, peers: readonly PeerRef[]): string | undefined {
   if (step.kind !== 'promoteLearner' && step.kind !== 'changePeers') return undefined
   const changed: readonly PeerRef[] = step.kind === 'changePeers' ? step.peers : [{ ...step.peer, role: 'voter' }]
-  return secondVoterRefusal(nodeOf, peers, [...peers.filter(peer => changed.every(one => one.storeId !== peer.storeId)), ...changed])
+  return secondVoterRefusal(nodeOf, peers, [
+    ...peers.filter(peer => changed.every(one => one.storeId !== peer.storeId)),
+    ...changed,
+  ])
 }

@@ -5,19 +5,37 @@ import type { PendingOperator } from './operators.js'
 export const historyMax = 4_096
 
 /** An OperatorRecord with an absolute start time instead of an age. */
-export interface OperatorNote extends Omit<OperatorRecord, 'startedMsAgo' | 'tookMs'> { readonly startedAtMs: number }
+export interface OperatorNote extends Omit<OperatorRecord, 'startedMsAgo' | 'tookMs'> {
+  readonly startedAtMs: number
+}
 
 function stepText(step: Operator): string {
-  if (step.kind === 'splitRegion' && step.loadShares !== undefined) return `split by load into ${step.loadShares.length} parts`
+  if (step.kind === 'splitRegion' && step.loadShares !== undefined)
+    return `split by load into ${step.loadShares.length} parts`
   if (step.kind === 'splitRegion') return `split at ${step.keys.length} keys`
   if (step.kind === 'mergeRegion') return `merge into region ${step.target}`
-  if (step.kind === 'changePeers') return step.peers.map(({ storeId, role }) => `${role} on store ${storeId}`).join(' and ')
-  const verbs = { addLearner: 'add learner on', promoteLearner: 'promote on', removePeer: 'remove from', transferLeader: 'leader to' }
+  if (step.kind === 'changePeers')
+    return step.peers.map(({ storeId, role }) => `${role} on store ${storeId}`).join(' and ')
+  const verbs = {
+    addLearner: 'add learner on',
+    promoteLearner: 'promote on',
+    removePeer: 'remove from',
+    transferLeader: 'leader to',
+  }
   return `${verbs[step.kind]} store ${step.peer.storeId}`
 }
 
 export function noteOf(pending: PendingOperator, status: string, detail = ''): OperatorNote {
-  const { operator: { regionId }, name, source, by = source, reason, steps, at, startedAtMs } = pending
+  const {
+    operator: { regionId },
+    name,
+    source,
+    by = source,
+    reason,
+    steps,
+    at,
+    startedAtMs,
+  } = pending
   const stepsDone = status === 'done' ? steps.length : at
   return { regionId, name, by, reason, steps: steps.map(stepText), stepsDone, status, detail, startedAtMs }
 }
@@ -30,10 +48,16 @@ export function recordOf({ startedAtMs, ...rest }: OperatorNote, nowMs: number, 
 export class OperatorHistory {
   readonly #ended: { readonly note: OperatorNote; readonly atMs: number }[] = []
 
-  add(note: OperatorNote, atMs: number): void { if (this.#ended.push({ note, atMs }) > historyMax) this.#ended.shift() }
+  add(note: OperatorNote, atMs: number): void {
+    if (this.#ended.push({ note, atMs }) > historyMax) this.#ended.shift()
+  }
 
   /** Lists the matching finished operators, newest first. */
   list(isWanted: (note: OperatorNote) => boolean, nowMs: number, countMax = historyMax): readonly OperatorRecord[] {
-    return this.#ended.filter(({ note }) => isWanted(note)).slice(-countMax).map(({ note, atMs }) => recordOf(note, nowMs, atMs)).reverse()
+    return this.#ended
+      .filter(({ note }) => isWanted(note))
+      .slice(-countMax)
+      .map(({ note, atMs }) => recordOf(note, nowMs, atMs))
+      .reverse()
   }
 }

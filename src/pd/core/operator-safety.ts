@@ -29,7 +29,12 @@ const noPeer = (peer: PeerRef, views: readonly PeerView[], region = 'the region'
  * region's quorum needs force, and an invalid one is always rejected.
  */
 export function operatorRefusal(
-  asked: Operator, region: RegionRecord, stores: Stores, config: ReplicaConfig, idBound: number, isForced: boolean,
+  asked: Operator,
+  region: RegionRecord,
+  stores: Stores,
+  config: ReplicaConfig,
+  idBound: number,
+  isForced: boolean,
 ): ServerError | undefined {
   if (asked.kind === 'splitRegion') {
     return asked.keys.length === 0 && asked.loadShares !== undefined ? undefined : splitRefusal(asked.keys, region)
@@ -43,9 +48,12 @@ export function operatorRefusal(
   const subject = viewOf(asked.peer, views)
   if (subject === undefined) return noPeer(asked.peer, views, `region ${region.regionId}`)
   switch (asked.kind) {
-    case 'promoteLearner': return promotionRefusal(subject, views, isForced)
-    case 'transferLeader': return transferRefusal(subject, region)
-    case 'removePeer': return removalRefusal(subject, views, region, isForced)
+    case 'promoteLearner':
+      return promotionRefusal(subject, views, isForced)
+    case 'transferLeader':
+      return transferRefusal(subject, region)
+    case 'removePeer':
+      return removalRefusal(subject, views, region, isForced)
   }
 }
 
@@ -59,25 +67,38 @@ function splitRefusal(keys: readonly Uint8Array[], record: RegionRecord): Server
     const mistake = validateBoundary(key, true)
     if (mistake !== undefined) return invalid(`a split key is not a valid region boundary: ${mistake}`)
     if (!regionContains(region, key)) return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
-    if (compareBytes(key, before) <= 0) return invalid('split keys must ascend, and must not be the start of the region')
+    if (compareBytes(key, before) <= 0)
+      return invalid('split keys must ascend, and must not be the start of the region')
     before = key
   }
   return undefined
 }
 
 function addRefusal(
-  peer: PeerRef, region: RegionRecord, stores: Stores, config: ReplicaConfig, idBound: number,
+  peer: PeerRef,
+  region: RegionRecord,
+  stores: Stores,
+  config: ReplicaConfig,
+  idBound: number,
 ): ServerError | undefined {
   const { storeId, peerId } = peer
   const store = stores.get(storeId)
-  if (store === undefined) return invalid(noStoreText(storeId, [...stores.values()].map(one => one.meta)))
+  if (store === undefined)
+    return invalid(
+      noStoreText(
+        storeId,
+        [...stores.values()].map(one => one.meta),
+      ),
+    )
   if (store.meta.state !== 'up') return invalid(`store ${storeId} is ${store.meta.state}`)
   if (store.liveness !== 'up') return invalid(`store ${storeId} is ${store.liveness}: choose a store that is up`)
   const there = region.peers()
-  if (there.some(one => one.storeId === storeId)) return invalid(`store ${storeId} has a replica of region ${region.regionId} already`)
+  if (there.some(one => one.storeId === storeId))
+    return invalid(`store ${storeId} has a replica of region ${region.regionId} already`)
   if (there.some(one => one.peerId === peerId)) return invalid(`region ${region.regionId} has a peer ${peerId} already`)
   if (peerId > idBound) return invalid(`peer id ${peerId} was never allocated`)
-  if (isLowSpace(store.space, store.regions, config)) return invalid(`store ${storeId} is short of space: ${spaceText(store.space)}`)
+  if (isLowSpace(store.space, store.regions, config))
+    return invalid(`store ${storeId} is short of space: ${spaceText(store.space)}`)
   return undefined
 }
 
@@ -94,7 +115,10 @@ function promotionRefusal(subject: PeerView, views: readonly PeerView[], isForce
 
 /** The new voters must have a healthy majority on their own. Peer id 0 means a new peer, which is first added as a learner. */
 function jointRefusal(
-  wanted: readonly PeerRef[], views: readonly PeerView[], isForced: boolean, refusalOfNew: (peer: PeerRef) => ServerError | undefined,
+  wanted: readonly PeerRef[],
+  views: readonly PeerView[],
+  isForced: boolean,
+  refusalOfNew: (peer: PeerRef) => ServerError | undefined,
 ): ServerError | undefined {
   if (wanted.length === 0) return invalid('a membership change needs at least one peer')
   if (new Set(wanted.map(peer => peer.storeId)).size < wanted.length) return invalid('a store is named twice')
@@ -103,10 +127,17 @@ function jointRefusal(
   let added = 0
   for (const peer of wanted) {
     const subject = viewOf(peer, views)
-    if (peer.role !== 'voter' && peer.role !== 'learner') return invalid(`a peer must become voter or learner, not ${peer.role}`)
+    if (peer.role !== 'voter' && peer.role !== 'learner')
+      return invalid(`a peer must become voter or learner, not ${peer.role}`)
     if (subject === undefined && peer.peerId !== 0) return noPeer(peer, views)
-    const refusal = peer.role === 'voter' ? subject === undefined ? refusalOfNew(peer) : learnerRefusal(subject)
-      : subject !== undefined && next.delete(subject) ? undefined : invalid(`there is no voter on store ${peer.storeId}`)
+    const refusal =
+      peer.role === 'voter'
+        ? subject === undefined
+          ? refusalOfNew(peer)
+          : learnerRefusal(subject)
+        : subject !== undefined && next.delete(subject)
+          ? undefined
+          : invalid(`there is no voter on store ${peer.storeId}`)
     if (refusal !== undefined) return refusal
     if (subject === undefined) added++
     else if (peer.role === 'voter') next.add(subject)
@@ -134,7 +165,10 @@ function transferRefusal(subject: PeerView, region: RegionRecord): ServerError |
 }
 
 function removalRefusal(
-  subject: PeerView, views: readonly PeerView[], region: RegionRecord, isForced: boolean,
+  subject: PeerView,
+  views: readonly PeerView[],
+  region: RegionRecord,
+  isForced: boolean,
 ): ServerError | undefined {
   const { peer } = subject
   if (peer.peerId === region.leaderId) return invalid('the leader cannot be removed; transfer the leadership first')
@@ -143,9 +177,14 @@ function removalRefusal(
   const healthy = healthyOf(rest)
   if (rest.length === 0) return invalid(`it is the last copy of region ${region.regionId}`)
   if (isForced || healthy >= majorityOf(rest.length)) return undefined
-  const silent = rest.filter(view => !view.isHealthy || view.isPending).map(view => view.peer.storeId).join(', ')
-  return invalid(`region ${region.regionId} would lose its quorum: of the ${rest.length} voters left, ${healthy} would be healthy `
-    + `(unhealthy: store ${silent}); ${forceText}`)
+  const silent = rest
+    .filter(view => !view.isHealthy || view.isPending)
+    .map(view => view.peer.storeId)
+    .join(', ')
+  return invalid(
+    `region ${region.regionId} would lose its quorum: of the ${rest.length} voters left, ${healthy} would be healthy ` +
+      `(unhealthy: store ${silent}); ${forceText}`,
+  )
 }
 
 /** The effect of tombstoning a store on the regions that have a replica there. */
@@ -156,7 +195,10 @@ export interface TombstoneImpact {
 }
 
 export function tombstoneImpact(
-  storeId: StoreId, regions: Iterable<RegionRecord>, stores: Stores, config: ReplicaConfig,
+  storeId: StoreId,
+  regions: Iterable<RegionRecord>,
+  stores: Stores,
+  config: ReplicaConfig,
 ): TombstoneImpact {
   let count = 0
   const withoutQuorum: number[] = []
@@ -178,11 +220,14 @@ const someOf = (ids: readonly number[]): string =>
   `${ids.slice(0, idsShownMax).join(', ')}${ids.length > idsShownMax ? `, … ${ids.length} in all` : ''}`
 
 /** @returns a warning about what tombstoning the store would lose, or undefined if it has no replica */
-export function tombstoneWarning(storeId: StoreId, { regions, withoutQuorum, lastCopies }: TombstoneImpact): string | undefined {
+export function tombstoneWarning(
+  storeId: StoreId,
+  { regions, withoutQuorum, lastCopies }: TombstoneImpact,
+): string | undefined {
   if (regions === 0) return undefined
   const losses = [
-    ...withoutQuorum.length === 0 ? [] : [`regions ${someOf(withoutQuorum)} would lose their quorum`],
-    ...lastCopies.length === 0 ? [] : [`regions ${someOf(lastCopies)} would lose their last healthy copy`],
+    ...(withoutQuorum.length === 0 ? [] : [`regions ${someOf(withoutQuorum)} would lose their quorum`]),
+    ...(lastCopies.length === 0 ? [] : [`regions ${someOf(lastCopies)} would lose their last healthy copy`]),
   ]
   const cost = losses.length === 0 ? 'they would be under-replicated' : losses.join(', ')
   return `store ${storeId} holds replicas of ${regions} regions: ${cost}. PD tombstones it once they have moved; ${forceText}`

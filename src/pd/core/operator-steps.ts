@@ -27,7 +27,9 @@ export function replacePlan(asked: JointChange, added: readonly PeerRef[] = []):
   const { regionId, epoch, peers } = asked
   const place = { regionId, epoch, ...(asked.isForced === true && { isForced: true }) }
   const learn = added.map((peer): Operator => ({ kind: 'addLearner', ...place, peer: { ...peer, role: 'learner' } }))
-  const leave = peers.filter(peer => peer.role === 'learner').map((peer): Operator => ({ kind: 'removePeer', ...place, peer }))
+  const leave = peers
+    .filter(peer => peer.role === 'learner')
+    .map((peer): Operator => ({ kind: 'removePeer', ...place, peer }))
   const [first = asked, ...rest] = [...learn, asked, ...leave]
   return { name: leave.length > 0 ? 'replacePeers' : asked.kind, steps: [first, ...rest] }
 }
@@ -44,11 +46,14 @@ export function newPeersOf(asked: Operator): number {
 /** Builds the plan of a manual operator. @param firstId  the first of the `newPeersOf` ids allocated for it */
 export function manualPlan(asked: Operator, epoch: Epoch, firstId: number): OperatorPlan {
   let next = firstId
-  const named = (peer: PeerRef): PeerRef => isNew(peer) ? { ...peer, peerId: peerId(next++) } : peer
+  const named = (peer: PeerRef): PeerRef => (isNew(peer) ? { ...peer, peerId: peerId(next++) } : peer)
   if (asked.kind === 'addLearner') return planOf({ ...asked, epoch, peer: { ...named(asked.peer), role: 'learner' } })
   if (asked.kind !== 'changePeers') return planOf({ ...asked, epoch })
   const peers = asked.peers.map(named)
-  return replacePlan({ ...asked, epoch, peers }, peers.filter((_peer, at) => isNew(asked.peers[at]!)))
+  return replacePlan(
+    { ...asked, epoch, peers },
+    peers.filter((_peer, at) => isNew(asked.peers[at]!)),
+  )
 }
 
 /** The peers that a step makes voters. */
@@ -66,11 +71,15 @@ export function isDone(step: Operator, region: RegionRecord, isLast: boolean): b
   const peers = region.peers()
   const roleOf = (peer: PeerRef): string | undefined => peers.find(one => one.peerId === peer.peerId)?.role
   switch (step.kind) {
-    case 'addLearner': return roleOf(step.peer) !== undefined && (isLast || hasCaughtUp(step.peer, region))
-    case 'promoteLearner': return roleOf(step.peer) === 'voter'
-    case 'removePeer': return roleOf(step.peer) === undefined
+    case 'addLearner':
+      return roleOf(step.peer) !== undefined && (isLast || hasCaughtUp(step.peer, region))
+    case 'promoteLearner':
+      return roleOf(step.peer) === 'voter'
+    case 'removePeer':
+      return roleOf(step.peer) === undefined
     // A demoted peer may have been removed since.
-    case 'changePeers': return step.peers.every(wanted => (roleOf(wanted) ?? 'learner') === wanted.role)
+    case 'changePeers':
+      return step.peers.every(wanted => (roleOf(wanted) ?? 'learner') === wanted.role)
   }
 }
 
@@ -80,12 +89,16 @@ const hasCaughtUp = (peer: PeerRef, region: RegionRecord): boolean =>
 /** Whether the step has started and will finish by itself: a learner is catching up, or a joint configuration is about to end. */
 export function isBegun(step: Operator, region: RegionRecord): boolean {
   // Only PrepareMerge raises both versions by one. The region is frozen, and will be merged or rolled back.
-  if (step.kind === 'mergeRegion') return region.version === step.epoch.version + 1 && region.confVer === step.epoch.confVer + 1
+  if (step.kind === 'mergeRegion')
+    return region.version === step.epoch.version + 1 && region.confVer === step.epoch.confVer + 1
   const peers = region.peers()
   if (step.kind === 'addLearner') return peers.some(one => one.peerId === step.peer.peerId)
   if (step.kind !== 'changePeers' || !isJoint(peers)) return false
   return step.peers.every(wanted =>
-    peers.some(one => one.peerId === wanted.peerId && one.role === (wanted.role === 'voter' ? 'incomingVoter' : 'demotingVoter')))
+    peers.some(
+      one => one.peerId === wanted.peerId && one.role === (wanted.role === 'voter' ? 'incomingVoter' : 'demotingVoter'),
+    ),
+  )
 }
 
 /** Compares plans by their stores and roles, not peer ids, because a retried request gets new ids for its new peers. */
@@ -95,7 +108,8 @@ export function isSamePlan(left: OperatorPlan, right: OperatorPlan): boolean {
 
 function isSameStep(left: Operator, right: Operator): boolean {
   if (left.kind === 'mergeRegion' && right.kind === 'mergeRegion') return left.target === right.target
-  const isOfMembers = (step: Operator): step is MembersStep => step.kind !== 'splitRegion' && step.kind !== 'mergeRegion'
+  const isOfMembers = (step: Operator): step is MembersStep =>
+    step.kind !== 'splitRegion' && step.kind !== 'mergeRegion'
   if (!isOfMembers(left) || !isOfMembers(right) || left.kind !== right.kind) return false
   const textOf = (step: MembersStep): string =>
     ('peers' in step ? step.peers : [step.peer]).map(({ storeId, role }) => `${storeId} ${role}`).join()

@@ -48,21 +48,37 @@ export class Operators {
 
   constructor(readonly config: Pick<OperatorConfig, 'operatorTimeoutMs' | 'replicaScheduleLimit'>) {}
 
-  get size(): number { return this.#pending.size }
-  get checkerHasSlot(): boolean { return this.#bySource.checker < this.config.replicaScheduleLimit }
+  get size(): number {
+    return this.#pending.size
+  }
+  get checkerHasSlot(): boolean {
+    return this.#bySource.checker < this.config.replicaScheduleLimit
+  }
 
-  countOf(source: OperatorSource): number { return this.#bySource[source] }
+  countOf(source: OperatorSource): number {
+    return this.#bySource[source]
+  }
 
   /** Registers a listener for every end of an operator, whatever the outcome. It should release what the operator holds. */
-  onEnd(listener: EndListener): void { this.#listeners.push(listener) }
+  onEnd(listener: EndListener): void {
+    this.#listeners.push(listener)
+  }
 
-  of(regionId: RegionId): Operator | undefined { return this.#pending.get(regionId)?.operator }
-  pendingOf(regionId: RegionId): PendingOperator | undefined { return this.#pending.get(regionId) }
+  of(regionId: RegionId): Operator | undefined {
+    return this.#pending.get(regionId)?.operator
+  }
+  pendingOf(regionId: RegionId): PendingOperator | undefined {
+    return this.#pending.get(regionId)
+  }
 
-  all(): readonly PendingOperator[] { return [...this.#pending.values()] }
+  all(): readonly PendingOperator[] {
+    return [...this.#pending.values()]
+  }
 
   /** The counts of outcomes in this leadership, keyed by `name/outcome`. */
-  get outcomes(): ReadonlyMap<string, number> { return this.#outcomes }
+  get outcomes(): ReadonlyMap<string, number> {
+    return this.#outcomes
+  }
 
   count(name: string, outcome: OperatorOutcome): void {
     const key = `${name}/${outcome}`
@@ -71,9 +87,13 @@ export class Operators {
 
   /** Adds an operator, replacing any automatic one. @returns false if a different manual one is in progress */
   add(plan: OperatorPlan, source: OperatorSource, nowMs: number, reason = ''): boolean {
-    const { steps: [operator], name } = plan
+    const {
+      steps: [operator],
+      name,
+    } = plan
     const known = this.#pending.get(operator.regionId)
-    if (known !== undefined && known.source === 'manual' && nowMs < known.deadlineMs) return source === 'manual' && isSamePlan(known, plan)
+    if (known !== undefined && known.source === 'manual' && nowMs < known.deadlineMs)
+      return source === 'manual' && isSamePlan(known, plan)
     if (known !== undefined) this.#end(known, 'replaced')
     const deadlineMs = nowMs + this.config.operatorTimeoutMs
     this.#pending.set(operator.regionId, { ...plan, at: 0, operator, source, reason, startedAtMs: nowMs, deadlineMs })
@@ -101,7 +121,8 @@ export class Operators {
 
   /** Completes the merge operators whose source PD no longer knows, because a merged region sends no more heartbeats. */
   settleMerges(isKnown: (id: RegionId) => boolean): void {
-    for (const [id, pending] of this.#pending) if (pending.operator.kind === 'mergeRegion' && !isKnown(id)) this.#end(pending, 'done')
+    for (const [id, pending] of this.#pending)
+      if (pending.operator.kind === 'mergeRegion' && !isKnown(id)) this.#end(pending, 'done')
   }
 
   /** Ends timed-out operators, so that silent regions do not hold the checker's slots forever. @returns their regions */
@@ -124,7 +145,11 @@ export class Operators {
 }
 
 /** Advances an operator after a heartbeat: to its next step, to a later deadline if the step is under way, or to its end. */
-function advanced(pending: PendingOperator, region: RegionRecord, deadlineMs: number): PendingOperator | 'done' | 'void' {
+function advanced(
+  pending: PendingOperator,
+  region: RegionRecord,
+  deadlineMs: number,
+): PendingOperator | 'done' | 'void' {
   const { steps, operator } = pending
   const epoch = { confVer: region.confVer, version: region.version }
   if (isDone(operator, region, pending.at === steps.length - 1)) {

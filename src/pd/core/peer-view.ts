@@ -21,7 +21,9 @@ export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
  * @returns undefined if both have heard from the replica
  */
 export function silenceOf(
-  { peerId, storeId }: PeerRef, region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>,
+  { peerId, storeId }: PeerRef,
+  region: RegionRecord,
+  stores: ReadonlyMap<StoreId, StoreView>,
   config: { readonly storeDisconnectMs: number },
 ): string | undefined {
   const liveness = stores.get(storeId)?.liveness
@@ -33,17 +35,28 @@ export function silenceOf(
 
 /** @param isReporting  the region's leader has just sent a heartbeat */
 export function peerViewOf(
-  peer: PeerRef, region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: { readonly maxStoreDownMs: number },
+  peer: PeerRef,
+  region: RegionRecord,
+  stores: ReadonlyMap<StoreId, StoreView>,
+  config: { readonly maxStoreDownMs: number },
   isReporting: boolean,
 ): PeerView {
   const store = stores.get(peer.storeId)
   const downSeconds = region.down.find(entry => entry.peerId === peer.peerId)?.downSeconds ?? 0
   const downMs = downSeconds * 1000
   const isLeader = isReporting && peer.peerId === region.leaderId
-  const isLost = store === undefined || store.meta.state !== 'up'
-    || (!isLeader && (store.liveness === 'down' || downMs >= config.maxStoreDownMs))
+  const isLost =
+    store === undefined ||
+    store.meta.state !== 'up' ||
+    (!isLeader && (store.liveness === 'down' || downMs >= config.maxStoreDownMs))
   // The leader counts as alive if it has just sent a region heartbeat, whatever its store's heartbeat says.
   const isAlive = store !== undefined && store.meta.state !== 'tombstone' && store.liveness === 'up'
   const isHealthy = isLeader || (isAlive && (downMs === 0 || downSeconds === damagedDownSeconds))
-  return { peer, isLost, isHealthy, isPending: region.pending.includes(peer.peerId), isLeader: peer.peerId === region.leaderId }
+  return {
+    peer,
+    isLost,
+    isHealthy,
+    isPending: region.pending.includes(peer.peerId),
+    isLeader: peer.peerId === region.leaderId,
+  }
 }

@@ -42,8 +42,15 @@ type Stores = ReadonlyMap<StoreId, StoreView>
 
 /** Treats all replicas as healthy, so that one that is briefly silent keeps its place. */
 function caseOf(region: RegionRecord, stores: Stores, config: PlacementConfig): FitCase {
-  const peers = region.peers().map((peer): PeerView =>
-    ({ peer, isLost: false, isHealthy: true, isPending: false, isLeader: peer.peerId === region.leaderId }))
+  const peers = region.peers().map(
+    (peer): PeerView => ({
+      peer,
+      isLost: false,
+      isHealthy: true,
+      isPending: false,
+      isLeader: peer.peerId === region.leaderId,
+    }),
+  )
   const rules = rulesOf(config, peers.length).at(region.start)
   return { peers, rules, stores, config: spaceOf(config) }
 }
@@ -53,12 +60,21 @@ function caseOf(region: RegionRecord, stores: Stores, config: PlacementConfig): 
  * spread over locations at least as well. The caller checks the store's space and health.
  */
 export function moveRefusal(
-  region: RegionRecord, from: PeerRef, to: StoreView, stores: Stores, config: PlacementConfig,
+  region: RegionRecord,
+  from: PeerRef,
+  to: StoreView,
+  stores: Stores,
+  config: PlacementConfig,
 ): string | undefined {
   const { storeId, labels } = to.meta
-  if (region.peers().some(peer => peer.peerId !== from.peerId && peer.storeId === storeId)) return `store ${storeId} has a replica already`
+  if (region.peers().some(peer => peer.peerId !== from.peerId && peer.storeId === storeId))
+    return `store ${storeId} has a replica already`
   const peers = region.peers()
-  const refusal = secondVoterRefusal(nodesIn(stores), peers, peers.map(peer => peer.peerId === from.peerId ? { ...peer, storeId } : peer))
+  const refusal = secondVoterRefusal(
+    nodesIn(stores),
+    peers,
+    peers.map(peer => (peer.peerId === from.peerId ? { ...peer, storeId } : peer)),
+  )
   if (refusal !== undefined) return refusal
   const of = caseOf(region, stores, config)
   const moving = of.peers.find(view => view.peer.peerId === from.peerId)
@@ -75,19 +91,33 @@ export function moveRefusal(
     return `store ${storeId} shares its ${rule.isolationLevel} with another replica of rule ${ruleName(rule)}`
   }
   const moved: PeerView = { ...moving, peer: { ...from, storeId } }
-  const after: FitCase = { ...of, peers: of.peers.map(view => view === moving ? moved : view) }
-  return nearnessOf(moved, after) > nearnessOf(moving, of) ? `store ${storeId} is less isolated from the other replicas` : undefined
+  const after: FitCase = { ...of, peers: of.peers.map(view => (view === moving ? moved : view)) }
+  return nearnessOf(moved, after) > nearnessOf(moving, of)
+    ? `store ${storeId} is less isolated from the other replicas`
+    : undefined
 }
 
 /** Rejects merging neighbours with different placement rules, because they would only be split again. */
-export function borderRefusal(source: RegionRecord, target: RegionRecord, { rules }: Pick<PlacementConfig, 'rules'>): string | undefined {
+export function borderRefusal(
+  source: RegionRecord,
+  target: RegionRecord,
+  { rules }: Pick<PlacementConfig, 'rules'>,
+): string | undefined {
   const border = source.end !== '' && source.end === target.start ? target.start : source.start
-  return border === '' || rules?.at(border).start !== border ? undefined : `different placement rules apply to region ${target.regionId}`
+  return border === '' || rules?.at(border).start !== border
+    ? undefined
+    : `different placement rules apply to region ${target.regionId}`
 }
 
 /** Why a replica may not lead. With `stores` and `config`, also if the current leader fits the rules better. */
-export function leaderRefusal(region: RegionRecord, to: PeerRef, stores?: Stores, config?: PlacementConfig): string | undefined {
-  if (!region.peers().some(peer => peer.peerId === to.peerId && peer.role === 'voter')) return `peer ${to.peerId} is not a voter`
+export function leaderRefusal(
+  region: RegionRecord,
+  to: PeerRef,
+  stores?: Stores,
+  config?: PlacementConfig,
+): string | undefined {
+  if (!region.peers().some(peer => peer.peerId === to.peerId && peer.role === 'voter'))
+    return `peer ${to.peerId} is not a voter`
   if (stores === undefined || config === undefined) return undefined
   const state = stores.get(to.storeId)?.meta.state
   if (state !== 'up') return `store ${to.storeId} is ${state ?? 'not known'}`
@@ -96,41 +126,67 @@ export function leaderRefusal(region: RegionRecord, to: PeerRef, stores?: Stores
     const view = of.peers.find(({ peer }) => peer.peerId === id)
     return view === undefined ? Infinity : leaderPenalty(view, of)
   }
-  return penaltyOf(to.peerId) > penaltyOf(region.leaderId) ? `store ${to.storeId} should not lead: ${leaderText(of.rules)}` : undefined
+  return penaltyOf(to.peerId) > penaltyOf(region.leaderId)
+    ? `store ${to.storeId} should not lead: ${leaderText(of.rules)}`
+    : undefined
 }
 
 /**
  * How badly each replica's store fits the rules as the leader; 0 if it fits. PD and the stores both rank by it. A replica in a joint
  * change counts with its new role.
  */
-export function leaderPenalties(replicas: readonly PeerRef[], rules: KeyRules, stores: Stores): ReadonlyMap<StoreId, number> {
-  const peers = replicas.map((peer): PeerView =>
-    ({ peer: { ...peer, role: keepsVote(peer) ? 'voter' : 'learner' }, isLost: false, isHealthy: true, isPending: false, isLeader: false }))
-  return new Map(peers.map(view => [view.peer.storeId, leaderPenalty(view, { peers, rules, stores, config: { lowSpaceRatio: 1 } })]))
+export function leaderPenalties(
+  replicas: readonly PeerRef[],
+  rules: KeyRules,
+  stores: Stores,
+): ReadonlyMap<StoreId, number> {
+  const peers = replicas.map(
+    (peer): PeerView => ({
+      peer: { ...peer, role: keepsVote(peer) ? 'voter' : 'learner' },
+      isLost: false,
+      isHealthy: true,
+      isPending: false,
+      isLeader: false,
+    }),
+  )
+  return new Map(
+    peers.map(view => [view.peer.storeId, leaderPenalty(view, { peers, rules, stores, config: { lowSpaceRatio: 1 } })]),
+  )
 }
 
 /** How many location labels a store shares with the other replicas' stores, starting with the most general. */
 export function sharedLabels(
-  store: StoreView, peers: readonly PeerRef[], stores: Stores, { locationLabels }: Pick<PlacementConfig, 'locationLabels'>,
+  store: StoreView,
+  peers: readonly PeerRef[],
+  stores: Stores,
+  { locationLabels }: Pick<PlacementConfig, 'locationLabels'>,
   except: PeerId | 0 = 0,
 ): number {
   const near = (peer: PeerRef): number => sharedBy(store, stores.get(peer.storeId), locationLabels)
-  return peers.reduce((sum, peer) => peer.peerId === except ? sum : sum + near(peer), 0)
+  return peers.reduce((sum, peer) => (peer.peerId === except ? sum : sum + near(peer)), 0)
 }
 
 /** A region's violations of the placement rules, one sentence each. A peer in a joint change counts with its new role. */
 export function regionViolations(
-  region: RegionRecord, stores: Stores, config: PlacementConfig & { readonly maxStoreDownMs: number }, layout: PlacementRules,
+  region: RegionRecord,
+  stores: Stores,
+  config: PlacementConfig & { readonly maxStoreDownMs: number },
+  layout: PlacementRules,
 ): readonly string[] {
   if (layout.bordersIn(region.start, region.end, 1).length > 0) return ['different rules apply to a part of its keys']
   const next = { voter: 'voter', learner: 'learner', incomingVoter: 'voter', demotingVoter: 'learner' } as const
   const views = region.peers().map(peer => peerViewOf({ ...peer, role: next[peer.role] }, region, stores, config, true))
   const rules = layout.at(region.start)
-  return violationsOf({ peers: views.filter(view => !view.isLost), rules, stores, config: spaceOf(config) }, region.leaderId)
+  return violationsOf(
+    { peers: views.filter(view => !view.isLost), rules, stores, config: spaceOf(config) },
+    region.leaderId,
+  )
 }
 
 /** Describes where the rules want the leader. */
 export function leaderText({ rules }: KeyRules): string {
   const first = rules.find(rule => rule.role === 'leader') ?? rules.find(rule => rule.role === 'voter')
-  return first === undefined ? '' : `rule ${ruleName(first)} requires the leader at ${constraintsText(first.constraints) || 'any store'}`
+  return first === undefined
+    ? ''
+    : `rule ${ruleName(first)} requires the leader at ${constraintsText(first.constraints) || 'any store'}`
 }

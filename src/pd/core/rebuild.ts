@@ -30,7 +30,10 @@ const tsoMarginMs = 10_000
  * @param surveys  one per store, with all its pages joined
  * @param clock    the caller's wall time, and a generation above all that the stores have accepted
  */
-export function rebuildPd(surveys: readonly StoreSurvey[], clock: { readonly wallMs: number; readonly generation: number }): Rebuild {
+export function rebuildPd(
+  surveys: readonly StoreSurvey[],
+  clock: { readonly wallMs: number; readonly generation: number },
+): Rebuild {
   const doubts: string[] = []
   const newest = newestRegions(surveys, doubts)
   const tree = treeOf(newest.values(), doubts)
@@ -40,14 +43,20 @@ export function rebuildPd(surveys: readonly StoreSurvey[], clock: { readonly wal
   const [region] = [...newest.values()].sort((left, right) => left.regionId - right.regionId)
   const idMax = Math.max(...surveys.map(survey => survey.idMax))
   return {
-    regionCount: tree.size, doubts,
+    regionCount: tree.size,
+    doubts,
     parts: {
-      clusterId: surveys[0]!.clusterId, generation: clock.generation, idBound: idMax + idMargin,
+      clusterId: surveys[0]!.clusterId,
+      generation: clock.generation,
+      idBound: idMax + idMargin,
       tsoBoundMs: Math.ceil(Math.max(clock.wallMs, ...surveys.map(survey => survey.timestampMs))) + tsoMarginMs,
       safePoint: surveys.reduce((highest, survey) => laterTs(highest, survey.safePoint), tsZero),
-      bootstrap: region && { storeId: first.store.storeId, region }, stores: storesOf(surveys, newest.values(), doubts),
+      bootstrap: region && { storeId: first.store.storeId, region },
+      stores: storesOf(surveys, newest.values(), doubts),
       features: surveys.reduce((bits, survey) => bits | survey.features, 0n),
-      incarnations: new Map(surveys.filter(one => one.incarnation !== 0).map(one => [one.store.storeId, one.incarnation])),
+      incarnations: new Map(
+        surveys.filter(one => one.incarnation !== 0).map(one => [one.store.storeId, one.incarnation]),
+      ),
     },
   }
 }
@@ -70,8 +79,10 @@ function newestRegions(surveys: readonly StoreSurvey[], doubts: string[]): Map<R
   return new Map([...newest].map(([id, { region }]) => [id, region]))
 }
 
-const isSame = (left: Region, right: Region): boolean => sameRange(left, right) && left.peers.length === right.peers.length
-  && left.peers.every(peer => right.peers.some(other => other.peerId === peer.peerId && other.storeId === peer.storeId))
+const isSame = (left: Region, right: Region): boolean =>
+  sameRange(left, right) &&
+  left.peers.length === right.peers.length &&
+  left.peers.every(peer => right.peers.some(other => other.peerId === peer.peerId && other.storeId === peer.storeId))
 
 /** Builds the region tree, in which newer regions replace those that splits have superseded. */
 function treeOf(regions: Iterable<Region>, doubts: string[]): RegionTree {
@@ -79,18 +90,21 @@ function treeOf(regions: Iterable<Region>, doubts: string[]): RegionTree {
   for (const region of [...regions].sort((left, right) => left.epoch.version - right.epoch.version)) {
     const { version } = region.epoch
     const twin = tree.scan(region.startKey, region.endKey, Infinity).find(other => other.version === version)
-    if (twin !== undefined) doubts.push(`regions ${twin.regionId} and ${region.regionId} claim the same keys in one version, ${version}`)
+    if (twin !== undefined)
+      doubts.push(`regions ${twin.regionId} and ${region.regionId} claim the same keys in one version, ${version}`)
     tree.putRegion(region, region.peers[0]!.peerId)
   }
   return tree
 }
 
-const keyName = (text: string): string => text === '' ? 'the end' : `x'${toHex(keyBytes(text))}'`
+const keyName = (text: string): string => (text === '' ? 'the end' : `x'${toHex(keyBytes(text))}'`)
 
 function findHoles(tree: RegionTree, doubts: string[]): void {
   let next: string | undefined = ''
   const hole = (from: string, to: string): void => {
-    doubts.push(`no store has a region for the keys from ${from === '' ? 'the first' : keyName(from)} to ${keyName(to)}`)
+    doubts.push(
+      `no store has a region for the keys from ${from === '' ? 'the first' : keyName(from)} to ${keyName(to)}`,
+    )
   }
   tree.walk(region => {
     if (region.start !== next) hole(next ?? '', region.start)
@@ -101,13 +115,17 @@ function findHoles(tree: RegionTree, doubts: string[]): void {
 }
 
 function findLostQuorums(tree: RegionTree, surveys: readonly StoreSurvey[], doubts: string[]): void {
-  const present = new Set(surveys.flatMap(({ store, regions }) => regions.map(region => `${store.storeId}/${region.regionId}`)))
+  const present = new Set(
+    surveys.flatMap(({ store, regions }) => regions.map(region => `${store.storeId}/${region.regionId}`)),
+  )
   tree.walk(record => {
     const voters = record.peers().filter(peer => peer.role !== 'learner')
     const there = voters.filter(peer => present.has(`${peer.storeId}/${record.regionId}`))
     if (there.length * 2 <= voters.length) {
       const count = `${there.length} of ${voters.length}`
-      doubts.push(`region ${record.regionId} has ${count} replicas on reachable stores: it is unavailable until more return`)
+      doubts.push(
+        `region ${record.regionId} has ${count} replicas on reachable stores: it is unavailable until more return`,
+      )
     }
     return true
   })
@@ -120,10 +138,12 @@ function storesOf(surveys: readonly StoreSurvey[], regions: Iterable<Region>, do
     const before = found.get(known.storeId)
     // If any store knows it as offline, that is the administrator's latest decision.
     const state = before?.state === 'offline' ? 'offline' : known.state
-    if (before === undefined || known.startedAtWallMs >= before.startedAtWallMs) found.set(known.storeId, { ...known, state })
+    if (before === undefined || known.startedAtWallMs >= before.startedAtWallMs)
+      found.set(known.storeId, { ...known, state })
   }
   const answering = new Set(surveys.map(survey => survey.store.storeId))
-  for (const { store } of surveys) found.set(store.storeId, { ...store, state: found.get(store.storeId)?.state ?? 'up' })
+  for (const { store } of surveys)
+    found.set(store.storeId, { ...store, state: found.get(store.storeId)?.state ?? 'up' })
   for (const peer of [...regions].flatMap(region => region.peers)) {
     if (!found.has(peer.storeId)) found.set(peer.storeId, unknownStore(peer.storeId))
   }
@@ -134,5 +154,12 @@ function storesOf(surveys: readonly StoreSurvey[], regions: Iterable<Region>, do
   return [...found.values()].sort((left, right) => left.storeId - right.storeId)
 }
 
-const unknownStore = (id: number): StoreMeta =>
-  ({ storeId: storeId(id), address: '', statusAddress: '', labels: {}, version: '', state: 'up', startedAtWallMs: 0 })
+const unknownStore = (id: number): StoreMeta => ({
+  storeId: storeId(id),
+  address: '',
+  statusAddress: '',
+  labels: {},
+  version: '',
+  state: 'up',
+  startedAtWallMs: 0,
+})

@@ -31,8 +31,15 @@ export interface RegionVerdict {
 }
 
 const nothing = (): RegionCounts => ({
-  regions: 0, withoutLeader: 0, withMissingReplicas: 0, withPendingReplicas: 0, withDownReplicas: 0, withExtraReplicas: 0, learners: 0,
-  holes: 0, misplaced: 0,
+  regions: 0,
+  withoutLeader: 0,
+  withMissingReplicas: 0,
+  withPendingReplicas: 0,
+  withDownReplicas: 0,
+  withExtraReplicas: 0,
+  learners: 0,
+  holes: 0,
+  misplaced: 0,
 })
 
 /** The number of problems that are listed individually. The rest are only counted. */
@@ -57,18 +64,33 @@ export class RegionCensus {
   #after: string | undefined
   #expected = ''
 
-  get counts(): Readonly<RegionCounts> { return this.#counts }
-  get problems(): readonly HealthProblem[] { return this.#problems }
-  get problemCount(): number { return this.#problemCount }
-  get violations(): readonly HealthProblem[] { return this.#violations }
-  get countedAtMs(): number { return this.#countedAtMs }
+  get counts(): Readonly<RegionCounts> {
+    return this.#counts
+  }
+  get problems(): readonly HealthProblem[] {
+    return this.#problems
+  }
+  get problemCount(): number {
+    return this.#problemCount
+  }
+  get violations(): readonly HealthProblem[] {
+    return this.#violations
+  }
+  get countedAtMs(): number {
+    return this.#countedAtMs
+  }
 
   /** Whether a pass has begun and not finished. */
-  get isUnderWay(): boolean { return this.#after !== undefined }
+  get isUnderWay(): boolean {
+    return this.#after !== undefined
+  }
 
   /** @param isStarted  the cluster is bootstrapped, so that keys without a region are a hole */
   step(
-    tree: RegionTree, regionsMax: number, isStarted: boolean, classify: (region: RegionRecord) => RegionVerdict,
+    tree: RegionTree,
+    regionsMax: number,
+    isStarted: boolean,
+    classify: (region: RegionRecord) => RegionVerdict,
     nowMs: number,
   ): void {
     let left = regionsMax
@@ -115,18 +137,27 @@ export class RegionCensus {
     }
     if (voters > votersWanted) {
       counts.withExtraReplicas++
-      this.#problem('region-extra-replicas', regionId, `region ${regionId} has ${voters} replicas, ${votersWanted} are wanted`)
+      this.#problem(
+        'region-extra-replicas',
+        regionId,
+        `region ${regionId} has ${voters} replicas, ${votersWanted} are wanted`,
+      )
     }
     if (violations.length > 0) {
       counts.misplaced++
       const text = `region ${regionId}: ${violations.join('; ')}`
-      if (verdict.hasLeader && voters === votersWanted && verdict.downStores.length === 0) this.#problem('region-placement', regionId, text)
-      if (this.#misplaced.length < violationsMax) this.#misplaced.push({ kind: 'region-placement', subject: regionId, text })
+      if (verdict.hasLeader && voters === votersWanted && verdict.downStores.length === 0)
+        this.#problem('region-placement', regionId, text)
+      if (this.#misplaced.length < violationsMax)
+        this.#misplaced.push({ kind: 'region-placement', subject: regionId, text })
     }
     if (verdict.downStores.length > 0) {
       counts.withDownReplicas++
-      this.#problem('region-down-replicas', regionId,
-        `region ${regionId}: the replica on store ${verdict.downStores.join(', ')} does not respond`)
+      this.#problem(
+        'region-down-replicas',
+        regionId,
+        `region ${regionId}: the replica on store ${verdict.downStores.join(', ')} does not respond`,
+      )
     }
     if (verdict.isPending) {
       counts.withPendingReplicas++

@@ -32,13 +32,15 @@ export class RegionFeed {
   }
 
   note(record: RegionRecord, before: RegionRecord | undefined): void {
-    if (before === undefined || isNews(record, before)) this.#changed[this.#sequence++ % this.#limits.changesMax] = record.regionId
+    if (before === undefined || isNews(record, before))
+      this.#changed[this.#sequence++ % this.#limits.changesMax] = record.regionId
   }
 
   /** Returns recent changes first, then the next part of the full copy. An unknown position starts a new copy. */
   read(tree: RegionTree, asked: SyncPosition): Responses['SyncRegions'] {
     const { changesMax, pageRegionsMax, pageKeyBytesMax } = this.#limits
-    const isKnown = asked.term === this.#term && asked.sequence <= this.#sequence && this.#sequence - asked.sequence <= changesMax
+    const isKnown =
+      asked.term === this.#term && asked.sequence <= this.#sequence && this.#sequence - asked.sequence <= changesMax
     let { sequence, copyFrom } = isKnown ? asked : { sequence: this.#sequence, copyFrom: emptyBytes }
     const page: RegionRecord[] = []
     let bytes = 0
@@ -62,7 +64,8 @@ export class RegionFeed {
 /** Sizes are compared in steps of about a fifth, so that most heartbeats of a busy region do not count as changes. */
 const sizeStep = ({ approximateBytes }: RegionRecord): number => Math.floor(4 * Math.log2(1 + approximateBytes))
 
-const isNews = (now: RegionRecord, before: RegionRecord): boolean => !now.standsAs(before) || sizeStep(now) !== sizeStep(before)
+const isNews = (now: RegionRecord, before: RegionRecord): boolean =>
+  !now.standsAs(before) || sizeStep(now) !== sizeStep(before)
 
 /** Skips a region whose leader was never known. Load is omitted, because it would be stale by the time it was used. */
 function heartbeatOf(record: RegionRecord): readonly RegionBeat[] {
@@ -70,9 +73,20 @@ function heartbeatOf(record: RegionRecord): readonly RegionBeat[] {
   if (leader === undefined) return []
   const region = record.region()
   const downPeers = down.flatMap(({ peerId, downSeconds }) =>
-    region.peers.filter(peer => peer.peerId === peerId).map(peer => ({ peer, downSeconds })))
-  return [{
-    region, leader, term, approximateBytes, approximateKeys, pendingProgress, downPeers,
-    pendingPeers: region.peers.filter(peer => pending.includes(peer.peerId)), unknownOperator: false, requestsPerSecond: 0,
-  }]
+    region.peers.filter(peer => peer.peerId === peerId).map(peer => ({ peer, downSeconds })),
+  )
+  return [
+    {
+      region,
+      leader,
+      term,
+      approximateBytes,
+      approximateKeys,
+      pendingProgress,
+      downPeers,
+      pendingPeers: region.peers.filter(peer => pending.includes(peer.peerId)),
+      unknownOperator: false,
+      requestsPerSecond: 0,
+    },
+  ]
 }

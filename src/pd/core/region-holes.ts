@@ -1,7 +1,9 @@
 import { RegionIndex } from './region-index.js'
 import type { KeySpan } from './region-index.js'
 
-interface Versioned extends KeySpan { readonly version: number }
+interface Versioned extends KeySpan {
+  readonly version: number
+}
 
 /**
  * Tracks the holes of the region tree: ranges that had a region and now have none, each with its last epoch version. A key's version only
@@ -10,7 +12,9 @@ interface Versioned extends KeySpan { readonly version: number }
 export class RegionHoles {
   readonly #holes = new RegionIndex<Versioned>()
 
-  hasNewerThan(region: Versioned): boolean { return this.#holes.overlapping(region).some(hole => hole.version > region.version) }
+  hasNewerThan(region: Versioned): boolean {
+    return this.#holes.overlapping(region).some(hole => hole.version > region.version)
+  }
 
   /** Updates the holes when `region` enters the tree and `dropped` leave it. */
   replace(dropped: readonly Versioned[], region: KeySpan): void {

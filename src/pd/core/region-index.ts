@@ -24,7 +24,9 @@ export class RegionIndex<T extends KeySpan> {
   #leaves: T[][] = [[]]
   #size = 0
 
-  get size(): number { return this.#size }
+  get size(): number {
+    return this.#size
+  }
 
   /** The index of the leaf that holds, or would hold, `start`. */
   #leafOf(start: string): number {
@@ -65,7 +67,9 @@ export class RegionIndex<T extends KeySpan> {
     return rank > 0 ? leaf[rank - 1] : this.#leaves[at - 1]?.at(-1)
   }
 
-  last(): T | undefined { return this.#leaves[this.#leaves.length - 1]!.at(-1) }
+  last(): T | undefined {
+    return this.#leaves[this.#leaves.length - 1]!.at(-1)
+  }
 
   /** Visits the records that start after `start`, in ascending order, until `visit` returns false. */
   walkAfter(start: string, visit: (record: T) => boolean): void {

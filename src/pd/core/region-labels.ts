@@ -35,7 +35,8 @@ export const labelRuleKey = (id: string): Uint8Array => utf8(prefix + id)
 
 const hasTexts = (value: unknown, ...names: string[]): value is Record<string, unknown> =>
   isObject(value) && names.every(name => typeof value[name] === 'string')
-const isListOf = (value: unknown, isValid: (one: unknown) => boolean): boolean => Array.isArray(value) && value.every(isValid)
+const isListOf = (value: unknown, isValid: (one: unknown) => boolean): boolean =>
+  Array.isArray(value) && value.every(isValid)
 const isLabel = (label: unknown): boolean =>
   hasTexts(label, 'key', 'value') && (label['expiresAtMs'] === undefined || typeof label['expiresAtMs'] === 'number')
 
@@ -43,9 +44,13 @@ const isLabel = (label: unknown): boolean =>
 function ruleOf({ key, value }: KeyValue): LabelRule | undefined {
   const parsed = parseJson(new TextDecoder().decode(value))
   const rule = parsed.ok ? parsed.value : undefined
-  const isRule = hasTexts(rule, 'id') && typeof rule['index'] === 'number' && keyText(labelRuleKey(rule['id'] as string)) === keyText(key)
-    && isListOf(rule['labels'], isLabel) && isListOf(rule['ranges'], range => hasTexts(range, 'start', 'end'))
-  return isRule ? rule as unknown as LabelRule : undefined
+  const isRule =
+    hasTexts(rule, 'id') &&
+    typeof rule['index'] === 'number' &&
+    keyText(labelRuleKey(rule['id'] as string)) === keyText(key) &&
+    isListOf(rule['labels'], isLabel) &&
+    isListOf(rule['ranges'], range => hasTexts(range, 'start', 'end'))
+  return isRule ? (rule as unknown as LabelRule) : undefined
 }
 
 /** The value of one label key throughout the key space. */
@@ -55,10 +60,12 @@ class LabelValues {
   readonly #values: (string | undefined)[] = []
 
   constructor(rules: readonly LabelRule[], key: string) {
-    const spans = rules.toSorted((left, right) => right.index - left.index).flatMap(({ labels, ranges }) => {
-      const value = labels.find(label => label.key === key)?.value
-      return value === undefined ? [] : ranges.map(({ start, end }) => ({ start, end: end || afterAllKeys, value }))
-    })
+    const spans = rules
+      .toSorted((left, right) => right.index - left.index)
+      .flatMap(({ labels, ranges }) => {
+        const value = labels.find(label => label.key === key)?.value
+        return value === undefined ? [] : ranges.map(({ start, end }) => ({ start, end: end || afterAllKeys, value }))
+      })
     this.#borders = [...new Set(['', ...spans.flatMap(({ start, end }) => [start, end])])].sort()
     // Skips the segments that have a value, so that many overlapping rules do not take quadratic time.
     const next = Array.from({ length: this.#borders.length + 1 }, (_, at) => at)
@@ -86,7 +93,11 @@ class LabelValues {
   }
 
   isDeniedIn({ start, end }: Range): boolean {
-    for (let at = this.#segmentOf(start); at < this.#borders.length && this.#borders[at]! < (end || afterAllKeys); at++) {
+    for (
+      let at = this.#segmentOf(start);
+      at < this.#borders.length && this.#borders[at]! < (end || afterAllKeys);
+      at++
+    ) {
       if (this.#values[at] === 'deny') return true
     }
     return false
@@ -115,9 +126,13 @@ export class RegionLabels {
   }
 
   /** Indexed and sorted by id, without expired labels. */
-  get rules(): ReadonlyMap<string, LabelRule> { return this.#current.rules }
+  get rules(): ReadonlyMap<string, LabelRule> {
+    return this.#current.rules
+  }
   /** Rules that are still stored although all their labels have expired. */
-  get expiredIds(): readonly string[] { return this.#current.expiredIds }
+  get expiredIds(): readonly string[] {
+    return this.#current.expiredIds
+  }
 
   /** Regions are not split at the ends of a rule, so a rule holds for every region that it overlaps. */
   scheduleRefusal(region: Range): string | undefined {
@@ -125,7 +140,9 @@ export class RegionLabels {
   }
 
   mergeRefusal(region: Range): string | undefined {
-    return this.#current.merge.isDeniedIn(region) ? 'it has the region label merge_option=deny' : this.scheduleRefusal(region)
+    return this.#current.merge.isDeniedIn(region)
+      ? 'it has the region label merge_option=deny'
+      : this.scheduleRefusal(region)
   }
 
   get #current(): View {
@@ -144,12 +161,17 @@ export class RegionLabels {
 }
 
 function viewOf(stored: readonly (LabelRule | undefined)[], nowMs: number): View {
-  const all = stored.filter(rule => rule !== undefined)
+  const all = stored
+    .filter(rule => rule !== undefined)
     .map(rule => ({ ...rule, labels: rule.labels.filter(({ expiresAtMs = Infinity }) => expiresAtMs > nowMs) }))
   const live = all.filter(({ labels }) => labels.length > 0)
   return {
-    rules: new Map(live.map(rule => [rule.id, rule])), expiredIds: all.filter(({ labels }) => labels.length === 0).map(({ id }) => id),
-    untilMs: live.flatMap(({ labels }) => labels).reduce((first, { expiresAtMs = Infinity }) => Math.min(first, expiresAtMs), Infinity),
-    schedule: new LabelValues(live, 'schedule'), merge: new LabelValues(live, 'merge_option'),
+    rules: new Map(live.map(rule => [rule.id, rule])),
+    expiredIds: all.filter(({ labels }) => labels.length === 0).map(({ id }) => id),
+    untilMs: live
+      .flatMap(({ labels }) => labels)
+      .reduce((first, { expiresAtMs = Infinity }) => Math.min(first, expiresAtMs), Infinity),
+    schedule: new LabelValues(live, 'schedule'),
+    merge: new LabelValues(live, 'merge_option'),
   }
 }

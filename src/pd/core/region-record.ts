@@ -38,52 +38,113 @@ export class RegionRecord {
 
   static fromHeartbeat(heartbeat: RegionBeat, nowMs = 0): RegionRecord {
     const { region } = heartbeat
-    const down = heartbeat.downPeers.length === 0 ? nothingDown
-      : heartbeat.downPeers.map(entry => ({ peerId: entry.peer.peerId, downSeconds: entry.downSeconds }))
+    const down =
+      heartbeat.downPeers.length === 0
+        ? nothingDown
+        : heartbeat.downPeers.map(entry => ({ peerId: entry.peer.peerId, downSeconds: entry.downSeconds }))
     const pending = heartbeat.pendingPeers.length === 0 ? noPeers : heartbeat.pendingPeers.map(peer => peer.peerId)
-    return new RegionRecord(region.regionId, keyText(region.startKey), keyText(region.endKey), region.epoch.confVer,
-      region.epoch.version, packPeers(region), heartbeat.leader.peerId, heartbeat.term,
-      Math.round(heartbeat.approximateBytes), Math.round(heartbeat.approximateKeys), pending, down, heartbeat.pendingProgress,
-      Math.round(nowMs))
+    return new RegionRecord(
+      region.regionId,
+      keyText(region.startKey),
+      keyText(region.endKey),
+      region.epoch.confVer,
+      region.epoch.version,
+      packPeers(region),
+      heartbeat.leader.peerId,
+      heartbeat.term,
+      Math.round(heartbeat.approximateBytes),
+      Math.round(heartbeat.approximateKeys),
+      pending,
+      down,
+      heartbeat.pendingProgress,
+      Math.round(nowMs),
+    )
   }
 
   /** The record of a region whose leader has not reported yet. */
   static fromRegion(region: Region, leaderId: PeerId, nowMs = 0): RegionRecord {
-    return new RegionRecord(region.regionId, keyText(region.startKey), keyText(region.endKey), region.epoch.confVer,
-      region.epoch.version, packPeers(region), leaderId, 0, 0, 0, noPeers, nothingDown, 0, Math.round(nowMs))
+    return new RegionRecord(
+      region.regionId,
+      keyText(region.startKey),
+      keyText(region.endKey),
+      region.epoch.confVer,
+      region.epoch.version,
+      packPeers(region),
+      leaderId,
+      0,
+      0,
+      0,
+      noPeers,
+      nothingDown,
+      0,
+      Math.round(nowMs),
+    )
   }
 
   /** A copy with a new report time, for when a store's digest has confirmed the record. */
   confirmedAt(nowMs: number): RegionRecord {
-    return new RegionRecord(this.regionId, this.start, this.end, this.confVer, this.version, this.packedPeers, this.leaderId, this.term,
-      this.approximateBytes, this.approximateKeys, this.pending, this.down, this.pendingProgress, Math.round(nowMs))
+    return new RegionRecord(
+      this.regionId,
+      this.start,
+      this.end,
+      this.confVer,
+      this.version,
+      this.packedPeers,
+      this.leaderId,
+      this.term,
+      this.approximateBytes,
+      this.approximateKeys,
+      this.pending,
+      this.down,
+      this.pendingProgress,
+      Math.round(nowMs),
+    )
   }
 
   /** A copy with other peers, for planning several moves. */
-  withPeers(peers: readonly PeerRef[]): RegionRecord { return RegionRecord.fromRegion({ ...this.region(), peers }, this.leaderId) }
+  withPeers(peers: readonly PeerRef[]): RegionRecord {
+    return RegionRecord.fromRegion({ ...this.region(), peers }, this.leaderId)
+  }
 
   /** Whether both have the same epoch, leader and term, and equal numbers of pending and down replicas. */
   standsAs(other: RegionRecord): boolean {
-    return this.version === other.version && this.confVer === other.confVer && this.leaderId === other.leaderId && this.term === other.term
-      && this.pending.length === other.pending.length && this.down.length === other.down.length
+    return (
+      this.version === other.version &&
+      this.confVer === other.confVer &&
+      this.leaderId === other.leaderId &&
+      this.term === other.term &&
+      this.pending.length === other.pending.length &&
+      this.down.length === other.down.length
+    )
   }
 
-  peerOn(store: StoreId): PeerRef | undefined { return this.peers().find(peer => peer.storeId === store) }
+  peerOn(store: StoreId): PeerRef | undefined {
+    return this.peers().find(peer => peer.storeId === store)
+  }
 
-  get peerCount(): number { return this.packedPeers.length / idsPerPeer }
-  storeAt(index: number): StoreId { return this.packedPeers[index * idsPerPeer + 1] as StoreId }
-  peerIdAt(index: number): PeerId { return this.packedPeers[index * idsPerPeer] as PeerId }
+  get peerCount(): number {
+    return this.packedPeers.length / idsPerPeer
+  }
+  storeAt(index: number): StoreId {
+    return this.packedPeers[index * idsPerPeer + 1] as StoreId
+  }
+  peerIdAt(index: number): PeerId {
+    return this.packedPeers[index * idsPerPeer] as PeerId
+  }
   get hasLearner(): boolean {
     for (let at = 2; at < this.packedPeers.length; at += idsPerPeer) if (this.packedPeers[at] === 1) return true
     return false
   }
-  isLearnerAt(index: number): boolean { return this.packedPeers[index * idsPerPeer + 2] === 1 }
+  isLearnerAt(index: number): boolean {
+    return this.packedPeers[index * idsPerPeer + 2] === 1
+  }
 
   peers(): PeerRef[] {
     const peers: PeerRef[] = []
     for (let at = 0; at < this.packedPeers.length; at += idsPerPeer) {
       peers.push({
-        peerId: this.packedPeers[at] as PeerId, storeId: this.packedPeers[at + 1] as StoreId,
+        peerId: this.packedPeers[at] as PeerId,
+        storeId: this.packedPeers[at + 1] as StoreId,
         role: roles[this.packedPeers[at + 2]!]!,
       })
     }
@@ -102,12 +163,17 @@ export class RegionRecord {
   /** @returns a Region with owned bytes */
   region(): Region {
     return {
-      regionId: this.regionId, startKey: keyBytes(this.start), endKey: keyBytes(this.end),
-      epoch: { confVer: this.confVer, version: this.version }, peers: this.peers(),
+      regionId: this.regionId,
+      startKey: keyBytes(this.start),
+      endKey: keyBytes(this.end),
+      epoch: { confVer: this.confVer, version: this.version },
+      peers: this.peers(),
     }
   }
 
-  contains(key: string): boolean { return this.start <= key && (this.end === '' || key < this.end) }
+  contains(key: string): boolean {
+    return this.start <= key && (this.end === '' || key < this.end)
+  }
 }
 
 function packPeers(region: Region): readonly number[] {

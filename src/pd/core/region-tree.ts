@@ -38,10 +38,14 @@ export class RegionTree {
   /** Increases when a region changes in anything but its size. */
   changes = 0
 
-  get size(): number { return this.#byId.size }
+  get size(): number {
+    return this.#byId.size
+  }
 
   /** Applies a leader's heartbeat. `stale`: the tree has a newer epoch, or the same epoch with a higher Raft term. */
-  putHeartbeat(heartbeat: RegionBeat, nowMs = 0): PutResult { return this.putRecord(RegionRecord.fromHeartbeat(heartbeat, nowMs)) }
+  putHeartbeat(heartbeat: RegionBeat, nowMs = 0): PutResult {
+    return this.putRecord(RegionRecord.fromHeartbeat(heartbeat, nowMs))
+  }
 
   putRecord(record: RegionRecord): PutResult {
     const known = this.#byId.get(record.regionId)
@@ -114,7 +118,8 @@ export class RegionTree {
     for (let i = 0; i < record.peerCount; i++) {
       const store = record.storeAt(i)
       let counts = this.#counts.get(store)
-      if (counts === undefined) this.#counts.set(store, counts = { regions: 0, leaders: 0, digest: 0, knownAtMs: -Infinity })
+      if (counts === undefined)
+        this.#counts.set(store, (counts = { regions: 0, leaders: 0, digest: 0, knownAtMs: -Infinity }))
       counts.regions += by
       if (record.peerIdAt(i) !== record.leaderId) continue
       counts.leaders += by
@@ -136,15 +141,24 @@ export class RegionTree {
   /** When the record was last confirmed, by its leader's heartbeat or by its store's digest. */
   heardAtMs(record: RegionRecord): number {
     const store = record.leaderStore
-    return Math.max(record.heardAtMs, store === undefined ? -Infinity : this.#counts.get(store)?.knownAtMs ?? -Infinity)
+    return Math.max(
+      record.heardAtMs,
+      store === undefined ? -Infinity : (this.#counts.get(store)?.knownAtMs ?? -Infinity),
+    )
   }
 
   /** Whether a digest of the store has ever matched. */
-  isConfirmed(store: StoreId): boolean { return (this.#counts.get(store)?.knownAtMs ?? -Infinity) > -Infinity }
+  isConfirmed(store: StoreId): boolean {
+    return (this.#counts.get(store)?.knownAtMs ?? -Infinity) > -Infinity
+  }
 
-  countsOf(store: StoreId): StoreCounts { return this.#counts.get(store) ?? nothing }
+  countsOf(store: StoreId): StoreCounts {
+    return this.#counts.get(store) ?? nothing
+  }
 
-  byId(id: RegionId): RegionRecord | undefined { return this.#byId.get(id) }
+  byId(id: RegionId): RegionRecord | undefined {
+    return this.#byId.get(id)
+  }
 
   byKey(key: Uint8Array): RegionRecord | undefined {
     const text = keyText(key)
@@ -165,8 +179,10 @@ export class RegionTree {
 
   /** The adjacent regions, the left one first. There is none at a hole or at an end of the key space. */
   neighboursOf({ start, end }: RegionRecord): readonly RegionRecord[] {
-    return [start === '' ? undefined : this.previous(keyBytes(start)), end === '' ? undefined : this.byKey(keyBytes(end))]
-      .filter(region => region !== undefined)
+    return [
+      start === '' ? undefined : this.previous(keyBytes(start)),
+      end === '' ? undefined : this.byKey(keyBytes(end)),
+    ].filter(region => region !== undefined)
   }
 
   /** The regions that overlap [start, end), in ascending order. An empty end is unbounded. */
@@ -186,7 +202,9 @@ export class RegionTree {
   }
 
   /** Divides the regions of [start, end) into at most `runsMax` runs, for maps. The keys are texts, and start < end. */
-  sample(start: string, end: string, runsMax: number): RegionRun<RegionRecord>[] { return this.#byStart.sample(start, end, runsMax) }
+  sample(start: string, end: string, runsMax: number): RegionRun<RegionRecord>[] {
+    return this.#byStart.sample(start, end, runsMax)
+  }
 
   /** Whether every key belongs to a known region. Only then can PD conclude that a store has no replicas. */
   coversAllKeys(): boolean {
@@ -200,7 +218,9 @@ export class RegionTree {
     return isWhole && next === ''
   }
 
-  walk(visit: (record: RegionRecord) => boolean): void { this.#byStart.walk(visit) }
+  walk(visit: (record: RegionRecord) => boolean): void {
+    this.#byStart.walk(visit)
+  }
 
   /** Visits the regions that start after `start`, or all if it is undefined. For walks that proceed in steps. */
   walkAfter(start: string | undefined, visit: (record: RegionRecord) => boolean): void {

@@ -10,9 +10,19 @@ import type { StoreView } from './store-view.js'
 const rememberedMs = 2_500
 
 /** How many of the required voters lack a working replica. A replica on a store that is being drained still counts as working. */
-export function missingVoters(region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: ReplicaConfig): number {
-  const working = region.peers().filter(peer =>
-    votes(peer) && peerViewOf(peer, region, stores, config, true).isHealthy && !region.down.some(down => down.peerId === peer.peerId))
+export function missingVoters(
+  region: RegionRecord,
+  stores: ReadonlyMap<StoreId, StoreView>,
+  config: ReplicaConfig,
+): number {
+  const working = region
+    .peers()
+    .filter(
+      peer =>
+        votes(peer) &&
+        peerViewOf(peer, region, stores, config, true).isHealthy &&
+        !region.down.some(down => down.peerId === peer.peerId),
+    )
   return Math.max(0, rulesOf(config, region.peerCount).at(region.start).voters - working.length)
 }
 
@@ -23,7 +33,9 @@ export function missingVoters(region: RegionRecord, stores: ReadonlyMap<StoreId,
 export class RepairPriority {
   readonly #waitedAtMs = new Map<number, number>()
 
-  waits(missing: number, nowMs: number): void { this.#waitedAtMs.set(missing, nowMs) }
+  waits(missing: number, nowMs: number): void {
+    this.#waitedAtMs.set(missing, nowMs)
+  }
 
   refusal(missing: number, nowMs: number): string | undefined {
     for (const [other, atMs] of this.#waitedAtMs) {

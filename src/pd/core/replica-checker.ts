@@ -47,20 +47,31 @@ export interface CheckContext {
   readonly links?: Pick<StoreLiveness, 'instability' | 'compareTargets'>
 }
 
-export const emptyContext: CheckContext = { stuckMs: 0, joiningOn: () => 0, avoided: () => undefined, mayReplace: false }
+export const emptyContext: CheckContext = {
+  stuckMs: 0,
+  joiningOn: () => 0,
+  avoided: () => undefined,
+  mayReplace: false,
+}
 
 /** The next step that one region needs. `reason` is shown by `explain`. */
 export type ReplicaStep =
   | { readonly kind: 'addLearner'; readonly storeId: StoreId; readonly reason: string }
   | {
-    readonly kind: 'promoteLearner' | 'removePeer' | 'transferLeader' | 'demoteVoter'
-    readonly peer: PeerRef
-    readonly reason: string
-    /** The peer is removed because its store failed to build it. */
-    readonly isFailure?: true
-  }
+      readonly kind: 'promoteLearner' | 'removePeer' | 'transferLeader' | 'demoteVoter'
+      readonly peer: PeerRef
+      readonly reason: string
+      /** The peer is removed because its store failed to build it. */
+      readonly isFailure?: true
+    }
   /** Promotes the learner `by` and, in the same change, demotes `peer`, which is then removed unless it `stays`. */
-  | { readonly kind: 'replacePeer'; readonly peer: PeerRef; readonly by: PeerRef; readonly reason: string; readonly stays?: true }
+  | {
+      readonly kind: 'replacePeer'
+      readonly peer: PeerRef
+      readonly by: PeerRef
+      readonly reason: string
+      readonly stays?: true
+    }
   /** Different placement rules begin at each of these keys. */
   | { readonly kind: 'splitRegion'; readonly keys: readonly Uint8Array[]; readonly reason: string }
   /** isSaturated: the region needs a replica, but the chosen store is already receiving too many. */
@@ -90,7 +101,10 @@ interface Site extends FitCase {
  * a removal must leave a healthy majority. A silent store keeps its replicas for maxStoreDownMs, because moving data is expensive.
  */
 export function checkReplicas(
-  region: RegionRecord, stores: ReadonlyMap<StoreId, StoreView>, config: ReplicaConfig, around: CheckContext = emptyContext,
+  region: RegionRecord,
+  stores: ReadonlyMap<StoreId, StoreView>,
+  config: ReplicaConfig,
+  around: CheckContext = emptyContext,
 ): ReplicaStep {
   if (region.leaderId === 0) return none('no leader has reported')
   const views = region.peers().map(peer => peerViewOf(peer, region, stores, config, true))
@@ -99,31 +113,39 @@ export function checkReplicas(
   }
   const layout = rulesOf(config, views.length)
   const borders = layout.bordersIn(region.start, region.end, splitKeysMax)
-  if (borders.length > 0) return { kind: 'splitRegion', keys: borders.map(keyBytes), reason: 'different rules apply to a part of its keys' }
+  if (borders.length > 0)
+    return { kind: 'splitRegion', keys: borders.map(keyBytes), reason: 'different rules apply to a part of its keys' }
   const [peers, rules] = [views.filter(view => !view.isLost), layout.at(region.start)]
   const voters = views.filter(({ peer }) => peer.role === 'voter')
   const fit = fitRegion({ peers, rules, stores, config }, region.leaderId)
   const site: Site = { peers, rules, stores, config, region, views, voters, layout, around, fit }
-  const repair = isWhole(site) ? undefined
-    : leaveUseless(site) ?? abandonLearner(site) ?? finishLearner(site) ?? removeSurplus(site) ?? addMissing(site)
+  const repair = isWhole(site)
+    ? undefined
+    : (leaveUseless(site) ?? abandonLearner(site) ?? finishLearner(site) ?? removeSurplus(site) ?? addMissing(site))
   if (repair !== undefined && repair.kind !== 'none') return repair
   return moveLeader(site) ?? repair ?? spread(site) ?? none('all replicas are in place')
 }
 
 /** The common case, which needs no repair: only voters, and as many as each rule requires. */
-const isWhole = ({ views, voters, fit, rules }: Site): boolean => voters.length === views.length && views.every(view => !view.isLost)
-  && fit.spare.length === 0 && rules.learners === 0 && rules.voters === voters.length
+const isWhole = ({ views, voters, fit, rules }: Site): boolean =>
+  voters.length === views.length &&
+  views.every(view => !view.isLost) &&
+  fit.spare.length === 0 &&
+  rules.learners === 0 &&
+  rules.voters === voters.length
 
 const isLearner = ({ peer }: PeerView): boolean => peer.role === 'learner'
 /** The peers that are assigned to voter rules, or to learner rules. */
 const serving = ({ fit, rules }: Site, isVote: boolean): readonly PeerView[] =>
-  fit.served.flatMap((views, at) => isVoting(rules.rules[at]!) === isVote ? views : [])
+  fit.served.flatMap((views, at) => (isVoting(rules.rules[at]!) === isVote ? views : []))
 
 function leaveUseless({ views, voters, fit }: Site): ReplicaStep | undefined {
-  const mayBeNeeded = voters.some(view => !view.isHealthy && !view.isLost)
-    && voters.filter(view => view.isHealthy).length >= majorityOf(voters.length)
+  const mayBeNeeded =
+    voters.some(view => !view.isHealthy && !view.isLost) &&
+    voters.filter(view => view.isHealthy).length >= majorityOf(voters.length)
   for (const view of views.filter(isLearner)) {
-    if (view.isLost) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is on a store that is down or being removed' }
+    if (view.isLost)
+      return { kind: 'removePeer', peer: view.peer, reason: 'the learner is on a store that is down or being removed' }
     // Keep a caught-up learner while a voter is silent, because it may have to replace that voter.
     if (mayBeNeeded && view.isHealthy && !view.isPending) continue
     if (fit.spare.includes(view)) return { kind: 'removePeer', peer: view.peer, reason: 'the learner is not needed' }
@@ -133,7 +155,12 @@ function leaveUseless({ views, voters, fit }: Site): ReplicaStep | undefined {
 
 /** Transfers the leader away from a store that is being removed or that the rules disfavour, if a better voter exists. */
 function moveLeader(site: Site): ReplicaStep | undefined {
-  const { voters, peers, rules, around: { leadsNot, links } } = site
+  const {
+    voters,
+    peers,
+    rules,
+    around: { leadsNot, links },
+  } = site
   const leader = voters.find(view => view.isLeader)
   if (leader === undefined) return undefined
   const penalty = leader.isLost ? Infinity : leaderPenalty(leader, site, site.fit)
@@ -141,15 +168,19 @@ function moveLeader(site: Site): ReplicaStep | undefined {
   const from = leader.peer.storeId
   const isAble = ({ isLost, isHealthy, peer: { storeId } }: PeerView): boolean =>
     !isLost && isHealthy && leadsNot?.(storeId) === undefined && links?.instability(from, storeId) === undefined
-  const transferees = voters.filter(view => view !== leader && !view.isPending && isAble(view))
+  const transferees = voters
+    .filter(view => view !== leader && !view.isPending && isAble(view))
     .sort((left, right) => links?.compareTargets(from, left.peer.storeId, right.peer.storeId) ?? 0)
   const penalties = transferees.map(view => leaderPenalty(view, site))
   const least = Math.min(...penalties)
   const transferee = transferees[penalties.indexOf(least)]
   if (transferee === undefined || (!leader.isLost && least >= penalty)) return undefined
   // Keep the leader on an offline store until its replacement is promoted, if the rules prefer that replacement to every current voter.
-  if (leader.isLost && peers.some(view => isLearner(view) && isAble(view) && leaderPenalty(view, site) < least)) return undefined
-  const reason = leader.isLost ? 'the leader\'s store is offline' : `store ${leader.peer.storeId} should not lead: ${leaderText(rules)}`
+  if (leader.isLost && peers.some(view => isLearner(view) && isAble(view) && leaderPenalty(view, site) < least))
+    return undefined
+  const reason = leader.isLost
+    ? "the leader's store is offline"
+    : `store ${leader.peer.storeId} should not lead: ${leaderText(rules)}`
   return { kind: 'transferLeader', peer: transferee.peer, reason }
 }
 
@@ -159,22 +190,38 @@ function moveLeader(site: Site): ReplicaStep | undefined {
  */
 function abandonLearner(site: Site): ReplicaStep | undefined {
   const { region, stores, config, around } = site
-  const unfinished = [...serving(site, true), ...serving(site, false).filter(view => view.isPending && view.peer.storeId === around.newOn)]
+  const unfinished = [
+    ...serving(site, true),
+    ...serving(site, false).filter(view => view.isPending && view.peer.storeId === around.newOn),
+  ]
   for (const view of unfinished.filter(isLearner)) {
     const silence = silenceOf(view.peer, region, stores, config)
     if (silence === undefined) continue
-    const rest = { ...site, peers: site.peers.filter(other => other !== view), around: { ...around, joiningOn: () => 0 } }
+    const rest = {
+      ...site,
+      peers: site.peers.filter(other => other !== view),
+      around: { ...around, joiningOn: () => 0 },
+    }
     if (addMissing({ ...rest, fit: fitRegion(rest, region.leaderId) })?.kind === 'none') continue
     // Count it as a failure if the store is up and only the leader cannot reach it. Otherwise that store would be chosen again.
     const isFailure = stores.get(view.peer.storeId)?.liveness === 'up'
-    return { kind: 'removePeer', peer: view.peer, reason: `the new replica is abandoned: ${silence}`, ...(isFailure && { isFailure }) }
+    return {
+      kind: 'removePeer',
+      peer: view.peer,
+      reason: `the new replica is abandoned: ${silence}`,
+      ...(isFailure && { isFailure }),
+    }
   }
   return undefined
 }
 
 /** Continues with a learner that is to be promoted or is still catching up. No other replica is added until it is done. */
 function finishLearner(site: Site): ReplicaStep | undefined {
-  const { voters, rules, around: { stuckMs, mayReplace } } = site
+  const {
+    voters,
+    rules,
+    around: { stuckMs, mayReplace },
+  } = site
   const joining = serving(site, true).find(isLearner)
   const learner = joining ?? serving(site, false).find(view => isLearner(view) && view.isPending && view.isHealthy)
   if (learner === undefined) return undefined
@@ -192,14 +239,17 @@ function finishLearner(site: Site): ReplicaStep | undefined {
   if (!learner.isHealthy) return none('the learner does not respond')
   // If the learner's node already has a voter, that voter must be demoted in the same change.
   const rivals = rivalsOf(peer.storeId, voters, site.stores)
-  const candidates = superfluous(site).filter(view => rivals.length === 0 ? voters.length >= rules.voters : rivals.includes(view))
+  const candidates = superfluous(site).filter(view =>
+    rivals.length === 0 ? voters.length >= rules.voters : rivals.includes(view),
+  )
   const leaving = mayReplace ? replaceable(learner, candidates, site) : undefined
   if (leaving !== undefined) {
     const reason = `the learner has caught up and replaces the replica on store ${leaving.peer.storeId}`
     const stays = serving(site, false).includes(leaving)
     return { kind: 'replacePeer', peer: leaving.peer, by: peer, reason, ...(stays && { stays: true }) }
   }
-  if (rivals.length > 0) return none(`the learner cannot replace the voter of its node, on store ${rivals[0]!.peer.storeId}, yet`)
+  if (rivals.length > 0)
+    return none(`the learner cannot replace the voter of its node, on store ${rivals[0]!.peer.storeId}, yet`)
   const healthy = voters.filter(view => view.isHealthy).length + 1
   if (healthy < majorityOf(voters.length + 1)) return none('a promotion would leave no healthy majority')
   return { kind: 'promoteLearner', peer, reason: 'the learner has caught up' }
@@ -211,9 +261,14 @@ function finishLearner(site: Site): ReplicaStep | undefined {
  */
 function superfluous(site: Site): readonly PeerView[] {
   const { voters, fit } = site
-  const lost = voters.filter(view => view.isLost)
+  const lost = voters
+    .filter(view => view.isLost)
     .sort((left, right) => Number(left.isHealthy) - Number(right.isHealthy) || right.peer.peerId - left.peer.peerId)
-  const all = [...lost, ...fit.spare.filter(view => !isLearner(view)), ...serving(site, false).filter(view => !isLearner(view))]
+  const all = [
+    ...lost,
+    ...fit.spare.filter(view => !isLearner(view)),
+    ...serving(site, false).filter(view => !isLearner(view)),
+  ]
   return [...all.filter(view => !view.isLeader), ...all.filter(view => view.isLeader)]
 }
 
@@ -241,8 +296,13 @@ function removeSurplus(site: Site): ReplicaStep | undefined {
   if (view === undefined) return none('a removal would leave no healthy majority')
   const { peer } = view
   const isToLearn = serving(site, false).includes(view)
-  if (isToLearn && around.mayReplace) return { kind: 'demoteVoter', peer, reason: 'the rules require a learner here, not a voter' }
-  const reason = view.isLost ? 'replaced' : isToLearn ? 'it will be recreated as a learner' : 'more replicas than wanted'
+  if (isToLearn && around.mayReplace)
+    return { kind: 'demoteVoter', peer, reason: 'the rules require a learner here, not a voter' }
+  const reason = view.isLost
+    ? 'replaced'
+    : isToLearn
+      ? 'it will be recreated as a learner'
+      : 'more replicas than wanted'
   return { kind: 'removePeer', peer, reason }
 }
 
@@ -250,16 +310,27 @@ const secondsText = (ms: number): string => `${Math.round(ms / 1_000)} s`
 
 /** Adds a missing replica, voters first. A rule that cannot be satisfied now does not block the others. */
 function addMissing(site: Site): ReplicaStep | undefined {
-  const { rules: { rules }, fit, voters } = site
-  const missing = rules.map((rule, at) => ({ rule, at, lacks: rule.count - fit.served[at]!.length })).filter(({ lacks }) => lacks > 0)
+  const {
+    rules: { rules },
+    fit,
+    voters,
+  } = site
+  const missing = rules
+    .map((rule, at) => ({ rule, at, lacks: rule.count - fit.served[at]!.length }))
+    .filter(({ lacks }) => lacks > 0)
   const isBusy = serving(site, false).some(view => isLearner(view) && view.isPending && view.isHealthy)
   let obstacle: string | undefined
-  for (const { rule, at } of [...missing.filter(one => isVoting(one.rule)), ...missing.filter(one => !isVoting(one.rule))]) {
+  for (const { rule, at } of [
+    ...missing.filter(one => isVoting(one.rule)),
+    ...missing.filter(one => !isVoting(one.rule)),
+  ]) {
     const target = isBusy && !isVoting(rule) ? 'the learner is catching up' : storeFor(at, site, new Set([at]))
     if (typeof target !== 'string') {
       const has = fit.served[at]!.length
-      const reason = rules.length === 1 ? `${has} of ${rule.count} replicas are healthy`
-        : `rule ${ruleName(rule)} has ${has} of ${rule.count} ${rule.role}${rule.count === 1 ? '' : 's'}`
+      const reason =
+        rules.length === 1
+          ? `${has} of ${rule.count} replicas are healthy`
+          : `rule ${ruleName(rule)} has ${has} of ${rule.count} ${rule.role}${rule.count === 1 ? '' : 's'}`
       return { kind: 'addLearner', storeId: target.meta.storeId, reason }
     }
     obstacle ??= target
@@ -268,7 +339,9 @@ function addMissing(site: Site): ReplicaStep | undefined {
   }
   if (obstacle === undefined) return undefined
   const unsaturated: Site = { ...site, around: { ...site.around, joiningOn: () => 0 } }
-  const isSaturated = missing.some(({ rule, at }) => isVoting(rule) && typeof storeFor(at, unsaturated, new Set([at])) !== 'string')
+  const isSaturated = missing.some(
+    ({ rule, at }) => isVoting(rule) && typeof storeFor(at, unsaturated, new Set([at])) !== 'string',
+  )
   return { kind: 'none', reason: obstacle, ...(isSaturated && { isSaturated }) }
 }
 
@@ -283,7 +356,11 @@ function replaceInPlace({ region, voters, stores }: Site): ReplicaStep | undefin
   })
   const rest = voters.filter(view => view !== lost)
   if (lost === undefined || rest.filter(view => view.isHealthy).length < majorityOf(rest.length)) return undefined
-  return { kind: 'removePeer', peer: lost.peer, reason: `the replica on store ${lost.peer.storeId} is lost, and will be recreated there` }
+  return {
+    kind: 'removePeer',
+    peer: lost.peer,
+    reason: `the replica on store ${lost.peer.storeId} is lost, and will be recreated there`,
+  }
 }
 
 /**
@@ -291,12 +368,17 @@ function replaceInPlace({ region, voters, stores }: Site): ReplicaStep | undefin
  * of those may be reassigned to this rule, and its old rule gets the new replica.
  */
 function storeFor(at: number, site: Site, seen: Set<number>): StoreView | string {
-  const { fit, rules: { rules }, stores } = site
+  const {
+    fit,
+    rules: { rules },
+    stores,
+  } = site
   const rule = rules[at]!
   const own = bestStore(rule, site, [...serving(site, true), ...serving(site, false)], fit.served[at]!)
   if (typeof own !== 'string') return own
   const mayServe = (view: PeerView): boolean =>
-    serves(view, rule, stores) && (!isVoting(rule) || rivalsOf(view.peer.storeId, serving(site, true), stores).length === 0)
+    serves(view, rule, stores) &&
+    (!isVoting(rule) || rivalsOf(view.peer.storeId, serving(site, true), stores).length === 0)
   for (const [other, views] of fit.served.entries()) {
     if (seen.has(other) || !views.some(mayServe)) continue
     seen.add(other)
@@ -312,7 +394,12 @@ function storeFor(at: number, site: Site, seen: Set<number>): StoreView | string
  * @param ofRule  those of them that serve the same rule
  * @returns the store, or the reason why there is none
  */
-function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], ofRule: readonly PeerView[]): StoreView | string {
+function bestStore(
+  rule: PlacementRule,
+  site: Site,
+  kept: readonly PeerView[],
+  ofRule: readonly PeerView[],
+): StoreView | string {
   const { region, stores, config, around, rules, views } = site
   let best: StoreView | undefined
   let bestScore: readonly number[] = []
@@ -323,7 +410,8 @@ function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], o
   const apart = rule.isolationLevel === '' ? [] : ofRule.map(view => labelsOf(view, stores))
   for (const store of stores.values()) {
     const { storeId, labels } = store.meta
-    if (store.meta.state !== 'up' || store.liveness !== 'up' || views.some(({ peer }) => peer.storeId === storeId)) continue
+    if (store.meta.state !== 'up' || store.liveness !== 'up' || views.some(({ peer }) => peer.storeId === storeId))
+      continue
     if (!matches(labels, rule.constraints) || apart.some(other => isTogether(labels, other, rule))) continue
     if (rivalsOf(storeId, voting, stores).length > 0) {
       isNodeTaken = true
@@ -342,21 +430,28 @@ function bestStore(rule: PlacementRule, site: Site, kept: readonly PeerView[], o
   if (best === undefined) return refusal ?? noStoreText(rule, isNodeTaken)
   const joining = around.joiningOn(best.meta.storeId)
   // Wait for the best store, because a replica on a worse one would only be moved again.
-  return joining >= config.maxPendingPeers ? `store ${best.meta.storeId} is already receiving ${joining} other replicas` : best
+  return joining >= config.maxPendingPeers
+    ? `store ${best.meta.storeId} is already receiving ${joining} other replicas`
+    : best
 }
 
 /** @param isNodeTaken  a store was passed over because its node has a voter */
 function noStoreText(rule: PlacementRule, isNodeTaken: boolean): string {
   const allowed = [
-    ...rule.constraints.length === 0 ? [] : [`with ${constraintsText(rule.constraints)}`],
-    ...rule.isolationLevel === '' ? [] : [`in another ${rule.isolationLevel}`],
+    ...(rule.constraints.length === 0 ? [] : [`with ${constraintsText(rule.constraints)}`]),
+    ...(rule.isolationLevel === '' ? [] : [`in another ${rule.isolationLevel}`]),
   ]
   const where = allowed.length === 0 ? '' : ` ${allowed.join(', ')}`
   return `no healthy store${where} is ${isNodeTaken ? 'on a node without a voter: add a node' : 'without a replica'}`
 }
 
 /** The reason why a healthy store cannot take a replica of this region now. */
-function storeRefusal(store: StoreView, region: RegionRecord, config: ReplicaConfig, around: CheckContext): string | undefined {
+function storeRefusal(
+  store: StoreView,
+  region: RegionRecord,
+  config: ReplicaConfig,
+  around: CheckContext,
+): string | undefined {
   const { storeId } = store.meta
   if (store.isBusy) return `store ${storeId} is busy`
   if (isLowSpace(store.space, store.regions, config) || !hasSpaceFor(store.space, region.approximateBytes)) {
@@ -380,10 +475,29 @@ function spread(site: Site): ReplicaStep | undefined {
       if (near === 0) continue
       const taken = views.flatMap(({ peer }) => stores.get(peer.storeId) ?? [])
       const others = peers.filter(other => other !== view)
-      if (layout.places(rules, at, stores).leastShared(others.map(other => labelsOf(other, stores)), taken) >= near) continue
-      const target = bestStore(rules.rules[at]!, site, others, served.filter(other => other !== view))
+      if (
+        layout.places(rules, at, stores).leastShared(
+          others.map(other => labelsOf(other, stores)),
+          taken,
+        ) >= near
+      )
+        continue
+      const target = bestStore(
+        rules.rules[at]!,
+        site,
+        others,
+        served.filter(other => other !== view),
+      )
       if (typeof target === 'string') continue
-      if (sharedLabels(target, others.map(({ peer }) => peer), stores, rules) >= near) continue
+      if (
+        sharedLabels(
+          target,
+          others.map(({ peer }) => peer),
+          stores,
+          rules,
+        ) >= near
+      )
+        continue
       const reason = `store ${target.meta.storeId} is better isolated from the other replicas than store ${view.peer.storeId}`
       return { kind: 'addLearner', storeId: target.meta.storeId, reason }
     }

@@ -25,7 +25,9 @@ export class SafePointDelay {
     this.#sinceMs = nowMs
   }
 
-  polled(nowMs: number): void { this.#polledAtMs = nowMs }
+  polled(nowMs: number): void {
+    this.#polledAtMs = nowMs
+  }
 
   /** @returns the safe point to send to stores. It may be below one that they know, in which case they keep the higher. */
   enforced(published: Ts, nowMs: number): Ts {
@@ -36,7 +38,8 @@ export class SafePointDelay {
     }
     const isPolled = nowMs - this.#polledAtMs < publishMs
     if (!isPolled && published === this.#inherited && nowMs - this.#sinceMs < firstPollMs) return this.#enforced
-    while (this.#queue.length > 0 && (!isPolled || nowMs - this.#queue[0]!.slotEndMs >= publishMs)) this.#enforced = this.#queue.shift()!.ts
+    while (this.#queue.length > 0 && (!isPolled || nowMs - this.#queue[0]!.slotEndMs >= publishMs))
+      this.#enforced = this.#queue.shift()!.ts
     return this.#enforced
   }
 }

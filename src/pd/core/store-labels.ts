@@ -26,10 +26,13 @@ export function validateLabels(changes: Labels, before: Labels): string | undefi
   if (entries.length === 0) return 'there is no label to set'
   const count = Math.max(entries.length, Object.keys(changedLabels(before, changes)).length)
   if (count > labelsMax) return `${count} labels are too many: at most ${labelsMax}`
-  if (entries.some(([name]) => isOwnLabel(name))) return 'labels that begin with karst- are set by the store: choose another name'
+  if (entries.some(([name]) => isOwnLabel(name)))
+    return 'labels that begin with karst- are set by the store: choose another name'
   const wrong = entries.find(([name, value]) => !isText(name) || (value !== '' && !isText(value)))
-  return wrong === undefined ? undefined : `${shown(wrong[0])}=${shown(wrong[1])} is not a valid label: names and values use `
-    + `letters, digits and _ . / -, up to ${ruleLimits.textLengthMax} characters`
+  return wrong === undefined
+    ? undefined
+    : `${shown(wrong[0])}=${shown(wrong[1])} is not a valid label: names and values use ` +
+        `letters, digits and _ . / -, up to ${ruleLimits.textLengthMax} characters`
 }
 
 /** With `strictly-match-label`, a store must have every location label and no other. */
@@ -37,10 +40,13 @@ export function validateStrictLabels(labels: Labels, locationLabels: readonly st
   const missing = locationLabels.filter(name => labelOf(labels, name) === '')
   // `karst node` always sets the `host` label, so it is allowed even if it is not a location label.
   const isOfNode = (name: string): boolean => name === 'host' && labelOf(labels, nodeLabel) !== ''
-  const unknown = Object.keys(labels).filter(name => isLocation(name) && !isOfNode(name) && !locationLabels.includes(name))
+  const unknown = Object.keys(labels).filter(
+    name => isLocation(name) && !isOfNode(name) && !locationLabels.includes(name),
+  )
   if (missing.length + unknown.length === 0) return undefined
   const what = [
-    ...missing.length === 0 ? [] : [`it lacks ${missing.join(', ')}`], ...unknown.length === 0 ? [] : [`it has ${unknown.join(', ')}`],
+    ...(missing.length === 0 ? [] : [`it lacks ${missing.join(', ')}`]),
+    ...(unknown.length === 0 ? [] : [`it has ${unknown.join(', ')}`]),
   ]
   return `strictly-match-label requires a store to have exactly the labels ${locationLabels.join(', ') || '(none)'}: ${what.join(' and ')}`
 }
@@ -62,7 +68,9 @@ export class StoreLabels {
   /** The labels that each store last registered with. Kept only if a run-time change differs from them. */
   readonly #own = new Map<StoreId, Labels>()
 
-  get isEmpty(): boolean { return this.#own.size === 0 }
+  get isEmpty(): boolean {
+    return this.#own.size === 0
+  }
 
   /** @returns the store with the changes applied */
   changed(store: StoreMeta, changes: Labels): StoreMeta {
@@ -78,12 +86,16 @@ export class StoreLabels {
     const own = this.#own.get(store.storeId)
     if (own === undefined || known === undefined) return store
     const names = [...Object.keys(own), ...Object.keys(store.labels)]
-    const news = names.filter(name => labelOf(own, name) !== labelOf(store.labels, name)).map(name => [name, labelOf(store.labels, name)])
+    const news = names
+      .filter(name => labelOf(own, name) !== labelOf(store.labels, name))
+      .map(name => [name, labelOf(store.labels, name)])
     this.#own.set(store.storeId, store.labels)
     return this.changed({ ...store, labels: known }, Object.fromEntries(news) as Labels)
   }
 
-  forget(id: StoreId): void { this.#own.delete(id) }
+  forget(id: StoreId): void {
+    this.#own.delete(id)
+  }
 
   write(writer: ByteWriter): void {
     const sorted = [...this.#own].sort(([left], [right]) => left - right)

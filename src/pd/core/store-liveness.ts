@@ -38,19 +38,31 @@ interface Heard {
 export class StoreLiveness {
   readonly #heard = new Map<StoreId, Heard>()
 
-  constructor(readonly config: LivenessConfig, readonly sinceMs: number) {}
+  constructor(
+    readonly config: LivenessConfig,
+    readonly sinceMs: number,
+  ) {}
 
   /** @param wallMs  PD's wall clock, to measure the store's clock offset */
   heard(stats: StoreStats, nowMs: number, wallMs = 0): void {
     const aheadMs = stats.wallMs === 0 || wallMs === 0 ? 0 : stats.wallMs - wallMs
     const before = this.#heard.get(stats.storeId)?.aheadMs ?? []
     const intervalMs = this.silentMs(stats.storeId, nowMs)
-    this.#heard.set(stats.storeId, { atMs: nowMs, intervalMs, stats, aheadMs: [...before, aheadMs].slice(-clockSamples) })
+    this.#heard.set(stats.storeId, {
+      atMs: nowMs,
+      intervalMs,
+      stats,
+      aheadMs: [...before, aheadMs].slice(-clockSamples),
+    })
   }
 
-  forget(storeId: StoreId): void { this.#heard.delete(storeId) }
+  forget(storeId: StoreId): void {
+    this.#heard.delete(storeId)
+  }
 
-  statsOf(storeId: StoreId): StoreStats | undefined { return this.#heard.get(storeId)?.stats }
+  statsOf(storeId: StoreId): StoreStats | undefined {
+    return this.#heard.get(storeId)?.stats
+  }
 
   /** Why no leader should move between these stores yet. Only the source can tell: PD may be on either side of a partition. */
   instability(from: StoreId | undefined, to: StoreId): string | undefined {
@@ -82,7 +94,10 @@ export class StoreLiveness {
   splitSizes(): { readonly bytes: number; readonly keys: number } {
     const reports = [...this.#heard.values()].map(({ stats }) => stats)
     const least = (sizes: readonly number[]): number => Math.min(...sizes.filter(size => size > 0))
-    return { bytes: least(reports.map(one => one.regionSplitBytes)), keys: least(reports.map(one => one.regionSplitKeys)) }
+    return {
+      bytes: least(reports.map(one => one.regionSplitBytes)),
+      keys: least(reports.map(one => one.regionSplitKeys)),
+    }
   }
 
   /** The stores whose last heartbeat reported a full disk, and those that are full or nearly so. */
@@ -91,16 +106,22 @@ export class StoreLiveness {
     const low: StoreId[] = []
     for (const [id, { stats }] of this.#heard) {
       if (stats.isDiskFull) full.push(id)
-      if (stats.isDiskFull || (stats.capacityBytes > 0 && stats.availableBytes < nearReserves * stats.reserveBytes)) low.push(id)
+      if (stats.isDiskFull || (stats.capacityBytes > 0 && stats.availableBytes < nearReserves * stats.reserveBytes))
+        low.push(id)
     }
     return { full, low }
   }
 
-  silentMs(storeId: StoreId, nowMs: number): number { return nowMs - (this.#heard.get(storeId)?.atMs ?? this.sinceMs) }
+  silentMs(storeId: StoreId, nowMs: number): number {
+    return nowMs - (this.#heard.get(storeId)?.atMs ?? this.sinceMs)
+  }
 
   /** True if the store has missed a heartbeat. That is enough to cancel work that can be retried, but not to move replicas. */
   isOverdue(storeId: StoreId, nowMs: number): boolean {
-    return this.silentMs(storeId, nowMs) > Math.max(overdueMsMin, overdueIntervals * (this.#heard.get(storeId)?.intervalMs ?? 0))
+    return (
+      this.silentMs(storeId, nowMs) >
+      Math.max(overdueMsMin, overdueIntervals * (this.#heard.get(storeId)?.intervalMs ?? 0))
+    )
   }
 
   of(storeId: StoreId, nowMs: number): Liveness {

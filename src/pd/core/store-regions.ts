@@ -19,9 +19,15 @@ interface Held extends Record<Part, Set<RegionId>> {
 export class StoreRegions {
   readonly #stores = new Map<StoreId, Held>()
 
-  bytesOn(store: StoreId): number { return this.#stores.get(store)?.bytes ?? 0 }
-  ledBytesOn(store: StoreId): number { return this.#stores.get(store)?.ledBytes ?? 0 }
-  weightOn(store: StoreId): number { return this.#stores.get(store)?.weight ?? 0 }
+  bytesOn(store: StoreId): number {
+    return this.#stores.get(store)?.bytes ?? 0
+  }
+  ledBytesOn(store: StoreId): number {
+    return this.#stores.get(store)?.ledBytes ?? 0
+  }
+  weightOn(store: StoreId): number {
+    return this.#stores.get(store)?.weight ?? 0
+  }
 
   *on(store: StoreId): Generator<RegionId> {
     yield* this.#stores.get(store)?.led ?? []
@@ -52,8 +58,10 @@ export class StoreRegions {
 
   // Hot path: measure changes with karst sim pd.
   replace(before: RegionRecord, after: RegionRecord): void {
-    const isUnmoved = before.leaderId === after.leaderId && before.peerCount === after.peerCount
-      && before.packedPeers.every((value, at) => value === after.packedPeers[at])
+    const isUnmoved =
+      before.leaderId === after.leaderId &&
+      before.peerCount === after.peerCount &&
+      before.packedPeers.every((value, at) => value === after.packedPeers[at])
     if (isUnmoved) {
       this.#weigh(before, -1)
       this.#weigh(after, 1)
@@ -79,7 +87,8 @@ export class StoreRegions {
 
   #of(store: StoreId): Held {
     let held = this.#stores.get(store)
-    if (held === undefined) this.#stores.set(store, held = { led: new Set(), followed: new Set(), bytes: 0, ledBytes: 0, weight: 0 })
+    if (held === undefined)
+      this.#stores.set(store, (held = { led: new Set(), followed: new Set(), bytes: 0, ledBytes: 0, weight: 0 }))
     return held
   }
 }

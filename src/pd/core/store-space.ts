@@ -32,4 +32,5 @@ export function hasSpaceFor(space: StoreSpace, regionBytes: number): boolean {
   return space.capacityBytes === 0 || space.availableBytes - space.reserveBytes >= regionBytes
 }
 
-export const spaceText = ({ availableBytes }: StoreSpace): string => `${(availableBytes / gibibyte).toFixed(1)} GiB free`
+export const spaceText = ({ availableBytes }: StoreSpace): string =>
+  `${(availableBytes / gibibyte).toFixed(1)} GiB free`

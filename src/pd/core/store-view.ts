@@ -15,4 +15,7 @@ export interface StoreView {
   readonly node?: NodeView | undefined
 }
 
-export const nodesIn = (stores: ReadonlyMap<StoreId, StoreView>): NodeOf => store => stores.get(store)?.node
+export const nodesIn =
+  (stores: ReadonlyMap<StoreId, StoreView>): NodeOf =>
+  store =>
+    stores.get(store)?.node

@@ -71,15 +71,25 @@ export class TsoOracle {
     assert(config.saveIntervalMs >= 2, 'tso-save-interval is too short')
   }
 
-  get boundMs(): number { return this.#boundMs }
-  get physicalMs(): number { return this.#physicalMs }
+  get boundMs(): number {
+    return this.#boundMs
+  }
+  get physicalMs(): number {
+    return this.#physicalMs
+  }
   /** Whether the durable bound allows another millisecond of timestamps. */
-  get hasWindow(): boolean { return this.#isLeading && this.#physicalMs + 1 < this.#boundMs }
+  get hasWindow(): boolean {
+    return this.#isLeading && this.#physicalMs + 1 < this.#boundMs
+  }
   /** How far the wall clock is ahead of the oracle's clock. Anything but 0 needs an administrator's attention. */
-  get forwardJumpMs(): number { return this.#forwardJumpMs }
+  get forwardJumpMs(): number {
+    return this.#forwardJumpMs
+  }
 
   /** True while the wall clock is so far ahead that this leadership does not follow it at all. */
-  get isWallRefused(): boolean { return this.#isWallRefused }
+  get isWallRefused(): boolean {
+    return this.#isWallRefused
+  }
 
   /**
    * Starts a leadership. All earlier entries must be applied, so that `durableBoundMs` is final. Nothing is issued before `saved()`.
@@ -89,8 +99,10 @@ export class TsoOracle {
    */
   begin(durableBoundMs: number, now: TsoNow, sinceHeardMs?: number, resumeMs = durableBoundMs): void {
     const isFirst = durableBoundMs === 0
-    const believableMs = isFirst || sinceHeardMs === undefined ? Number.POSITIVE_INFINITY
-      : durableBoundMs + sinceHeardMs + this.config.forwardJumpMsMax
+    const believableMs =
+      isFirst || sinceHeardMs === undefined
+        ? Number.POSITIVE_INFINITY
+        : durableBoundMs + sinceHeardMs + this.config.forwardJumpMsMax
     this.#isLeading = true
     this.#isWallRefused = now.wallMs > believableMs
     this.#clockMs = Math.max(resumeMs, Math.min(now.wallMs, believableMs))
@@ -102,10 +114,14 @@ export class TsoOracle {
     this.#forwardJumpMs = Math.max(0, now.wallMs - Math.max(durableBoundMs, believableMs))
   }
 
-  end(): void { this.#isLeading = false }
+  end(): void {
+    this.#isLeading = false
+  }
 
   /** Moves the oracle's clock forward. Timestamps follow once the durable bound has been raised. */
-  advanceTo(physicalMs: number): void { this.#clockMs = Math.max(this.#clockMs, physicalMs) }
+  advanceTo(physicalMs: number): void {
+    this.#clockMs = Math.max(this.#clockMs, physicalMs)
+  }
 
   /** @returns the bound to persist now; undefined if the current bound is far enough ahead, or a save is in progress */
   windowToSave(now: TsoNow): number | undefined {
@@ -122,7 +138,9 @@ export class TsoOracle {
     this.#boundMs = Math.max(this.#boundMs, boundMs)
   }
 
-  saveFailed(): void { this.#savingMs = 0 }
+  saveFailed(): void {
+    this.#savingMs = 0
+  }
 
   /**
    * Gives up the rest of the window. Nothing is issued until a new one is saved.
@@ -158,7 +176,9 @@ export class TsoOracle {
   }
 
   /** The oracle's clock now. It measures durations that outlive a leadership. */
-  clockMs(now: TsoNow): number { return Math.max(this.#physicalMs, this.#advance(now)) }
+  clockMs(now: TsoNow): number {
+    return Math.max(this.#physicalMs, this.#advance(now))
+  }
 
   /** @returns the oracle's clock now */
   #advance({ wallMs, monotonicMs }: TsoNow): number {

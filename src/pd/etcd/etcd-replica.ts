@@ -25,7 +25,10 @@ export interface EtcdPorts {
 }
 
 /** The part of a replica that the etcd store's users see. */
-export type EtcdMember = Omit<EtcdReplica, 'apply' | 'onOwnCommand' | 'onRestore' | 'onLeaderChange' | 'onTick' | 'close'>
+export type EtcdMember = Omit<
+  EtcdReplica,
+  'apply' | 'onOwnCommand' | 'onRestore' | 'onLeaderChange' | 'onTick' | 'close'
+>
 
 const expiryCheckMs = 250
 /** The most lease expiries that may be in the Raft log at a time. */
@@ -51,20 +54,32 @@ export class EtcdReplica {
       const { term } = ports.group()
       // Until the `etcd` feature is enabled, the only command is a barrier. Propose a no-op that every release knows in its place.
       const { clusterId } = ports.state()
-      const sequence = ports.append(this.isEnabled ? { kind: 'etcd', term, command } : { kind: 'initCluster', clusterId })
+      const sequence = ports.append(
+        this.isEnabled ? { kind: 'etcd', term, command } : { kind: 'initCluster', clusterId },
+      )
       return sequence === undefined ? undefined : { sequence, term }
     })
   }
 
   /** Whether the etcd store is enabled, which requires that every node of the cluster supports it. */
-  get isEnabled(): boolean { return hasFeature(this.#ports.state().features, 'etcd') }
+  get isEnabled(): boolean {
+    return hasFeature(this.#ports.state().features, 'etcd')
+  }
   /** The etcd state as applied on this member. Do not keep it: a Raft snapshot replaces it. */
-  get state(): Pick<EtcdState, 'history' | 'leases' | 'isImported'> { return this.#ports.state().etcd }
+  get state(): Pick<EtcdState, 'history' | 'leases' | 'isImported'> {
+    return this.#ports.state().etcd
+  }
   /** The recent events, which are kept only while there is a subscriber. */
-  get recent(): Pick<RecentEvents, 'has' | 'eventsFrom'> { return this.#recent }
-  get isClosed(): boolean { return this.#isClosed }
+  get recent(): Pick<RecentEvents, 'has' | 'eventsFrom'> {
+    return this.#recent
+  }
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
 
-  get status(): { readonly clusterId: bigint } & Readonly<Record<'memberId' | 'leaderId' | 'term' | 'applied', number>> {
+  get status(): { readonly clusterId: bigint } & Readonly<
+    Record<'memberId' | 'leaderId' | 'term' | 'applied', number>
+  > {
     const { leaderId, term, applied } = this.#ports.group()
     return { clusterId: this.#ports.state().clusterId, memberId: this.#ports.memberId, leaderId, term, applied }
   }
@@ -73,7 +88,9 @@ export class EtcdReplica {
   async sync(): Promise<void> {
     if (this.#isClosed) throw new EtcdError(etcdFailures.stopped)
     if (this.#ports.group().isCurrent) return
-    this.#nextBarrier ??= new Promise<void>(resolve => { this.#ports.env.defer(resolve) }).then(() => {
+    this.#nextBarrier ??= new Promise<void>(resolve => {
+      this.#ports.env.defer(resolve)
+    }).then(() => {
       this.#nextBarrier = undefined
       return this.propose({ kind: 'barrier' })
     })
@@ -89,15 +106,23 @@ export class EtcdReplica {
     return outcomeOf(this.#ports.state().etcd.txn(txn)).txn!
   }
 
-  propose(command: Exclude<EtcdCommand, { readonly kind: 'txn' }>): Promise<EtcdOutcome> { return this.#propose(command) }
+  propose(command: Exclude<EtcdCommand, { readonly kind: 'txn' }>): Promise<EtcdOutcome> {
+    return this.#propose(command)
+  }
 
   async #propose(command: EtcdCommand): Promise<EtcdOutcome> {
     if (this.#isClosed) throw new EtcdError(etcdFailures.stopped)
     if (!this.isEnabled && command.kind !== 'barrier') throw new EtcdError(notEnabled)
-    return outcomeOf(await new Promise(resolve => { this.#proposals.add(command, bytesOf(command), resolve) }))
+    return outcomeOf(
+      await new Promise(resolve => {
+        this.#proposals.add(command, bytesOf(command), resolve)
+      }),
+    )
   }
 
-  leaseLeftMs(lease: Readonly<Lease>): number { return Math.max(0, this.#timers.leftMs(lease)) }
+  leaseLeftMs(lease: Readonly<Lease>): number {
+    return Math.max(0, this.#timers.leftMs(lease))
+  }
 
   /**
    * `listener` runs after each write and on each tick. It must not throw.
@@ -105,10 +130,14 @@ export class EtcdReplica {
    */
   subscribe(listener: () => void): () => void {
     this.#listeners.add(listener)
-    return () => { this.#listeners.delete(listener) }
+    return () => {
+      this.#listeners.delete(listener)
+    }
   }
 
-  #notify(): void { for (const listener of this.#listeners) listener() }
+  #notify(): void {
+    for (const listener of this.#listeners) listener()
+  }
 
   /** @param sequence  of this member's proposal; undefined for another member's */
   apply({ term, command }: EtcdProposal, entryTerm: number, sequence: number | undefined): void {
@@ -116,7 +145,8 @@ export class EtcdReplica {
     const { etcd } = this.#ports.state()
     const before = etcd.history.revision
     const result = etcd.apply(command)
-    if (result.ok && (command.kind === 'grant' || command.kind === 'renew')) this.#timers.renewed(etcd.leases.get(command.id))
+    if (result.ok && (command.kind === 'grant' || command.kind === 'renew'))
+      this.#timers.renewed(etcd.leases.get(command.id))
     if (etcd.history.revision !== before) {
       if (this.#listeners.size > 0) this.#recent.add(etcd.history, this.#ports.env.clock.monotonicMs())
       else this.#recent.clear()
@@ -126,11 +156,16 @@ export class EtcdReplica {
   }
 
   /** Called when a non-etcd command of this member is applied, because it may be the no-op that replaced a barrier. */
-  onOwnCommand(sequence: number): void { this.#applied(sequence, ok({ revision: this.state.history.revision })) }
+  onOwnCommand(sequence: number): void {
+    this.#applied(sequence, ok({ revision: this.state.history.revision }))
+  }
 
   #applied(sequence: number, result: EtcdResult): void {
     this.#proposals.applied(sequence, result)
-    if (this.#proposals.hasQueued) this.#ports.env.defer(() => { this.#proposals.send() })
+    if (this.#proposals.hasQueued)
+      this.#ports.env.defer(() => {
+        this.#proposals.send()
+      })
   }
 
   onRestore(): void {
@@ -139,7 +174,9 @@ export class EtcdReplica {
     this.#proposals.failSent(etcdFailures.timeout)
   }
 
-  onLeaderChange(): void { this.#timers.restartAll() }
+  onLeaderChange(): void {
+    this.#timers.restartAll()
+  }
 
   onTick(): void {
     const { appliedTerm, hasLease } = this.#ports.group()
@@ -158,7 +195,9 @@ export class EtcdReplica {
 
   #expire(id: bigint, stamp: number): void {
     this.#expiring.add(id)
-    this.#proposals.add({ kind: 'expire', id, stamp }, 0, () => { this.#expiring.delete(id) })
+    this.#proposals.add({ kind: 'expire', id, stamp }, 0, () => {
+      this.#expiring.delete(id)
+    })
   }
 
   close(): void {
@@ -169,7 +208,8 @@ export class EtcdReplica {
 }
 
 const notEnabled = {
-  status: 'UNAVAILABLE', message: 'the etcd store is enabled once every PD member and store has started with this version of karst',
+  status: 'UNAVAILABLE',
+  message: 'the etcd store is enabled once every PD member and store has started with this version of karst',
 } as const
 
 function outcomeOf(result: EtcdResult): EtcdOutcome {

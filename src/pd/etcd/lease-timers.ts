@@ -15,8 +15,12 @@ export class LeaseTimers {
     this.#restartedAtMs = clock.monotonicMs()
   }
 
-  renewed(lease: Readonly<Lease> | undefined): void { if (lease !== undefined) this.#renewedAtMs.set(lease, this.#clock.monotonicMs()) }
-  restartAll(): void { this.#restartedAtMs = this.#clock.monotonicMs() }
+  renewed(lease: Readonly<Lease> | undefined): void {
+    if (lease !== undefined) this.#renewedAtMs.set(lease, this.#clock.monotonicMs())
+  }
+  restartAll(): void {
+    this.#restartedAtMs = this.#clock.monotonicMs()
+  }
 
   leftMs(lease: Readonly<Lease>): number {
     const sinceMs = Math.max(this.#restartedAtMs, this.#renewedAtMs.get(lease) ?? Number.NEGATIVE_INFINITY)

@@ -2,7 +2,15 @@
 import { emptyBytes } from '../../common/bytes.js'
 import { CompareResult, CompareTarget } from '../core/etcd/types.js'
 import type {
-  Compare, DeleteRequest, DeleteResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseOp,
+  Compare,
+  DeleteRequest,
+  DeleteResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  RequestOp,
+  ResponseOp,
 } from '../core/etcd/types.js'
 import type { EtcdMember } from './etcd-replica.js'
 
@@ -10,12 +18,36 @@ type Keyed<Request> = Partial<Request> & { readonly key: Uint8Array }
 
 // Destructuring, unlike a spread, also sees the defaults that a decoded protobuf message has on its prototype.
 export function rangeOp(request: Keyed<RangeRequest>): RequestOp {
-  const { key, rangeEnd = emptyBytes, limit = 0n, revision = 0n, sortOrder = 0, sortTarget = 0, keysOnly = false } = request
-  const { countOnly = false, minModRevision = 0n, maxModRevision = 0n, minCreateRevision = 0n, maxCreateRevision = 0n } = request
+  const {
+    key,
+    rangeEnd = emptyBytes,
+    limit = 0n,
+    revision = 0n,
+    sortOrder = 0,
+    sortTarget = 0,
+    keysOnly = false,
+  } = request
+  const {
+    countOnly = false,
+    minModRevision = 0n,
+    maxModRevision = 0n,
+    minCreateRevision = 0n,
+    maxCreateRevision = 0n,
+  } = request
   return {
     requestRange: {
-      key, rangeEnd, limit, revision, sortOrder, sortTarget, keysOnly, countOnly,
-      minModRevision, maxModRevision, minCreateRevision, maxCreateRevision,
+      key,
+      rangeEnd,
+      limit,
+      revision,
+      sortOrder,
+      sortTarget,
+      keysOnly,
+      countOnly,
+      minModRevision,
+      maxModRevision,
+      minCreateRevision,
+      maxCreateRevision,
     },
   }
 }
@@ -25,19 +57,30 @@ export function putOp(request: Keyed<PutRequest>): RequestOp {
   return { requestPut: { key, value, lease, prevKv, ignoreValue, ignoreLease } }
 }
 
-export const deleteOp = ({ key, rangeEnd = emptyBytes, prevKv = false }: Keyed<DeleteRequest>): RequestOp =>
-  ({ requestDeleteRange: { key, rangeEnd, prevKv } })
+export const deleteOp = ({ key, rangeEnd = emptyBytes, prevKv = false }: Keyed<DeleteRequest>): RequestOp => ({
+  requestDeleteRange: { key, rangeEnd, prevKv },
+})
 
 export const compareOf = (compare: Keyed<Compare>): Compare => ({
-  rangeEnd: emptyBytes, result: CompareResult.equal, target: CompareTarget.version, version: 0n, createRevision: 0n, modRevision: 0n,
-  value: emptyBytes, lease: 0n, ...compare,
+  rangeEnd: emptyBytes,
+  result: CompareResult.equal,
+  target: CompareTarget.version,
+  version: 0n,
+  createRevision: 0n,
+  modRevision: 0n,
+  value: emptyBytes,
+  lease: 0n,
+  ...compare,
 })
 
 const run = async (etcd: EtcdMember, op: RequestOp, isSerializable = false): Promise<ResponseOp> =>
   (await etcd.txn({ compare: [], success: [op], failure: [] }, isSerializable)).responses[0]!
 
-export const readKeys = async (etcd: EtcdMember, request: Keyed<RangeRequest>, isSerializable = false): Promise<RangeResponse> =>
-  (await run(etcd, rangeOp(request), isSerializable)).responseRange!
+export const readKeys = async (
+  etcd: EtcdMember,
+  request: Keyed<RangeRequest>,
+  isSerializable = false,
+): Promise<RangeResponse> => (await run(etcd, rangeOp(request), isSerializable)).responseRange!
 
 export const putKey = async (etcd: EtcdMember, request: Keyed<PutRequest>): Promise<PutResponse> =>
   (await run(etcd, putOp(request))).responsePut!

@@ -47,16 +47,23 @@ export class Proposals {
 
   add(command: EtcdCommand, bytes: number, done: Proposal['done']): void {
     const isFull = this.#queued.length + this.#sent.size >= proposalLimits.waitingMax
-    if (isFull || this.#waitingBytes + bytes > proposalLimits.waitingBytesMax) return done(err(etcdFailures.tooManyRequests))
+    if (isFull || this.#waitingBytes + bytes > proposalLimits.waitingBytesMax)
+      return done(err(etcdFailures.tooManyRequests))
     this.#waitingBytes += bytes
     this.#queued.push({ command, bytes, deadlineMs: this.#clock.monotonicMs() + proposalLimits.timeoutMs, done })
     this.send()
   }
 
-  get hasQueued(): boolean { return this.#queued.length > 0 }
+  get hasQueued(): boolean {
+    return this.#queued.length > 0
+  }
 
   send(): void {
-    for (let proposal = this.#queued[0]; proposal && this.#sentBytes < proposalLimits.sentBytesMax; proposal = this.#queued[0]) {
+    for (
+      let proposal = this.#queued[0];
+      proposal && this.#sentBytes < proposalLimits.sentBytesMax;
+      proposal = this.#queued[0]
+    ) {
       const appended = this.#append(proposal.command)
       if (appended === undefined) return
       this.#queued.shift()
@@ -84,7 +91,9 @@ export class Proposals {
   }
 
   /** Fails the proposals that were sent, once their outcome can no longer be learned. */
-  failSent(failure: EtcdFailure): void { for (const sequence of [...this.#sent.keys()]) this.applied(sequence, err(failure)) }
+  failSent(failure: EtcdFailure): void {
+    for (const sequence of [...this.#sent.keys()]) this.applied(sequence, err(failure))
+  }
 
   failAll(failure: EtcdFailure): void {
     this.failSent(failure)

@@ -21,10 +21,12 @@ export class RecentEvents {
   #first = 0n
   #bytes = 0
 
-  has(revision: bigint): boolean { return this.#revisions.has(revision) }
+  has(revision: bigint): boolean {
+    return this.#revisions.has(revision)
+  }
 
   /** The events from `revision` on, oldest first; none unless it is kept. */
-  * eventsFrom(revision: bigint): Generator<Version> {
+  *eventsFrom(revision: bigint): Generator<Version> {
     for (let at = revision; this.has(at); at++) yield* this.#revisions.get(at)!.events
   }
 
@@ -34,8 +36,10 @@ export class RecentEvents {
     if (!this.has(revision - 1n)) this.clear()
     if (this.#revisions.size === 0) this.#first = revision
     // Copy the versions, because compaction unlinks the previous version, and keeping a link would keep all older ones alive.
-    const events = [...history.eventsFrom(revision)]
-      .map(version => ({ ...version, previous: version.previous && { ...version.previous, previous: undefined } }))
+    const events = [...history.eventsFrom(revision)].map(version => ({
+      ...version,
+      previous: version.previous && { ...version.previous, previous: undefined },
+    }))
     const bytes = events.reduce((sum, event) => sum + eventSize(event), 0)
     this.#revisions.set(revision, { events, bytes, atMs: nowMs })
     this.#bytes += bytes
@@ -43,7 +47,7 @@ export class RecentEvents {
   }
 
   trim(nowMs: number): void {
-    for (let oldest; (oldest = this.#revisions.get(this.#first)) !== undefined;) {
+    for (let oldest; (oldest = this.#revisions.get(this.#first)) !== undefined; ) {
       if (this.#bytes <= recentLimits.bytesMax && nowMs - oldest.atMs <= recentLimits.ageMsMax) return
       this.#bytes -= oldest.bytes
       this.#revisions.delete(this.#first++)

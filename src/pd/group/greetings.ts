@@ -31,7 +31,9 @@ export class Greetings {
     this.#openChannel = openChannel
   }
 
-  get #nowMs(): number { return this.#node.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#node.env.clock.monotonicMs()
+  }
 
   /** Called when a store asks this member for the leader. */
   onSearch(nodeId: number, isForwarded = false): void {
@@ -101,7 +103,8 @@ export class Greetings {
     const url = this.#node.directory.urlOf(id)
     if (this.#channels.get(id)?.url !== url) {
       this.#hangUp(id)
-      if (url !== undefined && this.#openChannel !== undefined) this.#channels.set(id, { url, channel: this.#openChannel(url) })
+      if (url !== undefined && this.#openChannel !== undefined)
+        this.#channels.set(id, { url, channel: this.#openChannel(url) })
     }
     return this.#channels.get(id)?.channel
   }
@@ -111,5 +114,7 @@ export class Greetings {
     this.#channels.delete(id)
   }
 
-  close(): void { for (const id of this.#channels.keys()) this.#hangUp(id) }
+  close(): void {
+    for (const id of this.#channels.keys()) this.#hangUp(id)
+  }
 }

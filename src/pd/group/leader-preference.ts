@@ -43,16 +43,23 @@ export class LeaderPreference implements Locality {
   #chosenUntilMs = -Infinity
   #handOvers = 0
 
-  constructor(ports: PreferencePorts) { this.#ports = ports }
+  constructor(ports: PreferencePorts) {
+    this.#ports = ports
+  }
 
-  get #nowMs(): number { return this.#ports.clock.monotonicMs() }
-  get #otherVoters(): readonly number[] { return this.#ports.group().voterIds.filter(id => id !== this.#ports.memberId) }
+  get #nowMs(): number {
+    return this.#ports.clock.monotonicMs()
+  }
+  get #otherVoters(): readonly number[] {
+    return this.#ports.group().voterIds.filter(id => id !== this.#ports.memberId)
+  }
 
   // --- measurements ------------------------------------------------------------------------------------------------
 
   onResponse(id: number, rttMs: number, { majorityRttMs = 0, isUnfit }: Report): void {
     let other = this.#others.get(id)
-    if (other === undefined) this.#others.set(id, other = { rtts: [], stability: new Stability(this.#ports.config.stableMs), report: {} })
+    if (other === undefined)
+      this.#others.set(id, (other = { rtts: [], stability: new Stability(this.#ports.config.stableMs), report: {} }))
     if (other.rtts.push(rttMs) > samples.rankingMax) other.rtts.shift()
     // Keep the previous distance while a restarted member has not measured its own again.
     other.report = { majorityRttMs: majorityRttMs > 0 ? majorityRttMs : other.report.majorityRttMs, isUnfit }
@@ -61,13 +68,18 @@ export class LeaderPreference implements Locality {
   }
 
   /** A greeting has failed, or the Raft connection has broken. */
-  onLost(id: number): void { this.#others.get(id)?.stability.failed(this.#nowMs) }
+  onLost(id: number): void {
+    this.#others.get(id)?.stability.failed(this.#nowMs)
+  }
 
   /** This member's distance and priority, for its greetings to the other members. */
   report(): Report {
     const voters = this.#otherVoters
-    const rtts = voters.map(id => this.#others.get(id)?.rtts ?? []).filter(({ length }) => length >= samples.rankingMin)
-      .map(all => Math.min(...all)).sort((left, right) => left - right)
+    const rtts = voters
+      .map(id => this.#others.get(id)?.rtts ?? [])
+      .filter(({ length }) => length >= samples.rankingMin)
+      .map(all => Math.min(...all))
+      .sort((left, right) => left - right)
     // Report no round-trip time until all voters are measured, because an unmeasured one may be the nearest.
     const isComplete = voters.every(id => (this.#others.get(id)?.rtts.length ?? Infinity) >= samples.rankingMin)
     return {
@@ -79,20 +91,27 @@ export class LeaderPreference implements Locality {
   roundTripTicks(): number {
     const { leaderId } = this.#ports.group()
     const ids = leaderId === 0 || leaderId === this.#ports.memberId ? this.#otherVoters : [leaderId]
-    const rttOf = (id: number): number => Math.min(...this.#others.get(id)?.rtts.slice(-samples.timeouts) ?? [0])
+    const rttOf = (id: number): number => Math.min(...(this.#others.get(id)?.rtts.slice(-samples.timeouts) ?? [0]))
     return Math.max(0, ...ids.map(rttOf)) / this.#ports.config.tickMs
   }
 
   // --- ranking -----------------------------------------------------------------------------------------------------
 
-  #reportOf(id: number): Report { return id === this.#ports.memberId ? this.report() : this.#others.get(id)?.report ?? {} }
-  #isStable(id: number): boolean { return this.#others.get(id)?.stability.isStable(this.#nowMs) === true }
+  #reportOf(id: number): Report {
+    return id === this.#ports.memberId ? this.report() : (this.#others.get(id)?.report ?? {})
+  }
+  #isStable(id: number): boolean {
+    return this.#others.get(id)?.stability.isStable(this.#nowMs) === true
+  }
 
   #compareRanks(left: number, right: number): number {
     const { priorityOf } = this.#ports
     const [one, other] = [this.#reportOf(left), this.#reportOf(right)]
-    return Number(one.isUnfit === true) - Number(other.isUnfit === true) || priorityOf(right) - priorityOf(left)
-      || compareDistances(one.majorityRttMs ?? 0, other.majorityRttMs ?? 0)
+    return (
+      Number(one.isUnfit === true) - Number(other.isUnfit === true) ||
+      priorityOf(right) - priorityOf(left) ||
+      compareDistances(one.majorityRttMs ?? 0, other.majorityRttMs ?? 0)
+    )
   }
 
   /** Orders other members as targets of a transfer that cannot wait, best first. */
@@ -100,7 +119,9 @@ export class LeaderPreference implements Locality {
     this.#compareRanks(left, right) || Number(this.#isStable(right)) - Number(this.#isStable(left))
 
   /** The other voters that rank above this member as leader. */
-  #betters(): readonly number[] { return this.#otherVoters.filter(id => this.#compareRanks(id, this.#ports.memberId) < 0) }
+  #betters(): readonly number[] {
+    return this.#otherVoters.filter(id => this.#compareRanks(id, this.#ports.memberId) < 0)
+  }
 
   yields(): boolean {
     const { leaderId } = this.#ports.group()
@@ -109,8 +130,11 @@ export class LeaderPreference implements Locality {
 
   /** On the leader: the member to hand over to now, if any. */
   successor(): number | undefined {
-    if (this.#nowMs < Math.max(this.#staysUntilMs, this.#chosenUntilMs) || this.#ports.group().isStalled) return undefined
-    return this.#betters().filter(id => this.#isStable(id) && this.#ports.group().isInStep(id)).sort(this.compare)[0]
+    if (this.#nowMs < Math.max(this.#staysUntilMs, this.#chosenUntilMs) || this.#ports.group().isStalled)
+      return undefined
+    return this.#betters()
+      .filter(id => this.#isStable(id) && this.#ports.group().isInStep(id))
+      .sort(this.compare)[0]
   }
 
   // --- events on the leader ----------------------------------------------------------------------------------------
@@ -121,8 +145,12 @@ export class LeaderPreference implements Locality {
   }
 
   /** An administrator has transferred the leadership to this member. */
-  onChosen(): void { this.#chosenUntilMs = this.#nowMs + chosenMs }
-  onPriorityChanged(): void { this.#chosenUntilMs = -Infinity }
+  onChosen(): void {
+    this.#chosenUntilMs = this.#nowMs + chosenMs
+  }
+  onPriorityChanged(): void {
+    this.#chosenUntilMs = -Infinity
+  }
 
   /** Records a leader transfer. The next one must wait, because a transfer that fails suspends the lease. */
   onHandOver(): void {
@@ -139,7 +167,8 @@ export class LeaderPreference implements Locality {
   metrics(): Record<string, number> {
     const { priorityOf, memberId } = this.#ports
     return {
-      pd_raft_leader_priority: priorityOf(memberId), pd_raft_majority_round_trip_seconds: (this.report().majorityRttMs ?? 0) / 1_000,
+      pd_raft_leader_priority: priorityOf(memberId),
+      pd_raft_majority_round_trip_seconds: (this.report().majorityRttMs ?? 0) / 1_000,
       pd_raft_members_unstable: this.#otherVoters.filter(id => !this.#isStable(id)).length,
       pd_raft_preferred_transfers_total: this.#handOvers,
     }

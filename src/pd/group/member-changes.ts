@@ -10,7 +10,8 @@ import { priorityMax, priorityMin } from '../core/records.js'
 import type { MemberNode } from '../member-node.js'
 
 /** Founding members have 32-bit name hashes as ids. Random ids lie above that range, so the two never collide. */
-export const drawMemberId = (random: Random): number => 2 ** 32 + random.below(2 ** 20) * 2 ** 30 + random.below(2 ** 30)
+export const drawMemberId = (random: Random): number =>
+  2 ** 32 + random.below(2 ** 20) * 2 ** 30 + random.below(2 ** 30)
 
 /** The member limit: five members, plus two replacements that are joining. */
 const membersMax = 7
@@ -29,16 +30,21 @@ export class MemberChanges {
   readonly #node: MemberNode
   #isProposing = false
 
-  constructor(node: MemberNode) { this.#node = node }
+  constructor(node: MemberNode) {
+    this.#node = node
+  }
 
   /** Adds a member, which votes once it has started and caught up. Until it starts, repeating the request returns the same id. */
   add(name: string, respond: Respond<{ readonly memberId: number }>): void {
     const members = this.#node.members().filter(member => member.role !== 'leaving')
     const known = members.find(member => member.name === name)
     if (known?.role === 'awaited') return respond(ok({ memberId: known.memberId }))
-    if (known !== undefined) return respond(err(invalid(`PD has a member ${name} already; names in use: ${namesOf(members)}`)))
-    if (!namePattern.test(name)) return respond(err(invalid('a member name must have 1 to 128 characters, and no space, comma or =')))
-    if (members.length >= membersMax) return respond(err(invalid(`PD allows ${membersMax} members at most: ${namesOf(members)}`)))
+    if (known !== undefined)
+      return respond(err(invalid(`PD has a member ${name} already; names in use: ${namesOf(members)}`)))
+    if (!namePattern.test(name))
+      return respond(err(invalid('a member name must have 1 to 128 characters, and no space, comma or =')))
+    if (members.length >= membersMax)
+      return respond(err(invalid(`PD allows ${membersMax} members at most: ${namesOf(members)}`)))
     const obstacle = this.#obstacle(members)
     if (obstacle !== undefined) return respond(err(obstacle))
     const memberId = drawMemberId(this.#node.env.random)
@@ -52,12 +58,21 @@ export class MemberChanges {
     const members = this.#node.members()
     const member = members.find(one => one.memberId === memberId)
     const underWay = busy(`member ${memberId} is being removed`)
-    if (state.retiredMembers.has(memberId)) return respond(member === undefined && group.areMembersSettled ? ok({}) : err(underWay))
+    if (state.retiredMembers.has(memberId))
+      return respond(member === undefined && group.areMembersSettled ? ok({}) : err(underWay))
     if (member === undefined) return respond(err(this.#unknown(memberId)))
     const others = members.filter(one => one !== member)
-    const obstacle = this.#obstacle(others) ?? this.#quorumRefusal(member, others.filter(one => one.role === 'voter'))
+    const obstacle =
+      this.#obstacle(others) ??
+      this.#quorumRefusal(
+        member,
+        others.filter(one => one.role === 'voter'),
+      )
     if (obstacle !== undefined) return respond(err(obstacle))
-    if (!member.isLeader) return this.#propose({ kind: 'removeMember', memberId }, error => { respond(err(error ?? underWay)) })
+    if (!member.isLeader)
+      return this.#propose({ kind: 'removeMember', memberId }, error => {
+        respond(err(error ?? underWay))
+      })
     respond(err(this.#handOver(() => true)))
   }
 
@@ -67,18 +82,24 @@ export class MemberChanges {
     if (memberId === node.memberId) return void node.preference.onChosen()
     const member = node.members().find(one => one.memberId === memberId)
     if (member === undefined) return this.#unknown(memberId)
-    if (member.role !== 'voter') return invalid(`only a voter can lead PD; the role of ${member.name} is: ${member.role}`)
-    return node.group.answers(memberId) ? this.#handOver(id => id === memberId) : busy(`${member.name} does not respond to the leader`)
+    if (member.role !== 'voter')
+      return invalid(`only a voter can lead PD; the role of ${member.name} is: ${member.role}`)
+    return node.group.answers(memberId)
+      ? this.#handOver(id => id === memberId)
+      : busy(`${member.name} does not respond to the leader`)
   }
 
   setPriority({ memberId, priority }: Requests['SetLeaderPriority'], respond: Respond<Empty>): void {
     const node = this.#node
     const members = node.members()
     if (!Number.isInteger(priority) || priority < priorityMin || priority > priorityMax) {
-      return respond(err(invalid(`a leader priority must be a whole number from ${priorityMin} to ${priorityMax}, not ${priority}`)))
+      return respond(
+        err(invalid(`a leader priority must be a whole number from ${priorityMin} to ${priorityMax}, not ${priority}`)),
+      )
     }
     if (!members.some(one => one.memberId === memberId)) return respond(err(this.#unknown(memberId)))
-    if (!this.#isKnownTo(members, 'leaderPriority')) return respond(err(busy('leader priorities wait until every node reports support')))
+    if (!this.#isKnownTo(members, 'leaderPriority'))
+      return respond(err(busy('leader priorities wait until every node reports support')))
     node.propose({ kind: 'leaderPriority', memberId, priority }, result => {
       if (result?.ok === true) node.preference.onPriorityChanged()
       respond(result === undefined ? err(node.notLeader()) : result.ok ? ok({}) : result)
@@ -111,7 +132,12 @@ export class MemberChanges {
   }
 
   #unknown(memberId: number): ServerError {
-    return invalid(`PD has no member ${memberId}; it has ${this.#node.members().map(one => `${one.memberId} (${one.name})`).join(', ')}`)
+    return invalid(
+      `PD has no member ${memberId}; it has ${this.#node
+        .members()
+        .map(one => `${one.memberId} (${one.name})`)
+        .join(', ')}`,
+    )
   }
 
   /** @param voters  the voters that would remain */
@@ -125,15 +151,19 @@ export class MemberChanges {
 
   /** @param readers  the members that must be able to decode the command */
   #obstacle(readers: readonly Member[]): ServerError | undefined {
-    if (this.#isProposing || readers.some(one => one.role === 'leaving')) return busy('another membership change is under way')
-    return this.#isKnownTo(readers) ? undefined : busy('membership changes wait until every node reports support for them')
+    if (this.#isProposing || readers.some(one => one.role === 'leaving'))
+      return busy('another membership change is under way')
+    return this.#isKnownTo(readers)
+      ? undefined
+      : busy('membership changes wait until every node reports support for them')
   }
 
   #isKnownTo(readers: readonly Member[], feature: Feature = 'pdMembers'): boolean {
     const node = this.#node
     if (hasFeature(node.state.features, feature)) return true
     // Features are enabled only after the first store has started, but PD members are often added before that.
-    const knows = (one: Member): boolean => one.role === 'awaited' || hasFeature(node.featuresOf(one.memberId) ?? 0n, feature)
+    const knows = (one: Member): boolean =>
+      one.role === 'awaited' || hasFeature(node.featuresOf(one.memberId) ?? 0n, feature)
     return !node.state.isBootstrapped && readers.every(knows)
   }
 

@@ -22,11 +22,17 @@ export class MemberDirectory {
 
   /** Falls back to the configured members until a list arrives: a new member's Raft state has only the founders, which may be gone. */
   get listedIds(): readonly number[] {
-    return [...this.#listed.length > 0 ? this.#listed : this.#configured, ...this.#mentioned].map(member => member.memberId)
+    return [...(this.#listed.length > 0 ? this.#listed : this.#configured), ...this.#mentioned].map(
+      member => member.memberId,
+    )
   }
 
-  setPeerUrls(memberId: number, peerUrls: readonly string[]): void { this.#peerUrls.set(memberId, peerUrls) }
-  mentioned(members: readonly PdMember[]): void { this.#mentioned = members }
+  setPeerUrls(memberId: number, peerUrls: readonly string[]): void {
+    this.#peerUrls.set(memberId, peerUrls)
+  }
+  mentioned(members: readonly PdMember[]): void {
+    this.#mentioned = members
+  }
 
   listed(members: readonly PdMember[]): void {
     this.#listed = members
@@ -34,7 +40,9 @@ export class MemberDirectory {
   }
 
   /** The peer URL to dial now. */
-  urlOf(memberId: number): string | undefined { return this.#inUse.get(memberId) ?? this.#candidates(memberId)[0] }
+  urlOf(memberId: number): string | undefined {
+    return this.#inUse.get(memberId) ?? this.#candidates(memberId)[0]
+  }
 
   /** The member did not respond at `url`, so its next address is tried. */
   failed(memberId: number, url: string): void {
@@ -47,19 +55,27 @@ export class MemberDirectory {
     const configured = find(this.#configured, memberId)
     const recorded = this.#recorded().get(memberId) ?? find(this.#listed, memberId)
     return {
-      name: configured?.name ?? recorded?.name ?? `${memberId}`, memberId,
-      clientUrls: configured !== undefined && configured.clientUrls.length > 0 ? configured.clientUrls : recorded?.clientUrls ?? [],
+      name: configured?.name ?? recorded?.name ?? `${memberId}`,
+      memberId,
+      clientUrls:
+        configured !== undefined && configured.clientUrls.length > 0
+          ? configured.clientUrls
+          : (recorded?.clientUrls ?? []),
       peerUrls: this.#peerUrls.get(memberId) ?? recorded?.peerUrls ?? configured?.peerUrls ?? [],
     }
   }
 
   #candidates(id: number): readonly string[] {
     const sources = [
-      find(this.#configured, id)?.peerUrls, this.#peerUrls.get(id), this.#recorded().get(id)?.peerUrls, find(this.#listed, id)?.peerUrls,
+      find(this.#configured, id)?.peerUrls,
+      this.#peerUrls.get(id),
+      this.#recorded().get(id)?.peerUrls,
+      find(this.#listed, id)?.peerUrls,
       find(this.#mentioned, id)?.peerUrls,
     ]
     return [...new Set(sources.flatMap(urls => urls?.[0] ?? []))]
   }
 }
 
-const find = (members: readonly PdMember[], id: number): PdMember | undefined => members.find(member => member.memberId === id)
+const find = (members: readonly PdMember[], id: number): PdMember | undefined =>
+  members.find(member => member.memberId === id)

@@ -29,7 +29,11 @@ export class Membership {
   readonly #tokens: ReadonlyMap<string, number>
   readonly #own: { readonly name: string; readonly token: number }
 
-  constructor(node: MemberNode, own: { readonly name: string; readonly token: number }, tokens: ReadonlyMap<string, number>) {
+  constructor(
+    node: MemberNode,
+    own: { readonly name: string; readonly token: number },
+    tokens: ReadonlyMap<string, number>,
+  ) {
     this.#node = node
     this.changes = new MemberChanges(node)
     this.#own = own
@@ -41,7 +45,11 @@ export class Membership {
   }
 
   /** @param from  the caller, as described by its Hello */
-  join(asked: JoinQuestion, respond: (answer: Result<JoinAnswer, ServerError>) => void, from: { readonly features: bigint }): void {
+  join(
+    asked: JoinQuestion,
+    respond: (answer: Result<JoinAnswer, ServerError>) => void,
+    from: { readonly features: bigint },
+  ): void {
     const node = this.#node
     if (this.#tokens.get(asked.name) === asked.token) {
       respond(ok(this.#verdict('founder')))
@@ -69,12 +77,24 @@ export class Membership {
       return
     }
     const peerUrls = asked.peerUrls.length > 0 ? asked.peerUrls : member.peerUrls
-    node.propose({ kind: 'claimMember', token: asked.token, member: { ...member, peerUrls, clientUrls: asked.clientUrls } }, result => {
-      if (result === undefined) respond(ok(this.#verdict('unsure')))
-      else if (!result.ok) respond(result)
-      else if (result.value === 0) respond(ok(this.#refusal(asked.name)))
-      else respond(ok(this.#verdict('granted', { memberId: member.memberId, members: this.#reachable(), founders: node.founderIds })))
-    })
+    node.propose(
+      { kind: 'claimMember', token: asked.token, member: { ...member, peerUrls, clientUrls: asked.clientUrls } },
+      result => {
+        if (result === undefined) respond(ok(this.#verdict('unsure')))
+        else if (!result.ok) respond(result)
+        else if (result.value === 0) respond(ok(this.#refusal(asked.name)))
+        else
+          respond(
+            ok(
+              this.#verdict('granted', {
+                memberId: member.memberId,
+                members: this.#reachable(),
+                founders: node.founderIds,
+              }),
+            ),
+          )
+      },
+    )
   }
 
   /** The members that a joining member may need to contact, even before it is in the Raft configuration. */
@@ -89,19 +109,25 @@ export class Membership {
     const names = members.map(member => member.name).join(', ')
     return this.#verdict('refused', {
       reason: isKnown
-        ? `the PD cluster of ${names} has a member ${name}, but that member's Raft state is not in this folder. `
-          + `Replace it:  karst ctl member replace ${name} --pd ${pd}  and start this one again with an empty --data-dir.`
+        ? `the PD cluster of ${names} has a member ${name}, but that member's Raft state is not in this folder. ` +
+          `Replace it:  karst ctl member replace ${name} --pd ${pd}  and start this one again with an empty --data-dir.`
         : `the PD cluster of ${names} (--pd ${pd}) has no member ${name}. To add it, start it with --join.`,
     })
   }
 
   /** The leader's part of `karst ctl member replace`. Until the replacement starts, repeating the request returns the same id. */
-  replace({ name, peerUrls }: Requests['ReplaceMember'], respond: (answer: Result<{ memberId: number }, ServerError>) => void): void {
+  replace(
+    { name, peerUrls }: Requests['ReplaceMember'],
+    respond: (answer: Result<{ memberId: number }, ServerError>) => void,
+  ): void {
     const node = this.#node
     const members = node.members().filter(member => !node.state.retiredMembers.has(member.memberId))
     const old = members.find(member => member.name === name)
-    const refuse = (reason: string): void => { respond(err({ kind: 'InvalidArgument', reason })) }
-    if (old === undefined) return refuse(`PD has no member ${name}; it has ${members.map(member => member.name).join(', ')}`)
+    const refuse = (reason: string): void => {
+      respond(err({ kind: 'InvalidArgument', reason }))
+    }
+    if (old === undefined)
+      return refuse(`PD has no member ${name}; it has ${members.map(member => member.name).join(', ')}`)
     if (!peerUrls.every(url => /^(https?:\/\/)?[\w.:[\]-]{1,255}:\d{1,5}\/?$/.test(url))) {
       return refuse('a peer URL must be http://host:port')
     }
@@ -109,7 +135,8 @@ export class Membership {
     if (members.length === 1) {
       return refuse(`${name} is the only PD member, so it cannot be replaced`)
     }
-    if (old.memberId === node.memberId) return refuse(`${name} is the PD leader and has its data. To replace it, stop it first.`)
+    if (old.memberId === node.memberId)
+      return refuse(`${name} is the PD leader and has its data. To replace it, stop it first.`)
     if (node.group.isHeard(old.memberId)) {
       const reason = `${name} is running, or was a moment ago. Stop it first; replacing it discards its Raft state`
       return respond(err({ kind: 'ServerIsBusy', reason, backoffMs: heardBackoffMs }))

@@ -58,7 +58,12 @@ export class RaftGroup {
   #isStopped = false
   /** A raft snapshot is being written: the state in memory is older than the log. */
   #isRestoring = false
-  readonly #outgoing = new SnapshotSender(piece => this.#post(piece), to => { this.#node.reportSnapshot(to, false) })
+  readonly #outgoing = new SnapshotSender(
+    piece => this.#post(piece),
+    to => {
+      this.#node.reportSnapshot(to, false)
+    },
+  )
   readonly #incoming = new SnapshotAssembly()
   #seen = { leader: peerId(0), term: term(0), isReady: false }
   /** When this member last heard from a leader or held the lease. */
@@ -89,47 +94,87 @@ export class RaftGroup {
       this.#appliedTerm = record.term
     }
     this.#driver = new Driver(this.#env.clock, {
-      id: peerId(memberId), electionTicks: config.electionTicks, heartbeatTicks: config.heartbeatTicks,
-      storage: this.#storage, applied: this.#applied,
-      maxSizePerMessage: mebibyte, maxCommittedSizePerReady: mebibyte, maxUncommittedEntriesSize: 16 * mebibyte,
-      maxInflightMessages: 256, maxInflightBytes: 0, random: this.#env.random, forwardProposals: true,
-      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: true, locality: deps.locality,
+      id: peerId(memberId),
+      electionTicks: config.electionTicks,
+      heartbeatTicks: config.heartbeatTicks,
+      storage: this.#storage,
+      applied: this.#applied,
+      maxSizePerMessage: mebibyte,
+      maxCommittedSizePerReady: mebibyte,
+      maxUncommittedEntriesSize: 16 * mebibyte,
+      maxInflightMessages: 256,
+      maxInflightBytes: 0,
+      random: this.#env.random,
+      forwardProposals: true,
+      leaseTicks: config.leaseTicks,
+      leaseMs: config.leaseMs,
+      guardVotesAtStart: true,
+      locality: deps.locality,
     })
     this.#node = this.#driver.node
   }
 
-  get leaderId(): PeerId { return this.#node.lead }
-  get term(): Term { return this.#node.term }
-  get applied(): LogIndex { return this.#applied }
-  get appliedTerm(): Term { return this.#appliedTerm }
+  get leaderId(): PeerId {
+    return this.#node.lead
+  }
+  get term(): Term {
+    return this.#node.term
+  }
+  get applied(): LogIndex {
+    return this.#applied
+  }
+  get appliedTerm(): Term {
+    return this.#appliedTerm
+  }
   /** Is every write that any member has acknowledged applied here? Only a leader with a lease knows. */
-  get isCurrent(): boolean { return this.hasLease && this.#applied >= this.#node.committed }
-  get isLeader(): boolean { return this.#node.role === 'leader' }
+  get isCurrent(): boolean {
+    return this.hasLease && this.#applied >= this.#node.committed
+  }
+  get isLeader(): boolean {
+    return this.#node.role === 'leader'
+  }
   /** True on a leader that has applied an entry of its own term, and therefore every write acknowledged in earlier terms. */
-  get isReadyLeader(): boolean { return this.isLeader && this.#appliedTerm === this.#node.term }
+  get isReadyLeader(): boolean {
+    return this.isLeader && this.#appliedTerm === this.#node.term
+  }
   /** No other member can become the leader before the lease ends. */
   get hasLease(): boolean {
-    return this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole) && this.#driver.leadsAlone(this.#isSole)
+    return (
+      this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole) && this.#driver.leadsAlone(this.#isSole)
+    )
   }
   /** True on a distant leader whose lease has just lapsed. A lost packet explains that, and the next response will renew it. */
   get isRenewingLease(): boolean {
-    if (!this.isReadyLeader || this.hasLease || this.transferee !== 0 || this.#node.timeoutNowSent || this.isStalled) return false
+    if (!this.isReadyLeader || this.hasLease || this.transferee !== 0 || this.#node.timeoutNowSent || this.isStalled)
+      return false
     const { slackMs } = this
     return slackMs > 0 && (this.sinceHeardMs ?? Infinity) < this.#deps.config.leaseMs + slackMs
   }
   /** The target of a leader transfer in progress, or 0. */
-  get transferee(): number { return this.#node.leadTransferee }
-  get isStalled(): boolean { return this.stalledMs >= stall.handOverMs }
+  get transferee(): number {
+    return this.#node.leadTransferee
+  }
+  get isStalled(): boolean {
+    return this.stalledMs >= stall.handOverMs
+  }
   /** The time that is added to this member's timeouts to allow for network round trips. */
-  get slackMs(): number { return this.#driver.slackTicks * this.#deps.config.tickMs }
-  get voterIds(): readonly number[] { return this.#node.confState.voters }
+  get slackMs(): number {
+    return this.#driver.slackTicks * this.#deps.config.tickMs
+  }
+  get voterIds(): readonly number[] {
+    return this.#node.confState.voters
+  }
   /** How long a sync has been pending without any progress of the log. */
-  get stalledMs(): number { return this.#stalledTicks * this.#deps.config.tickMs }
+  get stalledMs(): number {
+    return this.#stalledTicks * this.#deps.config.tickMs
+  }
   /**
    * On the leader: true once an entry that was sent after the last membership change committed has been applied. A majority
    * then has that commit index on disk, so no restart can make a removed member's vote necessary again.
    */
-  get areMembersSettled(): boolean { return this.#applied > Math.max(this.#changedAtIndex, this.#node.pendingConfIndex) }
+  get areMembersSettled(): boolean {
+    return this.#applied > Math.max(this.#changedAtIndex, this.#node.pendingConfIndex)
+  }
   /** The time since this member last heard from a leader or held the lease; undefined if it has not since it started. */
   get sinceHeardMs(): number | undefined {
     return this.#heardAtMs === undefined ? undefined : this.#env.clock.monotonicMs() - this.#heardAtMs
@@ -194,8 +239,15 @@ export class RaftGroup {
   describe(): RaftGroupStatus {
     const node = this.#node
     return {
-      role: node.role, term: node.term, leader: node.lead, committed: node.committed, applied: this.#applied,
-      first: node.firstIndex, last: node.lastIndex, voters: node.confState.voters, isJoint: node.confState.votersOutgoing.length > 0,
+      role: node.role,
+      term: node.term,
+      leader: node.lead,
+      committed: node.committed,
+      applied: this.#applied,
+      first: node.firstIndex,
+      last: node.lastIndex,
+      voters: node.confState.voters,
+      isJoint: node.confState.votersOutgoing.length > 0,
     }
   }
 
@@ -247,7 +299,8 @@ export class RaftGroup {
     if (!this.isStalled || !this.isLeader || this.#node.leadTransferee !== 0) return
     const { progress } = this.#node.status()
     const durable = progress.get(this.#node.id)?.match ?? 0
-    if (this.handOver(id => progress.get(peerId(id))!.match > durable)) this.#env.log('warn', 'pd.disk-stalled', { ms: this.stalledMs })
+    if (this.handOver(id => progress.get(peerId(id))!.match > durable))
+      this.#env.log('warn', 'pd.disk-stalled', { ms: this.stalledMs })
   }
 
   #confirmLease(): void {
@@ -296,12 +349,20 @@ export class RaftGroup {
   /** Transfers leadership to the most suitable voter that `isWanted` accepts. This voids the lease for the rest of the term. */
   handOver(isWanted: (memberId: number) => boolean = () => true): boolean {
     if (!this.isLeader || this.#isSole) return false
-    const others = [...this.#node.status().progress.values()]
-      .filter(one => one.id !== this.#node.id && !one.isLearner && this.answers(one.id) && isWanted(one.id))
-    const transferee = others.sort((left, right) => Number(this.isInStep(right.id)) - Number(this.isInStep(left.id))
-      || this.#deps.compare(left.id, right.id) || right.match - left.match || left.id - right.id)[0]
+    const others = [...this.#node.status().progress.values()].filter(
+      one => one.id !== this.#node.id && !one.isLearner && this.answers(one.id) && isWanted(one.id),
+    )
+    const transferee = others.sort(
+      (left, right) =>
+        Number(this.isInStep(right.id)) - Number(this.isInStep(left.id)) ||
+        this.#deps.compare(left.id, right.id) ||
+        right.match - left.match ||
+        left.id - right.id,
+    )[0]
     if (transferee === undefined) return false
-    this.#guarded(() => { this.#node.transferLeader(transferee.id) })
+    this.#guarded(() => {
+      this.#node.transferLeader(transferee.id)
+    })
     return true
   }
 
@@ -315,7 +376,9 @@ export class RaftGroup {
     this.#isScheduled = true
     this.#env.defer(() => {
       this.#isScheduled = false
-      this.#guarded(() => { this.#turn() })
+      this.#guarded(() => {
+        this.#turn()
+      })
     })
   }
 
@@ -371,8 +434,14 @@ export class RaftGroup {
 
   #post(message: Message): boolean {
     return this.#deps.links.send(storeId(message.to), {
-      regionId: pdRegionId, epoch: noEpoch, from: memberRef(this.#deps.memberId), to: memberRef(message.to), message,
-      startKey: emptyBytes, endKey: emptyBytes, isTombstone: false,
+      regionId: pdRegionId,
+      epoch: noEpoch,
+      from: memberRef(this.#deps.memberId),
+      to: memberRef(message.to),
+      message,
+      startKey: emptyBytes,
+      endKey: emptyBytes,
+      isTombstone: false,
     })
   }
 
@@ -383,8 +452,11 @@ export class RaftGroup {
     if (snapshot !== undefined) {
       this.#isRestoring = true
       const { index, term: at, confState } = snapshot.meta
-      batch.state(pdRegionId, LogStateKind.Region,
-        encodeStateRecord({ index, term: at, confState, data: snapshot.data }))
+      batch.state(
+        pdRegionId,
+        LogStateKind.Region,
+        encodeStateRecord({ index, term: at, confState, data: snapshot.data }),
+      )
       batch.reset(pdRegionId, index, at)
     }
     if (work.entries.length > 0) batch.entries(pdRegionId, work.entries)
@@ -445,7 +517,10 @@ export class RaftGroup {
 
   #record(): StateRecord {
     return {
-      index: this.#applied, term: this.#appliedTerm, confState: this.#node.confState, data: this.#deps.machine.encode(),
+      index: this.#applied,
+      term: this.#appliedTerm,
+      confState: this.#node.confState,
+      data: this.#deps.machine.encode(),
     }
   }
 
@@ -454,7 +529,8 @@ export class RaftGroup {
     const { raftLog, config } = this.#deps
     // A large state is saved less often.
     const entriesMax = config.compactEntries * (1 + Math.floor(this.#savedBytes / (4 * mebibyte)))
-    if (this.#isRestoring || (this.#applied - this.#savedIndex < entriesMax && this.#unsavedBytes < compactBytes)) return
+    if (this.#isRestoring || (this.#applied - this.#savedIndex < entriesMax && this.#unsavedBytes < compactBytes))
+      return
     const [batch, record] = [raftLog.batch(), this.#record()]
     this.#unsavedBytes = 0
     this.#savedBytes = record.data.length
@@ -463,4 +539,3 @@ export class RaftGroup {
     raftLog.append(batch, false, () => {})
   }
 }
-

@@ -21,7 +21,11 @@ const recordVersion = 1
 
 export function encodeStateRecord(record: StateRecord): Uint8Array {
   const { confState } = record
-  const writer = new ByteWriter('varint').u8(recordVersion).uint(record.index).uint(record.term).u8(confState.autoLeave ? 1 : 0)
+  const writer = new ByteWriter('varint')
+    .u8(recordVersion)
+    .uint(record.index)
+    .uint(record.term)
+    .u8(confState.autoLeave ? 1 : 0)
   for (const ids of [confState.voters, confState.learners, confState.votersOutgoing, confState.learnersNext]) {
     writer.uint(ids.length)
     for (const id of ids) writer.uint(id)
@@ -65,15 +69,26 @@ export class PdRaftStorage implements RaftStorage {
 
   initialState(): { hardState: HardState; confState: ConfState } {
     const record = this.loadRecord()
-    const confState = record?.confState
-      ?? { voters: this.#members, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
+    const confState = record?.confState ?? {
+      voters: this.#members,
+      learners: [],
+      votersOutgoing: [],
+      learnersNext: [],
+      autoLeave: false,
+    }
     return { hardState: this.#log.region(pdRegionId)?.hardState ?? noHardState, confState }
   }
 
-  get #truncated(): LogIndex { return this.#log.region(pdRegionId)?.truncatedIndex ?? logIndex(0) }
+  get #truncated(): LogIndex {
+    return this.#log.region(pdRegionId)?.truncatedIndex ?? logIndex(0)
+  }
 
-  firstIndex(): LogIndex { return logIndex(this.#truncated + 1) }
-  lastIndex(): LogIndex { return this.#log.region(pdRegionId)?.lastIndex ?? logIndex(0) }
+  firstIndex(): LogIndex {
+    return logIndex(this.#truncated + 1)
+  }
+  lastIndex(): LogIndex {
+    return this.#log.region(pdRegionId)?.lastIndex ?? logIndex(0)
+  }
 
   term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     if (index < this.#truncated) return 'compacted'

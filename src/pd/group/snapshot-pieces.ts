@@ -44,7 +44,9 @@ export class SnapshotAssembly {
     return { ...message, context: emptyBytes, snapshot: { meta: snapshot.meta, data: partial.data } }
   }
 
-  onLinkDown(memberId: number): void { if (this.#partial?.from === memberId) this.#partial = undefined }
+  onLinkDown(memberId: number): void {
+    if (this.#partial?.from === memberId) this.#partial = undefined
+  }
 }
 
 /** A snapshot counts as lost this many ticks after its last piece, and as many again for each MiB that may still be on its way. */
@@ -53,7 +55,10 @@ const queuedMebibytesMax = 32
 
 /** The snapshots that a leader is sending. Links lose messages without notice, so each one ends with a timeout. */
 export class SnapshotSender {
-  readonly #transfers = new Map<Message['to'], { readonly term: number; readonly pieces: Message[]; ticksLeft: number }>()
+  readonly #transfers = new Map<
+    Message['to'],
+    { readonly term: number; readonly pieces: Message[]; ticksLeft: number }
+  >()
   readonly #send: (piece: Message) => boolean
   readonly #onLost: (to: Message['to']) => void
 
@@ -82,5 +87,7 @@ export class SnapshotSender {
     }
   }
 
-  end(to: Message['to']): void { if (this.#transfers.delete(to)) this.#onLost(to) }
+  end(to: Message['to']): void {
+    if (this.#transfers.delete(to)) this.#onLost(to)
+  }
 }

@@ -23,9 +23,13 @@ export class RegionFollower {
     this.#wholeAtMs = clock.monotonicMs()
   }
 
-  get size(): number { return this.#tree?.size ?? 0 }
+  get size(): number {
+    return this.#tree?.size ?? 0
+  }
   /** The time since the copy was last up to date. */
-  get lagMs(): number { return this.#tree === undefined ? 0 : this.#clock.monotonicMs() - this.#wholeAtMs }
+  get lagMs(): number {
+    return this.#tree === undefined ? 0 : this.#clock.monotonicMs() - this.#wholeAtMs
+  }
 
   /** Hands the tree to a new leadership. `resume` returns one when the leadership ends. */
   take(): RegionTree | undefined {

@@ -27,7 +27,11 @@ export class Routes {
   #walk: Timer | undefined
   #isAdopting = false
 
-  constructor(env: Env, term: number, trees: { readonly confirmed: RegionTree; readonly inherited: RegionTree | undefined }) {
+  constructor(
+    env: Env,
+    term: number,
+    trees: { readonly confirmed: RegionTree; readonly inherited: RegionTree | undefined },
+  ) {
     this.#env = env
     this.feed = new RegionFeed(term)
     this.#confirmed = trees.confirmed
@@ -39,9 +43,13 @@ export class Routes {
     }
   }
 
-  get tree(): RegionTree { return this.#inherited ?? this.#confirmed }
+  get tree(): RegionTree {
+    return this.#inherited ?? this.#confirmed
+  }
   /** The number of regions that have a route but are not confirmed yet. */
-  get unconfirmed(): number { return Math.max(0, this.tree.size - this.#confirmed.size) }
+  get unconfirmed(): number {
+    return Math.max(0, this.tree.size - this.#confirmed.size)
+  }
 
   /** @returns the confirmed record, or undefined if no store has confirmed the region with this leader */
   confirmedOf({ regionId, leaderId }: RegionRecord): RegionRecord | undefined {
@@ -95,7 +103,9 @@ export class Routes {
     })
     this.#isAdopting = false
     if (left === 0) {
-      this.#walk = this.#env.setTimer(1, () => { this.#adopt(stores, last) })
+      this.#walk = this.#env.setTimer(1, () => {
+        this.#adopt(stores, last)
+      })
       return
     }
     for (const led of stores.values()) this.#confirmed.confirm(led.storeId, led, nowMs)
@@ -103,7 +113,8 @@ export class Routes {
   }
 
   patrol(): void {
-    if (this.#inherited !== undefined && this.unconfirmed === 0 && this.#confirmed.coversAllKeys()) this.#inherited = undefined
+    if (this.#inherited !== undefined && this.unconfirmed === 0 && this.#confirmed.coversAllKeys())
+      this.#inherited = undefined
   }
 
   /** @returns the tree to continue with as a follower */

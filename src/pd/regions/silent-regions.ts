@@ -49,7 +49,9 @@ export class SilentRegions {
     const answered = new Set<RegionId>(but.map(heartbeat => heartbeat.region.regionId))
     const views = new Lazy(() => this.#scheduler.storeViews())
     const operators: Operator[] = []
-    for (const { operator: { regionId } } of this.#scheduler.operators.all()) {
+    for (const {
+      operator: { regionId },
+    } of this.#scheduler.operators.all()) {
       if (operators.length === operatorsMax) break
       const region = this.#tree.byId(regionId)
       if (region?.leaderStore !== store || answered.has(regionId)) continue

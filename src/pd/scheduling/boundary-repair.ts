@@ -38,7 +38,9 @@ export class BoundaryRepair {
   #cleanAt: number | undefined
   #warnedAtMs = -Infinity
 
-  constructor(port: RepairPort) { this.#port = port }
+  constructor(port: RepairPort) {
+    this.#port = port
+  }
 
   patrol(nowMs: number): void {
     const { tree, placement } = this.#port
@@ -67,8 +69,10 @@ export class BoundaryRepair {
     if (operators.of(region.regionId) !== undefined) return false
     const fields = { region: region.regionId, key: toHex(keyBytes(region.start.substring(0, 64))) }
     const cut = keyText(valid)
-    const obstacle = cut > region.start && region.contains(cut) && validateBoundary(valid) === undefined
-      ? this.#split(region, valid, nowMs) : merger.force(region, tree.previous(keyBytes(region.start)), reason, nowMs)
+    const obstacle =
+      cut > region.start && region.contains(cut) && validateBoundary(valid) === undefined
+        ? this.#split(region, valid, nowMs)
+        : merger.force(region, tree.previous(keyBytes(region.start)), reason, nowMs)
     if (obstacle === undefined) env.log('warn', 'pd.boundary-repair', { ...fields, reason })
     else if (nowMs - this.#warnedAtMs >= warnMs) {
       this.#warnedAtMs = nowMs

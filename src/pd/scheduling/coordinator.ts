@@ -85,23 +85,45 @@ export class Coordinator {
   #rules: PdConfig['rules']
 
   constructor(port: CoordinatorPort) {
-    const { env, config, tree, liveness, checker, takeId, isLed, labels } = this.#port = port
+    const { env, config, tree, liveness, checker, takeId, isLed, labels } = (this.#port = port)
     const { operators, limits, priority } = checker
     const settings: Cluster['settings'] = () => port.state().scheduling
     this.cluster = {
-      config, random: env.random, tree, liveness, operators, limits, priority, settings, takeId, isLed, labels, heat: new HotRegions(tree),
+      config,
+      random: env.random,
+      tree,
+      liveness,
+      operators,
+      limits,
+      priority,
+      settings,
+      takeId,
+      isLed,
+      labels,
+      heat: new HotRegions(tree),
       conditions: new StoreConditions(settings, () => port.state().nodes, config.slowRecoveryMs),
       cooldowns: new Cooldowns(config.cooldownMs),
-      splits: new SplitQueue(), joiningOn: store => checker.learners.on(store), isPreparing: store => this.progress.isPreparing(store),
+      splits: new SplitQueue(),
+      joiningOn: store => checker.learners.on(store),
+      isPreparing: store => this.progress.isPreparing(store),
       reportedWeight: store => this.#reportedWeights.get(store) ?? tree.byStore.weightOn(store),
-      mergePlan: (source, target) => this.#mergePlan(source, target), start: (plan, reason) => { checker.addScheduled(plan, reason) },
+      mergePlan: (source, target) => this.#mergePlan(source, target),
+      start: (plan, reason) => {
+        checker.addScheduled(plan, reason)
+      },
     }
     operators.onEnd(this.#onEnd)
-    operators.onEnd(({ startedAtMs }, outcome) => { if (outcome === 'done') this.operatorTimes.observe(this.nowMs - startedAtMs) })
+    operators.onEnd(({ startedAtMs }, outcome) => {
+      if (outcome === 'done') this.operatorTimes.observe(this.nowMs - startedAtMs)
+    })
   }
 
-  get nowMs(): number { return this.#port.env.clock.monotonicMs() }
-  get wallMs(): number { return Math.floor(this.#port.env.clock.wallMs()) }
+  get nowMs(): number {
+    return this.#port.env.clock.monotonicMs()
+  }
+  get wallMs(): number {
+    return Math.floor(this.#port.env.clock.wallMs())
+  }
   get isPossible(): boolean {
     const { features } = this.#port.state()
     return hasFeature(features, 'scheduling') && hasFeature(features, 'jointMembers')
@@ -109,16 +131,25 @@ export class Coordinator {
 
   /** The schedulers in the current replicated state. One is recreated when its entry changes. */
   running(): readonly Running[] {
-    this.#running = new Map(this.cluster.settings().schedulers.map(entry => {
-      const known = this.#running.get(entry.name)
-      if (known?.entry === entry) return [entry.name, known]
-      return [entry.name, { entry, scheduler: createScheduler(entry), decisions: known?.decisions ?? new Decisions(entry.name) }]
-    }))
+    this.#running = new Map(
+      this.cluster.settings().schedulers.map(entry => {
+        const known = this.#running.get(entry.name)
+        if (known?.entry === entry) return [entry.name, known]
+        return [
+          entry.name,
+          { entry, scheduler: createScheduler(entry), decisions: known?.decisions ?? new Decisions(entry.name) },
+        ]
+      }),
+    )
     return [...this.#running.values()]
   }
 
-  round(): Round { return new Round(this.cluster, this.#port.checker.storeViews(), this.nowMs) }
-  leaderBar(store: StoreId): string | undefined { return this.cluster.conditions.leaderBar(store) }
+  round(): Round {
+    return new Round(this.cluster, this.#port.checker.storeViews(), this.nowMs)
+  }
+  leaderBar(store: StoreId): string | undefined {
+    return this.cluster.conditions.leaderBar(store)
+  }
 
   /** Why the store totals are still incomplete in this leadership. A silent store is waited for until it counts as disconnected. */
   unknown(): string | undefined {
@@ -126,8 +157,12 @@ export class Coordinator {
     if (this.#knowsAll) return undefined
     // A digest may have matched the regions that this leader inherited.
     for (const store of this.#firstDigestAtMs.keys()) if (tree.isConfirmed(store)) this.#fullyReported.add(store)
-    const awaited = [...state().stores.values()].find(({ storeId, state: storeState }) =>
-      storeState !== 'tombstone' && !this.#fullyReported.has(storeId) && liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs)
+    const awaited = [...state().stores.values()].find(
+      ({ storeId, state: storeState }) =>
+        storeState !== 'tombstone' &&
+        !this.#fullyReported.has(storeId) &&
+        liveness.silentMs(storeId, this.nowMs) < config.storeDisconnectMs,
+    )
     if (awaited !== undefined) return `store ${awaited.storeId} has not confirmed its regions to this PD leader yet`
     this.#knowsAll = this.#fullyReported.size > 0
     return this.#knowsAll ? undefined : 'no store has confirmed its regions to this PD leader yet'
@@ -141,7 +176,10 @@ export class Coordinator {
   }
 
   onTick(): void {
-    const { nowMs, cluster: { operators, cooldowns } } = this
+    const {
+      nowMs,
+      cluster: { operators, cooldowns },
+    } = this
     const busyMs = pollIntervalMs(this.#port.state().stores.size)
     // Add half a tick, because ticks come a little early or late.
     const sinceMs = nowMs - this.#roundAtMs + this.#port.config.tickMs / 2
@@ -163,7 +201,10 @@ export class Coordinator {
 
   /** @returns true if any operator was cancelled */
   #withdraw(round: Round): boolean {
-    const { operators, config: { rules } } = this.cluster
+    const {
+      operators,
+      config: { rules },
+    } = this.cluster
     const before = operators.size
     for (const pending of operators.all()) {
       if (pending.source !== 'scheduler') continue
@@ -175,21 +216,32 @@ export class Coordinator {
   }
 
   #endPauses(): void {
-    const { wallMs: nowMs, cluster: { settings } } = this
+    const {
+      wallMs: nowMs,
+      cluster: { settings },
+    } = this
     // If it fails, the next round tries again.
     if (settings().tuning.pausesOver(nowMs).length > 0) this.change({ kind: 'endPauses', nowMs }, () => {})
   }
 
   #evaluateSlowStores(): void {
     const { env, liveness, config } = this.#port
-    const { conditions: { slow }, settings } = this.cluster
+    const {
+      conditions: { slow },
+      settings,
+    } = this.cluster
     if (this.#isJudging || !this.isPossible || !settings().isOn('evict-slow-store')) return
-    const change = slow.next(settings().slowStore, store => liveness.silentMs(store, this.nowMs) >= config.storeDisconnectMs)
+    const change = slow.next(
+      settings().slowStore,
+      store => liveness.silentMs(store, this.nowMs) >= config.storeDisconnectMs,
+    )
     if (change === undefined) return
     if (change.kind === 'recovered') slow.recovered(change.storeId, this.nowMs)
     env.log(change.kind === 'slow' ? 'warn' : 'info', `pd.store-${change.kind}`, { store: change.storeId })
     this.#isJudging = true
-    this.change(change, () => { this.#isJudging = false })
+    this.change(change, () => {
+      this.#isJudging = false
+    })
   }
 
   /** @param done  receives undefined on success */
@@ -232,13 +284,20 @@ export class Coordinator {
   }
 
   onSplit(regions: readonly Region[], isAutomatic: boolean): void {
-    if (isAutomatic) this.cluster.splits.add(regions.map(region => region.regionId), this.nowMs)
+    if (isAutomatic)
+      this.cluster.splits.add(
+        regions.map(region => region.regionId),
+        this.nowMs,
+      )
     for (const { regionId } of regions) this.cluster.cooldowns.changed(regionId, 'split', this.nowMs)
   }
 
   onHeartbeat(before: RegionRecord | undefined, after: RegionRecord): void {
     if (before === undefined || (before.leaderId === after.leaderId && before.confVer === after.confVer)) return
-    const { nowMs, cluster: { cooldowns, conditions, heat, operators } } = this
+    const {
+      nowMs,
+      cluster: { cooldowns, conditions, heat, operators },
+    } = this
     const [regionId, from, to] = [after.regionId, before.leaderStore, after.leaderStore]
     this.moves.observe(before, after, nowMs)
     if (before.confVer !== after.confVer) cooldowns.changed(regionId, 'replica', nowMs)
@@ -248,20 +307,28 @@ export class Coordinator {
     if (conditions.leaderBar(from) === undefined) cooldowns.changed(regionId, 'leader', nowMs)
     const pending = operators.pendingOf(regionId)
     if (pending === undefined && before.term > 0) conditions.doubt(from, 'has lost a leader')
-    if (pending?.source === 'scheduler' && pending.operator.kind === 'transferLeader' && pending.operator.peer.storeId !== to) {
+    if (
+      pending?.source === 'scheduler' &&
+      pending.operator.kind === 'transferLeader' &&
+      pending.operator.peer.storeId !== to
+    ) {
       operators.cancel(regionId, `store ${to} has become the leader meanwhile`)
     }
   }
 
   readonly #onEnd: EndListener = (ended, outcome, detail) => {
-    const { nowMs, cluster: { cooldowns, conditions } } = this
+    const {
+      nowMs,
+      cluster: { cooldowns, conditions },
+    } = this
     const { operator, source, by } = ended
     this.history.add(noteOf(ended, outcome, detail), nowMs)
     if (by === scatterName) this.scatterer.onEnd(operator.regionId, outcome, nowMs)
     if (source !== 'scheduler' || outcome === 'done') return
     // Start the region's cooldown, so that other regions are tried first.
     cooldowns.changed(operator.regionId, 'failure', nowMs)
-    if (operator.kind === 'transferLeader') conditions.doubt(operator.peer.storeId, 'did not complete a leader transfer')
+    if (operator.kind === 'transferLeader')
+      conditions.doubt(operator.peer.storeId, 'did not complete a leader transfer')
   }
 
   /** Called when the store is a tombstone. */

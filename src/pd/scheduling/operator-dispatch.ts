@@ -41,13 +41,20 @@ export class OperatorDispatch {
   #nowMs = 0
   #activeAtMs = -Infinity
 
-  constructor(port: DispatchPort) { this.#port = port }
+  constructor(port: DispatchPort) {
+    this.#port = port
+  }
 
   /** The interval at which stores should poll for operators; 0 if they need not poll. */
-  get pollMs(): number { return this.#nowMs - this.#activeAtMs < lingerMs ? pollIntervalMs(this.#port.storeCount()) : 0 }
+  get pollMs(): number {
+    return this.#nowMs - this.#activeAtMs < lingerMs ? pollIntervalMs(this.#port.storeCount()) : 0
+  }
 
   onTick(nowMs: number): void {
-    const { tree, scheduler: { operators } } = this.#port
+    const {
+      tree,
+      scheduler: { operators },
+    } = this.#port
     this.#nowMs = nowMs
     this.#due.clear()
     for (const { operator, source } of operators.all()) {
@@ -88,11 +95,17 @@ export class OperatorDispatch {
   /** Splits and merges are resent only with heartbeats: each split attempt uses up ids, and each merge attempt blocks writes. */
   #isDue(step: Operator): boolean {
     const { sentAtMs } = this.#deliveryOf(step)
-    return step.kind === 'splitRegion' || step.kind === 'mergeRegion' ? sentAtMs === -Infinity : this.#nowMs - sentAtMs >= resendMs
+    return step.kind === 'splitRegion' || step.kind === 'mergeRegion'
+      ? sentAtMs === -Infinity
+      : this.#nowMs - sentAtMs >= resendMs
   }
 
   #deliveryOf(step: Operator): Delivery {
-    const delivery = this.#deliveries.get(step) ?? { sinceMs: this.#nowMs, firstSentAtMs: Infinity, sentAtMs: -Infinity }
+    const delivery = this.#deliveries.get(step) ?? {
+      sinceMs: this.#nowMs,
+      firstSentAtMs: Infinity,
+      sentAtMs: -Infinity,
+    }
     this.#deliveries.set(step, delivery)
     return delivery
   }

@@ -53,7 +53,12 @@ export class PlacementKeeper {
   constructor(ports: PlacementPorts) {
     this.#ports = ports
     const rules = (): Layout => this.rules
-    this.config = { ...ports.config, get rules() { return rules() } }
+    this.config = {
+      ...ports.config,
+      get rules() {
+        return rules()
+      },
+    }
     this.reconfigure()
   }
 
@@ -70,7 +75,9 @@ export class PlacementKeeper {
     if (JSON.stringify(defaultRule(this.config)) !== before) this.#known = undefined
   }
 
-  get #state(): PlacementState { return this.#ports.state().placement }
+  get #state(): PlacementState {
+    return this.#ports.state().placement
+  }
 
   get rules(): Layout {
     const state = this.#state
@@ -99,7 +106,7 @@ export class PlacementKeeper {
       return done(err({ kind: 'LimitExceeded', limit: 'textLengthMax', actual: rules.length, max: textLengthMax }))
     }
     const parsed = parsePlacement(rules)
-    const mistake = parsed.ok ? this.#missing(parsed.value) ?? this.#validateKey(parsed.value) : parsed.error
+    const mistake = parsed.ok ? (this.#missing(parsed.value) ?? this.#validateKey(parsed.value)) : parsed.error
     if (mistake !== undefined || !parsed.ok) return done(err(invalid(mistake ?? '')))
     this.#propose({ kind: 'changePlacement', changes: parsed.value }, done)
   }
@@ -109,7 +116,8 @@ export class PlacementKeeper {
       if (change.kind !== 'putRule') continue
       for (const bound of ['start', 'end'] as const) {
         const mistake = this.#ports.validateKey(keyBytes(change.rule[bound]))
-        if (mistake !== undefined) return `rule ${ruleName(change.rule)}: ${bound}_key cannot be a region boundary: ${mistake}`
+        if (mistake !== undefined)
+          return `rule ${ruleName(change.rule)}: ${bound}_key cannot be a region boundary: ${mistake}`
       }
     }
     return undefined
@@ -130,8 +138,15 @@ export class PlacementKeeper {
       const [start, end] = [repaired(rule.start), repaired(rule.end)]
       if (start === rule.start && end === rule.end) return []
       const isEmpty = end !== '' && end <= start
-      this.#ports.env.log('warn', 'pd.rule-repair', { rule: ruleName(rule), change: isEmpty ? 'removed' : 'keys encoded' })
-      return [isEmpty ? { kind: 'removeRule', group: rule.group, id: rule.id } : { kind: 'putRule', rule: { ...rule, start, end } }]
+      this.#ports.env.log('warn', 'pd.rule-repair', {
+        rule: ruleName(rule),
+        change: isEmpty ? 'removed' : 'keys encoded',
+      })
+      return [
+        isEmpty
+          ? { kind: 'removeRule', group: rule.group, id: rule.id }
+          : { kind: 'putRule', rule: { ...rule, start, end } },
+      ]
     })
     if (changes.length === 0) this.#sound = state
     else this.#propose({ kind: 'changePlacement', changes }, () => {})
@@ -150,8 +165,10 @@ export class PlacementKeeper {
 
   labelStore({ storeId, labels }: Requests['SetStoreLabels'], done: Done): void {
     const store = this.#ports.state().stores.get(storeId)
-    const mistake = store === undefined ? noStoreText(storeId, this.#ports.state().stores.values())
-      : validateLabels(labels, store.labels) ?? this.validateStrictLabels(changedLabels(store.labels, labels))
+    const mistake =
+      store === undefined
+        ? noStoreText(storeId, this.#ports.state().stores.values())
+        : (validateLabels(labels, store.labels) ?? this.validateStrictLabels(changedLabels(store.labels, labels)))
     if (mistake !== undefined) return done(err(invalid(mistake)))
     this.#propose({ kind: 'labelStore', storeId, labels }, done)
   }

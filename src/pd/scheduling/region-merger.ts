@@ -72,7 +72,8 @@ export class RegionMerger {
   /** Why a manual merge is refused. */
   refusal(source: RegionRecord, { target }: MergeOperator): ServerError | undefined {
     if (!this.#port.config.enableRegionMerge) return invalid(offText)
-    if (!this.#port.isPossible()) return { kind: 'Unimplemented', what: 'merging regions, until every node is upgraded' }
+    if (!this.#port.isPossible())
+      return { kind: 'Unimplemented', what: 'merging regions, until every node is upgraded' }
     const mistake = this.#mistake(source, this.#port.tree.byId(target))
     const neighbours = this.#port.tree.neighboursOf(source).map(region => region.regionId)
     const hint = neighbours.includes(target) ? '' : `; its neighbours are ${listText(neighbours)}`
@@ -80,8 +81,12 @@ export class RegionMerger {
   }
 
   #mistake(source: RegionRecord, target: RegionRecord | undefined, isMoving = false): string | undefined {
-    return validateMerge(source, target, this.#port.bounds().rules, isMoving) ?? this.#silence(source) ?? (target && this.#silence(target))
-      ?? (target && this.#nodeRefusal(source, target))
+    return (
+      validateMerge(source, target, this.#port.bounds().rules, isMoving) ??
+      this.#silence(source) ??
+      (target && this.#silence(target)) ??
+      (target && this.#nodeRefusal(source, target))
+    )
   }
 
   /** The source's replicas move to the target's stores, which may be on too few nodes. */
@@ -97,7 +102,9 @@ export class RegionMerger {
   }
 
   /** The number of peer ids needed to colocate the source with the target. Call it only after `refusal` has passed. */
-  newPeersOf(source: RegionRecord, { target }: MergeOperator): number { return missingStores(source, this.#port.tree.byId(target)!).length }
+  newPeersOf(source: RegionRecord, { target }: MergeOperator): number {
+    return missingStores(source, this.#port.tree.byId(target)!).length
+  }
 
   /** @returns undefined if either region has changed since the request was checked */
   planFor({ regionId, target: id }: MergeOperator, ids: readonly number[]): OperatorPlan | undefined {
@@ -116,13 +123,16 @@ export class RegionMerger {
     const denial = this.#port.labels.mergeRefusal(source)
     if (denial !== undefined) return denial
     if (!isSmall(source, config, this.#port.bounds())) return 'it is too large to merge, or has not reported yet'
-    if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return 'the PD leader was elected less than split-merge-interval ago'
+    if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs)
+      return 'the PD leader was elected less than split-merge-interval ago'
     if (this.#splitAtMs.has(source.regionId)) return 'it was split less than split-merge-interval ago'
     const load = this.#loadRefusal(source)
     if (load !== undefined) return load
     if (operators.of(source.regionId) !== undefined) return 'another operator is under way'
     const target = targetFor(source, this.#neighbours(source, new Set()), config, this.#port.bounds())
-    return this.#silence(source) ?? (typeof target === 'string' ? target : `it will merge into region ${target.regionId}`)
+    return (
+      this.#silence(source) ?? (typeof target === 'string' ? target : `it will merge into region ${target.regionId}`)
+    )
   }
 
   /** Starts a merge that PD needs, whatever the merge settings and region labels say. @returns why it cannot start now */
@@ -136,10 +146,13 @@ export class RegionMerger {
       return `a merge into region ${target.regionId} would exceed ${forcedBytesMax.result >> 20} MiB: move the raw keys to another cluster`
     }
     const merging = this.#reconsider()
-    if ([source, target].some(({ regionId }) => merging.has(regionId) || this.#port.operators.of(regionId) !== undefined)) {
+    if (
+      [source, target].some(({ regionId }) => merging.has(regionId) || this.#port.operators.of(regionId) !== undefined)
+    ) {
       return 'another operator is under way'
     }
-    if (this.#triedAtMs.has(source.regionId) || !this.#merge(source, target, nowMs, reason)) return 'the merge will be tried again'
+    if (this.#triedAtMs.has(source.regionId) || !this.#merge(source, target, nowMs, reason))
+      return 'the merge will be tried again'
     this.#triedAtMs.set(source.regionId, nowMs)
     return undefined
   }
@@ -149,7 +162,8 @@ export class RegionMerger {
     const { operators, tree, config } = this.#port
     operators.settleMerges(id => tree.byId(id) !== undefined)
     const merging = this.#reconsider()
-    for (const [id, atMs] of this.#splitAtMs) if (nowMs - atMs >= config.splitMergeIntervalMs) this.#splitAtMs.delete(id)
+    for (const [id, atMs] of this.#splitAtMs)
+      if (nowMs - atMs >= config.splitMergeIntervalMs) this.#splitAtMs.delete(id)
     for (const [id, atMs] of this.#triedAtMs) if (nowMs - atMs >= tryAgainMs) this.#triedAtMs.delete(id)
     const isByHand = config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0
     const isOff = !config.enableRegionMerge || isByHand || !this.#port.isPossible()
@@ -165,9 +179,12 @@ export class RegionMerger {
       const merge = steps.at(-1)!
       const source = merge.kind === 'mergeRegion' ? tree.byId(merge.regionId) : undefined
       if (merge.kind !== 'mergeRegion' || source === undefined) continue
-      const reason = isBegun(operator, source) && operator.kind === 'mergeRegion' ? undefined
-        : operators.of(merge.target) !== undefined ? `region ${merge.target} has another operator`
-          : this.#mistake(source, tree.byId(merge.target), operator.kind !== 'mergeRegion')
+      const reason =
+        isBegun(operator, source) && operator.kind === 'mergeRegion'
+          ? undefined
+          : operators.of(merge.target) !== undefined
+            ? `region ${merge.target} has another operator`
+            : this.#mistake(source, tree.byId(merge.target), operator.kind !== 'mergeRegion')
       if (reason === undefined) merging.add(merge.regionId).add(merge.target)
       else {
         operators.cancel(merge.regionId, reason)
@@ -215,7 +232,9 @@ export class RegionMerger {
   }
 
   #neighbours(region: RegionRecord, merging: ReadonlySet<RegionId>): readonly RegionRecord[] {
-    return this.#port.tree.neighboursOf(region).filter(one => this.#isFree(one, merging) && this.#nodeRefusal(region, one) === undefined)
+    return this.#port.tree
+      .neighboursOf(region)
+      .filter(one => this.#isFree(one, merging) && this.#nodeRefusal(region, one) === undefined)
   }
 
   #merge(source: RegionRecord, target: RegionRecord, nowMs: number, reason: string): boolean {
@@ -227,7 +246,13 @@ export class RegionMerger {
       ids.push(id)
     }
     if (!operators.add(mergePlan(source, target, ids), 'checker', nowMs, reason)) return false
-    env.log('info', 'pd.operator', { region: source.regionId, kind: 'mergeRegion', target: target.regionId, source: 'checker', reason })
+    env.log('info', 'pd.operator', {
+      region: source.regionId,
+      kind: 'mergeRegion',
+      target: target.regionId,
+      source: 'checker',
+      reason,
+    })
     return true
   }
 }

@@ -72,13 +72,17 @@ export class ReplicaScheduler {
     this.#port = port
     const { operatorBackoffMsMin, operatorBackoffMsMax } = port.config
     this.operators = new Operators(port.config)
-    this.operators.onEnd(({ operator }, outcome) => { if (outcome !== 'done') this.learners.givenUp(operator.regionId) })
+    this.operators.onEnd(({ operator }, outcome) => {
+      if (outcome !== 'done') this.learners.givenUp(operator.regionId)
+    })
     this.limits = new StoreLimits(store => port.settings().limitOf(store) ?? port.config.storeLimit)
     this.#lateRegions = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
     this.#badStores = new Backoffs(operatorBackoffMsMin, operatorBackoffMsMax)
   }
 
-  get #nowMs(): number { return this.#port.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#port.env.clock.monotonicMs()
+  }
 
   storeViews(): ReadonlyMap<StoreId, StoreView> {
     const { liveness, tree } = this.#port
@@ -89,8 +93,12 @@ export class ReplicaScheduler {
       const { storeId } = meta
       const stats = liveness.statsOf(storeId)
       views.set(storeId, {
-        meta, liveness: liveness.of(storeId, nowMs), isBusy: stats?.isBusy ?? false, regions: tree.countsOf(storeId).regions,
-        space: nodes.spaceOf(storeId, stats ?? noSpaceKnown), node: nodes.of(storeId),
+        meta,
+        liveness: liveness.of(storeId, nowMs),
+        isBusy: stats?.isBusy ?? false,
+        regions: tree.countsOf(storeId).regions,
+        space: nodes.spaceOf(storeId, stats ?? noSpaceKnown),
+        node: nodes.of(storeId),
       })
     }
     return views
@@ -99,9 +107,14 @@ export class ReplicaScheduler {
   /** A fingerprint of the checker's inputs, apart from the regions and the replicated state. */
   circumstances(): string {
     const { config, leadsNot, settings } = this.#port
-    const stores = [...this.storeViews()].map(([id, { liveness, isBusy, space, regions }]) =>
-      [liveness, isBusy, isLowSpace(space, regions, config), leadsNot(id) === undefined, this.#badStores.isPaused(id, this.#nowMs),
-        this.#port.liveness.statsOf(id)?.unstableStoreIds?.join(' ')])
+    const stores = [...this.storeViews()].map(([id, { liveness, isBusy, space, regions }]) => [
+      liveness,
+      isBusy,
+      isLowSpace(space, regions, config),
+      leadsNot(id) === undefined,
+      this.#badStores.isPaused(id, this.#nowMs),
+      this.#port.liveness.statsOf(id)?.unstableStoreIds?.join(' '),
+    ])
     return [this.#needsSeen, this.operators.size, settings().isPaused, ...stores].join()
   }
 
@@ -158,7 +171,8 @@ export class ReplicaScheduler {
     const end = this.operators.observe(record, nowMs)
     if (end === 'late') this.#isLate(regionId)
     else if (end === 'done') this.#lateRegions.succeeded(regionId)
-    if (end === 'done') for (const { storeId } of pending?.steps.flatMap(votersOf) ?? []) this.#badStores.succeeded(storeId)
+    if (end === 'done')
+      for (const { storeId } of pending?.steps.flatMap(votersOf) ?? []) this.#badStores.succeeded(storeId)
     const staying = record.hasLearner ? rulesOf(this.#port.config, record.peerCount).at(record.start).learners : 0
     // Caught-up learners may be kept for a long time while a voter is unreachable, and must not hold slots meanwhile.
     const areKept = record.down.some(down => 1_000 * down.downSeconds < this.#port.config.maxStoreDownMs)
@@ -169,9 +183,13 @@ export class ReplicaScheduler {
   #reconsider(record: RegionRecord, views: Lazy<ReadonlyMap<StoreId, StoreView>>): void {
     const pending = this.operators.pendingOf(record.regionId)
     if (pending === undefined) return
-    const reason = this.#silentTarget(pending, record, views.value) ?? this.#unstableTarget(pending, record)
-      ?? this.#secondVoter(pending, record, views.value)
-      ?? (pending.source === 'checker' ? this.#obsolescence(pending, record, views.value) : this.#danger(pending, record, views.value))
+    const reason =
+      this.#silentTarget(pending, record, views.value) ??
+      this.#unstableTarget(pending, record) ??
+      this.#secondVoter(pending, record, views.value) ??
+      (pending.source === 'checker'
+        ? this.#obsolescence(pending, record, views.value)
+        : this.#danger(pending, record, views.value))
     if (reason === undefined) return
     this.operators.cancel(record.regionId, reason)
     const level = pending.source === 'manual' ? 'warn' : 'info'
@@ -179,12 +197,17 @@ export class ReplicaScheduler {
   }
 
   /** Describes an unresponsive replica that the operator has yet to create, promote or make the leader; undefined if there is none. */
-  #silentTarget(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
+  #silentTarget(
+    pending: PendingOperator,
+    record: RegionRecord,
+    views: ReadonlyMap<StoreId, StoreView>,
+  ): string | undefined {
     const { steps, at, operator } = pending
     // The region's leader completes a joint change by itself.
     if (operator.kind === 'changePeers' && isBegun(operator, record)) return undefined
-    const targets = steps.slice(at)
-      .flatMap(step => step.kind === 'addLearner' || step.kind === 'transferLeader' ? [step.peer] : votersOf(step))
+    const targets = steps
+      .slice(at)
+      .flatMap(step => (step.kind === 'addLearner' || step.kind === 'transferLeader' ? [step.peer] : votersOf(step)))
     return targets.flatMap(peer => silenceOf(peer, record, views, this.#port.config) ?? [])[0]
   }
 
@@ -192,7 +215,11 @@ export class ReplicaScheduler {
    * Rejects an operator that would put a second voter on a node. It is the last check of every operator, because a third node may have
    * joined, or a label changed, since it was planned.
    */
-  #secondVoter({ operator }: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
+  #secondVoter(
+    { operator }: PendingOperator,
+    record: RegionRecord,
+    views: ReadonlyMap<StoreId, StoreView>,
+  ): string | undefined {
     return isBegun(operator, record) ? undefined : stepRefusal(nodesIn(views), operator, record.peers())
   }
 
@@ -202,14 +229,20 @@ export class ReplicaScheduler {
    */
   #unstableTarget({ operator, source }: PendingOperator, { leaderStore: from }: RegionRecord): string | undefined {
     if (operator.kind !== 'transferLeader' || source === 'manual' || from === undefined) return undefined
-    return this.#port.leadsNot(from) === undefined ? this.#port.liveness.instability(from, operator.peer.storeId) : undefined
+    return this.#port.leadsNot(from) === undefined
+      ? this.#port.liveness.instability(from, operator.peer.storeId)
+      : undefined
   }
 
   /**
    * Why a checker's operator is out of date. The region's leader refuses a change that relies on a failed replica, so the checker plans
    * again while any replica is unhealthy.
    */
-  #obsolescence(pending: PendingOperator, record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): string | undefined {
+  #obsolescence(
+    pending: PendingOperator,
+    record: RegionRecord,
+    views: ReadonlyMap<StoreId, StoreView>,
+  ): string | undefined {
     const { operator, steps, at } = pending
     const { config } = this.#port
     const isMerge = steps.at(-1)!.kind === 'mergeRegion'
@@ -218,7 +251,9 @@ export class ReplicaScheduler {
     if (failed === undefined || isBegun(operator, record)) return undefined
     const step = checkReplicas(record, views, config, this.#around(record, this.#nowMs))
     const plan = step.kind === 'none' || step.kind === 'addLearner' ? undefined : this.#planFor(record, step)
-    return plan !== undefined && isSamePlan(plan, pending) ? undefined : `the replica on store ${failed.storeId} does not respond`
+    return plan !== undefined && isSamePlan(plan, pending)
+      ? undefined
+      : `the replica on store ${failed.storeId} does not respond`
   }
 
   /** Why an operator of an administrator or a scheduler, harmless when it was requested, would now cost the quorum. */
@@ -227,10 +262,15 @@ export class ReplicaScheduler {
     const isForced = 'isForced' in operator && operator.isForced === true
     // Do not cancel because a caught-up learner lags briefly, which is common in a hot region. Nothing would retry a manual operator, and
     // the region's leader waits for the learner anyway.
-    const isLagging = (pending.source === 'manual' || pending.by === 'balance-hot-region') && pending.at > 0 && record.down.length === 0
-      && votersOf(operator).some(peer => record.pending.includes(peer.peerId))
-    const refusal = isLagging || isBegun(operator, record) ? this.#stuckText(record)
-      : operatorRefusal(operator, record, views, this.#port.config, this.#port.idBound(), isForced)
+    const isLagging =
+      (pending.source === 'manual' || pending.by === 'balance-hot-region') &&
+      pending.at > 0 &&
+      record.down.length === 0 &&
+      votersOf(operator).some(peer => record.pending.includes(peer.peerId))
+    const refusal =
+      isLagging || isBegun(operator, record)
+        ? this.#stuckText(record)
+        : operatorRefusal(operator, record, views, this.#port.config, this.#port.idBound(), isForced)
     return refusal && ('reason' in refusal ? refusal.reason : refusal.kind)
   }
 
@@ -245,7 +285,7 @@ export class ReplicaScheduler {
     const pending = this.operators.pendingOf(regionId)
     if (pending === undefined) return
     this.operators.cancel(regionId)
-    this.#lateRegions.failed(regionId, 'the leader\'s store does not support this operator', this.#nowMs)
+    this.#lateRegions.failed(regionId, "the leader's store does not support this operator", this.#nowMs)
     this.#port.env.log('warn', 'pd.operator-unknown', { region: regionId, kind: pending.operator.kind })
   }
 
@@ -266,7 +306,8 @@ export class ReplicaScheduler {
     if (step.kind === 'none') return undefined
     if (step.kind === 'addLearner' && this.#delay(record, step.storeId, views.value) !== undefined) return undefined
     // Promoting or removing a learner needs no slot, because it frees one.
-    const hasCapacity = step.kind === 'addLearner' ? this.#mayAdd : this.operators.checkerHasSlot || this.learners.has(regionId)
+    const hasCapacity =
+      step.kind === 'addLearner' ? this.#mayAdd : this.operators.checkerHasSlot || this.learners.has(regionId)
     if (!hasCapacity) {
       this.#remember(record)
       return undefined
@@ -291,12 +332,17 @@ export class ReplicaScheduler {
     const refusal = this.priority.refusal(missing, this.#nowMs)
     if (refusal !== undefined || missing > 0) return refusal
     const from = leavingStoreOf(record, views)
-    return this.limits.refusal(store, 'add', this.#nowMs) ?? (from && this.limits.refusal(from.storeId, 'remove', this.#nowMs))
+    return (
+      this.limits.refusal(store, 'add', this.#nowMs) ??
+      (from && this.limits.refusal(from.storeId, 'remove', this.#nowMs))
+    )
   }
 
   /** Learners added by schedulers have a separate limit. */
   get #mayAdd(): boolean {
-    return Math.max(0, this.learners.size - this.operators.countOf('scheduler')) < this.#port.config.replicaScheduleLimit
+    return (
+      Math.max(0, this.learners.size - this.operators.countOf('scheduler')) < this.#port.config.replicaScheduleLimit
+    )
   }
 
   #remember(record: RegionRecord): void {
@@ -307,7 +353,12 @@ export class ReplicaScheduler {
     else waiting.add(record.regionId)
   }
 
-  #scheduleWaiting(store: StoreId, views: Lazy<ReadonlyMap<StoreId, StoreView>>, nowMs: number, operators: Operator[]): void {
+  #scheduleWaiting(
+    store: StoreId,
+    views: Lazy<ReadonlyMap<StoreId, StoreView>>,
+    nowMs: number,
+    operators: Operator[],
+  ): void {
     const waiting = this.#waiting.get(store)
     if (waiting === undefined || !this.#mayAdd) return
     let looked = 0
@@ -328,15 +379,27 @@ export class ReplicaScheduler {
   #planFor(record: RegionRecord, step: Exclude<ReplicaStep, { kind: 'none' }>): OperatorPlan | undefined {
     const place = { regionId: record.regionId, epoch: { confVer: record.confVer, version: record.version } }
     if (step.kind === 'replacePeer') {
-      const change = { kind: 'changePeers', ...place, peers: [{ ...step.by, role: 'voter' }, { ...step.peer, role: 'learner' }] } as const
+      const change = {
+        kind: 'changePeers',
+        ...place,
+        peers: [
+          { ...step.by, role: 'voter' },
+          { ...step.peer, role: 'learner' },
+        ],
+      } as const
       return step.stays === true ? planOf(change) : replacePlan(change)
     }
     if (step.kind === 'splitRegion') return planOf({ kind: step.kind, ...place, keys: step.keys })
-    if (step.kind === 'demoteVoter') return planOf({ kind: 'changePeers', ...place, peers: [{ ...step.peer, role: 'learner' }] })
+    if (step.kind === 'demoteVoter')
+      return planOf({ kind: 'changePeers', ...place, peers: [{ ...step.peer, role: 'learner' }] })
     if (step.kind !== 'addLearner') return planOf({ kind: step.kind, ...place, peer: step.peer })
     const id = this.#port.takeId()
     if (id === undefined) return undefined
-    return planOf({ kind: 'addLearner', ...place, peer: { peerId: peerId(id), storeId: step.storeId, role: 'learner' } })
+    return planOf({
+      kind: 'addLearner',
+      ...place,
+      peer: { peerId: peerId(id), storeId: step.storeId, role: 'learner' },
+    })
   }
 
   #log({ name, steps: [first] }: OperatorPlan, source: string, reason: string): void {
@@ -354,18 +417,23 @@ export class ReplicaScheduler {
     if (step.kind === 'none') return step.reason
     const late = this.#lateRegions.reason(record.regionId, nowMs)
     if (late !== undefined) return `${step.reason}; ${late}`
-    if (step.kind === 'addLearner' && !this.#mayAdd) return `${step.reason}; waiting: ${this.learners.size} replicas are being created`
-    const delay = this.#port.settings().isPaused ? 'all scheduling is paused'
-      : step.kind === 'addLearner' ? this.#delay(record, step.storeId, this.storeViews()) : undefined
+    if (step.kind === 'addLearner' && !this.#mayAdd)
+      return `${step.reason}; waiting: ${this.learners.size} replicas are being created`
+    const delay = this.#port.settings().isPaused
+      ? 'all scheduling is paused'
+      : step.kind === 'addLearner'
+        ? this.#delay(record, step.storeId, this.storeViews())
+        : undefined
     return delay === undefined ? step.reason : `${step.reason}; waiting: ${delay}`
   }
 
   /** Why a manual operator is refused. The caller has found the region and checked its epoch. */
   refusal(asked: Operator, record: RegionRecord, isForced: boolean): ServerError | undefined {
-    const refusal = asked.kind === 'changePeers' && !this.#port.hasJointMembers()
-      ? { kind: 'Unimplemented', what: 'joint membership changes, until every node is upgraded' } as const
-      : operatorRefusal(asked, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced)
-        ?? this.#nodeRefusal(asked, record)
+    const refusal =
+      asked.kind === 'changePeers' && !this.#port.hasJointMembers()
+        ? ({ kind: 'Unimplemented', what: 'joint membership changes, until every node is upgraded' } as const)
+        : (operatorRefusal(asked, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced) ??
+          this.#nodeRefusal(asked, record))
     if (refusal !== undefined) this.operators.count(asked.kind, 'refused')
     return refusal
   }
@@ -377,12 +445,20 @@ export class ReplicaScheduler {
   #nodeRefusal(asked: Operator, record: RegionRecord): ServerError | undefined {
     const { config } = this.#port
     const views = this.storeViews()
-    const isRival = (peer: PeerRef): boolean => asked.kind === 'addLearner' && peer.role === 'voter'
-      && areRivals(nodesIn(views), asked.peer.storeId, peer.storeId) && !peerViewOf(peer, record, views, config, false).isLost
-    const rival = rulesOf(config, record.peerCount).at(record.start).learners > 0 ? undefined : record.peers().find(isRival)
-    const reason = rival === undefined ? stepRefusal(nodesIn(views), asked, record.peers())
-      : secondVoterText(views.get(rival.storeId)!.node!, rival.storeId)
-    return reason === undefined ? undefined : { kind: 'InvalidArgument', reason: `${reason}: move that replica, or choose another node` }
+    const isRival = (peer: PeerRef): boolean =>
+      asked.kind === 'addLearner' &&
+      peer.role === 'voter' &&
+      areRivals(nodesIn(views), asked.peer.storeId, peer.storeId) &&
+      !peerViewOf(peer, record, views, config, false).isLost
+    const rival =
+      rulesOf(config, record.peerCount).at(record.start).learners > 0 ? undefined : record.peers().find(isRival)
+    const reason =
+      rival === undefined
+        ? stepRefusal(nodesIn(views), asked, record.peers())
+        : secondVoterText(views.get(rival.storeId)!.node!, rival.storeId)
+    return reason === undefined
+      ? undefined
+      : { kind: 'InvalidArgument', reason: `${reason}: move that replica, or choose another node` }
   }
 
   addManual(plan: OperatorPlan): ServerError | undefined {
@@ -429,11 +505,16 @@ export class ReplicaScheduler {
 
 /** The offline store that the region is leaving. Its own limit applies too, or all receiving stores would work on draining it at once. */
 const leavingStoreOf = (record: RegionRecord, views: ReadonlyMap<StoreId, StoreView>): StoreMeta | undefined =>
-  record.peers().map(({ storeId }) => views.get(storeId)?.meta).find(meta => meta?.state === 'offline')
+  record
+    .peers()
+    .map(({ storeId }) => views.get(storeId)?.meta)
+    .find(meta => meta?.state === 'offline')
 
 /** A value that is computed on first use. */
 export class Lazy<T> {
   #value: T | undefined
   constructor(readonly make: () => T) {}
-  get value(): T { return this.#value ??= this.make() }
+  get value(): T {
+    return (this.#value ??= this.make())
+  }
 }

@@ -11,7 +11,9 @@ import { changeOf } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
 import { explain, hotRegions, operatorRecords, schedulingStatus } from './schedule-views.js'
 
-type AsLeader = <N extends RpcName>(handle: (leadership: Leadership, ...asked: Parameters<RpcHandler<N>>) => void) => RpcHandler<N>
+type AsLeader = <N extends RpcName>(
+  handle: (leadership: Leadership, ...asked: Parameters<RpcHandler<N>>) => void,
+) => RpcHandler<N>
 
 const groupLengthMax = 256
 
@@ -20,10 +22,18 @@ const beyond = (limit: string, actual: number, max: number): ServerError | undef
 
 /** PD's handlers for the scheduling RPCs. */
 export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
-  PollOperators: asLeader<'PollOperators'>(({ dispatch }, _asked, respond, { nodeId }) => { respond(ok(dispatch.poll(storeId(nodeId)))) }),
-  GetScheduling: asLeader<'GetScheduling'>((leadership, _asked, respond) => { respond(ok(schedulingStatus(leadership))) }),
-  GetHotRegions: asLeader<'GetHotRegions'>((leadership, _asked, respond) => { respond(ok({ regions: hotRegions(leadership) })) }),
-  Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => { respond(explain(leadership, subject, name)) }),
+  PollOperators: asLeader<'PollOperators'>(({ dispatch }, _asked, respond, { nodeId }) => {
+    respond(ok(dispatch.poll(storeId(nodeId))))
+  }),
+  GetScheduling: asLeader<'GetScheduling'>((leadership, _asked, respond) => {
+    respond(ok(schedulingStatus(leadership)))
+  }),
+  GetHotRegions: asLeader<'GetHotRegions'>((leadership, _asked, respond) => {
+    respond(ok({ regions: hotRegions(leadership) }))
+  }),
+  Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => {
+    respond(explain(leadership, subject, name))
+  }),
   ScatterRegions: asLeader<'ScatterRegions'>((leadership, asked, respond, client) => {
     respond(scatter(leadership, { ...asked, holder: isLimited(client) ? holderOf(client) : asked.holder }))
   }),
@@ -33,20 +43,27 @@ export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
   }),
   ChangeScheduling: asLeader<'ChangeScheduling'>(({ coordinator }, request, respond) => {
     const change = changeOf(request, coordinator.cluster.settings())
-    if (change.ok) coordinator.change(change.value, error => { respond(error === undefined ? ok({}) : err(error)) })
+    if (change.ok)
+      coordinator.change(change.value, error => {
+        respond(error === undefined ? ok({}) : err(error))
+      })
     else respond(err({ kind: 'InvalidArgument', reason: change.error }))
   }),
 })
 
 function scatter({ coordinator, tree }: Leadership, asked: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
   const [{ regionIds, group, holder }, { scatterer }] = [asked, coordinator]
-  const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax) ?? beyond('groupLengthMax', group.length, groupLengthMax)
+  const refusal =
+    beyond('regionIdsMax', regionIds.length, scatterQueueMax) ?? beyond('groupLengthMax', group.length, groupLengthMax)
   if (refusal !== undefined || !coordinator.isPossible) return err(refusal ?? schedulingOff)
   const sizeMax = holder === undefined ? Infinity : scatterer.size + scatterer.quotaLeft(holder)
   const refused = regionIds.flatMap((regionId): Rejection[] => {
-    const reason = tree.byId(regionId) === undefined ? 'PD knows no such region'
-      : scatterer.size >= sizeMax ? `this client has used up its share of ${scatterQueueMax} regions to scatter: retry later`
-        : scatterer.add(regionId, group, coordinator.nowMs, holder)
+    const reason =
+      tree.byId(regionId) === undefined
+        ? 'PD knows no such region'
+        : scatterer.size >= sizeMax
+          ? `this client has used up its share of ${scatterQueueMax} regions to scatter: retry later`
+          : scatterer.add(regionId, group, coordinator.nowMs, holder)
     return reason === undefined ? [] : [{ regionId, storeId: 0, reason }]
   })
   return ok({ refused })

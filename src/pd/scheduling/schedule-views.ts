@@ -5,7 +5,14 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { requestsOf } from '../../wire/schedule-messages.js'
-import type { DecisionRecord, Explanation, HotRegion, OperatorRecord, SchedulingStatus, StoreStatus } from '../../wire/schedule-messages.js'
+import type {
+  DecisionRecord,
+  Explanation,
+  HotRegion,
+  OperatorRecord,
+  SchedulingStatus,
+  StoreStatus,
+} from '../../wire/schedule-messages.js'
 import type { Coordinator } from './coordinator.js'
 import { nodeStatuses } from '../core/node-status.js'
 import { noNodeText } from '../core/nodes.js'
@@ -31,11 +38,23 @@ const invalid = (reason: string): Explained => err({ kind: 'InvalidArgument', re
 
 function storeStatus({ progress }: Coordinator, round: Round, store: StoreSums): StoreStatus {
   const { tree, conditions, limits } = round.cluster
-  const { storeId: id, view: { meta, liveness, regions }, requests } = store
+  const {
+    storeId: id,
+    view: { meta, liveness, regions },
+    requests,
+  } = store
   const state = progress.stateOf(meta)
   return {
-    storeId: id, state, liveness, leaders: tree.countsOf(id).leaders, regions, regionBytes: tree.byStore.bytesOn(id), requests,
-    slowScore: conditions.slow.scoreOf(id), limit: limits.limitOf(id), leaderBar: leaderTargetRefusal(round, store) ?? '',
+    storeId: id,
+    state,
+    liveness,
+    leaders: tree.countsOf(id).leaders,
+    regions,
+    regionBytes: tree.byStore.bytesOn(id),
+    requests,
+    slowScore: conditions.slow.scoreOf(id),
+    limit: limits.limitOf(id),
+    leaderBar: leaderTargetRefusal(round, store) ?? '',
     progress: progress.progressOf(id, state, round.nowMs),
   }
 }
@@ -45,26 +64,43 @@ export function schedulingStatus({ coordinator, operators }: Leadership): Schedu
   const counts = new Map<string | undefined, number>()
   for (const { by } of operators.all()) counts.set(by, (counts.get(by) ?? 0) + 1)
   return {
-    isPaused: coordinator.cluster.settings().isPaused, unknown: coordinator.unknown() ?? '',
-    schedulers: coordinator.running().map(({ entry, entry: { name, isPaused }, decisions }) =>
-      ({ name, isPaused, operators: counts.get(name) ?? 0, verdict: coordinator.blockedReason(entry) ?? decisions.verdict })),
+    isPaused: coordinator.cluster.settings().isPaused,
+    unknown: coordinator.unknown() ?? '',
+    schedulers: coordinator.running().map(({ entry, entry: { name, isPaused }, decisions }) => ({
+      name,
+      isPaused,
+      operators: counts.get(name) ?? 0,
+      verdict: coordinator.blockedReason(entry) ?? decisions.verdict,
+    })),
     stores: [...round.stores.values()].map(store => storeStatus(coordinator, round, store)),
   }
 }
 
 /** @param regionIds  empty for all regions */
-export function operatorRecords({ coordinator, operators }: Leadership, regionIds: readonly RegionId[]): readonly OperatorRecord[] {
+export function operatorRecords(
+  { coordinator, operators }: Leadership,
+  regionIds: readonly RegionId[],
+): readonly OperatorRecord[] {
   const { nowMs, scatterer, history } = coordinator
   const ids = new Set(regionIds)
   const isWanted = (one: { readonly regionId: RegionId }): boolean => ids.size === 0 || ids.has(one.regionId)
-  const running = operators.all().filter(({ operator }) => isWanted(operator)).slice(0, historyMax).map(one => noteOf(one, 'running'))
-  return [...[...running, ...scatterer.waiting.filter(isWanted)].map(note => recordOf(note, nowMs)), ...history.list(isWanted, nowMs)]
+  const running = operators
+    .all()
+    .filter(({ operator }) => isWanted(operator))
+    .slice(0, historyMax)
+    .map(one => noteOf(one, 'running'))
+  return [
+    ...[...running, ...scatterer.waiting.filter(isWanted)].map(note => recordOf(note, nowMs)),
+    ...history.list(isWanted, nowMs),
+  ]
 }
 
 /** The busiest regions first. Reads include those that followers served, which the schedulers ignore: a leader transfer moves none. */
 export function hotRegions({ coordinator, flows, routes }: Leadership): readonly HotRegion[] {
   const hot = new Map<RegionId, HotRegion>()
-  coordinator.cluster.heat.each(coordinator.nowMs, (_region, flow, leader) => { hot.set(flow.regionId, { ...flow, storeId: leader }) })
+  coordinator.cluster.heat.each(coordinator.nowMs, (_region, flow, leader) => {
+    hot.set(flow.regionId, { ...flow, storeId: leader })
+  })
   for (const id of flows.busyRegions()) {
     const region = routes.tree.byId(id)
     const reads = region === undefined ? 0 : flows.followerReadsOf(region)
@@ -81,14 +117,25 @@ export function explain(leadership: Leadership, subject: string, name: string): 
   if (subject !== 'region' && subject !== 'store') {
     return invalid(`cannot explain ${quoted(subject)}: use region, store, node, node-stop or scheduler`)
   }
-  if (!/^[1-9]\d{0,14}$/.test(name)) return invalid(`the id of a ${subject} must be a whole number from 1 up, not ${quoted(name)}`)
-  return subject === 'region' ? explainRegion(leadership, regionId(Number(name))) : explainStore(leadership, storeId(Number(name)))
+  if (!/^[1-9]\d{0,14}$/.test(name))
+    return invalid(`the id of a ${subject} must be a whole number from 1 up, not ${quoted(name)}`)
+  return subject === 'region'
+    ? explainRegion(leadership, regionId(Number(name)))
+    : explainStore(leadership, storeId(Number(name)))
 }
 
 function decisionsOf(coordinator: Coordinator, isWanted: (decision: Decision) => boolean): readonly DecisionRecord[] {
-  return [...coordinator.running(), coordinator.scatterer].flatMap(({ decisions }) => decisions.all.filter(isWanted))
-    .reverse().sort((left, right) => right.atMs - left.atMs).slice(0, decisionsMax)
-    .map(({ scheduler, atMs, text, rejected }) => ({ scheduler, msAgo: Math.round(coordinator.nowMs - atMs), text, rejected }))
+  return [...coordinator.running(), coordinator.scatterer]
+    .flatMap(({ decisions }) => decisions.all.filter(isWanted))
+    .reverse()
+    .sort((left, right) => right.atMs - left.atMs)
+    .slice(0, decisionsMax)
+    .map(({ scheduler, atMs, text, rejected }) => ({
+      scheduler,
+      msAgo: Math.round(coordinator.nowMs - atMs),
+      text,
+      rejected,
+    }))
 }
 
 function explainScheduler(leadership: Leadership, name: string): Explained {
@@ -104,14 +151,25 @@ function explainRegion(leadership: Leadership, id: RegionId): Explained {
   const region = tree.byId(id)
   if (region === undefined) return err({ kind: 'RegionNotFound', regionId: id })
   const round = coordinator.round()
-  const peers = region.peers().map(peer => `${peer.peerId === region.leaderId ? 'leader' : peer.role} on store ${peer.storeId}`)
+  const peers = region
+    .peers()
+    .map(peer => `${peer.peerId === region.leaderId ? 'leader' : peer.role} on store ${peer.storeId}`)
   const ofSchedulers = coordinator.running().flatMap(({ entry, scheduler }) => {
     const blockedReason = coordinator.blockedReason(entry)
-    const texts = scheduler.explain === undefined ? [] : blockedReason === undefined ? scheduler.explain(round, region) : [blockedReason]
+    const texts =
+      scheduler.explain === undefined
+        ? []
+        : blockedReason === undefined
+          ? scheduler.explain(round, region)
+          : [blockedReason]
     return texts.map(text => `${entry.name}: ${text}`)
   })
-  const operators = operatorRecords(leadership, [id]).slice(0, decisionsMax).map(({ name, by, status, detail, reason, startedMsAgo }) =>
-    `operator ${name} by ${by}, ${Math.round(startedMsAgo / 1_000)} s ago (${reason}): ${status}${detail === '' ? '' : `, ${detail}`}`)
+  const operators = operatorRecords(leadership, [id])
+    .slice(0, decisionsMax)
+    .map(
+      ({ name, by, status, detail, reason, startedMsAgo }) =>
+        `operator ${name} by ${by}, ${Math.round(startedMsAgo / 1_000)} s ago (${reason}): ${status}${detail === '' ? '' : `, ${detail}`}`,
+    )
   const ofCheckers = [`replicas: ${checker.explain(region)}`, `merge: ${merger.explain(region)}`]
   const facts = [peers.join(', '), ...ofCheckers, ...ofSchedulers, ...operators]
   const decisions = decisionsOf(coordinator, one => [one, ...one.rejected].some(named => named.regionId === id))
@@ -121,13 +179,19 @@ function explainRegion(leadership: Leadership, id: RegionId): Explained {
 function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id: StoreId): Explained {
   const round = coordinator.round()
   const store = round.stores.get(id)
-  if (store === undefined) return invalid(validateStore(id, new Map([...round.views].map(([one, { meta }]) => [one, meta]))) ?? '')
-  const { state, liveness, leaders, regions, regionBytes, requests, slowScore, leaderBar } = storeStatus(coordinator, round, store)
+  if (store === undefined)
+    return invalid(validateStore(id, new Map([...round.views].map(([one, { meta }]) => [one, meta]))) ?? '')
+  const { state, liveness, leaders, regions, regionBytes, requests, slowScore, leaderBar } = storeStatus(
+    coordinator,
+    round,
+    store,
+  )
   if (state === 'removed') return ok({ facts: ['it is removed, and safe to stop'], obstacles: [], decisions: [] })
   const unknown = coordinator.unknown()
   const facts = [
     `it is ${state} and ${liveness}`,
-    unknown === undefined ? `it leads ${leaders} of its ${regions} regions, which hold ${Math.round(regionBytes / 2 ** 20)} MiB`
+    unknown === undefined
+      ? `it leads ${leaders} of its ${regions} regions, which hold ${Math.round(regionBytes / 2 ** 20)} MiB`
       : `what it holds is not known: ${unknown}`,
     `it serves ${requests} requests/s; its slow score is ${slowScore === 0 ? 'not known' : `${slowScore} of 100`}`,
     `leaders: ${leaderBar || 'it can receive more'}`,
@@ -138,7 +202,10 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
     if (leaving.push(`region ${one} is still here: ${checker.explain(tree.byId(one)!)}`) === leavingRegionsMax) break
   }
   const paused = coordinator.cluster.settings().isPaused && regions > 0 ? ['all scheduling is paused: resume it'] : []
-  const decisions = decisionsOf(coordinator, one => one.storeIds.includes(id) || one.rejected.some(named => named.storeId === id))
+  const decisions = decisionsOf(
+    coordinator,
+    one => one.storeIds.includes(id) || one.rejected.some(named => named.storeId === id),
+  )
   return ok({ facts: [...facts, ...leaving], obstacles: [...paused, ...removalObstacles(round, [store])], decisions })
 }
 
@@ -154,9 +221,9 @@ function explainNode({ coordinator, nodes, tree }: Leadership, name: string, sub
   })
   const unknown = coordinator.unknown() ?? (tree.coversAllKeys() ? undefined : 'some regions have not reported')
   const obstacles = [
-    ...unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`],
-    ...coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : [],
-    ...subject === 'node' ? removalObstacles(round, stores) : stopObstacles(round, node),
+    ...(unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`]),
+    ...(coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : []),
+    ...(subject === 'node' ? removalObstacles(round, stores) : stopObstacles(round, node)),
   ]
   const decisions = decisionsOf(coordinator, one => stores.some(store => one.storeIds.includes(store.storeId)))
   return ok({ facts, obstacles, decisions })
@@ -169,8 +236,12 @@ function nodeMetrics({ nodes, health }: Leadership, status: SchedulingStatus): R
   for (const node of nodeStatuses(nodes.all, status, health.stores())) {
     const host = `host="${node.name.replace(/["\\\p{C}\p{Z}]/gu, '_')}"`
     const ofNode = {
-      pd_node_stores: node.storeIds.length, pd_node_stores_up: node.storesUp, pd_node_maintenance: Number(node.state === 'maintenance'),
-      pd_node_capacity_bytes: node.capacityBytes, pd_node_available_bytes: node.availableBytes, pd_node_requests_per_second: node.requests,
+      pd_node_stores: node.storeIds.length,
+      pd_node_stores_up: node.storesUp,
+      pd_node_maintenance: Number(node.state === 'maintenance'),
+      pd_node_capacity_bytes: node.capacityBytes,
+      pd_node_available_bytes: node.availableBytes,
+      pd_node_requests_per_second: node.requests,
       ...(status.unknown === '' && { pd_node_leaders: node.leaders, pd_node_regions: node.regions }),
     }
     for (const [name, value] of Object.entries(ofNode)) metrics[`${name}{${host}}`] = value
@@ -184,18 +255,35 @@ export function scheduleMetrics(leadership: Leadership): Record<string, number> 
   const status = schedulingStatus(leadership)
   const { isPaused, unknown, schedulers, stores } = status
   const metrics: Record<string, number> = {
-    pd_scheduling_paused: Number(isPaused), pd_scheduling_knows_regions: Number(unknown === ''),
-    pd_regions_to_scatter: leadership.coordinator.scatterer.size, ...nodeMetrics(leadership, status),
+    pd_scheduling_paused: Number(isPaused),
+    pd_scheduling_knows_regions: Number(unknown === ''),
+    pd_regions_to_scatter: leadership.coordinator.scatterer.size,
+    ...nodeMetrics(leadership, status),
   }
   for (const one of schedulers) {
     metrics[`pd_scheduler_paused{name="${one.name}"}`] = Number(one.isPaused)
     metrics[`pd_scheduler_operators{name="${one.name}"}`] = one.operators
   }
-  for (const { storeId: id, state, leaders, regions, regionBytes, requests, slowScore, leaderBar, progress } of stores) {
+  for (const {
+    storeId: id,
+    state,
+    leaders,
+    regions,
+    regionBytes,
+    requests,
+    slowScore,
+    leaderBar,
+    progress,
+  } of stores) {
     if (state === 'removed') continue
     const ofStore = {
-      pd_store_requests_per_second: requests, pd_store_leaders_barred: Number(leaderBar !== ''),
-      ...(unknown === '' && { pd_store_leaders: leaders, pd_store_regions: regions, pd_store_region_bytes: regionBytes }),
+      pd_store_requests_per_second: requests,
+      pd_store_leaders_barred: Number(leaderBar !== ''),
+      ...(unknown === '' && {
+        pd_store_leaders: leaders,
+        pd_store_regions: regions,
+        pd_store_region_bytes: regionBytes,
+      }),
       ...(slowScore > 0 && { pd_store_slow_score: slowScore }),
       ...(progress && { pd_store_progress_ratio: progress.percent / 100 }),
       ...(progress && progress.secondsLeft >= 0 && { pd_store_progress_seconds_left: progress.secondsLeft }),

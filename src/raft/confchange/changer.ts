@@ -10,8 +10,13 @@ import { entersJoint, leavesJoint } from './conf-change.js'
 import type { ConfChangeSingle, ConfChangeV2 } from './conf-change.js'
 
 export type ConfChangeError =
-  | 'alreadyJoint' | 'notJoint' | 'zeroVotersJoint' | 'simpleWhileJoint' | 'removedAllVoters'
-  | 'manyVotersChanged' | 'brokenInvariant'
+  | 'alreadyJoint'
+  | 'notJoint'
+  | 'zeroVotersJoint'
+  | 'simpleWhileJoint'
+  | 'removedAllVoters'
+  | 'manyVotersChanged'
+  | 'brokenInvariant'
 
 export interface Membership {
   readonly config: TrackerConfig
@@ -163,8 +168,7 @@ export function membershipHolds({ config, members }: Membership): boolean {
     if (!set.ids.every(id => learnerById.has(id))) return false
   }
   if (!learnersNext.ids.every(id => outgoing.has(id) && learnerById.get(id) === false)) return false
-  const isOnlyLearner = (id: NodeId): boolean =>
-    !outgoing.has(id) && !incoming.has(id) && learnerById.get(id) === true
+  const isOnlyLearner = (id: NodeId): boolean => !outgoing.has(id) && !incoming.has(id) && learnerById.get(id) === true
   if (!learners.ids.every(isOnlyLearner)) return false
   return isJoint(config) || (learnersNext.size === 0 && !config.autoLeave)
 }

@@ -43,8 +43,7 @@ export const leavesJoint = (change: ConfChangeV2): boolean =>
   change.transition === 'auto' && change.changes.length === 0
 
 /** Several changes always use joint consensus. The simple protocol would suffice for some configurations, but joint is always safe. */
-export const entersJoint = (change: ConfChangeV2): boolean =>
-  change.transition !== 'auto' || change.changes.length > 1
+export const entersJoint = (change: ConfChangeV2): boolean => change.transition !== 'auto' || change.changes.length > 1
 
 const changeTypes: readonly ConfChangeType[] = ['addNode', 'removeNode', 'updateNode', 'addLearner']
 const transitions: readonly ConfChangeTransition[] = ['auto', 'implicit', 'explicit']
@@ -109,8 +108,12 @@ export function decodeConfChange(type: EntryType, data: Uint8Array): ConfChangeV
   return { changes, transition, context: copyBytes(data.subarray(head)) }
 }
 
-const changeLetters: Readonly<Record<ConfChangeType, string>> =
-  { addNode: 'v', removeNode: 'r', updateNode: 'u', addLearner: 'l' }
+const changeLetters: Readonly<Record<ConfChangeType, string>> = {
+  addNode: 'v',
+  removeNode: 'r',
+  updateNode: 'u',
+  addLearner: 'l',
+}
 
 /** Formats changes as `v1 l2 r3 u4`: 1 becomes a voter, 2 becomes a learner, 3 is removed, 4 is updated. */
 export function describeChanges(changes: readonly ConfChangeSingle[]): string {

@@ -16,8 +16,10 @@ import type { ConfChangeSingle, ConfChangeType } from './conf-change.js'
 export function restoreMembership(state: ConfState, lastIndex: number, limits: ProgressLimits): ChangeResult {
   const outgoing = all('addNode', state.votersOutgoing)
   const incoming = [
-    ...all('removeNode', state.votersOutgoing), ...all('addNode', state.voters),
-    ...all('addLearner', state.learners), ...all('addLearner', state.learnersNext),
+    ...all('removeNode', state.votersOutgoing),
+    ...all('addNode', state.voters),
+    ...all('addLearner', state.learners),
+    ...all('addLearner', state.learnersNext),
   ]
   let membership: Membership = { config: emptyTrackerConfig, members: [] }
   for (const change of outgoing.length > 0 ? outgoing : incoming) {
@@ -40,7 +42,11 @@ const sameIds = (left: readonly number[], right: readonly number[]): boolean => 
 
 /** Compares two ConfStates, ignoring the order of ids. */
 export function sameConfState(left: ConfState, right: ConfState): boolean {
-  return left.autoLeave === right.autoLeave
-    && sameIds(left.voters, right.voters) && sameIds(left.learners, right.learners)
-    && sameIds(left.votersOutgoing, right.votersOutgoing) && sameIds(left.learnersNext, right.learnersNext)
+  return (
+    left.autoLeave === right.autoLeave &&
+    sameIds(left.voters, right.voters) &&
+    sameIds(left.learners, right.learners) &&
+    sameIds(left.votersOutgoing, right.votersOutgoing) &&
+    sameIds(left.learnersNext, right.learnersNext)
+  )
 }

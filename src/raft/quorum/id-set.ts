@@ -14,8 +14,12 @@ export class IdSet {
     return sorted.length === 0 ? IdSet.empty : new IdSet(sorted)
   }
 
-  get size(): number { return this.ids.length }
-  has(id: number): boolean { return this.ids.includes(id as NodeId) }
+  get size(): number {
+    return this.ids.length
+  }
+  has(id: number): boolean {
+    return this.ids.includes(id as NodeId)
+  }
 
   with(id: number): IdSet {
     return this.has(id) ? this : IdSet.of([...this.ids, id])
@@ -34,5 +38,7 @@ export class IdSet {
   }
 
   /** Formats the set as `(1 2 3)`. */
-  describe(): string { return `(${this.ids.join(' ')})` }
+  describe(): string {
+    return `(${this.ids.join(' ')})`
+  }
 }

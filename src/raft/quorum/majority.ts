@@ -18,7 +18,8 @@ export function majorityCommittedIndex(voters: IdSet, acked: AckedIndexes): numb
   const count = voters.ids.length
   if (count === 0) return Infinity
   if (count === 1) return acked.ackedIndex(voters.ids[0]!) ?? 0
-  if (count === 3) return median(acked.ackedIndex(voters.ids[0]!), acked.ackedIndex(voters.ids[1]!), acked.ackedIndex(voters.ids[2]!))
+  if (count === 3)
+    return median(acked.ackedIndex(voters.ids[0]!), acked.ackedIndex(voters.ids[1]!), acked.ackedIndex(voters.ids[2]!))
   const indexes: number[] = []
   for (let i = 0; i < count; i++) {
     // Insertion sort, ascending: groups have three to seven voters.
@@ -30,7 +31,8 @@ export function majorityCommittedIndex(voters: IdSet, acked: AckedIndexes): numb
   return indexes[count - (Math.floor(count / 2) + 1)]!
 }
 
-const median = (first = 0, second = 0, third = 0): number => Math.max(Math.min(first, second), Math.min(Math.max(first, second), third))
+const median = (first = 0, second = 0, third = 0): number =>
+  Math.max(Math.min(first, second), Math.min(Math.max(first, second), third))
 
 /** Tallies an election. An empty set wins, so that a joint quorum with one empty half behaves like the other half. */
 export function majorityVoteResult(voters: IdSet, votes: Votes): VoteResult {

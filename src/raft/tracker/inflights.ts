@@ -20,8 +20,12 @@ export class Inflights {
     this.#bytesMax = bytesMax
   }
 
-  get count(): number { return this.#count }
-  get bytes(): number { return this.#bytes }
+  get count(): number {
+    return this.#count
+  }
+  get bytes(): number {
+    return this.#bytes
+  }
   get full(): boolean {
     return this.#count === this.#messagesMax || (this.#bytesMax !== 0 && this.#bytes >= this.#bytesMax)
   }

@@ -145,5 +145,7 @@ export class Progress {
     return true
   }
 
-  get paused(): boolean { return this.state === 'snapshot' || this.flowPaused }
+  get paused(): boolean {
+    return this.state === 'snapshot' || this.flowPaused
+  }
 }

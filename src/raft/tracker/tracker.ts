@@ -17,7 +17,10 @@ export interface TrackerConfig extends JointVoters {
 }
 
 export const emptyTrackerConfig: TrackerConfig = {
-  incoming: IdSet.empty, outgoing: IdSet.empty, learners: IdSet.empty, learnersNext: IdSet.empty,
+  incoming: IdSet.empty,
+  outgoing: IdSet.empty,
+  learners: IdSet.empty,
+  learnersNext: IdSet.empty,
   autoLeave: false,
 }
 
@@ -68,7 +71,9 @@ export class ProgressTracker implements AckedIndexes {
     return IdSet.of([...this.config.incoming.ids, ...this.config.outgoing.ids]).ids
   }
 
-  isSingleton(): boolean { return this.config.incoming.size === 1 && this.config.outgoing.size === 0 }
+  isSingleton(): boolean {
+    return this.config.incoming.size === 1 && this.config.outgoing.size === 0
+  }
 
   confState(): ConfState {
     return {
@@ -80,7 +85,9 @@ export class ProgressTracker implements AckedIndexes {
     }
   }
 
-  ackedIndex(id: number): number | undefined { return this.get(id)?.match }
+  ackedIndex(id: number): number | undefined {
+    return this.get(id)?.match
+  }
 
   /** The highest index that a quorum has. The caller must check that the entry is of the current term before committing it. */
   committed(): number {
@@ -103,5 +110,7 @@ export class ProgressTracker implements AckedIndexes {
     if (!this.votes.has(id)) this.votes.set(id, granted)
   }
 
-  voteResult(): VoteResult { return jointVoteResult(this.config, this.votes) }
+  voteResult(): VoteResult {
+    return jointVoteResult(this.config, this.votes)
+  }
 }

@@ -24,7 +24,8 @@ export interface Machine {
   readonly memoryLimitBytes: number
 }
 
-const own = <T>(table: Readonly<Record<string, T>>, key: string): T | undefined => Object.hasOwn(table, key) ? table[key] : undefined
+const own = <T>(table: Readonly<Record<string, T>>, key: string): T | undefined =>
+  Object.hasOwn(table, key) ? table[key] : undefined
 
 /** Collects the values of one configuration, key by key. A later value replaces an earlier one. */
 export class ConfigReader {
@@ -49,7 +50,8 @@ export class ConfigReader {
 
   takeFile(path: string, toml: TomlFile): void {
     const whereOf = ({ line, column }: Place): string => `${path}:${line}:${column}`
-    for (const { place, text } of toml.mistakes) this.mistakes.push({ where: whereOf(place), text: `not TOML: ${text}` })
+    for (const { place, text } of toml.mistakes)
+      this.mistakes.push({ where: whereOf(place), text: `not TOML: ${text}` })
     for (const { place, text, isInValue } of toml.garbled ?? []) {
       const where = whereOf(place)
       if (toml.mistakes.some(one => one.place.line === place.line)) this.mistakes.push({ where, text })
@@ -91,15 +93,19 @@ export class ConfigReader {
 
   warnings(): string[] {
     const unused = `these ${this.#schema.upstream.name} settings have no effect in karst: ${[...this.#unused].join(', ')}`
-    return [...this.#unused.size > 0 ? [unused] : [], ...this.#warnings.values()]
+    return [...(this.#unused.size > 0 ? [unused] : []), ...this.#warnings.values()]
   }
 
   #withinMemory({ key, memoryShareMax }: Field, value: Value): Value {
     const { memoryLimitBytes } = this.#machine
-    if (memoryShareMax === undefined || typeof value !== 'number' || value <= memoryLimitBytes * memoryShareMax) return value
-    const lowered = Math.max(1, Math.floor(memoryLimitBytes * memoryShareMax / 2 ** 20)) * 2 ** 20
-    this.#warnings.set(key, `${key} is lowered from ${formatBytes(value)} to ${formatBytes(lowered)}, because the memory limit of this `
-      + `process's cgroup is ${formatBytes(memoryLimitBytes)}`)
+    if (memoryShareMax === undefined || typeof value !== 'number' || value <= memoryLimitBytes * memoryShareMax)
+      return value
+    const lowered = Math.max(1, Math.floor((memoryLimitBytes * memoryShareMax) / 2 ** 20)) * 2 ** 20
+    this.#warnings.set(
+      key,
+      `${key} is lowered from ${formatBytes(value)} to ${formatBytes(lowered)}, because the memory limit of this ` +
+        `process's cgroup is ${formatBytes(memoryLimitBytes)}`,
+    )
     return lowered
   }
 
@@ -110,7 +116,10 @@ export class ConfigReader {
       if (isListed(this.#unusedNames, key)) this.#unused.add(key)
       else this.mistakes.push({ where, text: this.#unknownKey(key) })
     } else if (!fixed.accepted.some(one => String(one).toLowerCase() === String(raw).toLowerCase())) {
-      this.mistakes.push({ where, text: `${key} = ${show(raw)} is not supported, only ${show(fixed.accepted[0])} is: ${fixed.advice}` })
+      this.mistakes.push({
+        where,
+        text: `${key} = ${show(raw)} is not supported, only ${show(fixed.accepted[0])} is: ${fixed.advice}`,
+      })
     }
   }
 
@@ -118,7 +127,10 @@ export class ConfigReader {
     const known = this.#schema.fields.map(field => field.key)
     const last = key.substring(key.lastIndexOf('.') + 1)
     const elsewhere = known.filter(one => one.endsWith(`.${last}`) || one === last)
-    const foreign = [...Object.keys(this.#schema.upstream.fixed), ...this.#unusedNames.filter(name => !name.endsWith('*'))]
+    const foreign = [
+      ...Object.keys(this.#schema.upstream.fixed),
+      ...this.#unusedNames.filter(name => !name.endsWith('*')),
+    ]
     const meant = elsewhere.length === 1 ? elsewhere[0] : nearest(key, [...known, ...foreign])
     return `unknown key ${key}${meant === undefined ? '' : `; did you mean ${meant}?`}`
   }
@@ -130,7 +142,8 @@ function flatten(schema: Schema, entry: TomlEntry): TomlEntry[] {
   if (labels !== undefined) return [entry.path.length === labels.key.split('.').length ? entry : wrap(entry, labels)]
   if (!isTable(entry.value)) return [entry]
   return Object.entries(entry.value).flatMap(([name, value]) =>
-    flatten(schema, { path: [...entry.path, name], value, place: entry.place }))
+    flatten(schema, { path: [...entry.path, name], value, place: entry.place }),
+  )
 }
 
 const isTable = (value: unknown): value is object =>
@@ -141,9 +154,13 @@ const isPrefix = (prefix: readonly string[], path: readonly string[]): boolean =
 
 function wrap(entry: TomlEntry, field: Field): TomlEntry {
   const depth = field.key.split('.').length
-  return { path: entry.path.slice(0, depth), value: { [entry.path.slice(depth).join('.')]: entry.value }, place: entry.place }
+  return {
+    path: entry.path.slice(0, depth),
+    value: { [entry.path.slice(depth).join('.')]: entry.value },
+    place: entry.place,
+  }
 }
 
 /** Merges the label entries of one table into one value. */
 const mergeLabels = (left: Value | undefined, right: Value): Value =>
-  isTable(left) && isTable(right) ? { ...left, ...right } as Value : right
+  isTable(left) && isTable(right) ? ({ ...left, ...right } as Value) : right

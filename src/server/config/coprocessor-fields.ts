@@ -7,26 +7,46 @@ import type { ConfigValues } from './load.js'
 
 export const coprocessorFields: readonly Field[] = [
   {
-    key: 'coprocessor.workers', kind: 'integer', default: initial.workers, min: 0, max: 64,
-    doc: 'Low-priority threads for long push-down requests. Short requests get a quarter as many more, at least one. Threads start on '
-      + 'first use. 0: one per core, up to 8.',
+    key: 'coprocessor.workers',
+    kind: 'integer',
+    default: initial.workers,
+    min: 0,
+    max: 64,
+    doc:
+      'Low-priority threads for long push-down requests. Short requests get a quarter as many more, at least one. Threads start on ' +
+      'first use. 0: one per core, up to 8.',
   },
   {
     // The limit is needed because each task holds one of the store's 4,096 engine snapshots.
-    key: 'coprocessor.max-tasks', kind: 'integer', default: initial.tasksMax, min: 1, max: 2_048,
+    key: 'coprocessor.max-tasks',
+    kind: 'integer',
+    default: initial.tasksMax,
+    min: 1,
+    max: 2_048,
     doc: 'Maximum push-down requests that are queued or running. Above it, they get ServerIsBusy.',
   },
   {
-    key: 'coprocessor.task-memory-limit', kind: 'size', default: initial.taskMemoryBytesMax, min: 4 * sizes.mib, max: sizes.gib,
+    key: 'coprocessor.task-memory-limit',
+    kind: 'size',
+    default: initial.taskMemoryBytesMax,
+    min: 4 * sizes.mib,
+    max: sizes.gib,
     doc: 'Memory for the state and the response of one push-down request. At the limit, a paged request ends its page and any other fails.',
   },
   {
-    key: 'coprocessor.column-cache-capacity', kind: 'size', default: initial.cacheBytes, min: sizes.mib, max: 1_024 * sizes.gib,
-    mayBeZero: true, doc: 'Memory for the decoded columns of regions that have not changed since a push-down scan read them. 0: no cache.',
+    key: 'coprocessor.column-cache-capacity',
+    kind: 'size',
+    default: initial.cacheBytes,
+    min: sizes.mib,
+    max: 1_024 * sizes.gib,
+    mayBeZero: true,
+    doc: 'Memory for the decoded columns of regions that have not changed since a push-down scan read them. 0: no cache.',
   },
 ]
 
 export const coprocessorSettings = (values: ConfigValues): CoprocessorSettings => ({
-  workers: values.number('coprocessor.workers'), tasksMax: values.number('coprocessor.max-tasks'),
-  taskMemoryBytesMax: values.number('coprocessor.task-memory-limit'), cacheBytes: values.number('coprocessor.column-cache-capacity'),
+  workers: values.number('coprocessor.workers'),
+  tasksMax: values.number('coprocessor.max-tasks'),
+  taskMemoryBytesMax: values.number('coprocessor.task-memory-limit'),
+  cacheBytes: values.number('coprocessor.column-cache-capacity'),
 })

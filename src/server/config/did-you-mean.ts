@@ -7,7 +7,11 @@ export function editDistance(left: string, right: string): number {
   for (let i = 1; i <= left.length; i++) {
     for (let j = 1; j <= right.length; j++) {
       const same = left[i - 1] === right[j - 1] ? 0 : 1
-      let best = Math.min(rows[(i - 1) * width + j]! + 1, rows[i * width + j - 1]! + 1, rows[(i - 1) * width + j - 1]! + same)
+      let best = Math.min(
+        rows[(i - 1) * width + j]! + 1,
+        rows[i * width + j - 1]! + 1,
+        rows[(i - 1) * width + j - 1]! + same,
+      )
       const swapped = i > 1 && j > 1 && left[i - 1] === right[j - 2] && left[i - 2] === right[j - 1]
       if (swapped) best = Math.min(best, rows[(i - 2) * width + j - 2]! + 1)
       rows[i * width + j] = best

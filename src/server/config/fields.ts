@@ -5,7 +5,18 @@ import type { Upstream } from './upstream.js'
 export type Value = string | number | boolean | readonly string[] | Readonly<Record<string, string>>
 
 export type FieldKind =
-  | 'duration' | 'size' | 'integer' | 'ratio' | 'boolean' | 'text' | 'choice' | 'address' | 'addresses' | 'urls' | 'labels' | 'list'
+  | 'duration'
+  | 'size'
+  | 'integer'
+  | 'ratio'
+  | 'boolean'
+  | 'text'
+  | 'choice'
+  | 'address'
+  | 'addresses'
+  | 'urls'
+  | 'labels'
+  | 'list'
 
 /** One documented setting. `key` is its public name including the table, and matches TiKV's where the meaning is the same. */
 export interface Field {
@@ -73,31 +84,45 @@ export function isAddress(text: string): boolean {
 /** `http://host:port` → `host:port`. Plain addresses are unchanged. */
 export const withoutScheme = (text: string): string => text.replace(/^https?:\/\//, '').replace(/\/$/, '')
 
-const splitList = (text: string): string[] => text.split(',').map(part => part.trim()).filter(part => part !== '')
+const splitList = (text: string): string[] =>
+  text
+    .split(',')
+    .map(part => part.trim())
+    .filter(part => part !== '')
 
 /** Parses a flag or TOML value. `raw` is a string, number, boolean, array of strings or table of strings. */
 export function parseField(field: Field, raw: unknown): Parsed {
   switch (field.kind) {
-    case 'duration': return bounded(field, raw, parseDurationMs, 'a duration such as "100ms", "10s" or "5m"')
-    case 'size': return bounded(field, raw, parseBytes, 'a size such as "64KiB" or "96MiB"')
-    case 'integer': return bounded(field, raw, wholeNumber, 'a whole number')
-    case 'ratio': return bounded(field, raw, fraction, 'a number such as 0.8')
-    case 'boolean': return parseBoolean(raw)
-    case 'choice': return typeof raw === 'string' && (field.choices ?? []).includes(raw)
-      ? { value: raw }
-      : mistake(`must be one of ${(field.choices ?? []).join(', ')}, not ${show(raw)}`)
-    case 'text': return typeof raw === 'string' ? { value: raw } : mistake(`must be a string, not ${show(raw)}`)
+    case 'duration':
+      return bounded(field, raw, parseDurationMs, 'a duration such as "100ms", "10s" or "5m"')
+    case 'size':
+      return bounded(field, raw, parseBytes, 'a size such as "64KiB" or "96MiB"')
+    case 'integer':
+      return bounded(field, raw, wholeNumber, 'a whole number')
+    case 'ratio':
+      return bounded(field, raw, fraction, 'a number such as 0.8')
+    case 'boolean':
+      return parseBoolean(raw)
+    case 'choice':
+      return typeof raw === 'string' && (field.choices ?? []).includes(raw)
+        ? { value: raw }
+        : mistake(`must be one of ${(field.choices ?? []).join(', ')}, not ${show(raw)}`)
+    case 'text':
+      return typeof raw === 'string' ? { value: raw } : mistake(`must be a string, not ${show(raw)}`)
     case 'address':
       if (typeof raw === 'string' && (raw === '' || isAddress(withoutScheme(raw)))) return { value: withoutScheme(raw) }
       return mistake(`must be an address host:port, not ${show(raw)}`)
     case 'addresses':
-    case 'urls': return parseAddresses(field.kind, raw)
-    case 'list': return parseList(raw)
-    case 'labels': return parseLabels(raw)
+    case 'urls':
+      return parseAddresses(field.kind, raw)
+    case 'list':
+      return parseList(raw)
+    case 'labels':
+      return parseLabels(raw)
   }
 }
 
-export const show = (raw: unknown): string => raw === undefined ? 'nothing' : JSON.stringify(raw)
+export const show = (raw: unknown): string => (raw === undefined ? 'nothing' : JSON.stringify(raw))
 
 function wholeNumber(raw: unknown): number | undefined {
   if (typeof raw === 'number') return Number.isSafeInteger(raw) ? raw : undefined
@@ -115,7 +140,8 @@ function bounded(field: Field, raw: unknown, parse: (raw: unknown) => number | u
   const unit = field.kind === 'duration' ? ' ms' : field.kind === 'size' ? ' bytes' : ''
   const max = field.max ?? (field.kind === 'duration' ? timerMsMax : Number.MAX_SAFE_INTEGER)
   const isTaken = value === 0 && field.mayBeZero
-  if (field.min !== undefined && value < field.min && !isTaken) return mistake(`must be at least ${field.min}${unit}, is ${value}${unit}`)
+  if (field.min !== undefined && value < field.min && !isTaken)
+    return mistake(`must be at least ${field.min}${unit}, is ${value}${unit}`)
   if (value > max) return mistake(`must be at most ${max}${unit}, is ${value}${unit}`)
   return { value }
 }
@@ -136,7 +162,7 @@ function parseList(raw: unknown): Parsed {
 function parseAddresses(kind: 'addresses' | 'urls', raw: unknown): Parsed {
   const list = parseList(raw)
   if (!('value' in list)) return mistake(`must be a list of addresses host:port, not ${show(raw)}`)
-  const all = (list.value as readonly string[])
+  const all = list.value as readonly string[]
   const bad = all.find(one => !isAddress(withoutScheme(one)))
   const wanted = kind === 'urls' ? 'a URL http://host:port' : 'an address host:port'
   if (bad !== undefined) return mistake(`has ${show(bad)}, which is not ${wanted}`)
@@ -159,9 +185,12 @@ function parseLabels(raw: unknown): Parsed {
     return mistake(`must be labels such as zone=a,host=b, not ${show(raw)}`)
   }
   for (const [name, value] of pairs) {
-    if (!labelPattern.test(name)) return mistake(`has the label name ${show(name)}; letters, digits and _ . / - are allowed`)
+    if (!labelPattern.test(name))
+      return mistake(`has the label name ${show(name)}; letters, digits and _ . / - are allowed`)
     if (typeof value !== 'string' || !labelPattern.test(value)) {
-      return mistake(`has the invalid label value ${show(value)} for ${name}; use ASCII letters and digits, with _ . / - inside`)
+      return mistake(
+        `has the invalid label value ${show(value)} for ${name}; use ASCII letters and digits, with _ . / - inside`,
+      )
     }
   }
   return { value: Object.fromEntries(pairs) as Record<string, string> }

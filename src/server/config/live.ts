@@ -32,15 +32,27 @@ export class LiveConfig {
     this.#read = read
   }
 
-  all(): ReturnType<ConfigValues['all']> { return this.#values.all() }
+  all(): ReturnType<ConfigValues['all']> {
+    return this.#values.all()
+  }
 
-  get values(): ConfigValues { return this.#values }
-  get log(): LogOptions { return logOptions(this.#values) }
-  get logLevel(): LogOptions['level'] { return this.#values.text('log.level') as LogOptions['level'] }
+  get values(): ConfigValues {
+    return this.#values
+  }
+  get log(): LogOptions {
+    return logOptions(this.#values)
+  }
+  get logLevel(): LogOptions['level'] {
+    return this.#values.text('log.level') as LogOptions['level']
+  }
   /** The node's log file; '' if it logs to standard error, or to another program's logger. */
-  get ownLogFile(): string { return this.onLogChange === undefined ? '' : this.log.file }
+  get ownLogFile(): string {
+    return this.onLogChange === undefined ? '' : this.log.file
+  }
   /** The keys that were set online. */
-  get onlineKeys(): readonly string[] { return Object.keys({ ...this.#online.values, ...this.#temporary }) }
+  get onlineKeys(): readonly string[] {
+    return Object.keys({ ...this.#online.values, ...this.#temporary })
+  }
 
   /** Overrides the log level until the next reload. @param level  undefined: the configured one */
   setLogLevel(level: LogOptions['level'] | undefined): void {
@@ -67,8 +79,11 @@ export class LiveConfig {
   set(changes: Readonly<Record<string, unknown>>, isSaved = true): void {
     const parsed = parseChanges(changes, this.#base.schema, this.onLogChange !== undefined)
     const online = isSaved ? this.#online.with(parsed, this.#base) : this.#online
-    const temporary = Object.fromEntries(Object.entries({ ...this.#temporary, ...parsed })
-      .filter((entry): entry is [string, Value] => entry[1] !== null && !(isSaved && entry[0] in parsed)))
+    const temporary = Object.fromEntries(
+      Object.entries({ ...this.#temporary, ...parsed }).filter(
+        (entry): entry is [string, Value] => entry[1] !== null && !(isSaved && entry[0] in parsed),
+      ),
+    )
     mustFit(this.#base.withAll(online.values))
     mustFit(this.#base.withAll({ ...online.values, ...temporary }))
     this.#adopt(this.#base, online, temporary)
@@ -88,7 +103,12 @@ export class LiveConfig {
   }
 
   /** Switches to a new configuration. The steps that can fail come first, so that a failure changes nothing. */
-  #adopt(base: ConfigValues, online: OnlineSettings, temporary: Readonly<Record<string, Value>>, take = this.onLogChange): void {
+  #adopt(
+    base: ConfigValues,
+    online: OnlineSettings,
+    temporary: Readonly<Record<string, Value>>,
+    take = this.onLogChange,
+  ): void {
     const next = base.withAll({ ...online.values, ...temporary })
     const isNewLog = JSON.stringify(logOptions(next)) !== JSON.stringify(this.log)
     if (isNewLog) take?.(logOptions(next))
@@ -107,11 +127,14 @@ export class LiveConfig {
 }
 
 const logOptions = (values: ConfigValues): LogOptions => ({
-  level: values.text('log.level') as LogOptions['level'], format: values.text('log.format') as LogOptions['format'],
+  level: values.text('log.level') as LogOptions['level'],
+  format: values.text('log.format') as LogOptions['format'],
   file: values.text('log.file.filename'),
 })
 
 function differences(left: ConfigValues, right: ConfigValues): string[] {
   const others = right.all()
-  return Object.entries(left.all()).filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(others[key])).map(([key]) => key)
+  return Object.entries(left.all())
+    .filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(others[key]))
+    .map(([key]) => key)
 }

@@ -27,7 +27,12 @@ export class ConfigValues {
   readonly warnings: readonly string[]
 
   /** @param file  the path of the configuration file; '': there is none */
-  constructor(readonly schema: Schema, given: ReadonlyMap<string, Given>, warnings: readonly string[] = [], readonly file = '') {
+  constructor(
+    readonly schema: Schema,
+    given: ReadonlyMap<string, Given>,
+    warnings: readonly string[] = [],
+    readonly file = '',
+  ) {
     this.warnings = warnings
     this.#fields = new Map(schema.fields.map(field => [field.key, field]))
     this.#given = given
@@ -42,12 +47,24 @@ export class ConfigValues {
     return field.default
   }
 
-  number(key: string): number { return this.value(key) as number }
-  text(key: string): string { return this.value(key) as string }
-  boolean(key: string): boolean { return this.value(key) as boolean }
-  list(key: string): readonly string[] { return this.value(key) as readonly string[] }
-  labels(key: string): Readonly<Record<string, string>> { return this.value(key) as Readonly<Record<string, string>> }
-  isGiven(key: string): boolean { return this.#given.has(key) }
+  number(key: string): number {
+    return this.value(key) as number
+  }
+  text(key: string): string {
+    return this.value(key) as string
+  }
+  boolean(key: string): boolean {
+    return this.value(key) as boolean
+  }
+  list(key: string): readonly string[] {
+    return this.value(key) as readonly string[]
+  }
+  labels(key: string): Readonly<Record<string, string>> {
+    return this.value(key) as Readonly<Record<string, string>>
+  }
+  isGiven(key: string): boolean {
+    return this.#given.has(key)
+  }
 
   withAll(values: Readonly<Record<string, Value>>): ConfigValues {
     const added = Object.entries(values).map(([key, value]) => [key, { value, where: key }] as const)
@@ -58,7 +75,12 @@ export class ConfigValues {
   turnedInto(next: ConfigValues): ConfigValues {
     const isLive = (key: string): boolean => this.#fields.get(key)?.isLive !== undefined
     const given = [...this.#given].filter(([key]) => !isLive(key))
-    return new ConfigValues(this.schema, new Map([...given, ...[...next.#given].filter(([key]) => isLive(key))]), [], this.file)
+    return new ConfigValues(
+      this.schema,
+      new Map([...given, ...[...next.#given].filter(([key]) => isLive(key))]),
+      [],
+      this.file,
+    )
   }
 
   /** All effective values by key, formatted as in a file, for /config. */
@@ -75,7 +97,7 @@ export type Loaded =
 export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   const reader = new ConfigReader(schema, input.machine)
   if (input.file !== undefined) reader.takeFile(input.file.path, input.file.toml)
-  const ownFlags = schema.fields.flatMap(({ flag, key }) => flag === undefined ? [] : [[flag, key] as const])
+  const ownFlags = schema.fields.flatMap(({ flag, key }) => (flag === undefined ? [] : [[flag, key] as const]))
   for (const [flag, key] of new Map([...Object.entries(schema.upstream.flags), ...ownFlags])) {
     if (input.flags[flag] !== undefined) reader.take(key, input.flags[flag], flagText(flag))
   }
@@ -94,8 +116,9 @@ export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   return { ok: true, values: new ConfigValues(schema, given, warnings, input.file?.path) }
 }
 
-export const flagText = (flag: string): string => flag.length === 1 ? `-${flag}` : `--${flag}`
-export const mistakeText = ({ where, text }: ConfigMistake): string => text.startsWith(where) ? text : `${where}: ${text}`
+export const flagText = (flag: string): string => (flag.length === 1 ? `-${flag}` : `--${flag}`)
+export const mistakeText = ({ where, text }: ConfigMistake): string =>
+  text.startsWith(where) ? text : `${where}: ${text}`
 const lineOf = (mistake: ConfigMistake): number => Number(/:(\d+):\d+$/.exec(mistake.where)?.[1] ?? 0)
 
 /** `20000` → `20s`, `1048576` → `1MiB`. */
@@ -114,9 +137,15 @@ export function mustLoadConfig(schema: Schema, input: ConfigInput): ConfigValues
 /** The schema as `--config-info json` prints it. */
 export function describeSchema(schema: Schema): readonly Record<string, unknown>[] {
   return schema.fields.map(field => ({
-    name: field.key, type: field.kind, default: written(field, field.default), description: field.doc,
-    ...(field.min === undefined ? {} : { min: field.min }), ...(field.max === undefined ? {} : { max: field.max }),
-    ...(field.mayBeZero && { mayBeZero: true }), ...(field.choices === undefined ? {} : { choices: field.choices }),
-    ...(field.flag === undefined ? {} : { flag: `--${field.flag}` }), ...(field.isLive && { changesWithoutRestart: true }),
+    name: field.key,
+    type: field.kind,
+    default: written(field, field.default),
+    description: field.doc,
+    ...(field.min === undefined ? {} : { min: field.min }),
+    ...(field.max === undefined ? {} : { max: field.max }),
+    ...(field.mayBeZero && { mayBeZero: true }),
+    ...(field.choices === undefined ? {} : { choices: field.choices }),
+    ...(field.flag === undefined ? {} : { flag: `--${field.flag}` }),
+    ...(field.isLive && { changesWithoutRestart: true }),
   }))
 }

@@ -37,7 +37,8 @@ const flatten = (table: Readonly<Record<string, unknown>>, prefix = ''): (readon
 /** @param ownsLog  the node can change its logger @throws ApiError that lists every mistake */
 export function parseChanges(changes: Readonly<Record<string, unknown>>, schema: Schema, ownsLog: boolean): Changes {
   const [reader, entries, mistakes] = [new ConfigReader(schema), flatten(changes), [] as string[]]
-  if (entries.length > changesMax) throw invalid(`the request has ${entries.length} keys, and the limit is ${changesMax}`)
+  if (entries.length > changesMax)
+    throw invalid(`the request has ${entries.length} keys, and the limit is ${changesMax}`)
   const parsed: Record<string, Value | null> = {}
   for (const [long, raw] of entries) {
     const name = long.substring(0, keyLengthMax)
@@ -58,7 +59,8 @@ function refusalOf({ fields, upstream }: Schema, key: string, ownsLog: boolean):
     const isForeign = Object.hasOwn(upstream.fixed, key) || isListed(unusedKeys(upstream), key)
     return isForeign ? `${key} is a setting of ${upstream.name} that karst does not have` : undefined
   }
-  if (key.startsWith('log.') && !ownsLog) return `${key} cannot be changed: this node is embedded in a program that owns the logger`
+  if (key.startsWith('log.') && !ownsLog)
+    return `${key} cannot be changed: this node is embedded in a program that owns the logger`
   if (isOnline(field)) return undefined
   return `${key} cannot be changed online: set it in the configuration file, and ${field.isLive ? 'send SIGHUP to' : 'restart'} the node`
 }
@@ -66,7 +68,8 @@ function refusalOf({ fields, upstream }: Schema, key: string, ownsLog: boolean):
 /** @throws ApiError if keys that can change contradict others */
 export function mustFit(values: ConfigValues): void {
   const { rules, fields } = values.schema
-  const mistakes = rules.filter(({ keys }) => fields.some(field => field.isLive && keys.includes(field.key)))
+  const mistakes = rules
+    .filter(({ keys }) => fields.some(field => field.isLive && keys.includes(field.key)))
     .flatMap(rule => rule.check(values) ?? [])
   if (mistakes.length > 0) throw invalid(mistakes.join('; '))
 }
@@ -75,14 +78,20 @@ export function mustFit(values: ConfigValues): void {
 export class OnlineSettings {
   readonly #entries: Readonly<Record<string, Entry>>
 
-  constructor(entries: Readonly<Record<string, Entry>> = {}) { this.#entries = entries }
+  constructor(entries: Readonly<Record<string, Entry>> = {}) {
+    this.#entries = entries
+  }
 
   /** Loads the saved settings. Never throws: what cannot be used is dropped with a warning. */
-  static load(file: OnlineFile, base: ConfigValues): { readonly settings: OnlineSettings; readonly warnings: readonly string[] } {
+  static load(
+    file: OnlineFile,
+    base: ConfigValues,
+  ): { readonly settings: OnlineSettings; readonly warnings: readonly string[] } {
     let settings = new OnlineSettings()
     try {
       const saved = JSON.parse(file.read() ?? '{}') as Readonly<Record<string, Entry>>
-      const entries = Object.entries(saved).filter(([key]) => base.schema.fields.some(field => field.key === key && isOnline(field)))
+      const entries = Object.entries(saved)
+        .filter(([key]) => base.schema.fields.some(field => field.key === key && isOnline(field)))
         .map(([key, { value, replaced }]) => {
           const raw = written(base.schema.fields.find(field => field.key === key)!, value)
           return [key, { value: parseChanges({ [key]: raw }, base.schema, true)[key]!, replaced }] as const
@@ -93,9 +102,15 @@ export class OnlineSettings {
       const dropped = Object.keys(saved).filter(key => !Object.hasOwn(valid.values, key))
       if (dropped.length === 0) return { settings, warnings: [] }
       file.write(settings.text)
-      return { settings, warnings: [`the online values of ${dropped.join(', ')} are dropped: the file or the flags have newer ones`] }
+      return {
+        settings,
+        warnings: [`the online values of ${dropped.join(', ')} are dropped: the file or the flags have newer ones`],
+      }
     } catch (error) {
-      return { settings, warnings: [`the saved online settings cannot be restored: ${(error as Error).message}. Set them again`] }
+      return {
+        settings,
+        warnings: [`the saved online settings cannot be restored: ${(error as Error).message}. Set them again`],
+      }
     }
   }
 
@@ -103,18 +118,23 @@ export class OnlineSettings {
     return Object.fromEntries(Object.entries(this.#entries).map(([key, { value }]) => [key, value]))
   }
 
-  get text(): string { return `${JSON.stringify(this.#entries, undefined, 2)}\n` }
+  get text(): string {
+    return `${JSON.stringify(this.#entries, undefined, 2)}\n`
+  }
 
   with(changes: Changes, base: ConfigValues): OnlineSettings {
     const kept = Object.entries(this.#entries).filter(([key]) => !(key in changes))
     const added = Object.entries(changes).flatMap(([key, value]) =>
-      value === null ? [] : [[key, { value, replaced: base.isGiven(key) ? base.value(key) : null }] as const])
+      value === null ? [] : [[key, { value, replaced: base.isGiven(key) ? base.value(key) : null }] as const],
+    )
     return new OnlineSettings(Object.fromEntries([...kept, ...added]))
   }
 
   /** @returns this object if nothing is dropped */
   stillValidOver(base: ConfigValues): OnlineSettings {
-    const kept = Object.entries(this.#entries).filter(([key, { replaced }]) => !base.isGiven(key) || base.value(key) === replaced)
+    const kept = Object.entries(this.#entries).filter(
+      ([key, { replaced }]) => !base.isGiven(key) || base.value(key) === replaced,
+    )
     return kept.length === Object.keys(this.#entries).length ? this : new OnlineSettings(Object.fromEntries(kept))
   }
 }

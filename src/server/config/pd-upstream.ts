@@ -9,10 +9,16 @@ function mergeSize(raw: unknown): Translation | undefined {
   const size = bareNumber(raw)
   if (size === undefined || !Number.isSafeInteger(size) || size < 0) return undefined
   if (size <= mergeMibMax) return { raw: `${size}MiB` }
-  return { raw, warning: `${size} is read as bytes, but a number up to ${mergeMibMax} means MiB, as in PD. Write "${formatBytes(size)}"` }
+  return {
+    raw,
+    warning: `${size} is read as bytes, but a number up to ${mergeMibMax} means MiB, as in PD. Write "${formatBytes(size)}"`,
+  }
 }
 
-const noDashboardTls: FixedSetting = { accepted: [''], advice: 'karst\'s dashboard does not connect to TiDB. Remove this key' }
+const noDashboardTls: FixedSetting = {
+  accepted: [''],
+  advice: "karst's dashboard does not connect to TiDB. Remove this key",
+}
 
 export const pdUpstream: Upstream = {
   name: 'PD',
@@ -21,7 +27,10 @@ export const pdUpstream: Upstream = {
       enable-prevote initial-cluster-token max-concurrent-tso-proxy-streamings max-request-bytes quota-backend-bytes
       tso-proxy-recv-from-client-timeout tso-update-physical-interval`,
     log: 'development disable-caller disable-error-verbose disable-stacktrace disable-timestamp error-output-path',
-    'log.file': 'max-backups max-days max-size', metric: 'address interval job', labels: '*', 'label-property': '*',
+    'log.file': 'max-backups max-days max-size',
+    metric: 'address interval job',
+    labels: '*',
+    'label-property': '*',
     'security.encryption': 'data-key-rotation-period',
     'pd-server': `block-safe-point-v1 dashboard-address enable-gogc-tuner flow-round-by-digit gc-tuner-threshold key-type max-gap-reset-ts
       metric-storage min-resolved-ts-persistence-interval runtime-services server-memory-limit server-memory-limit-gc-trigger
@@ -34,37 +43,50 @@ export const pdUpstream: Upstream = {
       patrol-region-worker-count region-score-formula-version scheduler-max-waiting-operator
       slow-store-evicting-affected-store-ratio-threshold split-scatter-schedule-limit store-balance-rate store-limit-mode
       store-limit-version switch-witness-interval witness-schedule-limit`,
-    'schedule.schedulers': '*', 'schedule.store-limit': '*', 'schedule.default-store-limit': 'add-peer remove-peer',
+    'schedule.schedulers': '*',
+    'schedule.store-limit': '*',
+    'schedule.default-store-limit': 'add-peer remove-peer',
     replication: 'enable-placement-rules enable-placement-rules-cache',
     'replication-mode.dr-auto-sync': `dr dr-replicas label-key pause-region-split primary primary-replicas wait-recover-timeout
       wait-store-timeout`,
-    dashboard: 'disable-custom-prom-addr enable-experimental enable-telemetry internal-proxy public-path-prefix temp-dir',
+    dashboard:
+      'disable-custom-prom-addr enable-experimental enable-telemetry internal-proxy public-path-prefix temp-dir',
     keyspace: 'check-region-split-interval pre-alloc wait-region-split wait-region-split-timeout',
     'micro-service': 'enable-resource-manager-fallback enable-scheduling-fallback enable-tso-dynamic-switching',
     controller: 'degraded-mode-wait-duration enable-controller-trace-log ltb-max-wait-duration ltb-token-rpc-max-delay',
-    'controller.request-unit': 'read-base-cost read-cost-per-byte read-cpu-ms-cost read-per-batch-base-cost write-base-cost '
-      + 'write-cost-per-byte write-per-batch-base-cost',
+    'controller.request-unit':
+      'read-base-cost read-cost-per-byte read-cpu-ms-cost read-per-batch-base-cost write-base-cost ' +
+      'write-cost-per-byte write-per-batch-base-cost',
   },
   fixed: {
     ...encryptionSettings,
-    'security.redact-info-log': { accepted: [false, 'off'], advice: 'PD\'s log can contain keys. Remove this key' },
-    'dashboard.tidb-cacert-path': noDashboardTls, 'dashboard.tidb-cert-path': noDashboardTls, 'dashboard.tidb-key-path': noDashboardTls,
+    'security.redact-info-log': { accepted: [false, 'off'], advice: "PD's log can contain keys. Remove this key" },
+    'dashboard.tidb-cacert-path': noDashboardTls,
+    'dashboard.tidb-cert-path': noDashboardTls,
+    'dashboard.tidb-key-path': noDashboardTls,
     'force-new-cluster': { accepted: [false], advice: 'to rebuild a lost PD, use karst ctl recover-pd' },
     'initial-cluster-state': { accepted: ['new', ''], advice: 'to add a member to a running group, set join instead' },
-    'replication-mode.replication-mode': { accepted: ['majority'], advice: 'karst commits a write on a majority of replicas only' },
+    'replication-mode.replication-mode': {
+      accepted: ['majority'],
+      advice: 'karst commits a write on a majority of replicas only',
+    },
     'schedule.halt-scheduling': { accepted: [false], advice: 'to halt scheduling, run: karst ctl scheduler pause all' },
   },
   aliases: logAliases,
   flags: {
-    L: 'log.level', 'metrics-addr': 'metric.address', 'force-new-cluster': 'force-new-cluster',
-    cacert: 'security.cacert-path', cert: 'security.cert-path', key: 'security.key-path',
+    L: 'log.level',
+    'metrics-addr': 'metric.address',
+    'force-new-cluster': 'force-new-cluster',
+    cacert: 'security.cacert-path',
+    cert: 'security.cert-path',
+    key: 'security.key-path',
   },
   translations: {
     ...logTranslations,
-    name: raw => raw === '' ? 'default' : undefined,
+    name: raw => (raw === '' ? 'default' : undefined),
     // In TiKV's PD, `lease` is the number of seconds until a dead leader is replaced. In karst it bounds local reads, and a value that
     // large is unsafe.
-    lease: raw => Number.isInteger(bareNumber(raw)) && bareNumber(raw)! >= 0 ? 'unused' : undefined,
+    lease: raw => (Number.isInteger(bareNumber(raw)) && bareNumber(raw)! >= 0 ? 'unused' : undefined),
     'schedule.max-merge-region-size': mergeSize,
     'schedule.max-pending-peer-count': zeroMeans(10_000),
     'schedule.tolerant-size-ratio': raw => {

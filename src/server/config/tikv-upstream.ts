@@ -5,43 +5,76 @@ import type { FixedSetting, Upstream } from './upstream.js'
 
 const oneFolder: FixedSetting = {
   accepted: [''],
-  advice: 'karst keeps its Raft log in raft/ and its data in db/, both under storage.data-dir. '
-    + 'Mount the other disk there, and remove this key',
+  advice:
+    'karst keeps its Raft log in raft/ and its data in db/, both under storage.data-dir. ' +
+    'Mount the other disk there, and remove this key',
 }
-const recoveryAdvice = 'karst drops an incomplete tail of its log and refuses to start after any other damage. Remove this key'
-const walRecovery: FixedSetting = { accepted: ['point-in-time', 'tolerate-corrupted-tail-records', 2, 0], advice: recoveryAdvice }
-const createsData: FixedSetting = { accepted: [true], advice: 'a store always creates its data in an empty folder. Remove this key' }
-const redactions = new Map([['on', true], ['marker', true], ['off', false]])
+const recoveryAdvice =
+  'karst drops an incomplete tail of its log and refuses to start after any other damage. Remove this key'
+const walRecovery: FixedSetting = {
+  accepted: ['point-in-time', 'tolerate-corrupted-tail-records', 2, 0],
+  advice: recoveryAdvice,
+}
+const createsData: FixedSetting = {
+  accepted: [true],
+  advice: 'a store always creates its data in an empty folder. Remove this key',
+}
+const redactions = new Map([
+  ['on', true],
+  ['marker', true],
+  ['off', false],
+])
 
 export const tikvUpstream: Upstream = {
   name: 'TiKV',
   unused: {
-    ...unusedTikvKeys, 'security.encryption': 'data-key-rotation-period enable-file-dictionary-log file-dictionary-rewrite-threshold',
+    ...unusedTikvKeys,
+    'security.encryption': 'data-key-rotation-period enable-file-dictionary-log file-dictionary-rewrite-threshold',
   },
   fixed: {
     ...encryptionSettings,
-    'security.cert-allowed-san': { accepted: [[]], advice: 'karst does not check this list. Use security.cert-allowed-cn' },
+    'security.cert-allowed-san': {
+      accepted: [[]],
+      advice: 'karst does not check this list. Use security.cert-allowed-cn',
+    },
     'raftstore.sync-log': { accepted: [true], advice: 'karst always syncs its Raft log. Remove this key' },
     'storage.engine': { accepted: ['raft-kv'], advice: 'karst has one storage engine. Remove this key' },
-    'raftstore.raftdb-path': oneFolder, 'raft-engine.dir': oneFolder, 'raft-engine.spill-dir': oneFolder, 'rocksdb.wal-dir': oneFolder,
-    'raftdb.wal-dir': oneFolder, 'rocksdb.titan.dirname': oneFolder,
-    'rocksdb.wal-recovery-mode': walRecovery, 'raftdb.wal-recovery-mode': walRecovery,
-    'raft-engine.recovery-mode': { accepted: ['tolerate-tail-corruption', 'tolerate-corrupted-tail-records'], advice: recoveryAdvice },
-    'rocksdb.create-if-missing': createsData, 'raftdb.create-if-missing': createsData,
+    'raftstore.raftdb-path': oneFolder,
+    'raft-engine.dir': oneFolder,
+    'raft-engine.spill-dir': oneFolder,
+    'rocksdb.wal-dir': oneFolder,
+    'raftdb.wal-dir': oneFolder,
+    'rocksdb.titan.dirname': oneFolder,
+    'rocksdb.wal-recovery-mode': walRecovery,
+    'raftdb.wal-recovery-mode': walRecovery,
+    'raft-engine.recovery-mode': {
+      accepted: ['tolerate-tail-corruption', 'tolerate-corrupted-tail-records'],
+      advice: recoveryAdvice,
+    },
+    'rocksdb.create-if-missing': createsData,
+    'raftdb.create-if-missing': createsData,
   },
   aliases: { ...logAliases, 'server.snap-max-write-bytes-per-sec': 'server.snap-io-max-bytes-per-sec' },
   flags: {
-    'pd-endpoints': 'pd.endpoints', 'pd-endpoint': 'pd.endpoints', store: 'storage.data-dir', label: 'server.labels', log: 'log.level',
-    A: 'server.addr', L: 'log.level', f: 'log.file.filename', s: 'storage.data-dir',
+    'pd-endpoints': 'pd.endpoints',
+    'pd-endpoint': 'pd.endpoints',
+    store: 'storage.data-dir',
+    label: 'server.labels',
+    log: 'log.level',
+    A: 'server.addr',
+    L: 'log.level',
+    f: 'log.file.filename',
+    s: 'storage.data-dir',
   },
   translations: {
     ...logTranslations,
-    'security.redact-info-log': raw => typeof raw === 'string' ? { raw: redactions.get(raw.toLowerCase()) ?? raw } : undefined,
+    'security.redact-info-log': raw =>
+      typeof raw === 'string' ? { raw: redactions.get(raw.toLowerCase()) ?? raw } : undefined,
     'server.snap-io-max-bytes-per-sec': zeroMeans('64GiB'),
     'split.qps-threshold': zeroMeans(100_000_000),
     'storage.block-cache.capacity': (raw, memoryBytes) => {
       const percent = typeof raw === 'string' ? Number(/^(\d+(?:\.\d+)?) *%$/.exec(raw)?.[1]) : Number.NaN
-      return percent <= 100 ? { raw: Math.floor(memoryBytes * percent / 100) } : undefined
+      return percent <= 100 ? { raw: Math.floor((memoryBytes * percent) / 100) } : undefined
     },
   },
 }

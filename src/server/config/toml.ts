@@ -44,7 +44,9 @@ export function readToml(text: string): TomlFile {
 
 export function readTomlLines(lines: readonly TextLine[]): TomlFile {
   const toml = readToml(lines.map(line => line.text).join('\n'))
-  const garbledAt = toml.entries.filter(({ path, value }) => JSON.stringify([path, value]).includes('\ufffd')).map(one => one.place.line)
+  const garbledAt = toml.entries
+    .filter(({ path, value }) => JSON.stringify([path, value]).includes('\ufffd'))
+    .map(one => one.place.line)
   const garbled = lines.flatMap(({ number, text, mistake }) => {
     if (mistake === undefined) return []
     // A value may span lines, so the line belongs to the last entry that starts at or before it.
@@ -69,7 +71,7 @@ function entriesOf(program: AST.TOMLProgram): TomlEntry[] {
 }
 
 function addKeyValue(entries: TomlEntry[], table: readonly string[], pair: AST.TOMLKeyValue): void {
-  const path = [...table, ...pair.key.keys.map(key => key.type === 'TOMLBare' ? key.name : key.value)]
+  const path = [...table, ...pair.key.keys.map(key => (key.type === 'TOMLBare' ? key.name : key.value))]
   const { line, column } = pair.loc.start
   entries.push({ path, value: getStaticTOMLValue(pair.value), place: { line, column: column + 1 } })
 }

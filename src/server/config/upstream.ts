@@ -4,7 +4,8 @@
 export type Translation =
   | { readonly raw: unknown; readonly warning?: string }
   /** `default`: as if the key were absent. `unused`: the same, and it is listed among the unused keys. */
-  | 'default' | 'unused'
+  | 'default'
+  | 'unused'
 
 /** A security or durability setting that karst has in one form only. Any other value is an error. */
 export interface FixedSetting {
@@ -27,7 +28,9 @@ export interface Upstream {
 }
 
 export const unusedKeys = ({ unused }: Upstream): string[] =>
-  Object.entries(unused).flatMap(([table, names]) => names.split(/\s+/).map(name => table === '' ? name : `${table}.${name}`))
+  Object.entries(unused).flatMap(([table, names]) =>
+    names.split(/\s+/).map(name => (table === '' ? name : `${table}.${name}`)),
+  )
 
 export const isListed = (names: readonly string[], key: string): boolean =>
   names.some(name => name === key || (name.endsWith('.*') && `${key}.`.startsWith(name.slice(0, -1))))
@@ -37,24 +40,43 @@ export const bareNumber = (raw: unknown): number | undefined =>
   typeof raw === 'number' ? raw : typeof raw === 'string' && /^\d+(\.\d+)?$/.test(raw.trim()) ? Number(raw) : undefined
 
 /** A translation for a limit that 0 turns off upstream. */
-export const zeroMeans = (value: unknown) => (raw: unknown): Translation | undefined =>
-  /^0+(\.0+)? *([KMGTP]i?B?|B)?$/.test(String(raw)) ? { raw: value } : undefined
+export const zeroMeans =
+  (value: unknown) =>
+  (raw: unknown): Translation | undefined =>
+    /^0+(\.0+)? *([KMGTP]i?B?|B)?$/.test(String(raw)) ? { raw: value } : undefined
 
 const logLevels = new Map([
-  ['trace', 'debug'], ['warning', 'warn'], ['critical', 'error'], ['fatal', 'error'], ['panic', 'error'], ['dpanic', 'error'],
+  ['trace', 'debug'],
+  ['warning', 'warn'],
+  ['critical', 'error'],
+  ['fatal', 'error'],
+  ['panic', 'error'],
+  ['dpanic', 'error'],
 ])
 
-export const logAliases = { 'log-level': 'log.level', 'log-file': 'log.file.filename', 'log-format': 'log.format' } as const
+export const logAliases = {
+  'log-level': 'log.level',
+  'log-file': 'log.file.filename',
+  'log-format': 'log.format',
+} as const
 
 export const logTranslations: Upstream['translations'] = {
-  'log.level': raw => typeof raw === 'string' ? { raw: logLevels.get(raw.toLowerCase()) ?? raw.toLowerCase() } : undefined,
-  'log.format': raw => raw === 'console' ? { raw: 'text' } : undefined,
+  'log.level': raw =>
+    typeof raw === 'string' ? { raw: logLevels.get(raw.toLowerCase()) ?? raw.toLowerCase() } : undefined,
+  'log.format': raw => (raw === 'console' ? { raw: 'text' } : undefined),
 }
 
 const noEncryption = 'karst does not encrypt data at rest. Use an encrypted volume, and remove this key'
 
 export const encryptionSettings: Upstream['fixed'] = Object.fromEntries([
   ['security.encryption.data-encryption-method', { accepted: ['plaintext'], advice: noEncryption }],
-  ...['master-key', 'previous-master-key'].flatMap(table => ['type', 'path', 'key-id', 'region', 'endpoint', 'vendor'].map(name =>
-    [`security.encryption.${table}.${name}`, { accepted: [name === 'type' ? 'plaintext' : ''], advice: noEncryption }] as const)),
+  ...['master-key', 'previous-master-key'].flatMap(table =>
+    ['type', 'path', 'key-id', 'region', 'endpoint', 'vendor'].map(
+      name =>
+        [
+          `security.encryption.${table}.${name}`,
+          { accepted: [name === 'type' ? 'plaintext' : ''], advice: noEncryption },
+        ] as const,
+    ),
+  ),
 ])

@@ -35,8 +35,14 @@ export function claimFolder(kind: FolderKind, path: string): LockFile {
 export function unusableFolder(folder: string, error: unknown): StartupError {
   if (error instanceof StartupError) return error
   const { code, message } = error as NodeJS.ErrnoException
-  const why = code === 'EACCES' || code === 'EPERM' ? `user ${process.getuid?.() ?? ''} may not write there`
-    : code === 'ENOTDIR' || code === 'EEXIST' ? 'it is not a folder' : code === 'EROFS' ? 'its file system is read-only' : message
+  const why =
+    code === 'EACCES' || code === 'EPERM'
+      ? `user ${process.getuid?.() ?? ''} may not write there`
+      : code === 'ENOTDIR' || code === 'EEXIST'
+        ? 'it is not a folder'
+        : code === 'EROFS'
+          ? 'its file system is read-only'
+          : message
   return new StartupError('dataDirForeign', `--data-dir ${folder} cannot be used: ${why}`, { cause: error })
 }
 
@@ -48,7 +54,8 @@ export const foreignNames = (folder: string, names: readonly string[]): readonly
 function isOwnLog(folder: string, name: string): boolean {
   return ownLogFiles().some(file => {
     const [top, ...below] = relative(realpathSync(folder), file).split(sep)
-    if (name === top || (below.length === 0 && [`${top}.`, `${top}-`].some(rotated => name.startsWith(rotated)))) return true
+    if (name === top || (below.length === 0 && [`${top}.`, `${top}-`].some(rotated => name.startsWith(rotated))))
+      return true
     const path = join(folder, name)
     // The entry may also be a link to a log folder on another volume.
     return existsSync(path) && `${file}${sep}`.startsWith(`${realpathSync(path)}${sep}`)
@@ -64,11 +71,17 @@ function refuseForeign(kind: FolderKind, folder: string, names: readonly string[
   }
   if (names.some(name => own.includes(name))) return
   if (names.includes('NODE.json')) {
-    throw new StartupError('dataDirForeign', `${folder} belongs to a node: start it with \`karst node\`, or give this ${kind} a `
-      + '--data-dir of its own')
+    throw new StartupError(
+      'dataDirForeign',
+      `${folder} belongs to a node: start it with \`karst node\`, or give this ${kind} a ` + '--data-dir of its own',
+    )
   }
   const foreign = foreignNames(folder, names)
   if (foreign.length === 0) return
-  throw new StartupError('dataDirForeign', `${folder} contains other files (${foreign.slice(0, 3).join(', ')}${foreign.length > 3
-    ? ', …' : ''}) and no data of a ${kind}: give it an empty folder, or a new path`)
+  throw new StartupError(
+    'dataDirForeign',
+    `${folder} contains other files (${foreign.slice(0, 3).join(', ')}${
+      foreign.length > 3 ? ', …' : ''
+    }) and no data of a ${kind}: give it an empty folder, or a new path`,
+  )
 }

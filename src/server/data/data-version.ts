@@ -16,8 +16,12 @@ function refuseAbove(newest: number, found: unknown, what: string): void {
   if (typeof found === 'number' && found > newest) throw tooNewError(new NewerFormatError(what, found, newest))
 }
 
-export const tooNewError = (cause: NewerFormatError): StartupError => new StartupError('dataDirTooNew',
-  `${cause.message}. Keep the folder, and start this node with the newer release of karst that wrote it.`, { cause })
+export const tooNewError = (cause: NewerFormatError): StartupError =>
+  new StartupError(
+    'dataDirTooNew',
+    `${cause.message}. Keep the folder, and start this node with the newer release of karst that wrote it.`,
+    { cause },
+  )
 
 /** @param text  the JSON of an identity file or record @throws StartupError('dataDirTooNew') */
 export function refuseNewerIdentity(text: string, what: string): void {

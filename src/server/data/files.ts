@@ -1,4 +1,15 @@
-import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 
@@ -45,7 +56,9 @@ export function ensureFolder(...parts: readonly string[]): string {
   return path
 }
 
-export const removeFile = (path: string): void => { rmSync(path, { force: true }) }
+export const removeFile = (path: string): void => {
+  rmSync(path, { force: true })
+}
 
 export interface DiskSpace {
   readonly capacityBytes: number

@@ -12,8 +12,11 @@ export function inheritOwner(path: string): () => void {
   while (!existsSync(existing)) existing = dirname(existing)
   const { uid, gid } = statSync(existing)
   if (uid === 0) return () => {}
-  const below = (folder: string): string[] => readdirSync(folder, { withFileTypes: true })
-    .flatMap(entry => [join(folder, entry.name), ...entry.isDirectory() ? below(join(folder, entry.name)) : []])
+  const below = (folder: string): string[] =>
+    readdirSync(folder, { withFileTypes: true }).flatMap(entry => [
+      join(folder, entry.name),
+      ...(entry.isDirectory() ? below(join(folder, entry.name)) : []),
+    ])
   // A log folder or `lost+found` may be there already, and `raft` may be a link to another volume.
   const listed = (): string[] => [path, join(path, 'raft')].filter(existsSync).flatMap(folder => below(resolve(folder)))
   const before = new Set(listed())

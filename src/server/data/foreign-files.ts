@@ -25,15 +25,26 @@ export function refuseForeignFiles(folder: string, identityFile: string): void {
     ignore(error, 'claimFolder reports a folder that cannot be read')
   }
   if (foreign === undefined) return
-  throw new StartupError('dataDirForeign', `${join(folder, foreign)} does not belong to a karst node in this folder, and starting one here `
-    + 'could overwrite or delete it: move it away, or use an empty --data-dir')
+  throw new StartupError(
+    'dataDirForeign',
+    `${join(folder, foreign)} does not belong to a karst node in this folder, and starting one here ` +
+      'could overwrite or delete it: move it away, or use an empty --data-dir',
+  )
 }
 
 function findForeign(folder: string, identityFile: string): string | undefined {
-  const namesIn = (name: string): string[] => existsSync(join(folder, name)) ? readdirSync(join(folder, name)) : []
+  const namesIn = (name: string): string[] => (existsSync(join(folder, name)) ? readdirSync(join(folder, name)) : [])
   const lock = lstatSync(join(folder, 'LOCK'), { throwIfNoEntry: false })
   if (lock?.isSymbolicLink() === true) return 'LOCK'
   if (existsSync(join(folder, identityFile)) || namesIn('raft').some(name => raftLogFile.test(name))) return undefined
-  if (lock?.isFile() === true && (lock.size > lockBytesMax || !lockText.test(readFileSync(join(folder, 'LOCK'), 'latin1')))) return 'LOCK'
-  return ['raft', 'db'].flatMap(part => namesIn(part).filter(name => !harmlessFile.test(name)).map(name => join(part, name)))[0]
+  if (
+    lock?.isFile() === true &&
+    (lock.size > lockBytesMax || !lockText.test(readFileSync(join(folder, 'LOCK'), 'latin1')))
+  )
+    return 'LOCK'
+  return ['raft', 'db'].flatMap(part =>
+    namesIn(part)
+      .filter(name => !harmlessFile.test(name))
+      .map(name => join(part, name)),
+  )[0]
 }

@@ -14,7 +14,9 @@ import { StartupError } from '../process/startup-error.js'
 export class LockFile {
   #fd: number | undefined
 
-  private constructor(fd: number | undefined) { this.#fd = fd }
+  private constructor(fd: number | undefined) {
+    this.#fd = fd
+  }
 
   /** @throws StartupError('dataDirInUse') */
   static take(folder: string, name = 'LOCK'): LockFile {
@@ -51,6 +53,8 @@ function write(fd: number, owner: string): void {
 function inUse(folder: string, path: string): StartupError {
   const pid = Number(readFileIfThere(path)?.trim().split(' ')[0])
   const owner = pid > 0 ? `process ${pid}` : 'another process'
-  return new StartupError('dataDirInUse',
-    `${folder} is in use by ${owner}. Nodes cannot share a folder: give this node its own --data-dir.`)
+  return new StartupError(
+    'dataDirInUse',
+    `${folder} is in use by ${owner}. Nodes cannot share a folder: give this node its own --data-dir.`,
+  )
 }

@@ -57,13 +57,18 @@ export type OnDiskError = (error: Error) => void
 
 /** @param onClaimed  runs once the folder is locked, before anything is opened @throws StartupError */
 export async function openLogOnDisk(
-  kind: FolderKind, path: string, sizes: LogSizes, onClaimed?: () => void,
+  kind: FolderKind,
+  path: string,
+  sizes: LogSizes,
+  onClaimed?: () => void,
 ): Promise<LogStorage> {
   const folder = resolve(path)
   const closers = new Closers()
   refuseForeignFiles(folder, folderNames[kind][0])
   const lock = claimFolder(kind, folder)
-  closers.add(() => { lock.release() })
+  closers.add(() => {
+    lock.release()
+  })
   try {
     onClaimed?.()
     // Imported lazily, so that clients and in-memory clusters do not need the addon.
@@ -76,13 +81,19 @@ export async function openLogOnDisk(
     closers.add(() => raftLog.close())
     return { raftLog, folder, close: () => closers.run() }
   } catch (error) {
-    await closers.run().catch((after: unknown) => { ignore(after, 'the opening failed before') })
+    await closers.run().catch((after: unknown) => {
+      ignore(after, 'the opening failed before')
+    })
     throw startupErrorOf(error, folder)
   }
 }
 
 /** @throws StartupError */
-export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskError: OnDiskError): Promise<StoreStorage> {
+export async function openStoreOnDisk(
+  path: string,
+  sizes: StoreSizes,
+  onDiskError: OnDiskError,
+): Promise<StoreStorage> {
   const placeholder = new Placeholder(resolve(path), sizes.reserveDiskBytes ?? 0)
   const space = (): DiskSpace => storeSpace(resolve(path), placeholder)
   // Measuring the space first releases the placeholder on a full disk, before anything is written.
@@ -92,13 +103,24 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
     const { fastCrc32c } = await import('../../engine/native.js')
     const { memtableBytes, blockCacheBytes, backgroundJobs } = sizes
     const engine = openRocksEngine({
-      path: ensureFolder(folder, 'db'), memtableBytes, blockCacheBytes: cacheBytesOf(blockCacheBytes), backgroundJobs, onError: onDiskError,
+      path: ensureFolder(folder, 'db'),
+      memtableBytes,
+      blockCacheBytes: cacheBytesOf(blockCacheBytes),
+      backgroundJobs,
+      onError: onDiskError,
     })
     return {
-      engine, raftLog, folder, checksum: fastCrc32c,
+      engine,
+      raftLog,
+      folder,
+      checksum: fastCrc32c,
       diskSpace: (stores = 1) => {
         const disk = space()
-        const own = withinCapacity(disk, sizes.capacityBytes ?? 0, () => engine.stats().diskBytes + raftLog.space.diskBytes)
+        const own = withinCapacity(
+          disk,
+          sizes.capacityBytes ?? 0,
+          () => engine.stats().diskBytes + raftLog.space.diskBytes,
+        )
         return withShare(own, disk, stores)
       },
       close: async () => {
@@ -107,7 +129,9 @@ export async function openStoreOnDisk(path: string, sizes: StoreSizes, onDiskErr
       },
     }
   } catch (error) {
-    await close().catch((after: unknown) => { ignore(after, 'the opening failed before') })
+    await close().catch((after: unknown) => {
+      ignore(after, 'the opening failed before')
+    })
     throw startupErrorOf(error, folder)
   }
 }
@@ -122,7 +146,13 @@ function storeSpace(folder: string, placeholder: Placeholder): DiskSpace {
   return raftDevice === dbDevice ? data : { ...data, raftLog: raftDevice === device ? ofFolder : diskSpace(raft) }
 }
 
-const later = (env: Env) => (run: () => void): void => { env.defer(() => { run() }) }
+const later =
+  (env: Env) =>
+  (run: () => void): void => {
+    env.defer(() => {
+      run()
+    })
+  }
 
 /** The in-memory "disk" of a PD member. It outlives the node, so that the node can be restarted. */
 export class MemoryLogDisk {
@@ -137,7 +167,9 @@ export class MemoryLogDisk {
   }
 
   /** Discards what was not durable, like SIGKILL or a power failure. */
-  crash(): void { this.#log?.crash() }
+  crash(): void {
+    this.#log?.crash()
+  }
 }
 
 /** The in-memory "disk" of a store. */
@@ -145,7 +177,12 @@ export class MemoryStoreDisk {
   readonly #log = new MemoryLogDisk()
   #engine: MemEngine | undefined
   #online: string | undefined
-  readonly #onlineFile: OnlineFile = { read: () => this.#online, write: text => { this.#online = text } }
+  readonly #onlineFile: OnlineFile = {
+    read: () => this.#online,
+    write: text => {
+      this.#online = text
+    },
+  }
 
   open(env: Env): StoreStorage {
     const options = { defer: later(env), versions: versionRules }
@@ -154,7 +191,10 @@ export class MemoryStoreDisk {
     const engine = this.#engine
     const log = this.#log.open(env)
     return {
-      ...log, engine, onlineFile: this.#onlineFile, diskSpace: undefined,
+      ...log,
+      engine,
+      onlineFile: this.#onlineFile,
+      diskSpace: undefined,
       close: async () => {
         await engine.close()
         await log.close()

@@ -22,11 +22,12 @@ const chunkBytes = 64 << 10
 
 type Encoding = 'UTF-8' | 'UTF-16LE' | 'UTF-16BE'
 
-const notUtf8 = 'is not valid UTF-8; the encoding is probably Windows-1252 or Latin-1. Save the file as UTF-8, or convert it with '
-  + 'iconv -f WINDOWS-1252 -t UTF-8'
+const notUtf8 =
+  'is not valid UTF-8; the encoding is probably Windows-1252 or Latin-1. Save the file as UTF-8, or convert it with ' +
+  'iconv -f WINDOWS-1252 -t UTF-8'
 
 /** `-` is standard input. */
-export const nameOfFile = (path: string): string => path === '-' ? 'standard input' : path
+export const nameOfFile = (path: string): string => (path === '-' ? 'standard input' : path)
 
 /** An addition to a syntax error, for the characters that web pages and word processors put into pasted text. '': the line has none. */
 export function pastedTextHint(line: string): string {
@@ -34,7 +35,8 @@ export function pastedTextHint(line: string): string {
   if (found === undefined) return ''
   if (found.endsWith('`')) return '. The line is a Markdown fence: remove it'
   const code = `U+${found.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}`
-  return /\p{P}/u.test(found) ? `. The line has the typographic quote ${found} (${code}): use a plain "`
+  return /\p{P}/u.test(found)
+    ? `. The line has the typographic quote ${found} (${code}): use a plain "`
     : `. The line has the invisible character ${code}: remove it, or use a plain space`
 }
 
@@ -49,13 +51,16 @@ export class LineDecoder {
   #isAfterCr = false
   #number = 0
 
-  constructor(name: string) { this.#name = name }
+  constructor(name: string) {
+    this.#name = name
+  }
 
   /** @param chunk  undefined: the input has ended @throws TextFileError */
   push(chunk: Uint8Array | undefined): TextLine[] {
     this.#bytes = Buffer.concat([this.#bytes, chunk ?? Buffer.alloc(0)])
     // Wait for enough bytes to detect the encoding, unless the first line is already complete: a program may be waiting for its result.
-    if (this.#encoding === undefined && this.#bytes.length < 4 && chunk !== undefined && this.#bytes.at(-1) !== 0x0a) return []
+    if (this.#encoding === undefined && this.#bytes.length < 4 && chunk !== undefined && this.#bytes.at(-1) !== 0x0a)
+      return []
     this.#encoding ??= this.#detect()
     const units = this.#takeUnits()
     const parts = (this.#isAfterCr ? units.replace(/^\n/, '') : units).split(/\r\n|\r|\n/)
@@ -63,16 +68,20 @@ export class LineDecoder {
     parts[0] = this.#units + parts[0]!
     this.#units = parts.pop()!
     if (this.#units.length > textBytesMax) {
-      throw new TextFileError(`${this.#name}:${this.#number + 1}: the line is longer than the limit of ${textBytesMax} bytes`)
+      throw new TextFileError(
+        `${this.#name}:${this.#number + 1}: the line is longer than the limit of ${textBytesMax} bytes`,
+      )
     }
     // A dangling half unit becomes a lone surrogate, which marks the line as invalid.
     const last = chunk === undefined ? this.#units + (this.#bytes.length > 0 ? '\ud800' : '') : ''
-    return [...parts, ...last === '' ? [] : [last]].map(part => this.#line(part))
+    return [...parts, ...(last === '' ? [] : [last])].map(part => this.#line(part))
   }
 
   #detect(): Encoding {
     const start = this.#bytes.toString('hex', 0, 4)
-    const refuse = (what: string): never => { throw new TextFileError(`${this.#name}:1: the file is ${what}. Save it as UTF-8`) }
+    const refuse = (what: string): never => {
+      throw new TextFileError(`${this.#name}:1: the file is ${what}. Save it as UTF-8`)
+    }
     if (start === 'fffe0000' || start === '0000feff') refuse('encoded as UTF-32')
     if (start.startsWith('fffe')) return 'UTF-16LE'
     if (start.startsWith('feff')) return 'UTF-16BE'
@@ -89,8 +98,10 @@ export class LineDecoder {
 
   #line(units: string): TextLine {
     const bytes = this.#encoding === 'UTF-8' ? Buffer.from(units, 'latin1') : undefined
-    const mistake = bytes === undefined ? /\p{Cs}/u.test(units) && `is not valid ${this.#encoding}. Save the file as UTF-8`
-      : !isUtf8(bytes) && notUtf8
+    const mistake =
+      bytes === undefined
+        ? /\p{Cs}/u.test(units) && `is not valid ${this.#encoding}. Save the file as UTF-8`
+        : !isUtf8(bytes) && notUtf8
     // Concatenated files have a byte order mark at the start of later lines too.
     const text = (bytes?.toString() ?? units.replace(/\p{Cs}/gu, '\ufffd')).replace(/^\ufeff+/, '')
     return { number: ++this.#number, text, ...(mistake !== false && { mistake: `the line ${mistake}` }) }
@@ -100,7 +111,11 @@ export class LineDecoder {
 function unreadable(path: string, error: unknown): TextFileError {
   if (error instanceof TextFileError) return error
   const { code = '', message } = error as NodeJS.ErrnoException
-  const reasons: Record<string, string> = { ENOENT: 'there is no such file', EISDIR: 'it is a directory', EACCES: 'permission denied' }
+  const reasons: Record<string, string> = {
+    ENOENT: 'there is no such file',
+    EISDIR: 'it is a directory',
+    EACCES: 'permission denied',
+  }
   return new TextFileError(`${nameOfFile(path)} cannot be read: ${reasons[code] ?? message}`, { cause: error })
 }
 
@@ -111,8 +126,9 @@ export function readLines(path: string): TextLine[] {
   let fd: number | undefined
   try {
     fd = openSync(path, 'r')
-    for (let total = 0, count; (count = readSync(fd, chunk)) > 0;) {
-      if ((total += count) > textBytesMax) throw new TextFileError(`${path} is larger than the limit of ${textBytesMax} bytes`)
+    for (let total = 0, count; (count = readSync(fd, chunk)) > 0; ) {
+      if ((total += count) > textBytesMax)
+        throw new TextFileError(`${path} is larger than the limit of ${textBytesMax} bytes`)
       lines.push(decoder.push(chunk.subarray(0, count)))
     }
     return [...lines.flat(), ...decoder.push(undefined)]
@@ -127,7 +143,8 @@ export function readLines(path: string): TextLine[] {
 export async function* streamLines(path: string): AsyncGenerator<TextLine> {
   const decoder = new LineDecoder(nameOfFile(path))
   try {
-    for await (const chunk of path === '-' ? process.stdin : createReadStream(path)) yield* decoder.push(chunk as Buffer)
+    for await (const chunk of path === '-' ? process.stdin : createReadStream(path))
+      yield* decoder.push(chunk as Buffer)
   } catch (error) {
     throw unreadable(path, error)
   }

@@ -17,9 +17,12 @@ const compressed = /\.(gz|bz2|xz|zst|lz4|zip)$/
 /** @returns undefined for a line that karst's logger did not write */
 export function parseLine(line: string): LogEntry | undefined {
   try {
-    const [, time = '', level = '', message] = /^(\S+) (DEBUG|INFO|WARN|ERROR) +(.*)/.exec(line.startsWith('{') ? textOf(line) : line) ?? []
+    const [, time = '', level = '', message] =
+      /^(\S+) (DEBUG|INFO|WARN|ERROR) +(.*)/.exec(line.startsWith('{') ? textOf(line) : line) ?? []
     const timeMs = Date.parse(time)
-    return message === undefined || Number.isNaN(timeMs) ? undefined : { timeMs, level: level.toLowerCase() as LogLevel, message }
+    return message === undefined || Number.isNaN(timeMs)
+      ? undefined
+      : { timeMs, level: level.toLowerCase() as LogLevel, message }
   } catch {
     // Half a JSON line, as a crash leaves it.
     return undefined
@@ -27,15 +30,20 @@ export function parseLine(line: string): LogEntry | undefined {
 }
 
 /** The log file and its uncompressed rotated copies, oldest first. Empty: the node does not log to a regular file. */
-export async function logFiles(path: string): Promise<readonly { readonly path: string; readonly modifiedMs: number }[]> {
+export async function logFiles(
+  path: string,
+): Promise<readonly { readonly path: string; readonly modifiedMs: number }[]> {
   if (path === '') return []
   const name = basename(path)
-  const isOwn = (one: string): boolean => one === name || (one.startsWith(name) && /^[.-]\d/.test(one.substring(name.length)))
+  const isOwn = (one: string): boolean =>
+    one === name || (one.startsWith(name) && /^[.-]\d/.test(one.substring(name.length)))
   const names = (await readdir(dirname(path)).catch(() => [])).filter(one => isOwn(one) && !compressed.test(one))
-  const files = await Promise.all(names.map(async one => {
-    const stats = await stat(join(dirname(path), one)).catch(() => undefined)
-    return stats?.isFile() === true ? [{ path: join(dirname(path), one), modifiedMs: stats.mtimeMs }] : []
-  }))
+  const files = await Promise.all(
+    names.map(async one => {
+      const stats = await stat(join(dirname(path), one)).catch(() => undefined)
+      return stats?.isFile() === true ? [{ path: join(dirname(path), one), modifiedMs: stats.mtimeMs }] : []
+    }),
+  )
   return files.flat().sort((left, right) => left.modifiedMs - right.modifiedMs)
 }
 

@@ -24,5 +24,7 @@ export class RecentLog {
   }
 
   /** The recent log lines, oldest first. */
-  lines(): readonly string[] { return [...this.#lines] }
+  lines(): readonly string[] {
+    return [...this.#lines]
+  }
 }

@@ -2,7 +2,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { LogLevel, LogTarget, ServerInfoType } from '../../gateway/generated/diagnosticspb.js'
 import type {
-  DiagnosticsService, LogMessage, SearchLogRequest, SearchLogResponse, ServerInfoItem,
+  DiagnosticsService,
+  LogMessage,
+  SearchLogRequest,
+  SearchLogResponse,
+  ServerInfoItem,
 } from '../../gateway/generated/diagnosticspb.js'
 import { CallError, Status } from '../../gateway/grpc/call.js'
 import type { CallContext, ResponseStream } from '../../gateway/grpc/call.js'
@@ -35,28 +39,43 @@ export function addDiagnostics(server: GrpcServer, node: DiagnosedNode): GrpcSer
   /** Runs a diagnostics call if it is an admin's and within the concurrency limit. Under TLS the server has already checked the role. */
   const admit = async <T>(call: CallContext, run: () => Promise<T>): Promise<T> => {
     const host = hostOf(call.remote)
-    if (call.identity === undefined && !isAdminHost(host) && !isFromLoopback(host, name => call.metadata(name) !== undefined)) {
-      throw new CallError(Status.PERMISSION_DENIED,
-        `diagnostics are for admins: call from loopback, or list ${host} in security.admin-hosts`)
+    if (
+      call.identity === undefined &&
+      !isAdminHost(host) &&
+      !isFromLoopback(host, name => call.metadata(name) !== undefined)
+    ) {
+      throw new CallError(
+        Status.PERMISSION_DENIED,
+        `diagnostics are for admins: call from loopback, or list ${host} in security.admin-hosts`,
+      )
     }
     try {
       if (++calls <= diagnosticsLimits.callsMax) return await run()
-      throw new CallError(Status.RESOURCE_EXHAUSTED, `${diagnosticsLimits.callsMax} diagnostics calls are running: try again later`)
+      throw new CallError(
+        Status.RESOURCE_EXHAUSTED,
+        `${diagnosticsLimits.callsMax} diagnostics calls are running: try again later`,
+      )
     } finally {
       calls--
     }
   }
-  server.add<DiagnosticsService>('diagnosticspb.Diagnostics', {
-    server_info: ({ tp }, { call }) => admit(call!, async () => ({ items: await serverInfo(node, tp) })),
-  }, {
-    search_log: (request, stream) => admit(stream.call, () => searchLog(node, request, stream)),
-  })
+  server.add<DiagnosticsService>(
+    'diagnosticspb.Diagnostics',
+    {
+      server_info: ({ tp }, { call }) => admit(call!, async () => ({ items: await serverInfo(node, tp) })),
+    },
+    {
+      search_log: (request, stream) => admit(stream.call, () => searchLog(node, request, stream)),
+    },
+  )
   return server
 }
 
 async function serverInfo({ folder }: DiagnosedNode, type: number): Promise<ServerInfoItem[]> {
   const readers = new Map<number, () => Promise<ServerInfoItem[]>>([
-    [ServerInfoType.HardwareInfo, () => hardwareInfo(folder)], [ServerInfoType.SystemInfo, systemInfo], [ServerInfoType.LoadInfo, loadInfo],
+    [ServerInfoType.HardwareInfo, () => hardwareInfo(folder)],
+    [ServerInfoType.SystemInfo, systemInfo],
+    [ServerInfoType.LoadInfo, loadInfo],
   ])
   const chosen = [...readers].filter(([one]) => type === ServerInfoType.All || type === one)
   if (chosen.length === 0) throw new CallError(Status.INVALID_ARGUMENT, `tp is ${type}, and must be 0 to 3`)
@@ -67,7 +86,10 @@ async function serverInfo({ folder }: DiagnosedNode, type: number): Promise<Serv
 async function matcherOf(patterns: readonly string[]): Promise<(message: string) => boolean> {
   const { patternsMax, patternLengthMax } = diagnosticsLimits
   if (patterns.length > patternsMax || patterns.some(({ length }) => length > patternLengthMax)) {
-    throw new CallError(Status.INVALID_ARGUMENT, `a search can have ${patternsMax} patterns of ${patternLengthMax} characters each`)
+    throw new CallError(
+      Status.INVALID_ARGUMENT,
+      `a search can have ${patternsMax} patterns of ${patternLengthMax} characters each`,
+    )
   }
   const { RE2JS } = await import('re2js')
   try {
@@ -78,10 +100,16 @@ async function matcherOf(patterns: readonly string[]): Promise<(message: string)
   }
 }
 
-async function searchLog(node: DiagnosedNode, request: SearchLogRequest, stream: ResponseStream<SearchLogResponse>): Promise<void> {
+async function searchLog(
+  node: DiagnosedNode,
+  request: SearchLogRequest,
+  stream: ResponseStream<SearchLogResponse>,
+): Promise<void> {
   const [startMs, endMs] = [Number(request.startTime), Number(request.endTime) || Infinity]
   // Slow requests are events of the ordinary log.
-  const matches = await matcherOf(request.target === LogTarget.Slow ? [...request.patterns, ' request\\.slow '] : request.patterns)
+  const matches = await matcherOf(
+    request.target === LogTarget.Slow ? [...request.patterns, ' request\\.slow '] : request.patterns,
+  )
   const [files, wanted] = [await logFiles(node.logFile()), new Set(request.levels)]
   // Allow a margin, because a file's modification time can be coarser than the times of its lines.
   const paths = files.filter(({ modifiedMs }) => modifiedMs + 2_000 >= startMs).map(({ path }) => path)

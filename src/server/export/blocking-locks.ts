@@ -12,16 +12,29 @@ import { RefusedReadError } from '../../store/api.js'
 const page = { rowsMax: 256, bytesMax: 256 << 10, isOnce: true } as const
 
 /** The first locks in a range that block a read, at most one page of them. @throws StorageError */
-export async function blockingLocks(engine: EngineReader, at: ReadAt, { start, end }: EngineRange): Promise<KeyError[]> {
+export async function blockingLocks(
+  engine: EngineReader,
+  at: ReadAt,
+  { start, end }: EngineRange,
+): Promise<KeyError[]> {
   const reader = new Reader(at)
-  for (let from = start; ;) {
+  for (let from = start; ; ) {
     const { rows, more, resume } = await new Promise<ScanPage>((resolve, reject) => {
-      const pending = engine.scanLater({ cf: Cf.Lock, start: from, end, ...page },
-        found => found.ok ? resolve(found.value) : reject(found.error))
+      const pending = engine.scanLater({ cf: Cf.Lock, start: from, end, ...page }, found =>
+        found.ok ? resolve(found.value) : reject(found.error),
+      )
       if (pending !== undefined) return
-      reject(new RefusedReadError({ kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 }))
+      reject(
+        new RefusedReadError({
+          kind: 'ServerIsBusy',
+          reason: 'too many reads are waiting for the disk',
+          backoffMs: 20,
+        }),
+      )
     })
-    const errors = rows.map(({ key, value }) => reader.meets(ceilDecoded(key), decodeLock(value))).filter(met => typeof met === 'object')
+    const errors = rows
+      .map(({ key, value }) => reader.meets(ceilDecoded(key), decodeLock(value)))
+      .filter(met => typeof met === 'object')
     if (errors.length > 0 || !more) return errors
     from = resume ?? afterKey(rows.at(-1)!.key)
   }

@@ -28,7 +28,10 @@ const scanMsMax = 2_000
 export const exportHandler = (options: ExportHandlerOptions): RpcHandler<'Export'> =>
   storageHandler<'Export'>(options.env, nothing, request => serve(options, request))
 
-async function serve(options: ExportHandlerOptions, { target, range }: Requests['Export']): Promise<RpcResult<'Export'>> {
+async function serve(
+  options: ExportHandlerOptions,
+  { target, range }: Requests['Export'],
+): Promise<RpcResult<'Export'>> {
   if (options.isInMemory) return ok({ ...nothing, failure: inMemoryReason })
   if (range !== undefined) return await exportRange(options, target, range)
   if (target === undefined) return ok(nothing)
@@ -39,29 +42,55 @@ async function serve(options: ExportHandlerOptions, { target, range }: Requests[
 }
 
 async function exportRange(
-  options: ExportHandlerOptions, target: ExportTarget | undefined, range: ExportRange,
+  options: ExportHandlerOptions,
+  target: ExportTarget | undefined,
+  range: ExportRange,
 ): Promise<RpcResult<'Export'>> {
   const { context, isRaw, ts, sinceTs, resolvedLocks, fileBytes, commitTs } = range
-  if (fileBytes === 0 || sinceTs > ts) return err({ kind: 'InvalidArgument', reason: 'file_bytes is 0, or since_ts is above ts' })
+  if (fileBytes === 0 || sinceTs > ts)
+    return err({ kind: 'InvalidArgument', reason: 'file_bytes is 0, or since_ts is above ts' })
   const timeoutMs = Math.min(context.timeoutMs || storeLimits.requestTimeoutMs, storeLimits.pinMsMax)
   const signal = AbortSignal.timeout(Math.ceil(storageTimeShare * timeoutMs))
   const save = async (set: ExportedSet): Promise<Responses['Export']> => {
     const writeAll = async (storage: ExternalStorage): Promise<void> => {
-      for (const { sha256, bytes } of set.files) await storage.write(`${target!.folder}/${toHex(sha256)}.sst`, bytes, signal)
+      for (const { sha256, bytes } of set.files)
+        await storage.write(`${target!.folder}/${toHex(sha256)}.sst`, bytes, signal)
     }
     if (set.files.length > 0) await withStorage(options.external, target!, signal, writeAll)
     return { ...nothing, files: set.files.map(describe), digests: set.digests, resume: set.resume }
   }
-  const outcome = await options.exports.exportFiles({
-    context, ts, sinceTs: isRaw ? tsZero : sinceTs, resolvedLocks, signal, bytesMax: fileBytes, scanMs: Math.min(scanMsMax, timeoutMs / 4),
-    digestTs: target === undefined ? commitTs : undefined,
-    // Copy the range, because the request's keys are views of a buffer that is reused.
-    range: { start: copyBytes(range.start), end: copyBytes(range.end) },
-    format: { layout: isRaw ? 'raw' : 'txn', compression: 'zstd', level: 1, isNative: true },
-  }, save)
+  const outcome = await options.exports.exportFiles(
+    {
+      context,
+      ts,
+      sinceTs: isRaw ? tsZero : sinceTs,
+      resolvedLocks,
+      signal,
+      bytesMax: fileBytes,
+      scanMs: Math.min(scanMsMax, timeoutMs / 4),
+      digestTs: target === undefined ? commitTs : undefined,
+      // Copy the range, because the request's keys are views of a buffer that is reused.
+      range: { start: copyBytes(range.start), end: copyBytes(range.end) },
+      format: { layout: isRaw ? 'raw' : 'txn', compression: 'zstd', level: 1, isNative: true },
+    },
+    save,
+  )
   if (!outcome.ok) return outcome
   return ok('errors' in outcome.value ? { ...nothing, errors: outcome.value.errors } : outcome.value.saved)
 }
 
-const describe = ({ part, sha256, bytes, rows, rowBytes, firstKey }: ExportedFile): Responses['Export']['files'][number] =>
-  ({ part, sha256, storedBytes: bytes.length, rows, rowBytes, firstKey })
+const describe = ({
+  part,
+  sha256,
+  bytes,
+  rows,
+  rowBytes,
+  firstKey,
+}: ExportedFile): Responses['Export']['files'][number] => ({
+  part,
+  sha256,
+  storedBytes: bytes.length,
+  rows,
+  rowBytes,
+  firstKey,
+})

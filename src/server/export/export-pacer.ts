@@ -20,7 +20,8 @@ export interface PacerWorld {
 }
 
 const realWorld: PacerWorld = {
-  nowMs: () => performance.now(), activeMs: () => performance.eventLoopUtilization().active,
+  nowMs: () => performance.now(),
+  activeMs: () => performance.eventLoopUtilization().active,
   sleep: (ms, signal) => sleep(ms, undefined, { signal }).catch(() => {}),
 }
 
@@ -38,13 +39,18 @@ export class ExportPacer {
     this.#sample = { atMs: world.nowMs(), activeMs: world.activeMs(), isBusy: false }
   }
 
-  get nowMs(): number { return this.#world.nowMs() }
+  get nowMs(): number {
+    return this.#world.nowMs()
+  }
 
   /** Waits for as long as the rate requires after a step that began at `startMs` and read `bytes`. */
   async afterStep(startMs: number, bytes: number, signal: AbortSignal): Promise<void> {
     const [nowMs, rate] = [this.nowMs, this.#bytesPerSecond()]
-    this.#freeAtMs = rate === 0 ? -Infinity : Math.max(this.#freeAtMs, startMs - burstMs) + 1_000 * bytes / rate
-    const waitMs = Math.max(this.#freeAtMs - nowMs, this.#isBusy(nowMs) ? Math.min(pauseMsMax, pauseFactor * (nowMs - startMs)) : 0)
+    this.#freeAtMs = rate === 0 ? -Infinity : Math.max(this.#freeAtMs, startMs - burstMs) + (1_000 * bytes) / rate
+    const waitMs = Math.max(
+      this.#freeAtMs - nowMs,
+      this.#isBusy(nowMs) ? Math.min(pauseMsMax, pauseFactor * (nowMs - startMs)) : 0,
+    )
     if (waitMs >= 1) await this.#world.sleep(waitMs, signal)
   }
 

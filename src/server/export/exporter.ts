@@ -36,12 +36,18 @@ const stepBytes = 1 << 20
 
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
 const stopping = busy('the store is starting or stopping')
-export const inMemoryReason = 'this store keeps its data in memory, and cannot export SST files: start it with a data folder'
+export const inMemoryReason =
+  'this store keeps its data in memory, and cannot export SST files: start it with a data folder'
 
 type Blocked = { readonly errors: readonly KeyError[] }
 type Built = Result<ExportedSet | Blocked, ServerError>
 /** `at` is undefined for raw rows. */
-interface Snapshot { readonly view: RegionView; readonly pin: Pin; readonly range: EngineRange; readonly at: ReadAt | undefined }
+interface Snapshot {
+  readonly view: RegionView
+  readonly pin: Pin
+  readonly range: EngineRange
+  readonly at: ReadAt | undefined
+}
 
 export class Exporter implements Exports {
   readonly #options: ExporterOptions
@@ -60,22 +66,34 @@ export class Exporter implements Exports {
     this.#digestPacer = new ExportPacer(options.importBytesPerSecond)
   }
 
-  peers(): readonly PeerInfo[] { return this.#options.store()?.peers(0) ?? [] }
+  peers(): readonly PeerInfo[] {
+    return this.#options.store()?.peers(0) ?? []
+  }
 
-  async sha256(bytes: Uint8Array): Promise<Uint8Array> { return new Uint8Array(await subtle.digest('SHA-256', bytes)) }
+  async sha256(bytes: Uint8Array): Promise<Uint8Array> {
+    return new Uint8Array(await subtle.digest('SHA-256', bytes))
+  }
 
-  async exportFiles<Saved>(request: ExportRequest, save: (set: ExportedSet) => Promise<Saved>): Promise<ExportOutcome<Saved>> {
+  async exportFiles<Saved>(
+    request: ExportRequest,
+    save: (set: ExportedSet) => Promise<Saved>,
+  ): Promise<ExportOutcome<Saved>> {
     const finishAtMs = this.#pacer.nowMs + (request.scanMs ?? Infinity)
     if (this.#waiting.length >= waitingMax) return err(busy(`${waitingMax} exports are waiting`))
     if (this.#running < runningMax) this.#running++
-    else await new Promise<void>(resolve => { this.#waiting.push(resolve) })
+    else
+      await new Promise<void>(resolve => {
+        this.#waiting.push(resolve)
+      })
     try {
       const opened = await this.#open(request)
       if (!opened.ok) return opened
       if ('errors' in opened.value) return ok(opened.value)
       const building = this.#buildAndRelease(request, opened.value, finishAtMs)
       this.#building.add(building)
-      const built = await building.finally(() => { this.#building.delete(building) })
+      const built = await building.finally(() => {
+        this.#building.delete(building)
+      })
       if (!built.ok) return built
       return ok('errors' in built.value ? built.value : { saved: await save(built.value) })
     } finally {
@@ -85,7 +103,9 @@ export class Exporter implements Exports {
     }
   }
 
-  metrics(): Readonly<Record<string, number>> { return { ...this.#counts, export_running: this.#running } }
+  metrics(): Readonly<Record<string, number>> {
+    return { ...this.#counts, export_running: this.#running }
+  }
 
   /** Resolves when no export uses the engine any more. */
   async close(): Promise<void> {
@@ -103,16 +123,34 @@ export class Exporter implements Exports {
     const [store, reads] = [this.#options.store(), this.#options.reads()]
     return new Promise(resolve => {
       const interruption = this.#interruption(request)
-      if (interruption !== undefined || store === undefined || reads === undefined) return resolve(err(interruption ?? stopping))
+      if (interruption !== undefined || store === undefined || reads === undefined)
+        return resolve(err(interruption ?? stopping))
       if (format.layout.startsWith('raw')) {
-        return store.read(context, singleKey(range.start), viewed => { resolve(viewed.ok ? pinned(store, request, viewed.value) : viewed) })
+        return store.read(context, singleKey(range.start), viewed => {
+          resolve(viewed.ok ? pinned(store, request, viewed.value) : viewed)
+        })
       }
       // The files need commit timestamps, so even the lock of a committed transaction blocks.
-      const at = { ts, isolation: 'SI', resolvedLocks, committedLocks: [], isReplicaRead: false, needCommitTs: true } as const
-      reads.openRanges({ context, at, ranges: [range] }, {
-        refused: resolve, blocked: errors => { resolve(ok({ errors })) },
-        seen: (view, seenAt) => { resolve(pinned(store, request, view, seenAt)) },
-      })
+      const at = {
+        ts,
+        isolation: 'SI',
+        resolvedLocks,
+        committedLocks: [],
+        isReplicaRead: false,
+        needCommitTs: true,
+      } as const
+      reads.openRanges(
+        { context, at, ranges: [range] },
+        {
+          refused: resolve,
+          blocked: errors => {
+            resolve(ok({ errors }))
+          },
+          seen: (view, seenAt) => {
+            resolve(pinned(store, request, view, seenAt))
+          },
+        },
+      )
     })
   }
 
@@ -124,14 +162,23 @@ export class Exporter implements Exports {
       const ended = this.#interruption(request) ?? view.ended(at && oldestTs(request))
       if (ended !== undefined) return err(ended)
       const isOwn = error instanceof StorageError && error.code === 'invalid'
-      return err(isOwn ? { kind: 'OtherFailure', reason: `cannot build an SST file: ${error.message}` } : readFailure(view, error))
+      return err(
+        isOwn
+          ? { kind: 'OtherFailure', reason: `cannot build an SST file: ${error.message}` }
+          : readFailure(view, error),
+      )
     } finally {
       pin.release()
     }
   }
 
   async #build(request: ExportRequest, snapshot: Snapshot, finishAtMs: number): Promise<Built> {
-    const { view, pin, range: { start, end }, at } = snapshot
+    const {
+      view,
+      pin,
+      range: { start, end },
+      at,
+    } = snapshot
     const { format, ts, sinceTs, digestTs, signal } = request
     const pacer = digestTs === undefined ? this.#pacer : this.#digestPacer
     if (pin.shared === undefined) return err({ kind: 'InvalidArgument', reason: inMemoryReason })
@@ -140,12 +187,17 @@ export class Exporter implements Exports {
     const bytesMax = Math.min(this.#options.settings.fileBytes, request.bytesMax ?? Infinity)
     const builder = new FileSetBuilder({ ...format, ts, sinceTs, digestTs, nowMs: view.nowMs, bytesMax })
     try {
-      for (let from = start; ;) {
+      for (let from = start; ; ) {
         const interruption = this.#interruption(request)
         if (interruption !== undefined) return err(interruption)
         const startMs = this.#pacer.nowMs
         pin.renew(storeLimits.pinMsMax)
-        const { bytesRead, resume, built } = await builder.step(pin.shared, { start: from, end }, stepBytes, startMs >= finishAtMs)
+        const { bytesRead, resume, built } = await builder.step(
+          pin.shared,
+          { start: from, end },
+          stepBytes,
+          startMs >= finishAtMs,
+        )
         this.#counts.export_read_bytes_total += bytesRead
         if (this.#isClosed) return err(stopping)
         const errors = at === undefined ? [] : await blockingLocks(pin, at, { start: from, end: resume ?? end })
@@ -156,7 +208,9 @@ export class Exporter implements Exports {
         if (errors.length > 0) return ok({ errors })
         if (built !== undefined) {
           for (const { bytes } of built.files) this.#counts.export_file_bytes_total += bytes.length
-          const files = await Promise.all(built.files.map(async file => ({ ...file, sha256: await this.sha256(file.bytes) })))
+          const files = await Promise.all(
+            built.files.map(async file => ({ ...file, sha256: await this.sha256(file.bytes) })),
+          )
           return ok({ ...built, resume, files })
         }
         from = resume!
@@ -167,14 +221,17 @@ export class Exporter implements Exports {
   }
 }
 
-const oldestTs = ({ ts, sinceTs }: ExportRequest): ExportRequest['ts'] => sinceTs === tsZero ? ts : sinceTs
+const oldestTs = ({ ts, sinceTs }: ExportRequest): ExportRequest['ts'] => (sinceTs === tsZero ? ts : sinceTs)
 
 /** Validates an export's range and pins a snapshot of it. Call it while the region view is valid. */
 function pinned(store: StoreApi, request: ExportRequest, view: RegionView, at?: ReadAt): Result<Snapshot, ServerError> {
   const { region } = view
   const range = { start: request.range.start, end: endWithin(request.range.end, region) }
   if (!regionContains(region, range.start) || (range.end.length > 0 && compareBytes(range.start, range.end) >= 0)) {
-    return err({ kind: 'InvalidArgument', reason: `the range is empty or starts outside region ${region.regionId}: split it by region` })
+    return err({
+      kind: 'InvalidArgument',
+      reason: `the range is empty or starts outside region ${region.regionId}: split it by region`,
+    })
   }
   const readTs = at && oldestTs(request)
   // GC may have dropped deletes that an incremental export must contain.

@@ -16,12 +16,16 @@ export const storageTimeShare = 0.8
 
 /** @param nothing  an empty response, to which a failure of the storage is added */
 export function storageHandler<N extends 'Export' | 'StageBackup'>(
-  env: Env, nothing: Responses[N], serve: (request: Requests[N]) => Promise<RpcResult<N>>,
+  env: Env,
+  nothing: Responses[N],
+  serve: (request: Requests[N]) => Promise<RpcResult<N>>,
 ): RpcHandler<N> {
   return (request, respond) => {
     serve(request).then(respond, (error: unknown) => {
       if (error instanceof ExternalStorageError) return respond(ok({ ...nothing, failure: error.message }))
-      env.log('error', 'backup.failed', { reason: error instanceof Error ? error.stack ?? error.message : String(error) })
+      env.log('error', 'backup.failed', {
+        reason: error instanceof Error ? (error.stack ?? error.message) : String(error),
+      })
       respond(err({ kind: 'OtherFailure', reason: `a bug: ${String(error)}` }))
     })
   }
@@ -37,13 +41,19 @@ function locationOf({ directory, s3 }: ExportTarget): StorageLocation {
  * The same path may be another directory on this machine, and a file system may be unmounted at any time.
  */
 export async function withStorage(
-  external: ExternalStorages, target: ExportTarget, signal: AbortSignal, use: (storage: ExternalStorage) => Promise<void>,
+  external: ExternalStorages,
+  target: ExportTarget,
+  signal: AbortSignal,
+  use: (storage: ExternalStorage) => Promise<void>,
 ): Promise<void> {
   const storage = await external.open(locationOf(target))
   try {
     const name = `${target.tokenPath}.token`
     if (target.token === '' || String(await storage.read(name, tokenBytesMax, signal)) !== target.token) {
-      throw new ExternalStorageError('missing', `${storage.describe(name)} does not have the token that the command wrote`)
+      throw new ExternalStorageError(
+        'missing',
+        `${storage.describe(name)} does not have the token that the command wrote`,
+      )
     }
     await use(storage)
   } finally {

@@ -33,29 +33,54 @@ const awaited = <T>(start: (done: Done<T>) => void): Promise<Result<T, ServerErr
 export const stageBackupHandler = (options: StageBackupOptions): RpcHandler<'StageBackup'> =>
   storageHandler<'StageBackup'>(options.env, nothing, request => serve(options, request))
 
-async function serve(options: StageBackupOptions, { target, range }: Requests['StageBackup']): Promise<RpcResult<'StageBackup'>> {
-  if (options.isInMemory) return ok({ ...nothing, failure: 'this store keeps its data in memory, and cannot read SST files' })
+async function serve(
+  options: StageBackupOptions,
+  { target, range }: Requests['StageBackup'],
+): Promise<RpcResult<'StageBackup'>> {
+  if (options.isInMemory)
+    return ok({ ...nothing, failure: 'this store keeps its data in memory, and cannot read SST files' })
   if (target === undefined) return range === undefined ? ok(nothing) : invalid('a range needs a target')
   if (range === undefined) {
     await withStorage(options.external, target, AbortSignal.timeout(checkMsMax), () => Promise.resolve())
     return ok(nothing)
   }
-  const { context: { regionId, epoch: { version } }, files } = range
-  if (files.length < 1 || files.length > 2 || files.some(({ sha256, storedBytes }) => sha256.length !== 32 || storedBytes > fileBytesMax)) {
+  const {
+    context: {
+      regionId,
+      epoch: { version },
+    },
+    files,
+  } = range
+  if (
+    files.length < 1 ||
+    files.length > 2 ||
+    files.some(({ sha256, storedBytes }) => sha256.length !== 32 || storedBytes > fileBytesMax)
+  ) {
     return invalid(`a range takes one or two files, each with a SHA-256 and at most ${fileBytesMax} bytes`)
   }
-  const opened = options.ingests()?.open(range.fileId, { regionId, version })
-    ?? err<ServerError>({ kind: 'ServerIsBusy', reason: 'the store is starting', backoffMs: 200 })
+  const opened =
+    options.ingests()?.open(range.fileId, { regionId, version }) ??
+    err<ServerError>({ kind: 'ServerIsBusy', reason: 'the store is starting', backoffMs: 200 })
   if (!opened.ok) return opened
-  return await stage(options.external, target, range, opened.value).finally(() => { opened.value.discard() })
+  return await stage(options.external, target, range, opened.value).finally(() => {
+    opened.value.discard()
+  })
 }
 
 async function stage(
-  external: ExternalStorages, target: ExportTarget, range: BackupRange, upload: FileUpload,
+  external: ExternalStorages,
+  target: ExportTarget,
+  range: BackupRange,
+  upload: FileUpload,
 ): Promise<RpcResult<'StageBackup'>> {
   // Copy the request's bytes, which are views of a buffer that is reused.
   const files = range.files.map(file => ({ ...file, sha256: copyBytes(file.sha256) }))
-  const file = { hasValues: files.length > 1, commitTs: range.commitTs, start: copyBytes(range.start), end: copyBytes(range.end) }
+  const file = {
+    hasValues: files.length > 1,
+    commitTs: range.commitTs,
+    start: copyBytes(range.start),
+    end: copyBytes(range.end),
+  }
   const timeoutMs = Math.min(range.context.timeoutMs || storeLimits.requestTimeoutMs, downloadMsMax)
   const signal = AbortSignal.timeout(Math.ceil(storageTimeShare * timeoutMs))
   const pace = (): undefined => {
@@ -68,8 +93,12 @@ async function stage(
       await storage.download(`${target.folder}/${toHex(sha256)}.sst`, path!, { signal, bytesMax, sha256, pace })
     }
   })
-  const added = await awaited<Uint8Array | undefined>(done => { upload.addBackup(file, done) })
+  const added = await awaited<Uint8Array | undefined>(done => {
+    upload.addBackup(file, done)
+  })
   if (!added.ok) return added
-  const sealed = await awaited<{ readonly bytes: number }>(done => { upload.seal(done) })
+  const sealed = await awaited<{ readonly bytes: number }>(done => {
+    upload.seal(done)
+  })
   return sealed.ok ? ok({ ...nothing, isEmpty: sealed.value.bytes === 0, resume: added.value }) : sealed
 }

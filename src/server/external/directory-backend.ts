@@ -20,7 +20,13 @@ const asFile = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY
 const pathOf = (handle: FileHandle): string => `/proc/self/fd/${handle.fd}`
 
 const errorCodes: Readonly<Record<string, ExternalStorageErrorCode>> = {
-  ENOENT: 'missing', EACCES: 'denied', EPERM: 'denied', EROFS: 'denied', ENOTDIR: 'invalid', ELOOP: 'invalid', ENAMETOOLONG: 'invalid',
+  ENOENT: 'missing',
+  EACCES: 'denied',
+  EPERM: 'denied',
+  EROFS: 'denied',
+  ENOTDIR: 'invalid',
+  ELOOP: 'invalid',
+  ENAMETOOLONG: 'invalid',
 }
 
 function failure(action: string, shown: string, error: unknown): ExternalStorageError {
@@ -28,7 +34,10 @@ function failure(action: string, shown: string, error: unknown): ExternalStorage
   const { code = '', message } = error as NodeJS.ErrnoException
   const advice = code === 'ENOENT' ? '. Every store needs the same directory at this path' : ''
   // Use only the start of the error's message, because the rest names the descriptor's path.
-  return new ExternalStorageError(errorCodes[code] ?? 'failed', `cannot ${action} ${shown}: ${message.split(',')[0]}${advice}`)
+  return new ExternalStorageError(
+    errorCodes[code] ?? 'failed',
+    `cannot ${action} ${shown}: ${message.split(',')[0]}${advice}`,
+  )
 }
 
 /**
@@ -47,7 +56,10 @@ export class DirectoryBackend implements Backend {
   /** The directory must exist. A store that lacks the shared file system then fails, instead of writing to its own disk. */
   static async open(root: string, check: PathCheck): Promise<DirectoryBackend> {
     if (!isAbsolute(root) || root.includes('\0')) {
-      throw new ExternalStorageError('invalid', `cannot use the directory ${JSON.stringify(root)}: give an absolute path`)
+      throw new ExternalStorageError(
+        'invalid',
+        `cannot use the directory ${JSON.stringify(root)}: give an absolute path`,
+      )
     }
     const backend = new DirectoryBackend(root, check)
     try {
@@ -58,7 +70,9 @@ export class DirectoryBackend implements Backend {
     return backend
   }
 
-  describe(name: string): string { return this.#root.replace(/\/*$/, '/') + name }
+  describe(name: string): string {
+    return this.#root.replace(/\/*$/, '/') + name
+  }
 
   async write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
     const shown = this.describe(name)
@@ -69,7 +83,9 @@ export class DirectoryBackend implements Backend {
       folders.push(await this.#open(this.#root, asFolder, shown))
       for (const part of parts) {
         const path = join(pathOf(folders.at(-1)!), part)
-        await mkdir(path).catch((error: unknown) => { if (!isCode(error, 'EEXIST')) throw error })
+        await mkdir(path).catch((error: unknown) => {
+          if (!isCode(error, 'EEXIST')) throw error
+        })
         folders.push(await this.#open(path, asFolder, shown))
       }
       const target = join(pathOf(folders.at(-1)!), last)
@@ -85,7 +101,9 @@ export class DirectoryBackend implements Backend {
 
   async stream(name: string, consume: Consumer): Promise<void> {
     const shown = this.describe(name)
-    const file = await this.#open(shown, asFile, shown).catch((error: unknown) => { throw failure('read', shown, error) })
+    const file = await this.#open(shown, asFile, shown).catch((error: unknown) => {
+      throw failure('read', shown, error)
+    })
     try {
       await consume(chunksOf(file, shown))
     } finally {
@@ -118,7 +136,9 @@ async function replaceFile(target: string, bytes: Uint8Array, signal: AbortSigna
     await file.sync()
     await rename(temporary, target)
   } catch (error) {
-    await rm(temporary, { force: true }).catch((second: unknown) => { ignore(second, 'the first error is reported') })
+    await rm(temporary, { force: true }).catch((second: unknown) => {
+      ignore(second, 'the first error is reported')
+    })
     throw error
   } finally {
     await file.close()
@@ -127,7 +147,8 @@ async function replaceFile(target: string, bytes: Uint8Array, signal: AbortSigna
 
 async function* chunksOf(file: FileHandle, shown: string): AsyncIterable<Buffer> {
   try {
-    if (!(await file.stat()).isFile()) throw new ExternalStorageError('invalid', `cannot read ${shown}: it is not a regular file`)
+    if (!(await file.stat()).isFile())
+      throw new ExternalStorageError('invalid', `cannot read ${shown}: it is not a regular file`)
     yield* file.createReadStream({ autoClose: false, highWaterMark: chunkBytes })
   } catch (error) {
     throw failure('read', shown, error)

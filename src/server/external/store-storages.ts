@@ -21,8 +21,11 @@ const nameBytesMax = 512
 const retryMs = 60_000
 
 const noop: Backend = {
-  describe: name => `noop://${name}`, write: () => Promise.resolve(), close: () => {},
-  stream: name => Promise.reject(new ExternalStorageError('missing', `cannot read noop://${name}: noop storage keeps no files`)),
+  describe: name => `noop://${name}`,
+  write: () => Promise.resolve(),
+  close: () => {},
+  stream: name =>
+    Promise.reject(new ExternalStorageError('missing', `cannot read noop://${name}: noop storage keeps no files`)),
 }
 
 type Settings = Pick<BackupSettings, 'allowedLocations' | 'usesNodeCredentials' | 'ownFiles'>
@@ -58,7 +61,9 @@ class StoreStorages implements ExternalStorages {
       const check: PathCheck = (path, shown) => this.#checkPath(path, shown).then(() => refuseOwn(path, shown))
       return new CheckedStorage(await DirectoryBackend.open(location.path, check))
     }
-    const check = (url: string): void => { this.#checkAllowed(url, url, this.#allowed) }
+    const check = (url: string): void => {
+      this.#checkAllowed(url, url, this.#allowed)
+    }
     return new CheckedStorage(await S3Backend.open(location, { check, usesNodeCredentials, retryMs }))
   }
 
@@ -70,8 +75,10 @@ class StoreStorages implements ExternalStorages {
   #checkAllowed(place: string, shown: string, tops: readonly string[]): void {
     const { allowedLocations } = this.#settings
     if (allowedLocations.length === 0 || tops.some(top => isBelow(place, top))) return
-    throw new ExternalStorageError('denied',
-      `${shown} is outside backup.allowed-locations (${allowedLocations.join(', ')}): use one of those`)
+    throw new ExternalStorageError(
+      'denied',
+      `${shown} is outside backup.allowed-locations (${allowedLocations.join(', ')}): use one of those`,
+    )
   }
 }
 
@@ -82,17 +89,24 @@ class StoreStorages implements ExternalStorages {
 function checked(name: string): string {
   const isPlain = name.split('/').every(part => !['', '.', '..'].includes(part)) && !/[\\\p{Cc}]/u.test(name)
   if (isPlain && /\.(sst|token)$/.test(name) && Buffer.byteLength(name) <= nameBytesMax) return name
-  throw new ExternalStorageError('invalid', `cannot use the file name ${JSON.stringify(name.substring(0, nameBytesMax))}: it must be a `
-    + `relative path of at most ${nameBytesMax} bytes, without "." or ".." parts, that ends in .sst`)
+  throw new ExternalStorageError(
+    'invalid',
+    `cannot use the file name ${JSON.stringify(name.substring(0, nameBytesMax))}: it must be a ` +
+      `relative path of at most ${nameBytesMax} bytes, without "." or ".." parts, that ends in .sst`,
+  )
 }
 
 /** What all kinds of storage share. */
 class CheckedStorage implements ExternalStorage {
   readonly #backend: Backend
 
-  constructor(backend: Backend) { this.#backend = backend }
+  constructor(backend: Backend) {
+    this.#backend = backend
+  }
 
-  describe(name: string): string { return this.#backend.describe(name) }
+  describe(name: string): string {
+    return this.#backend.describe(name)
+  }
 
   async write(name: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
     await this.#backend.write(checked(name), bytes, signal)
@@ -100,52 +114,76 @@ class CheckedStorage implements ExternalStorage {
 
   async read(name: string, bytesMax: number, signal: AbortSignal): Promise<Buffer> {
     const parts: Buffer[] = []
-    await this.#backend.stream(checked(name), async chunks => {
-      parts.length = 0
-      for await (const chunk of this.#limited(name, chunks, { signal, bytesMax })) parts.push(chunk)
-    }, signal)
+    await this.#backend.stream(
+      checked(name),
+      async chunks => {
+        parts.length = 0
+        for await (const chunk of this.#limited(name, chunks, { signal, bytesMax })) parts.push(chunk)
+      },
+      signal,
+    )
     return Buffer.concat(parts)
   }
 
   async download(name: string, toPath: string, options: DownloadOptions): Promise<number> {
     const failLocally = (error: Error): never => {
-      throw new ExternalStorageError('failed', `cannot copy ${this.describe(name)} to the store's disk: ${error.message}`)
+      throw new ExternalStorageError(
+        'failed',
+        `cannot copy ${this.describe(name)} to the store's disk: ${error.message}`,
+      )
     }
     let size = 0
     try {
-      await this.#backend.stream(checked(name), async chunks => {
-        const file = await open(toPath, 'w', 0o600).catch(failLocally)
-        try {
-          const hash = options.sha256 && createHash('sha256')
-          size = 0
-          for await (const chunk of this.#limited(name, chunks, options)) {
-            await file.writeFile(chunk).catch(failLocally)
-            hash?.update(chunk)
-            size += chunk.length
+      await this.#backend.stream(
+        checked(name),
+        async chunks => {
+          const file = await open(toPath, 'w', 0o600).catch(failLocally)
+          try {
+            const hash = options.sha256 && createHash('sha256')
+            size = 0
+            for await (const chunk of this.#limited(name, chunks, options)) {
+              await file.writeFile(chunk).catch(failLocally)
+              hash?.update(chunk)
+              size += chunk.length
+            }
+            if (hash?.digest().equals(options.sha256!) === false) {
+              throw new ExternalStorageError(
+                'invalid',
+                `${this.describe(name)} is damaged: its checksum does not match`,
+              )
+            }
+          } finally {
+            await file.close().catch(failLocally)
           }
-          if (hash?.digest().equals(options.sha256!) === false) {
-            throw new ExternalStorageError('invalid', `${this.describe(name)} is damaged: its checksum does not match`)
-          }
-        } finally {
-          await file.close().catch(failLocally)
-        }
-      }, options.signal)
+        },
+        options.signal,
+      )
       return size
     } catch (error) {
-      await rm(toPath, { force: true }).catch((second: unknown) => { ignore(second, 'the first error is reported') })
+      await rm(toPath, { force: true }).catch((second: unknown) => {
+        ignore(second, 'the first error is reported')
+      })
       throw error
     }
   }
 
-  close(): void { this.#backend.close() }
+  close(): void {
+    this.#backend.close()
+  }
 
-  async *#limited(name: string, chunks: AsyncIterable<Buffer>, { signal, bytesMax, pace }: DownloadOptions): AsyncIterable<Buffer> {
+  async *#limited(
+    name: string,
+    chunks: AsyncIterable<Buffer>,
+    { signal, bytesMax, pace }: DownloadOptions,
+  ): AsyncIterable<Buffer> {
     let bytes = 0
     for await (const chunk of chunks) {
       bytes += chunk.length
-      if (bytes > bytesMax) throw new ExternalStorageError('invalid', `${this.describe(name)} has more than the limit of ${bytesMax} bytes`)
+      if (bytes > bytesMax)
+        throw new ExternalStorageError('invalid', `${this.describe(name)} has more than the limit of ${bytesMax} bytes`)
       await pace?.(chunk.length)
-      if (signal.aborted) throw new ExternalStorageError('failed', `cannot read ${this.describe(name)}: the request was cancelled`)
+      if (signal.aborted)
+        throw new ExternalStorageError('failed', `cannot read ${this.describe(name)}: the request was cancelled`)
       yield chunk
     }
   }

@@ -28,13 +28,18 @@ import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 const bundle = join(packageRoot, 'dist/dashboard')
 const index = ['index.html', 'text/html'] as const
 const files = new Map<string, readonly [name: string, type: string]>([
-  ['/', index], ['/dashboard', index], ['/dashboard/', index], ['/dashboard/main.js', ['main.js', 'text/javascript']],
-  ['/dashboard/style.css', ['style.css', 'text/css']], ['/dashboard/icon.svg', ['icon.svg', 'image/svg+xml']],
+  ['/', index],
+  ['/dashboard', index],
+  ['/dashboard/', index],
+  ['/dashboard/main.js', ['main.js', 'text/javascript']],
+  ['/dashboard/style.css', ['style.css', 'text/css']],
+  ['/dashboard/icon.svg', ['icon.svg', 'image/svg+xml']],
 ])
 /** Forbids inline and cross-origin resources, and turning strings into markup. */
 const headers = {
-  'content-security-policy': "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
-    + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
 }
 
 /** The path at which each PD member serves its own counters. The leader requests it for that member's dashboard page. */
@@ -48,14 +53,19 @@ export interface DashboardHost {
 
 /** The dashboard of one PD member, with a function that samples that member's own counters. */
 export class MemberDashboard extends Dashboard {
-  constructor(port: DashboardPort, readonly sample: () => MemberSample) { super(port) }
+  constructor(
+    port: DashboardPort,
+    readonly sample: () => MemberSample,
+  ) {
+    super(port)
+  }
 }
 
 async function sampleFrom(channel: RpcChannel | undefined): Promise<MemberSample | undefined> {
   const request = { method: 'GET', path: samplePath, search: '', body: '', trust: 'token', cursor: '' }
   const answer = await channel?.call('ForwardHttp', request, { timeoutMs: answerMsMax })
   const page = answer?.answered === true && answer.result.ok ? answer.result.value : undefined
-  return page?.code === 200 ? JSON.parse(fromUtf8(page.body)) as MemberSample : undefined
+  return page?.code === 200 ? (JSON.parse(fromUtf8(page.body)) as MemberSample) : undefined
 }
 
 export function openDashboard(node: PdNode, timings: RequestTimings, host: DashboardHost): MemberDashboard {
@@ -63,30 +73,54 @@ export function openDashboard(node: PdNode, timings: RequestTimings, host: Dashb
   const startedAtMs = env.clock.monotonicMs()
   const hello = (): Hello => ({ protocolVersion, clusterId: node.clusterId, role: 'client', nodeId: 0 })
   const sample = (): MemberSample => ({
-    uptimeMs: Math.round(env.clock.monotonicMs() - startedAtMs), requests: timings.read(), process: processLoad(), version: karstVersion(),
+    uptimeMs: Math.round(env.clock.monotonicMs() - startedAtMs),
+    requests: timings.read(),
+    process: processLoad(),
+    version: karstVersion(),
     disk: host.folder === undefined ? null : diskSpace(host.folder),
   })
-  return new MemberDashboard({
-    env, pd: node, openChannel: address => openChannel({ env, address, hello }),
-    tsoBuckets: () => timings.read().find(({ kind }) => kind === 'Tso')?.buckets ?? [],
-    members: () => node.members().map(({ name, memberId, clientUrls, isLeader, role = '' }) =>
-      ({ name, address: withoutScheme(clientUrls[0] ?? ''), role: isLeader ? 'leader' : role, answers: node.group.answers(memberId) })),
-    sampleMember: async name => {
-      const member = node.members().find(one => one.name === name)
-      return member === undefined ? undefined : member.isLeader ? sample() : await sampleFrom(host.channelTo(member.memberId))
+  return new MemberDashboard(
+    {
+      env,
+      pd: node,
+      openChannel: address => openChannel({ env, address, hello }),
+      tsoBuckets: () => timings.read().find(({ kind }) => kind === 'Tso')?.buckets ?? [],
+      members: () =>
+        node.members().map(({ name, memberId, clientUrls, isLeader, role = '' }) => ({
+          name,
+          address: withoutScheme(clientUrls[0] ?? ''),
+          role: isLeader ? 'leader' : role,
+          answers: node.group.answers(memberId),
+        })),
+      sampleMember: async name => {
+        const member = node.members().find(one => one.name === name)
+        return member === undefined
+          ? undefined
+          : member.isLeader
+            ? sample()
+            : await sampleFrom(host.channelTo(member.memberId))
+      },
     },
-  }, sample)
+    sample,
+  )
 }
 
 /** Adds the dashboard. Its static files are public. Its data requires loopback, the status token or a certificate with a role. */
-export const withDashboard = (pages: StatusPages, dashboard: MemberDashboard, playground: Playground | undefined): StatusPages => ({
+export const withDashboard = (
+  pages: StatusPages,
+  dashboard: MemberDashboard,
+  playground: Playground | undefined,
+): StatusPages => ({
   ...pages,
   page: async request => {
     const file = request.method === 'GET' ? files.get(request.path) : undefined
     if (file !== undefined) {
       const stored = await readFile(join(bundle, file[0]))
       // The page's links are relative, so that a reverse proxy can serve it under any path prefix.
-      const body = file === index && request.path !== '/dashboard/' ? Buffer.from(String(stored).replaceAll('"./', '"dashboard/')) : stored
+      const body =
+        file === index && request.path !== '/dashboard/'
+          ? Buffer.from(String(stored).replaceAll('"./', '"dashboard/'))
+          : stored
       return { kind: 'bytes', body, contentType: `${file[1]}; charset=utf-8`, headers }
     }
     if (!request.path.startsWith(apiPrefix)) return await pages.page?.(request)
@@ -99,18 +133,31 @@ export const withDashboard = (pages: StatusPages, dashboard: MemberDashboard, pl
   },
 })
 
-async function data(request: StatusRequest, dashboard: MemberDashboard, playground: Playground | undefined): Promise<StatusPage> {
+async function data(
+  request: StatusRequest,
+  dashboard: MemberDashboard,
+  playground: Playground | undefined,
+): Promise<StatusPage> {
   const [path, query] = [request.path.substring(apiPrefix.length), request.query]
   if (request.trust !== 'loopback' && request.trust !== 'token' && !isRole(request.trust)) {
-    throw new ApiError('Unauthenticated', 'open the dashboard on a PD host over loopback, or use the token in security.status-token-file')
+    throw new ApiError(
+      'Unauthenticated',
+      'open the dashboard on a PD host over loopback, or use the token in security.status-token-file',
+    )
   }
   if (request.method === 'POST' && path === 'playground' && playground !== undefined) {
-    await playground.act({ action: parameter(query, 'action').choice(actions), id: parameter(query, 'id').id() })
-      .catch((error: unknown) => { throw new ApiError('Conflict', (error as Error).message) })
+    await playground
+      .act({ action: parameter(query, 'action').choice(actions), id: parameter(query, 'id').id() })
+      .catch((error: unknown) => {
+        throw new ApiError('Conflict', (error as Error).message)
+      })
   } else if (request.method !== 'GET') {
-    throw new ApiError('MethodNotAllowed', `the dashboard accepts only GET; only a playground accepts POST ${apiPrefix}playground`)
+    throw new ApiError(
+      'MethodNotAllowed',
+      `the dashboard accepts only GET; only a playground accepts POST ${apiPrefix}playground`,
+    )
   }
-  if (path === 'playground') return { kind: 'json', body: await playground?.state() ?? null }
+  if (path === 'playground') return { kind: 'json', body: (await playground?.state()) ?? null }
   if (request.path === samplePath) return { kind: 'json', body: dashboard.sample() }
   const body = await dashboard.answer(path, query)
   return body === undefined ? askLeader : { kind: 'bytes', body, contentType: 'application/json; charset=utf-8' }

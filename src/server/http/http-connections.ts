@@ -8,7 +8,8 @@ import { endsOf } from '../../transport/tls/acceptor.js'
 const pipelinedMax = 256
 
 /** Identifies the client for connection limits: by its certificate if that has a role below admin, otherwise by its address. */
-export const httpHolderOf = (socket: Socket): string => holderOf({ remote: socket.remoteAddress ?? '', identity: identityOf(socket) })
+export const httpHolderOf = (socket: Socket): string =>
+  holderOf({ remote: socket.remoteAddress ?? '', identity: identityOf(socket) })
 
 interface Tracked {
   readonly socket: Socket
@@ -27,14 +28,18 @@ export class HttpConnections {
   /** The connections, oldest first. Under TLS, requests arrive on another socket object with the same ends. */
   readonly #byEnds = new Map<string, Tracked>()
 
-  constructor(max: number) { this.#max = max }
+  constructor(max: number) {
+    this.#max = max
+  }
 
   add(socket: Socket): void {
     const ends = endsOf(socket)
     if (this.#byEnds.size >= this.#max) this.#evict()
     const tracked = { socket, holder: httpHolderOf(socket), open: 0, hasServed: false }
     this.#byEnds.set(ends, tracked)
-    socket.once('close', () => { if (this.#byEnds.get(ends) === tracked) this.#byEnds.delete(ends) })
+    socket.once('close', () => {
+      if (this.#byEnds.get(ends) === tracked) this.#byEnds.delete(ends)
+    })
   }
 
   /** @returns how many earlier requests of the connection are open; undefined: the connection has been closed */

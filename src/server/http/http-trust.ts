@@ -34,7 +34,10 @@ const foreignHeaders = ['origin', 'sec-fetch-site', 'forwarded', 'x-forwarded-fo
 
 /** @param token  undefined: none is configured */
 export function trustOf(
-  remoteAddress: string, headers: IncomingHttpHeaders, token: string | undefined, isTidbHost?: (address: string) => boolean,
+  remoteAddress: string,
+  headers: IncomingHttpHeaders,
+  token: string | undefined,
+  isTidbHost?: (address: string) => boolean,
   isAdminHost?: (address: string) => boolean,
 ): Trust {
   if (isFromLoopback(remoteAddress, name => name in headers) && isCalledLoopback(headers)) return 'loopback'

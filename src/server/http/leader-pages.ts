@@ -10,7 +10,9 @@ import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 const unavailable = (error: string): StatusPage => ({ kind: 'json', code: 503, body: { code: 'Unavailable', error } })
 
 /** What a handler returns if only PD's leader can serve the page and this member does not lead. The request is then forwarded. */
-export const askLeader = unavailable('this member cannot reach a PD leader: more than half of the members must be up and connected')
+export const askLeader = unavailable(
+  'this member cannot reach a PD leader: more than half of the members must be up and connected',
+)
 
 /** How long a request waits for an election, which this member may win. The HTTP server limits the number of waiting requests. */
 const electionMsMax = 5_000
@@ -50,7 +52,9 @@ export class LeaderPages {
       const own = await this.#own.page?.(request)
       const page = own === askLeader ? await this.#forward(request) : own
       if (page !== askLeader || env.clock.monotonicMs() >= untilMs) return page
-      await new Promise<void>(resolve => { env.setTimer(askAgainMs, resolve) })
+      await new Promise<void>(resolve => {
+        env.setTimer(askAgainMs, resolve)
+      })
     }
   }
 
@@ -70,14 +74,20 @@ export class LeaderPages {
     const answer = await channel.call('ForwardHttp', { method, path, search, body, trust, cursor }, options)
     timer.cancel()
     if (!answer.answered) {
-      return method === 'GET' || !answer.failure.sent ? askLeader
-        : unavailable(`the PD leader did not respond (${answer.failure.reason}): the change may or may not have been made`)
+      return method === 'GET' || !answer.failure.sent
+        ? askLeader
+        : unavailable(
+            `the PD leader did not respond (${answer.failure.reason}): the change may or may not have been made`,
+          )
     }
-    if (!answer.result.ok) return unavailable(`the PD leader rejected forwarding (${answer.result.error.kind}): contact it directly`)
+    if (!answer.result.ok)
+      return unavailable(`the PD leader rejected forwarding (${answer.result.error.kind}): contact it directly`)
     const { value } = answer.result
     // TiDB would treat the 404 as success.
     if (path !== asked && value.code === 404 && Buffer.from(value.body).includes(`has no page ${standardPrefix}`)) {
-      return unavailable('the PD leader runs an older version, which has no HTTP API for the client port: finish the upgrade')
+      return unavailable(
+        'the PD leader runs an older version, which has no HTTP API for the client port: finish the upgrade',
+      )
     }
     return value.code === notLeader ? askLeader : { kind: 'bytes', ...value }
   }
@@ -85,17 +95,31 @@ export class LeaderPages {
   /** The leader's side. It never forwards again. */
   readonly answer: RpcHandler<'ForwardHttp'> = ({ trust, cursor, path, ...rest }, respond) => {
     const request: StatusRequest = {
-      ...rest, query: new URLSearchParams(rest.search), headers: {}, trust: trusts.find(known => known === trust) ?? 'none',
-      ...(path.startsWith(`${standardPrefix}/`) ? { path: path.substring(standardPrefix.length), port: 'standard' } : { path }),
+      ...rest,
+      query: new URLSearchParams(rest.search),
+      headers: {},
+      trust: trusts.find(known => known === trust) ?? 'none',
+      ...(path.startsWith(`${standardPrefix}/`)
+        ? { path: path.substring(standardPrefix.length), port: 'standard' }
+        : { path }),
       ...(cursor !== '' && { cursor }),
     }
-    void this.#ownPage(request).then(page => { respond(ok(responseOf(page))) })
+    void this.#ownPage(request).then(page => {
+      respond(ok(responseOf(page)))
+    })
   }
 
   async #ownPage(request: StatusRequest): Promise<StatusPage> {
     try {
-      if (++this.#forwarded > forwardedMax) return unavailable(`over ${forwardedMax} requests forwarded to the PD leader: retry later`)
-      return await this.#own.page?.(request) ?? { kind: 'json', code: 404, body: { error: `PD's leader has no page ${request.path}` } }
+      if (++this.#forwarded > forwardedMax)
+        return unavailable(`over ${forwardedMax} requests forwarded to the PD leader: retry later`)
+      return (
+        (await this.#own.page?.(request)) ?? {
+          kind: 'json',
+          code: 404,
+          body: { error: `PD's leader has no page ${request.path}` },
+        }
+      )
     } catch (error) {
       return { kind: 'json', code: 500, body: { error: String(error) } }
     } finally {
@@ -106,6 +130,7 @@ export class LeaderPages {
 
 function responseOf(page: StatusPage): Responses['ForwardHttp'] {
   const { code = 200, contentType, body, cursor = '' } = bytesPage(page)
-  if (body.length > limits.entryBytesMax) return responseOf(unavailable('the response is too large to forward: contact the PD leader'))
+  if (body.length > limits.entryBytesMax)
+    return responseOf(unavailable('the response is too large to forward: contact the PD leader'))
   return { code: page === askLeader ? notLeader : code, contentType, body, cursor }
 }

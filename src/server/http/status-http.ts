@@ -78,7 +78,8 @@ export const jsonContentType = 'application/json; charset=utf-8'
 
 export function bytesPage(page: StatusPage): BytesPage {
   if (page.kind === 'bytes') return page
-  if (page.kind === 'html') return { kind: 'bytes', contentType: 'text/html; charset=utf-8', body: Buffer.from(page.body) }
+  if (page.kind === 'html')
+    return { kind: 'bytes', contentType: 'text/html; charset=utf-8', body: Buffer.from(page.body) }
   return { ...page, kind: 'bytes', contentType: jsonContentType, body: Buffer.from(`${toJson(page.body)}\n`) }
 }
 
@@ -93,9 +94,12 @@ const requestMsMax = 10_000
 const commonPipelinedMax = 4
 /** Security headers. Responses must not be cached, framed or sniffed, and may not load anything from another origin. */
 const hardening = {
-  'cache-control': 'no-store', 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'referrer-policy': 'no-referrer',
+  'cache-control': 'no-store',
+  'x-content-type-options': 'nosniff',
+  'x-frame-options': 'DENY',
+  'referrer-policy': 'no-referrer',
   'content-security-policy':
-    'default-src \'none\'; script-src \'unsafe-inline\'; style-src \'unsafe-inline\'; connect-src \'self\'; frame-ancestors \'none\'',
+    "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'",
 } as const
 
 /** HTTP for people, Prometheus and health checks. Without TLS anybody may send GET, and other methods need trust (http-trust.ts). */
@@ -113,15 +117,23 @@ export class StatusServer {
   readonly #connections = new HttpConnections(httpConnectionsMax(openFilesMax()))
 
   private constructor(
-    host: string, pages: StatusPages, token: string | undefined, tidbHosts: readonly string[], adminHosts: readonly string[],
+    host: string,
+    pages: StatusPages,
+    token: string | undefined,
+    tidbHosts: readonly string[],
+    adminHosts: readonly string[],
   ) {
     this.#host = host.toLowerCase()
     this.#isTidbHost = hostList(tidbHosts)
     this.#isAdminHost = hostList(adminHosts)
     this.#token = token
     this.#pages = pages
-    this.#server = createServer({ requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
-      (request, response) => { this.#answer(request, response) })
+    this.#server = createServer(
+      { requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
+      (request, response) => {
+        this.#answer(request, response)
+      },
+    )
     this.#server.timeout = stallMsMax
     this.#server.on('clientError', (error, socket) => {
       // Browsers open connections in advance, and would mistake a timeout response for the response to their first request.
@@ -133,19 +145,30 @@ export class StatusServer {
 
   /** @throws StartupError('addressInUse') */
   static async listen(
-    address: string, pages: StatusPages, token?: string, tidbHosts: readonly string[] = [], tls?: TlsAcceptor,
+    address: string,
+    pages: StatusPages,
+    token?: string,
+    tidbHosts: readonly string[] = [],
+    tls?: TlsAcceptor,
     adminHosts: readonly string[] = [],
   ): Promise<StatusServer> {
     const at = address.lastIndexOf(':')
     const host = address.substring(0, at).replace(/^\[|\]$/g, '')
     const status = new StatusServer(host, pages, token, tidbHosts, adminHosts)
     tls?.protect(status.#server)
-    status.#server.prependListener('connection', socket => { status.#connections.add(socket) })
+    status.#server.prependListener('connection', socket => {
+      status.#connections.add(socket)
+    })
     await new Promise<void>((resolve, reject) => {
       status.#server.once('error', error => {
         const why = isCode(error, 'EADDRINUSE') ? 'is taken by another program' : `cannot be used: ${error.message}`
-        reject(new StartupError('addressInUse', `status address ${address} ${why}; choose another --status-addr (port 0: any free one)`,
-          { cause: error }))
+        reject(
+          new StartupError(
+            'addressInUse',
+            `status address ${address} ${why}; choose another --status-addr (port 0: any free one)`,
+            { cause: error },
+          ),
+        )
       })
       status.#server.listen(Number(address.substring(at + 1)), host, resolve)
     })
@@ -180,7 +203,9 @@ export class StatusServer {
       return sendJson(response, 400, { error: 'the request path is not a valid URL' })
     }
     if (earlier >= commonPipelinedMax && commonPaths.includes(url.pathname)) {
-      return sendJson(response, 429, { error: `too many pipelined requests (limit ${commonPipelinedMax}): read the responses first` })
+      return sendJson(response, 429, {
+        error: `too many pipelined requests (limit ${commonPipelinedMax}): read the responses first`,
+      })
     }
     this.#admit(url, request, response).catch((error: unknown) => {
       // Close the connection, so that a truncated response does not look complete.
@@ -189,7 +214,11 @@ export class StatusServer {
     })
   }
 
-  async #admit({ pathname: path, search, searchParams: query }: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #admit(
+    { pathname: path, search, searchParams: query }: URL,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
     const { headers, method = 'GET' } = request
     const identity = identityOf(request.socket)
     const denial = identity?.denial(`${method === 'HEAD' ? 'GET' : method} ${path}`)
@@ -198,7 +227,9 @@ export class StatusServer {
     // The operator chose this name and it resolved to loopback, so it is as good as localhost.
     const isOwnName = isLocal && headers.host?.toLowerCase() === `${this.#host}:${portOf(this.address)}`
     const named = isOwnName ? { ...headers, host: 'localhost' } : headers
-    const trust = identity?.role ?? trustOf(request.socket.remoteAddress ?? '', named, this.#token, this.#isTidbHost, this.#isAdminHost)
+    const trust =
+      identity?.role ??
+      trustOf(request.socket.remoteAddress ?? '', named, this.#token, this.#isTidbHost, this.#isAdminHost)
     // A web page can point its own name at loopback (DNS rebinding), and must not read what only this machine can reach.
     if (isLocal && !isCalledLoopback(named) && trust !== 'token' && !isForAnyHost(path)) {
       const advice = 'use 127.0.0.1 or localhost, or have the reverse proxy send this address as the Host'
@@ -206,49 +237,69 @@ export class StatusServer {
     }
     const asked = { path, search, query, headers, trust, port: this.#accepted.get(request.socket)?.port ?? 'extra' }
     // PD's client sends the ids of region label rules in the body of a GET.
-    const hasBody = method === 'GET' && trust !== 'none' && path.startsWith('/pd/') && path.endsWith('/region-label/rules/ids')
-    if (!hasBody && (method === 'GET' || method === 'HEAD')) return this.#route({ ...asked, method: 'GET', body: '' }, response)
+    const hasBody =
+      method === 'GET' && trust !== 'none' && path.startsWith('/pd/') && path.endsWith('/region-label/rules/ids')
+    if (!hasBody && (method === 'GET' || method === 'HEAD'))
+      return this.#route({ ...asked, method: 'GET', body: '' }, response)
     if (commonPaths.includes(path) && !(method === 'POST' && path === '/config')) {
       const allowed = path === '/config' ? 'GET, HEAD, POST' : 'GET, HEAD'
       return sendJson(response.setHeader('allow', allowed), 405, { error: `${path} accepts ${allowed}, not ${method}` })
     }
     if (isCrossSite(headers)) return sendJson(response, 403, { error: 'cross-site requests cannot make changes' })
     if (trust === 'none') {
-      const advice = path.endsWith('/config') ? ', or list the sender in security.admin-hosts'
-        : path.startsWith('/pd/') ? ', or list TiDB\'s host in PD\'s security.tidb-hosts' : ''
-      return sendJson(response, 403, { error: `${method} is accepted from this machine only: send it to 127.0.0.1 or localhost${advice}` })
+      const advice = path.endsWith('/config')
+        ? ', or list the sender in security.admin-hosts'
+        : path.startsWith('/pd/')
+          ? ", or list TiDB's host in PD's security.tidb-hosts"
+          : ''
+      return sendJson(response, 403, {
+        error: `${method} is accepted from this machine only: send it to 127.0.0.1 or localhost${advice}`,
+      })
     }
     const body = await readBody(request)
-    if (body === undefined) return sendJson(response, 413, { error: `the request body exceeds the limit of ${bodyBytesMax} bytes` })
+    if (body === undefined)
+      return sendJson(response, 413, { error: `the request body exceeds the limit of ${bodyBytesMax} bytes` })
     return this.#route({ ...asked, method, body }, response)
   }
 
   async #route(request: StatusRequest, response: ServerResponse): Promise<void> {
     const { path, query } = request
     switch (request.method === 'GET' ? path : '') {
-      case '/status': return sendJson(response, 200, this.#pages.status())
-      case '/config': return sendJson(response, 200, this.#pages.config(request.headers))
-      case '/ready': return sendChecks(response, 'ready', await this.#pages.ready(), query.has('verbose'))
-      case '/live': return sendChecks(response, 'live', this.#pages.live?.() ?? [], query.has('verbose'))
-      case '/metrics': return this.#sendMetrics(response)
-      default: return this.#sendPage(request, response)
+      case '/status':
+        return sendJson(response, 200, this.#pages.status())
+      case '/config':
+        return sendJson(response, 200, this.#pages.config(request.headers))
+      case '/ready':
+        return sendChecks(response, 'ready', await this.#pages.ready(), query.has('verbose'))
+      case '/live':
+        return sendChecks(response, 'live', this.#pages.live?.() ?? [], query.has('verbose'))
+      case '/metrics':
+        return this.#sendMetrics(response)
+      default:
+        return this.#sendPage(request, response)
     }
   }
 
   async #sendPage(request: StatusRequest, response: ServerResponse): Promise<void> {
     const { method, path, trust } = request
-    const open = this.#open[trust] = this.#open[trust]?.filter(({ isOver }) => !isOver()) ?? []
+    const open = (this.#open[trust] = this.#open[trust]?.filter(({ isOver }) => !isOver()) ?? [])
     const { socket } = response.req
     const holder = httpHolderOf(socket)
     const own = open.filter(one => one.holder === holder).length
     if (own >= quotaOf(pagesOpenMax, { total: open.length, limited: 0 }, own, false)) {
-      return sendJson(response.setHeader('retry-after', 1), 429, { error: `too many concurrent requests (limit ${pagesOpenMax})` })
+      return sendJson(response.setHeader('retry-after', 1), 429, {
+        error: `too many concurrent requests (limit ${pagesOpenMax})`,
+      })
     }
     let isMade = false
     open.push({ holder, isOver: () => isMade && (response.writableFinished || socket.destroyed) })
-    const page = await this.#page(request).finally(() => { isMade = true })
+    const page = await this.#page(request).finally(() => {
+      isMade = true
+    })
     if (page === undefined) {
-      return sendJson(response, 404, { error: `no page for ${method} ${path}; there are ${commonPaths.join(' ')} and /` })
+      return sendJson(response, 404, {
+        error: `no page for ${method} ${path}; there are ${commonPaths.join(' ')} and /`,
+      })
     }
     response.writeHead(page.code ?? 200, { 'content-type': page.contentType, ...page.headers })
     if (page.cursor && response.req.method !== 'HEAD') await pipeline(this.#pieces(request, page, socket), response)
@@ -262,7 +313,8 @@ export class StatusServer {
 
   async *#pieces(request: StatusRequest, first: BytesPage, socket: Socket): AsyncGenerator<Uint8Array> {
     for (let page: BytesPage | undefined = first; ; page = await this.#page({ ...request, cursor: page.cursor })) {
-      if (page === undefined || (page.code ?? 200) !== 200 || socket.destroyed) throw new Error('the response was interrupted')
+      if (page === undefined || (page.code ?? 200) !== 200 || socket.destroyed)
+        throw new Error('the response was interrupted')
       yield page.body
       if (!page.cursor) return
     }
@@ -271,8 +323,13 @@ export class StatusServer {
   #sendMetrics(response: ServerResponse): void {
     const { metrics } = this.#pages
     metrics.text().then(
-      text => { response.writeHead(200, { 'content-type': metricsContentType }).end(text) },
-      (error: unknown) => { sendJson(response, 500, { error: String(error) }) })
+      text => {
+        response.writeHead(200, { 'content-type': metricsContentType }).end(text)
+      },
+      (error: unknown) => {
+        sendJson(response, 500, { error: String(error) })
+      },
+    )
   }
 }
 
@@ -288,11 +345,11 @@ function sendChecks(response: ServerResponse, word: string, checks: readonly Rea
   const isReady = checks.every(check => check.ok)
   const lines = checks.map(check => `[${check.ok ? '+' : '-'}] ${check.name} ${check.detail}`)
   const head = isReady ? word : `not ${word}`
-  response.writeHead(isReady ? 200 : 503, { 'content-type': 'text/plain; charset=utf-8' })
+  response
+    .writeHead(isReady ? 200 : 503, { 'content-type': 'text/plain; charset=utf-8' })
     .end(`${[head, ...(isVerbose || !isReady ? lines : [])].join('\n')}\n`)
 }
 
 function sendJson(response: ServerResponse, code: number, body: unknown): void {
-  response.writeHead(code, { 'content-type': jsonContentType })
-    .end(`${toJson(body)}\n`)
+  response.writeHead(code, { 'content-type': jsonContentType }).end(`${toJson(body)}\n`)
 }

@@ -47,7 +47,11 @@ const cacheKey = 'storage.block-cache.capacity'
 const importThreads = { 'import.num-threads': 2 }
 const regionsShownMax = 1_000
 
-export function storePages(source: StorePageSource, metrics: NodeMetrics, standardView = (): KeyView => '1'): StatusPages {
+export function storePages(
+  source: StorePageSource,
+  metrics: NodeMetrics,
+  standardView = (): KeyView => '1',
+): StatusPages {
   return {
     metrics,
     status: () => storeStatus(source),
@@ -55,23 +59,35 @@ export function storePages(source: StorePageSource, metrics: NodeMetrics, standa
     live: () => [{ name: 'state', ok: source.state !== 'stopping', detail: source.state }],
     config: headers => {
       const isTidb = isClusterConfigQuery(headers)
-      const flat = Object.fromEntries(Object.entries(source.config?.all() ?? {}).filter(([key]) => !(isTidb && perNodeKeys.has(key))))
+      const flat = Object.fromEntries(
+        Object.entries(source.config?.all() ?? {}).filter(([key]) => !(isTidb && perNodeKeys.has(key))),
+      )
       // TiKV's clients read the nested keys to choose their API version, and they use the standard port. TiDB merges both shapes.
       const view = standardView()
       // TiDB parses neither an automatic size nor the unit B.
-      const cache = source.config && { [cacheKey]: `${Math.round(cacheBytesOf(source.config.values.number(cacheKey)) / 2 ** 20)}MiB` }
+      const cache = source.config && {
+        [cacheKey]: `${Math.round(cacheBytesOf(source.config.values.number(cacheKey)) / 2 ** 20)}MiB`,
+      }
       const api = { 'storage.api-version': view === '2' ? 2 : 1, 'storage.enable-ttl': view !== '1' }
       const page = withSections({ ...flat, ...cache, ...api, ...importThreads })
       return isTidb ? page : { ...page, ...flat }
     },
-    page: request => request.method === 'GET' ? storePage(source, request.path, request.query)
-      : request.path === '/config' ? setConfig(source, request) : undefined,
+    page: request =>
+      request.method === 'GET'
+        ? storePage(source, request.path, request.query)
+        : request.path === '/config'
+          ? setConfig(source, request)
+          : undefined,
   }
 }
 
 /** TiDB's INSPECTION_RESULT warns about every key that differs between stores, apart from a fixed list of TiKV's own keys. */
 const perNodeKeys = new Set([
-  'server.grpc-addr', 'server.standard-grpc-addr', 'server.advertise-standard-grpc-addr', 'pd.register-after', 'pd.serve-after',
+  'server.grpc-addr',
+  'server.standard-grpc-addr',
+  'server.advertise-standard-grpc-addr',
+  'pd.register-after',
+  'pd.serve-after',
 ])
 /** TiDB sends this header, which has no meaning for a store, when it fills CLUSTER_CONFIG. */
 const isClusterConfigQuery = (headers: StatusRequest['headers']): boolean => 'pd-allow-follower-handle' in headers
@@ -92,11 +108,20 @@ function setConfig({ env, config }: StorePageSource, { body, query }: StatusRequ
 function storeStatus(source: StorePageSource): Record<string, unknown> {
   const { env, settings, store } = source
   return {
-    role: 'store', name: source.name, version: karstVersion(), pid: process.pid, state: source.state, storeId: source.storeId,
-    clusterId: source.clusterId, address: source.address, pd: settings.pdAddresses, labels: settings.labels,
+    role: 'store',
+    name: source.name,
+    version: karstVersion(),
+    pid: process.pid,
+    state: source.state,
+    storeId: source.storeId,
+    clusterId: source.clusterId,
+    address: source.address,
+    pd: settings.pdAddresses,
+    labels: settings.labels,
     startedAt: new Date(source.startedAtWallMs).toISOString(),
     uptimeSeconds: Math.round((env.clock.monotonicMs() - source.startedAtMs) / 1000),
-    sockets: socketLibraryStatus(settings.connections.sockets), stats: store?.stats() ?? null,
+    sockets: socketLibraryStatus(settings.connections.sockets),
+    stats: store?.stats() ?? null,
   }
 }
 
@@ -114,11 +139,17 @@ function storeReady(source: StorePageSource): readonly ReadyCheck[] {
   if (store === undefined) return checks
   const peers = store.peers(0)
   const leaderless = peers.filter(peer => peer.leaderId === 0)
-  const shown = leaderless.slice(0, 5).map(peer => peer.region.regionId).join(', ')
+  const shown = leaderless
+    .slice(0, 5)
+    .map(peer => peer.region.regionId)
+    .join(', ')
   checks.push({
-    name: 'regions', ok: leaderless.length === 0,
-    detail: leaderless.length === 0 ? `${peers.length} with a leader`
-      : `${leaderless.length} of ${peers.length} without a leader: ${shown}`,
+    name: 'regions',
+    ok: leaderless.length === 0,
+    detail:
+      leaderless.length === 0
+        ? `${peers.length} with a leader`
+        : `${leaderless.length} of ${peers.length} without a leader: ${shown}`,
   })
   const { freeBytes } = source
   if (freeBytes !== undefined) {
@@ -135,26 +166,37 @@ function storeReady(source: StorePageSource): readonly ReadyCheck[] {
 
 function storePage(source: StorePageSource, path: string, query: URLSearchParams): StatusPage | undefined {
   if (path === '/') {
-    return { kind: 'html', body: storeHtml(`karst ${source.name} (store ${source.storeId})`, source.settings.pdAddresses) }
+    return {
+      kind: 'html',
+      body: storeHtml(`karst ${source.name} (store ${source.storeId})`, source.settings.pdAddresses),
+    }
   }
   if (path === '/regions') {
     const peers = source.store?.peers(0) ?? []
     const from = fromHex(query.get('key') ?? '') === undefined ? '' : (query.get('key') ?? '').toLowerCase()
-    const rows = peers.map(peerView).filter(row => row.startKey >= from).sort((left, right) => left.startKey < right.startKey ? -1 : 1)
+    const rows = peers
+      .map(peerView)
+      .filter(row => row.startKey >= from)
+      .sort((left, right) => (left.startKey < right.startKey ? -1 : 1))
     return { kind: 'json', body: { count: peers.length, regions: rows.slice(0, regionsShownMax) } }
   }
   const match = /^\/region\/(\d{1,15})$/.exec(path)
   if (match === null) return undefined
   const id = regionId(Number(match[1]))
   const peer = id === 0 ? undefined : source.store?.peers(id)[0]
-  return peer === undefined ? { kind: 'json', code: 404, body: { error: `no replica of region ${id} here` } }
+  return peer === undefined
+    ? { kind: 'json', code: 404, body: { error: `no replica of region ${id} here` } }
     : { kind: 'json', body: peerView(peer) }
 }
 
 function peerView(peer: PeerInfo): { readonly startKey: string } & Record<string, unknown> {
   const { region, ...raft } = peer
   return {
-    regionId: region.regionId, startKey: toHex(region.startKey), endKey: toHex(region.endKey), epoch: region.epoch,
-    peers: region.peers, ...raft,
+    regionId: region.regionId,
+    startKey: toHex(region.startKey),
+    endKey: toHex(region.endKey),
+    epoch: region.epoch,
+    peers: region.peers,
+    ...raft,
   }
 }

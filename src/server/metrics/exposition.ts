@@ -22,10 +22,18 @@ function familiesOf(metrics: MetricValues): Iterable<Family> {
   for (const [key, value] of Object.entries(metrics)) {
     const [, series, labelText = ''] = seriesPattern.exec(key) ?? []
     if (series === undefined || !Number.isFinite(value)) continue
-    const labels = Object.fromEntries([...labelText.matchAll(/(\w+)="([^"]*)"/g)].map(([, label = '', text = '']) => [label, text]))
+    const labels = Object.fromEntries(
+      [...labelText.matchAll(/(\w+)="([^"]*)"/g)].map(([, label = '', text = '']) => [label, text]),
+    )
     const name = series.replace(/(?<=_seconds)_(bucket|sum|count)$/, '')
-    const type = name !== series ? 'histogram' : name.endsWith('_total') ? 'counter' : 'quantile' in labels ? 'summary' : 'gauge'
-    const family = families.get(name) ?? { name: `karst_${name}`, help: metricHelp(name) ?? 'Not described yet.', type, values: [] }
+    const type =
+      name !== series ? 'histogram' : name.endsWith('_total') ? 'counter' : 'quantile' in labels ? 'summary' : 'gauge'
+    const family = families.get(name) ?? {
+      name: `karst_${name}`,
+      help: metricHelp(name) ?? 'Not described yet.',
+      type,
+      values: [],
+    }
     family.values.push({ metricName: `karst_${series}`, labels, value })
     families.set(name, family)
   }
@@ -41,6 +49,7 @@ export async function exposition(metrics: MetricValues, labels: SeriesLabels): P
   const registry = new (await import('prom-client')).default.Registry()
   registry.setDefaultLabels(labels)
   // prom-client's histograms accept only single observations, so families are registered directly, as its cluster aggregator does.
-  for (const family of familiesOf(metrics)) registry.registerMetric({ ...family, get: () => family } as unknown as Metric)
+  for (const family of familiesOf(metrics))
+    registry.registerMetric({ ...family, get: () => family } as unknown as Metric)
   return await registry.metrics()
 }

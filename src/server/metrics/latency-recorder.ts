@@ -50,7 +50,9 @@ export class LatencyRecorder implements DiskTimes {
   readonly timed = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
     if (isDataRequest(name)) return this.#traced(name, handler)
     const timed = this.#timings.timed(name, handler)
-    return (request, respond, rpc) => { (this.isOn ? timed : handler)(request, respond, rpc) }
+    return (request, respond, rpc) => {
+      ;(this.isOn ? timed : handler)(request, respond, rpc)
+    }
   }
 
   // Hot path: measure changes with bench put, bench get.
@@ -59,37 +61,56 @@ export class LatencyRecorder implements DiskTimes {
     return (request, respond, rpc) => {
       if (!this.isOn) return handler(request, respond, rpc)
       const asked = request as { context: RequestContext }
-      const party = name === 'RawPut' ? this.#partyOfPut(asked.context, rpc) : new RequestGroup(this.#clock, asked.context, rpc.arrivedAtMs)
+      const party =
+        name === 'RawPut'
+          ? this.#partyOfPut(asked.context, rpc)
+          : new RequestGroup(this.#clock, asked.context, rpc.arrivedAtMs)
       asked.context = party.context
-      handler(request, result => {
-        const nowMs = this.#clock.monotonicMs()
-        const totalMs = nowMs - rpc.arrivedAtMs - party.trace.skippedMs
-        record(totalMs, result)
-        if (++party.answered === party.size) this.#end(party, nowMs)
-        if (totalMs >= this.#slow.settings.thresholdMs) this.#onSlow(name, request, result, rpc, nowMs)
-        const isExplained = party.context.extras?.explain === true && result.ok
-        respond(isExplained ? ok({ ...result.value, waterfall: waterfallOf(party.trace, result) }) : result)
-      }, rpc)
+      handler(
+        request,
+        result => {
+          const nowMs = this.#clock.monotonicMs()
+          const totalMs = nowMs - rpc.arrivedAtMs - party.trace.skippedMs
+          record(totalMs, result)
+          if (++party.answered === party.size) this.#end(party, nowMs)
+          if (totalMs >= this.#slow.settings.thresholdMs) this.#onSlow(name, request, result, rpc, nowMs)
+          const isExplained = party.context.extras?.explain === true && result.ok
+          respond(isExplained ? ok({ ...result.value, waterfall: waterfallOf(party.trace, result) }) : result)
+        },
+        rpc,
+      )
     }
   }
 
   #partyOfPut(context: RequestContext, { arrivedAtMs }: RpcHandlerContext): RequestGroup {
-    if (this.#lastPuts?.admit(context, arrivedAtMs) !== true) this.#lastPuts = new RequestGroup(this.#clock, context, arrivedAtMs)
+    if (this.#lastPuts?.admit(context, arrivedAtMs) !== true)
+      this.#lastPuts = new RequestGroup(this.#clock, context, arrivedAtMs)
     return this.#lastPuts
   }
 
   #end({ trace, size }: RequestGroup, nowMs: number): void {
     trace.end(nowMs)
     const { spentMs } = trace
-    for (let stage = 0; stage < spentMs.length; stage++) if (spentMs[stage]! > 0) this.#stages[stage]!.observe(spentMs[stage]!, size)
+    for (let stage = 0; stage < spentMs.length; stage++)
+      if (spentMs[stage]! > 0) this.#stages[stage]!.observe(spentMs[stage]!, size)
   }
 
-  #onSlow(kind: RpcName, request: Requests[RpcName], result: RpcResult<RpcName>, rpc: RpcHandlerContext, nowMs: number): void {
+  #onSlow(
+    kind: RpcName,
+    request: Requests[RpcName],
+    result: RpcResult<RpcName>,
+    rpc: RpcHandlerContext,
+    nowMs: number,
+  ): void {
     const { regionId, trace } = (request as Requests['RawGet']).context
     trace!.end(nowMs)
     this.#slow.add(nowMs - rpc.arrivedAtMs - trace!.skippedMs, () => ({
-      kind, regionId, key: firstKeyOf(kind, request), client: rpc.remote, waterfall: waterfallOf(trace!, result),
-      outcome: result.ok ? keyErrorOf(result.value)?.kind ?? 'ok' : result.error.kind,
+      kind,
+      regionId,
+      key: firstKeyOf(kind, request),
+      client: rpc.remote,
+      waterfall: waterfallOf(trace!, result),
+      outcome: result.ok ? (keyErrorOf(result.value)?.kind ?? 'ok') : result.error.kind,
     }))
   }
 
@@ -103,7 +124,9 @@ export class LatencyRecorder implements DiskTimes {
   onEngineWrite(): (() => void) | undefined {
     if (!this.isOn) return undefined
     const fromMs = this.#clock.monotonicMs()
-    return () => { this.#engineWrites.observe(this.#clock.monotonicMs() - fromMs) }
+    return () => {
+      this.#engineWrites.observe(this.#clock.monotonicMs() - fromMs)
+    }
   }
 
   /** Slow syncs are logged too, because a store without leaders has no client requests that would reveal its slow disk. */
@@ -112,23 +135,37 @@ export class LatencyRecorder implements DiskTimes {
     this.#syncs.observe(ms)
     if (!isDiskSlow && ms < this.#slow.settings.thresholdMs) return
     const waterfall = { totalMs: ms, stages: [{ name: 'append', ms }], blocksRead: 0, versionsSkipped: 0 }
-    this.#slowAppends.add(ms, () => ({ kind: 'RaftAppend', regionId: 0, key: emptyBytes, client: '', outcome: 'ok', waterfall }))
+    this.#slowAppends.add(ms, () => ({
+      kind: 'RaftAppend',
+      regionId: 0,
+      key: emptyBytes,
+      client: '',
+      outcome: 'ok',
+      waterfall,
+    }))
   }
 
   readonly answer: RpcHandler<'StoreVitals'> = ({ slowMax, slowWithinMs }, respond) => {
     // Keep only one slow append, which is enough to point to the disk. More would displace the requests that waited for them.
     const slow = [...this.#slow.within(slowWithinMs), ...worstOf(this.#slowAppends.within(slowWithinMs), 1)]
-    respond(ok({
-      storeId: this.#storeId(), uptimeMs: Math.round(this.#clock.monotonicMs() - this.#startedAtMs),
-      slowThresholdMs: this.#slow.settings.thresholdMs, requests: this.#timings.read(),
-      slow: worstOf(slow, Math.min(slowMax, slowRequestsMax)), ...this.load(),
-    }))
+    respond(
+      ok({
+        storeId: this.#storeId(),
+        uptimeMs: Math.round(this.#clock.monotonicMs() - this.#startedAtMs),
+        slowThresholdMs: this.#slow.settings.thresholdMs,
+        requests: this.#timings.read(),
+        slow: worstOf(slow, Math.min(slowMax, slowRequestsMax)),
+        ...this.load(),
+      }),
+    )
   }
 
   metrics(): Record<string, number> {
     return mergeMetrics([
-      this.#timings.metrics(), { slow_requests_total: this.#slow.count },
-      this.#syncs.metrics('raft_log_sync_seconds'), this.#engineWrites.metrics('engine_write_seconds'),
+      this.#timings.metrics(),
+      { slow_requests_total: this.#slow.count },
+      this.#syncs.metrics('raft_log_sync_seconds'),
+      this.#engineWrites.metrics('engine_write_seconds'),
       ...stageNames.map((name, at) => this.#stages[at]!.metrics('request_stage_seconds', `stage="${name}"`)),
     ])
   }

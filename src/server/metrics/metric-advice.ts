@@ -9,8 +9,14 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/^(request_|slow_)/, 'If it grows on a store, karst ctl slow shows where the time goes.'],
   [/^memory_budget/, 'If that gauge stays near the limit, lower the load or raise the limit.'],
   [/bad_record/, 'If it grows, overwrite or delete the key that the log names under store.bad-record.'],
-  [/damaged$|damaged_files|reads_failed|replicas_checked/, 'If data is corrupt, run karst ctl region check and replace the disk.'],
-  [/slow(_score)?$|disk_(hung|stalled)|log_sync_|^engine_write/, 'If one node stands out, check its disk with iostat and dmesg.'],
+  [
+    /damaged$|damaged_files|reads_failed|replicas_checked/,
+    'If data is corrupt, run karst ctl region check and replace the disk.',
+  ],
+  [
+    /slow(_score)?$|disk_(hung|stalled)|log_sync_|^engine_write/,
+    'If one node stands out, check its disk with iostat and dmesg.',
+  ],
   [/disk_|low_space|^raft_log_.*bytes|expired_(bytes|rows)/, 'If space runs short, delete data or add a store.'],
   [/compaction_backlog|writes_paused|snapshots_delayed/, slowDisk],
   [/^(pd_)?gc_|^store_pin/, 'If old versions pile up, karst ctl gc shows what is blocking GC.'],
@@ -18,19 +24,43 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/^txn_delayed_/, 'It grows with the transactional write load, and needs no action.'],
   [/^txn_/, 'If it stays high, karst ctl lock lists the keys and transactions.'],
   [/^pd_tso_clock/, 'If it is not 0, check the time synchronisation of the machines.'],
-  [/^pd_(is_leader|has_lease|members|raft_|region_sync|stores_locked)/, 'If members disagree or lag, run karst ctl member.'],
-  [/^pd_(schedul|operator|learners|store_(leaders|region|progress|requests)|regions_to)/, 'For reasons, run karst ctl explain.'],
+  [
+    /^pd_(is_leader|has_lease|members|raft_|region_sync|stores_locked)/,
+    'If members disagree or lag, run karst ctl member.',
+  ],
+  [
+    /^pd_(schedul|operator|learners|store_(leaders|region|progress|requests)|regions_to)/,
+    'For reasons, run karst ctl explain.',
+  ],
   [/^pd_(region|store)/, 'Run karst ctl status to see which need attention.'],
   [/^snapshot/, 'If replicas move slowly, check the network and server.snap-io-max-bytes-per-sec.'],
   [/block_cache|cold_reads|reads_waiting/, 'If many reads wait for the disk, raise storage.block-cache.capacity.'],
   [/^engine_(stalled|memtable|pending|level0)|_pending$|engine_behind/, slowDisk],
-  [/^(event_loop|engine_loop|process_cpu)/, 'If latency grows with it, give the node a core of its own or add a store.'],
+  [
+    /^(event_loop|engine_loop|process_cpu)/,
+    'If latency grows with it, give the node a core of its own or add a store.',
+  ],
   [/^process_.*bytes/, 'If it nears the memory of the machine, lower storage.block-cache.capacity.'],
-  [/^raft_elections|^transport_raft_(link|dropped|queued)/, 'If it keeps changing, check the network between the nodes.'],
-  [/^transport_(zone|peer_|segments|receipts|compression|extended)/, 'If it changes unexpectedly, check the links between zones.'],
-  [/^transport_(damaged|hello|forged|overrun|slow|unfinished_conn)|messages_refused/, 'If it grows, the log identifies the sender.'],
-  [/^transport_(busy|waiting|refused|.*_bytes$)/, 'If it keeps growing, lower the concurrency of clients or add a store.'],
-  [/^store_(writes|written|read_bytes|.*_reads|leaders)/, 'If one store stands out, karst ctl hot lists its hot regions.'],
+  [
+    /^raft_elections|^transport_raft_(link|dropped|queued)/,
+    'If it keeps changing, check the network between the nodes.',
+  ],
+  [
+    /^transport_(zone|peer_|segments|receipts|compression|extended)/,
+    'If it changes unexpectedly, check the links between zones.',
+  ],
+  [
+    /^transport_(damaged|hello|forged|overrun|slow|unfinished_conn)|messages_refused/,
+    'If it grows, the log identifies the sender.',
+  ],
+  [
+    /^transport_(busy|waiting|refused|.*_bytes$)/,
+    'If it keeps growing, lower the concurrency of clients or add a store.',
+  ],
+  [
+    /^store_(writes|written|read_bytes|.*_reads|leaders)/,
+    'If one store stands out, karst ctl hot lists its hot regions.',
+  ],
 ]
 
 /** Returns undefined for a metric that only gives context and never calls for action. */

@@ -31,7 +31,9 @@ export class NodeMetrics {
     this.add(turnMetrics)
   }
 
-  add(source: MetricsSource): void { this.#sources.push(source) }
+  add(source: MetricsSource): void {
+    this.#sources.push(source)
+  }
 
   /** TiDB's CALIBRATE RESOURCE reads this series from a store, and cannot parse labels. */
   addCoresQuota(cores = usableCores()): void {
@@ -41,7 +43,7 @@ export class NodeMetrics {
 
   async text(): Promise<string> {
     const metrics = mergeMetrics(this.#sources.map(source => source()))
-    return await exposition(metrics, { ...this.#labels, ...this.#lateLabels?.() }) + this.#unlabelled
+    return (await exposition(metrics, { ...this.#labels, ...this.#lateLabels?.() })) + this.#unlabelled
   }
 }
 
@@ -65,10 +67,16 @@ class LoopDelay {
       this.#startedAtMs = performance.now()
       timerDelays.reset()
     }
-    const worst = { p50: Math.max(shown.p50, now.p50), p99: Math.max(shown.p99, now.p99), max: Math.max(shown.max, now.max) }
+    const worst = {
+      p50: Math.max(shown.p50, now.p50),
+      p99: Math.max(shown.p99, now.p99),
+      max: Math.max(shown.max, now.max),
+    }
     return {
-      'event_loop_delay_seconds{quantile="0.5"}': worst.p50, 'event_loop_delay_seconds{quantile="0.99"}': worst.p99,
-      'event_loop_delay_seconds{quantile="1"}': worst.max, event_loop_delay_ever_max_seconds: this.#maxMs,
+      'event_loop_delay_seconds{quantile="0.5"}': worst.p50,
+      'event_loop_delay_seconds{quantile="0.99"}': worst.p99,
+      'event_loop_delay_seconds{quantile="1"}': worst.max,
+      event_loop_delay_ever_max_seconds: this.#maxMs,
     }
   }
 }
@@ -79,7 +87,9 @@ const loopDelay = new LoopDelay()
 function turnMetrics(): Record<string, number> {
   const { turns, over5Ms, over50Ms, maxMs } = turnCpu()
   return {
-    event_loop_turns_total: turns, 'event_loop_turns_over_total{ms="5"}': over5Ms, 'event_loop_turns_over_total{ms="50"}': over50Ms,
+    event_loop_turns_total: turns,
+    'event_loop_turns_over_total{ms="5"}': over5Ms,
+    'event_loop_turns_over_total{ms="50"}': over50Ms,
     event_loop_turn_cpu_max_seconds: maxMs / 1e3,
   }
 }
@@ -88,9 +98,13 @@ function processMetrics(): Record<string, number> {
   const memory = process.memoryUsage()
   const cpu = process.cpuUsage()
   return {
-    process_resident_memory_bytes: memory.rss, process_heap_used_bytes: memory.heapUsed,
-    process_heap_total_bytes: memory.heapTotal, process_external_memory_bytes: memory.external,
-    process_cpu_user_seconds_total: cpu.user / 1e6, process_cpu_system_seconds_total: cpu.system / 1e6,
-    process_uptime_seconds: process.uptime(), log_lines_dropped_total: logLinesDropped(),
+    process_resident_memory_bytes: memory.rss,
+    process_heap_used_bytes: memory.heapUsed,
+    process_heap_total_bytes: memory.heapTotal,
+    process_external_memory_bytes: memory.external,
+    process_cpu_user_seconds_total: cpu.user / 1e6,
+    process_cpu_system_seconds_total: cpu.system / 1e6,
+    process_uptime_seconds: process.uptime(),
+    log_lines_dropped_total: logLinesDropped(),
   }
 }

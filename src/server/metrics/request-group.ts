@@ -17,7 +17,11 @@ export class RequestGroup {
   size = 1
   answered = 0
 
-  constructor(clock: Clock, { regionId, epoch, peerId, timeoutMs, extras }: RequestContext, readonly arrivedAtMs: number) {
+  constructor(
+    clock: Clock,
+    { regionId, epoch, peerId, timeoutMs, extras }: RequestContext,
+    readonly arrivedAtMs: number,
+  ) {
     this.trace = new RequestTrace(clock, arrivedAtMs)
     this.context = { regionId, epoch, peerId, timeoutMs, extras, trace: this.trace }
   }
@@ -25,13 +29,18 @@ export class RequestGroup {
   /** @returns false if this put needs its own trace */
   admit(context: RequestContext, arrivedAtMs: number): boolean {
     const isWaiting = this.trace.stage === Stage.propose && this.answered < this.size
-    if (!isWaiting || Math.abs(arrivedAtMs - this.arrivedAtMs) > apartMsMax || !areAlike(context, this.context)) return false
+    if (!isWaiting || Math.abs(arrivedAtMs - this.arrivedAtMs) > apartMsMax || !areAlike(context, this.context))
+      return false
     this.size++
     return true
   }
 }
 
 const areAlike = (one: RequestContext, other: RequestContext): boolean =>
-  one.regionId === other.regionId && one.peerId === other.peerId && one.timeoutMs === other.timeoutMs
-  && one.epoch.version === other.epoch.version && one.epoch.confVer === other.epoch.confVer
-  && one.extras === undefined && other.extras === undefined
+  one.regionId === other.regionId &&
+  one.peerId === other.peerId &&
+  one.timeoutMs === other.timeoutMs &&
+  one.epoch.version === other.epoch.version &&
+  one.epoch.confVer === other.epoch.confVer &&
+  one.extras === undefined &&
+  other.extras === undefined

@@ -8,7 +8,8 @@ import type { RpcName, RpcResult } from '../../wire/messages.js'
 import type { RequestLatencies } from '../../wire/latency-messages.js'
 
 /** The first transactional error in a response. */
-export const keyErrorOf = (answer: object): KeyError | undefined => (answer as { readonly errors?: readonly KeyError[] }).errors?.[0]
+export const keyErrorOf = (answer: object): KeyError | undefined =>
+  (answer as { readonly errors?: readonly KeyError[] }).errors?.[0]
 
 const byError = (name: string, counters: Counters): Record<string, number> =>
   Object.fromEntries(Object.entries(counters.read()).map(([kind, count]) => [`${name}{error="${kind}"}`, count]))
@@ -21,7 +22,9 @@ export class RequestTimings {
   readonly #errors = new Counters()
   readonly #keyErrors = new Counters()
 
-  constructor(clock: Clock) { this.#clock = clock }
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   /** @returns a function that records one response of this kind */
   recorder(name: RpcName): (ms: number, result: RpcResult<RpcName>) => void {
@@ -46,21 +49,35 @@ export class RequestTimings {
   readonly timed = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
     const record = this.recorder(name)
     return (request, respond, rpc) => {
-      handler(request, result => {
-        record(this.#clock.monotonicMs() - rpc.arrivedAtMs, result)
-        respond(result)
-      }, rpc)
+      handler(
+        request,
+        result => {
+          record(this.#clock.monotonicMs() - rpc.arrivedAtMs, result)
+          respond(result)
+        },
+        rpc,
+      )
     }
   }
 
   /** The latencies of the request kinds that have been requested at least once. */
   read(): RequestLatencies[] {
-    return Array.from(this.#kinds, ([kind, { histogram, failed, errors }]) =>
-      ({ kind, ...histogram.read(), errors, failedBuckets: failed.read().buckets })).filter(one => one.count > 0)
+    return Array.from(this.#kinds, ([kind, { histogram, failed, errors }]) => ({
+      kind,
+      ...histogram.read(),
+      errors,
+      failedBuckets: failed.read().buckets,
+    })).filter(one => one.count > 0)
   }
 
   metrics(): Record<string, number> {
-    const ofKinds = Array.from(this.#kinds, ([kind, { histogram }]) => histogram.metrics('request_seconds', `kind="${kind}"`))
-    return mergeMetrics([byError('request_errors_total', this.#errors), byError('txn_errors_total', this.#keyErrors), ...ofKinds])
+    const ofKinds = Array.from(this.#kinds, ([kind, { histogram }]) =>
+      histogram.metrics('request_seconds', `kind="${kind}"`),
+    )
+    return mergeMetrics([
+      byError('request_errors_total', this.#errors),
+      byError('txn_errors_total', this.#keyErrors),
+      ...ofKinds,
+    ])
   }
 }

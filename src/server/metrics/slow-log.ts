@@ -11,7 +11,10 @@ export interface SlowLogSettings {
 export const defaultSlowLogSettings: SlowLogSettings = { thresholdMs: 100, isRedacted: false }
 
 type Described = Omit<SlowRequest, 'msAgo'>
-interface SlowEntry { readonly request: Described; readonly endedAtMs: number }
+interface SlowEntry {
+  readonly request: Described
+  readonly endedAtMs: number
+}
 
 const minuteMs = 60_000
 const keyBytesMax = 64
@@ -33,7 +36,12 @@ export class SlowLog {
   #suppressed = 0
   count = 0
 
-  constructor(env: Env, storeId: () => number, readonly settings: SlowLogSettings, readonly lineMsMin: number) {
+  constructor(
+    env: Env,
+    storeId: () => number,
+    readonly settings: SlowLogSettings,
+    readonly lineMsMin: number,
+  ) {
     this.#env = env
     this.#storeId = storeId
   }
@@ -48,7 +56,10 @@ export class SlowLog {
     if (!isLogged) this.#suppressed++
     if (!isKept && !isLogged) return
     const described = describe()
-    const request = { ...described, key: this.settings.isRedacted ? emptyBytes : copyBytes(described.key.subarray(0, keyBytesMax)) }
+    const request = {
+      ...described,
+      key: this.settings.isRedacted ? emptyBytes : copyBytes(described.key.subarray(0, keyBytesMax)),
+    }
     if (isLogged) this.#log(request, endedAtMs)
     if (!isKept) return
     kept.push({ request, endedAtMs })
@@ -59,7 +70,9 @@ export class SlowLog {
   within(withinMs: number): SlowRequest[] {
     const nowMs = this.#env.clock.monotonicMs()
     const fromMs = nowMs - Math.min(withinMs || slowKeptMs, slowKeptMs)
-    return [...this.#minutes.values()].flat().filter(({ endedAtMs }) => endedAtMs >= fromMs)
+    return [...this.#minutes.values()]
+      .flat()
+      .filter(({ endedAtMs }) => endedAtMs >= fromMs)
       .map(({ request, endedAtMs }) => ({ ...request, msAgo: Math.round(nowMs - endedAtMs) }))
   }
 
@@ -68,17 +81,26 @@ export class SlowLog {
     let kept = this.#minutes.get(minute)
     if (kept !== undefined) return kept
     for (const old of this.#minutes.keys()) if (old < minute - slowKeptMs / minuteMs) this.#minutes.delete(old)
-    this.#minutes.set(minute, kept = [])
+    this.#minutes.set(minute, (kept = []))
     return kept
   }
 
   #log({ kind, regionId, key, client, outcome, waterfall }: Described, nowMs: number): void {
     const { totalMs, stages, blocksRead, versionsSkipped } = waterfall
     this.#env.log('info', 'request.slow', {
-      on: `store ${this.#storeId()}`, kind, ms: rounded(totalMs),
+      on: `store ${this.#storeId()}`,
+      kind,
+      ms: rounded(totalMs),
       ...Object.fromEntries(stages.map(({ name, ms }) => [`${name}Ms`, rounded(ms)])),
-      ...(regionId !== 0 && { blocksRead, versionsSkipped, region: regionId, key: this.settings.isRedacted ? '?' : toHex(key), client }),
-      outcome, unsaid: this.#suppressed,
+      ...(regionId !== 0 && {
+        blocksRead,
+        versionsSkipped,
+        region: regionId,
+        key: this.settings.isRedacted ? '?' : toHex(key),
+        client,
+      }),
+      outcome,
+      unsaid: this.#suppressed,
     })
     this.#loggedAtMs = nowMs
     this.#suppressed = 0

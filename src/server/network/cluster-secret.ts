@@ -1,7 +1,5 @@
 import { createHmac, randomBytes } from 'node:crypto'
-import {
-  chmodSync, closeSync, fsyncSync, linkSync, mkdirSync, openSync, rmSync, statSync, writeSync,
-} from 'node:fs'
+import { chmodSync, closeSync, fsyncSync, linkSync, mkdirSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { shellWord } from '../../common/shell.js'
@@ -22,8 +20,12 @@ const generate = (): string => randomBytes(32).toString('base64')
 
 class Secret implements ClusterSecret {
   readonly #text: string
-  constructor(text: string) { this.#text = text }
-  sign(message: Uint8Array): Uint8Array { return new Uint8Array(createHmac('sha256', this.#text).update(message).digest()) }
+  constructor(text: string) {
+    this.#text = text
+  }
+  sign(message: Uint8Array): Uint8Array {
+    return new Uint8Array(createHmac('sha256', this.#text).update(message).digest())
+  }
 }
 
 /** A random secret without a file, for clusters inside one process. */
@@ -32,7 +34,9 @@ export const drawClusterSecret = (): ClusterSecret => new Secret(generate())
 export const clusterSecretOf = (text: string): ClusterSecret => new Secret(text)
 
 /** The path that all of a user's nodes on one host share, like Erlang's cookie file. */
-export function defaultClusterSecretFile(home: string): string { return join(home, '.karst', 'cluster-secret') }
+export function defaultClusterSecretFile(home: string): string {
+  return join(home, '.karst', 'cluster-secret')
+}
 
 /**
  * @param path  '' for the default file, which the first node creates
@@ -42,9 +46,12 @@ export function openClusterSecret(path: string): ClusterSecret {
   if (path !== '') return readClusterSecret(path)
   const home = process.env.HOME ?? homeOfUser()
   if (home === '') {
-    throw new StartupError('config', 'there is no home folder for the cluster secret: pass --cluster-secret-file (all stores and PD '
-      + 'members authenticate with the same secret). Create one with: '
-      + 'head -c 32 /dev/urandom | base64 > cluster-secret; chmod 600 cluster-secret')
+    throw new StartupError(
+      'config',
+      'there is no home folder for the cluster secret: pass --cluster-secret-file (all stores and PD ' +
+        'members authenticate with the same secret). Create one with: ' +
+        'head -c 32 /dev/urandom | base64 > cluster-secret; chmod 600 cluster-secret',
+    )
   }
   const standard = defaultClusterSecretFile(home)
   createClusterSecretFile(standard)
@@ -66,8 +73,12 @@ export function createClusterSecretFile(path: string): void {
     makeFolder(dirname(path))
     writeOnce(path, `${generate()}\n`)
   } catch (error) {
-    throw new StartupError('config', `the cluster secret ${path} cannot be created: ${(error as Error).message}. `
-      + 'Pass its path with --cluster-secret-file', { cause: error })
+    throw new StartupError(
+      'config',
+      `the cluster secret ${path} cannot be created: ${(error as Error).message}. ` +
+        'Pass its path with --cluster-secret-file',
+      { cause: error },
+    )
   }
 }
 
@@ -123,7 +134,8 @@ export function readSecretFile(path: string, name: 'the cluster secret' | 'the s
     throw refused(`cannot be read: ${(error as Error).message}`, error)
   }
   const advice = `create one with: head -c 32 /dev/urandom | base64 > ${shellWord(path)}`
-  if (text.length < charactersMin) throw refused(`is too short: 32 random bytes as base64 or hex are expected; ${advice}`)
+  if (text.length < charactersMin)
+    throw refused(`is too short: 32 random bytes as base64 or hex are expected; ${advice}`)
   if (!secretText.test(text)) throw refused(`is not one word of base64 or hex; ${advice}`)
   if (new Set(text).size < differentMin) throw refused(`is not random; ${advice}`)
   return text

@@ -11,13 +11,18 @@ export class CountedLog {
   #causes: string[] = []
   #skipped = 0
 
-  constructor(readonly log: Env['log'], readonly event: string, readonly nowMs = (): number => performance.now()) {}
+  constructor(
+    readonly log: Env['log'],
+    readonly event: string,
+    readonly nowMs = (): number => performance.now(),
+  ) {}
 
   add(fields: LogFields): void {
     this.count++
     if (this.nowMs() - this.#sinceMs >= 1_000) [this.#sinceMs, this.#causes] = [this.nowMs(), []]
     const cause = Object.values({ ...fields, remote: '' }).join()
-    if (this.#causes.length >= (this.#causes.includes(cause) ? linesMax.repeated : linesMax.all)) return void this.#skipped++
+    if (this.#causes.length >= (this.#causes.includes(cause) ? linesMax.repeated : linesMax.all))
+      return void this.#skipped++
     this.#causes.push(cause)
     this.log('warn', this.event, this.#skipped === 0 ? fields : { ...fields, skipped: this.#skipped })
     this.#skipped = 0

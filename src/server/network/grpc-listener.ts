@@ -16,7 +16,8 @@ const headMsMax = 10_000
 const headBytesMax = 16 << 10
 /** New connections may exceed a limit by this many, because one of them may be a probe, a node or an admin. */
 const undecidedMin = 16
-const tlsWithoutSettings = 'TLS handshake on a plaintext port: give this node its security settings, or connect without a certificate'
+const tlsWithoutSettings =
+  'TLS handshake on a plaintext port: give this node its security settings, or connect without a certificate'
 
 export interface GrpcListener {
   readonly address: string
@@ -29,9 +30,13 @@ export class ConnectionSlots {
   /** Connections whose client or protocol is not known yet, oldest first. */
   readonly #undecided = new Set<Socket>()
 
-  constructor(max = grpcConnectionsMax(openFilesMax())) { this.#quota = new Quota(max) }
+  constructor(max = grpcConnectionsMax(openFilesMax())) {
+    this.#quota = new Quota(max)
+  }
 
-  get max(): number { return this.#quota.max }
+  get max(): number {
+    return this.#quota.max
+  }
 
   /** Always admits a new connection, if necessary by closing the oldest undecided one. @returns a function that frees its slot */
   enter(tcp: Socket): () => void {
@@ -41,13 +46,18 @@ export class ConnectionSlots {
       oldest.destroy()
     }
     this.#undecided.add(tcp)
-    return () => { this.#undecided.delete(tcp) }
+    return () => {
+      this.#undecided.delete(tcp)
+    }
   }
 
   /** Takes a slot until the socket closes. @returns false: the client has used up its quota */
   take(tcp: Socket, client: Client): boolean {
     const share = this.#quota.take(client)
-    if (share !== undefined) tcp.once('close', () => { share.change(-1) })
+    if (share !== undefined)
+      tcp.once('close', () => {
+        share.change(-1)
+      })
     return share !== undefined
   }
 }
@@ -86,7 +96,9 @@ function protocolOf(head: string, hasWebSocket: boolean): Protocol | undefined {
 function accept(tcp: Socket, protocols: Protocols): void {
   const { slots, webSocket, tls, refusals } = protocols
   const leave = (webSocket?.slots ?? slots).enter(tcp)
-  const drop = (): void => { tcp.destroy() }
+  const drop = (): void => {
+    tcp.destroy()
+  }
   const deadline = setTimeout(drop, webSocket?.headMsMax ?? headMsMax).unref()
   tcp.on('error', drop).once('close', () => {
     clearTimeout(deadline)
@@ -102,20 +114,25 @@ function accept(tcp: Socket, protocols: Protocols): void {
     const protocol = protocolOf(head, webSocket !== undefined)
     if (protocol === undefined) return
     socket.off('readable', onReadable)
-    if (tls === undefined && head.charCodeAt(0) === tlsHandshakeRecord) return turnAway('400 Bad Request', tlsWithoutSettings)
+    if (tls === undefined && head.charCodeAt(0) === tlsHandshakeRecord)
+      return turnAway('400 Bad Request', tlsWithoutSettings)
     const client = { remote: tcp.remoteAddress ?? '', identity: identityOf(socket) }
     if (protocol === 'grpc' && !slots.take(tcp, client)) {
       return turnAway('503 Service Unavailable', overQuota(client, 'gRPC connections', slots.max))
     }
     const serve = protocol === 'webSocket' ? webSocket?.serve : protocols[protocol]
-    if (serve === undefined || (protocol === 'webSocket' && webSocket?.slots.take(tcp, anyWebSocket) !== true)) return drop()
+    if (serve === undefined || (protocol === 'webSocket' && webSocket?.slots.take(tcp, anyWebSocket) !== true))
+      return drop()
     clearTimeout(deadline)
     leave()
     socket.unshift(Buffer.from(head, 'latin1'))
     serve(socket)
   }
   if (tls === undefined) socket.on('readable', onReadable)
-  else tls.accept(tcp, secure => { socket = secure.on('readable', onReadable) })
+  else
+    tls.accept(tcp, secure => {
+      socket = secure.on('readable', onReadable)
+    })
 }
 
 /**
@@ -126,7 +143,9 @@ export async function listenGrpc(address: string, protocols: Protocols): Promise
   const sockets = new Set<Socket>()
   const server = createServer({ noDelay: true }, socket => {
     sockets.add(socket)
-    socket.once('close', () => { sockets.delete(socket) })
+    socket.once('close', () => {
+      sockets.delete(socket)
+    })
     accept(socket, protocols)
   })
   await new Promise<void>((resolve, reject) => {

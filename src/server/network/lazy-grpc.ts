@@ -34,7 +34,9 @@ export class LazyGrpc {
 
   close(): void {
     this.#isClosed = true
-    void this.#server?.then(server => { server?.close() })
+    void this.#server?.then(server => {
+      server?.close()
+    })
   }
 }
 

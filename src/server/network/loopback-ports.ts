@@ -31,7 +31,7 @@ export async function loopbackPorts(preferred: readonly number[]): Promise<numbe
   }
   try {
     for (const wanted of preferred) {
-      for (let tries = 0; !await take(tries === 0 ? wanted : unused.pop()); tries++) {
+      for (let tries = 0; !(await take(tries === 0 ? wanted : unused.pop())); tries++) {
         if (tries === triesMax) throw new Error(`no free port on loopback between ${portMin} and ${portEnd}`)
         if (unused.length === 0) await claimBlock()
       }
@@ -56,8 +56,14 @@ async function claimBlock(): Promise<void> {
 /** @returns undefined if the address is not available */
 function listen(where: ListenOptions): Promise<Server | undefined> {
   return new Promise(resolve => {
-    const server = createServer(socket => { socket.destroy() })
-    server.on('error', () => { resolve(undefined) })
-    server.listen(where, () => { resolve(server) })
+    const server = createServer(socket => {
+      socket.destroy()
+    })
+    server.on('error', () => {
+      resolve(undefined)
+    })
+    server.listen(where, () => {
+      resolve(server)
+    })
   })
 }

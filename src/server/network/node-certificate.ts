@@ -31,19 +31,28 @@ export function caExpiryMs(loaded: LoadedTls): number {
 
 /** @returns one message for each host for which a client would reject the certificate */
 const hostProblems = ({ chain: [own] }: LoadedTls, certPath: string, hosts: readonly string[]): readonly string[] =>
-  hosts.filter(host => checkServerIdentity(host, own.toLegacyObject()) !== undefined).map(host =>
-    `the TLS certificate ${certPath} ${wrongHost(host, own.subjectAltName)}. Add the host to its subject alternative names`)
+  hosts
+    .filter(host => checkServerIdentity(host, own.toLegacyObject()) !== undefined)
+    .map(
+      host =>
+        `the TLS certificate ${certPath} ${wrongHost(host, own.subjectAltName)}. Add the host to its subject alternative names`,
+    )
 
 /** The status port is often left on loopback and unused, so its host does not keep a node from starting. */
 export const certificateWarnings = (loaded: LoadedTls, { certPath, hosts }: TlsSettings): readonly string[] =>
   hostProblems(loaded, certPath, hosts.statusOnly).map(text => `${text}, or HTTPS clients of the status port will fail`)
 
 /** A node is also a client of nodes that have its settings. @throws TlsConfigError */
-export async function checkNodeCertificate(loaded: LoadedTls, { certPath, caPath, names, hosts }: TlsSettings): Promise<void> {
+export async function checkNodeCertificate(
+  loaded: LoadedTls,
+  { certPath, caPath, names, hosts }: TlsSettings,
+): Promise<void> {
   const [own] = loaded.chain
   const problem = (text: string): TlsConfigError => new TlsConfigError(`the TLS certificate ${certPath} ${text}`)
   if (issuersOf(loaded).length === 0) {
-    throw problem(`is not signed by a CA in ${caPath} (wrong CA): add its CA to that file, or its intermediates to its own file`)
+    throw problem(
+      `is not signed by a CA in ${caPath} (wrong CA): add its CA to that file, or its intermediates to its own file`,
+    )
   }
   const usages = own.keyUsage as readonly string[] | undefined
   if (usages !== undefined && ![serverAuth, clientAuth].every(usage => usages.includes(usage))) {
@@ -58,7 +67,9 @@ export async function checkNodeCertificate(loaded: LoadedTls, { certPath, caPath
 }
 
 /** Checks the certificate files, for `--config-check`. */
-export async function checkTlsFiles(settings: TlsSettings): Promise<{ readonly mistake?: string; readonly warnings: readonly string[] }> {
+export async function checkTlsFiles(
+  settings: TlsSettings,
+): Promise<{ readonly mistake?: string; readonly warnings: readonly string[] }> {
   try {
     const loaded = new TlsCredentials(settings).current
     await checkNodeCertificate(loaded, settings)

@@ -29,7 +29,9 @@ export class NodeTls {
     this.credentials = this.#open()
     this.acceptor = new TlsAcceptor(this.credentials, {
       identify: (certificate, remote) => this.#identify(commonNameOf(certificate), remote),
-      onRefused: (remote, reason) => { this.#refusals.add({ remote, reason }) },
+      onRefused: (remote, reason) => {
+        this.#refusals.add({ remote, reason })
+      },
     })
   }
 
@@ -37,8 +39,12 @@ export class NodeTls {
     try {
       return new TlsCredentials(this.#settings, {
         check: loaded => this.#check(loaded),
-        onReloaded: ({ chain: [own] }) => { this.#log('info', 'security.reloaded', { name: commonNameOf(own), expires: own.validTo }) },
-        onReloadFailed: reason => { this.#log('warn', 'security.reload-failed', { reason }) },
+        onReloaded: ({ chain: [own] }) => {
+          this.#log('info', 'security.reloaded', { name: commonNameOf(own), expires: own.validTo })
+        },
+        onReloadFailed: reason => {
+          this.#log('warn', 'security.reload-failed', { reason })
+        },
       })
     } catch (error) {
       throw startupErrorOf(error)
@@ -48,11 +54,17 @@ export class NodeTls {
   /** Checks the files, and from then on watches them. Await it before the node listens. @throws StartupError('config') */
   async start(): Promise<void> {
     // Reload on a timer. Checking new files takes a TLS handshake, which is too slow to do when a connection needs them.
-    this.#reloadTimer = setInterval(() => { void this.credentials.reload() }, reloadMs).unref()
-    await this.#check(this.credentials.current).catch((error: unknown) => { throw startupErrorOf(error) })
+    this.#reloadTimer = setInterval(() => {
+      void this.credentials.reload()
+    }, reloadMs).unref()
+    await this.#check(this.credentials.current).catch((error: unknown) => {
+      throw startupErrorOf(error)
+    })
   }
 
-  close(): void { clearInterval(this.#reloadTimer) }
+  close(): void {
+    clearInterval(this.#reloadTimer)
+  }
 
   async #check(loaded: LoadedTls): Promise<void> {
     await checkNodeCertificate(loaded, this.#settings)
@@ -61,12 +73,17 @@ export class NodeTls {
 
   #identify(name: string, remote: string): Identity | string {
     const role = this.#roleOf(name)
-    if (role !== undefined) return new Identity(name, role, denial => { this.#denials.add({ remote, ...denial }) })
+    if (role !== undefined)
+      return new Identity(name, role, denial => {
+        this.#denials.add({ remote, ...denial })
+      })
     const keys = this.#isAllowed(name) ? 'security.admin-cn, read-write-cn or read-only-cn' : 'security.cert-allowed-cn'
     return `the name "${name}" of the client's TLS certificate is not allowed: add it to ${keys}`
   }
 
-  #isAllowed(name: string): boolean { return this.#settings.allowedNames.length === 0 || this.#settings.allowedNames.includes(name) }
+  #isAllowed(name: string): boolean {
+    return this.#settings.allowedNames.length === 0 || this.#settings.allowedNames.includes(name)
+  }
 
   #roleOf(name: string): Role | undefined {
     const { names } = this.#settings
@@ -83,7 +100,8 @@ export class NodeTls {
       'tls_certificate_expiry_seconds{certificate="node"}': secondsLeft(Math.min(...loaded.chain.map(expiryMsOf))),
       'tls_certificate_expiry_seconds{certificate="ca"}': secondsLeft(caExpiryMs(loaded)),
       tls_reload_failing: this.credentials.reloadFailure === undefined ? 0 : 1,
-      tls_refused_connections_total: this.#refusals.count, tls_denied_requests_total: this.#denials.count,
+      tls_refused_connections_total: this.#refusals.count,
+      tls_denied_requests_total: this.#denials.count,
     }
   }
 }
@@ -96,6 +114,7 @@ export function warnIfExposed(env: Pick<Env, 'log'>, addresses: readonly string[
   const exposed = [...new Set(addresses)].filter(address => address !== '' && !isLoopback(address))
   if (exposed.length === 0) return
   env.log('warn', 'security.no-tls', {
-    addresses: exposed.join(','), advice: 'anyone who can reach these addresses can read and change all data; see docs/security.md',
+    addresses: exposed.join(','),
+    advice: 'anyone who can reach these addresses can read and change all data; see docs/security.md',
   })
 }

@@ -76,19 +76,28 @@ export class PdPorts implements Pick<Network, 'listen'> {
     const asked = parseAddress(address)
     if (asked === undefined) throw new Error(`cannot listen on '${address}': an address is host:port, IPv6 in brackets`)
     const place = { ...asked, port: await probe(asked, this.#env.random) }
-    const ws: WsListener = new WsListener(this.#env, this.#limits, place, accept, () => { this.#webSockets.delete(ws) })
+    const ws: WsListener = new WsListener(this.#env, this.#limits, place, accept, () => {
+      this.#webSockets.delete(ws)
+    })
     const listener = await listenGrpc(`${hostOf(address)}:${place.port}`, {
-      slots: this.#slots, tls: this.#tls?.acceptor, refusals: this.#refusals,
-      grpc: socket => this.#serving === undefined ? void socket.destroy() : this.#serving.grpc.accept(socket),
-      http: socket => this.#serving === undefined ? refuseHttp(socket) : this.#serving.status.accept(socket, address, 'standard'),
+      slots: this.#slots,
+      tls: this.#tls?.acceptor,
+      refusals: this.#refusals,
+      grpc: socket => (this.#serving === undefined ? void socket.destroy() : this.#serving.grpc.accept(socket)),
+      http: socket =>
+        this.#serving === undefined ? refuseHttp(socket) : this.#serving.status.accept(socket, address, 'standard'),
       webSocket: {
-        serve: socket => { ws.accept(socket) }, slots: new ConnectionSlots(this.#limits.connectionsMax + provingMax),
+        serve: socket => {
+          ws.accept(socket)
+        },
+        slots: new ConnectionSlots(this.#limits.connectionsMax + provingMax),
         headMsMax: transportLimits.handshakeMsMax,
       },
     })
     this.#webSockets.add(ws)
     return this.#opened.keep({
-      address: listener.address, close: () => {
+      address: listener.address,
+      close: () => {
         ws.close()
         listener.close()
       },
@@ -97,16 +106,32 @@ export class PdPorts implements Pick<Network, 'listen'> {
 
   /** @throws StartupError('addressInUse') */
   async serve(member: ServingMember): Promise<void> {
-    const { name, node, status, clientAddresses: [nearAddress = ''], grpcAddress } = member
+    const {
+      name,
+      node,
+      status,
+      clientAddresses: [nearAddress = ''],
+      grpcAddress,
+    } = member
     this.#serving = { status, grpc: this.#grpc('standard', member) }
     if (grpcAddress === '') return
-    const listener = this.#opened.keep(await listenOrExplain(grpcAddress, '--grpc-addr', {
-      slots: this.#slots, grpc: this.#grpc('extra', member).accept, http: socket => { status.accept(socket, grpcAddress, 'extra') },
-      tls: this.#tls?.acceptor, refusals: this.#refusals,
-    }))
+    const listener = this.#opened.keep(
+      await listenOrExplain(grpcAddress, '--grpc-addr', {
+        slots: this.#slots,
+        grpc: this.#grpc('extra', member).accept,
+        http: socket => {
+          status.accept(socket, grpcAddress, 'extra')
+        },
+        tls: this.#tls?.acceptor,
+        refusals: this.#refusals,
+      }),
+    )
     this.extraAddress = reachableAddress(listener.address, nearAddress)
     this.extraUrls = new MemberUrls({
-      env: this.#env, metadata: new MetadataStore(this.#connect(member).client.raw), name, url: this.urlOf(this.extraAddress),
+      env: this.#env,
+      metadata: new MetadataStore(this.#connect(member).client.raw),
+      name,
+      url: this.urlOf(this.extraAddress),
       members: () => node.members().map(one => one.name),
     })
     void this.extraUrls.announce()
@@ -123,27 +148,46 @@ export class PdPorts implements Pick<Network, 'listen'> {
 
   #grpc(port: Port, member: ServingMember): LazyGrpc {
     const { name, node, clientAddresses } = member
-    return this.#opened.keep(new LazyGrpc(this.#env, async () => {
-      const { pdServices } = await import('../../gateway/pd/pd-services.js')
-      const { addDiagnostics } = await import('../diagnostics/service.js')
-      const { client, channel } = this.#connect(member)
-      return addDiagnostics(pdServices({
-        env: this.#env, client, channel, name, port, etcd: node.etcd, ownTso: member.handlers.Tso, memberId: () => node.memberId,
-        pdFor: ({ role, commonName }) => this.#connect(member, `${role} ${commonName}`).pd,
-        url: () => this.urlOf(port === 'standard' ? clientAddresses[0] ?? '' : this.extraAddress),
-        ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
-      }).server, member.diagnosed)
-    }))
+    return this.#opened.keep(
+      new LazyGrpc(this.#env, async () => {
+        const { pdServices } = await import('../../gateway/pd/pd-services.js')
+        const { addDiagnostics } = await import('../diagnostics/service.js')
+        const { client, channel } = this.#connect(member)
+        return addDiagnostics(
+          pdServices({
+            env: this.#env,
+            client,
+            channel,
+            name,
+            port,
+            etcd: node.etcd,
+            ownTso: member.handlers.Tso,
+            memberId: () => node.memberId,
+            pdFor: ({ role, commonName }) => this.#connect(member, `${role} ${commonName}`).pd,
+            url: () => this.urlOf(port === 'standard' ? (clientAddresses[0] ?? '') : this.extraAddress),
+            ...(port === 'extra' && { memberUrls: this.extraUrls!.all }),
+          }).server,
+          member.diagnosed,
+        )
+      }),
+    )
   }
 
   /** Adds the connection counts of the client ports to those of the peer ports. */
   metrics(peers: Readonly<Record<string, number>>): Record<string, number> {
     const sum = { ...peers }
-    for (const ws of this.#webSockets) for (const [name, value] of Object.entries(ws.metrics())) sum[name] = (sum[name] ?? 0) + value
+    for (const ws of this.#webSockets)
+      for (const [name, value] of Object.entries(ws.metrics())) sum[name] = (sum[name] ?? 0) + value
     return sum
   }
 
-  close(): void { this.#opened.close() }
+  close(): void {
+    this.#opened.close()
+  }
 }
 
-function refuseHttp(socket: Socket): void { socket.resume().end(starting, () => { socket.destroy() }) }
+function refuseHttp(socket: Socket): void {
+  socket.resume().end(starting, () => {
+    socket.destroy()
+  })
+}

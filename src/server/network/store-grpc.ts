@@ -64,22 +64,34 @@ export class StoreGrpc {
   readonly addresses: Record<Port, string> = { standard: '', extra: '' }
 
   /** @param recordedView  the view that this store saw last, from which `ctl recover-pd` can restore it */
-  constructor(host: StoreGrpcHost, public recordedView: KeyView | undefined) { this.#host = host }
+  constructor(
+    host: StoreGrpcHost,
+    public recordedView: KeyView | undefined,
+  ) {
+    this.#host = host
+  }
 
   get labels(): Readonly<Record<string, string>> {
     const { standard, extra } = this.addresses
     const labels = {
-      [grpcAddressLabel]: extra, [apiLabel]: this.#host.settings.bareApi, [standardAddressLabel]: standard,
+      [grpcAddressLabel]: extra,
+      [apiLabel]: this.#host.settings.bareApi,
+      [standardAddressLabel]: standard,
       [standardApiLabel]: this.recordedView,
     }
     return Object.fromEntries(Object.entries(labels).filter((label): label is [string, string] => Boolean(label[1])))
   }
 
-  view(port: Port): KeyView { return viewOf(port, [this]) }
+  view(port: Port): KeyView {
+    return viewOf(port, [this])
+  }
 
   /** @throws StartupError('addressInUse') */
   async openExtra(): Promise<void> {
-    const { settings: { grpcAddress }, address } = this.#host
+    const {
+      settings: { grpcAddress },
+      address,
+    } = this.#host
     if (grpcAddress === '') return
     const listener = this.#opened.keep(await listenOrExplain(grpcAddress, '--grpc-addr', this.#protocols('extra')))
     this.addresses.extra = reachableAddress(listener.address, address)
@@ -90,14 +102,22 @@ export class StoreGrpc {
    * @param stores  all that PD knows @throws StartupError('addressInUse')
    */
   async prepare(stores: readonly StoreMeta[]): Promise<void> {
-    const { settings: { standardGrpc, bareApi }, address } = this.#host
-    this.recordedView = stores.length === 0 ? standardGrpc.initialView ?? bareApi ?? '1' : recordedView(stores)
+    const {
+      settings: { standardGrpc, bareApi },
+      address,
+    } = this.#host
+    this.recordedView = stores.length === 0 ? (standardGrpc.initialView ?? bareApi ?? '1') : recordedView(stores)
     if (!standardGrpc.isEnabled || this.addresses.standard !== '') return
     const protocols = this.#protocols('standard')
     const isDefault = standardGrpc.address === ''
-    const listener = this.#opened.keep(isDefault ? await this.#listenByDefault(protocols, stores)
-      : await listenOrExplain(standardGrpc.address, '--standard-grpc-addr', protocols))
-    const own = isDefault ? `${hostOf(address)}:${portOf(listener.address)}` : reachableAddress(listener.address, address)
+    const listener = this.#opened.keep(
+      isDefault
+        ? await this.#listenByDefault(protocols, stores)
+        : await listenOrExplain(standardGrpc.address, '--standard-grpc-addr', protocols),
+    )
+    const own = isDefault
+      ? `${hostOf(address)}:${portOf(listener.address)}`
+      : reachableAddress(listener.address, address)
     this.addresses.standard = advertised(standardGrpc.advertiseAddress, own)
   }
 
@@ -109,52 +129,88 @@ export class StoreGrpc {
     const { env, settings, address } = this.#host
     const [host, port] = [hostOf(settings.address), portOf(settings.address) + standardPortStep]
     if (port === standardPortStep) return await listenOrExplain(`${host}:0`, '--standard-grpc-addr', protocols)
-    const owner = stores.find(store => store.state !== 'tombstone'
-      && [store.address, store.statusAddress, store.labels[grpcAddressLabel]].includes(`${hostOf(address)}:${port}`))
-    const found = owner !== undefined ? new Error(`store ${owner.storeId} uses it`)
-      : await listenGrpc(`${host}:${port}`, protocols).catch((error: unknown) => error as Error)
+    const owner = stores.find(
+      store =>
+        store.state !== 'tombstone' &&
+        [store.address, store.statusAddress, store.labels[grpcAddressLabel]].includes(`${hostOf(address)}:${port}`),
+    )
+    const found =
+      owner !== undefined
+        ? new Error(`store ${owner.storeId} uses it`)
+        : await listenGrpc(`${host}:${port}`, protocols).catch((error: unknown) => error as Error)
     if (!(found instanceof Error)) return found
     const listener = await listenOrExplain(`${host}:0`, '--standard-grpc-addr', protocols)
     env.log('warn', 'store.grpc-port-unavailable', {
-      port, reason: found.message, address: listener.address, advice: 'set server.standard-grpc-addr for a fixed port',
+      port,
+      reason: found.message,
+      address: listener.address,
+      advice: 'set server.standard-grpc-addr for a fixed port',
     })
     return listener
   }
 
   #protocols(port: Port): Protocols {
     const { env, handlers, storeId, clusterId, tls } = this.#host
-    const server = this.#opened.keep(new LazyGrpc(env, async () => {
-      const { storeServices } = await import('../../gateway/kv/store-services.js')
-      const bareKeys = bareKeysOf(this.view(port))
-      const hidden = bareKeys === undefined ? bareKeysOf(this.view('standard')) : undefined
-      // Hide the V1 view's keys only if the cluster has recorded a view. Clients of an earlier release may have data in that keyspace.
-      const isHiding = (): boolean => this.recordedView !== undefined
-      const destroyRange: StoreGrpcOptions['destroyRange'] = async (from, to) => {
-        for (const range of hidden && isHiding() ? around(hidden, { start: from, end: to }) : [{ start: from, end: to }]) {
-          await this.#connect().client.destroyRange(range, destroyTimeoutMs)
+    const server = this.#opened.keep(
+      new LazyGrpc(env, async () => {
+        const { storeServices } = await import('../../gateway/kv/store-services.js')
+        const bareKeys = bareKeysOf(this.view(port))
+        const hidden = bareKeys === undefined ? bareKeysOf(this.view('standard')) : undefined
+        // Hide the V1 view's keys only if the cluster has recorded a view. Clients of an earlier release may have data in that keyspace.
+        const isHiding = (): boolean => this.recordedView !== undefined
+        const destroyRange: StoreGrpcOptions['destroyRange'] = async (from, to) => {
+          for (const range of hidden && isHiding()
+            ? around(hidden, { start: from, end: to })
+            : [{ start: from, end: to }]) {
+            await this.#connect().client.destroyRange(range, destroyTimeoutMs)
+          }
         }
-      }
-      const storeAddresses = async (): Promise<readonly string[]> =>
-        (await this.#connect().pd.getStores()).filter(({ state }) => state !== 'tombstone').map(store => addressOn(port, store))
-      const reservedPrefix = (): Uint8Array => hidden && isHiding() ? hidden.raw(emptyBytes) : emptyBytes
-      const { external, staging, folder } = this.#host
-      const { addDiagnostics } = await import('../diagnostics/service.js')
-      return addDiagnostics(storeServices({
-        coprocessor: this.#host.coprocessor, imports: { external, staging, reservedPrefix, isInMemory: folder === undefined },
-        exports: this.#host.exports, external, hiddenKeys: () => isHiding() ? hidden : undefined,
-        env, handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers, storeId, clusterId, destroyRange, storeAddresses,
-        bareKeys, ...(tls && { tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem } }),
-      }), this.#host.diagnosed)
-    }))
+        const storeAddresses = async (): Promise<readonly string[]> =>
+          (await this.#connect().pd.getStores())
+            .filter(({ state }) => state !== 'tombstone')
+            .map(store => addressOn(port, store))
+        const reservedPrefix = (): Uint8Array => (hidden && isHiding() ? hidden.raw(emptyBytes) : emptyBytes)
+        const { external, staging, folder } = this.#host
+        const { addDiagnostics } = await import('../diagnostics/service.js')
+        return addDiagnostics(
+          storeServices({
+            coprocessor: this.#host.coprocessor,
+            imports: { external, staging, reservedPrefix, isInMemory: folder === undefined },
+            exports: this.#host.exports,
+            external,
+            hiddenKeys: () => (isHiding() ? hidden : undefined),
+            env,
+            handlers: hidden ? hiding(handlers, hidden, isHiding) : handlers,
+            storeId,
+            clusterId,
+            destroyRange,
+            storeAddresses,
+            bareKeys,
+            ...(tls && {
+              tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem },
+            }),
+          }),
+          this.#host.diagnosed,
+        )
+      }),
+    )
     // The standard view is final only when the store has joined.
-    const grpc = (socket: Socket): void => port === 'standard' && storeId() === 0 ? void socket.destroy() : server.accept(socket)
+    const grpc = (socket: Socket): void =>
+      port === 'standard' && storeId() === 0 ? void socket.destroy() : server.accept(socket)
     return { slots: this.#slots, grpc, tls: tls?.acceptor, refusals: refusalLog(env) }
   }
 
   #connect(): Connection {
-    const { name, log, tls, settings: { pdAddresses } } = this.#host
-    return this.#connection ??= this.#opened.keep(openConnection({ name, log, pdAddresses, tls: tls?.credentials }))
+    const {
+      name,
+      log,
+      tls,
+      settings: { pdAddresses },
+    } = this.#host
+    return (this.#connection ??= this.#opened.keep(openConnection({ name, log, pdAddresses, tls: tls?.credentials })))
   }
 
-  close(): void { this.#opened.close() }
+  close(): void {
+    this.#opened.close()
+  }
 }

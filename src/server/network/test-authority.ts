@@ -26,33 +26,65 @@ const opensslMsMax = 60_000
 export class TestAuthority {
   readonly folder: string
 
-  constructor(folder: string) { this.folder = resolve(folder) }
+  constructor(folder: string) {
+    this.folder = resolve(folder)
+  }
 
   /** Creates the CA, or replaces it. @throws StartupError('config') */
   create(): this {
     mkdirSync(this.folder, { recursive: true, mode: 0o700 })
     const extensions = 'basicConstraints=critical,CA:true\nkeyUsage=critical,keyCertSign\nsubjectKeyIdentifier=hash'
-    this.#sign('ca', `karst test CA ${randomBytes(4).toString('hex')}`, extensions, ['-signkey', 'ca-key.pem', '-days', '3650'])
+    this.#sign('ca', `karst test CA ${randomBytes(4).toString('hex')}`, extensions, [
+      '-signkey',
+      'ca-key.pem',
+      '-days',
+      '3650',
+    ])
     return this
   }
 
   filesOf(name: string): CertificateFiles {
     const { folder } = this
-    return { caPath: join(folder, 'ca.pem'), certPath: join(folder, `${name}.pem`), keyPath: join(folder, `${name}-key.pem`) }
+    return {
+      caPath: join(folder, 'ca.pem'),
+      certPath: join(folder, `${name}.pem`),
+      keyPath: join(folder, `${name}-key.pem`),
+    }
   }
 
   /** Writes NAME.pem and NAME-key.pem. @throws StartupError('config') */
   issue(name: string, options: IssueOptions = {}): CertificateFiles {
-    const { commonName = name, hosts = 'IP:127.0.0.1,DNS:localhost', days = 365, usages = 'serverAuth,clientAuth' } = options
-    this.#sign(name, commonName, `subjectAltName=${hosts}\nextendedKeyUsage=${usages}\nauthorityKeyIdentifier=keyid`,
-      ['-CA', 'ca.pem', '-CAkey', 'ca-key.pem', '-days', String(days)])
+    const {
+      commonName = name,
+      hosts = 'IP:127.0.0.1,DNS:localhost',
+      days = 365,
+      usages = 'serverAuth,clientAuth',
+    } = options
+    this.#sign(name, commonName, `subjectAltName=${hosts}\nextendedKeyUsage=${usages}\nauthorityKeyIdentifier=keyid`, [
+      '-CA',
+      'ca.pem',
+      '-CAkey',
+      'ca-key.pem',
+      '-days',
+      String(days),
+    ])
     return this.filesOf(name)
   }
 
   /** The certificate and its key in the format that browsers import. @returns the path */
   exportForBrowser(name: string, password: string): string {
-    this.#run(['pkcs12', '-export', '-in', `${name}.pem`, '-inkey', `${name}-key.pem`, '-out', `${name}.p12`,
-      '-passout', `pass:${password}`])
+    this.#run([
+      'pkcs12',
+      '-export',
+      '-in',
+      `${name}.pem`,
+      '-inkey',
+      `${name}-key.pem`,
+      '-out',
+      `${name}.p12`,
+      '-passout',
+      `pass:${password}`,
+    ])
     return join(this.folder, `${name}.p12`)
   }
 
@@ -61,14 +93,44 @@ export class TestAuthority {
     writeFileSync(join(this.folder, 'openssl.cnf'), `[req]\ndistinguished_name=dn\n[dn]\n[extensions]\n${extensions}\n`)
     this.#run(['ecparam', '-name', 'prime256v1', '-genkey', '-noout', '-out', `${name}-key.pem`])
     chmodSync(join(this.folder, `${name}-key.pem`), 0o600)
-    const request = this.#run(['req', '-new', '-config', 'openssl.cnf', '-key', `${name}-key.pem`, '-subj', `/CN=${commonName}`])
-    this.#run(['x509', '-req', '-sha256', ...signer, '-set_serial', `0x${randomBytes(12).toString('hex')}`,
-      '-extfile', 'openssl.cnf', '-extensions', 'extensions', '-out', `${name}.pem`], request)
+    const request = this.#run([
+      'req',
+      '-new',
+      '-config',
+      'openssl.cnf',
+      '-key',
+      `${name}-key.pem`,
+      '-subj',
+      `/CN=${commonName}`,
+    ])
+    this.#run(
+      [
+        'x509',
+        '-req',
+        '-sha256',
+        ...signer,
+        '-set_serial',
+        `0x${randomBytes(12).toString('hex')}`,
+        '-extfile',
+        'openssl.cnf',
+        '-extensions',
+        'extensions',
+        '-out',
+        `${name}.pem`,
+      ],
+      request,
+    )
   }
 
   #run(args: readonly string[], input = ''): string {
     try {
-      return execFileSync('openssl', args, { cwd: this.folder, input, stdio: 'pipe', encoding: 'utf8', timeout: opensslMsMax })
+      return execFileSync('openssl', args, {
+        cwd: this.folder,
+        input,
+        stdio: 'pipe',
+        encoding: 'utf8',
+        timeout: opensslMsMax,
+      })
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
       const reason = code === 'ENOENT' ? 'the openssl program was not found: install it' : message

@@ -16,15 +16,20 @@ export const zstd: Compression = {
         assert(length >= 0, 'zstd compresses any segment')
         return output.subarray(0, length)
       },
-      close() { addon.zstdClose(context) },
+      close() {
+        addon.zstdClose(context)
+      },
     }
   },
 
   decompressor() {
     const context = addon.zstdOpen(0)
     return {
-      decompress: (bytes, plainBytes) => addon.zstdRun(context, bytes, output) === plainBytes ? output.subarray(0, plainBytes) : undefined,
-      close() { addon.zstdClose(context) },
+      decompress: (bytes, plainBytes) =>
+        addon.zstdRun(context, bytes, output) === plainBytes ? output.subarray(0, plainBytes) : undefined,
+      close() {
+        addon.zstdClose(context)
+      },
     }
   },
 }

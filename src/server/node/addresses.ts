@@ -10,29 +10,47 @@ import type { Listeners, NodeRecord, StoreRecord } from './record.js'
 type Bases = NodeRecord['bases']
 type Series = keyof Listeners
 
-const [addr, statusAddr, grpcAddr, standardAddr] = ['server.addr', 'server.status-addr', 'server.grpc-addr', 'server.standard-grpc-addr']
-const addressKeys = [addr, statusAddr, grpcAddr, standardAddr, 'server.advertise-addr', 'server.advertise-status-addr',
-  'server.advertise-standard-grpc-addr']
+const [addr, statusAddr, grpcAddr, standardAddr] = [
+  'server.addr',
+  'server.status-addr',
+  'server.grpc-addr',
+  'server.standard-grpc-addr',
+]
+const addressKeys = [
+  addr,
+  statusAddr,
+  grpcAddr,
+  standardAddr,
+  'server.advertise-addr',
+  'server.advertise-status-addr',
+  'server.advertise-standard-grpc-addr',
+]
 const allSeries: readonly Series[] = ['address', 'grpc', 'standardGrpc', 'status']
 /** The offsets from the port of `server.addr` to the node's status port, and to the first store's status port. */
 const steps = { nodeStatus: 20, storeStatus: 2_000 }
 const portMax = 65_535
 
-const plus = (address: string, step: number): number => portOf(address) === 0 ? 0 : portOf(address) + step
+const plus = (address: string, step: number): number => (portOf(address) === 0 ? 0 : portOf(address) + step)
 
 /** With `server.addr`, the configuration decides all addresses. Without it, the recorded ones are the defaults. */
 export function basesOf(values: ConfigValues, recorded: Bases): Bases {
   const earlier = values.isGiven(addr) ? {} : recorded
-  const bases = Object.fromEntries(addressKeys.map(key => [key, values.isGiven(key) ? values.text(key) : earlier[key] ?? values.text(key)]))
+  const bases = Object.fromEntries(
+    addressKeys.map(key => [key, values.isGiven(key) ? values.text(key) : (earlier[key] ?? values.text(key))]),
+  )
   if (values.isGiven(statusAddr) || statusAddr in earlier) return bases
   return { ...bases, [statusAddr]: `${hostOf(bases[statusAddr]!)}:${plus(bases[addr]!, steps.nodeStatus)}` }
 }
 
 /** The first address of each series. '': the stores have no such listener. Port 0: any free ports. */
 function firstsOf(bases: Bases): Listeners {
-  const [address = '', status = '', grpc = '', standard = ''] = [addr, statusAddr, grpcAddr, standardAddr].map(key => bases[key])
+  const [address = '', status = '', grpc = '', standard = ''] = [addr, statusAddr, grpcAddr, standardAddr].map(
+    key => bases[key],
+  )
   return {
-    address, grpc, status: status && `${hostOf(status)}:${plus(address, steps.storeStatus)}`,
+    address,
+    grpc,
+    status: status && `${hostOf(status)}:${plus(address, steps.storeStatus)}`,
     // The standard gRPC port defaults to the store's port plus 1000. For a random store port that may be taken, so pick a free one
     // instead.
     standardGrpc: standard || (address !== '' && portOf(address) === 0 ? address : ''),
@@ -48,12 +66,23 @@ export interface PortFinder {
 /** @param reserved  the addresses of other stores, which may be down now */
 export const portFinder = (reserved: readonly string[] = []): PortFinder => ({
   anyFree: async () => (await loopbackPorts([0]))[0]!,
-  isTaken: address => reserved.includes(address) ? Promise.resolve(true) : new Promise(resolve => {
-    const server = createServer(socket => { socket.destroy() })
-    // The store reports any other error when it listens.
-    server.on('error', error => { resolve(isCode(error, 'EADDRINUSE')) })
-    server.listen(portOf(address), hostOf(address).replace(/^\[|\]$/g, ''), () => { server.close(() => { resolve(false) }) })
-  }),
+  isTaken: address =>
+    reserved.includes(address)
+      ? Promise.resolve(true)
+      : new Promise(resolve => {
+          const server = createServer(socket => {
+            socket.destroy()
+          })
+          // The store reports any other error when it listens.
+          server.on('error', error => {
+            resolve(isCode(error, 'EADDRINUSE'))
+          })
+          server.listen(portOf(address), hostOf(address).replace(/^\[|\]$/g, ''), () => {
+            server.close(() => {
+              resolve(false)
+            })
+          })
+        }),
 })
 
 /** @returns what remains of a listener when its series moves from `before` to `first`; '' if it needs a new port */
@@ -72,11 +101,18 @@ function kept(listener: string, before: string, first: string, count: number): s
  * @param isGrowing  new stores skip ports that are taken. Otherwise a taken store port is the operator's mistake, and is reported later.
  * @throws StartupError('config')
  */
-export async function assignAddresses(record: NodeRecord, bases: Bases, finder: PortFinder, isGrowing = false): Promise<NodeRecord> {
+export async function assignAddresses(
+  record: NodeRecord,
+  bases: Bases,
+  finder: PortFinder,
+  isGrowing = false,
+): Promise<NodeRecord> {
   const [before, firsts] = [firstsOf(record.bases), firstsOf(bases)]
   const status = bases[statusAddr]!
-  const statusAddress = status === '' || portOf(status) !== 0 ? status
-    : `${hostOf(status)}:${record.statusAddress === '' ? await finder.anyFree() : portOf(record.statusAddress)}`
+  const statusAddress =
+    status === '' || portOf(status) !== 0
+      ? status
+      : `${hostOf(status)}:${record.statusAddress === '' ? await finder.anyFree() : portOf(record.statusAddress)}`
   if (portOf(statusAddress) === portOf(firsts.address) && statusAddress !== '') {
     throw new StartupError('config', `${statusAddr} and ${addr} both have port ${portOf(statusAddress)}`)
   }
@@ -93,16 +129,24 @@ export async function assignAddresses(record: NodeRecord, bases: Bases, finder: 
     const [host, first] = [hostOf(firsts[series]), portOf(firsts[series])]
     const skipsTaken = isGrowing || series === 'status'
     for (const own of listeners.filter(one => one[series] === '')) {
-      let port = first || await finder.anyFree()
-      while (port <= portMax && (used.has(port) || (skipsTaken && await finder.isTaken(`${host}:${port}`)))) port++
+      let port = first || (await finder.anyFree())
+      while (port <= portMax && (used.has(port) || (skipsTaken && (await finder.isTaken(`${host}:${port}`))))) port++
       if (port > portMax) {
-        throw new StartupError('config', `this node needs a port from ${first} on, and the highest is ${portMax}: choose a lower --addr`)
+        throw new StartupError(
+          'config',
+          `this node needs a port from ${first} on, and the highest is ${portMax}: choose a lower --addr`,
+        )
       }
       used.add(port)
       own[series] = `${host}:${port}`
     }
   }
-  return { ...record, bases, statusAddress, stores: record.stores.map((store, at) => ({ ...store, listeners: listeners[at]! })) }
+  return {
+    ...record,
+    bases,
+    statusAddress,
+    stores: record.stores.map((store, at) => ({ ...store, listeners: listeners[at]! })),
+  }
 }
 
 /** Advertised ports keep their distance from the ports that the stores listen on, as behind a port mapping. */
@@ -111,14 +155,22 @@ function shifted(advertised: string, base: string, port: number): string {
 }
 
 /** One store's address settings. */
-export function addressValues({ listeners: { address, status, grpc, standardGrpc } }: StoreRecord, bases: Bases): Record<string, string> {
+export function addressValues(
+  { listeners: { address, status, grpc, standardGrpc } }: StoreRecord,
+  bases: Bases,
+): Record<string, string> {
   const text = (name: string): string => bases[`server.${name}`] ?? ''
   const [advertised, advertisedStandard] = [text('advertise-addr'), text('advertise-standard-grpc-addr')]
   // The default of a store's standard port is its own port plus 1000.
-  const [standardBase, standardPort] = standardGrpc === '' ? [`:${plus(text('addr'), 1_000)}`, portOf(address) + 1_000]
-    : [firstsOf(bases).standardGrpc, portOf(standardGrpc)]
+  const [standardBase, standardPort] =
+    standardGrpc === ''
+      ? [`:${plus(text('addr'), 1_000)}`, portOf(address) + 1_000]
+      : [firstsOf(bases).standardGrpc, portOf(standardGrpc)]
   return {
-    [addr]: address, [statusAddr]: status, [grpcAddr]: grpc, [standardAddr]: standardGrpc,
+    [addr]: address,
+    [statusAddr]: status,
+    [grpcAddr]: grpc,
+    [standardAddr]: standardGrpc,
     'server.advertise-addr': shifted(advertised, text('addr'), portOf(address)),
     'server.advertise-status-addr': status && shifted(text('advertise-status-addr'), ':0', portOf(status)),
     'server.advertise-standard-grpc-addr': shifted(advertisedStandard, standardBase, standardPort),

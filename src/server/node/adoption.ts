@@ -8,13 +8,17 @@ import { basesOf } from './addresses.js'
 import type { Place } from './data-dirs.js'
 import type { NodeRecord, StoreRecord } from './record.js'
 
-export interface Adopted extends Place { readonly meta: StoreMeta }
+export interface Adopted extends Place {
+  readonly meta: StoreMeta
+}
 
 /** Derives a store's address settings from the addresses that it registered with PD. */
 function settingsOf({ address, statusAddress, labels }: StoreMeta): NodeRecord['bases'] {
   const standard = labels[standardAddressLabel] ?? ''
   return {
-    'server.addr': address, 'server.status-addr': statusAddress, 'server.grpc-addr': labels[grpcAddressLabel] ?? '',
+    'server.addr': address,
+    'server.status-addr': statusAddress,
+    'server.grpc-addr': labels[grpcAddressLabel] ?? '',
     'server.standard-grpc-addr': standard === `${hostOf(address)}:${portOf(address) + 1_000}` ? '' : standard,
   }
 }
@@ -32,22 +36,37 @@ export function adopt(record: NodeRecord, adopted: readonly Adopted[], values: C
   const given = values.labels('server.labels')
   const stores = sorted.map(({ disk, folder, meta }, at): StoreRecord => {
     const own = settingsOf(meta)
-    const address = advertised === '' ? meta.address
-      : `${hostOf(base)}:${portOf(meta.address) - (portOf(base) === 0 ? 0 : portOf(advertised) - portOf(base))}`
+    const address =
+      advertised === ''
+        ? meta.address
+        : `${hostOf(base)}:${portOf(meta.address) - (portOf(base) === 0 ? 0 : portOf(advertised) - portOf(base))}`
     // A series that the configuration defines is assigned from its base.
-    const inherited = (key: string): string => values.isGiven(key) || values.isGiven('server.addr') ? '' : own[key]!
+    const inherited = (key: string): string => (values.isGiven(key) || values.isGiven('server.addr') ? '' : own[key]!)
     return {
-      number: record.nextNumber + at, disk, folder, storeId: meta.storeId, state: 'active',
+      number: record.nextNumber + at,
+      disk,
+      folder,
+      storeId: meta.storeId,
+      state: 'active',
       listeners: {
-        address: isMoved ? '' : address, status: '',
-        grpc: inherited('server.grpc-addr'), standardGrpc: inherited('server.standard-grpc-addr'),
+        address: isMoved ? '' : address,
+        status: '',
+        grpc: inherited('server.grpc-addr'),
+        standardGrpc: inherited('server.standard-grpc-addr'),
       },
-      labels: Object.fromEntries(Object.entries(meta.labels).filter(([name]) => !isOwnLabel(name) && !Object.hasOwn(given, name))),
+      labels: Object.fromEntries(
+        Object.entries(meta.labels).filter(([name]) => !isOwnLabel(name) && !Object.hasOwn(given, name)),
+      ),
     }
   })
-  const common = Object.entries(stores[0]!.labels).filter(([name, value]) => stores.every(store => store.labels[name] === value))
+  const common = Object.entries(stores[0]!.labels).filter(([name, value]) =>
+    stores.every(store => store.labels[name] === value),
+  )
   return {
-    ...record, bases, nextNumber: record.nextNumber + stores.length, stores: [...record.stores, ...stores],
+    ...record,
+    bases,
+    nextNumber: record.nextNumber + stores.length,
+    stores: [...record.stores, ...stores],
     labels: isFirst ? { ...record.labels, ...Object.fromEntries(common) } : record.labels,
   }
 }

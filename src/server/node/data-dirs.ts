@@ -40,12 +40,17 @@ export class DataDirs {
       const outer = real.findIndex((other, otherAt) => otherAt !== at && path.startsWith(other))
       if (outer < 0) continue
       const relation = real[outer] === path ? 'is the same directory as' : 'is inside'
-      throw new StartupError('config', `--data-dir ${paths[at]} ${relation} --data-dir ${paths[outer]}: give each disk once`)
+      throw new StartupError(
+        'config',
+        `--data-dir ${paths[at]} ${relation} --data-dir ${paths[outer]}: give each disk once`,
+      )
     }
   }
 
   /** The paths of the claimed directories, by id. */
-  get disks(): Readonly<Record<string, string>> { return Object.fromEntries(this.#dirs.map(({ disk, path }) => [disk, path])) }
+  get disks(): Readonly<Record<string, string>> {
+    return Object.fromEntries(this.#dirs.map(({ disk, path }) => [disk, path]))
+  }
 
   /** The path of a store's folder; undefined if its data directory was not given, or is not mounted. */
   pathOf({ disk, folder }: Place): string | undefined {
@@ -58,18 +63,21 @@ export class DataDirs {
    * @returns the newest record; undefined at the first start @throws StartupError
    */
   claimRecorded(): NodeRecord | undefined {
-    let newest: RecordCopy & { readonly path: string } | undefined
+    let newest: (RecordCopy & { readonly path: string }) | undefined
     for (const path of this.#paths.filter(hasRecord)) {
       const copy = this.#using(path, () => {
         this.#locks.push(LockFile.take(path, lockName))
         return parseRecord(readFileSync(join(path, recordFile), 'utf8'), join(path, recordFile))
       })
       if (newest !== undefined && newest.record.nodeId !== copy.record.nodeId) {
-        throw refusal(`${newest.path} belongs to node ${newest.record.nodeId}, and ${path} to node ${copy.record.nodeId}: `
-          + 'pass the directories of one node')
+        throw refusal(
+          `${newest.path} belongs to node ${newest.record.nodeId}, and ${path} to node ${copy.record.nodeId}: ` +
+            'pass the directories of one node',
+        )
       }
       const twin = this.#dirs.find(dir => dir.disk === copy.disk)
-      if (twin !== undefined) throw refusal(`${path} and ${twin.path} are copies of one data directory: pass only the current one`)
+      if (twin !== undefined)
+        throw refusal(`${path} and ${twin.path} are copies of one data directory: pass only the current one`)
       this.#dirs.push({ path, disk: copy.disk, revision: copy.revision })
       if (newest === undefined || copy.revision > newest.revision) newest = { ...copy, path }
     }
@@ -78,18 +86,23 @@ export class DataDirs {
 
   /** Creates and locks the directories without a record. @returns the existing stores in them @throws StartupError */
   claimNew(): readonly Place[] {
-    return this.#paths.filter(path => !this.#dirs.some(dir => dir.path === path)).flatMap(path => this.#using(path, () => {
-      if (hasRecord(dirname(path))) throw refusal(`${path} is inside the folder of a node: pass --data-dir ${dirname(path)}`)
-      mkdirSync(path, { recursive: true })
-      const folders = storesIn(path)
-      this.#locks.push(LockFile.take(path, lockName))
-      if (hasRecord(path)) throw new StartupError('dataDirInUse', `another node has just started in ${path}`)
-      // Take each store's lock briefly, which fails if `karst store` still runs there.
-      for (const folder of folders) LockFile.take(join(path, folder)).release()
-      const disk = randomId()
-      this.#dirs.push({ path, disk, revision: undefined })
-      return folders.map(folder => ({ disk, folder }))
-    }))
+    return this.#paths
+      .filter(path => !this.#dirs.some(dir => dir.path === path))
+      .flatMap(path =>
+        this.#using(path, () => {
+          if (hasRecord(dirname(path)))
+            throw refusal(`${path} is inside the folder of a node: pass --data-dir ${dirname(path)}`)
+          mkdirSync(path, { recursive: true })
+          const folders = storesIn(path)
+          this.#locks.push(LockFile.take(path, lockName))
+          if (hasRecord(path)) throw new StartupError('dataDirInUse', `another node has just started in ${path}`)
+          // Take each store's lock briefly, which fails if `karst store` still runs there.
+          for (const folder of folders) LockFile.take(join(path, folder)).release()
+          const disk = randomId()
+          this.#dirs.push({ path, disk, revision: undefined })
+          return folders.map(folder => ({ disk, folder }))
+        }),
+      )
   }
 
   /** True if a new store could not use this folder, because something is in it. */
@@ -101,7 +114,8 @@ export class DataDirs {
   /** @throws StartupError */
   createFolder(place: Place): void {
     const path = this.pathOf(place)!
-    if (!hasRecord(dirname(path))) throw new StartupError('dataDirMissing', `${dirname(path)} has lost its ${recordFile}: is it mounted?`)
+    if (!hasRecord(dirname(path)))
+      throw new StartupError('dataDirMissing', `${dirname(path)} has lost its ${recordFile}: is it mounted?`)
     this.#using(dirname(path), () => {
       mkdirSync(path, { recursive: true })
       syncFolder(dirname(path))
@@ -118,7 +132,8 @@ export class DataDirs {
     for (const dir of this.#dirs) {
       try {
         // If the record has vanished, the disk is not mounted. Do not write into the empty mount point.
-        if (dir.revision !== undefined && !hasRecord(dir.path)) throw new StartupError('dataDirMissing', `${dir.path} is not mounted`)
+        if (dir.revision !== undefined && !hasRecord(dir.path))
+          throw new StartupError('dataDirMissing', `${dir.path} is not mounted`)
         writeFileDurably(join(dir.path, recordFile), recordText({ disk: dir.disk, revision, record }))
         dir.revision = revision
       } catch (error) {
@@ -129,7 +144,9 @@ export class DataDirs {
     return failures.map(failure => failure.message)
   }
 
-  close(): void { for (const lock of this.#locks.splice(0)) lock.release() }
+  close(): void {
+    for (const lock of this.#locks.splice(0)) lock.release()
+  }
 
   #using<T>(path: string, run: () => T): T {
     try {
@@ -148,11 +165,21 @@ function storesIn(path: string): readonly string[] {
   const folders = ['.', ...inner].filter(folder => existsSync(join(path, folder, 'STORE.json')))
   const nameless = ['.', ...inner].find(folder => !folders.includes(folder) && hasStoreData(join(path, folder)))
   if (nameless !== undefined) {
-    throw refusal(`${join(path, nameless)} has data but no STORE.json. If it is a karst store, start it once with \`karst store\`; `
-      + 'otherwise give this node an empty folder')
+    throw refusal(
+      `${join(path, nameless)} has data but no STORE.json. If it is a karst store, start it once with \`karst store\`; ` +
+        'otherwise give this node an empty folder',
+    )
   }
-  const foreign = folders.length > 0 ? [] : foreignNames(path, names.filter(name => !inner.includes(name)))
+  const foreign =
+    folders.length > 0
+      ? []
+      : foreignNames(
+          path,
+          names.filter(name => !inner.includes(name)),
+        )
   if (foreign.length === 0) return folders
-  throw refusal(`${path} contains other files (${foreign.slice(0, 3).join(', ')}${foreign.length > 3 ? ', …' : ''}) and no data of a node `
-    + 'or a store: give it an empty folder, or a new path')
+  throw refusal(
+    `${path} contains other files (${foreign.slice(0, 3).join(', ')}${foreign.length > 3 ? ', …' : ''}) and no data of a node ` +
+      'or a store: give it an empty folder, or a new path',
+  )
 }

@@ -24,7 +24,8 @@ const blocked = (reason: string): DrainStep => ({ kind: 'blocked', reason })
 export async function drainStep(pd: DrainPd, clusterId: string, { storeId, state }: StoreRecord): Promise<DrainStep> {
   if (storeId === 0) return state === 'returning' ? { kind: 'returned' } : blocked('it has not registered with PD yet')
   const meta = (await pd.getStores()).find(store => store.storeId === storeId)
-  if (String(pd.clusterId) !== clusterId) return blocked(`PD is of cluster ${pd.clusterId}, and this node of cluster ${clusterId}`)
+  if (String(pd.clusterId) !== clusterId)
+    return blocked(`PD is of cluster ${pd.clusterId}, and this node of cluster ${clusterId}`)
   if (meta === undefined) return blocked('PD does not know this store')
   if (state === 'returning' && meta.state !== 'tombstone') {
     if (meta.state === 'offline') await pd.putStore({ ...meta, state: 'up' }, true)
@@ -38,7 +39,10 @@ async function drain(pd: DrainPd, meta: StoreMeta): Promise<DrainStep> {
   const regions = stores.find(store => store.storeId === meta.storeId)?.regions
   if (meta.state === 'tombstone') {
     if (unknown === '' && regions === 0) return { kind: 'released' }
-    return { kind: 'removed', reason: unknown || `it was made a tombstone by force, and ${regions ?? 'some'} regions still list it` }
+    return {
+      kind: 'removed',
+      reason: unknown || `it was made a tombstone by force, and ${regions ?? 'some'} regions still list it`,
+    }
   }
   // Until PD knows all regions, an empty list of obstacles proves nothing.
   if (unknown !== '') return blocked(unknown)
@@ -51,10 +55,16 @@ async function drain(pd: DrainPd, meta: StoreMeta): Promise<DrainStep> {
 /** Describes the progress of a drain, for logs and status pages. */
 export function drainText(step: DrainStep | undefined): string {
   switch (step?.kind) {
-    case 'moving': return `draining, ${step.regions} regions left`
-    case 'blocked': return `cannot be drained now: ${step.reason}. It keeps its data, and the node keeps trying. Add stores on other `
-      + 'nodes, or raise --stores again to cancel'
-    case 'removed': return `is removed, and its folder is kept: ${step.reason}`
-    default: return 'draining'
+    case 'moving':
+      return `draining, ${step.regions} regions left`
+    case 'blocked':
+      return (
+        `cannot be drained now: ${step.reason}. It keeps its data, and the node keeps trying. Add stores on other ` +
+        'nodes, or raise --stores again to cancel'
+      )
+    case 'removed':
+      return `is removed, and its folder is kept: ${step.reason}`
+    default:
+      return 'draining'
   }
 }

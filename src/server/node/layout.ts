@@ -30,8 +30,12 @@ function newRecord(): NodeRecord {
   return { nodeId, clusterId: '', nextNumber: 1, disks: {}, labels, bases: {}, statusAddress: '', stores: [] }
 }
 
-export const removedError = (): StartupError => new StartupError('storeTombstone', 'all stores of this node were removed from the '
-  + 'cluster. To join again, start the node with empty data directories.')
+export const removedError = (): StartupError =>
+  new StartupError(
+    'storeTombstone',
+    'all stores of this node were removed from the ' +
+      'cluster. To join again, start the node with empty data directories.',
+  )
 
 export class Layout {
   readonly #options: LayoutOptions
@@ -47,14 +51,20 @@ export class Layout {
   }
 
   /** True until the node has its first store. */
-  get isNew(): boolean { return this.record.nextNumber === 1 }
-  get diskCount(): number { return Object.keys(this.#dirs.disks).length }
+  get isNew(): boolean {
+    return this.record.nextNumber === 1
+  }
+  get diskCount(): number {
+    return Object.keys(this.#dirs.disks).length
+  }
   /** The stores that should run. */
   get usable(): readonly StoreRecord[] {
     return this.record.stores.filter(({ number, state }) => !this.#unusable.has(number) && state !== 'released')
   }
 
-  folderOf(store: StoreRecord): string { return this.#dirs.pathOf(store) ?? join(this.record.disks[store.disk] ?? '?', store.folder) }
+  folderOf(store: StoreRecord): string {
+    return this.#dirs.pathOf(store) ?? join(this.record.disks[store.disk] ?? '?', store.folder)
+  }
 
   /** Locks and checks the directories, and assigns addresses. It writes no record; `save` does. @throws StartupError */
   async open(): Promise<void> {
@@ -69,7 +79,9 @@ export class Layout {
     this.record = await assignAddresses(this.record, basesOf(values, this.record.bases), portFinder())
   }
 
-  close(): void { this.#dirs.close() }
+  close(): void {
+    this.#dirs.close()
+  }
 
   async #checkFolders(): Promise<void> {
     const missing: StoreRecord[] = []
@@ -81,13 +93,22 @@ export class Layout {
     // A store whose folder is missing may be skipped only if PD has it offline, because only an operator takes a store offline.
     const cluster = missing.length > 0 ? await this.#options.pd.peek() : undefined
     const stateOf = ({ storeId }: StoreRecord): string | undefined =>
-      cluster?.clusterId === this.record.clusterId ? cluster.stores.find(store => store.storeId === storeId)?.state : undefined
+      cluster?.clusterId === this.record.clusterId
+        ? cluster.stores.find(store => store.storeId === storeId)?.state
+        : undefined
     const needed = missing.filter(store => stateOf(store) !== 'offline' && stateOf(store) !== 'tombstone')
     if (needed.length > 0) {
-      throw new StartupError('dataDirMissing', needed.map(store => missingText(this.folderOf(store), store.storeId)).join('\n'))
+      throw new StartupError(
+        'dataDirMissing',
+        needed.map(store => missingText(this.folderOf(store), store.storeId)).join('\n'),
+      )
     }
     for (const store of missing) {
-      this.#options.log('warn', 'node.store-missing', { store: store.storeId, folder: this.folderOf(store), stateInPd: stateOf(store) })
+      this.#options.log('warn', 'node.store-missing', {
+        store: store.storeId,
+        folder: this.folderOf(store),
+        stateInPd: stateOf(store),
+      })
       if (stateOf(store) === 'tombstone') this.record = withoutStore(this.record, store.number)
       else this.#unusable.add(store.number)
     }
@@ -102,7 +123,10 @@ export class Layout {
       checkStoreFolder(folder, store.storeId)
       const identity = identityIn(folder)
       if (store.storeId !== 0 || identity === undefined) return
-      this.record = { ...withStore(this.record, store.number, { storeId: identity.storeId }), clusterId: identity.clusterId }
+      this.record = {
+        ...withStore(this.record, store.number, { storeId: identity.storeId }),
+        clusterId: identity.clusterId,
+      }
     } catch (error) {
       if (!(error instanceof StartupError) || error.code !== 'dataDirDamaged') throw error
     }
@@ -116,8 +140,11 @@ export class Layout {
       const folder = this.#dirs.pathOf(place)!
       const { storeId, clusterId } = identityIn(folder)!
       if (clusterId !== cluster.clusterId) {
-        throw new StartupError('clusterMismatch', `${folder} holds store ${storeId} of cluster ${clusterId}, but PD at ${pd.addresses} is `
-          + `of cluster ${cluster.clusterId}. Check --pd and --data-dir.`)
+        throw new StartupError(
+          'clusterMismatch',
+          `${folder} holds store ${storeId} of cluster ${clusterId}, but PD at ${pd.addresses} is ` +
+            `of cluster ${cluster.clusterId}. Check --pd and --data-dir.`,
+        )
       }
       const twin = known.get(storeId)
       if (twin !== undefined) {
@@ -126,10 +153,17 @@ export class Layout {
       known.set(storeId, folder)
       const meta = cluster.stores.find(store => store.storeId === storeId)
       if (meta === undefined) {
-        throw new StartupError('storeRefused', `PD does not know store ${storeId} in ${folder}. Start it once with \`karst store\`.`)
+        throw new StartupError(
+          'storeRefused',
+          `PD does not know store ${storeId} in ${folder}. Start it once with \`karst store\`.`,
+        )
       }
       const isRemoved = meta.state === 'tombstone'
-      log(isRemoved ? 'warn' : 'info', isRemoved ? 'node.store-removed' : 'node.adopts', { store: storeId, folder, addr: meta.address })
+      log(isRemoved ? 'warn' : 'info', isRemoved ? 'node.store-removed' : 'node.adopts', {
+        store: storeId,
+        folder,
+        addr: meta.address,
+      })
       return isRemoved ? [] : [{ ...place, meta }]
     })
     if (adopted.length > 0) this.record = { ...adopt(this.record, adopted, values), clusterId: cluster.clusterId }
@@ -140,8 +174,11 @@ export class Layout {
     const { pd } = this.#options
     const cluster = await pd.cluster()
     if (this.record.clusterId === '' || this.record.clusterId === cluster.clusterId) return cluster
-    throw new StartupError('clusterMismatch', `this node is of cluster ${this.record.clusterId}, but PD at ${pd.addresses} is of cluster `
-      + `${cluster.clusterId}. Check --pd and --data-dir.`)
+    throw new StartupError(
+      'clusterMismatch',
+      `this node is of cluster ${this.record.clusterId}, but PD at ${pd.addresses} is of cluster ` +
+        `${cluster.clusterId}. Check --pd and --data-dir.`,
+    )
   }
 
   /** Makes a record durable, and then current. @throws StartupError */
@@ -150,13 +187,13 @@ export class Layout {
     const next = { ...record, disks: { ...Object.fromEntries(used), ...this.#dirs.disks } }
     const failures = JSON.stringify(next) === this.#saved ? [] : this.#dirs.save(next)
     for (const reason of failures) this.#options.log('warn', 'node.record-not-saved', { reason })
-    this.#saved = JSON.stringify(this.record = next)
+    this.#saved = JSON.stringify((this.record = next))
   }
 
   /** Updates the record with facts that the next start could find out again. They take effect even if no disk can be written. */
   note(record: NodeRecord): void {
     try {
-      this.save(this.record = record)
+      this.save((this.record = record))
     } catch (error) {
       this.#options.log('warn', 'node.record-not-saved', { reason: (error as Error).message })
     }
@@ -181,7 +218,12 @@ export class Layout {
     let { record } = this
     for (const [number, state] of states) record = withStore(record, number, { state })
     const nextNumber = Math.max(record.nextNumber, ...stores.map(store => store.number + 1))
-    this.save({ ...record, nextNumber, stores: [...record.stores, ...stores], clusterId: cluster?.clusterId ?? record.clusterId })
+    this.save({
+      ...record,
+      nextNumber,
+      stores: [...record.stores, ...stores],
+      clusterId: cluster?.clusterId ?? record.clusterId,
+    })
     this.#options.failpoint?.('node.after-record')
   }
 
@@ -197,16 +239,30 @@ export class Layout {
       return { number, disk, folder: slotName(number), storeId: 0, state: 'active', listeners: noListeners, labels: {} }
     })
     const others = cluster.stores.filter(store => store.state !== 'tombstone')
-    const reserved = others.flatMap(({ address, statusAddress, labels }) =>
-      [address, statusAddress, labels[grpcAddressLabel] ?? '', labels[standardAddressLabel] ?? ''])
+    const reserved = others.flatMap(({ address, statusAddress, labels }) => [
+      address,
+      statusAddress,
+      labels[grpcAddressLabel] ?? '',
+      labels[standardAddressLabel] ?? '',
+    ])
     const { bases, stores: existing } = this.record
-    const all = await assignAddresses({ ...this.record, stores: [...existing, ...planned] }, bases, portFinder(reserved), !this.isNew)
+    const all = await assignAddresses(
+      { ...this.record, stores: [...existing, ...planned] },
+      bases,
+      portFinder(reserved),
+      !this.isNew,
+    )
     const stores = all.stores.slice(existing.length)
-    const owner = others.find(other => other.state === 'up' && stores.some(store => advertisedAddress(store, bases) === other.address))
+    const owner = others.find(
+      other => other.state === 'up' && stores.some(store => advertisedAddress(store, bases) === other.address),
+    )
     if (owner !== undefined) {
-      throw new StartupError('dataDirMissing', `address ${owner.address} belongs to store ${owner.storeId}, whose data is not in `
-        + `${Object.values(this.#dirs.disks).join(' or ')}. Mount its disk, or give this node another --addr. If the data is lost, run `
-        + `\`karst ctl store offline ${owner.storeId}\` first.`)
+      throw new StartupError(
+        'dataDirMissing',
+        `address ${owner.address} belongs to store ${owner.storeId}, whose data is not in ` +
+          `${Object.values(this.#dirs.disks).join(' or ')}. Mount its disk, or give this node another --addr. If the data is lost, run ` +
+          `\`karst ctl store offline ${owner.storeId}\` first.`,
+      )
     }
     this.save()
     this.#options.failpoint?.('node.before-folders')
@@ -222,7 +278,8 @@ export class Layout {
     this.note(withStore(this.record, number, { state: 'released' }))
     failpoint?.('node.before-delete')
     try {
-      if (folder !== undefined) deleteStoreFolder(folder, { storeId, clusterId: this.record.clusterId }, store.folder === '.')
+      if (folder !== undefined)
+        deleteStoreFolder(folder, { storeId, clusterId: this.record.clusterId }, store.folder === '.')
       log('info', 'node.store-deleted', { store: storeId, folder })
     } catch (error) {
       log('warn', 'node.folder-not-deleted', { store: storeId, folder, reason: (error as Error).message })

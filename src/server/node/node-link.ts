@@ -13,10 +13,13 @@ import { aliveMs } from './messages.js'
 import type { Pages, StartMessage, StoreValues, ToNode, ToStore } from './messages.js'
 import { checkStoreFolder } from './store-folder.js'
 
-const valuesOf = (values: StoreValues, file: string): ConfigValues => new ConfigValues(storeSchema, new Map(), [], file).withAll(values)
+const valuesOf = (values: StoreValues, file: string): ConfigValues =>
+  new ConfigValues(storeSchema, new Map(), [], file).withAll(values)
 
 function send(message: ToNode): void {
-  process.send!(message, (error: Error | null) => { ignore(error, 'the store ends with its node') })
+  process.send!(message, (error: Error | null) => {
+    ignore(error, 'the store ends with its node')
+  })
 }
 
 export class NodeLink {
@@ -32,19 +35,24 @@ export class NodeLink {
     this.start = start
     this.#latest = start.values
     this.#early = early
-    this.config = new LiveConfig(valuesOf(start.values, start.file), () => Promise.resolve(valuesOf(this.#latest, start.file)))
+    this.config = new LiveConfig(valuesOf(start.values, start.file), () =>
+      Promise.resolve(valuesOf(this.#latest, start.file)),
+    )
   }
 
   /** Waits for the store's settings. From then on, the kernel kills this process when the node exits. */
   static async open(): Promise<NodeLink> {
-    if (process.channel === undefined) throw new StartupError('config', '--in-node is for stores that `karst node` starts')
+    if (process.channel === undefined)
+      throw new StartupError('config', '--in-node is for stores that `karst node` starts')
     addon.endWithParent()
-    process.on('disconnect', () => { process.kill(process.pid, 'SIGKILL') })
+    process.on('disconnect', () => {
+      process.kill(process.pid, 'SIGKILL')
+    })
     const early: ToStore[] = []
     let link: NodeLink | undefined
     const opened = await new Promise<NodeLink>(resolve => {
       process.on('message', (message: ToStore) => {
-        if (message.kind === 'start') resolve(link = new NodeLink(message, early))
+        if (message.kind === 'start') resolve((link = new NodeLink(message, early)))
         else if (link === undefined || link.#controls === undefined) early.push(message)
         else link.#receive(message, link.#controls)
       })
@@ -53,12 +61,16 @@ export class NodeLink {
     // The node may have exited before the parent-death signal was set.
     if (process.ppid !== nodePid) process.kill(process.pid, 'SIGKILL')
     if (openFiles > 0) addon.limitOpenFiles(openFiles)
-    setInterval(() => { if (logWaitsMs() < aliveMs) send({ kind: 'alive' }) }, aliveMs).unref()
+    setInterval(() => {
+      if (logWaitsMs() < aliveMs) send({ kind: 'alive' })
+    }, aliveMs).unref()
     return opened
   }
 
   /** Checks the store's data folder. It runs in the store, so that a hung disk does not block the node. @throws StartupError */
-  checkFolder(): void { checkStoreFolder(this.config.values.text('storage.data-dir'), this.start.storeId) }
+  checkFolder(): void {
+    checkStoreFolder(this.config.values.text('storage.data-dir'), this.start.storeId)
+  }
 
   attach(controls: NodeControls): void {
     this.#controls = controls
@@ -67,7 +79,10 @@ export class NodeLink {
 
   serving({ storeId, clusterId, address, statusAddress, grpcAddress, standardGrpcAddress, pages }: StoreNode): void {
     this.#pages = pages
-    send({ kind: 'serving', store: { storeId, clusterId: String(clusterId), address, statusAddress, grpcAddress, standardGrpcAddress } })
+    send({
+      kind: 'serving',
+      store: { storeId, clusterId: String(clusterId), address, statusAddress, grpcAddress, standardGrpcAddress },
+    })
   }
 
   failed(error: unknown): void {
@@ -88,7 +103,7 @@ export class NodeLink {
     try {
       body = await (page === 'ready' ? this.#pages?.ready() : this.#pages?.metrics.text())
     } catch (error) {
-      ignore(error, 'the node reports that the store has no page, and the store\'s own status address shows the error')
+      ignore(error, "the node reports that the store has no page, and the store's own status address shows the error")
     }
     send({ kind: 'page', page, body })
   }

@@ -46,15 +46,24 @@ export function nodePages(face: NodeFace): StatusPages {
   return {
     metrics: { text: () => nodeMetrics(face) },
     status: () => ({
-      role: 'node', nodeId: face.nodeId, host: face.host, version: karstVersion(), pid: process.pid, state: face.state, pd,
-      uptimeSeconds: Math.round(process.uptime()), stores: face.stores,
+      role: 'node',
+      nodeId: face.nodeId,
+      host: face.host,
+      version: karstVersion(),
+      pid: process.pid,
+      state: face.state,
+      pd,
+      uptimeSeconds: Math.round(process.uptime()),
+      stores: face.stores,
     }),
     ready: () => nodeReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
     config: () => withSections(face.config.all()),
     page: ({ method, path }) => {
-      if (method === 'GET') return path === '/' ? { kind: 'html', body: storeHtml(`karst node ${face.host}`, pd) } : undefined
-      const error = 'settings are changed online for each store: use `karst ctl config set store`, or a store\'s address from /status'
+      if (method === 'GET')
+        return path === '/' ? { kind: 'html', body: storeHtml(`karst node ${face.host}`, pd) } : undefined
+      const error =
+        "settings are changed online for each store: use `karst ctl config set store`, or a store's address from /status"
       return path === '/config' ? { kind: 'json', code: 400, body: { code: 'InvalidArgument', error } } : undefined
     },
   }
@@ -62,21 +71,33 @@ export function nodePages(face: NodeFace): StatusPages {
 
 /** A node is ready when all its stores are. */
 async function nodeReady(face: NodeFace): Promise<readonly ReadyCheck[]> {
-  const ofStores = await Promise.all(face.stores.map(async (store): Promise<readonly ReadyCheck[]> => {
-    const [name, running] = [storeName(store), face.processOf(store.number)]
-    const own = { name, ok: running === undefined || running.state === 'serving', detail: store.detail || store.state }
-    if (running?.state !== 'serving') return [own]
-    const checks = await running.page('ready')
-    if (checks === undefined) return [{ name, ok: false, detail: 'does not respond' }]
-    return [own, ...checks.filter(check => check.name !== 'state').map(check => ({ ...check, name: `${name}/${check.name}` }))]
-  }))
+  const ofStores = await Promise.all(
+    face.stores.map(async (store): Promise<readonly ReadyCheck[]> => {
+      const [name, running] = [storeName(store), face.processOf(store.number)]
+      const own = {
+        name,
+        ok: running === undefined || running.state === 'serving',
+        detail: store.detail || store.state,
+      }
+      if (running?.state !== 'serving') return [own]
+      const checks = await running.page('ready')
+      if (checks === undefined) return [{ name, ok: false, detail: 'does not respond' }]
+      return [
+        own,
+        ...checks.filter(check => check.name !== 'state').map(check => ({ ...check, name: `${name}/${check.name}` })),
+      ]
+    }),
+  )
   return [{ name: 'state', ok: face.state === 'serving', detail: face.statusLine }, ...ofStores.flat()]
 }
 
 async function nodeMetrics(face: NodeFace): Promise<string> {
   const { stores } = face
   const texts = await Promise.all(stores.map(async ({ number }) => await face.processOf(number)?.page('metrics')))
-  const gauges: Record<string, number> = { node_stores: stores.length, node_supervisor_resident_memory_bytes: process.memoryUsage.rss() }
+  const gauges: Record<string, number> = {
+    node_stores: stores.length,
+    node_supervisor_resident_memory_bytes: process.memoryUsage.rss(),
+  }
   for (const [at, { storeId, address, state, restarts }] of stores.entries()) {
     const labels = `{node="${address}",store="${storeId}"}`
     gauges[`node_store_up${labels}`] = Number(texts[at] !== undefined)

@@ -21,16 +21,23 @@ export class NodePd {
   readonly #signal: AbortSignal
 
   /** @param signal  ends a wait for PD */
-  constructor(options: Pick<ConnectionOptions, 'name' | 'log' | 'pdAddresses' | 'secret' | 'tls'>, signal: AbortSignal) {
+  constructor(
+    options: Pick<ConnectionOptions, 'name' | 'log' | 'pdAddresses' | 'secret' | 'tls'>,
+    signal: AbortSignal,
+  ) {
     this.#options = { ...options, timeoutMs: callMs }
     this.#signal = signal
   }
 
-  get addresses(): string { return this.#options.pdAddresses.join(',') }
+  get addresses(): string {
+    return this.#options.pdAddresses.join(',')
+  }
 
   async use<T>(run: (pd: PdClient) => Promise<T>): Promise<T> {
     const connection: Connection = (await import('../connection.js')).openConnection(this.#options)
-    const close = (): void => { connection.close() }
+    const close = (): void => {
+      connection.close()
+    }
     this.#signal.addEventListener('abort', close)
     try {
       return await run(connection.pd)
@@ -60,7 +67,11 @@ export class NodePd {
           if (performance.now() - loggedAtMs < logAgainMs) continue
           loggedAtMs = performance.now()
           const hint = isSecretMismatch(error.message) ? wrongSecretHint : 'is `karst pd` running there?'
-          this.#options.log(this.#options.name, 'warn', 'node.waits-for-pd', { pd: this.addresses, reason: error.message, hint })
+          this.#options.log(this.#options.name, 'warn', 'node.waits-for-pd', {
+            pd: this.addresses,
+            reason: error.message,
+            hint,
+          })
         }
       }
       throw new StartupError('stopped', 'stopped while waiting for PD')

@@ -70,33 +70,55 @@ export const slotPattern = /^slot-\d+$/
 export const recordText = ({ disk, revision, record }: RecordCopy): string =>
   `${JSON.stringify({ format: 1, disk, revision, ...record }, undefined, 2)}\n`
 
-const isTexts = (value: unknown): boolean => isObject(value) && Object.values(value).every(one => typeof one === 'string')
+const isTexts = (value: unknown): boolean =>
+  isObject(value) && Object.values(value).every(one => typeof one === 'string')
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0
 
 /** The folder is checked strictly, because the node deletes it after a drain. */
 function isStore(value: unknown): boolean {
   if (!isObject(value)) return false
   const { number, disk, folder, storeId, state, listeners, labels } = value
-  return isCount(number) && isCount(storeId) && typeof disk === 'string' && storeStates.some(one => one === state) && isTexts(labels)
-    && typeof folder === 'string' && (folder === '.' || slotPattern.test(folder))
-    && isObject(listeners) && Object.keys(noListeners).every(name => typeof listeners[name] === 'string')
+  return (
+    isCount(number) &&
+    isCount(storeId) &&
+    typeof disk === 'string' &&
+    storeStates.some(one => one === state) &&
+    isTexts(labels) &&
+    typeof folder === 'string' &&
+    (folder === '.' || slotPattern.test(folder)) &&
+    isObject(listeners) &&
+    Object.keys(noListeners).every(name => typeof listeners[name] === 'string')
+  )
 }
 
 /** @throws StartupError('dataDirDamaged' | 'dataDirTooNew') */
 export function parseRecord(text: string, path: string): RecordCopy {
   refuseNewerIdentity(text, path)
   const parsed = parseJson(text)
-  const { format, disk, revision, ...record } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
+  const { format, disk, revision, ...record } =
+    parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
   const { nodeId, clusterId, nextNumber, disks, labels, bases, statusAddress, stores } = record
-  const isValid = format === 1 && [disk, nodeId, clusterId, statusAddress].every(one => typeof one === 'string')
-    && [revision, nextNumber].every(isCount) && [disks, labels, bases].every(isTexts) && Array.isArray(stores) && stores.every(isStore)
+  const isValid =
+    format === 1 &&
+    [disk, nodeId, clusterId, statusAddress].every(one => typeof one === 'string') &&
+    [revision, nextNumber].every(isCount) &&
+    [disks, labels, bases].every(isTexts) &&
+    Array.isArray(stores) &&
+    stores.every(isStore)
   if (isValid) return { disk: disk as string, revision: revision as number, record: record as unknown as NodeRecord }
-  throw new StartupError('dataDirDamaged', `${path} is damaged. Delete ${recordFile} in every data directory of this node and start it `
-    + 'again: it then adopts the stores that it finds there.')
+  throw new StartupError(
+    'dataDirDamaged',
+    `${path} is damaged. Delete ${recordFile} in every data directory of this node and start it ` +
+      'again: it then adopts the stores that it finds there.',
+  )
 }
 
-export const withStore = (record: NodeRecord, number: number, change: Partial<StoreRecord>): NodeRecord =>
-  ({ ...record, stores: record.stores.map(store => store.number === number ? { ...store, ...change } : store) })
+export const withStore = (record: NodeRecord, number: number, change: Partial<StoreRecord>): NodeRecord => ({
+  ...record,
+  stores: record.stores.map(store => (store.number === number ? { ...store, ...change } : store)),
+})
 
-export const withoutStore = (record: NodeRecord, number: number): NodeRecord =>
-  ({ ...record, stores: record.stores.filter(store => store.number !== number) })
+export const withoutStore = (record: NodeRecord, number: number): NodeRecord => ({
+  ...record,
+  stores: record.stores.filter(store => store.number !== number),
+})

@@ -16,9 +16,12 @@ export function planResize(stores: readonly StoreRecord[], count: number, disks:
   const counted = stores.filter(isCounted)
   const states = new Map<number, 'draining' | 'returning'>()
   const added: string[] = []
-  const load = (disk: string): number => [...counted.map(store => store.disk), ...added].filter(one => one === disk).length
+  const load = (disk: string): number =>
+    [...counted.map(store => store.disk), ...added].filter(one => one === disk).length
   while (counted.length > count) {
-    const last = counted.toSorted((left, right) => load(left.disk) - load(right.disk) || left.number - right.number).at(-1)!
+    const last = counted
+      .toSorted((left, right) => load(left.disk) - load(right.disk) || left.number - right.number)
+      .at(-1)!
     counted.splice(counted.indexOf(last), 1)
     states.set(last.number, 'draining')
   }
@@ -27,6 +30,7 @@ export function planResize(stores: readonly StoreRecord[], count: number, disks:
     states.set(store.number, 'returning')
     counted.push(store)
   }
-  while (counted.length + added.length < count) added.push(disks.reduce((best, disk) => load(disk) < load(best) ? disk : best))
+  while (counted.length + added.length < count)
+    added.push(disks.reduce((best, disk) => (load(disk) < load(best) ? disk : best)))
   return { states, added }
 }

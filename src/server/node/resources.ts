@@ -23,7 +23,11 @@ const automaticMax = 16
 const openFilesMin = 1_024
 const workersMax = 8
 
-export const ownResources = (): Resources => ({ cores: usableCores(), memoryBytes: usableMemoryBytes(), openFiles: openFilesMax() })
+export const ownResources = (): Resources => ({
+  cores: usableCores(),
+  memoryBytes: usableMemoryBytes(),
+  openFiles: openFilesMax(),
+})
 
 /** @param disks  each gets a store, as far as the memory allows */
 export function automaticCount({ cores, memoryBytes }: Resources, disks: number): number {
@@ -32,12 +36,17 @@ export function automaticCount({ cores, memoryBytes }: Resources, disks: number)
 }
 
 export function shareOf({ cores, memoryBytes, openFiles }: Resources, count: number): Resources {
-  const files = openFiles === undefined || openFiles === Infinity ? undefined
-    : Math.max(Math.floor(openFiles / count), Math.min(openFiles, openFilesMin))
+  const files =
+    openFiles === undefined || openFiles === Infinity
+      ? undefined
+      : Math.max(Math.floor(openFiles / count), Math.min(openFiles, openFilesMin))
   return { cores: cores / count, memoryBytes: memoryBytes / count, openFiles: files }
 }
 
-const upTo = (part: number) => (initial: number, { memoryBytes }: Resources): number => Math.min(initial, memoryBytes * part)
+const upTo =
+  (part: number) =>
+  (initial: number, { memoryBytes }: Resources): number =>
+    Math.min(initial, memoryBytes * part)
 const same = (initial: number): number => initial
 const equalPart = (initial: number, _share: Resources, count: number): number => initial / count
 
@@ -66,9 +75,13 @@ export const dividedKeys: readonly string[] = Object.keys(defaults)
 /** One store's part of each divided key. */
 export function dividedValues(values: ConfigValues, resources: Resources, count: number): Record<string, Value> {
   const share = shareOf(resources, count)
-  return Object.fromEntries(values.schema.fields.filter(({ key }) => key in defaults).map(({ key, min = 0 }) => {
-    const total = values.number(key)
-    const part = values.isGiven(key) && total > 0 ? total / count : defaults[key]!(total, share, count)
-    return [key, part === 0 ? 0 : Math.max(1, min, Math.floor(part))]
-  }))
+  return Object.fromEntries(
+    values.schema.fields
+      .filter(({ key }) => key in defaults)
+      .map(({ key, min = 0 }) => {
+        const total = values.number(key)
+        const part = values.isGiven(key) && total > 0 ? total / count : defaults[key]!(total, share, count)
+        return [key, part === 0 ? 0 : Math.max(1, min, Math.floor(part))]
+      }),
+  )
 }

@@ -24,22 +24,29 @@ export function identityIn(folder: string): FolderIdentity | undefined {
   if (text === undefined) return undefined
   refuseNewerIdentity(text, path)
   const parsed = parseJson(text)
-  const { clusterId, storeId } = parsed.ok && isObject(parsed.value) ? parsed.value : {} as Record<string, unknown>
+  const { clusterId, storeId } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
   if (typeof clusterId === 'string' && typeof storeId === 'number') return { clusterId, storeId }
   throw new StartupError('dataDirDamaged', `${path} is damaged: it lacks a valid id`)
 }
 
 /** Whether a folder holds a store's data. STORE.json may be missing, because a store restores it from its Raft log. */
-export const hasStoreData = (folder: string): boolean => existsSync(join(folder, identityFile))
-  || ['raft', 'db'].every(part => existsSync(join(folder, part)) && readdirSync(join(folder, part)).some(name => name !== 'lost+found'))
+export const hasStoreData = (folder: string): boolean =>
+  existsSync(join(folder, identityFile)) ||
+  ['raft', 'db'].every(
+    part => existsSync(join(folder, part)) && readdirSync(join(folder, part)).some(name => name !== 'lost+found'),
+  )
 
 /** @param storeId  0: the store is not known to have registered, so its folder may be empty */
-export const isMissing = (folder: string, storeId: number): boolean => storeId === 0 ? !existsSync(folder) : !hasStoreData(folder)
+export const isMissing = (folder: string, storeId: number): boolean =>
+  storeId === 0 ? !existsSync(folder) : !hasStoreData(folder)
 
 export function missingText(folder: string, storeId: number): string {
-  if (storeId === 0) return `the folder ${folder} of a new store is missing. Mount its disk, or create the folder if it never held data`
-  return `the data of store ${storeId} is missing from ${folder}. Mount its disk, and pass every --data-dir of this node. If the data is `
-    + `lost, run \`karst ctl store offline ${storeId}\`: the node then starts without that store`
+  if (storeId === 0)
+    return `the folder ${folder} of a new store is missing. Mount its disk, or create the folder if it never held data`
+  return (
+    `the data of store ${storeId} is missing from ${folder}. Mount its disk, and pass every --data-dir of this node. If the data is ` +
+    `lost, run \`karst ctl store offline ${storeId}\`: the node then starts without that store`
+  )
 }
 
 /** Keeps a recorded store from starting as a new one, or on another's data. @throws StartupError */
@@ -47,8 +54,11 @@ export function checkStoreFolder(folder: string, storeId: number): void {
   if (isMissing(folder, storeId)) throw new StartupError('dataDirMissing', missingText(folder, storeId))
   const found = identityIn(folder)?.storeId ?? storeId
   if (storeId === 0 || found === storeId) return
-  throw new StartupError('dataDirForeign', `${folder} holds store ${found}, but this node has store ${storeId} there. Put each store's `
-    + 'folder back where it was')
+  throw new StartupError(
+    'dataDirForeign',
+    `${folder} holds store ${found}, but this node has store ${storeId} there. Put each store's ` +
+      'folder back where it was',
+  )
 }
 
 /**
@@ -61,9 +71,13 @@ export function deleteStoreFolder(folder: string, expected: FolderIdentity, isDa
   try {
     const found = identityIn(folder)
     // STORE.json is deleted last, so data without it is not this store's.
-    const isOwn = found === undefined ? !hasStoreData(folder) : found.storeId === expected.storeId && found.clusterId === expected.clusterId
+    const isOwn =
+      found === undefined
+        ? !hasStoreData(folder)
+        : found.storeId === expected.storeId && found.clusterId === expected.clusterId
     if (!isOwn) throw new Error(`it does not hold store ${expected.storeId}`)
-    const entries = isDataDir ? [...dataEntries, ...otherEntries]
+    const entries = isDataDir
+      ? [...dataEntries, ...otherEntries]
       : readdirSync(folder).filter(name => ![identityFile, 'LOCK', 'lost+found'].includes(name))
     for (const name of [...entries, identityFile, 'LOCK']) rmSync(join(folder, name), { recursive: true, force: true })
   } finally {

@@ -34,7 +34,9 @@ export const restartDelayMs = (failures: number): number => Math.min(restartMs.m
 
 /** The environment of a store's process, without systemd's variables, because only the node reports to systemd. */
 function childEnvironment(): NodeJS.ProcessEnv {
-  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(NOTIFY_SOCKET|WATCHDOG_USEC|WATCHDOG_PID)$/.test(name)))
+  return Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !/^(NOTIFY_SOCKET|WATCHDOG_USEC|WATCHDOG_PID)$/.test(name)),
+  )
 }
 
 export class StoreProcess {
@@ -46,7 +48,10 @@ export class StoreProcess {
   #silentMs = 0
   #servedMs = 0
   /** At most one request for each page is outstanding, however many clients wait for it. */
-  readonly #requests = new Map<keyof Pages, { readonly body: Promise<unknown>; readonly settle: (body?: unknown) => void }>()
+  readonly #requests = new Map<
+    keyof Pages,
+    { readonly body: Promise<unknown>; readonly settle: (body?: unknown) => void }
+  >()
   state: 'starting' | 'serving' | 'restarting' | 'stopping' | 'stopped' = 'starting'
   /** What the store reported at its latest successful start. */
   serving: ServingStore | undefined
@@ -61,10 +66,14 @@ export class StoreProcess {
     this.#launch()
   }
 
-  get pid(): number | undefined { return this.#child?.pid }
+  get pid(): number | undefined {
+    return this.#child?.pid
+  }
 
   send(message: ToStore): void {
-    this.#child?.send(message, error => { ignore(error, 'the process has exited, which is handled there') })
+    this.#child?.send(message, error => {
+      ignore(error, 'the process has exited, which is handled there')
+    })
   }
 
   /** @returns undefined if the store does not serve, or does not respond in time */
@@ -72,9 +81,16 @@ export class StoreProcess {
     if (this.state !== 'serving') return Promise.resolve(undefined)
     if (!this.#requests.has(page)) {
       let settle: (body?: unknown) => void = () => {}
-      const body = new Promise(resolve => { settle = resolve })
+      const body = new Promise(resolve => {
+        settle = resolve
+      })
       const timer = setTimeout(settle, pageMsMax).unref()
-      this.#requests.set(page, { settle, body: body.finally(() => { clearTimeout(timer) }) })
+      this.#requests.set(page, {
+        settle,
+        body: body.finally(() => {
+          clearTimeout(timer)
+        }),
+      })
       this.send({ kind: 'get', page })
     }
     return this.#requests.get(page)!.body as Promise<Pages[Name] | undefined>
@@ -86,7 +102,10 @@ export class StoreProcess {
     if (state === 'restarting' || state === 'stopped') return
     if (state === 'serving' && (this.#servedMs += aliveMs) >= healthyMs) this.failures = 0
     if ((this.#silentMs += aliveMs) <= silentMsMax[state]) return
-    this.#reported = { code: 'crashed', message: `its event loop or its disk was stuck for ${silentMsMax[state] / 1_000} s` }
+    this.#reported = {
+      code: 'crashed',
+      message: `its event loop or its disk was stuck for ${silentMsMax[state] / 1_000} s`,
+    }
     this.#child?.kill('SIGKILL')
   }
 
@@ -105,21 +124,34 @@ export class StoreProcess {
     const nodeFlags = process.execArgv.filter(flag => !flag.startsWith('--inspect'))
     // In a session of its own, so that Ctrl-C reaches only the node. Standard error is a pipe of its own, because a process that
     // starts or exits makes a shared one blocking for the others.
-    const child = this.#child = spawn(process.execPath, args ?? [...nodeFlags, programPath, 'store', '--in-node', folder],
-      { stdio: ['ignore', 'ignore', 'pipe', 'ipc'], detached: true, env: childEnvironment() })
+    const child = (this.#child = spawn(
+      process.execPath,
+      args ?? [...nodeFlags, programPath, 'store', '--in-node', folder],
+      { stdio: ['ignore', 'ignore', 'pipe', 'ipc'], detached: true, env: childEnvironment() },
+    ))
     this.state = 'starting'
     this.#reported = undefined
     this.#silentMs = this.#servedMs = 0
     this.#exited = new Promise<string | undefined>(resolve => {
-      child.on('error', error => { if (child.pid === undefined) resolve(`it cannot be started: ${error.message}`) })
-      child.once('close', (code, signal) => { resolve(code === 0 ? undefined : signal ? `killed by ${signal}` : `exit code ${code}`) })
-    }).then(end => { this.#onExit(end) })
+      child.on('error', error => {
+        if (child.pid === undefined) resolve(`it cannot be started: ${error.message}`)
+      })
+      child.once('close', (code, signal) => {
+        resolve(code === 0 ? undefined : signal ? `killed by ${signal}` : `exit code ${code}`)
+      })
+    }).then(end => {
+      this.#onExit(end)
+    })
     if (child.pid === undefined) {
       this.#child = undefined
       return
     }
-    createInterface({ input: child.stderr! }).on('line', line => { openLogOutput('').write(`${line}\n`) })
-    child.on('message', (message: ToNode) => { this.#receive(message) })
+    createInterface({ input: child.stderr! }).on('line', line => {
+      openLogOutput('').write(`${line}\n`)
+    })
+    child.on('message', (message: ToNode) => {
+      this.#receive(message)
+    })
     this.send(startMessage())
   }
 
@@ -150,11 +182,11 @@ export class StoreProcess {
     for (const { settle } of this.#requests.values()) settle()
     this.#requests.clear()
     if (this.state === 'stopping' || this.state === 'stopped') {
-      this.failure = end === undefined ? undefined : this.#reported ?? { code: 'crashed', message: end }
+      this.failure = end === undefined ? undefined : (this.#reported ?? { code: 'crashed', message: end })
       this.state = 'stopped'
       return
     }
-    const failure = this.failure = this.#reported ?? { code: 'crashed', message: end ?? 'it was stopped by a signal' }
+    const failure = (this.failure = this.#reported ?? { code: 'crashed', message: end ?? 'it was stopped by a signal' })
     const delayMs = restartDelayMs(++this.failures)
     this.state = 'restarting'
     this.#restart = setTimeout(() => {
@@ -164,6 +196,11 @@ export class StoreProcess {
     this.#options.onFailure(failure)
     if (this.state !== 'restarting') return
     const { log, folder } = this.#options
-    log('error', 'node.store-exited', { store: this.serving?.storeId, folder, reason: failure.message, restartInMs: delayMs })
+    log('error', 'node.store-exited', {
+      store: this.serving?.storeId,
+      folder,
+      reason: failure.message,
+      restartInMs: delayMs,
+    })
   }
 }

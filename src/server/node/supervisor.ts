@@ -69,31 +69,57 @@ export class Supervisor implements NodeFace {
 
   /** @throws StartupError('config') */
   constructor(options: SupervisorOptions) {
-    const { config: { values }, log, secret, failpoints } = this.#options = options
-    this.#log = (level, event, fields) => { log(this.name, level, event, fields) }
+    const {
+      config: { values },
+      log,
+      secret,
+      failpoints,
+    } = (this.#options = options)
+    this.#log = (level, event, fields) => {
+      log(this.name, level, event, fields)
+    }
     const tls = tlsSettings(values)
     // Check no host names here, because each store checks the certificate against its own addresses.
     this.#tls = tls && new NodeTls({ ...tls, hosts: { advertised: [], statusOnly: [] } }, this.#log)
     const pdAddresses = values.list('pd.endpoints')
-    this.#pd = new NodePd({ name: this.name, log, secret, pdAddresses, tls: this.#tls?.credentials }, this.#abort.signal)
+    this.#pd = new NodePd(
+      { name: this.name, log, secret, pdAddresses, tls: this.#tls?.credentials },
+      this.#abort.signal,
+    )
     this.#layout = new Layout({ values, pd: this.#pd, log: this.#log, failpoint: createFailpoints(failpoints) })
   }
 
-  get config(): LiveConfig { return this.#options.config }
-  get nodeId(): string { return this.#layout.record.nodeId }
-  get host(): string { return this.config.values.labels('server.labels')['host'] ?? this.#layout.record.labels['host'] ?? '' }
-  get statusAddress(): string { return this.#layout.record.statusAddress }
-  get isServing(): boolean { return this.state === 'serving' }
-  processOf(number: number): StoreProcess | undefined { return this.#processes.get(number) }
+  get config(): LiveConfig {
+    return this.#options.config
+  }
+  get nodeId(): string {
+    return this.#layout.record.nodeId
+  }
+  get host(): string {
+    return this.config.values.labels('server.labels')['host'] ?? this.#layout.record.labels['host'] ?? ''
+  }
+  get statusAddress(): string {
+    return this.#layout.record.statusAddress
+  }
+  get isServing(): boolean {
+    return this.state === 'serving'
+  }
+  processOf(number: number): StoreProcess | undefined {
+    return this.#processes.get(number)
+  }
 
-  get stores(): readonly StoreSummary[] { return this.#layout.record.stores.map(store => this.#summaryOf(store)) }
+  get stores(): readonly StoreSummary[] {
+    return this.#layout.record.stores.map(store => this.#summaryOf(store))
+  }
 
   /** The status line for `systemctl status`. */
   get statusLine(): string {
     if (this.state === 'stopping') return 'stopping: transferring leaders to other hosts'
     if (this.#processes.size === 0) return `waiting for PD at ${this.#pd.addresses}`
     const serving = [...this.#processes.values()].filter(({ state }) => state === 'serving').length
-    const details = this.stores.filter(({ detail }) => detail !== '').map(store => `; ${storeName(store)}: ${store.detail}`)
+    const details = this.stores
+      .filter(({ detail }) => detail !== '')
+      .map(store => `; ${storeName(store)}: ${store.detail}`)
     return `${serving} of ${this.#processes.size} stores serve${details.join('')}`
   }
 
@@ -102,26 +128,42 @@ export class Supervisor implements NodeFace {
     const running = this.#processes.get(number)
     const isLeaving = !isCounted(store) && running?.state === 'serving'
     const drain = this.#drains.get(number)?.step
-    const { statusAddress = listeners.status, grpcAddress = listeners.grpc, standardGrpcAddress = '' } = running?.serving ?? {}
+    const {
+      statusAddress = listeners.status,
+      grpcAddress = listeners.grpc,
+      standardGrpcAddress = '',
+    } = running?.serving ?? {}
     return {
-      number, storeId, state: isLeaving ? 'draining' : running?.state ?? (this.state === 'starting' ? 'starting' : 'removed'),
+      number,
+      storeId,
+      state: isLeaving ? 'draining' : (running?.state ?? (this.state === 'starting' ? 'starting' : 'removed')),
       detail: running?.failure?.message ?? (isLeaving || drain !== undefined ? drainText(drain) : ''),
-      pid: running?.pid ?? null, restarts: running?.restarts ?? 0, address: advertisedAddress(store, this.#layout.record.bases),
-      statusAddress, standardGrpcAddress, grpcAddress, dataDir: this.#layout.folderOf(store),
+      pid: running?.pid ?? null,
+      restarts: running?.restarts ?? 0,
+      address: advertisedAddress(store, this.#layout.record.bases),
+      statusAddress,
+      standardGrpcAddress,
+      grpcAddress,
+      dataDir: this.#layout.folderOf(store),
     }
   }
 
   /** Resolves when every store serves or has failed by itself, and at least one serves. @throws StartupError, after stopping them all */
   start(): Promise<void> {
     return this.#start().catch(async (error: unknown) => {
-      if (this.#stopping === undefined) await this.#close().catch((after: unknown) => { ignore(after, 'the start failed before') })
+      if (this.#stopping === undefined)
+        await this.#close().catch((after: unknown) => {
+          ignore(after, 'the start failed before')
+        })
       throw error
     })
   }
 
   async #start(): Promise<void> {
     const [layout, { values }] = [this.#layout, this.config]
-    const watchdog = setInterval(() => { for (const running of this.#processes.values()) running.watch() }, aliveMs)
+    const watchdog = setInterval(() => {
+      for (const running of this.#processes.values()) running.watch()
+    }, aliveMs)
     this.#closers.add(() => {
       clearInterval(watchdog)
       this.#tls?.close()
@@ -131,8 +173,17 @@ export class Supervisor implements NodeFace {
     await layout.open()
     if (this.statusAddress !== '') {
       const hosts = values.list('security.admin-hosts')
-      const status = await StatusServer.listen(this.statusAddress, nodePages(this), undefined, [], this.#tls?.acceptor, hosts)
-      this.#closers.add(() => { status.close() })
+      const status = await StatusServer.listen(
+        this.statusAddress,
+        nodePages(this),
+        undefined,
+        [],
+        this.#tls?.acceptor,
+        hosts,
+      )
+      this.#closers.add(() => {
+        status.close()
+      })
     }
     const suited = automaticCount(this.#resources, layout.diskCount)
     this.#count = values.number(storesKey)
@@ -148,23 +199,43 @@ export class Supervisor implements NodeFace {
     this.state = 'serving'
     const { cores, memoryBytes } = this.#resources
     this.#log('info', 'node.ready', {
-      id: this.nodeId, host: this.host, status: this.statusAddress, stores: layout.usable.filter(isCounted).length, suitedStores: suited,
-      cores, memoryMiB: Math.round(memoryBytes / 2 ** 20),
+      id: this.nodeId,
+      host: this.host,
+      status: this.statusAddress,
+      stores: layout.usable.filter(isCounted).length,
+      suitedStores: suited,
+      cores,
+      memoryMiB: Math.round(memoryBytes / 2 ** 20),
     })
     this.#drain()
     this.#applyCount()
   }
 
   async #untilSettled(): Promise<void> {
-    for (;; await new Promise<void>(resolve => { this.#onChange = resolve })) {
+    for (
+      ;
+      ;
+      await new Promise<void>(resolve => {
+        this.#onChange = resolve
+      })
+    ) {
       if (this.#abort.signal.aborted) throw new StartupError('stopped', 'the node was stopped while it started')
       if (this.#processes.size === 0) throw removedError()
-      const all = [...this.#processes].map(([number, running]) => ({ number, running, code: running.failure?.code ?? '' }))
-      const pending = all.filter(({ running, code }) =>
-        running.state !== 'serving' && (code === '' || (code === 'dataDirInUse' && running.failures < inUseTries)))
+      const all = [...this.#processes].map(([number, running]) => ({
+        number,
+        running,
+        code: running.failure?.code ?? '',
+      }))
+      const pending = all.filter(
+        ({ running, code }) =>
+          running.state !== 'serving' && (code === '' || (code === 'dataDirInUse' && running.failures < inUseTries)),
+      )
       const failed = all.filter(one => one.running.state !== 'serving' && !pending.includes(one))
-      const fatal = failed.find(({ code }) => !localFailures.includes(code))
-        ?? (failed.length === all.length && failed.every(({ running }) => running.failures >= inUseTries) ? failed[0] : undefined)
+      const fatal =
+        failed.find(({ code }) => !localFailures.includes(code)) ??
+        (failed.length === all.length && failed.every(({ running }) => running.failures >= inUseTries)
+          ? failed[0]
+          : undefined)
       if (fatal !== undefined) throw this.#errorOf(fatal.number, fatal.running.failure!)
       if (pending.length === 0 && failed.length < all.length) return
     }
@@ -172,46 +243,71 @@ export class Supervisor implements NodeFace {
 
   #errorOf(number: number, { code, message }: StoreFailure): StartupError {
     const folder = this.#layout.folderOf(this.#recordOf(number)!)
-    return new StartupError(code === 'crashed' ? 'storeFailed' : code as StartupCode, `the store in ${folder} failed: ${message}`)
+    return new StartupError(
+      code === 'crashed' ? 'storeFailed' : (code as StartupCode),
+      `the store in ${folder} failed: ${message}`,
+    )
   }
 
-  #recordOf(number: number): StoreRecord | undefined { return this.#layout.record.stores.find(store => store.number === number) }
+  #recordOf(number: number): StoreRecord | undefined {
+    return this.#layout.record.stores.find(store => store.number === number)
+  }
 
   /** The number of stores that share the machine, including those that are draining. */
-  get #sharers(): number { return Math.max(1, this.#count, this.#layout.usable.length) }
+  get #sharers(): number {
+    return Math.max(1, this.#count, this.#layout.usable.length)
+  }
 
   #valuesOf(store: StoreRecord): StoreValues {
     const [{ values }, { record }] = [this.config, this.#layout]
     const given = values.schema.fields.filter(({ key }) => values.isGiven(key) && key !== storesKey)
     return {
-      ...Object.fromEntries(given.map(({ key }) => [key, values.value(key)])), ...dividedValues(values, this.#resources, this.#sharers),
-      ...addressValues(store, record.bases), 'storage.data-dir': this.#layout.folderOf(store), 'server.node-id': record.nodeId,
+      ...Object.fromEntries(given.map(({ key }) => [key, values.value(key)])),
+      ...dividedValues(values, this.#resources, this.#sharers),
+      ...addressValues(store, record.bases),
+      'storage.data-dir': this.#layout.folderOf(store),
+      'server.node-id': record.nodeId,
       'server.labels': { ...record.labels, ...store.labels, ...values.labels('server.labels') },
     }
   }
 
   #launchNew(): void {
     const layout = this.#layout
-    for (const store of layout.usable.filter(({ number }) => !this.#processes.has(number) && !this.#abort.signal.aborted)) {
+    for (const store of layout.usable.filter(
+      ({ number }) => !this.#processes.has(number) && !this.#abort.signal.aborted,
+    )) {
       const { number } = store
-      this.#processes.set(number, new StoreProcess({
-        folder: layout.folderOf(store), log: this.#log,
-        startMessage: () => {
-          const [current, { cores, openFiles = 0 }] = [this.#recordOf(number)!, shareOf(this.#resources, this.#sharers)]
-          return {
-            kind: 'start', nodePid: process.pid, values: this.#valuesOf(current), file: this.config.values.file, storeId: current.storeId,
-            cores, openFiles, failpoints: this.#options.failpoints,
-          }
-        },
-        onServing: ({ storeId, clusterId }) => {
-          layout.note({ ...withStore(layout.record, number, { storeId }), clusterId })
-          this.#onChange()
-        },
-        onFailure: ({ code }) => {
-          if (code === 'storeTombstone') void this.#onTombstone(number)
-          this.#onChange()
-        },
-      }))
+      this.#processes.set(
+        number,
+        new StoreProcess({
+          folder: layout.folderOf(store),
+          log: this.#log,
+          startMessage: () => {
+            const [current, { cores, openFiles = 0 }] = [
+              this.#recordOf(number)!,
+              shareOf(this.#resources, this.#sharers),
+            ]
+            return {
+              kind: 'start',
+              nodePid: process.pid,
+              values: this.#valuesOf(current),
+              file: this.config.values.file,
+              storeId: current.storeId,
+              cores,
+              openFiles,
+              failpoints: this.#options.failpoints,
+            }
+          },
+          onServing: ({ storeId, clusterId }) => {
+            layout.note({ ...withStore(layout.record, number, { storeId }), clusterId })
+            this.#onChange()
+          },
+          onFailure: ({ code }) => {
+            if (code === 'storeTombstone') void this.#onTombstone(number)
+            this.#onChange()
+          },
+        }),
+      )
     }
   }
 
@@ -240,7 +336,8 @@ export class Supervisor implements NodeFace {
   }
 
   #reloadStores(): void {
-    for (const store of this.#layout.usable) this.#processes.get(store.number)?.send({ kind: 'reload', values: this.#valuesOf(store) })
+    for (const store of this.#layout.usable)
+      this.#processes.get(store.number)?.send({ kind: 'reload', values: this.#valuesOf(store) })
   }
 
   #applyCount(): void {
@@ -258,7 +355,8 @@ export class Supervisor implements NodeFace {
       } catch (error) {
         // Forget the applied count, so that the next reload tries again.
         this.#count = 0
-        if (this.state === 'serving') this.#log('error', 'node.not-resized', { stores: count, reason: (error as Error).message })
+        if (this.state === 'serving')
+          this.#log('error', 'node.not-resized', { stores: count, reason: (error as Error).message })
       }
       this.#launchNew()
       this.#drain()
@@ -267,22 +365,29 @@ export class Supervisor implements NodeFace {
 
   /** Runs until no store is draining or returning. */
   #drain(): void {
-    const changing = (): readonly StoreRecord[] => this.state !== 'serving' ? [] : this.#layout.record.stores
-      .filter(({ state }) => state === 'draining' || state === 'returning')
+    const changing = (): readonly StoreRecord[] =>
+      this.state !== 'serving'
+        ? []
+        : this.#layout.record.stores.filter(({ state }) => state === 'draining' || state === 'returning')
     if (this.#isDraining || changing().length === 0) return
     this.#isDraining = true
-    this.#pd.use(async pd => {
-      while (changing().length > 0) {
-        // One store at a time, so that PD checks each removal without counting the stores that are already offline.
-        for (const store of changing()) {
-          const step = await drainStep(pd, this.#layout.record.clusterId, store)
-            .catch((error: unknown): DrainStep => ({ kind: 'blocked', reason: `PD failed: ${(error as Error).message}` }))
-          if (this.state === 'serving') await this.#onStep(store, step)
+    this.#pd
+      .use(async pd => {
+        while (changing().length > 0) {
+          // One store at a time, so that PD checks each removal without counting the stores that are already offline.
+          for (const store of changing()) {
+            const step = await drainStep(pd, this.#layout.record.clusterId, store).catch(
+              (error: unknown): DrainStep => ({ kind: 'blocked', reason: `PD failed: ${(error as Error).message}` }),
+            )
+            if (this.state === 'serving') await this.#onStep(store, step)
+          }
+          await sleep(
+            [...this.#drains.values()].some(({ step }) => step.kind === 'moving') ? drainMs.moving : drainMs.blocked,
+          )
         }
-        await sleep([...this.#drains.values()].some(({ step }) => step.kind === 'moving') ? drainMs.moving : drainMs.blocked)
-      }
-      this.#isDraining = false
-    }).catch(this.#options.onFatal)
+        this.#isDraining = false
+      })
+      .catch(this.#options.onFatal)
   }
 
   async #onStep(store: StoreRecord, step: DrainStep): Promise<void> {
@@ -295,25 +400,36 @@ export class Supervisor implements NodeFace {
       return this.#reloadStores()
     }
     if (step.kind === 'returned') {
-      if (this.#recordOf(number)?.state === 'returning') layout.note(withStore(layout.record, number, { state: 'active' }))
+      if (this.#recordOf(number)?.state === 'returning')
+        layout.note(withStore(layout.record, number, { state: 'active' }))
       return this.#log('info', 'node.drain-cancelled', { store: storeId })
     }
     const isMoving = step.kind === 'moving'
     const logAtMs = before?.step.kind === step.kind ? before.logAtMs : nowMs + (isMoving ? 0 : blockedLog.afterMs)
     this.#drains.set(number, { step, logAtMs: logAtMs > nowMs ? logAtMs : nowMs + blockedLog.againMs })
     if (logAtMs > nowMs) return
-    this.#log(isMoving ? 'info' : 'warn', isMoving ? 'node.draining' : 'node.drain-blocked', { store: storeId, state: drainText(step) })
+    this.#log(isMoving ? 'info' : 'warn', isMoving ? 'node.draining' : 'node.drain-blocked', {
+      store: storeId,
+      state: drainText(step),
+    })
   }
 
   /** Stops all stores together. Each transfers its leaders to other nodes. @throws StartupError if one did not stop cleanly */
-  stop(handOverMs?: number): Promise<void> { return this.#stopping ??= this.#close(handOverMs) }
+  stop(handOverMs?: number): Promise<void> {
+    return (this.#stopping ??= this.#close(handOverMs))
+  }
 
   async #close(handOverMs?: number): Promise<void> {
     this.state = 'stopping'
     this.#abort.abort()
     this.#onChange()
-    const stops = [...this.#processes].map(async ([number, running]) => ({ number, failure: await running.stop(handOverMs) }))
-    const failed = (await Promise.all(stops)).find(({ failure }) => failure !== undefined && failure.code !== 'storeTombstone')
+    const stops = [...this.#processes].map(async ([number, running]) => ({
+      number,
+      failure: await running.stop(handOverMs),
+    }))
+    const failed = (await Promise.all(stops)).find(
+      ({ failure }) => failure !== undefined && failure.code !== 'storeTombstone',
+    )
     await this.#resizing
     await this.#closers.run()
     if (failed !== undefined) throw this.#errorOf(failed.number, failed.failure!)

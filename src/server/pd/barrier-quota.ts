@@ -36,14 +36,24 @@ export class BarrierQuota {
       }
       const share = this.#proposals.take(client)
       if (share === undefined) {
-        return respond(err({ kind: 'ServerIsBusy', reason: overQuota(client, 'changes to GC barriers', barriersMax), backoffMs: 100 }))
+        return respond(
+          err({
+            kind: 'ServerIsBusy',
+            reason: overQuota(client, 'changes to GC barriers', barriersMax),
+            backoffMs: 100,
+          }),
+        )
       }
       this.#count(owner, ttlMs > 0 ? 1 : 0)
-      handler(request, result => {
-        share.change(-1)
-        this.#count(owner, ttlMs > 0 ? -1 : 0)
-        respond(result)
-      }, context)
+      handler(
+        request,
+        result => {
+          share.change(-1)
+          this.#count(owner, ttlMs > 0 ? -1 : 0)
+          respond(result)
+        },
+        context,
+      )
     }
   }
 

@@ -44,7 +44,13 @@ export class GcRequests {
       return leadership.gc.raise(safePoint, true, respond)
     }
     if (this.#waiting.length >= waitingMax) {
-      return respond(err({ kind: 'ServerIsBusy', reason: `${waitingMax} requests to move the safe point are waiting already`, backoffMs }))
+      return respond(
+        err({
+          kind: 'ServerIsBusy',
+          reason: `${waitingMax} requests to move the safe point are waiting already`,
+          backoffMs,
+        }),
+      )
     }
     this.#waiting.push({ safePoint, respond })
     if (this.#cleaner === undefined) void this.#sweep()
@@ -57,7 +63,7 @@ export class GcRequests {
 
   /** Runs one lock sweep. Never rejects. */
   async #sweep(): Promise<void> {
-    const cleaner = this.#cleaner = this.#openCleaner()
+    const cleaner = (this.#cleaner = this.#openCleaner())
     while (this.#waiting.length > 0) {
       const target = this.#waiting.reduce((highest, { safePoint }) => laterTs(highest, safePoint), tsZero)
       const { safePoint: cleared, obstacle } = await clearLocks(cleaner, target)

@@ -19,7 +19,8 @@ const roundMsMin = 100
 const roundMsMax = 60_000
 const clearMsMax = 120_000
 
-export const gcRoundMs = (lifeTimeMs: number): number => Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLifeTime))
+export const gcRoundMs = (lifeTimeMs: number): number =>
+  Math.min(roundMsMax, Math.max(roundMsMin, lifeTimeMs / roundsPerLifeTime))
 
 /**
  * Runs GC on the PD leader: resolves the locks below the next safe point, and then moves the safe point there. A live
@@ -45,7 +46,12 @@ export class GcWorker {
   #later(): void {
     const { env, node } = this.#ports
     const roundMs = gcRoundMs((node.leadership ?? node).config.gcLifeTimeMs)
-    if (!this.#isClosed) this.#timer = env.setTimer(roundMs, () => { void this.#round().then(() => { this.#later() }) })
+    if (!this.#isClosed)
+      this.#timer = env.setTimer(roundMs, () => {
+        void this.#round().then(() => {
+          this.#later()
+        })
+      })
   }
 
   #rest(): void {
@@ -67,7 +73,9 @@ export class GcWorker {
     // Read the target again, because the life time may have grown during the sweep.
     const allowed = gc.target
     if (safePoint !== undefined && allowed !== undefined) {
-      await new Promise(resolve => { gc.raise(safePoint < allowed ? safePoint : allowed, false, resolve) })
+      await new Promise(resolve => {
+        gc.raise(safePoint < allowed ? safePoint : allowed, false, resolve)
+      })
     }
     gc.obstacle = obstacle
   }
@@ -89,8 +97,9 @@ export async function clearLocks(cleaner: LockCleaner, target: Ts): Promise<Clea
     const [key, primary] = [lock.key, lock.primaryLock].map(one => keyText(userKey(one)))
     return {
       safePoint: lock.lockVersion > target ? target : lock.lockVersion,
-      obstacle: `transaction ${lock.lockVersion} is still active; it began ${seconds} s before ${target} and has locked ${key} `
-        + `(primary ${primary})`,
+      obstacle:
+        `transaction ${lock.lockVersion} is still active; it began ${seconds} s before ${target} and has locked ${key} ` +
+        `(primary ${primary})`,
     }
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)

@@ -17,9 +17,13 @@ const timeoutMs = 5_000
  * commit at or below it. A region that is already resolved up to `maxTs` is not read, so that it can stay hibernated. The
  * others are scanned like a client's request.
  */
-export const surveyLocks = (store: StoreApi, env: Env, txns: Txns): RpcHandler<'SurveyLocks'> =>
+export const surveyLocks =
+  (store: StoreApi, env: Env, txns: Txns): RpcHandler<'SurveyLocks'> =>
   ({ maxTs }, respond, rpc) => {
-    const led = store.peers(0).filter(({ role }) => role === 'leader').map(({ region }) => region)
+    const led = store
+      .peers(0)
+      .filter(({ role }) => role === 'leader')
+      .map(({ region }) => region)
     const clean: Region[] = []
     let left = led.length
     const end = (region: Region, isClean: boolean): void => {
@@ -29,9 +33,16 @@ export const surveyLocks = (store: StoreApi, env: Env, txns: Txns): RpcHandler<'
     const ask = (region: Region): void => {
       const { regionId, epoch, startKey, endKey } = region
       const context = { regionId, epoch, peerId: peerId(0), timeoutMs, extras: undefined }
-      txns.handlers.KvScanLock!({ context, start: startKey, end: endKey, maxTs, locksMax: 1 }, found => {
-        end(region, found.ok && found.value.locks.length + found.value.errors.length === 0 && found.value.resume === undefined)
-      }, rpc)
+      txns.handlers.KvScanLock!(
+        { context, start: startKey, end: endKey, maxTs, locksMax: 1 },
+        found => {
+          end(
+            region,
+            found.ok && found.value.locks.length + found.value.errors.length === 0 && found.value.resume === undefined,
+          )
+        },
+        rpc,
+      )
     }
     const look = (region: Region): void => {
       txns.isFree(region, maxTs, isFree => {
@@ -52,8 +63,9 @@ function stretchesOf(regions: readonly Region[]): readonly Uint8Array[] {
   const stretches: Uint8Array[] = []
   for (const { startKey, endKey } of [...regions].sort((left, right) => compareBytes(left.startKey, right.startKey))) {
     const last = stretches.at(-1)
-    if (last !== undefined && last.length > 0 && compareBytes(last, startKey) === 0) stretches[stretches.length - 1] = endKey
+    if (last !== undefined && last.length > 0 && compareBytes(last, startKey) === 0)
+      stretches[stretches.length - 1] = endKey
     else stretches.push(startKey, endKey)
   }
-  return stretches.length === 0 ? [] : stretches.map(key => key.length === 0 ? emptyBytes : key)
+  return stretches.length === 0 ? [] : stretches.map(key => (key.length === 0 ? emptyBytes : key))
 }

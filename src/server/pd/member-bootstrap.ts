@@ -54,15 +54,24 @@ export class MemberBootstrap {
   #isSecretWrong = false
   #saidAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: BootstrapOptions) { this.#options = options }
+  constructor(options: BootstrapOptions) {
+    this.#options = options
+  }
 
   /** The response to JoinMember while this member has no history. The request also reveals the sender's token. */
   readonly answer: RpcHandler<'JoinMember'> = ({ name, token }, respond) => {
     if (this.#token !== 0) this.#heard.set(name, token)
-    respond(ok({
-      verdict: this.#token === 0 ? 'unsure' : 'fresh', reason: '', name: this.#options.name, token: this.#token, memberId: 0,
-      members: [], founders: [],
-    }))
+    respond(
+      ok({
+        verdict: this.#token === 0 ? 'unsure' : 'fresh',
+        reason: '',
+        name: this.#options.name,
+        token: this.#token,
+        memberId: 0,
+        members: [],
+        founders: [],
+      }),
+    )
   }
 
   /** @throws StartupError */
@@ -70,7 +79,8 @@ export class MemberBootstrap {
     const { env, name, members, keeper, others, isJoining } = this.#options
     const token = draft?.token ?? 1 + env.random.below(2 ** 26) * 2 ** 26 + env.random.below(2 ** 26)
     const fresh: PdIdentity = { format: 1, name, memberId: 0, members, token }
-    if (others.length === 0 && !isJoining) return await this.#born({ ...fresh, memberId: memberIdOf(name), tokens: { [name]: token } })
+    if (others.length === 0 && !isJoining)
+      return await this.#born({ ...fresh, memberId: memberIdOf(name), tokens: { [name]: token } })
     if (draft === undefined) await keeper.save(fresh)
     this.#token = token
     const channels = others.map(address => this.#options.openChannel(address))
@@ -80,11 +90,17 @@ export class MemberBootstrap {
         const identity = this.#decide(fresh, answers)
         if (identity !== undefined) return await this.#born(identity)
         // Only the leader can admit this member, and it may not be among the configured addresses.
-        const leader = answers.flatMap(answer => answer?.members ?? []).find(member => member.isLeader)?.clientUrls.map(withoutScheme)[0]
+        const leader = answers
+          .flatMap(answer => answer?.members ?? [])
+          .find(member => member.isLeader)
+          ?.clientUrls.map(withoutScheme)[0]
         const isNew = isJoining && leader !== undefined && !channels.some(channel => channel.address === leader)
         if (isNew) channels.push(this.#options.openChannel(leader))
-        if (this.#options.isStopped()) throw new StartupError('stopped', 'stopped while waiting for the other PD members')
-        await new Promise<void>(resolve => { env.setTimer(askAgainMs, resolve) })
+        if (this.#options.isStopped())
+          throw new StartupError('stopped', 'stopped while waiting for the other PD members')
+        await new Promise<void>(resolve => {
+          env.setTimer(askAgainMs, resolve)
+        })
       }
     } finally {
       for (const channel of channels) channel.close()
@@ -100,11 +116,13 @@ export class MemberBootstrap {
   async #ask(channels: readonly RpcChannel[]): Promise<readonly (JoinAnswer | undefined)[]> {
     const { name, peerUrls, clientUrls, isJoining } = this.#options
     const question = { name, token: this.#token, peerUrls, clientUrls: clientUrls(), isJoining }
-    return await Promise.all(channels.map(async channel => {
-      const answer = await channel.call('JoinMember', question, attemptOf(answerMsMax))
-      if (!answer.answered && isSecretMismatch(answer.failure.reason)) this.#isSecretWrong = true
-      return answer.answered && answer.result.ok ? answer.result.value : undefined
-    }))
+    return await Promise.all(
+      channels.map(async channel => {
+        const answer = await channel.call('JoinMember', question, attemptOf(answerMsMax))
+        if (!answer.answered && isSecretMismatch(answer.failure.reason)) this.#isSecretWrong = true
+        return answer.answered && answer.result.ok ? answer.result.value : undefined
+      }),
+    )
   }
 
   #decide(fresh: PdIdentity, answers: readonly (JoinAnswer | undefined)[]): PdIdentity | undefined {
@@ -112,17 +130,24 @@ export class MemberBootstrap {
     for (const answer of answers) {
       if (answer?.verdict === 'granted') {
         return {
-          ...fresh, memberId: answer.memberId, founderIds: answer.founders,
+          ...fresh,
+          memberId: answer.memberId,
+          founderIds: answer.founders,
           peers: answer.members.map(({ name: other, memberId, peerUrls }) => ({ name: other, memberId, peerUrls })),
         }
       }
       if (answer?.verdict === 'refused') throw new StartupError('memberRefused', answer.reason)
     }
-    for (const answer of answers) if (answer !== undefined && answer.token !== 0) this.#heard.set(answer.name, answer.token)
+    for (const answer of answers)
+      if (answer !== undefined && answer.token !== 0) this.#heard.set(answer.name, answer.token)
     const isAgreed = answers.every(answer => answer?.verdict === 'fresh' || answer?.verdict === 'founder')
     const isEverybodyHeard = members.every(other => other === name || this.#heard.has(other))
     if (!isJoining && isAgreed && isEverybodyHeard) {
-      return { ...fresh, memberId: memberIdOf(name), tokens: { ...Object.fromEntries(this.#heard), [name]: this.#token } }
+      return {
+        ...fresh,
+        memberId: memberIdOf(name),
+        tokens: { ...Object.fromEntries(this.#heard), [name]: this.#token },
+      }
     }
     this.#sayWhatIsMissing(answers)
     return undefined
@@ -137,10 +162,12 @@ export class MemberBootstrap {
     this.#saidAtMs = isFirst ? nowMs - logAgainMs + answerMsMax : nowMs
     if (isFirst) return
     const silent = others.filter((_address, at) => answers[at] === undefined)
-    const hint = this.#isSecretWrong ? wrongSecretHint
-      : silent.length > 0 ? 'a member with an empty data folder waits until every other member has responded: start them'
-      : answers.find(answer => answer !== undefined && answer.reason !== '')?.reason
-        ?? 'the PD cluster already exists, but has no leader to admit this member'
+    const hint = this.#isSecretWrong
+      ? wrongSecretHint
+      : silent.length > 0
+        ? 'a member with an empty data folder waits until every other member has responded: start them'
+        : (answers.find(answer => answer !== undefined && answer.reason !== '')?.reason ??
+          'the PD cluster already exists, but has no leader to admit this member')
     this.#isSecretWrong = false
     env.log('warn', 'pd.waits-for-members', { silent: silent.join(','), hint })
   }

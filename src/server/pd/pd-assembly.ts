@@ -61,18 +61,31 @@ export class PdAssembly {
     this.#members = new RpcEndpoint(memberRequests, this.timings.timed)
   }
 
-  get clusterId(): bigint { return this.node?.clusterId ?? 0n }
+  get clusterId(): bigint {
+    return this.node?.clusterId ?? 0n
+  }
   /** The handlers of the client ports. */
-  get handlers(): RpcHandlers { return this.#clients.handlers }
+  get handlers(): RpcHandlers {
+    return this.#clients.handlers
+  }
 
   readonly hello = (): Hello => ({
-    ...spoken, features: ownFeatures, clusterId: this.clusterId, role: 'pd', nodeId: this.memberId, incarnation: this.incarnation,
+    ...spoken,
+    features: ownFeatures,
+    clusterId: this.clusterId,
+    role: 'pd',
+    nodeId: this.memberId,
+    incarnation: this.incarnation,
     pdGeneration: this.node?.state.generation,
   })
 
   /** Listens for clients, stores and tools. Until `serve`, their requests get ServerIsBusy. */
   listen(address: string, more: RpcHandlers = {}): Promise<RpcServer> {
-    return this.#listen({ address, network: this.#place.clientNetwork, handlers: { ...this.#clients.handlers, ...more } })
+    return this.#listen({
+      address,
+      network: this.#place.clientNetwork,
+      handlers: { ...this.#clients.handlers, ...more },
+    })
   }
 
   /** Listens for clients and members at one address. */
@@ -83,36 +96,65 @@ export class PdAssembly {
   /** Listens for the other members. */
   listenToPeers(address: string, more: RpcHandlers = {}, network?: PdPlace['clientNetwork']): Promise<RpcServer> {
     const handlers = { ...this.#members.handlers, ...more }
-    return this.#listen({ address, network, handlers, onRaft: envelope => { this.node?.onRaft(envelope) } })
+    return this.#listen({
+      address,
+      network,
+      handlers,
+      onRaft: envelope => {
+        this.node?.onRaft(envelope)
+      },
+    })
   }
 
-  async #listen(what: Pick<Parameters<typeof listenRpc>[0], 'address' | 'network' | 'handlers' | 'onRaft'>): Promise<RpcServer> {
+  async #listen(
+    what: Pick<Parameters<typeof listenRpc>[0], 'address' | 'network' | 'handlers' | 'onRaft'>,
+  ): Promise<RpcServer> {
     const { env, secret, budgets } = this.#place
     const server = await listenRpc({
-      env, secret, hello: this.hello, incarnations: this.#incarnations, ...what, ...(budgets !== undefined && { budgets }),
-      forwardsTo: to => (this.node?.members() ?? [])
-        .some(({ memberId, clientUrls }) => memberId !== this.memberId && clientUrls.some(url => addressOf(url) === to)),
+      env,
+      secret,
+      hello: this.hello,
+      incarnations: this.#incarnations,
+      ...what,
+      ...(budgets !== undefined && { budgets }),
+      forwardsTo: to =>
+        (this.node?.members() ?? []).some(
+          ({ memberId, clientUrls }) => memberId !== this.memberId && clientUrls.some(url => addressOf(url) === to),
+        ),
     })
-    this.#closers.add(() => { server.close() })
+    this.#closers.add(() => {
+      server.close()
+    })
     return server
   }
 
   create(options: NodeOptions): PdNode {
     const { env, secret, worsen, onSuperseded } = this.#place
-    const links = this.#links = createRaftLinks({
-      env, secret, hello: this.hello, incarnations: this.#incarnations,
+    const links = (this.#links = createRaftLinks({
+      env,
+      secret,
+      hello: this.hello,
+      incarnations: this.#incarnations,
       addressOf: to => {
         const url = this.node?.directory.urlOf(to)
         return url === undefined ? undefined : withoutScheme(url)
       },
-      onUp: (to, { features }) => { this.node?.onLinkUp(to, features ?? 0n) },
-      onDown: to => { this.node?.onLinkDown(to) },
+      onUp: (to, { features }) => {
+        this.node?.onLinkUp(to, features ?? 0n)
+      },
+      onDown: to => {
+        this.node?.onLinkDown(to)
+      },
       ...(onSuperseded !== undefined && { onSuperseded }),
+    }))
+    this.#closers.add(() => {
+      links.close()
     })
-    this.#closers.add(() => { links.close() })
     this.memberId = options.memberId
     this.node = createPdNode({
-      ...options, env, peerLinks: worsen?.(links) ?? links,
+      ...options,
+      env,
+      peerLinks: worsen?.(links) ?? links,
       openChannel: url => openChannel({ env, address: withoutScheme(url), hello: this.hello, secret }),
     })
     return this.node
@@ -121,14 +163,21 @@ export class PdAssembly {
   serve(more: RpcHandlers = {}): void {
     this.node!.start()
     const gc = new GcRequests(this.node!, this.openLockCleaner)
-    this.#closers.add(() => { gc.close() })
+    this.#closers.add(() => {
+      gc.close()
+    })
     const { handlers } = this.node!.server
     const owners = (): readonly string[] => this.node!.leadership?.gc.owners ?? []
     const setBarrier = new BarrierQuota(this.#place.limitedNames ?? []).guard(owners, handlers.SetGcBarrier!)
     const SetGcBarrier: RpcHandlers['SetGcBarrier'] = (request, respond, context) => {
-      setBarrier({ ...request, owner: context.identity?.barrierOwner(request.owner) ?? request.owner }, respond, context)
+      setBarrier(
+        { ...request, owner: context.identity?.barrierOwner(request.owner) ?? request.owner },
+        respond,
+        context,
+      )
     }
-    for (const one of [this.#clients, this.#members]) one.open({ ...handlers, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
+    for (const one of [this.#clients, this.#members])
+      one.open({ ...handlers, RaiseSafePoint: gc.raise, SetGcBarrier, ...more })
   }
 
   /** A client of this cluster that resolves locks. The caller closes it. */
@@ -140,6 +189,10 @@ export class PdAssembly {
     return new LockCleaner({ env, openChannel: open, pd: createPdClient({ env, addresses, channelFor: open }) })
   }
 
-  metrics(): Record<string, number> { return mergeMetrics([this.#links?.metrics(), this.timings.metrics()]) }
-  close(): Promise<void> { return this.#closers.run() }
+  metrics(): Record<string, number> {
+    return mergeMetrics([this.#links?.metrics(), this.timings.metrics()])
+  }
+  close(): Promise<void> {
+    return this.#closers.run()
+  }
 }

@@ -53,22 +53,34 @@ export class PdIdentityKeeper {
     const { raftLog, folder } = this.#storage
     refuseNewerPdState(raftLog)
     const bytes = raftLog.state(ownRecord, LogStateKind.Store)
-    const record = bytes === undefined || bytes.length === 0 ? undefined : parse(fromUtf8(bytes), 'the identity record of the raft log')
+    const record =
+      bytes === undefined || bytes.length === 0
+        ? undefined
+        : parse(fromUtf8(bytes), 'the identity record of the raft log')
     const text = this.#path === undefined ? undefined : readFileIfThere(this.#path)
     const file = text === undefined ? undefined : parse(text, this.#path ?? '')
     if (record === undefined && file !== undefined) {
-      throw new StartupError('dataDirDamaged', `${this.#path} names PD member ${file.name}, but the raft log beside it is empty: this `
-        + `member has lost its Raft state. Restore its data folder${howToGoOn(file)}`)
+      throw new StartupError(
+        'dataDirDamaged',
+        `${this.#path} names PD member ${file.name}, but the raft log beside it is empty: this ` +
+          `member has lost its Raft state. Restore its data folder${howToGoOn(file)}`,
+      )
     }
     const known = record ?? file
     if (known === undefined) return undefined
     if (known.name !== own.name) {
-      throw new StartupError('dataDirForeign', `${folder} belongs to PD member ${known.name}, not ${own.name}: check --name and --data-dir`)
+      throw new StartupError(
+        'dataDirForeign',
+        `${folder} belongs to PD member ${known.name}, not ${own.name}: check --name and --data-dir`,
+      )
     }
     if (own.members !== undefined && known.members.length > 0 && known.members.join() !== own.members.join()) {
-      throw new StartupError('config', `${folder} was made for the members ${known.members.join(', ')}, but initial-cluster names `
-        + `${own.members.join(', ')}. Members cannot be changed this way: start with the same initial-cluster; \`karst ctl member `
-        + 'replace NAME\` replaces a lost member, `karst pd --join` adds one.')
+      throw new StartupError(
+        'config',
+        `${folder} was made for the members ${known.members.join(', ')}, but initial-cluster names ` +
+          `${own.members.join(', ')}. Members cannot be changed this way: start with the same initial-cluster; \`karst ctl member ` +
+          'replace NAME\` replaces a lost member, `karst pd --join` adds one.',
+      )
     }
     if (file === undefined && known.memberId !== 0) this.#write(known)
     return known
@@ -80,7 +92,9 @@ export class PdIdentityKeeper {
     const batch = raftLog.batch()
     more?.(batch)
     batch.state(ownRecord, LogStateKind.Store, utf8(JSON.stringify(identity)))
-    await new Promise<void>(resolve => { raftLog.append(batch, true, resolve) })
+    await new Promise<void>(resolve => {
+      raftLog.append(batch, true, resolve)
+    })
     // No file is written before there is an id, because a file beside an empty log means lost state.
     if (identity.memberId !== 0) this.#write(identity)
   }
@@ -100,17 +114,20 @@ function refuseNewerPdState(raftLog: RaftLog): void {
   }
 }
 
-const howToGoOn = ({ name, members }: PdIdentity): string => members.length > 1
-  ? `, or replace it: run \`karst ctl member replace ${name} --pd ADDRESSES\` against the other members, then start this one `
-    + 'with an empty --data-dir.'
-  : '. Without its data a sole member starts a new cluster, which the existing stores refuse to join. `karst ctl recover-pd` rebuilds PD '
-    + 'from the stores, into an empty --data-dir.'
+const howToGoOn = ({ name, members }: PdIdentity): string =>
+  members.length > 1
+    ? `, or replace it: run \`karst ctl member replace ${name} --pd ADDRESSES\` against the other members, then start this one ` +
+      'with an empty --data-dir.'
+    : '. Without its data a sole member starts a new cluster, which the existing stores refuse to join. ' +
+      '`karst ctl recover-pd` rebuilds PD ' +
+      'from the stores, into an empty --data-dir.'
 
 function parse(text: string, what: string): PdIdentity {
   refuseNewerIdentity(text, what)
   try {
     const identity = JSON.parse(text) as PdIdentity
-    if (identity.format === 1 && Number.isSafeInteger(identity.memberId) && Array.isArray(identity.members)) return identity
+    if (identity.format === 1 && Number.isSafeInteger(identity.memberId) && Array.isArray(identity.members))
+      return identity
   } catch (error) {
     throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}`, { cause: error })
   }

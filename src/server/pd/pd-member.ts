@@ -91,7 +91,7 @@ export class PdProcess implements PdPageSource {
   constructor(options: PdMemberOptions) {
     this.#options = options
     const connections = connectionLimits(options.settings.connections, openFilesMax())
-    const { sink: log } = this.#recentLog = new RecentLog(options.log, () => options.config?.logLevel ?? 'info')
+    const { sink: log } = (this.#recentLog = new RecentLog(options.log, () => options.config?.logLevel ?? 'info'))
     const { env, tls, metrics, close } = openNodeEnv({ ...options, log, name: options.settings.name, connections })
     this.#ports = new PdPorts(env, options.log, connections, tls)
     this.#tls = tls
@@ -100,45 +100,85 @@ export class PdProcess implements PdPageSource {
     this.#closeEnv = close
     this.#closers.add(close)
     this.#assembly = new PdAssembly({
-      limitedNames: options.tls === undefined ? [] : [...options.tls.names['read-only'], ...options.tls.names['read-write']],
-      env, secret: options.secret, budgets: options.settings.budgets, clientNetwork: this.#ports, onSuperseded: () => {
-        options.onFatal(new StartupError('memberRefused', `${this.name} has since been started from another copy of this folder: the `
-          + 'other members now ignore this process. Remove this folder'))
+      limitedNames:
+        options.tls === undefined ? [] : [...options.tls.names['read-only'], ...options.tls.names['read-write']],
+      env,
+      secret: options.secret,
+      budgets: options.settings.budgets,
+      clientNetwork: this.#ports,
+      onSuperseded: () => {
+        options.onFatal(
+          new StartupError(
+            'memberRefused',
+            `${this.name} has since been started from another copy of this folder: the ` +
+              'other members now ignore this process. Remove this folder',
+          ),
+        )
       },
     })
     this.startedAtWallMs = env.clock.wallMs()
     this.startedAtMs = env.clock.monotonicMs()
   }
 
-  get memberId(): number { return this.#assembly.memberId }
-  get name(): string { return this.#options.settings.name }
+  get memberId(): number {
+    return this.#assembly.memberId
+  }
+  get name(): string {
+    return this.#options.settings.name
+  }
   /** The WebSocket library of the peer port. A sole member does not open that port. */
   get sockets(): SocketLibraryStatus {
     const { join, connections } = this.#options.settings
     const hasPeerPort = join.length > 0 || membersOf(this.#options.settings).length > 1
-    if (!hasPeerPort) return { library: 'ws', fallback: false, reason: 'PD\'s client port always uses ws, and no peer port is open' }
+    if (!hasPeerPort)
+      return { library: 'ws', fallback: false, reason: "PD's client port always uses ws, and no peer port is open" }
     return socketLibraryStatus(connections.sockets)
   }
-  get state(): NodeState { return this.#state }
+  get state(): NodeState {
+    return this.#state
+  }
   /** Latencies by kind of request, including `Tso`. */
-  get timings(): PdAssembly['timings'] { return this.#assembly.timings }
-  get #node(): PdNode | undefined { return this.#assembly.node }
-  get node(): PdNode { return this.#node! }
-  get clusterId(): bigint { return this.#assembly.clusterId }
+  get timings(): PdAssembly['timings'] {
+    return this.#assembly.timings
+  }
+  get #node(): PdNode | undefined {
+    return this.#assembly.node
+  }
+  get node(): PdNode {
+    return this.#node!
+  }
+  get clusterId(): bigint {
+    return this.#assembly.clusterId
+  }
   /** The advertised client addresses. */
   get clientAddresses(): readonly string[] {
     const { advertiseClientUrls } = this.#options.settings
-    return advertiseClientUrls.length > 0 ? advertiseClientUrls.map(withoutScheme) : this.#servers.map(server => server.address)
+    return advertiseClientUrls.length > 0
+      ? advertiseClientUrls.map(withoutScheme)
+      : this.#servers.map(server => server.address)
   }
-  get statusAddress(): string { return this.#status?.address ?? '' }
+  get statusAddress(): string {
+    return this.#status?.address ?? ''
+  }
   /** The advertised `--grpc-addr`; '': none. */
-  get grpcAddress(): string { return this.#ports.extraAddress }
+  get grpcAddress(): string {
+    return this.#ports.extraAddress
+  }
   readonly config: PdPageSource['config'] = () => ({ ...this.#options.config?.all(), ...runtimeValues(this.#tuning) })
-  get #tuning(): Parameters<typeof runtimeValues>[0] { return this.#node?.state.scheduling.tuning.settings ?? {} }
-  get grpcUrls(): PdPageSource['grpcUrls'] { return this.#ports.extraUrls?.all }
+  get #tuning(): Parameters<typeof runtimeValues>[0] {
+    return this.#node?.state.scheduling.tuning.settings ?? {}
+  }
+  get grpcUrls(): PdPageSource['grpcUrls'] {
+    return this.#ports.extraUrls?.all
+  }
   get setLogLevel(): ((level: LogLevel | undefined) => void) | undefined {
     const { config } = this.#options
-    return config?.onLogChange && (level => { config.setLogLevel(level) })
+    return (
+      config?.onLogChange &&
+      (level => {
+        config.setLogLevel(level)
+      })
+    )
   }
 
   /** Applies the `log.level` that was set for all members, or else this member's own. */
@@ -153,16 +193,27 @@ export class PdProcess implements PdPageSource {
 
   #followClusterLogLevel(): void {
     if (this.#tuning['logLevel'] !== this.#clusterLogLevel) this.applyClusterLogLevel()
-    this.env.setTimer(logLevelCheckMs, () => { this.#followClusterLogLevel() }, true)
+    this.env.setTimer(
+      logLevelCheckMs,
+      () => {
+        this.#followClusterLogLevel()
+      },
+      true,
+    )
   }
 
   /** True once the group has a leader, so that requests can be served or redirected. */
-  get isServing(): boolean { return this.#state === 'serving' && this.#leaderName !== undefined }
-  get #leaderName(): string | undefined { return this.#node?.members().find(member => member.isLeader)?.name }
+  get isServing(): boolean {
+    return this.#state === 'serving' && this.#leaderName !== undefined
+  }
+  get #leaderName(): string | undefined {
+    return this.#node?.members().find(member => member.isLeader)?.name
+  }
   /** The status line for `systemctl status`. */
   get statusLine(): string {
     if (this.#state === 'stopping') return 'stopping: transferring leadership, then closing the data'
-    if (this.#state === 'starting') return this.#servers.length === 0 ? 'opening its data' : 'joining the other PD members'
+    if (this.#state === 'starting')
+      return this.#servers.length === 0 ? 'opening its data' : 'joining the other PD members'
     const { node } = this
     if (node.isLeader) return `PD leader at ${this.clientAddresses.join(', ')}: ${node.state.stores.size} stores`
     const leader = this.#leaderName
@@ -172,7 +223,9 @@ export class PdProcess implements PdPageSource {
   /** @throws StartupError, after closing everything again */
   start(): Promise<void> {
     this.#starting = this.#assemble().catch(async (error: unknown) => {
-      await this.#closers.run().catch((after: unknown) => { ignore(after, 'the start failed before') })
+      await this.#closers.run().catch((after: unknown) => {
+        ignore(after, 'the start failed before')
+      })
       throw startupErrorOf(error, this.#options.settings.dataDir)
     })
     return this.#starting
@@ -195,12 +248,22 @@ export class PdProcess implements PdPageSource {
     this.#closers.add(() => this.#assembly.close())
     this.#goOn()
     const keeper = new PdIdentityKeeper(storage)
-    const known = keeper.load({ name: this.name, members: isJoining ? undefined : configured.map(member => member.name) })
+    const known = keeper.load({
+      name: this.name,
+      members: isJoining ? undefined : configured.map(member => member.name),
+    })
     const bootstrap = new MemberBootstrap({
-      env, name: this.name, keeper, isJoining, members: configured.map(member => member.name), peerUrls: settings.advertisePeerUrls,
-      others: isJoining ? settings.join.map(withoutScheme)
+      env,
+      name: this.name,
+      keeper,
+      isJoining,
+      members: configured.map(member => member.name),
+      peerUrls: settings.advertisePeerUrls,
+      others: isJoining
+        ? settings.join.map(withoutScheme)
         : configured.filter(member => member.name !== this.name).map(member => withoutScheme(member.peerUrls[0] ?? '')),
-      clientUrls: () => this.#ownClientUrls(), isStopped: () => this.#state === 'stopping',
+      clientUrls: () => this.#ownClientUrls(),
+      isStopped: () => this.#state === 'stopping',
       openChannel: address => openChannel({ env, address, hello: this.#assembly.hello, secret: this.#options.secret }),
     })
     const join: RpcHandler<'JoinMember'> = (request, respond, context) => {
@@ -211,9 +274,12 @@ export class PdProcess implements PdPageSource {
     if (!this.#tls) warnIfExposed(env, [...clients!, ...peers!, settings.statusAddress, settings.grpcAddress])
     const isGroup = isJoining || configured.length > 1
     for (const address of clients!) {
-      this.#servers.push(await listening(this.#assembly[isGroup ? 'listen' : 'listenToAll'](address, { JoinMember: join })))
+      this.#servers.push(
+        await listening(this.#assembly[isGroup ? 'listen' : 'listenToAll'](address, { JoinMember: join })),
+      )
     }
-    if (isGroup) for (const address of peers!) await listening(this.#assembly.listenToPeers(address, { JoinMember: join }))
+    if (isGroup)
+      for (const address of peers!) await listening(this.#assembly.listenToPeers(address, { JoinMember: join }))
     this.#goOn()
     const identity = known === undefined || known.memberId === 0 ? await bootstrap.run(known) : known
     this.#assembly.memberId = identity.memberId
@@ -222,7 +288,11 @@ export class PdProcess implements PdPageSource {
     this.#goOn()
     const members = this.#membersFor(identity, configured)
     const node = this.#assembly.create({
-      name: this.name, memberId: this.memberId, raftLog: storage.raftLog, members, config: settings.config,
+      name: this.name,
+      memberId: this.memberId,
+      raftLog: storage.raftLog,
+      members,
+      config: settings.config,
       onFatal: error => {
         const isRefused = error instanceof OutdatedPdError || error instanceof RemovedMemberError
         onFatal(isRefused ? new StartupError('memberRefused', error.message, { cause: error }) : error)
@@ -233,17 +303,30 @@ export class PdProcess implements PdPageSource {
     const forwarded = await this.#openStatus(isGroup, storage.folder)
     this.#goOn()
     this.#assembly.serve(forwarded)
-    this.#closers.add(() => { this.#ports.close() })
+    this.#closers.add(() => {
+      this.#ports.close()
+    })
     const { name, clientAddresses } = this
     const { handlers } = this.#assembly
     const logFile = (): string => this.#options.config?.ownLogFile ?? ''
     const diagnosed = { folder: storage.folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile }
-    await this.#ports.serve({ name, node, handlers, diagnosed, status: this.#status!, clientAddresses, grpcAddress: settings.grpcAddress })
+    await this.#ports.serve({
+      name,
+      node,
+      handlers,
+      diagnosed,
+      status: this.#status!,
+      clientAddresses,
+      grpcAddress: settings.grpcAddress,
+    })
     this.#collectVersions(node)
     this.#followClusterLogLevel()
     this.#state = 'serving'
     env.log('info', 'pd.ready', {
-      member: this.name, clients: this.clientAddresses.join(','), status: this.statusAddress, members: node.members().length,
+      member: this.name,
+      clients: this.clientAddresses.join(','),
+      status: this.statusAddress,
+      members: node.members().length,
     })
   }
 
@@ -259,35 +342,50 @@ export class PdProcess implements PdPageSource {
       if (addresses.includes(address)) continue
       const found = await probeIdentity({ env, address, secret: this.#options.secret, hello })
       if (found?.role !== 'pd' || found.nodeId !== identity.memberId || found.incarnation === undefined) continue
-      throw new StartupError('memberRefused', `${this.name} is running at ${address}, and this folder is a copy of its data: `
-        + 'ids and timestamps would be allocated twice. To move it here, stop it there and copy the folder again')
+      throw new StartupError(
+        'memberRefused',
+        `${this.name} is running at ${address}, and this folder is a copy of its data: ` +
+          'ids and timestamps would be allocated twice. To move it here, stop it there and copy the folder again',
+      )
     }
     const incarnation = nextIncarnation([identity.life ?? 0], env.random)
     await keeper.save({ ...identity, life: incarnation, addresses })
     this.#assembly.incarnation = incarnation
   }
 
-  #ownClientUrls(): readonly string[] { return this.clientAddresses.map(this.#ports.urlOf) }
+  #ownClientUrls(): readonly string[] {
+    return this.clientAddresses.map(this.#ports.urlOf)
+  }
 
   /** The members' addresses according to the folder and the configuration. The replicated state has the rest. */
   #membersFor(identity: PdIdentity, configured: readonly PdMember[]): readonly PdMember[] {
     const { advertisePeerUrls: peerUrls } = this.#options.settings
     const own: PdMember = { name: this.name, memberId: identity.memberId, clientUrls: this.#ownClientUrls(), peerUrls }
     // A member that joined later has the ids from the group, but the configuration may have newer addresses.
-    const others = identity.peers?.map(peer => ({
-      ...peer, clientUrls: [], peerUrls: configured.find(member => member.name === peer.name)?.peerUrls ?? peer.peerUrls,
-    })) ?? configured
+    const others =
+      identity.peers?.map(peer => ({
+        ...peer,
+        clientUrls: [],
+        peerUrls: configured.find(member => member.name === peer.name)?.peerUrls ?? peer.peerUrls,
+      })) ?? configured
     // A member that started alone serves HTTP at its peer URL, so joining members reach it at its client URL.
-    const advertised = configured.length === 1 ? own.clientUrls : configured.find(member => member.memberId === identity.memberId)?.peerUrls
+    const advertised =
+      configured.length === 1
+        ? own.clientUrls
+        : configured.find(member => member.memberId === identity.memberId)?.peerUrls
     return [
       ...others.filter(member => member.memberId !== identity.memberId),
       { ...own, peerUrls: advertised ?? peerUrls },
-    ].map(member => this.#tls ? { ...member, peerUrls: member.peerUrls.map(withoutScheme).map(this.#ports.urlOf) } : member)
+    ].map(member =>
+      this.#tls ? { ...member, peerUrls: member.peerUrls.map(withoutScheme).map(this.#ports.urlOf) } : member,
+    )
   }
 
   #collectVersions(node: PdNode): void {
     const worker = new GcWorker({ env: this.env, node, openCleaner: this.#assembly.openLockCleaner })
-    this.#closers.add(() => { worker.close() })
+    this.#closers.add(() => {
+      worker.close()
+    })
   }
 
   /** @returns the handlers of the requests that go through the HTTP API */
@@ -299,18 +397,28 @@ export class PdProcess implements PdPageSource {
     metrics.add(() => this.#assembly.metrics())
     metrics.add(this.#socketMetrics)
     const dashboard = openDashboard(this.node, this.timings, { folder, channelTo: id => this.node.channelTo(id) })
-    this.#closers.add(() => { dashboard.close() })
+    this.#closers.add(() => {
+      dashboard.close()
+    })
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
     const { page, answer } = new LeaderPages(this.node, pages)
-    const token = settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
+    const token =
+      settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
     const tls = this.#tls?.acceptor
     const { tidbHosts, adminHosts } = settings
-    const status = await StatusServer.listen(address, { ...pages, page }, token, tidbHosts, tls, adminHosts).catch((error: unknown) => {
-      throw new StartupError('addressInUse',
-        `${(error as Error).message}. This is the HTTP listener: choose another --status-addr.`, { cause: error })
-    })
+    const status = await StatusServer.listen(address, { ...pages, page }, token, tidbHosts, tls, adminHosts).catch(
+      (error: unknown) => {
+        throw new StartupError(
+          'addressInUse',
+          `${(error as Error).message}. This is the HTTP listener: choose another --status-addr.`,
+          { cause: error },
+        )
+      },
+    )
     this.#status = status
-    this.#closers.add(() => { status.close() })
+    this.#closers.add(() => {
+      status.close()
+    })
     return { ForwardHttp: answer, Configure: configureHandler(this.node, page, this.config) }
   }
 
@@ -323,10 +431,16 @@ export class PdProcess implements PdPageSource {
   async #stop(handOverMs: number): Promise<void> {
     const isUp = this.#state === 'serving'
     this.#state = 'stopping'
-    if (!isUp) await this.#starting?.catch((error: unknown) => { ignore(error, 'start() tells its caller') })
+    if (!isUp)
+      await this.#starting?.catch((error: unknown) => {
+        ignore(error, 'start() tells its caller')
+      })
     const node = this.#node
     this.env.log('info', 'pd.stopping', { member: this.name })
-    if (isUp && node !== undefined) await new Promise<void>(resolve => { node.stop(handOverMs, resolve) })
+    if (isUp && node !== undefined)
+      await new Promise<void>(resolve => {
+        node.stop(handOverMs, resolve)
+      })
     this.env.log('info', 'pd.stopped', { member: this.name })
     await this.#closers.run()
   }
@@ -341,19 +455,28 @@ export class PdProcess implements PdPageSource {
   }
 }
 
-const listening = (server: Promise<RpcServer>): Promise<RpcServer> => server.catch((error: unknown) => {
-  throw new StartupError('addressInUse', `${(error as Error).message}. If another PD runs here, give this one its own --client-urls `
-    + 'and --peer-urls.', { cause: error })
-})
+const listening = (server: Promise<RpcServer>): Promise<RpcServer> =>
+  server.catch((error: unknown) => {
+    throw new StartupError(
+      'addressInUse',
+      `${(error as Error).message}. If another PD runs here, give this one its own --client-urls ` + 'and --peer-urls.',
+      { cause: error },
+    )
+  })
 
 /** @throws StartupError('config') */
 export function membersOf(settings: PdSettings): readonly PdMember[] {
   const { name, advertisePeerUrls: peerUrls, initialCluster } = settings
-  const parsed = parseInitialCluster(initialCluster === '' ? `${name}=${peerUrls[0] ?? 'http://127.0.0.1:2380'}` : initialCluster)
+  const parsed = parseInitialCluster(
+    initialCluster === '' ? `${name}=${peerUrls[0] ?? 'http://127.0.0.1:2380'}` : initialCluster,
+  )
   if (!parsed.ok) throw new StartupError('config', parsed.error)
   if (parsed.value.some(member => member.name === name)) return parsed.value
   const names = parsed.value.map(member => member.name).join(', ')
-  throw new StartupError('config', `initial-cluster names ${names}, but this member is called ${name}: --name must be one of them`)
+  throw new StartupError(
+    'config',
+    `initial-cluster names ${names}, but this member is called ${name}: --name must be one of them`,
+  )
 }
 
 /** A sole member uses its otherwise unused peer URL. In a group, the status port is at a fixed offset from the peer port. */

@@ -30,19 +30,23 @@ export interface Surveyed {
  * @param generation  if above 0, the stores stop accepting any older PD
  */
 export async function surveyStores(
-  addresses: readonly string[], open: (address: string) => RpcChannel, generation: number,
+  addresses: readonly string[],
+  open: (address: string) => RpcChannel,
+  generation: number,
 ): Promise<Surveyed> {
   const surveys: StoreSurvey[] = []
   const silent = new Map<string, string>()
   const asked = new Set<string>()
-  for (let left = [...addresses]; left.length > 0;) {
+  for (let left = [...addresses]; left.length > 0; ) {
     for (const address of left) asked.add(address)
     const answers = await Promise.all(left.map(address => surveyOne(open(address), generation)))
     answers.forEach((answer, at) => {
       if (typeof answer === 'string') silent.set(left[at]!, answer)
       else surveys.push(answer)
     })
-    left = [...new Set(surveys.flatMap(survey => survey.knownStores.map(store => store.address)))].filter(address => !asked.has(address))
+    left = [...new Set(surveys.flatMap(survey => survey.knownStores.map(store => store.address)))].filter(
+      address => !asked.has(address),
+    )
   }
   return { surveys, silent }
 }
@@ -53,10 +57,13 @@ async function surveyOne(channel: RpcChannel, generation: number): Promise<Store
     const afterRegionId = whole?.regions.at(-1)?.regionId ?? 0
     const answer = await channel.call('SurveyStore', { generation, afterRegionId }, attemptOf(surveyMsMax))
     if (!answer.answered) return answer.failure.reason
-    if (!answer.result.ok) return 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
+    if (!answer.result.ok)
+      return 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
     const page: StoreSurvey = answer.result.value
-    whole = whole === undefined ? page
-      : { ...page, regions: [...whole.regions, ...page.regions], idMax: Math.max(whole.idMax, page.idMax) }
+    whole =
+      whole === undefined
+        ? page
+        : { ...page, regions: [...whole.regions, ...page.regions], idMax: Math.max(whole.idMax, page.idMax) }
     if (!page.more || page.regions.length === 0) return whole
   }
 }
@@ -67,23 +74,33 @@ export function rebuildRefusal({ surveys, silent }: Surveyed): string | undefine
     const reasons = [...silent].map(([address, reason]) => `\n  ${address}: ${reason}`)
     return `no store responds:${reasons.join('')}\nStart the stores; they wait for PD.`
   }
-  const clusters = new Map(surveys.map(({ clusterId, store }) => [clusterId, `store ${store.storeId} at ${store.address}`]))
+  const clusters = new Map(
+    surveys.map(({ clusterId, store }) => [clusterId, `store ${store.storeId} at ${store.address}`]),
+  )
   if (clusters.size > 1) {
     return `these stores belong to ${clusters.size} clusters: ${[...clusters].map(([id, who]) => `${who} of cluster ${id}`).join(', ')}`
   }
   const alive = [...new Set(surveys.flatMap(survey => survey.pdAnswers))]
   if (alive.length > 0) {
-    return `PD of this cluster is running at ${alive.join(', ')}: it is not lost. \`karst ctl member replace NAME\` replaces a lost `
-      + 'member; if a majority is permanently lost, stop the remaining members first'
+    return (
+      `PD of this cluster is running at ${alive.join(', ')}: it is not lost. \`karst ctl member replace NAME\` replaces a lost ` +
+      'member; if a majority is permanently lost, stop the remaining members first'
+    )
   }
   const twice = surveys.find((one, at) => surveys.findIndex(other => other.store.storeId === one.store.storeId) !== at)
-  return twice && `store ${twice.store.storeId} responds at two addresses, one of them ${twice.store.address}: stop the process on the `
-    + 'copied folder'
+  return (
+    twice &&
+    `store ${twice.store.storeId} responds at two addresses, one of them ${twice.store.address}: stop the process on the ` +
+      'copied folder'
+  )
 }
 
 /** A generation above all that the stores have seen. Two concurrent rebuilds get different ones. */
 export const nextGeneration = ({ surveys }: Surveyed, { random }: Env): number =>
-  nextIncarnation(surveys.map(survey => survey.generation), random)
+  nextIncarnation(
+    surveys.map(survey => survey.generation),
+    random,
+  )
 
 export const rebuildFrom = ({ surveys }: Surveyed, { clock }: Env, generation: number): Rebuild =>
   rebuildPd(surveys, { wallMs: clock.wallMs(), generation })
@@ -94,26 +111,51 @@ export const rebuildFrom = ({ surveys }: Surveyed, { clock }: Env, generation: n
  * @throws StartupError
  */
 export async function writeRebuiltPd(
-  storage: LogStorage, { random }: Env, name: string, members: readonly PdMember[], { parts }: Rebuild,
+  storage: LogStorage,
+  { random }: Env,
+  name: string,
+  members: readonly PdMember[],
+  { parts }: Rebuild,
 ): Promise<void> {
   const keeper = new PdIdentityKeeper(storage)
   refuseUsed(storage, keeper, name)
   const token = nextIncarnation([], random)
-  const fresh = new Map(members.map(member =>
-    [{ ...member, memberId: drawMemberId(random) }, member.name === name ? token : 0] as const))
+  const fresh = new Map(
+    members.map(member => [{ ...member, memberId: drawMemberId(random) }, member.name === name ? token : 0] as const),
+  )
   const own = [...fresh.keys()].find(member => member.name === name)!
-  const state = ClusterState.rebuild(parts, fresh, members.map(member => memberIdOf(member.name)))
+  const state = ClusterState.rebuild(
+    parts,
+    fresh,
+    members.map(member => memberIdOf(member.name)),
+  )
   const [index, at] = [logIndex(1), term(1)]
-  const confState = { voters: [peerId(own.memberId)], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
-  await keeper.save({ format: 1, name, memberId: own.memberId, members: [], token, founderIds: [own.memberId], peers: [] }, batch => {
-    batch.state(pdRegionId, LogStateKind.Region, encodeStateRecord({ index, term: at, confState, data: state.encode() }))
-    batch.reset(pdRegionId, index, at)
-    batch.hardState(pdRegionId, { term: at, vote: peerId(own.memberId), commit: index })
-  })
+  const confState = {
+    voters: [peerId(own.memberId)],
+    learners: [],
+    votersOutgoing: [],
+    learnersNext: [],
+    autoLeave: false,
+  }
+  await keeper.save(
+    { format: 1, name, memberId: own.memberId, members: [], token, founderIds: [own.memberId], peers: [] },
+    batch => {
+      batch.state(
+        pdRegionId,
+        LogStateKind.Region,
+        encodeStateRecord({ index, term: at, confState, data: state.encode() }),
+      )
+      batch.reset(pdRegionId, index, at)
+      batch.hardState(pdRegionId, { term: at, vote: peerId(own.memberId), commit: index })
+    },
+  )
 }
 
 export function refuseUsed({ folder }: LogStorage, keeper: PdIdentityKeeper, name: string): void {
   if (keeper.load({ name, members: undefined }) === undefined) return
-  throw new StartupError('dataDirForeign', `${folder} has the data of PD member ${name}: start that member instead. `
-    + 'PD can be rebuilt only into an empty folder')
+  throw new StartupError(
+    'dataDirForeign',
+    `${folder} has the data of PD member ${name}: start that member instead. ` +
+      'PD can be rebuilt only into an empty folder',
+  )
 }

@@ -24,7 +24,9 @@ export interface RecoveryOptions {
 }
 
 /** `regionId` is the region that now holds these keys, or undefined if none is known. */
-export interface RecoveredLoss extends Loss { readonly regionId?: RegionId | undefined }
+export interface RecoveredLoss extends Loss {
+  readonly regionId?: RegionId | undefined
+}
 
 export interface RecoveryReport {
   readonly outcome: 'planned' | 'finished' | 'aborted' | 'stuck'
@@ -35,7 +37,9 @@ export interface RecoveryReport {
 }
 
 /** The state of the stores contradicts the request, or a store has refused it. */
-export class RecoveryRefusedError extends Error { override readonly name = 'RecoveryRefusedError' }
+export class RecoveryRefusedError extends Error {
+  override readonly name = 'RecoveryRefusedError'
+}
 
 const callMsMax = 30_000
 const knockMsMax = 2_000
@@ -45,7 +49,13 @@ const stepsAtOnce = 128
 const stuckMs = 90_000
 
 const nameOf = ({ action, replica, losses }: RecoveryStep): string =>
-  [action, replica?.storeId, replica?.peerId, replica?.lastIndex, ...losses.flatMap(one => [one.startKey, one.endKey].map(toHex))].join()
+  [
+    action,
+    replica?.storeId,
+    replica?.peerId,
+    replica?.lastIndex,
+    ...losses.flatMap(one => [one.startKey, one.endKey].map(toHex)),
+  ].join()
 
 /**
  * Restores service for keys whose majority was on permanently lost stores (docs/design/recovery.md). It surveys the stores,
@@ -62,7 +72,9 @@ export class UnsafeRecovery {
   readonly #recovered: RecoveredLoss[] = []
   #obstacles: string[] = []
 
-  constructor(options: RecoveryOptions) { this.#options = options }
+  constructor(options: RecoveryOptions) {
+    this.#options = options
+  }
 
   /** Reports what recovery would do, without changing anything. @throws RecoveryRefusedError, PdUnavailableError */
   async plan(): Promise<RecoveryReport> {
@@ -80,11 +92,15 @@ export class UnsafeRecovery {
     for (const store of failed.filter(one => one.state !== 'tombstone')) {
       for (const state of ['offline', 'tombstone'] as const) await pd.putStore({ ...store, state }, true)
     }
-    for (let movedAtMs = env.clock.monotonicMs(); ;) {
-      await new Promise<void>(resolve => { env.setTimer(roundPauseMs, resolve) })
+    for (let movedAtMs = env.clock.monotonicMs(); ; ) {
+      await new Promise<void>(resolve => {
+        env.setTimer(roundPauseMs, resolve)
+      })
       const before = new Set(plan.steps.map(nameOf))
       this.#obstacles = []
-      const next = await this.#look().catch((error: unknown) => { this.#noteObstacle(error) })
+      const next = await this.#look().catch((error: unknown) => {
+        this.#noteObstacle(error)
+      })
       plan = next ?? plan
       if (plan.isDone) return this.#report('finished', plan)
       if (isAborted?.() === true) return this.#report('aborted', plan)
@@ -100,25 +116,34 @@ export class UnsafeRecovery {
   async #failedStores(): Promise<readonly StoreMeta[]> {
     const { pd, failed, channel } = this.#options
     const [stores, health] = await Promise.all([pd.getStores(), pd.getHealth()])
-    return await Promise.all(failed.map(async id => {
-      const store = stores.find(one => one.storeId === id)
-      if (store === undefined) throw new RecoveryRefusedError(`there is no store ${id}; there are ${stores.map(one => one.storeId).join()}`)
-      const answer = store.address === '' ? undefined
-        : await channel(store.address).call('SurveyReplicas', { afterRegionId: 0 }, attemptOf(knockMsMax))
-      // Check who responded, because a new store may have been given the lost store's address.
-      if (answer?.answered === true && (!answer.result.ok || answer.result.value.storeId === id)) {
-        throw new RecoveryRefusedError(`store ${id} responds at ${store.address}: it is not lost`)
-      }
-      const heard = health.stores.find(one => one.storeId === id)
-      if (heard?.liveness !== 'up') return store
-      throw new RecoveryRefusedError(`store ${id} reported to PD ${Math.round(heard.silentMs / 1_000)} s ago: `
-        + 'wait until it is disconnected')
-    }))
+    return await Promise.all(
+      failed.map(async id => {
+        const store = stores.find(one => one.storeId === id)
+        if (store === undefined)
+          throw new RecoveryRefusedError(`there is no store ${id}; there are ${stores.map(one => one.storeId).join()}`)
+        const answer =
+          store.address === ''
+            ? undefined
+            : await channel(store.address).call('SurveyReplicas', { afterRegionId: 0 }, attemptOf(knockMsMax))
+        // Check who responded, because a new store may have been given the lost store's address.
+        if (answer?.answered === true && (!answer.result.ok || answer.result.value.storeId === id)) {
+          throw new RecoveryRefusedError(`store ${id} responds at ${store.address}: it is not lost`)
+        }
+        const heard = health.stores.find(one => one.storeId === id)
+        if (heard?.liveness !== 'up') return store
+        throw new RecoveryRefusedError(
+          `store ${id} reported to PD ${Math.round(heard.silentMs / 1_000)} s ago: ` + 'wait until it is disconnected',
+        )
+      }),
+    )
   }
 
   async #look(): Promise<RecoveryPlan> {
     const stores = await this.#options.pd.getStores()
-    const failed = new Set([...this.#options.failed, ...stores.filter(store => store.state === 'tombstone').map(store => store.storeId)])
+    const failed = new Set([
+      ...this.#options.failed,
+      ...stores.filter(store => store.state === 'tombstone').map(store => store.storeId),
+    ])
     this.#living = stores.filter(store => !failed.has(store.storeId))
     if (this.#living.length === 0) throw new RecoveryRefusedError('no store would be left: start an empty one first')
     const survivors = (await Promise.all(this.#living.map(store => this.#survey(store)))).flat()
@@ -129,8 +154,11 @@ export class UnsafeRecovery {
   async #survey(store: StoreMeta): Promise<readonly Survivor[]> {
     const all: Survivor[] = []
     for (;;) {
-      const { storeId, replicas } = await this.#call(store, 'SurveyReplicas', { afterRegionId: all.at(-1)?.region.regionId ?? 0 })
-      if (storeId !== store.storeId) throw new RecoveryRefusedError(`store ${storeId} responds at the address of store ${store.storeId}`)
+      const { storeId, replicas } = await this.#call(store, 'SurveyReplicas', {
+        afterRegionId: all.at(-1)?.region.regionId ?? 0,
+      })
+      if (storeId !== store.storeId)
+        throw new RecoveryRefusedError(`store ${storeId} responds at the address of store ${store.storeId}`)
       if (replicas.length === 0) return all
       all.push(...replicas.map(replica => ({ ...replica, storeId })))
     }
@@ -149,13 +177,26 @@ export class UnsafeRecovery {
     // Always fill holes on the same store, because a store refuses to fill a hole twice.
     const filler = this.#living.find(store => store.state === 'up') ?? this.#living[0]!
     for (let at = 0; at < steps.length && this.#options.isAborted?.() !== true; at += stepsAtOnce) {
-      await Promise.all(steps.slice(at, at + stepsAtOnce).map(async ({ action, replica, losses }) => {
-        for (const loss of losses) this.#asked.set(toHex(loss.startKey), { version, ...this.#asked.get(toHex(loss.startKey)), loss })
-        await this.#call(this.#living.find(store => store.storeId === replica?.storeId) ?? filler, 'Salvage', {
-          action, regionId: replica?.region.regionId ?? regionId(0), lastIndex: replica?.lastIndex ?? 0, version,
-          bounds: losses.flatMap(loss => [loss.startKey, loss.endKey]),
-        }).then(({ regions }) => { for (const region of regions) this.#onSeen(region) }, (error: unknown) => { this.#noteObstacle(error) })
-      }))
+      await Promise.all(
+        steps.slice(at, at + stepsAtOnce).map(async ({ action, replica, losses }) => {
+          for (const loss of losses)
+            this.#asked.set(toHex(loss.startKey), { version, ...this.#asked.get(toHex(loss.startKey)), loss })
+          await this.#call(this.#living.find(store => store.storeId === replica?.storeId) ?? filler, 'Salvage', {
+            action,
+            regionId: replica?.region.regionId ?? regionId(0),
+            lastIndex: replica?.lastIndex ?? 0,
+            version,
+            bounds: losses.flatMap(loss => [loss.startKey, loss.endKey]),
+          }).then(
+            ({ regions }) => {
+              for (const region of regions) this.#onSeen(region)
+            },
+            (error: unknown) => {
+              this.#noteObstacle(error)
+            },
+          )
+        }),
+      )
     }
   }
 
@@ -168,10 +209,15 @@ export class UnsafeRecovery {
     this.#options.onRecovered?.({ ...loss, regionId: id })
   }
 
-  async #call<N extends 'SurveyReplicas' | 'Salvage'>(store: StoreMeta, name: N, request: Requests[N]): Promise<Responses[N]> {
+  async #call<N extends 'SurveyReplicas' | 'Salvage'>(
+    store: StoreMeta,
+    name: N,
+    request: Requests[N],
+  ): Promise<Responses[N]> {
     const answer = await this.#options.channel(store.address).call(name, request, attemptOf(callMsMax))
     const who = `store ${store.storeId} at ${store.address}`
-    if (!answer.answered) throw new RecoveryRefusedError(`${who} does not respond (${answer.failure.reason}): start it, or name it as lost`)
+    if (!answer.answered)
+      throw new RecoveryRefusedError(`${who} does not respond (${answer.failure.reason}): start it, or name it as lost`)
     if (answer.result.ok) return answer.result.value as Responses[N]
     const { error } = answer.result
     throw new RecoveryRefusedError(`${who}: ${'reason' in error ? error.reason : error.kind}`)
@@ -186,8 +232,12 @@ export class UnsafeRecovery {
     const done = new Set(this.#recovered.map(loss => toHex(loss.startKey)))
     const open = losses.filter(loss => !done.has(toHex(loss.startKey)))
     return {
-      outcome, losses: [...this.#recovered, ...open].sort((left, right) => compareBytes(left.startKey, right.startKey)),
-      obstacles: [...this.#obstacles, ...waiting.map(id => `region ${id} still has a majority, but does not serve all its keys yet`)],
+      outcome,
+      losses: [...this.#recovered, ...open].sort((left, right) => compareBytes(left.startKey, right.startKey)),
+      obstacles: [
+        ...this.#obstacles,
+        ...waiting.map(id => `region ${id} still has a majority, but does not serve all its keys yet`),
+      ],
     }
   }
 }

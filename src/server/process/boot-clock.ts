@@ -7,13 +7,17 @@ import { competesForCores } from './shared-cores.js'
 let loaded: Addon | undefined
 
 /** Loads the addon when a node starts, not on import: `karst ctl` imports server modules and must work without a compiler. */
-const addon = (): Addon => loaded ??= loadAddon() as Addon
+const addon = (): Addon => (loaded ??= loadAddon() as Addon)
 
 /** The clock of PD members and stores. Leases need CLOCK_BOOTTIME, which keeps counting while the machine is suspended. */
 export function bootClock(): Clock {
   const native = addon()
   return {
-    monotonicMs: () => native.bootTimeMs(), wallMs: Date.now, cpuMs: () => native.threadCpuMs(), busyMs: busyClock(), competesForCores,
+    monotonicMs: () => native.bootTimeMs(),
+    wallMs: Date.now,
+    cpuMs: () => native.threadCpuMs(),
+    busyMs: busyClock(),
+    competesForCores,
   }
 }
 

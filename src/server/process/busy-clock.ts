@@ -7,7 +7,9 @@ const idleShareMax = 0.005
 let isMeasured = false
 
 /** Enables measuring the event loop's busy time. Only for a process with one store: stores that share a loop cannot relieve each other. */
-export function measureBusyTime(): void { isMeasured = true }
+export function measureBusyTime(): void {
+  isMeasured = true
+}
 
 /**
  * Creates `Clock.busyMs`. An interval counts by the event loop's utilization, or by the used share of the process's CPU quota if that
@@ -17,7 +19,11 @@ export function busyClock(): (() => number) | undefined {
   if (!isMeasured) return undefined
   const read = (): { readonly atMs: number; readonly loopMs: number; readonly cpuMs: number } => {
     const { user, system } = process.cpuUsage()
-    return { atMs: performance.now(), loopMs: performance.eventLoopUtilization().active, cpuMs: (user + system) / 1_000 }
+    return {
+      atMs: performance.now(),
+      loopMs: performance.eventLoopUtilization().active,
+      cpuMs: (user + system) / 1_000,
+    }
   }
   let before = read()
   let quota = { cores: Infinity, atMs: -Infinity }
@@ -25,7 +31,8 @@ export function busyClock(): (() => number) | undefined {
   return () => {
     const now = read()
     const [passedMs, cpuMs] = [now.atMs - before.atMs, now.cpuMs - before.cpuMs]
-    if (now.atMs - quota.atMs >= quotaMs && cpuMs > idleShareMax * passedMs) quota = { cores: usableCores(), atMs: now.atMs }
+    if (now.atMs - quota.atMs >= quotaMs && cpuMs > idleShareMax * passedMs)
+      quota = { cores: usableCores(), atMs: now.atMs }
     busyMs += Math.max(now.loopMs - before.loopMs, cpuMs / quota.cores)
     before = now
     return busyMs

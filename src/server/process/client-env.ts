@@ -22,11 +22,15 @@ interface ClientEnvOptions {
 export function openClientEnv({ name, log, tls, redirect }: ClientEnvOptions): ClientEnv {
   let network: DialNetwork | undefined
   const env = new RealEnv({
-    name, log,
+    name,
+    log,
     network: real => {
-      const direct = network = new DialNetwork(real, tls)
+      const direct = (network = new DialNetwork(real, tls))
       if (redirect === undefined) return direct
-      return { listen: address => direct.listen(address), dial: (address, handler) => direct.dial(redirect(address), handler) }
+      return {
+        listen: address => direct.listen(address),
+        dial: (address, handler) => direct.dial(redirect(address), handler),
+      }
     },
   })
   return {

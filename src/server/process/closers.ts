@@ -2,7 +2,9 @@
 export class Closers {
   #steps: (() => void | Promise<void>)[] = []
 
-  add(close: () => void | Promise<void>): void { this.#steps.push(close) }
+  add(close: () => void | Promise<void>): void {
+    this.#steps.push(close)
+  }
 
   /** Runs every step, even after one fails, and then throws the first failure. Idempotent. */
   async run(): Promise<void> {

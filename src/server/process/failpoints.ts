@@ -8,8 +8,8 @@ export function parseFailpoint(text: string): { name: string; action: FailAction
   const match = /^([A-Za-z0-9_.-]+)=(?:(\d{1,9})\*)?(kill|exit|throw|sleep:(\d{1,7}))$/.exec(text)
   if (match === null) return undefined
   const [, name = '', nth, word = '', ms] = match
-  const action: FailAction = ms === undefined
-    ? { kind: word as 'kill' | 'exit' | 'throw' } : { kind: 'sleep', ms: Number(ms) }
+  const action: FailAction =
+    ms === undefined ? { kind: word as 'kill' | 'exit' | 'throw' } : { kind: 'sleep', ms: Number(ms) }
   return { name, action, nth: Number(nth ?? 1) }
 }
 
@@ -33,9 +33,16 @@ export function createFailpoints(texts: readonly string[]): ((name: string) => v
 function act(name: string, action: FailAction): void {
   writeSync(2, `failpoint ${name}: ${action.kind}\n`)
   switch (action.kind) {
-    case 'kill': process.kill(process.pid, 'SIGKILL'); break
-    case 'exit': process.exit(99); break
-    case 'throw': throw new Error(`failpoint ${name}`)
-    case 'sleep': Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, action.ms); break
+    case 'kill':
+      process.kill(process.pid, 'SIGKILL')
+      break
+    case 'exit':
+      process.exit(99)
+      break
+    case 'throw':
+      throw new Error(`failpoint ${name}`)
+    case 'sleep':
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, action.ms)
+      break
   }
 }

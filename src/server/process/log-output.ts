@@ -24,7 +24,7 @@ export const ownLogFiles = (): readonly string[] => [...filePaths]
 
 /** @param file  empty: standard error @throws StartupError when the file cannot be opened */
 export function openLogOutput(file: string): LogOutput {
-  if (file === '') return standardError ??= new LogOutput(nonBlockingStandardError(), false)
+  if (file === '') return (standardError ??= new LogOutput(nonBlockingStandardError(), false))
   try {
     mkdirSync(dirname(file), { recursive: true })
     // Open a named pipe for reading too, because a write-only open fails while the pipe has no reader.
@@ -33,7 +33,9 @@ export function openLogOutput(file: string): LogOutput {
     if (fstatSync(fd).isFile()) filePaths.add(realpathSync(file))
     return new LogOutput(fd, true)
   } catch (error) {
-    throw new StartupError('config', `log.file.filename ${file} cannot be opened: ${(error as Error).message}`, { cause: error })
+    throw new StartupError('config', `log.file.filename ${file} cannot be opened: ${(error as Error).message}`, {
+      cause: error,
+    })
   }
 }
 
@@ -65,7 +67,12 @@ export class LogOutput {
   /** Logs the number of dropped lines, once writing works again. */
   onResumed: (dropped: number) => void = () => {}
 
-  constructor(fd: number, readonly isFile: boolean) { this.#fd = fd }
+  constructor(
+    fd: number,
+    readonly isFile: boolean,
+  ) {
+    this.#fd = fd
+  }
 
   write(line: string): void {
     if (this.#backlogBytes >= backlogBytesMax) this.flush()

@@ -26,12 +26,14 @@ export type LogSink = (node: string, level: LogLevel, event: string, fields?: Lo
 /** Writes one line per event, without buffering, so that the line that explains an exit is not lost. */
 export function createLog(options: LogOptions): NodeLog {
   let { lines, sink } = openSink(options)
-  const log: LogSink = (node, level, event, fields) => { sink(node, level, event, fields) }
+  const log: LogSink = (node, level, event, fields) => {
+    sink(node, level, event, fields)
+  }
   return Object.assign(log, {
     isFile: () => lines.isFile,
     reopen: (next: LogOptions) => {
-      const old = lines;
-      ({ lines, sink } = openSink(next))
+      const old = lines
+      ;({ lines, sink } = openSink(next))
       old.close()
     },
   })
@@ -41,24 +43,46 @@ export function createLog(options: LogOptions): NodeLog {
 function openSink({ level, format, file }: LogOptions): { readonly lines: LogOutput; readonly sink: LogSink } {
   const { pino } = createRequire(import.meta.url)('pino') as typeof pinoLibrary
   const lines = openLogOutput(file)
-  const write = (line: string): void => { lines.write(format === 'json' ? line : textOf(line)) }
-  const logger = pino({
-    level, base: null, messageKey: 'event', timestamp: pino.stdTimeFunctions.isoTime, formatters: { level: label => ({ level: label }) },
-  }, { write })
+  const write = (line: string): void => {
+    lines.write(format === 'json' ? line : textOf(line))
+  }
+  const logger = pino(
+    {
+      level,
+      base: null,
+      messageKey: 'event',
+      timestamp: pino.stdTimeFunctions.isoTime,
+      formatters: { level: label => ({ level: label }) },
+    },
+    { write },
+  )
   let lastNode = ''
-  lines.onResumed = count => { logger.error({ node: lastNode, count }, 'log.lines-dropped') }
-  return { lines, sink: (node, at, event, fields) => { logger[at]({ node: lastNode = node, ...plain(fields) }, event) } }
+  lines.onResumed = count => {
+    logger.error({ node: lastNode, count }, 'log.lines-dropped')
+  }
+  return {
+    lines,
+    sink: (node, at, event, fields) => {
+      logger[at]({ node: (lastNode = node), ...plain(fields) }, event)
+    },
+  }
 }
 
 /** Converts a JSON log line to the text format. */
 export function textOf(json: string): string {
-  const { time, level, node, event, ...fields } = JSON.parse(json) as Record<string, string> & { readonly level: LogLevel }
+  const { time, level, node, event, ...fields } = JSON.parse(json) as Record<string, string> & {
+    readonly level: LogLevel
+  }
   return `${formatLine(time!, node!, level, event!, fields)}\n`
 }
 
 /** `2026-01-02T03:04:05.678Z INFO  store-1 peer.split region=1 new=4` */
 export function formatLine(
-  time: string, node: string, level: LogLevel, event: string, fields: LogFields | undefined,
+  time: string,
+  node: string,
+  level: LogLevel,
+  event: string,
+  fields: LogFields | undefined,
 ): string {
   let line = `${time} ${level.toUpperCase().padEnd(5)} ${node} ${event}`
   for (const [name, value] of Object.entries(fields ?? {})) {

@@ -8,8 +8,13 @@ import { cgroupFolders, textOf } from './cgroups.js'
  * @returns bytes; Infinity without a limit
  */
 export function cgroupMemoryLimit(root = '/'): number {
-  const limit = Math.min(...cgroupFolders('memory', root).flatMap(folder =>
-    ['memory.max', 'memory.high', 'memory.limit_in_bytes'].map(file => Number(textOf(join(folder, file))) || Infinity)))
+  const limit = Math.min(
+    ...cgroupFolders('memory', root).flatMap(folder =>
+      ['memory.max', 'memory.high', 'memory.limit_in_bytes'].map(
+        file => Number(textOf(join(folder, file))) || Infinity,
+      ),
+    ),
+  )
   // Version 1 writes "no limit" as a number near 2^63.
   return limit > Number.MAX_SAFE_INTEGER ? Infinity : limit
 }

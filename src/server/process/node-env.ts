@@ -33,16 +33,24 @@ export interface NodeEnvOptions {
 /** The production Env for one node, with its own sockets, timers and randomness. @throws StartupError('config') */
 export function openNodeEnv(options: NodeEnvOptions): NodeEnv {
   let network: ReturnType<typeof createWsNetwork> | undefined
-  const tls = options.tls && new NodeTls(options.tls, (level, event, fields) => { options.log(options.name, level, event, fields) })
+  const tls =
+    options.tls &&
+    new NodeTls(options.tls, (level, event, fields) => {
+      options.log(options.name, level, event, fields)
+    })
   const env = new RealEnv({
-    name: options.name, log: options.log, clock: bootClock(), failpoint: createFailpoints(options.failpoints ?? []),
+    name: options.name,
+    log: options.log,
+    clock: bootClock(),
+    failpoint: createFailpoints(options.failpoints ?? []),
     network: real => {
       network = createWsNetwork(real, options.connections, tls)
       return options.faults?.network(network) ?? network
     },
   })
   return {
-    env, tls,
+    env,
+    tls,
     metrics: () => ({ ...network?.metrics(), ...tls?.metrics() }),
     close: () => {
       tls?.close()

@@ -37,13 +37,18 @@ export const grpcConnectionsMax = (filesMax: number | undefined): number =>
   Math.max(1, Math.min(grpcConnectionsCap, Math.floor(incomingMax(filesMax ?? Infinity) * grpcShare)))
 
 /** The connection limit for the HTTP server. The descriptor reserve `otherFiles` covers the lower of its two values. */
-export const httpConnectionsMax = (filesMax: number | undefined): number => (filesMax ?? Infinity) >= 20_000 ? 512 : 64
+export const httpConnectionsMax = (filesMax: number | undefined): number =>
+  (filesMax ?? Infinity) >= 20_000 ? 512 : 64
 
 /** The configured limits, lowered to what the open-file limit allows. */
 export function connectionLimits(configured: ListenerLimits, filesMax: number | undefined): ListenerLimits {
   if (filesMax === undefined) return configured
   return {
-    ...configured, connectionsMax: Math.max(1, Math.min(configured.connectionsMax, incomingMax(filesMax) - grpcConnectionsMax(filesMax))),
+    ...configured,
+    connectionsMax: Math.max(
+      1,
+      Math.min(configured.connectionsMax, incomingMax(filesMax) - grpcConnectionsMax(filesMax)),
+    ),
     filesMax: filesMax - Math.max(freeFilesMin, filesMax * burstShare),
   }
 }
@@ -52,8 +57,11 @@ export function connectionLimits(configured: ListenerLimits, filesMax: number | 
 export function checkOpenFiles(env: Env, configured: ListenerLimits, filesMax: number | undefined): void {
   if (filesMax === undefined) return
   if (filesMax < filesMin) {
-    throw new StartupError('openFiles', `this process may open ${filesMax} files, and a node needs at least ${filesMin}: raise it with `
-      + '`ulimit -n 65536`, or LimitNOFILE= in its systemd unit')
+    throw new StartupError(
+      'openFiles',
+      `this process may open ${filesMax} files, and a node needs at least ${filesMin}: raise it with ` +
+        '`ulimit -n 65536`, or LimitNOFILE= in its systemd unit',
+    )
   }
   if (filesMax >= filesSafe) return
   const { connectionsMax } = connectionLimits(configured, filesMax)

@@ -17,7 +17,10 @@ export interface RealEnvOptions {
 export const timerDelays = createHistogram()
 
 /** A rough timer of at least `fromMs` fires at the next multiple of `stepMs`, so that such timers share wake-ups. */
-const coarse = [{ fromMs: 1_000, stepMs: 250 }, { fromMs: 500, stepMs: 100 }] as const
+const coarse = [
+  { fromMs: 1_000, stepMs: 250 },
+  { fromMs: 500, stepMs: 100 },
+] as const
 /** A rough timer may fire this early, so that a one-second interval does not become 1.25 s. */
 const earlyMsMax = 20
 /** A timer with a longer delay is armed 1 ms late, so that it does not fire early and need rearming. */
@@ -54,17 +57,20 @@ export class RealEnv implements Env {
     const stepMs = isRough ? coarse.find(({ fromMs }) => delayMs >= fromMs)?.stepMs : undefined
     const dueMs = stepMs === undefined ? exactMs : Math.ceil((exactMs - earlyMsMax) / stepMs) * stepMs
     const wait = (leftMs: number): NodeJS.Timeout => {
-      const armed = setTimeout(() => {
-        this.#timers.delete(armed)
-        // Node counts whole milliseconds, so a timer can fire up to 1 ms early, and long delays are capped. Wait for the rest.
-        const stillMs = dueMs - this.clock.monotonicMs()
-        if (stillMs > 0) {
-          timeout = wait(stillMs)
-          return
-        }
-        timerDelays.record(1 + Math.round(-stillMs * 1e6))
-        run()
-      }, Math.min(Math.max(0, Math.ceil(leftMs) + (leftMs > roughMs ? 1 : 0)), timeoutMsMax))
+      const armed = setTimeout(
+        () => {
+          this.#timers.delete(armed)
+          // Node counts whole milliseconds, so a timer can fire up to 1 ms early, and long delays are capped. Wait for the rest.
+          const stillMs = dueMs - this.clock.monotonicMs()
+          if (stillMs > 0) {
+            timeout = wait(stillMs)
+            return
+          }
+          timerDelays.record(1 + Math.round(-stillMs * 1e6))
+          run()
+        },
+        Math.min(Math.max(0, Math.ceil(leftMs) + (leftMs > roughMs ? 1 : 0)), timeoutMsMax),
+      )
       this.#timers.add(armed)
       return armed
     }
@@ -108,9 +114,13 @@ export class RealEnv implements Env {
     }
   }
 
-  log(level: LogLevel, event: string, fields?: LogFields): void { this.#log(this.name, level, event, fields) }
+  log(level: LogLevel, event: string, fields?: LogFields): void {
+    this.#log(this.name, level, event, fields)
+  }
 
-  failpoint(name: string): void { if (this.#failpoint !== undefined) this.#failpoint(name) }
+  failpoint(name: string): void {
+    if (this.#failpoint !== undefined) this.#failpoint(name)
+  }
 
   /** Cancels all timers and deferred calls. Connections are closed by their owners. */
   close(): void {
@@ -140,7 +150,13 @@ class SeededRandom implements Random {
     return result
   }
 
-  float(): number { return this.#next() / 2 ** 32 }
-  below(bound: number): number { return Math.floor(this.float() * bound) }
-  bytes(count: number): Uint8Array { return new Uint8Array(randomBytes(count)) }
+  float(): number {
+    return this.#next() / 2 ** 32
+  }
+  below(bound: number): number {
+    return Math.floor(this.float() * bound)
+  }
+  bytes(count: number): Uint8Array {
+    return new Uint8Array(randomBytes(count))
+  }
 }

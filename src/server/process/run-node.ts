@@ -58,7 +58,9 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
     process.exit(isWanted ? 1 : fatalExitCode)
   }
-  options.config.onLogChange = next => { log.reopen(next) }
+  options.config.onLogChange = next => {
+    log.reopen(next)
+  }
   const node = options.create(die)
   process.on('uncaughtException', die)
   process.on('unhandledRejection', die)
@@ -69,9 +71,14 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
       if (stopping.reason !== undefined) return
       stopping.reason = reason
       log(node.name, 'info', 'node.stops', { reason })
-      const limit = setTimeout(() => die(new Error('shutdown timed out')), handOverMsMax + (options.closeMsMax ?? closeMsMaxDefault))
+      const limit = setTimeout(
+        () => die(new Error('shutdown timed out')),
+        handOverMsMax + (options.closeMsMax ?? closeMsMaxDefault),
+      )
       limit.unref()
-      node.stop(handOverMs).then(() => { resolve(0) }, reject)
+      node.stop(handOverMs).then(() => {
+        resolve(0)
+      }, reject)
       manager?.stopping()
     }
     for (const [signal, number] of Object.entries(signals) as [keyof typeof signals, number][]) {
@@ -85,11 +92,14 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     let reloading = Promise.resolve()
     const onHangUp = (): void => {
       const run = (): Promise<void> => reload(options, node.name).then(() => options.onReloaded?.(node))
-      reloading = reloading.then(() => manager === undefined ? run() : manager.reloading(run))
+      reloading = reloading.then(() => (manager === undefined ? run() : manager.reloading(run)))
     }
     process.on('SIGHUP', onHangUp)
     controls = { stop, reload: onHangUp }
-    if (options.stopWithStdin) onStdinEnd(() => { stop('end of input', 0) })
+    if (options.stopWithStdin)
+      onStdinEnd(() => {
+        stop('end of input', 0)
+      })
   })
   // Avoids an unhandled rejection before `ended` is awaited below.
   ended.catch(() => {})
@@ -118,7 +128,8 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
 function sayFatal(log: NodeLog, name: string, error: unknown): void {
   const fields = { reason: reasonOf(error) }
   log(name, 'error', 'node.fatal', fields)
-  if (log.isFile()) process.stderr.write(`${formatLine(new Date().toISOString(), name, 'error', 'node.fatal', fields)}\n`)
+  if (log.isFile())
+    process.stderr.write(`${formatLine(new Date().toISOString(), name, 'error', 'node.fatal', fields)}\n`)
 }
 
 /** Log rotation signals with SIGHUP, so the file is reopened first, even if the new configuration turns out to be invalid. */
@@ -131,10 +142,13 @@ async function reload({ log, config }: Pick<RunOptions<Runnable>, 'log' | 'confi
   }
   try {
     const { changed, waiting } = await config.reload()
-    const [first, second] = [changed, waiting].map(keys => keys.length === 0 ? 'none' : keys.join(','))
+    const [first, second] = [changed, waiting].map(keys => (keys.length === 0 ? 'none' : keys.join(',')))
     log(name, waiting.length === 0 ? 'info' : 'warn', 'node.reloaded', { changed: first, waitsForRestart: second })
   } catch (error) {
-    log(name, 'error', 'node.not-reloaded', { reason: (error as Error).message, hint: 'the previous configuration stays in effect' })
+    log(name, 'error', 'node.not-reloaded', {
+      reason: (error as Error).message,
+      hint: 'the previous configuration stays in effect',
+    })
   }
 }
 
@@ -144,7 +158,7 @@ export function reasonOf(error: unknown): string {
   if (error instanceof StorageError) {
     return `the disk failed (${error.code}): ${error.message}. Acknowledged writes are in the Raft log; repair the disk, then restart.`
   }
-  return `a bug: ${error instanceof Error ? error.stack ?? error.message : String(error)}`
+  return `a bug: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`
 }
 
 function onStdinEnd(run: () => void): void {

@@ -54,13 +54,17 @@ export class ServiceManager {
   watch(node: Reported): void {
     this.#node = node
     this.#report()
-    setInterval(() => { this.#report() }, this.#reportMs).unref()
+    setInterval(() => {
+      this.#report()
+    }, this.#reportMs).unref()
   }
 
   /** Call it after `start`. It sends READY once the node serves, which releases the units that wait for this one. */
   async started(): Promise<void> {
     while (this.#phase === 'starting' && this.#node?.isServing !== true) {
-      await new Promise(resolve => { setTimeout(resolve, servingPollMs) })
+      await new Promise(resolve => {
+        setTimeout(resolve, servingPollMs)
+      })
     }
     if (this.#phase !== 'starting') return
     this.#phase = 'serving'
@@ -81,9 +85,13 @@ export class ServiceManager {
   }
 
   /** Sets the final status before the process exits. */
-  failed(reason: string): void { this.#notify([`STATUS=${oneLine(reason)}`]) }
+  failed(reason: string): void {
+    this.#notify([`STATUS=${oneLine(reason)}`])
+  }
 
-  #isServing(): boolean { return this.#phase === 'serving' }
+  #isServing(): boolean {
+    return this.#phase === 'serving'
+  }
 
   #report(...news: readonly string[]): void {
     const waitsMs = this.#native.logWaitsMs()

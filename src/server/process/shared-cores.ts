@@ -33,7 +33,9 @@ export class CoreContention {
   #before: CpuTimes
   #quietLooks = 0
 
-  constructor(start: CpuTimes) { this.#before = start }
+  constructor(start: CpuTimes) {
+    this.#before = start
+  }
 
   look(now: CpuTimes): void {
     const before = this.#before

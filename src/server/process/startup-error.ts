@@ -1,12 +1,31 @@
 /** The `code` of a StartupError: why a node cannot start or continue. It also determines the process's exit code. */
 export type StartupCode =
-  | 'dataDirInUse' | 'dataDirForeign' | 'dataDirDamaged' | 'dataDirFull' | 'clusterMismatch' | 'storeTombstone' | 'storeRefused'
-  | 'memberRefused' | 'stopped' | 'addressInUse' | 'config' | 'pdUnavailable' | 'notSettled' | 'openFiles' | 'dataDirTooNew' | 'tidb'
-  | 'dataDirMissing' | 'storeFailed'
+  | 'dataDirInUse'
+  | 'dataDirForeign'
+  | 'dataDirDamaged'
+  | 'dataDirFull'
+  | 'clusterMismatch'
+  | 'storeTombstone'
+  | 'storeRefused'
+  | 'memberRefused'
+  | 'stopped'
+  | 'addressInUse'
+  | 'config'
+  | 'pdUnavailable'
+  | 'notSettled'
+  | 'openFiles'
+  | 'dataDirTooNew'
+  | 'tidb'
+  | 'dataDirMissing'
+  | 'storeFailed'
 
 export class StartupError extends Error {
   override readonly name = 'StartupError'
-  constructor(readonly code: StartupCode, message: string, options?: ErrorOptions) {
+  constructor(
+    readonly code: StartupCode,
+    message: string,
+    options?: ErrorOptions,
+  ) {
     super(message, options)
   }
 }

@@ -11,7 +11,9 @@ const growingPercent = {
 } as const
 
 /** Sets V8's heap growth factor for a store or for PD. Affects the whole process. */
-export function growHeapAs(role: keyof typeof growingPercent): void { setFlagsFromString(`--heap-growing-percent=${growingPercent[role]}`) }
+export function growHeapAs(role: keyof typeof growingPercent): void {
+  setFlagsFromString(`--heap-growing-percent=${growingPercent[role]}`)
+}
 
 /** Keeps optimized code when a collection finds no instance of a short-lived class. For the whole process, on Node 20. */
 export function keepOptimizedCode(): void {
@@ -95,7 +97,8 @@ export function shrinkHeapWhenIdle(): void {
       settledBytes = Math.min(settledBytes, bytes)
       if (bytes > settledBytes + grownBytesMin) looksLeft = shrinkLooks
     } else if (--looksLeft === 0) settledBytes = heapBytes()
-    if (looksLeft > 0 !== wasShrinking) setFlagsFromString(wasShrinking ? '--no-optimize-for-size' : '--optimize-for-size')
+    if (looksLeft > 0 !== wasShrinking)
+      setFlagsFromString(wasShrinking ? '--no-optimize-for-size' : '--optimize-for-size')
   }, lookMs).unref()
 }
 
@@ -127,10 +130,13 @@ export function collectWhileBusy(intervalMs = collectionIntervalMs): void {
   sentinels.register({}, undefined)
   const isBusy = busyCheck()
   const awaitEnd = (): void => {
-    setTimeout(() => {
-      ask(isBusy() && performance.now() - collectedAtMs > recentShare * intervalMs)
-      awaitEnd()
-    }, intervalMs + earlyMsMax - (Date.now() + earlyMsMax) % intervalMs).unref()
+    setTimeout(
+      () => {
+        ask(isBusy() && performance.now() - collectedAtMs > recentShare * intervalMs)
+        awaitEnd()
+      },
+      intervalMs + earlyMsMax - ((Date.now() + earlyMsMax) % intervalMs),
+    ).unref()
   }
   awaitEnd()
 }

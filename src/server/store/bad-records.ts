@@ -24,11 +24,16 @@ export class BadRecords {
   /** Regions that are being checked, or were checked recently. */
   readonly #examined = new Set<RegionId>()
 
-  constructor(ports: BadRecordsPorts) { this.#ports = ports }
+  constructor(ports: BadRecordsPorts) {
+    this.#ports = ports
+  }
 
   examine(suspect: SuspectReplica): void {
     const { env, storeId, store, channelTo } = this.#ports
-    const { region: { regionId, epoch, peers }, leader } = suspect
+    const {
+      region: { regionId, epoch, peers },
+      leader,
+    } = suspect
     if (this.#examined.has(regionId) || peers.length === 1 || leader === undefined) return
     const channel = channelTo(leader)
     if (channel === undefined) return
@@ -41,7 +46,13 @@ export class BadRecords {
       const isOdd = own !== undefined && own.verdict !== 'equal' && compared.some(({ verdict }) => verdict === 'equal')
       if (isOdd) store.checks.markDamaged(suspect)
       const isConclusive = replicas.length > 0 && compared.length === replicas.length
-      env.setTimer(isConclusive ? restMs.conclusive : restMs.inconclusive, () => { this.#examined.delete(regionId) }, true)
+      env.setTimer(
+        isConclusive ? restMs.conclusive : restMs.inconclusive,
+        () => {
+          this.#examined.delete(regionId)
+        },
+        true,
+      )
     })
   }
 }

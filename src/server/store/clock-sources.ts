@@ -14,7 +14,8 @@ export interface ClockSourcePorts {
 /** The most stores whose clocks are read. With PD's and the local one, this makes up to five clocks. */
 const storesMax = 3
 const ping = { sentAtMs: 0 }
-const wallMsOf = (call: CallResult<'Ping'>): number | undefined => call.answered && call.result.ok ? call.result.value.wallMs : undefined
+const wallMsOf = (call: CallResult<'Ping'>): number | undefined =>
+  call.answered && call.result.ok ? call.result.value.wallMs : undefined
 
 /** The clocks that a store compares its own with: those of one PD member and a few stores. A silent node is replaced by the next. */
 export class ClockSources {
@@ -23,31 +24,49 @@ export class ClockSources {
   #pdFailures = 0
   readonly #storeFailures = new Map<StoreId, number>()
 
-  constructor(ports: ClockSourcePorts) { this.#ports = ports }
+  constructor(ports: ClockSourcePorts) {
+    this.#ports = ports
+  }
 
   list(): readonly ClockSource[] {
     const failuresOf = (store: StoreId): number => this.#storeFailures.get(store) ?? 0
-    const stores = this.#ports.otherStores().toSorted((left, right) => failuresOf(left) - failuresOf(right)).slice(0, storesMax)
-    return [{ name: 'PD', read: (timeoutMs, done) => { this.#readPd(timeoutMs, done) } }, ...stores.map((store): ClockSource => ({
-      name: `store ${store}`,
-      read: (timeoutMs, done) => {
-        const channel = this.#ports.channelTo(store)
-        if (channel === undefined) return done(undefined)
-        channel.send('Ping', ping, { timeoutMs }, call => {
-          if (wallMsOf(call) === undefined) this.#storeFailures.set(store, failuresOf(store) + 1)
-          done(wallMsOf(call))
-        })
+    const stores = this.#ports
+      .otherStores()
+      .toSorted((left, right) => failuresOf(left) - failuresOf(right))
+      .slice(0, storesMax)
+    return [
+      {
+        name: 'PD',
+        read: (timeoutMs, done) => {
+          this.#readPd(timeoutMs, done)
+        },
       },
-    }))]
+      ...stores.map(
+        (store): ClockSource => ({
+          name: `store ${store}`,
+          read: (timeoutMs, done) => {
+            const channel = this.#ports.channelTo(store)
+            if (channel === undefined) return done(undefined)
+            channel.send('Ping', ping, { timeoutMs }, call => {
+              if (wallMsOf(call) === undefined) this.#storeFailures.set(store, failuresOf(store) + 1)
+              done(wallMsOf(call))
+            })
+          },
+        }),
+      ),
+    ]
   }
 
   #readPd(timeoutMs: number, done: (wallMs: number | undefined) => void): void {
     const addresses = this.#ports.pdAddresses()
-    const channel = this.#pdChannel ??= this.#ports.openChannel(addresses[this.#pdFailures % addresses.length]!)
+    const channel = (this.#pdChannel ??= this.#ports.openChannel(addresses[this.#pdFailures % addresses.length]!))
     channel.send('Ping', ping, { timeoutMs }, call => {
       if (wallMsOf(call) !== undefined) return done(wallMsOf(call))
       // Older releases do not send their clock, but timestamps follow the clock of PD's leader.
-      if (call.answered) return this.#ports.timestamp(now => { done(now === undefined ? undefined : physicalOf(now)) })
+      if (call.answered)
+        return this.#ports.timestamp(now => {
+          done(now === undefined ? undefined : physicalOf(now))
+        })
       this.#pdFailures++
       this.close()
       done(undefined)

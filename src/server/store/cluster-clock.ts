@@ -41,7 +41,9 @@ export class ClusterClock implements TtlClock {
     this.#sources = sources
   }
 
-  get isConfirmed(): boolean { return this.#sorted.length > 0 }
+  get isConfirmed(): boolean {
+    return this.#sorted.length > 0
+  }
 
   // Hot path: measure changes with bench get, bench put.
   nowMs(): number {
@@ -73,7 +75,9 @@ export class ClusterClock implements TtlClock {
     this.#timer?.cancel()
   }
 
-  get #ownOffset(): number { return this.#env.clock.wallMs() - this.#env.clock.monotonicMs() }
+  get #ownOffset(): number {
+    return this.#env.clock.wallMs() - this.#env.clock.monotonicMs()
+  }
 
   /** The lower or upper median of `own` and the readings. */
   #median(own: number, round: (position: number) => number): number {
@@ -83,7 +87,10 @@ export class ClusterClock implements TtlClock {
   }
 
   #agrees(own: number): boolean {
-    return Math.abs(own - this.#median(own, Math.floor)) <= toleranceMs && Math.abs(own - this.#median(own, Math.ceil)) <= toleranceMs
+    return (
+      Math.abs(own - this.#median(own, Math.floor)) <= toleranceMs &&
+      Math.abs(own - this.#median(own, Math.ceil)) <= toleranceMs
+    )
   }
 
   #plan(): void {
@@ -91,13 +98,19 @@ export class ClusterClock implements TtlClock {
     if (this.#isClosed) return
     const pause = this.#isHurried || !this.isConfirmed ? 'least' : this.#wasComplete ? 'usual' : 'incomplete'
     const dueMs = this.#roundAtMs + pauseMs[pause]
-    this.#timer = this.#env.setTimer(Math.max(0, dueMs - this.#env.clock.monotonicMs()), () => { this.#round() }, true)
+    this.#timer = this.#env.setTimer(
+      Math.max(0, dueMs - this.#env.clock.monotonicMs()),
+      () => {
+        this.#round()
+      },
+      true,
+    )
   }
 
   #round(): void {
     const { clock } = this.#env
     const sources = this.#sources()
-    const sentMs = this.#roundAtMs = clock.monotonicMs()
+    const sentMs = (this.#roundAtMs = clock.monotonicMs())
     const responded = new Set<string>()
     let waiting = sources.length
     this.#isReading = true
@@ -119,13 +132,17 @@ export class ClusterClock implements TtlClock {
 
   /** A store that is cut off from all others keeps its last readings. */
   #endRound(responded: ReadonlySet<string>): void {
-    if (responded.size > 0) for (const name of this.#offsets.keys()) if (!responded.has(name)) this.#offsets.delete(name)
+    if (responded.size > 0)
+      for (const name of this.#offsets.keys()) if (!responded.has(name)) this.#offsets.delete(name)
     this.#sort()
     const own = this.#ownOffset
     const disagrees = !this.#agrees(own)
     if (disagrees && !this.#didDisagree) {
-      const secondsAhead = [...this.#offsets].map(([name, offset]) => `${name}: ${Math.round((offset - own) / 1_000)}`).join(', ')
-      const advice = 'TTLs follow the majority of clocks, or last longer if there is none; check the time synchronisation'
+      const secondsAhead = [...this.#offsets]
+        .map(([name, offset]) => `${name}: ${Math.round((offset - own) / 1_000)}`)
+        .join(', ')
+      const advice =
+        'TTLs follow the majority of clocks, or last longer if there is none; check the time synchronisation'
       this.#env.log('warn', 'store.clocks-disagree', { secondsAhead, advice })
     }
     this.#didDisagree = disagrees
@@ -133,5 +150,7 @@ export class ClusterClock implements TtlClock {
     this.#plan()
   }
 
-  #sort(): void { this.#sorted = [...this.#offsets.values()].sort((left, right) => left - right) }
+  #sort(): void {
+    this.#sorted = [...this.#offsets.values()].sort((left, right) => left - right)
+  }
 }

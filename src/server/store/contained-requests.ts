@@ -5,9 +5,29 @@ import type { RpcHandler } from '../../transport/api.js'
 import type { RpcName } from '../../wire/messages.js'
 
 const readOnly: ReadonlySet<RpcName> = new Set<RpcName>([
-  'RawGet', 'RawBatchGet', 'RawScan', 'RawGetTtl', 'KvGet', 'KvScan', 'KvScanLock', 'KvBufferGet', 'KvInspect', 'KvReadIndex', 'KvWatch',
-  'ListLockWaits', 'SurveyLocks', 'GetSafeTs', 'ListPeers', 'Ping', 'CheckRegion', 'GetDigest', 'SurveyReplicas', 'StoreVitals',
-  'RawExport', 'GetRegion', 'GetPreviousRegion',
+  'RawGet',
+  'RawBatchGet',
+  'RawScan',
+  'RawGetTtl',
+  'KvGet',
+  'KvScan',
+  'KvScanLock',
+  'KvBufferGet',
+  'KvInspect',
+  'KvReadIndex',
+  'KvWatch',
+  'ListLockWaits',
+  'SurveyLocks',
+  'GetSafeTs',
+  'ListPeers',
+  'Ping',
+  'CheckRegion',
+  'GetDigest',
+  'SurveyReplicas',
+  'StoreVitals',
+  'RawExport',
+  'GetRegion',
+  'GetPreviousRegion',
 ])
 
 /** An exception in the handler, or in sending its response, fails this request and leaves the store running. */
@@ -42,10 +62,21 @@ export function containedHandler(env: Env, name: RpcName, handler: RpcHandler<Rp
 /** The Env for request services: an exception in one of their timers or deferred calls is logged and leaves the store running. */
 export function containedEnv(env: Env): Env {
   return {
-    name: env.name, clock: env.clock, random: env.random, get network() { return env.network },
+    name: env.name,
+    clock: env.clock,
+    random: env.random,
+    get network() {
+      return env.network
+    },
     setTimer: (delayMs, run, isRough) => env.setTimer(delayMs, logging(env, run), isRough),
-    defer: run => { env.defer(logging(env, run)) },
-    log: (level, event, fields) => { env.log(level, event, fields) },
-    failpoint: name => { env.failpoint(name) },
+    defer: run => {
+      env.defer(logging(env, run))
+    },
+    log: (level, event, fields) => {
+      env.log(level, event, fields)
+    },
+    failpoint: name => {
+      env.failpoint(name)
+    },
   }
 }

@@ -76,28 +76,42 @@ export class IdentityKeeper {
     const record = this.#readRecord()
     const file = this.#file
     if (record === undefined && file !== undefined) {
-      throw new StartupError('dataDirDamaged', `${this.#path} says store ${file.storeId}, but the raft log beside it is empty: `
-        + `the data of store ${file.storeId} is lost. ${howToReplace(file.storeId)}`)
+      throw new StartupError(
+        'dataDirDamaged',
+        `${this.#path} says store ${file.storeId}, but the raft log beside it is empty: ` +
+          `the data of store ${file.storeId} is lost. ${howToReplace(file.storeId)}`,
+      )
     }
     const mark = this.#readMark()
     if (record === undefined) {
       if (mark !== undefined && this.#engineHasRegions()) {
-        throw new StartupError('dataDirDamaged', `the data says store ${mark.storeId}, but the raft log beside it is empty: store `
-          + `${mark.storeId} has lost its Raft state. ${howToReplace(mark.storeId)}`)
+        throw new StartupError(
+          'dataDirDamaged',
+          `the data says store ${mark.storeId}, but the raft log beside it is empty: store ` +
+            `${mark.storeId} has lost its Raft state. ${howToReplace(mark.storeId)}`,
+        )
       }
       return undefined
     }
     if (mark === undefined) {
-      throw new StartupError('dataDirDamaged', `the raft log says store ${record.storeId}, but the data beside it is gone. `
-        + howToReplace(record.storeId))
+      throw new StartupError(
+        'dataDirDamaged',
+        `the raft log says store ${record.storeId}, but the data beside it is gone. ` + howToReplace(record.storeId),
+      )
     }
     if (mark.clusterId !== record.clusterId || mark.storeId !== record.storeId) {
-      throw new StartupError('dataDirDamaged', `the raft log says store ${record.storeId} of cluster ${record.clusterId}, the data `
-        + `says store ${mark.storeId} of cluster ${mark.clusterId}: parts of two stores are mixed in this folder.`)
+      throw new StartupError(
+        'dataDirDamaged',
+        `the raft log says store ${record.storeId} of cluster ${record.clusterId}, the data ` +
+          `says store ${mark.storeId} of cluster ${mark.clusterId}: parts of two stores are mixed in this folder.`,
+      )
     }
     if (file !== undefined && (file.clusterId !== record.clusterId || file.storeId !== record.storeId)) {
-      throw new StartupError('dataDirDamaged', `${this.#path} says store ${file.storeId} of cluster ${file.clusterId}, the raft log `
-        + `says store ${record.storeId} of cluster ${record.clusterId}: parts of two stores are mixed in this folder.`)
+      throw new StartupError(
+        'dataDirDamaged',
+        `${this.#path} says store ${file.storeId} of cluster ${file.clusterId}, the raft log ` +
+          `says store ${record.storeId} of cluster ${record.clusterId}: parts of two stores are mixed in this folder.`,
+      )
     }
     if (file === undefined) {
       const { format, clusterId, storeId: id, bootstrap } = record
@@ -109,7 +123,10 @@ export class IdentityKeeper {
   /** Resolves when the identity is durable. It writes the engine's mark first, then the record, and then the file. */
   async save(identity: StoreIdentity, bootstrap: BootstrapIntent | undefined): Promise<void> {
     const file: IdentityFile = {
-      format: 1, clusterId: identity.clusterId.toString(), storeId: identity.storeId, ...(bootstrap && { bootstrap }),
+      format: 1,
+      clusterId: identity.clusterId.toString(),
+      storeId: identity.storeId,
+      ...(bootstrap && { bootstrap }),
     }
     await this.#writeMark(file)
     const { lives, pdGeneration, standardView } = this.#readRecord() ?? {}
@@ -126,47 +143,68 @@ export class IdentityKeeper {
     const previous = this.#readRecord()?.lives ?? []
     const incarnation = nextIncarnation(previous, random)
     const [known, ...tried] = previous
-    await this.#writeIncarnations(known === undefined ? [incarnation] : [known, ...tried.slice(1 - incarnationsMax), incarnation])
+    await this.#writeIncarnations(
+      known === undefined ? [incarnation] : [known, ...tried.slice(1 - incarnationsMax), incarnation],
+    )
     return { incarnation, previous }
   }
 
   /** Records that PD has accepted this incarnation. */
-  async confirmIncarnation(incarnation: number): Promise<void> { await this.#writeIncarnations([incarnation]) }
+  async confirmIncarnation(incarnation: number): Promise<void> {
+    await this.#writeIncarnations([incarnation])
+  }
 
   /** The last incarnation that PD certainly accepted. */
-  get confirmedIncarnation(): number | undefined { return this.#readRecord()?.lives?.[0] }
+  get confirmedIncarnation(): number | undefined {
+    return this.#readRecord()?.lives?.[0]
+  }
   /** The highest PD generation that this store has accepted; 0 if it knows of no rebuild of PD. */
-  get pdGeneration(): number { return this.#readRecord()?.pdGeneration ?? 0 }
+  get pdGeneration(): number {
+    return this.#readRecord()?.pdGeneration ?? 0
+  }
 
   /** Persists the generation. Await it before promising to reject older PDs. */
   async obeyPd(generation: number): Promise<void> {
     const record = this.#readRecord()
-    if (record !== undefined && generation > this.pdGeneration) await this.#writeRecord({ ...record, pdGeneration: generation })
+    if (record !== undefined && generation > this.pdGeneration)
+      await this.#writeRecord({ ...record, pdGeneration: generation })
   }
 
-  get pdAddresses(): readonly string[] { return this.#readRecord()?.pdAddresses ?? [] }
+  get pdAddresses(): readonly string[] {
+    return this.#readRecord()?.pdAddresses ?? []
+  }
 
   async rememberPd(pdAddresses: readonly string[]): Promise<void> {
     const record = this.#readRecord()
-    if (record !== undefined && pdAddresses.join() !== this.pdAddresses.join()) await this.#writeRecord({ ...record, pdAddresses })
+    if (record !== undefined && pdAddresses.join() !== this.pdAddresses.join())
+      await this.#writeRecord({ ...record, pdAddresses })
   }
 
-  get standardView(): KeyView | undefined { return this.#readRecord()?.standardView }
+  get standardView(): KeyView | undefined {
+    return this.#readRecord()?.standardView
+  }
 
   async rememberStandardView(standardView: KeyView | undefined): Promise<void> {
     const record = this.#readRecord()
-    if (record !== undefined && standardView !== record.standardView) await this.#writeRecord({ ...record, standardView })
+    if (record !== undefined && standardView !== record.standardView)
+      await this.#writeRecord({ ...record, standardView })
   }
 
-  async #writeIncarnations(lives: readonly number[]): Promise<void> { await this.#writeRecord({ ...this.#readRecord()!, lives }) }
+  async #writeIncarnations(lives: readonly number[]): Promise<void> {
+    await this.#writeRecord({ ...this.#readRecord()!, lives })
+  }
 
   async #writeRecord(record: IdentityFile): Promise<void> {
     const batch = this.#log.batch()
     batch.state(storeRecord, LogStateKind.Store, utf8(JSON.stringify(record)))
-    await new Promise<void>(resolve => { this.#log.append(batch, true, resolve) })
+    await new Promise<void>(resolve => {
+      this.#log.append(batch, true, resolve)
+    })
   }
 
-  get intent(): BootstrapIntent | undefined { return this.#file?.bootstrap ?? this.#readRecord()?.bootstrap }
+  get intent(): BootstrapIntent | undefined {
+    return this.#file?.bootstrap ?? this.#readRecord()?.bootstrap
+  }
 
   #write(file: IdentityFile): void {
     this.#file = file
@@ -179,7 +217,10 @@ export class IdentityKeeper {
   }
 
   #engineHasRegions(): boolean {
-    return this.#engine.scan({ cf: Cf.Raft, start: new Uint8Array(0), end: markKey, rowsMax: 1, bytesMax: 1 }).rows.length > 0
+    return (
+      this.#engine.scan({ cf: Cf.Raft, start: new Uint8Array(0), end: markKey, rowsMax: 1, bytesMax: 1 }).rows.length >
+      0
+    )
   }
 
   async #writeMark(file: IdentityFile): Promise<void> {
@@ -189,12 +230,16 @@ export class IdentityKeeper {
     const mark: IdentityFile = { format: 1, clusterId, storeId }
     // The store may already be running, so this goes through the engine's queue, after the store's own batches.
     this.#engine.submit(new BatchWriter().put(Cf.Raft, markKey, utf8(JSON.stringify(mark))).finish(), () => {})
-    await new Promise<void>(resolve => { this.#engine.flush(resolve) })
+    await new Promise<void>(resolve => {
+      this.#engine.flush(resolve)
+    })
   }
 
   #readRecord(): IdentityFile | undefined {
     const bytes = this.#log.state(storeRecord, LogStateKind.Store)
-    return bytes === undefined || bytes.length === 0 ? undefined : parse(fromUtf8(bytes), 'the identity record of the raft log')
+    return bytes === undefined || bytes.length === 0
+      ? undefined
+      : parse(fromUtf8(bytes), 'the identity record of the raft log')
   }
 
   #readFile(): IdentityFile | undefined {
@@ -203,8 +248,9 @@ export class IdentityKeeper {
   }
 }
 
-const howToReplace = (id: number): string => `Take store ${id} offline (\`karst ctl store offline ${id}\`) and start this node on an `
-  + 'empty --data-dir; it then joins under a new id.'
+const howToReplace = (id: number): string =>
+  `Take store ${id} offline (\`karst ctl store offline ${id}\`) and start this node on an ` +
+  'empty --data-dir; it then joins under a new id.'
 
 function parse(text: string, what: string): IdentityFile {
   refuseNewerIdentity(text, what)

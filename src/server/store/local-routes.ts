@@ -9,12 +9,18 @@ import type { RouteAnswer } from '../../wire/messages.js'
 /** PD's route lookups, served from the store's own replicas, for stale reads in a zone that cannot reach PD. */
 export function localRoutes(store: StoreApi): RpcHandlers {
   const routeOf = (region: Region | undefined): RouteAnswer => {
-    const found = region && store.leaderOf({ regionId: region.regionId, epoch: region.epoch, peerId: peerId(0), timeoutMs: 0 }, wholeRegion)
+    const found =
+      region &&
+      store.leaderOf({ regionId: region.regionId, epoch: region.epoch, peerId: peerId(0), timeoutMs: 0 }, wholeRegion)
     const leader = found?.ok === true ? found.value : undefined
     return { route: region && { region, leader }, heardStoreId: 0, heardMsAgo: 0 }
   }
   return {
-    GetRegion: ({ key }, respond) => { respond(ok(routeOf(store.regionAt(key)))) },
-    GetPreviousRegion: ({ key }, respond) => { respond(ok(routeOf(store.regionBefore(key)))) },
+    GetRegion: ({ key }, respond) => {
+      respond(ok(routeOf(store.regionAt(key))))
+    },
+    GetPreviousRegion: ({ key }, respond) => {
+      respond(ok(routeOf(store.regionBefore(key))))
+    },
   }
 }

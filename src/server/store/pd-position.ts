@@ -17,11 +17,23 @@ export function loadPdPosition(log: RaftLog): PdPosition | undefined {
   if (bytes === undefined || bytes.length === 0) return undefined
   const reader = new ByteReader(bytes, 'PD position', 'varint')
   reader.version(version)
-  return { generation: reader.uint(), epoch: reader.uint(), token: reader.uint(), idBound: reader.uint(), tsoBoundMs: reader.uint() }
+  return {
+    generation: reader.uint(),
+    epoch: reader.uint(),
+    token: reader.uint(),
+    idBound: reader.uint(),
+    tsoBoundMs: reader.uint(),
+  }
 }
 
 export function savePdPosition(log: RaftLog, { generation, epoch, token, idBound, tsoBoundMs }: PdPosition): void {
-  const writer = new ByteWriter('varint').u8(version).uint(generation).uint(epoch).uint(token).uint(idBound).uint(tsoBoundMs)
+  const writer = new ByteWriter('varint')
+    .u8(version)
+    .uint(generation)
+    .uint(epoch)
+    .uint(token)
+    .uint(idBound)
+    .uint(tsoBoundMs)
   const batch = log.batch()
   batch.state(storeRecord, LogStateKind.PdPosition, writer.finish())
   log.append(batch, true, () => {})

@@ -28,7 +28,9 @@ export class Placeholder {
     this.#heldBytes = bytesOf(this.#path)
   }
 
-  get isHeld(): boolean { return this.#heldBytes > 0 }
+  get isHeld(): boolean {
+    return this.#heldBytes > 0
+  }
 
   /**
    * Deletes or creates the placeholder, depending on the free space. Called about once a second, and before anything is opened.

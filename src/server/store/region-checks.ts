@@ -42,28 +42,39 @@ export class RegionChecks {
 
   constructor(place: ChecksPlace) {
     this.#place = place
-    place.checks.listen(point => { this.#onPoint(point) })
+    place.checks.listen(point => {
+      this.#onPoint(point)
+    })
   }
 
   readonly handlers: RpcHandlers = {
-    GetDigest: (asked, respond) => { respond(ok(this.#own(asked))) },
+    GetDigest: (asked, respond) => {
+      respond(ok(this.#own(asked)))
+    },
     CheckRegion: ({ context, safePoint }, respond, { arrivedAtMs }) => {
-      if (this.#comparing >= runningMax) return respond(err({ kind: 'ServerIsBusy', reason: 'other checks are under way', backoffMs: 200 }))
+      if (this.#comparing >= runningMax)
+        return respond(err({ kind: 'ServerIsBusy', reason: 'other checks are under way', backoffMs: 200 }))
       this.#comparing++
       const finish: typeof respond = result => {
         this.#comparing--
         respond(result)
       }
       // A tenth of the time is left for the response, which names the replicas that did not finish.
-      const deadlineMs = arrivedAtMs + 0.9 * Math.min(context.timeoutMs > 0 ? context.timeoutMs : checkMsMax, checkMsMax)
+      const deadlineMs =
+        arrivedAtMs + 0.9 * Math.min(context.timeoutMs > 0 ? context.timeoutMs : checkMsMax, checkMsMax)
       this.#place.checks.propose(context, safePoint, point => {
         if (!point.ok) finish(point)
-        else void this.#compare(point.value, deadlineMs).then(replicas => { finish(ok({ ...point.value, replicas })) })
+        else
+          void this.#compare(point.value, deadlineMs).then(replicas => {
+            finish(ok({ ...point.value, replicas }))
+          })
       })
     },
   }
 
-  #own(asked: Requests['GetDigest']): Digest { return this.#digests.get(keyOf(asked)) ?? without('unknown') }
+  #own(asked: Requests['GetDigest']): Digest {
+    return this.#digests.get(keyOf(asked)) ?? without('unknown')
+  }
 
   #onPoint(point: CheckPoint): void {
     const keep = (digest: Digest): void => {
@@ -78,21 +89,35 @@ export class RegionChecks {
     }
     keep(without('running'))
     this.#reading.add(pin)
-    void digestOf(this.#place.env, pin, point).then(parts => ({ state: 'done', reason: '', parts }), (error: unknown) => {
-      if (!(error instanceof StorageError)) return without('skipped', reportException(this.#place.env, error))
-      const { message } = error
-      return without(isUnreadable(error) ? 'unreadable' : 'skipped', message)
-    }).then(digest => {
-      this.#reading.delete(pin)
-      pin.release()
-      keep(digest)
-    })
+    void digestOf(this.#place.env, pin, point)
+      .then(
+        parts => ({ state: 'done', reason: '', parts }),
+        (error: unknown) => {
+          if (!(error instanceof StorageError)) return without('skipped', reportException(this.#place.env, error))
+          const { message } = error
+          return without(isUnreadable(error) ? 'unreadable' : 'skipped', message)
+        },
+      )
+      .then(digest => {
+        this.#reading.delete(pin)
+        pin.release()
+        keep(digest)
+      })
   }
 
-  async #compare({ region, index }: Pick<CheckPoint, 'region' | 'index'>, deadlineMs: number): Promise<readonly ReplicaVerdict[]> {
+  async #compare(
+    { region, index }: Pick<CheckPoint, 'region' | 'index'>,
+    deadlineMs: number,
+  ): Promise<readonly ReplicaVerdict[]> {
     const { regionId, peers } = region
-    const replicas = compareDigests(await Promise.all(peers.map(async ({ storeId }) =>
-      ({ storeId, ...await this.#await(storeId, { regionId, index }, deadlineMs) }))))
+    const replicas = compareDigests(
+      await Promise.all(
+        peers.map(async ({ storeId }) => ({
+          storeId,
+          ...(await this.#await(storeId, { regionId, index }, deadlineMs)),
+        })),
+      ),
+    )
     for (const { storeId: store, verdict, detail } of replicas) {
       this.#verdicts.set(verdict, this.#verdicts.get(verdict)! + 1)
       if (verdict === 'equal' || verdict === 'skipped') continue
@@ -108,23 +133,32 @@ export class RegionChecks {
       const digest = store === storeId ? this.#own(asked) : await this.#fetch(store, asked)
       const nowMs = env.clock.monotonicMs()
       if (digest.state !== 'unknown' && digest.state !== 'running') return digest
-      if (digest.state === 'unknown' && nowMs > lateMs) return without('skipped', 'it lags, or a snapshot or restart skipped the check')
+      if (digest.state === 'unknown' && nowMs > lateMs)
+        return without('skipped', 'it lags, or a snapshot or restart skipped the check')
       if (nowMs > deadlineMs) return without('skipped', 'it timed out')
-      await new Promise<void>(resolve => { env.setTimer(pollMs, resolve) })
+      await new Promise<void>(resolve => {
+        env.setTimer(pollMs, resolve)
+      })
     }
   }
 
   async #fetch(store: StoreId, asked: Requests['GetDigest']): Promise<Digest> {
     const answer = await this.#place.channelTo(store)?.call('GetDigest', asked, { timeoutMs: lagMsMax })
-    return answer?.answered === true && answer.result.ok ? answer.result.value : without('skipped', 'its store does not respond')
+    return answer?.answered === true && answer.result.ok
+      ? answer.result.value
+      : without('skipped', 'its store does not respond')
   }
 
   metrics(): Readonly<Record<string, number>> {
-    return Object.fromEntries([...this.#verdicts].map(([verdict, count]) => [`store_replicas_checked_total{verdict="${verdict}"}`, count]))
+    return Object.fromEntries(
+      [...this.#verdicts].map(([verdict, count]) => [`store_replicas_checked_total{verdict="${verdict}"}`, count]),
+    )
   }
 
   /** Releases the snapshots of running checks. Call it before the engine is closed. */
-  close(): void { for (const pin of this.#reading) pin.release() }
+  close(): void {
+    for (const pin of this.#reading) pin.release()
+  }
 }
 
 /** The majority's digest counts as correct, even against the leader's. Without a majority, all replicas are reported as different. */
@@ -135,7 +169,8 @@ function compareDigests(digests: readonly (Digest & { readonly storeId: StoreId 
     if (state !== 'done') return { storeId, verdict: state === 'unreadable' ? state : 'skipped', detail: reason }
     const other = most ?? done.find(one => one.parts.join() !== parts.join())!
     const odd = digestParts.flatMap((name, at) =>
-      parts[at] === other.parts[at] ? [] : [`${name}: ${parts[at]}, on store ${other.storeId}: ${other.parts[at]}`])
+      parts[at] === other.parts[at] ? [] : [`${name}: ${parts[at]}, on store ${other.storeId}: ${other.parts[at]}`],
+    )
     return { storeId, verdict: odd.length === 0 ? 'equal' : 'differs', detail: odd.join('; ') }
   })
 }

@@ -26,7 +26,9 @@ class Part {
     this.#hash.update(`${key.length},${value.length},`).update(key).update(value)
   }
 
-  finish(): string { return `${this.#count} #${this.#hash.digest('hex').substring(0, 16)}` }
+  finish(): string {
+    return `${this.#count} #${this.#hash.digest('hex').substring(0, 16)}`
+  }
 }
 
 /**
@@ -60,12 +62,17 @@ function lockedValueKey({ key, value }: Row): Uint8Array | undefined {
 }
 
 class PinReader {
-  constructor(readonly env: Env, readonly pin: Pin) {}
+  constructor(
+    readonly env: Env,
+    readonly pin: Pin,
+  ) {}
 
   async *pages(cf: Cf): AsyncGenerator<readonly Row[]> {
     const { startKey, endKey: end } = this.pin.region
-    for (let start = startKey; ;) {
-      const { rows, more, resume } = await this.#read<ScanPage>(done => this.pin.scanLater({ cf, start, end, ...page, isOnce: true }, done))
+    for (let start = startKey; ; ) {
+      const { rows, more, resume } = await this.#read<ScanPage>(done =>
+        this.pin.scanLater({ cf, start, end, ...page, isOnce: true }, done),
+      )
       yield rows
       if (!more) return
       start = resume ?? concatBytes(rows.at(-1)!.key, Uint8Array.of(0))
@@ -75,7 +82,9 @@ class PinReader {
   async addValues(wanted: readonly (Uint8Array | undefined)[], part: Part): Promise<void> {
     const keys = wanted.filter(key => key !== undefined)
     while (keys.length > 0) {
-      const { values } = await this.#read<ValuesPage>(done => this.pin.multiGetLater(Cf.Default, PackedKeys.of(keys), page.bytesMax, done))
+      const { values } = await this.#read<ValuesPage>(done =>
+        this.pin.multiGetLater(Cf.Default, PackedKeys.of(keys), page.bytesMax, done),
+      )
       for (const [at, value] of values.entries()) if (value !== undefined) part.add({ key: keys[at]!, value })
       keys.splice(0, values.length)
     }
@@ -86,7 +95,10 @@ class PinReader {
     this.pin.renew()
     return new Promise((resolve, reject) => {
       const attempt = (): void => {
-        const pending = start(result => { if (result.ok) resolve(result.value); else reject(result.error) })
+        const pending = start(result => {
+          if (result.ok) resolve(result.value)
+          else reject(result.error)
+        })
         if (pending === undefined) this.env.setTimer(overloadPauseMs, attempt)
       }
       attempt()

@@ -12,17 +12,25 @@ import type { Requests, RpcName } from '../../wire/messages.js'
 const reservedPrefixes = [...metadataPrefixes, 'karst-'].map(prefix => wireKey(metadataKeyspace, utf8(prefix)))
 const reservedRoute = `a write to the cluster's own keys in keyspace ${metadataKeyspace}`
 
-const isReserved = (key: Uint8Array): boolean => key[1] === 0xff && reservedPrefixes.some(prefix => startsWith(key, prefix))
+const isReserved = (key: Uint8Array): boolean =>
+  key[1] === 0xff && reservedPrefixes.some(prefix => startsWith(key, prefix))
 const hasReservedKey = ({ key }: { readonly key: Uint8Array }): boolean => isReserved(key)
 
 const writesReserved: { readonly [N in RpcName]?: (request: Requests[N]) => boolean } = {
-  RawPut: hasReservedKey, RawDelete: hasReservedKey, RawCas: hasReservedKey,
-  RawBatchPut: ({ pairs }) => pairs.some(hasReservedKey), RawBatchDelete: ({ keys }) => keys.some(isReserved),
+  RawPut: hasReservedKey,
+  RawDelete: hasReservedKey,
+  RawCas: hasReservedKey,
+  RawBatchPut: ({ pairs }) => pairs.some(hasReservedKey),
+  RawBatchDelete: ({ keys }) => keys.some(isReserved),
   // A raw range never leaves the keyspace of its start key, so only that keyspace is checked.
-  RawDeleteRange: ({ start, end }) => keyspaceOf(start) === metadataKeyspace
-    && reservedPrefixes.some(prefix => compareBytes(start, prefixEnd(prefix)) < 0 && (end.length === 0 || compareBytes(prefix, end) < 0)),
+  RawDeleteRange: ({ start, end }) =>
+    keyspaceOf(start) === metadataKeyspace &&
+    reservedPrefixes.some(
+      prefix => compareBytes(start, prefixEnd(prefix)) < 0 && (end.length === 0 || compareBytes(prefix, end) < 0),
+    ),
   // Check transactional writes too, because their values share a column family with raw ones.
-  KvPrewrite: ({ mutations }) => mutations.some(hasReservedKey), KvFlush: ({ mutations }) => mutations.some(hasReservedKey),
+  KvPrewrite: ({ mutations }) => mutations.some(hasReservedKey),
+  KvFlush: ({ mutations }) => mutations.some(hasReservedKey),
   KvPessimisticLock: ({ keys }) => keys.some(hasReservedKey),
 }
 
@@ -31,8 +39,17 @@ const tableSize = 65_536
 const tables: Readonly<Record<string, readonly RpcName[]>> = {
   'open watch requests': ['KvWatch'],
   'transactional commands': [
-    'KvPrewrite', 'KvFlush', 'KvCommit', 'KvCleanup', 'KvBatchRollback', 'KvPessimisticLock', 'KvPessimisticRollback', 'KvResolveLock',
-    'KvTxnHeartBeat', 'KvCheckTxnStatus', 'KvCheckSecondaryLocks',
+    'KvPrewrite',
+    'KvFlush',
+    'KvCommit',
+    'KvCleanup',
+    'KvBatchRollback',
+    'KvPessimisticLock',
+    'KvPessimisticRollback',
+    'KvResolveLock',
+    'KvTxnHeartBeat',
+    'KvCheckTxnStatus',
+    'KvCheckSecondaryLocks',
   ],
 }
 
@@ -53,13 +70,21 @@ export function withRoleLimits(handlers: RpcHandlers, size = tableSize): RpcHand
       if (table === undefined) return handler(request, respond, rpc)
       const share = table.quota.take(rpc)
       if (share === undefined) {
-        return respond(err<ServerError>({ kind: 'ServerIsBusy', reason: overQuota(rpc, table.what, size), backoffMs: 200 }))
+        return respond(
+          err<ServerError>({ kind: 'ServerIsBusy', reason: overQuota(rpc, table.what, size), backoffMs: 200 }),
+        )
       }
-      handler(request, result => {
-        share.change(-1)
-        respond(result)
-      }, rpc)
+      handler(
+        request,
+        result => {
+          share.change(-1)
+          respond(result)
+        },
+        rpc,
+      )
     }
   }
-  return Object.fromEntries(Object.entries(handlers).map(([name, run]) => [name, limited(name as RpcName, run as RpcHandler<RpcName>)]))
+  return Object.fromEntries(
+    Object.entries(handlers).map(([name, run]) => [name, limited(name as RpcName, run as RpcHandler<RpcName>)]),
+  )
 }

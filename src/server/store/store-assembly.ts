@@ -50,7 +50,8 @@ import { V1Transactions } from './v1-transactions.js'
 import { LatencyRecorder } from '../metrics/latency-recorder.js'
 
 /** What a store needs from its host, which is a real process, a test or the simulator. */
-export interface StorePlace extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'signal' | 'registerAfter' | 'serveAfter' | 'probeIdentity'> {
+export interface StorePlace
+  extends Pick<JoinOptions, 'metaOf' | 'prepare' | 'signal' | 'registerAfter' | 'serveAfter' | 'probeIdentity'> {
   readonly env: Env
   readonly secret: ClusterSecret
   readonly pdAddresses: readonly string[]
@@ -115,29 +116,55 @@ export class StoreAssembly {
   constructor(place: StorePlace) {
     this.#place = place
     this.identity = place.keeper.load()
-    this.#v1 = new V1Transactions(place.engine, () => { this.adapter?.repeatHeartbeat() })
-    this.latencies = new LatencyRecorder(place.env, () => this.hello().nodeId as StoreId, place.slowLog ?? defaultSlowLogSettings)
-    this.#endpoint = new RpcEndpoint(storeRequests,
-      (name, handler) => this.latencies.timed(name, containedHandler(place.env, name, handler)))
+    this.#v1 = new V1Transactions(place.engine, () => {
+      this.adapter?.repeatHeartbeat()
+    })
+    this.latencies = new LatencyRecorder(
+      place.env,
+      () => this.hello().nodeId as StoreId,
+      place.slowLog ?? defaultSlowLogSettings,
+    )
+    this.#endpoint = new RpcEndpoint(storeRequests, (name, handler) =>
+      this.latencies.timed(name, containedHandler(place.env, name, handler)),
+    )
   }
 
   readonly hello = (): Hello => ({
-    ...spoken, features: this.#place.features, clusterId: this.identity?.clusterId ?? 0n, role: 'store',
-    nodeId: this.identity?.storeId ?? 0, incarnation: this.incarnation, pdGeneration: this.#place.keeper.pdGeneration,
+    ...spoken,
+    features: this.#place.features,
+    clusterId: this.identity?.clusterId ?? 0n,
+    role: 'store',
+    nodeId: this.identity?.storeId ?? 0,
+    incarnation: this.incarnation,
+    pdGeneration: this.#place.keeper.pdGeneration,
   })
 
-  listen(address: string, more: Partial<Pick<Parameters<typeof listenRpc>[0], 'handlers' | 'budgets'>> = {}): Promise<RpcServer> {
+  listen(
+    address: string,
+    more: Partial<Pick<Parameters<typeof listenRpc>[0], 'handlers' | 'budgets'>> = {},
+  ): Promise<RpcServer> {
     const { env, secret, compression } = this.#place
     return listenRpc({
-      compression, isReplicating: () => this.#links?.isReplicating() === true,
-      env, address, hello: this.hello, secret, incarnations: this.#incarnations, onRaft: envelope => { this.store?.onRaft(envelope) },
+      compression,
+      isReplicating: () => this.#links?.isReplicating() === true,
+      env,
+      address,
+      hello: this.hello,
+      secret,
+      incarnations: this.#incarnations,
+      onRaft: envelope => {
+        this.store?.onRaft(envelope)
+      },
       forwardsTo: to => this.knownStores.some(one => one.address === to && one.storeId !== this.identity?.storeId),
-      ...more, handlers: { ...this.#endpoint.handlers, ...more.handlers },
+      ...more,
+      handlers: { ...this.#endpoint.handlers, ...more.handlers },
     })
   }
 
   /** The request handlers, for callers in this process. */
-  get handlers(): RpcHandlers { return this.#endpoint.handlers }
+  get handlers(): RpcHandlers {
+    return this.#endpoint.handlers
+  }
 
   /** Joins the cluster and starts serving. @throws StartupError */
   async join(): Promise<void> {
@@ -152,16 +179,28 @@ export class StoreAssembly {
     joining.close()
     const pd = this.#openPd(this.hello)
     const directory = new StoreDirectory({
-      env, pd,
+      env,
+      pd,
       openChannel: (address, to) =>
-        openChannel({ env, address, hello: this.hello, secret, path: this.#paths.to(to), compression: this.#place.compression }),
+        openChannel({
+          env,
+          address,
+          hello: this.hello,
+          secret,
+          path: this.#paths.to(to),
+          compression: this.#place.compression,
+        }),
     })
-    this.#closers.add(() => { directory.close() })
+    this.#closers.add(() => {
+      directory.close()
+    })
     const clock = this.#openClock(identity.storeId, directory)
     const store = this.#create(identity.storeId, incarnation, pd, directory, clock)
     if (firstRegion !== undefined) {
       if (!isWritten(raftLog, firstRegion.regionId)) {
-        await new Promise<void>(resolve => { flushFirstRegion(this.#place.engine, firstRegion, resolve) })
+        await new Promise<void>(resolve => {
+          flushFirstRegion(this.#place.engine, firstRegion, resolve)
+        })
         store.bootstrapRegion(firstRegion)
       }
       env.failpoint('join.after-first-region')
@@ -170,21 +209,43 @@ export class StoreAssembly {
     this.store = store
     const serviceEnv = containedEnv(env)
     this.txns = openTxns({
-      store, env: serviceEnv, storeId: identity.storeId,
-      askTimestamp: done => { this.adapter!.timestamp(logging(env, done)) },
-      findDetector: done => { this.#findDetector(identity.storeId, directory, logging(env, done)) },
+      store,
+      env: serviceEnv,
+      storeId: identity.storeId,
+      askTimestamp: done => {
+        this.adapter!.timestamp(logging(env, done))
+      },
+      findDetector: done => {
+        this.#findDetector(identity.storeId, directory, logging(env, done))
+      },
       channelTo: to => directory.requestChannel(to),
-      ...(leaderLocks !== undefined && { leaderLocks }), ...(advanceMs !== undefined && { advanceMs }),
+      ...(leaderLocks !== undefined && { leaderLocks }),
+      ...(advanceMs !== undefined && { advanceMs }),
     })
-    const checks = this.#checks = new RegionChecks({
-      env, storeId: identity.storeId, checks: store.checks, channelTo: to => directory.requestChannel(to),
+    const checks = (this.#checks = new RegionChecks({
+      env,
+      storeId: identity.storeId,
+      checks: store.checks,
+      channelTo: to => directory.requestChannel(to),
+    }))
+    this.#closers.add(() => {
+      checks.close()
     })
-    this.#closers.add(() => { checks.close() })
-    const badRecords = new BadRecords({ env, storeId: identity.storeId, store, channelTo: to => directory.requestChannel(to) })
-    store.checks.onBadRecord(suspect => { badRecords.examine(suspect) })
+    const badRecords = new BadRecords({
+      env,
+      storeId: identity.storeId,
+      store,
+      channelTo: to => directory.requestChannel(to),
+    })
+    store.checks.onBadRecord(suspect => {
+      badRecords.examine(suspect)
+    })
     this.#endpoint.open({
-      ...storeHandlers(store, serviceEnv, this.txns, clock), ...this.#v1.watching(this.txns.handlers), ...checks.handlers,
-      StoreVitals: this.latencies.answer, CompactRange: compactRange(this.#place.engine),
+      ...storeHandlers(store, serviceEnv, this.txns, clock),
+      ...this.#v1.watching(this.txns.handlers),
+      ...checks.handlers,
+      StoreVitals: this.latencies.answer,
+      CompactRange: compactRange(this.#place.engine),
     })
     onServing?.()
     // Clears the bootstrap intent. The log is durable in order, so this cannot become durable before the first region.
@@ -196,8 +257,11 @@ export class StoreAssembly {
     const sources = new ClockSources({
       pdAddresses: () => [...pdAddresses, ...keeper.pdAddresses],
       openChannel: address => openChannel({ env, address, hello: this.hello, secret }),
-      timestamp: done => { this.adapter!.timestamp(done) },
-      otherStores: () => this.knownStores.filter(one => one.storeId !== ownId && one.state !== 'tombstone').map(one => one.storeId),
+      timestamp: done => {
+        this.adapter!.timestamp(done)
+      },
+      otherStores: () =>
+        this.knownStores.filter(one => one.storeId !== ownId && one.state !== 'tombstone').map(one => one.storeId),
       channelTo: to => directory.requestChannel(to),
     })
     const clock = new ClusterClock(env, () => sources.list())
@@ -218,27 +282,54 @@ export class StoreAssembly {
 
   #openPd(hello: () => Hello): PdClient {
     const { env, secret, keeper, pdAddresses } = this.#place
-    const pd = this.pd = createPdClient({
-      env, addresses: pdAddresses, deadlineMs: pdDeadlineMs, reconnectMs: pdReconnectMs, generation: keeper.pdGeneration,
-      onGeneration: generation => { void keeper.obeyPd(generation) },
+    const pd = (this.pd = createPdClient({
+      env,
+      addresses: pdAddresses,
+      deadlineMs: pdDeadlineMs,
+      reconnectMs: pdReconnectMs,
+      generation: keeper.pdGeneration,
+      onGeneration: generation => {
+        void keeper.obeyPd(generation)
+      },
       remembered: this.identity && { clusterId: this.identity.clusterId, addresses: keeper.pdAddresses },
-      onMembers: addresses => { if (this.store !== undefined) void keeper.rememberPd(addresses.filter(one => !pdAddresses.includes(one))) },
+      onMembers: addresses => {
+        if (this.store !== undefined) void keeper.rememberPd(addresses.filter(one => !pdAddresses.includes(one)))
+      },
       channelFor: address => openChannel({ env, address, hello, secret }),
-      openTunnel: (address, forwardTo) => openChannel({ env, address, secret, hello: () => ({ ...hello(), forwardTo }) }), isNode: true,
+      openTunnel: (address, forwardTo) =>
+        openChannel({ env, address, secret, hello: () => ({ ...hello(), forwardTo }) }),
+      isNode: true,
       onLeaderFound: () => {
         this.adapter?.onLeaderFound()
         this.store?.onPdForgot()
       },
+    }))
+    this.#closers.add(() => {
+      pd.close()
     })
-    this.#closers.add(() => { pd.close() })
     return pd
   }
 
-  #create(storeId: StoreId, incarnation: number, pd: PdClient, directory: StoreDirectory, clock: ClusterClock): StoreApi {
-    const { env, secret, config, engine, raftLog, checksum, diskSpace, onFatal, onRefused, onSuperseded, worsen } = this.#place
+  #create(
+    storeId: StoreId,
+    incarnation: number,
+    pd: PdClient,
+    directory: StoreDirectory,
+    clock: ClusterClock,
+  ): StoreApi {
+    const { env, secret, config, engine, raftLog, checksum, diskSpace, onFatal, onRefused, onSuperseded, worsen } =
+      this.#place
     const topology = new StoreTopology(pd, this.#paths)
-    const adapter = this.adapter = new StorePdAdapter({
-      env, pd, storeId, incarnation, raftLog, v1Transactions: this.#v1, onNewStore: () => { this.store?.onPdForgot() },
+    const adapter = (this.adapter = new StorePdAdapter({
+      env,
+      pd,
+      storeId,
+      incarnation,
+      raftLog,
+      v1Transactions: this.#v1,
+      onNewStore: () => {
+        this.store?.onPdForgot()
+      },
       onStores: stores => {
         this.pdHeardAtMs = env.clock.monotonicMs()
         directory.learn(stores)
@@ -246,25 +337,45 @@ export class StoreAssembly {
         if (stores.length !== this.knownStores.length) clock.refresh()
         this.knownStores = stores
       },
-      onResponse: response => { topology.learn(response) },
+      onResponse: response => {
+        topology.learn(response)
+      },
       resolved: () => this.txns?.resolved(),
       takeQueueMs: () => this.latencies.takeQueueMs(),
       takeTraffic: () => this.store?.traffic.take(env.clock.monotonicMs()),
       links: () => this.#paths.report(),
-      onShortOfSpace: (full, low) => { this.store?.onShortOfSpace(full, low) },
-      onSafePoint: safePoint => { this.store?.onSafePoint(safePoint) },
+      onShortOfSpace: (full, low) => {
+        this.store?.onShortOfSpace(full, low)
+      },
+      onSafePoint: safePoint => {
+        this.store?.onSafePoint(safePoint)
+      },
       onFeatures: features => {
         this.clusterFeatures = features
         this.store?.onFeatures(features)
       },
-      onRefused: error => { onRefused(storeId, error) },
-    })
-    const links = this.#links = createRaftLinks({
-      env, hello: this.hello, secret, incarnations: this.#incarnations, paths: this.#paths, addressOf: to => directory.addressOf(to),
-      compression: this.#place.compression, onSuperseded: () => { onSuperseded(storeId) },
-      onUp: to => { this.store?.onLinkUp(to) },
-      onDown: to => { this.store?.onLinkDown(to) },
-    })
+      onRefused: error => {
+        onRefused(storeId, error)
+      },
+    }))
+    const links = (this.#links = createRaftLinks({
+      env,
+      hello: this.hello,
+      secret,
+      incarnations: this.#incarnations,
+      paths: this.#paths,
+      addressOf: to => directory.addressOf(to),
+      compression: this.#place.compression,
+      onSuperseded: () => {
+        onSuperseded(storeId)
+      },
+      onUp: to => {
+        this.store?.onLinkUp(to)
+      },
+      onDown: to => {
+        this.store?.onLinkDown(to)
+      },
+    }))
     this.#closers.add(() => {
       adapter.close()
       this.#v1.close()
@@ -272,11 +383,23 @@ export class StoreAssembly {
     })
     const allowsTidb = (): boolean => this.store?.supports('tidbBoundaries') === true
     return createStore({
-      env, storeId, engine, raftLog, links: worsen?.(links) ?? links, pd: adapter, topology, checksum,
-      bulkChannel: to => directory.bulkChannel(to), evaluator: rawEvaluator, expiring: rawExpiring, ttlClock: clock,
-      versions: { versionsAt, garbageOf, isDelete: isDeleteRecord }, config, onFatal,
+      env,
+      storeId,
+      engine,
+      raftLog,
+      links: worsen?.(links) ?? links,
+      pd: adapter,
+      topology,
+      checksum,
+      bulkChannel: to => directory.bulkChannel(to),
+      evaluator: rawEvaluator,
+      expiring: rawExpiring,
+      ttlClock: clock,
+      versions: { versionsAt, garbageOf, isDelete: isDeleteRecord },
+      config,
+      onFatal,
       validateBoundary: key => validateBoundary(key, allowsTidb()),
-      validateSplitKey: key => this.#v1.exist ? validateTxnBoundary(key) : undefined,
+      validateSplitKey: key => (this.#v1.exist ? validateTxnBoundary(key) : undefined),
       boundaryOf: row => {
         const key = boundaryOf(row, allowsTidb())
         return key !== undefined && this.#v1.exist ? txnBoundaryOf(key) : key
@@ -291,9 +414,13 @@ export class StoreAssembly {
   }
 
   /** Aborts a wait for PD. */
-  giveUp(): void { this.pd?.close() }
+  giveUp(): void {
+    this.pd?.close()
+  }
   /** Closes what was opened here. The store itself must be stopped first, unless the process is ending. */
-  close(): Promise<void> { return this.#closers.run() }
+  close(): Promise<void> {
+    return this.#closers.run()
+  }
 }
 
 const isWritten = (raftLog: RaftLog, id: RegionId): boolean =>

@@ -13,27 +13,37 @@ const loggedLengthMax = 1_024
 
 export function onlineFileIn(folder: string): OnlineFile {
   const path = join(folder, 'online-config.json')
-  return { read: () => readFileIfThere(path), write: text => { writeFileDurably(path, text) } }
+  return {
+    read: () => readFileIfThere(path),
+    write: text => {
+      writeFileDurably(path, text)
+    },
+  }
 }
 
 /** @param json  an object of keys and values @throws ApiError; nothing has changed then */
 export function changeSettings(env: Env, config: LiveConfig, json: string, isSaved = true): void {
   const parsed = parseJson(json)
-  if (!parsed.ok || !isObject(parsed.value)) throw invalid('the changes must be a JSON object such as {"split.qps-threshold": 3000}')
+  if (!parsed.ok || !isObject(parsed.value))
+    throw invalid('the changes must be a JSON object such as {"split.qps-threshold": 3000}')
   if (Object.keys(parsed.value).length === 0) return
   try {
     config.set(parsed.value, isSaved)
   } catch (error) {
-    throw error instanceof ApiError ? error : new ApiError('Unavailable', `the settings cannot be saved: ${(error as Error).message}`)
+    throw error instanceof ApiError
+      ? error
+      : new ApiError('Unavailable', `the settings cannot be saved: ${(error as Error).message}`)
   }
   env.log('info', 'config.changed', { changes: json.substring(0, loggedLengthMax), isSaved })
 }
 
-export const configureHandler = (env: Env, config: LiveConfig): RpcHandler<'Configure'> => ({ changes }, respond) => {
-  try {
-    changeSettings(env, config, changes)
-  } catch (error) {
-    return respond(err({ kind: 'InvalidArgument', reason: (error as Error).message }))
+export const configureHandler =
+  (env: Env, config: LiveConfig): RpcHandler<'Configure'> =>
+  ({ changes }, respond) => {
+    try {
+      changeSettings(env, config, changes)
+    } catch (error) {
+      return respond(err({ kind: 'InvalidArgument', reason: (error as Error).message }))
+    }
+    respond(ok({ values: JSON.stringify(config.all()), online: config.onlineKeys.join(',') }))
   }
-  respond(ok({ values: JSON.stringify(config.all()), online: config.onlineKeys.join(',') }))
-}

@@ -26,7 +26,9 @@ export class StoreDirectory {
   #askedAtMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
-  constructor(options: DirectoryOptions) { this.#options = options }
+  constructor(options: DirectoryOptions) {
+    this.#options = options
+  }
 
   /** Takes PD's complete list. Stores that are no longer in it are forgotten. */
   learn(stores: readonly StoreMeta[]): void {
@@ -56,9 +58,13 @@ export class StoreDirectory {
   }
 
   /** A separate connection for snapshots, so that Raft messages and requests do not wait behind them. */
-  bulkChannel(storeId: StoreId): RpcChannel | undefined { return this.#open(this.#bulk, storeId) }
+  bulkChannel(storeId: StoreId): RpcChannel | undefined {
+    return this.#open(this.#bulk, storeId)
+  }
   /** The connection for ordinary requests between stores. */
-  requestChannel(storeId: StoreId): RpcChannel | undefined { return this.#open(this.#requests, storeId) }
+  requestChannel(storeId: StoreId): RpcChannel | undefined {
+    return this.#open(this.#requests, storeId)
+  }
 
   #open(channels: Map<StoreId, RpcChannel>, storeId: StoreId): RpcChannel | undefined {
     const known = channels.get(storeId)
@@ -70,7 +76,9 @@ export class StoreDirectory {
     return channel
   }
 
-  get size(): number { return this.#addresses.size }
+  get size(): number {
+    return this.#addresses.size
+  }
 
   close(): void {
     this.#isClosed = true
@@ -85,7 +93,12 @@ export class StoreDirectory {
     if (this.#isClosed || nowMs - this.#askedAtMs < askMsMin) return
     this.#askedAtMs = nowMs
     this.#options.pd.getStores().then(
-      stores => { if (!this.#isClosed) this.learn(stores) },
-      (error: unknown) => { ignore(error, 'the next message to that store asks again') })
+      stores => {
+        if (!this.#isClosed) this.learn(stores)
+      },
+      (error: unknown) => {
+        ignore(error, 'the next message to that store asks again')
+      },
+    )
   }
 }

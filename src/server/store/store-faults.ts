@@ -20,12 +20,16 @@ export class StoreFaults {
   /** While the store is cut off, each connection ends with its first message. */
   network(real: Network): Network {
     return {
-      listen: (address, accept) => real.listen(address, connection => {
-        this.#connections.add(connection)
-        return this.#guarded(accept(connection), () => connection)
-      }),
+      listen: (address, accept) =>
+        real.listen(address, connection => {
+          this.#connections.add(connection)
+          return this.#guarded(accept(connection), () => connection)
+        }),
       dial: (address, handler) => {
-        const connection: Connection = real.dial(address, this.#guarded(handler, () => connection))
+        const connection: Connection = real.dial(
+          address,
+          this.#guarded(handler, () => connection),
+        )
         this.#connections.add(connection)
         return connection
       },
@@ -36,7 +40,7 @@ export class StoreFaults {
     return {
       onOpen: () => handler.onOpen?.(),
       onDrain: () => handler.onDrain?.(),
-      onMessage: bytes => this.#fault === 'cut' ? connection().close(cutReason) : handler.onMessage(bytes),
+      onMessage: bytes => (this.#fault === 'cut' ? connection().close(cutReason) : handler.onMessage(bytes)),
       onClose: reason => {
         this.#connections.delete(connection())
         handler.onClose(reason)
@@ -50,15 +54,30 @@ export class StoreFaults {
     const report = (onDurable: () => void): void => {
       if (this.#fault !== 'slow' && late.length === 0) return onDurable()
       late.push(onDurable)
-      env.setTimer(this.#fault === 'slow' ? slowDiskMs : 0, () => { late.shift()!() })
+      env.setTimer(this.#fault === 'slow' ? slowDiskMs : 0, () => {
+        late.shift()!()
+      })
     }
     return {
-      append: (batch, sync, onDurable) => { real.append(batch, sync, () => { report(onDurable) }) },
-      batch: real.batch.bind(real), regions: real.regions.bind(real), region: real.region.bind(real), state: real.state.bind(real),
-      term: real.term.bind(real), entries: real.entries.bind(real), oldestRegions: real.oldestRegions.bind(real),
-      firstCached: real.firstCached.bind(real), cache: real.cache.bind(real), uncache: real.uncache.bind(real),
+      append: (batch, sync, onDurable) => {
+        real.append(batch, sync, () => {
+          report(onDurable)
+        })
+      },
+      batch: real.batch.bind(real),
+      regions: real.regions.bind(real),
+      region: real.region.bind(real),
+      state: real.state.bind(real),
+      term: real.term.bind(real),
+      entries: real.entries.bind(real),
+      oldestRegions: real.oldestRegions.bind(real),
+      firstCached: real.firstCached.bind(real),
+      cache: real.cache.bind(real),
+      uncache: real.uncache.bind(real),
       close: real.close.bind(real),
-      get space() { return real.space },
+      get space() {
+        return real.space
+      },
     }
   }
 }

@@ -61,26 +61,33 @@ export async function joinCluster(options: JoinOptions): Promise<Joined> {
 class Join {
   readonly #options: JoinOptions
 
-  constructor(options: JoinOptions) { this.#options = options }
+  constructor(options: JoinOptions) {
+    this.#options = options
+  }
 
   async run(): Promise<Joined> {
     const { env, pd, keeper, serveAfter = 0 } = this.#options
     const known = keeper.load()
     await this.#ask(() => pd.getMembers())
     if (known !== undefined && known.clusterId !== pd.clusterId) {
-      throw new StartupError('clusterMismatch', `the data is of store ${known.storeId} of cluster ${known.clusterId}, but PD at `
-        + `${this.#options.pdAddresses.join(', ')} is of cluster ${pd.clusterId}. Check --pd and --data-dir; an empty directory joins this `
-        + 'cluster as a new store. If PD was started on an empty directory because it lost its data, stop it and run '
-        + '`karst ctl recover-pd` to rebuild it from the stores.')
+      throw new StartupError(
+        'clusterMismatch',
+        `the data is of store ${known.storeId} of cluster ${known.clusterId}, but PD at ` +
+          `${this.#options.pdAddresses.join(', ')} is of cluster ${pd.clusterId}. ` +
+          `Check --pd and --data-dir; an empty directory joins this ` +
+          'cluster as a new store. If PD was started on an empty directory because it lost its data, stop it and run ' +
+          '`karst ctl recover-pd` to rebuild it from the stores.',
+      )
     }
     if (known !== undefined) await this.#checkForDuplicate(known)
     await this.#options.prepare?.(await this.#ask(() => pd.getStores()))
-    const identity = known ?? await this.#takeIdentity()
+    const identity = known ?? (await this.#takeIdentity())
     const { intent } = keeper
-    const firstRegion = intent && await this.#offer(identity, intent)
+    const firstRegion = intent && (await this.#offer(identity, intent))
     if (intent !== undefined && firstRegion === undefined) await keeper.save(identity, undefined)
     const incarnation = await this.#register(identity)
-    if (firstRegion === undefined) env.log('info', 'store.registered', { store: identity.storeId, cluster: identity.clusterId })
+    if (firstRegion === undefined)
+      env.log('info', 'store.registered', { store: identity.storeId, cluster: identity.clusterId })
     if (known === undefined) await this.#waitForOthers(serveAfter)
     return { identity, firstRegion, incarnation }
   }
@@ -94,9 +101,18 @@ class Join {
     const address = (await this.#ask(() => pd.getStores())).find(store => store.storeId === id)?.address
     if (address === undefined || address === '' || address === metaOf(id).address) return
     const found = await probeIdentity?.(address)
-    if (found?.role !== 'store' || found.nodeId !== id || found.clusterId !== clusterId || found.incarnation === undefined) return
-    throw new StartupError('storeRefused', `store ${id} is running at ${address}, and this folder is a copy of its data. To move the store `
-      + 'here, stop it there and copy the folder again. To add a store, use an empty --data-dir.')
+    if (
+      found?.role !== 'store' ||
+      found.nodeId !== id ||
+      found.clusterId !== clusterId ||
+      found.incarnation === undefined
+    )
+      return
+    throw new StartupError(
+      'storeRefused',
+      `store ${id} is running at ${address}, and this folder is a copy of its data. To move the store ` +
+        'here, stop it there and copy the folder again. To add a store, use an empty --data-dir.',
+    )
   }
 
   async #takeIdentity(): Promise<StoreIdentity> {
@@ -117,7 +133,9 @@ class Join {
     const { env, pd } = this.#options
     const untilMs = env.clock.monotonicMs() + othersMsMax
     while (stores > 0 && env.clock.monotonicMs() < untilMs && (await this.#ask(() => pd.getStores())).length < stores) {
-      await new Promise<void>(resolve => { env.setTimer(othersPollMs, resolve) })
+      await new Promise<void>(resolve => {
+        env.setTimer(othersPollMs, resolve)
+      })
     }
   }
 
@@ -125,13 +143,20 @@ class Join {
   async #offer(identity: StoreIdentity, intent: BootstrapIntent): Promise<Region | undefined> {
     const { env, pd, metaOf } = this.#options
     const region: Region = {
-      regionId: regionId(intent.regionId), startKey: emptyBytes, endKey: emptyBytes, epoch: { confVer: 1, version: 1 },
+      regionId: regionId(intent.regionId),
+      startKey: emptyBytes,
+      endKey: emptyBytes,
+      epoch: { confVer: 1, version: 1 },
       peers: [{ peerId: peerId(intent.peerId), storeId: identity.storeId, role: 'voter' }],
     }
     const isOurs = await this.#registering(identity, () => pd.bootstrap(metaOf(identity.storeId), region))
     env.failpoint('join.after-offer')
     if (!isOurs) return undefined
-    env.log('info', 'store.bootstraps', { store: identity.storeId, cluster: identity.clusterId, region: region.regionId })
+    env.log('info', 'store.bootstraps', {
+      store: identity.storeId,
+      cluster: identity.clusterId,
+      region: region.regionId,
+    })
     return region
   }
 
@@ -141,7 +166,7 @@ class Join {
     const stores = await this.#ask(() => pd.getStores())
     checkApi(metaOf(identity.storeId), stores)
     await this.#options.prepare?.(stores)
-    const instance = { ...await keeper.beginIncarnation(env.random), position: loadPdPosition(raftLog) }
+    const instance = { ...(await keeper.beginIncarnation(env.random)), position: loadPdPosition(raftLog) }
     await this.#registering(identity, () => pd.putStore(metaOf(identity.storeId), false, instance))
     await keeper.confirmIncarnation(instance.incarnation)
     return instance.incarnation
@@ -155,7 +180,8 @@ class Join {
       if (!(error instanceof PdRefusedError)) throw error
       const stores = await this.#ask(() => pd.getStores())
       const own = stores.find(store => store.storeId === identity.storeId)
-      throw own?.state === 'tombstone' ? tombstoneError(identity.storeId, error)
+      throw own?.state === 'tombstone'
+        ? tombstoneError(identity.storeId, error)
         : new StartupError('storeRefused', `PD rejected store ${identity.storeId}: ${error.message}`, { cause: error })
     }
   }
@@ -185,18 +211,30 @@ function checkApi({ labels }: StoreMeta, stores: readonly StoreMeta[]): void {
   const own = labels[apiLabel]
   const other = stores.find(store => store.labels[apiLabel] !== own)
   if (other === undefined) return
-  throw new StartupError('clusterMismatch', `this cluster has ${apiSettings(other.labels[apiLabel])}, and keeps these settings; `
-    + `this store was started with ${apiSettings(own)}. Start it with the same settings as the other stores.`)
+  throw new StartupError(
+    'clusterMismatch',
+    `this cluster has ${apiSettings(other.labels[apiLabel])}, and keeps these settings; ` +
+      `this store was started with ${apiSettings(own)}. Start it with the same settings as the other stores.`,
+  )
 }
 
-const apiSettings = (api: string | undefined): string => api === undefined ? 'storage.api-version = 2'
-  : `storage.api-version = 1 and storage.enable-ttl = ${api === '1ttl'}`
+const apiSettings = (api: string | undefined): string =>
+  api === undefined ? 'storage.api-version = 2' : `storage.api-version = 1 and storage.enable-ttl = ${api === '1ttl'}`
 
-export const supersededError = (id: StoreId): StartupError => new StartupError('storeRefused', `store ${id} was started again since, from `
-  + 'another copy of this folder. That process now owns the id, and other stores reject this outdated copy. Remove this folder, or start '
-  + 'this node with an empty --data-dir to join under a new id.')
+export const supersededError = (id: StoreId): StartupError =>
+  new StartupError(
+    'storeRefused',
+    `store ${id} was started again since, from ` +
+      'another copy of this folder. That process now owns the id, and other stores reject this outdated copy. ' +
+      'Remove this folder, or start ' +
+      'this node with an empty --data-dir to join under a new id.',
+  )
 
 export function tombstoneError(id: StoreId, cause: unknown): StartupError {
-  return new StartupError('storeTombstone', `store ${id} was taken out of the cluster permanently and must not come back. Start this node `
-    + 'with an empty --data-dir to join under a new id.', { cause })
+  return new StartupError(
+    'storeTombstone',
+    `store ${id} was taken out of the cluster permanently and must not come back. Start this node ` +
+      'with an empty --data-dir to join under a new id.',
+    { cause },
+  )
 }

@@ -104,8 +104,11 @@ export class StoreNode implements StorePageSource {
   #storage: StoreStorage | undefined
   #keeper: IdentityKeeper | undefined
   #assembly: StoreAssembly | undefined
-  #space: ReturnType<NonNullable<StoreStorage['diskSpace']>> & { readonly atMs: number }
-    = { atMs: Number.NEGATIVE_INFINITY, capacityBytes: 0, availableBytes: 0 }
+  #space: ReturnType<NonNullable<StoreStorage['diskSpace']>> & { readonly atMs: number } = {
+    atMs: Number.NEGATIVE_INFINITY,
+    capacityBytes: 0,
+    availableBytes: 0,
+  }
   /** The labels that name the store's node and disk; empty for a store outside `karst node`. */
   #nodeLabels: Labels = {}
   #starting: Promise<void> | undefined
@@ -113,10 +116,13 @@ export class StoreNode implements StorePageSource {
 
   constructor(options: StoreNodeOptions) {
     this.#options = options
-    const { sink } = this.#recentLog = new RecentLog(options.log, () => options.config?.logLevel ?? 'info')
+    const { sink } = (this.#recentLog = new RecentLog(options.log, () => options.config?.logLevel ?? 'info'))
     const { env, tls, metrics, close } = openNodeEnv({
-      ...options, connections: connectionLimits(options.settings.connections, openFilesMax()),
-      log: (_node, level, event, fields) => { sink(this.name, level, event, fields) },
+      ...options,
+      connections: connectionLimits(options.settings.connections, openFilesMax()),
+      log: (_node, level, event, fields) => {
+        sink(this.name, level, event, fields)
+      },
     })
     this.env = env
     this.#tls = tls
@@ -125,36 +131,72 @@ export class StoreNode implements StorePageSource {
     this.#closers.add(close)
     this.startedAtWallMs = env.clock.wallMs()
     this.startedAtMs = env.clock.monotonicMs()
-    options.signal?.addEventListener('abort', () => { this.#wait.abort() }, { once: true })
+    options.signal?.addEventListener(
+      'abort',
+      () => {
+        this.#wait.abort()
+      },
+      { once: true },
+    )
   }
 
   /** `store-ID` once the store has an id. */
-  get name(): string { return this.storeId === 0 ? this.#options.name : `store-${this.storeId}` }
-  get settings(): StoreSettings { return this.#options.settings }
-  get state(): NodeState { return this.#state }
-  get clusterId(): bigint { return this.#assembly?.identity?.clusterId ?? 0n }
-  get storeId(): StoreId | 0 { return this.#assembly?.identity?.storeId ?? 0 }
-  get store(): StoreApi | undefined { return this.#assembly?.store }
-  get pdHeardAtMs(): number { return this.#assembly?.pdHeardAtMs ?? Number.NEGATIVE_INFINITY }
+  get name(): string {
+    return this.storeId === 0 ? this.#options.name : `store-${this.storeId}`
+  }
+  get settings(): StoreSettings {
+    return this.#options.settings
+  }
+  get state(): NodeState {
+    return this.#state
+  }
+  get clusterId(): bigint {
+    return this.#assembly?.identity?.clusterId ?? 0n
+  }
+  get storeId(): StoreId | 0 {
+    return this.#assembly?.identity?.storeId ?? 0
+  }
+  get store(): StoreApi | undefined {
+    return this.#assembly?.store
+  }
+  get pdHeardAtMs(): number {
+    return this.#assembly?.pdHeardAtMs ?? Number.NEGATIVE_INFINITY
+  }
   /** The advertised address. */
-  get address(): string { return advertised(this.settings.advertiseAddress, this.listenAddress) }
-  get listenAddress(): string { return this.#server?.address ?? this.settings.address }
-  get statusAddress(): string { return advertised(this.settings.advertiseStatusAddress, this.#status?.address ?? '') }
+  get address(): string {
+    return advertised(this.settings.advertiseAddress, this.listenAddress)
+  }
+  get listenAddress(): string {
+    return this.#server?.address ?? this.settings.address
+  }
+  get statusAddress(): string {
+    return advertised(this.settings.advertiseStatusAddress, this.#status?.address ?? '')
+  }
   /** The advertised `--grpc-addr`; '': none. */
-  get grpcAddress(): string { return this.#grpc?.addresses.extra ?? '' }
-  get standardGrpcAddress(): string { return this.#grpc?.addresses.standard ?? '' }
+  get grpcAddress(): string {
+    return this.#grpc?.addresses.extra ?? ''
+  }
+  get standardGrpcAddress(): string {
+    return this.#grpc?.addresses.standard ?? ''
+  }
   get freeBytes(): number | undefined {
     return this.#storage?.diskSpace === undefined ? undefined : this.#diskSpace(this.#storage.diskSpace).availableBytes
   }
-  get config(): LiveConfig | undefined { return this.#options.config }
+  get config(): LiveConfig | undefined {
+    return this.#options.config
+  }
 
-  get isServing(): boolean { return this.#state === 'serving' }
+  get isServing(): boolean {
+    return this.#state === 'serving'
+  }
   /** The status line for `systemctl status`. */
   get statusLine(): string {
     if (this.#state === 'stopping') return 'stopping: transferring leaders, then closing the data'
     const store = this.store
     if (store === undefined) {
-      return this.#server === undefined ? 'opening its data' : `registering with PD at ${this.settings.pdAddresses.join(', ')}`
+      return this.#server === undefined
+        ? 'opening its data'
+        : `registering with PD at ${this.settings.pdAddresses.join(', ')}`
     }
     const { regionCount, leaderCount, isDiskFull } = store.stats()
     const disk = isDiskFull ? '; the disk is full, writes are refused' : ''
@@ -164,7 +206,9 @@ export class StoreNode implements StorePageSource {
   /** @throws StartupError, after closing everything again */
   start(): Promise<void> {
     this.#starting = this.#assemble().catch(async (error: unknown) => {
-      await this.#closers.run().catch((after: unknown) => { ignore(after, 'the start failed before') })
+      await this.#closers.run().catch((after: unknown) => {
+        ignore(after, 'the start failed before')
+      })
       throw startupErrorOf(error, this.#storage?.folder ?? this.settings.dataDir)
     })
     return this.#starting
@@ -186,15 +230,26 @@ export class StoreNode implements StorePageSource {
     if (this.config !== undefined) this.#follow(this.config, storage)
     this.#goOn()
     const raftLog = this.#options.faults?.raftLog(storage.raftLog, env) ?? storage.raftLog
-    const assembly = this.#assembly = this.#assemblyOn({ ...storage, raftLog })
+    const assembly = (this.#assembly = this.#assemblyOn({ ...storage, raftLog }))
     await this.#listen(assembly)
     this.#closers.add(() => assembly.close())
     this.#goOn()
-    this.#wait.signal.addEventListener('abort', () => { if (this.#state === 'starting') assembly.giveUp() }, { once: true })
+    this.#wait.signal.addEventListener(
+      'abort',
+      () => {
+        if (this.#state === 'starting') assembly.giveUp()
+      },
+      { once: true },
+    )
     await assembly.join()
     env.log('info', 'store.ready', {
-      store: this.storeId, cluster: this.clusterId, addr: this.address, status: this.statusAddress, version: karstVersion(),
-      grpc: this.standardGrpcAddress, grpcApi: this.#grpc!.view('standard'),
+      store: this.storeId,
+      cluster: this.clusterId,
+      addr: this.address,
+      status: this.statusAddress,
+      version: karstVersion(),
+      grpc: this.standardGrpcAddress,
+      grpcApi: this.#grpc!.view('standard'),
     })
   }
 
@@ -213,22 +268,49 @@ export class StoreNode implements StorePageSource {
     const { env, settings } = this
     const { secret, onFatal, features } = this.#options
     const { engine, raftLog, checksum, diskSpace } = storage
-    const keeper = this.#keeper = new IdentityKeeper(storage)
+    const keeper = (this.#keeper = new IdentityKeeper(storage))
     const assembly: StoreAssembly = new StoreAssembly({
-      env, secret, pdAddresses: settings.pdAddresses, config: settings.raft, leaderLocks: settings.leaderLocks,
-      advanceMs: () => settings.advanceMs, features: features ?? ownFeatures, keeper, engine, raftLog, checksum, signal: this.#wait.signal,
-      registerAfter: settings.registerAfter, serveAfter: settings.serveAfter, slowLog: settings.slowLog,
+      env,
+      secret,
+      pdAddresses: settings.pdAddresses,
+      config: settings.raft,
+      leaderLocks: settings.leaderLocks,
+      advanceMs: () => settings.advanceMs,
+      features: features ?? ownFeatures,
+      keeper,
+      engine,
+      raftLog,
+      checksum,
+      signal: this.#wait.signal,
+      registerAfter: settings.registerAfter,
+      serveAfter: settings.serveAfter,
+      slowLog: settings.slowLog,
       compression: settings.compressesZones ? zstd : undefined,
-      metaOf: storeId => this.#meta(storeId), onJoined: () => { this.#goOn() }, onServing: () => { this.#state = 'serving' },
+      metaOf: storeId => this.#meta(storeId),
+      onJoined: () => {
+        this.#goOn()
+      },
+      onServing: () => {
+        this.#state = 'serving'
+      },
       prepare: async stores => {
         await this.#grpc!.prepare(stores)
         if (stores.length > 0) await keeper.rememberStandardView(this.#grpc!.recordedView)
       },
-      probeIdentity: address => probeIdentity({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
-      onFatal, onSuperseded: storeId => { onFatal(supersededError(storeId)) },
+      probeIdentity: address =>
+        probeIdentity({ env, address, secret, hello: () => ({ ...assembly.hello(), nodeId: 0 }) }),
+      onFatal,
+      onSuperseded: storeId => {
+        onFatal(supersededError(storeId))
+      },
       onRefused: (storeId, error) => {
         if (/tombstone/.test(error.message)) onFatal(tombstoneError(storeId, error))
-        else onFatal(new StartupError('storeRefused', `PD no longer accepts store ${storeId}: ${error.message}`, { cause: error }))
+        else
+          onFatal(
+            new StartupError('storeRefused', `PD no longer accepts store ${storeId}: ${error.message}`, {
+              cause: error,
+            }),
+          )
       },
       ...(diskSpace !== undefined && { diskSpace: () => this.#diskSpace(diskSpace) }),
     })
@@ -239,51 +321,116 @@ export class StoreNode implements StorePageSource {
   async #listen(assembly: StoreAssembly): Promise<void> {
     const { settings } = this
     const { address, statusAddress, grpcAddress, standardGrpc } = settings
-    if (!this.#tls) warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
-    const coprocessor = new CoprocessorService({ env: this.env, settings: settings.coprocessor, reads: () => assembly.txns })
+    if (!this.#tls)
+      warnIfExposed(this.env, [address, statusAddress, grpcAddress, standardGrpc.isEnabled ? standardGrpc.address : ''])
+    const coprocessor = new CoprocessorService({
+      env: this.env,
+      settings: settings.coprocessor,
+      reads: () => assembly.txns,
+    })
     this.#closers.add(() => coprocessor.close())
     assembly.latencies.load = () => ({ process: processLoad(), coprocessor: coprocessorLoad(coprocessor.metrics()) })
     const folder = this.#storage?.folder
     const exports = new Exporter({
-      settings: settings.backup, importBytesPerSecond: () => settings.raft.ingestBytesPerSecond, store: () => assembly.store,
+      settings: settings.backup,
+      importBytesPerSecond: () => settings.raft.ingestBytesPerSecond,
+      store: () => assembly.store,
       reads: () => assembly.txns,
     })
     this.#closers.add(() => exports.close())
-    const external = storeStorages(settings.backup, folder, tidbHostsOf(this.env.clock, () => assembly.pd))
+    const external = storeStorages(
+      settings.backup,
+      folder,
+      tidbHostsOf(this.env.clock, () => assembly.pd),
+    )
     const handlers = this.#tls === undefined ? assembly.handlers : withRoleLimits(assembly.handlers)
-    this.#server = await assembly.listen(settings.address, {
-      budgets: settings.budgets, handlers: {
-        ...handlers, SurveyStore: surveyHandler(() => this.#surveyed()), Query: queryHandler(coprocessor),
-        Export: exportHandler({ env: this.env, exports, external, storeId: () => this.storeId, isInMemory: folder === undefined }),
-        StageBackup: stageBackupHandler({ env: this.env, external, ingests: () => assembly.store?.ingests, isInMemory: !folder }),
-        ...this.config && { Configure: configureHandler(this.env, this.config) },
-      },
-    }).catch((error: unknown) => {
-      throw new StartupError('addressInUse', `${(error as Error).message}. If another store runs here, give this one its own --addr `
-        + '(port 0 takes any free one).', { cause: error })
-    })
+    this.#server = await assembly
+      .listen(settings.address, {
+        budgets: settings.budgets,
+        handlers: {
+          ...handlers,
+          SurveyStore: surveyHandler(() => this.#surveyed()),
+          Query: queryHandler(coprocessor),
+          Export: exportHandler({
+            env: this.env,
+            exports,
+            external,
+            storeId: () => this.storeId,
+            isInMemory: folder === undefined,
+          }),
+          StageBackup: stageBackupHandler({
+            env: this.env,
+            external,
+            ingests: () => assembly.store?.ingests,
+            isInMemory: !folder,
+          }),
+          ...(this.config && { Configure: configureHandler(this.env, this.config) }),
+        },
+      })
+      .catch((error: unknown) => {
+        throw new StartupError(
+          'addressInUse',
+          `${(error as Error).message}. If another store runs here, give this one its own --addr ` +
+            '(port 0 takes any free one).',
+          { cause: error },
+        )
+      })
     const server = this.#server
-    this.#closers.add(() => { server.close() })
-    const grpc = this.#grpc = new StoreGrpc({
-      env: this.env, handlers, storeId: () => this.storeId, clusterId: () => this.clusterId,
-      name: this.#options.name, log: this.#options.log, settings, address: this.address, coprocessor, tls: this.#tls,
-      folder, exports, external, staging: () => this.store?.ingests,
-      diagnosed: { folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile: () => this.config?.ownLogFile ?? '' },
-    }, this.#keeper?.standardView)
-    this.#closers.add(() => { grpc.close() })
+    this.#closers.add(() => {
+      server.close()
+    })
+    const grpc = (this.#grpc = new StoreGrpc(
+      {
+        env: this.env,
+        handlers,
+        storeId: () => this.storeId,
+        clusterId: () => this.clusterId,
+        name: this.#options.name,
+        log: this.#options.log,
+        settings,
+        address: this.address,
+        coprocessor,
+        tls: this.#tls,
+        folder,
+        exports,
+        external,
+        staging: () => this.store?.ingests,
+        diagnosed: {
+          folder,
+          adminHosts: settings.adminHosts,
+          recentLog: this.#recentLog,
+          logFile: () => this.config?.ownLogFile ?? '',
+        },
+      },
+      this.#keeper?.standardView,
+    ))
+    this.#closers.add(() => {
+      grpc.close()
+    })
     await grpc.openExtra()
     if (settings.statusAddress === '') return
-    const metrics = new NodeMetrics({ node: settings.address }, () => this.storeId === 0 ? {} : { store: String(this.storeId) })
+    const metrics = new NodeMetrics({ node: settings.address }, () =>
+      this.storeId === 0 ? {} : { store: String(this.storeId) },
+    )
     metrics.add(() => server.metrics())
     metrics.add(this.#socketMetrics)
     metrics.add(() => assembly.metrics())
     metrics.add(() => coprocessor.metrics())
     metrics.add(() => exports.metrics())
     metrics.addCoresQuota(this.#options.cores)
-    const pages = this.pages = storePages(this, metrics, () => grpc.view('standard'))
-    const status = await StatusServer.listen(settings.statusAddress, pages, undefined, [], this.#tls?.acceptor, settings.adminHosts)
+    const pages = (this.pages = storePages(this, metrics, () => grpc.view('standard')))
+    const status = await StatusServer.listen(
+      settings.statusAddress,
+      pages,
+      undefined,
+      [],
+      this.#tls?.acceptor,
+      settings.adminHosts,
+    )
     this.#status = status
-    this.#closers.add(() => { status.close() })
+    this.#closers.add(() => {
+      status.close()
+    })
   }
 
   /** The disk's space. It is cached, because querying the file system can be slow. */
@@ -295,7 +442,7 @@ export class StoreNode implements StorePageSource {
 
   #storesOnDisk(): number {
     const disk = this.#nodeLabels[diskLabel]
-    const stores = disk === undefined ? [] : this.#assembly?.knownStores ?? []
+    const stores = disk === undefined ? [] : (this.#assembly?.knownStores ?? [])
     return 1 + stores.filter(store => store.storeId !== this.storeId && store.labels[diskLabel] === disk).length
   }
 
@@ -305,8 +452,15 @@ export class StoreNode implements StorePageSource {
     if (keeper === undefined || storage === undefined || assembly?.pd === undefined) return undefined
     const { pd, knownStores, identity, incarnation, adapter, clusterFeatures } = assembly
     return {
-      keeper, pd, engine: storage.engine, raftLog: storage.raftLog, knownStores, identity, meta: this.#meta(this.storeId as StoreId),
-      incarnation: incarnation ?? keeper.confirmedIncarnation ?? 0, timestampMs: adapter?.timestampMs ?? this.env.clock.wallMs(),
+      keeper,
+      pd,
+      engine: storage.engine,
+      raftLog: storage.raftLog,
+      knownStores,
+      identity,
+      meta: this.#meta(this.storeId as StoreId),
+      incarnation: incarnation ?? keeper.confirmedIncarnation ?? 0,
+      timestampMs: adapter?.timestampMs ?? this.env.clock.wallMs(),
       features: clusterFeatures,
     }
   }
@@ -314,7 +468,12 @@ export class StoreNode implements StorePageSource {
   #meta(storeId: StoreId): StoreMeta {
     const labels = { ...this.settings.labels, ...this.#nodeLabels, ...this.#grpc?.labels }
     return {
-      storeId, address: this.address, statusAddress: this.statusAddress, labels, version: karstVersion(), state: 'up',
+      storeId,
+      address: this.address,
+      statusAddress: this.statusAddress,
+      labels,
+      version: karstVersion(),
+      state: 'up',
       startedAtWallMs: this.startedAtWallMs,
     }
   }
@@ -336,11 +495,16 @@ export class StoreNode implements StorePageSource {
     this.#wait.abort()
     const isUp = this.#state === 'serving'
     this.#state = 'stopping'
-    if (!isUp) await this.#starting?.catch((error: unknown) => { ignore(error, 'start() tells its caller') })
+    if (!isUp)
+      await this.#starting?.catch((error: unknown) => {
+        ignore(error, 'start() tells its caller')
+      })
     const { store } = this
     if (isUp && store !== undefined) {
       this.env.log('info', 'store.stopping', { leaders: store.stats().leaderCount, handOverMs })
-      await new Promise<void>(resolve => { store.stop(handOverMs, resolve) })
+      await new Promise<void>(resolve => {
+        store.stop(handOverMs, resolve)
+      })
     }
     this.env.log('info', 'store.stopped', {})
     await this.#closers.run()

@@ -82,9 +82,13 @@ export class StorePdAdapter implements StorePd {
   #saidAwayAtMs = Number.NEGATIVE_INFINITY
   readonly #saidRefusedAtMs = new Map<string, number>()
 
-  constructor(options: StorePdOptions) { this.#options = options }
+  constructor(options: StorePdOptions) {
+    this.#options = options
+  }
 
-  get #pd(): PdClient { return this.#options.pd }
+  get #pd(): PdClient {
+    return this.#options.pd
+  }
 
   /**
    * An upper bound on the timestamps that this store knows of. A rebuilt PD starts above it, so any other source of timestamps,
@@ -116,17 +120,25 @@ export class StorePdAdapter implements StorePd {
   }
 
   getRegionById(regionId: RegionId, done: (region: Region | undefined) => void): void {
-    this.#ask('GetRegionById', this.#pd.getRegionById(regionId), route => { done(route?.region) })
+    this.#ask('GetRegionById', this.#pd.getRegionById(regionId), route => {
+      done(route?.region)
+    })
   }
 
   getRegion(engineKey: Uint8Array, done: (region: Region | undefined) => void): void {
-    this.#ask('GetRegion', this.#pd.getRegion(engineKey), route => { done(route?.region) })
+    this.#ask('GetRegion', this.#pd.getRegion(engineKey), route => {
+      done(route?.region)
+    })
   }
 
-  storeIds(): readonly StoreId[] { return this.#storeIds }
+  storeIds(): readonly StoreId[] {
+    return this.#storeIds
+  }
 
   /** A timestamp for transactions; undefined if PD is unreachable. */
-  timestamp(done: (now: Ts | undefined) => void): void { this.#ask('Tso', this.#pd.tso(1), done) }
+  timestamp(done: (now: Ts | undefined) => void): void {
+    this.#ask('Tso', this.#pd.tso(1), done)
+  }
 
   /** The route of the region at the start of the key space. */
   firstRegion(done: (route: RegionRoute | undefined) => void): void {
@@ -165,7 +177,9 @@ export class StorePdAdapter implements StorePd {
   }
 
   /** A PD that has just started serves only after store heartbeats have confirmed its state, so one is sent at once. */
-  onLeaderFound(): void { this.repeatHeartbeat() }
+  onLeaderFound(): void {
+    this.repeatHeartbeat()
+  }
 
   repeatHeartbeat(): void {
     if (this.#lastStats !== undefined) this.storeHeartbeat(this.#lastStats)
@@ -183,28 +197,39 @@ export class StorePdAdapter implements StorePd {
     const { incarnation = 0, raftLog, v1Transactions } = this.#options
     v1Transactions?.probe()
     const report = {
-      ...stats, ...this.#options.resolved?.(), traffic: this.#options.takeTraffic?.(), hasV1Transactions: v1Transactions?.isHere === true,
-      links: this.#options.links?.(), load: stats.load && { ...stats.load, queueMs: this.#options.takeQueueMs?.() },
+      ...stats,
+      ...this.#options.resolved?.(),
+      traffic: this.#options.takeTraffic?.(),
+      hasV1Transactions: v1Transactions?.isHere === true,
+      links: this.#options.links?.(),
+      load: stats.load && { ...stats.load, queueMs: this.#options.takeQueueMs?.() },
       // `stats` may be seconds old, and PD compares this with its own clock.
       wallMs: this.#options.env.clock.wallMs(),
     }
     const position = raftLog && loadPdPosition(raftLog)
-    this.#ask('StoreHeartbeat', this.#pd.storeHeartbeat(report, incarnation, this.#tsoBound?.boundMs ?? 0, position), answer => {
-      this.#isReporting = false
-      if (answer !== undefined) {
-        if (raftLog !== undefined && answer.position !== undefined) savePdPosition(raftLog, answer.position)
-        this.#tsoBound = { boundMs: Math.max(answer.tsoBoundMs, this.#tsoBound?.boundMs ?? 0), atMs: this.#options.env.clock.monotonicMs() }
-        this.#options.onResponse?.(answer)
-        this.#learn(answer.stores)
-        this.#options.onShortOfSpace(answer.fullStoreIds, answer.lowStoreIds)
-        this.#options.onSafePoint(answer.safePoint)
-        this.#options.onFeatures(answer.features)
-        if (v1Transactions !== undefined) v1Transactions.isInCluster = answer.hasV1Transactions === true
-        this.#poll(answer.pollMs)
-      }
-      const newer = this.#stats
-      if (newer !== undefined) this.storeHeartbeat(newer)
-    })
+    this.#ask(
+      'StoreHeartbeat',
+      this.#pd.storeHeartbeat(report, incarnation, this.#tsoBound?.boundMs ?? 0, position),
+      answer => {
+        this.#isReporting = false
+        if (answer !== undefined) {
+          if (raftLog !== undefined && answer.position !== undefined) savePdPosition(raftLog, answer.position)
+          this.#tsoBound = {
+            boundMs: Math.max(answer.tsoBoundMs, this.#tsoBound?.boundMs ?? 0),
+            atMs: this.#options.env.clock.monotonicMs(),
+          }
+          this.#options.onResponse?.(answer)
+          this.#learn(answer.stores)
+          this.#options.onShortOfSpace(answer.fullStoreIds, answer.lowStoreIds)
+          this.#options.onSafePoint(answer.safePoint)
+          this.#options.onFeatures(answer.features)
+          if (v1Transactions !== undefined) v1Transactions.isInCluster = answer.hasV1Transactions === true
+          this.#poll(answer.pollMs)
+        }
+        const newer = this.#stats
+        if (newer !== undefined) this.storeHeartbeat(newer)
+      },
+    )
   }
 
   /** Hibernating regions send no heartbeats for PD to answer with an operator, so the store polls while PD has operators. */
@@ -224,7 +249,8 @@ export class StorePdAdapter implements StorePd {
   #learn(stores: readonly StoreMeta[]): void {
     this.#options.onStores(stores)
     this.#storeIds = stores.filter(store => store.state !== 'tombstone').map(store => store.storeId)
-    const isAnyNew = this.#known.size > 0 && stores.some(store => store.state === 'up' && !this.#known.has(store.storeId))
+    const isAnyNew =
+      this.#known.size > 0 && stores.some(store => store.state === 'up' && !this.#known.has(store.storeId))
     this.#known = new Set(stores.filter(store => store.state === 'up').map(store => store.storeId))
     if (isAnyNew) this.#options.onNewStore()
   }
@@ -267,7 +293,11 @@ export class StorePdAdapter implements StorePd {
     const isDue = nowMs - this.#saidAwayAtMs >= againMs
     if (isDue) this.#saidAwayAtMs = nowMs
     const seconds = Math.round((nowMs - this.#awaySinceMs) / 1_000)
-    env.log(isDue ? 'warn' : 'debug', 'store.pd-away', { request, seconds, reason: error instanceof Error ? error.message : String(error) })
+    env.log(isDue ? 'warn' : 'debug', 'store.pd-away', {
+      request,
+      seconds,
+      reason: error instanceof Error ? error.message : String(error),
+    })
   }
 
   #isReached(): void {

@@ -30,30 +30,51 @@ export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: 
     StageRows: stageRows(store, checkRawRow),
     IngestFiles: ingestFiles({ ...txns.ingestGuards, store }),
     ...localRoutes(store),
-    GetSafeTs: ({ start, end }, respond) => { respond(ok({ safeTs: lowestSafeTs(store, txns, start, end) })) },
+    GetSafeTs: ({ start, end }, respond) => {
+      respond(ok({ safeTs: lowestSafeTs(store, txns, start, end) }))
+    },
     SurveyLocks: surveyLocks(store, env, txns),
-    Ping: (request, respond) => { respond(ok({ sentAtMs: request.sentAtMs, wallMs: env.clock.wallMs(), ...txns.pdView() })) },
+    Ping: (request, respond) => {
+      respond(ok({ sentAtMs: request.sentAtMs, wallMs: env.clock.wallMs(), ...txns.pdView() }))
+    },
     SplitRegion: ({ context, keys }, respond) => {
       const refusal = splitRefusal(keys)
       if (refusal !== undefined) respond(err(refusal))
-      else store.splitRegion(context, keys, result => { respond(result.ok ? ok({ regions: result.value }) : result) })
+      else
+        store.splitRegion(context, keys, result => {
+          respond(result.ok ? ok({ regions: result.value }) : result)
+        })
     },
     TransferLeader: ({ context, toStoreId }, respond) => {
-      store.transferLeader(context, toStoreId, error => { respond(error === undefined ? ok({}) : err(error)) })
+      store.transferLeader(context, toStoreId, error => {
+        respond(error === undefined ? ok({}) : err(error))
+      })
     },
-    WarmLog: ({ regionId, fromIndex }, respond) => { store.warmLog(regionId, fromIndex, () => { respond(ok({})) }) },
+    WarmLog: ({ regionId, fromIndex }, respond) => {
+      store.warmLog(regionId, fromIndex, () => {
+        respond(ok({}))
+      })
+    },
     SurveyReplicas: store.unsafeRecovery.survey,
     Salvage: store.unsafeRecovery.carryOut,
-    ListPeers: ({ regionId }, respond) => { respond(ok({ peers: store.peers(regionId) })) },
+    ListPeers: ({ regionId }, respond) => {
+      respond(ok({ peers: store.peers(regionId) }))
+    },
     SnapshotBegin: ({ snapshotId, envelope, totalBytes }, respond) => {
-      store.snapshots.begin(snapshotId, envelope, totalBytes, error => { respond(error === undefined ? ok({}) : err(error)) })
+      store.snapshots.begin(snapshotId, envelope, totalBytes, error => {
+        respond(error === undefined ? ok({}) : err(error))
+      })
     },
     DelegateSnapshot: store.snapshots.delegate,
     SnapshotChunk: ({ snapshotId, sequence, rows, crc32c }, respond) => {
-      store.snapshots.chunk(snapshotId, sequence, rows, crc32c, error => { respond(error === undefined ? ok({}) : err(error)) })
+      store.snapshots.chunk(snapshotId, sequence, rows, crc32c, error => {
+        respond(error === undefined ? ok({}) : err(error))
+      })
     },
     SnapshotEnd: ({ snapshotId, chunks, crc32c }, respond) => {
-      store.snapshots.end(snapshotId, chunks, crc32c, error => { respond(error === undefined ? ok({}) : err(error)) })
+      store.snapshots.end(snapshotId, chunks, crc32c, error => {
+        respond(error === undefined ? ok({}) : err(error))
+      })
     },
   }
 }
@@ -63,7 +84,8 @@ function lowestSafeTs(store: StoreApi, txns: Txns, start: Uint8Array, end: Uint8
   let lowest: Ts | undefined
   for (const { region } of store.peers(0)) {
     const { startKey, endKey } = region
-    const isBeside = (end.length > 0 && compareBytes(startKey, end) >= 0) || (endKey.length > 0 && compareBytes(endKey, start) <= 0)
+    const isBeside =
+      (end.length > 0 && compareBytes(startKey, end) >= 0) || (endKey.length > 0 && compareBytes(endKey, start) <= 0)
     if (isBeside) continue
     const safeTs = txns.safeTs(region)
     if (lowest === undefined || safeTs < lowest) lowest = safeTs
@@ -72,7 +94,8 @@ function lowestSafeTs(store: StoreApi, txns: Txns, start: Uint8Array, end: Uint8
 }
 
 function splitRefusal(keys: readonly Uint8Array[]): RequestError | undefined {
-  if (keys.length > splitKeysMax) return { kind: 'LimitExceeded', limit: 'splitKeysMax', actual: keys.length, max: splitKeysMax }
+  if (keys.length > splitKeysMax)
+    return { kind: 'LimitExceeded', limit: 'splitKeysMax', actual: keys.length, max: splitKeysMax }
   const tooLong = keys.find(key => key.length > engineKeyBytesMax)
   if (tooLong) return { kind: 'LimitExceeded', limit: 'keyBytesMax', actual: tooLong.length, max: engineKeyBytesMax }
   return undefined

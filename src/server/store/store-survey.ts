@@ -8,7 +8,14 @@ import { Cf, LogStateKind } from '../../engine/api.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { SafePoint } from '../../store/gc/safe-point.js'
-import { decodeLogRecord, decodeRaftKey, decodeRegion, raftKeysEnd, raftKeysStart, regionKey } from '../../store/apply/state-records.js'
+import {
+  decodeLogRecord,
+  decodeRaftKey,
+  decodeRegion,
+  raftKeysEnd,
+  raftKeysStart,
+  regionKey,
+} from '../../store/apply/state-records.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import type { IdentityKeeper, StoreIdentity } from './identity.js'
@@ -34,45 +41,76 @@ const rowsPerAnswer = 4_096
  * Serves the survey for rebuilding PD. Given a generation, the store first durably promises to reject older PDs, so that it
  * cannot later accept anything from one that the survey does not cover.
  */
-export const surveyHandler = (look: () => SurveyedStore | undefined): RpcHandler<'SurveyStore'> => (request, respond) => {
-  const store = look()
-  if (store?.identity === undefined) {
-    respond(err({ kind: 'InvalidArgument', reason: 'this store has not joined a cluster yet' }))
-    return
-  }
-  const { identity, keeper, pd } = store
-  const answer = async (): Promise<void> => {
-    // Check for a live PD first. Otherwise a caller could cut the store off from it by claiming a higher generation.
-    const pdAnswers = await pd.answering(identity.clusterId)
-    if (request.generation > 0 && pdAnswers.length === 0) {
-      await keeper.obeyPd(request.generation)
-      pd.obey(request.generation)
+export const surveyHandler =
+  (look: () => SurveyedStore | undefined): RpcHandler<'SurveyStore'> =>
+  (request, respond) => {
+    const store = look()
+    if (store?.identity === undefined) {
+      respond(err({ kind: 'InvalidArgument', reason: 'this store has not joined a cluster yet' }))
+      return
     }
-    const { regions, more } = regionsAfter(store.engine, request.afterRegionId)
-    const { idBound = 0, tsoBoundMs = 0 } = loadPdPosition(store.raftLog) ?? {}
-    respond(ok({
-      clusterId: identity.clusterId, store: store.meta, incarnation: store.incarnation, generation: keeper.pdGeneration, pdAnswers,
-      knownStores: store.knownStores, timestampMs: Math.max(Math.ceil(store.timestampMs), tsoBoundMs), regions, more,
-      features: store.features, safePoint: new SafePoint(store.raftLog).ts,
-      idMax: Math.max(identity.storeId, idBound, highestOf(regions), request.afterRegionId === 0 ? highestInLog(store.raftLog) : 0),
-    }))
+    const { identity, keeper, pd } = store
+    const answer = async (): Promise<void> => {
+      // Check for a live PD first. Otherwise a caller could cut the store off from it by claiming a higher generation.
+      const pdAnswers = await pd.answering(identity.clusterId)
+      if (request.generation > 0 && pdAnswers.length === 0) {
+        await keeper.obeyPd(request.generation)
+        pd.obey(request.generation)
+      }
+      const { regions, more } = regionsAfter(store.engine, request.afterRegionId)
+      const { idBound = 0, tsoBoundMs = 0 } = loadPdPosition(store.raftLog) ?? {}
+      respond(
+        ok({
+          clusterId: identity.clusterId,
+          store: store.meta,
+          incarnation: store.incarnation,
+          generation: keeper.pdGeneration,
+          pdAnswers,
+          knownStores: store.knownStores,
+          timestampMs: Math.max(Math.ceil(store.timestampMs), tsoBoundMs),
+          regions,
+          more,
+          features: store.features,
+          safePoint: new SafePoint(store.raftLog).ts,
+          idMax: Math.max(
+            identity.storeId,
+            idBound,
+            highestOf(regions),
+            request.afterRegionId === 0 ? highestInLog(store.raftLog) : 0,
+          ),
+        }),
+      )
+    }
+    answer().catch((error: unknown) => {
+      if (!(error instanceof StorageError)) throw error
+      respond(
+        err({ kind: 'InvalidArgument', reason: `the region metadata of this store cannot be read: ${error.message}` }),
+      )
+    })
   }
-  answer().catch((error: unknown) => {
-    if (!(error instanceof StorageError)) throw error
-    respond(err({ kind: 'InvalidArgument', reason: `the region metadata of this store cannot be read: ${error.message}` }))
-  })
-}
 
-function regionsAfter(engine: Engine, after: RegionId | 0): { readonly regions: readonly Region[]; readonly more: boolean } {
+function regionsAfter(
+  engine: Engine,
+  after: RegionId | 0,
+): { readonly regions: readonly Region[]; readonly more: boolean } {
   const start = after === 0 ? raftKeysStart : concatBytes(regionKey(after), Uint8Array.of(0))
-  const page = engine.scan({ cf: Cf.Raft, start, end: raftKeysEnd, rowsMax: rowsPerAnswer, bytesMax: limits.responseBytesMax / 4 })
+  const page = engine.scan({
+    cf: Cf.Raft,
+    start,
+    end: raftKeysEnd,
+    rowsMax: rowsPerAnswer,
+    bytesMax: limits.responseBytesMax / 4,
+  })
   const rows = page.rows.filter(row => !decodeRaftKey(row.key).isApply)
   return { regions: rows.map(row => decodeRegion(row.value)), more: page.more }
 }
 
 const highestOf = (regions: readonly Region[]): number =>
-  regions.reduce((highest, { regionId, peers }) => peers.reduce((most, peer) => Math.max(most, peer.peerId, peer.storeId),
-    Math.max(highest, regionId)), 0)
+  regions.reduce(
+    (highest, { regionId, peers }) =>
+      peers.reduce((most, peer) => Math.max(most, peer.peerId, peer.storeId), Math.max(highest, regionId)),
+    0,
+  )
 
 /** The highest id in the Raft log. It includes removed replicas, because their ids must never be reused. */
 function highestInLog(log: RaftLog): number {

@@ -38,7 +38,9 @@ export class StoreTopology implements Topology {
   }
 
   learn({ stores, barredStoreIds = [], placementDigest: digest = 0 }: Responses['StoreHeartbeat']): void {
-    this.#stores = new Map(stores.map(meta => [meta.storeId, { meta, liveness: 'up', isBusy: false, regions: 0, space: noSpaceKnown }]))
+    this.#stores = new Map(
+      stores.map(meta => [meta.storeId, { meta, liveness: 'up', isBusy: false, regions: 0, space: noSpaceKnown }]),
+    )
     this.#nodes = new Map(groupByNode(stores).flatMap(node => node.stores.map(({ storeId }) => [storeId, node])))
     this.#barred = barredStoreIds
     this.#penalties.clear()
@@ -48,15 +50,31 @@ export class StoreTopology implements Topology {
 
   #fetch(): void {
     this.#isFetching = true
-    void this.#pd.getPlacement().then(text => {
-      this.#rules = { digest: placementDigest(text), layout: layoutOf(text) }
-      this.#penalties.clear()
-    }, (error: unknown) => { ignore(error, 'the next heartbeat fetches them again') }).finally(() => { this.#isFetching = false })
+    void this.#pd
+      .getPlacement()
+      .then(
+        text => {
+          this.#rules = { digest: placementDigest(text), layout: layoutOf(text) }
+          this.#penalties.clear()
+        },
+        (error: unknown) => {
+          ignore(error, 'the next heartbeat fetches them again')
+        },
+      )
+      .finally(() => {
+        this.#isFetching = false
+      })
   }
 
-  zoneOf(id: StoreId): string { return labelOf(this.#stores.get(id)?.meta.labels ?? {}, 'zone') }
-  pathTo(id: StoreId): ReturnType<Topology['pathTo']> { return this.#paths.to(id) }
-  isBarred(id: StoreId): boolean { return this.#barred.includes(id) || this.#stores.get(id)?.meta.state === 'offline' }
+  zoneOf(id: StoreId): string {
+    return labelOf(this.#stores.get(id)?.meta.labels ?? {}, 'zone')
+  }
+  pathTo(id: StoreId): ReturnType<Topology['pathTo']> {
+    return this.#paths.to(id)
+  }
+  isBarred(id: StoreId): boolean {
+    return this.#barred.includes(id) || this.#stores.get(id)?.meta.state === 'offline'
+  }
 
   isSameNode(left: StoreId, right: StoreId): boolean {
     return left !== right && this.#nodes.has(left) && this.#nodes.get(left) === this.#nodes.get(right)
@@ -72,7 +90,7 @@ export class StoreTopology implements Topology {
     if (rules?.caresWhoLeads !== true) return undefined
     const key = `${peers.map(({ storeId, role }) => `${storeId}${role}`).join()} ${rules.start}`
     let penalties = this.#penalties.get(key)
-    if (penalties === undefined) this.#penalties.set(key, penalties = leaderPenalties(peers, rules, this.#stores))
+    if (penalties === undefined) this.#penalties.set(key, (penalties = leaderPenalties(peers, rules, this.#stores)))
     return penalties
   }
 }
@@ -81,7 +99,12 @@ export class StoreTopology implements Topology {
 function layoutOf(text: string): Layout | undefined {
   const parsed = parsePlacement(text)
   if (!parsed.ok) return undefined
-  const groups = new Map(parsed.value.flatMap(change => change.kind === 'putGroup' ? [[change.group.id, change.group] as const] : []))
-  const layout = Layout.of(parsed.value.flatMap(change => change.kind === 'putRule' ? [change.rule] : []), groups)
+  const groups = new Map(
+    parsed.value.flatMap(change => (change.kind === 'putGroup' ? [[change.group.id, change.group] as const] : [])),
+  )
+  const layout = Layout.of(
+    parsed.value.flatMap(change => (change.kind === 'putRule' ? [change.rule] : [])),
+    groups,
+  )
   return layout.ok ? layout.value : undefined
 }

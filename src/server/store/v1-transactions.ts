@@ -26,9 +26,13 @@ export class V1Transactions {
     this.#onChange = onChange
   }
 
-  get exist(): boolean { return this.isHere || this.isInCluster }
+  get exist(): boolean {
+    return this.isHere || this.isInCluster
+  }
 
-  close(): void { this.#isClosed = true }
+  close(): void {
+    this.#isClosed = true
+  }
 
   /** Looks for a row, off the event loop. This finds what came by replication or ingest, and notices when all rows are deleted. */
   probe(): void {
@@ -43,10 +47,14 @@ export class V1Transactions {
     return {
       KvPrewrite: (request, respond, rpc) => {
         if (this.isHere || !isInSharedSpace(request.primary)) return prewrite(request, respond, rpc)
-        prewrite(request, result => {
-          if (result.ok && result.value.errors.length === 0) this.#set(true)
-          respond(result)
-        }, rpc)
+        prewrite(
+          request,
+          result => {
+            if (result.ok && result.value.errors.length === 0) this.#set(true)
+            respond(result)
+          },
+          rpc,
+        )
       },
     }
   }

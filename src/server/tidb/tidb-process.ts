@@ -43,8 +43,9 @@ export async function tidbProgram(chosen: string | undefined = process.env['KARS
 /** @returns the path of the file */
 function writeTlsConfig(folder: string, { caPath, certPath, keyPath }: CertificateFiles): string {
   const path = join(folder, 'tls.toml')
-  const lines = Object.entries({ ca: caPath, cert: certPath, key: keyPath })
-    .map(([part, file]) => `cluster-ssl-${part} = ${JSON.stringify(resolve(file))}\n`)
+  const lines = Object.entries({ ca: caPath, cert: certPath, key: keyPath }).map(
+    ([part, file]) => `cluster-ssl-${part} = ${JSON.stringify(resolve(file))}\n`,
+  )
   writeFileSync(path, `[security]\n${lines.join('')}`)
   return path
 }
@@ -57,14 +58,28 @@ export class TidbProcess {
   #end: string | undefined
   readonly logFile: string
 
-  private constructor(readonly options: TidbOptions, readonly port: number, readonly statusPort: number) {
+  private constructor(
+    readonly options: TidbOptions,
+    readonly port: number,
+    readonly statusPort: number,
+  ) {
     const folder = resolve(options.folder)
     mkdirSync(folder, { recursive: true })
     this.logFile = join(folder, 'tidb.log')
-    const store = options.pd === undefined ? ['--store=unistore', '--path='] : ['--store=tikv', `--path=${options.pd.join(',')}`]
-    const args = [...store, '--host=127.0.0.1', '--status-host=127.0.0.1', `-P=${port}`, `--status=${statusPort}`, '--socket=',
-      `--temp-dir=${folder}`, `--log-file=${this.logFile}`,
-      ...options.tls === undefined ? [] : [`--config=${writeTlsConfig(folder, options.tls)}`], ...options.flags ?? []]
+    const store =
+      options.pd === undefined ? ['--store=unistore', '--path='] : ['--store=tikv', `--path=${options.pd.join(',')}`]
+    const args = [
+      ...store,
+      '--host=127.0.0.1',
+      '--status-host=127.0.0.1',
+      `-P=${port}`,
+      `--status=${statusPort}`,
+      '--socket=',
+      `--temp-dir=${folder}`,
+      `--log-file=${this.logFile}`,
+      ...(options.tls === undefined ? [] : [`--config=${writeTlsConfig(folder, options.tls)}`]),
+      ...(options.flags ?? []),
+    ]
     // Start-up errors and panics bypass TiDB's logger.
     const log = openSync(this.logFile, 'a')
     // A separate process group shields TiDB from Ctrl-C, so that it can be stopped before the stores that it uses.
@@ -72,13 +87,20 @@ export class TidbProcess {
     this.#child = spawn(options.program, args, { cwd: folder, env, stdio: ['ignore', log, log], detached: true })
     closeSync(log)
     const killAtEndOfInput = 'read -r _; kill -KILL "$0"'
-    const guard = spawn('/bin/sh', ['-c', killAtEndOfInput, String(this.pid)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
+    const guard = spawn('/bin/sh', ['-c', killAtEndOfInput, String(this.pid)], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+      detached: true,
+    })
     this.exited = new Promise<string>(done => {
-      this.#child.once('error', error => { done(error.message) })
-      this.#child.once('exit', (code, signal) => { done(signal ?? `exit code ${code}`) })
+      this.#child.once('error', error => {
+        done(error.message)
+      })
+      this.#child.once('exit', (code, signal) => {
+        done(signal ?? `exit code ${code}`)
+      })
     }).then(end => {
       guard.kill('SIGKILL')
-      return this.#end = end
+      return (this.#end = end)
     })
   }
 
@@ -88,21 +110,34 @@ export class TidbProcess {
     return new TidbProcess(options, port, statusPort)
   }
 
-  get pid(): number | undefined { return this.#child.pid }
-  get mysqlCommand(): string { return `mysql --host 127.0.0.1 --port ${this.port} --user root test` }
+  get pid(): number | undefined {
+    return this.#child.pid
+  }
+  get mysqlCommand(): string {
+    return `mysql --host 127.0.0.1 --port ${this.port} --user root test`
+  }
 
   /** Waits until TiDB accepts SQL connections. @throws StartupError with the end of its log */
   async ready(): Promise<this> {
     const untilMs = performance.now() + readyMsMax
     const tls = this.options.tls && new TlsCredentials(this.options.tls)
     const isHealthy = (): Promise<boolean> => {
-      const request = httpGet(`127.0.0.1:${this.statusPort}`, '/status', tls, { signal: AbortSignal.timeout(5_000) }).on('error', () => {})
-      return once(request, 'response').then(([response]) => (response as IncomingMessage).resume().statusCode === 200, () => false)
+      const request = httpGet(`127.0.0.1:${this.statusPort}`, '/status', tls, {
+        signal: AbortSignal.timeout(5_000),
+      }).on('error', () => {})
+      return once(request, 'response').then(
+        ([response]) => (response as IncomingMessage).resume().statusCode === 200,
+        () => false,
+      )
     }
-    while (!await isHealthy()) {
+    while (!(await isHealthy())) {
       const problem = this.#end ?? (performance.now() > untilMs ? `not ready after ${readyMsMax / 1_000} s` : undefined)
       if (problem !== undefined) {
-        const tail = readFileSync(this.logFile, 'utf8').trimEnd().split('\n').slice(-3).map(line => line.substring(0, 400))
+        const tail = readFileSync(this.logFile, 'utf8')
+          .trimEnd()
+          .split('\n')
+          .slice(-3)
+          .map(line => line.substring(0, 400))
         throw new StartupError('tidb', `TiDB did not start (${problem}); see ${this.logFile}\n${tail.join('\n')}`)
       }
       await sleep(100)
@@ -111,7 +146,9 @@ export class TidbProcess {
   }
 
   async stop(): Promise<void> {
-    const limit = setTimeout(() => { void this.kill() }, stopMsMax)
+    const limit = setTimeout(() => {
+      void this.kill()
+    }, stopMsMax)
     this.#child.kill('SIGTERM')
     await this.exited
     clearTimeout(limit)

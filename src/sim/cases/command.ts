@@ -12,11 +12,15 @@ interface Flags {
   readonly json?: boolean
 }
 
-const say = (text: string): void => { process.stdout.write(`${text}\n`) }
+const say = (text: string): void => {
+  process.stdout.write(`${text}\n`)
+}
 
 /** Registers `karst sim cases`, which shares the flags of `karst sim`. */
 export function addCases(sim: Command): void {
-  sim.command('cases').description('run TinyKV\'s cluster test cases; accepts --seed, --seeds, --from, --log and --json')
+  sim
+    .command('cases')
+    .description("run TinyKV's cluster test cases; accepts --seed, --seeds, --from, --log and --json")
     .addArgument(new Argument('[names...]', 'cases to run (default: all)').choices(caseNames))
     .action(async (names: readonly CaseName[], _flags: unknown, command: Command) => {
       process.exitCode = await runCases(names.length > 0 ? names : caseNames, command.optsWithGlobals<Flags>())
@@ -26,7 +30,7 @@ export function addCases(sim: Command): void {
 /** Runs all cases for each seed in turn, so that an interrupted run has covered them equally. @returns the exit code */
 async function runCases(names: readonly CaseName[], flags: Flags): Promise<number> {
   const first = flags.seed ?? flags.from
-  const count = flags.seed !== undefined ? 1 : flags.seeds ?? 1
+  const count = flags.seed !== undefined ? 1 : (flags.seeds ?? 1)
   let failed = 0
   for (let seed = first; seed < first + count; seed++) {
     for (const name of names) {
@@ -34,9 +38,11 @@ async function runCases(names: readonly CaseName[], flags: Flags): Promise<numbe
       const { failure } = outcome
       if (failure !== undefined) failed++
       if (flags.json === true) say(JSON.stringify({ case: name, seed, ok: failure === undefined, ...outcome }))
-      else if (failure !== undefined) say(`✗ ${name}  ${failure}\n  replay   npm run sim -- cases ${name} --seed ${seed} --log full`)
+      else if (failure !== undefined)
+        say(`✗ ${name}  ${failure}\n  replay   npm run sim -- cases ${name} --seed ${seed} --log full`)
     }
   }
-  if (flags.json !== true) say(`${failed === 0 ? '✓' : '✗'} sim  ${names.length} cases, ${count} seeds each, ${failed} failed`)
+  if (flags.json !== true)
+    say(`${failed === 0 ? '✓' : '✗'} sim  ${names.length} cases, ${count} seeds each, ${failed} failed`)
   return failed === 0 ? 0 : 1
 }

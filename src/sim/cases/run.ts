@@ -31,12 +31,30 @@ export async function simulateCase(name: CaseName, seed: number, print?: (text: 
   let failure: string | undefined
   world.boot()
   scheduler.after(0, () => {
-    playCase(caseClusterOf(world), name).then(() => { isOver = true }, (error: unknown) => { world.guarded(() => { throw error }) })
+    playCase(caseClusterOf(world), name).then(
+      () => {
+        isOver = true
+      },
+      (error: unknown) => {
+        world.guarded(() => {
+          throw error
+        })
+      },
+    )
   })
   try {
-    await drive({ scheduler, until: Infinity, hasPromises: true, afterEvent: () => { world.afterEvent() }, isOver: () => isOver })
+    await drive({
+      scheduler,
+      until: Infinity,
+      hasPromises: true,
+      afterEvent: () => {
+        world.afterEvent()
+      },
+      isOver: () => isOver,
+    })
   } catch (error) {
-    failure = error instanceof CaseFailure || error instanceof OracleFailure ? error.message : String((error as Error).stack)
+    failure =
+      error instanceof CaseFailure || error instanceof OracleFailure ? error.message : String((error as Error).stack)
   }
   return { failure, hash: world.trace.hash, simulatedMs: scheduler.now, logged: Object.fromEntries(world.logged) }
 }
@@ -44,11 +62,14 @@ export async function simulateCase(name: CaseName, seed: number, print?: (text: 
 function planOf(name: CaseName, random: SimRandom): ClusterPlan {
   const calm = drawProgramPlan(random, { stores: storeCount, pd: 1, faults: new Set(), faultsMs: 0 })
   return {
-    ...calm, pd: { ...calm.pd, maxReplicas: storeCount }, raft: { ...calm.raft, loss: 0.1 },
+    ...calm,
+    pd: { ...calm.pd, maxReplicas: storeCount },
+    raft: { ...calm.raft, loss: 0.1 },
     store: {
-      ...calm.store, peerStaleMs: 3_000,
-      ...has(name, 'snapshots') && { logGcCountLimit: shortLogEntries, logGcTickMs: 300, idleFlushMs: 300 },
-      ...has(name, 'splits') && { regionSplitBytes: 400, regionMaxBytes: 600 },
+      ...calm.store,
+      peerStaleMs: 3_000,
+      ...(has(name, 'snapshots') && { logGcCountLimit: shortLogEntries, logGcTickMs: 300, idleFlushMs: 300 }),
+      ...(has(name, 'splits') && { regionSplitBytes: 400, regionMaxBytes: 600 }),
     },
   }
 }
@@ -59,20 +80,34 @@ function caseClusterOf(world: ClusterWorld): CaseCluster {
   const random = world.random.fork('case')
   const hostOf = (store: string): StoreHost => storeHosts.find(host => host.address === store)!
   return {
-    stores: storeHosts.map(host => host.address), roundMs: 2_000, thinkMs: 300, valueBytes: 16, channel: channelsFrom(env),
+    stores: storeHosts.map(host => host.address),
+    roundMs: 2_000,
+    thinkMs: 300,
+    valueBytes: 16,
+    channel: channelsFrom(env),
     client: connectFrom(env, world.pdAddresses, { timeoutMs: 3_000, pdTimeoutMs: 3_000 }),
-    random: () => random.float(), nowMs: () => scheduler.now, sleep: ms => new Promise(resolve => { env.setTimer(ms, resolve) }),
+    random: () => random.float(),
+    nowMs: () => scheduler.now,
+    sleep: ms =>
+      new Promise(resolve => {
+        env.setTimer(ms, resolve)
+      }),
     partition: side => {
       links.healPartitions()
       for (const from of storeHosts) {
-        for (const to of storeHosts) if (side.includes(from.address) !== side.includes(to.address)) links.cut(from.node.name, to.node.name)
+        for (const to of storeHosts)
+          if (side.includes(from.address) !== side.includes(to.address)) links.cut(from.node.name, to.node.name)
       }
     },
-    setUnreliable: isOn => { world.isHealed = !isOn },
+    setUnreliable: isOn => {
+      world.isHealed = !isOn
+    },
     kill: store => {
       hostOf(store).node.kill('by the case')
       hostOf(store).disk.crash(true)
     },
-    start: store => { hostOf(store).boot() },
+    start: store => {
+      hostOf(store).boot()
+    },
   }
 }

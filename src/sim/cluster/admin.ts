@@ -11,20 +11,39 @@ import type { Scene } from './scene.js'
 export class ClusterAdmin {
   #isStopped = false
 
-  constructor(readonly world: Scene, readonly onMerge: (merge: MergeOperator) => void) {}
+  constructor(
+    readonly world: Scene,
+    readonly onMerge: (merge: MergeOperator) => void,
+  ) {}
 
   start(): void {
     const { admin } = this.world.plan
-    this.#every(admin.split, () => { this.#split() })
-    this.#every(admin.transfer, () => { this.#transfer() })
-    this.#every(admin.move, () => { this.#move() })
-    this.#every(admin.pdOperators, () => { this.#moveLeaderByPd() })
-    this.#every(admin.nearLoss, () => { this.#takeAnother() })
-    this.#every(admin.replace, () => { this.#replace() })
-    this.#every(admin.merge, () => { this.#merge() })
+    this.#every(admin.split, () => {
+      this.#split()
+    })
+    this.#every(admin.transfer, () => {
+      this.#transfer()
+    })
+    this.#every(admin.move, () => {
+      this.#move()
+    })
+    this.#every(admin.pdOperators, () => {
+      this.#moveLeaderByPd()
+    })
+    this.#every(admin.nearLoss, () => {
+      this.#takeAnother()
+    })
+    this.#every(admin.replace, () => {
+      this.#replace()
+    })
+    this.#every(admin.merge, () => {
+      this.#merge()
+    })
   }
 
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   #every(meanMs: number, act: () => void): void {
     if (meanMs === 0) return
@@ -43,7 +62,13 @@ export class ClusterAdmin {
   }
 
   #note(what: string, regionId: number): void {
-    this.world.trace.event({ time: this.world.scheduler.now, node: 'admin', region: regionId, kind: 'ask', detail: what })
+    this.world.trace.event({
+      time: this.world.scheduler.now,
+      node: 'admin',
+      region: regionId,
+      kind: 'ask',
+      detail: what,
+    })
     for (const client of this.world.clients) if (this.world.random.chance(0.4)) client.stir()
   }
 
@@ -55,7 +80,7 @@ export class ClusterAdmin {
     const isOfTxns = txnKeys.length > 0 && random.chance(0.5)
     const texts = isOfTxns ? txnKeys : keys.flatMap(key => [key, `${key}/`])
     const wanted = [...new Set(Array.from({ length: random.chance(0.2) ? 2 : 1 }, () => random.pick(texts)!))].sort()
-    const splitKeys = wanted.map(text => isOfTxns ? engineKeyOfTxn(text) : engineKeyOf(wireKeyOfText(0, text)))
+    const splitKeys = wanted.map(text => (isOfTxns ? engineKeyOfTxn(text) : engineKeyOf(wireKeyOfText(0, text))))
     this.#note(`split at ${wanted.join(' ')}`, region.regionId)
     this.world.splitFaults.onSplitRequested(region.regionId)
     if (random.chance(0.5)) {
@@ -113,7 +138,9 @@ export class ClusterAdmin {
     const region = this.#anyRegion()
     if (region === undefined) return
     const free = random.shuffled(this.world.storeIds().filter(id => !region.peers.some(peer => peer.storeId === id)))
-    const joining = free.slice(0, random.below(3)).map((storeId): PeerRef => ({ peerId: 0 as PeerId, storeId, role: 'voter' }))
+    const joining = free
+      .slice(0, random.below(3))
+      .map((storeId): PeerRef => ({ peerId: 0 as PeerId, storeId, role: 'voter' }))
     const voters = random.shuffled(region.peers.filter(peer => peer.role === 'voter'))
     const leaving = voters.slice(0, random.below(3)).map((peer): PeerRef => ({ ...peer, role: 'learner' }))
     const peers = [...joining, ...leaving]
@@ -126,12 +153,16 @@ export class ClusterAdmin {
   #merge(): void {
     const { random } = this.world
     const regions = this.world.leaders().map(({ region }) => region)
-    const pairs = regions.flatMap(source => regions.filter(target => touches(source, target) || touches(target, source))
-      .map(target => ({ source, target })))
+    const pairs = regions.flatMap(source =>
+      regions.filter(target => touches(source, target) || touches(target, source)).map(target => ({ source, target })),
+    )
     const equal = pairs.filter(({ source, target }) => homesOf(source) === homesOf(target))
     const pair = random.pick(equal.length > 0 && random.chance(0.9) ? equal : pairs)
     if (pair === undefined) return this.#split()
-    const { source: { regionId, epoch }, target } = pair
+    const {
+      source: { regionId, epoch },
+      target,
+    } = pair
     this.#note(`merge into region ${target.regionId}`, regionId)
     const merge: MergeOperator = { kind: 'mergeRegion', regionId, epoch, target: target.regionId }
     this.#operator(merge)
@@ -141,7 +172,9 @@ export class ClusterAdmin {
   /** While one replica is down, asks PD to remove another one, and sometimes also to transfer leadership to the dead one. */
   #takeAnother(): void {
     const { random } = this.world
-    const missing = new Set(this.world.storeHosts.filter(host => !host.node.isAlive).map(host => host.identity?.storeId))
+    const missing = new Set(
+      this.world.storeHosts.filter(host => !host.node.isAlive).map(host => host.identity?.storeId),
+    )
     const hurt = this.world.leaders().filter(({ region }) => region.peers.some(peer => missing.has(peer.storeId)))
     const info = random.pick(hurt)
     if (info === undefined) return
@@ -156,8 +189,13 @@ export class ClusterAdmin {
     if (dead !== undefined && random.chance(0.3)) this.#operator({ kind: 'transferLeader', ...base, peer: dead })
   }
 
-  #operator(operator: Operator): void { this.world.askPd(operator) }
+  #operator(operator: Operator): void {
+    this.world.askPd(operator)
+  }
 }
 
-const homesOf = ({ peers }: Region): string => peers.map(({ storeId }) => storeId).sort().join()
-
+const homesOf = ({ peers }: Region): string =>
+  peers
+    .map(({ storeId }) => storeId)
+    .sort()
+    .join()

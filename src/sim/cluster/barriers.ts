@@ -60,7 +60,9 @@ export class Barriers {
       await this.#pd.setGcBarrier({ owner, ts: from, ttlMs, reason: 'a slow reader' })
       if (this.#isStopped) return await this.#drop(owner)
       this.#held.set(owner, { ts: from, untilMs: fromMs + trustedMs })
-      scheduler.after(this.#random.exponential(trustedMs / 2), () => { void this.#drop(owner) })
+      scheduler.after(this.#random.exponential(trustedMs / 2), () => {
+        void this.#drop(owner)
+      })
     } catch (error) {
       this.#scene.trace.event({ time: scheduler.now, node: owner, region: 0, kind: 'refused', detail: String(error) })
     }
@@ -68,13 +70,21 @@ export class Barriers {
 
   /** A random timestamp between the safe point and now, biased towards the safe point. */
   #between({ safePoint, now }: GcStatus): Ts {
-    return safePoint === tsZero ? now : ts(safePoint + BigInt(Math.floor(Number(now - safePoint) * this.#random.float() ** 2)))
+    return safePoint === tsZero
+      ? now
+      : ts(safePoint + BigInt(Math.floor(Number(now - safePoint) * this.#random.float() ** 2)))
   }
 
   async #drop(owner: string): Promise<void> {
     this.#held.delete(owner)
     await this.#pd.dropGcBarrier(owner).catch((error: unknown) => {
-      this.#scene.trace.event({ time: this.#scene.scheduler.now, node: owner, region: 0, kind: 'refused', detail: String(error) })
+      this.#scene.trace.event({
+        time: this.#scene.scheduler.now,
+        node: owner,
+        region: 0,
+        kind: 'refused',
+        detail: String(error),
+      })
     })
   }
 

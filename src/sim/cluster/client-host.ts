@@ -13,16 +13,19 @@ const clientTimeoutMs = 4_000
 const lateMsMax = 100
 const fleetingKeys = 30
 
-const textOf = (bytes: Uint8Array | undefined): string | null => bytes === undefined ? null : fromUtf8(bytes)
+const textOf = (bytes: Uint8Array | undefined): string | null => (bytes === undefined ? null : fromUtf8(bytes))
 /** A value is a name plus padding. Only the name goes into the history. */
-const nameOf = (value: string | null): string | null => value === null ? null : value.slice(0, value.indexOf(';'))
+const nameOf = (value: string | null): string | null => (value === null ? null : value.slice(0, value.indexOf(';')))
 
 /** A machine that runs the client library and a workload of register operations, scans and timestamp requests. */
 export class ClientHost {
   readonly client: KarstClient
   #isStopped = false
 
-  constructor(readonly world: Scene, readonly node: SimNode) {
+  constructor(
+    readonly world: Scene,
+    readonly node: SimNode,
+  ) {
     this.client = connectFrom(node.boot(), world.pdAddresses, { timeoutMs: clientTimeoutMs, pdTimeoutMs: 3_000 })
   }
 
@@ -32,10 +35,18 @@ export class ClientHost {
     this.#thinkOfFleeting(this.world.random.fork(`fleeting-${this.node.name}`))
     this.#thinkOfExpiry()
     // A row that is never rewritten, so no log replay restores it on a replica that lost it. Splits move it to a new region.
-    this.#later(1, async () => { await this.write('cold') }, () => {})
+    this.#later(
+      1,
+      async () => {
+        await this.write('cold')
+      },
+      () => {},
+    )
   }
 
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   /** Starts a multi-key request just as a region is about to change, to test how such requests handle partial failure. */
   stir(): void {
@@ -54,9 +65,13 @@ export class ClientHost {
     const env = node.env!
     env.post(0, () => {
       for (let at = 0; at < fleetingKeys && !this.#isStopped; at++) {
-        world.watch(node, env, this.client.raw.putIfAbsent(`t${at}`, this.#fresh().value).catch((error: unknown) => {
-          if (!(error instanceof KarstError)) throw error
-        }))
+        world.watch(
+          node,
+          env,
+          this.client.raw.putIfAbsent(`t${at}`, this.#fresh().value).catch((error: unknown) => {
+            if (!(error instanceof KarstError)) throw error
+          }),
+        )
       }
     })
   }
@@ -66,20 +81,40 @@ export class ClientHost {
     world.scheduler.after(world.random.exponential(meanMs), () => {
       if (this.#isStopped) return
       const { env } = this.node
-      this.node.enter(env!, () => { world.watch(this.node, env!, run().then(next)) })
+      this.node.enter(env!, () => {
+        world.watch(this.node, env!, run().then(next))
+      })
     })
   }
 
   #think(seen: Map<string, string | null>): void {
-    this.#later(this.world.plan.thinkMs, () => this.#act(seen), () => { this.#think(seen) })
+    this.#later(
+      this.world.plan.thinkMs,
+      () => this.#act(seen),
+      () => {
+        this.#think(seen)
+      },
+    )
   }
 
   #thinkOfTime(): void {
-    this.#later(200, () => this.#askTime(), () => { this.#thinkOfTime() })
+    this.#later(
+      200,
+      () => this.#askTime(),
+      () => {
+        this.#thinkOfTime()
+      },
+    )
   }
 
   #thinkOfFleeting(random: SimRandom): void {
-    this.#later(this.world.plan.fleetingMs, () => this.#writeFleeting(random), () => { this.#thinkOfFleeting(random) })
+    this.#later(
+      this.world.plan.fleetingMs,
+      () => this.#writeFleeting(random),
+      () => {
+        this.#thinkOfFleeting(random)
+      },
+    )
   }
 
   /** Writes rows with TTLs, which stay out of the history. RegionAudit checks that all replicas agree on them. */
@@ -96,7 +131,13 @@ export class ClientHost {
   }
 
   #thinkOfExpiry(): void {
-    this.#later(250, () => this.world.expiringValues.act(this.client), () => { this.#thinkOfExpiry() })
+    this.#later(
+      250,
+      () => this.world.expiringValues.act(this.client),
+      () => {
+        this.#thinkOfExpiry()
+      },
+    )
   }
 
   async #askTime(): Promise<void> {
@@ -118,7 +159,7 @@ export class ClientHost {
     if (draw < 0.06) return await this.scan(random.chance(0.3))
     if (draw < 0.12) return await this.#batch(random.shuffled(keys).slice(0, 1 + random.below(keys.length)), seen)
     const key = random.pick(keys)!
-    if (draw < 0.5) seen.set(key, await this.read(key) ?? null)
+    if (draw < 0.5) seen.set(key, (await this.read(key)) ?? null)
     else if (draw < 0.75) await this.write(key)
     else if (draw < 0.93) await this.#swap(key, seen)
     else if (draw < 0.98) await this.#settle('delete', key, undefined, () => this.client.raw.delete(key))
@@ -131,8 +172,13 @@ export class ClientHost {
   }
 
   /** @returns undefined if the call failed */
-  async #settle<T>(f: string, on: string | readonly string[], value: unknown, run: () => Promise<T>,
-    said?: (result: T) => unknown): Promise<T | undefined> {
+  async #settle<T>(
+    f: string,
+    on: string | readonly string[],
+    value: unknown,
+    run: () => Promise<T>,
+    said?: (result: T) => unknown,
+  ): Promise<T | undefined> {
     const end = this.world.history.invoke(f, on, value)
     const { clock } = this.node
     const startedMs = clock.monotonicMs()
@@ -140,7 +186,11 @@ export class ClientHost {
       // A scan makes one call per page, and each call has its own timeout.
       const tookMs = clock.monotonicMs() - startedMs
       if (f === 'scan' || tookMs <= clientTimeoutMs + lateMsMax) return
-      throw new OracleFailure('a call of the client ends in its time', file, `${f} took ${Math.round(tookMs)} of ${clientTimeoutMs} ms`)
+      throw new OracleFailure(
+        'a call of the client ends in its time',
+        file,
+        `${f} took ${Math.round(tookMs)} of ${clientTimeoutMs} ms`,
+      )
     }
     try {
       const result = await run()
@@ -151,7 +201,7 @@ export class ClientHost {
       if (error instanceof OracleFailure) throw error
       checkTime()
       if (!(error instanceof KarstError)) {
-        const text = error instanceof Error ? error.stack ?? error.message : String(error)
+        const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
         throw new OracleFailure('the client rejects with KarstError only', file, text)
       }
       end(error.isUndetermined || error.code === 'PartialWrite' ? 'info' : 'fail')
@@ -160,17 +210,29 @@ export class ClientHost {
   }
 
   async read(key: string): Promise<string | null | undefined> {
-    const found = await this.#settle('read', key, undefined, async () => nameOf(textOf(await this.client.raw.get(key))), value => value)
+    const found = await this.#settle(
+      'read',
+      key,
+      undefined,
+      async () => nameOf(textOf(await this.client.raw.get(key))),
+      value => value,
+    )
     return found
   }
 
   /** @returns true if the write certainly succeeded */
   async write(key: string): Promise<boolean> {
     const { name, value } = this.#fresh()
-    const done = await this.#settle('write', key, name, async () => {
-      await this.client.raw.put(key, value)
-      return true
-    }, () => undefined)
+    const done = await this.#settle(
+      'write',
+      key,
+      name,
+      async () => {
+        await this.client.raw.put(key, value)
+        return true
+      },
+      () => undefined,
+    )
     return done === true
   }
 
@@ -178,24 +240,41 @@ export class ClientHost {
     const { name, value } = this.#fresh()
     const expected = seen.get(key) ?? null
     const filler = 'x'.repeat(this.world.plan.valueBytes)
-    const result = await this.#settle('cas', key, [expected, name], async () => {
-      const before = expected === null ? undefined : `${expected};${filler}`
-      const { swapped, previous } = await this.client.raw.compareAndSwap(key, before, value)
-      return { swapped, previous: nameOf(textOf(previous)) }
-    }, ({ swapped, previous }) => swapped ? { succeed: true } : { succeed: false, previous })
+    const result = await this.#settle(
+      'cas',
+      key,
+      [expected, name],
+      async () => {
+        const before = expected === null ? undefined : `${expected};${filler}`
+        const { swapped, previous } = await this.client.raw.compareAndSwap(key, before, value)
+        return { swapped, previous: nameOf(textOf(previous)) }
+      },
+      ({ swapped, previous }) => (swapped ? { succeed: true } : { succeed: false, previous }),
+    )
     if (result !== undefined) seen.set(key, result.swapped ? name : result.previous)
   }
 
   async #batch(keys: readonly string[], seen: Map<string, string | null>): Promise<void> {
     const draw = this.world.random.float()
     if (draw < 0.4) {
-      const values = await this.#settle('batch_read', keys, undefined,
-        async () => (await this.client.raw.batchGet(keys)).map(value => nameOf(textOf(value))), found => found)
-      values?.forEach((value, at) => { seen.set(keys[at]!, value) })
+      const values = await this.#settle(
+        'batch_read',
+        keys,
+        undefined,
+        async () => (await this.client.raw.batchGet(keys)).map(value => nameOf(textOf(value))),
+        found => found,
+      )
+      values?.forEach((value, at) => {
+        seen.set(keys[at]!, value)
+      })
     } else if (draw < 0.85) {
       const fresh = keys.map(() => this.#fresh())
-      await this.#settle('batch_write', keys, fresh.map(one => one.name),
-        () => this.client.raw.batchPut(keys.map((key, at) => [key, fresh[at]!.value] as const)))
+      await this.#settle(
+        'batch_write',
+        keys,
+        fresh.map(one => one.name),
+        () => this.client.raw.batchPut(keys.map((key, at) => [key, fresh[at]!.value] as const)),
+      )
     } else {
       await this.#settle('batch_delete', keys, undefined, () => this.client.raw.batchDelete(keys))
     }
@@ -216,18 +295,27 @@ export class ClientHost {
     const to = from + 1 + random.below(keys.length - from)
     const range = { start: keys[from]!, end: keys[to] ?? 'l' }
     const options = { pageRows: random.pick([1, 2, 1024])! }
-    await this.#settle('scan', keys.slice(from, to), undefined, async () => {
-      const { raw } = this.client
-      const rows = await (isReverse ? raw.reverseScan(range, options) : raw.scan(range, options)).toArray()
-      const found = rows.map(row => fromUtf8(row.key))
-      const sorted = [...new Set(found)].sort()
-      if (isReverse) sorted.reverse()
-      if (sorted.join() !== found.join() || found.some(key => key < range.start || key >= range.end)) {
-        throw new OracleFailure('a scan gives each key of its range once, in order', file,
-          `[${range.start}, ${range.end})${isReverse ? ' downwards' : ''}: ${found.join(' ')}`)
-      }
-      const values = new Map(rows.map((row, at) => [found[at]!, nameOf(textOf(row.value))]))
-      return keys.slice(from, to).map(key => values.get(key) ?? null)
-    }, values => values)
+    await this.#settle(
+      'scan',
+      keys.slice(from, to),
+      undefined,
+      async () => {
+        const { raw } = this.client
+        const rows = await (isReverse ? raw.reverseScan(range, options) : raw.scan(range, options)).toArray()
+        const found = rows.map(row => fromUtf8(row.key))
+        const sorted = [...new Set(found)].sort()
+        if (isReverse) sorted.reverse()
+        if (sorted.join() !== found.join() || found.some(key => key < range.start || key >= range.end)) {
+          throw new OracleFailure(
+            'a scan gives each key of its range once, in order',
+            file,
+            `[${range.start}, ${range.end})${isReverse ? ' downwards' : ''}: ${found.join(' ')}`,
+          )
+        }
+        const values = new Map(rows.map((row, at) => [found[at]!, nameOf(textOf(row.value))]))
+        return keys.slice(from, to).map(key => values.get(key) ?? null)
+      },
+      values => values,
+    )
   }
 }

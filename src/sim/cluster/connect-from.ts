@@ -27,7 +27,8 @@ export function connectFrom(env: SimEnv, pdAddresses: readonly string[], options
   const { pdTimeoutMs, prefersStoreTimestamps = false, ...rest } = options
   const aborts = new AbortWatch()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
-  const openTunnel: OpenTunnel = (address, forwardTo) => openChannel({ env, address, hello: () => ({ ...hello(), forwardTo }), aborts })
+  const openTunnel: OpenTunnel = (address, forwardTo) =>
+    openChannel({ env, address, hello: () => ({ ...hello(), forwardTo }), aborts })
   const pd = createPdClient({ env, addresses: pdAddresses, channelFor: open, openTunnel, deadlineMs: pdTimeoutMs })
   return new KarstClient({ env, pd, openChannel: open, openTunnel, aborts, prefersStoreTimestamps }, rest)
 }

@@ -27,13 +27,19 @@ export class DelayedMessages {
   readonly #kept = new Map<number, Letter[]>()
   #isStopped = true
 
-  constructor(readonly world: Scene, readonly meanMs: number, readonly senderOf: (id: StoreId) => Sender | undefined) {}
+  constructor(
+    readonly world: Scene,
+    readonly meanMs: number,
+    readonly senderOf: (id: StoreId) => Sender | undefined,
+  ) {}
 
   start(): void {
     this.#isStopped = this.meanMs === 0
     this.#deliverLater()
   }
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   keep(to: StoreId, envelope: RaftEnvelope): void {
     if (this.#isStopped) return
@@ -64,8 +70,12 @@ export class DelayedMessages {
     const env = sender?.node.env
     if (sender?.links === undefined || env === undefined) return
     this.world.trace.event({
-      time: scheduler.now, node: sender.node.name, region: envelope.regionId, kind: 'old-letter',
-      detail: () => `type ${envelope.message.type} term ${envelope.message.term}, ${(scheduler.now - atMs).toFixed(0)} ms old`,
+      time: scheduler.now,
+      node: sender.node.name,
+      region: envelope.regionId,
+      kind: 'old-letter',
+      detail: () =>
+        `type ${envelope.message.type} term ${envelope.message.term}, ${(scheduler.now - atMs).toFixed(0)} ms old`,
     })
     sender.node.enter(env, () => {
       sender.links?.send(to, envelope)

@@ -47,12 +47,15 @@ const compactionMeanMs = 2_000
 export class DiskFaults {
   #isStopped = false
 
-  constructor(readonly scene: DiskScene, readonly random: SimRandom) {}
+  constructor(
+    readonly scene: DiskScene,
+    readonly random: SimRandom,
+  ) {}
 
   start(): void {
     const { rot, log, full } = this.scene.plan.diskFaults
-    this.#every('rot', rot, host => this.scene.mayWipe(host.node) ? this.#corrupt(host) : undefined)
-    this.#every('badLog', log, host => this.scene.mayWipe(host.node) ? this.#breakLog(host) : undefined)
+    this.#every('rot', rot, host => (this.scene.mayWipe(host.node) ? this.#corrupt(host) : undefined))
+    this.#every('badLog', log, host => (this.scene.mayWipe(host.node) ? this.#breakLog(host) : undefined))
     this.#every('diskFull', full, host => this.#fill(host))
   }
 
@@ -85,7 +88,9 @@ export class DiskFaults {
   #corrupt({ disk: { rot } }: Machine): string | undefined {
     const what = rot?.spoil(this.random)
     if (what === undefined) return undefined
-    this.scene.scheduler.after(this.random.exponential(compactionMeanMs), () => { rot?.compact() })
+    this.scene.scheduler.after(this.random.exponential(compactionMeanMs), () => {
+      rot?.compact()
+    })
     if (this.random.chance(0.5)) this.scene.clients[0]?.putAllIfAbsent()
     return what
   }
@@ -102,17 +107,30 @@ export class DiskFaults {
   /** Below the reserve a store refuses writes, and below a quarter of it also replicated entries. */
   #fill({ disk }: Machine): string | undefined {
     if (disk.isFull) return undefined
-    const { scheduler, plan: { store: { reserveDiskBytes } } } = this.scene
+    const {
+      scheduler,
+      plan: {
+        store: { reserveDiskBytes },
+      },
+    } = this.scene
     const ms = this.random.between(500, 7_000)
     const isEngineFull = this.random.chance(0.3)
     disk.fill(Math.floor(reserveDiskBytes * this.random.pick([0.9, 0.1])!), isEngineFull ? scheduler.now + ms : 0)
-    scheduler.after(ms, () => { disk.free() })
+    scheduler.after(ms, () => {
+      disk.free()
+    })
     return `${disk.availableBytes} bytes are free for ${ms.toFixed(0)} ms${isEngineFull ? ', the engine finds no room' : ''}`
   }
 
   /** Checks that a store that knows its disk is nearly full appends no entries as a follower. */
   onLog(disk: SimDisk, ops: readonly LogOp[]): void {
-    const { scheduler, storeHosts, plan: { store: { reserveDiskBytes } } } = this.scene
+    const {
+      scheduler,
+      storeHosts,
+      plan: {
+        store: { reserveDiskBytes },
+      },
+    } = this.scene
     const { reportedSpace: space } = disk
     if (space === undefined || space.bytes >= reserveDiskBytes / 4 || scheduler.now < space.since + underWayMs) return
     if (disk.stalledUntil > space.since) return
@@ -121,8 +139,12 @@ export class DiskFaults {
       if (op.kind !== 'entries' || ops.some(one => one.kind === 'reset' && one.regionId === op.regionId)) continue
       const info = host?.store?.peers(op.regionId)[0]
       if (info === undefined || info.role === 'leader') continue
-      throw new OracleFailure('a disk that is nearly full takes no entries of others', 'sim/cluster/disk-faults.ts',
-        `${disk.name} has reported ${space.bytes} free bytes since ${space.since.toFixed(0)}`, [op.regionId])
+      throw new OracleFailure(
+        'a disk that is nearly full takes no entries of others',
+        'sim/cluster/disk-faults.ts',
+        `${disk.name} has reported ${space.bytes} free bytes since ${space.since.toFixed(0)}`,
+        [op.regionId],
+      )
     }
   }
 }

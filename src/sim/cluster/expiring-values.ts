@@ -49,8 +49,9 @@ export class ExpiringValues {
       this.expiries++
       history.invoke('cas', key, [name, null])
     })
-    const outcome = await this.#record('write', key, name,
-      () => isBatch ? raw.batchPut([[key, name]], { ttlSeconds }) : raw.put(key, name, { ttlSeconds }))
+    const outcome = await this.#record('write', key, name, () =>
+      isBatch ? raw.batchPut([[key, name]], { ttlSeconds }) : raw.put(key, name, { ttlSeconds }),
+    )
     hasFailed = outcome === 'fail'
     if (outcome === 'ok') this.#expiredAt.set(name, scheduler.now + ttlSeconds * 1_000 + roundedMs)
   }
@@ -70,15 +71,22 @@ export class ExpiringValues {
     end('ok', value)
     const expiredAt = this.#expiredAt.get(value ?? '')
     if (expiredAt === undefined || beganAt <= expiredAt) return
-    throw new OracleFailure('nobody reads what has expired', file, `${key} is ${value}, ${Math.round(beganAt - expiredAt)} ms after expiry`)
+    throw new OracleFailure(
+      'nobody reads what has expired',
+      file,
+      `${key} is ${value}, ${Math.round(beganAt - expiredAt)} ms after expiry`,
+    )
   }
 
   async #record(f: string, key: string, value: unknown, run: () => Promise<void>): Promise<'ok' | 'fail' | 'info'> {
     const end = this.world.history.invoke(f, key, value)
-    const outcome = await run().then(() => 'ok' as const, (error: unknown) => {
-      if (!(error instanceof KarstError)) throw error
-      return error.isUndetermined || error.code === 'PartialWrite' ? 'info' as const : 'fail' as const
-    })
+    const outcome = await run().then(
+      () => 'ok' as const,
+      (error: unknown) => {
+        if (!(error instanceof KarstError)) throw error
+        return error.isUndetermined || error.code === 'PartialWrite' ? ('info' as const) : ('fail' as const)
+      },
+    )
     end(outcome)
     return outcome
   }

@@ -10,7 +10,10 @@ import type { StoreHost } from './store-host.js'
 /** The share of the seeds with more than three stores that puts them on shared hosts. */
 const hostsShare = 0.5
 /** The two sets of voters of a joint configuration, which are the same outside one. */
-const voterSets: readonly (readonly PeerRole[])[] = [['voter', 'incomingVoter'], ['voter', 'demotingVoter']]
+const voterSets: readonly (readonly PeerRole[])[] = [
+  ['voter', 'incomingVoter'],
+  ['voter', 'demotingVoter'],
+]
 
 /** Puts the plan's stores on fewer hosts. It adds no store, so the run costs the same. */
 export function withHosts(plan: ClusterPlan, random: SimRandom): ClusterPlan {
@@ -20,9 +23,11 @@ export function withHosts(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   return { ...plan, hosts: { count, failMs: random.pick([3_000, 10_000])! } }
 }
 
-export const nodeIdAt = ({ hosts }: ClusterPlan, store: number): string | undefined => hosts && `host-${1 + store % hosts.count}`
+export const nodeIdAt = ({ hosts }: ClusterPlan, store: number): string | undefined =>
+  hosts && `host-${1 + (store % hosts.count)}`
 
-export const describeHosts = ({ hosts }: ClusterPlan): string => hosts === undefined ? '' : `; ${hosts.count} hosts fail/${hosts.failMs}ms`
+export const describeHosts = ({ hosts }: ClusterPlan): string =>
+  hosts === undefined ? '' : `; ${hosts.count} hosts fail/${hosts.failMs}ms`
 
 export class Hosts {
   readonly #scene: Scene
@@ -41,7 +46,9 @@ export class Hosts {
     this.#random = scene.random.fork('hosts')
   }
 
-  get areVotersApart(): boolean { return this.#scene.leaders().every(({ region }) => this.#sharedHost(region) === undefined) }
+  get areVotersApart(): boolean {
+    return this.#scene.leaders().every(({ region }) => this.#sharedHost(region) === undefined)
+  }
 
   /** Starts the host failures. Call it once each region's voters are on different hosts. */
   start(): void {
@@ -53,15 +60,23 @@ export class Hosts {
     for (const { region } of this.#scene.leaders()) {
       const host = region.epoch.confVer < this.#fromConfVer ? undefined : this.#sharedHost(region)
       if (host === undefined) continue
-      const peers = region.peers.map(({ role, storeId }) => `${role} on store ${storeId} of ${this.#hostOf.get(storeId)}`)
-      throw new OracleFailure('a node holds one voter of a region', 'sim/cluster/hosts.ts',
-        `region ${region.regionId} has two voters on ${host}: ${peers.join(', ')}`, [region.regionId])
+      const peers = region.peers.map(
+        ({ role, storeId }) => `${role} on store ${storeId} of ${this.#hostOf.get(storeId)}`,
+      )
+      throw new OracleFailure(
+        'a node holds one voter of a region',
+        'sim/cluster/hosts.ts',
+        `region ${region.regionId} has two voters on ${host}: ${peers.join(', ')}`,
+        [region.regionId],
+      )
     }
   }
 
   #sharedHost({ peers }: Region): string | undefined {
-    for (const { identity, nodeId } of this.#stores) if (identity !== undefined) this.#hostOf.set(identity.storeId, nodeId)
-    return voterSets.map(roles => peers.filter(peer => roles.includes(peer.role)).map(peer => this.#hostOf.get(peer.storeId)))
+    for (const { identity, nodeId } of this.#stores)
+      if (identity !== undefined) this.#hostOf.set(identity.storeId, nodeId)
+    return voterSets
+      .map(roles => peers.filter(peer => roles.includes(peer.role)).map(peer => this.#hostOf.get(peer.storeId)))
       .flatMap(hosts => hosts.filter((host, at) => hosts.indexOf(host) < at))[0]
   }
 
@@ -69,20 +84,33 @@ export class Hosts {
     const { scheduler } = this.#scene
     scheduler.after(this.#random.exponential(this.#plan.failMs), () => {
       if (this.#scene.isHealed) return
-      scheduler.after(this.#fail(), () => { this.#failLater() })
+      scheduler.after(this.#fail(), () => {
+        this.#failLater()
+      })
     })
   }
 
   /** Stalls the disks of one host, or takes it down, sometimes for so long that PD replaces its replicas. @returns for how many ms */
   #fail(): number {
-    const { scheduler, nemesis, plan: { pd: { maxStoreDownMs = 0 } } } = this.#scene
+    const {
+      scheduler,
+      nemesis,
+      plan: {
+        pd: { maxStoreDownMs = 0 },
+      },
+    } = this.#scene
     const random = this.#random
     const { nodeId } = random.pick(this.#stores)!
     const stores = this.#stores.filter(store => store.nodeId === nodeId)
     const kind = random.pick(['stall', 'restart', 'restart', 'outage', 'outage'] as const)!
     const ms = random.between(100, 4_000) + (kind === 'outage' ? maxStoreDownMs : 0)
     if (kind === 'stall') for (const { disk } of stores) disk.stuckUntil = scheduler.now + ms
-    else nemesis.killHost(stores.map(store => store.node), random.chance(0.6), ms)
+    else
+      nemesis.killHost(
+        stores.map(store => store.node),
+        random.chance(0.6),
+        ms,
+      )
     return ms
   }
 }

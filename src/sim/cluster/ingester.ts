@@ -28,10 +28,13 @@ export class Ingester {
   /** The node that is killed when it next reaches a fail-point. */
   #trap: { readonly node: SimNode; readonly step: string } | undefined
 
-  constructor(readonly world: Scene, env: SimEnv) {
+  constructor(
+    readonly world: Scene,
+    env: SimEnv,
+  ) {
     this.#env = env
     this.#channel = channelsFrom(env)
-    const random = this.#random = world.random.fork('ingester')
+    const random = (this.#random = world.random.fork('ingester'))
     this.#meanMs = random.chance(runsShare) ? random.pick([60, 250, 1_000])! : 0
   }
 
@@ -44,12 +47,16 @@ export class Ingester {
     })
   }
 
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   onFailpoint(node: SimNode, name: string): void {
     if (this.#trap?.node !== node || this.#trap.step !== name) return
     this.#trap = undefined
-    this.world.scheduler.after(0, () => { this.#kill(node, 50) })
+    this.world.scheduler.after(0, () => {
+      this.#kill(node, 50)
+    })
   }
 
   #kill(node: SimNode, downMeanMs: number): void {
@@ -61,7 +68,12 @@ export class Ingester {
    * @returns whether it does
    */
   #strike(leader: SimNode, followers: readonly SimNode[]): boolean {
-    const { scheduler, plan: { store: { ingestIdleMs } } } = this.world
+    const {
+      scheduler,
+      plan: {
+        store: { ingestIdleMs },
+      },
+    } = this.world
     const random = this.#random
     if (scheduler.now < this.#calmUntilMs || random.chance(0.7)) return false
     const absent = random.chance(0.3) ? random.pick(followers) : undefined
@@ -77,28 +89,41 @@ export class Ingester {
     const leader = random.pick(replicas.filter(({ info }) => info.role === 'leader'))
     if (leader === undefined) return
     const { regionId, epoch } = leader.info.region
-    const writes = this.world.keys.map(key => ({ key, wire: wireKeyOfText(0, key) }))
+    const writes = this.world.keys
+      .map(key => ({ key, wire: wireKeyOfText(0, key) }))
       .filter(({ wire }) => regionContains(leader.info.region, engineKeyOf(wire)) && random.chance(0.7))
       .map(write => ({ ...write, name: `v${this.world.nextValue()}` }))
     if (writes.length === 0) return
     const context = { regionId, epoch, peerId: leader.info.peerId, timeoutMs }
     const fileId = Uint8Array.from({ length: 16 }, () => random.below(256))
     const padding = 'x'.repeat(this.world.plan.valueBytes)
-    const followers = replicas.filter(({ host, info }) => info.region.regionId === regionId && host !== leader.host).map(({ host }) => host)
+    const followers = replicas
+      .filter(({ host, info }) => info.region.regionId === regionId && host !== leader.host)
+      .map(({ host }) => host)
     // Add a row that no client rewrites, which exposes a replica that missed the file. Clients soon overwrite their own keys.
     const witness = { wire: wireKeyOfText(0, `${writes[0]!.key}~${writes[0]!.name}`), name: writes[0]!.name }
-    const hasWitness = regionContains(leader.info.region, engineKeyOf(witness.wire))
-      && this.#strike(leader.host.node, followers.map(({ node }) => node))
-    const rows = PackedRows.of([...writes, ...hasWitness ? [witness] : []].sort((left, right) => compareBytes(left.wire, right.wire))
-      .map(({ wire, name }) => ({ key: wire, value: storedValue(utf8(`${name};${padding}`), 0) })))
+    const hasWitness =
+      regionContains(leader.info.region, engineKeyOf(witness.wire)) &&
+      this.#strike(
+        leader.host.node,
+        followers.map(({ node }) => node),
+      )
+    const rows = PackedRows.of(
+      [...writes, ...(hasWitness ? [witness] : [])]
+        .sort((left, right) => compareBytes(left.wire, right.wire))
+        .map(({ wire, name }) => ({ key: wire, value: storedValue(utf8(`${name};${padding}`), 0) })),
+    )
     const request = { context, fileId, sequence: 0, commitTs: tsZero, rows, isDelete: emptyBytes, isLast: true }
-    for (const { address } of followers) if (random.chance(0.4)) this.#channel(address).send('StageRows', request, { timeoutMs }, () => {})
+    for (const { address } of followers)
+      if (random.chance(0.4)) this.#channel(address).send('StageRows', request, { timeoutMs }, () => {})
     const channel = this.#channel(leader.host.address)
     channel.send('StageRows', request, { timeoutMs }, staged => {
       if (!staged.answered || !staged.result.ok || this.#isStopped || random.chance(0.1)) return
       const ends = writes.map(({ key, name }) => this.world.history.invoke('write', key, name))
       channel.send('IngestFiles', { context, fileIds: [fileId] }, { timeoutMs }, call => {
-        const isUnknown = call.answered ? !call.result.ok && call.result.error.kind === 'Undetermined' : call.failure.sent
+        const isUnknown = call.answered
+          ? !call.result.ok && call.result.error.kind === 'Undetermined'
+          : call.failure.sent
         for (const end of ends) end(isUnknown ? 'info' : call.answered && call.result.ok ? 'ok' : 'fail')
       })
     })

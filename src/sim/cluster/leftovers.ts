@@ -7,8 +7,17 @@ import { leakedValue } from './version-book.js'
 
 /** Metrics of work in progress, which must be 0 on an idle store. */
 const endsInQuiet = [
-  'store_parked_votes', 'store_pins', 'store_writes_pending', 'store_write_bytes_pending', 'store_apply_bytes_pending', 'snapshots_sending',
-  'snapshots_receiving', 'engine_reads_waiting', 'engine_damaged_files', 'store_peers_damaged', 'ingest_staged_files',
+  'store_parked_votes',
+  'store_pins',
+  'store_writes_pending',
+  'store_write_bytes_pending',
+  'store_apply_bytes_pending',
+  'snapshots_sending',
+  'snapshots_receiving',
+  'engine_reads_waiting',
+  'engine_damaged_files',
+  'store_peers_damaged',
+  'ingest_staged_files',
 ]
 
 /**
@@ -27,15 +36,25 @@ export function leftoversOf({ node, disk, store }: StoreHost): string | undefine
     if (living.has(regionId)) continue
     const state = decodeLogRecord(log.state(regionId, LogStateKind.Region))?.state
     if (state !== 'tombstone') return `${node.name}: a record '${state}' of region ${regionId}, which has no peer here`
-    if (hardState !== undefined || lastIndex > 0) return `${node.name}: the log of region ${regionId}, which is a tombstone`
+    if (hardState !== undefined || lastIndex > 0)
+      return `${node.name}: the log of region ${regionId}, which is a tombstone`
   }
-  const { rows: records } = engine.scan({ cf: Cf.Raft, start: raftKeysStart, end: raftKeysEnd, rowsMax: 100_000, bytesMax: Infinity })
+  const { rows: records } = engine.scan({
+    cf: Cf.Raft,
+    start: raftKeysStart,
+    end: raftKeysEnd,
+    rowsMax: 100_000,
+    bytesMax: Infinity,
+  })
   const orphan = records.map(row => decodeRaftKey(row.key).regionId).find(id => !living.has(id))
   if (orphan !== undefined) return `${node.name}: engine records of region ${orphan}, which has no peer here`
   for (const cf of userCfs) {
     const all = { cf, rowsMax: 100_000, bytesMax: Infinity }
     const total = engine.scan({ ...all, start: new Uint8Array(0), end: new Uint8Array(0) }).rows.length
-    const owned = regions.reduce((sum, { startKey, endKey }) => sum + engine.scan({ ...all, start: startKey, end: endKey }).rows.length, 0)
+    const owned = regions.reduce(
+      (sum, { startKey, endKey }) => sum + engine.scan({ ...all, start: startKey, end: endKey }).rows.length,
+      0,
+    )
     if (total !== owned) return `${node.name}: ${total - owned} rows of no region`
   }
   const leaked = leakedValue(engine)

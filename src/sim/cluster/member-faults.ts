@@ -25,12 +25,15 @@ export class MemberFaults {
 
   /** A store that is killed here has a replica's tombstone, but the engine has not flushed the deletion of its rows. */
   onFailpoint(node: SimNode, name: string): void {
-    if (name === 'store.tombstone-durable') this.#mayKill(node, this.#random.between(0, this.world.plan.faults.flushMeanMs))
+    if (name === 'store.tombstone-durable')
+      this.#mayKill(node, this.#random.between(0, this.world.plan.faults.flushMeanMs))
   }
 
   #mayKill(node: SimNode, afterMs: number): void {
     if (!this.#isOn || !this.#random.chance(killChance)) return
     const { world } = this
-    world.scheduler.after(afterMs, () => { if (!world.isHealed) world.nemesis.killFor('members', node, false, downMeanMs) })
+    world.scheduler.after(afterMs, () => {
+      if (!world.isHealed) world.nemesis.killFor('members', node, false, downMeanMs)
+    })
   }
 }

@@ -30,7 +30,9 @@ export class MergeFaults {
   readonly #targets = new Map<RegionId, RegionId>()
   #calmUntil = 0
 
-  constructor(readonly world: MergeScene) { this.#random = world.random.fork('merge-faults') }
+  constructor(readonly world: MergeScene) {
+    this.#random = world.random.fork('merge-faults')
+  }
 
   /** Arranges for the engine of the target's leader to lack the source's last writes when the merge commits. */
   onMergeRequested({ regionId, target }: MergeOperator): void {
@@ -44,9 +46,12 @@ export class MergeFaults {
       if (source.role !== 'leader') return this.#writePast(node, regionId)
       // Neighbours are usually led by the store that split them, and a stalled leader acknowledges nothing, so move the target's leader.
       const other = peers.find(peer => peer.peerId !== peerId)
-      if (other !== undefined) store.transferLeader({ regionId: target, epoch, peerId, timeoutMs: 0 }, other.storeId, () => {})
+      if (other !== undefined)
+        store.transferLeader({ regionId: target, epoch, peerId, timeoutMs: 0 }, other.storeId, () => {})
       world.scheduler.after(transferMs, () => {
-        world.onLeaderOf(target, (_store, _info, next) => { if (next !== node && !world.isHealed) this.#writePast(next, regionId) })
+        world.onLeaderOf(target, (_store, _info, next) => {
+          if (next !== node && !world.isHealed) this.#writePast(next, regionId)
+        })
       })
     })
   }
@@ -67,8 +72,12 @@ export class MergeFaults {
   onLogged(node: SimNode, event: string): void {
     if (this.world.isHealed) return
     if (event === 'merge.frozen' || event === 'merge.grown') this.world.prober.burst()
-    if (event === 'merge.prepare' && this.#random.chance(0.4)) this.world.scheduler.after(0, () => { this.#cutTargets(node) })
-    if (event === 'merge.commit' && this.world.plan.disk.stallChance > 0 && this.#random.chance(0.3)) this.#stall(node, commitStallMs)
+    if (event === 'merge.prepare' && this.#random.chance(0.4))
+      this.world.scheduler.after(0, () => {
+        this.#cutTargets(node)
+      })
+    if (event === 'merge.commit' && this.world.plan.disk.stallChance > 0 && this.#random.chance(0.3))
+      this.#stall(node, commitStallMs)
     if (event !== 'merge.grown') return
     this.world.prober.sweep('read', host => host.node === node)
     const isStalled = this.world.diskOf(node)!.stalledUntil > this.world.scheduler.now
@@ -78,14 +87,19 @@ export class MergeFaults {
   /** True if a region's creation is not flushed yet. After a crash its split is replayed, and then perhaps its merge. */
   #hasUnflushedRegion(node: SimNode): boolean {
     const { log, engine } = this.world.diskOf(node)!
-    return log.regions().some(({ regionId, lastIndex }) => lastIndex > 0 && engine.getPersisted(Cf.Raft, regionKey(regionId)) === undefined)
+    return log
+      .regions()
+      .some(
+        ({ regionId, lastIndex }) => lastIndex > 0 && engine.getPersisted(Cf.Raft, regionKey(regionId)) === undefined,
+      )
   }
 
   /** Splits the merge targets, so that the split and the merge commit race for the target's log. */
   #cutTargets(node: SimNode): void {
     const { world } = this
     for (const { host, info } of world.infos()) {
-      const regionId = host.node === node && info.role === 'leader' ? this.#targets.get(info.region.regionId) : undefined
+      const regionId =
+        host.node === node && info.role === 'leader' ? this.#targets.get(info.region.regionId) : undefined
       if (regionId === undefined) continue
       this.#targets.delete(info.region.regionId)
       world.onLeaderOf(regionId, (store, { region: { epoch, startKey }, peerId }) => {
@@ -98,6 +112,8 @@ export class MergeFaults {
   /** Kills the node when the log has the source's tombstone but the engine has not flushed. */
   #kill(node: SimNode): void {
     const { world } = this
-    world.scheduler.after(this.#random.exponential(1), () => { if (!world.isHealed) world.nemesis.killFor('merge', node, false, 50) })
+    world.scheduler.after(this.#random.exponential(1), () => {
+      if (!world.isHealed) world.nemesis.killFor('merge', node, false, 50)
+    })
   }
 }

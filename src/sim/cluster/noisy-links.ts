@@ -10,8 +10,14 @@ export class NoisyLinks implements RaftLinks {
   readonly #env: SimEnv
   readonly #noise: RaftNoise
 
-  constructor(env: SimEnv, readonly inner: RaftLinks, noise: RaftNoise, readonly tap: (envelope: RaftEnvelope, to: StoreId) => void,
-    readonly isHealed: () => boolean, readonly isLost?: (envelope: RaftEnvelope, to: StoreId) => boolean) {
+  constructor(
+    env: SimEnv,
+    readonly inner: RaftLinks,
+    noise: RaftNoise,
+    readonly tap: (envelope: RaftEnvelope, to: StoreId) => void,
+    readonly isHealed: () => boolean,
+    readonly isLost?: (envelope: RaftEnvelope, to: StoreId) => boolean,
+  ) {
     this.#env = env
     this.#noise = noise
   }
@@ -27,7 +33,9 @@ export class NoisyLinks implements RaftLinks {
     return this.inner.send(to, envelope)
   }
 
-  isReplicating(): boolean { return this.inner.isReplicating?.() === true }
+  isReplicating(): boolean {
+    return this.inner.isReplicating?.() === true
+  }
 
   #again(to: StoreId, envelope: RaftEnvelope): void {
     const { random } = this.#env
@@ -39,5 +47,7 @@ export class NoisyLinks implements RaftLinks {
     })
   }
 
-  flush(): void { this.inner.flush() }
+  flush(): void {
+    this.inner.flush()
+  }
 }

@@ -66,8 +66,11 @@ function confOf(info: PeerInfo): ConfState {
   const ids = (...roles: readonly PeerRole[]): PeerInfo['peerId'][] => votersOf(info, ...roles).map(peer => peer.peerId)
   const isBetween = ids('incomingVoter', 'demotingVoter').length > 0
   return {
-    voters: ids('voter', 'incomingVoter'), learners: ids('learner'), votersOutgoing: isBetween ? ids('voter', 'demotingVoter') : [],
-    learnersNext: ids('demotingVoter'), autoLeave: false,
+    voters: ids('voter', 'incomingVoter'),
+    learners: ids('learner'),
+    votersOutgoing: isBetween ? ids('voter', 'demotingVoter') : [],
+    learnersNext: ids('demotingVoter'),
+    autoLeave: false,
   }
 }
 
@@ -92,32 +95,43 @@ export class ClusterOracles {
   }
 
   beforeLog(disk: SimDisk, ops: readonly LogOp[], isPd: boolean): void {
-    (isPd ? this.pdSafety : this.safety).beforeLog(disk.name, ops, disk.log)
+    ;(isPd ? this.pdSafety : this.safety).beforeLog(disk.name, ops, disk.log)
   }
 
   onLog(disk: SimDisk, ops: readonly LogOp[], isPd: boolean): void {
-    (isPd ? this.pdSafety : this.safety).onLog(disk.name, ops, disk.log)
+    ;(isPd ? this.pdSafety : this.safety).onLog(disk.name, ops, disk.log)
     if (isPd) return
     this.#removals.onLog(ops)
     this.#changes.onLog(ops, this.view.nowMs())
     for (const op of ops) {
-      if (op.kind === 'entries') for (const { index } of op.entries.filter(isIngest)) this.audit.onIngestEntry(op.regionId, index)
+      if (op.kind === 'entries')
+        for (const { index } of op.entries.filter(isIngest)) this.audit.onIngestEntry(op.regionId, index)
       const record = op.kind === 'state' && op.stateKind === LogStateKind.Region ? decodeLogRecord(op.bytes) : undefined
-      const isRemoved = record?.state === 'applying' && ops.some(one => one.kind === 'remove' && one.regionId === op.regionId)
+      const isRemoved =
+        record?.state === 'applying' && ops.some(one => one.kind === 'remove' && one.regionId === op.regionId)
       if (isRemoved) this.#amnesic.add(record.peerId)
     }
   }
 
   /** Ingested rows are durable at once. A restart must not replay earlier entries over them, or show them at an earlier index. */
   beforeIngest({ name, engine }: SimDisk, key: Uint8Array): void {
-    const replica = this.audit.look(name, engine, this.view.safePoint()).find(({ region }) => regionContains(region, key))
+    const replica = this.audit
+      .look(name, engine, this.view.safePoint())
+      .find(({ region }) => regionContains(region, key))
     if (replica === undefined) throw new OracleFailure('a file is ingested into a replica', file, name)
-    const { region: { regionId }, appliedIndex } = replica
+    const {
+      region: { regionId },
+      appliedIndex,
+    } = replica
     const state = engine.getPersisted(Cf.Raft, applyKey(regionId))
     const flushed = state && decodeApplyState(state).index
     if (flushed === appliedIndex) return
-    throw new OracleFailure('the entries before an ingest are flushed', file,
-      `${name}: region ${regionId} is applied to ${appliedIndex}, and flushed to ${flushed ?? 'nothing'}`, [regionId])
+    throw new OracleFailure(
+      'the entries before an ingest are flushed',
+      file,
+      `${name}: region ${regionId} is applied to ${appliedIndex}, and flushed to ${flushed ?? 'nothing'}`,
+      [regionId],
+    )
   }
 
   onPdSent(node: string, { regionId, message }: RaftEnvelope, disk: SimDisk): void {
@@ -140,7 +154,8 @@ export class ClusterOracles {
     if (message.type === MessageType.Heartbeat && !this.#amnesic.has(to.peerId)) {
       checkHeartbeat({ node: node.name, regionId, durableOf: id => this.#durableOf(regionId, id) }, message, disk.log)
     }
-    if (message.type === MessageType.Heartbeat || message.type === MessageType.Append) this.#onCommitSent(host, regionId, message)
+    if (message.type === MessageType.Heartbeat || message.type === MessageType.Append)
+      this.#onCommitSent(host, regionId, message)
   }
 
   /** Checks the quorum against the members before the change, because the store applies it only once its commit is durable. */
@@ -148,7 +163,12 @@ export class ClusterOracles {
     for (const change of this.#changes.committed(regionId, commit, term)) {
       const info = host.store?.peers(regionId)[0]
       if (info?.region.epoch.confVer !== change.confVer) continue
-      const view = { node: host.node.name, regionId, conf: confOf(info), durableOf: (id: number) => this.#durableOf(regionId, id) }
+      const view = {
+        node: host.node.name,
+        regionId,
+        conf: confOf(info),
+        durableOf: (id: number) => this.#durableOf(regionId, id),
+      }
       checkCommitQuorum(view, change.index, change.term, term)
     }
   }
@@ -159,7 +179,9 @@ export class ClusterOracles {
     const host = storeId === undefined ? undefined : this.view.hostOf(storeId)
     if (host === undefined) return undefined
     const record = decodeLogRecord(host.disk.durable.state(regionId, LogStateKind.Region))
-    return record !== undefined && (record.peerId !== id || record.state === 'tombstone') ? undefined : host.disk.durable
+    return record !== undefined && (record.peerId !== id || record.state === 'tombstone')
+      ? undefined
+      : host.disk.durable
   }
 
   /** Runs after each simulated event. */
@@ -180,7 +202,12 @@ export class ClusterOracles {
       const info = host.store?.peers(regionId)[0]
       if (info?.term === message.term && info.role === 'leader' && info.peerId === message.from) {
         for (const peer of info.region.peers) this.#storeOf.set(peer.peerId, peer.storeId)
-        const view = { node: host.node.name, regionId, conf: confOf(info), durableOf: (id: number) => this.#durableOf(regionId, id) }
+        const view = {
+          node: host.node.name,
+          regionId,
+          conf: confOf(info),
+          durableOf: (id: number) => this.#durableOf(regionId, id),
+        }
         checkElectionQuorum(view, message.from, message.term)
       }
       this.#checkLeases(regionId)
@@ -189,8 +216,9 @@ export class ClusterOracles {
   }
 
   #checkLeases(regionId: RegionId): void {
-    const claims = this.view.infosOf(regionId).map(({ host, info }): LeaseClaim =>
-      ({ node: host.node.name, term: info.term, mayRead: info.leaseValid }))
+    const claims = this.view
+      .infosOf(regionId)
+      .map(({ host, info }): LeaseClaim => ({ node: host.node.name, term: info.term, mayRead: info.leaseValid }))
     this.leases.checkClaims(regionId, this.safety.leaderTerm(regionId), claims)
   }
 
@@ -214,9 +242,13 @@ export class ClusterOracles {
     const tookMs = nowMs - (this.#changes.begunMs(region.regionId, confVerBefore) ?? nowMs)
     const silent = voters.filter(peer => this.view.silentMs(peer.storeId) > knownSilentMs + tookMs)
     if (silent.length * 2 < voters.length) return
-    throw new OracleFailure('a change of members leaves a majority that answers', file,
+    throw new OracleFailure(
+      'a change of members leaves a majority that answers',
+      file,
       `region ${region.regionId} has the voters ${voters.map(peer => `${peer.peerId}@${peer.storeId}`).join(' ')}, and for ` +
-      `${knownSilentMs} ms no message arrived from store ${silent.map(peer => peer.storeId).join(', ')}`, [region.regionId])
+        `${knownSilentMs} ms no message arrived from store ${silent.map(peer => peer.storeId).join(', ')}`,
+      [region.regionId],
+    )
   }
 
   #onInfo(host: StoreMachine, info: PeerInfo): void {
@@ -224,7 +256,12 @@ export class ClusterOracles {
     const { regionId } = info.region
     const { applied, committed, lastIndex, term } = info
     if (!(applied <= committed && committed <= lastIndex)) {
-      throw new OracleFailure('applied <= committed <= last', file, `${node.name}: ${applied} ${committed} ${lastIndex}`, [regionId])
+      throw new OracleFailure(
+        'applied <= committed <= last',
+        file,
+        `${node.name}: ${applied} ${committed} ${lastIndex}`,
+        [regionId],
+      )
     }
     const key = `${node.name}/${info.peerId}`
     const before = this.#seen.get(key)
@@ -234,20 +271,35 @@ export class ClusterOracles {
     this.#seen.set(key, seen)
     for (const peer of info.region.peers) this.#storeOf.set(peer.peerId, peer.storeId)
     if (before?.boot === seen.boot && committed < before.committed) {
-      throw new OracleFailure('the commit index never goes back', file, `${node.name}: ${before.committed} ${committed}`, [regionId])
+      throw new OracleFailure(
+        'the commit index never goes back',
+        file,
+        `${node.name}: ${before.committed} ${committed}`,
+        [regionId],
+      )
     }
     const hasChanged = isLeader && before?.isLeader === true && before.term === term && before.confVer < seen.confVer
     if (hasChanged) this.#checkMembers(info, before.confVer)
-    const isSteady = before !== undefined && before.isLeader && before.boot === seen.boot && before.term === term
-      && before.confVer === seen.confVer
+    const isSteady =
+      before !== undefined &&
+      before.isLeader &&
+      before.boot === seen.boot &&
+      before.term === term &&
+      before.confVer === seen.confVer
     // A sole voter renews its lease without responses, and a peer that has changed since the last check may have been one meanwhile.
     const nowMs = this.view.nowMs()
-    if (!isSteady || info.region.peers.length - votersOf(info, 'learner').length === 1) this.leases.onGrant(regionId, info.peerId, nowMs)
+    if (!isSteady || info.region.peers.length - votersOf(info, 'learner').length === 1)
+      this.leases.onGrant(regionId, info.peerId, nowMs)
     if (info.leaseValid) this.leases.checkExpiry(node.name, regionId, info.peerId, nowMs)
     if (!isLeader || !isSteady || committed === before.committed) return
     const entryTerm = disk.log.term(regionId, committed as never)
     if (entryTerm === undefined) return
-    const view = { node: node.name, regionId, conf: confOf(info), durableOf: (id: number) => this.#durableOf(regionId, id) }
+    const view = {
+      node: node.name,
+      regionId,
+      conf: confOf(info),
+      durableOf: (id: number) => this.#durableOf(regionId, id),
+    }
     checkCommitQuorum(view, committed, entryTerm, term)
   }
 }

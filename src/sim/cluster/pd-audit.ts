@@ -20,7 +20,11 @@ export class PdAudit {
   look({ node, pd }: PdHost): void {
     const { leadership } = pd ?? {}
     if (leadership === undefined) return
-    for (const { regionId, confVer, version, term } of leadership.tree.scan(new Uint8Array(0), new Uint8Array(0), 10_000)) {
+    for (const { regionId, confVer, version, term } of leadership.tree.scan(
+      new Uint8Array(0),
+      new Uint8Array(0),
+      10_000,
+    )) {
       const key = `${node.name}/${node.boots}/${leadership.term}:${regionId}`
       const before = this.#seen.get(key)
       const now = { confVer, version, term }
@@ -28,15 +32,25 @@ export class PdAudit {
       if (before === undefined) continue
       const isSame = before.confVer === confVer && before.version === version
       if (confVer >= before.confVer && version >= before.version && (!isSame || term >= before.term)) continue
-      throw new OracleFailure('what PD knows of a region only gets newer', 'sim/cluster/pd-audit.ts',
-        `${node.name}, region ${regionId}: ${textOf(now)} after ${textOf(before)}`, [regionId])
+      throw new OracleFailure(
+        'what PD knows of a region only gets newer',
+        'sim/cluster/pd-audit.ts',
+        `${node.name}, region ${regionId}: ${textOf(now)} after ${textOf(before)}`,
+        [regionId],
+      )
     }
   }
 }
 
 /** Checks that PD routes to these leaders at their current epochs. @returns the first mismatch */
-export function checkRoutes(tree: RegionTree, leaders: readonly Pick<PeerInfo, 'region' | 'peerId'>[]): string | undefined {
-  for (const { region: { regionId, epoch }, peerId } of leaders) {
+export function checkRoutes(
+  tree: RegionTree,
+  leaders: readonly Pick<PeerInfo, 'region' | 'peerId'>[],
+): string | undefined {
+  for (const {
+    region: { regionId, epoch },
+    peerId,
+  } of leaders) {
     const known = tree.byId(regionId)
     if (known === undefined) return `PD does not know region ${regionId}`
     if (!sameEpoch(known, epoch) || known.leaderId !== peerId) return `PD has region ${regionId} at ${textOf(known)}`

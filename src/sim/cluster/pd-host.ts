@@ -31,7 +31,12 @@ export class PdHost {
   readonly #founders: readonly PdMember[]
 
   /** @param own  this member, with the id it has if it is a founder */
-  constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly own: PdMember) {
+  constructor(
+    readonly world: Scene,
+    readonly node: SimNode,
+    readonly disk: SimDisk,
+    readonly own: PdMember,
+  ) {
     this.#founders = world.members.slice(0, world.plan.pds)
     this.isSpare = !this.#founders.includes(own)
     this.memberId = this.isSpare ? 0 : own.memberId
@@ -40,7 +45,10 @@ export class PdHost {
   boot(): void {
     this.pd = this.links = undefined
     const env = this.node.boot()
-    if (!this.isSpare) this.node.enter(env, () => { this.world.watch(this.node, env, this.#start(env)) })
+    if (!this.isSpare)
+      this.node.enter(env, () => {
+        this.world.watch(this.node, env, this.#start(env))
+      })
   }
 
   /** Starts like `karst pd --join` on an empty directory. */
@@ -62,11 +70,21 @@ export class PdHost {
     const { world, disk, node } = this
     const { secret } = world
     const assembly = new PdAssembly({
-      env, secret, worsen: links => new NoisyLinks(env, this.links = links, world.plan.raft,
-        (envelope, to) => {
-          world.pdLetters.keep(to, envelope)
-          world.guarded(() => { world.oracles.onPdSent(node.name, envelope, disk) })
-        }, () => world.isHealed),
+      env,
+      secret,
+      worsen: links =>
+        new NoisyLinks(
+          env,
+          (this.links = links),
+          world.plan.raft,
+          (envelope, to) => {
+            world.pdLetters.keep(to, envelope)
+            world.guarded(() => {
+              world.oracles.onPdSent(node.name, envelope, disk)
+            })
+          },
+          () => world.isHealed,
+        ),
     })
     const onFatal = (error: Error): void => {
       if (error instanceof RemovedMemberError) this.retire()
@@ -75,7 +93,15 @@ export class PdHost {
     const raftLog = disk.openLog(env, onFatal)
     const members = this.memberId === this.own.memberId ? this.#founders : await this.#enter(env, raftLog, assembly)
     const founderIds = this.#founders.map(member => member.memberId)
-    this.pd = assembly.create({ name: node.name, memberId: this.memberId, raftLog, members, founderIds, config: world.plan.pd, onFatal })
+    this.pd = assembly.create({
+      name: node.name,
+      memberId: this.memberId,
+      raftLog,
+      members,
+      founderIds,
+      config: world.plan.pd,
+      onFatal,
+    })
     await assembly.listen(`${node.name}:${pdClientPort}`)
     if (world.members.length > 1) await assembly.listenToPeers(`${node.name}:${pdPeerPort}`)
     assembly.serve()
@@ -84,30 +110,55 @@ export class PdHost {
 
   /** Joins the group, unless the log shows that it already has. @returns the member list from the join */
   async #enter(env: SimEnv, raftLog: RaftLog, { hello }: PdAssembly): Promise<readonly PdMember[]> {
-    const { own, own: { name }, world: { secret, pdAddresses } } = this
+    const {
+      own,
+      own: { name },
+      world: { secret, pdAddresses },
+    } = this
     const keeper = new PdIdentityKeeper({ raftLog, folder: undefined, close: () => raftLog.close() })
     const known = keeper.load({ name, members: undefined })
-    const { memberId, peers = [] } = known !== undefined && known.memberId !== 0 ? known : await new MemberBootstrap({
-      ...own, env, keeper, members: [], others: pdAddresses, isJoining: true, clientUrls: () => own.clientUrls, isStopped: () => false,
-      openChannel: address => openChannel({ env, address, hello, secret }),
-    }).run(known)
+    const { memberId, peers = [] } =
+      known !== undefined && known.memberId !== 0
+        ? known
+        : await new MemberBootstrap({
+            ...own,
+            env,
+            keeper,
+            members: [],
+            others: pdAddresses,
+            isJoining: true,
+            clientUrls: () => own.clientUrls,
+            isStopped: () => false,
+            openChannel: address => openChannel({ env, address, hello, secret }),
+          }).run(known)
     this.memberId = memberId
-    return [...peers.filter(peer => peer.name !== name).map(peer => ({ ...peer, clientUrls: [] })), { ...own, memberId }]
+    return [
+      ...peers.filter(peer => peer.name !== name).map(peer => ({ ...peer, clientUrls: [] })),
+      { ...own, memberId },
+    ]
   }
 
   #collectVersions(env: SimEnv, node: PdNode): void {
     const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
     const open = (address: string): RpcChannel => openChannel({ env, address, hello })
     void new GcWorker({
-      env, node, openCleaner: () =>
-        new LockCleaner({ env, openChannel: open, pd: createPdClient({ env, addresses: this.world.pdAddresses, channelFor: open }) }),
+      env,
+      node,
+      openCleaner: () =>
+        new LockCleaner({
+          env,
+          openChannel: open,
+          pd: createPdClient({ env, addresses: this.world.pdAddresses, channelFor: open }),
+        }),
     })
   }
 }
 
 export function pdMembers(count: number): readonly PdMember[] {
   return Array.from({ length: count }, (_, at) => ({
-    name: `pd-${at + 1}`, memberId: at + 1, clientUrls: [`http://pd-${at + 1}:${pdClientPort}`],
+    name: `pd-${at + 1}`,
+    memberId: at + 1,
+    clientUrls: [`http://pd-${at + 1}:${pdClientPort}`],
     peerUrls: [`http://pd-${at + 1}:${pdPeerPort}`],
   }))
 }

@@ -9,12 +9,19 @@ export class PdMembers {
   readonly #random: SimRandom
   #asking = 0
 
-  constructor(readonly world: Scene, readonly pd: PdClient, readonly hosts: readonly PdHost[]) {
+  constructor(
+    readonly world: Scene,
+    readonly pd: PdClient,
+    readonly hosts: readonly PdHost[],
+  ) {
     this.#random = world.random.fork('pd-members')
   }
 
   start(): void {
-    const { plan: { pdMembersMs }, scheduler } = this.world
+    const {
+      plan: { pdMembersMs },
+      scheduler,
+    } = this.world
     if (pdMembersMs === 0) return
     scheduler.after(this.#random.exponential(pdMembersMs), () => {
       if (this.world.isHealed) return
@@ -30,22 +37,41 @@ export class PdMembers {
     if (this.#random.chance(0.4)) return this.#ask(host, 'to lead', this.pd.transferPdLeader(memberId))
     // Whether the simulator stops the removed member. If not, the member must exit by itself.
     const isStopped = this.#random.chance(0.5)
-    this.#ask(host, 'to leave', this.pd.removeMember(memberId).then(() => { if (isStopped && host.memberId === memberId) host.retire() }))
+    this.#ask(
+      host,
+      'to leave',
+      this.pd.removeMember(memberId).then(() => {
+        if (isStopped && host.memberId === memberId) host.retire()
+      }),
+    )
   }
 
   #ask({ node }: PdHost, what: string, answer: Promise<void>): void {
     node.note('asked', what)
     this.#asking++
-    void answer.catch((error: unknown) => { node.note('refused', String(error)) }).then(() => { this.#asking-- })
+    void answer
+      .catch((error: unknown) => {
+        node.note('refused', String(error))
+      })
+      .then(() => {
+        this.#asking--
+      })
   }
 
   /** Checks that every running member lists exactly the running members, as voters. @returns the first mismatch */
   mistake(leader: PdNode): string | undefined {
     if (this.#asking > 0) return 'PD has not answered about its members'
     const running = this.hosts.filter(host => !host.isSpare && !isStranded(host, leader))
-    const wanted = running.map(host => `${host.memberId} voter`).sort().join()
+    const wanted = running
+      .map(host => `${host.memberId} voter`)
+      .sort()
+      .join()
     for (const pd of [leader, ...running.map(host => host.pd)]) {
-      const listed = pd?.members().map(({ memberId, role }) => `${memberId} ${role}`).sort().join()
+      const listed = pd
+        ?.members()
+        .map(({ memberId, role }) => `${memberId} ${role}`)
+        .sort()
+        .join()
       if (listed !== wanted) return `member ${pd?.memberId ?? 0} of PD lists [${listed ?? ''}], not [${wanted}]`
     }
     return undefined

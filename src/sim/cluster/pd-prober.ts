@@ -18,8 +18,11 @@ export class Ids {
     const end = first + count
     const twin = this.#taken.find(range => first < range.end && end > range.first)
     if (twin !== undefined) {
-      throw new OracleFailure('an id is given out once', 'sim/cluster/pd-prober.ts',
-        `${first} … ${end - 1}, and before ${twin.first} … ${twin.end - 1}`)
+      throw new OracleFailure(
+        'an id is given out once',
+        'sim/cluster/pd-prober.ts',
+        `${first} … ${end - 1}, and before ${twin.first} … ${twin.end - 1}`,
+      )
     }
     this.#taken.push({ first, end })
   }
@@ -34,18 +37,28 @@ export class PdProber {
   readonly #channels: readonly RpcChannel[]
   #isStopped = false
 
-  constructor(readonly world: Scene, readonly env: SimEnv, readonly meanMs: number) {
+  constructor(
+    readonly world: Scene,
+    readonly env: SimEnv,
+    readonly meanMs: number,
+  ) {
     const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
     this.#channels = world.members.map(member => openChannel({ env, address: `${member.name}:${pdClientPort}`, hello }))
   }
 
-  start(): void { if (this.meanMs > 0) this.#next() }
-  stop(): void { this.#isStopped = true }
+  start(): void {
+    if (this.meanMs > 0) this.#next()
+  }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   #next(): void {
     this.world.scheduler.after(this.world.random.exponential(this.meanMs), () => {
       if (this.#isStopped) return
-      this.env.node.enter(this.env, () => { this.#act() })
+      this.env.node.enter(this.env, () => {
+        this.#act()
+      })
       this.#next()
     })
   }
@@ -58,7 +71,9 @@ export class PdProber {
       channel.send('AllocId', { count }, { timeoutMs }, result => {
         if (!result.answered || !result.result.ok) return
         const { first } = result.result.value
-        this.world.guarded(() => { this.#ids.granted(first, count) })
+        this.world.guarded(() => {
+          this.#ids.granted(first, count)
+        })
       })
       return
     }
@@ -68,7 +83,9 @@ export class PdProber {
       if (!result.answered || !result.result.ok) return
       const { physicalMs, logical } = result.result.value
       const first = composeTs(physicalMs, logical - count + 1)
-      this.world.guarded(() => { times.granted(first, count, above) })
+      this.world.guarded(() => {
+        times.granted(first, count, above)
+      })
     })
   }
 }

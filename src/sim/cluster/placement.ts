@@ -15,10 +15,16 @@ const border = engineKeyOf(wireKeyOfText(0, 'k1'))
 const againMs = 400
 
 const inZone = (id: string, role: string, zone: number): object => ({
-  id, role, count: 1, location_labels: ['zone'], label_constraints: [{ key: 'zone', op: 'in', values: [zoneNames[zone]] }],
+  id,
+  role,
+  count: 1,
+  location_labels: ['zone'],
+  label_constraints: [{ key: 'zone', op: 'in', values: [zoneNames[zone]] }],
 })
-const leadIn = (name: string, first: number): object[] =>
-  [inZone(`${name}-lead`, 'leader', first), ...[1, 2].map(next => inZone(`${name}-${next}`, 'follower', (first + next) % zones))]
+const leadIn = (name: string, first: number): object[] => [
+  inZone(`${name}-lead`, 'leader', first),
+  ...[1, 2].map(next => inZone(`${name}-${next}`, 'follower', (first + next) % zones)),
+]
 const voters = (name: string): object => ({ id: `${name}-voters`, role: 'voter', count: 3, location_labels: ['zone'] })
 
 /** The complete rule set, in PD's JSON format. */
@@ -49,7 +55,9 @@ export class Placement {
     this.#zoneOf = zoneOf
   }
 
-  get #name(): string { return `v${this.#count}` }
+  get #name(): string {
+    return `v${this.#count}`
+  }
 
   start(): void {
     const { placement } = this.#scene.plan
@@ -57,10 +65,14 @@ export class Placement {
     this.#set = this.#random.pick(placement.sets)!
     this.#count++
     this.#ask(this.#set, this.#name)
-    this.#scene.scheduler.after(this.#random.exponential(placement.everyMs), () => { this.start() })
+    this.#scene.scheduler.after(this.#random.exponential(placement.everyMs), () => {
+      this.start()
+    })
   }
 
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   /** Retries until PD accepts the rules or a newer set replaces them. */
   #ask(set: RuleSet, name: string): void {
@@ -68,7 +80,9 @@ export class Placement {
     trace.event({ time: scheduler.now, node: 'operator', region: 0, kind: 'rules', detail: `${set} ${name}` })
     this.#pd.setPlacement(rulesOf(set, name)).catch((error: unknown) => {
       trace.event({ time: scheduler.now, node: 'operator', region: 0, kind: 'refused', detail: String(error) })
-      scheduler.after(againMs, () => { if (this.#name === name) this.#ask(set, name) })
+      scheduler.after(againMs, () => {
+        if (this.#name === name) this.#ask(set, name)
+      })
     })
   }
 
@@ -93,9 +107,13 @@ export class Placement {
   #mistakeOf({ region, peerId }: PeerInfo, set: RuleSet): string | undefined {
     const { startKey, endKey, peers } = region
     const isAbove = compareBytes(startKey, border) >= 0
-    if (set === 'halves' && !isAbove && (endKey.length === 0 || compareBytes(endKey, border) > 0)) return 'it holds keys on both sides'
+    if (set === 'halves' && !isAbove && (endKey.length === 0 || compareBytes(endKey, border) > 0))
+      return 'it holds keys on both sides'
     const voting = peers.filter(peer => peer.role === 'voter')
-    const there = voting.map(peer => this.#zoneOf(peer.storeId)).sort().join(' ')
+    const there = voting
+      .map(peer => this.#zoneOf(peer.storeId))
+      .sort()
+      .join(' ')
     if (there !== zoneNames.join(' ')) return `its voters are in ${there}`
     const learners = set === 'learner' ? 1 : 0
     if (peers.length - voting.length !== learners) return `it has ${peers.length - voting.length} learners`

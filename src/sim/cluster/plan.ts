@@ -147,9 +147,14 @@ function withEverything(plan: ClusterPlan): ClusterPlan {
   const { leaderScheduleLimit, regionScheduleLimit, mergeScheduleLimit } = defaultPdConfig
   const rates = { ...faults.rates }
   // The wipe rate is kept, because the rates of manual replica removal were chosen from it.
-  for (const kind of Object.keys(rates) as FaultKind[]) if (kind !== 'wipe') rates[kind] = kind === 'killAll' ? 0.01 : 0.04
+  for (const kind of Object.keys(rates) as FaultKind[])
+    if (kind !== 'wipe') rates[kind] = kind === 'killAll' ? 0.01 : 0.04
   return {
-    ...plan, stores: Math.max(4, plan.stores), schedulersMs: 1_000, pdMembersMs: 2_000, checksMs: 700,
+    ...plan,
+    stores: Math.max(4, plan.stores),
+    schedulersMs: 1_000,
+    pdMembersMs: 2_000,
+    checksMs: 700,
     faults: { ...faults, rates, downMeanMs: Math.min(faults.downMeanMs, 1_000) },
     admin: { ...admin, split: 2_000, transfer: 2_000, merge: 1_500 },
     store: { ...store, hibernateAfterMs: 100, splitRequestsMin: 40, splitDetectSeconds: 2 },
@@ -178,67 +183,112 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
   const pds = random.chance(0.3) ? 3 : 1
   const stores = random.pick([3, 3, 4, 4, 5])!
   return {
-    pds, stores, safetyMs: Math.round(random.between(15_000, 45_000)),
-    faults, store: { ...drawStoreConfig(random), ttlCheckMs: expiry.pick([200, 1_500])!, gcCheckMs: gc.pick([50, 600])!,
-      hibernateAfterMs: random.fork('sleep').pick([100, 100, 700, 5_000])!, ...drawSplitSizes(random.fork('sizes')) },
+    pds,
+    stores,
+    safetyMs: Math.round(random.between(15_000, 45_000)),
+    faults,
+    store: {
+      ...drawStoreConfig(random),
+      ttlCheckMs: expiry.pick([200, 1_500])!,
+      gcCheckMs: gc.pick([50, 600])!,
+      hibernateAfterMs: random.fork('sleep').pick([100, 100, 700, 5_000])!,
+      ...drawSplitSizes(random.fork('sizes')),
+    },
     pd: {
-      storeDisconnectMs: 3_000, maxStoreDownMs: 10_000, operatorTimeoutMs: 5_000, idWindowIds: 20,
+      storeDisconnectMs: 3_000,
+      maxStoreDownMs: 10_000,
+      operatorTimeoutMs: 5_000,
+      idWindowIds: 20,
       // A restarted member recovers from saved state plus log. One variant has a long log, the other frequent saves.
-      ...random.fork('pd-log').pick([{ compactEntries: 60, compactKeepEntries: 10 }, { compactEntries: 6, compactKeepEntries: 3 }])!,
-      cooldownMs: 1_000, slowRecoveryMs: 1_000, stableMs: 1_000, tolerantRegions: 1,
+      ...random.fork('pd-log').pick([
+        { compactEntries: 60, compactKeepEntries: 10 },
+        { compactEntries: 6, compactKeepEntries: 3 },
+      ])!,
+      cooldownMs: 1_000,
+      slowRecoveryMs: 1_000,
+      stableMs: 1_000,
+      tolerantRegions: 1,
       ...(schedulersMs === 0 && { leaderScheduleLimit: 0, regionScheduleLimit: 0 }),
       gcLifeTimeMs: gc.pick([0, 300, 1_500, 6_000])!,
       // All regions in a run are small enough to merge.
-      mergeScheduleLimit: merging.pick([0, 0, 1, 8])!, splitMergeIntervalMs: merging.pick([300, 3_000])!,
+      mergeScheduleLimit: merging.pick([0, 0, 1, 8])!,
+      splitMergeIntervalMs: merging.pick([300, 3_000])!,
     },
-    disk: { inlineBytesMax: random.pick([64, 16 << 10])!, persistChance: random.pick([0, 0.01, 0.2])!, ...drawStalls(stalls) },
-    diskFaults, groupsWrites: random.fork('cores').chance(0.25),
+    disk: {
+      inlineBytesMax: random.pick([64, 16 << 10])!,
+      persistChance: random.pick([0, 0.01, 0.2])!,
+      ...drawStalls(stalls),
+    },
+    diskFaults,
+    groupsWrites: random.fork('cores').chance(0.25),
     raft: {
-      loss: noisy ? random.pick([0, 0.01, 0.1])! : 0, duplicate: noisy ? random.pick([0.02, 0.1, 0.3])! : 0,
+      loss: noisy ? random.pick([0, 0.01, 0.1])! : 0,
+      duplicate: noisy ? random.pick([0.02, 0.1, 0.3])! : 0,
       lateMs: random.pick([20, 200, 2_000])!,
     },
     // Fewer raw loops in runs with transactions keep the run time about the same.
-    clients: 1 + random.below(3), loops: Math.ceil((2 + random.below(4)) / (transactions.clients > 0 ? 2 : 1)),
-    keys: random.pick([2, 4, 8])!, valueBytes: random.pick([0, 0, 300])!,
-    fleetingMs: expiry.pick([15, 80, 400])!, thinkMs: random.pick([10, 40, 150])!, probeMs: random.pick([0, 15, 40, 120])!,
-    pdProbeMs: later.pick([0, 60, 250])!, barrierMs: gc.pick([0, 600, 2_000])!,
-    oldLettersMs: later.pick([0, 0, 60, 400])!, bootstrapKills: later.pick([0, 0, 0, 1, 3])!,
+    clients: 1 + random.below(3),
+    loops: Math.ceil((2 + random.below(4)) / (transactions.clients > 0 ? 2 : 1)),
+    keys: random.pick([2, 4, 8])!,
+    valueBytes: random.pick([0, 0, 300])!,
+    fleetingMs: expiry.pick([15, 80, 400])!,
+    thinkMs: random.pick([10, 40, 150])!,
+    probeMs: random.pick([0, 15, 40, 120])!,
+    pdProbeMs: later.pick([0, 60, 250])!,
+    barrierMs: gc.pick([0, 600, 2_000])!,
+    oldLettersMs: later.pick([0, 0, 60, 400])!,
+    bootstrapKills: later.pick([0, 0, 0, 1, 3])!,
     admin: {
-      split: mean(0.6, 1_500, 8_000), transfer: mean(0.5, 200, 4_000), pdOperators: mean(0.3, 1_000, 6_000),
+      split: mean(0.6, 1_500, 8_000),
+      transfer: mean(0.5, 200, 4_000),
+      pdOperators: mean(0.3, 1_000, 6_000),
       move: isKept ? 0 : mean(0.6, 1_000, 6_000) * (isSpoilt ? 0 : 1),
       nearLoss: isKept || isSpoilt || later.chance(0.6) ? 0 : Math.round(later.between(300, 2_000)),
       replace: isKept || isSpoilt ? 0 : joint.pick([0, 0, 700, 3_000])!,
       merge: merging.pick([0, 200, 1_000, 4_000])!,
     },
-    transactions, placement: drawPlacement(placement, stores), schedulersMs,
-    pdMembersMs: random.fork('pd-members').pick([0, 0, 0, 0, 700, 2_500])!, checksMs: random.fork('checks').pick([0, 0, 0, 400])!,
+    transactions,
+    placement: drawPlacement(placement, stores),
+    schedulersMs,
+    pdMembersMs: random.fork('pd-members').pick([0, 0, 0, 0, 700, 2_500])!,
+    checksMs: random.fork('checks').pick([0, 0, 0, 400])!,
   }
 }
 
 function drawPlacement(random: SimRandom, stores: number): PlacementPlan | undefined {
   if (!random.chance(0.35)) return undefined
   const possible = ruleSets.filter(set => set !== 'learner' || stores > 3)
-  return { sets: possible.filter(() => random.chance(0.7)).concat(random.pick(possible)!), everyMs: random.pick([1_500, 6_000, 60_000])! }
+  return {
+    sets: possible.filter(() => random.chance(0.7)).concat(random.pick(possible)!),
+    everyMs: random.pick([1_500, 6_000, 60_000])!,
+  }
 }
 
 const soundDisks: DiskFaultPlan = { rot: 0, log: 0, full: 0 }
 
 function drawDiskFaults(random: SimRandom): DiskFaultPlan {
-  const mean = (probability: number): number => random.chance(probability) ? Math.round(random.between(1_500, 10_000)) : 0
+  const mean = (probability: number): number =>
+    random.chance(probability) ? Math.round(random.between(1_500, 10_000)) : 0
   return { rot: mean(0.6), log: mean(0.3), full: mean(0.5) }
 }
 
 function drawTransactions(random: SimRandom): TransactionPlan {
   return {
-    clients: random.pick([0, 4, 6])!, most: random.pick([200, 400])!,
-    workload: random.pick(['append', 'append', 'bank', 'bank', 'append', 'skew'] as const)!, keys: random.pick([2, 3, 6])!,
-    thinkMs: random.pick([20, 100, 300])!, lockTtlMs: random.pick([30, 300, 3_000])!, death: random.pick([0, 0.002, 0.01])!,
-    isCut: random.chance(0.6), nap: random.fork('nap').pick([0, 0.01, 0.1])!,
+    clients: random.pick([0, 4, 6])!,
+    most: random.pick([200, 400])!,
+    workload: random.pick(['append', 'append', 'bank', 'bank', 'append', 'skew'] as const)!,
+    keys: random.pick([2, 3, 6])!,
+    thinkMs: random.pick([20, 100, 300])!,
+    lockTtlMs: random.pick([30, 300, 3_000])!,
+    death: random.pick([0, 0.002, 0.01])!,
+    isCut: random.chance(0.6),
+    nap: random.fork('nap').pick([0, 0.01, 0.1])!,
   }
 }
 
 const describeTransactions = ({ clients, workload, keys, thinkMs, lockTtlMs, death, nap }: TransactionPlan): string =>
-  clients === 0 ? 'no transactions'
+  clients === 0
+    ? 'no transactions'
     : `${clients} clients of ${workload} over ${keys} think=${thinkMs}ms ttl=${lockTtlMs}ms death=${death} nap=${nap}`
 
 /** In most runs engines stall: often and briefly, or rarely and for seconds. In some, a read can take seconds. */
@@ -257,10 +307,19 @@ function drawSplitSizes(random: SimRandom): Pick<StoreConfig, 'regionSplitBytes'
 function drawStoreConfig(random: SimRandom): StoreConfig {
   return {
     ...defaultStoreConfig,
-    raftMessageBytesMax: random.pick([60, 400, 1 << 20])!, raftInflightMessagesMax: random.pick([1, 4, 256])!,
-    logGcTickMs: random.pick([100, 1_000])!, logGcCountLimit: random.pick([3, 20, 200])!, idleFlushMs: random.pick([100, 700, 5_000])!,
-    snapshotChunkBytes: random.pick([60, 256 << 10])!, regionHeartbeatMs: 1_000, storeHeartbeatMs: 700, peerStaleMs: 3_000,
-    snapshotConcurrencyMax: random.pick([1, 4])!, stableMs: 500, ingestIdleMs: 2_500, groupCommitMargin: 0,
+    raftMessageBytesMax: random.pick([60, 400, 1 << 20])!,
+    raftInflightMessagesMax: random.pick([1, 4, 256])!,
+    logGcTickMs: random.pick([100, 1_000])!,
+    logGcCountLimit: random.pick([3, 20, 200])!,
+    idleFlushMs: random.pick([100, 700, 5_000])!,
+    snapshotChunkBytes: random.pick([60, 256 << 10])!,
+    regionHeartbeatMs: 1_000,
+    storeHeartbeatMs: 700,
+    peerStaleMs: 3_000,
+    snapshotConcurrencyMax: random.pick([1, 4])!,
+    stableMs: 500,
+    ingestIdleMs: 2_500,
+    groupCommitMargin: 0,
   }
 }
 
@@ -269,8 +328,11 @@ const describePlacement = ({ placement }: ClusterPlan): string =>
 
 export function describeCluster(plan: ClusterPlan): string {
   const { store, admin, raft } = plan
-  const kinds = Object.entries({ ...admin, ...plan.diskFaults }).filter(([, ms]) => ms > 0).map(([kind, ms]) => `${kind}/${ms}ms`)
-  return `${plan.pds} pd, ${plan.stores} stores, ${plan.safetyMs} ms; ${describePlan(plan.faults)}; ` +
+  const kinds = Object.entries({ ...admin, ...plan.diskFaults })
+    .filter(([, ms]) => ms > 0)
+    .map(([kind, ms]) => `${kind}/${ms}ms`)
+  return (
+    `${plan.pds} pd, ${plan.stores} stores, ${plan.safetyMs} ms; ${describePlan(plan.faults)}; ` +
     `raft loss=${raft.loss} dup=${raft.duplicate} late=${raft.lateMs}ms; message=${store.raftMessageBytesMax}B ` +
     `inflight=${store.raftInflightMessagesMax} gc=${store.logGcCountLimit}/${store.logGcTickMs}ms flush=${store.idleFlushMs}ms ` +
     `chunk=${store.snapshotChunkBytes}B persist=${plan.disk.persistChance} stall=${plan.disk.stallChance}/${plan.disk.stallMeanMs}ms ` +
@@ -282,4 +344,5 @@ export function describeCluster(plan: ClusterPlan): string {
     `pd-members=${plan.pdMembersMs}ms checks=${plan.checksMs}ms sleep=${store.hibernateAfterMs}ms; ` +
     `${kinds.join(' ') || 'no admin'}; ${describeTransactions(plan.transactions)}; ` +
     describePlacement(plan)
+  )
 }

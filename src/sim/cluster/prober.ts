@@ -21,19 +21,29 @@ export class Prober {
   readonly #channel: (address: string) => RpcChannel
   #isStopped = false
 
-  constructor(readonly world: Scene, env: SimEnv, readonly meanMs: number) {
+  constructor(
+    readonly world: Scene,
+    env: SimEnv,
+    readonly meanMs: number,
+  ) {
     this.#env = env
     this.#channel = channelsFrom(env)
   }
 
-  start(): void { if (this.meanMs > 0) this.#next() }
-  stop(): void { this.#isStopped = true }
+  start(): void {
+    if (this.meanMs > 0) this.#next()
+  }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   /** Sends a few requests at once, with the stores' current epochs. */
   burst(): void {
     this.world.scheduler.after(0, () => {
       if (this.#isStopped || this.meanMs === 0) return
-      this.#env.node.enter(this.#env, () => { for (let left = burstRequests; left > 0; left--) this.#act() })
+      this.#env.node.enter(this.#env, () => {
+        for (let left = burstRequests; left > 0; left--) this.#act()
+      })
     })
   }
 
@@ -58,7 +68,9 @@ export class Prober {
   #next(): void {
     this.world.scheduler.after(this.world.random.exponential(this.meanMs), () => {
       if (this.#isStopped) return
-      this.#env.node.enter(this.#env, () => { this.#act() })
+      this.#env.node.enter(this.#env, () => {
+        this.#act()
+      })
       this.#next()
     })
   }
@@ -68,11 +80,13 @@ export class Prober {
     const key = random.pick(this.world.keys)!
     const wire = wireKeyOfText(0, key)
     const engineKey = engineKeyOf(wire)
-    const claims = this.world.infos().filter(({ info }) => info.role === 'leader' && regionContains(info.region, engineKey))
+    const claims = this.world
+      .infos()
+      .filter(({ info }) => info.role === 'leader' && regionContains(info.region, engineKey))
     if (claims.length === 0) return
     const isWrite = random.chance(0.35)
-    const newest = claims.reduce((best, one) => one.info.term > best.info.term ? one : best)
-    const oldest = claims.reduce((best, one) => one.info.term < best.info.term ? one : best)
+    const newest = claims.reduce((best, one) => (one.info.term > best.info.term ? one : best))
+    const oldest = claims.reduce((best, one) => (one.info.term < best.info.term ? one : best))
     const { host, info } = isWrite ? newest : random.chance(0.7) ? oldest : newest
     if (isWrite) this.#write(host, contextOf(info), key, wire)
     else this.#read(host, contextOf(info), key, wire)
@@ -92,12 +106,18 @@ export class Prober {
     const end = this.world.history.invoke('write', key, name)
     const value = utf8(`${name};${'x'.repeat(this.world.plan.valueBytes)}`)
     const request = { context, key: wire, value, ttlSeconds: 0 }
-    this.#channel(host.address).send('RawPut', request, { timeoutMs }, result => { end(outcomeOf(result)) })
+    this.#channel(host.address).send('RawPut', request, { timeoutMs }, result => {
+      end(outcomeOf(result))
+    })
   }
 }
 
-const contextOf = ({ region, peerId }: PeerInfo): RequestContext =>
-  ({ regionId: region.regionId, epoch: region.epoch, peerId, timeoutMs })
+const contextOf = ({ region, peerId }: PeerInfo): RequestContext => ({
+  regionId: region.regionId,
+  epoch: region.epoch,
+  peerId,
+  timeoutMs,
+})
 
 function outcomeOf(result: CallResult<'RawPut'>): 'ok' | 'fail' | 'info' {
   if (!result.answered) return result.failure.sent ? 'info' : 'fail'

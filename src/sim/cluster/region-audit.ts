@@ -5,7 +5,14 @@ import type { Region } from '../../common/region.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { MemEngine } from '../../engine/mem-engine.js'
-import { applyKey, decodeApplyState, decodeRaftKey, decodeRegion, raftKeysEnd, raftKeysStart } from '../../store/apply/state-records.js'
+import {
+  applyKey,
+  decodeApplyState,
+  decodeRaftKey,
+  decodeRegion,
+  raftKeysEnd,
+  raftKeysStart,
+} from '../../store/apply/state-records.js'
 import { OracleFailure } from '../failure.js'
 import { hashBytes } from '../trace.js'
 import { visibleHash } from './version-book.js'
@@ -23,9 +30,13 @@ export interface Replica {
   readonly hash: number
 }
 
-const shortKey = (key: Uint8Array): string => key.length === 0 ? '∞' : toHex(key).slice(0, 24)
-const shapeOf = (region: Region): string => `[${shortKey(region.startKey)}, ${shortKey(region.endKey)}) ` +
-  region.peers.map(peer => `${peer.peerId}@${peer.storeId}:${peer.role}`).sort().join(' ')
+const shortKey = (key: Uint8Array): string => (key.length === 0 ? '∞' : toHex(key).slice(0, 24))
+const shapeOf = (region: Region): string =>
+  `[${shortKey(region.startKey)}, ${shortKey(region.endKey)}) ` +
+  region.peers
+    .map(peer => `${peer.peerId}@${peer.storeId}:${peer.role}`)
+    .sort()
+    .join(' ')
 export const epochOf = (region: Region): string => `${region.epoch.confVer}:${region.epoch.version}`
 
 interface Look {
@@ -55,14 +66,19 @@ export class RegionAudit {
   /** `region:index` of the entries before an ingest. */
   readonly #beforeIngest = new Set<string>()
 
-  onIngestEntry(regionId: number, index: number): void { this.#beforeIngest.add(`${regionId}:${index - 1}`) }
+  onIngestEntry(regionId: number, index: number): void {
+    this.#beforeIngest.add(`${regionId}:${index - 1}`)
+  }
 
-  get seen(): number { return this.#contents.size }
+  get seen(): number {
+    return this.#contents.size
+  }
 
   /** Checks one store's engine. @returns its replicas */
   look(node: string, engine: MemEngine, safePoint = tsZero): readonly Replica[] {
     const before = this.#looks.get(node)
-    if (before?.engine === engine && before.changes === engine.changes && before.safePoint === safePoint) return before.replicas
+    if (before?.engine === engine && before.changes === engine.changes && before.safePoint === safePoint)
+      return before.replicas
     const replicas = this.#lookAnew(node, engine, safePoint)
     this.#looks.set(node, { engine, changes: engine.changes, safePoint, replicas })
     return replicas
@@ -70,7 +86,13 @@ export class RegionAudit {
 
   #lookAnew(node: string, engine: MemEngine, safePoint: Ts): readonly Replica[] {
     const replicas: Replica[] = []
-    const { rows } = engine.scan({ cf: Cf.Raft, start: raftKeysStart, end: raftKeysEnd, rowsMax: 100_000, bytesMax: Infinity })
+    const { rows } = engine.scan({
+      cf: Cf.Raft,
+      start: raftKeysStart,
+      end: raftKeysEnd,
+      rowsMax: 100_000,
+      bytesMax: Infinity,
+    })
     for (const { key, value } of rows) {
       if (decodeRaftKey(key).isApply) continue
       const region = decodeRegion(value)
@@ -112,28 +134,42 @@ export class RegionAudit {
       this.#shapes.set(`${regionId}/${epoch}`, { text, node })
       this.#onNewShape(node, region)
     } else if (known.text !== text) {
-      throw new OracleFailure('a region has one shape and one membership per epoch', file,
-        `region ${regionId} at ${epoch}: ${text} on ${node}, ${known.text} on ${known.node}`, [regionId])
+      throw new OracleFailure(
+        'a region has one shape and one membership per epoch',
+        file,
+        `region ${regionId} at ${epoch}: ${text} on ${node}, ${known.text} on ${known.node}`,
+        [regionId],
+      )
     }
   }
 
   #onNewShape(node: string, region: Region): void {
-    const { regionId, epoch: { version } } = region
+    const {
+      regionId,
+      epoch: { version },
+    } = region
     for (const { peerId, storeId } of region.peers) {
       const home = `region ${regionId} on store ${storeId}`
       const before = this.#homes.get(peerId)
       if (before !== undefined && before !== home) {
-        throw new OracleFailure('a peer id is used once', file, `peer ${peerId}: ${before}, and ${home} (${node})`, [regionId])
+        throw new OracleFailure('a peer id is used once', file, `peer ${peerId}: ${before}, and ${home} (${node})`, [
+          regionId,
+        ])
       }
       this.#homes.set(peerId, home)
     }
     let peers = this.#byVersion.get(version)
-    if (peers === undefined) this.#byVersion.set(version, peers = new Map())
+    if (peers === undefined) this.#byVersion.set(version, (peers = new Map()))
     for (const other of peers.values()) {
       if (other.regionId === regionId || !regionsOverlap(region, other)) continue
       // Each split increases the version, so two regions with the same version cannot descend from one another.
-      throw new OracleFailure('regions of one version do not overlap', file, `version ${version}: region ${regionId} ` +
-        `${shapeOf(region)} (${node}), region ${other.regionId} ${shapeOf(other)}`, [regionId, other.regionId])
+      throw new OracleFailure(
+        'regions of one version do not overlap',
+        file,
+        `version ${version}: region ${regionId} ` +
+          `${shapeOf(region)} (${node}), region ${other.regionId} ${shapeOf(other)}`,
+        [regionId, other.regionId],
+      )
     }
     peers.set(regionId, region)
   }
@@ -143,13 +179,21 @@ export class RegionAudit {
     const known = this.#contents.get(`${regionId}:${index}`)
     if (known === undefined) {
       this.#contents.set(`${regionId}:${index}`, { hash, node })
-    } else if (known.hash !== hash && this.#beforeIngest.has(`${regionId}:${parseInt(index)}`) && !index.endsWith(':ingested')) {
+    } else if (
+      known.hash !== hash &&
+      this.#beforeIngest.has(`${regionId}:${parseInt(index)}`) &&
+      !index.endsWith(':ingested')
+    ) {
       // An ingest's rows reach the engine before its applied index does, so a second state is valid at this index, but no mixture of the
       // two.
       this.#onContents(node, region, `${index}:ingested`, hash)
     } else if (known.hash !== hash) {
-      throw new OracleFailure('replicas are equal at every applied index', file,
-        `region ${regionId} at index ${index} (epoch ${epochOf(region)}): ${node} differs from ${known.node}`, [regionId])
+      throw new OracleFailure(
+        'replicas are equal at every applied index',
+        file,
+        `region ${regionId} at index ${index} (epoch ${epochOf(region)}): ${node} differs from ${known.node}`,
+        [regionId],
+      )
     }
   }
 
@@ -159,8 +203,13 @@ export class RegionAudit {
     const [earlier, later] = known.appliedIndex <= replica.appliedIndex ? [known, replica] : [replica, known]
     this.#furthest.set(regionId, later)
     if (!epochIsStale(later.region.epoch, earlier.region.epoch)) return
-    throw new OracleFailure('the epoch of a region only grows', file, `region ${regionId} (${node}): ${epochOf(earlier.region)} at index ` +
-      `${earlier.appliedIndex}, ${epochOf(later.region)} at ${later.appliedIndex}`, [regionId])
+    throw new OracleFailure(
+      'the epoch of a region only grows',
+      file,
+      `region ${regionId} (${node}): ${epochOf(earlier.region)} at index ` +
+        `${earlier.appliedIndex}, ${epochOf(later.region)} at ${later.appliedIndex}`,
+      [regionId],
+    )
   }
 
   #checkDisjoint(node: string, replicas: readonly Replica[]): void {
@@ -168,8 +217,12 @@ export class RegionAudit {
     for (let at = 1; at < sorted.length; at++) {
       const [left, right] = [sorted[at - 1]!.region, sorted[at]!.region]
       if (!regionsOverlap(left, right)) continue
-      throw new OracleFailure('ranges on one store do not overlap', file,
-        `${node}: region ${left.regionId} ${shapeOf(left)}, region ${right.regionId} ${shapeOf(right)}`, [left.regionId, right.regionId])
+      throw new OracleFailure(
+        'ranges on one store do not overlap',
+        file,
+        `${node}: region ${left.regionId} ${shapeOf(left)}, region ${right.regionId} ${shapeOf(right)}`,
+        [left.regionId, right.regionId],
+      )
     }
   }
 }
@@ -181,8 +234,12 @@ export class RegionAudit {
 export function checkReadable(node: string, led: Region, replicas: readonly Replica[]): void {
   const other = replicas.find(({ region }) => region.regionId !== led.regionId && regionsOverlap(region, led))?.region
   if (other === undefined) return
-  throw new OracleFailure('a leader reads only what its engine has as its own', file,
-    `${node}: region ${led.regionId} ${shapeOf(led)}; the engine has ${other.regionId} ${shapeOf(other)}`, [led.regionId, other.regionId])
+  throw new OracleFailure(
+    'a leader reads only what its engine has as its own',
+    file,
+    `${node}: region ${led.regionId} ${shapeOf(led)}; the engine has ${other.regionId} ${shapeOf(other)}`,
+    [led.regionId, other.regionId],
+  )
 }
 
 /** Checks that the regions cover every key exactly once. @returns the first gap or overlap */

@@ -13,7 +13,11 @@ export class RegionChecker {
   readonly #random: SimRandom
   readonly #channel: (address: string) => RpcChannel
 
-  constructor(readonly world: Scene, readonly env: SimEnv, readonly book: VersionBook) {
+  constructor(
+    readonly world: Scene,
+    readonly env: SimEnv,
+    readonly book: VersionBook,
+  ) {
     this.#random = world.random.fork('checks')
     this.#channel = channelsFrom(env)
   }
@@ -31,7 +35,10 @@ export class RegionChecker {
   #check(): void {
     const leader = this.#random.pick(this.world.infos().filter(({ info }) => info.role === 'leader'))
     if (leader === undefined) return
-    const { region: { regionId, epoch }, peerId } = leader.info
+    const {
+      region: { regionId, epoch },
+      peerId,
+    } = leader.info
     const request = { context: { regionId, epoch, peerId, timeoutMs }, safePoint: this.book.safePoint }
     this.#channel(leader.host.address).send('CheckRegion', request, { timeoutMs }, answer => {
       if (!answer.answered || !answer.result.ok) return
@@ -39,8 +46,15 @@ export class RegionChecker {
         this.env.log('info', `check.${verdict}`, { region: regionId, store: storeId })
         if (verdict !== 'differs') continue
         const facts = `region ${regionId} on store ${storeId}: ${detail}`
-        const failure = new OracleFailure('a consistency check finds replicas equal', 'sim/cluster/region-checker.ts', facts, [regionId])
-        this.world.guarded(() => { throw failure })
+        const failure = new OracleFailure(
+          'a consistency check finds replicas equal',
+          'sim/cluster/region-checker.ts',
+          facts,
+          [regionId],
+        )
+        this.world.guarded(() => {
+          throw failure
+        })
       }
     })
   }

@@ -59,7 +59,12 @@ export class ReplicaProber {
   /** Leaders that were seen unaware of their successor. */
   readonly #deposed = new Map<PeerId, Succession>()
 
-  constructor(readonly world: Scene, readonly env: SimEnv, readonly pd: PdClient, readonly replicas: () => readonly Replica[]) {
+  constructor(
+    readonly world: Scene,
+    readonly env: SimEnv,
+    readonly pd: PdClient,
+    readonly replicas: () => readonly Replica[],
+  ) {
     this.#random = world.random.fork('replica-prober')
     this.#slowReads = world.random.fork('slow-scans')
   }
@@ -68,7 +73,9 @@ export class ReplicaProber {
   start(): void {
     this.world.scheduler.after(this.#random.exponential(meanMs), () => {
       if (this.world.isHealed) return
-      this.env.node.enter(this.env, () => { this.#act() })
+      this.env.node.enter(this.env, () => {
+        this.#act()
+      })
       this.start()
     })
   }
@@ -81,7 +88,10 @@ export class ReplicaProber {
     if (replica === undefined) return
     const { host, info } = replica
     const edge = this.#random.pick(['safe ts', 'safe point', 'now'])
-    if (edge === 'now') this.#withNow(ts => { this.#scan(replica, ts, 'replica') })
+    if (edge === 'now')
+      this.#withNow(ts => {
+        this.#scan(replica, ts, 'replica')
+      })
     else if (edge === 'safe ts') this.#scan(replica, host.safeTs(info.region), 'stale')
     else this.#scanAtSafePoint(replica)
   }
@@ -96,11 +106,18 @@ export class ReplicaProber {
     this.#scan(replica, ts, 'replica')
   }
 
-  #withNow(use: (ts: Ts) => void): void { this.pd.tso(1).then(use, (error: unknown) => { ignore(error, 'PD may be down') }) }
+  #withNow(use: (ts: Ts) => void): void {
+    this.pd.tso(1).then(use, (error: unknown) => {
+      ignore(error, 'PD may be down')
+    })
+  }
 
   /** Checks a deposed leader's safe timestamp directly, because a successor rarely commits in time for a read to expose the bug. */
   #checkDeposed(leaders: readonly Replica[]): void {
-    for (const { host, info: { region, peerId, term } } of leaders) {
+    for (const {
+      host,
+      info: { region, peerId, term },
+    } of leaders) {
       const successors = leaders.filter(({ info }) => info.region.regionId === region.regionId && info.term > term)
       if (successors.length === 0) continue
       // A safe timestamp that came from a later leader is valid.
@@ -109,7 +126,9 @@ export class ReplicaProber {
       if (known === undefined || known.term <= term) {
         const succession: Succession = { term: successors[0]!.info.term, ts: undefined }
         this.#deposed.set(peerId, succession)
-        this.#withNow(ts => { succession.ts = ts })
+        this.#withNow(ts => {
+          succession.ts = ts
+        })
       } else if (isOwn && known.ts !== undefined && host.safeTs(region) >= known.ts) {
         const text = `${host.node.name} leads term ${term} and calls ${host.safeTs(region)} safe; term ${known.term} was led at ${known.ts}`
         throw new OracleFailure('a deposed leader does not advance its safe timestamp', file, text, [region.regionId])
@@ -119,19 +138,31 @@ export class ReplicaProber {
 
   #scan({ host, info }: Replica, ts: Ts, readMode: RequestExtras['readMode']): void {
     if (ts === tsZero) return
-    const { region: { regionId, epoch }, peerId } = info
+    const {
+      region: { regionId, epoch },
+      peerId,
+    } = info
     const range = rangeIn(info)!
     const who = `${host.node.name}, ${readMode} read at ${Math.round(this.world.scheduler.now)} ms`
-    this.#channel(host).send('KvScan', {
-      context: { regionId, epoch, peerId, timeoutMs, extras: { ...noExtras, readMode } }, ...range,
-      at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false },
-      isReverse: false, rowsMax: 16, keysOnly: false, sampleStep: 0,
-    }, { timeoutMs }, answer => {
-      if (!answer.answered || !answer.result.ok || answer.result.value.errors.length > 0) return
-      const { rows, resume = range.end } = answer.result.value
-      const texts = rows.unpack().map(({ key, value }) => `${textOfKey(key)}=${fromUtf8(value)}`)
-      this.#scanned.push({ who, regionId, ts, start: range.start, end: resume, rows: texts })
-    })
+    this.#channel(host).send(
+      'KvScan',
+      {
+        context: { regionId, epoch, peerId, timeoutMs, extras: { ...noExtras, readMode } },
+        ...range,
+        at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false },
+        isReverse: false,
+        rowsMax: 16,
+        keysOnly: false,
+        sampleStep: 0,
+      },
+      { timeoutMs },
+      answer => {
+        if (!answer.answered || !answer.result.ok || answer.result.value.errors.length > 0) return
+        const { rows, resume = range.end } = answer.result.value
+        const texts = rows.unpack().map(({ key, value }) => `${textOfKey(key)}=${fromUtf8(value)}`)
+        this.#scanned.push({ who, regionId, ts, start: range.start, end: resume, rows: texts })
+      },
+    )
   }
 
   #channel({ address }: StoreHost): RpcChannel {
@@ -143,12 +174,17 @@ export class ReplicaProber {
 
   /** @param versions  in key order, newest first @throws OracleFailure */
   check(versions: readonly StoredVersion[]): void {
-    const keys = [...new Set(versions.map(({ key }) => key))]
-      .map(key => ({ key, engineKey: engineKeyOf(key), own: versions.filter(version => version.key === key) }))
+    const keys = [...new Set(versions.map(({ key }) => key))].map(key => ({
+      key,
+      engineKey: engineKeyOf(key),
+      own: versions.filter(version => version.key === key),
+    }))
     for (const { who, regionId, ts, start, end, rows } of this.#scanned) {
       const expected = keys.flatMap(({ key, engineKey, own }) => {
         const value = own.find(({ commitTs }) => commitTs <= ts)?.value
-        return value === undefined || compareBytes(engineKey, start) < 0 || compareBytes(engineKey, end) >= 0 ? [] : `${key}=${value}`
+        return value === undefined || compareBytes(engineKey, start) < 0 || compareBytes(engineKey, end) >= 0
+          ? []
+          : `${key}=${value}`
       })
       if (rows.join() === expected.join()) continue
       const text = `${who}: at ${ts} it shows ${without(rows, expected)} in place of ${without(expected, rows)}`
@@ -158,7 +194,10 @@ export class ReplicaProber {
 }
 
 const without = (rows: readonly string[], others: readonly string[]): string =>
-  rows.filter(row => !others.includes(row)).map(row => row.slice(0, 200)).join(' ') || 'nothing'
+  rows
+    .filter(row => !others.includes(row))
+    .map(row => row.slice(0, 200))
+    .join(' ') || 'nothing'
 
 /** The part of a region's range that can hold transactional keys; undefined if there is none. */
 function rangeIn({ region }: PeerInfo): typeof txnRange | undefined {

@@ -39,17 +39,31 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const random = new SimRandom(options.seed, 'cluster')
   const inOneZone = drawClusterPlan(random.fork('plan'), options.disksFail === true)
   const zones = random.fork('zone-plan')
-  const plan = options.isOneZone !== true && zones.chance(zonesShare) ? withZones(inOneZone, zones)
-    : options.isOneZone === true ? inOneZone : withHosts(inOneZone, random.fork('host-plan'))
+  const plan =
+    options.isOneZone !== true && zones.chance(zonesShare)
+      ? withZones(inOneZone, zones)
+      : options.isOneZone === true
+        ? inOneZone
+        : withHosts(inOneZone, random.fork('host-plan'))
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace)
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
   const isCut = (): boolean => options.untilMs !== undefined && world.scheduler.now >= options.untilMs
-  const runUntil: RunUntil = until => drive({
-    scheduler: world.scheduler, until: Math.min(until, options.untilMs ?? Infinity), hasPromises: true,
-    afterEvent: () => { world.afterEvent() }, isOver: () => false,
-  })
-  const onRejection = (error: unknown): void => { world.guarded(() => { throw toFailure(error, 'no promise is left to itself') }) }
+  const runUntil: RunUntil = until =>
+    drive({
+      scheduler: world.scheduler,
+      until: Math.min(until, options.untilMs ?? Infinity),
+      hasPromises: true,
+      afterEvent: () => {
+        world.afterEvent()
+      },
+      isOver: () => false,
+    })
+  const onRejection = (error: unknown): void => {
+    world.guarded(() => {
+      throw toFailure(error, 'no promise is left to itself')
+    })
+  }
   process.on('unhandledRejection', onRejection)
   try {
     world.boot()
@@ -73,11 +87,20 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     process.off('unhandledRejection', onRejection)
   }
   return {
-    seed: options.seed, level: 'cluster', failure: state.failure, hash: trace.hash, phase: state.phase, simulatedMs: world.scheduler.now,
-    wallMs: options.wallMs() - startedAt, events: world.scheduler.events, operations: operationsOf(world),
-    faults: Object.fromEntries(world.nemesis.counts), logged: Object.fromEntries(world.logged),
+    seed: options.seed,
+    level: 'cluster',
+    failure: state.failure,
+    hash: trace.hash,
+    phase: state.phase,
+    simulatedMs: world.scheduler.now,
+    wallMs: options.wallMs() - startedAt,
+    events: world.scheduler.events,
+    operations: operationsOf(world),
+    faults: Object.fromEntries(world.nemesis.counts),
+    logged: Object.fromEntries(world.logged),
     plan: `${describeCluster(plan)}; ${describeZones(plan)}${describeHosts(plan)}`,
-    ...(options.disksFail === true && { disksFail: true }), ...(options.isOneZone === true && { isOneZone: true }),
+    ...(options.disksFail === true && { disksFail: true }),
+    ...(options.isOneZone === true && { isOneZone: true }),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, state.failure.regions, 40),
   }
 }
@@ -89,12 +112,12 @@ function operationsOf({ history, transactions }: ClusterWorld): Outcome['operati
 
 function toFailure(error: unknown, rule: string): OracleFailure {
   if (error instanceof OracleFailure) return error
-  return new OracleFailure(rule, file, error instanceof Error ? error.stack ?? error.message : String(error))
+  return new OracleFailure(rule, file, error instanceof Error ? (error.stack ?? error.message) : String(error))
 }
 
 /** Waits for the bootstrap: PD elects a leader, the stores join, and the first region has three voters on different hosts. */
 export async function form(world: ClusterWorld, runUntil: RunUntil, isCut: () => boolean): Promise<void> {
-  for (let upMs = 0; ;) {
+  for (let upMs = 0; ; ) {
     await runUntil(world.scheduler.now + stepMs)
     // Time with a machine down does not count towards the deadline.
     if ([...world.pdHosts, ...world.storeHosts].every(({ node }) => node.endedAt === undefined)) upMs += stepMs
@@ -113,16 +136,26 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   const unwritten = new Set(world.keys)
   let missing: string | undefined
   do {
-    for (const key of unwritten) void writer.write(key).then(ok => { if (ok) unwritten.delete(key) })
+    for (const key of unwritten)
+      void writer.write(key).then(ok => {
+        if (ok) unwritten.delete(key)
+      })
     await runUntil(world.scheduler.now + stepMs)
     const tookMs = world.scheduler.now - started
     if (unwritten.size > 0 && tookMs > liveMsMax) {
-      throw new OracleFailure('a healed cluster takes writes', file,
-        `${[...unwritten].join(' ')}: none after ${tookMs} ms; ${describeState(world)}`)
+      throw new OracleFailure(
+        'a healed cluster takes writes',
+        file,
+        `${[...unwritten].join(' ')}: none after ${tookMs} ms; ${describeState(world)}`,
+      )
     }
     missing = unconverged(world)
     if (missing !== undefined && tookMs > convergeMsMax) {
-      throw new OracleFailure('a healed cluster converges', file, `after ${tookMs} ms: ${missing}; ${describeState(world)}`)
+      throw new OracleFailure(
+        'a healed cluster converges',
+        file,
+        `after ${tookMs} ms: ${missing}; ${describeState(world)}`,
+      )
     }
   } while (unwritten.size > 0 || missing !== undefined)
   const pass = (): Promise<void> => runUntil(world.scheduler.now + stepMs)
@@ -140,12 +173,14 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
 
 /** Checks that balancing ends. One move may trigger another after its cooldown, and a recovered slow store gets leaders back. */
 async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
-  const places = (): string => `${[...leaderships(world)].sort().join('; ')}; a slow store at ${world.slowStoreAtMs ?? 'no time'}`
-  for (const untilMs = world.scheduler.now + convergeMsMax; ;) {
+  const places = (): string =>
+    `${[...leaderships(world)].sort().join('; ')}; a slow store at ${world.slowStoreAtMs ?? 'no time'}`
+  for (const untilMs = world.scheduler.now + convergeMsMax; ; ) {
     const before = places()
     await comeToRest(world, runUntil)
     if (places() === before) return
-    if (world.scheduler.now > untilMs) throw new OracleFailure('balancing comes to an end', file, `${before}; then ${places()}`)
+    if (world.scheduler.now > untilMs)
+      throw new OracleFailure('balancing comes to an end', file, `${before}; then ${places()}`)
   }
 }
 
@@ -154,30 +189,44 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
   const { scheduler, plan } = world
   const { mergeScheduleLimit = 0, splitMergeIntervalMs = 0 } = plan.pd
   const isMerging = mergeScheduleLimit > 0
-  const borders = (): string => world.leaders().map(({ region }) => `${region.regionId}/${region.epoch.version}`).sort().join()
-  for (const untilMs = scheduler.now + convergeMsMax; ;) {
+  const borders = (): string =>
+    world
+      .leaders()
+      .map(({ region }) => `${region.regionId}/${region.epoch.version}`)
+      .sort()
+      .join()
+  for (const untilMs = scheduler.now + convergeMsMax; ; ) {
     const before = borders()
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
     if (borders() === before && !isMergeDue(world) && !isMoving(world)) return
-    if (scheduler.now > untilMs) throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
+    if (scheduler.now > untilMs)
+      throw new OracleFailure('splits and merges come to an end', file, `${before}; then ${borders()}`)
   }
 }
 
-const operatorsOf = ({ pdHosts }: ClusterWorld): number => pdHosts.reduce((sum, { pd }) => sum + (pd?.leadership?.operators.size ?? 0), 0)
+const operatorsOf = ({ pdHosts }: ClusterWorld): number =>
+  pdHosts.reduce((sum, { pd }) => sum + (pd?.leadership?.operators.size ?? 0), 0)
 
 /** PD has no operator while a new learner catches up. Only placement rules ask for permanent learners. */
-const isMoving = (world: ClusterWorld): boolean => operatorsOf(world) > 0
-  || (world.plan.placement === undefined && world.leaders().some(({ region }) => region.peers.some(peer => peer.role !== 'voter')))
+const isMoving = (world: ClusterWorld): boolean =>
+  operatorsOf(world) > 0 ||
+  (world.plan.placement === undefined &&
+    world.leaders().some(({ region }) => region.peers.some(peer => peer.role !== 'voter')))
 
 /** PD retries a failed merge after a back-off that is longer than `settleMs`. */
 function isMergeDue(world: ClusterWorld): boolean {
   const leadership = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd?.leadership
-  return leadership !== undefined && world.leaders().some(({ region }) => {
-    const record = leadership.tree.byId(region.regionId)
-    if (record === undefined) return false
-    return leadership.operators.pendingOf(region.regionId)?.name === 'mergeRegion'
-      || leadership.merger.explain(record).startsWith('it will merge')
-  })
+  return (
+    leadership !== undefined &&
+    world.leaders().some(({ region }) => {
+      const record = leadership.tree.byId(region.regionId)
+      if (record === undefined) return false
+      return (
+        leadership.operators.pendingOf(region.regionId)?.name === 'mergeRegion' ||
+        leadership.merger.explain(record).startsWith('it will merge')
+      )
+    })
+  )
 }
 
 /** Checks that a healthy cluster without requests does nothing but send heartbeats. */
@@ -189,8 +238,12 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   const after = leaderships(world)
   for (const [regionId, text] of before) {
     if (after.get(regionId) === text) continue
-    throw new OracleFailure('leaders and members stay in quiet times', file,
-      `region ${regionId}: ${text}; ${quietMs} ms later ${after.get(regionId) ?? 'nothing'}`, [regionId])
+    throw new OracleFailure(
+      'leaders and members stay in quiet times',
+      file,
+      `region ${regionId}: ${text}; ${quietMs} ms later ${after.get(regionId) ?? 'nothing'}`,
+      [regionId],
+    )
   }
   const complaint = world.complaints[complaintsBefore]
   if (complaint !== undefined) throw new OracleFailure('nobody complains in quiet times', file, complaint)
@@ -200,28 +253,44 @@ async function checkQuiet(world: ClusterWorld, runUntil: RunUntil): Promise<void
   const { gcLifeTimeMs = 0 } = world.plan.pd
   const collecting = gcLifeTimeMs === 0 ? 0 : gcRoundEvents / gcRoundMs(gcLifeTimeMs)
   if (rate > quietEventsMax + collecting + 1 / gcCheckMs + 1 / splitCheckMs) {
-    throw new OracleFailure('little happens in quiet times', file, `${rate.toFixed(3)} events a ms for each process and replica`)
+    throw new OracleFailure(
+      'little happens in quiet times',
+      file,
+      `${rate.toFixed(3)} events a ms for each process and replica`,
+    )
   }
   const open = world.history.open - world.expiringValues.expiries
   if (open > 0) throw new OracleFailure('each call of a client ends', file, `${open} are open`)
 }
 
 const leaderships = (world: ClusterWorld): ReadonlyMap<number, string> =>
-  new Map(world.leaders().map(info => [info.region.regionId, `peer ${info.peerId} leads term ${info.term}, epoch ${epochOf(info.region)}`]))
+  new Map(
+    world
+      .leaders()
+      .map(info => [
+        info.region.regionId,
+        `peer ${info.peerId} leads term ${info.term}, epoch ${epochOf(info.region)}`,
+      ]),
+  )
 
 /** Describes what has not converged yet. RegionAudit checks that the replicas are equal. */
 function unconverged(world: ClusterWorld): string | undefined {
   if (world.storeHosts.some(host => host.store === undefined)) return 'a store is not up'
   if (world.zoneActivity?.isDone === false) return 'a large value is still in use'
-  const wary = world.storeHosts.find(({ store }) => store!.stats().unstableStoreIds?.some(id => world.storeIds().includes(id)))
+  const wary = world.storeHosts.find(({ store }) =>
+    store!.stats().unstableStoreIds?.some(id => world.storeIds().includes(id)),
+  )
   if (wary !== undefined) return `${wary.node.name} regards another store as unstable`
   const leaders = world.leaders()
   const mistake = checkTiling(leaders.map(info => info.region))
   if (mistake !== undefined) return `the leaders' ranges do not cover the key space: ${mistake}`
   const pd = world.pdHosts.find(host => host.pd?.isLeader === true)?.pd
   if (pd?.leadership === undefined) return 'PD has no leader'
-  const misplaced = world.schedulers.mistake(pd.state.scheduling) ?? world.placement.mistake(leaders, pd.leadership.placement.describe())
-    ?? world.pdMembers.mistake(pd) ?? checkRoutes(pd.leadership.routes.tree, leaders)
+  const misplaced =
+    world.schedulers.mistake(pd.state.scheduling) ??
+    world.placement.mistake(leaders, pd.leadership.placement.describe()) ??
+    world.pdMembers.mistake(pd) ??
+    checkRoutes(pd.leadership.routes.tree, leaders)
   if (misplaced !== undefined) return misplaced
   const wanted = Math.min(3, world.plan.stores)
   for (const leader of leaders) {
@@ -247,10 +316,14 @@ function unconverged(world: ClusterWorld): string | undefined {
 }
 
 export function describeState(world: ClusterWorld): string {
-  const leaders = world.leaders().map(({ region, term, applied, lastIndex, peerId }) =>
-    `${region.regionId}/${epochOf(region)} led by ${peerId} term ${term} at ${applied}/${lastIndex} ` +
-    region.peers.map(peer => `${peer.peerId}@${peer.storeId}${peer.role === 'voter' ? '' : '?'}`).join(','))
+  const leaders = world
+    .leaders()
+    .map(
+      ({ region, term, applied, lastIndex, peerId }) =>
+        `${region.regionId}/${epochOf(region)} led by ${peerId} term ${term} at ${applied}/${lastIndex} ` +
+        region.peers.map(peer => `${peer.peerId}@${peer.storeId}${peer.role === 'voter' ? '' : '?'}`).join(','),
+    )
   const down = world.storeHosts.filter(host => host.store === undefined).map(host => host.node.name)
-  const pds = world.pdHosts.map(host => host.pd?.isLeader === true ? `${host.node.name} leads` : host.node.name)
+  const pds = world.pdHosts.map(host => (host.pd?.isLeader === true ? `${host.node.name} leads` : host.node.name))
   return `leaders: ${leaders.join('; ') || 'none'}; not up: ${down.join(' ') || 'none'}; ${pds.join(' ')}`
 }

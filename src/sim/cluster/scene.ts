@@ -14,7 +14,9 @@ import type { ClusterOracles, StoreMachine } from './oracles.js'
 import type { ClusterPlan } from './plan.js'
 import type { Times } from './times.js'
 
-export interface LetterBox { keep(to: StoreId, envelope: RaftEnvelope): void }
+export interface LetterBox {
+  keep(to: StoreId, envelope: RaftEnvelope): void
+}
 
 /** The view that simulated machines, clients and administrators have of their world. */
 export interface Scene {
@@ -35,7 +37,10 @@ export interface Scene {
   readonly txnKeys: readonly string[]
   readonly isHealed: boolean
   readonly clients: readonly { stir(): void }[]
-  readonly storeHosts: readonly { readonly node: SimNode; readonly identity: { readonly storeId: StoreId } | undefined }[]
+  readonly storeHosts: readonly {
+    readonly node: SimNode
+    readonly identity: { readonly storeId: StoreId } | undefined
+  }[]
   readonly expiringValues: { act(client: KarstClient): Promise<void> }
   readonly splitFaults: { onSplitRequested(regionId: RegionId): void; isLost(regionId: RegionId, to: StoreId): boolean }
   /** Messages sent by stores and by PD members, kept for late redelivery. */

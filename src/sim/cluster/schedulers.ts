@@ -24,34 +24,57 @@ export class Schedulers {
   }
 
   start(): void {
-    const { plan: { schedulersMs }, scheduler } = this.#scene
+    const {
+      plan: { schedulersMs },
+      scheduler,
+    } = this.#scene
     if (schedulersMs === 0 || this.#isStopped) return
     const regions = this.#leaders().map(({ region }) => region)
     if (this.#random.chance(0.15)) this.#ask('scatter', this.#pd.scatterRegions(regions.map(region => region.regionId)))
     else this.#change(this.#draw(this.#random.pick(regions.flatMap(region => region.peers))?.storeId ?? 1))
-    scheduler.after(this.#random.exponential(schedulersMs), () => { this.start() })
+    scheduler.after(this.#random.exponential(schedulersMs), () => {
+      this.start()
+    })
   }
 
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   #draw(store: number): Change {
     const random = this.#random
     if (random.chance(0.15)) return [random.pick(['pause', 'resume', 'resume'])!, 'all']
     const names = [
-      'shuffle-leader', 'shuffle-region', 'random-merge', 'scatter-range-all', 'balance-leader', 'balance-region', `evict-leader-${store}`,
+      'shuffle-leader',
+      'shuffle-region',
+      'random-merge',
+      'scatter-range-all',
+      'balance-leader',
+      'balance-region',
+      `evict-leader-${store}`,
       `grant-leader-${store}`,
     ]
     return [random.pick(['add', 'add', 'add', 'remove', 'pause', 'resume'])!, random.pick(names)!]
   }
 
-  #change([action, scheduler]: Change): void { this.#ask(`${action} ${scheduler}`, this.#pd.changeScheduling({ action, scheduler })) }
+  #change([action, scheduler]: Change): void {
+    this.#ask(`${action} ${scheduler}`, this.#pd.changeScheduling({ action, scheduler }))
+  }
 
   #ask(what: string, answer: Promise<unknown>): void {
     const { scheduler, trace } = this.#scene
-    const note = (kind: string, detail: string): void => { trace.event({ time: scheduler.now, node: 'operator', region: 0, kind, detail }) }
+    const note = (kind: string, detail: string): void => {
+      trace.event({ time: scheduler.now, node: 'operator', region: 0, kind, detail })
+    }
     note('schedulers', what)
     this.#asking++
-    void answer.catch((error: unknown) => { note('refused', String(error)) }).then(() => { this.#asking-- })
+    void answer
+      .catch((error: unknown) => {
+        note('refused', String(error))
+      })
+      .then(() => {
+        this.#asking--
+      })
   }
 
   /** Requests a return to the default schedulers, and describes what is still missing. @param state  the PD leader's */
@@ -59,9 +82,11 @@ export class Schedulers {
     if (this.#scene.plan.schedulersMs === 0) return undefined
     if (this.#asking > 0) return 'PD has not answered about its schedulers'
     const changes: readonly Change[] = [
-      ...state.schedulers.filter(({ kind }) => !defaultSchedulers.includes(kind)).map(({ name }): Change => ['remove', name]),
+      ...state.schedulers
+        .filter(({ kind }) => !defaultSchedulers.includes(kind))
+        .map(({ name }): Change => ['remove', name]),
       ...defaultSchedulers.filter(name => !state.isOn(name)).map((name): Change => ['add', name]),
-      ...state.isPaused ? [['resume', 'all'] as const] : [],
+      ...(state.isPaused ? [['resume', 'all'] as const] : []),
     ]
     for (const change of changes) this.#change(change)
     return changes.length === 0 ? undefined : `PD has yet to ${changes[0]!.join(' ')}`

@@ -34,22 +34,42 @@ export class StoreHost {
    * @param zone  the machine's zone label
    * @param nodeId  the host that the store shares with others, if any
    */
-  constructor(readonly world: Scene, readonly node: SimNode, readonly disk: SimDisk, readonly zone: string, readonly nodeId?: string) {}
+  constructor(
+    readonly world: Scene,
+    readonly node: SimNode,
+    readonly disk: SimDisk,
+    readonly zone: string,
+    readonly nodeId?: string,
+  ) {}
 
-  get store(): StoreApi | undefined { return this.#assembly?.store }
-  get identity(): StoreIdentity | undefined { return this.#assembly?.identity }
-  get address(): string { return `${this.node.name}:${firstPort + this.#generation}` }
-  safeTs(region: Region): Ts { return this.#assembly?.txns?.safeTs(region) ?? tsZero }
-  safeTsTerm(region: Region): number { return this.#assembly?.txns?.safeTsTerm(region) ?? 0 }
+  get store(): StoreApi | undefined {
+    return this.#assembly?.store
+  }
+  get identity(): StoreIdentity | undefined {
+    return this.#assembly?.identity
+  }
+  get address(): string {
+    return `${this.node.name}:${firstPort + this.#generation}`
+  }
+  safeTs(region: Region): Ts {
+    return this.#assembly?.txns?.safeTs(region) ?? tsZero
+  }
+  safeTsTerm(region: Region): number {
+    return this.#assembly?.txns?.safeTsTerm(region) ?? 0
+  }
 
   /** Called when the process has ended. The identity stays available. */
-  ended(): void { if (this.#assembly !== undefined) this.#assembly.store = undefined }
+  ended(): void {
+    if (this.#assembly !== undefined) this.#assembly.store = undefined
+  }
 
   boot(): void {
     this.ended()
     this.node.clock.competesForCores = () => this.world.plan.groupsWrites === true
     const env = this.node.boot()
-    this.node.enter(env, () => { this.world.watch(this.node, env, this.#start(env)) })
+    this.node.enter(env, () => {
+      this.world.watch(this.node, env, this.#start(env))
+    })
   }
 
   /** Wipes the disk, and with it the store's identity. */
@@ -62,23 +82,47 @@ export class StoreHost {
   async #start(env: SimEnv): Promise<void> {
     const { world, disk, node } = this
     const raftLog = this.#openLog(env)
-    const { diskFaults: { rot, full }, disk: { persistChance } } = world.plan
+    const {
+      diskFaults: { rot, full },
+      disk: { persistChance },
+    } = world.plan
     const hasDiskFaults = rot + full > 0
     const keeper = new IdentityKeeper({ raftLog, engine: disk.openEngine(env), folder: undefined })
-    const assembly = this.#assembly = new StoreAssembly({
-      env, secret: world.secret, pdAddresses: world.pdAddresses, config: world.plan.store, features: ownFeatures, keeper, raftLog,
+    const assembly = (this.#assembly = new StoreAssembly({
+      env,
+      secret: world.secret,
+      pdAddresses: world.pdAddresses,
+      config: world.plan.store,
+      features: ownFeatures,
+      keeper,
+      raftLog,
       engine: hasDiskFaults ? disk.failingEngine(env, persistChance) : disk.watchedEngine(persistChance),
       ...(hasDiskFaults && { diskSpace: () => disk.space(world.scheduler.now) }),
-      signal: never, metaOf: id => this.#meta(env, id),
-      onFatal: error => { world.fatal(node, env, error) },
-      onRefused: (_id, error) => { world.fatal(node, env, error) },
-      onSuperseded: id => { world.fatal(node, env, new Error(`store ${id} has been superseded, and has one folder`)) },
+      signal: never,
+      metaOf: id => this.#meta(env, id),
+      onFatal: error => {
+        world.fatal(node, env, error)
+      },
+      onRefused: (_id, error) => {
+        world.fatal(node, env, error)
+      },
+      onSuperseded: id => {
+        world.fatal(node, env, new Error(`store ${id} has been superseded, and has one folder`))
+      },
       worsen: links => {
         this.links = links
-        return new NoisyLinks(env, links, world.plan.raft, (envelope, to) => { this.#onSent(envelope, to) }, () => world.isHealed,
-          (envelope, to) => world.splitFaults.isLost(envelope.regionId, to))
+        return new NoisyLinks(
+          env,
+          links,
+          world.plan.raft,
+          (envelope, to) => {
+            this.#onSent(envelope, to)
+          },
+          () => world.isHealed,
+          (envelope, to) => world.splitFaults.isLost(envelope.regionId, to),
+        )
       },
-    })
+    }))
     await assembly.listen(this.address)
     await assembly.join()
   }
@@ -86,7 +130,10 @@ export class StoreHost {
   /** If the log is corrupt, follows the advice in server/data/storage.ts and starts a new store on an empty disk. */
   #openLog(env: SimEnv): RaftLog {
     const { world, disk, node } = this
-    const open = (): RaftLog => disk.openLog(env, error => { world.fatal(node, env, error) })
+    const open = (): RaftLog =>
+      disk.openLog(env, error => {
+        world.fatal(node, env, error)
+      })
     try {
       return open()
     } catch (error) {
@@ -102,9 +149,17 @@ export class StoreHost {
     world.letters.keep(to, envelope)
     const { regionId, message } = envelope
     if (world.trace.print !== undefined) {
-      world.trace.say({ time: world.scheduler.now, node: node.name, region: regionId, kind: 'send', detail: describeMessage(message) })
+      world.trace.say({
+        time: world.scheduler.now,
+        node: node.name,
+        region: regionId,
+        kind: 'send',
+        detail: describeMessage(message),
+      })
     }
-    world.guarded(() => { world.oracles.onStoreSent(this, envelope) })
+    world.guarded(() => {
+      world.oracles.onStoreSent(this, envelope)
+    })
   }
 
   get #labels(): StoreMeta['labels'] {
@@ -115,7 +170,12 @@ export class StoreHost {
 
   #meta(env: SimEnv, storeId: StoreId): StoreMeta {
     return {
-      storeId, address: this.address, statusAddress: '', labels: this.#labels, version: 'sim', state: 'up',
+      storeId,
+      address: this.address,
+      statusAddress: '',
+      labels: this.#labels,
+      version: 'sim',
+      state: 'up',
       startedAtWallMs: env.clock.wallMs(),
     }
   }

@@ -55,11 +55,26 @@ export async function runTimestampDrill({ seed, print, wallMs }: RunOptions): Pr
     state.failure ??= error instanceof OracleFailure ? error : new OracleFailure(rules.ends, file, String(error))
   }
   const runUntil = (until: number): Promise<void> =>
-    drive({ scheduler, until, hasPromises: true, afterEvent: () => { world.afterEvent() }, isOver: () => state.isOver })
+    drive({
+      scheduler,
+      until,
+      hasPromises: true,
+      afterEvent: () => {
+        world.afterEvent()
+      },
+      isOver: () => state.isOver,
+    })
   try {
     world.boot()
     await form(world, runUntil, () => false)
-    scheduler.after(0, () => { void new Drill(world).run().catch(fail).finally(() => { state.isOver = true }) })
+    scheduler.after(0, () => {
+      void new Drill(world)
+        .run()
+        .catch(fail)
+        .finally(() => {
+          state.isOver = true
+        })
+    })
     await runUntil(scheduler.now + drillMsMax)
     if (!state.isOver) fail(`it has not ended after ${drillMsMax} ms`)
   } catch (error) {
@@ -67,9 +82,19 @@ export async function runTimestampDrill({ seed, print, wallMs }: RunOptions): Pr
   }
   const { failure } = state
   return {
-    seed, level: 'cluster', failure, hash: trace.hash, phase: failure === undefined ? 'done' : 'safety', simulatedMs: scheduler.now,
-    wallMs: wallMs() - startedAt, events: scheduler.events, operations: { ok: 0, fail: 0, info: 0 }, faults: {}, logged: {},
-    plan: 'the drill of timestamps: 3 stores, 1 pd', lastEvents: failure === undefined ? [] : lastEventsOf(trace, failure.regions, 40),
+    seed,
+    level: 'cluster',
+    failure,
+    hash: trace.hash,
+    phase: failure === undefined ? 'done' : 'safety',
+    simulatedMs: scheduler.now,
+    wallMs: wallMs() - startedAt,
+    events: scheduler.events,
+    operations: { ok: 0, fail: 0, info: 0 },
+    faults: {},
+    logged: {},
+    plan: 'the drill of timestamps: 3 stores, 1 pd',
+    lastEvents: failure === undefined ? [] : lastEventsOf(trace, failure.regions, 40),
   }
 }
 
@@ -91,7 +116,10 @@ class Drill {
     this.#world = world
     this.#env = world.addGuest('near').boot()
     this.#near = connectFrom(this.#env, world.pdAddresses, { pdTimeoutMs: 10_000 })
-    this.#far = connectFrom(world.addGuest('far').boot(), world.pdAddresses, { pdTimeoutMs: 10_000, prefersStoreTimestamps: true })
+    this.#far = connectFrom(world.addGuest('far').boot(), world.pdAddresses, {
+      pdTimeoutMs: 10_000,
+      prefersStoreTimestamps: true,
+    })
     this.#channel = channelsFrom(this.#env)
     this.#pdName = world.pdHosts[0]!.node.name
   }
@@ -104,7 +132,12 @@ class Drill {
       const snapshot = (): Reader => this.#far.snapshot(undefined, { readFrom })
       const transaction = (): Reader => {
         const txn = this.#far.begin({ readFrom })
-        return { get: txn.get.bind(txn), get ts() { return txn.startTs } }
+        return {
+          get: txn.get.bind(txn),
+          get ts() {
+            return txn.startTs
+          },
+        }
       }
       await this.#far.snapshot(undefined, { readFrom }).batchGet(keys)
       await this.#afterArrival(snapshot)
@@ -117,7 +150,11 @@ class Drill {
       await this.#successorMeanwhile(snapshot())
     }
     await this.#commits()
-    check(this.#far.metrics()['client_store_timestamps_total']! > 20, 'ends', 'the client has hardly used timestamps from stores')
+    check(
+      this.#far.metrics()['client_store_timestamps_total']! > 20,
+      'ends',
+      'the client has hardly used timestamps from stores',
+    )
   }
 
   /** Checks that reads get fresh, distinct timestamps while PD's response to the store's earlier request is delayed. */
@@ -128,7 +165,8 @@ class Drill {
     await this.#pause(50)
     const floor = await this.#near.pd.tso(1)
     await Promise.all([...reads, ...later.map(reader => reader.get('a'))])
-    for (const { ts } of later) check(ts! > floor, 'fresh', `a read sent after ${floor} was issued has the timestamp ${ts}`)
+    for (const { ts } of later)
+      check(ts! > floor, 'fresh', `a read sent after ${floor} was issued has the timestamp ${ts}`)
     check(later[0].ts !== later[1].ts, 'fresh', `two snapshots share the timestamp ${later[0].ts}`)
   }
 
@@ -154,7 +192,9 @@ class Drill {
     await this.#send('TransferLeader', { toStoreId: successor.identity!.storeId })
     await this.#pause(20)
     this.#hold(successor.node.name, name)
-    await this.#near.transact(txn => { txn.put('a', String(this.#world.nextValue())) })
+    await this.#near.transact(txn => {
+      txn.put('a', String(this.#world.nextValue()))
+    })
     await this.#compare(reader, 'a', read, 'another leader committed while the store waited for PD')
     await this.#pause(heldMs)
   }
@@ -199,13 +239,22 @@ class Drill {
       for (const key of written) txn.put(key, String(this.#world.nextValue()))
       const floor = await this.#near.pd.tso(2)
       const commitTs = await txn.commit()
-      check(commitTs > floor + 1n, 'fresh', `a commit that began after ${floor + 1n} was issued has the timestamp ${commitTs}`)
+      check(
+        commitTs > floor + 1n,
+        'fresh',
+        `a commit that began after ${floor + 1n} was issued has the timestamp ${commitTs}`,
+      )
     }
     await this.#pause(50)
     const startTs = await this.#near.pd.tso(1)
-    const prewrite = (): Promise<Responses['KvPrewrite']> => this.#prewrite(startTs, { secondaries: [], obtainsTs: true })
+    const prewrite = (): Promise<Responses['KvPrewrite']> =>
+      this.#prewrite(startTs, { secondaries: [], obtainsTs: true })
     const [first, again] = [await prewrite(), await prewrite()]
-    check(first.minCommitTs === again.minCommitTs, 'commit', `it was ${first.minCommitTs}, and then ${again.minCommitTs}`)
+    check(
+      first.minCommitTs === again.minCommitTs,
+      'commit',
+      `it was ${first.minCommitTs}, and then ${again.minCommitTs}`,
+    )
   }
 
   /** Reads the key again at the reader's timestamp, in the ordinary way. */
@@ -217,35 +266,76 @@ class Drill {
 
   async #write(): Promise<void> {
     const value = String(this.#world.nextValue())
-    await this.#near.transact(txn => { for (const key of keys) txn.put(key, value) })
+    await this.#near.transact(txn => {
+      for (const key of keys) txn.put(key, value)
+    })
     await this.#pause(20)
   }
 
   #prewrite(startTs: Ts, more: Partial<Requests['KvPrewrite']>): Promise<Responses['KvPrewrite']> {
     const [key, value] = [wireKeyOf('a'), utf8(String(this.#world.nextValue()))]
     return this.#send('KvPrewrite', {
-      mutations: [{ op: 'Put', key, value, pessimisticAction: 'SkipPessimisticCheck', assertion: 'None', expectedForUpdateTs: undefined }],
-      primary: key, startTs, forUpdateTs: tsZero, tryOnePc: false, skipConstraintCheck: false, isRetryRequest: false, assertionLevel: 'Off',
-      generation: 0n, lockTtl: 3_000n, txnSize: 1n, minCommitTs: tsNext(startTs), maxCommitTs: tsZero, txnSource: 0n,
-      secondaries: undefined, ...more,
+      mutations: [
+        {
+          op: 'Put',
+          key,
+          value,
+          pessimisticAction: 'SkipPessimisticCheck',
+          assertion: 'None',
+          expectedForUpdateTs: undefined,
+        },
+      ],
+      primary: key,
+      startTs,
+      forUpdateTs: tsZero,
+      tryOnePc: false,
+      skipConstraintCheck: false,
+      isRetryRequest: false,
+      assertionLevel: 'Off',
+      generation: 0n,
+      lockTtl: 3_000n,
+      txnSize: 1n,
+      minCommitTs: tsNext(startTs),
+      maxCommitTs: tsZero,
+      txnSource: 0n,
+      secondaries: undefined,
+      ...more,
     })
   }
 
   /** Sends a request to the leader of `a`. */
   async #send<N extends RpcName>(name: N, request: Omit<Requests[N], 'context'>): Promise<Responses[N]> {
-    const { host, info: { region: { regionId, epoch }, peerId } } = this.#leader
+    const {
+      host,
+      info: {
+        region: { regionId, epoch },
+        peerId,
+      },
+    } = this.#leader
     const context = { regionId, epoch, peerId, timeoutMs: 5_000 }
-    const answer = await this.#channel(host.address).call(name, { ...request, context } as unknown as Requests[N], { timeoutMs: 5_000 })
+    const answer = await this.#channel(host.address).call(name, { ...request, context } as unknown as Requests[N], {
+      timeoutMs: 5_000,
+    })
     if (answer.answered && answer.result.ok) return answer.result.value
     throw new Error(`${name} failed`)
   }
 
   get #leader(): { readonly host: StoreHost; readonly name: string; readonly info: PeerInfo } {
-    const found = this.#world.infos().find(({ info }) => info.role === 'leader' && regionContains(info.region, engineKeyOf('a')))!
+    const found = this.#world
+      .infos()
+      .find(({ info }) => info.role === 'leader' && regionContains(info.region, engineKeyOf('a')))!
     return { ...found, name: found.host.node.name }
   }
 
-  #hold(from: string, to: string): void { this.#world.links.clog(from, to, this.#world.scheduler.now + heldMs) }
-  #holdResponses(): void { for (const { node } of this.#world.storeHosts) this.#hold(node.name, 'far') }
-  #pause(ms: number): Promise<void> { return new Promise(resolve => { this.#env.setTimer(ms, resolve) }) }
+  #hold(from: string, to: string): void {
+    this.#world.links.clog(from, to, this.#world.scheduler.now + heldMs)
+  }
+  #holdResponses(): void {
+    for (const { node } of this.#world.storeHosts) this.#hold(node.name, 'far')
+  }
+  #pause(ms: number): Promise<void> {
+    return new Promise(resolve => {
+      this.#env.setTimer(ms, resolve)
+    })
+  }
 }

@@ -50,7 +50,12 @@ class ClientDied extends Error {
 /** The share of the workload's transactions that use the client library, with timestamps that stores obtain. */
 const libraryShare = 0.3
 
-interface Machine { readonly node: SimNode; readonly env: SimEnv; readonly client: TxnClient; readonly library: TxnSource }
+interface Machine {
+  readonly node: SimNode
+  readonly env: SimEnv
+  readonly client: TxnClient
+  readonly library: TxnSource
+}
 
 /** Gives each call its own process id, because an id must not be reused after an unknown outcome. */
 class LinesInOrder implements TxnHistory {
@@ -78,19 +83,29 @@ export class Transactions {
   /** Operations under way. */
   #open = 0
 
-  constructor(readonly world: Scene, machine: (name: string) => SimNode) {
+  constructor(
+    readonly world: Scene,
+    machine: (name: string) => SimNode,
+  ) {
     const { clients, workload, keys } = world.plan.transactions
     this.#random = world.random.fork('transactions')
     const names = Array.from({ length: keys }, (_, at) => `t${at}`)
     const listKey = (list: number, generation: number): string => `t${list}/${generation}`
-    this.#workload = workload === 'append' ? new AppendWorkload(this.#random, this.#history, keys, listKey)
-      : workload === 'skew' ? new SkewWorkload(this.#random, this.#history, (group, at) => listKey(at, group))
-        : new BankWorkload(this.#random, this.#history, names, balance)
+    this.#workload =
+      workload === 'append'
+        ? new AppendWorkload(this.#random, this.#history, keys, listKey)
+        : workload === 'skew'
+          ? new SkewWorkload(this.#random, this.#history, (group, at) => listKey(at, group))
+          : new BankWorkload(this.#random, this.#history, names, balance)
     this.#clients = Array.from({ length: clients }, (_, at) => this.#connect(machine(`txn-${at + 1}`)))
   }
 
-  get machines(): readonly string[] { return this.#clients.map(({ node }) => node.name) }
-  get hasAny(): boolean { return this.#clients.length > 0 }
+  get machines(): readonly string[] {
+    return this.#clients.map(({ node }) => node.name)
+  }
+  get hasAny(): boolean {
+    return this.#clients.length > 0
+  }
 
   #connect(node: SimNode): Machine {
     const { world } = this
@@ -99,11 +114,27 @@ export class Transactions {
     const open = (address: string): ReturnType<typeof openChannel> => openChannel({ env, address, hello })
     const pd = createPdClient({ env, addresses: world.pdAddresses, channelFor: open, deadlineMs: 3_000 })
     const client = new TxnClient({
-      env, pd, openChannel: open, aborts: new AbortWatch(), timeoutMs, lockTtlMs: world.plan.transactions.lockTtlMs,
-      step: () => { this.#step() }, nap: () => this.#nap(env), onBroken: error => { this.#broken(error) },
+      env,
+      pd,
+      openChannel: open,
+      aborts: new AbortWatch(),
+      timeoutMs,
+      lockTtlMs: world.plan.transactions.lockTtlMs,
+      step: () => {
+        this.#step()
+      },
+      nap: () => this.#nap(env),
+      onBroken: error => {
+        this.#broken(error)
+      },
     })
     const readFrom = this.#random.pick(['leader', 'leader', 'follower'] as const)!
-    const library = connectFrom(env, world.pdAddresses, { pdTimeoutMs: 3_000, timeoutMs, readFrom, prefersStoreTimestamps: true })
+    const library = connectFrom(env, world.pdAddresses, {
+      pdTimeoutMs: 3_000,
+      timeoutMs,
+      readFrom,
+      prefersStoreTimestamps: true,
+    })
     return { node, env, client, library: librarySource(library, Math.max(1_000, world.plan.transactions.lockTtlMs)) }
   }
 
@@ -115,13 +146,16 @@ export class Transactions {
   /** Sleeps past the lock TTL, and often past the GC life time, so that others roll the transaction back and GC removes the evidence. */
   async #nap(env: SimEnv): Promise<void> {
     if (this.world.isHealed || !this.#random.chance(this.world.plan.transactions.nap)) return
-    await new Promise<void>(resolve => { env.setTimer(this.#random.exponential(napMeanMs), resolve) })
+    await new Promise<void>(resolve => {
+      env.setTimer(this.#random.exponential(napMeanMs), resolve)
+    })
   }
 
   #broken(error: unknown): void {
     if (error instanceof ClientDied) return
     this.world.guarded(() => {
-      if (error instanceof TxnRuleBroken) throw new OracleFailure('the fate of a transaction is decided once', file, error.message)
+      if (error instanceof TxnRuleBroken)
+        throw new OracleFailure('the fate of a transaction is decided once', file, error.message)
       throw error
     })
   }
@@ -134,7 +168,9 @@ export class Transactions {
     else for (const at of this.#clients.keys()) this.#think(at)
   }
 
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   /** Splits the keys at the start. Otherwise each transaction would fit in one request until a split happened by chance. */
   #cut(): void {
@@ -160,10 +196,13 @@ export class Transactions {
 
   /** Runs `act` once, without a retry if it fails or its client crashes. */
   #once(afterMs: number, act: () => Promise<void>): void {
-    const attempt = (): Promise<void> => act().catch((error: unknown) => {
-      if (!(error instanceof TxnFailed) && !isTrouble(error)) throw error
+    const attempt = (): Promise<void> =>
+      act().catch((error: unknown) => {
+        if (!(error instanceof TxnFailed) && !isTrouble(error)) throw error
+      })
+    this.world.scheduler.after(afterMs, () => {
+      if (!this.#isStopped) this.#run(0, attempt, () => {})
     })
-    this.world.scheduler.after(afterMs, () => { if (!this.#isStopped) this.#run(0, attempt, () => {}) })
   }
 
   #openBank(bank: BankWorkload): void {
@@ -182,21 +221,41 @@ export class Transactions {
   #think(at: number): void {
     this.world.scheduler.after(this.#random.exponential(this.world.plan.transactions.thinkMs), () => {
       if (this.#isStopped || this.#book.records.length >= this.world.plan.transactions.most) return
-      this.#run(at, async () => {
-        await this.#workload.act(this.#source(at))
-        this.#think(at)
-      }, () => { this.#think(at) })
+      this.#run(
+        at,
+        async () => {
+          await this.#workload.act(this.#source(at))
+          this.#think(at)
+        },
+        () => {
+          this.#think(at)
+        },
+      )
     })
   }
 
-  #run(at: number, act: () => Promise<void>, onDeath: () => void = () => { this.#run(at, act) }): void {
+  #run(
+    at: number,
+    act: () => Promise<void>,
+    onDeath: () => void = () => {
+      this.#run(at, act)
+    },
+  ): void {
     const { node, env } = this.#clients[at]!
     this.#open++
     node.enter(env, () => {
-      this.world.watch(node, env, act().catch((error: unknown) => {
-        if (error instanceof ClientDied) return onDeath()
-        this.#broken(error)
-      }).finally(() => { this.#open-- }))
+      this.world.watch(
+        node,
+        env,
+        act()
+          .catch((error: unknown) => {
+            if (error instanceof ClientDied) return onDeath()
+            this.#broken(error)
+          })
+          .finally(() => {
+            this.#open--
+          }),
+      )
     })
   }
 
@@ -217,17 +276,36 @@ export class Transactions {
         await pass()
       }
     }
-    await wait('each transaction of a client ends', () => this.#open === 0, () => `${this.#open} are open`)
-    await wait('no lock outlives its transaction', () => {
-      const locks = leaders().flatMap(locksIn)
-      if (this.#open === 0) for (const lock of locks) this.#run(0, () => this.#resolve(lock))
-      return locks.length === 0 && this.#open === 0
-    }, () => leaders().flatMap(locksIn).map(lock => `${textOfKey(lock.key)}: ${lock.lockType} of ${lock.lockVersion}`).join(', '))
+    await wait(
+      'each transaction of a client ends',
+      () => this.#open === 0,
+      () => `${this.#open} are open`,
+    )
+    await wait(
+      'no lock outlives its transaction',
+      () => {
+        const locks = leaders().flatMap(locksIn)
+        if (this.#open === 0) for (const lock of locks) this.#run(0, () => this.#resolve(lock))
+        return locks.length === 0 && this.#open === 0
+      },
+      () =>
+        leaders()
+          .flatMap(locksIn)
+          .map(lock => `${textOfKey(lock.key)}: ${lock.lockType} of ${lock.lockVersion}`)
+          .join(', '),
+    )
     const read = { isDone: false }
-    await wait('all that was written can be read', () => {
-      if (!read.isDone && this.#open === 0) this.#run(0, async () => { read.isDone = await this.#workload.readAll(this.#source(0)) })
-      return read.isDone && this.#open === 0
-    }, () => 'it cannot')
+    await wait(
+      'all that was written can be read',
+      () => {
+        if (!read.isDone && this.#open === 0)
+          this.#run(0, async () => {
+            read.isDone = await this.#workload.readAll(this.#source(0))
+          })
+        return read.isDone && this.#open === 0
+      },
+      () => 'it cannot',
+    )
   }
 
   async #resolve(lock: ReturnType<typeof lockInfo>): Promise<void> {
@@ -243,12 +321,21 @@ export class Transactions {
     const { lines } = this.#history
     const findings: readonly Finding[] = [
       ...checkStoredVersions(versionsIn(book), this.#book.records),
-      ...this.#workload instanceof BankWorkload ? checkBank(lines, { accounts: this.#workload.accounts, balance }, 'byIndex')
-        : checkListAppend(lines, 'byIndex').findings,
+      ...(this.#workload instanceof BankWorkload
+        ? checkBank(lines, { accounts: this.#workload.accounts, balance }, 'byIndex')
+        : checkListAppend(lines, 'byIndex').findings),
     ]
     if (findings.length === 0) return
-    const text = findings.slice(0, 8).map(one => one.text.slice(0, 1_200)).join('\n')
-    throw new OracleFailure('transactions have snapshots (strict snapshot isolation)', 'verify/isolation', text, regions)
+    const text = findings
+      .slice(0, 8)
+      .map(one => one.text.slice(0, 1_200))
+      .join('\n')
+    throw new OracleFailure(
+      'transactions have snapshots (strict snapshot isolation)',
+      'verify/isolation',
+      text,
+      regions,
+    )
   }
 
   /** Committed, failed and unknown transactions. */
@@ -261,21 +348,26 @@ export class Transactions {
 
 async function mustNotCommit(txn: CheckedTxn): Promise<void> {
   const fate = await txn.commit()
-  if (fate.kind === 'committed') throw new TxnRuleBroken(`${txn.startTs} was rolled back, and is committed at ${fate.commitTs}`)
+  if (fate.kind === 'committed')
+    throw new TxnRuleBroken(`${txn.startTs} was rolled back, and is committed at ${fate.commitTs}`)
 }
 
 const everything = { rowsMax: 1_000_000, bytesMax: Infinity } as const
 
 const locksIn = ({ engine, start, end }: LedRange): ReturnType<typeof lockInfo>[] =>
-  engine.scan({ cf: Cf.Lock, start, end, ...everything }).rows.map(({ key, value }) => lockInfo(userKey(key), decodeLock(value)))
+  engine
+    .scan({ cf: Cf.Lock, start, end, ...everything })
+    .rows.map(({ key, value }) => lockInfo(userKey(key), decodeLock(value)))
 
 export function versionsIn(book: VersionBook): StoredVersion[] {
   return book.writes.flatMap(row => {
     const write = decodeWrite(row.value)
     if (write.type !== WriteType.Put && write.type !== WriteType.Delete) return []
     const engineKey = engineKeyOfVersion(row.key)
-    const value = write.type === WriteType.Delete ? undefined
-      : write.shortValue ?? book.valueAt(versionKey(engineKey, write.startTs)) ?? emptyBytes
+    const value =
+      write.type === WriteType.Delete
+        ? undefined
+        : (write.shortValue ?? book.valueAt(versionKey(engineKey, write.startTs)) ?? emptyBytes)
     const commitTs = readTs(row.key, row.key.length - 8)
     return [{ key: textOfKey(userKey(engineKey)), startTs: write.startTs, commitTs, value: value && fromUtf8(value) }]
   })

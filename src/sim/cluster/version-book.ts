@@ -23,7 +23,9 @@ class Readable {
   readonly #safePoint: Ts
   #settled = ''
 
-  constructor(safePoint: Ts) { this.#safePoint = safePoint }
+  constructor(safePoint: Ts) {
+    this.#safePoint = safePoint
+  }
 
   /** Call it with the rows of CF write in key order. */
   has({ key, value }: Row): boolean {
@@ -71,8 +73,12 @@ export class VersionBook {
   }
 
   /** The writes, in key order, newest first. */
-  get writes(): readonly Row[] { return [...this.#writes.values()].sort((left, right) => compareBytes(left.key, right.key)) }
-  valueAt(key: Uint8Array): Uint8Array | undefined { return this.#values.get(toHex(key)) }
+  get writes(): readonly Row[] {
+    return [...this.#writes.values()].sort((left, right) => compareBytes(left.key, right.key))
+  }
+  valueAt(key: Uint8Array): Uint8Array | undefined {
+    return this.#values.get(toHex(key))
+  }
 
   /** Checks that the leaders hold every version that is still readable. */
   checkKept(leaders: readonly LedRange[], regions: readonly number[]): void {
@@ -85,8 +91,12 @@ export class VersionBook {
         const hasValue = valueKey === undefined || engine.get(Cf.Default, valueKey) !== undefined
         const isThere = hasValue && engine.get(Cf.Write, row.key) !== undefined
         if (isThere) continue
-        throw new OracleFailure('what can be read at the safe point stays', file,
-          `version ${toHex(row.key)} is gone, and the safe point is ${this.safePoint}`, regions)
+        throw new OracleFailure(
+          'what can be read at the safe point stays',
+          file,
+          `version ${toHex(row.key)} is gone, and the safe point is ${this.safePoint}`,
+          regions,
+        )
       }
     }
   }
@@ -118,6 +128,8 @@ export function leakedValue(engine: EngineReader): string | undefined {
     const lock = decodeLock(value)
     if (lock.type === LockType.Put) owned.add(toHex(versionKey(key, lock.startTs)))
   }
-  const leaked = engine.scan({ cf: Cf.Default, ...all }).rows.find(({ key }) => key[0] !== rawMode && !owned.has(toHex(key)))
+  const leaked = engine
+    .scan({ cf: Cf.Default, ...all })
+    .rows.find(({ key }) => key[0] !== rawMode && !owned.has(toHex(key)))
   return leaked && toHex(leaked.key)
 }

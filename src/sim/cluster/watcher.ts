@@ -34,7 +34,10 @@ export class Watcher {
   #fromTs = 0n
   #mark = 0n
 
-  constructor(readonly world: Scene, readonly node: SimNode) {
+  constructor(
+    readonly world: Scene,
+    readonly node: SimNode,
+  ) {
     this.#random = world.random.fork('watcher')
     const env = node.boot()
     const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
@@ -60,7 +63,15 @@ export class Watcher {
         }
       }
     }
-    this.node.enter(env, () => { this.world.watch(this.node, env, follow().catch((error: unknown) => { this.#end(error) })) })
+    this.node.enter(env, () => {
+      this.world.watch(
+        this.node,
+        env,
+        follow().catch((error: unknown) => {
+          this.#end(error)
+        }),
+      )
+    })
   }
 
   async #begin(): Promise<void> {
@@ -75,10 +86,16 @@ export class Watcher {
   #beginAgain(safeTs: bigint): void {
     if (safeTs <= this.#mark) {
       const text = `it is at ${this.#mark}, and old versions are collected up to ${safeTs}`
-      this.world.guarded(() => { throw new OracleFailure('a watch is refused only what may be gone', file, text) })
+      this.world.guarded(() => {
+        throw new OracleFailure('a watch is refused only what may be gone', file, text)
+      })
     }
     const mark = this.#watch!.resolvedTs > this.#mark ? this.#watch!.resolvedTs : this.#mark
-    this.#earlier.push({ delivered: this.#delivered.filter(({ commitTs }) => commitTs <= mark), fromTs: this.#fromTs, mark })
+    this.#earlier.push({
+      delivered: this.#delivered.filter(({ commitTs }) => commitTs <= mark),
+      fromTs: this.#fromTs,
+      mark,
+    })
     this.#delivered = []
     this.#fromTs = this.#mark = safeTs
   }
@@ -88,7 +105,7 @@ export class Watcher {
     const last = this.#delivered.at(-1)
     // Resume from the last change or the resolved timestamp, whichever is later.
     const from: WatchOptions['from'] = last !== undefined && last.commitTs > this.#mark ? last : this.#mark
-    const watch = this.#watch = this.#client.watch({ prefix: 't', from })
+    const watch = (this.#watch = this.#client.watch({ prefix: 't', from }))
     let left = this.#random.below(60)
     for await (const change of watch) {
       this.#onChange(change, watch)
@@ -110,11 +127,17 @@ export class Watcher {
 
   #end(error: unknown): void {
     if (error instanceof KarstError && error.code === 'Closed') return
-    const text = error instanceof Error ? error.stack ?? error.message : String(error)
-    this.world.guarded(() => { throw new OracleFailure('a watch lives through all faults', file, text) })
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
+    this.world.guarded(() => {
+      throw new OracleFailure('a watch lives through all faults', file, text)
+    })
   }
 
-  #pause(ms: number): Promise<void> { return new Promise(resolve => { this.node.env!.setTimer(ms, resolve) }) }
+  #pause(ms: number): Promise<void> {
+    return new Promise(resolve => {
+      this.node.env!.setTimer(ms, resolve)
+    })
+  }
 
   /**
    * Waits until the watch has received every commit.
@@ -123,7 +146,7 @@ export class Watcher {
    */
   async settle(versions: () => readonly StoredVersion[], pass: () => Promise<void>): Promise<void> {
     const untilMs = this.world.scheduler.now + behindMsMax
-    const last = versions().reduce((latest, { commitTs }) => commitTs > latest ? commitTs : latest, 0n)
+    const last = versions().reduce((latest, { commitTs }) => (commitTs > latest ? commitTs : latest), 0n)
     while ((this.#watch?.resolvedTs ?? 0n) < last) {
       if (this.world.scheduler.now > untilMs) {
         const text = `it is at ${this.#watch?.resolvedTs}, the last commit at ${last}`
@@ -137,9 +160,15 @@ export class Watcher {
   check(versions: readonly StoredVersion[], regions: readonly number[]): void {
     const [finding] = [
       ...this.#earlier.flatMap(({ delivered, fromTs, mark }) =>
-        checkWatch(delivered, versions.filter(({ commitTs }) => commitTs <= mark), fromTs)),
+        checkWatch(
+          delivered,
+          versions.filter(({ commitTs }) => commitTs <= mark),
+          fromTs,
+        ),
+      ),
       ...checkWatch(this.#delivered, versions, this.#fromTs),
     ]
-    if (finding !== undefined) throw new OracleFailure('a watch is told each version once, in order', file, finding.text, regions)
+    if (finding !== undefined)
+      throw new OracleFailure('a watch is told each version once, in order', file, finding.text, regions)
   }
 }

@@ -74,7 +74,8 @@ const openStreamsMax = 2_000
 const everyTurn = /^store\.(before|after)-(append|apply)$|^store\.durable$/
 const isStep = ({ kind }: LogOp): boolean => kind === 'state' || kind === 'reset' || kind === 'remove'
 const stepOf = (op: LogOp, isPd: boolean): string => {
-  const state = op.kind === 'state' && op.stateKind === LogStateKind.Region && !isPd ? decodeLogRecord(op.bytes)?.state : undefined
+  const state =
+    op.kind === 'state' && op.stateKind === LogStateKind.Region && !isPd ? decodeLogRecord(op.bytes)?.state : undefined
   return `${isPd ? 'pd' : 'store'} log ${op.kind} ${state ?? ''}`
 }
 
@@ -132,33 +133,62 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   #failure: unknown
   #value = 0
 
-  constructor(readonly plan: ClusterPlan, readonly random: SimRandom, readonly trace: Trace) {
+  constructor(
+    readonly plan: ClusterPlan,
+    readonly random: SimRandom,
+    readonly trace: Trace,
+  ) {
     this.scheduler = new Scheduler(random.fork('scheduler'))
     this.geography = new Geography(this.scheduler, random.fork('geography'))
     for (const path of plan.geo?.paths ?? []) this.geography.setPath(...path)
     this.links = new Links(random.fork('links'), this.geography)
     this.network = new SimNetwork(this.links, random.fork('network'))
     this.oracles = new ClusterOracles({
-      leaseMs: plan.store.leaseMs, pdLeaseMs: defaultPdConfig.leaseMs, nowMs: () => this.scheduler.now,
+      leaseMs: plan.store.leaseMs,
+      pdLeaseMs: defaultPdConfig.leaseMs,
+      nowMs: () => this.scheduler.now,
       infosOf: id => this.infos(id),
       safePoint: () => this.#latestSafePoint(),
       silentMs: id => this.#silentMs(id),
-      hostOf: id => this.storeHosts.find(host => host.identity?.storeId === id), onLeader: host => { this.nemesis.onLeader(host.node) },
+      hostOf: id => this.storeHosts.find(host => host.identity?.storeId === id),
+      onLeader: host => {
+        this.nemesis.onLeader(host.node)
+      },
     })
     this.members = pdMembers(plan.pds + (plan.pdMembersMs > 0 ? sparePds : 0))
     this.keys = Array.from({ length: plan.keys }, (_, at) => `k${at}`)
-    this.pdHosts = this.members.map((member, at) =>
-      new PdHost(this, this.#machine(member.name, zoneAt(at, plan.geo?.members)), this.#disk(member.name, true), member))
+    this.pdHosts = this.members.map(
+      (member, at) =>
+        new PdHost(
+          this,
+          this.#machine(member.name, zoneAt(at, plan.geo?.members)),
+          this.#disk(member.name, true),
+          member,
+        ),
+    )
     this.storeHosts = Array.from({ length: plan.stores }, (_, at) => {
       const zone = zoneAt(at, plan.geo?.stores)
-      return new StoreHost(this, this.#machine(`store-${at + 1}`, zone), this.#disk(`store-${at + 1}`, false), zone, nodeIdAt(plan, at))
+      return new StoreHost(
+        this,
+        this.#machine(`store-${at + 1}`, zone),
+        this.#disk(`store-${at + 1}`, false),
+        zone,
+        nodeIdAt(plan, at),
+      )
     })
     this.nodes = [...this.storeHosts, ...this.pdHosts].map(host => host.node)
     this.#disks = [...this.storeHosts, ...this.pdHosts].map(host => host.disk)
-    this.clients = Array.from({ length: plan.clients }, (_, at) => new ClientHost(this, this.#machine(`client-${at + 1}`)))
+    this.clients = Array.from(
+      { length: plan.clients },
+      (_, at) => new ClientHost(this, this.#machine(`client-${at + 1}`)),
+    )
     this.#operatorPd = this.#openOperator()
     this.barriers = new Barriers(this, this.book, this.#operatorPd)
-    this.placement = new Placement(this, this.#operatorPd, id => this.storeHosts.find(host => host.identity?.storeId === id)?.zone)
+    this.placement = new Placement(
+      this,
+      this.#operatorPd,
+      id => this.storeHosts.find(host => host.identity?.storeId === id)?.zone,
+    )
     this.schedulers = new Schedulers(this, this.#operatorPd, () => this.leaders())
     this.transactions = new Transactions(this, name => this.#machine(name))
     this.watcher = this.transactions.hasAny ? new Watcher(this, this.#machine('watcher')) : undefined
@@ -168,7 +198,9 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.#mergeFaults = new MergeFaults(this)
     this.#memberFaults = new MemberFaults(this)
     this.splitFaults = new SplitFaults(this)
-    this.admin = new ClusterAdmin(this, merge => { this.#mergeFaults.onMergeRequested(merge) })
+    this.admin = new ClusterAdmin(this, merge => {
+      this.#mergeFaults.onMergeRequested(merge)
+    })
     this.diskFaults = new DiskFaults(this, random.fork('disk-faults'))
     const prober = this.#machine('prober').boot()
     this.prober = new Prober(this, prober, plan.probeMs)
@@ -178,8 +210,11 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.pdMembers = new PdMembers(this, this.#operatorPd, this.pdHosts)
     this.#checker = new RegionChecker(this, prober, this.book)
     this.hosts = plan.hosts && new Hosts(this, plan.hosts, this.storeHosts)
-    this.zoneActivity = plan.zoneEvents && new ZoneActivity(this, this.geography, plan.zoneEvents, this.#machine('large-client'))
-    this.letters = new DelayedMessages(this, plan.oldLettersMs, id => this.storeHosts.find(host => host.identity?.storeId === id))
+    this.zoneActivity =
+      plan.zoneEvents && new ZoneActivity(this, this.geography, plan.zoneEvents, this.#machine('large-client'))
+    this.letters = new DelayedMessages(this, plan.oldLettersMs, id =>
+      this.storeHosts.find(host => host.identity?.storeId === id),
+    )
     this.pdLetters = new DelayedMessages(this, plan.oldLettersMs, id => this.pdHosts.find(host => host.memberId === id))
   }
 
@@ -187,11 +222,15 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     const { clients, keys } = this.plan.transactions
     return clients === 0 ? [] : Array.from({ length: keys }, (_, at) => `t${at}`)
   }
-  get pdAddresses(): readonly string[] { return this.members.map(member => `${member.name}:${pdClientPort}`) }
+  get pdAddresses(): readonly string[] {
+    return this.members.map(member => `${member.name}:${pdClientPort}`)
+  }
   get bystanders(): readonly string[] {
     return [...this.clients.map(client => client.node.name), ...this.transactions.machines, 'watcher', ...this.#guests]
   }
-  nextValue(): number { return ++this.#value }
+  nextValue(): number {
+    return ++this.#value
+  }
 
   /** Adds a machine for an external client. Network partitions can affect it too. */
   addGuest(name: string, zone?: string): SimNode {
@@ -209,17 +248,28 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   #disk(name: string, isPd: boolean): SimDisk {
     const disk = new SimDisk(name, this.random.fork(`disk-${name}`))
-    disk.previewer = (which, ops) => { this.guarded(() => { this.oracles.beforeLog(which, ops, isPd) }) }
+    disk.previewer = (which, ops) => {
+      this.guarded(() => {
+        this.oracles.beforeLog(which, ops, isPd)
+      })
+    }
     disk.observer = (which, ops) => {
       this.guarded(() => {
         this.oracles.onLog(which, ops, isPd)
         if (!isPd) this.diskFaults.onLog(which, ops)
       })
-      for (const op of ops) if (isStep(op)) this.nemesis.onStep(this.nodes.find(one => one.name === name)!, stepOf(op, isPd))
+      for (const op of ops)
+        if (isStep(op)) this.nemesis.onStep(this.nodes.find(one => one.name === name)!, stepOf(op, isPd))
     }
     disk.quality = { ...disk.quality, inlineBytesMax: this.plan.disk.inlineBytesMax }
-    disk.onPut = (cf, key, value) => { this.book.onPut(cf, key, value) }
-    disk.onIngest = key => { this.guarded(() => { this.oracles.beforeIngest(disk, key) }) }
+    disk.onPut = (cf, key, value) => {
+      this.book.onPut(cf, key, value)
+    }
+    disk.onIngest = key => {
+      this.guarded(() => {
+        this.oracles.beforeIngest(disk, key)
+      })
+    }
     return disk
   }
 
@@ -251,17 +301,23 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.#ingester.start()
     this.zoneActivity?.start()
     this.hosts?.start()
-    for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.start()
+    for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement])
+      one.start()
     for (const client of this.clients) client.start()
     if (this.clients.length > 0) this.replicaProber.start()
-    this.watcher?.start(() => { this.scheduler.after(0, () => { if (!this.isHealed) this.transactions.start() }) })
+    this.watcher?.start(() => {
+      this.scheduler.after(0, () => {
+        if (!this.isHealed) this.transactions.start()
+      })
+    })
   }
 
   heal(): void {
     this.isHealed = true
     this.admin.stop()
     this.schedulers.stop()
-    for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement]) one.stop()
+    for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement])
+      one.stop()
     for (const client of this.clients) client.stop()
     this.transactions.stop()
     this.#ingester.stop()
@@ -279,12 +335,16 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   /** The highest safe point, read from PD's members, because stores may run GC at it before the next periodic check records it. */
   #latestSafePoint(): Ts {
-    return this.pdHosts.reduce((ts, { pd }) => pd === undefined ? ts : laterTs(ts, pd.state.gc.safePoint), this.book.safePoint)
+    return this.pdHosts.reduce(
+      (ts, { pd }) => (pd === undefined ? ts : laterTs(ts, pd.state.gc.safePoint)),
+      this.book.safePoint,
+    )
   }
 
   look(): void {
     this.book.safePoint = this.#latestSafePoint()
-    if (this.pdHosts.some(({ pd }) => pd?.state.scheduling.slowStore !== undefined)) this.slowStoreAtMs = this.scheduler.now
+    if (this.pdHosts.some(({ pd }) => pd?.state.scheduling.slowStore !== undefined))
+      this.slowStoreAtMs = this.scheduler.now
     this.barriers.look()
     this.hosts?.look()
     for (const host of this.storeHosts) if (host.node.isAlive) this.oracles.look(host)
@@ -317,24 +377,38 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   }
 
   infos(regionId: RegionId | 0 = 0): { readonly host: StoreHost; readonly info: PeerInfo }[] {
-    return this.storeHosts.flatMap(host => !host.node.isAlive || host.store === undefined ? []
-      : host.store.peers(regionId).map(info => ({ host, info })))
+    return this.storeHosts.flatMap(host =>
+      !host.node.isAlive || host.store === undefined ? [] : host.store.peers(regionId).map(info => ({ host, info })),
+    )
   }
 
-  infoOf(peerId: number): PeerInfo | undefined { return this.infos().find(({ info }) => info.peerId === peerId)?.info }
-  storeIds(): readonly StoreId[] { return this.storeHosts.flatMap(host => host.identity === undefined ? [] : [host.identity.storeId]) }
+  infoOf(peerId: number): PeerInfo | undefined {
+    return this.infos().find(({ info }) => info.peerId === peerId)?.info
+  }
+  storeIds(): readonly StoreId[] {
+    return this.storeHosts.flatMap(host => (host.identity === undefined ? [] : [host.identity.storeId]))
+  }
 
   onLeaderOf(regionId: RegionId, run: (store: StoreApi, info: PeerInfo, node: SimNode) => void): void {
-    const found = this.infos().filter(({ info }) => info.region.regionId === regionId && info.role === 'leader')
+    const found = this.infos()
+      .filter(({ info }) => info.region.regionId === regionId && info.role === 'leader')
       .sort((left, right) => right.info.term - left.info.term)[0]
     if (found === undefined) return
     const { host, info } = found
-    host.node.env?.post(this.random.exponential(1), () => { if (host.store !== undefined) run(host.store, info, host.node) })
+    host.node.env?.post(this.random.exponential(1), () => {
+      if (host.store !== undefined) run(host.store, info, host.node)
+    })
   }
 
   askPd(operator: Operator): void {
     this.#operatorPd.addOperator(operator).catch((error: unknown) => {
-      this.trace.event({ time: this.scheduler.now, node: 'operator', region: operator.regionId, kind: 'refused', detail: String(error) })
+      this.trace.event({
+        time: this.scheduler.now,
+        node: 'operator',
+        region: operator.regionId,
+        kind: 'refused',
+        detail: String(error),
+      })
     })
   }
 
@@ -351,20 +425,25 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   /** The process exits on a fatal error. Its disk is left as after a kill, and it restarts later. */
   fatal(node: SimNode, env: SimEnv, error: unknown): void {
     if (env.isDead) return
-    const isDisk = error instanceof StorageError &&
+    const isDisk =
+      error instanceof StorageError &&
       (error.code === 'io' || (error.code === 'corruption' && this.diskOf(node)?.isLogDamaged === true))
     const isExpected = isDisk || error instanceof NodeKilled
     if (!isExpected) {
-      this.guarded(() => { this.onCrash(node, error) })
+      this.guarded(() => {
+        this.onCrash(node, error)
+      })
       return
     }
     node.kill(error.message)
-    this.scheduler.after(0, () => { this.onEnded(node) })
+    this.scheduler.after(0, () => {
+      this.onEnded(node)
+    })
   }
 
   onCrash(node: SimNode, error: unknown): void {
     if (error instanceof OracleFailure) throw error
-    const text = error instanceof Error ? error.stack ?? error.message : String(error)
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
     throw new OracleFailure('no node ends by an exception', file, `${node.name}: ${text}`)
   }
 
@@ -377,11 +456,20 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.logged.set(event, (this.logged.get(event) ?? 0) + 1)
     // Fail on a replica that is marked damaged without a disk fault. PD would replace it, and so hide the bug that lost its rows.
     if (event === 'peer.damaged' && this.plan.diskFaults.rot + this.plan.diskFaults.log === 0) {
-      this.#failure ??= new OracleFailure('no replica is damaged on a sound disk', file, node.name, this.oracles.safety.regionIds)
+      this.#failure ??= new OracleFailure(
+        'no replica is damaged on a sound disk',
+        file,
+        node.name,
+        this.oracles.safety.regionIds,
+      )
     }
     // Fail on contained exceptions. The store survives them by failing one request, which would hide the bug.
     if (event === 'request.exception' || event === 'store.bad-record') {
-      this.#failure ??= new OracleFailure('no request fails by an exception or a bad record', file, `${node.name}: ${fields?.['reason']}`)
+      this.#failure ??= new OracleFailure(
+        'no request fails by an exception or a bad record',
+        file,
+        `${node.name}: ${fields?.['reason']}`,
+      )
     }
     // Healing does not correct wall clocks, so a warning about them can be true in quiet times.
     const isTrue = event === 'store.clocks-disagree' && wallClockSpreadMs(this.nodes) > wallClocksAgreeMs
@@ -400,7 +488,9 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   }
 
   networkOf(env: SimEnv): Network {
-    env.onEnd(() => { this.network.ended(env, !env.node.isMachineUp) })
+    env.onEnd(() => {
+      this.network.ended(env, !env.node.isMachineUp)
+    })
     return this.network.of(env)
   }
 
@@ -411,35 +501,58 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
 
   // --- FaultTargets ------------------------------------------------------------------------------------------------
 
-  #storeHost(node: SimNode): StoreHost | undefined { return this.storeHosts.find(host => host.node === node) }
-  diskOf(node: SimNode): SimDisk | undefined { return [...this.storeHosts, ...this.pdHosts].find(host => host.node === node)?.disk }
+  #storeHost(node: SimNode): StoreHost | undefined {
+    return this.storeHosts.find(host => host.node === node)
+  }
+  diskOf(node: SimNode): SimDisk | undefined {
+    return [...this.storeHosts, ...this.pdHosts].find(host => host.node === node)?.disk
+  }
   restart(node: SimNode): void {
     const host = this.#storeHost(node) ?? this.pdHosts.find(one => one.node === node)
     host?.boot()
   }
-  resetConnections(node: SimNode): void { this.network.reset(node) }
+  resetConnections(node: SimNode): void {
+    this.network.reset(node)
+  }
   leading(): SimNode | undefined {
     const leaders = this.infos().filter(({ info }) => info.role === 'leader')
     return this.random.pick(leaders)?.host.node
   }
 
-  leadingPd(): SimNode | undefined { return this.pdHosts.find(host => host.node.isAlive && host.pd?.isLeader === true)?.node }
+  leadingPd(): SimNode | undefined {
+    return this.pdHosts.find(host => host.node.isAlive && host.pd?.isLeader === true)?.node
+  }
 
   /** A disk may be wiped only while every region has at least three voters that are running, up to date and at the same epoch. */
   mayWipe(node: SimNode): boolean {
-    if (this.#storeHost(node) === undefined || this.storeHosts.some(host => !host.node.isAlive || host.store === undefined)) return false
+    if (
+      this.#storeHost(node) === undefined ||
+      this.storeHosts.some(host => !host.node.isAlive || host.store === undefined)
+    )
+      return false
     if (this.storeHosts.some(({ disk }) => disk.isLogDamaged || disk.rot?.isThere === true)) return false
     const infos = this.infos().map(({ info }) => info)
     const leaders = this.leaders()
     // Without a leader, a region's membership is unknown.
     if (checkTiling(leaders.map(({ region }) => region)) !== undefined) return false
-    return leaders.every(({ region }) => region.peers.length >= 3 && region.peers.every(peer => {
-      const info = infos.find(one => one.peerId === peer.peerId)
-      return peer.role === 'voter' && info !== undefined && sameEpoch(info.region.epoch, region.epoch) && info.lastIndex === info.applied
-    }))
+    return leaders.every(
+      ({ region }) =>
+        region.peers.length >= 3 &&
+        region.peers.every(peer => {
+          const info = infos.find(one => one.peerId === peer.peerId)
+          return (
+            peer.role === 'voter' &&
+            info !== undefined &&
+            sameEpoch(info.region.epoch, region.epoch) &&
+            info.lastIndex === info.applied
+          )
+        }),
+    )
   }
 
-  wipe(node: SimNode): void { this.#storeHost(node)?.wipe() }
+  wipe(node: SimNode): void {
+    this.#storeHost(node)?.wipe()
+  }
 
   // --- verdicts ----------------------------------------------------------------------------------------------------
 

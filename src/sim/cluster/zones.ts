@@ -20,20 +20,36 @@ const largeTimeoutMs = 40_000
 /** Spreads a plan's machines over three zones: two cities, or three. */
 export function withZones(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   const far: PathQuality = {
-    rttMs: random.pick([10, 30, 70, 70, 150, 300])!, mbitPerSecond: random.pick([undefined, 8, 20, 100]), queueMs: random.pick([20, 100])!,
+    rttMs: random.pick([10, 30, 70, 70, 150, 300])!,
+    mbitPerSecond: random.pick([undefined, 8, 20, 100]),
+    queueMs: random.pick([20, 100])!,
     loss: random.pick([0, 0, 0.01])!,
   }
   const near = random.chance(0.6) ? { rttMs: 2 } : far
   const [a = '', b = '', c = ''] = random.shuffled(zoneNames)
-  const large = random.chance(0.2) ? largeBytesMax : Math.round(largeBytesMin * (largeBytesMax / largeBytesMin) ** random.float())
+  const large = random.chance(0.2)
+    ? largeBytesMax
+    : Math.round(largeBytesMin * (largeBytesMax / largeBytesMin) ** random.float())
   const { store } = plan
   return {
-    ...plan, geo: { stores: zoneNames, members: zoneNames, paths: [[a, b, near], [a, c, far], [b, c, far]] },
+    ...plan,
+    geo: {
+      stores: zoneNames,
+      members: zoneNames,
+      paths: [
+        [a, b, near],
+        [a, c, far],
+        [b, c, far],
+      ],
+    },
     zoneEvents: {
-      cutMs: random.pick([0, 4_000, 12_000])!, priorityMs: random.pick([0, 3_000])!, largeBytes: random.chance(0.35) ? large : 0,
+      cutMs: random.pick([0, 4_000, 12_000])!,
+      priorityMs: random.pick([0, 3_000])!,
+      largeBytes: random.chance(0.35) ? large : 0,
     },
     // Use more stores in some runs, because a snapshot can be delegated only in a zone with two stores.
-    pds: random.chance(0.5) ? 3 : plan.pds, stores: random.chance(0.5) ? 5 : plan.stores,
+    pds: random.chance(0.5) ? 3 : plan.pds,
+    stores: random.chance(0.5) ? 5 : plan.stores,
     // Raise the window and chunk sizes. With a few bytes per round trip, a distant replica would never catch up.
     store: { ...store, raftInflightMessagesMax: 256, snapshotChunkBytes: Math.max(store.snapshotChunkBytes, 2_000) },
     pd: { ...plan.pd, operatorTimeoutMs: 20_000 },
@@ -42,8 +58,10 @@ export function withZones(plan: ClusterPlan, random: SimRandom): ClusterPlan {
 
 export function describeZones({ geo, zoneEvents }: ClusterPlan): string {
   if (geo === undefined || zoneEvents === undefined) return 'one zone'
-  const paths = geo.paths.map(([zone, other, { rttMs, mbitPerSecond, loss = 0 }]) =>
-    `${zone}-${other}=${rttMs}ms${mbitPerSecond === undefined ? '' : `/${mbitPerSecond}Mbit`}${loss === 0 ? '' : `/loss ${loss}`}`)
+  const paths = geo.paths.map(
+    ([zone, other, { rttMs, mbitPerSecond, loss = 0 }]) =>
+      `${zone}-${other}=${rttMs}ms${mbitPerSecond === undefined ? '' : `/${mbitPerSecond}Mbit`}${loss === 0 ? '' : `/loss ${loss}`}`,
+  )
   return `${paths.join(' ')} cuts=${zoneEvents.cutMs}ms priorities=${zoneEvents.priorityMs}ms large=${zoneEvents.largeBytes}B`
 }
 
@@ -71,21 +89,27 @@ export class ZoneActivity {
   start(): void {
     const { cutMs, priorityMs, largeBytes } = this.#events
     const scene = this.#scene
-    this.#repeat(cutMs, () => { this.#cut() })
+    this.#repeat(cutMs, () => {
+      this.#cut()
+    })
     this.#repeat(priorityMs, () => {
       const { memberId } = this.#random.pick(scene.members)!
-      this.#client.pd.setLeaderPriority(memberId, this.#random.pick([-1, 0, 1, 2])!)
-        .catch((error: unknown) => { this.#note('refused', String(error)) })
+      this.#client.pd.setLeaderPriority(memberId, this.#random.pick([-1, 0, 1, 2])!).catch((error: unknown) => {
+        this.#note('refused', String(error))
+      })
     })
     if (largeBytes === 0) return
     const env = this.#node.env!
-    env.post(this.#random.float() * scene.plan.safetyMs / 2, () => { scene.watch(this.#node, env, this.#useLargeValue()) })
+    env.post((this.#random.float() * scene.plan.safetyMs) / 2, () => {
+      scene.watch(this.#node, env, this.#useLargeValue())
+    })
   }
 
   /** Ends the faults between zones but keeps their latencies, with which the cluster must still converge and become idle. */
   heal(): void {
     this.#geography.heal()
-    for (const [zone, other, { rttMs }] of this.#scene.plan.geo?.paths ?? []) this.#geography.setPath(zone, other, { rttMs })
+    for (const [zone, other, { rttMs }] of this.#scene.plan.geo?.paths ?? [])
+      this.#geography.setPath(zone, other, { rttMs })
   }
 
   #repeat(meanMs: number, run: () => void): void {
@@ -105,7 +129,9 @@ export class ZoneActivity {
     if (shape === 'both ways') this.#geography.drop(other, zone)
     const ms = this.#random.exponential(3_000)
     this.#note('zone-cut', `${shape} ${zone} ${shape === 'isolate' ? '' : `${other} `}for ${ms.toFixed(0)} ms`)
-    this.#scene.scheduler.after(ms, () => { this.#geography.heal() })
+    this.#scene.scheduler.after(ms, () => {
+      this.#geography.heal()
+    })
   }
 
   async #useLargeValue(): Promise<void> {
@@ -115,7 +141,11 @@ export class ZoneActivity {
       await raw.put('big', value)
       const read = await raw.get('big')
       if (read === undefined || !equalBytes(read, value)) {
-        throw new OracleFailure('a large value arrives whole', file, `wrote ${value.length} bytes, and read ${read?.length ?? 'none'}`)
+        throw new OracleFailure(
+          'a large value arrives whole',
+          file,
+          `wrote ${value.length} bytes, and read ${read?.length ?? 'none'}`,
+        )
       }
       this.#node.env!.log('info', 'sim.large-value', { bytes: value.length })
       await raw.delete('big')

@@ -39,7 +39,8 @@ export class LeaseWatch {
 
   #of(regionId: number): RegionVoices {
     let region = this.#regions.get(regionId)
-    if (region === undefined) this.#regions.set(regionId, region = { heard: new Map(), chosen: new Set(), grantedAtMs: new Map() })
+    if (region === undefined)
+      this.#regions.set(regionId, (region = { heard: new Map(), chosen: new Set(), grantedAtMs: new Map() }))
     return region
   }
 
@@ -61,28 +62,43 @@ export class LeaseWatch {
     const last = heard.get(voter)
     if (last === undefined || last.term >= term || nowMs - last.atMs >= this.leaseMs) return
     if (chosen.has(`${candidate}:${term}`)) return
-    throw new OracleFailure('nobody votes while a leader may read by its answer', file,
+    throw new OracleFailure(
+      'nobody votes while a leader may read by its answer',
+      file,
       `region ${regionId}: peer ${voter} (${node}) votes for ${candidate} in term ${term}, ` +
-      `${Math.round(nowMs - last.atMs)} ms after it answered peer ${last.leader}, leader of term ${last.term}`, [regionId])
+        `${Math.round(nowMs - last.atMs)} ms after it answered peer ${last.leader}, leader of term ${last.term}`,
+      [regionId],
+    )
   }
 
   /** Records that a leader may have renewed its lease at this time, or earlier. */
-  onGrant(regionId: number, leader: number, nowMs: number): void { this.#of(regionId).grantedAtMs.set(leader, nowMs) }
+  onGrant(regionId: number, leader: number, nowMs: number): void {
+    this.#of(regionId).grantedAtMs.set(leader, nowMs)
+  }
 
   /** Checks a leader that would serve a read from its lease now. */
   checkExpiry(node: string, regionId: number, leader: number, nowMs: number): void {
     const ageMs = nowMs - (this.#of(regionId).grantedAtMs.get(leader) ?? -Infinity)
     if (ageMs * clockRateMin < this.leaseMs) return
-    throw new OracleFailure('a lease expires on time', file, `region ${regionId}: peer ${leader} (${node}) may read by its lease ` +
-      `of ${this.leaseMs} ms, ${Math.round(ageMs)} ms after the last response was sent to it`, [regionId])
+    throw new OracleFailure(
+      'a lease expires on time',
+      file,
+      `region ${regionId}: peer ${leader} (${node}) may read by its lease ` +
+        `of ${this.leaseMs} ms, ${Math.round(ageMs)} ms after the last response was sent to it`,
+      [regionId],
+    )
   }
 
   /** @param leaderTerm  the highest term in which a leader has been seen */
   checkClaims(regionId: number, leaderTerm: number, claims: Iterable<LeaseClaim>): void {
     for (const { node, term, mayRead } of claims) {
       if (!mayRead || term >= leaderTerm) continue
-      throw new OracleFailure('nobody is elected while another may still read by lease', file,
-        `region ${regionId}: ${node} may read by its lease of term ${term}, but another peer leads term ${leaderTerm}`, [regionId])
+      throw new OracleFailure(
+        'nobody is elected while another may still read by lease',
+        file,
+        `region ${regionId}: ${node} may read by its lease of term ${term}, but another peer leads term ${leaderTerm}`,
+        [regionId],
+      )
     }
   }
 }

@@ -41,14 +41,20 @@ export class ChangeWatch {
   }
 
   /** When the change from this configuration was first appended to a log. From then on no leader can withdraw it. */
-  begunMs(regionId: RegionId, confVer: number): number | undefined { return this.#begun.get(`${regionId}/${confVer}`)?.atMs }
+  begunMs(regionId: RegionId, confVer: number): number | undefined {
+    return this.#begun.get(`${regionId}/${confVer}`)?.atMs
+  }
 
   /** @returns the changes that the leader of `term` has committed since the last call */
   committed(regionId: RegionId, commit: LogIndex, term: number): readonly Change[] {
     const open = this.#open.get(regionId)
     if (open === undefined) return []
     const committed = open.filter(one => one.index <= commit && one.term === term)
-    if (committed.length > 0) this.#open.set(regionId, open.filter(one => one.index > commit))
+    if (committed.length > 0)
+      this.#open.set(
+        regionId,
+        open.filter(one => one.index > commit),
+      )
     return committed
   }
 }

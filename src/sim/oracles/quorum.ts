@@ -33,13 +33,21 @@ function isKept(log: LogView | undefined, regionId: RegionId, index: number, ter
 /** Checks that an entry is durable on a majority when a leader advances its commit index to it. */
 export function checkCommitQuorum(view: QuorumView, index: number, term: number, leaderTerm: number): void {
   if (term !== leaderTerm) {
-    throw new OracleFailure('a leader counts replicas only of entries of its own term', file,
-      `region ${view.regionId}: ${view.node} leads term ${leaderTerm} and commits index ${index} of term ${term}`, [view.regionId])
+    throw new OracleFailure(
+      'a leader counts replicas only of entries of its own term',
+      file,
+      `region ${view.regionId}: ${view.node} leads term ${leaderTerm} and commits index ${index} of term ${term}`,
+      [view.regionId],
+    )
   }
   const lacks = missing(view.conf, id => isKept(view.durableOf(id), view.regionId, index, term))
   if (lacks !== undefined) {
-    throw new OracleFailure('committed is what a majority has on disk', file,
-      `region ${view.regionId}: ${view.node} commits index ${index} of term ${term}; it is durable on ${lacks}`, [view.regionId])
+    throw new OracleFailure(
+      'committed is what a majority has on disk',
+      file,
+      `region ${view.regionId}: ${view.node} commits index ${index} of term ${term}; it is durable on ${lacks}`,
+      [view.regionId],
+    )
   }
 }
 
@@ -53,8 +61,12 @@ export function checkElectionQuorum(view: QuorumView, peer: number, term: number
   }
   const lacks = missing(view.conf, voted)
   if (lacks !== undefined) {
-    throw new OracleFailure('a leader has the durable votes of a majority', file,
-      `region ${view.regionId}: ${view.node} leads term ${term}; its votes are those of ${lacks}`, [view.regionId])
+    throw new OracleFailure(
+      'a leader has the durable votes of a majority',
+      file,
+      `region ${view.regionId}: ${view.node} leads term ${term}; its votes are those of ${lacks}`,
+      [view.regionId],
+    )
   }
 }
 
@@ -64,7 +76,10 @@ export function checkHeartbeat(view: Omit<QuorumView, 'conf'>, message: Message,
   const term = own.term(view.regionId, commit)
   // An entry that the leader has compacted was applied long ago.
   if (commit === 0 || term === undefined || isKept(view.durableOf(to), view.regionId, commit, term)) return
-  throw new OracleFailure('a heartbeat commits only what the follower holds', file,
+  throw new OracleFailure(
+    'a heartbeat commits only what the follower holds',
+    file,
     `region ${view.regionId}: ${view.node} tells peer ${to} that ${commit} (term ${term}) is committed, which peer ${to} does not hold`,
-    [view.regionId])
+    [view.regionId],
+  )
 }

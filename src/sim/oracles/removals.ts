@@ -26,7 +26,8 @@ export class RemovalWatch {
       if (op.kind !== 'entries' || op.regionId === 0) continue
       for (const { type, data, index, term } of op.entries) {
         const change = type === EntryType.Normal ? undefined : decodeConfChange(type, data)
-        for (const one of change?.changes ?? []) if (one.type === 'removeNode') this.#add(op.regionId, { peer: one.nodeId, index, term })
+        for (const one of change?.changes ?? [])
+          if (one.type === 'removeNode') this.#add(op.regionId, { peer: one.nodeId, index, term })
       }
     }
   }
@@ -47,8 +48,13 @@ export class RemovalWatch {
       if (peer !== message.to || message.commit < index || log.term(regionId, index) !== term) continue
       const kept = durable.region(regionId)
       if (Math.max(kept?.hardState?.commit ?? 0, kept?.truncatedIndex ?? 0) >= index) continue
-      throw new OracleFailure('a removal is proven before the removed hears of it', file, `region ${regionId}: ${node} tells peer ` +
-        `${peer} that index ${index}, its removal, is committed; durable is commit ${kept?.hardState?.commit ?? 0}`, [regionId])
+      throw new OracleFailure(
+        'a removal is proven before the removed hears of it',
+        file,
+        `region ${regionId}: ${node} tells peer ` +
+          `${peer} that index ${index}, its removal, is committed; durable is commit ${kept?.hardState?.commit ?? 0}`,
+        [regionId],
+      )
     }
   }
 }

@@ -37,20 +37,32 @@ export const caseMsMax = 24 * 3_600_000
 export function isBalanced({ stores, pd }: PdModel): boolean {
   const isEven = (values: readonly number[], unit: number): boolean =>
     spreadOf(values) <= 0.1 || Math.max(...values) - Math.min(...values) <= pd.config.tolerantRegions * unit
-  return isEven(stores.map(store => store.led.size), 1) && isEven(stores.map(store => store.bytes), regionBytes)
+  return (
+    isEven(
+      stores.map(store => store.led.size),
+      1,
+    ) &&
+    isEven(
+      stores.map(store => store.bytes),
+      regionBytes,
+    )
+  )
 }
 
 const someOf = ({ stores }: PdModel): number => Math.ceil(stores.length / 10)
-const addStores = (model: PdModel): readonly ModelStore[] => Array.from({ length: someOf(model) }, () => model.addStore())
+const addStores = (model: PdModel): readonly ModelStore[] =>
+  Array.from({ length: someOf(model) }, () => model.addStore())
 
 /** All load is on regions that one store leads. */
-const hotSpot = (load: 'reads' | 'writes'): Case['disturb'] => model => {
-  const perRegion = 1_000
-  const hot = [...model.stores[0]!.led].slice(0, 4 * model.stores.length)
-  for (const region of hot) region[load] = perRegion
-  const mean = hot.length * perRegion / model.stores.length
-  return () => model.stores.every(store => store.requests <= Math.max(1.2 * mean, mean + perRegion))
-}
+const hotSpot =
+  (load: 'reads' | 'writes'): Case['disturb'] =>
+  model => {
+    const perRegion = 1_000
+    const hot = [...model.stores[0]!.led].slice(0, 4 * model.stores.length)
+    for (const region of hot) region[load] = perRegion
+    const mean = (hot.length * perRegion) / model.stores.length
+    return () => model.stores.every(store => store.requests <= Math.max(1.2 * mean, mean + perRegion))
+  }
 
 export const cases = {
   'add-nodes': {
@@ -107,9 +119,12 @@ export const cases = {
     },
   },
   'label-isolation': {
-    labelsOf: (at, stores) => ({ zone: `z${Math.floor(3 * at / stores)}`, host: `h${at}` }),
-    disturb: model => () => model.regions.every(({ peers }) =>
-      peers.length === 3 && new Set(peers.map(peer => model.groups.storeOf(peer).labels['zone'])).size === 3),
+    labelsOf: (at, stores) => ({ zone: `z${Math.floor((3 * at) / stores)}`, host: `h${at}` }),
+    disturb: model => () =>
+      model.regions.every(
+        ({ peers }) =>
+          peers.length === 3 && new Set(peers.map(peer => model.groups.storeOf(peer).labels['zone'])).size === 3,
+      ),
   },
 } as const satisfies Record<string, Case>
 export type CaseName = keyof typeof cases
@@ -117,8 +132,12 @@ export type CaseName = keyof typeof cases
 export function resultOf({ groups: { moves, regions }, stores }: PdModel, tookMs: number): CaseResult {
   const leaderMoves = moves.filter(move => move.of === 'leader').length
   return {
-    seconds: Math.round(tookMs / 1_000), leaderMoves, replicaMoves: moves.length - leaderMoves, regions: regions.size,
-    leaderSpread: spreadOf(stores.map(store => store.led.size)), dataSpread: spreadOf(stores.map(store => store.bytes)),
+    seconds: Math.round(tookMs / 1_000),
+    leaderMoves,
+    replicaMoves: moves.length - leaderMoves,
+    regions: regions.size,
+    leaderSpread: spreadOf(stores.map(store => store.led.size)),
+    dataSpread: spreadOf(stores.map(store => store.bytes)),
   }
 }
 
@@ -133,6 +152,7 @@ export function runCase(name: CaseName, { seed, stores, regions, storeLimit }: M
   model.until('PD reaches the goal', isReached, caseMsMax)
   const tookMs = model.time.now - fromMs
   model.settle(caseMsMax)
-  if (!isReached()) throw new OracleFailure('PD stays at the goal', 'sim/pd-model/cases.ts', JSON.stringify(resultOf(model, tookMs)))
+  if (!isReached())
+    throw new OracleFailure('PD stays at the goal', 'sim/pd-model/cases.ts', JSON.stringify(resultOf(model, tookMs)))
   return resultOf(model, tookMs)
 }

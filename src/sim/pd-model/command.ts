@@ -14,23 +14,38 @@ interface Flags extends Omit<ModelSize, 'seed'> {
   readonly json?: true
 }
 
-const between = (min: number, max: number) => (text: string): number => {
-  const value = Number(text)
-  if (!Number.isInteger(value) || value < min || value > max) {
-    throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}`)
+const between =
+  (min: number, max: number) =>
+  (text: string): number => {
+    const value = Number(text)
+    if (!Number.isInteger(value) || value < min || value > max) {
+      throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}`)
+    }
+    return value
   }
-  return value
-}
 
 /** Registers `karst sim pd`, which shares --seed and --json with `karst sim`. */
 export function addPdModel(sim: Command): void {
   const names = Object.keys(cases) as CaseName[]
-  sim.command('pd').description('run PD against modelled stores, to measure its cost or test scheduling; accepts --seed and --json')
+  sim
+    .command('pd')
+    .description('run PD against modelled stores, to measure its cost or test scheduling; accepts --seed and --json')
     .option('--stores <n>', 'initial number of stores', between(4, 10_000), 9)
     .option('--regions <n>', 'number of 96 MiB regions', between(10, 4_000_000), 900)
-    .option('--store-limit <n>', 'schedule.store-limit in regions/minute (real default: 15)', between(1, storeLimitMax), 200)
-    .option('--add <n>', 'stores to add and fill, which is the slowest phase (default: 1% of --stores)', between(0, 10_000))
-    .addOption(new Option('--case <name>', 'run a scheduling scenario instead of measuring cost').choices([...names, 'all']))
+    .option(
+      '--store-limit <n>',
+      'schedule.store-limit in regions/minute (real default: 15)',
+      between(1, storeLimitMax),
+      200,
+    )
+    .option(
+      '--add <n>',
+      'stores to add and fill, which is the slowest phase (default: 1% of --stores)',
+      between(0, 10_000),
+    )
+    .addOption(
+      new Option('--case <name>', 'run a scheduling scenario instead of measuring cost').choices([...names, 'all']),
+    )
     .action((_flags: unknown, command: Command) => {
       const flags = command.optsWithGlobals<Flags>()
       for (const name of flags.case === 'all' ? names : [flags.case]) runOne(name, flags)
@@ -63,15 +78,19 @@ function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLi
 const percent = (share: number): string => `${(100 * share).toFixed(1)} %`
 
 const caseText = ({ seconds, leaderMoves, replicaMoves, regions, leaderSpread, dataSpread }: CaseResult): string =>
-  `${seconds} s simulated, ${replicaMoves} replicas and ${leaderMoves} leaders moved; ${regions} regions, `
-  + `leaders ±${percent(leaderSpread)}, data ±${percent(dataSpread)}`
+  `${seconds} s simulated, ${replicaMoves} replicas and ${leaderMoves} leaders moved; ${regions} regions, ` +
+  `leaders ±${percent(leaderSpread)}, data ±${percent(dataSpread)}`
 
-const scaleText = ({ stores, regions }: ModelSize, result: ScaleResult): string => [
-  `✓ sim pd  ${stores} stores, ${regions} regions`,
-  `  heartbeats  ${result.beatsPerSecond} regions/s, ${result.firstBeatsPerSecond} the first time (without sockets and decoding)`,
-  `  memory      ${Math.round(result.heapBytesPerRegion * 1e6 / 2 ** 20)} MiB of PD's heap per million regions; `
-    + `peak RSS ${Math.round(result.rssBytes / 2 ** 20)} MiB, with the model's own copy of them`,
-  `  one core    ${percent(result.idleLoad)} idle`,
-  ...result.storesAdded === 0 ? []
-    : [`  balance     ${result.storesAdded} stores added: ${caseText(result)}; ${percent(result.balancingLoad)} of a core`],
-].join('\n')
+const scaleText = ({ stores, regions }: ModelSize, result: ScaleResult): string =>
+  [
+    `✓ sim pd  ${stores} stores, ${regions} regions`,
+    `  heartbeats  ${result.beatsPerSecond} regions/s, ${result.firstBeatsPerSecond} the first time (without sockets and decoding)`,
+    `  memory      ${Math.round((result.heapBytesPerRegion * 1e6) / 2 ** 20)} MiB of PD's heap per million regions; ` +
+      `peak RSS ${Math.round(result.rssBytes / 2 ** 20)} MiB, with the model's own copy of them`,
+    `  one core    ${percent(result.idleLoad)} idle`,
+    ...(result.storesAdded === 0
+      ? []
+      : [
+          `  balance     ${result.storesAdded} stores added: ${caseText(result)}; ${percent(result.balancingLoad)} of a core`,
+        ]),
+  ].join('\n')

@@ -36,20 +36,36 @@ export class ModelGroups {
   readonly #takeId: () => number
   readonly #onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void
 
-  constructor(time: Scheduler, takeId: () => number, onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void) {
+  constructor(
+    time: Scheduler,
+    takeId: () => number,
+    onSplit: (regions: readonly ModelRegion[], isAutomatic: boolean) => void,
+  ) {
     this.#time = time
     this.#takeId = takeId
     this.#onSplit = onSplit
   }
 
-  storeOf({ storeId }: PeerRef): ModelStore { return this.stores.get(storeId)! }
+  storeOf({ storeId }: PeerRef): ModelStore {
+    return this.stores.get(storeId)!
+  }
 
   /** @param stores  the first one leads */
   create(start: number, end: number, stores: readonly StoreId[], bytes: number): ModelRegion {
     const peers = stores.map((storeId): PeerRef => ({ peerId: peerId(this.#takeId()), storeId, role: 'voter' }))
     const region: ModelRegion = {
-      regionId: regionId(this.#takeId()), start, end, confVer: 1, version: 1, term: 1, peers, leader: peers[0], pending: noPeers, bytes,
-      reads: 0, writes: 0,
+      regionId: regionId(this.#takeId()),
+      start,
+      end,
+      confVer: 1,
+      version: 1,
+      term: 1,
+      peers,
+      leader: peers[0],
+      pending: noPeers,
+      bytes,
+      reads: 0,
+      writes: 0,
     }
     this.regions.set(region.regionId, region)
     this.#count(region, 1)
@@ -73,24 +89,39 @@ export class ModelGroups {
     for (const set of [led, changed]) set[by > 0 ? 'add' : 'delete'](region)
   }
 
-  lead(region: ModelRegion, leader: PeerRef | undefined): void { this.change(region, { leader, term: region.term + 1 }) }
+  lead(region: ModelRegion, leader: PeerRef | undefined): void {
+    this.change(region, { leader, term: region.term + 1 })
+  }
 
   /** Call it after a store fails or returns, or the membership changes. */
   elect(region: ModelRegion): void {
     const living = this.#livingVoters(region)
     const hasMajority = 2 * living.length > region.peers.filter(peer => peer.role === 'voter').length
     if (!hasMajority) this.lead(region, undefined)
-    else if (!living.some(peer => peer.peerId === region.leader?.peerId)) this.lead(region, living[region.regionId % living.length])
+    else if (!living.some(peer => peer.peerId === region.leader?.peerId))
+      this.lead(region, living[region.regionId % living.length])
   }
 
   #livingVoters({ peers, pending }: ModelRegion): readonly PeerRef[] {
-    return peers.filter(peer => peer.role === 'voter' && this.storeOf(peer).isAlive && !pending.some(one => one.peerId === peer.peerId))
+    return peers.filter(
+      peer => peer.role === 'voter' && this.storeOf(peer).isAlive && !pending.some(one => one.peerId === peer.peerId),
+    )
   }
 
   /** Halves the size and load. The right half keeps the id. @returns the left half */
   split(region: ModelRegion, at = Math.floor((region.start + region.end) / 2), isAutomatic = false): ModelRegion {
-    const left = this.create(region.start, at, region.peers.map(peer => peer.storeId), 0)
-    const half = { bytes: Math.round(region.bytes / 2), reads: region.reads / 2, writes: region.writes / 2, version: region.version + 1 }
+    const left = this.create(
+      region.start,
+      at,
+      region.peers.map(peer => peer.storeId),
+      0,
+    )
+    const half = {
+      bytes: Math.round(region.bytes / 2),
+      reads: region.reads / 2,
+      writes: region.writes / 2,
+      version: region.version + 1,
+    }
     const peers = left.peers.map((peer, index) => ({ ...peer, role: region.peers[index]!.role }))
     this.change(left, { ...half, peers, leader: peers.find(peer => peer.storeId === region.leader?.storeId) })
     this.change(region, { ...half, start: at })
@@ -102,9 +133,15 @@ export class ModelGroups {
     const silentMs = (peer: PeerRef): number => this.#time.now - (this.storeOf(peer).diedAtMs ?? Infinity)
     const down = region.peers.filter(peer => silentMs(peer) > peerDownMs)
     return {
-      region: shapeOf(region), leader: region.leader!, term: region.term, pendingPeers: region.pending,
-      downPeers: down.map(peer => ({ peer, downSeconds: Math.floor(silentMs(peer) / 1_000) })), approximateBytes: region.bytes,
-      approximateKeys: Math.floor(region.bytes / 1_024), unknownOperator: false, requestsPerSecond: region.reads + region.writes,
+      region: shapeOf(region),
+      leader: region.leader!,
+      term: region.term,
+      pendingPeers: region.pending,
+      downPeers: down.map(peer => ({ peer, downSeconds: Math.floor(silentMs(peer) / 1_000) })),
+      approximateBytes: region.bytes,
+      approximateKeys: Math.floor(region.bytes / 1_024),
+      unknownOperator: false,
+      requestsPerSecond: region.reads + region.writes,
       pendingProgress: region.pending.some(peer => this.storeOf(peer).isAlive) ? this.#time.now : 0,
     }
   }
@@ -115,12 +152,21 @@ export class ModelGroups {
     const withRoles = (wanted: readonly PeerRef[]): readonly PeerRef[] =>
       region.peers.map(peer => wanted.find(one => one.peerId === peer.peerId) ?? peer)
     switch (step.kind) {
-      case 'transferLeader': return this.#transfer(region, step.peer)
-      case 'addLearner': return this.#addLearner(region, step.peer)
-      case 'promoteLearner': return this.#setMembers(region, withRoles([{ ...step.peer, role: 'voter' }]))
-      case 'changePeers': return this.#setMembers(region, withRoles(step.peers))
-      case 'removePeer': return this.#setMembers(region, region.peers.filter(peer => peer.peerId !== step.peer.peerId))
-      case 'mergeRegion': return this.#merge(region, this.regions.get(step.target))
+      case 'transferLeader':
+        return this.#transfer(region, step.peer)
+      case 'addLearner':
+        return this.#addLearner(region, step.peer)
+      case 'promoteLearner':
+        return this.#setMembers(region, withRoles([{ ...step.peer, role: 'voter' }]))
+      case 'changePeers':
+        return this.#setMembers(region, withRoles(step.peers))
+      case 'removePeer':
+        return this.#setMembers(
+          region,
+          region.peers.filter(peer => peer.peerId !== step.peer.peerId),
+        )
+      case 'mergeRegion':
+        return this.#merge(region, this.regions.get(step.target))
       case 'splitRegion':
         if (step.loadShares !== undefined) this.onLoadSplit(region, step.loadShares)
         for (const key of step.keys) this.split(region, numberOf(key))
@@ -134,11 +180,13 @@ export class ModelGroups {
 
   #addLearner(region: ModelRegion, peer: PeerRef): void {
     const { regionId: id, peers, pending, confVer, bytes } = region
-    if (peers.some(one => one.storeId === peer.storeId)) throw new OracleFailure('one replica a store', file, `region ${id}`)
+    if (peers.some(one => one.storeId === peer.storeId))
+      throw new OracleFailure('one replica a store', file, `region ${id}`)
     this.moves.push({ atMs: this.#time.now, regionId: id, of: 'replica', to: peer.storeId })
     this.change(region, { peers: [...peers, peer], pending: [...pending, peer], confVer: confVer + 1 })
-    this.#time.after(1_000 * bytes / this.snapshotBytesPerSecond, () => {
-      if (this.regions.has(id) && this.storeOf(peer).isAlive) this.change(region, { pending: region.pending.filter(one => one !== peer) })
+    this.#time.after((1_000 * bytes) / this.snapshotBytesPerSecond, () => {
+      if (this.regions.has(id) && this.storeOf(peer).isAlive)
+        this.change(region, { pending: region.pending.filter(one => one !== peer) })
     })
   }
 
@@ -147,18 +195,31 @@ export class ModelGroups {
     this.change(region, { peers, pending, confVer: region.confVer + 1 })
     this.elect(region)
     this.leastVoters = Math.min(this.leastVoters, this.#livingVoters(region).length)
-    if (region.leader === undefined) throw new OracleFailure('no operator costs a live majority', file, `region ${region.regionId}`)
+    if (region.leader === undefined)
+      throw new OracleFailure('no operator costs a live majority', file, `region ${region.regionId}`)
   }
 
   #merge(source: ModelRegion, target: ModelRegion | undefined): void {
-    const homes = ({ peers }: ModelRegion): string => peers.map(peer => `${peer.storeId} ${peer.role}`).sort().join()
+    const homes = ({ peers }: ModelRegion): string =>
+      peers
+        .map(peer => `${peer.storeId} ${peer.role}`)
+        .sort()
+        .join()
     if (target?.leader === undefined || homes(source) !== homes(target)) return
-    if ((source.end !== target.start && source.start !== target.end) || source.peers.some(peer => !this.storeOf(peer).isAlive)) return
+    if (
+      (source.end !== target.start && source.start !== target.end) ||
+      source.peers.some(peer => !this.storeOf(peer).isAlive)
+    )
+      return
     this.#count(source, -1)
     this.regions.delete(source.regionId)
     this.change(target, {
-      start: Math.min(source.start, target.start), end: Math.max(source.end, target.end), bytes: source.bytes + target.bytes,
-      version: Math.max(source.version, target.version) + 1, reads: source.reads + target.reads, writes: source.writes + target.writes,
+      start: Math.min(source.start, target.start),
+      end: Math.max(source.end, target.end),
+      bytes: source.bytes + target.bytes,
+      version: Math.max(source.version, target.version) + 1,
+      reads: source.reads + target.reads,
+      writes: source.writes + target.writes,
     })
   }
 }

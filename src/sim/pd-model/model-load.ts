@@ -51,15 +51,25 @@ export class ModelLoad {
 
   #second(): void {
     const { time, regions, random, groups } = this.#model
-    time.after(1_000, () => { this.#second() })
-    const spans = this.clients.map(clients => new Map(regions.map(region =>
-      [region, [shareBelow(clients, region.start, time.now), shareBelow(clients, region.end, time.now)] as const])))
+    time.after(1_000, () => {
+      this.#second()
+    })
+    const spans = this.clients.map(
+      clients =>
+        new Map(
+          regions.map(region => [
+            region,
+            [shareBelow(clients, region.start, time.now), shareBelow(clients, region.end, time.now)] as const,
+          ]),
+        ),
+    )
     const used = this.#serve(spans)
     for (const [region, divider] of this.#dividers) {
       for (const [at, clients] of this.clients.entries()) {
         const [from, to] = spans[at]!.get(region) ?? [0, 0]
         const count = this.rates[at]! * (to - from) * Math.min(1, samplesMax / (region.reads + region.writes))
-        for (let left = count; left >= 1; left--) divider.count(singleKey(keyOf(clients.keyAt(random.between(from, to), time.now))))
+        for (let left = count; left >= 1; left--)
+          divider.count(singleKey(keyOf(clients.keyAt(random.between(from, to), time.now))))
       }
       const keys = divider.endSecond()
       if (keys === undefined) continue
@@ -76,9 +86,12 @@ export class ModelLoad {
       const each = new Map<ModelStore, number>()
       for (const [region, [from, to]] of spans[at]!) {
         for (const peer of region.peers) {
-          const work = peer.peerId === region.leader?.peerId ? 1 + writeShare * (writeCost.leader - 1) : writeShare * writeCost.follower
+          const work =
+            peer.peerId === region.leader?.peerId
+              ? 1 + writeShare * (writeCost.leader - 1)
+              : writeShare * writeCost.follower
           const store = groups.storeOf(peer)
-          each.set(store, (each.get(store) ?? 0) + (to - from) * work * cost / this.capacityOf(store))
+          each.set(store, (each.get(store) ?? 0) + ((to - from) * work * cost) / this.capacityOf(store))
         }
       }
       return each
@@ -89,15 +102,17 @@ export class ModelLoad {
     const usedOf = (store: ModelStore): number => sumOn(store, at => rates[at]!)
     const { stores } = this.#model
     const leftOf = (at: number): number => (this.clients[at]!.rateMax ?? Infinity) - rates[at]!
-    for (let open = rates.map((_, at) => at); open.length > 0;) {
+    for (let open = rates.map((_, at) => at); open.length > 0; ) {
       const growing = open
       const steps = stores.map(store => (1 - usedOf(store)) / sumOn(store, at => Number(growing.includes(at))))
       const step = Math.min(...growing.map(leftOf), ...steps.filter(Number.isFinite))
       for (const at of growing) rates[at]! += step
-      open = growing.filter(at => leftOf(at) > 1e-6 && stores.every(store => (costs[at]!.get(store) ?? 0) === 0 || usedOf(store) < 0.999))
+      open = growing.filter(
+        at => leftOf(at) > 1e-6 && stores.every(store => (costs[at]!.get(store) ?? 0) === 0 || usedOf(store) < 0.999),
+      )
     }
     this.rates = rates
-    const recent = this.#recentRates = [...this.#recentRates, rates].slice(-reportedSeconds)
+    const recent = (this.#recentRates = [...this.#recentRates, rates].slice(-reportedSeconds))
     const means = rates.map((_, at) => recent.reduce((sum, past) => sum + (past[at] ?? 0), 0) / recent.length)
     for (const region of regions) {
       region.reads = region.writes = 0
@@ -115,9 +130,12 @@ export class ModelLoad {
     const own = this.#watches.get(store) ?? { watch: new BusyWatch(), busyMs: 0 }
     this.#watches.set(store, own)
     own.busyMs += 1_000 * used ** this.busyExponent
-    if (own.watch.endSecond({ monotonicMs: () => time.now, wallMs: () => 0, busyMs: () => own.busyMs })) store.heartbeatAtMs = time.now
+    if (own.watch.endSecond({ monotonicMs: () => time.now, wallMs: () => 0, busyMs: () => own.busyMs }))
+      store.heartbeatAtMs = time.now
     store.busyPercent = own.watch.percent
-    store.queueMs = this.reportsQueues ? Math.min(queueMs.max, queueMs.half * used / Math.max(Number.EPSILON, 1 - used)) : undefined
+    store.queueMs = this.reportsQueues
+      ? Math.min(queueMs.max, (queueMs.half * used) / Math.max(Number.EPSILON, 1 - used))
+      : undefined
   }
 }
 

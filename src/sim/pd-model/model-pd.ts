@@ -21,15 +21,31 @@ export class ModelPd {
   readonly #heatHistory = new HeatHistory()
   readonly env: Env
 
-  constructor(time: Scheduler, random: SimRandom, readonly config: PdConfig) {
+  constructor(
+    time: Scheduler,
+    random: SimRandom,
+    readonly config: PdConfig,
+  ) {
     this.env = {
-      name: 'pd', random, clock: { monotonicMs: () => time.now, wallMs: () => epochWallMs + Math.floor(time.now) },
-      get network(): never { throw new Error('the model of PD has no network') },
+      name: 'pd',
+      random,
+      clock: { monotonicMs: () => time.now, wallMs: () => epochWallMs + Math.floor(time.now) },
+      get network(): never {
+        throw new Error('the model of PD has no network')
+      },
       setTimer: (delayMs, run) => {
         const event = time.after(delayMs, run)
-        return { cancel: () => { event.run = undefined } }
+        return {
+          cancel: () => {
+            event.run = undefined
+          },
+        }
       },
-      defer: run => { time.after(0, run) }, log: () => {}, failpoint: () => {},
+      defer: run => {
+        time.after(0, run)
+      },
+      log: () => {},
+      failpoint: () => {},
     }
     this.must({ kind: 'enableFeatures', features: ownFeatures })
     this.leadership = this.#lead(1)
@@ -51,11 +67,24 @@ export class ModelPd {
   #lead(count: number): Leadership {
     const apply = (command: PdCommand): CommandResult =>
       this.state.apply(decodeProposal(encodeProposal({ incarnation: 1, sequence: 1 }, command)).command)
-    return new Leadership({
-      env: this.env, config: this.config, state: () => this.state, hasLease: () => true, sinceHeardMs: 0, ownFeatures,
-      heatHistory: this.#heatHistory,
-      memberFeatures: () => [], notLeader: () => ({ kind: 'NotLeader', regionId: regionId(1), leader: undefined }),
-      propose: (command, done) => { this.env.defer(() => { done(apply(command)) }) },
-    }, term(count))
+    return new Leadership(
+      {
+        env: this.env,
+        config: this.config,
+        state: () => this.state,
+        hasLease: () => true,
+        sinceHeardMs: 0,
+        ownFeatures,
+        heatHistory: this.#heatHistory,
+        memberFeatures: () => [],
+        notLeader: () => ({ kind: 'NotLeader', regionId: regionId(1), leader: undefined }),
+        propose: (command, done) => {
+          this.env.defer(() => {
+            done(apply(command))
+          })
+        },
+      },
+      term(count),
+    )
   }
 }

@@ -26,8 +26,14 @@ export const keysEnd = 2 ** 30
 export const bytesPerWrite = 1_024
 
 /** A key that is padded to the length of a typical short engine key. */
-export const keyOf = (at: number): Uint8Array => at === 0 || at === keysEnd ? emptyBytes : utf8(String(at).padStart(27, '0'))
+export const keyOf = (at: number): Uint8Array =>
+  at === 0 || at === keysEnd ? emptyBytes : utf8(String(at).padStart(27, '0'))
 export const numberOf = (key: Uint8Array): number => Number(fromUtf8(key))
 
-export const shapeOf = ({ regionId, start, end, confVer, version, peers }: ModelRegion): Region =>
-  ({ regionId, startKey: keyOf(start), endKey: keyOf(end), epoch: { confVer, version }, peers })
+export const shapeOf = ({ regionId, start, end, confVer, version, peers }: ModelRegion): Region => ({
+  regionId,
+  startKey: keyOf(start),
+  endKey: keyOf(end),
+  epoch: { confVer, version },
+  peers,
+})

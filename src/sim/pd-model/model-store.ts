@@ -32,10 +32,18 @@ export class ModelStore {
   pollAtMs = Infinity
   #reported = { sequence: 0, atMs: 0 }
 
-  constructor(readonly storeId: StoreId, readonly labels: Readonly<Record<string, string>>, readonly capacityBytes: number) {}
+  constructor(
+    readonly storeId: StoreId,
+    readonly labels: Readonly<Record<string, string>>,
+    readonly capacityBytes: number,
+  ) {}
 
-  get isAlive(): boolean { return this.diedAtMs === undefined }
-  get requests(): number { return [...this.led].reduce((sum, region) => sum + region.reads + region.writes, 0) }
+  get isAlive(): boolean {
+    return this.diedAtMs === undefined
+  }
+  get requests(): number {
+    return [...this.led].reduce((sum, region) => sum + region.reads + region.writes, 0)
+  }
 
   digest(): LedRegions {
     let digest = 0
@@ -49,7 +57,7 @@ export class ModelStore {
     this.#reported = { sequence, atMs: nowMs }
     const rows: number[] = []
     for (const region of this.led) {
-      const [reads, writes] = [region.reads * ms / 1_000, region.writes * ms / 1_000]
+      const [reads, writes] = [(region.reads * ms) / 1_000, (region.writes * ms) / 1_000]
       if (reads + writes > 0) rows.push(region.regionId, reads, reads * bytesPerWrite, writes, writes * bytesPerWrite)
     }
     return rows.length === 0 ? undefined : { sequence, ms, rows }
@@ -65,14 +73,36 @@ export class ModelStore {
       flows.push({ regionId: region.regionId, reads, writes, writtenBytes: writes * bytesPerWrite })
     }
     const sum = (of: keyof RegionFlow): number => flows.reduce((total, flow) => total + flow[of], 0)
-    const busiest = flows.sort((left, right) => right.reads + right.writes - left.reads - left.writes).slice(0, busiestMax)
+    const busiest = flows
+      .sort((left, right) => right.reads + right.writes - left.reads - left.writes)
+      .slice(0, busiestMax)
     return {
-      storeId, capacityBytes, availableBytes: Math.max(0, capacityBytes - bytes), usedBytes: bytes, regionCount: this.regions,
-      leaderCount: this.led.size, isBusy: false, snapshotsReceiving: 0, snapshotsSending: 0, isDiskFull: bytes >= capacityBytes,
-      reserveBytes: 0, wallMs: 0, regionHeartbeatMs: reportMs, regionSplitBytes: regionBytes, regionSplitKeys: 0, resolvedTs: tsZero,
+      storeId,
+      capacityBytes,
+      availableBytes: Math.max(0, capacityBytes - bytes),
+      usedBytes: bytes,
+      regionCount: this.regions,
+      leaderCount: this.led.size,
+      isBusy: false,
+      snapshotsReceiving: 0,
+      snapshotsSending: 0,
+      isDiskFull: bytes >= capacityBytes,
+      reserveBytes: 0,
+      wallMs: 0,
+      regionHeartbeatMs: reportMs,
+      regionSplitBytes: regionBytes,
+      regionSplitKeys: 0,
+      resolvedTs: tsZero,
       heldBy: undefined,
       load: {
-        reads: sum('reads'), writes: sum('writes'), writtenBytes: sum('writtenBytes'), busiest, syncMs, applyMs: 0, isStopping, busyPercent,
+        reads: sum('reads'),
+        writes: sum('writes'),
+        writtenBytes: sum('writtenBytes'),
+        busiest,
+        syncMs,
+        applyMs: 0,
+        isStopping,
+        busyPercent,
         queueMs,
       },
     }

@@ -30,25 +30,43 @@ export class PdModel {
     this.random = new SimRandom(seed, 'pd-model')
     this.time = new Scheduler(this.random.fork('time'))
     this.pd = new ModelPd(this.time, this.random.fork('pd'), { ...defaultPdConfig, ...config })
-    this.groups = new ModelGroups(this.time, () => this.#takeId(), (regions, isAutomatic) => {
-      this.pd.leadership.reportSplit(regions.map(shapeOf), isAutomatic)
-    })
+    this.groups = new ModelGroups(
+      this.time,
+      () => this.#takeId(),
+      (regions, isAutomatic) => {
+        this.pd.leadership.reportSplit(regions.map(shapeOf), isAutomatic)
+      },
+    )
     this.#tick()
   }
 
   /** The stores that are alive and not being removed. */
   get stores(): readonly ModelStore[] {
-    return [...this.groups.stores.values()].filter(store => store.isAlive && this.pd.state.stores.get(store.storeId)?.state === 'up')
+    return [...this.groups.stores.values()].filter(
+      store => store.isAlive && this.pd.state.stores.get(store.storeId)?.state === 'up',
+    )
   }
 
-  get regions(): readonly ModelRegion[] { return [...this.groups.regions.values()] }
+  get regions(): readonly ModelRegion[] {
+    return [...this.groups.regions.values()]
+  }
 
-  #takeId(): number { return this.pd.must({ kind: 'allocIds', count: 1 }) }
+  #takeId(): number {
+    return this.pd.must({ kind: 'allocIds', count: 1 })
+  }
 
   addStore(labels: Readonly<Record<string, string>> = {}, capacityBytes = 2 ** 50): ModelStore {
     const store = new ModelStore(storeId(this.#takeId()), labels, capacityBytes)
     const address = `store-${store.storeId}:20160`
-    const meta = { storeId: store.storeId, address, statusAddress: '', labels, version: '', state: 'up', startedAtWallMs: 0 } as const
+    const meta = {
+      storeId: store.storeId,
+      address,
+      statusAddress: '',
+      labels,
+      version: '',
+      state: 'up',
+      startedAtWallMs: 0,
+    } as const
     this.pd.must({ kind: 'putStore', store: meta })
     this.groups.stores.set(store.storeId, store)
     store.reportAtMs = this.time.now + this.random.below(reportMs)
@@ -57,19 +75,32 @@ export class PdModel {
 
   /** Divides the key space into `count` regions. @param storesOf  a region's stores, with the leader's first */
   fill(count: number, storesOf: (at: number) => readonly ModelStore[], bytes = regionBytes): void {
-    const borderOf = (at: number): number => Math.floor(at * keysEnd / count)
-    for (let at = 0; at < count; at++) this.groups.create(borderOf(at), borderOf(at + 1), storesOf(at).map(one => one.storeId), bytes)
+    const borderOf = (at: number): number => Math.floor((at * keysEnd) / count)
+    for (let at = 0; at < count; at++)
+      this.groups.create(
+        borderOf(at),
+        borderOf(at + 1),
+        storesOf(at).map(one => one.storeId),
+        bytes,
+      )
   }
 
-  remove({ storeId: id }: ModelStore): void { this.pd.must({ kind: 'setStoreState', storeId: id, state: 'offline' }) }
-  isRemoved({ storeId: id }: ModelStore): boolean { return this.pd.state.stores.get(id)?.state === 'tombstone' }
+  remove({ storeId: id }: ModelStore): void {
+    this.pd.must({ kind: 'setStoreState', storeId: id, state: 'offline' })
+  }
+  isRemoved({ storeId: id }: ModelStore): boolean {
+    return this.pd.state.stores.get(id)?.state === 'tombstone'
+  }
 
   kill(store: ModelStore): void {
     store.diedAtMs = this.time.now
-    for (const region of this.regions) if (region.peers.some(peer => peer.storeId === store.storeId)) this.groups.elect(region)
+    for (const region of this.regions)
+      if (region.peers.some(peer => peer.storeId === store.storeId)) this.groups.elect(region)
   }
 
-  run(ms: number): void { for (const untilMs = this.time.now + ms; this.time.step(untilMs);); }
+  run(ms: number): void {
+    for (const untilMs = this.time.now + ms; this.time.step(untilMs); );
+  }
 
   /** @returns the time it took in ms, rounded up to whole seconds @throws OracleFailure */
   until(what: string, isSo: () => boolean, msMax: number): number {
@@ -77,7 +108,9 @@ export class PdModel {
       if (isSo()) return tookMs
       this.run(1_000)
     }
-    const verdicts = this.pd.leadership.coordinator.running().map(({ entry, decisions }) => `${entry.name}: ${decisions.verdict}`)
+    const verdicts = this.pd.leadership.coordinator
+      .running()
+      .map(({ entry, decisions }) => `${entry.name}: ${decisions.verdict}`)
     throw new OracleFailure(what, 'sim/pd-model/model.ts', `not within ${msMax / 1_000} s; ${verdicts.join(' | ')}`)
   }
 
@@ -85,13 +118,19 @@ export class PdModel {
   settle(msMax: number, quietMs = 2 * this.pd.config.cooldownMs): number {
     const fromMs = this.time.now
     const lastMs = (): number => Math.max(fromMs, this.groups.moves.at(-1)?.atMs ?? 0)
-    this.until('PD comes to rest', () => this.time.now - lastMs() >= quietMs && this.pd.leadership.operators.size === 0, msMax + quietMs)
+    this.until(
+      'PD comes to rest',
+      () => this.time.now - lastMs() >= quietMs && this.pd.leadership.operators.size === 0,
+      msMax + quietMs,
+    )
     return lastMs() - fromMs
   }
 
   #tick(): void {
     this.time.after(this.pd.config.tickMs, () => {
-      this.meter('tick', () => { this.pd.leadership.onTick() })
+      this.meter('tick', () => {
+        this.pd.leadership.onTick()
+      })
       const stores = [...this.groups.stores.values()].filter(store => store.isAlive && !store.isMute)
       for (const store of stores) if (this.time.now >= store.heartbeatAtMs) this.#heartbeat(store)
       for (const store of stores) this.#talk(store, stores.length < this.groups.stores.size)
@@ -100,20 +139,32 @@ export class PdModel {
   }
 
   #heartbeat(store: ModelStore): void {
-    const { pd: { leadership }, time: { now }, random } = this
+    const {
+      pd: { leadership },
+      time: { now },
+      random,
+    } = this
     const intervalMs = store.syncMs >= slowMsMin.syncMs ? 1_000 : this.storeHeartbeatMs
     store.heartbeatAtMs = now + (store.heartbeatAtMs === 0 ? random.below(intervalMs) : intervalMs)
-    const stats = { ...store.stats(() => random.between(1 - noiseShare, 1 + noiseShare)), traffic: store.takeTraffic(now) }
+    const stats = {
+      ...store.stats(() => random.between(1 - noiseShare, 1 + noiseShare)),
+      traffic: store.takeTraffic(now),
+    }
     this.meter('other', () => leadership.storeHeartbeat(stats, 0))
     store.pollAtMs = Math.min(store.pollAtMs, now + (leadership.dispatch.pollMs || Infinity))
   }
 
   #talk(store: ModelStore, isAnyAway: boolean): void {
-    const { pd: { leadership }, time: { now }, groups } = this
+    const {
+      pd: { leadership },
+      time: { now },
+      groups,
+    } = this
     if (now >= store.reportAtMs) {
       store.reportAtMs = now + reportMs
       for (const region of store.led) {
-        if (region.pending.length > 0 || (isAnyAway && region.peers.some(peer => !groups.storeOf(peer).isAlive))) store.changed.add(region)
+        if (region.pending.length > 0 || (isAnyAway && region.peers.some(peer => !groups.storeOf(peer).isAlive)))
+          store.changed.add(region)
       }
       if (!this.#report(store, store.digest())) for (const region of store.led) store.changed.add(region)
     } else if (store.changed.size > 0) {
@@ -150,7 +201,9 @@ export function spreadOf(values: readonly number[]): number {
 }
 
 /** A layout for `fill` that gives all stores equal replica and leader counts, and varies which stores share regions. */
-export const evenly = (stores: readonly ModelStore[], replicas = 3) => (at: number): readonly ModelStore[] => {
-  const stride = 1 + Math.floor(at / stores.length) % Math.floor(stores.length / replicas)
-  return Array.from({ length: replicas }, (_, index) => stores[(at + index * stride) % stores.length]!)
-}
+export const evenly =
+  (stores: readonly ModelStore[], replicas = 3) =>
+  (at: number): readonly ModelStore[] => {
+    const stride = 1 + (Math.floor(at / stores.length) % Math.floor(stores.length / replicas))
+    return Array.from({ length: replicas }, (_, index) => stores[(at + index * stride) % stores.length]!)
+  }

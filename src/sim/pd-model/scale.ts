@@ -35,7 +35,10 @@ function heapBytes(): number {
 }
 
 /** Measures PD's cost for a cluster of this size: heartbeats, idle load, and filling new stores. @throws OracleFailure */
-export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, storesAdded = Math.ceil(stores / 100)): ScaleResult {
+export function measureScale(
+  { seed, stores, regions, storeLimit }: ModelSize,
+  storesAdded = Math.ceil(stores / 100),
+): ScaleResult {
   growHeapAs('pd')
   const model = new PdModel(seed, { storeLimit })
   let spentMs = { beats: 0, tick: 0, other: 0 }
@@ -49,11 +52,19 @@ export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, s
     const fromMs = model.time.now
     spentMs = { beats: 0, tick: 0, other: 0 }
     run()
-    return { heartbeatsMs: spentMs.beats, load: (spentMs.beats + spentMs.tick + spentMs.other) / Math.max(1, model.time.now - fromMs) }
+    return {
+      heartbeatsMs: spentMs.beats,
+      load: (spentMs.beats + spentMs.tick + spentMs.other) / Math.max(1, model.time.now - fromMs),
+    }
   }
   const reportAll = (): number => {
     for (const store of model.stores) for (const region of store.led) store.changed.add(region)
-    return Math.round(1_000 * regions / during(() => { model.run(model.pd.config.tickMs) }).heartbeatsMs)
+    return Math.round(
+      (1_000 * regions) /
+        during(() => {
+          model.run(model.pd.config.tickMs)
+        }).heartbeatsMs,
+    )
   }
   model.fill(regions, evenly(Array.from({ length: stores }, () => model.addStore())))
   for (const store of model.stores) store.changed.clear()
@@ -61,12 +72,22 @@ export function measureScale({ seed, stores, regions, storeLimit }: ModelSize, s
   const firstBeatsPerSecond = reportAll()
   const heapBytesPerRegion = Math.round((heapBytes() - heapBefore) / regions)
   const beatsPerSecond = reportAll()
-  const idleLoad = during(() => { model.run(idleMs) }).load
+  const idleLoad = during(() => {
+    model.run(idleMs)
+  }).load
   for (let count = 0; count < storesAdded; count++) model.addStore()
   const fromMs = model.time.now
-  const balancingLoad = during(() => { model.until('new stores are filled', () => isBalanced(model), caseMsMax) }).load
+  const balancingLoad = during(() => {
+    model.until('new stores are filled', () => isBalanced(model), caseMsMax)
+  }).load
   return {
-    ...resultOf(model, model.time.now - fromMs), firstBeatsPerSecond, beatsPerSecond, heapBytesPerRegion, idleLoad, balancingLoad,
-    rssBytes: 1_024 * process.resourceUsage().maxRSS, storesAdded,
+    ...resultOf(model, model.time.now - fromMs),
+    firstBeatsPerSecond,
+    beatsPerSecond,
+    heapBytesPerRegion,
+    idleLoad,
+    balancingLoad,
+    rssBytes: 1_024 * process.resourceUsage().maxRSS,
+    storesAdded,
   }
 }

@@ -17,7 +17,11 @@ export class Guest {
   readonly #env: SimEnv
 
   /** @param onThrow  receives exceptions that escape from the program's timer callbacks */
-  constructor(readonly world: ClusterWorld, readonly name: string, readonly onThrow: (name: string, error: unknown) => void) {
+  constructor(
+    readonly world: ClusterWorld,
+    readonly name: string,
+    readonly onThrow: (name: string, error: unknown) => void,
+  ) {
     this.#node = world.addGuest(name)
     this.#env = this.#node.boot()
     const { clock } = this.#node
@@ -36,15 +40,26 @@ export class Guest {
   }
 
   connect(options: ClientOptions): KarstClient {
-    return connectFrom(this.#env, this.world.pdAddresses, { pdTimeoutMs: options.timeoutMs ?? defaultTimeoutMs, ...options })
+    return connectFrom(this.#env, this.world.pdAddresses, {
+      pdTimeoutMs: options.timeoutMs ?? defaultTimeoutMs,
+      ...options,
+    })
   }
 
   stage<S>(client: KarstClient, state: S): Stage<S> {
     return {
-      name: this.name, seed: this.random.seed, client, clock: this.clock, random: randomOf(this.random), state,
+      name: this.name,
+      seed: this.random.seed,
+      client,
+      clock: this.clock,
+      random: randomOf(this.random),
+      state,
       sleep: ms => {
-        if (!(ms >= 0 && ms < Infinity)) throw new InvalidArgumentError(`sleep takes a finite time of 0 ms or more, not ${String(ms)}`)
-        return new Promise(resolve => { this.after(ms, resolve) })
+        if (!(ms >= 0 && ms < Infinity))
+          throw new InvalidArgumentError(`sleep takes a finite time of 0 ms or more, not ${String(ms)}`)
+        return new Promise(resolve => {
+          this.after(ms, resolve)
+        })
       },
       log: text => {
         const { scheduler, trace } = this.world

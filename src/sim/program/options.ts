@@ -62,8 +62,18 @@ export interface Settings {
 }
 
 const known: Readonly<Record<keyof SimulateOptions, true>> = {
-  seeds: true, from: true, seed: true, stores: true, pd: true, faults: true, faultsMs: true, timeoutMs: true, stuckMs: true, client: true,
-  globals: true, print: true,
+  seeds: true,
+  from: true,
+  seed: true,
+  stores: true,
+  pd: true,
+  faults: true,
+  faultsMs: true,
+  timeoutMs: true,
+  stuckMs: true,
+  client: true,
+  globals: true,
+  print: true,
 }
 
 /** @param only  a seed from the environment, which overrides the options @throws InvalidArgumentError */
@@ -78,14 +88,22 @@ export function toSettings(options: SimulateOptions, only: number | undefined): 
   if (!Array.isArray(names) || names.some(name => !faultNames.includes(name as FaultName))) {
     throw new InvalidArgumentError(`faults must be true, false or a list of ${faultNames.join(', ')}`)
   }
-  if (globals !== 'reported' && globals !== 'simulated') throw new InvalidArgumentError('globals must be "reported" or "simulated"')
-  if (options.pd !== undefined && options.pd !== 1 && options.pd !== 3) throw new InvalidArgumentError('pd must be 1 or 3')
+  if (globals !== 'reported' && globals !== 'simulated')
+    throw new InvalidArgumentError('globals must be "reported" or "simulated"')
+  if (options.pd !== undefined && options.pd !== 1 && options.pd !== 3)
+    throw new InvalidArgumentError('pd must be 1 or 3')
   return {
-    from: seed ?? whole('from', options.from ?? 1, 0), count: seed === undefined ? whole('seeds', options.seeds ?? 100, 1) : 1,
-    stores: options.stores === undefined ? undefined : whole('stores', options.stores, 3, 7), pd: options.pd,
-    faults: new Set(names as readonly FaultName[]), faultsMs: whole('faultsMs', options.faultsMs ?? 8_000, 0),
-    timeoutMs: whole('timeoutMs', options.timeoutMs ?? 60_000, 1), stuckMs: whole('stuckMs', options.stuckMs ?? 10_000, 1),
-    client, globals, print,
+    from: seed ?? whole('from', options.from ?? 1, 0),
+    count: seed === undefined ? whole('seeds', options.seeds ?? 100, 1) : 1,
+    stores: options.stores === undefined ? undefined : whole('stores', options.stores, 3, 7),
+    pd: options.pd,
+    faults: new Set(names as readonly FaultName[]),
+    faultsMs: whole('faultsMs', options.faultsMs ?? 8_000, 0),
+    timeoutMs: whole('timeoutMs', options.timeoutMs ?? 60_000, 1),
+    stuckMs: whole('stuckMs', options.stuckMs ?? 10_000, 1),
+    client,
+    globals,
+    print,
   }
 }
 

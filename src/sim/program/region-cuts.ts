@@ -31,8 +31,11 @@ function cut(world: ClusterWorld, key: Uint8Array | undefined): void {
 /** Written keys that are valid region boundaries. */
 function writtenKeys(world: ClusterWorld): readonly Uint8Array[] {
   return world.ledRanges().flatMap(({ engine, start, end }) => {
-    const keysOf = (cf: Cf): readonly Uint8Array[] => engine.scan({ cf, start, end, rowsMax, bytesMax: Infinity }).rows.map(row => row.key)
+    const keysOf = (cf: Cf): readonly Uint8Array[] =>
+      engine.scan({ cf, start, end, rowsMax, bytesMax: Infinity }).rows.map(row => row.key)
     // CF default also holds long transactional values. Their keys end in a timestamp, and are not valid boundaries.
-    return [...keysOf(Cf.Write).map(engineKeyOfVersion), ...keysOf(Cf.Default)].filter(key => validateBoundary(key) === undefined)
+    return [...keysOf(Cf.Write).map(engineKeyOfVersion), ...keysOf(Cf.Default)].filter(
+      key => validateBoundary(key) === undefined,
+    )
   })
 }

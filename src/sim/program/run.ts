@@ -20,7 +20,10 @@ const stepMs = 250
 const recoverMsMax = 60_000
 
 /** Why a seed failed, and where: in an actor, `setup`, `check`, or karst itself. */
-export interface Breach { readonly where: string; readonly cause: unknown }
+export interface Breach {
+  readonly where: string
+  readonly cause: unknown
+}
 
 export interface ProgramOutcome {
   readonly seed: number
@@ -33,7 +36,10 @@ export interface ProgramOutcome {
   readonly breach: Breach | undefined
 }
 
-interface Seat { readonly guest: Guest; readonly client: KarstClient }
+interface Seat {
+  readonly guest: Guest
+  readonly client: KarstClient
+}
 
 /** Runs a user's program for one seed. */
 export class ProgramRun<S> {
@@ -44,12 +50,18 @@ export class ProgramRun<S> {
   /** The names of the acts that are still running. */
   #open: ReadonlySet<string> = new Set()
 
-  constructor(readonly scenario: Scenario<S>, readonly settings: Settings, readonly seed: number) {
+  constructor(
+    readonly scenario: Scenario<S>,
+    readonly settings: Settings,
+    readonly seed: number,
+  ) {
     const random = new SimRandom(seed, 'program')
     this.#story = new Story(settings.print)
     this.#world = new ClusterWorld(drawProgramPlan(random.fork('plan'), settings), random, this.#story)
     const twins = settings.globals === 'reported' ? {} : twinsOf(this.#guest('globals'))
-    this.#shield = new Shield(twins, settings.stuckMs, error => { this.#fail('a promise that nobody handles', error) })
+    this.#shield = new Shield(twins, settings.stuckMs, error => {
+      this.#fail('a promise that nobody handles', error)
+    })
   }
 
   async play(): Promise<ProgramOutcome> {
@@ -63,8 +75,13 @@ export class ProgramRun<S> {
     }
     const { plan } = world
     return {
-      seed: this.seed, hash: this.#story.hash, simulatedMs: world.scheduler.now, faults: Object.fromEntries(world.nemesis.counts),
-      cluster: `${plan.stores} stores, ${plan.pds} pd; ${describePlan(plan.faults)}`, story: this.#story.lines, breach: this.#verdict(),
+      seed: this.seed,
+      hash: this.#story.hash,
+      simulatedMs: world.scheduler.now,
+      faults: Object.fromEntries(world.nemesis.counts),
+      cluster: `${plan.stores} stores, ${plan.pds} pd; ${describePlan(plan.faults)}`,
+      story: this.#story.lines,
+      breach: this.#verdict(),
     }
   }
 
@@ -74,17 +91,34 @@ export class ProgramRun<S> {
     world.boot()
     await form(world, this.#runUntil, () => this.#isOver)
     let state = undefined as S
-    const prepare = async (stage: Stage): Promise<void> => { if (setup !== undefined) state = await setup(stage) }
-    if (!await this.#perform([this.#seat('setup')], [prepare], undefined)) return
+    const prepare = async (stage: Stage): Promise<void> => {
+      if (setup !== undefined) state = await setup(stage)
+    }
+    if (!(await this.#perform([this.#seat('setup')], [prepare], undefined))) return
     const seats = actors.map((act, at) => this.#seat(`${act.name === '' ? 'actor' : act.name}-${at + 1}`))
-    if (!await this.#perform(seats, actors.map(() => ({ client }: Stage) => client.warmUp()), undefined)) return
+    if (
+      !(await this.#perform(
+        seats,
+        actors.map(
+          () =>
+            ({ client }: Stage) =>
+              client.warmUp(),
+        ),
+        undefined,
+      ))
+    )
+      return
     this.#startFaults()
-    if (!await this.#perform(seats, actors, state)) return
+    if (!(await this.#perform(seats, actors, state))) return
     await this.#heal()
     if (check !== undefined) await this.#perform([this.#seat('check')], [check], state)
   }
 
-  #guest(name: string): Guest { return new Guest(this.#world, name, (where, error) => { this.#fail(where, error) }) }
+  #guest(name: string): Guest {
+    return new Guest(this.#world, name, (where, error) => {
+      this.#fail(where, error)
+    })
+  }
 
   #seat(name: string): Seat {
     const guest = this.#guest(name)
@@ -94,27 +128,48 @@ export class ProgramRun<S> {
   /** Runs the acts concurrently until all have finished. @returns false if the seed has failed */
   async #perform<T>(seats: readonly Seat[], acts: readonly Act<T>[], state: T): Promise<boolean> {
     const { scheduler } = this.#world
-    const open = this.#open = new Set(seats.map(({ guest }) => guest.name))
+    const open = (this.#open = new Set(seats.map(({ guest }) => guest.name)))
     for (const [at, { guest, client }] of seats.entries()) {
-      const act = async (): Promise<void> => { await acts[at]!(guest.stage(client, state)) }
+      const act = async (): Promise<void> => {
+        await acts[at]!(guest.stage(client, state))
+      }
       guest.after(0, () => {
-        act().then(() => { open.delete(guest.name) }, (error: unknown) => { this.#fail(guest.name, error) })
+        act().then(
+          () => {
+            open.delete(guest.name)
+          },
+          (error: unknown) => {
+            this.#fail(guest.name, error)
+          },
+        )
       })
     }
     const { timeoutMs } = this.settings
     await this.#runUntil(scheduler.now + timeoutMs, () => open.size === 0)
     if (open.size > 0 && !this.#isOver) {
-      this.#fail([...open].join(', '), new Error(`not done after ${timeoutMs} ms of simulated time (timeoutMs): check what it waits for`))
+      this.#fail(
+        [...open].join(', '),
+        new Error(`not done after ${timeoutMs} ms of simulated time (timeoutMs): check what it waits for`),
+      )
     }
     return !this.#isOver
   }
 
-  readonly #runUntil = (until: number, isOver = (): boolean => false): Promise<void> => drive({
-    scheduler: this.#world.scheduler, until, hasPromises: true, guard: this.#shield, afterEvent: () => { this.#world.afterEvent() },
-    isOver: () => this.#isOver || isOver(),
-  })
+  readonly #runUntil = (until: number, isOver = (): boolean => false): Promise<void> =>
+    drive({
+      scheduler: this.#world.scheduler,
+      until,
+      hasPromises: true,
+      guard: this.#shield,
+      afterEvent: () => {
+        this.#world.afterEvent()
+      },
+      isOver: () => this.#isOver || isOver(),
+    })
 
-  get #isOver(): boolean { return this.#breach !== undefined || this.#shield.escape !== undefined }
+  get #isOver(): boolean {
+    return this.#breach !== undefined || this.#shield.escape !== undefined
+  }
 
   #fail(where: string, cause: unknown): void {
     if (this.#breach !== undefined) return
@@ -135,17 +190,21 @@ export class ProgramRun<S> {
     if (faults.size === 0) return
     world.startFaults()
     if (faults.has('regions')) cutRegions(world, world.random.fork('cuts'))
-    world.scheduler.after(faultsMs, () => { if (!world.isHealed) world.heal() })
+    world.scheduler.after(faultsMs, () => {
+      if (!world.isHealed) world.heal()
+    })
   }
 
   async #heal(): Promise<void> {
     const world = this.#world
     if (!world.isHealed) world.heal()
-    const isWell = (): boolean => world.storeHosts.every(host => host.store !== undefined) &&
+    const isWell = (): boolean =>
+      world.storeHosts.every(host => host.store !== undefined) &&
       checkTiling(world.leaders().map(info => info.region)) === undefined
     const until = world.scheduler.now + recoverMsMax
     do {
-      if (world.scheduler.now > until) throw new OracleFailure('a healed cluster serves', 'sim/program/run.ts', describeState(world))
+      if (world.scheduler.now > until)
+        throw new OracleFailure('a healed cluster serves', 'sim/program/run.ts', describeState(world))
       await this.#runUntil(world.scheduler.now + stepMs)
     } while (!isWell())
   }

@@ -27,19 +27,33 @@ export class Shield {
   /** The first escape. Later ones may be its consequences. */
   escape: Escape | undefined
   readonly #guard: GlobalsGuard
-  readonly #hook = createHook({ init: (_id, type, _trigger, resource) => { this.#began(type, resource) } })
+  readonly #hook = createHook({
+    init: (_id, type, _trigger, resource) => {
+      this.#began(type, resource)
+    },
+  })
   /** Node opens these streams on first access, which must happen here and not inside a slice. */
-  readonly #printing = [process.stdout, process.stderr].map(stream => (stream as { readonly _handle?: unknown })._handle)
+  readonly #printing = [process.stdout, process.stderr].map(
+    stream => (stream as { readonly _handle?: unknown })._handle,
+  )
   #isInside = false
 
   /** @param onRejection  called for each unhandled rejection */
-  constructor(twins: Readonly<Record<string, unknown>>, readonly stuckMs: number, readonly onRejection: (error: unknown) => void) {
-    const leaks: readonly Leak[] = leaksOf(twins, what => { this.#report(what, true) })
+  constructor(
+    twins: Readonly<Record<string, unknown>>,
+    readonly stuckMs: number,
+    readonly onRejection: (error: unknown) => void,
+  ) {
+    const leaks: readonly Leak[] = leaksOf(twins, what => {
+      this.#report(what, true)
+    })
     this.#guard = new GlobalsGuard(leaks)
     this.#hook.enable()
   }
 
-  close(): void { this.#hook.disable() }
+  close(): void {
+    this.#hook.disable()
+  }
 
   /** @throws StoppedInMidst if `slice` runs for longer than `stuckMs` */
   run(slice: () => void): void {
@@ -67,7 +81,9 @@ export class Shield {
       callSlice.runInThisContext({ timeout: this.stuckMs })
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
-      throw new StoppedInMidst(`it blocked the thread for ${this.stuckMs} ms of real time (stuckMs): check for an endless loop`)
+      throw new StoppedInMidst(
+        `it blocked the thread for ${this.stuckMs} ms of real time (stuckMs): check for an endless loop`,
+      )
     } finally {
       Reflect.deleteProperty(globalThis, sliceName)
     }

@@ -43,7 +43,10 @@ export interface SimulationReport {
  * @throws SimulationError if a seed fails. The message has the seed, the failure and the replay command
  * @throws InvalidArgumentError if an option is invalid
  */
-export async function simulate<S = undefined>(options: SimulateOptions, scenario: Scenario<S> | Act): Promise<SimulationReport> {
+export async function simulate<S = undefined>(
+  options: SimulateOptions,
+  scenario: Scenario<S> | Act,
+): Promise<SimulationReport> {
   const settings = toSettings(options, seedFromOutside())
   const whole = typeof scenario === 'function' ? { actors: [scenario] } : mustBeScenario(scenario)
   const faults: Record<string, number> = {}
@@ -61,7 +64,12 @@ export async function simulate<S = undefined>(options: SimulateOptions, scenario
 }
 
 /** Runs the seed again to check that it replays, except after an endless loop, which would block for as long again. */
-async function failureOf<S>(scenario: Scenario<S>, settings: Settings, outcome: ProgramOutcome, breach: Breach): Promise<SimulationError> {
+async function failureOf<S>(
+  scenario: Scenario<S>,
+  settings: Settings,
+  outcome: ProgramOutcome,
+  breach: Breach,
+): Promise<SimulationError> {
   const { where, cause } = breach
   if (cause instanceof StoppedInMidst) return new SimulationError(outcome, where, cause, undefined)
   const again = await new ProgramRun(scenario, { ...settings, print: undefined }, outcome.seed).play()
@@ -72,7 +80,9 @@ function mustBeScenario<S>(scenario: Scenario<S>): Scenario<S> {
   const { setup, actors, check } = scenario
   const isAct = (act: unknown): boolean => typeof act === 'function'
   if (!Array.isArray(actors) || !actors.every(isAct) || ![setup, check].every(act => act === undefined || isAct(act))) {
-    throw new InvalidArgumentError('a scenario must be a function, or { setup, actors, check } with a list of functions as actors')
+    throw new InvalidArgumentError(
+      'a scenario must be a function, or { setup, actors, check } with a list of functions as actors',
+    )
   }
   return scenario
 }
@@ -81,7 +91,8 @@ function seedFromOutside(): number | undefined {
   const text = process.env[seedVariable]
   if (text === undefined || text === '') return undefined
   const seed = Number(text)
-  if (!Number.isSafeInteger(seed) || seed < 0) throw new InvalidArgumentError(`${seedVariable} must be a whole number, not "${text}"`)
+  if (!Number.isSafeInteger(seed) || seed < 0)
+    throw new InvalidArgumentError(`${seedVariable} must be a whole number, not "${text}"`)
   process.stderr.write(`karst/sim: running only seed ${seed}, because ${seedVariable} is set\n`)
   return seed
 }

@@ -3,7 +3,8 @@ import type { ProgramOutcome } from './run.js'
 
 export const seedVariable = 'KARST_SIM_SEED'
 const storyLinesShown = 15
-const unsteady = 'A second run of this seed behaved differently. Check whether the program keeps data between runs, outside of `state`.'
+const unsteady =
+  'A second run of this seed behaved differently. Check whether the program keeps data between runs, outside of `state`.'
 
 /** A seed failed. `cause` is what the program threw. */
 export class SimulationError extends Error {
@@ -19,19 +20,29 @@ export class SimulationError extends Error {
   readonly replay: string
 
   /** @param otherHash  the hash of a second run, if that run behaved differently */
-  constructor({ seed, hash, story, cluster, simulatedMs }: ProgramOutcome, where: string, cause: unknown, otherHash: string | undefined) {
+  constructor(
+    { seed, hash, story, cluster, simulatedMs }: ProgramOutcome,
+    where: string,
+    cause: unknown,
+    otherHash: string | undefined,
+  ) {
     const replay = replayLine(seed)
-    super([
-      `seed ${seed} fails in ${where}, after ${(simulatedMs / 1_000).toFixed(1)} simulated seconds`,
-      ...describeCause(cause).map(line => `  ${line}`),
-      ...where === 'karst' ? ['  This is a bug in karst, not in your program. Please report it.'] : [],
-      ...story.length === 0 ? [] : [`  story (the last ${Math.min(story.length, storyLinesShown)} of ${story.length} lines)`],
-      ...story.slice(-storyLinesShown).map(line => `  ${line}`),
-      `  cluster  ${cluster}`,
-      ...otherHash === undefined ? [] : [`  ${unsteady}`],
-      `  hash     ${hash}`,
-      `  replay   ${replay}`,
-    ].join('\n'), { cause })
+    super(
+      [
+        `seed ${seed} fails in ${where}, after ${(simulatedMs / 1_000).toFixed(1)} simulated seconds`,
+        ...describeCause(cause).map(line => `  ${line}`),
+        ...(where === 'karst' ? ['  This is a bug in karst, not in your program. Please report it.'] : []),
+        ...(story.length === 0
+          ? []
+          : [`  story (the last ${Math.min(story.length, storyLinesShown)} of ${story.length} lines)`]),
+        ...story.slice(-storyLinesShown).map(line => `  ${line}`),
+        `  cluster  ${cluster}`,
+        ...(otherHash === undefined ? [] : [`  ${unsteady}`]),
+        `  hash     ${hash}`,
+        `  replay   ${replay}`,
+      ].join('\n'),
+      { cause },
+    )
     this.seed = seed
     this.hash = hash
     this.where = where

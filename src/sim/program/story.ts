@@ -7,7 +7,9 @@ const linesMax = 1_000
 export class Story extends Trace {
   readonly lines: string[] = []
 
-  constructor(readonly onLine: ((line: string) => void) | undefined) { super(undefined) }
+  constructor(readonly onLine: ((line: string) => void) | undefined) {
+    super(undefined)
+  }
 
   override event(event: TraceEvent, payload = 0): void {
     super.event(event, payload)

@@ -14,7 +14,14 @@ export interface TwinSource {
 class TwinTimer {
   #timer: Timer | undefined
 
-  constructor(readonly source: TwinSource, readonly ms: number, readonly run: () => void, readonly repeats: boolean) { this.refresh() }
+  constructor(
+    readonly source: TwinSource,
+    readonly ms: number,
+    readonly run: () => void,
+    readonly repeats: boolean,
+  ) {
+    this.refresh()
+  }
 
   refresh(): this {
     this.close()
@@ -32,9 +39,15 @@ class TwinTimer {
     return this
   }
 
-  ref(): this { return this }
-  unref(): this { return this }
-  hasRef(): boolean { return this.#timer !== undefined }
+  ref(): this {
+    return this
+  }
+  unref(): this {
+    return this
+  }
+  hasRef(): boolean {
+    return this.#timer !== undefined
+  }
 }
 
 type Run = (...args: readonly unknown[]) => void
@@ -44,14 +57,40 @@ const delayOf = (ms: unknown): number => Math.max(1, Math.trunc(Number(ms)) || 1
 
 function timers(source: TwinSource): Readonly<Record<string, unknown>> {
   const sleep = (ms: unknown, value?: unknown): Promise<unknown> =>
-    new Promise(resolve => { source.after(delayOf(ms), () => { resolve(value) }) })
-  const start = (repeats: boolean) => (run: Run, ms?: unknown, ...args: readonly unknown[]): TwinTimer =>
-    new TwinTimer(source, delayOf(ms), () => { run(...args) }, repeats)
-  const stop = (timer: unknown): void => { if (timer instanceof TwinTimer) timer.close() }
+    new Promise(resolve => {
+      source.after(delayOf(ms), () => {
+        resolve(value)
+      })
+    })
+  const start =
+    (repeats: boolean) =>
+    (run: Run, ms?: unknown, ...args: readonly unknown[]): TwinTimer =>
+      new TwinTimer(
+        source,
+        delayOf(ms),
+        () => {
+          run(...args)
+        },
+        repeats,
+      )
+  const stop = (timer: unknown): void => {
+    if (timer instanceof TwinTimer) timer.close()
+  }
   return {
-    setTimeout: Object.assign(start(false), { [promisify.custom]: sleep }), clearTimeout: stop,
-    setInterval: start(true), clearInterval: stop,
-    setImmediate: (run: Run, ...args: readonly unknown[]) => new TwinTimer(source, 0, () => { run(...args) }, false), clearImmediate: stop,
+    setTimeout: Object.assign(start(false), { [promisify.custom]: sleep }),
+    clearTimeout: stop,
+    setInterval: start(true),
+    clearInterval: stop,
+    setImmediate: (run: Run, ...args: readonly unknown[]) =>
+      new TwinTimer(
+        source,
+        0,
+        () => {
+          run(...args)
+        },
+        false,
+      ),
+    clearImmediate: stop,
     'timers/promises.setTimeout': sleep,
   }
 }
@@ -68,17 +107,20 @@ function hrtime({ clock }: TwinSource): unknown {
 /** The real `Date`, except that the current time comes from `now`. */
 export function dateThatAsks(now: () => number): DateConstructor {
   return new Proxy(Date, {
-    construct: (target, args: unknown[], newTarget) => Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget) as object,
+    construct: (target, args: unknown[], newTarget) =>
+      Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget) as object,
     apply: target => new target(now()).toString(),
-    get: (target, name) => name === 'now' ? now : Reflect.get(target, name) as unknown,
+    get: (target, name) => (name === 'now' ? now : (Reflect.get(target, name) as unknown)),
   })
 }
 
 function uuid(random: SimRandom): string {
   const bytes = random.bytes(16)
-  bytes[6] = bytes[6]! & 0x0f | 0x40
-  bytes[8] = bytes[8]! & 0x3f | 0x80
-  return Buffer.from(bytes).toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+  bytes[6] = (bytes[6]! & 0x0f) | 0x40
+  bytes[8] = (bytes[8]! & 0x3f) | 0x80
+  return Buffer.from(bytes)
+    .toString('hex')
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 }
 
 /** Replacements for globals that use simulated time and the seed's randomness, keyed by the names in ways-out.ts. */
@@ -89,8 +131,14 @@ export function twinsOf(source: TwinSource): Readonly<Record<string, unknown>> {
     return target
   }
   return {
-    ...timers(source), Date: dateThatAsks(() => clock.now()), 'performance.now': () => clock.monotonic(), 'process.hrtime': hrtime(source),
-    'Math.random': () => random.float(), 'crypto.getRandomValues': fill, 'crypto.randomUUID': () => uuid(random),
-    'node:crypto.randomUUID': () => uuid(random), 'node:crypto.randomBytes': (size: number) => Buffer.from(random.bytes(size)),
+    ...timers(source),
+    Date: dateThatAsks(() => clock.now()),
+    'performance.now': () => clock.monotonic(),
+    'process.hrtime': hrtime(source),
+    'Math.random': () => random.float(),
+    'crypto.getRandomValues': fill,
+    'crypto.randomUUID': () => uuid(random),
+    'node:crypto.randomUUID': () => uuid(random),
+    'node:crypto.randomBytes': (size: number) => Buffer.from(random.bytes(size)),
   }
 }

@@ -19,8 +19,9 @@ const insteadOf = {
 } as const
 
 const waysOut: readonly WayOut[] = [
-  ...(['setTimeout', 'setInterval', 'setImmediate', 'clearTimeout', 'clearInterval', 'clearImmediate'] as const)
-    .map(key => ({ name: key, owner: globalThis, key, isWhat: 'timer' as const })),
+  ...(['setTimeout', 'setInterval', 'setImmediate', 'clearTimeout', 'clearInterval', 'clearImmediate'] as const).map(
+    key => ({ name: key, owner: globalThis, key, isWhat: 'timer' as const }),
+  ),
   { name: 'timers/promises.setTimeout', owner: timersPromises, key: 'setTimeout', isWhat: 'timer' },
   { name: 'Date', owner: globalThis, key: 'Date', isWhat: 'clock' },
   { name: 'performance.now', owner: performance, key: 'now', isWhat: 'clock' },
@@ -28,8 +29,12 @@ const waysOut: readonly WayOut[] = [
   { name: 'Math.random', owner: Math, key: 'random', isWhat: 'randomness' },
   { name: 'crypto.getRandomValues', owner: crypto, key: 'getRandomValues', isWhat: 'randomness' },
   { name: 'crypto.randomUUID', owner: crypto, key: 'randomUUID', isWhat: 'randomness' },
-  ...(['randomUUID', 'randomBytes', 'randomInt', 'randomFillSync'] as const)
-    .map(key => ({ name: `node:crypto.${key}`, owner: nodeCrypto, key, isWhat: 'randomness' as const })),
+  ...(['randomUUID', 'randomBytes', 'randomInt', 'randomFillSync'] as const).map(key => ({
+    name: `node:crypto.${key}`,
+    owner: nodeCrypto,
+    key,
+    isWhat: 'randomness' as const,
+  })),
   { name: 'fetch', owner: globalThis, key: 'fetch', isWhat: 'network' },
 ]
 
@@ -46,14 +51,39 @@ export function leaksOf(twins: Readonly<Record<string, unknown>>, report: (what:
     // Clearing a timer is harmless, because no real one can have been started.
     if (name.startsWith('clear')) return []
     const real = Reflect.get(owner, key) as (...args: unknown[]) => unknown
-    const reportUse = (spelt: string): void => { report(`${spelt}: ${insteadOf[isWhat]}`) }
+    const reportUse = (spelt: string): void => {
+      report(`${spelt}: ${insteadOf[isWhat]}`)
+    }
     if (name === 'Date') {
       const { now } = Date
-      return [{ owner, name: key, standIn: dateThatAsks(() => { reportUse('Date.now() or new Date()'); return now() }) }]
+      return [
+        {
+          owner,
+          name: key,
+          standIn: dateThatAsks(() => {
+            reportUse('Date.now() or new Date()')
+            return now()
+          }),
+        },
+      ]
     }
-    const trap = (...args: unknown[]): unknown => { reportUse(`${name}()`); return real.apply(owner, args) }
+    const trap = (...args: unknown[]): unknown => {
+      reportUse(`${name}()`)
+      return real.apply(owner, args)
+    }
     if (name !== 'process.hrtime') return [{ owner, name: key, standIn: trap }]
     const { bigint } = process.hrtime
-    return [{ owner, name: key, standIn: Object.assign(trap, { bigint: () => { reportUse(`${name}.bigint()`); return bigint() } }) }]
+    return [
+      {
+        owner,
+        name: key,
+        standIn: Object.assign(trap, {
+          bigint: () => {
+            reportUse(`${name}.bigint()`)
+            return bigint()
+          },
+        }),
+      },
+    ]
   })
 }

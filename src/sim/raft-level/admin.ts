@@ -11,10 +11,19 @@ import type { Scene } from './scene.js'
 export class Admin {
   #isStopped = false
 
-  constructor(readonly world: Scene, readonly meanMs: number, readonly transfers: boolean, readonly changes: boolean) {}
+  constructor(
+    readonly world: Scene,
+    readonly meanMs: number,
+    readonly transfers: boolean,
+    readonly changes: boolean,
+  ) {}
 
-  start(): void { this.#next() }
-  stop(): void { this.#isStopped = true }
+  start(): void {
+    this.#next()
+  }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   #next(): void {
     this.world.scheduler.after(this.world.random.exponential(this.meanMs), () => {
@@ -32,7 +41,10 @@ export class Admin {
     const { random } = this.world
     if (this.transfers && (!this.changes || random.chance(0.4))) {
       const to = random.pick(leader.machine.conf.voters)
-      if (to !== undefined) this.world.onPeer(leader, () => { leader.transferLeader(to) })
+      if (to !== undefined)
+        this.world.onPeer(leader, () => {
+          leader.transferLeader(to)
+        })
       return
     }
     if (!this.changes) return
@@ -69,10 +81,14 @@ export class Admin {
     const learner = random.pick(conf.learners)
     if (learner !== undefined) changes.push({ type: 'addNode', nodeId: learner })
     if (removable !== undefined && conf.voters.length + changes.length > 2) {
-      changes.push({ type: random.chance(0.5) ? 'removeNode' : 'addLearner', nodeId: removable as ConfChangeSingle['nodeId'] })
+      changes.push({
+        type: random.chance(0.5) ? 'removeNode' : 'addLearner',
+        nodeId: removable as ConfChangeSingle['nodeId'],
+      })
     }
     const other = random.pick(conf.voters.filter(id => id !== removable && id !== leader.peerId))
-    if (other !== undefined && conf.voters.length + changes.length > 4) changes.push({ type: 'removeNode', nodeId: other })
+    if (other !== undefined && conf.voters.length + changes.length > 4)
+      changes.push({ type: 'removeNode', nodeId: other })
     if (changes.length === 0) return undefined
     return { changes, transition: random.chance(0.5) ? 'implicit' : 'explicit', context: emptyBytes }
   }

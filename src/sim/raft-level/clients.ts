@@ -11,17 +11,27 @@ export class Clients {
   #isStopped = false
   #value = 0
 
-  constructor(readonly world: Scene, readonly count: number, readonly keys: readonly string[], readonly thinkMs: number) {}
+  constructor(
+    readonly world: Scene,
+    readonly count: number,
+    readonly keys: readonly string[],
+    readonly thinkMs: number,
+  ) {}
 
   start(): void {
     for (let client = 0; client < this.count; client++) this.#think(new Map())
   }
 
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   #think(seen: Map<string, string | null>): void {
     this.world.scheduler.after(this.world.random.exponential(this.thinkMs), () => {
-      if (!this.#isStopped) this.#act(seen, () => { this.#think(seen) })
+      if (!this.#isStopped)
+        this.#act(seen, () => {
+          this.#think(seen)
+        })
     })
   }
 
@@ -42,10 +52,10 @@ export class Clients {
       })
       return
     }
-    const f = draw < 0.75 ? 'write' as const : draw < 0.93 ? 'cas' as const : 'delete' as const
+    const f = draw < 0.75 ? ('write' as const) : draw < 0.93 ? ('cas' as const) : ('delete' as const)
     const fresh = `v${++this.#value}`
     const expected = seen.get(key) ?? null
-    const value = f === 'write' ? fresh : f === 'cas' ? [expected, fresh] as const : null
+    const value = f === 'write' ? fresh : f === 'cas' ? ([expected, fresh] as const) : null
     this.write({ f, key, value }, result => {
       if (result !== undefined) seen.set(key, f === 'delete' ? null : result.swapped ? fresh : result.previous)
       done()
@@ -53,15 +63,21 @@ export class Clients {
   }
 
   /** @param done  receives undefined if the write failed or its outcome is unknown */
-  write(asked: { f: 'write' | 'cas' | 'delete'; key: string; value: string | readonly [string | null, string] | null },
-    done: (result: CommandResult | undefined) => void): void {
+  write(
+    asked: { f: 'write' | 'cas' | 'delete'; key: string; value: string | readonly [string | null, string] | null },
+    done: (result: CommandResult | undefined) => void,
+  ): void {
     const { f, key, value } = asked
     const end = this.world.history.invoke(f, key, value ?? undefined)
     const id = ++this.#id
     const finish = once((type: 'ok' | 'fail' | 'info', result?: CommandResult): void => {
       this.#waiting.delete(id)
-      const said = f !== 'cas' || result === undefined ? undefined
-        : result.swapped ? { succeed: true } : { succeed: false, previous: result.previous }
+      const said =
+        f !== 'cas' || result === undefined
+          ? undefined
+          : result.swapped
+            ? { succeed: true }
+            : { succeed: false, previous: result.previous }
       end(type, said)
       done(result)
     })
@@ -70,11 +86,17 @@ export class Clients {
       finish('fail')
       return
     }
-    this.#waiting.set(id, { done: result => { finish('ok', result) } })
+    this.#waiting.set(id, {
+      done: result => {
+        finish('ok', result)
+      },
+    })
     this.world.onPeer(target, () => {
       if (target.propose({ id, f, key, value }) !== 'ok') finish('fail')
     })
-    this.world.scheduler.after(this.world.clientTimeoutMs, () => { finish('info') })
+    this.world.scheduler.after(this.world.clientTimeoutMs, () => {
+      finish('info')
+    })
   }
 
   read(key: string, done: (value: string | null | undefined) => void): void {
@@ -90,20 +112,32 @@ export class Clients {
       finish('fail')
       return
     }
-    const asked = { key, floor: 0, done: (value: string | null): void => { finish('ok', value) } }
+    const asked = {
+      key,
+      floor: 0,
+      done: (value: string | null): void => {
+        finish('ok', value)
+      },
+    }
     this.#reading.set(id, asked)
     this.world.onPeer(target, () => {
       asked.floor = this.world.oracles.safety.committed(theRegion)
       if (!target.read(id)) finish('fail')
     })
-    this.world.scheduler.after(this.world.clientTimeoutMs, () => { finish('fail') })
+    this.world.scheduler.after(this.world.clientTimeoutMs, () => {
+      finish('fail')
+    })
   }
 
-  completed(id: number, result: CommandResult): void { this.#waiting.get(id)?.done(result) }
+  completed(id: number, result: CommandResult): void {
+    this.#waiting.get(id)?.done(result)
+  }
   readReady(id: number, peer: RaftPeer): void {
     const asked = this.#reading.get(id)
     if (asked === undefined) return
-    this.world.guarded(() => { this.world.oracles.checkRead(peer, asked.floor) })
+    this.world.guarded(() => {
+      this.world.oracles.checkRead(peer, asked.floor)
+    })
     asked.done(peer.machine.read(asked.key))
   }
 }

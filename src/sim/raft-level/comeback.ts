@@ -19,7 +19,10 @@ export class Comeback {
   #story: { readonly hero: RaftPeer; readonly term: number; readonly companion: number } | undefined
   #answers: Message[] = []
 
-  constructor(readonly world: Scene, readonly meanMs: number) {}
+  constructor(
+    readonly world: Scene,
+    readonly meanMs: number,
+  ) {}
 
   start(): void {
     if (this.meanMs === 0) return
@@ -30,12 +33,22 @@ export class Comeback {
     })
   }
 
-  stop(): void { this.#isStopped = true }
+  stop(): void {
+    this.#isStopped = true
+  }
 
   onSent(message: Message): void {
     const { type, from, to, term, reject, index } = message
     const { hero, companion, term: of } = this.#story ?? {}
-    if (type !== MessageType.AppendResponse || from !== companion || to !== hero?.peerId || term !== of || reject || index === 0) return
+    if (
+      type !== MessageType.AppendResponse ||
+      from !== companion ||
+      to !== hero?.peerId ||
+      term !== of ||
+      reject ||
+      index === 0
+    )
+      return
     this.#answers.push(message)
     if (this.#answers.length > answersMax) this.#answers.shift()
   }
@@ -44,26 +57,43 @@ export class Comeback {
     const hero = this.world.leader()
     const voters = hero?.machine.conf.voters ?? []
     // With fewer than five voters, the two would be at least half of the group.
-    if (hero === undefined || this.#story !== undefined || voters.length < 5 || hero.machine.conf.votersOutgoing.length > 0) return
+    if (
+      hero === undefined ||
+      this.#story !== undefined ||
+      voters.length < 5 ||
+      hero.machine.conf.votersOutgoing.length > 0
+    )
+      return
     const companion = this.world.random.pick(voters.filter(id => id !== hero.peerId))!
     this.#story = { hero, term: hero.node.term, companion }
     this.#answers = []
     this.#separate([hero.peerId, companion])
-    this.world.onPeer(hero, () => { for (let i = 0; i < entries; i++) hero.append(emptyBytes) })
+    this.world.onPeer(hero, () => {
+      for (let i = 0; i < entries; i++) hero.append(emptyBytes)
+    })
     const { term } = hero.node
     const isLost = (): boolean => this.world.leader() !== hero && (this.world.leader()?.node.term ?? 0) > term
-    this.#when(isLost, () => { this.#return(hero) })
+    this.#when(isLost, () => {
+      this.#return(hero)
+    })
   }
 
   #return(hero: RaftPeer): void {
     const { companion, term } = this.#story!
     this.world.links.healPartitions()
     this.#separate([companion])
-    this.world.scheduler.after(200, () => { this.world.leader()?.transferLeader(hero.peerId) })
-    this.#when(() => hero.node.role === 'leader' && hero.node.term > term, () => {
-      for (const answer of this.#answers) this.world.deliver(answer)
-      this.world.scheduler.after(500, () => { this.#end() })
+    this.world.scheduler.after(200, () => {
+      this.world.leader()?.transferLeader(hero.peerId)
     })
+    this.#when(
+      () => hero.node.role === 'leader' && hero.node.term > term,
+      () => {
+        for (const answer of this.#answers) this.world.deliver(answer)
+        this.world.scheduler.after(500, () => {
+          this.#end()
+        })
+      },
+    )
   }
 
   #end(): void {
@@ -73,9 +103,10 @@ export class Comeback {
 
   #separate(few: readonly number[]): void {
     const { links, slots } = this.world
-    for (const one of slots) for (const other of slots) {
-      if (few.includes(one.peerId ?? 0) !== few.includes(other.peerId ?? 0)) links.cut(one.node.name, other.node.name)
-    }
+    for (const one of slots)
+      for (const other of slots) {
+        if (few.includes(one.peerId ?? 0) !== few.includes(other.peerId ?? 0)) links.cut(one.node.name, other.node.name)
+      }
   }
 
   #when(isSo: () => boolean, then: () => void): void {

@@ -38,7 +38,9 @@ export class Machine {
     return { id: command.id, result: { swapped, previous } }
   }
 
-  read(key: string): string | null { return this.values.get(key) ?? null }
+  read(key: string): string | null {
+    return this.values.get(key) ?? null
+  }
 
   copy(): Machine {
     const twin = new Machine()
@@ -51,12 +53,24 @@ export class Machine {
   }
 
   encode(): Uint8Array {
-    return utf8(JSON.stringify({ values: [...this.values], index: this.index, term: this.term, history: this.history, conf: this.conf }))
+    return utf8(
+      JSON.stringify({
+        values: [...this.values],
+        index: this.index,
+        term: this.term,
+        history: this.history,
+        conf: this.conf,
+      }),
+    )
   }
 
   static decode(bytes: Uint8Array): Machine {
     const from = JSON.parse(fromUtf8(bytes)) as {
-      values: [string, string][]; index: number; term: number; history: number; conf: ConfState
+      values: [string, string][]
+      index: number
+      term: number
+      history: number
+      conf: ConfState
     }
     const machine = new Machine()
     machine.values = new Map(from.values)

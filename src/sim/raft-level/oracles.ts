@@ -38,7 +38,9 @@ export class RaftLevelOracles {
   readonly #applied = new Map<number, { readonly history: number; readonly conf: string; readonly node: string }>()
   #checks = 0
 
-  constructor(readonly view: RaftLevelView) { this.leases = new LeaseWatch(view.leaseMs) }
+  constructor(readonly view: RaftLevelView) {
+    this.leases = new LeaseWatch(view.leaseMs)
+  }
 
   beforeLog(disk: SimDisk, ops: readonly LogOp[]): void {
     this.safety.beforeLog(disk.name, ops, disk.log)
@@ -66,12 +68,20 @@ export class RaftLevelOracles {
       return
     }
     if (known.history !== peer.machine.history) {
-      throw new OracleFailure('every replica applies the same', file,
-        `index ${entry.index}: ${peer.name} differs from ${known.node}`, [theRegion])
+      throw new OracleFailure(
+        'every replica applies the same',
+        file,
+        `index ${entry.index}: ${peer.name} differs from ${known.node}`,
+        [theRegion],
+      )
     }
     if (known.conf !== conf) {
-      throw new OracleFailure('one configuration per index', file,
-        `index ${entry.index}: ${peer.name} has ${conf}, ${known.node} had ${known.conf}`, [theRegion])
+      throw new OracleFailure(
+        'one configuration per index',
+        file,
+        `index ${entry.index}: ${peer.name} has ${conf}, ${known.node} had ${known.conf}`,
+        [theRegion],
+      )
     }
   }
 
@@ -83,7 +93,8 @@ export class RaftLevelOracles {
     }
     let isElected = false
     for (const peer of peers) if (this.#watch(peer)) isElected = true
-    if (isElected || this.#checks % 8 === 0) this.leases.checkClaims(theRegion, this.safety.leaderTerm(theRegion), peers.map(claimOf))
+    if (isElected || this.#checks % 8 === 0)
+      this.leases.checkClaims(theRegion, this.safety.leaderTerm(theRegion), peers.map(claimOf))
     if (++this.#checks % 8 !== 0) return
     for (const peer of peers) this.#checkOrder(peer, now)
   }
@@ -92,7 +103,7 @@ export class RaftLevelOracles {
   #watch(peer: RaftPeer): boolean {
     const { node } = peer
     let seen = this.#seen.get(peer)
-    if (seen === undefined) this.#seen.set(peer, seen = { term: 0, isLeader: false, committed: node.committed })
+    if (seen === undefined) this.#seen.set(peer, (seen = { term: 0, isLeader: false, committed: node.committed }))
     const isLeader = node.role === 'leader'
     const isNew = isLeader && (!seen.isLeader || seen.term !== node.term)
     const view = { node: peer.name, regionId: theRegion, conf: node.confState, durableOf: this.view.durableOf }
@@ -108,7 +119,12 @@ export class RaftLevelOracles {
       checkCommitQuorum(view, node.committed, node.termAt(node.committed) ?? 0, node.term)
     }
     if (node.committed < seen.committed) {
-      throw new OracleFailure('the commit index never goes back', file, `${peer.name}: ${seen.committed} ${node.committed}`, [theRegion])
+      throw new OracleFailure(
+        'the commit index never goes back',
+        file,
+        `${peer.name}: ${seen.committed} ${node.committed}`,
+        [theRegion],
+      )
     }
     seen.term = node.term
     seen.isLeader = isLeader
@@ -119,8 +135,12 @@ export class RaftLevelOracles {
   #checkOrder(peer: RaftPeer, now: number): void {
     const { node } = peer
     if (!(peer.machine.index <= node.committed && node.committed <= node.lastIndex)) {
-      throw new OracleFailure('applied <= committed <= last', file,
-        `${peer.name}: ${peer.machine.index} ${node.committed} ${node.lastIndex}`, [theRegion])
+      throw new OracleFailure(
+        'applied <= committed <= last',
+        file,
+        `${peer.name}: ${peer.machine.index} ${node.committed} ${node.lastIndex}`,
+        [theRegion],
+      )
     }
     const { syncFailedAt } = peer.disk
     if (syncFailedAt !== undefined && now > syncFailedAt + 1_000) {
@@ -131,8 +151,12 @@ export class RaftLevelOracles {
   /** Linearizable reads (Ongaro §6.4): a read sees everything that was committed anywhere when it started. */
   checkRead(peer: RaftPeer, floor: number): void {
     if (peer.machine.index >= floor) return
-    throw new OracleFailure('a read sees everything that was committed when it was asked', file,
-      `${peer.name} serves it at index ${peer.machine.index}; committed was ${floor}`, [theRegion])
+    throw new OracleFailure(
+      'a read sees everything that was committed when it was asked',
+      file,
+      `${peer.name} serves it at index ${peer.machine.index}; committed was ${floor}`,
+      [theRegion],
+    )
   }
 }
 

@@ -67,21 +67,43 @@ export class RaftPeer implements RaftStorage {
   readonly #askedAt = new Map<number, number>()
   readonly #lease = new Lease()
 
-  constructor(readonly peerId: NodeId, env: SimEnv, stored: PeerDisk, limits: PeerLimits, events: PeerEvents) {
+  constructor(
+    readonly peerId: NodeId,
+    env: SimEnv,
+    stored: PeerDisk,
+    limits: PeerLimits,
+    events: PeerEvents,
+  ) {
     this.#env = env
     this.#stored = stored
     this.#limits = limits
     this.#events = events
     this.machine = stored.flushed.copy()
-    this.log = stored.disk.openLog(env, error => { events.fatal(this, error) })
+    this.log = stored.disk.openLog(env, error => {
+      events.fatal(this, error)
+    })
     this.#redoSnapshot()
     this.node = new RawNode({
-      id: peerId, electionTicks: limits.electionTicks, heartbeatTicks: limits.heartbeatTicks, storage: this,
-      applied: this.machine.index as LogIndex, preVote: true, checkQuorum: true, readOnly: 'safe',
-      maxSizePerMessage: limits.messageBytesMax, maxCommittedSizePerReady: limits.committedBytesMax,
-      maxUncommittedEntriesSize: 1 << 20, maxInflightMessages: limits.inflightMax, maxInflightBytes: 0,
-      asyncStorageWrites: true, disableConfChangeValidation: false, stepDownOnRemoval: true, random: env.random,
-      forwardProposals: false, leaseTicks: limits.leaseTicks, guardVotesAtStart: true,
+      id: peerId,
+      electionTicks: limits.electionTicks,
+      heartbeatTicks: limits.heartbeatTicks,
+      storage: this,
+      applied: this.machine.index as LogIndex,
+      preVote: true,
+      checkQuorum: true,
+      readOnly: 'safe',
+      maxSizePerMessage: limits.messageBytesMax,
+      maxCommittedSizePerReady: limits.committedBytesMax,
+      maxUncommittedEntriesSize: 1 << 20,
+      maxInflightMessages: limits.inflightMax,
+      maxInflightBytes: 0,
+      asyncStorageWrites: true,
+      disableConfChangeValidation: false,
+      stepDownOnRemoval: true,
+      random: env.random,
+      forwardProposals: false,
+      leaseTicks: limits.leaseTicks,
+      guardVotesAtStart: true,
     })
     this.#replay()
     this.#isStarting = false
@@ -89,8 +111,12 @@ export class RaftPeer implements RaftStorage {
     this.#scheduleFlush()
   }
 
-  get name(): string { return this.#env.name }
-  get disk(): SimDisk { return this.#stored.disk }
+  get name(): string {
+    return this.#env.name
+  }
+  get disk(): SimDisk {
+    return this.#stored.disk
+  }
 
   /** Recovers from a crash between flushing a snapshot and resetting the log. */
   #redoSnapshot(): void {
@@ -100,8 +126,11 @@ export class RaftPeer implements RaftStorage {
     const batch = this.log.batch()
     batch.reset(theRegion, index as LogIndex, term as Term)
     const hard = shape?.hardState
-    batch.hardState(theRegion, { term: Math.max(hard?.term ?? 0, term) as Term,
-      vote: (hard !== undefined && hard.term >= term ? hard.vote : 0) as NodeId, commit: index as LogIndex })
+    batch.hardState(theRegion, {
+      term: Math.max(hard?.term ?? 0, term) as Term,
+      vote: (hard !== undefined && hard.term >= term ? hard.vote : 0) as NodeId,
+      commit: index as LogIndex,
+    })
     this.log.append(batch, true, () => {})
   }
 
@@ -112,14 +141,25 @@ export class RaftPeer implements RaftStorage {
 
   // --- RaftStorage -------------------------------------------------------------------------------------------------
   initialState(): { readonly hardState: HardState; readonly confState: ConfState } {
-    const hardState = this.log.region(theRegion)?.hardState ?? { term: 0 as Term, vote: 0 as NodeId, commit: 0 as LogIndex }
-    return { hardState: { ...hardState, commit: Math.max(hardState.commit, this.machine.index) as LogIndex }, confState: this.machine.conf }
+    const hardState = this.log.region(theRegion)?.hardState ?? {
+      term: 0 as Term,
+      vote: 0 as NodeId,
+      commit: 0 as LogIndex,
+    }
+    return {
+      hardState: { ...hardState, commit: Math.max(hardState.commit, this.machine.index) as LogIndex },
+      confState: this.machine.conf,
+    }
   }
-  firstIndex(): LogIndex { return ((this.log.region(theRegion)?.truncatedIndex ?? 0) + 1) as LogIndex }
-  lastIndex(): LogIndex { return this.log.region(theRegion)?.lastIndex ?? 0 as LogIndex }
+  firstIndex(): LogIndex {
+    return ((this.log.region(theRegion)?.truncatedIndex ?? 0) + 1) as LogIndex
+  }
+  lastIndex(): LogIndex {
+    return this.log.region(theRegion)?.lastIndex ?? (0 as LogIndex)
+  }
   term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     const shape = this.log.region(theRegion)
-    if (shape === undefined) return index === 0 ? 0 as Term : 'unavailable'
+    if (shape === undefined) return index === 0 ? (0 as Term) : 'unavailable'
     if (index < shape.truncatedIndex) return 'compacted'
     return this.log.term(theRegion, index) ?? 'unavailable'
   }
@@ -148,7 +188,9 @@ export class RaftPeer implements RaftStorage {
     this.markDirty()
   }
 
-  propose(command: Command): ProposeResult { return this.append(encodeCommand(command)) }
+  propose(command: Command): ProposeResult {
+    return this.append(encodeCommand(command))
+  }
 
   append(data: Uint8Array): ProposeResult {
     const result = this.node.propose(data)
@@ -187,7 +229,8 @@ export class RaftPeer implements RaftStorage {
   /** True if a store would serve a lease read now. No client reads that way at this level; only the lease oracle uses it. */
   get mayRead(): boolean {
     const { node, machine } = this
-    if (node.role !== 'leader' || machine.term !== node.term || node.leadTransferee !== 0 || node.timeoutNowSent) return false
+    if (node.role !== 'leader' || machine.term !== node.term || node.leadTransferee !== 0 || node.timeoutNowSent)
+      return false
     return this.#lease.isValid(node.term, this.#env.clock.monotonicMs(), this.#limits.leaseMs)
   }
 
@@ -285,7 +328,8 @@ export class RaftPeer implements RaftStorage {
     }
     for (const response of asked.responses) this.node.step(response)
     this.#serveReads()
-    if (!this.#isStarting && this.machine.conf.voters.length > 0 && !isMember(this.machine.conf, this.peerId)) this.#events.removed(this)
+    if (!this.#isStarting && this.machine.conf.voters.length > 0 && !isMember(this.machine.conf, this.peerId))
+      this.#events.removed(this)
   }
 
   #serveReads(): void {
@@ -320,5 +364,10 @@ export class RaftPeer implements RaftStorage {
 }
 
 export function isMember(conf: ConfState, id: NodeId): boolean {
-  return conf.voters.includes(id) || conf.learners.includes(id) || conf.votersOutgoing.includes(id) || conf.learnersNext.includes(id)
+  return (
+    conf.voters.includes(id) ||
+    conf.learners.includes(id) ||
+    conf.votersOutgoing.includes(id) ||
+    conf.learnersNext.includes(id)
+  )
 }

@@ -33,27 +33,51 @@ export async function runRaftLevel(options: RunOptions): Promise<Outcome> {
   const trace = new Trace(options.print)
   const world = new RaftLevel(plan, random, trace)
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
-  const runUntil = (until: number): Promise<void> => drive({
-    scheduler: world.scheduler, until: Math.min(until, options.untilMs ?? Infinity), hasPromises: false,
-    afterEvent: () => { world.afterEvent() }, isOver: () => false,
-  })
+  const runUntil = (until: number): Promise<void> =>
+    drive({
+      scheduler: world.scheduler,
+      until: Math.min(until, options.untilMs ?? Infinity),
+      hasPromises: false,
+      afterEvent: () => {
+        world.afterEvent()
+      },
+      isOver: () => false,
+    })
   try {
     world.start()
     await runUntil(plan.safetyMs)
     state.phase = 'liveness'
-    await runUnlessCut(runUntil, () => world.scheduler.now >= (options.untilMs ?? Infinity), run => converge(world, run))
+    await runUnlessCut(
+      runUntil,
+      () => world.scheduler.now >= (options.untilMs ?? Infinity),
+      run => converge(world, run),
+    )
     state.phase = 'verdict'
     world.history.check([1])
     state.phase = 'done'
   } catch (error) {
-    state.failure = error instanceof OracleFailure ? error
-      : new OracleFailure('no exception leaves the simulator', 'sim/raft-level/run.ts',
-        error instanceof Error ? error.stack ?? error.message : String(error), [1])
+    state.failure =
+      error instanceof OracleFailure
+        ? error
+        : new OracleFailure(
+            'no exception leaves the simulator',
+            'sim/raft-level/run.ts',
+            error instanceof Error ? (error.stack ?? error.message) : String(error),
+            [1],
+          )
   }
   return {
-    seed: options.seed, level: 'raft', failure: state.failure, hash: trace.hash, phase: state.phase, simulatedMs: world.scheduler.now,
-    wallMs: options.wallMs() - startedAt, events: world.scheduler.events, operations: { ...world.history.counts },
-    faults: Object.fromEntries(world.nemesis.counts), plan: describe(plan),
+    seed: options.seed,
+    level: 'raft',
+    failure: state.failure,
+    hash: trace.hash,
+    phase: state.phase,
+    simulatedMs: world.scheduler.now,
+    wallMs: options.wallMs() - startedAt,
+    events: world.scheduler.events,
+    operations: { ...world.history.counts },
+    faults: Object.fromEntries(world.nemesis.counts),
+    plan: describe(plan),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, [1], 40),
   }
 }
@@ -69,8 +93,12 @@ async function converge(world: RaftLevel, runUntil: RunUntil): Promise<void> {
   let missing: string | undefined = 'nothing tried'
   while (wrote < 2 || missing !== undefined) {
     if (world.scheduler.now - started > healMsMax) {
-      throw new OracleFailure('a healed cluster converges', 'sim/raft-level/run.ts',
-        `after ${healMsMax} ms: ${missing ?? `${wrote} writes`}`, [1])
+      throw new OracleFailure(
+        'a healed cluster converges',
+        'sim/raft-level/run.ts',
+        `after ${healMsMax} ms: ${missing ?? `${wrote} writes`}`,
+        [1],
+      )
     }
     world.mend()
     if (wrote < 2) {
@@ -87,9 +115,11 @@ async function converge(world: RaftLevel, runUntil: RunUntil): Promise<void> {
 
 function describe(plan: RaftLevelPlan): string {
   const { limits } = plan
-  return `${plan.voters} voters on ${plan.machines} machines, ${plan.safetyMs} ms; ${describePlan(plan.faults)}; ` +
+  return (
+    `${plan.voters} voters on ${plan.machines} machines, ${plan.safetyMs} ms; ${describePlan(plan.faults)}; ` +
     `message=${limits.messageBytesMax}B inflight=${limits.inflightMax} keep=${limits.logKeep} flush=${limits.flushMs}ms ` +
     `apply=${limits.applyMs}ms; ${plan.clients} clients ${plan.keys} keys think=${plan.thinkMs}ms; ` +
     `${plan.changes ? 'changes ' : ''}${plan.transfers ? 'transfers ' : ''}every ${plan.adminMeanMs}ms` +
     (plan.comebackMs > 0 ? `; comebacks every ${plan.comebackMs}ms` : '')
+  )
 }

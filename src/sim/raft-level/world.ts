@@ -47,15 +47,29 @@ export interface RaftLevelPlan {
 export function drawRaftLevel(random: SimRandom): RaftLevelPlan {
   const voters = random.pick([3, 3, 3, 3, 3, 4, 5, 5, 2, 1])!
   return {
-    machines: voters + random.below(3), voters, safetyMs: Math.round(random.between(6_000, 24_000)), faults: drawFaults(random),
+    machines: voters + random.below(3),
+    voters,
+    safetyMs: Math.round(random.between(6_000, 24_000)),
+    faults: drawFaults(random),
     limits: {
-      tickMs: 100, heartbeatTicks: 2, electionTicks: 15, leaseTicks: 7, leaseMs,
-      messageBytesMax: random.pick([0, 60, 400, 1 << 16])!, inflightMax: random.pick([1, 2, 8, 256])!,
-      committedBytesMax: random.pick([0, 200, 1 << 16])!, logKeep: random.pick([0, 3, 20, 1_000])!,
-      flushMs: random.pick([100, 500, 3_000])!, applyMs: random.pick([0.1, 0.1, 5])!,
+      tickMs: 100,
+      heartbeatTicks: 2,
+      electionTicks: 15,
+      leaseTicks: 7,
+      leaseMs,
+      messageBytesMax: random.pick([0, 60, 400, 1 << 16])!,
+      inflightMax: random.pick([1, 2, 8, 256])!,
+      committedBytesMax: random.pick([0, 200, 1 << 16])!,
+      logKeep: random.pick([0, 3, 20, 1_000])!,
+      flushMs: random.pick([100, 500, 3_000])!,
+      applyMs: random.pick([0.1, 0.1, 5])!,
     },
-    clients: 2 + random.below(4), keys: 1 + random.below(3), thinkMs: random.pick([20, 60, 150])!,
-    adminMeanMs: Math.round(random.between(300, 3_000)), transfers: random.chance(0.5), changes: random.chance(0.6),
+    clients: 2 + random.below(4),
+    keys: 1 + random.below(3),
+    thinkMs: random.pick([20, 60, 150])!,
+    adminMeanMs: Math.round(random.between(300, 3_000)),
+    transfers: random.chance(0.5),
+    changes: random.chance(0.6),
     comebackMs: voters >= 5 ? random.fork('comebacks').pick([0, 2_000, 5_000])! : 0,
   }
 }
@@ -66,7 +80,11 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   readonly links: Links
   readonly history = new SimHistory()
   readonly oracles = new RaftLevelOracles({
-    leaseMs, durableOf: id => this.#durableOf(id), onLeader: peer => { this.nemesis.onLeader(this.#slotOf.get(peer.peerId)!.node) },
+    leaseMs,
+    durableOf: id => this.#durableOf(id),
+    onLeader: peer => {
+      this.nemesis.onLeader(this.#slotOf.get(peer.peerId)!.node)
+    },
   })
   readonly slots: Slot[] = []
   readonly nodes: readonly SimNode[]
@@ -82,14 +100,23 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   /** When each peer was created. The change that adds a new peer may not have reached the leader yet. */
   readonly #createdAt = new Map<number, number>()
 
-  constructor(readonly plan: RaftLevelPlan, readonly random: SimRandom, readonly trace: Trace) {
+  constructor(
+    readonly plan: RaftLevelPlan,
+    readonly random: SimRandom,
+    readonly trace: Trace,
+  ) {
     this.scheduler = new Scheduler(random.fork('scheduler'))
     this.links = new Links(random.fork('links'))
     this.nodes = Array.from({ length: plan.machines }, (_, at) => new SimNode(this, `n${at + 1}`))
     this.nemesis = new Nemesis(plan.faults, this, this.scheduler, random.fork('nemesis'), (kind, detail) => {
       this.trace.event({ time: this.scheduler.now, node: 'nemesis', region: 0, kind, detail })
     })
-    this.clients = new Clients(this, plan.clients, Array.from({ length: plan.keys }, (_, at) => `k${at}`), plan.thinkMs)
+    this.clients = new Clients(
+      this,
+      plan.clients,
+      Array.from({ length: plan.keys }, (_, at) => `k${at}`),
+      plan.thinkMs,
+    )
     this.admin = new Admin(this, plan.adminMeanMs, plan.transfers, plan.changes)
     this.comeback = new Comeback(this, plan.comebackMs)
   }
@@ -97,9 +124,23 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   start(): void {
     for (const node of this.nodes) {
       const disk = new SimDisk(node.name, this.random.fork(`disk-${node.name}`))
-      disk.previewer = (which, ops) => { this.guarded(() => { this.oracles.beforeLog(which, ops) }) }
-      disk.observer = (which, ops) => { this.guarded(() => { this.oracles.onLog(which, ops) }) }
-      this.slots.push({ node, stored: { disk, flushed: new Machine() }, peerId: undefined, peer: undefined, env: undefined })
+      disk.previewer = (which, ops) => {
+        this.guarded(() => {
+          this.oracles.beforeLog(which, ops)
+        })
+      }
+      disk.observer = (which, ops) => {
+        this.guarded(() => {
+          this.oracles.onLog(which, ops)
+        })
+      }
+      this.slots.push({
+        node,
+        stored: { disk, flushed: new Machine() },
+        peerId: undefined,
+        peer: undefined,
+        env: undefined,
+      })
     }
     const first = this.slots.slice(0, this.plan.voters)
     const voters = first.map((_, at) => (at + 1) as NodeId)
@@ -137,9 +178,13 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     })
   }
 
-  #slot(node: SimNode): Slot { return this.slots.find(slot => slot.node === node)! }
+  #slot(node: SimNode): Slot {
+    return this.slots.find(slot => slot.node === node)!
+  }
   peers(): RaftPeer[] {
-    return this.slots.flatMap(slot => slot.node.isAlive && slot.peer !== undefined && slot.peerId === slot.peer.peerId ? [slot.peer] : [])
+    return this.slots.flatMap(slot =>
+      slot.node.isAlive && slot.peer !== undefined && slot.peerId === slot.peer.peerId ? [slot.peer] : [],
+    )
   }
 
   leader(): RaftPeer | undefined {
@@ -150,20 +195,28 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   /** Delivers a request to the peer after a short delay, unless the peer has restarted. */
   onPeer(peer: RaftPeer, run: () => void): void {
     const slot = this.#slotOf.get(peer.peerId)
-    slot?.env?.post(this.random.exponential(0.5), () => { if (slot.peer === peer) run() })
+    slot?.env?.post(this.random.exponential(0.5), () => {
+      if (slot.peer === peer) run()
+    })
   }
 
   proposeChange(leader: RaftPeer, change: ConfChangeV2): void {
     this.onPeer(leader, () => {
       const result = leader.proposeConfChange(change)
       const text = change.changes.map(one => `${one.type} ${one.nodeId}`).join(', ')
-      this.#slotOf.get(leader.peerId)?.node.note('change', `${text || 'leave joint'} (${change.transition}): ${result}`, theRegion)
+      this.#slotOf
+        .get(leader.peerId)
+        ?.node.note('change', `${text || 'leave joint'} (${change.transition}): ${result}`, theRegion)
     })
   }
 
-  isGone(id: number): boolean { return this.#gone.has(id) }
+  isGone(id: number): boolean {
+    return this.#gone.has(id)
+  }
   freeSlot(): Slot | undefined {
-    return this.random.pick(this.slots.filter(slot => slot.peerId === undefined && slot.node.isAlive && !slot.node.isPaused))
+    return this.random.pick(
+      this.slots.filter(slot => slot.peerId === undefined && slot.node.isAlive && !slot.node.isPaused),
+    )
   }
 
   /** A new peer with a new id and nothing on its disk. */
@@ -174,38 +227,58 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     slot.stored.disk.wipe()
     this.#assign(slot, id)
     const env = slot.env!
-    env.post(1, () => { slot.peer = new RaftPeer(id, env, slot.stored, this.plan.limits, this) })
+    env.post(1, () => {
+      slot.peer = new RaftPeer(id, env, slot.stored, this.plan.limits, this)
+    })
     return id
   }
 
   // --- PeerEvents --------------------------------------------------------------------------------------------------
   send(peer: RaftPeer, message: Message): void {
-    this.guarded(() => { this.oracles.onSent(peer, message, this.scheduler.now) })
+    this.guarded(() => {
+      this.oracles.onSent(peer, message, this.scheduler.now)
+    })
     const from = this.#slotOf.get(peer.peerId)!
     const to = this.#slotOf.get(message.to)
     this.trace.mix(message.type * 65_599 + message.term * 31 + message.index)
     if (this.trace.print !== undefined) {
-      this.trace.say({ time: this.scheduler.now, node: from.node.name, region: theRegion, kind: 'send', detail: describeMessage(message) })
+      this.trace.say({
+        time: this.scheduler.now,
+        node: from.node.name,
+        region: theRegion,
+        kind: 'send',
+        detail: describeMessage(message),
+      })
     }
     if (to === undefined || to === from) return
     this.comeback.onSent(message)
     const { now } = this.scheduler
     for (const at of this.links.copies(from.node.name, to.node.name, now)) {
-      this.scheduler.at(at, () => { if (!this.links.isCut(from.node.name, to.node.name)) this.deliver(message) })
+      this.scheduler.at(at, () => {
+        if (!this.links.isCut(from.node.name, to.node.name)) this.deliver(message)
+      })
     }
   }
 
   deliver(message: Message): void {
     const to = this.#slotOf.get(message.to)
     if (to?.env === undefined || to.env.isDead) return
-    to.node.enter(to.env, () => { if (to.peer?.peerId === message.to) to.peer.step(message) })
+    to.node.enter(to.env, () => {
+      if (to.peer?.peerId === message.to) to.peer.step(message)
+    })
   }
 
   applied(peer: RaftPeer, entry: Entry): void {
-    this.guarded(() => { this.oracles.onApplied(peer, entry) })
+    this.guarded(() => {
+      this.oracles.onApplied(peer, entry)
+    })
   }
-  completed(id: number, result: CommandResult): void { this.clients.completed(id, result) }
-  readReady(id: number, peer: RaftPeer): void { this.clients.readReady(id, peer) }
+  completed(id: number, result: CommandResult): void {
+    this.clients.completed(id, result)
+  }
+  readReady(id: number, peer: RaftPeer): void {
+    this.clients.readReady(id, peer)
+  }
 
   /**
    * Keeps a removed peer running until another peer leads without it. The others may need its vote before they learn of the
@@ -219,8 +292,11 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     const look = (): void => {
       if (slot.peerId !== peer.peerId) return
       const leader = this.leader()
-      const isSettled = leader !== undefined && !isMember(leader.machine.conf, peer.peerId) &&
-        leader.machine.term === leader.node.term && !hasPendingChange([leader])
+      const isSettled =
+        leader !== undefined &&
+        !isMember(leader.machine.conf, peer.peerId) &&
+        leader.machine.term === leader.node.term &&
+        !hasPendingChange([leader])
       if (isSettled) this.#retire(slot)
       else this.scheduler.after(300, look)
     }
@@ -238,13 +314,17 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     this.restart(slot.node)
   }
 
-  fatal(_peer: RaftPeer, error: Error): void { throw new NodeKilled(error.message) }
+  fatal(_peer: RaftPeer, error: Error): void {
+    throw new NodeKilled(error.message)
+  }
 
   // --- SimWorld ----------------------------------------------------------------------------------------------------
   networkOf(): Network {
     return {
       listen: () => Promise.reject(new Error('raft-level peers have no network')),
-      dial: () => { throw new Error('raft-level peers have no network') },
+      dial: () => {
+        throw new Error('raft-level peers have no network')
+      },
     }
   }
   onFailpoint(): void {}
@@ -254,8 +334,10 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
   }
   onCrash(node: SimNode, error: unknown): void {
     if (error instanceof OracleFailure) throw error
-    const text = error instanceof Error ? error.stack ?? error.message : String(error)
-    throw new OracleFailure('no node ends by an exception', 'sim/raft-level/world.ts', `${node.name}: ${text}`, [theRegion])
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
+    throw new OracleFailure('no node ends by an exception', 'sim/raft-level/world.ts', `${node.name}: ${text}`, [
+      theRegion,
+    ])
   }
 
   /** Records an oracle's failure instead of throwing it, so that the code under test cannot catch it. */
@@ -278,15 +360,21 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     const leader = this.leader()
     return leader === undefined ? undefined : this.#slotOf.get(leader.peerId)?.node
   }
-  leadingPd(): undefined { return undefined }
-  diskOf(node: SimNode): SimDisk | undefined { return this.#slot(node).stored.disk }
+  leadingPd(): undefined {
+    return undefined
+  }
+  diskOf(node: SimNode): SimDisk | undefined {
+    return this.#slot(node).stored.disk
+  }
   resetConnections(): void {}
   mayWipe(node: SimNode): boolean {
     const slot = this.#slot(node)
     const peers = this.peers()
     const conf = this.leader()?.machine.conf
-    if (slot.peerId === undefined || conf === undefined || conf.votersOutgoing.length > 0 || conf.voters.length < 3) return false
-    if (conf.voters.some(id => this.#gone.has(id)) || peers.length < conf.voters.length + conf.learners.length) return false
+    if (slot.peerId === undefined || conf === undefined || conf.votersOutgoing.length > 0 || conf.voters.length < 3)
+      return false
+    if (conf.voters.some(id => this.#gone.has(id)) || peers.length < conf.voters.length + conf.learners.length)
+      return false
     const text = JSON.stringify(conf)
     return peers.every(peer => JSON.stringify(peer.machine.conf) === text) && !hasPendingChange(peers)
   }
@@ -320,7 +408,11 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     if (conf.votersOutgoing.length > 0) {
       this.proposeChange(leader, { changes: [], transition: 'auto', context: new Uint8Array(0) })
     } else if (lost !== undefined) {
-      this.proposeChange(leader, { changes: [{ type: 'removeNode', nodeId: lost }], transition: 'auto', context: new Uint8Array(0) })
+      this.proposeChange(leader, {
+        changes: [{ type: 'removeNode', nodeId: lost }],
+        transition: 'auto',
+        context: new Uint8Array(0),
+      })
     }
   }
 
@@ -333,10 +425,15 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     for (const id of conf.voters.concat(conf.learners, conf.votersOutgoing)) {
       const peer = this.peers().find(one => one.peerId === id)
       if (peer === undefined) return `peer ${id} is missing`
-      if (peer.machine.index !== index) return `peer ${id} is at ${peer.machine.index}, the leader ${leader.peerId} at ${index}`
+      if (peer.machine.index !== index)
+        return `peer ${id} is at ${peer.machine.index}, the leader ${leader.peerId} at ${index}`
       if (peer.machine.history !== history) {
-        throw new OracleFailure('replicas are equal after healing', 'sim/raft-level/world.ts',
-          `peers ${id}, ${leader.peerId} at ${index}`, [1])
+        throw new OracleFailure(
+          'replicas are equal after healing',
+          'sim/raft-level/world.ts',
+          `peers ${id}, ${leader.peerId} at ${index}`,
+          [1],
+        )
       }
     }
     return undefined

@@ -38,8 +38,14 @@ export interface ReplicaState {
 }
 
 /** Creates the state of a replica whose entries up to `index` are all in the engine. */
-export const visibleState = (region: Region, index: LogIndex, term: Term, merge = noMerges): ReplicaState =>
-  ({ region, merge, appliedIndex: index, appliedTerm: term, visibleIndex: index, visibleTerm: term })
+export const visibleState = (region: Region, index: LogIndex, term: Term, merge = noMerges): ReplicaState => ({
+  region,
+  merge,
+  appliedIndex: index,
+  appliedTerm: term,
+  visibleIndex: index,
+  visibleTerm: term,
+})
 
 /** The committed entries of one Ready. */
 export interface ApplyWork {
@@ -130,15 +136,25 @@ export class Applier {
   /** Called when `takeVisible` may have callbacks to return. */
   onVisible: () => void = () => {}
 
-  constructor(ports: ApplierPorts) { this.#ports = ports }
+  constructor(ports: ApplierPorts) {
+    this.#ports = ports
+  }
 
-  get isDirty(): boolean { return this.#touched.size > 0 }
+  get isDirty(): boolean {
+    return this.#touched.size > 0
+  }
   /** Whether every applied entry is visible. */
-  get isDrained(): boolean { return this.#touched.size === 0 && this.#handed.length === 0 }
+  get isDrained(): boolean {
+    return this.#touched.size === 0 && this.#handed.length === 0
+  }
   /** Bytes that were submitted to the engine and are not yet confirmed as written. */
-  get handedBytes(): number { return this.#handedBytes }
+  get handedBytes(): number {
+    return this.#handedBytes
+  }
   /** The number of entries applied since startup. */
-  get entriesApplied(): number { return this.#counted }
+  get entriesApplied(): number {
+    return this.#counted
+  }
 
   /** Ends recovery. Until then every batch is written synchronously, which is acceptable because the store serves no requests yet. */
   endReplay(): void {
@@ -152,8 +168,10 @@ export class Applier {
    * @returns undefined if the entry reads the engine, and earlier entries of its region are not visible yet. Retry later.
    */
   apply(state: ReplicaState, entry: Entry, source?: ReplicaState): Applied | undefined {
-    assert(entry.index === state.appliedIndex + 1, () =>
-      `region ${state.region.regionId}: entry ${entry.index} after ${state.appliedIndex}`)
+    assert(
+      entry.index === state.appliedIndex + 1,
+      () => `region ${state.region.regionId}: entry ${entry.index} after ${state.appliedIndex}`,
+    )
     if (readsEngine(entry) && !this.#isSettled(state)) return undefined
     const outcome = this.#outcome(state, entry, source)
     if (outcome.kind === 'unreadable') return outcome
@@ -174,13 +192,22 @@ export class Applier {
   createRegion(region: Region, parent: MergeFacts): ReplicaState {
     const { index, term: inTerm } = initialApplied
     const merge = inheritedFacts(parent)
-    const state = { region, merge, appliedIndex: index, appliedTerm: inTerm, visibleIndex: logIndex(0), visibleTerm: term(0) }
+    const state = {
+      region,
+      merge,
+      appliedIndex: index,
+      appliedTerm: inTerm,
+      visibleIndex: logIndex(0),
+      visibleTerm: term(0),
+    }
     this.#touched.add(state)
     return state
   }
 
   /** Registers a callback for when everything applied so far is visible; see takeVisible. */
-  whenVisible(run: () => void): void { this.#runs.push(run) }
+  whenVisible(run: () => void): void {
+    this.#runs.push(run)
+  }
 
   /** @returns the callbacks whose data is now in the engine, in order */
   takeVisible(): readonly (() => void)[] {
@@ -218,7 +245,9 @@ export class Applier {
   }
 
   /** The number of calls to `deleteRows`. */
-  get rangesCleared(): number { return this.#rangesCleared }
+  get rangesCleared(): number {
+    return this.#rangesCleared
+  }
 
   /** Writes a batch that belongs to no Raft entry, after everything applied so far. */
   write(batch: Uint8Array, whenVisible: () => void): void {
@@ -247,7 +276,15 @@ export class Applier {
       const handed: Handed = { bytes: batch.length + (lead?.length ?? 0), marks, runs, written }
       this.#handed.push(handed)
       this.#handedBytes += handed.bytes
-      engine.submit(batch, () => { guarded(() => { this.#done(handed) }) }, lead)
+      engine.submit(
+        batch,
+        () => {
+          guarded(() => {
+            this.#done(handed)
+          })
+        },
+        lead,
+      )
       return
     }
     written?.()
@@ -353,15 +390,16 @@ export class Applier {
     const regions: Region[] = []
     let startKey = old.startKey
     for (const { ids, endKey } of parts) {
-      const isInside = compareBytes(endKey, startKey) > 0
-        && (old.endKey.length === 0 || compareBytes(endKey, old.endKey) < 0)
+      const isInside =
+        compareBytes(endKey, startKey) > 0 && (old.endKey.length === 0 || compareBytes(endKey, old.endKey) < 0)
       if (!isInside || ids.peerIds.length !== old.peers.length) return { kind: 'stale' }
       const peers = old.peers.map((peer, at) => ({ ...peer, peerId: ids.peerIds[at]! }))
       regions.push({ regionId: ids.regionId, startKey, endKey, epoch, peers })
       startKey = endKey
     }
     for (const child of regions) {
-      if (this.#ports.childAction(child, this.#isReplaying) === 'create') writeNewRegion(this.#writer, child, inheritedFacts(state.merge))
+      if (this.#ports.childAction(child, this.#isReplaying) === 'create')
+        writeNewRegion(this.#writer, child, inheritedFacts(state.merge))
       else this.deleteRows(this.#writer, child)
     }
     state.region = { ...old, startKey, epoch }
@@ -374,7 +412,10 @@ export class Applier {
   #merge(state: ReplicaState, entry: Entry, source: ReplicaState | undefined): Applied {
     const header = readEntryHeader(entry.data)
     if (takes(state, entry) && !isAttempt(source, entry)) {
-      return { kind: 'unreadable', error: new StorageError('corruption', 'the source region of a merge is missing or in the wrong state') }
+      return {
+        kind: 'unreadable',
+        error: new StorageError('corruption', 'the source region of a merge is missing or in the wrong state'),
+      }
     }
     const next = reshaped(state, entry, header, source)
     if (next === undefined) return { kind: 'stale' }

@@ -15,7 +15,9 @@ export class ApplyDeferral {
   /** Bytes of entries received since the wait began. */
   #bytes = 0
 
-  constructor(node: RawNode) { this.#node = node }
+  constructor(node: RawNode) {
+    this.#node = node
+  }
 
   /** Call it after `message` has been stepped. @param isRead  a follower read is waiting */
   // Hot path: measure changes with bench put.
@@ -23,7 +25,11 @@ export class ApplyDeferral {
     const node = this.#node
     if (type !== MessageType.Append || entries.length === 0 || isRead || node.role !== 'follower') return this.end()
     for (let at = 0; at < entries.length; at++) this.#bytes += entries[at]!.data.length
-    if (this.#bytes > storeLimits.deferredApplyBytesMax || node.committed - node.applied > storeLimits.deferredApplyEntriesMax) this.end()
+    if (
+      this.#bytes > storeLimits.deferredApplyBytesMax ||
+      node.committed - node.applied > storeLimits.deferredApplyEntriesMax
+    )
+      this.end()
     else if (node.applied >= this.#dueIndex) node.holdApply(true)
   }
 

@@ -47,11 +47,17 @@ export class ApplyPump {
   }
 
   /** Committed bytes that are not visible yet. */
-  get pendingBytes(): number { return this.#waitingBytes + this.#shared.applier.handedBytes }
+  get pendingBytes(): number {
+    return this.#waitingBytes + this.#shared.applier.handedBytes
+  }
   /** Whether Raft should stop handing out committed entries for now. */
-  get isFull(): boolean { return this.pendingBytes >= this.#shared.config.applyPendingBytesMax }
+  get isFull(): boolean {
+    return this.pendingBytes >= this.#shared.config.applyPendingBytesMax
+  }
   /** Whether the last turn ran out of budget with entries left to apply. */
-  get hasBacklog(): boolean { return this.#hasBacklog }
+  get hasBacklog(): boolean {
+    return this.#hasBacklog
+  }
 
   take(peer: Peer, { entries, responses }: Pick<Message, 'entries' | 'responses'>): void {
     const last = entries[entries.length - 1]
@@ -84,7 +90,10 @@ export class ApplyPump {
   run(): void {
     this.#hasBacklog = false
     const { applier, env } = this.#shared
-    const turn = { bytes: 0, deadlineMs: this.#peers.size === 0 ? 0 : env.clock.monotonicMs() + storeLimits.applyTurnMs }
+    const turn = {
+      bytes: 0,
+      deadlineMs: this.#peers.size === 0 ? 0 : env.clock.monotonicMs() + storeLimits.applyTurnMs,
+    }
     for (const peer of this.#peers) {
       const isDone = this.#apply(peer, turn)
       if (isDone) this.#peers.delete(peer)
@@ -112,7 +121,9 @@ export class ApplyPump {
       peer.applying.shift()
       this.#waitingBytes -= work.bytes
       const { responses } = work
-      this.#shared.applier.whenVisible(() => { this.#events.onVisible(peer, responses) })
+      this.#shared.applier.whenVisible(() => {
+        this.#events.onVisible(peer, responses)
+      })
     }
     return true
   }
@@ -182,7 +193,8 @@ export class ApplyPump {
     else if (applied.kind === 'data') {
       this.#shared.observers.applied(peer.regionId, entry)
       this.#shared.reclaimer.onApplied(peer, entry.data)
-    } else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown') this.#events.onMerge(peer, applied)
+    } else if (applied.kind === 'frozen' || applied.kind === 'thawed' || applied.kind === 'grown')
+      this.#events.onMerge(peer, applied)
     else if (applied.kind === 'check') this.#shared.onCheckPoint(applied.region, entry)
     else if (applied.kind === 'ingest') this.#shared.ingests.onApplied(peer)
     if (peer.pending.isEmpty) return

@@ -20,12 +20,21 @@ import type { SplitIds } from '../../wire/messages.js'
  *   7 ingest: the names of staged files (ingest-entry.ts)
  * An entry with empty data is a no-op.
  */
-export const EntryKind = { Data: 1, Split: 2, PrepareMerge: 3, CommitMerge: 4, RollbackMerge: 5, Check: 6, Ingest: 7 } as const
+export const EntryKind = {
+  Data: 1,
+  Split: 2,
+  PrepareMerge: 3,
+  CommitMerge: 4,
+  RollbackMerge: 5,
+  Check: 6,
+  Ingest: 7,
+} as const
 export const EntryFlag = { Conditional: 1 } as const
 export const entryHeaderBytes = 20
 
 /** Whether the entry may change the epoch, so that writes that follow it in the log may turn out stale. */
-export const endsEpoch = ({ type, data }: Entry): boolean => type === EntryType.Normal && data.length > 0 && data[0] !== EntryKind.Data
+export const endsEpoch = ({ type, data }: Entry): boolean =>
+  type === EntryType.Normal && data.length > 0 && data[0] !== EntryKind.Data
 
 export interface EntryHeader {
   readonly kind: number
@@ -37,7 +46,7 @@ export interface EntryHeader {
 
 /** Writes the header over the first bytes of `target`. */
 export function writeEntryHeader(target: Uint8Array, header: EntryHeader): void {
-  writeU32(target, 0, header.kind | header.flags << 8 | header.requests << 16)
+  writeU32(target, 0, header.kind | (header.flags << 8) | (header.requests << 16))
   writeU32(target, 4, header.epoch.confVer)
   writeU32(target, 8, header.epoch.version)
   writeF64(target, 12, header.wallMs)
@@ -47,8 +56,11 @@ export function writeEntryHeader(target: Uint8Array, header: EntryHeader): void 
 export function readEntryHeader(data: Uint8Array): EntryHeader {
   if (data.length < entryHeaderBytes) throw new StorageError('corruption', 'raft entry shorter than its header')
   return {
-    kind: data[0]!, flags: data[1]!, requests: readU32(data, 0) >>> 16,
-    epoch: { confVer: readU32(data, 4), version: readU32(data, 8) }, wallMs: readF64(data, 12),
+    kind: data[0]!,
+    flags: data[1]!,
+    requests: readU32(data, 0) >>> 16,
+    epoch: { confVer: readU32(data, 4), version: readU32(data, 8) },
+    wallMs: readF64(data, 12),
   }
 }
 
@@ -93,7 +105,10 @@ export function decodeSplit(data: Uint8Array): readonly SplitPart[] {
   const parts = Array.from({ length: reader.uint() }, (): SplitPart => {
     const id = regionId(reader.uint())
     const endKey = reader.bytes()
-    return { endKey, ids: { regionId: id, peerIds: Array.from({ length: reader.uint() }, () => peerId(reader.uint())) } }
+    return {
+      endKey,
+      ids: { regionId: id, peerIds: Array.from({ length: reader.uint() }, () => peerId(reader.uint())) },
+    }
   })
   reader.end()
   return parts
@@ -120,7 +135,8 @@ export function encodeMembersContext({ peers, confVer }: MembersContext): Uint8A
 /** @throws StorageError('corruption') */
 export function decodeMembersContext(type: EntryType, context: Uint8Array): MembersContext {
   const reader = new ByteReader(context, 'context of a configuration change', 'wide')
-  const result = type === EntryType.ConfChange ? { peers: [readPeer(reader)], confVer: reader.uint() } : readMembers(reader)
+  const result =
+    type === EntryType.ConfChange ? { peers: [readPeer(reader)], confVer: reader.uint() } : readMembers(reader)
   reader.end()
   return result
 }

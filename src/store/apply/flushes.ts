@@ -20,10 +20,14 @@ export class Flushes {
   /** `Applier.rangesCleared` as of the last completed flush. -1 at first, because no flush has covered recovery's deletes. */
   #rangesFlushed = -1
 
-  constructor(holder: Holder) { this.#holder = holder }
+  constructor(holder: Holder) {
+    this.#holder = holder
+  }
 
   /** Whether a range delete is not flushed yet, so that a crash could restore rows in a range that is now free. */
-  get isClearingUnflushed(): boolean { return this.#rangesFlushed < this.#holder.applier.rangesCleared }
+  get isClearingUnflushed(): boolean {
+    return this.#rangesFlushed < this.#holder.applier.rangesCleared
+  }
 
   /** Flushes at once. `done` runs when everything applied so far is durable. */
   now(done: () => void): void {
@@ -53,7 +57,10 @@ export class Flushes {
 
   #flushAndRest(): void {
     this.#isResting = this.#waiting.length > 0
-    if (this.#isResting) this.#holder.later(storeLimits.flushRestMs, () => { this.#flushAndRest() })
+    if (this.#isResting)
+      this.#holder.later(storeLimits.flushRestMs, () => {
+        this.#flushAndRest()
+      })
     this.hurry()
   }
 }

@@ -14,7 +14,9 @@ export class Overlay {
   readonly #points = new Map<string, Value>()
   readonly #ranges: { readonly from: string; readonly to: string }[] = []
 
-  set(key: Uint8Array, value: Value): void { this.#points.set(keyText(key), value) }
+  set(key: Uint8Array, value: Value): void {
+    this.#points.set(keyText(key), value)
+  }
 
   /** [start, end); empty end = no bound. */
   deleteRange(start: Uint8Array, end: Uint8Array): void {

@@ -37,8 +37,14 @@ export interface ApplyState {
 export type LogRecord =
   | { readonly state: 'created' | 'ending'; readonly peerId: PeerId }
   | { readonly state: 'initial'; readonly peerId: PeerId; readonly region: Region }
-  | { readonly state: 'applying'; readonly peerId: PeerId; readonly index: LogIndex; readonly term: Term
-      readonly region: Region; readonly absorbed?: readonly AbsorbedPeer[] }
+  | {
+      readonly state: 'applying'
+      readonly peerId: PeerId
+      readonly index: LogIndex
+      readonly term: Term
+      readonly region: Region
+      readonly absorbed?: readonly AbsorbedPeer[]
+    }
   | { readonly state: 'tombstone'; readonly peerId: PeerId; readonly into?: RegionId | undefined }
   | { readonly state: 'invited'; readonly peerId: PeerId; readonly confVer: number }
 
@@ -95,7 +101,8 @@ export const mergeKeysEnd: Uint8Array = Uint8Array.of(mergePrefix + 1)
 
 /** @throws StorageError('corruption') */
 export function decodeRaftKey(key: Uint8Array): { readonly regionId: RegionId; readonly isApply: boolean } {
-  if (key.length !== 10 || (key[0] !== keyPrefix && key[0] !== mergePrefix)) throw new StorageError('corruption', 'foreign key in CF raft')
+  if (key.length !== 10 || (key[0] !== keyPrefix && key[0] !== mergePrefix))
+    throw new StorageError('corruption', 'foreign key in CF raft')
   const view = new DataView(key.buffer, key.byteOffset, key.length)
   return { regionId: regionId(view.getUint32(1) * 2 ** 32 + view.getUint32(5)), isApply: key[9] === applyKind }
 }
@@ -128,7 +135,7 @@ export function decodeRegion(bytes: Uint8Array): Region {
 
 export function encodeLogRecord(record: LogRecord): Uint8Array {
   const { state, peerId } = record
-  const absorbed = state === 'applying' ? record.absorbed ?? [] : []
+  const absorbed = state === 'applying' ? (record.absorbed ?? []) : []
   const into = state === 'tombstone' ? record.into : undefined
   const written = into !== undefined ? 'merged' : absorbed.length > 0 ? 'swallowing' : state
   const writer = new ByteWriter('wide').u8(recordVersion).u8(states.indexOf(written)).uint(peerId)
@@ -157,24 +164,34 @@ function readRest(reader: ByteReader, state: (typeof states)[number] | undefined
   switch (state) {
     case 'created':
     case 'ending':
-    case 'tombstone': return { state, peerId: id }
-    case 'invited': return { state, peerId: id, confVer: reader.uint() }
-    case 'initial': return { state, peerId: id, region: readRegion(reader) }
-    case 'merged': return { state: 'tombstone', peerId: id, into: regionId(reader.uint()) }
+    case 'tombstone':
+      return { state, peerId: id }
+    case 'invited':
+      return { state, peerId: id, confVer: reader.uint() }
+    case 'initial':
+      return { state, peerId: id, region: readRegion(reader) }
+    case 'merged':
+      return { state: 'tombstone', peerId: id, into: regionId(reader.uint()) }
     case 'applying':
     case 'swallowing': {
       const record = {
-        state: 'applying', peerId: id, index: logIndex(reader.uint()), term: term(reader.uint()), region: readRegion(reader),
+        state: 'applying',
+        peerId: id,
+        index: logIndex(reader.uint()),
+        term: term(reader.uint()),
+        region: readRegion(reader),
       } as const
       return state === 'applying' ? record : { ...record, absorbed: readAbsorbed(reader) }
     }
-    default: throw new StorageError('corruption', 'peer record of an unknown state')
+    default:
+      throw new StorageError('corruption', 'peer record of an unknown state')
   }
 }
 
 function readAbsorbed(reader: ByteReader): AbsorbedPeer[] {
   const all: AbsorbedPeer[] = []
-  for (let left = reader.uint(); left > 0; left--) all.push({ regionId: regionId(reader.uint()), peerId: peerId(reader.uint()) })
+  for (let left = reader.uint(); left > 0; left--)
+    all.push({ regionId: regionId(reader.uint()), peerId: peerId(reader.uint()) })
   return all
 }
 

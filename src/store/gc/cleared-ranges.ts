@@ -18,7 +18,9 @@ const restRuns = 60
 
 type Range = Pick<Region, 'startKey' | 'endKey'>
 
-interface Cleared extends Range { readonly bytes: number }
+interface Cleared extends Range {
+  readonly bytes: number
+}
 
 interface Holder {
   readonly env: Env
@@ -49,7 +51,9 @@ export class ClearedRanges {
   #compactions: { readonly range: Range; readonly dueRun: number }[] = []
   #runs = 0
 
-  constructor(holder: Holder) { this.#holder = holder }
+  constructor(holder: Holder) {
+    this.#holder = holder
+  }
 
   /** Call it before the range's tombstone is submitted. */
   onClearing(range: Range): void {
@@ -61,17 +65,24 @@ export class ClearedRanges {
   }
 
   /** Whether SST files that overlap the range are being dropped. No replica may be created there meanwhile. */
-  isDropping(range: Range): boolean { return [...this.#dropping].some(one => regionsOverlap(one, range)) }
+  isDropping(range: Range): boolean {
+    return [...this.#dropping].some(one => regionsOverlap(one, range))
+  }
 
   run(): void {
     const { engine, flushes } = this.#holder
     this.#runs++
-    this.#compactions = this.#compactions.filter(({ range, dueRun }) =>
-      dueRun > this.#runs || !dataFamilies.every(cf => engine.compact(cf, range.startKey, range.endKey)))
+    this.#compactions = this.#compactions.filter(
+      ({ range, dueRun }) =>
+        dueRun > this.#runs || !dataFamilies.every(cf => engine.compact(cf, range.startKey, range.endKey)),
+    )
     const cleared = this.#cleared.splice(0)
     for (const range of cleared) this.#flushing.add(range)
     // A drop is durable at once, so the removal of the replica must be durable first.
-    if (cleared.length > 0) flushes.soon(() => { for (const range of cleared) this.#drop(range) })
+    if (cleared.length > 0)
+      flushes.soon(() => {
+        for (const range of cleared) this.#drop(range)
+      })
   }
 
   #bytesOf({ startKey, endKey }: Range): number {
@@ -82,12 +93,15 @@ export class ClearedRanges {
     const { table, pins, peers } = this.#holder
     if (table.overlapping(start, end).length > 0 || pins.isHeld({ start, end })) return false
     // A snapshot may extend an existing replica, and the table has its new range only after the installation.
-    return ![...peers.values()].some(peer => peer.region !== undefined && (peer.isInstalling || peer.node.pendingSnapshotIndex > 0))
+    return ![...peers.values()].some(
+      peer => peer.region !== undefined && (peer.isInstalling || peer.node.pendingSnapshotIndex > 0),
+    )
   }
 
   #drop(range: Cleared): void {
     const { engine, applier, env } = this.#holder
-    if (!this.#flushing.delete(range) || !this.#isFree(range)) return void this.#compactions.push({ range, dueRun: this.#runs })
+    if (!this.#flushing.delete(range) || !this.#isFree(range))
+      return void this.#compactions.push({ range, dueRun: this.#runs })
     this.#dropping.add(range)
     engine.dropFilesLater(range.startKey, range.endKey, error => {
       this.#holder.guarded(() => {

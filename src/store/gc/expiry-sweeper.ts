@@ -58,8 +58,10 @@ export class ExpirySweeper {
 
   metrics(): Readonly<Record<string, number>> {
     return {
-      store_expired_rows_swept_total: this.#rowsSwept, store_expired_bytes_swept_total: Math.round(this.#bytesSwept),
-      store_expired_bytes_unswept: this.#waitingBytes, store_expired_bytes: this.#expiredBytes,
+      store_expired_rows_swept_total: this.#rowsSwept,
+      store_expired_bytes_swept_total: Math.round(this.#bytesSwept),
+      store_expired_bytes_unswept: this.#waitingBytes,
+      store_expired_bytes: this.#expiredBytes,
     }
   }
 
@@ -87,7 +89,8 @@ export class ExpirySweeper {
     const { clock } = this.#shared.env
     const atMs = clock.monotonicMs()
     const wallMs = this.#shared.ttlClock.nowMs()
-    const believedMs = this.#clock === undefined ? wallMs : Math.min(wallMs, this.#clock.wallMs + 2 * (atMs - this.#clock.atMs))
+    const believedMs =
+      this.#clock === undefined ? wallMs : Math.min(wallMs, this.#clock.wallMs + 2 * (atMs - this.#clock.atMs))
     this.#clock = { atMs, wallMs: believedMs }
     return believedMs
   }
@@ -107,7 +110,11 @@ export class ExpirySweeper {
     this.#next()
   }
 
-  #next(): void { this.#shared.later(storeLimits.sweepRestMsMin, () => { this.#slice(this.#nowMs()) }) }
+  #next(): void {
+    this.#shared.later(storeLimits.sweepRestMsMin, () => {
+      this.#slice(this.#nowMs())
+    })
+  }
 
   /** Checks one region, and requests a compaction if that pays. @returns the sweep to run, if any */
   #look(peer: Peer, nowMs: number): Sweep | undefined {
@@ -115,7 +122,7 @@ export class ExpirySweeper {
     if (region === undefined || peer.isRemoved || peer.isInstalling) return undefined
     const { start, end } = this.#clip(region)
     const isEmpty = end.length > 0 && compareBytes(start, end) >= 0
-    const sinceMs = peer.isLeader ? this.#sweptMs.get(peer) ?? 0 : nowMs
+    const sinceMs = peer.isLeader ? (this.#sweptMs.get(peer) ?? 0) : nowMs
     const found = isEmpty ? never : this.#shared.engine.estimateExpired(start, end, sinceMs, nowMs)
     this.#sums.expired += found.expiredBytes
     if (isWorthRewriting(found)) this.#shared.engine.compact(Cf.Default, start, end)
@@ -140,22 +147,33 @@ export class ExpirySweeper {
   /** Reads the next page, as soon as all writes that were proposed before the watch began are visible. */
   #page(sweep: Sweep): void {
     const { peer } = sweep
-    if (this.#ports.isBusy()) return this.#shared.later(storeLimits.sweepBusyMs, () => { this.#page(sweep) })
+    if (this.#ports.isBusy())
+      return this.#shared.later(storeLimits.sweepBusyMs, () => {
+        this.#page(sweep)
+      })
     const sinceMs = this.#shared.env.clock.monotonicMs()
     const watch = new WriteWatch(peer)
     const read = (): void => {
       if (peer.isRemoved || !watch.isGoodFor(peer)) return this.#end(sweep)
       if ((peer.state?.visibleIndex ?? 0) < watch.floor) return this.#shared.later(1, read)
-      const asked = this.#shared.engine.scanLater({
-        cf: Cf.Default, start: sweep.start, end: this.#clip(sweep.region).end, rowsMax: sweep.rowsMax,
-        bytesMax: storeLimits.sweepKeyBytes, valueTailBytes: this.#rows.tailBytes, isOnce: true,
-      }, result => {
-        this.#shared.guarded(() => {
-          // A failed scan only leaves the rows in place. Client reads will report the damage.
-          if (result.ok) this.#sweep(sweep, watch, result.value, sinceMs)
-          else this.#end(sweep)
-        })
-      })
+      const asked = this.#shared.engine.scanLater(
+        {
+          cf: Cf.Default,
+          start: sweep.start,
+          end: this.#clip(sweep.region).end,
+          rowsMax: sweep.rowsMax,
+          bytesMax: storeLimits.sweepKeyBytes,
+          valueTailBytes: this.#rows.tailBytes,
+          isOnce: true,
+        },
+        result => {
+          this.#shared.guarded(() => {
+            // A failed scan only leaves the rows in place. Client reads will report the damage.
+            if (result.ok) this.#sweep(sweep, watch, result.value, sinceMs)
+            else this.#end(sweep)
+          })
+        },
+      )
       if (asked === undefined) this.#end(sweep)
     }
     read()
@@ -166,13 +184,18 @@ export class ExpirySweeper {
     const nowMs = this.#nowMs()
     const expired = page.rows.filter(row => this.#rows.isExpired(row, nowMs)).map(({ key }) => key)
     const keys = watch.untouched(expired)
-    const goOn = (): void => { this.#rest(sweep, page, sinceMs) }
+    const goOn = (): void => {
+      this.#rest(sweep, page, sinceMs)
+    }
     if (keys.length === 0) return goOn()
     const writer = new BatchWriter()
     for (const key of keys) writer.del(Cf.Default, key)
     const records = writer.finish()
     const isProposed = peer.proposeWatched(watch, {
-      records, bytes: records.length, version: region.epoch.version, options: noOptions,
+      records,
+      bytes: records.length,
+      version: region.epoch.version,
+      options: noOptions,
       done: result => {
         if (!result.ok) return this.#end(sweep)
         this.#rowsSwept += keys.length
@@ -196,7 +219,9 @@ export class ExpirySweeper {
     }
     const tookMs = this.#shared.env.clock.monotonicMs() - sinceMs
     const restMs = Math.max(storeLimits.sweepRestMsMin, storeLimits.sweepRest * tookMs)
-    this.#shared.later(restMs, () => { this.#page(sweep) })
+    this.#shared.later(restMs, () => {
+      this.#page(sweep)
+    })
   }
 
   /** Ends a sweep. A later round, or another leader, deletes any remaining rows. */

@@ -94,7 +94,10 @@ export class LogGc {
       else if (this.#cut(peer.regionId, batch, 'no')) looked++
     }
     this.#append(batch)
-    if (this.#round !== undefined) this.#shared.later(storeLimits.logGcSlicePauseMs, () => { this.#slice() })
+    if (this.#round !== undefined)
+      this.#shared.later(storeLimits.logGcSlicePauseMs, () => {
+        this.#slice()
+      })
   }
 
   #isLong(peer: Peer): boolean {
@@ -103,7 +106,9 @@ export class LogGc {
   }
 
   /** Truncating fewer entries is not worth a log record. */
-  get #leastEntries(): number { return Math.min(storeLimits.compactEntriesMin, this.#shared.config.logGcCountLimit) }
+  get #leastEntries(): number {
+    return Math.min(storeLimits.compactEntriesMin, this.#shared.config.logGcCountLimit)
+  }
 
   #append(batch: LogBatch): void {
     if (batch.isEmpty) return
@@ -137,8 +142,11 @@ export class LogGc {
   #isWorthALook(peer: Peer, lastIndex: LogIndex, least: number): boolean {
     const last = this.#looks.get(peer)
     const now = this.#shared.env.clock.monotonicMs()
-    const isWorth = last === undefined || last.flushes !== this.#flushes ||
-      lastIndex - last.lastIndex >= least || now - last.atMs >= storeLimits.logGcLookAgainMs
+    const isWorth =
+      last === undefined ||
+      last.flushes !== this.#flushes ||
+      lastIndex - last.lastIndex >= least ||
+      now - last.atMs >= storeLimits.logGcLookAgainMs
     if (isWorth) this.#looks.set(peer, { flushes: this.#flushes, lastIndex, atMs: now })
     return isWorth
   }
@@ -172,7 +180,8 @@ export class LogGc {
     const now = env.clock.monotonicMs()
     const isDirty = applier.entriesApplied > this.#entriesAtFlush
     if (this.#isFlushing || !isDirty) return
-    const isDue = isLarge && appendedBytes - this.#appendedAtFlush >= config.logGcBytesLimit / storeLimits.logGcFlushShare
+    const isDue =
+      isLarge && appendedBytes - this.#appendedAtFlush >= config.logGcBytesLimit / storeLimits.logGcFlushShare
     if (!isDue && now - this.#flushedAtMs < config.idleFlushMs) return
     applier.flush()
     this.#isFlushing = true

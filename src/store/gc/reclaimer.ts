@@ -57,12 +57,15 @@ export class Reclaimer {
   readonly #dead = new WeakMap<Peer, Dead>()
   readonly #due = new Set<Peer>()
 
-  constructor(readonly engine: Engine, readonly config: { readonly regionSplitBytes: number }) {}
+  constructor(
+    readonly engine: Engine,
+    readonly config: { readonly regionSplitBytes: number },
+  ) {}
 
   // Hot path: measure changes with bench put.
   onApplied(peer: Peer, data: Uint8Array): void {
     let dead: Dead | undefined
-    for (let at = entryHeaderBytes; at < data.length;) {
+    for (let at = entryHeaderBytes; at < data.length; ) {
       const op = data[at]
       const cf = data[at + 1] as Cf
       const keyAt = at + batchRecordHeaderBytes
@@ -83,12 +86,14 @@ export class Reclaimer {
 
   #deadOf(peer: Peer): Dead {
     let dead = this.#dead.get(peer)
-    if (dead === undefined) this.#dead.set(peer, dead = new Dead())
+    if (dead === undefined) this.#dead.set(peer, (dead = new Dead()))
     this.#due.add(peer)
     return dead
   }
 
-  #compact({ startKey, endKey }: Region): boolean { return dataFamilies.every(cf => this.engine.compact(cf, startKey, endKey)) }
+  #compact({ startKey, endKey }: Region): boolean {
+    return dataFamilies.every(cf => this.engine.compact(cf, startKey, endKey))
+  }
 
   run(): void {
     let measurements = 0
@@ -112,7 +117,9 @@ export class Reclaimer {
       if (bytes >= largeValueBytesMin) dead.largeBytes += weight * bytes
     }
     dead.deletes.drain(count)
-    dead.puts.drain((key, weight) => { count(key, weight, largeValueBytesMin) })
+    dead.puts.drain((key, weight) => {
+      count(key, weight, largeValueBytesMin)
+    })
     dead.ranges.drain((range, weight) => {
       count(range, weight)
       dead.rangeRows += weight * engine.approximateRows(range.cf, range.start, range.end!)
@@ -130,8 +137,9 @@ export class Reclaimer {
     if (bytes < least && rows === 0) return !isGoingOn
     const size = sizeOf(engine, region)
     // The estimate `size.keys` counts both a tombstone and the row that it hides.
-    const bytesByRows = size.bytes * rows / Math.max(1, rows, size.keys - tombstones)
-    if (Math.max(bytes, bytesByRows) < Math.max(least, size.bytes / (isGoingOn ? busyDeadShare : deadShare))) return !isGoingOn
+    const bytesByRows = (size.bytes * rows) / Math.max(1, rows, size.keys - tombstones)
+    if (Math.max(bytes, bytesByRows) < Math.max(least, size.bytes / (isGoingOn ? busyDeadShare : deadShare)))
+      return !isGoingOn
     if (!this.#compact(region)) return false
     dead.tombstones = dead.rangeRows = dead.bytes = dead.largeBytes = 0
     return true

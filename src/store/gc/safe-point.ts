@@ -22,8 +22,12 @@ export class SafePoint {
     this.#ts = this.#durable = record === undefined || record.length === 0 ? tsZero : readTs(record, 0)
   }
 
-  get ts(): Ts { return this.#ts }
-  get durable(): Ts { return this.#durable }
+  get ts(): Ts {
+    return this.#ts
+  }
+  get durable(): Ts {
+    return this.#durable
+  }
 
   /** Advances the safe point. It is durable before any later log append is. @param guarded  wraps the log's callback */
   learn(safePoint: Ts, guarded: (run: () => void) => void): void {
@@ -33,6 +37,10 @@ export class SafePoint {
     writeTs(record, 0, safePoint)
     const batch = this.#log.batch()
     batch.state(storeRecord, LogStateKind.SafePoint, record)
-    this.#log.append(batch, true, () => { guarded(() => { this.#durable = laterTs(this.#durable, safePoint) }) })
+    this.#log.append(batch, true, () => {
+      guarded(() => {
+        this.#durable = laterTs(this.#durable, safePoint)
+      })
+    })
   }
 }

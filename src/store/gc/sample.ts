@@ -10,7 +10,9 @@ export class Sample<T> {
 
   constructor(readonly sizeMax: number) {}
 
-  get size(): number { return this.#items.length }
+  get size(): number {
+    return this.#items.length
+  }
 
   /** Call it once for each item of the stream. @returns true: pass that item to `add` */
   takesNext(): boolean {

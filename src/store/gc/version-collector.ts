@@ -43,8 +43,10 @@ export class VersionCollector {
   metrics(): Readonly<Record<string, number>> {
     const seconds = (ts: Ts): number => Number(ts >> 18n) / 1_000
     return {
-      gc_safe_point_seconds: seconds(this.#shared.safePoint.ts), gc_horizon_seconds: seconds(this.#horizon),
-      gc_versions_deleted_total: this.#versions, gc_keys_waiting: this.#ended.length,
+      gc_safe_point_seconds: seconds(this.#shared.safePoint.ts),
+      gc_horizon_seconds: seconds(this.#horizon),
+      gc_versions_deleted_total: this.#versions,
+      gc_keys_waiting: this.#ended.length,
     }
   }
 
@@ -79,11 +81,17 @@ export class VersionCollector {
     this.#next()
   }
 
-  #later(ms: number): void { this.#shared.later(ms, () => { this.#collect() }) }
+  #later(ms: number): void {
+    this.#shared.later(ms, () => {
+      this.#collect()
+    })
+  }
 
   #delete(deletes: Uint8Array, restMs: number): void {
     this.#unflushed++
-    this.#shared.applier.write(deletes, () => { this.#later(restMs) })
+    this.#shared.applier.write(deletes, () => {
+      this.#later(restMs)
+    })
   }
 
   /** Ends a run. Files are rewritten only after a flush, when a crash can no longer undo the deletes. */
@@ -123,23 +131,34 @@ export class VersionCollector {
   /** Reads the keys that missed the cache on a read thread, one at a time. */
   #fetch(keys: readonly Uint8Array[], writer: BatchWriter): void {
     const [key, ...others] = keys
-    if (key === undefined) return writer.count === 0 ? this.#later(0) : this.#delete(writer.finish(), storeLimits.gcRestMs)
+    if (key === undefined)
+      return writer.count === 0 ? this.#later(0) : this.#delete(writer.finish(), storeLimits.gcRestMs)
     const peer = this.#placeOf(key)
     const { engine, pins } = this.#shared
     const { era } = pins
-    const asked = peer && engine.scanLater(this.#olderThanHorizon(key), result => {
-      this.#shared.guarded(() => {
-        // A Raft snapshot that was installed during the read may have brought older versions.
-        const isSame = this.#placeOf(key) === peer && pins.endedSince(era, peer.region!) === undefined
-        if (result.ok && isSame) readOf(this.#shared, peer.regionId, () => { this.#add(writer, result.value) })
-        this.#fetch(others, writer)
+    const asked =
+      peer &&
+      engine.scanLater(this.#olderThanHorizon(key), result => {
+        this.#shared.guarded(() => {
+          // A Raft snapshot that was installed during the read may have brought older versions.
+          const isSame = this.#placeOf(key) === peer && pins.endedSince(era, peer.region!) === undefined
+          if (result.ok && isSame)
+            readOf(this.#shared, peer.regionId, () => {
+              this.#add(writer, result.value)
+            })
+          this.#fetch(others, writer)
+        })
       })
-    })
     if (asked === undefined) this.#fetch(others, writer)
   }
 
   #olderThanHorizon(key: Uint8Array): Parameters<StoreShared['engine']['scanLater']>[0] {
-    return { cf: Cf.Write, ...this.#rows.versionsAt(key, this.#horizon), rowsMax: storeLimits.gcRows, bytesMax: storeLimits.gcBytes }
+    return {
+      cf: Cf.Write,
+      ...this.#rows.versionsAt(key, this.#horizon),
+      rowsMax: storeLimits.gcRows,
+      bytesMax: storeLimits.gcBytes,
+    }
   }
 
   #add(writer: BatchWriter, { rows, more, resume }: ScanPage): void {

@@ -26,8 +26,12 @@ export class BusyWatch {
     // Divide by at least a full window, so that the work of starting up does not count as sustained load.
     const share = (last.busyMs - first.busyMs) / Math.max(1_000 * windowSeconds, last.atMs - first.atMs)
     this.percent = Math.max(1, Math.min(100, Math.round(100 * share)))
-    const busySeconds = this.#marks.slice(1).filter((mark, at) =>
-      100 * (mark.busyMs - this.#marks[at]!.busyMs) >= busyPercentMin * (mark.atMs - this.#marks[at]!.atMs))
+    const busySeconds = this.#marks
+      .slice(1)
+      .filter(
+        (mark, at) =>
+          100 * (mark.busyMs - this.#marks[at]!.busyMs) >= busyPercentMin * (mark.atMs - this.#marks[at]!.atMs),
+      )
     this.wasBusy = busySeconds.length > 1
     if (this.percent < calmPercent) this.#busySeconds = 0
     return this.percent >= busyPercentMin && ++this.#busySeconds <= eagerSeconds

@@ -22,27 +22,43 @@ export class CheckPoints implements StoreChecks {
     this.#quarantine = quarantine
   }
 
-  onBadRecord(listener: (suspect: SuspectReplica) => void): void { this.#shared.onBadRecord = listener }
+  onBadRecord(listener: (suspect: SuspectReplica) => void): void {
+    this.#shared.onBadRecord = listener
+  }
 
   markDamaged({ region, peerId, reason }: SuspectReplica): void {
     const peer = this.#shared.peers.get(region.regionId)
-    if (peer?.peerId === peerId) this.#shared.guarded(() => { this.#quarantine.take(peer, reason) })
+    if (peer?.peerId === peerId)
+      this.#shared.guarded(() => {
+        this.#quarantine.take(peer, reason)
+      })
   }
 
   propose(context: RequestContext, safePoint: Ts, done: Parameters<StoreChecks['propose']>[2]): void {
     const shared = this.#shared
-    const busy = (reason: string): void => { done(err({ kind: 'ServerIsBusy', reason, backoffMs: 100 })) }
+    const busy = (reason: string): void => {
+      done(err({ kind: 'ServerIsBusy', reason, backoffMs: 100 }))
+    }
     if (!shared.supports('consistencyCheck')) return busy('not every node has reported support for consistency checks')
     const found = leaderFor(shared, context, { start: emptyBytes, end: emptyBytes, single: false, isWhole: true })
     if (!found.ok) return done(found)
     const peer = found.value
     if (shared.isStopped || peer.isHandingOver) return busy('a leader transfer is in progress')
     const data = new Uint8Array(entryHeaderBytes + tsBytes)
-    writeEntryHeader(data, { kind: EntryKind.Check, flags: 0, requests: 1, epoch: peer.region!.epoch, wallMs: shared.ttlClock.nowMs() })
+    writeEntryHeader(data, {
+      kind: EntryKind.Check,
+      flags: 0,
+      requests: 1,
+      epoch: peer.region!.epoch,
+      wallMs: shared.ttlClock.nowMs(),
+    })
     writeTs(data, entryHeaderBytes, laterTs(safePoint, shared.safePoint.ts))
     const isProposed = peer.proposeAdmin(data, outcome => {
       if (!outcome.ok) done(outcome)
-      else done(outcome.value.kind === 'check' ? ok({ region: outcome.value.region, index }) : err({ kind: 'StaleCommand' }))
+      else
+        done(
+          outcome.value.kind === 'check' ? ok({ region: outcome.value.region, index }) : err({ kind: 'StaleCommand' }),
+        )
     })
     const index = peer.node.lastIndex
     if (isProposed) this.#turn.markDirty(peer)
@@ -53,8 +69,10 @@ export class CheckPoints implements StoreChecks {
     const { safePoint, pins } = this.#shared
     this.#shared.onCheckPoint = (region, { index, data }) => {
       const horizon = readTs(data, entryHeaderBytes)
-      const pin: CheckPoint['pin'] = safePoint.ts > horizon ? err({ kind: 'BelowSafePoint', safeTs: safePoint.ts })
-        : pins.take(region, index, { readTs: horizon })
+      const pin: CheckPoint['pin'] =
+        safePoint.ts > horizon
+          ? err({ kind: 'BelowSafePoint', safeTs: safePoint.ts })
+          : pins.take(region, index, { readTs: horizon })
       listener({ region, index, horizon, wallMs: readEntryHeader(data).wallMs, pin })
     }
   }

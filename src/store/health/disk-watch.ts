@@ -57,22 +57,41 @@ export class DiskWatch {
     const { space } = this
     const share = this.#isOnlyLogFull ? undefined : this.#own?.share
     if (share === undefined) return { ...space, reserveBytes: this.#reserveBytes }
-    return { ...share, reserveBytes: Math.round(this.#reserveBytes * share.availableBytes / Math.max(1, space.availableBytes)) }
+    return {
+      ...share,
+      reserveBytes: Math.round((this.#reserveBytes * share.availableBytes) / Math.max(1, space.availableBytes)),
+    }
   }
-  get isFull(): boolean { return this.#isDataFull || this.#isLogBelow(this.#logReserveBytes) }
+  get isFull(): boolean {
+    return this.#isDataFull || this.#isLogBelow(this.#logReserveBytes)
+  }
   get isCritical(): boolean {
-    return this.#isBelow(criticalBytesOf(this.#reserveBytes)) || this.#isLogBelow(criticalBytesOf(this.#logReserveBytes))
+    return (
+      this.#isBelow(criticalBytesOf(this.#reserveBytes)) || this.#isLogBelow(criticalBytesOf(this.#logReserveBytes))
+    )
   }
   /** Whether some store is so short of space that its status may change within seconds. */
-  get isUrgent(): boolean { return this.#isAnyLow || this.isFull || this.#isBelow(this.#reserveBytes * nearReserves) }
+  get isUrgent(): boolean {
+    return this.#isAnyLow || this.isFull || this.#isBelow(this.#reserveBytes * nearReserves)
+  }
 
-  get #isDataFull(): boolean { return this.#isEngineFull || this.#isBelow(this.#reserveBytes + (this.#own?.heldBackBytes ?? 0)) }
-  get #isOnlyLogFull(): boolean { return this.isFull && !this.#isDataFull }
+  get #isDataFull(): boolean {
+    return this.#isEngineFull || this.#isBelow(this.#reserveBytes + (this.#own?.heldBackBytes ?? 0))
+  }
+  get #isOnlyLogFull(): boolean {
+    return this.isFull && !this.#isDataFull
+  }
   /** The reserve of a separate Raft log volume: at most half its capacity, so that a small one does not count as full while empty. */
-  get #logReserveBytes(): number { return Math.min(this.#reserveBytes, Math.floor((this.#own?.raftLog?.capacityBytes ?? 0) / 2)) }
+  get #logReserveBytes(): number {
+    return Math.min(this.#reserveBytes, Math.floor((this.#own?.raftLog?.capacityBytes ?? 0) / 2))
+  }
 
-  #isLogBelow(bytes: number): boolean { return (this.#own?.raftLog?.availableBytes ?? Infinity) < bytes }
-  #isBelow(bytes: number): boolean { return this.#own !== undefined && this.#own.availableBytes < bytes }
+  #isLogBelow(bytes: number): boolean {
+    return (this.#own?.raftLog?.availableBytes ?? Infinity) < bytes
+  }
+  #isBelow(bytes: number): boolean {
+    return this.#own !== undefined && this.#own.availableBytes < bytes
+  }
 
   /** Records the local disk's space. @returns whether `isFull` changed */
   look(space: DiskSpace | undefined, isEngineFull = false): boolean {
@@ -90,7 +109,9 @@ export class DiskWatch {
     this.#update()
   }
 
-  #update(): void { this.isAmple = !this.isFull && (this.#full.size === 0 || (this.#full.size === 1 && this.#full.has(this.#storeId))) }
+  #update(): void {
+    this.isAmple = !this.isFull && (this.#full.size === 0 || (this.#full.size === 1 && this.#full.has(this.#storeId)))
+  }
 
   /** The error for a write that lacks space, or undefined. Deletes are allowed, because they free space. */
   refusal(region: Region, records: Uint8Array): ServerError | undefined {
@@ -98,15 +119,18 @@ export class DiskWatch {
     const voters = region.peers.filter(votes).length
     const isOwn = this.isFull
     if ((!isOwn && voters - full.length > voters / 2) || isAllDeletes(records)) return undefined
-    const reason = this.#isEngineFull ? 'the disk is full; free some space, and writes resume automatically'
-      : this.#isOnlyLogFull ? `the Raft log's volume has ${this.space.availableBytes} bytes free, ${this.#logReserveBytes} are reserved`
-      : isOwn ? `${this.space.availableBytes} bytes are free, ${this.#reserveBytes} are kept in reserve`
-      : `${full.length} of the ${voters} stores with a voter of this region are down to their disk reserve`
+    const reason = this.#isEngineFull
+      ? 'the disk is full; free some space, and writes resume automatically'
+      : this.#isOnlyLogFull
+        ? `the Raft log's volume has ${this.space.availableBytes} bytes free, ${this.#logReserveBytes} are reserved`
+        : isOwn
+          ? `${this.space.availableBytes} bytes are free, ${this.#reserveBytes} are kept in reserve`
+          : `${full.length} of the ${voters} stores with a voter of this region are down to their disk reserve`
     return { kind: 'DiskFull', storeIds: full, reason }
   }
 
   #fullAmong(region: Region): readonly StoreId[] {
-    const isFull = (store: StoreId): boolean => store === this.#storeId ? this.isFull : this.#full.has(store)
+    const isFull = (store: StoreId): boolean => (store === this.#storeId ? this.isFull : this.#full.has(store))
     return region.peers.filter(peer => votes(peer) && isFull(peer.storeId)).map(peer => peer.storeId)
   }
 

@@ -21,7 +21,8 @@ export function watchForHungDisk({ counters, peers, env }: StoreShared, turn: Tu
     const ms = counters.diskHungMs
     if (ms < handOverMs) return
     if (ms >= endMs) throw new HungDiskError('io', `a sync of the raft log has not returned for ${ms / 1_000} s`)
-    if (ms % handOverMs === 0) env.log('warn', 'store.disk-hangs', { seconds: ms / 1_000, endsAfterSeconds: endMs / 1_000 })
+    if (ms % handOverMs === 0)
+      env.log('warn', 'store.disk-hangs', { seconds: ms / 1_000, endsAfterSeconds: endMs / 1_000 })
     for (const peer of peers.values()) if (peer.isLeader && peer.node.leadTransferee === 0) handOver.handOverToAny(peer)
   }
 }

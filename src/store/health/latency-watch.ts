@@ -16,10 +16,14 @@ export class LatencyWatch {
   #fastestMs = Infinity
   readonly #seconds: number[] = []
 
-  constructor(clock: Clock) { this.#clock = clock }
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   // Hot path: measure changes with bench put.
-  begin(): void { this.#begunAtMs.push(this.#clock.monotonicMs()) }
+  begin(): void {
+    this.#begunAtMs.push(this.#clock.monotonicMs())
+  }
 
   /** Ends the oldest operation. @returns its duration in ms */
   end(): number {
@@ -28,7 +32,9 @@ export class LatencyWatch {
     return ms
   }
 
-  get isMeasuring(): boolean { return this.#begunAtMs.length > 0 }
+  get isMeasuring(): boolean {
+    return this.#begunAtMs.length > 0
+  }
 
   endSecond(): void {
     const [oldestMs = -Infinity] = this.#begunAtMs

@@ -48,7 +48,9 @@ export class Quarantine {
     this.#forgetHealed()
     const damaged = this.#damaged.size
     return {
-      engine_damaged_files: this.#files.length, store_peers_damaged: damaged, store_reads_failed_total: this.#failedReads,
+      engine_damaged_files: this.#files.length,
+      store_peers_damaged: damaged,
+      store_reads_failed_total: this.#failedReads,
       store_bad_record_reads_total: this.#badRecords,
     }
   }
@@ -103,12 +105,18 @@ export class Quarantine {
     return undefined
   }
 
-  #dropUnused(): void { if (this.#files.length > 0) this.#files = this.#files.filter(file => !this.#dropped(file)) }
+  #dropUnused(): void {
+    if (this.#files.length > 0) this.#files = this.#files.filter(file => !this.#dropped(file))
+  }
 
-  #isUnused(file: EngineDamage): boolean { return file.cf !== Cf.Raft && this.#inside(file).length === 0 }
+  #isUnused(file: EngineDamage): boolean {
+    return file.cf !== Cf.Raft && this.#inside(file).length === 0
+  }
 
   /** Forgets the replicas that were destroyed or repaired. */
-  #forgetHealed(): void { for (const peer of this.#damaged) if (peer.isRemoved || !peer.isDamaged) this.#damaged.delete(peer) }
+  #forgetHealed(): void {
+    for (const peer of this.#damaged) if (peer.isRemoved || !peer.isDamaged) this.#damaged.delete(peer)
+  }
 
   #found(damage: EngineDamage): void {
     const { file, cf, reason } = damage
@@ -122,8 +130,10 @@ export class Quarantine {
     peer.isDamaged = true
     this.#damaged.add(peer)
     const copies = peer.region?.peers.filter(votes).length ?? 0
-    const advice = copies > 1 ? 'PD replaces it with a copy of an intact replica'
-      : 'it is the only copy: readable rows are still served; copy them out with `karst kv scan`, or restore a backup'
+    const advice =
+      copies > 1
+        ? 'PD replaces it with a copy of an intact replica'
+        : 'it is the only copy: readable rows are still served; copy them out with `karst kv scan`, or restore a backup'
     this.#shared.env.log('error', 'peer.damaged', { region: peer.regionId, peer: peer.peerId, reason, advice })
     this.treat(peer)
     this.#shared.timetable.plan(peer)
@@ -131,7 +141,8 @@ export class Quarantine {
 
   /** Call it when a split or a merge has given rows of `from` to region `to`. The engine reports a damaged file only once. */
   inherit(from: Peer | undefined, to: RegionId): void {
-    if (from?.isDamaged === true) this.take(this.#shared.peers.get(to), `it has rows of the damaged replica of region ${from.regionId}`)
+    if (from?.isDamaged === true)
+      this.take(this.#shared.peers.get(to), `it has rows of the damaged replica of region ${from.regionId}`)
   }
 
   /** Transfers leadership away from a damaged replica. */
@@ -151,7 +162,8 @@ export class Quarantine {
     } catch (error) {
       // The disk is full, or the engine can remove the file only at a restart. The alarm stays, and the next patrol tries again.
       if (!(error instanceof StorageError)) throw error
-      if (!this.#undropped.has(file)) env.log('warn', 'store.file-not-dropped', { file: file.file, reason: error.message })
+      if (!this.#undropped.has(file))
+        env.log('warn', 'store.file-not-dropped', { file: file.file, reason: error.message })
       this.#undropped.add(file)
       return false
     }

@@ -13,9 +13,18 @@ const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
  * @param silentMsMax  a replica that has sent nothing for longer counts as unavailable
  * @returns the reason to reject the operator for now, or undefined
  */
-export function validateOperator(peer: Peer, operator: Operator, nowMs: number, silentMsMax: number): string | undefined {
+export function validateOperator(
+  peer: Peer,
+  operator: Operator,
+  nowMs: number,
+  silentMsMax: number,
+): string | undefined {
   if (operator.kind === 'transferLeader') return validateTransfer(peer, operator.peer.peerId, nowMs, silentMsMax)
-  return validateMembers(peer, operator, one => peer.answers(one.peerId, nowMs, silentMsMax) && isCaughtUp(peer, one.peerId))
+  return validateMembers(
+    peer,
+    operator,
+    one => peer.answers(one.peerId, nowMs, silentMsMax) && isCaughtUp(peer, one.peerId),
+  )
 }
 
 /** Validates a membership change. @param isReady  whether a peer is responsive and caught up */
@@ -28,10 +37,13 @@ export function validateMembers(peer: Peer, operator: Operator, isReady: IsReady
   const voters = peers.filter(votes)
   const isForced = operator.isForced === true
   switch (operator.kind) {
-    case 'transferLeader': return undefined
+    case 'transferLeader':
+      return undefined
     case 'addLearner': {
       const there = peers.find(one => one.storeId === operator.peer.storeId)
-      return there === undefined && subject === undefined ? undefined : 'the region already has this peer, or a peer on that store'
+      return there === undefined && subject === undefined
+        ? undefined
+        : 'the region already has this peer, or a peer on that store'
     }
     case 'promoteLearner': {
       const mistake = validatePromotion(subject, isReady)
@@ -51,10 +63,15 @@ export function validateMembers(peer: Peer, operator: Operator, isReady: IsReady
 /** Whether the operator changes the quorum and needs a liveness check. Forced operators skip it, at the user's risk. */
 export function changesVoters(peer: Peer, operator: Operator): boolean {
   switch (operator.kind) {
-    case 'promoteLearner': case 'changePeers': return operator.isForced !== true
+    case 'promoteLearner':
+    case 'changePeers':
+      return operator.isForced !== true
     case 'removePeer':
-      return operator.isForced !== true && peer.region!.peers.some(one => one.peerId === operator.peer.peerId && votes(one))
-    default: return false
+      return (
+        operator.isForced !== true && peer.region!.peers.some(one => one.peerId === operator.peer.peerId && votes(one))
+      )
+    default:
+      return false
   }
 }
 
@@ -62,21 +79,30 @@ type IsReady = (one: PeerRef) => boolean
 
 /** Validates a joint change: both the new and the current voters must have an available majority. */
 function validateJoint(
-  peer: Peer, { peers: wanted, isForced }: Extract<Operator, { kind: 'changePeers' }>, isReady: IsReady,
+  peer: Peer,
+  { peers: wanted, isForced }: Extract<Operator, { kind: 'changePeers' }>,
+  isReady: IsReady,
 ): string | undefined {
   const { peers } = peer.region!
   const next = new Set(peers.filter(votes))
   for (const { peerId, role } of wanted) {
     const subject = peers.find(one => one.peerId === peerId)
-    const mistake = role === 'voter' ? validatePromotion(subject, isReady)
-      : subject?.role === 'voter' ? undefined : 'the peer to demote is not a voter'
+    const mistake =
+      role === 'voter'
+        ? validatePromotion(subject, isReady)
+        : subject?.role === 'voter'
+          ? undefined
+          : 'the peer to demote is not a voter'
     if (mistake !== undefined) return mistake
     if (role === 'voter') next.add(subject!)
     else next.delete(subject!)
   }
   if (next.size === 0) return 'no voter would remain'
-  if (peer.isDamaged && isForced !== true && wanted.some(one => !votes(one))) return 'the leader is damaged, so other voters must stay'
-  return isForced === true ? undefined : minorityText([...next], isReady) ?? minorityText(peers.filter(votes), isReady)
+  if (peer.isDamaged && isForced !== true && wanted.some(one => !votes(one)))
+    return 'the leader is damaged, so other voters must stay'
+  return isForced === true
+    ? undefined
+    : (minorityText([...next], isReady) ?? minorityText(peers.filter(votes), isReady))
 }
 
 function validatePromotion(subject: PeerRef | undefined, isReady: IsReady): string | undefined {
@@ -99,5 +125,9 @@ function isCaughtUp(peer: Peer, id: PeerId): boolean {
   if (id === peer.peerId) return true
   const status = peer.node.status()
   const progress = status.progress.get(id)
-  return progress !== undefined && progress.state !== 'snapshot' && progress.match + storeLimits.pendingLagEntries >= status.commit
+  return (
+    progress !== undefined &&
+    progress.state !== 'snapshot' &&
+    progress.match + storeLimits.pendingLagEntries >= status.commit
+  )
 }

@@ -66,7 +66,8 @@ export class Operators {
     const deadlineMs = this.#shared.env.clock.monotonicMs() + this.#tools.handOver.silentMsMax
     const look = (): void => {
       const { region } = peer
-      const isOver = region === undefined || peer.isRemoved || !peer.isLeader || !sameEpoch(region.epoch, operator.epoch)
+      const isOver =
+        region === undefined || peer.isRemoved || !peer.isLeader || !sameEpoch(region.epoch, operator.epoch)
       const mistake = isOver ? undefined : validateMembers(peer, operator, one => peer.hasEntry(one.peerId, mark))
       const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
       if (mistake !== undefined && !isLate) return this.#shared.later(storeLimits.votesPollMs, look)
@@ -79,18 +80,25 @@ export class Operators {
 
   #do(peer: Peer, region: Region, operator: Operator): void {
     switch (operator.kind) {
-      case 'addLearner': return this.#change(peer, [{ type: 'addLearner', peer: { ...operator.peer, role: 'learner' } }])
-      case 'promoteLearner': return this.#change(peer, [{ type: 'addNode', peer: { ...operator.peer, role: 'voter' } }])
-      case 'removePeer': return this.#change(peer, [{ type: 'removeNode', peer: operator.peer }])
-      case 'changePeers': return this.#change(peer, operator.peers.map(asMemberChange))
+      case 'addLearner':
+        return this.#change(peer, [{ type: 'addLearner', peer: { ...operator.peer, role: 'learner' } }])
+      case 'promoteLearner':
+        return this.#change(peer, [{ type: 'addNode', peer: { ...operator.peer, role: 'voter' } }])
+      case 'removePeer':
+        return this.#change(peer, [{ type: 'removeNode', peer: operator.peer }])
+      case 'changePeers':
+        return this.#change(peer, operator.peers.map(asMemberChange))
       case 'transferLeader':
         // Do not abort a transfer that is already in progress. PD will resend the operator.
         if (operator.peer.peerId === peer.peerId || peer.node.leadTransferee !== 0) return
-        if (operator.isForced !== true && this.#isPremature(peer, operator.peer)) this.#shared.counters.transfersDeferred++
+        if (operator.isForced !== true && this.#isPremature(peer, operator.peer))
+          this.#shared.counters.transfersDeferred++
         else this.#tools.handOver.handOver(peer, operator.peer)
         return
       case 'mergeRegion':
-        return this.#tools.merges.begin(peer, operator.target, mistake => { if (mistake !== undefined) this.#refused(operator, mistake) })
+        return this.#tools.merges.begin(peer, operator.target, mistake => {
+          if (mistake !== undefined) this.#refused(operator, mistake)
+        })
       case 'splitRegion':
         if (operator.loadShares !== undefined) return this.#tools.loads.divide(peer, region, operator.loadShares)
         return this.#tools.splits.splitSeen(peer, region, operator.keys, () => {})
@@ -115,9 +123,11 @@ export class Operators {
 
   #mistake(peer: Peer, operator: Operator): string | undefined {
     // PD schedules joint changes only when all nodes support them, but a manual operator may come earlier.
-    if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers')) return 'not every node supports joint consensus'
+    if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers'))
+      return 'not every node supports joint consensus'
     // Changing the target's epoch would abort the merge, for which the source's writes have already been blocked.
-    if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer)) return 'the region is the target of a merge in progress'
+    if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer))
+      return 'the region is the target of a merge in progress'
     return validateOperator(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax)
   }
 

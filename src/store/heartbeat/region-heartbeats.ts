@@ -61,14 +61,17 @@ export class RegionHeartbeats {
     this.#due.add(peer)
     if (this.#isSendScheduled) return
     this.#isSendScheduled = true
-    this.#shared.env.defer(() => { this.#shared.guarded(this.#send) })
+    this.#shared.env.defer(() => {
+      this.#shared.guarded(this.#send)
+    })
   }
 
   /** The periodic report: heartbeats for the regions that changed without calling `changed`, followed by the digest. */
   report(): void {
     this.#measureSome()
     const now = this.#shared.env.clock.monotonicMs()
-    for (const peer of this.#shared.peers.values()) if (peer.isLeader && this.#ifUnchanged(peer, now) === undefined) this.#due.add(peer)
+    for (const peer of this.#shared.peers.values())
+      if (peer.isLeader && this.#ifUnchanged(peer, now) === undefined) this.#due.add(peer)
     this.#hasReported = true
     this.#retellSome()
   }
@@ -82,7 +85,8 @@ export class RegionHeartbeats {
     // A digest claims to cover all of the store's leaders, which a store that has just started does not know yet.
     if (!this.#hasReported) return this.#reportAll()
     const reportedAtMs = (peer: Peer): number => this.#reported.get(peer)?.atMs ?? 0
-    this.#toResend = [...this.#shared.peers.values()].filter(peer => peer.isLeader)
+    this.#toResend = [...this.#shared.peers.values()]
+      .filter(peer => peer.isLeader)
       .sort((left, right) => reportedAtMs(left) - reportedAtMs(right))
     this.#retellSome()
   }
@@ -98,17 +102,23 @@ export class RegionHeartbeats {
     const { engine, peers } = this.#shared
     const { diskBytes } = engine.stats()
     this.#lap ??= peers.values()
-    for (let left = measuredPerReport; left > 0;) {
+    for (let left = measuredPerReport; left > 0; ) {
       const peer = this.#lap.next().value
       if (peer === undefined) {
         this.#lap = undefined
         return
       }
       const reported = peer.isLeader ? this.#reported.get(peer) : undefined
-      if (reported === undefined || reported.measuredAt === diskBytes || reported.visibleIndex !== peer.state?.visibleIndex) continue
+      if (
+        reported === undefined ||
+        reported.measuredAt === diskBytes ||
+        reported.visibleIndex !== peer.state?.visibleIndex
+      )
+        continue
       left--
       const { region, approximateBytes } = reported.heartbeat
-      reported.measuredAt = Math.abs(bytesOf(engine, region) - approximateBytes) * sizeShare > approximateBytes ? 'resized' : diskBytes
+      reported.measuredAt =
+        Math.abs(bytesOf(engine, region) - approximateBytes) * sizeShare > approximateBytes ? 'resized' : diskBytes
     }
   }
 
@@ -122,13 +132,20 @@ export class RegionHeartbeats {
   /** @returns the region's last heartbeat if it is still up to date */
   #ifUnchanged(peer: Peer, now: number): RegionBeat | undefined {
     const reported = this.#reported.get(peer)
-    if (reported === undefined || reported.measuredAt === 'resized' || reported.visibleIndex !== peer.state?.visibleIndex) return undefined
+    if (
+      reported === undefined ||
+      reported.measuredAt === 'resized' ||
+      reported.visibleIndex !== peer.state?.visibleIndex
+    )
+      return undefined
     const { region, term, downPeers, pendingPeers, unknownOperator } = reported.heartbeat
     if (region !== peer.region || term !== peer.node.term) return undefined
     // Always send heartbeats for a region with down, pending or non-voting peers, because PD tracks their progress.
     const isWatched = downPeers.length > 0 || pendingPeers.length > 0 || region.peers.some(one => one.role !== 'voter')
     const isBusy = (peer.load?.perSecond ?? 0) > this.#shared.config.splitRequestsMin / busyShare
-    return isWatched || isBusy || unknownOperator || peer.hasUnknownOperator || hasDownPeers(peer, now) ? undefined : reported.heartbeat
+    return isWatched || isBusy || unknownOperator || peer.hasUnknownOperator || hasDownPeers(peer, now)
+      ? undefined
+      : reported.heartbeat
   }
 
   readonly #led = (): LedSummary => {
@@ -158,18 +175,23 @@ export class RegionHeartbeats {
     const isReport = this.#isReportDue && !this.#isSendScheduled
     if (isReport) this.#isReportDue = false
     if (beats.length === 0 && !isReport) return
-    this.#shared.deps.pd.regionHeartbeat(beats, (operators, isKnown) => {
-      this.#shared.guarded(() => {
-        for (const operator of operators) this.#events.onOperator(operator)
-        if (isKnown === false) this.#reportAll()
-      })
-    }, isReport ? this.#led : undefined)
+    this.#shared.deps.pd.regionHeartbeat(
+      beats,
+      (operators, isKnown) => {
+        this.#shared.guarded(() => {
+          for (const operator of operators) this.#events.onOperator(operator)
+          if (isKnown === false) this.#reportAll()
+        })
+      },
+      isReport ? this.#led : undefined,
+    )
   }
 
   #heartbeatOf(peer: Peer): RegionBeat | undefined {
     const { region, state } = peer
     // A leader that has not applied an entry of its own term may report an outdated region.
-    if (peer.isRemoved || !peer.isLeader || region === undefined || state?.visibleTerm !== peer.node.term) return undefined
+    if (peer.isRemoved || !peer.isLeader || region === undefined || state?.visibleTerm !== peer.node.term)
+      return undefined
     const now = this.#shared.env.clock.monotonicMs()
     const known = this.#ifUnchanged(peer, now)
     if (known !== undefined) return known
@@ -180,9 +202,16 @@ export class RegionHeartbeats {
     peer.hasUnknownOperator = false
     const size = sizeOf(this.#shared.engine, region)
     const heartbeat: RegionBeat = {
-      region, leader: peer.self, term: peer.node.term, downPeers: downPeersOf(peer, now), pendingPeers,
-      approximateBytes: size.bytes, approximateKeys: size.keys,
-      pendingProgress: this.#progressOf(peer, pendingPeers), unknownOperator, requestsPerSecond: peer.load?.perSecond ?? 0,
+      region,
+      leader: peer.self,
+      term: peer.node.term,
+      downPeers: downPeersOf(peer, now),
+      pendingPeers,
+      approximateBytes: size.bytes,
+      approximateKeys: size.keys,
+      pendingProgress: this.#progressOf(peer, pendingPeers),
+      unknownOperator,
+      requestsPerSecond: peer.load?.perSecond ?? 0,
     }
     this.#reported.set(peer, { heartbeat, visibleIndex: state.visibleIndex, atMs: now, measuredAt: 0 })
     return heartbeat
@@ -191,6 +220,9 @@ export class RegionHeartbeats {
   #progressOf(peer: Peer, pending: readonly PeerRef[]): number {
     if (pending.length === 0) return 0
     const { progress } = peer.node.status()
-    return pending.reduce((sum, one) => sum + (progress.get(one.peerId)?.match ?? 0) + this.#events.snapshotBytesTo(peer, one), 0)
+    return pending.reduce(
+      (sum, one) => sum + (progress.get(one.peerId)?.match ?? 0) + this.#events.snapshotBytesTo(peer, one),
+      0,
+    )
   }
 }

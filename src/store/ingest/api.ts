@@ -11,7 +11,10 @@ import type { RequestContext } from '../../wire/messages.js'
 export type Done<T> = (result: Result<T, ServerError>) => void
 
 /** The region that a file is meant for, and the version of its epoch. */
-export interface FileTarget { readonly regionId: RegionId; readonly version: number }
+export interface FileTarget {
+  readonly regionId: RegionId
+  readonly version: number
+}
 
 /** A file that is being staged on this store. Make one call at a time. A failure discards it. */
 export interface FileUpload {

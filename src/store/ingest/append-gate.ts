@@ -24,7 +24,9 @@ export class AppendGate {
   /** The entry for which each follower has logged a missing file. */
   readonly #logged = new WeakMap<Peer, number>()
 
-  constructor(ports: Ports) { this.#ports = ports }
+  constructor(ports: Ports) {
+    this.#ports = ports
+  }
 
   /**
    * Cuts an incoming append before the first ingest entry whose files are missing. The leader resends the rest, as after a loss.
@@ -42,11 +44,17 @@ export class AppendGate {
   }
 
   #accepts({ regionId, from, message }: RaftEnvelope, entry: Entry): boolean {
-    const { shared: { peers, log }, files } = this.#ports
+    const {
+      shared: { peers, log },
+      files,
+    } = this.#ports
     const peer = peers.get(regionId)
     // Let through the messages that Raft will reject, and those whose entries it already has.
     if (peer?.state === undefined || peer.peerId !== message.to || message.type !== MessageType.Append) return true
-    const { node, state: { region } } = peer
+    const {
+      node,
+      state: { region },
+    } = peer
     if (message.term < node.term || message.index > node.lastIndex || entry.index <= node.committed) return true
     if (log.term(regionId, entry.index) === entry.term) return true
     const ingest = decoded(entry)
@@ -63,15 +71,20 @@ export class AppendGate {
   #fetch(peer: Peer, leader: StoreId, index: number, { names, epoch: { version } }: Ingest): void {
     const { shared, fetches, snapshots } = this.#ports
     const { regionId } = peer
-    const others = peer.region!.peers.map(({ storeId }) => storeId).filter(id => id !== shared.deps.storeId && id !== leader)
+    const others = peer
+      .region!.peers.map(({ storeId }) => storeId)
+      .filter(id => id !== shared.deps.storeId && id !== leader)
     this.#fetching.add(peer)
     fetches.run({ names, target: { regionId, version }, sources: [leader, ...others], isCommitted: true }, hasAll => {
       if (hasAll || peer.isRemoved || peer.node.committed >= index) return void this.#fetching.delete(peer)
       const advice = 'it keeps asking the other replicas, and requests a Raft snapshot'
-      if (this.#logged.get(peer) !== index) shared.env.log('warn', 'ingest.file-missing', { region: regionId, index, advice })
+      if (this.#logged.get(peer) !== index)
+        shared.env.log('warn', 'ingest.file-missing', { region: regionId, index, advice })
       this.#logged.set(peer, index)
       snapshots.ask(peer, logIndex(index - 1))
-      shared.later(ingestLimits.retryMs, () => { this.#fetching.delete(peer) })
+      shared.later(ingestLimits.retryMs, () => {
+        this.#fetching.delete(peer)
+      })
     })
   }
 }

@@ -20,13 +20,20 @@ const refused = (problem: string): ServerError => invalid(`${problem}. ${advice}
  * Refuses versions that lie under a Delete record at or below the GC safe point. Each replica collects such a record at its own time, so
  * the version would be hidden on some replicas and visible on others. Other versions below the safe point are fine: backups have them.
  */
-export function checkDeletedKeys(shared: StoreShared, files: readonly StagedFile[], safePoint: Ts, done: Checked): void {
+export function checkDeletedKeys(
+  shared: StoreShared,
+  files: readonly StagedFile[],
+  safePoint: Ts,
+  done: Checked,
+): void {
   const old = files.filter(({ oldestTs }) => oldestTs !== tsZero && oldestTs < safePoint)
   const next = (at: number): void => {
     const file = old[at]
     if (file === undefined) return done(undefined)
-    new DeletedKeys(shared, file, safePoint, refusal => { if (refusal === undefined) next(at + 1); else done(refusal) })
-      .scan(keyOf(file.smallest))
+    new DeletedKeys(shared, file, safePoint, refusal => {
+      if (refusal === undefined) next(at + 1)
+      else done(refusal)
+    }).scan(keyOf(file.smallest))
   }
   next(0)
 }
@@ -35,11 +42,23 @@ class DeletedKeys {
   /** The timestamp of each key's newest Delete. */
   readonly #deleted = new Map<string, Ts>()
 
-  constructor(readonly shared: StoreShared, readonly file: StagedFile, readonly safePoint: Ts, readonly done: Checked) {}
+  constructor(
+    readonly shared: StoreShared,
+    readonly file: StagedFile,
+    readonly safePoint: Ts,
+    readonly done: Checked,
+  ) {}
 
   scan(start: Uint8Array): void {
     const { shared, file, safePoint, done } = this
-    const options = { cf: Cf.Write, start, end: afterKey(file.largest), rowsMax: 4_096, bytesMax: 1 << 20, isOnce: true }
+    const options = {
+      cf: Cf.Write,
+      start,
+      end: afterKey(file.largest),
+      rowsMax: 4_096,
+      bytesMax: 1 << 20,
+      isOnce: true,
+    }
     if (compareBytes(start, options.end) >= 0) return this.#compare(emptyBytes)
     const pending = shared.engine.scanLater(options, page => {
       shared.guarded(() => {
@@ -51,7 +70,9 @@ class DeletedKeys {
           if (ts > file.oldestTs && ts <= safePoint && !this.#deleted.has(name)) this.#deleted.set(name, ts)
         }
         if (this.#deleted.size > ingestLimits.deletedKeysMax) {
-          return done(refused(`over ${ingestLimits.deletedKeysMax} keys of the range were deleted after the file's versions`))
+          return done(
+            refused(`over ${ingestLimits.deletedKeysMax} keys of the range were deleted after the file's versions`),
+          )
         }
         if (more) this.scan(resume ?? afterKey(rows.at(-1)!.key))
         else this.#compare(emptyBytes)
@@ -69,8 +90,12 @@ class DeletedKeys {
         for (const { cf, key } of readBatch(page.value.records)) {
           const deletedAt = cf === Cf.Write ? this.#deleted.get(toHex(keyOf(key))) : undefined
           if (deletedAt === undefined || deletedAt <= tsOf(key)) continue
-          return done(refused(`engine key ${toHex(keyOf(key).subarray(0, 64))} has version ${tsOf(key)} in the file, and was deleted at `
-            + `${deletedAt}, below the GC safe point ${safePoint}`))
+          return done(
+            refused(
+              `engine key ${toHex(keyOf(key).subarray(0, 64))} has version ${tsOf(key)} in the file, and was deleted at ` +
+                `${deletedAt}, below the GC safe point ${safePoint}`,
+            ),
+          )
         }
         if (page.value.next === undefined) done(undefined)
         else this.#compare(page.value.next)

@@ -45,7 +45,10 @@ export class FileFetches {
   run(fetch: Fetch, done: (hasAll: boolean) => void): void {
     const name = fetch.names.find(one => this.#files.get(one) === undefined)
     if (name === undefined) return done(true)
-    const next = (): void => { if (this.#files.get(name) === undefined) done(false); else this.run(fetch, done) }
+    const next = (): void => {
+      if (this.#files.get(name) === undefined) done(false)
+      else this.run(fetch, done)
+    }
     const waiting = this.#running.get(toHex(name))
     if (waiting !== undefined) {
       waiting.push(next)

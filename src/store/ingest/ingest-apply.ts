@@ -52,7 +52,9 @@ export class IngestApply {
   #afterRunning: (() => void)[] | undefined
   readonly counts = { ingests: 0, bytes: 0 }
 
-  constructor(ports: IngestApplyPorts) { this.#ports = ports }
+  constructor(ports: IngestApplyPorts) {
+    this.#ports = ports
+  }
 
   /** Whether the peer's next entry, which is not a client write, can be applied now. If not, a turn is scheduled once it can. */
   admits(peer: Peer, entry: Entry): boolean {
@@ -64,14 +66,27 @@ export class IngestApply {
     if (!takesIngest(state, entry)) return true
     const known = this.#jobs.get(peer)
     if (known?.state === state && known.index === entry.index) return known.isDone
-    const job = { ...decodeIngest(entry.data), peer, state, index: entry.index, misses: 0, hasLoggedFailure: false, isDone: false }
+    const job = {
+      ...decodeIngest(entry.data),
+      peer,
+      state,
+      index: entry.index,
+      misses: 0,
+      hasLoggedFailure: false,
+      isDone: false,
+    }
     this.#jobs.set(peer, job)
     this.#obtain(job)
     return false
   }
 
   onApplied(peer: Peer): void {
-    const { shared: { env, flushes, observers }, files, markDirty, onIngested } = this.#ports
+    const {
+      shared: { env, flushes, observers },
+      files,
+      markDirty,
+      onIngested,
+    } = this.#ports
     const { names, index, isPartial } = this.#jobs.get(peer)!
     this.#jobs.delete(peer)
     this.#unflushed.add(peer)
@@ -100,10 +115,15 @@ export class IngestApply {
   #obtain(job: Job): void {
     const { shared, fetches } = this.#ports
     if (!isCurrent(job)) return
-    const { peer, names, state: { region } } = job
+    const {
+      peer,
+      names,
+      state: { region },
+    } = job
     const others = region.peers.filter(({ storeId }) => storeId !== shared.deps.storeId)
     // Try the leader first: it is known to be up, and a replica that is down costs a timeout.
-    const sources = others.sort((left, right) => Number(right.peerId === peer.node.lead) - Number(left.peerId === peer.node.lead))
+    const sources = others
+      .sort((left, right) => Number(right.peerId === peer.node.lead) - Number(left.peerId === peer.node.lead))
       .map(({ storeId }) => storeId)
     const target = { regionId: region.regionId, version: region.epoch.version }
     this.#held(job)
@@ -147,7 +167,9 @@ export class IngestApply {
       peer.node.transferLeader(heirs[shared.env.random.below(heirs.length)]!.peerId)
       markDirty(peer)
     }
-    shared.later(ingestLimits.retryMs, () => { this.#obtain(job) })
+    shared.later(ingestLimits.retryMs, () => {
+      this.#obtain(job)
+    })
   }
 
   #next(): void {
@@ -159,40 +181,46 @@ export class IngestApply {
         this.#obtain(job)
         continue
       }
-      const waiting: (() => void)[] = this.#afterRunning = []
+      const waiting: (() => void)[] = (this.#afterRunning = [])
       // Rows without a sequence number would appear in an engine snapshot that is taken meanwhile, so the region's reads wait.
       const { grownIndex } = job.peer
       job.peer.grownIndex = job.index
       shared.env.failpoint('ingest.flushed')
-      shared.engine.ingestFiles.ingest(held.map(({ file }) => file), result => {
-        shared.guarded(() => {
-          this.#afterRunning = undefined
-          if (result.ok) {
-            shared.env.failpoint('ingest.ingested')
-            job.isDone = true
-            this.counts.ingests++
-            for (const { file } of held) this.counts.bytes += file.bytes
-            markDirty(job.peer)
-          } else {
-            job.peer.grownIndex = grownIndex
-            this.#onFailed(job, held, result.error)
-          }
-          for (const run of waiting) run()
-          this.#next()
-        })
-      })
+      shared.engine.ingestFiles.ingest(
+        held.map(({ file }) => file),
+        result => {
+          shared.guarded(() => {
+            this.#afterRunning = undefined
+            if (result.ok) {
+              shared.env.failpoint('ingest.ingested')
+              job.isDone = true
+              this.counts.ingests++
+              for (const { file } of held) this.counts.bytes += file.bytes
+              markDirty(job.peer)
+            } else {
+              job.peer.grownIndex = grownIndex
+              this.#onFailed(job, held, result.error)
+            }
+            for (const run of waiting) run()
+            this.#next()
+          })
+        },
+      )
     }
   }
 
   #onFailed(job: Job, held: readonly HeldFile[], { code, message }: StorageError): void {
     const { shared, files } = this.#ports
     const { regionId } = job.peer
-    if (!job.hasLoggedFailure) shared.env.log('error', 'ingest.failed', { region: regionId, index: job.index, code, reason: message })
+    if (!job.hasLoggedFailure)
+      shared.env.log('error', 'ingest.failed', { region: regionId, index: job.index, code, reason: message })
     job.hasLoggedFailure = true
     // A damaged file is fetched again. Damage in the engine makes PD replace the replica.
     if (code === 'invalid') for (const one of held) files.drop(one)
     else if (code === 'corruption') shared.onUnreadable(regionId, message)
-    shared.later(ingestLimits.retryMs, () => { this.#obtain(job) })
+    shared.later(ingestLimits.retryMs, () => {
+      this.#obtain(job)
+    })
   }
 }
 

@@ -44,7 +44,8 @@ export function decodeIngest(data: Uint8Array): IngestEntry {
   return { names, isPartial }
 }
 
-export const isIngest = ({ type, data }: Entry): boolean => type === EntryType.Normal && data.length > 0 && data[0] === EntryKind.Ingest
+export const isIngest = ({ type, data }: Entry): boolean =>
+  type === EntryType.Normal && data.length > 0 && data[0] === EntryKind.Ingest
 
 /** Whether the entry is an ingest that takes effect. The epoch must be unchanged, because a majority of those members has the files. */
 export const takesIngest = ({ region, merge }: Shaped, entry: Entry): boolean =>

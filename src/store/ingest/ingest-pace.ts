@@ -9,11 +9,16 @@ export class IngestPace {
   #sample = { atMs: -Infinity, work: 0 }
   #isBusy = false
 
-  constructor(shared: StoreShared) { this.#shared = shared }
+  constructor(shared: StoreShared) {
+    this.#shared = shared
+  }
 
   /** Updates the rate from the foreground load. Call it about once a second. */
   patrol(nowMs: number): void {
-    const { counters: { writes, leaseReads, indexReads, replicaReads }, applier } = this.#shared
+    const {
+      counters: { writes, leaseReads, indexReads, replicaReads },
+      applier,
+    } = this.#shared
     const work = Math.max(writes, applier.entriesApplied) + leaseReads + indexReads + replicaReads
     this.#isBusy = (work - this.#sample.work) * 1_000 >= ingestLimits.busyPerSecond * (nowMs - this.#sample.atMs)
     this.#sample = { atMs: nowMs, work }
@@ -21,13 +26,13 @@ export class IngestPace {
 
   get bytesPerSecond(): number {
     const { config, backlog } = this.#shared
-    return config.ingestBytesPerSecond / (this.#isBusy ? ingestLimits.busyShare : 1) * (1 - 0.9 * backlog.level)
+    return (config.ingestBytesPerSecond / (this.#isBusy ? ingestLimits.busyShare : 1)) * (1 - 0.9 * backlog.level)
   }
 
   /** Runs `go` once the rate allows for `bytes` more. Up to a tenth of a second of unused rate is saved. */
   take(bytes: number, go: () => void): void {
     const nowMs = this.#shared.env.clock.monotonicMs()
-    this.#freeAtMs = Math.max(this.#freeAtMs, nowMs - 100) + 1_000 * bytes / this.bytesPerSecond
+    this.#freeAtMs = Math.max(this.#freeAtMs, nowMs - 100) + (1_000 * bytes) / this.bytesPerSecond
     if (this.#freeAtMs <= nowMs + 1) go()
     else this.#shared.later(this.#freeAtMs - nowMs, go)
   }

@@ -61,17 +61,29 @@ export class IngestProposal implements PreparedIngest {
     this.#term = peer.node.term
     this.#deadlineMs = this.#nowMs + (context.timeoutMs > 0 ? context.timeoutMs : storeLimits.requestTimeoutMs)
     // Through the log, long values must arrive before the commit records that point to them.
-    this.files = held.map(({ file }) => file).sort((left, right) => Number(left.newestTs !== tsZero) - Number(right.newestTs !== tsZero))
+    this.files = held
+      .map(({ file }) => file)
+      .sort((left, right) => Number(left.newestTs !== tsZero) - Number(right.newestTs !== tsZero))
     this.range = rangeOfFiles(this.files)
   }
 
-  get #nowMs(): number { return this.#ports.shared.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#ports.shared.env.clock.monotonicMs()
+  }
 
   prepare(done: Done<PreparedIngest>): void {
     const { shared, files } = this.#ports
-    const { regionId, epoch: { version }, peers } = this.#region
+    const {
+      regionId,
+      epoch: { version },
+      peers,
+    } = this.#region
     const request = {
-      regionId, version, afterIndex: this.#peer.node.lastIndex, files: this.#held.map(({ name }) => name), safePoint: shared.safePoint.ts,
+      regionId,
+      version,
+      afterIndex: this.#peer.node.lastIndex,
+      files: this.#held.map(({ name }) => name),
+      safePoint: shared.safePoint.ts,
     }
     this.#onPrepared = done
     for (const held of this.#held) {
@@ -92,7 +104,9 @@ export class IngestProposal implements PreparedIngest {
     if (this.#onPrepared === undefined) return
     const fail = (reason: string): void => {
       this.#failed.set(replica.peerId, `store ${replica.storeId}: ${reason}`)
-      shared.later(ingestLimits.retryMs, () => { this.#ask(replica, request) })
+      shared.later(ingestLimits.retryMs, () => {
+        this.#ask(replica, request)
+      })
     }
     const channel = shared.deps.bulkChannel(replica.storeId)
     if (channel === undefined) return fail('its address is unknown')
@@ -109,7 +123,10 @@ export class IngestProposal implements PreparedIngest {
 
   #poll(): void {
     this.#check()
-    if (this.#onPrepared !== undefined) this.#ports.shared.later(pollMs, () => { this.#poll() })
+    if (this.#onPrepared !== undefined)
+      this.#ports.shared.later(pollMs, () => {
+        this.#poll()
+      })
   }
 
   #check(): void {
@@ -120,14 +137,18 @@ export class IngestProposal implements PreparedIngest {
     if (refusal !== undefined) return this.#end(refusal)
     const isLate = nowMs >= this.#deadlineMs
     if (!haveMajority(peers, ({ peerId }) => this.#ready.has(peerId))) {
-      if (isLate) this.#end(busy(['no majority of the replicas has the files yet', ...this.#failed.values()].join('; ')))
+      if (isLate)
+        this.#end(busy(['no majority of the replicas has the files yet', ...this.#failed.values()].join('; ')))
       return
     }
     const waitedMs = nowMs - (this.#majorityAtMs ??= nowMs)
     const isAwaited = ({ peerId }: PeerRef): boolean =>
-      !this.#ready.has(peerId) && !this.#failed.has(peerId) && this.#peer.answers(peerId, nowMs, config.electionTicksMin * config.tickMs)
-    const isDelayed = (waitedMs < ingestLimits.stragglersMs && peers.some(isAwaited))
-      || (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind)
+      !this.#ready.has(peerId) &&
+      !this.#failed.has(peerId) &&
+      this.#peer.answers(peerId, nowMs, config.electionTicksMin * config.tickMs)
+    const isDelayed =
+      (waitedMs < ingestLimits.stragglersMs && peers.some(isAwaited)) ||
+      (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind)
     if (isLate || !isDelayed) this.#end(undefined)
   }
 
@@ -143,11 +164,14 @@ export class IngestProposal implements PreparedIngest {
     const found = leaderFor(this.#ports.shared, this.#context, this.range)
     if (!found.ok) return found.error
     const peer = found.value
-    const isSame = peer === this.#peer && peer.node.term === this.#term && sameEpoch(peer.region!.epoch, this.#region.epoch)
+    const isSame =
+      peer === this.#peer && peer.node.term === this.#term && sameEpoch(peer.region!.epoch, this.#region.epoch)
     return isSame ? undefined : changed
   }
 
-  cancel(): void { for (const held of this.#held) held.isInUse = false }
+  cancel(): void {
+    for (const held of this.#held) held.isInUse = false
+  }
 
   propose(onSettled: () => void, done: Done<unknown>): void {
     const settle = (): void => {
@@ -156,8 +180,9 @@ export class IngestProposal implements PreparedIngest {
     }
     this.#ports.shared.guarded(() => {
       // `#ready` is empty if the cluster lacked the ingest feature during the preparation. The rows then go through the Raft log.
-      const refusal = this.#refusal()
-        ?? (this.#ready.size === 0 ? this.#writePages(0, emptyBytes, settle, done) : this.#propose(settle, done))
+      const refusal =
+        this.#refusal() ??
+        (this.#ready.size === 0 ? this.#writePages(0, emptyBytes, settle, done) : this.#propose(settle, done))
       if (refusal === undefined) return
       settle()
       done(err(refusal))
@@ -172,7 +197,8 @@ export class IngestProposal implements PreparedIngest {
     const entry = { names: this.#held.map(({ name }) => name), isPartial: this.#ready.size < peers.length }
     const index = peer.node.lastIndex + 1
     const awaitOutcome = (): void => {
-      const isOpen = !peer.isRemoved && peer.isLeader && peer.node.term === this.#term && peer.state!.visibleIndex < index
+      const isOpen =
+        !peer.isRemoved && peer.isLeader && peer.node.term === this.#term && peer.state!.visibleIndex < index
       if (isOpen) shared.later(pollMs, awaitOutcome)
       else settle()
     }
@@ -210,20 +236,31 @@ export class IngestProposal implements PreparedIngest {
       const { records, next } = page.value
       let isUnknown = false
       let isSettled = false
-      const onSettled = (): void => { if (isUnknown) settle(); else isSettled = true }
-      write(this.#context, this.range, records, written => {
-        if (written.ok) return this.#writePages(next === undefined ? at + 1 : at, next ?? emptyBytes, settle, done)
-        const { error } = written
-        if (error.kind === 'ServerIsBusy' && this.#nowMs < this.#deadlineMs) {
-          return shared.later(error.backoffMs, () => { this.#writePages(at, position, settle, done) })
-        }
-        isUnknown = error.kind === 'Undetermined' && !isSettled
-        if (isUnknown) done(written)
-        else finish(written)
-      }, { term: this.#term, onSettled })
+      const onSettled = (): void => {
+        if (isUnknown) settle()
+        else isSettled = true
+      }
+      write(
+        this.#context,
+        this.range,
+        records,
+        written => {
+          if (written.ok) return this.#writePages(next === undefined ? at + 1 : at, next ?? emptyBytes, settle, done)
+          const { error } = written
+          if (error.kind === 'ServerIsBusy' && this.#nowMs < this.#deadlineMs) {
+            return shared.later(error.backoffMs, () => {
+              this.#writePages(at, position, settle, done)
+            })
+          }
+          isUnknown = error.kind === 'Undetermined' && !isSettled
+          if (isUnknown) done(written)
+          else finish(written)
+        },
+        { term: this.#term, onSettled },
+      )
     })
     return undefined
   }
 }
 
-const changed = busy('the region\'s leader or members changed during the ingest')
+const changed = busy("the region's leader or members changed during the ingest")

@@ -43,31 +43,42 @@ export class Ingests implements StoreIngests {
   readonly handlers: StoreIngests['handlers']
 
   constructor(ports: IngestPorts) {
-    const { shared, disk, markDirty } = this.#ports = ports
-    const files = this.#files = new StagedFiles(shared)
+    const { shared, disk, markDirty } = (this.#ports = ports)
+    const files = (this.#files = new StagedFiles(shared))
     this.#pace = new IngestPace(shared)
     this.#uploads = new Uploads(shared, files, this.#pace, disk)
-    const fetches = this.#fetches = new FileFetches(shared, files, this.#uploads)
-    const snapshots = this.snapshots = new SnapshotRequests(shared, markDirty)
+    const fetches = (this.#fetches = new FileFetches(shared, files, this.#uploads))
+    const snapshots = (this.snapshots = new SnapshotRequests(shared, markDirty))
     this.apply = new IngestApply({ ...ports, files, fetches, snapshots })
     this.gate = new AppendGate({ shared, files, fetches, snapshots })
     shared.ingests = this.apply
     this.handlers = {
-      PrepareIngest: (...call) => { shared.guarded(() => { this.#prepareReplica(...call) }) },
-      RequestSnapshot: (...call) => { shared.guarded(() => { snapshots.serve(...call) }) },
+      PrepareIngest: (...call) => {
+        shared.guarded(() => {
+          this.#prepareReplica(...call)
+        })
+      },
+      RequestSnapshot: (...call) => {
+        shared.guarded(() => {
+          snapshots.serve(...call)
+        })
+      },
       ReadStagedFile: fetches.serve,
     }
   }
 
   /** Finds the staged files that remain from before the restart. */
-  start(): void { this.#files.load() }
+  start(): void {
+    this.#files.load()
+  }
 
   patrol(nowMs: number): void {
     for (const part of [this.#pace, this.#uploads, this.#files, this.snapshots]) part.patrol(nowMs)
   }
 
   open(fileId: Uint8Array, target: FileTarget): Result<FileUpload, ServerError> {
-    if (fileId.length !== fileIdBytes) return err(invalid(`the file's id (uuid) has ${fileId.length} bytes, and needs ${fileIdBytes}`))
+    if (fileId.length !== fileIdBytes)
+      return err(invalid(`the file's id (uuid) has ${fileId.length} bytes, and needs ${fileIdBytes}`))
     return this.#uploads.open(fileId, target)
   }
 
@@ -83,12 +94,15 @@ export class Ingests implements StoreIngests {
     if (!found.ok) return done(found)
     const peer = found.value
     // A new leader may not have applied an earlier leader's entry for the same files, or know yet whether the cluster has the feature.
-    if (peer.knownTerm !== peer.node.term || shared.features === 0n) return done(err(busy('the leader has only just started')))
+    if (peer.knownTerm !== peer.node.term || shared.features === 0n)
+      return done(err(busy('the leader has only just started')))
     const held = this.#find(context, fileIds)
     if (!held.ok) return done(held)
     const inRange = leaderFor(shared, context, rangeOfFiles(held.value.map(({ file }) => file)))
     if (!inRange.ok) return done(inRange)
-    shared.guarded(() => { new IngestProposal({ ...this.#ports, files: this.#files }, context, peer, held.value).prepare(done) })
+    shared.guarded(() => {
+      new IngestProposal({ ...this.#ports, files: this.#files }, context, peer, held.value).prepare(done)
+    })
   }
 
   #find({ regionId, epoch }: RequestContext, fileIds: readonly Uint8Array[]): Result<readonly HeldFile[], ServerError> {
@@ -100,9 +114,19 @@ export class Ingests implements StoreIngests {
     for (const id of fileIds) {
       const held = this.#files.withId(id)
       if (held?.isInUse === true) return err(busy('another ingest of the file is in progress'))
-      if (held === undefined || held.isSpent || held.target.regionId !== regionId || held.target.version !== epoch.version) {
-        return err(invalid(`this store has no file ${toHex(id.subarray(0, fileIdBytes))} for this epoch of the region: it expired, was `
-          + 'ingested, or was written to another store; write it again', 'FileNotStaged'))
+      if (
+        held === undefined ||
+        held.isSpent ||
+        held.target.regionId !== regionId ||
+        held.target.version !== epoch.version
+      ) {
+        return err(
+          invalid(
+            `this store has no file ${toHex(id.subarray(0, fileIdBytes))} for this epoch of the region: it expired, was ` +
+              'ingested, or was written to another store; write it again',
+            'FileNotStaged',
+          ),
+        )
       }
       found.add(held)
     }
@@ -110,7 +134,11 @@ export class Ingests implements StoreIngests {
   }
 
   /** Responds when the files are durable here. The local replica may lag, or not exist yet. */
-  readonly #prepareReplica: RpcHandler<'PrepareIngest'> = ({ regionId, version, afterIndex, files, safePoint }, respond, { nodeId }) => {
+  readonly #prepareReplica: RpcHandler<'PrepareIngest'> = (
+    { regionId, version, afterIndex, files, safePoint },
+    respond,
+    { nodeId },
+  ) => {
     const { shared } = this.#ports
     if (files.length > ingestLimits.filesPerIngestMax || files.some(({ length }) => length !== fileNameBytes)) {
       return respond(err(invalid('the list of files is malformed')))
@@ -125,17 +153,26 @@ export class Ingests implements StoreIngests {
     this.#fetches.run({ names, target, sources: [storeId(nodeId)], isCommitted: false }, hasAll => {
       const held = promise()
       if (!hasAll) return respond(err(busy('it could not fetch the files, or has no space for them')))
-      checkDeletedKeys(shared, held.map(({ file }) => file), laterTs(safePoint, shared.safePoint.ts), refusal => {
-        respond(refusal === undefined ? ok({}) : err(refusal))
-      })
+      checkDeletedKeys(
+        shared,
+        held.map(({ file }) => file),
+        laterTs(safePoint, shared.safePoint.ts),
+        refusal => {
+          respond(refusal === undefined ? ok({}) : err(refusal))
+        },
+      )
     })
   }
 
   metrics(): Readonly<Record<string, number>> {
     const { ingests, bytes } = this.apply.counts
     return {
-      ingest_staged_files: this.#files.count + this.#uploads.count, ingest_staged_bytes: this.#uploads.bytes, ingests_total: ingests,
-      ingest_bytes_total: bytes, ingest_files_fetched_total: this.#fetches.fetched, ingest_snapshots_requested_total: this.snapshots.sent,
+      ingest_staged_files: this.#files.count + this.#uploads.count,
+      ingest_staged_bytes: this.#uploads.bytes,
+      ingests_total: ingests,
+      ingest_bytes_total: bytes,
+      ingest_files_fetched_total: this.#fetches.fetched,
+      ingest_snapshots_requested_total: this.snapshots.sent,
     }
   }
 }

@@ -25,5 +25,13 @@ export const ingestLimits = {
   deletedKeysMax: 1 << 18,
 } as const
 
-export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs })
-export const invalid = (reason: string, code?: RefusalCode): ServerError => ({ kind: 'InvalidArgument', reason, ...code && { code } })
+export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): ServerError => ({
+  kind: 'ServerIsBusy',
+  reason,
+  backoffMs,
+})
+export const invalid = (reason: string, code?: RefusalCode): ServerError => ({
+  kind: 'InvalidArgument',
+  reason,
+  ...(code && { code }),
+})

@@ -44,12 +44,20 @@ export class StagedFiles {
   readonly #byId = new Map<string, readonly HeldFile[]>()
   #bytes = 0
 
-  constructor(shared: StoreShared) { this.#shared = shared }
+  constructor(shared: StoreShared) {
+    this.#shared = shared
+  }
 
-  get count(): number { return this.#byName.size }
-  get bytes(): number { return this.#bytes }
+  get count(): number {
+    return this.#byName.size
+  }
+  get bytes(): number {
+    return this.#bytes
+  }
 
-  load(): void { for (const file of this.#shared.engine.ingestFiles.list()) this.add(file, true) }
+  load(): void {
+    for (const file of this.#shared.engine.ingestFiles.list()) this.add(file, true)
+  }
 
   add(file: StagedFile, isRecovered = false): void {
     const label = new ByteReader(file.label, 'label of a staged file', 'wide')
@@ -60,8 +68,17 @@ export class StagedFiles {
     let held = this.get(name)
     if (held === undefined) {
       held = {
-        file, id, name, target, touchedAtMs: 0, promisedAfter: undefined, isSpent: false, isInUse: false, expiredAt: undefined,
-        removal: undefined, isRecovered,
+        file,
+        id,
+        name,
+        target,
+        touchedAtMs: 0,
+        promisedAfter: undefined,
+        isSpent: false,
+        isInUse: false,
+        expiredAt: undefined,
+        removal: undefined,
+        isRecovered,
       }
       this.#byName.set(toHex(name), held)
       this.#bytes += file.bytes
@@ -74,10 +91,16 @@ export class StagedFiles {
     this.touch(held)
   }
 
-  get(name: Uint8Array): HeldFile | undefined { return this.#byName.get(toHex(name)) }
-  withId(id: Uint8Array): HeldFile | undefined { return this.#byId.get(toHex(id))?.at(-1) }
+  get(name: Uint8Array): HeldFile | undefined {
+    return this.#byName.get(toHex(name))
+  }
+  withId(id: Uint8Array): HeldFile | undefined {
+    return this.#byId.get(toHex(id))?.at(-1)
+  }
   /** The other files that have the same id. */
-  #namesakes(held: HeldFile): HeldFile[] { return this.#byId.get(toHex(held.id))?.filter(other => other !== held) ?? [] }
+  #namesakes(held: HeldFile): HeldFile[] {
+    return this.#byId.get(toHex(held.id))?.filter(other => other !== held) ?? []
+  }
 
   /** Restarts the file's idle time, and cancels its removal. */
   touch(held: HeldFile): void {
@@ -87,7 +110,7 @@ export class StagedFiles {
 
   /** Keeps the file for an entry after `index` in the log of `target`. */
   promise(held: HeldFile, target: FileTarget, index: number): void {
-    held.promisedAfter = Math.max(index, held.target.regionId === target.regionId ? held.promisedAfter ?? 0 : 0)
+    held.promisedAfter = Math.max(index, held.target.regionId === target.regionId ? (held.promisedAfter ?? 0) : 0)
     held.target = target
     held.isSpent = false
     this.touch(held)
@@ -122,12 +145,14 @@ export class StagedFiles {
     // until this replica has applied an entry of the current term, and all entries that it had when the file expired.
     if (!isIdle || peer.state.appliedTerm !== peer.node.term) return false
     const { lastIndex } = peer.node
-    return peer.state.appliedIndex >= Math.min(held.expiredAt ??= lastIndex, lastIndex)
+    return peer.state.appliedIndex >= Math.min((held.expiredAt ??= lastIndex), lastIndex)
   }
 
   #release(held: HeldFile): void {
-    const removal = held.removal = {}
-    this.#shared.flushes.soon(() => { if (held.removal === removal) this.drop(held) })
+    const removal = (held.removal = {})
+    this.#shared.flushes.soon(() => {
+      if (held.removal === removal) this.drop(held)
+    })
   }
 
   /** Removes the file at once. */

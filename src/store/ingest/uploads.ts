@@ -37,13 +37,17 @@ export class Uploads {
     this.#disk = disk
   }
 
-  get count(): number { return this.#open.size }
+  get count(): number {
+    return this.#open.size
+  }
   /** The total size of the open and sealed files. */
-  get bytes(): number { return [...this.#open].reduce((sum, { bytes }) => sum + bytes, this.#files.bytes) }
+  get bytes(): number {
+    return [...this.#open].reduce((sum, { bytes }) => sum + bytes, this.#files.bytes)
+  }
 
   /** @param isCommitted  a committed entry needs the file, so only a full disk refuses it */
   open(id: Uint8Array, target: FileTarget, isCommitted = false): Result<FileUpload, ServerError> {
-    const refusal = isCommitted ? undefined : this.#countRefusal() ?? this.#spaceRefusal(0)
+    const refusal = isCommitted ? undefined : (this.#countRefusal() ?? this.#spaceRefusal(0))
     if (refusal !== undefined) return err(refusal)
     const { engine, env } = this.#shared
     const writer = engine.ingestFiles.create()
@@ -57,44 +61,90 @@ export class Uploads {
       if (!upload.isOpen) return done(err(gone))
       // Suspend the upload's idle timeout while it waits for the disk or for the rate limit.
       open.touchedAtMs = Infinity
-      start(result => { this.#shared.guarded(() => { if (result.ok) then(result.value); else fail(done, this.#errorOf(result.error)) }) })
+      start(result => {
+        this.#shared.guarded(() => {
+          if (result.ok) then(result.value)
+          else fail(done, this.#errorOf(result.error))
+        })
+      })
     }
     const answer = <T>(done: Done<T>, value: T): void => {
       upload.touch()
       done(ok(value))
     }
     const plain = <T>(done: Done<T>, start: (finish: FileDone<T>) => void): void => {
-      step<T>(done, start, value => { answer(done, value) })
+      step<T>(done, start, value => {
+        answer(done, value)
+      })
     }
     const rules = { ...stagedRowLimits, hasKilobyteValues: this.#shared.supports('kilobyteValues') }
     const upload: FileUpload = {
-      get isOpen() { return all.has(open) },
-      scratchPath: writer.scratchPath, valuesScratchPath: writer.valuesScratchPath,
+      get isOpen() {
+        return all.has(open)
+      },
+      scratchPath: writer.scratchPath,
+      valuesScratchPath: writer.valuesScratchPath,
       touch: () => {
         open.touchedAtMs = env.clock.monotonicMs()
         return upload.isOpen ? this.#diskRefusal(0)?.reason : goneReason
       },
-      discard: () => { if (all.delete(open)) writer.discard() },
+      discard: () => {
+        if (all.delete(open)) writer.discard()
+      },
       add: (records, done) => {
         const full = isCommitted ? undefined : this.#spaceRefusal(records.length)
         if (full !== undefined) return fail(done, full)
         open.bytes += records.length
-        step<undefined>(done, finish => { writer.add(records, finish) }, () => {
-          this.#pace.take(records.length, () => { answer(done, undefined) })
-        })
+        step<undefined>(
+          done,
+          finish => {
+            writer.add(records, finish)
+          },
+          () => {
+            this.#pace.take(records.length, () => {
+              answer(done, undefined)
+            })
+          },
+        )
       },
       addBatches: (input, done) => {
         const full = this.#spaceRefusal(input.batches.reduce((sum, { length }) => sum + length, 0))
         if (full !== undefined) return fail(done, full)
-        step(done, (finish: Parameters<typeof writer.addBatches>[2]) => { writer.addBatches(input, rules, finish) }, written => {
-          const added = written.fileBytes - open.bytes
-          open.bytes += added
-          this.#pace.take(added, () => { answer(done, written) })
+        step(
+          done,
+          (finish: Parameters<typeof writer.addBatches>[2]) => {
+            writer.addBatches(input, rules, finish)
+          },
+          written => {
+            const added = written.fileBytes - open.bytes
+            open.bytes += added
+            this.#pace.take(added, () => {
+              answer(done, written)
+            })
+          },
+        )
+      },
+      convert: (file, done) => {
+        plain(done, finish => {
+          writer.convert(file, this.#convertedBytesMax, finish)
         })
       },
-      convert: (file, done) => { plain(done, finish => { writer.convert(file, this.#convertedBytesMax, finish) }) },
-      addBackup: (file, done) => { plain(done, finish => { writer.addBackup(file, rules, this.#convertedBytesMax, finish) }) },
-      seal: done => { step<StagedFile>(done, finish => { writer.seal(label, finish) }, file => { this.#keep(open, file, done) }) },
+      addBackup: (file, done) => {
+        plain(done, finish => {
+          writer.addBackup(file, rules, this.#convertedBytesMax, finish)
+        })
+      },
+      seal: done => {
+        step<StagedFile>(
+          done,
+          finish => {
+            writer.seal(label, finish)
+          },
+          file => {
+            this.#keep(open, file, done)
+          },
+        )
+      },
     }
     const open: Open = { upload, bytes: 0, touchedAtMs: env.clock.monotonicMs() }
     all.add(open)
@@ -125,15 +175,20 @@ export class Uploads {
 
   #countRefusal(): ServerError | undefined {
     const { uploadsMax, filesMax } = ingestLimits
-    if (this.#open.size >= uploadsMax) return later(`${uploadsMax} files are being staged, which is the limit; try again later`)
-    return this.#files.count >= filesMax ? later(`${filesMax} files are staged, which is the limit; ingest some first`) : undefined
+    if (this.#open.size >= uploadsMax)
+      return later(`${uploadsMax} files are being staged, which is the limit; try again later`)
+    return this.#files.count >= filesMax
+      ? later(`${filesMax} files are staged, which is the limit; ingest some first`)
+      : undefined
   }
 
   #spaceRefusal(moreBytes: number): ServerError | undefined {
     const { stagedBytesMax } = this.#shared.config
     const total = this.bytes + moreBytes
     if (total > stagedBytesMax) {
-      return later(`staged files would hold ${total} bytes, at most ${stagedBytesMax}: ingest some first, or raise import.max-staged-size`)
+      return later(
+        `staged files would hold ${total} bytes, at most ${stagedBytesMax}: ingest some first, or raise import.max-staged-size`,
+      )
     }
     return this.#diskRefusal(moreBytes)
   }
@@ -146,7 +201,9 @@ export class Uploads {
   }
 
   get #keptBytes(): number {
-    return Math.ceil(this.#shared.config.reserveDiskBytes + Math.min(ingestLimits.freeBytesMin, this.#disk.space.capacityBytes / 10))
+    return Math.ceil(
+      this.#shared.config.reserveDiskBytes + Math.min(ingestLimits.freeBytesMin, this.#disk.space.capacityBytes / 10),
+    )
   }
 
   /** The free space that staging may use. */
@@ -156,14 +213,18 @@ export class Uploads {
   }
 
   /** The size limit for the rows converted from one SST file, because a small compressed file can expand to any size. */
-  get #convertedBytesMax(): number { return Math.max(0, Math.floor(Math.min(this.#shared.config.stagedBytesMax, this.#spareBytes))) }
+  get #convertedBytesMax(): number {
+    return Math.max(0, Math.floor(Math.min(this.#shared.config.stagedBytesMax, this.#spareBytes)))
+  }
 
   #errorOf({ code, message }: StorageError): ServerError {
-    if (code === 'noSpace') return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `cannot stage a file: ${message}` }
+    if (code === 'noSpace')
+      return { kind: 'DiskFull', storeIds: [this.#shared.deps.storeId], reason: `cannot stage a file: ${message}` }
     return code === 'invalid' || code === 'corruption' ? invalid(message) : later(`cannot stage a file: ${message}`)
   }
 
   patrol(nowMs: number): void {
-    for (const { upload, touchedAtMs } of this.#open) if (nowMs - touchedAtMs >= this.#shared.config.ingestIdleMs) upload.discard()
+    for (const { upload, touchedAtMs } of this.#open)
+      if (nowMs - touchedAtMs >= this.#shared.config.ingestIdleMs) upload.discard()
   }
 }

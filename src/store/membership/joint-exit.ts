@@ -28,7 +28,9 @@ export class JointExit {
     if (this.#open.size === 1) this.#shared.later(0, this.#run)
   }
 
-  #isOpen(peer: Peer): boolean { return peer.isLeader && !peer.isRemoved && isJoint(peer.region?.peers ?? []) }
+  #isOpen(peer: Peer): boolean {
+    return peer.isLeader && !peer.isRemoved && isJoint(peer.region?.peers ?? [])
+  }
 
   /** Retries periodically: a transfer may fail, and no change can be proposed during a transfer or before the previous one is visible. */
   readonly #run = (): void => {

@@ -23,7 +23,11 @@ import type { Turn } from '../turn.js'
 
 /** The message types that create a peer when they arrive for a region that this store does not have. */
 const creatingTypes: ReadonlySet<MessageType> = new Set<MessageType>([
-  MessageType.Append, MessageType.Heartbeat, MessageType.Snapshot, MessageType.Vote, MessageType.PreVote,
+  MessageType.Append,
+  MessageType.Heartbeat,
+  MessageType.Snapshot,
+  MessageType.Vote,
+  MessageType.PreVote,
 ])
 /** Vote requests that are buffered per region. */
 const parkedPerRegionMax = 8
@@ -58,7 +62,9 @@ export class Lifecycle {
   }
 
   /** The tombstone of the region's last local peer, if any. `into` is the region that it was merged into. */
-  endOf(id: RegionId): { readonly into?: RegionId | undefined } | undefined { return this.#tombstoneOf(id) }
+  endOf(id: RegionId): { readonly into?: RegionId | undefined } | undefined {
+    return this.#tombstoneOf(id)
+  }
 
   // --- messages -----------------------------------------------------------------------------------------------------
 
@@ -78,7 +84,8 @@ export class Lifecycle {
       return undefined
     }
     if (this.#shared.lost.has(regionId)) return this.#succeedLost(envelope)
-    if (peer === undefined) return leaving.has(regionId) ? this.#hurryDestruction(envelope) : this.#birth(envelope, isFree)
+    if (peer === undefined)
+      return leaving.has(regionId) ? this.#hurryDestruction(envelope) : this.#birth(envelope, isFree)
     if (peer.isTaken) return undefined
     if (to.peerId === peer.peerId) return this.#isFromNonMember(peer, envelope) ? undefined : peer
     // The region has a newer peer on this store, so the local one was removed, even if it never learned of that.
@@ -114,9 +121,16 @@ export class Lifecycle {
     return true
   }
 
-  #notifyRemoved(peer: Peer, to: PeerRef, asked = raftMessage({
-    type: MessageType.Heartbeat, from: peer.peerId, to: to.peerId, term: peer.node.term,
-  })): void {
+  #notifyRemoved(
+    peer: Peer,
+    to: PeerRef,
+    asked = raftMessage({
+      type: MessageType.Heartbeat,
+      from: peer.peerId,
+      to: to.peerId,
+      term: peer.node.term,
+    }),
+  ): void {
     this.#shared.deps.links.send(to.storeId, { ...peer.envelope(asked, to), isTombstone: true })
     this.#turn.schedule()
   }
@@ -127,11 +141,19 @@ export class Lifecycle {
     // A tombstone message with a context reports a merge, unless it is a vote: older versions echo the vote request, which has a context
     // during a leader transfer.
     if (context.length === 0 || votes.has(type)) this.destroy(peer, 'another peer reported that it was removed')
-    else if (this.#stalePeers.isFree(peer, context)) this.destroy(peer, 'another peer reported that its region was merged')
+    else if (this.#stalePeers.isFree(peer, context))
+      this.destroy(peer, 'another peer reported that its region was merged')
   }
 
   #birth(envelope: RaftEnvelope, isFree: boolean): Peer | undefined {
-    const { regionId, to, message, startKey, endKey, epoch: { confVer } } = envelope
+    const {
+      regionId,
+      to,
+      message,
+      startKey,
+      endKey,
+      epoch: { confVer },
+    } = envelope
     const tombstone = this.#tombstoneOf(regionId)
     const inTheWay = this.#shared.table.overlapping(startKey, endKey)
     if (this.#stalePeers.answer(envelope, tombstone?.into, inTheWay)) return undefined
@@ -149,7 +171,14 @@ export class Lifecycle {
     batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'invited', peerId: to.peerId, confVer }))
     this.#shared.log.append(batch, false, () => {})
     const hardState = this.#shared.log.region(regionId)?.hardState ?? freshHardState
-    const peer = new Peer(this.#context, { regionId, self: to, state: undefined, invitedAt: confVer, hardState, guardVotes: false })
+    const peer = new Peer(this.#context, {
+      regionId,
+      self: to,
+      state: undefined,
+      invitedAt: confVer,
+      hardState,
+      guardVotes: false,
+    })
     this.#shared.adopt(peer)
     this.#shared.env.log('info', 'peer.created', { region: regionId, peer: to.peerId, by: envelope.from.storeId })
     return peer
@@ -158,7 +187,10 @@ export class Lifecycle {
   /** A replica that has missed its removal keeps new ones out of its range, so PD is asked long before `peerStaleMs` has passed. */
   #checkObstacle(peer: Peer | undefined): void {
     if (peer === undefined || peer.isLeader || peer.isAsleep) return
-    const { timetable: { ticks }, config } = this.#shared
+    const {
+      timetable: { ticks },
+      config,
+    } = this.#shared
     const sinceTick = Math.max(peer.heardTick, this.#checkedTicks.get(peer) ?? -Infinity)
     if ((ticks.now - sinceTick) * config.tickMs < storeLimits.obstacleMs) return
     this.#checkedTicks.set(peer, ticks.now)
@@ -170,7 +202,12 @@ export class Lifecycle {
     const { env } = this.#shared
     const { message } = envelope
     // Copy or drop all byte fields, because they point into the received frame.
-    const kept = { ...envelope, startKey: emptyBytes, endKey: emptyBytes, message: { ...message, context: copyBytes(message.context) } }
+    const kept = {
+      ...envelope,
+      startKey: emptyBytes,
+      endKey: emptyBytes,
+      message: { ...message, context: copyBytes(message.context) },
+    }
     const one = { envelope: kept, atMs: env.clock.monotonicMs() }
     const parked = this.#parked.get(envelope.regionId)
     if (parked === undefined) this.#parked.set(envelope.regionId, [one])
@@ -179,7 +216,9 @@ export class Lifecycle {
     this.#parkedCount++
   }
 
-  get parkedCount(): number { return this.#parkedCount }
+  get parkedCount(): number {
+    return this.#parkedCount
+  }
 
   /** Drops old buffered vote requests. Their senders have retried or given up. */
   patrol(nowMs: number): void {
@@ -228,7 +267,8 @@ export class Lifecycle {
     const self = peerOnStore(child, this.#shared.deps.storeId)
     if (self === undefined) return 'gone'
     const tombstone = this.#tombstoneOf(child.regionId)
-    if (isReplay && tombstone?.peerId === self.peerId && hasLogSinceSplit(this.#shared.log, child.regionId)) return 'create'
+    if (isReplay && tombstone?.peerId === self.peerId && hasLogSinceSplit(this.#shared.log, child.regionId))
+      return 'create'
     // A peer that was merged must be created again: a replay of this split will also replay the merge, which needs its rows.
     const goneId = tombstone === undefined || tombstone.into !== undefined ? 0 : tombstone.peerId
     const later = Math.max(goneId, (this.#shared.peers.get(child.regionId)?.peerId ?? 1) - 1)
@@ -264,7 +304,10 @@ export class Lifecycle {
   #replaceUninitialized(id: RegionId): boolean {
     const uninitialized = this.#shared.peers.get(id)
     if (uninitialized === undefined) return false
-    assert(uninitialized.state === undefined && !uninitialized.isInstalling, () => `region ${id} exists before its split`)
+    assert(
+      uninitialized.state === undefined && !uninitialized.isInstalling,
+      () => `region ${id} exists before its split`,
+    )
     uninitialized.isRemoved = true
     this.#shared.peers.delete(id)
     this.abandon(uninitialized, 'replaced')
@@ -284,7 +327,9 @@ export class Lifecycle {
     const batch = log.batch()
     batch.state(id, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into: by.regionId }))
     log.append(batch, true, () => {})
-    applier.whenVisible(() => { this.#forgetLog(id) })
+    applier.whenVisible(() => {
+      this.#forgetLog(id)
+    })
     this.#onChanged(by)
   }
 
@@ -323,7 +368,10 @@ export class Lifecycle {
     peer.node.applyConfChange(change)
     this.#shared.table.set(region)
     this.#shared.env.log('info', 'region.members', {
-      region: peer.regionId, change: changeText(change, peers), confVer: region.epoch.confVer, joint: isJoint(region.peers),
+      region: peer.regionId,
+      change: changeText(change, peers),
+      confVer: region.epoch.confVer,
+      joint: isJoint(region.peers),
     })
     if (isJoint(region.peers)) this.#shared.env.failpoint('store.joint-entered')
     peer.onMembers()
@@ -342,14 +390,21 @@ export class Lifecycle {
   #onRemoved(peer: Peer, gone: PeerRef, wasLeader: boolean): void {
     if (gone.peerId === peer.peerId) {
       if (wasLeader) this.#shared.env.log('info', 'peer.removed-itself', { region: peer.regionId, peer: peer.peerId })
-      else this.#shared.applier.whenVisible(() => { this.destroy(peer, 'removed') })
+      else
+        this.#shared.applier.whenVisible(() => {
+          this.destroy(peer, 'removed')
+        })
       // Raft sends nothing more to a removed peer, so notify it explicitly.
     } else if (peer.isLeader) this.#notifyRemoved(peer, gone)
   }
 
   /** Asks PD whether a peer that has not had a leader for a long time is still a member, and destroys it if not. */
   checkMembership(peer: Peer): void {
-    this.#shared.deps.pd.getRegionById(peer.regionId, region => { this.#shared.guarded(() => { this.#onVerdict(peer, region) }) })
+    this.#shared.deps.pd.getRegionById(peer.regionId, region => {
+      this.#shared.guarded(() => {
+        this.#onVerdict(peer, region)
+      })
+    })
   }
 
   #onVerdict(peer: Peer, current: Region | undefined): void {
@@ -357,7 +412,8 @@ export class Lifecycle {
     if (current === undefined) return this.#stalePeers.ask(peer)
     const isMember = current.peers.some(one => one.peerId === peer.peerId)
     // PD's view may be older than the peer's own.
-    if (!isMember && current.epoch.confVer > peer.confVerKnown) this.destroy(peer, 'PD reports that it is no longer a member')
+    if (!isMember && current.epoch.confVer > peer.confVerKnown)
+      this.destroy(peer, 'PD reports that it is no longer a member')
   }
 
   // --- destruction --------------------------------------------------------------------------------------------------
@@ -386,14 +442,22 @@ export class Lifecycle {
     const { log } = this.#shared
     const batch = log.batch()
     batch.state(regionId, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into }))
-    const deleteData = (): void => { this.#deleteData(regionId, region) }
-    log.append(batch, true, () => { this.#shared.guarded(() => { this.#shared.ingests.whenIdle(deleteData) }) })
+    const deleteData = (): void => {
+      this.#deleteData(regionId, region)
+    }
+    log.append(batch, true, () => {
+      this.#shared.guarded(() => {
+        this.#shared.ingests.whenIdle(deleteData)
+      })
+    })
   }
 
   #deleteData(id: RegionId, region: Region | undefined): void {
     const { applier, env, table } = this.#shared
     env.failpoint('store.tombstone-durable')
-    const forget = (): void => { this.#forgetLog(id) }
+    const forget = (): void => {
+      this.#forgetLog(id)
+    }
     if (region === undefined) applier.whenVisible(forget)
     else {
       this.#shared.pins.end({ start: region.startKey, end: region.endKey }, { kind: 'RegionNotFound', regionId: id })
@@ -423,7 +487,10 @@ export class Lifecycle {
   abandon(peer: Peer, reason: string): void {
     peer.pending.giveUp(reason, this.#turn.answers)
     const error = { kind: 'RegionNotFound', regionId: peer.regionId } as const
-    for (const write of peer.queue) this.#turn.answer(() => { this.#shared.ledger.end(write, { ok: false, error }) })
+    for (const write of peer.queue)
+      this.#turn.answer(() => {
+        this.#shared.ledger.end(write, { ok: false, error })
+      })
     peer.queue = []
     this.#turn.refuseReads(peer)
   }

@@ -38,16 +38,19 @@ export function confStateOf(region: Region | undefined): ConfState {
   const ids = (...roles: readonly PeerRole[]): PeerRef['peerId'][] =>
     peers.filter(peer => roles.includes(peer.role)).map(peer => peer.peerId)
   return {
-    voters: ids('voter', 'incomingVoter'), learners: ids('learner'),
+    voters: ids('voter', 'incomingVoter'),
+    learners: ids('learner'),
     votersOutgoing: isJoint(peers) ? ids('voter', 'demotingVoter') : [],
-    learnersNext: ids('demotingVoter'), autoLeave: false,
+    learnersNext: ids('demotingVoter'),
+    autoLeave: false,
   }
 }
 
 /** The region after a committed change, or undefined if the change no longer applies. */
 export function changedRegion(region: Region, change: ConfChangeV2, subjects: readonly PeerRef[]): Region | undefined {
   const epoch = { confVer: region.epoch.confVer + 1, version: region.epoch.version }
-  if (leavesJoint(change)) return isJoint(region.peers) ? { ...region, epoch, peers: region.peers.map(settled) } : undefined
+  if (leavesJoint(change))
+    return isJoint(region.peers) ? { ...region, epoch, peers: region.peers.map(settled) } : undefined
   if (isJoint(region.peers) || change.changes.length !== subjects.length) return undefined
   const step = entersJoint(change) ? enteringPeers : simplyChangedPeers
   let peers: readonly PeerRef[] | undefined = region.peers
@@ -60,29 +63,48 @@ const settled = (peer: PeerRef): PeerRef => {
   return peer.role === 'demotingVoter' ? { ...peer, role: 'learner' } : peer
 }
 
-function enteringPeers(peers: readonly PeerRef[], type: ConfChangeType, { peerId }: PeerRef): readonly PeerRef[] | undefined {
+function enteringPeers(
+  peers: readonly PeerRef[],
+  type: ConfChangeType,
+  { peerId }: PeerRef,
+): readonly PeerRef[] | undefined {
   const known = peers.find(one => one.peerId === peerId)
-  const next = type === 'addNode' && known?.role === 'learner' ? 'incomingVoter'
-    : type === 'addLearner' && known?.role === 'voter' ? 'demotingVoter' : undefined
-  return next && peers.map(one => one === known ? { ...one, role: next } : one)
+  const next =
+    type === 'addNode' && known?.role === 'learner'
+      ? 'incomingVoter'
+      : type === 'addLearner' && known?.role === 'voter'
+        ? 'demotingVoter'
+        : undefined
+  return next && peers.map(one => (one === known ? { ...one, role: next } : one))
 }
 
-function simplyChangedPeers(peers: readonly PeerRef[], type: ConfChangeType, subject: PeerRef): readonly PeerRef[] | undefined {
+function simplyChangedPeers(
+  peers: readonly PeerRef[],
+  type: ConfChangeType,
+  subject: PeerRef,
+): readonly PeerRef[] | undefined {
   const known = peers.find(one => one.peerId === subject.peerId)
   const isStoreTaken = peers.some(one => one.storeId === subject.storeId)
   const others = peers.filter(one => one !== known)
   switch (type) {
     case 'addLearner':
-      if (known?.role === 'voter') return peers.map(one => one === known ? { ...one, role: 'learner' } : one)
+      if (known?.role === 'voter') return peers.map(one => (one === known ? { ...one, role: 'learner' } : one))
       return isStoreTaken ? undefined : [...peers, { ...subject, role: 'learner' }]
-    case 'addNode': return isStoreTaken && known?.role !== 'learner' ? undefined : [...others, { ...subject, role: 'voter' }]
-    case 'removeNode': return known && others
-    case 'updateNode': return undefined
+    case 'addNode':
+      return isStoreTaken && known?.role !== 'learner' ? undefined : [...others, { ...subject, role: 'voter' }]
+    case 'removeNode':
+      return known && others
+    case 'updateNode':
+      return undefined
   }
 }
 
-const words: Readonly<Record<ConfChangeType, string>> =
-  { addNode: 'voter', addLearner: 'learner', removeNode: 'without', updateNode: 'same' }
+const words: Readonly<Record<ConfChangeType, string>> = {
+  addNode: 'voter',
+  addLearner: 'learner',
+  removeNode: 'without',
+  updateNode: 'same',
+}
 
 /** Formats each peer's new role, as in `voter 7 on store 3, learner 5 on store 1`. */
 export function changeText({ changes }: ConfChangeV2, peers: readonly PeerRef[]): string {

@@ -24,7 +24,9 @@ export class Removals {
   #seenTo = logIndex(0)
   #found: { readonly peerId: NodeId; readonly index: LogIndex }[] = []
 
-  constructor(log: RaftLog) { this.#log = log }
+  constructor(log: RaftLog) {
+    this.#log = log
+  }
 
   /** Returns `message`, with its commit index lowered if it would reveal the receiver's removal. */
   // Hot path: measure changes with bench put.
@@ -46,7 +48,8 @@ export class Removals {
       const page = this.#log.entries(peer.regionId, low, plus(commit, 1), storeLimits.replayBytes)
       for (const { type, data, index } of page) {
         const change = type === EntryType.Normal ? undefined : decodeConfChange(type, data)
-        for (const one of change?.changes ?? []) if (one.type === 'removeNode') this.#found.push({ peerId: one.nodeId, index })
+        for (const one of change?.changes ?? [])
+          if (one.type === 'removeNode') this.#found.push({ peerId: one.nodeId, index })
       }
       low = plus(low, page.length)
     }

@@ -31,7 +31,9 @@ export class StalePeers {
     this.#askThem(peer, region?.peers ?? this.#allStores([...nonMembers.values()]))
     if (region === undefined) return
     this.#shared.deps.pd.getRegion(region.startKey, heir => {
-      this.#shared.guarded(() => { if (heir !== undefined && !peer.isRemoved) this.#askThem(peer, heir.peers) })
+      this.#shared.guarded(() => {
+        if (heir !== undefined && !peer.isRemoved) this.#askThem(peer, heir.peers)
+      })
     })
   }
 
@@ -49,8 +51,17 @@ export class StalePeers {
     for (const to of others) {
       if (to.storeId === this.#shared.deps.storeId) continue
       // A live peer ignores this message because of its term, and its type never creates a peer.
-      const asked = raftMessage({ type: MessageType.PreVoteResponse, from: peer.peerId, to: to.peerId, term: term(1), reject: true })
-      this.#shared.deps.links.send(to.storeId, { ...peer.envelope(asked, to), epoch: { confVer: peer.confVerKnown, version: 0 } })
+      const asked = raftMessage({
+        type: MessageType.PreVoteResponse,
+        from: peer.peerId,
+        to: to.peerId,
+        term: term(1),
+        reject: true,
+      })
+      this.#shared.deps.links.send(to.storeId, {
+        ...peer.envelope(asked, to),
+        epoch: { confVer: peer.confVerKnown, version: 0 },
+      })
     }
     this.#turn.schedule()
   }
@@ -61,15 +72,30 @@ export class StalePeers {
    * @param there  the local regions that overlap it
    * @returns whether the sender was notified of the merge
    */
-  answer({ regionId, from, to, epoch, message }: RaftEnvelope, into: RegionId | undefined, there: readonly Region[]): boolean {
+  answer(
+    { regionId, from, to, epoch, message }: RaftEnvelope,
+    into: RegionId | undefined,
+    there: readonly Region[],
+  ): boolean {
     const heir = into ?? this.#successorAmong(there, regionId)
     if (heir === undefined) return false
     const context = new Uint8Array(tsBytes)
     writeTs(context, 0, ts(BigInt(heir)))
     this.#shared.deps.links.send(from.storeId, {
-      regionId, epoch: { ...epoch, confVer: epoch.confVer + 1 }, from: to, to: from, startKey: emptyBytes, endKey: emptyBytes,
+      regionId,
+      epoch: { ...epoch, confVer: epoch.confVer + 1 },
+      from: to,
+      to: from,
+      startKey: emptyBytes,
+      endKey: emptyBytes,
       isTombstone: true,
-      message: raftMessage({ type: MessageType.Heartbeat, from: to.peerId, to: from.peerId, term: message.term, context }),
+      message: raftMessage({
+        type: MessageType.Heartbeat,
+        from: to.peerId,
+        to: from.peerId,
+        term: message.term,
+        context,
+      }),
     })
     this.#turn.schedule()
     return true

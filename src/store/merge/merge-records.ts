@@ -49,8 +49,10 @@ export type MergeTarget = Pick<Merging, 'target' | 'epoch'>
 
 const writeTarget = (writer: ByteWriter, { target, epoch: { confVer, version } }: MergeTarget): ByteWriter =>
   writer.uint(target).uint(confVer).uint(version)
-const readTarget = (reader: ByteReader): MergeTarget =>
-  ({ target: regionId(reader.uint()), epoch: { confVer: reader.uint(), version: reader.uint() } })
+const readTarget = (reader: ByteReader): MergeTarget => ({
+  target: regionId(reader.uint()),
+  epoch: { confVer: reader.uint(), version: reader.uint() },
+})
 
 export function writeMergeFacts(writer: ByteWriter, { merging, taken, takenSince }: MergeFacts): ByteWriter {
   writer.u8(merging === undefined ? 0 : 1)
@@ -61,8 +63,10 @@ export function writeMergeFacts(writer: ByteWriter, { merging, taken, takenSince
 }
 
 export function readMergeFacts(reader: ByteReader): MergeFacts {
-  const merging = reader.u8() === 0 ? undefined
-    : { ...readTarget(reader), index: logIndex(reader.uint()), term: term(reader.uint()), wallMs: reader.uint() }
+  const merging =
+    reader.u8() === 0
+      ? undefined
+      : { ...readTarget(reader), index: logIndex(reader.uint()), term: term(reader.uint()), wallMs: reader.uint() }
   const takenSince = reader.uint()
   const taken: Taken[] = []
   for (let left = reader.uint(); left > 0; left--) {
@@ -90,9 +94,13 @@ export const inheritedFacts = ({ taken, takenSince }: MergeFacts): MergeFacts =>
 
 /** The merge history of region `by` after it absorbs `source`. `version` and `known` are its epoch version and history before. */
 export function takingFacts(
-  known: MergeFacts, { by, version, source }: Omit<Taken, 'regionId'> & { readonly source: Descent },
+  known: MergeFacts,
+  { by, version, source }: Omit<Taken, 'regionId'> & { readonly source: Descent },
 ): MergeFacts {
-  const fresh = [...source.merge.taken.map(one => ({ ...one, version })), { regionId: source.region.regionId, by, version }]
+  const fresh = [
+    ...source.merge.taken.map(one => ({ ...one, version })),
+    { regionId: source.region.regionId, by, version },
+  ]
   const all = [...known.taken, ...fresh]
   const dropped = all[all.length - takenMax - 1]
   const forgotten = dropped === undefined ? 0 : dropped.version + 1
@@ -106,7 +114,8 @@ interface Descent {
 }
 
 /** The region that `id` was merged into, according to this history. */
-export const mergedInto = ({ taken }: MergeFacts, id: RegionId): RegionId | undefined => taken.find(one => one.regionId === id)?.by
+export const mergedInto = ({ taken }: MergeFacts, id: RegionId): RegionId | undefined =>
+  taken.find(one => one.regionId === id)?.by
 export const hasTaken = (facts: MergeFacts, id: RegionId): boolean => mergedInto(facts, id) !== undefined
 
 // --- entries -----------------------------------------------------------------------------------------------------
@@ -135,7 +144,10 @@ export const encodePrepareMerge = (merge: MergeTarget, epoch: Epoch, wallMs: num
 
 /** Rebuilds a region's PrepareMerge entry, because a replica that was initialized by a Raft snapshot does not have it in its log. */
 export const prepareOf = ({ index, term, wallMs, ...merge }: Merging, { confVer, version }: Epoch): Entry => ({
-  type: EntryType.Normal, index, term, data: encodePrepareMerge(merge, { confVer: confVer - 1, version: version - 1 }, wallMs),
+  type: EntryType.Normal,
+  index,
+  term,
+  data: encodePrepareMerge(merge, { confVer: confVer - 1, version: version - 1 }, wallMs),
 })
 
 /** @throws StorageError('corruption') */
@@ -155,7 +167,12 @@ export function encodeCommitMerge({ source, prepare }: CommitMerge, epoch: Epoch
 export function decodeCommitMerge(data: Uint8Array): CommitMerge {
   const reader = bodyOf(data)
   const source = regionId(reader.uint())
-  const prepare: Entry = { type: EntryType.Normal, index: logIndex(reader.uint()), term: term(reader.uint()), data: reader.bytes() }
+  const prepare: Entry = {
+    type: EntryType.Normal,
+    index: logIndex(reader.uint()),
+    term: term(reader.uint()),
+    data: reader.bytes(),
+  }
   reader.end()
   return { source, prepare }
 }

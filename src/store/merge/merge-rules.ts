@@ -5,7 +5,14 @@ import type { Region } from '../../common/region.js'
 import type { Entry } from '../../raft/types.js'
 import { EntryKind, readEntryHeader } from '../apply/entry.js'
 import type { EntryHeader } from '../apply/entry.js'
-import { decodeCommitMerge, decodePrepareMerge, decodeRollbackMerge, hasTaken, isCommitMerge, takingFacts } from './merge-records.js'
+import {
+  decodeCommitMerge,
+  decodePrepareMerge,
+  decodeRollbackMerge,
+  hasTaken,
+  isCommitMerge,
+  takingFacts,
+} from './merge-records.js'
 import type { MergeFacts, Merging } from './merge-records.js'
 
 /** A region's descriptor and merge state as of its applied index. */
@@ -15,7 +22,7 @@ export interface Shaped {
 }
 
 /** A region's state after a merge entry in its log, or undefined if the entry has no effect. */
-export type Reshaped = Shaped & { readonly kind: 'frozen' | 'thawed' | 'grown' } | undefined
+export type Reshaped = (Shaped & { readonly kind: 'frozen' | 'thawed' | 'grown' }) | undefined
 
 /**
  * Applies a merge entry to the source or the target. The result is the same on every replica:
@@ -27,19 +34,32 @@ export type Reshaped = Shaped & { readonly kind: 'frozen' | 'thawed' | 'grown' }
  * that ends that epoch aborts the merge. Only then may the source be rolled back.
  * @param source  for a CommitMerge: the local state of the source region
  */
-export function reshaped(state: Shaped, entry: Entry, { kind, epoch, wallMs }: EntryHeader, source: Shaped | undefined): Reshaped {
+export function reshaped(
+  state: Shaped,
+  entry: Entry,
+  { kind, epoch, wallMs }: EntryHeader,
+  source: Shaped | undefined,
+): Reshaped {
   const { region, merge } = state
   if (!sameEpoch(epoch, region.epoch)) return undefined
   const { confVer, version } = epoch
   if (kind === EntryKind.RollbackMerge) {
     if (merge.merging?.index !== decodeRollbackMerge(entry.data)) return undefined
-    return { kind: 'thawed', region: { ...region, epoch: { confVer, version: version + 1 } }, merge: { ...merge, merging: undefined } }
+    return {
+      kind: 'thawed',
+      region: { ...region, epoch: { confVer, version: version + 1 } },
+      merge: { ...merge, merging: undefined },
+    }
   }
   if (merge.merging !== undefined) return undefined
   if (kind === EntryKind.PrepareMerge) {
     const merging = { ...decodePrepareMerge(entry.data), index: entry.index, term: entry.term, wallMs }
     // Raise both versions, so that writes and membership changes that follow this entry in the log have no effect.
-    return { kind: 'frozen', region: { ...region, epoch: { confVer: confVer + 1, version: version + 1 } }, merge: { ...merge, merging } }
+    return {
+      kind: 'frozen',
+      region: { ...region, epoch: { confVer: confVer + 1, version: version + 1 } },
+      merge: { ...merge, merging },
+    }
   }
   if (source === undefined) return undefined
   const facts = takingFacts(merge, { by: region.regionId, version, source })
@@ -49,11 +69,17 @@ export function reshaped(state: Shaped, entry: Entry, { kind, epoch, wallMs }: E
 function grown(target: Region, source: Region): Region {
   const epoch = { confVer: target.epoch.confVer, version: Math.max(target.epoch.version, source.epoch.version) + 1 }
   const isOnLeft = touches(source, target)
-  return { ...target, epoch, startKey: isOnLeft ? source.startKey : target.startKey, endKey: isOnLeft ? target.endKey : source.endKey }
+  return {
+    ...target,
+    epoch,
+    startKey: isOnLeft ? source.startKey : target.startKey,
+    endKey: isOnLeft ? target.endKey : source.endKey,
+  }
 }
 
 /** Whether `left` ends where `right` begins. */
-export const touches = (left: Region, right: Region): boolean => left.endKey.length > 0 && equalBytes(left.endKey, right.startKey)
+export const touches = (left: Region, right: Region): boolean =>
+  left.endKey.length > 0 && equalBytes(left.endKey, right.startKey)
 
 /** Whether this entry of the target's log is a CommitMerge that takes effect. Nothing can prevent the merge after that. */
 export const takes = ({ region, merge }: Shaped, entry: Entry): boolean =>
@@ -79,7 +105,11 @@ export function mergeOutcome({ epoch }: Merging, source: RegionId, { region, mer
 }
 
 /** Like mergeOutcome, from a region that absorbed the target or was split from one that did. undefined if it is neither. */
-export function mergeOutcomeAtSuccessor({ target }: Merging, source: RegionId, { merge }: Shaped): MergeOutcome | undefined {
+export function mergeOutcomeAtSuccessor(
+  { target }: Merging,
+  source: RegionId,
+  { merge }: Shaped,
+): MergeOutcome | undefined {
   if (hasTaken(merge, source)) return 'taken'
   const death = merge.taken.find(one => one.regionId === target)
   return death === undefined ? undefined : merge.takenSince <= death.version ? 'void' : 'unknown'
@@ -89,7 +119,10 @@ export function mergeOutcomeAtSuccessor({ target }: Merging, source: RegionId, {
 export function unequalText(source: Region, target: Region): string | undefined {
   if (!touches(source, target) && !touches(target, source)) return `region ${target.regionId} is not adjacent`
   if (isJoint(source.peers) || isJoint(target.peers)) return 'a membership change is in progress'
-  const homesOf = ({ peers }: Region): string => peers.map(({ storeId, role }) => `${storeId} ${role}`).sort().join()
+  const homesOf = ({ peers }: Region): string =>
+    peers
+      .map(({ storeId, role }) => `${storeId} ${role}`)
+      .sort()
+      .join()
   return homesOf(source) === homesOf(target) ? undefined : 'their replicas are not on the same stores'
 }
-

@@ -8,7 +8,14 @@ import type { AppliedMerge } from '../apply/apply-pump.js'
 import { storeLimits } from '../config.js'
 import type { HandOver } from '../peer/hand-over.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
-import { decodeCommitMerge, encodeCommitMerge, encodePrepareMerge, encodeRollbackMerge, hasTaken, prepareOf } from './merge-records.js'
+import {
+  decodeCommitMerge,
+  encodeCommitMerge,
+  encodePrepareMerge,
+  encodeRollbackMerge,
+  hasTaken,
+  prepareOf,
+} from './merge-records.js'
 import type { CommitMerge, Merging } from './merge-records.js'
 import { mergeOutcome, mergeOutcomeAtSuccessor, takes, unequalText } from './merge-rules.js'
 import type { MergeOutcome } from './merge-rules.js'
@@ -54,19 +61,27 @@ export class Merges {
   readonly #taken = new Map<Peer, Peer>()
   #isWatching = false
 
-  constructor(ports: MergePorts) { this.#ports = ports }
+  constructor(ports: MergePorts) {
+    this.#ports = ports
+  }
 
-  get #nowMs(): number { return this.#ports.shared.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#ports.shared.env.clock.monotonicMs()
+  }
 
   // --- source: prepare ----------------------------------------------------------------------------------------------
 
   begin(source: Peer, target: RegionId, done: Begun): void {
     const { epoch } = source.region!
     // Do not block writes to wait for a replica that is not responding.
-    const isSilent = source.region!.peers.some(one => !source.answers(one.peerId, this.#nowMs, this.#ports.handOver.silentMsMax))
+    const isSilent = source.region!.peers.some(
+      one => !source.answers(one.peerId, this.#nowMs, this.#ports.handOver.silentMsMax),
+    )
     const mistake = isSilent ? 'a replica is not responding' : this.#mistake(source, target, epoch)
     if (mistake !== undefined) return done(mistake)
-    this.#ports.shared.observers.before('merge', source, () => { this.#freeze(source, target, epoch, done) })
+    this.#ports.shared.observers.before('merge', source, () => {
+      this.#freeze(source, target, epoch, done)
+    })
   }
 
   #mistake(source: Peer, targetId: RegionId, epoch: Epoch): string | undefined {
@@ -90,7 +105,8 @@ export class Merges {
     const look = (): void => {
       const mistake = this.#mistake(source, target, epoch)
       const isLate = this.#nowMs >= deadlineMs
-      if (mistake === undefined && !isLate && !hasAllEverywhere(source)) return shared.later(storeLimits.mergePollMs, look)
+      if (mistake === undefined && !isLate && !hasAllEverywhere(source))
+        return shared.later(storeLimits.mergePollMs, look)
       const refusal = mistake ?? (isLate ? 'a replica is lagging' : this.#prepare(source, target))
       if (refusal !== undefined) this.#thaw(source)
       done(refusal)
@@ -99,10 +115,18 @@ export class Merges {
   }
 
   #prepare(source: Peer, targetId: RegionId): string | undefined {
-    const { shared: { peers, env, observers }, turn } = this.#ports
+    const {
+      shared: { peers, env, observers },
+      turn,
+    } = this.#ports
     const proposal = { target: targetId, epoch: peers.get(targetId)!.region!.epoch }
     const data = encodePrepareMerge(proposal, source.region!.epoch, Math.floor(env.clock.wallMs()))
-    if (!source.proposeShape(data, () => { this.#thaw(source) })) return 'the leader is not accepting proposals'
+    if (
+      !source.proposeShape(data, () => {
+        this.#thaw(source)
+      })
+    )
+      return 'the leader is not accepting proposals'
     observers.reshaping(source)
     env.log('info', 'merge.prepare', { region: source.regionId, target: targetId })
     turn.markDirty(source)
@@ -118,7 +142,12 @@ export class Merges {
   // --- both: applied entries ----------------------------------------------------------------------------------------
 
   onApplied(peer: Peer, applied: AppliedMerge): void {
-    const { shared: { table, observers, env, applier, counters }, lifecycle, changed, turn } = this.#ports
+    const {
+      shared: { table, observers, env, applier, counters },
+      lifecycle,
+      changed,
+      turn,
+    } = this.#ports
     const region = peer.region!
     env.log('info', `merge.${applied.kind}`, { region: region.regionId, version: region.epoch.version })
     observers.following(region.regionId)
@@ -131,7 +160,9 @@ export class Merges {
       this.#thaw(peer)
     }
     // Observers see a new leadership begin, with the region's new range and epoch.
-    applier.whenVisible(() => { if (peer.isLeader && peer.knownTerm === peer.node.term) observers.leading(peer) })
+    applier.whenVisible(() => {
+      if (peer.isLeader && peer.knownTerm === peer.node.term) observers.leading(peer)
+    })
     this.look(peer)
     changed(peer)
     // A target that is waiting for this source can continue.
@@ -150,7 +181,9 @@ export class Merges {
   }
 
   /** The replica whose CommitMerge waits for `source` to catch up. */
-  takerOf(source: Peer): Peer | undefined { return this.#taken.get(source) }
+  takerOf(source: Peer): Peer | undefined {
+    return this.#taken.get(source)
+  }
 
   /** Implements PumpEvents.sourceOf. The CommitMerge is final by now, so the local source will be destroyed, however far it lags. */
   sourceOf(target: Peer, entry: Entry): ReplicaState | undefined | 'wait' {
@@ -158,7 +191,8 @@ export class Merges {
     const commit = decodeCommitMerge(entry.data)
     const source = this.#ports.shared.peers.get(commit.source)
     if (source?.isInstalling === true) return 'wait'
-    if (source?.state === undefined || source.state.appliedIndex >= commit.prepare.index || source.isStuck) return source?.state
+    if (source?.state === undefined || source.state.appliedIndex >= commit.prepare.index || source.isStuck)
+      return source?.state
     return source.isTaken || this.#bring(source, target, commit) ? 'wait' : undefined
   }
 
@@ -168,7 +202,8 @@ export class Merges {
     const { log, env } = shared
     const { regionId, handedOutIndex } = source
     const known = log.region(regionId)
-    if (known === undefined || known.truncatedIndex > handedOutIndex || known.lastIndex + 1 < prepare.index) return false
+    if (known === undefined || known.truncatedIndex > handedOutIndex || known.lastIndex + 1 < prepare.index)
+      return false
     source.isTaken = true
     this.#taken.set(source, target)
     this.#watch()
@@ -176,16 +211,27 @@ export class Merges {
     const batch = log.batch()
     if (log.term(regionId, prepare.index) !== prepare.term) batch.entries(regionId, [prepare])
     batch.hardState(regionId, hardStateAt(source, prepare))
-    log.append(batch, true, () => { shared.guarded(() => { this.#applyRest(source, handedOutIndex, prepare.index) }) })
+    log.append(batch, true, () => {
+      shared.guarded(() => {
+        this.#applyRest(source, handedOutIndex, prepare.index)
+      })
+    })
     return true
   }
 
   /** Applies the source's remaining entries, now that their commit index is durable. */
   #applyRest(source: Peer, from: LogIndex, to: LogIndex): void {
-    const { shared: { log }, turn } = this.#ports
+    const {
+      shared: { log },
+      turn,
+    } = this.#ports
     if (source.isRemoved) return
     source.provenIndex = to
-    if (from < to) turn.pump.take(source, { entries: log.entries(source.regionId, plus(from, 1), plus(to, 1), Infinity), responses: [] })
+    if (from < to)
+      turn.pump.take(source, {
+        entries: log.entries(source.regionId, plus(from, 1), plus(to, 1), Infinity),
+        responses: [],
+      })
     turn.schedule()
   }
 
@@ -216,7 +262,8 @@ export class Merges {
     for (const [source, target] of this.#taken) {
       if (source.isRemoved) this.#taken.delete(source)
       // The target was destroyed, or a Raft snapshot took it past the merge.
-      else if (target.isRemoved || (target.state !== undefined && hasTaken(target.state.merge, source.regionId))) this.#destroy(source)
+      else if (target.isRemoved || (target.state !== undefined && hasTaken(target.state.merge, source.regionId)))
+        this.#destroy(source)
     }
     if (this.#frozen.size + this.#taken.size === 0) return
     const isFresh = [...this.#frozen.values()].some(({ sinceMs }) => this.#nowMs - sinceMs < storeLimits.mergeFreshMs)
@@ -224,7 +271,9 @@ export class Merges {
     this.#ports.shared.later(isFresh ? storeLimits.mergePollMs : storeLimits.mergeFreshMs, this.#run)
   }
 
-  #destroy(source: Peer): void { this.#ports.lifecycle.destroy(source, 'its region was merged') }
+  #destroy(source: Peer): void {
+    this.#ports.lifecycle.destroy(source, 'its region was merged')
+  }
 
   #drive(source: Peer, merging: Merging, frozen: Frozen): void {
     const outcome = this.#outcomeOf(source, merging)
@@ -233,7 +282,8 @@ export class Merges {
     else if (outcome === 'open') this.#commit(source, merging, frozen)
     else if (outcome === 'void' || hasSurvivedEverywhere(source, frozen)) this.#rollBack(source, merging, frozen)
     // Transfer leadership, because another store may know more about the target, and a new term can prove that the source has survived.
-    else if (source.isLeader && this.#nowMs - frozen.sinceMs > storeLimits.mergeFreshMs) this.#ports.handOver.handOverToAny(source)
+    else if (source.isLeader && this.#nowMs - frozen.sinceMs > storeLimits.mergeFreshMs)
+      this.#ports.handOver.handOverToAny(source)
   }
 
   /**
@@ -241,7 +291,10 @@ export class Merges {
    * trace of either.
    */
   #outcomeOf({ regionId, region, self }: Peer, merging: Merging): MergeOutcome | undefined {
-    const { shared: { peers }, lifecycle } = this.#ports
+    const {
+      shared: { peers },
+      lifecycle,
+    } = this.#ports
     const target = peers.get(merging.target)?.state
     if (target !== undefined) return mergeOutcome(merging, regionId, target)
     const end = lifecycle.endOf(merging.target)
@@ -258,41 +311,67 @@ export class Merges {
   #neighbours(region: Region): readonly Region[] {
     const { table } = this.#ports.shared
     const right = region.endKey.length === 0 ? undefined : table.at(region.endKey)
-    return [...table.leftNeighbours(region, 1), ...right === undefined ? [] : [right]]
+    return [...table.leftNeighbours(region, 1), ...(right === undefined ? [] : [right])]
   }
 
   #commit(source: Peer, merging: Merging, frozen: Frozen): void {
-    const { shared: { peers, observers } } = this.#ports
+    const {
+      shared: { peers, observers },
+    } = this.#ports
     const target = peers.get(merging.target)
-    if (target?.isLeader !== true || frozen.askedIn === target.node.term || !sameEpoch(target.region!.epoch, merging.epoch)) return
+    if (
+      target?.isLeader !== true ||
+      frozen.askedIn === target.node.term ||
+      !sameEpoch(target.region!.epoch, merging.epoch)
+    )
+      return
     frozen.askedIn = target.node.term
     // The merge resets leader-only state, so observers replicate theirs first.
-    observers.before('merge', target, () => { if (!this.#proposeCommit(source, target, merging, frozen)) frozen.askedIn = 0 })
+    observers.before('merge', target, () => {
+      if (!this.#proposeCommit(source, target, merging, frozen)) frozen.askedIn = 0
+    })
   }
 
   #proposeCommit(source: Peer, target: Peer, merging: Merging, frozen: Frozen): boolean {
-    const { shared: { env }, turn } = this.#ports
-    if (source.isRemoved || source.isTaken || target.isRemoved || mergingOf(source)?.index !== merging.index) return false
+    const {
+      shared: { env },
+      turn,
+    } = this.#ports
+    if (source.isRemoved || source.isTaken || target.isRemoved || mergingOf(source)?.index !== merging.index)
+      return false
     const prepare = prepareOf(merging, source.region!.epoch)
     const data = encodeCommitMerge({ source: source.regionId, prepare }, merging.epoch, Math.floor(env.clock.wallMs()))
-    if (!target.proposeAdmin(data, () => { frozen.askedIn = 0 })) return false
+    if (
+      !target.proposeAdmin(data, () => {
+        frozen.askedIn = 0
+      })
+    )
+      return false
     env.log('info', 'merge.commit', { region: target.regionId, source: source.regionId })
     turn.markDirty(target)
     return true
   }
 
   #rollBack(source: Peer, { index }: Merging, frozen: Frozen): void {
-    const { shared: { env }, turn } = this.#ports
+    const {
+      shared: { env },
+      turn,
+    } = this.#ports
     if (!source.isLeader || frozen.askedIn === source.node.term) return
     const data = encodeRollbackMerge(index, source.region!.epoch, Math.floor(env.clock.wallMs()))
-    if (!source.proposeAdmin(data, () => { frozen.askedIn = 0 })) return
+    if (
+      !source.proposeAdmin(data, () => {
+        frozen.askedIn = 0
+      })
+    )
+      return
     frozen.askedIn = source.node.term
     env.log('info', 'merge.rollback', { region: source.regionId })
     turn.markDirty(source)
   }
 }
 
-const mergingOf = ({ isRemoved, state }: Peer): Merging | undefined => isRemoved ? undefined : state?.merge.merging
+const mergingOf = ({ isRemoved, state }: Peer): Merging | undefined => (isRemoved ? undefined : state?.merge.merging)
 
 /** Whether the whole log is committed and durable on every replica, including learners. */
 function hasAllEverywhere(peer: Peer): boolean {
@@ -309,5 +388,9 @@ const hasSurvivedEverywhere = (source: Peer, { decidedIn = Infinity }: Frozen): 
 
 function hardStateAt({ node }: Peer, { index, term }: Entry): HardState {
   const isVoteKept = node.term >= term
-  return { term: isVoteKept ? node.term : term, vote: isVoteKept ? node.vote : 0 as HardState['vote'], commit: logIndex(index) }
+  return {
+    term: isVoteKept ? node.term : term,
+    vote: isVoteKept ? node.vote : (0 as HardState['vote']),
+    commit: logIndex(index),
+  }
 }

@@ -18,7 +18,9 @@ export class Elections {
   readonly #running = new Map<Peer, number>()
   readonly #waiting = new Map<Peer, { rank: number; isAskedFor: boolean }>()
 
-  get waiting(): number { return this.#waiting.size }
+  get waiting(): number {
+    return this.#waiting.size
+  }
 
   mayTick(peer: Peer, tick: number): boolean {
     if (!mayCampaign(peer) || this.#running.has(peer)) return true
@@ -27,7 +29,10 @@ export class Elections {
       return true
     }
     if (this.#waiting.has(peer)) return false
-    this.#waiting.set(peer, { rank: tick + (isFirstChoice(peer) && !peer.yields() ? 0 : 2 * rankTicks), isAskedFor: false })
+    this.#waiting.set(peer, {
+      rank: tick + (isFirstChoice(peer) && !peer.yields() ? 0 : 2 * rankTicks),
+      isAskedFor: false,
+    })
     return false
   }
 
@@ -41,7 +46,8 @@ export class Elections {
 
   /** Admits waiting replicas to the free slots. Call it before each tick. */
   admit(tick: number): void {
-    for (const [peer, since] of this.#running) if (!mayCampaign(peer) || tick - since >= placeTicksMax) this.#running.delete(peer)
+    for (const [peer, since] of this.#running)
+      if (!mayCampaign(peer) || tick - since >= placeTicksMax) this.#running.delete(peer)
     if (this.#waiting.size === 0) return
     for (const peer of this.#waiting.keys()) if (!mayCampaign(peer)) this.#waiting.delete(peer)
     const line = [...this.#waiting].sort(([, left], [, right]) => left.rank - right.rank)

@@ -16,15 +16,18 @@ export function pendingPeersOf({ node, region, peerId }: Peer): PeerRef[] {
 
 /** The peers that are not responding or have damaged rows, for the leader's heartbeat to PD. */
 export function downPeersOf(
-  { region, peerId, heardFrom, damaged, isAsleep }: Peer, nowMs: number,
+  { region, peerId, heardFrom, damaged, isAsleep }: Peer,
+  nowMs: number,
 ): { peer: PeerRef; downSeconds: number }[] {
-  return (region?.peers ?? []).filter(peer => peer.peerId !== peerId).flatMap(peer => {
-    const heard = heardFrom.get(peer.peerId)
-    if (heard === undefined) heardFrom.set(peer.peerId, nowMs)
-    if (damaged.has(peer.peerId)) return [{ peer, downSeconds: damagedDownSeconds }]
-    const silentMs = isAsleep ? 0 : nowMs - (heard ?? nowMs)
-    return silentMs > storeLimits.peerDownMs ? [{ peer, downSeconds: Math.floor(silentMs / 1_000) }] : []
-  })
+  return (region?.peers ?? [])
+    .filter(peer => peer.peerId !== peerId)
+    .flatMap(peer => {
+      const heard = heardFrom.get(peer.peerId)
+      if (heard === undefined) heardFrom.set(peer.peerId, nowMs)
+      if (damaged.has(peer.peerId)) return [{ peer, downSeconds: damagedDownSeconds }]
+      const silentMs = isAsleep ? 0 : nowMs - (heard ?? nowMs)
+      return silentMs > storeLimits.peerDownMs ? [{ peer, downSeconds: Math.floor(silentMs / 1_000) }] : []
+    })
 }
 
 export function hasDownPeers({ peerId, heardFrom, damaged, isAsleep }: Peer, nowMs: number): boolean {

@@ -28,7 +28,9 @@ export class HandOver {
   }
 
   /** A replica that has sent nothing for longer than this counts as unavailable. */
-  get silentMsMax(): number { return 2 * this.#shared.config.electionTicksMin * this.#shared.config.tickMs }
+  get silentMsMax(): number {
+    return 2 * this.#shared.config.electionTicksMin * this.#shared.config.tickMs
+  }
 
   /**
    * Handles a transfer request. A region error means that this request did not move the leadership and never will. It is
@@ -39,19 +41,23 @@ export class HandOver {
     if (peer?.region === undefined) return done({ kind: 'RegionNotFound', regionId: context.regionId })
     if (!peer.isLeader) return done(peer.notLeader())
     const target = peerOnStore(peer.region, to)
-    if (target === undefined || !keepsVote(target)) return done(invalid(`region ${context.regionId} has no voter on store ${to}`))
+    if (target === undefined || !keepsVote(target))
+      return done(invalid(`region ${context.regionId} has no voter on store ${to}`))
     if (target.peerId === peer.peerId) return done(undefined)
     const mistake = validateTransfer(peer, target.peerId, this.#shared.env.clock.monotonicMs(), this.silentMsMax)
     if (mistake !== undefined) return done({ kind: 'ServerIsBusy', reason: mistake, backoffMs: 1_000 })
-    if (!this.handOver(peer, target)) return done({ kind: 'ServerIsBusy', reason: 'the target lags too far behind', backoffMs: 100 })
+    if (!this.handOver(peer, target))
+      return done({ kind: 'ServerIsBusy', reason: 'the target lags too far behind', backoffMs: 100 })
     const askedIn = peer.node.term
     const deadlineMs = this.#shared.env.clock.monotonicMs() + storeLimits.transferTimeoutMs
     const look = (): void => {
       const outcome = transferOutcome(peer, target.peerId, askedIn)
       if (outcome === 'done') return done(undefined)
-      if (outcome === 'failed') return done({ kind: 'ServerIsBusy', reason: 'the target did not become the leader', backoffMs: 100 })
+      if (outcome === 'failed')
+        return done({ kind: 'ServerIsBusy', reason: 'the target did not become the leader', backoffMs: 100 })
       const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
-      if (isLate || peer.isRemoved) return done({ kind: 'Undetermined', reason: 'the outcome of the leader transfer is not known yet' })
+      if (isLate || peer.isRemoved)
+        return done({ kind: 'Undetermined', reason: 'the outcome of the leader transfer is not known yet' })
       this.#shared.later(5, look)
     }
     this.#shared.later(5, look)
@@ -67,16 +73,19 @@ export class HandOver {
     if (peer.hasWork) this.#turn.markDirty(peer)
     const progress = peer.node.status().progress.get(to.peerId)
     const isBusy = !peer.isStuck && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
-    if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex) return false
+    if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex)
+      return false
     // Even a few entries can be many bytes, in which case flow control has kept them from being sent.
     if (progress.next + storeLimits.transferUnsentEntriesMax < peer.node.committed) return false
     if (peer.isPreparing) return true
     peer.isPreparing = true
     const { term } = peer.node
-    const isWarming = !isUrgent && this.warming.ask(peer, to, this.silentMsMax, () => {
-      peer.isPreparing = false
-      if (peer.isLeader && !peer.isRemoved && peer.node.term === term) this.handOver(peer, to, { isUrgent: true })
-    })
+    const isWarming =
+      !isUrgent &&
+      this.warming.ask(peer, to, this.silentMsMax, () => {
+        peer.isPreparing = false
+        if (peer.isLeader && !peer.isRemoved && peer.node.term === term) this.handOver(peer, to, { isUrgent: true })
+      })
     if (isWarming) return true
     let isAccepted = true
     this.#shared.observers.before('transfer', peer, () => {
@@ -93,18 +102,29 @@ export class HandOver {
    * @returns the target, if a transfer started
    */
   handOverToAny(peer: Peer, orAny = true, but: ReadonlySet<PeerId> = noPeers): PeerId | undefined {
-    const voters = (peer.region?.peers ?? []).filter(one => keepsVote(one) && one.peerId !== peer.peerId && !but.has(one.peerId))
+    const voters = (peer.region?.peers ?? []).filter(
+      one => keepsVote(one) && one.peerId !== peer.peerId && !but.has(one.peerId),
+    )
     const { progress } = peer.node.status()
-    const isDamaged = (one: PeerRef): number => peer.damaged.has(one.peerId) ? 1 : 0
+    const isDamaged = (one: PeerRef): number => (peer.damaged.has(one.peerId) ? 1 : 0)
     const order = this.#shared.leaderChoice.order(peer)
     const compare: PeerOrder = (left, right) => isDamaged(left) - isDamaged(right) || order(left, right)
     const able = voters.filter(one => orAny || isDamaged(one) === 0)
-    const transferees = able.filter(one => progress.get(one.peerId)?.recentActive === true).sort((left, right) =>
-      compare(left, right) || (progress.get(right.peerId)?.match ?? 0) - (progress.get(left.peerId)?.match ?? 0))
+    const transferees = able
+      .filter(one => progress.get(one.peerId)?.recentActive === true)
+      .sort(
+        (left, right) =>
+          compare(left, right) || (progress.get(right.peerId)?.match ?? 0) - (progress.get(left.peerId)?.match ?? 0),
+      )
     // Raft clears `recentActive` at each quorum check. The caller retries, so a better voter gets the time to respond again.
-    const { env, config: { electionTicksMin, tickMs } } = this.#shared
+    const {
+      env,
+      config: { electionTicksMin, tickMs },
+    } = this.#shared
     const isAwaited = (one: PeerRef): boolean =>
-      compare(one, transferees[0]!) < 0 && peer.answers(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs) && !peer.isAsleep
+      compare(one, transferees[0]!) < 0 &&
+      peer.answers(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs) &&
+      !peer.isAsleep
     if (transferees.length === 0 || able.some(isAwaited)) return undefined
     return transferees.find(transferee => this.handOver(peer, transferee, { isUrgent: true }))?.peerId
   }

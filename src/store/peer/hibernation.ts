@@ -21,11 +21,15 @@ export class Hibernation {
   readonly #shared: StoreShared
   readonly #linked = new Set<StoreId>()
 
-  constructor(shared: StoreShared) { this.#shared = shared }
+  constructor(shared: StoreShared) {
+    this.#shared = shared
+  }
 
   // --- connections --------------------------------------------------------------------------------------------------
 
-  onLinkUp(storeId: StoreId): void { this.#linked.add(storeId) }
+  onLinkUp(storeId: StoreId): void {
+    this.#linked.add(storeId)
+  }
 
   /** The store may be down. Leaders wake and send heartbeats until the group sleeps again. Followers of a leader there campaign early. */
   onLinkDown(storeId: StoreId, onWork: (peer: Peer) => void): void {
@@ -59,7 +63,8 @@ export class Hibernation {
    */
   look(peer: Peer, nowMs: number): void {
     const { config, elections } = this.#shared
-    const isReady = peer.idleMs(nowMs) * (elections.waiting > 0 ? 5 : 1) > config.hibernateAfterMs && this.#isSettled(peer)
+    const isReady =
+      peer.idleMs(nowMs) * (elections.waiting > 0 ? 5 : 1) > config.hibernateAfterMs && this.#isSettled(peer)
     if (!isReady) peer.restIndex = 0
     else if (peer.restIndex !== peer.node.lastIndex) {
       peer.restIndex = peer.node.lastIndex
@@ -87,7 +92,10 @@ export class Hibernation {
     if (message.type !== MessageType.PreVote || isLeader || leader === undefined) return
     // Perhaps only the candidate has lost its connection to the leader. Wake the leader, whose heartbeats then renew the vote guard.
     const { links } = this.#shared.deps
-    links.send(leader.storeId, peer.envelope(draft(MessageType.HeartbeatResponse, peerId, leader.peerId, node.term), leader))
+    links.send(
+      leader.storeId,
+      peer.envelope(draft(MessageType.HeartbeatResponse, peerId, leader.peerId, node.term), leader),
+    )
     links.flush()
   }
 
@@ -95,7 +103,11 @@ export class Hibernation {
   heard(peer: Peer, { from, message }: RaftEnvelope): void {
     if (peer.isLeader) {
       if (peer.restIndex > 0 && message.type === MessageType.HeartbeatResponse) this.#count(peer, from.peerId, message)
-    } else if (message.type === MessageType.Heartbeat && message.index > 0 && this.#maySleep(peer, from.storeId, message)) {
+    } else if (
+      message.type === MessageType.Heartbeat &&
+      message.index > 0 &&
+      this.#maySleep(peer, from.storeId, message)
+    ) {
       peer.restIndex = message.index
       peer.isAsleep = true
     }
@@ -110,8 +122,14 @@ export class Hibernation {
 
   #maySleep(peer: Peer, leaderStore: StoreId, message: Message): boolean {
     const { node, state } = peer
-    return isSleepRequestAt(peer, message, node.lastIndex) && node.lead === message.from && node.committed === message.index
-      && state?.visibleIndex === message.index && !peer.isUnsettled && this.#linked.has(leaderStore)
+    return (
+      isSleepRequestAt(peer, message, node.lastIndex) &&
+      node.lead === message.from &&
+      node.committed === message.index &&
+      state?.visibleIndex === message.index &&
+      !peer.isUnsettled &&
+      this.#linked.has(leaderStore)
+    )
   }
 }
 
@@ -119,6 +137,11 @@ const isSleepRequest = (peer: Peer, message: Message): boolean => isSleepRequest
 
 /** A heartbeat's `index` proposes to sleep at that index, and a response's `index` confirms it. Peer.worded sets them. */
 function isSleepRequestAt({ node }: Peer, { type, term, index, context }: Message, restIndex: number): boolean {
-  return (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) && term === node.term && context.length === 0
-    && index === restIndex && restIndex > 0
+  return (
+    (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) &&
+    term === node.term &&
+    context.length === 0 &&
+    index === restIndex &&
+    restIndex > 0
+  )
 }

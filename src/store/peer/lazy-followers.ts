@@ -38,13 +38,18 @@ export class LazyFollowers {
     const { lazyAppendMs } = this.#shared.config
     if (!node.defersCommits || lazyAppendMs === 0 || region === undefined || peer.isPreparing) return
     let choice = peer.followers
-    if (choice === undefined || choice.region !== region || choice.demotions !== this.#shared.counters.followersDemoted) {
+    if (
+      choice === undefined ||
+      choice.region !== region ||
+      choice.demotions !== this.#shared.counters.followersDemoted
+    ) {
       node.sendWithheld()
       peer.followers = choice = this.#choose(peer, region)
     }
     if (choice.lazy.length === 0) return
     for (let at = 0; at < queue.length; at++) choice.bytes += queue[at]!.bytes
-    if (choice.bytes > storeLimits.withheldBytesMax || choice.proposals === storeLimits.withheldProposalsMax) return release(peer)
+    if (choice.bytes > storeLimits.withheldBytesMax || choice.proposals === storeLimits.withheldProposalsMax)
+      return release(peer)
     if (choice.proposals++ > 0) return
     node.withhold(choice.lazy)
     this.#withholding.push(peer)
@@ -61,10 +66,19 @@ export class LazyFollowers {
   onMessage({ followers, node, isLeader }: Peer, { type, from, index, reject, term }: Message): void {
     if (type !== MessageType.AppendResponse || followers === undefined || !followers.lazy.includes(from)) return
     const { counters } = this.#shared
-    if (reject || !isLeader || term !== node.term || !node.defersCommits || followers.demotions !== counters.followersDemoted) return
+    if (
+      reject ||
+      !isLeader ||
+      term !== node.term ||
+      !node.defersCommits ||
+      followers.demotions !== counters.followersDemoted
+    )
+      return
     // Compare only withheld entries. Later ones were sent to all followers at once, so being last with them says nothing.
     const withheld = Math.min(index, followers.releasedIndex)
-    const overtaken = followers.region.peers.find(({ peerId }) => followers.eager.includes(peerId) && node.matchOf(peerId) < withheld)
+    const overtaken = followers.region.peers.find(
+      ({ peerId }) => followers.eager.includes(peerId) && node.matchOf(peerId) < withheld,
+    )
     if (overtaken === undefined) return
     const last = this.#overtaken.get(overtaken.storeId)
     if (last?.interval === this.#intervals) return
@@ -87,12 +101,21 @@ export class LazyFollowers {
    * after the local one, which spreads the load.
    */
   #choose(peer: Peer, region: Region): FollowerChoice {
-    const { deps: { storeId: own }, counters, neighbours } = this.#shared
+    const {
+      deps: { storeId: own },
+      counters,
+      neighbours,
+    } = this.#shared
     const demotion = (storeId: StoreId): number => this.#demoted.get(storeId) ?? 0
-    const voters = region.peers.filter(one => one.role === 'voter' && one.peerId !== peer.peerId)
-      .sort(({ storeId: left }, { storeId: right }) =>
-        demotion(left) - demotion(right) || compareDistances(neighbours.rttMs(left), neighbours.rttMs(right))
-        || Number(left < own) - Number(right < own) || left - right)
+    const voters = region.peers
+      .filter(one => one.role === 'voter' && one.peerId !== peer.peerId)
+      .sort(
+        ({ storeId: left }, { storeId: right }) =>
+          demotion(left) - demotion(right) ||
+          compareDistances(neighbours.rttMs(left), neighbours.rttMs(right)) ||
+          Number(left < own) - Number(right < own) ||
+          left - right,
+      )
       .map(one => one.peerId)
     const needed = (voters.length + 1) >> 1
     const [eager, lazy] = [voters.slice(0, needed), voters.slice(needed)]

@@ -5,7 +5,9 @@ import type { RawNode } from '../../raft/raw-node.js'
 import type { Neighbours, NeighboursHolder } from './neighbours.js'
 
 /** The parts of StoreShared and of a Peer that this file needs. */
-interface Holder extends NeighboursHolder { readonly neighbours: Neighbours }
+interface Holder extends NeighboursHolder {
+  readonly neighbours: Neighbours
+}
 interface Replica {
   readonly region: Region | undefined
   readonly node: RawNode
@@ -20,7 +22,9 @@ export type PeerOrder = (left: PeerRef, right: PeerRef) => number
 export class LeaderChoice {
   readonly #shared: Holder
 
-  constructor(shared: Holder) { this.#shared = shared }
+  constructor(shared: Holder) {
+    this.#shared = shared
+  }
 
   /**
    * Orders replicas as leader candidates by the placement rules. Stores that PD bars from leading come last.
@@ -39,28 +43,44 @@ export class LeaderChoice {
    * by distance, because the clients are probably near the present leader.
    */
   order(peer: Replica, peers?: readonly PeerRef[]): PeerOrder {
-    const { neighbours, deps: { topology } } = this.#shared
+    const {
+      neighbours,
+      deps: { topology },
+    } = this.#shared
     const byPlacement = this.byPlacement(peer, peers)
-    const isSibling = ({ storeId }: PeerRef): number => Number(topology?.isSameNode(peer.self.storeId, storeId) === true)
-    return (left, right) => byPlacement(left, right) || isSibling(left) - isSibling(right)
-      || Number(neighbours.isStable(right.storeId)) - Number(neighbours.isStable(left.storeId))
-      || compareDistances(neighbours.rttMs(left.storeId), neighbours.rttMs(right.storeId))
+    const isSibling = ({ storeId }: PeerRef): number =>
+      Number(topology?.isSameNode(peer.self.storeId, storeId) === true)
+    return (left, right) =>
+      byPlacement(left, right) ||
+      isSibling(left) - isSibling(right) ||
+      Number(neighbours.isStable(right.storeId)) - Number(neighbours.isStable(left.storeId)) ||
+      compareDistances(neighbours.rttMs(left.storeId), neighbours.rttMs(right.storeId))
   }
 
   /** Whether the placement rules prefer another available voter, apart from the lost leader, to win the election. */
   yields(peer: Replica): boolean {
     const { region, node, self } = peer
     const byPlacement = this.byPlacement(peer)
-    return region?.peers.some(one =>
-      keepsVote(one) && one.peerId !== node.lead && byPlacement(one, self) < 0 && !this.#shared.neighbours.isFailing(one.storeId)) === true
+    return (
+      region?.peers.some(
+        one =>
+          keepsVote(one) &&
+          one.peerId !== node.lead &&
+          byPlacement(one, self) < 0 &&
+          !this.#shared.neighbours.isFailing(one.storeId),
+      ) === true
+    )
   }
 
   /** Implements `Locality.roundTripTicks`. Within one data center it returns 0 without examining the region. */
   roundTripTicks(peer: Replica): number {
-    const { neighbours, config: { tickMs } } = this.#shared
+    const {
+      neighbours,
+      config: { tickMs },
+    } = this.#shared
     if (neighbours.farthestMs < tickMs / 4) return 0
     const { region, isLeader, leaderRef } = peer
-    const others = isLeader || leaderRef === undefined ? region?.peers.filter(keepsVote) ?? [] : [leaderRef]
+    const others = isLeader || leaderRef === undefined ? (region?.peers.filter(keepsVote) ?? []) : [leaderRef]
     return Math.max(0, ...others.map(one => neighbours.rttMs(one.storeId))) / tickMs
   }
 }

@@ -24,7 +24,9 @@ export class LogWarming {
   readonly #regions = new Set<RegionId>()
   #heldBytes = 0
 
-  constructor(shared: StoreShared) { this.#shared = shared }
+  constructor(shared: StoreShared) {
+    this.#shared = shared
+  }
 
   /**
    * On the leader: requests the target to warm its cache. `done` runs on any response, because older stores reject the request.
@@ -34,11 +36,14 @@ export class LogWarming {
   ask(peer: Peer, to: PeerRef, silentMsMax: number, done: () => void): boolean {
     const { node, regionId } = peer
     const nowMs = this.#shared.env.clock.monotonicMs()
-    const needed = [...node.status().progress]
-      .filter(([id, { match }]) => id !== to.peerId && match + 1 >= node.firstIndex && peer.answers(id, nowMs, silentMsMax))
+    const needed = [...node.status().progress].filter(
+      ([id, { match }]) => id !== to.peerId && match + 1 >= node.firstIndex && peer.answers(id, nowMs, silentMsMax),
+    )
     const fromIndex = Math.min(...needed.map(([, { match }]) => match + 1))
     const channel = fromIndex + lagEntriesMin > node.committed ? undefined : this.#shared.deps.bulkChannel(to.storeId)
-    channel?.send('WarmLog', { regionId, fromIndex }, { timeoutMs: warmMsMax }, () => { this.#shared.guarded(done) })
+    channel?.send('WarmLog', { regionId, fromIndex }, { timeoutMs: warmMsMax }, () => {
+      this.#shared.guarded(done)
+    })
     return channel !== undefined
   }
 
@@ -56,11 +61,16 @@ export class LogWarming {
       for (const entry of slice) entries.push(entry)
       bytes += weight
       this.#heldBytes += weight
-      if (slice.length > 0) return this.#shared.later(1, () => { step(logIndex(from + slice.length)) })
+      if (slice.length > 0)
+        return this.#shared.later(1, () => {
+          step(logIndex(from + slice.length))
+        })
       log.cache(regionId, entries)
       this.#heldBytes -= bytes
       this.#regions.delete(regionId)
-      this.#shared.later(storeLimits.transferTimeoutMs, () => { if (!this.#regions.has(regionId)) warmedLogs.delete(regionId) })
+      this.#shared.later(storeLimits.transferTimeoutMs, () => {
+        if (!this.#regions.has(regionId)) warmedLogs.delete(regionId)
+      })
       done()
     }
     step(logIndex(Math.max(fromIndex, (log.region(regionId)?.truncatedIndex ?? 0) + 1)))

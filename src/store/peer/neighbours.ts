@@ -31,14 +31,24 @@ export class Neighbours {
   /** The longest round-trip time to any neighbouring store. */
   farthestMs = 0
 
-  constructor(shared: NeighboursHolder) { this.#shared = shared }
+  constructor(shared: NeighboursHolder) {
+    this.#shared = shared
+  }
 
-  get #nowMs(): number { return this.#shared.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#shared.env.clock.monotonicMs()
+  }
 
   /** The round-trip time to a store; 0 if it has not been measured. */
-  rttMs(id: StoreId): number { return this.#known.get(id)?.rttMs ?? 0 }
-  isStable(id: StoreId): boolean { return this.#known.get(id)?.stability.isStable(this.#nowMs) !== false }
-  isFailing(id: StoreId): boolean { return this.#known.get(id)?.stability.isFailing === true }
+  rttMs(id: StoreId): number {
+    return this.#known.get(id)?.rttMs ?? 0
+  }
+  isStable(id: StoreId): boolean {
+    return this.#known.get(id)?.stability.isStable(this.#nowMs) !== false
+  }
+  isFailing(id: StoreId): boolean {
+    return this.#known.get(id)?.stability.isFailing === true
+  }
 
   /** Whether a store is in another zone than this one. False if either has no `zone` label. */
   isInOtherZone(id: StoreId): boolean {
@@ -52,14 +62,16 @@ export class Neighbours {
     let one = this.#known.get(id)
     if (one === undefined) {
       const stability = new Stability(this.#shared.config.stableMs ?? storeLimits.stableMs)
-      this.#known.set(id, one = { stability, rttMs: 0, receivedBytes: 0, silentPatrols: 0 })
+      this.#known.set(id, (one = { stability, rttMs: 0, receivedBytes: 0, silentPatrols: 0 }))
     }
     this.#measure(id, one)
     this.farthestMs = Math.max(this.farthestMs, one.rttMs)
   }
 
   /** Records a lost connection. For a store in the same zone, a single restart does not delay leader transfers to it. */
-  onLinkDown(id: StoreId): void { this.#known.get(id)?.stability.failed(this.#nowMs, this.isInOtherZone(id) ? undefined : 0) }
+  onLinkDown(id: StoreId): void {
+    this.#known.get(id)?.stability.failed(this.#nowMs, this.isInOtherZone(id) ? undefined : 0)
+  }
 
   /**
    * Checks the connections, once a second. Silence is counted in calls, so that a pause of this process does not make other stores look
@@ -70,7 +82,8 @@ export class Neighbours {
     for (const [id, one] of this.#known) {
       this.#measure(id, one)
       if (one.silentPatrols === silentPatrolsMax) this.onLinkDown(id)
-      if (one.silentPatrols % forgottenPatrols === forgottenPatrols - 1 && !this.#sharesRegion(id)) this.#known.delete(id)
+      if (one.silentPatrols % forgottenPatrols === forgottenPatrols - 1 && !this.#sharesRegion(id))
+        this.#known.delete(id)
       else this.farthestMs = Math.max(this.farthestMs, one.rttMs)
     }
     const before = this.unstable.join()
@@ -88,7 +101,8 @@ export class Neighbours {
   }
 
   #sharesRegion(id: StoreId): boolean {
-    for (const { region } of this.#shared.peers.values()) if (region?.peers.some(one => one.storeId === id) === true) return true
+    for (const { region } of this.#shared.peers.values())
+      if (region?.peers.some(one => one.storeId === id) === true) return true
     return false
   }
 }

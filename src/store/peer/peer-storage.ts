@@ -7,19 +7,27 @@ import type { ConfState, Entry, HardState, NodeId, RaftSnapshot, RaftStorage } f
 /** The RaftStorage of one region: it reads the store's shared log, and creates snapshots on demand. */
 export class PeerStorage implements RaftStorage {
   constructor(
-    readonly regionId: RegionId, readonly log: RaftLog, readonly start: { hardState: HardState; confState: ConfState },
+    readonly regionId: RegionId,
+    readonly log: RaftLog,
+    readonly start: { hardState: HardState; confState: ConfState },
     readonly makeSnapshot: (requestIndex: LogIndex, to: NodeId) => RaftSnapshot | 'temporarilyUnavailable',
   ) {}
 
-  initialState(): { readonly hardState: HardState; readonly confState: ConfState } { return this.start }
-  firstIndex(): LogIndex { return logIndex((this.log.region(this.regionId)?.truncatedIndex ?? 0) + 1) }
-  lastIndex(): LogIndex { return logIndex(this.log.region(this.regionId)?.lastIndex ?? 0) }
+  initialState(): { readonly hardState: HardState; readonly confState: ConfState } {
+    return this.start
+  }
+  firstIndex(): LogIndex {
+    return logIndex((this.log.region(this.regionId)?.truncatedIndex ?? 0) + 1)
+  }
+  lastIndex(): LogIndex {
+    return logIndex(this.log.region(this.regionId)?.lastIndex ?? 0)
+  }
 
   term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     const found = this.log.term(this.regionId, index)
     if (found !== undefined) return found
     const known = this.log.region(this.regionId)
-    if (known === undefined) return index === 0 ? 0 as Term : 'unavailable'
+    if (known === undefined) return index === 0 ? (0 as Term) : 'unavailable'
     return index < known.truncatedIndex ? 'compacted' : 'unavailable'
   }
 

@@ -21,17 +21,27 @@ interface TickPorts {
 export class PeerTicks {
   readonly #ports: TickPorts
 
-  constructor(ports: TickPorts) { this.#ports = ports }
+  constructor(ports: TickPorts) {
+    this.#ports = ports
+  }
 
   next(): void {
     const { env, timetable, elections } = this.#ports.shared
     const now = env.clock.monotonicMs()
     elections.admit(timetable.ticks.now)
-    timetable.next(peer => { this.#look(peer, now) })
+    timetable.next(peer => {
+      this.#look(peer, now)
+    })
   }
 
   #look(peer: Peer, now: number): void {
-    const { shared: { counters, elections, timetable }, turn, hibernation, quarantine, heartbeats } = this.#ports
+    const {
+      shared: { counters, elections, timetable },
+      turn,
+      hibernation,
+      quarantine,
+      heartbeats,
+    } = this.#ports
     counters.regionTicks++
     peer.deferral.end()
     if (elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)

@@ -163,47 +163,79 @@ export class Peer implements Locality {
     this.removals = new Removals(context.log)
     this.heardTick = context.ticks.now
     const confState = confStateOf(start.state?.region)
-    const storage = new PeerStorage(start.regionId, context.log, { hardState: start.hardState, confState },
-      (requestIndex, to) => context.makeSnapshot(this, requestIndex, to))
+    const storage = new PeerStorage(
+      start.regionId,
+      context.log,
+      { hardState: start.hardState, confState },
+      (requestIndex, to) => context.makeSnapshot(this, requestIndex, to),
+    )
     this.driver = new Driver(env.clock, {
-      id: start.self.peerId, electionTicks: config.electionTicksMin, heartbeatTicks: config.heartbeatTicks, storage,
+      id: start.self.peerId,
+      electionTicks: config.electionTicksMin,
+      heartbeatTicks: config.heartbeatTicks,
+      storage,
       applied: start.state?.appliedIndex ?? logIndex(0),
-      maxSizePerMessage: config.raftMessageBytesMax, maxCommittedSizePerReady: storeLimits.applyingBytesMax,
-      maxUncommittedEntriesSize: config.uncommittedBytesMax, maxInflightMessages: config.raftInflightMessagesMax,
+      maxSizePerMessage: config.raftMessageBytesMax,
+      maxCommittedSizePerReady: storeLimits.applyingBytesMax,
+      maxUncommittedEntriesSize: config.uncommittedBytesMax,
+      maxInflightMessages: config.raftInflightMessagesMax,
       maxInflightBytes: Math.max(config.raftMessageBytesMax, storeLimits.inflightBytesMax),
-      random: env.random, ticks: context.ticks, forwardProposals: false,
-      leaseTicks: config.leaseTicks, leaseMs: config.leaseMs, guardVotesAtStart: start.guardVotes, locality: this,
+      random: env.random,
+      ticks: context.ticks,
+      forwardProposals: false,
+      leaseTicks: config.leaseTicks,
+      leaseMs: config.leaseMs,
+      guardVotesAtStart: start.guardVotes,
+      locality: this,
     })
     this.node = this.driver.node
     this.#pace = new LeaderPace(this.driver, context)
     this.deferral = new ApplyDeferral(this.node)
   }
 
-  get region(): Region | undefined { return this.state?.region }
+  get region(): Region | undefined {
+    return this.state?.region
+  }
   /** This peer with its current role: a learner may have been promoted since it was created. */
-  get self(): PeerRef { return this.#member(this.peerId) ?? this.#createdAs }
+  get self(): PeerRef {
+    return this.#member(this.peerId) ?? this.#createdAs
+  }
   /** A conf version at which this peer was a member. Only a newer membership can prove that it was removed. */
   get confVerKnown(): number {
     if (this.region === undefined) return this.#invitedAt
     return this.region.epoch.confVer - (this.region.peers.some(one => one.peerId === this.peerId) ? 0 : 1)
   }
-  get isLeader(): boolean { return this.node.role === 'leader' }
+  get isLeader(): boolean {
+    return this.node.role === 'leader'
+  }
   /** Whether a leader transfer or the preparation of a merge is blocking proposals. */
-  get isHandingOver(): boolean { return this.isLeader && (this.node.leadTransferee !== 0 || this.isFreezing) }
+  get isHandingOver(): boolean {
+    return this.isLeader && (this.node.leadTransferee !== 0 || this.isFreezing)
+  }
   /** Whether the region is frozen for a merge. It serves no reads or writes, because the target may already own its rows. */
-  get isMerging(): boolean { return this.state?.merge.merging !== undefined }
+  get isMerging(): boolean {
+    return this.state?.merge.merging !== undefined
+  }
   /** Whether an entry that changes the region's range or members is proposed but not applied. */
-  get isChanging(): boolean { return Math.max(this.shapeIndex, this.node.pendingConfIndex) > (this.state?.appliedIndex ?? 0) }
+  get isChanging(): boolean {
+    return Math.max(this.shapeIndex, this.node.pendingConfIndex) > (this.state?.appliedIndex ?? 0)
+  }
   get isSoleVoter(): boolean {
     const voters = this.region?.peers.filter(votes)
     return voters?.length === 1 && voters[0]?.peerId === this.peerId
   }
   get hasWork(): boolean {
     if (this.isRemoved || this.isTaken) return false
-    return (this.queue.length > 0 && !this.awaitsGroup && !this.isHandingOver && !this.#context.backlog.isWaiting(this)) ||
-      this.driver.rounds.hasQueued || this.node.hasReady() || (this.held.length > 0 && !this.isInstalling)
+    return (
+      (this.queue.length > 0 && !this.awaitsGroup && !this.isHandingOver && !this.#context.backlog.isWaiting(this)) ||
+      this.driver.rounds.hasQueued ||
+      this.node.hasReady() ||
+      (this.held.length > 0 && !this.isInstalling)
+    )
   }
-  get hardState(): HardState { return { term: this.node.term, vote: this.node.vote, commit: this.node.committed } }
+  get hardState(): HardState {
+    return { term: this.node.term, vote: this.node.vote, commit: this.node.committed }
+  }
 
   /** The index of the last committed entry that Raft has handed out for applying. */
   get handedOutIndex(): LogIndex {
@@ -212,7 +244,9 @@ export class Peer implements Locality {
     return last
   }
 
-  peerRef(id: PeerId): PeerRef | undefined { return this.#member(id) ?? this.nonMembers.get(id) }
+  peerRef(id: PeerId): PeerRef | undefined {
+    return this.#member(id) ?? this.nonMembers.get(id)
+  }
 
   #member(id: PeerId): PeerRef | undefined {
     if (this.state === undefined) return undefined
@@ -221,7 +255,9 @@ export class Peer implements Locality {
     return undefined
   }
 
-  get leaderRef(): PeerRef | undefined { return this.node.lead === 0 ? undefined : this.peerRef(this.node.lead) }
+  get leaderRef(): PeerRef | undefined {
+    return this.node.lead === 0 ? undefined : this.peerRef(this.node.lead)
+  }
 
   notLeader(): RegionError {
     const leader = this.isLeader ? undefined : this.leaderRef
@@ -231,15 +267,26 @@ export class Peer implements Locality {
   envelope(message: Message, to: PeerRef, isSteady = false): RaftEnvelope {
     const region = this.region
     return {
-      regionId: this.regionId, epoch: region?.epoch ?? { confVer: 0, version: 0 }, from: this.self, to, message,
-      startKey: region?.startKey ?? emptyBytes, endKey: region?.endKey ?? emptyBytes, isTombstone: false, isSteady,
+      regionId: this.regionId,
+      epoch: region?.epoch ?? { confVer: 0, version: 0 },
+      from: this.self,
+      to,
+      message,
+      startKey: region?.startKey ?? emptyBytes,
+      endKey: region?.endKey ?? emptyBytes,
+      isTombstone: false,
+      isSteady,
     }
   }
 
   // --- time ---------------------------------------------------------------------------------------------------------
 
-  roundTripTicks(): number { return this.#context.leaderChoice.roundTripTicks(this) }
-  yields(): boolean { return this.#context.leaderChoice.yields(this) }
+  roundTripTicks(): number {
+    return this.#context.leaderChoice.roundTripTicks(this)
+  }
+  yields(): boolean {
+    return this.#context.leaderChoice.yields(this)
+  }
 
   /** The next tick that this peer needs (timetable.ts): 0 if it needs every tick, Infinity if it needs none. */
   get dueTick(): number {
@@ -249,9 +296,13 @@ export class Peer implements Locality {
     return this.isLeader ? this.driver.dueTick : Math.min(this.driver.dueTick, this.#staleTick)
   }
 
-  get #staleTick(): number { return this.heardTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.config.tickMs) }
+  get #staleTick(): number {
+    return this.heardTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.config.tickMs)
+  }
   /** Whether the peer has had no leader for so long that it may have been removed without noticing. */
-  get isStale(): boolean { return !this.isLeader && this.#context.ticks.now >= this.#staleTick }
+  get isStale(): boolean {
+    return !this.isLeader && this.#context.ticks.now >= this.#staleTick
+  }
 
   get #hasRequests(): boolean {
     return this.queue.length > 0 || !this.pending.isEmpty || !this.driver.rounds.isEmpty || !this.awaiting.isEmpty
@@ -265,13 +316,26 @@ export class Peer implements Locality {
 
   /** Whether the peer has pending work that rules out hibernation. */
   get isUnsettled(): boolean {
-    return this.#hasRequests || this.isRemoved || this.isInstalling || this.isDamaged || this.isStuck || this.damaged.size > 0
-      || this.isPreparing || this.isFreezing || this.isMerging || this.isCountingVotes || this.hasPendingReplicas
-      || this.node.leadTransferee !== 0
+    return (
+      this.#hasRequests ||
+      this.isRemoved ||
+      this.isInstalling ||
+      this.isDamaged ||
+      this.isStuck ||
+      this.damaged.size > 0 ||
+      this.isPreparing ||
+      this.isFreezing ||
+      this.isMerging ||
+      this.isCountingVotes ||
+      this.hasPendingReplicas ||
+      this.node.leadTransferee !== 0
+    )
   }
 
   /** The time since this leader's last read or write; 0 if it is active or does not lead. */
-  idleMs(now: number): number { return this.#pace.idleMs(now, this.lastReadMs) }
+  idleMs(now: number): number {
+    return this.#pace.idleMs(now, this.lastReadMs)
+  }
 
   /** Ends hibernation, as if all members had just sent a message. Call `Timetable.plan` afterwards. */
   wake(): void {
@@ -297,7 +361,7 @@ export class Peer implements Locality {
     if (this.isHandingOver && !this.isRemoved) return
     const { ledger, backlog } = this.#context
     if (this.isLeader && !this.isRemoved && backlog.delays(this)) return
-    for (let bytes = 0; this.queue.length > 0 && bytes < storeLimits.proposeTurnBytes;) {
+    for (let bytes = 0; this.queue.length > 0 && bytes < storeLimits.proposeTurnBytes; ) {
       const region = this.region
       if (!this.isLeader || region === undefined || this.isRemoved) return this.#refuseQueue(answers)
       const { writes: taken, isConditional } = takeEntry(this.queue)
@@ -337,7 +401,9 @@ export class Peer implements Locality {
   }
 
   /** @returns false if the leader is not accepting proposals */
-  proposeAdmin(data: Uint8Array, done: AdminDone): boolean { return this.#propose(() => this.node.propose(data), [], done) }
+  proposeAdmin(data: Uint8Array, done: AdminDone): boolean {
+    return this.#propose(() => this.node.propose(data), [], done)
+  }
 
   /** Proposes an admin entry that takes away part or all of the range: a split or a PrepareMerge. */
   proposeShape(data: Uint8Array, done: AdminDone): boolean {
@@ -361,15 +427,22 @@ export class Peer implements Locality {
   }
 
   /** Whether a member has acknowledged `index`. Valid only on the leader. */
-  hasEntry(id: PeerId, index: LogIndex): boolean { return id === this.peerId || this.node.matchOf(id) >= index }
+  hasEntry(id: PeerId, index: LogIndex): boolean {
+    return id === this.peerId || this.node.matchOf(id) >= index
+  }
 
   dropReason(): ServerError {
     if (!this.isLeader) return this.notLeader()
-    const reason = this.node.leadTransferee !== 0 ? 'a leader transfer is in progress' : 'too many bytes are not committed yet'
+    const reason =
+      this.node.leadTransferee !== 0 ? 'a leader transfer is in progress' : 'too many bytes are not committed yet'
     return { kind: 'ServerIsBusy', reason, backoffMs: 20 }
   }
 
-  #propose(run: () => 'ok' | 'dropped' | 'refused', writes: readonly QueuedWrite[], admin: AdminDone | undefined): boolean {
+  #propose(
+    run: () => 'ok' | 'dropped' | 'refused',
+    writes: readonly QueuedWrite[],
+    admin: AdminDone | undefined,
+  ): boolean {
     if (writes.length === 0) this.node.deferCommits(false)
     const before = this.node.lastIndex
     if (run() !== 'ok' || this.node.lastIndex !== before + 1) return false
@@ -433,14 +506,16 @@ export class Peer implements Locality {
     if (message.type === MessageType.HeartbeatResponse) this.#onHealth(from.peerId, message.reject)
     if (this.#member(from.peerId) !== undefined) this.heardFrom.set(from.peerId, now)
     else this.#meet(from)
-    if (message.type === MessageType.Append || message.type === MessageType.Heartbeat) this.heardTick = this.#context.ticks.now
+    if (message.type === MessageType.Append || message.type === MessageType.Heartbeat)
+      this.heardTick = this.#context.ticks.now
     return undefined
   }
 
   /** Steps a steady message from a member, with fewer checks. @returns false if it needs `step` instead, and had no effect */
   // Hot path: measure changes with bench targets put-100.
   stepSteady({ from, message }: RaftEnvelope, nowMs: number): boolean {
-    if (this.isAsleep || this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message)) return false
+    if (this.isAsleep || this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message))
+      return false
     this.heardFrom.set(message.from, nowMs)
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
     if (message.type === MessageType.Append) this.heardTick = this.#context.ticks.now
@@ -489,12 +564,16 @@ export class Peer implements Locality {
   worded(message: Message): Message {
     const { type, context } = message
     if (type === MessageType.HeartbeatResponse && this.isDamaged) return { ...message, reject: true }
-    const isSleepRequest = context.length === 0 && this.restIndex > 0 &&
+    const isSleepRequest =
+      context.length === 0 &&
+      this.restIndex > 0 &&
       (this.isLeader ? type === MessageType.Heartbeat : type === MessageType.HeartbeatResponse && this.isAsleep)
     return isSleepRequest ? { ...message, index: logIndex(this.restIndex) } : message
   }
 
-  isOn(storeId: StoreId, id: PeerId): boolean { return this.peerRef(id)?.storeId === storeId }
+  isOn(storeId: StoreId, id: PeerId): boolean {
+    return this.peerRef(id)?.storeId === storeId
+  }
 }
 
 export const freshHardState: HardState = { term: term(0), vote: 0 as PeerId, commit: logIndex(0) }

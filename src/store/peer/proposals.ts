@@ -52,8 +52,19 @@ const noResults: Result<readonly Uint8Array[], ServerError> = ok(none)
  * Packs the writes of one turn into one entry.
  * @param isShortLived  no follower lags, so the entry will soon leave the log's cache, and may share its memory with others
  */
-export function encodeData({ writes, isConditional }: TakenEntry, epoch: Epoch, wallMs: number, isShortLived = false): Uint8Array {
-  const header = { kind: EntryKind.Data, flags: isConditional ? EntryFlag.Conditional : 0, requests: writes.length, epoch, wallMs }
+export function encodeData(
+  { writes, isConditional }: TakenEntry,
+  epoch: Epoch,
+  wallMs: number,
+  isShortLived = false,
+): Uint8Array {
+  const header = {
+    kind: EntryKind.Data,
+    flags: isConditional ? EntryFlag.Conditional : 0,
+    requests: writes.length,
+    epoch,
+    wallMs,
+  }
   const data = isConditional ? withSections(writes) : plain(writes, isShortLived)
   writeEntryHeader(data, header)
   return data
@@ -128,18 +139,33 @@ export class PendingProposals {
   #isWatched = false
   readonly #ledger: WriteLedger
 
-  constructor(ledger: WriteLedger) { this.#ledger = ledger }
+  constructor(ledger: WriteLedger) {
+    this.#ledger = ledger
+  }
 
-  get isEmpty(): boolean { return this.#list.length === 0 }
+  get isEmpty(): boolean {
+    return this.#list.length === 0
+  }
   /** Whether any pending write may have an `onCommitted` callback. */
-  get isWatched(): boolean { return this.#isWatched }
+  get isWatched(): boolean {
+    return this.#isWatched
+  }
 
   /**
    * Inserts in index order. A re-elected leader may propose below its earlier proposals, which stay pending until their index
    * is applied, because another replica may still restore them.
    */
   add({ index, term, proposedAtMs, writes, admin }: Proposal): void {
-    const pending: Pending = { index, term, proposedAtMs, writes, admin, stage: Stage.propose, isCommitted: false, isAnswered: false }
+    const pending: Pending = {
+      index,
+      term,
+      proposedAtMs,
+      writes,
+      admin,
+      stage: Stage.propose,
+      isCommitted: false,
+      isAnswered: false,
+    }
     enter(pending, Stage.append, pending.proposedAtMs)
     if (!this.#isWatched) this.#isWatched = pending.writes.some(({ options }) => options.onCommitted !== undefined)
     let at = this.#list.length
@@ -159,7 +185,7 @@ export class PendingProposals {
     let nowMs: number | undefined
     for (const pending of this.#list) {
       if (pending.index > index) break
-      if (pending.stage < stage) enter(pending, stage, nowMs ??= clock.monotonicMs())
+      if (pending.stage < stage) enter(pending, stage, (nowMs ??= clock.monotonicMs()))
     }
   }
 
@@ -184,7 +210,8 @@ export class PendingProposals {
     if (due === 0) return undefined
     const done = this.#list.splice(0, due)
     if (this.#isWatched) {
-      if (applied.kind === 'data') for (const one of done) if (one.index === index && one.term === term) notifyCommitted(one)
+      if (applied.kind === 'data')
+        for (const one of done) if (one.index === index && one.term === term) notifyCommitted(one)
       this.#isWatched = this.#list.length > 0
     }
     return () => {
@@ -209,7 +236,9 @@ export class PendingProposals {
     for (const write of writes) this.#ledger.end(write, result)
   }
 
-  #settle({ writes }: Pending): void { for (const write of writes) this.#ledger.settle(write) }
+  #settle({ writes }: Pending): void {
+    for (const write of writes) this.#ledger.settle(write)
+  }
 
   /** Fails all proposals with `Undetermined` when their outcome will never be known: after a Raft snapshot, removal or shutdown. */
   giveUp(reason: string, answers: (() => void)[]): void {
@@ -228,7 +257,9 @@ export class PendingProposals {
     for (const pending of this.#list) {
       if (pending.isAnswered || pending.proposedAtMs >= proposedBeforeMs) continue
       pending.isAnswered = true
-      answers.push(() => { notifyUndetermined(pending, error) })
+      answers.push(() => {
+        notifyUndetermined(pending, error)
+      })
     }
   }
 

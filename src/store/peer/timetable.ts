@@ -26,8 +26,12 @@ export class Timetable<T extends Timed> {
   constructor(readonly onNeeded: () => void = () => {}) {}
 
   /** Whether no replica needs a tick. Ticks may then stop: that only lengthens timeouts, and none is running. */
-  get isEmpty(): boolean { return this.#planned === 0 }
-  get ticks(): Ticks { return this.#ticks }
+  get isEmpty(): boolean {
+    return this.#planned === 0
+  }
+  get ticks(): Ticks {
+    return this.#ticks
+  }
 
   /** Schedules an item. Call it whenever `dueTick` may have moved earlier; otherwise it is a cheap no-op. */
   plan(one: T): void {

@@ -10,14 +10,22 @@ interface AwaitingRead {
 export class AwaitingReads {
   #reads: AwaitingRead[] = []
 
-  get isEmpty(): boolean { return this.#reads.length === 0 }
-  add(read: AwaitingRead): void { this.#reads.push(read) }
+  get isEmpty(): boolean {
+    return this.#reads.length === 0
+  }
+  add(read: AwaitingRead): void {
+    this.#reads.push(read)
+  }
 
   /** Removes and returns the reads whose index is visible. */
-  ready(visible: LogIndex): readonly AwaitingRead[] { return this.#take(read => read.index <= visible) }
+  ready(visible: LogIndex): readonly AwaitingRead[] {
+    return this.#take(read => read.index <= visible)
+  }
 
   /** Removes and returns the reads that have waited since before `sinceBeforeMs`; by default all. */
-  drop(sinceBeforeMs = Infinity): readonly AwaitingRead[] { return this.#take(read => read.sinceMs < sinceBeforeMs) }
+  drop(sinceBeforeMs = Infinity): readonly AwaitingRead[] {
+    return this.#take(read => read.sinceMs < sinceBeforeMs)
+  }
 
   #take(isTaken: (read: AwaitingRead) => boolean): readonly AwaitingRead[] {
     if (this.#reads.length === 0) return this.#reads

@@ -7,7 +7,17 @@ import type { Region } from '../../common/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type {
-  Cf, Engine, EngineSnapshot, Hot, PendingRead, ReadDone, RecordReader, ScanOptions, ScanPage, SharedSnapshot, ValuesPage,
+  Cf,
+  Engine,
+  EngineSnapshot,
+  Hot,
+  PendingRead,
+  ReadDone,
+  RecordReader,
+  ScanOptions,
+  ScanPage,
+  SharedSnapshot,
+  ValuesPage,
 } from '../../engine/api.js'
 import { PinEndedError } from '../api.js'
 import type { Pin, PinRequest } from '../api.js'
@@ -37,7 +47,11 @@ interface Holder {
   readonly engine: Pick<Engine, 'snapshot'>
 }
 
-const overloaded: ServerError = { kind: 'ServerIsBusy', reason: 'too many reads are holding engine snapshots', backoffMs: 20 }
+const overloaded: ServerError = {
+  kind: 'ServerIsBusy',
+  reason: 'too many reads are holding engine snapshots',
+  backoffMs: 20,
+}
 const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The error for a read that cannot be validated, because the row removals since its start are no longer all recorded. It is retried. */
 const forgotten: ServerError = { kind: 'StaleCommand' }
@@ -45,7 +59,8 @@ const forgotten: ServerError = { kind: 'StaleCommand' }
 const goneMax = 256
 
 const overlap = (left: Range, right: Range): boolean =>
-  (right.end.length === 0 || compareBytes(left.start, right.end) < 0) && (left.end.length === 0 || compareBytes(right.start, left.end) < 0)
+  (right.end.length === 0 || compareBytes(left.start, right.end) < 0) &&
+  (left.end.length === 0 || compareBytes(right.start, left.end) < 0)
 
 const concerns = (going: Going, range: Range, readTs: Ts | undefined): boolean =>
   (going.belowTs === undefined || (readTs !== undefined && readTs < going.belowTs)) && overlap(going, range)
@@ -65,10 +80,14 @@ export class Pins {
   #ended = 0
   #refused = 0
 
-  constructor(holder: Holder) { this.#holder = holder }
+  constructor(holder: Holder) {
+    this.#holder = holder
+  }
 
   /** A single asynchronous read records this when it starts, and passes it to `endedSince` to validate its result. */
-  get era(): number { return this.#era }
+  get era(): number {
+    return this.#era
+  }
 
   /** Pins the engine's current state. @param region  the region that the reader may read */
   take(region: Region, visibleIndex: LogIndex, { range, readTs, forMs }: PinRequest): Result<Pin, ServerError> {
@@ -78,10 +97,18 @@ export class Pins {
     }
     const { env, engine } = this.#holder
     // Copy the keys, which would otherwise keep the whole request buffer alive.
-    const own = range === undefined ? { start: region.startKey, end: region.endKey }
-      : { start: copyBytes(range.start), end: copyBytes(range.end) }
+    const own =
+      range === undefined
+        ? { start: region.startKey, end: region.endKey }
+        : { start: copyBytes(range.start), end: copyBytes(range.end) }
     const pin = new PinnedState(env, engine.snapshot(), {
-      region, visibleIndex, range: own, readTs, onReleased: () => { this.#pins.delete(pin) },
+      region,
+      visibleIndex,
+      range: own,
+      readTs,
+      onReleased: () => {
+        this.#pins.delete(pin)
+      },
     })
     pin.renew(forMs)
     this.#pins.add(pin)
@@ -115,7 +142,8 @@ export class Pins {
   /** The lowest read timestamp of all pins, which GC must not pass; undefined if no pin has one. */
   get oldestReadTs(): Ts | undefined {
     let oldest: Ts | undefined
-    for (const { readTs } of this.#pins) if (readTs !== undefined && (oldest === undefined || readTs < oldest)) oldest = readTs
+    for (const { readTs } of this.#pins)
+      if (readTs !== undefined && (oldest === undefined || readTs < oldest)) oldest = readTs
     return oldest
   }
 
@@ -134,7 +162,9 @@ export class Pins {
     return {
       store_pins: this.#pins.size,
       store_pin_oldest_seconds: this.#pins.size === 0 ? 0 : (this.#holder.env.clock.monotonicMs() - since) / 1_000,
-      store_pins_expired_total: this.#expired, store_pins_ended_total: this.#ended, store_pins_refused_total: this.#refused,
+      store_pins_expired_total: this.#expired,
+      store_pins_ended_total: this.#ended,
+      store_pins_refused_total: this.#refused,
     }
   }
 }
@@ -163,11 +193,21 @@ class PinnedState implements Pin {
     this.sinceMs = env.clock.monotonicMs()
   }
 
-  get region(): Region { return this.#facts.region }
-  get visibleIndex(): LogIndex { return this.#facts.visibleIndex }
-  get shared(): SharedSnapshot | undefined { return this.#state.shared }
-  get range(): Range { return this.#facts.range }
-  get readTs(): Ts | undefined { return this.#facts.readTs }
+  get region(): Region {
+    return this.#facts.region
+  }
+  get visibleIndex(): LogIndex {
+    return this.#facts.visibleIndex
+  }
+  get shared(): SharedSnapshot | undefined {
+    return this.#state.shared
+  }
+  get range(): Range {
+    return this.#facts.range
+  }
+  get readTs(): Ts | undefined {
+    return this.#facts.readTs
+  }
 
   renew(forMs: number = storeLimits.requestTimeoutMs): void {
     this.untilMs = this.#env.clock.monotonicMs() + Math.min(forMs, storeLimits.pinMsMax)
@@ -191,29 +231,59 @@ class PinnedState implements Pin {
     throw this.#failure
   }
 
-  get #failure(): PinEndedError { return new PinEndedError(this.#refusal ?? late) }
+  get #failure(): PinEndedError {
+    return new PinEndedError(this.#refusal ?? late)
+  }
 
   /**
    * Runs an asynchronous read, whose result is valid only if the pin has not ended by then. On a released pin it fails through
    * the callback and does not throw, because the caller may itself be a read callback, with nothing above it to catch.
    */
-  #later<T>(start: (state: EngineSnapshot, done: ReadDone<T>) => PendingRead | undefined, callback: ReadDone<T>): PendingRead | undefined {
+  #later<T>(
+    start: (state: EngineSnapshot, done: ReadDone<T>) => PendingRead | undefined,
+    callback: ReadDone<T>,
+  ): PendingRead | undefined {
     const done = containRead(this.#env, callback)
     if (this.#snapshot !== undefined) {
-      return start(this.#snapshot, (result, blocks) => { done(this.#refusal === undefined ? result : err(this.#failure), blocks) })
+      return start(this.#snapshot, (result, blocks) => {
+        done(this.#refusal === undefined ? result : err(this.#failure), blocks)
+      })
     }
     let isWanted = true
-    this.#env.defer(() => { if (isWanted) done(err(this.#failure)) })
-    return { cancel: () => { isWanted = false } }
+    this.#env.defer(() => {
+      if (isWanted) done(err(this.#failure))
+    })
+    return {
+      cancel: () => {
+        isWanted = false
+      },
+    }
   }
 
-  get(cf: Cf, key: Uint8Array): Uint8Array | undefined { return this.#state.get(cf, key) }
-  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage { return this.#state.multiGet(cf, keys, bytesMax) }
-  scan(options: ScanOptions): ScanPage { return this.#state.scan(options) }
-  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> { return this.#state.tryGet(cf, key, tailBytes) }
-  tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> { return this.#state.tryMultiGet(cf, keys, bytesMax) }
-  tryScan(options: ScanOptions): Hot<ScanPage> { return this.#state.tryScan(options) }
-  getLater(cf: Cf, key: Uint8Array, tailBytes: number, done: ReadDone<Uint8Array | undefined>): PendingRead | undefined {
+  get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
+    return this.#state.get(cf, key)
+  }
+  multiGet(cf: Cf, keys: readonly Uint8Array[], bytesMax: number): ValuesPage {
+    return this.#state.multiGet(cf, keys, bytesMax)
+  }
+  scan(options: ScanOptions): ScanPage {
+    return this.#state.scan(options)
+  }
+  tryGet(cf: Cf, key: Uint8Array, tailBytes?: number): Hot<Uint8Array | undefined> {
+    return this.#state.tryGet(cf, key, tailBytes)
+  }
+  tryMultiGet(cf: Cf, keys: PackedKeys, bytesMax: number): Hot<ValuesPage> {
+    return this.#state.tryMultiGet(cf, keys, bytesMax)
+  }
+  tryScan(options: ScanOptions): Hot<ScanPage> {
+    return this.#state.tryScan(options)
+  }
+  getLater(
+    cf: Cf,
+    key: Uint8Array,
+    tailBytes: number,
+    done: ReadDone<Uint8Array | undefined>,
+  ): PendingRead | undefined {
     return this.#later((state, answer) => state.getLater(cf, key, tailBytes, answer), done)
   }
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
@@ -226,7 +296,8 @@ class PinnedState implements Pin {
   get records(): RecordReader | undefined {
     if (this.#state.records === undefined) return undefined
     return {
-      read: request => this.#state.records!.read(request), tryRead: request => this.#state.records!.tryRead(request),
+      read: request => this.#state.records!.read(request),
+      tryRead: request => this.#state.records!.tryRead(request),
       readLater: (request, done) => this.#later((state, answer) => state.records!.readLater(request, answer), done),
     }
   }

@@ -40,8 +40,12 @@ export class PeerView implements RegionView {
     this.trace = trace
   }
 
-  get reader(): EngineReader { return this.#source.reader }
-  get visibleIndex(): LogIndex { return this.#peer.state!.visibleIndex }
+  get reader(): EngineReader {
+    return this.#source.reader
+  }
+  get visibleIndex(): LogIndex {
+    return this.#peer.state!.visibleIndex
+  }
 
   indexForReplica(): LogIndex {
     this.#peer.load?.onReplicaRead()
@@ -51,12 +55,22 @@ export class PeerView implements RegionView {
 
   pin(request: PinRequest): Result<Pin, ServerError> {
     const { pins } = this.#source.shared
-    return pins.take(this.region, this.visibleIndex, this.#timeoutMs === 0 ? request : { forMs: this.#timeoutMs, ...request })
+    return pins.take(
+      this.region,
+      this.visibleIndex,
+      this.#timeoutMs === 0 ? request : { forMs: this.#timeoutMs, ...request },
+    )
   }
 
-  ended(readTs?: Ts): ServerError | undefined { return this.#source.shared.pins.endedSince(this.#era, this.region, readTs) }
+  ended(readTs?: Ts): ServerError | undefined {
+    return this.#source.shared.pins.endedSince(this.#era, this.region, readTs)
+  }
 
-  countRead(bytes: number): void { this.#source.shared.traffic.read(this.region.regionId, bytes) }
+  countRead(bytes: number): void {
+    this.#source.shared.traffic.read(this.region.regionId, bytes)
+  }
 
-  failed(regionId: RegionId, error: StorageError): ServerError { return this.#source.failed(regionId, error) }
+  failed(regionId: RegionId, error: StorageError): ServerError {
+    return this.#source.failed(regionId, error)
+  }
 }

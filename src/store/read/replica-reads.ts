@@ -22,7 +22,12 @@ export class ReplicaReads {
   readonly #loads: LoadSplits
   readonly #viewOf: (peer: Peer, context: RequestContext) => RegionView
 
-  constructor(shared: StoreShared, turn: Turn, loads: LoadSplits, viewOf: (peer: Peer, context: RequestContext) => RegionView) {
+  constructor(
+    shared: StoreShared,
+    turn: Turn,
+    loads: LoadSplits,
+    viewOf: (peer: Peer, context: RequestContext) => RegionView,
+  ) {
     this.#shared = shared
     this.#turn = turn
     this.#loads = loads
@@ -42,7 +47,9 @@ export class ReplicaReads {
       else this.#shared.counters.replicaReads++
       return done(ok(this.#viewOf(peer, context)))
     }
-    const refused = (reason: string): void => { done(err({ kind: 'ReadIndexNotReady', regionId: context.regionId, reason })) }
+    const refused = (reason: string): void => {
+      done(err({ kind: 'ReadIndexNotReady', regionId: context.regionId, reason }))
+    }
     if (peer.isStuck) return refused('rows of this replica are damaged')
     peer.deferral.end()
     if (peer.hasWork) this.#turn.markDirty(peer)

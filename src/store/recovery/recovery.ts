@@ -21,8 +21,18 @@ import { freshHardState } from '../peer/peer.js'
 import type { PeerStart } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import {
-  applyKey, decodeApplyState, decodeLogRecord, decodeRaftKey, decodeRegion, encodeLogRecord, mergeKey, mergeKeysEnd, mergeKeysStart,
-  raftKeysEnd, raftKeysStart, regionKey,
+  applyKey,
+  decodeApplyState,
+  decodeLogRecord,
+  decodeRaftKey,
+  decodeRegion,
+  encodeLogRecord,
+  mergeKey,
+  mergeKeysEnd,
+  mergeKeysStart,
+  raftKeysEnd,
+  raftKeysStart,
+  regionKey,
 } from '../apply/state-records.js'
 import type { ApplyState, DestroyedPeer, LogRecord, AbsorbedPeer } from '../apply/state-records.js'
 
@@ -52,7 +62,8 @@ export function initialHardState(log: RaftLog, batch: LogBatch, region: Region, 
   const voted = known?.hardState
   const isLater = voted !== undefined && voted.term >= initialLog.term
   const hardState: HardState = {
-    term: term(isLater ? voted.term : initialLog.term), vote: isLater ? voted.vote : 0 as PeerId,
+    term: term(isLater ? voted.term : initialLog.term),
+    vote: isLater ? voted.vote : (0 as PeerId),
     commit: logIndex(initialLog.index),
   }
   batch.reset(regionId, initialApplied.index, initialApplied.term)
@@ -64,7 +75,9 @@ export function initialHardState(log: RaftLog, batch: LogBatch, region: Region, 
  * Whether a split has created this region's peer here, and its log is still complete. A replay of that split must then recreate the
  * peer even if it has a tombstone, because its log may hold further splits. It is destroyed again after the replay.
  */
-export function hasLogSinceSplit(log: RaftLog, id: RegionId): boolean { return log.region(id)?.truncatedIndex === initialApplied.index }
+export function hasLogSinceSplit(log: RaftLog, id: RegionId): boolean {
+  return log.region(id)?.truncatedIndex === initialApplied.index
+}
 
 /**
  * Makes the state of a cluster's first region durable in the engine; call it before `writeFirstRegion`. The log describes that region
@@ -106,7 +119,9 @@ export class Recovery {
   #isDamaged = false
   #replayed = 0
 
-  constructor(shared: StoreShared) { this.#shared = shared }
+  constructor(shared: StoreShared) {
+    this.#shared = shared
+  }
 
   run(): Recovered {
     this.#load()
@@ -115,7 +130,8 @@ export class Recovery {
       const state = this.#states.get(id)
       if (record.state === 'applying' && state !== undefined) this.#settleSnapshot(id, record, state)
       // The engine may have flushed the merge of the first region before the log synced its tombstone.
-      else if (record.state === 'initial' && state === undefined && this.#successorOf(id) === undefined) this.#refound(id, record.region)
+      else if (record.state === 'initial' && state === undefined && this.#successorOf(id) === undefined)
+        this.#refound(id, record.region)
     }
     for (const state of this.#states.values()) this.#bearLog(state)
     this.#replayAll()
@@ -150,12 +166,14 @@ export class Recovery {
       if (isApply) applied.set(regionId, decodeApplyState(value))
       else regions.set(regionId, decodeRegion(value))
     })
-    this.#walk(mergeKeysStart, mergeKeysEnd, (key, value) => { merges.set(decodeRaftKey(key).regionId, decodeMergeFacts(value)) })
+    this.#walk(mergeKeysStart, mergeKeysEnd, (key, value) => {
+      merges.set(decodeRaftKey(key).regionId, decodeMergeFacts(value))
+    })
     for (const [id, region] of regions) this.#found(region, applied.get(id), merges.get(id))
   }
 
   #walk(from: Uint8Array, end: Uint8Array, visit: (key: Uint8Array, value: Uint8Array) => void): void {
-    for (let start = from, more = true; more;) {
+    for (let start = from, more = true; more; ) {
       const page = this.#shared.engine.scan({ cf: Cf.Raft, start, end, rowsMax: 4096, bytesMax: 1 << 20 })
       for (const { key, value } of page.rows) visit(key, value)
       const last = page.rows[page.rows.length - 1]
@@ -194,7 +212,7 @@ export class Recovery {
       for (const one of record.absorbed ?? []) this.#writeTombstone(one, id, batch)
       const hard = log.region(id)?.hardState ?? freshHardState
       batch.reset(id, state.appliedIndex, state.appliedTerm)
-      const vote = hard.term >= state.appliedTerm ? hard.vote : 0 as PeerId
+      const vote = hard.term >= state.appliedTerm ? hard.vote : (0 as PeerId)
       batch.hardState(id, { term: term(Math.max(hard.term, state.appliedTerm)), vote, commit: state.appliedIndex })
     }
     const settled: LogRecord = { state: 'created', peerId: record.peerId }
@@ -272,7 +290,7 @@ export class Recovery {
   /** Replays all regions. A merge whose source does not exist yet waits until the split that creates the source is replayed. */
   #replayAll(): void {
     const open = new Set(this.#states.values())
-    for (let replayed = -1; open.size > 0 && replayed < this.#replayed;) {
+    for (let replayed = -1; open.size > 0 && replayed < this.#replayed; ) {
       replayed = this.#replayed
       // The set grows during this loop, because splits add their children.
       for (const state of open) if (this.#replay(state, open)) open.delete(state)
@@ -305,7 +323,10 @@ export class Recovery {
     const { log } = this.#shared
     const known = log.region(regionId)
     if (known === undefined || known.truncatedIndex > appliedIndex) {
-      throw new StorageError('corruption', `region ${regionId} is applied to ${appliedIndex}, its log begins at ${known?.truncatedIndex}`)
+      throw new StorageError(
+        'corruption',
+        `region ${regionId} is applied to ${appliedIndex}, its log begins at ${known?.truncatedIndex}`,
+      )
     }
     return log.entries(regionId, plus(appliedIndex, 1), plus(to, 1), storeLimits.replayBytes)
   }
@@ -373,14 +394,17 @@ export class Recovery {
       const state = this.#states.get(id)
       const record = this.#records.get(id)
       const hard = log.region(id)?.hardState ?? freshHardState
-      const known = record === undefined ? undefined : { peerId: record.peerId, storeId: deps.storeId, role: 'voter' as const }
+      const known =
+        record === undefined ? undefined : { peerId: record.peerId, storeId: deps.storeId, role: 'voter' as const }
       // Keep a removed peer that has no tombstone, because the others may still need its vote (Lifecycle.#onRemoved).
-      const self = state && (peerOnStore(state.region, deps.storeId) ?? (record?.state === 'tombstone' ? undefined : known))
+      const self =
+        state && (peerOnStore(state.region, deps.storeId) ?? (record?.state === 'tombstone' ? undefined : known))
       const isGone = record?.state === 'tombstone' && (self === undefined || self.peerId <= record.peerId)
       if (isGone || (state !== undefined && self === undefined)) {
         const isThere = state !== undefined || log.region(id)?.hardState !== undefined
         const into = record?.state === 'tombstone' ? record.into : undefined
-        if (isThere && record !== undefined) destroyed.push({ regionId: id, peerId: record.peerId, region: state?.region, into })
+        if (isThere && record !== undefined)
+          destroyed.push({ regionId: id, peerId: record.peerId, region: state?.region, into })
       } else if (state !== undefined && self !== undefined) {
         const hardState = { ...hard, commit: Math.max(hard.commit, state.appliedIndex) as LogIndex }
         peers.push({ regionId: id, self, state, hardState, guardVotes: true })
@@ -395,7 +419,14 @@ export class Recovery {
           continue
         }
         if (hasLog) throw new StorageError('corruption', `region ${id} has a log and no state`)
-        peers.push({ regionId: id, self: known!, state: undefined, invitedAt: invitedAt(record), hardState: hard, guardVotes: true })
+        peers.push({
+          regionId: id,
+          self: known!,
+          state: undefined,
+          invitedAt: invitedAt(record),
+          hardState: hard,
+          guardVotes: true,
+        })
       }
     }
     return { peers, destroyed, lost }

@@ -77,9 +77,14 @@ export class UnsafeRecovery {
     const end = this.#replayed.get(peer) === lastIndex ? node.committed : lastIndex
     const isStuck = peer.isStuck || this.#shared.ingests.lacksFile(peer)
     return {
-      region: peerInfo(peer, this.#shared.log).region, peerId: peer.peerId, lastTerm: node.termAt(lastIndex) ?? 0, lastIndex,
-      hasTail: state !== undefined && !isStuck && state.visibleIndex < end, isLeader: peer.isLeader && peer.knownTerm === node.term,
-      isDamaged: peer.isDamaged || isStuck, mergesInto: state?.merge.merging?.target ?? 0,
+      region: peerInfo(peer, this.#shared.log).region,
+      peerId: peer.peerId,
+      lastTerm: node.termAt(lastIndex) ?? 0,
+      lastIndex,
+      hasTail: state !== undefined && !isStuck && state.visibleIndex < end,
+      isLeader: peer.isLeader && peer.knownTerm === node.term,
+      isDamaged: peer.isDamaged || isStuck,
+      mergesInto: state?.merge.merging?.target ?? 0,
     }
   }
 
@@ -91,16 +96,26 @@ export class UnsafeRecovery {
     const shared = this.#shared
     const reason = this.#mistake(step)
     if (reason !== undefined) return respond(err({ kind: 'InvalidArgument', reason }))
-    if (step.bounds.length === 0) return shared.guarded(() => { this.#act(step, [], respond) })
+    if (step.bounds.length === 0)
+      return shared.guarded(() => {
+        this.#act(step, [], respond)
+      })
     const bounds = step.bounds.map(copyBytes)
     shared.deps.pd.allocIds(bounds.length, first => {
       if (first === undefined) return respond(err(busy('PD did not allocate ids')))
-      const regions = Array.from({ length: bounds.length / 2 }, (_, at): Region => ({
-        regionId: regionId(first + 2 * at), startKey: bounds[2 * at]!, endKey: bounds[2 * at + 1]!,
-        epoch: { confVer: 1, version: step.version },
-        peers: [{ peerId: peerId(first + 2 * at + 1), storeId: shared.deps.storeId, role: 'voter' }],
-      }))
-      shared.guarded(() => { this.#act(step, regions, respond) })
+      const regions = Array.from(
+        { length: bounds.length / 2 },
+        (_, at): Region => ({
+          regionId: regionId(first + 2 * at),
+          startKey: bounds[2 * at]!,
+          endKey: bounds[2 * at + 1]!,
+          epoch: { confVer: 1, version: step.version },
+          peers: [{ peerId: peerId(first + 2 * at + 1), storeId: shared.deps.storeId, role: 'voter' }],
+        }),
+      )
+      shared.guarded(() => {
+        this.#act(step, regions, respond)
+      })
     })
   }
 
@@ -111,17 +126,29 @@ export class UnsafeRecovery {
     const ascend = closed.every((key, at) => at === 0 || compareBytes(closed[at - 1]!, key) < 0)
     if (bounds.length === 0 || bounds.length % 2 !== 0 || !ascend) return 'bounds are pairs of start and end, ascending'
     if (version < 1 || version >= 2 ** 31) return 'the version is from 1 to 2^31 - 1'
-    return bounds.filter(key => key.length > 0).map(key => this.#shared.deps.validateBoundary?.(key)).find(text => text !== undefined)
+    return bounds
+      .filter(key => key.length > 0)
+      .map(key => this.#shared.deps.validateBoundary?.(key))
+      .find(text => text !== undefined)
   }
 
   #act(step: Step, regions: readonly Region[], done: Done): void {
     const { peers, table, env } = this.#shared
     const peer = step.action === 'fill' ? undefined : peers.get(step.regionId)
-    const isTaken = (one: Region): boolean => table.overlapping(one.startKey, one.endKey).length > 0 || this.#ports.installer.isBusyIn(one)
-    const refusal = step.action !== 'fill' ? this.#refusal(peer, step, regions)
-      : regions.some(isTaken) ? busy('a replica on this store overlaps this range') : undefined
+    const isTaken = (one: Region): boolean =>
+      table.overlapping(one.startKey, one.endKey).length > 0 || this.#ports.installer.isBusyIn(one)
+    const refusal =
+      step.action !== 'fill'
+        ? this.#refusal(peer, step, regions)
+        : regions.some(isTaken)
+          ? busy('a replica on this store overlaps this range')
+          : undefined
     if (refusal !== undefined) return done(err(refusal))
-    env.log('warn', 'region.salvage', { region: step.regionId, action: step.action, new: regions.map(one => one.regionId).join() })
+    env.log('warn', 'region.salvage', {
+      region: step.regionId,
+      action: step.action,
+      new: regions.map(one => one.regionId).join(),
+    })
     if (peer === undefined || step.action === 'refound') return this.#found(regions, peer, done)
     if (step.action === 'drop') this.#ports.lifecycle.destroy(peer, 'unsafe recovery')
     else this.#replay(peer)
@@ -131,11 +158,16 @@ export class UnsafeRecovery {
   #refusal(peer: Peer | undefined, step: Step, regions: readonly Region[]): ServerError | undefined {
     if (peer === undefined) return { kind: 'RegionNotFound', regionId: step.regionId }
     // A frozen merge source is eligible even with a leader: it serves no requests, and cannot roll back without its target.
-    if (this.#hasLeader(peer) && (!peer.isMerging || step.action === 'replay')) return busy(`region ${peer.regionId} has a leader`)
-    if (peer.isInstalling || peer.isTaken || peer.syncsPending > 0) return busy(`region ${peer.regionId} is being written`)
+    if (this.#hasLeader(peer) && (!peer.isMerging || step.action === 'replay'))
+      return busy(`region ${peer.regionId} has a leader`)
+    if (peer.isInstalling || peer.isTaken || peer.syncsPending > 0)
+      return busy(`region ${peer.regionId} is being written`)
     const { region } = peer
-    const fits = (one: Region): boolean => region !== undefined && !this.#report(peer).hasTail
-      && regionCovers(region, one.startKey, one.endKey) && one.epoch.version > region.epoch.version
+    const fits = (one: Region): boolean =>
+      region !== undefined &&
+      !this.#report(peer).hasTail &&
+      regionCovers(region, one.startKey, one.endKey) &&
+      one.epoch.version > region.epoch.version
     return peer.node.lastIndex === step.lastIndex && regions.every(fits) ? undefined : { kind: 'StaleCommand' }
   }
 
@@ -147,7 +179,15 @@ export class UnsafeRecovery {
     const { node } = peer
     this.#replayed.set(peer, node.lastIndex)
     const from = peerId(2 ** 52)
-    node.step(message({ type: MessageType.Heartbeat, from, to: peer.peerId, term: term(node.term + 1), commit: this.#replayEnd(peer) }))
+    node.step(
+      message({
+        type: MessageType.Heartbeat,
+        from,
+        to: peer.peerId,
+        term: term(node.term + 1),
+        commit: this.#replayEnd(peer),
+      }),
+    )
     this.#ports.turn.markDirty(peer)
   }
 
@@ -155,8 +195,13 @@ export class UnsafeRecovery {
   #replayEnd({ node, regionId: id }: Peer): LogIndex {
     let end = node.committed
     while (end < node.lastIndex) {
-      for (const entry of this.#shared.log.entries(id, logIndex(end + 1), logIndex(node.lastIndex + 1), storeLimits.replayBytes)) {
-        const changes = entry.type === EntryType.Normal ? [] : decodeConfChange(entry.type, entry.data)?.changes ?? []
+      for (const entry of this.#shared.log.entries(
+        id,
+        logIndex(end + 1),
+        logIndex(node.lastIndex + 1),
+        storeLimits.replayBytes,
+      )) {
+        const changes = entry.type === EntryType.Normal ? [] : (decodeConfChange(entry.type, entry.data)?.changes ?? [])
         if (changes.some(change => change.type === 'removeNode' && change.nodeId === node.id)) return end
         end = entry.index
       }
@@ -187,7 +232,12 @@ export class UnsafeRecovery {
     const write = after('salvage.before-batch', () => {
       if (old !== undefined) table.delete(old.regionId)
       for (const region of regions) table.set(region)
-      applier.write(foundingBatch(applier, regions, old?.region), after('salvage.written', () => { engine.flush(serve) }))
+      applier.write(
+        foundingBatch(applier, regions, old?.region),
+        after('salvage.written', () => {
+          engine.flush(serve)
+        }),
+      )
     })
     this.#founding++
     if (old?.region === undefined) return write()
@@ -195,11 +245,13 @@ export class UnsafeRecovery {
     // Keep the range reserved until the batch is submitted.
     table.set(old.region)
     pins.end({ start: old.region.startKey, end: old.region.endKey }, { kind: 'RegionNotFound', regionId: old.regionId })
-    engine.flush(after('salvage.before-ending', () => {
-      const batch = log.batch()
-      batch.state(old.regionId, LogStateKind.Region, encodeLogRecord({ state: 'ending', peerId: old.peerId }))
-      log.append(batch, true, write)
-    }))
+    engine.flush(
+      after('salvage.before-ending', () => {
+        const batch = log.batch()
+        batch.state(old.regionId, LogStateKind.Region, encodeLogRecord({ state: 'ending', peerId: old.peerId }))
+        log.append(batch, true, write)
+      }),
+    )
   }
 
   #createRegion(region: Region): void {

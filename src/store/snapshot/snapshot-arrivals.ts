@@ -30,7 +30,9 @@ export interface ArrivalPorts {
 export class SnapshotArrivals {
   readonly #ports: ArrivalPorts
 
-  constructor(ports: ArrivalPorts) { this.#ports = ports }
+  constructor(ports: ArrivalPorts) {
+    this.#ports = ports
+  }
 
   /** Checks the range, space and engine before any row is sent. `arrived` checks the range again. Without `first`, checks only space. */
   refusal(bytes: number, first?: RaftEnvelope): ServerError | undefined {
@@ -42,13 +44,23 @@ export class SnapshotArrivals {
     return disk.snapshotRefusal(bytes) ?? quarantine.snapshotRefusal(region) ?? shared.backlog.snapshotRefusal()
   }
 
-  #overlaps({ regionId, startKey, endKey }: Region, merge: MergeFacts): { there: readonly Region[]; inTheWay: Region | undefined } {
+  #overlaps(
+    { regionId, startKey, endKey }: Region,
+    merge: MergeFacts,
+  ): { there: readonly Region[]; inTheWay: Region | undefined } {
     const there = this.#ports.shared.table.overlapping(startKey, endKey).filter(one => one.regionId !== regionId)
     return { there, inTheWay: there.find(one => !this.#isOver(one, regionId, merge, there)) }
   }
 
   arrived(envelope: RaftEnvelope): void {
-    const { shared: { table, env }, lifecycle, receiver, installer, turn, step } = this.#ports
+    const {
+      shared: { table, env },
+      lifecycle,
+      receiver,
+      installer,
+      turn,
+      step,
+    } = this.#ports
     const snapshot = envelope.message.snapshot!
     const { snapshotId, region, merge } = decodeSnapshotData(snapshot.data)!
     const { startKey, endKey, regionId } = region

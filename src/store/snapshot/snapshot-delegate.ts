@@ -53,7 +53,9 @@ const declined = (reason: string): Outcome => err({ kind: 'InvalidArgument', rea
 
 /** Whether a delegated snapshot was refused by its recipient. It would refuse the leader's own too, so the leader backs off. */
 export const isRecipientsRefusal = (error: ServerError): boolean =>
-  error.kind === 'EpochNotMatch' || error.kind === 'DiskFull' || (error.kind === 'ServerIsBusy' && error.reason === recipientIsBusy)
+  error.kind === 'EpochNotMatch' ||
+  error.kind === 'DiskFull' ||
+  (error.kind === 'ServerIsBusy' && error.reason === recipientIsBusy)
 
 function failureOf(failure: string, refusal: ServerError | undefined): Outcome {
   if (refusal?.kind === 'ServerIsBusy') return err({ ...refusal, reason: recipientIsBusy })
@@ -78,20 +80,35 @@ export class SnapshotDelegate {
     this.#sender = sender
   }
 
-  get #nowMs(): number { return this.#shared.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#shared.env.clock.monotonicMs()
+  }
 
   /** Responds when the transfer has ended, or with its progress after a second. */
-  poll({ envelope, snapshotId, isFirst, hasLeisure }: Requests['DelegateSnapshot'], respond: (outcome: Outcome) => void): void {
+  poll(
+    { envelope, snapshotId, isFirst, hasLeisure }: Requests['DelegateSnapshot'],
+    respond: (outcome: Outcome) => void,
+  ): void {
     let task = this.#tasks.get(snapshotId)
     // A restarted leader may use an id again, but not a term.
     if (task?.envelope.message.term !== envelope.message.term) {
       const peer = this.#shared.peers.get(envelope.regionId)
       const { type, snapshot } = envelope.message
-      if (type !== MessageType.Snapshot || snapshot === undefined) return respond(declined('the request has no Raft snapshot'))
+      if (type !== MessageType.Snapshot || snapshot === undefined)
+        return respond(declined('the request has no Raft snapshot'))
       if (!isFirst) return respond(declined('no such snapshot is in progress'))
       if (peer === undefined) return respond(declined(`region ${envelope.regionId} has no replica on this store`))
-      if (this.#tasks.size >= tasksMax) return respond(declined(`more than ${tasksMax} snapshots are delegated to this store`))
-      task = { peer, envelope, hasLeisure, sinceMs: this.#nowMs, polledAtMs: this.#nowMs, poll: undefined, outcome: undefined }
+      if (this.#tasks.size >= tasksMax)
+        return respond(declined(`more than ${tasksMax} snapshots are delegated to this store`))
+      task = {
+        peer,
+        envelope,
+        hasLeisure,
+        sinceMs: this.#nowMs,
+        polledAtMs: this.#nowMs,
+        poll: undefined,
+        outcome: undefined,
+      }
       this.#tasks.set(snapshotId, task)
       this.#start(task)
     }
@@ -99,7 +116,13 @@ export class SnapshotDelegate {
     this.#answer(polled)
     polled.polledAtMs = this.#nowMs
     if (polled.outcome !== undefined) respond(polled.outcome)
-    else polled.poll = { respond, timer: this.#shared.env.setTimer(progressMs, () => { this.#answer(polled) }) }
+    else
+      polled.poll = {
+        respond,
+        timer: this.#shared.env.setTimer(progressMs, () => {
+          this.#answer(polled)
+        }),
+      }
   }
 
   #answer(task: Task): void {
@@ -118,26 +141,47 @@ export class SnapshotDelegate {
     if (this.#nowMs - polledAtMs > unpolledMsMax) return 'the leader has stopped polling'
     if (peer.isRemoved || peer.isTaken || peer.isOver) return 'the replica was removed or merged'
     if (peer.isDamaged || peer.isStuck || peer.isInstalling) return 'the replica is damaged or being replaced'
-    return peer.node.term === envelope.message.term && peer.node.lead === envelope.from.peerId ? undefined : 'the leader has changed'
+    return peer.node.term === envelope.message.term && peer.node.lead === envelope.from.peerId
+      ? undefined
+      : 'the leader has changed'
   }
 
   #start(task: Task): void {
-    const { peer, envelope: { from, to, message }, hasLeisure } = task
+    const {
+      peer,
+      envelope: { from, to, message },
+      hasLeisure,
+    } = task
     const { index } = message.snapshot!.meta
     const waitedMs = this.#nowMs - task.sinceMs
     const isBehind = (peer.state?.visibleIndex ?? 0) < index
-    const mistake = this.#lapse(task) ?? (isBehind && waitedMs > catchUpMsMax ? `the replica has not applied entry ${index}`
-      : waitedMs > storeLimits.snapshotStallMs ? 'the store is sending too many snapshots'
-        : !isBehind && !peer.region!.peers.some(one => one.peerId === to.peerId) ? `peer ${to.peerId} is no longer a member` : undefined)
+    const mistake =
+      this.#lapse(task) ??
+      (isBehind && waitedMs > catchUpMsMax
+        ? `the replica has not applied entry ${index}`
+        : waitedMs > storeLimits.snapshotStallMs
+          ? 'the store is sending too many snapshots'
+          : !isBehind && !peer.region!.peers.some(one => one.peerId === to.peerId)
+            ? `peer ${to.peerId} is no longer a member`
+            : undefined)
     if (mistake !== undefined) return this.#end(task, declined(mistake))
     const snapshot = this.#sender.make(peer, index, to.peerId)
-    if (snapshot === 'temporarilyUnavailable') return this.#shared.later(retryMs, () => { this.#start(task) })
-    this.#sender.send(peer, { ...message, snapshot }, {
-      leader: from, hasLeisure, lapse: () => this.#lapse(task),
-      done: (failure, refusal, sentBytes) => {
-        this.#end(task, failure === undefined ? ok({ isDone: true, sentBytes }) : failureOf(failure, refusal))
+    if (snapshot === 'temporarilyUnavailable')
+      return this.#shared.later(retryMs, () => {
+        this.#start(task)
+      })
+    this.#sender.send(
+      peer,
+      { ...message, snapshot },
+      {
+        leader: from,
+        hasLeisure,
+        lapse: () => this.#lapse(task),
+        done: (failure, refusal, sentBytes) => {
+          this.#end(task, failure === undefined ? ok({ isDone: true, sentBytes }) : failureOf(failure, refusal))
+        },
       },
-    })
+    )
   }
 
   /** A finished task is kept for a while, because its response may be lost. */

@@ -26,20 +26,38 @@ const pollMsMax = 5_000
 
 /** The most up-to-date healthy replica in the recipient's zone, unless the leader is there too. */
 export function delegateFor(shared: StoreShared, peer: Peer, to: PeerRef): PeerRef | undefined {
-  const { deps: { topology }, neighbours, config, env } = shared
-  if (topology === undefined || !shared.supports('delegatedSnapshots') || !neighbours.isInOtherZone(to.storeId)) return undefined
+  const {
+    deps: { topology },
+    neighbours,
+    config,
+    env,
+  } = shared
+  if (topology === undefined || !shared.supports('delegatedSnapshots') || !neighbours.isInOtherZone(to.storeId))
+    return undefined
   const { progress, commit } = peer.node.status()
   const isFit = ({ peerId, storeId }: PeerRef): boolean => {
     const own = progress.get(peerId)
-    return peerId !== to.peerId && topology.zoneOf(storeId) === topology.zoneOf(to.storeId) && !peer.damaged.has(peerId)
-      && own?.state === 'replicate' && own.match + storeLimits.pendingLagEntries >= commit
-      && peer.answers(peerId, env.clock.monotonicMs(), 2 * config.electionTicksMin * config.tickMs)
+    return (
+      peerId !== to.peerId &&
+      topology.zoneOf(storeId) === topology.zoneOf(to.storeId) &&
+      !peer.damaged.has(peerId) &&
+      own?.state === 'replicate' &&
+      own.match + storeLimits.pendingLagEntries >= commit &&
+      peer.answers(peerId, env.clock.monotonicMs(), 2 * config.electionTicksMin * config.tickMs)
+    )
   }
-  return peer.region?.peers.filter(isFit).sort((left, right) => peer.node.matchOf(right.peerId) - peer.node.matchOf(left.peerId))[0]
+  return peer.region?.peers
+    .filter(isFit)
+    .sort((left, right) => peer.node.matchOf(right.peerId) - peer.node.matchOf(left.peerId))[0]
 }
 
 /** Requests the snapshot from the replica `by`, and polls until it has been sent. */
-export function delegate(shared: StoreShared, by: PeerRef, request: Omit<Requests['DelegateSnapshot'], 'isFirst'>, job: StandbyJob): void {
+export function delegate(
+  shared: StoreShared,
+  by: PeerRef,
+  request: Omit<Requests['DelegateSnapshot'], 'isFirst'>,
+  job: StandbyJob,
+): void {
   const { env, deps, counters } = shared
   const fallBack = (reason: string): void => {
     counters.snapshotFallbacks++
@@ -56,12 +74,18 @@ export function delegate(shared: StoreShared, by: PeerRef, request: Omit<Request
         if (job.isOver) return
         if (!answer.answered) {
           const pauseMs = answer.failure.kind === 'Timeout' ? undefined : storeLimits.snapshotResumeMs[breaks]
-          return pauseMs === undefined ? fallBack(answer.failure.kind) : shared.later(pauseMs, () => { poll(isFirst, breaks + 1) })
+          return pauseMs === undefined
+            ? fallBack(answer.failure.kind)
+            : shared.later(pauseMs, () => {
+                poll(isFirst, breaks + 1)
+              })
         }
         const { result } = answer
         if (!result.ok) {
           const { error } = result
-          return isRecipientsRefusal(error) ? job.onDelegateEnded(error) : fallBack('reason' in error ? error.reason : error.kind)
+          return isRecipientsRefusal(error)
+            ? job.onDelegateEnded(error)
+            : fallBack('reason' in error ? error.reason : error.kind)
         }
         job.onDelegateProgress(result.value.sentBytes)
         if (result.value.isDone) job.onDelegateEnded(undefined)

@@ -62,22 +62,33 @@ export class SnapshotInstaller {
 
   /** Whether rows written to this range now could be deleted by a pending cleanup. */
   isBusyIn(range: Region): boolean {
-    return this.#isWiping || [...this.#clearing].some(one => regionsOverlap(one, range)) || this.#shared.clearedRanges.isDropping(range)
+    return (
+      this.#isWiping ||
+      [...this.#clearing].some(one => regionsOverlap(one, range)) ||
+      this.#shared.clearedRanges.isDropping(range)
+    )
   }
 
   begin(peer: Peer, work: Message): void {
     const { snapshot } = work
     const data = snapshot && decodeSnapshotData(snapshot.data)
     const rows = data && this.#receiver.take(data.snapshotId)
-    assert(snapshot !== undefined && data !== undefined && rows !== undefined, 'raft accepts only snapshots that have arrived')
+    assert(
+      snapshot !== undefined && data !== undefined && rows !== undefined,
+      'raft accepts only snapshots that have arrived',
+    )
     peer.isInstalling = true
     this.#shared.applier.flush()
     const { index, term } = snapshot.meta
     // Persist the sender's safe point before the rows, so that this store also rejects reads of the versions that they lack.
     this.#shared.learnSafePoint(data.safePoint)
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
-    const makeRoom = (): void => { this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge }) }
-    const install = (): void => { this.#shared.ingests.whenIdle(makeRoom) }
+    const makeRoom = (): void => {
+      this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge })
+    }
+    const install = (): void => {
+      this.#shared.ingests.whenIdle(makeRoom)
+    }
     const batch = this.#shared.log.batch()
     const { peerId, absorbed } = peer
     const record = { state: 'applying', peerId, index, term, region: rows.region, absorbed } as const
@@ -112,7 +123,13 @@ export class SnapshotInstaller {
         this.#events.finish(peer, [])
       }
     }
-    engine.flush(() => { this.#shared.guarded(() => { log.append(batch, true, () => { this.#shared.guarded(settled) }) }) })
+    engine.flush(() => {
+      this.#shared.guarded(() => {
+        log.append(batch, true, () => {
+          this.#shared.guarded(settled)
+        })
+      })
+    })
   }
 
   /** Clears the range unless it is empty. Even a range without a replica may hold rows, left by one whose metadata was damaged. */
@@ -121,12 +138,15 @@ export class SnapshotInstaller {
     if (this.#ownOf(install.peer).length > 0 || flushes.isClearingUnflushed) return this.#clear(install)
     if (cf === undefined) return this.#awaitCompaction(install)
     const { startKey: start, endKey: end } = install.rows.region
-    const pending = engine.scanLater({ cf, start, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0, isOnce: true }, found => {
-      this.#shared.guarded(() => {
-        if (found.ok && found.value.rows.length === 0 && !found.value.more) this.#makeRoom(install, others)
-        else this.#clear(install)
-      })
-    })
+    const pending = engine.scanLater(
+      { cf, start, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0, isOnce: true },
+      found => {
+        this.#shared.guarded(() => {
+          if (found.ok && found.value.rows.length === 0 && !found.value.more) this.#makeRoom(install, others)
+          else this.#clear(install)
+        })
+      },
+    )
     if (pending === undefined) this.#clear(install)
   }
 
@@ -135,7 +155,10 @@ export class SnapshotInstaller {
     const { applier, env, flushes, pins } = this.#shared
     const writer = new BatchWriter()
     for (const region of [...this.#ownOf(peer), rows.region]) {
-      pins.end({ start: region.startKey, end: region.endKey }, { kind: 'RegionNotInitialized', regionId: peer.regionId })
+      pins.end(
+        { start: region.startKey, end: region.endKey },
+        { kind: 'RegionNotInitialized', regionId: peer.regionId },
+      )
       applier.deleteRows(writer, region)
       this.#clearing.delete(region)
     }
@@ -143,22 +166,31 @@ export class SnapshotInstaller {
     for (const { regionId } of peer.absorbed) deleteRecords(writer, regionId)
     applier.write(writer.finish(), () => {
       env.failpoint('store.snapshot-cleared')
-      flushes.now(() => { this.#awaitCompaction(install) })
+      flushes.now(() => {
+        this.#awaitCompaction(install)
+      })
     })
   }
 
-  #ownOf(peer: Peer): Region[] { return [peer, ...peer.absorbed].flatMap(({ region }) => region ?? []) }
+  #ownOf(peer: Peer): Region[] {
+    return [peer, ...peer.absorbed].flatMap(({ region }) => region ?? [])
+  }
 
   /** Delays a large snapshot's ingest while compaction is behind. Several may finish at once, and their files would stall all writes. */
   #awaitCompaction(install: Install, waitedMs = 0): void {
-    const { peer: { peerId }, rows: { bytes, region } } = install
+    const {
+      peer: { peerId },
+      rows: { bytes, region },
+    } = install
     const { backlog, engine } = this.#shared
     const { bytesMin, voterMsMax, learnerMsMax } = backlogLimits.ingestWait
     const isVoter = region.peers.some(one => one.peerId === peerId && votes(one))
     if (bytes < bytesMin || waitedMs >= (isVoter ? voterMsMax : learnerMsMax)) return this.#ingest(install)
     backlog.update(engine.stats())
     if (!backlog.isBehind && this.#ingesting === 0) return this.#ingest(install)
-    this.#shared.later(storeLimits.ingestRetryMs, () => { this.#awaitCompaction(install, waitedMs + storeLimits.ingestRetryMs) })
+    this.#shared.later(storeLimits.ingestRetryMs, () => {
+      this.#awaitCompaction(install, waitedMs + storeLimits.ingestRetryMs)
+    })
   }
 
   /** Raft has accepted the snapshot, so this cannot be undone: a full disk is retried, and any other failure stops the store. */
@@ -169,17 +201,29 @@ export class SnapshotInstaller {
     install.rows.staged.ingest(error => {
       this.#ingesting--
       this.#shared.guarded(() => {
-        if (error?.code === 'noSpace') return this.#shared.later(storeLimits.ingestRetryMs, () => { this.#ingest(install) })
+        if (error?.code === 'noSpace')
+          return this.#shared.later(storeLimits.ingestRetryMs, () => {
+            this.#ingest(install)
+          })
         if (error !== undefined) throw error
         env.failpoint('store.snapshot-ingested')
         this.#writeState(install)
         env.failpoint('store.snapshot-written')
-        flushes.now(() => { this.#settle(install) })
+        flushes.now(() => {
+          this.#settle(install)
+        })
       })
     })
   }
 
-  #writeState({ peer, snapshot: { meta: { index, term } }, rows, merge }: Install): void {
+  #writeState({
+    peer,
+    snapshot: {
+      meta: { index, term },
+    },
+    rows,
+    merge,
+  }: Install): void {
     const writer = new BatchWriter()
     writeRecords(writer, rows.region, merge)
     writer.put(Cf.Raft, applyKey(peer.regionId), encodeApplyState({ index, term }))

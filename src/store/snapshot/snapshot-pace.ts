@@ -24,13 +24,20 @@ export class SnapshotPace {
   readonly #leisurely: ByteBudget
 
   constructor(shared: StoreShared) {
-    const { env: { clock }, config } = this.#shared = shared
+    const {
+      env: { clock },
+      config,
+    } = (this.#shared = shared)
     this.#all = new ByteBudget(clock, () => config.snapshotBytesPerSecond)
-    this.#leisurely = new ByteBudget(clock, () => Math.max(background.bytesMin, background.share * config.snapshotBytesPerSecond))
+    this.#leisurely = new ByteBudget(clock, () =>
+      Math.max(background.bytesMin, background.share * config.snapshotBytesPerSecond),
+    )
   }
 
   /** The time until the transfer may read its next chunk. */
-  waitMs(transfer: Transfer): number { return Math.max(this.#all.waitMs, this.#hasLeisure(transfer) ? this.#leisurely.waitMs : 0) }
+  waitMs(transfer: Transfer): number {
+    return Math.max(this.#all.waitMs, this.#hasLeisure(transfer) ? this.#leisurely.waitMs : 0)
+  }
 
   take(transfer: Transfer, bytes: number): void {
     this.#all.take(bytes)
@@ -38,7 +45,9 @@ export class SnapshotPace {
   }
 
   /** A transfer is not urgent if the store has client load that a burst would disturb, and the region is fully replicated. */
-  #hasLeisure(transfer: Transfer): boolean { return this.#shared.asked.size > 0 && (transfer.hasLeisure ?? this.canWait(transfer)) }
+  #hasLeisure(transfer: Transfer): boolean {
+    return this.#shared.asked.size > 0 && (transfer.hasLeisure ?? this.canWait(transfer))
+  }
 
   /** On the leader: whether the region could wait for a slow transfer. */
   canWait({ peer, to }: Transfer): boolean {
@@ -46,7 +55,10 @@ export class SnapshotPace {
     if ((peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damaged.size > 0) return false
     const voters = peer.region?.peers.filter(votes) ?? []
     const [nowMs, silentMsMax] = [env.clock.monotonicMs(), config.electionTicksMin * config.tickMs]
-    return voters.length >= votersMin && voters.every(({ peerId }) => peerId !== to && peer.answers(peerId, nowMs, silentMsMax))
+    return (
+      voters.length >= votersMin &&
+      voters.every(({ peerId }) => peerId !== to && peer.answers(peerId, nowMs, silentMsMax))
+    )
   }
 }
 
@@ -55,7 +67,10 @@ class ByteBudget {
   #bytes: number
   #atMs: number
 
-  constructor(readonly clock: Clock, readonly bytesPerSecond: () => number) {
+  constructor(
+    readonly clock: Clock,
+    readonly bytesPerSecond: () => number,
+  ) {
     this.#bytes = bytesPerSecond() / 10
     this.#atMs = clock.monotonicMs()
   }
@@ -70,5 +85,7 @@ class ByteBudget {
   }
 
   /** A chunk may be larger than the bucket, which then goes into debt. */
-  take(bytes: number): void { this.#bytes -= bytes }
+  take(bytes: number): void {
+    this.#bytes -= bytes
+  }
 }

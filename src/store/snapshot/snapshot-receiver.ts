@@ -52,14 +52,22 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     shared.arrivingIn = wanted => this.#arrivingIn(wanted)
   }
 
-  get count(): number { return this.#incoming.size }
+  get count(): number {
+    return this.#incoming.size
+  }
 
   begin(snapshotId: string, envelope: RaftEnvelope, totalBytes: number, done: Done): void {
     const { deps, config, env } = this.#shared
-    if (snapshotId.length > snapshotIdLengthMax) return done(invalid(`a snapshot id has at most ${snapshotIdLengthMax} characters`))
+    if (snapshotId.length > snapshotIdLengthMax)
+      return done(invalid(`a snapshot id has at most ${snapshotIdLengthMax} characters`))
     const data = envelope.message.snapshot && decodeSnapshotData(envelope.message.snapshot.data)
-    if (data === undefined || envelope.message.type !== MessageType.Snapshot || data.snapshotId !== snapshotId
-      || data.region.regionId !== envelope.regionId) return done(invalid('the request does not begin a Raft snapshot of this region'))
+    if (
+      data === undefined ||
+      envelope.message.type !== MessageType.Snapshot ||
+      data.snapshotId !== snapshotId ||
+      data.region.regionId !== envelope.regionId
+    )
+      return done(invalid('the request does not begin a Raft snapshot of this region'))
     if (envelope.to.storeId !== deps.storeId) {
       return done({ kind: 'StoreNotMatch', requestStoreId: envelope.to.storeId, actualStoreId: deps.storeId })
     }
@@ -75,8 +83,15 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
     const { region } = data
     this.#incoming.set(snapshotId, {
-      envelope, region, staged: deps.engine.stage(region.startKey, region.endKey), totalBytes, bytes: 0, chunks: 0, crc: 0,
-      phase: 'arriving', touchedAtMs: env.clock.monotonicMs(),
+      envelope,
+      region,
+      staged: deps.engine.stage(region.startKey, region.endKey),
+      totalBytes,
+      bytes: 0,
+      chunks: 0,
+      crc: 0,
+      phase: 'arriving',
+      touchedAtMs: env.clock.monotonicMs(),
     })
     done(undefined)
   }
@@ -84,9 +99,13 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   /** Finds an incoming snapshot of a region that has split since. Its children must not take its range: its log will create them anyway. */
   #arrivingIn(wanted: Omit<Region, 'peers'>): Region | undefined {
     const sinceMs = this.#shared.env.clock.monotonicMs() - storeLimits.snapshotClaimMs
-    return [...this.#incoming.values()].find(({ region, touchedAtMs }) =>
-      region.regionId !== wanted.regionId && region.epoch.version < wanted.epoch.version && touchedAtMs > sinceMs
-      && regionsOverlap(region, wanted))?.region
+    return [...this.#incoming.values()].find(
+      ({ region, touchedAtMs }) =>
+        region.regionId !== wanted.regionId &&
+        region.epoch.version < wanted.epoch.version &&
+        touchedAtMs > sinceMs &&
+        regionsOverlap(region, wanted),
+    )?.region
   }
 
   #bytesToCome(): number {
@@ -103,13 +122,22 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     // A keep-alive, or a duplicate whose response was lost with a connection. The final checksum verifies a duplicate's contents.
     if (rows.length === 0 || sequence < incoming.chunks) return done(undefined)
     const { checksum } = this.#shared
-    const refusal = sequence !== incoming.chunks ? invalid(`received chunk ${sequence} instead of ${incoming.chunks}`)
-      : checksum(rows, 0) !== crc ? invalid(`chunk ${sequence} is damaged`) : this.#lacksSpaceFor(incoming, rows.length)
+    const refusal =
+      sequence !== incoming.chunks
+        ? invalid(`received chunk ${sequence} instead of ${incoming.chunks}`)
+        : checksum(rows, 0) !== crc
+          ? invalid(`chunk ${sequence} is damaged`)
+          : this.#lacksSpaceFor(incoming, rows.length)
     if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
     incoming.chunks++
     incoming.bytes += rows.length
     incoming.crc = checksum(rows, incoming.crc)
-    incoming.staged.add(rows, this.#whenWritten(snapshotId, done, () => { done(undefined) }))
+    incoming.staged.add(
+      rows,
+      this.#whenWritten(snapshotId, done, () => {
+        done(undefined)
+      }),
+    )
   }
 
   /** Guards against a sender that does not wait for responses, or sends more than it announced. */
@@ -127,14 +155,21 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
       return this.#refuse(snapshotId, invalid('the snapshot is incomplete or damaged'), done)
     }
     incoming.phase = 'sealing'
-    incoming.staged.seal(this.#whenWritten(snapshotId, done, () => {
-      const { region, bytes, envelope } = incoming
-      incoming.phase = 'complete'
-      this.#shared.counters.snapshotsReceived++
-      this.#shared.env.log('info', 'snapshot.received', { region: region.regionId, bytes, chunks, from: envelope.from.storeId })
-      done(undefined)
-      this.#onComplete(envelope)
-    }))
+    incoming.staged.seal(
+      this.#whenWritten(snapshotId, done, () => {
+        const { region, bytes, envelope } = incoming
+        incoming.phase = 'complete'
+        this.#shared.counters.snapshotsReceived++
+        this.#shared.env.log('info', 'snapshot.received', {
+          region: region.regionId,
+          bytes,
+          chunks,
+          from: envelope.from.storeId,
+        })
+        done(undefined)
+        this.#onComplete(envelope)
+      }),
+    )
   }
 
   /** Wraps the completion of a staged write: runs `goOn` on success, and otherwise passes the error to `done`. */
@@ -175,7 +210,9 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   }
 
   /** Deletes a snapshot that Raft did not accept. */
-  discard(snapshotId: string): void { this.#drop(snapshotId) }
+  discard(snapshotId: string): void {
+    this.#drop(snapshotId)
+  }
 
   patrol(nowMs: number): void {
     for (const [id, incoming] of this.#incoming) {
@@ -183,12 +220,15 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     }
   }
 
-  stop(): void { for (const id of [...this.#incoming.keys()]) this.#drop(id) }
+  stop(): void {
+    for (const id of [...this.#incoming.keys()]) this.#drop(id)
+  }
 
   /** A leader sends a peer one snapshot at a time, so an incomplete one from this or an earlier term will never finish. */
   #dropAbandoned({ regionId, message }: RaftEnvelope): void {
     for (const [id, { envelope, phase }] of this.#incoming) {
-      if (envelope.regionId === regionId && phase !== 'complete' && envelope.message.term <= message.term) this.#drop(id)
+      if (envelope.regionId === regionId && phase !== 'complete' && envelope.message.term <= message.term)
+        this.#drop(id)
     }
   }
 

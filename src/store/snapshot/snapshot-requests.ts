@@ -30,7 +30,9 @@ export class SnapshotRequests {
     this.#markDirty = markDirty
   }
 
-  get #nowMs(): number { return this.#shared.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#shared.env.clock.monotonicMs()
+  }
 
   /** Filters incoming Raft messages. @returns false for an append to a replica that has paused to wait for a snapshot */
   // Hot path: measure changes with bench put.
@@ -38,11 +40,14 @@ export class SnapshotRequests {
     if (this.#paused.size === 0 && type !== MessageType.Heartbeat) return true
     const peer = this.#shared.peers.get(regionId)
     if (peer?.peerId !== to) return true
-    if (peer.state === undefined && type === MessageType.Heartbeat && commit > peer.node.lastIndex) this.#onLogLost(peer)
+    if (peer.state === undefined && type === MessageType.Heartbeat && commit > peer.node.lastIndex)
+      this.#onLogLost(peer)
     return type !== MessageType.Append || !this.#isPaused(peer)
   }
 
-  patrol(): void { for (const peer of this.#paused.keys()) this.#isPaused(peer) }
+  patrol(): void {
+    for (const peer of this.#paused.keys()) this.#isPaused(peer)
+  }
 
   #isPaused(peer: Peer): boolean {
     const pause = this.#paused.get(peer)
@@ -85,7 +90,8 @@ export class SnapshotRequests {
   readonly serve: RpcHandler<'RequestSnapshot'> = ({ regionId, peerId, lastIndex, isPaused }, respond) => {
     const { peers, config, timetable } = this.#shared
     const peer = peers.get(regionId)
-    if (peer?.state === undefined || !peer.isLeader || peer.isTaken) return respond(err({ kind: 'NotLeader', regionId, leader: undefined }))
+    if (peer?.state === undefined || !peer.isLeader || peer.isTaken)
+      return respond(err({ kind: 'NotLeader', regionId, leader: undefined }))
     peer.wake()
     timetable.plan(peer)
     const nowMs = this.#nowMs

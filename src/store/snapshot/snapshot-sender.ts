@@ -28,7 +28,13 @@ import { delegate, delegateFor } from './snapshot-delegation.js'
 import type { StandbyJob } from './snapshot-delegation.js'
 import { SnapshotPace } from './snapshot-pace.js'
 import {
-  applyKey, decodeApplyState, decodeRegion, decodeSnapshotData, encodeSnapshotData, mergeKey, regionKey,
+  applyKey,
+  decodeApplyState,
+  decodeRegion,
+  decodeSnapshotData,
+  encodeSnapshotData,
+  mergeKey,
+  regionKey,
 } from '../apply/state-records.js'
 import type { ApplyState } from '../apply/state-records.js'
 
@@ -64,7 +70,9 @@ export class SnapshotSender {
     this.delegate = new SnapshotDelegate(shared, this)
   }
 
-  get count(): number { return this.#prepared.size + this.#jobs.size }
+  get count(): number {
+    return this.#prepared.size + this.#jobs.size
+  }
 
   /** Implements RaftStorage.snapshot: pins the region's currently visible state. */
   make(peer: Peer, requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable' {
@@ -88,7 +96,10 @@ export class SnapshotSender {
     const snapshotId = `${deps.storeId}-${region.regionId}-${index}-${++this.#counter}`
     this.#prepared.set(snapshotId, { view, region, peer, to, madeAtMs: env.clock.monotonicMs() })
     const { ts: safePoint } = this.#shared.safePoint
-    return { meta: { index, term, confState: confStateOf(region) }, data: encodeSnapshotData({ snapshotId, region, safePoint, merge }) }
+    return {
+      meta: { index, term, confState: confStateOf(region) },
+      data: encodeSnapshotData({ snapshotId, region, safePoint, merge }),
+    }
   }
 
   bytesSentTo(peer: Peer, to: PeerId): number {
@@ -99,7 +110,10 @@ export class SnapshotSender {
   #mustWait(to: PeerRef | undefined): boolean {
     if (to === undefined) return false
     const nowMs = this.#shared.env.clock.monotonicMs()
-    return this.#stores.isPaused(to.storeId, nowMs) || [this.#replicas, this.#overlaps].some(one => one.isPaused(to.peerId, nowMs))
+    return (
+      this.#stores.isPaused(to.storeId, nowMs) ||
+      [this.#replicas, this.#overlaps].some(one => one.isPaused(to.peerId, nowMs))
+    )
   }
 
   /** Backs off from a store that refuses snapshots. A failure of one region pauses only that replica. */
@@ -117,7 +131,8 @@ export class SnapshotSender {
   #stateIn(view: Pin, peer: Peer): ApplyState & { readonly region: Region; readonly merge: MergeFacts } {
     const record = view.get(Cf.Raft, regionKey(peer.regionId))
     const applied = view.get(Cf.Raft, applyKey(peer.regionId))
-    if (record === undefined || applied === undefined) throw new StorageError('corruption', `region ${peer.regionId} has no record`)
+    if (record === undefined || applied === undefined)
+      throw new StorageError('corruption', `region ${peer.regionId} has no record`)
     const merge = decodeMergeFacts(view.get(Cf.Raft, mergeKey(peer.regionId)))
     return { region: decodeRegion(record), merge, ...decodeApplyState(applied) }
   }
@@ -139,12 +154,17 @@ export class SnapshotSender {
       return giveUp()
     }
     const envelope = { ...peer.envelope(message, to), from: delegation?.leader ?? peer.self }
-    const job = new SendJob(this.#shared, { ...prepared, snapshotId, envelope, channel, delegation },
-      this.#pace, reason => {
+    const job = new SendJob(
+      this.#shared,
+      { ...prepared, snapshotId, envelope, channel, delegation },
+      this.#pace,
+      reason => {
         this.#onOutcome(to, job, reason)
-        if (reason === undefined) this.#shared.snapshotTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
+        if (reason === undefined)
+          this.#shared.snapshotTimes.observe(this.#shared.env.clock.monotonicMs() - prepared.madeAtMs)
         this.#ended(job, peer, message.to, reason)
-      })
+      },
+    )
     this.#jobs.add(job)
     const by = delegation === undefined ? delegateFor(this.#shared, peer, to) : undefined
     if (by === undefined) job.start()
@@ -187,7 +207,12 @@ export class SnapshotSender {
     }
     for (const job of this.#jobs) {
       const { delegation, peer } = job
-      const lapse = delegation !== undefined ? delegation.lapse() : peer.isRemoved || !peer.isLeader ? 'leadership was lost' : undefined
+      const lapse =
+        delegation !== undefined
+          ? delegation.lapse()
+          : peer.isRemoved || !peer.isLeader
+            ? 'leadership was lost'
+            : undefined
       if (lapse !== undefined) job.abort(lapse)
       else job.keepAlive()
     }
@@ -248,12 +273,24 @@ class SendJob implements StandbyJob {
     this.#start = parts.region.startKey
   }
 
-  get peer(): Peer { return this.#parts.peer }
-  get to(): PeerId { return this.#parts.to }
-  get chunks(): number { return this.#sequence }
-  get isOver(): boolean { return this.#isOver }
-  get delegation(): Delegation | undefined { return this.#parts.delegation }
-  get hasLeisure(): boolean | undefined { return this.delegation?.hasLeisure }
+  get peer(): Peer {
+    return this.#parts.peer
+  }
+  get to(): PeerId {
+    return this.#parts.to
+  }
+  get chunks(): number {
+    return this.#sequence
+  }
+  get isOver(): boolean {
+    return this.#isOver
+  }
+  get delegation(): Delegation | undefined {
+    return this.#parts.delegation
+  }
+  get hasLeisure(): boolean | undefined {
+    return this.delegation?.hasLeisure
+  }
 
   onDelegateProgress(bytes: number): void {
     this.bytesSent = bytes
@@ -269,7 +306,13 @@ class SendJob implements StandbyJob {
   start(): void {
     const { envelope, snapshotId, region, channel } = this.#parts
     const { bytes: totalBytes } = sizeOf(this.#shared.engine, region)
-    const request = { regionId: region.regionId, envelope, snapshotId, totalBytes, isDelegated: this.delegation !== undefined }
+    const request = {
+      regionId: region.regionId,
+      envelope,
+      snapshotId,
+      totalBytes,
+      isDelegated: this.delegation !== undefined,
+    }
     channel.send('SnapshotBegin', request, attemptOf(storeLimits.snapshotStallMs), result => {
       this.#guarded(() => {
         this.isAccepted = this.#isGood(result)
@@ -278,7 +321,9 @@ class SendJob implements StandbyJob {
     })
   }
 
-  #guarded(run: () => void): void { if (!this.#isOver) this.#shared.guarded(run) }
+  #guarded(run: () => void): void {
+    if (!this.#isOver) this.#shared.guarded(run)
+  }
 
   #isGood(result: CallResult<'SnapshotBegin'> | CallResult<'SnapshotChunk'> | CallResult<'SnapshotEnd'>): boolean {
     if (result.answered && result.result.ok) return true
@@ -331,7 +376,10 @@ class SendJob implements StandbyJob {
     this.#parts.channel.send('SnapshotChunk', request, chunkOptions, result => {
       this.#guarded(() => {
         if (breaks !== this.#breaks) return
-        const pauseMs = result.answered || result.failure.kind === 'Timeout' ? undefined : storeLimits.snapshotResumeMs[this.#resumes++]
+        const pauseMs =
+          result.answered || result.failure.kind === 'Timeout'
+            ? undefined
+            : storeLimits.snapshotResumeMs[this.#resumes++]
         if (pauseMs !== undefined) return this.#resumeAfter(pauseMs)
         if (!this.#isGood(result)) return
         this.#resumes = 0
@@ -366,8 +414,12 @@ class SendJob implements StandbyJob {
   #read(take: (page: ScanPage) => void): void {
     const { view, region } = this.#parts
     const options = {
-      cf: rowFamilies[this.#cf]!, start: this.#start, end: region.endKey, rowsMax: 1 << 12,
-      bytesMax: this.#shared.config.snapshotChunkBytes, isOnce: true,
+      cf: rowFamilies[this.#cf]!,
+      start: this.#start,
+      end: region.endKey,
+      rowsMax: 1 << 12,
+      bytesMax: this.#shared.config.snapshotChunkBytes,
+      isOnce: true,
     }
     const pending = view.scanLater(options, result => {
       this.#guarded(() => {
@@ -400,11 +452,15 @@ class SendJob implements StandbyJob {
     this.#isWaiting = true
     const request = { snapshotId, chunks: this.#sequence, crc32c: this.#crc }
     channel.send('SnapshotEnd', request, attemptOf(storeLimits.snapshotStallMs), result => {
-      this.#guarded(() => { if (this.#isGood(result)) this.#end(undefined) })
+      this.#guarded(() => {
+        if (this.#isGood(result)) this.#end(undefined)
+      })
     })
   }
 
-  abort(reason: string): void { this.#end(reason) }
+  abort(reason: string): void {
+    this.#end(reason)
+  }
 
   #end(failure: string | undefined): void {
     if (this.#isOver) return
@@ -414,4 +470,6 @@ class SendJob implements StandbyJob {
   }
 }
 
-function describe(error: ServerError): string { return 'reason' in error ? `${error.kind}: ${error.reason}` : error.kind }
+function describe(error: ServerError): string {
+  return 'reason' in error ? `${error.kind}: ${error.reason}` : error.kind
+}

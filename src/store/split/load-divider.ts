@@ -41,14 +41,16 @@ export class LoadDivider {
     if (this.#phase === 'counting') {
       this.#counts[this.#placeOf(this.#keyOf(range))]!++
       this.#requests++
-    } else if (this.#phase === 'collecting' && this.#keys.length < candidates.max) this.#keys.push(copyBytes(this.#keyOf(range)))
+    } else if (this.#phase === 'collecting' && this.#keys.length < candidates.max)
+      this.#keys.push(copyBytes(this.#keyOf(range)))
   }
 
   /** @returns the split keys, ascending and possibly fewer than requested; undefined while sampling continues */
   endSecond(): readonly Uint8Array[] | undefined {
     this.#seconds++
     if (this.#phase === 'counting') {
-      const isPrecise = ++this.#countedSeconds >= counting.secondsMin && this.#requests * Math.min(...this.#shares) >= counting.perPart
+      const isPrecise =
+        ++this.#countedSeconds >= counting.secondsMin && this.#requests * Math.min(...this.#shares) >= counting.perPart
       return isPrecise || this.#seconds >= loadSplitSecondsMax ? this.#splitKeys() : undefined
     }
     if (this.#phase === 'pausing') {
@@ -88,7 +90,12 @@ export class LoadDivider {
       const [least, most] = [reached + partShareMin * share, 1 - partShareMin * this.#shares[part + 1]!]
       let best: number | undefined
       for (const [at, load] of below.entries()) {
-        if (load >= least && load <= most && (best === undefined || Math.abs(load - wanted) <= Math.abs(below[best]! - wanted))) best = at
+        if (
+          load >= least &&
+          load <= most &&
+          (best === undefined || Math.abs(load - wanted) <= Math.abs(below[best]! - wanted))
+        )
+          best = at
       }
       if (best === undefined) continue
       chosen.push(this.#keys[best]!)

@@ -56,12 +56,15 @@ export class LoadSplits {
    * Counts a read towards the region's load. Whole-region reads are skipped: they are internal, or read index requests from a follower,
    * which counts those reads itself.
    */
-  countRead(peer: Peer, range: KeyRange): void { if (range.isWhole !== true) this.count(peer, range) }
+  countRead(peer: Peer, range: KeyRange): void {
+    if (range.isWhole !== true) this.count(peer, range)
+  }
 
   /** Starts to sample the region's requests, and then splits it in these proportions if its load allows that. */
   divide(peer: Peer, region: Region, shares: readonly number[]): void {
     const { config, env } = this.#shared
-    if (config.splitRequestsMin >= neverRequests || this.#dividers.has(peer) || this.#dividers.size >= dividersMax) return
+    if (config.splitRequestsMin >= neverRequests || this.#dividers.has(peer) || this.#dividers.size >= dividersMax)
+      return
     const boundaryOf = (sampled: Uint8Array): Uint8Array | undefined => this.#boundaryIn(region, sampled)
     this.#dividers.set(peer, { region, divider: new LoadDivider(shares, env.random, boundaryOf) })
   }
@@ -92,7 +95,8 @@ export class LoadSplits {
       const keys = isCurrent ? divider.endSecond() : []
       if (keys === undefined) continue
       this.#dividers.delete(peer)
-      if (isCurrent) this.#shared.env.log('info', 'region.load-sampled', { region: region.regionId, parts: keys.length + 1 })
+      if (isCurrent)
+        this.#shared.env.log('info', 'region.load-sampled', { region: region.regionId, parts: keys.length + 1 })
       // PD places these parts itself, so the split is not reported as automatic.
       const context = { regionId: region.regionId, epoch: region.epoch, peerId: peer.peerId, timeoutMs: 0 }
       if (keys.length > 0) this.#splits.split(context, keys, () => {})
@@ -130,12 +134,16 @@ export class LoadSplits {
   #ifAnyRow(start: Uint8Array, end: Uint8Array, then: () => void, family = 0, from = start): void {
     const cf = dataFamilies[family]
     if (cf === undefined) return
-    this.#shared.engine.scanLater({ cf, start: from, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0, isOnce: true }, page => {
-      this.#shared.guarded(() => {
-        if (page.ok && page.value.rows.length > 0) then()
-        else if (page.ok && page.value.resume !== undefined) this.#ifAnyRow(start, end, then, family, page.value.resume)
-        else this.#ifAnyRow(start, end, then, family + 1)
-      })
-    })
+    this.#shared.engine.scanLater(
+      { cf, start: from, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0, isOnce: true },
+      page => {
+        this.#shared.guarded(() => {
+          if (page.ok && page.value.rows.length > 0) then()
+          else if (page.ok && page.value.resume !== undefined)
+            this.#ifAnyRow(start, end, then, family, page.value.resume)
+          else this.#ifAnyRow(start, end, then, family + 1)
+        })
+      },
+    )
   }
 }

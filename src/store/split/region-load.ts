@@ -82,19 +82,24 @@ export class RegionLoad {
     const first = this.#marks[0]!
     // Right after a split the old rates stand for all parts, so that the store's total stays right.
     if (first === last) return
-    const rate = (of: keyof Flow): number => Math.round((last[of] - first[of]) * 1_000 / Math.max(1, atMs - first.atMs))
+    const rate = (of: keyof Flow): number =>
+      Math.round(((last[of] - first[of]) * 1_000) / Math.max(1, atMs - first.atMs))
     this.flow = { reads: rate('reads'), writes: rate('writes'), writtenBytes: rate('writtenBytes') }
   }
 
   /** Records that a follower requested a read index. */
-  onReplicaRead(): void { this.#replicaReadSeconds = flowSeconds }
+  onReplicaRead(): void {
+    this.#replicaReadSeconds = flowSeconds
+  }
 
   /** Whether the region gets `writesMin` writes per second, and no follower read is waiting for commits. */
   isStreaming(writesMin: number): boolean {
     return Math.max(this.#writes, this.#writesBefore) >= writesMin && this.#replicaReadSeconds === 0
   }
 
-  get isIdle(): boolean { return this.perSecond === 0 && this.#requests === 0 }
+  get isIdle(): boolean {
+    return this.perSecond === 0 && this.#requests === 0
+  }
 }
 
 /** @returns the key that divides the samples most evenly, or undefined if a few keys carry all of the load */

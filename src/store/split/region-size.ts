@@ -39,7 +39,11 @@ export function bordersOf(deps: BorderPorts, range: Pick<Region, 'startKey' | 'e
 }
 
 /** A split key near the middle of a range; undefined if there is none, as when the range holds only versions of one key. */
-function middleOf({ engine, boundaryOf = row => row }: BorderPorts, startKey: Uint8Array, endKey: Uint8Array): Uint8Array | undefined {
+function middleOf(
+  { engine, boundaryOf = row => row }: BorderPorts,
+  startKey: Uint8Array,
+  endKey: Uint8Array,
+): Uint8Array | undefined {
   const [data, records] = dataFamilies.map(cf => engine.approximateBytes(cf, startKey, endKey)) as [number, number]
   const cf = data > records ? Cf.Default : Cf.Write
   const row = engine.middleKey(cf, startKey, endKey)

@@ -27,7 +27,9 @@ export class SplitChecker {
   }
 
   /** Queues a size check for a region that has grown or whose size is unknown. */
-  note(peer: Peer): void { this.#due.add(peer) }
+  note(peer: Peer): void {
+    this.#due.add(peer)
+  }
 
   /** Checks a limited number of regions per run, because each check queries the engine on the event loop. */
   run(): void {
@@ -39,7 +41,10 @@ export class SplitChecker {
       if (looks++ === storeLimits.splitLooksPerRun) return
       this.#due.delete(peer)
       const { region } = peer
-      if (peer.isLeader && !peer.isRemoved && region !== undefined) readOf(this.#shared, peer.regionId, () => { this.#look(peer, region) })
+      if (peer.isLeader && !peer.isRemoved && region !== undefined)
+        readOf(this.#shared, peer.regionId, () => {
+          this.#look(peer, region)
+        })
     }
   }
 

@@ -16,7 +16,11 @@ import type { Turn } from '../turn.js'
 
 type SplitDone = (result: Result<readonly Region[], ServerError>) => void
 
-export const noIds: ServerError = { kind: 'ServerIsBusy', reason: 'PD did not allocate ids for the new regions', backoffMs: 200 }
+export const noIds: ServerError = {
+  kind: 'ServerIsBusy',
+  reason: 'PD did not allocate ids for the new regions',
+  backoffMs: 200,
+}
 const usedId = {
   kind: 'InvalidArgument',
   reason: 'PD allocated a region id that is in use, so its data is an old copy; see `karst ctl recover-pd --help`',
@@ -41,7 +45,8 @@ export class Splits {
     const peer = found.value
     const region = peer.region!
     const keys = asked.length === 0 ? bordersOf(this.#shared.deps, region, 2) : asked
-    if (keys.length === 0) return done(err(invalid('the region holds too little data to be split in half; specify a split key')))
+    if (keys.length === 0)
+      return done(err(invalid('the region holds too little data to be split in half; specify a split key')))
     const mistake = validateSplit(region, keys) ?? this.#validateBoundary(keys)
     if (mistake !== undefined) return done(err(mistake))
     const report: SplitDone = result => {
@@ -52,7 +57,10 @@ export class Splits {
       this.#shared.guarded(() => {
         if (ids?.length !== keys.length) done(err(noIds))
         else if (ids.some(({ regionId }) => this.#isUsed(regionId))) done(err(usedId))
-        else this.#shared.observers.before('split', peer, () => { this.#proposeSplit(peer, region, keys, ids, report) })
+        else
+          this.#shared.observers.before('split', peer, () => {
+            this.#proposeSplit(peer, region, keys, ids, report)
+          })
       })
     })
   }
@@ -79,10 +87,17 @@ export class Splits {
     return undefined
   }
 
-  #proposeSplit(peer: Peer, asked: Region, keys: readonly Uint8Array[], ids: readonly SplitIds[], done: SplitDone): void {
+  #proposeSplit(
+    peer: Peer,
+    asked: Region,
+    keys: readonly Uint8Array[],
+    ids: readonly SplitIds[],
+    done: SplitDone,
+  ): void {
     const { region } = peer
     if (peer.isRemoved || region === undefined || !peer.isLeader) return done(err(peer.notLeader()))
-    if (!sameEpoch(region.epoch, asked.epoch)) return done(err(epochNotMatch(this.#shared, region, asked.epoch.version)))
+    if (!sameEpoch(region.epoch, asked.epoch))
+      return done(err(epochNotMatch(this.#shared, region, asked.epoch.version)))
     const parts = keys.map((endKey, at) => ({ endKey, ids: ids[at]! }))
     const data = encodeSplit(parts, region.epoch, this.#shared.env.clock.wallMs())
     const isProposed = peer.proposeShape(data, outcome => {
@@ -91,7 +106,9 @@ export class Splits {
       // Another entry changed the region first, so the split certainly had no effect.
       const { region: now } = peer
       if (applied.kind !== 'split') {
-        return done(err(now === undefined ? { kind: 'StaleCommand' } : epochNotMatch(this.#shared, now, asked.epoch.version)))
+        return done(
+          err(now === undefined ? { kind: 'StaleCommand' } : epochNotMatch(this.#shared, now, asked.epoch.version)),
+        )
       }
       done(ok(applied.regions))
     })
@@ -108,7 +125,8 @@ function validateSplit(region: Region, keys: readonly Uint8Array[]): ServerError
       const { regionId, startKey, endKey } = region
       return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
     }
-    if (compareBytes(key, before) <= 0) return invalid('split keys must ascend, and must not be the start of the region')
+    if (compareBytes(key, before) <= 0)
+      return invalid('split keys must ascend, and must not be the start of the region')
     before = key
   }
   return undefined

@@ -49,17 +49,27 @@ export class CompactionBacklog<Peer> {
   pausedMs = 0
   snapshotsDelayed = 0
 
-  constructor(ports: Ports<Peer>) { this.#ports = ports }
+  constructor(ports: Ports<Peer>) {
+    this.#ports = ports
+  }
 
   /** The backlog level: from 0, while compaction keeps up, to 1, where RocksDB stalls or writes are rejected. */
-  get level(): number { return this.#level }
+  get level(): number {
+    return this.#level
+  }
   /** Whether compaction is behind, so that ingests and snapshots should wait. */
-  get isBehind(): boolean { return this.#level > 0 }
+  get isBehind(): boolean {
+    return this.#level > 0
+  }
 
-  update({ level0Files = 0, pendingCompactionBytes }: Pick<EngineStats, 'level0Files' | 'pendingCompactionBytes'>): void {
+  update({
+    level0Files = 0,
+    pendingCompactionBytes,
+  }: Pick<EngineStats, 'level0Files' | 'pendingCompactionBytes'>): void {
     const { level0FilesMin, level0FilesMax, pendingShareMin } = backlogLimits
     const byFiles = (level0Files - level0FilesMin) / (level0FilesMax - level0FilesMin)
-    const byBytes = (pendingCompactionBytes / this.#ports.config.compactionBytesMax - pendingShareMin) / (1 - pendingShareMin)
+    const byBytes =
+      (pendingCompactionBytes / this.#ports.config.compactionBytesMax - pendingShareMin) / (1 - pendingShareMin)
     this.#level = Math.min(1, Math.max(0, byFiles, byBytes))
   }
 
@@ -69,14 +79,19 @@ export class CompactionBacklog<Peer> {
     return this.#isPausing
   }
 
-  isWaiting(peer: Peer): boolean { return this.#isPausing && this.#waiting.has(peer) }
+  isWaiting(peer: Peer): boolean {
+    return this.#isPausing && this.#waiting.has(peer)
+  }
 
   onProposed(bytes: number): void {
     if (this.#level === 0) return
     const { bytesPerSecondMax, bytesPerSecondMin, burstMs, pauseMsMax } = backlogLimits
     const bytesPerSecond = bytesPerSecondMax * (bytesPerSecondMin / bytesPerSecondMax) ** this.#level
     const nowMs = this.#ports.clock.monotonicMs()
-    this.#paidAtMs = Math.min(Math.max(this.#paidAtMs, nowMs - burstMs) + 1_000 * bytes / bytesPerSecond, nowMs + pauseMsMax)
+    this.#paidAtMs = Math.min(
+      Math.max(this.#paidAtMs, nowMs - burstMs) + (1_000 * bytes) / bytesPerSecond,
+      nowMs + pauseMsMax,
+    )
   }
 
   /** Pauses proposals if they exceed the rate limit. Pauses begin only between turns, so every waiting region proposes after each one. */

@@ -58,7 +58,9 @@ export class GroupCommit<Peer extends Member> {
   /** The number of groups that have waited, for /metrics. */
   count = 0
 
-  constructor(ports: Ports<Peer>) { this.#ports = ports }
+  constructor(ports: Ports<Peer>) {
+    this.#ports = ports
+  }
 
   get #wanted(): number {
     return Math.min(groupLimits.share * (this.#inFlight - this.#ports.config.groupCommitMargin), groupLimits.writesMax)
@@ -87,8 +89,11 @@ export class GroupCommit<Peer extends Member> {
   onTurnEnd(): void {
     const { clock, config } = this.#ports
     // Ask about the cores last, so that a pause in the load does not count as a time without competition.
-    this.#isOpen = this.#wanted > 1 && config.groupCommitMs > 0 && clock.monotonicMs() - this.followedAtMs < groupLimits.othersMs
-      && clock.competesForCores?.() === true
+    this.#isOpen =
+      this.#wanted > 1 &&
+      config.groupCommitMs > 0 &&
+      clock.monotonicMs() - this.followedAtMs < groupLimits.othersMs &&
+      clock.competesForCores?.() === true
     if (!this.#isOpen && this.#waiting.length > 0) this.#close()
   }
 

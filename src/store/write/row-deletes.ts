@@ -11,17 +11,29 @@ import type { RegionStore, RowDeletes } from '../api.js'
 
 /** The keys of one page become one Raft entry. */
 const page = { cf: Cf.Default, rowsMax: 4_096, bytesMax: 512 << 10, valueTailBytes: 0, isOnce: true } as const
-const late: ServerError = { kind: 'Undetermined', reason: 'the range delete timed out and may have deleted a part of the range; repeat it' }
+const late: ServerError = {
+  kind: 'Undetermined',
+  reason: 'the range delete timed out and may have deleted a part of the range; repeat it',
+}
 
 /** Implements `RegionStore.deleteRows`. */
-export function deleteRows(store: RegionStore, job: RowDeletes, done: (result: Result<unknown, ServerError>) => void): void {
+export function deleteRows(
+  store: RegionStore,
+  job: RowDeletes,
+  done: (result: Result<unknown, ServerError>) => void,
+): void {
   const { context, range, kind, options, isLate } = job
   const readPage = (start: Uint8Array): void => {
     if (isLate?.() === true) return done(err(late))
     store.read(context, singleKey(range.start), viewed => {
       if (!viewed.ok) return done(viewed)
       const view = viewed.value
-      readLater<ScanPage>(view, found => view.reader.scanLater({ ...page, start, end: range.end }, found), deletePage, done)
+      readLater<ScanPage>(
+        view,
+        found => view.reader.scanLater({ ...page, start, end: range.end }, found),
+        deletePage,
+        done,
+      )
     })
   }
   const deletePage = ({ rows, more, resume }: ScanPage): void => {

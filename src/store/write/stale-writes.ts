@@ -7,20 +7,39 @@ import { isOvertaken } from './write-watch.js'
 type Leader = Parameters<typeof isOvertaken>[0] & { readonly region: Region | undefined }
 
 /** Fails writes that were not proposed. @param answers  the callbacks that run at the end of the turn */
-export function failWrites(writes: readonly QueuedWrite[], error: ServerError, ledger: WriteLedger, answers: (() => void)[]): void {
-  for (const write of writes) answers.push(() => { ledger.end(write, err(error)) })
+export function failWrites(
+  writes: readonly QueuedWrite[],
+  error: ServerError,
+  ledger: WriteLedger,
+  answers: (() => void)[],
+): void {
+  for (const write of writes)
+    answers.push(() => {
+      ledger.end(write, err(error))
+    })
 }
 
 /** Fails the writes that were decided on an outdated view of the region. @returns the others, in the same array */
 // Hot path: measure changes with bench put.
-export function withoutStale(leader: Leader, writes: QueuedWrite[], ledger: WriteLedger, answers: (() => void)[]): QueuedWrite[] {
+export function withoutStale(
+  leader: Leader,
+  writes: QueuedWrite[],
+  ledger: WriteLedger,
+  answers: (() => void)[],
+): QueuedWrite[] {
   const region = leader.region!
   let kept = 0
   for (let at = 0; at < writes.length; at++) {
     const write = writes[at]!
     const isStale = isOvertaken(leader, write.options)
     if (write.version === region.epoch.version && !isStale) writes[kept++] = write
-    else failWrites([write], isStale ? { kind: 'StaleCommand' } : { kind: 'EpochNotMatch', currentRegions: [region] }, ledger, answers)
+    else
+      failWrites(
+        [write],
+        isStale ? { kind: 'StaleCommand' } : { kind: 'EpochNotMatch', currentRegions: [region] },
+        ledger,
+        answers,
+      )
   }
   if (kept < writes.length) writes.length = kept
   return writes

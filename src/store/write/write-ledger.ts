@@ -26,8 +26,12 @@ export class WriteLedger {
   #count = 0
   #bytes = 0
 
-  get count(): number { return this.#count }
-  get bytes(): number { return this.#bytes }
+  get count(): number {
+    return this.#count
+  }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   begin(write: QueuedWrite): void {
     this.#count++

@@ -19,20 +19,28 @@ export class WritePressure {
   readonly #config: Limits
   #refusal: ServerError | undefined
 
-  constructor(config: Limits) { this.#config = config }
+  constructor(config: Limits) {
+    this.#config = config
+  }
 
   /** The error for new writes, or undefined to admit them. */
-  get refusal(): ServerError | undefined { return this.#refusal }
+  get refusal(): ServerError | undefined {
+    return this.#refusal
+  }
 
   /** Updates `refusal`. @param pendingBytes committed bytes that are not in the engine yet */
   look(pendingBytes: number, load: EngineLoad): void {
     const { applyPendingBytesMax, memtableBytesMax, compactionBytesMax } = this.#config
     const share = this.#refusal === undefined ? 1 : reliefShare
     const waiting = applyPendingBytesMax * (load.stalled ? stalledShare : 0.5)
-    const reason = pendingBytes >= waiting * share ? `${pendingBytes} bytes of committed entries are waiting for the engine`
-      : load.memtableBytes >= memtableBytesMax * share ? `memtables hold ${load.memtableBytes} bytes`
-        : load.pendingCompactionBytes >= compactionBytesMax * share ? `${load.pendingCompactionBytes} bytes are waiting for compaction`
-          : undefined
+    const reason =
+      pendingBytes >= waiting * share
+        ? `${pendingBytes} bytes of committed entries are waiting for the engine`
+        : load.memtableBytes >= memtableBytesMax * share
+          ? `memtables hold ${load.memtableBytes} bytes`
+          : load.pendingCompactionBytes >= compactionBytesMax * share
+            ? `${load.pendingCompactionBytes} bytes are waiting for compaction`
+            : undefined
     this.#refusal = reason === undefined ? undefined : { kind: 'ServerIsBusy', reason, backoffMs }
   }
 }

@@ -43,7 +43,12 @@ export class WriteWatch {
 
   /** Whether the watch has seen every write that this peer may apply after `floor`. */
   isGoodFor(peer: Watched): boolean {
-    return peer.watch === this && peer.isLeader && peer.node.term === this.#term && this.#bytes <= storeLimits.watchedBytesMax
+    return (
+      peer.watch === this &&
+      peer.isLeader &&
+      peer.node.term === this.#term &&
+      this.#bytes <= storeLimits.watchedBytesMax
+    )
   }
 
   /** @returns the keys that have not been written since the watch began */
@@ -61,7 +66,10 @@ export class WriteWatch {
 }
 
 /** Whether the view on which a write was decided is out of date. Call it for each write, in the order of proposal. */
-export function isOvertaken(peer: Pick<Watched, 'node'> & { lastTxnIndex: number }, { term, noTxnWriteAfter }: WriteOptions): boolean {
+export function isOvertaken(
+  peer: Pick<Watched, 'node'> & { lastTxnIndex: number },
+  { term, noTxnWriteAfter }: WriteOptions,
+): boolean {
   if (term === undefined) return false
   if (term !== peer.node.term) return true
   if (noTxnWriteAfter !== undefined) return peer.lastTxnIndex > noTxnWriteAfter

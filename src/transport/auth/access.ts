@@ -32,61 +32,146 @@ const isOther = (what: string, storeId: number, nodeId: number): string | undefi
 /** A store without an id cannot be checked here. PD verifies that it allocated the id to that store. */
 const isOtherButNew = (what: string, storeId: number, nodeId: number): string | undefined =>
   nodeId === 0 ? undefined : isOther(what, storeId, nodeId)
-const hasNoId = (nodeId: number): string | undefined => nodeId === 0 ? 'a store that has no id yet may only join' : undefined
+const hasNoId = (nodeId: number): string | undefined =>
+  nodeId === 0 ? 'a store that has no id yet may only join' : undefined
 /** SnapshotSender prefixes a snapshot's id with its store id, so no store can continue another's snapshot. */
 const isOthersSnapshot = (snapshotId: string, nodeId: number): string | undefined =>
   snapshotId.startsWith(`${nodeId}-`) ? undefined : `a snapshot of another store came from store ${nodeId}`
 
 const rules: { readonly [N in RpcName]: Rule<N> | typeof anyRole } = {
-  RawGet: anyRole, RawPut: anyRole, RawDelete: anyRole, RawBatchGet: anyRole, RawBatchPut: anyRole, RawBatchDelete: anyRole,
-  RawScan: anyRole, RawDeleteRange: anyRole, RawCas: anyRole, RawGetTtl: anyRole,
-  KvGet: anyRole, KvScan: anyRole, KvPrewrite: anyRole, KvPessimisticLock: anyRole, KvPessimisticRollback: anyRole, KvTxnHeartBeat: anyRole,
-  KvCheckTxnStatus: anyRole, KvCheckSecondaryLocks: anyRole, KvCommit: anyRole, KvCleanup: anyRole, KvBatchRollback: anyRole,
-  KvScanLock: anyRole, KvResolveLock: anyRole, KvFlush: anyRole, KvBufferGet: anyRole, KvInspect: anyRole, ListLockWaits: anyRole,
-  KvDeleteRange: anyRole, SurveyLocks: anyRole,
-  GetSafeTs: anyRole, KvWatch: anyRole, Query: anyRole, KvIngest: admins, RawIngest: admins, RawExport: anyRole,
-  StageRows: admins, IngestFiles: admins, PrepareIngest: stores, ReadStagedFile: stores, RequestSnapshot: stores,
-  Export: admins, StageBackup: admins, PdExport: admins, PdIngest: admins,
+  RawGet: anyRole,
+  RawPut: anyRole,
+  RawDelete: anyRole,
+  RawBatchGet: anyRole,
+  RawBatchPut: anyRole,
+  RawBatchDelete: anyRole,
+  RawScan: anyRole,
+  RawDeleteRange: anyRole,
+  RawCas: anyRole,
+  RawGetTtl: anyRole,
+  KvGet: anyRole,
+  KvScan: anyRole,
+  KvPrewrite: anyRole,
+  KvPessimisticLock: anyRole,
+  KvPessimisticRollback: anyRole,
+  KvTxnHeartBeat: anyRole,
+  KvCheckTxnStatus: anyRole,
+  KvCheckSecondaryLocks: anyRole,
+  KvCommit: anyRole,
+  KvCleanup: anyRole,
+  KvBatchRollback: anyRole,
+  KvScanLock: anyRole,
+  KvResolveLock: anyRole,
+  KvFlush: anyRole,
+  KvBufferGet: anyRole,
+  KvInspect: anyRole,
+  ListLockWaits: anyRole,
+  KvDeleteRange: anyRole,
+  SurveyLocks: anyRole,
+  GetSafeTs: anyRole,
+  KvWatch: anyRole,
+  Query: anyRole,
+  KvIngest: admins,
+  RawIngest: admins,
+  RawExport: anyRole,
+  StageRows: admins,
+  IngestFiles: admins,
+  PrepareIngest: stores,
+  ReadStagedFile: stores,
+  RequestSnapshot: stores,
+  Export: admins,
+  StageBackup: admins,
+  PdExport: admins,
+  PdIngest: admins,
   ReportWaits: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   TellSafeTs: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   KvReadIndex: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
-  SplitRegion: anyRole, TransferLeader: anyRole, ListPeers: anyRole, StoreVitals: anyRole,
-  CompactRange: admins, Configure: admins,
-  CheckRegion: anyRole, GetDigest: stores, SurveyReplicas: { roles: ['pd'] }, Salvage: { roles: ['pd'] },
+  SplitRegion: anyRole,
+  TransferLeader: anyRole,
+  ListPeers: anyRole,
+  StoreVitals: anyRole,
+  CompactRange: admins,
+  Configure: admins,
+  CheckRegion: anyRole,
+  GetDigest: stores,
+  SurveyReplicas: { roles: ['pd'] },
+  Salvage: { roles: ['pd'] },
   WarmLog: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
   SnapshotBegin: {
-    ...stores, refuses: ({ envelope, snapshotId, isDelegated }, nodeId) => hasNoId(nodeId)
-      ?? (isDelegated === true ? undefined : isOther('a snapshot', envelope.from.storeId, nodeId)) ?? isOthersSnapshot(snapshotId, nodeId),
+    ...stores,
+    refuses: ({ envelope, snapshotId, isDelegated }, nodeId) =>
+      hasNoId(nodeId) ??
+      (isDelegated === true ? undefined : isOther('a snapshot', envelope.from.storeId, nodeId)) ??
+      isOthersSnapshot(snapshotId, nodeId),
   },
   DelegateSnapshot: {
-    ...stores, refuses: ({ envelope, snapshotId }, nodeId) =>
+    ...stores,
+    refuses: ({ envelope, snapshotId }, nodeId) =>
       hasNoId(nodeId) ?? isOther('a snapshot', envelope.from.storeId, nodeId) ?? isOthersSnapshot(snapshotId, nodeId),
   },
-  SnapshotChunk: { ...stores, refuses: ({ snapshotId }, nodeId) => hasNoId(nodeId) ?? isOthersSnapshot(snapshotId, nodeId) },
-  SnapshotEnd: { ...stores, refuses: ({ snapshotId }, nodeId) => hasNoId(nodeId) ?? isOthersSnapshot(snapshotId, nodeId) },
-  GetMembers: anyRole, IsBootstrapped: anyRole, GetStores: anyRole, GetRegion: anyRole, GetPreviousRegion: anyRole,
-  GetRegionById: anyRole, ScanRegions: anyRole, Tso: anyRole, AddOperator: admins, GetHealth: anyRole, Ping: anyRole,
-  GetGcStatus: anyRole, SetGcBarrier: anyRole, RaiseSafePoint: anyRole,
-  GetPlacement: anyRole, SetPlacement: admins, CheckPlacement: anyRole, SetStoreLabels: admins,
-  ReplaceMember: admins, JoinMember: { roles: ['pd'] }, SurveyStore: { roles: ['pd'] },
-  AddMember: admins, RemoveMember: admins, TransferPdLeader: admins, GreetMember: { roles: ['pd'] }, SyncRegions: { roles: ['pd'] },
-  SyncHeat: { roles: ['pd'] }, SetLeaderPriority: admins,
+  SnapshotChunk: {
+    ...stores,
+    refuses: ({ snapshotId }, nodeId) => hasNoId(nodeId) ?? isOthersSnapshot(snapshotId, nodeId),
+  },
+  SnapshotEnd: {
+    ...stores,
+    refuses: ({ snapshotId }, nodeId) => hasNoId(nodeId) ?? isOthersSnapshot(snapshotId, nodeId),
+  },
+  GetMembers: anyRole,
+  IsBootstrapped: anyRole,
+  GetStores: anyRole,
+  GetRegion: anyRole,
+  GetPreviousRegion: anyRole,
+  GetRegionById: anyRole,
+  ScanRegions: anyRole,
+  Tso: anyRole,
+  AddOperator: admins,
+  GetHealth: anyRole,
+  Ping: anyRole,
+  GetGcStatus: anyRole,
+  SetGcBarrier: anyRole,
+  RaiseSafePoint: anyRole,
+  GetPlacement: anyRole,
+  SetPlacement: admins,
+  CheckPlacement: anyRole,
+  SetStoreLabels: admins,
+  ReplaceMember: admins,
+  JoinMember: { roles: ['pd'] },
+  SurveyStore: { roles: ['pd'] },
+  AddMember: admins,
+  RemoveMember: admins,
+  TransferPdLeader: admins,
+  GreetMember: { roles: ['pd'] },
+  SyncRegions: { roles: ['pd'] },
+  SyncHeat: { roles: ['pd'] },
+  SetLeaderPriority: admins,
   Bootstrap: { ...stores, refuses: ({ store }, nodeId) => isOtherButNew('Bootstrap', store.storeId, nodeId) },
-  AllocId: stores, ForwardHttp: { roles: ['pd'] },
+  AllocId: stores,
+  ForwardHttp: { roles: ['pd'] },
   PollOperators: { ...stores, refuses: (_request, nodeId) => hasNoId(nodeId) },
-  GetScheduling: anyRole, ChangeScheduling: admins, GetOperators: anyRole, Explain: anyRole, ScatterRegions: anyRole,
+  GetScheduling: anyRole,
+  ChangeScheduling: admins,
+  GetOperators: anyRole,
+  Explain: anyRole,
+  ScatterRegions: anyRole,
   GetHotRegions: anyRole,
   PutStore: {
     // An administrator may only change a store's state, and cannot register one.
-    ...admins, refuses: ({ store, force }, nodeId, role) => {
+    ...admins,
+    refuses: ({ store, force }, nodeId, role) => {
       if (role === 'store') return isOtherButNew('PutStore', store.storeId, nodeId)
       return store.state === 'up' && !force ? 'only a store can register itself as up' : undefined
     },
   },
-  StoreHeartbeat: { ...stores, refuses: ({ stats }, nodeId) => hasNoId(nodeId) ?? isOther('StoreHeartbeat', stats.storeId, nodeId) },
+  StoreHeartbeat: {
+    ...stores,
+    refuses: ({ stats }, nodeId) => hasNoId(nodeId) ?? isOther('StoreHeartbeat', stats.storeId, nodeId),
+  },
   RegionHeartbeat: {
-    ...stores, refuses: ({ beats, led }, nodeId) => {
-      const other = beats.find(heartbeat => heartbeat.leader.storeId !== nodeId)?.leader.storeId ?? led?.storeId ?? nodeId
+    ...stores,
+    refuses: ({ beats, led }, nodeId) => {
+      const other =
+        beats.find(heartbeat => heartbeat.leader.storeId !== nodeId)?.leader.storeId ?? led?.storeId ?? nodeId
       return hasNoId(nodeId) ?? isOther('RegionHeartbeat', other, nodeId)
     },
   },
@@ -102,20 +187,30 @@ export function rolesFor(name: RpcName): readonly NodeRole[] | typeof anyRole | 
 
 /** @returns the error if the sender may not make this request */
 export function accessRefusal<N extends RpcName>(
-  name: N, request: Requests[N], from: Hello, connection: Pick<Connection, 'isLocal' | 'identity'>,
+  name: N,
+  request: Requests[N],
+  from: Hello,
+  connection: Pick<Connection, 'isLocal' | 'identity'>,
 ): RequestError | undefined {
   const { identity } = connection
-  const denial = name === 'SetGcBarrier' ? identity?.barrierDenial((request as Requests['SetGcBarrier']).ttlMs) : identity?.denial(name)
+  const denial =
+    name === 'SetGcBarrier'
+      ? identity?.barrierDenial((request as Requests['SetGcBarrier']).ttlMs)
+      : identity?.denial(name)
   if (denial !== undefined) return { kind: 'PermissionDenied', reason: denial }
   const rule = rules[name] as Rule<N> | typeof anyRole
   if (rule === anyRole) return undefined
   const { role, nodeId } = from
   if (!rule.roles.includes(role)) {
-    return { kind: 'PermissionDenied', reason: `${name} is for ${rule.roles.join(' and ')} connections, and this is a ${role} connection` }
+    return {
+      kind: 'PermissionDenied',
+      reason: `${name} is for ${rule.roles.join(' and ')} connections, and this is a ${role} connection`,
+    }
   }
   if (rule.isAdmin && role === 'client' && connection.isLocal !== true && identity?.role !== 'admin') {
-    const reason = `${name} changes the cluster, and needs a connection over loopback or the cluster secret: run karst ctl with `
-      + '--cluster-secret-file FILE (the nodes\' secret, by default ~/.karst/cluster-secret on their machines)'
+    const reason =
+      `${name} changes the cluster, and needs a connection over loopback or the cluster secret: run karst ctl with ` +
+      "--cluster-secret-file FILE (the nodes' secret, by default ~/.karst/cluster-secret on their machines)"
     return { kind: 'PermissionDenied', reason }
   }
   const reason = rule.refuses?.(request, nodeId, role)
@@ -129,7 +224,11 @@ export function nodeRefusal({ role }: Hello, { identity }: Pick<Connection, 'ide
 }
 
 /** Checks that a node sends Raft messages only on its own behalf, and only of the types that its role allows. @returns the violation */
-export function validateRaft(envelopes: readonly RaftEnvelope[], role: 'store' | 'pd', nodeId: number): string | undefined {
+export function validateRaft(
+  envelopes: readonly RaftEnvelope[],
+  role: 'store' | 'pd',
+  nodeId: number,
+): string | undefined {
   const mayCome = raftTypesOf[role]
   for (const { from, message } of envelopes) {
     if (from.storeId !== nodeId) return `of node ${from.storeId}, from node ${nodeId}`

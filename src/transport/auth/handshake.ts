@@ -70,15 +70,17 @@ const nameOf = ({ role, nodeId }: Hello): string =>
   role === 'client' ? 'a client' : nodeId === 0 ? `a ${role} without an id yet` : `${role} ${nodeId}`
 /** Whether the reason of a failed call indicates that the two sides have different cluster secrets. */
 export const isSecretMismatch = (reason: string): boolean => reason.includes('another cluster secret')
-export const wrongSecretHint = 'the cluster secret is wrong: pass the file that PD uses to --cluster-secret-file '
-  + '(a playground keeps it in DATA-DIR/cluster-secret)'
-const otherSecret = (theirs: Hello): string => `${nameOf(theirs)} has another cluster secret than this node: `
-  + 'all nodes of a cluster need the same --cluster-secret-file'
+export const wrongSecretHint =
+  'the cluster secret is wrong: pass the file that PD uses to --cluster-secret-file ' +
+  '(a playground keeps it in DATA-DIR/cluster-secret)'
+const otherSecret = (theirs: Hello): string =>
+  `${nameOf(theirs)} has another cluster secret than this node: ` +
+  'all nodes of a cluster need the same --cluster-secret-file'
 const noProof = (theirs: Hello): string =>
   `${nameOf(theirs)} proves no cluster secret: it runs an older version of karst, which cannot join this cluster`
 
-export const staleText = (theirs: Hello): string => `${nameOf(theirs)} has since been started from another copy of its folder: `
-  + 'the newer process now owns the id'
+export const staleText = (theirs: Hello): string =>
+  `${nameOf(theirs)} has since been started from another copy of its folder: ` + 'the newer process now owns the id'
 
 /** @returns why the two sides are incompatible, or undefined. A cluster id of 0n is not known yet, and matches any. */
 export function helloMismatch(ours: Hello, theirs: Hello): string | undefined {
@@ -88,7 +90,9 @@ export function helloMismatch(ours: Hello, theirs: Hello): string | undefined {
   if (ours.clusterId !== 0n && theirs.clusterId !== 0n && ours.clusterId !== theirs.clusterId) {
     return `this is cluster ${ours.clusterId}, not ${theirs.clusterId}`
   }
-  return isLostPd(ours, theirs) || isLostPd(theirs, ours) ? 'PD has been rebuilt: nodes no longer accept the old PD' : undefined
+  return isLostPd(ours, theirs) || isLostPd(theirs, ours)
+    ? 'PD has been rebuilt: nodes no longer accept the old PD'
+    : undefined
 }
 
 const isLostPd = (pd: Hello, store: Hello): boolean =>
@@ -124,16 +128,21 @@ export class AcceptorHandshake {
   }
 
   /** The remote side's Hello, once the handshake is complete. */
-  get peer(): Hello | undefined { return this.#isDone ? this.#theirs : undefined }
+  get peer(): Hello | undefined {
+    return this.#isDone ? this.#theirs : undefined
+  }
   /** The role that this node announced on the connection. */
-  get ownRole(): Hello['role'] | undefined { return this.#ours?.role }
+  get ownRole(): Hello['role'] | undefined {
+    return this.#ours?.role
+  }
   get awaits(): 'hello' | 'proof' | 'nothing' {
     return this.#isDone ? 'nothing' : this.#theirs === undefined ? 'hello' : 'proof'
   }
 
   /** @returns the Hello to respond with, or the reason to refuse */
   onHello(theirs: Hello): { readonly answer: Hello } | Refusal {
-    const ours = theirs.forwardedFor === undefined ? this.#hello() : { ...this.#hello(), forwardedFor: theirs.forwardedFor }
+    const ours =
+      theirs.forwardedFor === undefined ? this.#hello() : { ...this.#hello(), forwardedFor: theirs.forwardedFor }
     const mismatch = helloMismatch(ours, theirs)
     if (mismatch !== undefined) return refuse(mismatch)
     this.#theirs = theirs
@@ -144,14 +153,19 @@ export class AcceptorHandshake {
     }
     if (!hasNonce(theirs)) return refuse(noProof(theirs))
     const newerIncarnation = this.#newerThan(theirs)
-    const greeting = { ...ours, nonce: this.#random.bytes(nonceBytes), ...(newerIncarnation !== undefined && { newerIncarnation }) }
+    const greeting = {
+      ...ours,
+      nonce: this.#random.bytes(nonceBytes),
+      ...(newerIncarnation !== undefined && { newerIncarnation }),
+    }
     this.#ours = greeting
     return { answer: { ...greeting, proof: this.#secret.sign(statement('acceptor', theirs, greeting)) } }
   }
 
   onProof(proof: Uint8Array): Refusal | undefined {
     const theirs = this.#theirs!
-    if (!isSame(proof, this.#secret.sign(statement('dialler', theirs, this.#ours!)))) return refuse(otherSecret(theirs), true)
+    if (!isSame(proof, this.#secret.sign(statement('dialler', theirs, this.#ours!))))
+      return refuse(otherSecret(theirs), true)
     if (this.#newerThan(theirs) !== undefined) return refuse(staleText(theirs))
     this.#isDone = true
     return undefined
@@ -194,12 +208,15 @@ export class DiallerHandshake {
     const ours = this.greeting
     const mismatch = helloMismatch(ours, theirs)
     if (mismatch !== undefined) return refuse(mismatch)
-    if (ours.forwardTo !== undefined && theirs.forwardedFor === undefined) return refuse(`${nameOf(theirs)} is too old to forward`)
+    if (ours.forwardTo !== undefined && theirs.forwardedFor === undefined)
+      return refuse(`${nameOf(theirs)} is too old to forward`)
     this.#theirs = theirs
     if (ours.nonce === undefined || this.#secret === undefined) return { proof: undefined }
     if (theirs.role === 'client' || !hasNonce(theirs) || theirs.proof === undefined) return refuse(noProof(theirs))
     const isGenuine = isSame(theirs.proof, this.#secret.sign(statement('acceptor', ours, theirs)))
-    return isGenuine ? { proof: this.#secret.sign(statement('dialler', ours, theirs)) } : refuse(otherSecret(theirs), true)
+    return isGenuine
+      ? { proof: this.#secret.sign(statement('dialler', ours, theirs)) }
+      : refuse(otherSecret(theirs), true)
   }
 
   /** Compares the cluster ids again if this side's was unknown at the handshake. @returns the reason to close the connection */

@@ -36,6 +36,8 @@ export class Incarnations {
       this.#nodes.set(nodeId, instance)
       for (const endOlder of known?.ends ?? []) endOlder()
     }
-    return () => { instance.ends.delete(end) }
+    return () => {
+      instance.ends.delete(end)
+    }
   }
 }

@@ -34,12 +34,21 @@ export class AcceptedSocket implements Connection {
   /** Pauses or resumes reading. Defined only if the underlying socket can pause. */
   readonly pause?: (isPaused: boolean) => void
 
-  constructor(env: Env, socket: LowerSocket, admission: Admission, address: string, readonly remote: string) {
+  constructor(
+    env: Env,
+    socket: LowerSocket,
+    admission: Admission,
+    address: string,
+    readonly remote: string,
+  ) {
     this.#env = env
     this.#admission = admission
     this.#address = address
     this.#socket = socket
-    if (socket.pause !== undefined) this.pause = isPaused => { this.#socket?.pause?.(isPaused) }
+    if (socket.pause !== undefined)
+      this.pause = isPaused => {
+        this.#socket?.pause?.(isPaused)
+      }
   }
 
   send(bytes: Uint8Array): boolean {
@@ -48,7 +57,9 @@ export class AcceptedSocket implements Connection {
     return true
   }
 
-  bufferedBytes(): number { return this.#socket?.bufferedBytes() ?? 0 }
+  bufferedBytes(): number {
+    return this.#socket?.bufferedBytes() ?? 0
+  }
 
   admit(isPeer: boolean): void {
     if (this.#isEnded || this.#admissionState !== 'handshaking') return
@@ -58,7 +69,9 @@ export class AcceptedSocket implements Connection {
     if (isPeer) this.freeSlot?.()
   }
 
-  close(reason: string): void { this.#end(1000, reason) }
+  close(reason: string): void {
+    this.#end(1000, reason)
+  }
 
   #end(code: number, reason: string): void {
     if (this.#isEnded) return
@@ -74,7 +87,8 @@ export class AcceptedSocket implements Connection {
     if (this.#isEnded) return
     if (!isBinary) return this.#end(1003, 'binary messages only')
     const { pieceBytesMax } = transportLimits
-    if (this.#admissionState !== 'handshaking' || message.length <= pieceBytesMax) return this.handler?.onMessage(message)
+    if (this.#admissionState !== 'handshaking' || message.length <= pieceBytesMax)
+      return this.handler?.onMessage(message)
     // Requests may follow Hello in the same message. Hello is delivered first, so that they do not count against hello-size.
     this.handler?.onMessage(message.subarray(0, pieceBytesMax))
     if (!this.#isEnded) this.handler?.onMessage(message.subarray(pieceBytesMax))
@@ -86,7 +100,9 @@ export class AcceptedSocket implements Connection {
     if (this.#unreadPongBytes > unreadPongBytesMax) this.#end(1008, 'pongs are not being read')
   }
 
-  onDrain(): void { if (!this.#isEnded) this.handler?.onDrain?.() }
+  onDrain(): void {
+    if (!this.#isEnded) this.handler?.onDrain?.()
+  }
 
   onGone(reason: string): void {
     this.#admission.onClose(this.#address, this.#admissionState)

@@ -11,7 +11,11 @@ export interface ListenerLimits {
 }
 
 export const defaultListenerLimits: ListenerLimits = {
-  sockets: 'auto', connectionsMax: 10_000, connectionsPerAddressMax: 4_096, largeMessageConnectionsMax: 32, filesMax: Infinity,
+  sockets: 'auto',
+  connectionsMax: 10_000,
+  connectionsPerAddressMax: 4_096,
+  largeMessageConnectionsMax: 32,
+  filesMax: Infinity,
 }
 
 /** A tenth of all connections, but at most 256, is reserved for other nodes. */
@@ -37,12 +41,16 @@ export class Admission {
   readonly #ofAddress = new Map<string, number>()
   #refused = 0
 
-  constructor(limits: ListenerLimits) { this.#limits = limits }
+  constructor(limits: ListenerLimits) {
+    this.#limits = limits
+  }
 
   metrics(): Record<string, number> {
     const { handshaking, client, peer } = this.#counts
     return {
-      transport_strangers: handshaking, transport_clients: client, transport_peers: peer,
+      transport_strangers: handshaking,
+      transport_clients: client,
+      transport_peers: peer,
       transport_refused_connections_total: this.#refused,
     }
   }
@@ -79,8 +87,10 @@ export class Admission {
   #isOver(address: string, more: number): boolean {
     const { connectionsMax, connectionsPerAddressMax } = this.#limits
     const { handshaking, client } = this.#counts
-    return handshaking + client + more > connectionsMax - reservedFor(this.#limits)
-      || (this.#ofAddress.get(address) ?? 0) + more > connectionsPerAddressMax
+    return (
+      handshaking + client + more > connectionsMax - reservedFor(this.#limits) ||
+      (this.#ofAddress.get(address) ?? 0) + more > connectionsPerAddressMax
+    )
   }
 
   #forget(address: string): void {

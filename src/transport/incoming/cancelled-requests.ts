@@ -12,11 +12,17 @@ export class CancelledRequests {
 
   /** The context for a request whose work stops when it is cancelled. */
   stoppable(id: number, context: RpcHandlerContext): RpcHandlerContext {
-    return extend(context, { onAbandoned: (stop: () => void) => { (this.#stops ??= new Map()).set(id, stop) } })
+    return extend(context, {
+      onAbandoned: (stop: () => void) => {
+        ;(this.#stops ??= new Map()).set(id, stop)
+      },
+    })
   }
 
   /** Stops all running requests that can be stopped, because the connection has closed. */
-  stopAll(): void { for (const stop of this.#stops?.values() ?? []) stop() }
+  stopAll(): void {
+    for (const stop of this.#stops?.values() ?? []) stop()
+  }
 
   /** Records a cancellation. @returns false if the set is full, and the response will be sent anyway */
   add(id: number): boolean {

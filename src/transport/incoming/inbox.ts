@@ -6,7 +6,10 @@ export interface Held {
   inboxBytes: number
 }
 
-interface Message { readonly bytes: Uint8Array; readonly arrivedAtMs: number }
+interface Message {
+  readonly bytes: Uint8Array
+  readonly arrivedAtMs: number
+}
 
 /** The received messages of one connection, and the reader that iterates over the first. */
 export class Inbox {
@@ -24,8 +27,12 @@ export class Inbox {
   }
 
   /** The bytes held, including the whole current message until it is finished, because decoded values are views into it. */
-  get bytes(): number { return this.#bytes }
-  get isEmpty(): boolean { return this.#next.length === 0 && (!this.#isReading || this.#reader.isAtEnd) }
+  get bytes(): number {
+    return this.#bytes
+  }
+  get isEmpty(): boolean {
+    return this.#next.length === 0 && (!this.#isReading || this.#reader.isAtEnd)
+  }
 
   /** Queues a received message, and takes ownership of its bytes. */
   push(bytes: Uint8Array, arrivedAtMs: number): void {

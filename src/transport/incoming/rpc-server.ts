@@ -63,10 +63,19 @@ export async function listenRpc(options: RpcServerOptions): Promise<RpcServer> {
 }
 
 const counterNames = [
-  'transport_connections_accepted_total', 'transport_requests_total', 'transport_raft_envelopes_received_total',
-  'transport_hello_mismatches_total', 'transport_slow_clients_total', 'transport_busy_answers_total',
-  'transport_cancelled_requests_total', 'transport_denied_requests_total', 'transport_received_bytes_total', 'transport_sent_bytes_total',
-  'transport_overrun_connections_total', 'transport_forged_proofs_total', 'transport_unfinished_connections_total',
+  'transport_connections_accepted_total',
+  'transport_requests_total',
+  'transport_raft_envelopes_received_total',
+  'transport_hello_mismatches_total',
+  'transport_slow_clients_total',
+  'transport_busy_answers_total',
+  'transport_cancelled_requests_total',
+  'transport_denied_requests_total',
+  'transport_received_bytes_total',
+  'transport_sent_bytes_total',
+  'transport_overrun_connections_total',
+  'transport_forged_proofs_total',
+  'transport_unfinished_connections_total',
   'transport_receipts_sent_total',
 ]
 
@@ -76,7 +85,11 @@ const refusalAgainMs = 60_000
 const refusalsMax = 64
 
 /** Always announces the `pieces` feature, because this server reassembles frames whatever the node's own Hello says. */
-const joining = (hello: Hello, framing: number): Hello => ({ framing, ...hello, features: (hello.features ?? 0n) | features.pieces })
+const joining = (hello: Hello, framing: number): Hello => ({
+  framing,
+  ...hello,
+  features: (hello.features ?? 0n) | features.pieces,
+})
 
 class Server implements RpcServer {
   readonly #env: Env
@@ -100,35 +113,62 @@ class Server implements RpcServer {
   constructor(options: RpcServerOptions) {
     this.#env = options.env
     const budgets = options.budgets ?? defaultBudgets
-    this.#responseMemory = new ResponseMemory({ bytesMax: budgets.answerBytesMax, shareBytesMax: transportLimits.unreadBytesBusy })
+    this.#responseMemory = new ResponseMemory({
+      bytesMax: budgets.answerBytesMax,
+      shareBytesMax: transportLimits.unreadBytesBusy,
+    })
     this.#unfinished = new UnfinishedFrames({ bytesMax: budgets.unfinishedBytesMax, msMax: budgets.unfinishedMsMax })
-    this.#turns = new Turns(options.env, () => { this.#armTick() })
+    this.#turns = new Turns(options.env, () => {
+      this.#armTick()
+    })
     const { compression, isReplicating = () => false } = options
-    const framing = Framing.Segments | (compression === undefined ? 0 : Framing.Zstd)
-      | (options.onRaft === undefined ? 0 : Framing.SteadyFrames)
+    const framing =
+      Framing.Segments |
+      (compression === undefined ? 0 : Framing.Zstd) |
+      (options.onRaft === undefined ? 0 : Framing.SteadyFrames)
     this.#parts = {
-      env: options.env, hello: () => joining(options.hello(), framing), secret: options.secret, incarnations: options.incarnations,
-      handlers: options.handlers, compression, isReplicating,
-      onRaft: options.onRaft, budgets, counters: this.#counters, turns: this.#turns, responseMemory: this.#responseMemory, held: this.#held,
+      env: options.env,
+      hello: () => joining(options.hello(), framing),
+      secret: options.secret,
+      incarnations: options.incarnations,
+      handlers: options.handlers,
+      compression,
+      isReplicating,
+      onRaft: options.onRaft,
+      budgets,
+      counters: this.#counters,
+      turns: this.#turns,
+      responseMemory: this.#responseMemory,
+      held: this.#held,
       tunnels: new Tunnels(options.env, options.forwardsTo ?? (() => false)),
-      unfinished: this.#unfinished, requests: new Quota(budgets.requestBytesMax),
-      slab: new ByteSlab(), decoder: new FrameDecoder(), writers: new WriterPool(), work: new WorkClock(options.env.clock),
+      unfinished: this.#unfinished,
+      requests: new Quota(budgets.requestBytesMax),
+      slab: new ByteSlab(),
+      decoder: new FrameDecoder(),
+      writers: new WriterPool(),
+      work: new WorkClock(options.env.clock),
       warn: (event, fields) => this.#warn(event, fields),
       awaitRest: () => {
         this.#unfinished.makeRoom()
         this.#armTick()
       },
-      watch: () => { this.#armTick() },
+      watch: () => {
+        this.#armTick()
+      },
       needMemory: () => {
         this.#needsMemoryUntilMs = options.env.clock.monotonicMs() + 2 * transportLimits.stalledMsMax
         this.#armTick()
       },
       onDirty: connection => this.#onDirty(connection),
-      onClosed: connection => { this.#connections.delete(connection) },
+      onClosed: connection => {
+        this.#connections.delete(connection)
+      },
     }
   }
 
-  get address(): string { return this.#listener?.address ?? '' }
+  get address(): string {
+    return this.#listener?.address ?? ''
+  }
 
   async listen(network: Pick<Network, 'listen'>, address: string): Promise<void> {
     this.#listener = await network.listen(address, connection => {
@@ -151,11 +191,17 @@ class Server implements RpcServer {
       waitingReads += connection.waitingReads
     }
     return {
-      ...this.#counters.read(), ...this.#parts.tunnels.metrics(), transport_connections: this.#connections.size,
-      transport_requests_in_flight: requests, transport_unread_bytes: unreadBytes,
-      transport_waiting_reads: waitingReads, transport_waiting_connections: this.#turns.waiting,
-      transport_answer_bytes: this.#responseMemory.heldBytes, transport_inbox_bytes: this.#held.inboxBytes,
-      transport_request_bytes: this.#parts.requests.total, transport_unfinished_bytes: this.#unfinished.bytes,
+      ...this.#counters.read(),
+      ...this.#parts.tunnels.metrics(),
+      transport_connections: this.#connections.size,
+      transport_requests_in_flight: requests,
+      transport_unread_bytes: unreadBytes,
+      transport_waiting_reads: waitingReads,
+      transport_waiting_connections: this.#turns.waiting,
+      transport_answer_bytes: this.#responseMemory.heldBytes,
+      transport_inbox_bytes: this.#held.inboxBytes,
+      transport_request_bytes: this.#parts.requests.total,
+      transport_unfinished_bytes: this.#unfinished.bytes,
       'memory_budget_bytes{of="transport_answer_bytes"}': budgets.answerBytesMax,
       'memory_budget_bytes{of="transport_inbox_bytes"}': budgets.inboxBytesMax,
       'memory_budget_bytes{of="transport_request_bytes"}': budgets.requestBytesMax,

@@ -83,18 +83,36 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     this.#helloTimer = setDeadline(parts.env, parts.budgets.helloMsMax, () => this.#protocolError('no Hello in time'))
   }
 
-  get inFlight(): number { return this.#inFlight }
-  get waitingReads(): number { return this.#large.size }
-  get #writer(): FrameWriter { return this.#written ??= this.#parts.writers.take() }
-  get #peer(): Hello | undefined { return this.#handshake.peer }
+  get inFlight(): number {
+    return this.#inFlight
+  }
+  get waitingReads(): number {
+    return this.#large.size
+  }
+  get #writer(): FrameWriter {
+    return (this.#written ??= this.#parts.writers.take())
+  }
+  get #peer(): Hello | undefined {
+    return this.#handshake.peer
+  }
   /** Whether the remote side is an authenticated node. Its claimed role does not count before the proof. */
-  get isPeer(): boolean { return this.#peer !== undefined && this.#peer.role !== 'client' }
-  get isLimited(): boolean { return isLimited(this.#caller) }
-  get hasMore(): boolean { return !this.#inbox.isEmpty && !this.#isHeld }
+  get isPeer(): boolean {
+    return this.#peer !== undefined && this.#peer.role !== 'client'
+  }
+  get isLimited(): boolean {
+    return isLimited(this.#caller)
+  }
+  get hasMore(): boolean {
+    return !this.#inbox.isEmpty && !this.#isHeld
+  }
   /** A client that reads no responses is not served at all, not even with errors. */
-  get #isHeld(): boolean { return this.#memory.unreadBytes > transportLimits.unreadBytesHeld && !this.isPeer }
+  get #isHeld(): boolean {
+    return this.#memory.unreadBytes > transportLimits.unreadBytesHeld && !this.isPeer
+  }
 
-  bufferedBytes(): number { return this.#isClosed ? 0 : this.#connection.bufferedBytes() }
+  bufferedBytes(): number {
+    return this.#isClosed ? 0 : this.#connection.bufferedBytes()
+  }
 
   onMessage(bytes: Uint8Array): void {
     const { counters, turns, env, held, budgets } = this.#parts
@@ -181,7 +199,14 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     const decoded = this.#parts.decoder.decodeRequest(reader)
     assert(decoded.ok, 'it was decoded before')
     if (decoded.ok) {
-      this.#dispatch(read.name, read.id, decoded.value.request, read.frame.length, read.reserveBytes, this.#contextAt(read.arrivedAtMs))
+      this.#dispatch(
+        read.name,
+        read.id,
+        decoded.value.request,
+        read.frame.length,
+        read.reserveBytes,
+        this.#contextAt(read.arrivedAtMs),
+      )
     }
     return 'begun'
   }
@@ -194,7 +219,9 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     if (this.hasMore) this.#parts.turns.arrived(this)
   }
 
-  get isPaused(): boolean { return this.#isPaused }
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
 
   /**
    * Closes a connection that has stopped reading. Called once a second while large reads wait for memory or a connection is paused.
@@ -205,11 +232,14 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     // Skip the call for connections with nothing unread, of which there may be ten thousand.
     if (this.#memory.unreadBytes > 0) this.#accountUnread()
     const stalledMs = this.#stall.look(this.#sentBytes, this.#memory.unreadBytes)
-    if (areOthersWaiting && stalledMs >= transportLimits.stalledMsMax) this.#dropSlow('responses are unread while others wait')
+    if (areOthersWaiting && stalledMs >= transportLimits.stalledMsMax)
+      this.#dropSlow('responses are unread while others wait')
     else if (this.#isPaused && stalledMs >= transportLimits.pausedMsMax) this.#dropSlow('responses are not being read')
   }
 
-  onClose(_reason: string): void { this.#end() }
+  onClose(_reason: string): void {
+    this.#end()
+  }
 
   close(reason: string): void {
     if (this.#isClosed) return
@@ -239,9 +269,13 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     if (this.#peer === undefined) return this.#onHandshakeFrame(frame)
     if (kind >= requestKindMin && kind < responseBit) return this.#onRequest(frame)
     switch (kind) {
-      case FrameKind.Raft: case steadyFrameKind: return deliverRaft(this.#parts, frame, this.#peer, this.#handshake.ownRole)
-      case FrameKind.Cancel: return this.#onCancel(frame)
-      case FrameKind.ProtocolError: return this.#onProtocolError(frame)
+      case FrameKind.Raft:
+      case steadyFrameKind:
+        return deliverRaft(this.#parts, frame, this.#peer, this.#handshake.ownRole)
+      case FrameKind.Cancel:
+        return this.#onCancel(frame)
+      case FrameKind.ProtocolError:
+        return this.#onProtocolError(frame)
     }
     return this.#paced === undefined ? { kind: 'UnknownKind', frameKind: kind } : this.#paced.onFrame(frame)
   }
@@ -280,7 +314,9 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   }
 
   #forward(hello: Hello): void {
-    const tunnel = this.#parts.tunnels.open(this.#connection, hello, reason => { this.close(reason) })
+    const tunnel = this.#parts.tunnels.open(this.#connection, hello, reason => {
+      this.close(reason)
+    })
     // No warning: clients also try nodes that do not know the target yet.
     if (typeof tunnel === 'string') return this.#sayWhy(tunnel)
     this.#tunnel = tunnel
@@ -292,11 +328,22 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     this.#helloTimer?.cancel()
     this.#connection.admit?.(this.isPeer)
     const peer = this.#peer!
-    this.#paced = !hasSegments(peer) || !hasSegments(this.#parts.hello()) ? undefined : new PacedInput(this.#parts, {
-      connection: this, stall: this.#stall, onDue: () => { if (!this.#isHeld) this.#markDirty() }, onFrame: frame => this.#onFrame(frame),
-    })
+    this.#paced =
+      !hasSegments(peer) || !hasSegments(this.#parts.hello())
+        ? undefined
+        : new PacedInput(this.#parts, {
+            connection: this,
+            stall: this.#stall,
+            onDue: () => {
+              if (!this.#isHeld) this.#markDirty()
+            },
+            onFrame: frame => this.#onFrame(frame),
+          })
     this.#memory.admit({ remote: this.#connection.remote, identity: this.#caller.identity, role: peer.role })
-    if (peer.role === this.#handshake.ownRole) this.#leave = this.#parts.incarnations?.enter(peer, () => { this.close(staleText(peer)) })
+    if (peer.role === this.#handshake.ownRole)
+      this.#leave = this.#parts.incarnations?.enter(peer, () => {
+        this.close(staleText(peer))
+      })
   }
 
   #refuse({ reason, isForged }: Refusal): void {
@@ -310,7 +357,12 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     const name = rpcNameOf(frame.kind)
     if (name === undefined) {
       this.#ensureRoom()
-      encodeErrorOfKind(frame.kind, frame.requestId, { kind: 'Unimplemented', what: `frame kind ${frame.kind}` }, this.#writer)
+      encodeErrorOfKind(
+        frame.kind,
+        frame.requestId,
+        { kind: 'Unimplemented', what: `frame kind ${frame.kind}` },
+        this.#writer,
+      )
       this.#markDirty()
       return undefined
     }
@@ -321,8 +373,10 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     const frameBytes = frame.bodyEnd - frame.bodyStart + frameHeaderBytes
     this.#cost += unitsOfBytes(frameBytes)
     this.#inFlight++
-    const busy = this.#inFlight + this.#large.size > transportLimits.requestsInFlightMax ? 'too many requests in flight'
-      : this.#memory.busyReason(frameBytes, this.#written?.length ?? 0)
+    const busy =
+      this.#inFlight + this.#large.size > transportLimits.requestsInFlightMax
+        ? 'too many requests in flight'
+        : this.#memory.busyReason(frameBytes, this.#written?.length ?? 0)
     this.#memory.changeRequests(frameBytes)
     if (busy !== undefined) {
       this.#answerBusy(name, frame.requestId, frameBytes, busy)
@@ -335,11 +389,21 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
       return undefined
     }
     const reserveBytes = this.isPeer ? 0 : reservedBytes(name, request)
-    if (reserveBytes > 0 && !(this.#large.size === 0 && this.#parts.turns.mayBeginLarge && this.#memory.reserve(reserveBytes))) {
+    if (
+      reserveBytes > 0 &&
+      !(this.#large.size === 0 && this.#parts.turns.mayBeginLarge && this.#memory.reserve(reserveBytes))
+    ) {
       this.#wait(name, frame, frameBytes, reserveBytes)
       return undefined
     }
-    this.#dispatch(name, frame.requestId, request, frameBytes, reserveBytes, this.#context ??= this.#contextAt(this.#inbox.arrivedAtMs))
+    this.#dispatch(
+      name,
+      frame.requestId,
+      request,
+      frameBytes,
+      reserveBytes,
+      (this.#context ??= this.#contextAt(this.#inbox.arrivedAtMs)),
+    )
     return undefined
   }
 
@@ -352,7 +416,11 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   #wait(name: RpcName, frame: FrameReader, frameBytes: number, reserveBytes: number): void {
     const copy = copyBytes(frame.bytes.subarray(frame.bodyStart - frameHeaderBytes, frame.bodyEnd))
     const isTaken = this.#large.push({
-      name, id: frame.requestId, frame: copy, reserveBytes, arrivedAtMs: this.#inbox.arrivedAtMs,
+      name,
+      id: frame.requestId,
+      frame: copy,
+      reserveBytes,
+      arrivedAtMs: this.#inbox.arrivedAtMs,
     })
     if (!isTaken) return this.#answerBusy(name, frame.requestId, frameBytes, 'too many large reads are waiting')
     this.#inFlight--
@@ -360,7 +428,12 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   }
 
   #dispatch(
-    name: RpcName, id: number, request: Requests[RpcName], frameBytes: number, reserveBytes: number, context: RpcHandlerContext,
+    name: RpcName,
+    id: number,
+    request: Requests[RpcName],
+    frameBytes: number,
+    reserveBytes: number,
+    context: RpcHandlerContext,
   ): void {
     const handler = this.#parts.handlers[name] as RpcHandler<RpcName> | undefined
     if (handler !== undefined) {
@@ -373,7 +446,12 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     else this.#answer(name, id, err({ kind: 'Unimplemented', what: name }), frameBytes, reserveBytes)
   }
 
-  #responder(name: RpcName, id: number, frameBytes: number, reserveBytes: number): (result: RpcResult<RpcName>) => void {
+  #responder(
+    name: RpcName,
+    id: number,
+    frameBytes: number,
+    reserveBytes: number,
+  ): (result: RpcResult<RpcName>) => void {
     let isAnswered = false
     return result => {
       assert(!isAnswered, () => `${name} was answered twice`)
@@ -417,7 +495,9 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     this.#parts.turns.memoryFreed()
   }
 
-  #accountUnread(): void { this.#memory.setUnread(this.#connection.bufferedBytes()) }
+  #accountUnread(): void {
+    this.#memory.setUnread(this.#connection.bufferedBytes())
+  }
 
   #onCancel(frame: FrameReader): FrameError | undefined {
     const read = this.#parts.decoder.decodeCancel(frame)
@@ -428,7 +508,8 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
       this.#parts.counters.add('transport_cancelled_requests_total')
       return undefined
     }
-    if (this.#inFlight > 0 && this.#cancelled.add(frame.requestId)) this.#parts.counters.add('transport_cancelled_requests_total')
+    if (this.#inFlight > 0 && this.#cancelled.add(frame.requestId))
+      this.#parts.counters.add('transport_cancelled_requests_total')
     return undefined
   }
 
@@ -463,7 +544,11 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   /** Disconnects a client that is not reading. The reason is still sent, so that it is at the end of the unread data. */
   #dropSlow(reason: string): void {
     this.#parts.counters.add('transport_slow_clients_total')
-    this.#parts.warn('transport.slow-client', { remote: this.#connection.remote, reason, unreadBytes: this.#memory.unreadBytes })
+    this.#parts.warn('transport.slow-client', {
+      remote: this.#connection.remote,
+      reason,
+      unreadBytes: this.#memory.unreadBytes,
+    })
     this.#sayWhy(reason)
   }
 

@@ -44,26 +44,36 @@ const outcomeCounter = (outcome: string): string => `transport_tunnels_total{out
 
 /** The tunnels of one server. */
 export class Tunnels {
-  readonly counters = new Counters('transport_tunnel_bytes_total', ...['opened', 'refused', 'unreachable'].map(outcomeCounter))
+  readonly counters = new Counters(
+    'transport_tunnel_bytes_total',
+    ...['opened', 'refused', 'unreachable'].map(outcomeCounter),
+  )
   readonly bytes = new Quota(tunnelLimits.bytesMax)
   readonly #slots = new Quota(tunnelLimits.tunnelsMax)
   readonly #isTarget: (address: string) => boolean
 
   /** @param isTarget  whether an address belongs to a node of this cluster. No other address is dialled. */
-  constructor(readonly env: Env, isTarget: (address: string) => boolean) { this.#isTarget = isTarget }
+  constructor(
+    readonly env: Env,
+    isTarget: (address: string) => boolean,
+  ) {
+    this.#isTarget = isTarget
+  }
 
   /** @param closeClient  must lead to the tunnel's `end` @returns the reason if it is refused */
   open(client: Connection, hello: Hello, closeClient: (reason: string) => void): Tunnel | string {
     const address = hello.forwardTo ?? ''
     const slot = !this.#isTarget(address)
       ? `cannot forward to "${address.slice(0, 256)}": use the address of another node of this kind, as PD lists it`
-      : this.#slots.take(client) ?? overQuota(client, 'forwarded connections', tunnelLimits.tunnelsMax)
+      : (this.#slots.take(client) ?? overQuota(client, 'forwarded connections', tunnelLimits.tunnelsMax))
     if (typeof slot !== 'string') return new Tunnel(this, client, hello, slot, closeClient)
     this.counters.add(outcomeCounter('refused'))
     return slot
   }
 
-  metrics(): Record<string, number> { return { ...this.counters.read(), transport_tunnels: this.#slots.total } }
+  metrics(): Record<string, number> {
+    return { ...this.counters.read(), transport_tunnels: this.#slots.total }
+  }
 }
 
 /** One relayed connection. As a ConnectionHandler it receives the events of the target's half. */
@@ -85,11 +95,17 @@ export class Tunnel implements ConnectionHandler {
     const { identity } = client
     this.#all = all
     this.#client = client
-    this.#hello = { ...hello, forwardTo: undefined, forwardedFor: identity === undefined ? '' : `${identity.role} ${identity.commonName}` }
+    this.#hello = {
+      ...hello,
+      forwardTo: undefined,
+      forwardedFor: identity === undefined ? '' : `${identity.role} ${identity.commonName}`,
+    }
     this.#slot = slot
     this.#memory = all.bytes.open(client)
     this.#closeClient = closeClient
-    this.#timer = setDeadline(all.env, transportLimits.handshakeMsMax, () => { this.onClose('no Hello in time') })
+    this.#timer = setDeadline(all.env, transportLimits.handshakeMsMax, () => {
+      this.onClose('no Hello in time')
+    })
     this.#target = all.env.network.dial(hello.forwardTo!, this)
   }
 
@@ -119,7 +135,8 @@ export class Tunnel implements ConnectionHandler {
   /** Only whole frames are relayed. While a large one arrives, empty receipts show the client that the connection is alive. */
   onProgress(): void {
     const nowMs = this.#all.env.clock.monotonicMs()
-    if (this.#state !== 'open' || !hasSegments(this.#hello) || nowMs - this.#receiptAtMs < transportLimits.receiptMs) return
+    if (this.#state !== 'open' || !hasSegments(this.#hello) || nowMs - this.#receiptAtMs < transportLimits.receiptMs)
+      return
     this.#receiptAtMs = nowMs
     const writer = new FrameWriter()
     encodeReceipt(0, 0, writer)
@@ -127,7 +144,9 @@ export class Tunnel implements ConnectionHandler {
   }
 
   /** Called when either half has drained. */
-  onDrain(): void { if (this.#state === 'open') this.#account() }
+  onDrain(): void {
+    if (this.#state === 'open') this.#account()
+  }
 
   onClose(reason: string): void {
     if (this.#state === 'dialling') this.#all.counters.add(outcomeCounter('unreachable'))

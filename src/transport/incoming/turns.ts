@@ -57,10 +57,16 @@ export class Turns {
     this.#onBlocked = onBlocked
   }
 
-  get waiting(): number { return this.#fresh.size + this.#rest.size }
-  get isLargeBlocked(): boolean { return this.#isLargeBlocked }
+  get waiting(): number {
+    return this.#fresh.size + this.#rest.size
+  }
+  get isLargeBlocked(): boolean {
+    return this.#isLargeBlocked
+  }
   /** Whether a large read may start at once, without queueing. */
-  get mayBeginLarge(): boolean { return this.#large.size + this.#freshLarge.size === 0 && this.#spent < turnUnits && this.#debt <= 0 }
+  get mayBeginLarge(): boolean {
+    return this.#large.size + this.#freshLarge.size === 0 && this.#spent < turnUnits && this.#debt <= 0
+  }
 
   /** Serves or queues a connection that has received input. */
   arrived(taker: Schedulable): void {
@@ -104,7 +110,9 @@ export class Turns {
   }
 
   /** Resets the budget at the end of a turn. */
-  ended(): void { if (!this.#isDue) this.#spent = 0 }
+  ended(): void {
+    if (!this.#isDue) this.#spent = 0
+  }
 
   #schedule(): void {
     if (this.#isDue) return
@@ -144,7 +152,7 @@ export class Turns {
     if (this.#freshLarge.size === 0 && (this.#large.size === 0 || this.#isLargeBlocked)) return
     const isOverdue = ++this.#turnsWithoutLarge >= largeTurnsMax
     if (!isOverdue && (this.#spent >= turnUnits || this.#debt > 0)) return
-    for (let startMs = this.#env.clock.monotonicMs(); this.#beginNextLarge();) {
+    for (let startMs = this.#env.clock.monotonicMs(); this.#beginNextLarge(); ) {
       const endMs = this.#env.clock.monotonicMs()
       this.#turnsWithoutLarge = 0
       this.#debt += Math.max(largeUnitsMin, (endMs - startMs) * 1_000)
@@ -155,7 +163,9 @@ export class Turns {
     if (this.#isLargeBlocked) this.#onBlocked()
   }
 
-  #beginNextLarge(): boolean { return this.#beginOneOf(this.#freshLarge) || (!this.#isLargeBlocked && this.#beginOneOf(this.#large)) }
+  #beginNextLarge(): boolean {
+    return this.#beginOneOf(this.#freshLarge) || (!this.#isLargeBlocked && this.#beginOneOf(this.#large))
+  }
 
   #beginOneOf(takers: Set<Schedulable>): boolean {
     for (let left = takers.size; left > 0; left--) {

@@ -16,7 +16,9 @@ export class WorkClock {
   #askedWorkMs = 0
   #askedCpuMs = 0
 
-  constructor(clock: Clock) { this.#clock = clock }
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   /** The working time in ms. Only differences are meaningful. */
   now(): number {

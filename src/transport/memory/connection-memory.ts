@@ -15,7 +15,9 @@ export class ConnectionMemory {
   #reservedBytes = 0
   unreadBytes = 0
 
-  constructor(budgets: Budgets) { this.#budgets = budgets }
+  constructor(budgets: Budgets) {
+    this.#budgets = budgets
+  }
 
   admit(client: Client): void {
     this.#requests = this.#budgets.requests.open(client)
@@ -24,7 +26,9 @@ export class ConnectionMemory {
   }
 
   /** Requests stay counted until they are answered, also after the connection has closed. */
-  changeRequests(bytes: number): void { this.#requests?.change(bytes) }
+  changeRequests(bytes: number): void {
+    this.#requests?.change(bytes)
+  }
 
   /** Why a request must not begin. @param writtenBytes  responses that have not been sent yet */
   busyReason(frameBytes: number, writtenBytes: number): string | undefined {
@@ -39,13 +43,15 @@ export class ConnectionMemory {
   /** Whether a response must be replaced by an error for lack of memory. @param bytes  the size of its values that have no reservation */
   isOutOfMemory(bytes: number): boolean {
     if (this.unreadBytes > 2 * transportLimits.unreadBytesBusy) return true
-    if (bytes <= transportLimits.unreadBytesBusyWhenFull || !this.#budgets.responseMemory.isOverrun(this.#responses)) return false
+    if (bytes <= transportLimits.unreadBytesBusyWhenFull || !this.#budgets.responseMemory.isOverrun(this.#responses))
+      return false
     this.#budgets.needMemory()
     return true
   }
 
   reserve(bytes: number): boolean {
-    if (!this.#budgets.responseMemory.tryTake(this.#reservedBytes + this.unreadBytes, bytes, this.#responses)) return false
+    if (!this.#budgets.responseMemory.tryTake(this.#reservedBytes + this.unreadBytes, bytes, this.#responses))
+      return false
     this.#reservedBytes += bytes
     return true
   }

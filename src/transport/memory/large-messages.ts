@@ -9,7 +9,8 @@ export const maxMessageHeader = 'karst-max-message-size'
 const warnEveryMs = 60_000
 
 /** Whether the client promises small messages. @param announced  the value of `maxMessageHeader`, or '' if it is absent */
-const announcesSmall = (announced: string): boolean => /^\d+$/.test(announced) && Number(announced) <= transportLimits.pieceBytesMax
+const announcesSmall = (announced: string): boolean =>
+  /^\d+$/.test(announced) && Number(announced) <= transportLimits.pieceBytesMax
 
 /**
  * Decides which connections may send WebSocket messages of up to 17 MiB, as clients of the first release do.
@@ -38,7 +39,9 @@ export class LargeMessageSlots {
   }
 
   /** Whether `take` would return a slot. */
-  wouldGrant(announced: string): boolean { return !announcesSmall(announced) && this.#used < this.#max }
+  wouldGrant(announced: string): boolean {
+    return !announcesSmall(announced) && this.#used < this.#max
+  }
 
   /** @returns a function that frees the slot and may be called more than once; undefined: the connection has the 16 KiB limit */
   take(announced: string, address: string, identity?: Identity): (() => void) | undefined {
@@ -62,8 +65,10 @@ export class LargeMessageSlots {
     if (this.#max === 0 || nowMs - this.#warnedAtMs < warnEveryMs) return
     this.#warnedAtMs = nowMs
     this.#env.log('warn', 'transport.large-messages-denied', {
-      remote: address, max: this.#max,
-      advice: 'this connection is closed if it sends a message above 16 KiB; upgrade old clients or raise max-large-message-connections',
+      remote: address,
+      max: this.#max,
+      advice:
+        'this connection is closed if it sends a message above 16 KiB; upgrade old clients or raise max-large-message-connections',
     })
   }
 }

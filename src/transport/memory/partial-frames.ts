@@ -27,19 +27,29 @@ export class UnfinishedFrames {
   readonly #sinceMs = new Map<Unfinished, number>()
   #bytes = 0
 
-  constructor(limits: UnfinishedLimits) { this.#limits = limits }
+  constructor(limits: UnfinishedLimits) {
+    this.#limits = limits
+  }
 
-  get bytes(): number { return this.#bytes }
-  get count(): number { return this.#sinceMs.size }
+  get bytes(): number {
+    return this.#bytes
+  }
+  get count(): number {
+    return this.#sinceMs.size
+  }
 
-  begin(one: Unfinished, nowMs: number): void { this.#sinceMs.set(one, nowMs) }
+  begin(one: Unfinished, nowMs: number): void {
+    this.#sinceMs.set(one, nowMs)
+  }
 
   advance(one: Unfinished, bytes: number, nowMs: number): void {
     const sinceMs = this.#sinceMs.get(one)
     if (sinceMs !== undefined) this.#sinceMs.set(one, keptRateUntil(sinceMs, bytes, nowMs))
   }
 
-  change(bytes: number): void { this.#bytes += bytes }
+  change(bytes: number): void {
+    this.#bytes += bytes
+  }
 
   end(one: Unfinished, bytes: number): void {
     this.#sinceMs.delete(one)
@@ -60,8 +70,10 @@ export class UnfinishedFrames {
   expire(nowMs: number): void {
     for (const [one, sinceMs] of this.#sinceMs) {
       if (nowMs - sinceMs < this.#limits.msMax) continue
-      one.giveUp(`a frame is still incomplete, and ${this.#limits.msMax / 1_000} s behind the minimum rate of `
-        + `${bytesPerSecondMin} bytes per second`)
+      one.giveUp(
+        `a frame is still incomplete, and ${this.#limits.msMax / 1_000} s behind the minimum rate of ` +
+          `${bytesPerSecondMin} bytes per second`,
+      )
     }
   }
 }

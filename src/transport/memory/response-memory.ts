@@ -20,16 +20,28 @@ export const busyBackoffMs = 100
  */
 export function reservedBytes(name: RpcName, request: Requests[RpcName]): number {
   switch (name) {
-    case 'RawScan': case 'RawExport': return pageBytes
-    case 'RawBatchGet': case 'Query': return pageBytes
-    case 'KvScan': case 'KvScanLock': case 'KvInspect': case 'KvBufferGet': case 'ListLockWaits': return pageBytes
-    case 'KvGet': return (request as Requests['KvGet']).keys.length > smallGetKeysMax ? pageBytes : 0
+    case 'RawScan':
+    case 'RawExport':
+      return pageBytes
+    case 'RawBatchGet':
+    case 'Query':
+      return pageBytes
+    case 'KvScan':
+    case 'KvScanLock':
+    case 'KvInspect':
+    case 'KvBufferGet':
+    case 'ListLockWaits':
+      return pageBytes
+    case 'KvGet':
+      return (request as Requests['KvGet']).keys.length > smallGetKeysMax ? pageBytes : 0
     case 'ScanRegions': {
       const { limit } = request as Requests['ScanRegions']
       return (limit === 0 ? routesMax : Math.min(limit, routesMax)) * routeBytes
     }
-    case 'ListPeers': return (request as Requests['ListPeers']).regionId === 0 ? routesMax * routeBytes : 0
-    default: return 0
+    case 'ListPeers':
+      return (request as Requests['ListPeers']).regionId === 0 ? routesMax * routeBytes : 0
+    default:
+      return 0
   }
 }
 
@@ -41,9 +53,12 @@ export function withoutValues(name: RpcName, result: RpcResult<RpcName>): RpcRes
   if (!result.ok) return result
   const reason = 'responses are not being read'
   // Repeating a lock request returns the same result, so it can be retried too.
-  const again = name === 'RawGet' || name === 'KvGet' || name === 'KvPessimisticLock' || name === 'KvCheckSecondaryLocks'
+  const again =
+    name === 'RawGet' || name === 'KvGet' || name === 'KvPessimisticLock' || name === 'KvCheckSecondaryLocks'
   if (again) return err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs })
-  return name === 'RawCas' ? err({ kind: 'Undetermined', reason: `${reason}: no memory is left for the previous value` }) : result
+  return name === 'RawCas'
+    ? err({ kind: 'Undetermined', reason: `${reason}: no memory is left for the previous value` })
+    : result
 }
 
 /** The bytes of the values in a response for which no memory was reserved. */
@@ -79,20 +94,31 @@ export class ResponseMemory {
     this.#quota = new Quota(limits.bytesMax)
   }
 
-  get heldBytes(): number { return this.#heldBytes }
-  get shareBytesMax(): number { return this.#limits.shareBytesMax }
-  get isFull(): boolean { return this.#freeBytes <= 0 }
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
+  get shareBytesMax(): number {
+    return this.#limits.shareBytesMax
+  }
+  get isFull(): boolean {
+    return this.#freeBytes <= 0
+  }
   get #freeBytes(): number {
     const { bytesMax } = this.#limits
     return bytesMax - this.#heldBytes + Math.max(0, this.#quota.limited - shareOf(bytesMax))
   }
 
   /** @returns undefined unless the client's certificate is below admin. The connection closes it when it ends. */
-  open(client: Client): Share | undefined { return isLimited(client) ? this.#quota.open(client) : undefined }
+  open(client: Client): Share | undefined {
+    return isLimited(client) ? this.#quota.open(client) : undefined
+  }
 
   /** Whether a large response without a reservation must be refused. */
   isOverrun(share: Share | undefined): boolean {
-    return this.#heldBytes > overrunFactor * this.#limits.bytesMax || (share !== undefined && share.held > 0 && !share.allows(0))
+    return (
+      this.#heldBytes > overrunFactor * this.#limits.bytesMax ||
+      (share !== undefined && share.held > 0 && !share.allows(0))
+    )
   }
 
   /** Reserves memory. @param own what the connection already holds @returns false if the request must wait */

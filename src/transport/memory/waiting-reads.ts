@@ -15,8 +15,12 @@ export class WaitingReads {
   #reads = new Map<number, WaitingRead>()
   #bytes = 0
 
-  get size(): number { return this.#reads.size }
-  get bytes(): number { return this.#bytes }
+  get size(): number {
+    return this.#reads.size
+  }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   /** @returns false if the queue is full or already has this id */
   push(read: WaitingRead): boolean {

@@ -11,7 +11,9 @@ export class AbortWatch {
   readonly #watched = new Map<AbortSignal, Watched>()
 
   /** The number of signals that calls in progress use. */
-  get size(): number { return this.#watched.size }
+  get size(): number {
+    return this.#watched.size
+  }
 
   add(signal: AbortSignal, listener: () => void): void {
     let watched = this.#watched.get(signal)

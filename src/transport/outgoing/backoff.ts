@@ -7,10 +7,14 @@ export class Backoff {
   #notBeforeMs = 0
   readonly #env: Env
 
-  constructor(env: Env) { this.#env = env }
+  constructor(env: Env) {
+    this.#env = env
+  }
 
   /** The time to wait before the next dial; 0 to dial now. */
-  waitMs(): number { return Math.max(0, this.#notBeforeMs - this.#env.clock.monotonicMs()) }
+  waitMs(): number {
+    return Math.max(0, this.#notBeforeMs - this.#env.clock.monotonicMs())
+  }
 
   /** @param aliveMs how long the connection was established; 0 if it never was */
   onDown(aliveMs: number): void {

@@ -101,9 +101,15 @@ export class Link implements ConnectionHandler {
     this.#connection = env.network.dial(address, this)
   }
 
-  get isReady(): boolean { return this.#state === 'ready' }
-  get isMidFrame(): boolean { return this.#pendingBytes > 0 }
-  get isSilent(): boolean { return (this.#silentTicks > 0 || this.#isPingLate) && !this.#wasHeard }
+  get isReady(): boolean {
+    return this.#state === 'ready'
+  }
+  get isMidFrame(): boolean {
+    return this.#pendingBytes > 0
+  }
+  get isSilent(): boolean {
+    return (this.#silentTicks > 0 || this.#isPingLate) && !this.#wasHeard
+  }
 
   /** @returns false if the connection is lost, in which case onDown follows */
   send(bytes: Uint8Array): boolean {
@@ -112,7 +118,9 @@ export class Link implements ConnectionHandler {
     return this.#connection.send(bytes)
   }
 
-  bufferedBytes(): number { return this.#connection.bufferedBytes() }
+  bufferedBytes(): number {
+    return this.#connection.bufferedBytes()
+  }
 
   /** Closes the link on behalf of its owner, without calling onDown. */
   close(reason: string): void {
@@ -152,7 +160,10 @@ export class Link implements ConnectionHandler {
   }
 
   #isBacklogged(): boolean {
-    return this.#env.clock.monotonicMs() - (this.#pingTimes[0] ?? Infinity) > transportLimits.pingLateMs + 2 * this.#path.rttMs
+    return (
+      this.#env.clock.monotonicMs() - (this.#pingTimes[0] ?? Infinity) >
+      transportLimits.pingLateMs + 2 * this.#path.rttMs
+    )
   }
 
   onMessage(bytes: Uint8Array): void {
@@ -181,9 +192,12 @@ export class Link implements ConnectionHandler {
 
   #onFrame(frame: FrameReader): FrameError | undefined {
     switch (frame.kind) {
-      case FrameKind.Hello: return this.#onHello(frame)
-      case FrameKind.ProtocolError: return this.#onProtocolError(frame)
-      case PacingKind.Receipt: return this.#onReceipt(frame)
+      case FrameKind.Hello:
+        return this.#onHello(frame)
+      case FrameKind.ProtocolError:
+        return this.#onProtocolError(frame)
+      case PacingKind.Receipt:
+        return this.#onReceipt(frame)
       case FrameKind.Ping | responseBit:
         if (frame.requestId === pingId) return this.#onPong(frame)
     }
@@ -231,7 +245,14 @@ export class Link implements ConnectionHandler {
     this.#path.connections++
     if (hasSegments(hello.value) && hasSegments(this.#handshake.greeting)) {
       const compression = hasZstd(hello.value) ? this.#compression : undefined
-      this.segments = new SegmentSender({ env: this.#env, path: this.#path, compression, send: bytes => { this.send(bytes) } })
+      this.segments = new SegmentSender({
+        env: this.#env,
+        path: this.#path,
+        compression,
+        send: bytes => {
+          this.send(bytes)
+        },
+      })
     }
     this.#timer?.cancel()
     this.#timer = this.#env.setTimer(transportLimits.tickMs, this.#tick, true)
@@ -268,7 +289,8 @@ export class Link implements ConnectionHandler {
     if (this.#isPinged) this.#ping()
     if (this.#silentTicks > 0) this.#owner.onSilent?.()
     const isWatched = this.#isPinged && this.#backlogBytes === 0 && this.#owner.onSilent !== undefined
-    this.#timer = isWatched ? this.#env.setTimer(transportLimits.tickMs / 2, this.#halfTick)
+    this.#timer = isWatched
+      ? this.#env.setTimer(transportLimits.tickMs / 2, this.#halfTick)
       : this.#env.setTimer(transportLimits.tickMs, this.#tick, true)
   }
 
@@ -291,11 +313,12 @@ export class Link implements ConnectionHandler {
   }
 
   #ping(): void {
-    const w = this.#pings ??= new FrameWriter()
+    const w = (this.#pings ??= new FrameWriter())
     w.reset()
     const sentAtMs = this.#env.clock.monotonicMs()
     // The server is still sending what came before the last ping. Show it that this side is reading.
-    if (this.segments !== undefined && this.#pingTimes.length > 0) encodeReceipt(0, this.#receivedBytes + this.#pendingBytes, w)
+    if (this.segments !== undefined && this.#pingTimes.length > 0)
+      encodeReceipt(0, this.#receivedBytes + this.#pendingBytes, w)
     if (this.#pingTimes.length < pingsTrackedMax) this.#pingTimes.push(sentAtMs)
     encodeRequest('Ping', pingId, { sentAtMs }, w)
     this.send(w.view())

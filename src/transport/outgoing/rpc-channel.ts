@@ -34,7 +34,9 @@ export interface ChannelOptions {
 }
 
 /** Creates a channel. It connects on the first call. */
-export function openChannel(options: ChannelOptions): RpcChannel { return new Channel(options) }
+export function openChannel(options: ChannelOptions): RpcChannel {
+  return new Channel(options)
+}
 
 interface Call {
   readonly id: number
@@ -107,14 +109,23 @@ class Channel implements RpcChannel, LinkOwner {
     this.#aborts = options.aborts ?? new AbortWatch()
   }
 
-  get isConnected(): boolean { return this.#link !== undefined && this.#link.isReady }
-  get isSilent(): boolean { return this.#link?.isSilent === true && this.#calls.size > 0 }
+  get isConnected(): boolean {
+    return this.#link !== undefined && this.#link.isReady
+  }
+  get isSilent(): boolean {
+    return this.#link?.isSilent === true && this.#calls.size > 0
+  }
 
   call<N extends RpcName>(name: N, request: Requests[N], options: CallOptions): Promise<CallResult<N>> {
     return new Promise(resolve => this.send(name, request, options, resolve))
   }
 
-  send<N extends RpcName>(name: N, request: Requests[N], options: CallOptions, done: (result: CallResult<N>) => void): void {
+  send<N extends RpcName>(
+    name: N,
+    request: Requests[N],
+    options: CallOptions,
+    done: (result: CallResult<N>) => void,
+  ): void {
     const answer = done as (result: CallResult<RpcName>) => void
     const obstacle = this.#obstacle(options)
     if (obstacle !== undefined) return this.#later(answer, { answered: false, failure: obstacle })
@@ -129,9 +140,19 @@ class Channel implements RpcChannel, LinkOwner {
     const { timeoutMs, limitMs } = options
     const sinceMs = this.#env.clock.monotonicMs()
     const call: Call = {
-      id, name, sinceMs, deadlineMs: sinceMs + timeoutMs, timeoutMs, spareMs: limitMs === undefined ? 0 : limitMs - timeoutMs,
-      hadGrace: false, isBulk: options.isBulk === true, done: answer,
-      frame: undefined, outgoing: undefined, signal: undefined, onAbort: undefined,
+      id,
+      name,
+      sinceMs,
+      deadlineMs: sinceMs + timeoutMs,
+      timeoutMs,
+      spareMs: limitMs === undefined ? 0 : limitMs - timeoutMs,
+      hadGrace: false,
+      isBulk: options.isBulk === true,
+      done: answer,
+      frame: undefined,
+      outgoing: undefined,
+      signal: undefined,
+      onAbort: undefined,
     }
     this.#calls.set(id, call)
     if (call.deadlineMs < this.#sweepAtMs) this.#armSweep(call.deadlineMs, timeoutMs)
@@ -171,7 +192,9 @@ class Channel implements RpcChannel, LinkOwner {
   // ---- LinkOwner
 
   /** Any server at the address is acceptable, because requests name their region and a wrong store rejects them. */
-  refuses(_theirs: Hello): undefined { return undefined }
+  refuses(_theirs: Hello): undefined {
+    return undefined
+  }
 
   onReady(): void {
     for (const call of this.#calls.values()) {
@@ -218,7 +241,9 @@ class Channel implements RpcChannel, LinkOwner {
     }
   }
 
-  expectsAnswers(): boolean { return this.#calls.size > 0 }
+  expectsAnswers(): boolean {
+    return this.#calls.size > 0
+  }
 
   // ---- sending
 
@@ -262,7 +287,9 @@ class Channel implements RpcChannel, LinkOwner {
     if (bytes <= smallBytesMax && !isBulk) return undefined
     const segments = this.#link?.segments
     const nowMs = this.#env.clock.monotonicMs()
-    const isPaced = bytes > transportLimits.unpacedBytesMax || (isBulk ? this.#path.needsPacing(nowMs) : this.#path.isFarOrSlow(nowMs))
+    const isPaced =
+      bytes > transportLimits.unpacedBytesMax ||
+      (isBulk ? this.#path.needsPacing(nowMs) : this.#path.isFarOrSlow(nowMs))
     return isPaced || (isBulk && segments?.isEmpty(Stream.Large) === false) ? segments : undefined
   }
 
@@ -292,7 +319,14 @@ class Channel implements RpcChannel, LinkOwner {
   }
 
   #dial(): void {
-    const parts = { env: this.#env, address: this.address, hello: this.#hello, secret: this.#secret, log: this.#log, path: this.#path }
+    const parts = {
+      env: this.#env,
+      address: this.address,
+      hello: this.#hello,
+      secret: this.#secret,
+      log: this.#log,
+      path: this.#path,
+    }
     this.#link = new Link({ ...parts, compression: this.#compression }, this)
   }
 
@@ -323,7 +357,9 @@ class Channel implements RpcChannel, LinkOwner {
 
   // ---- ending calls
 
-  #isSent(call: Call): boolean { return call.frame === undefined && call.id <= this.#flushedId }
+  #isSent(call: Call): boolean {
+    return call.frame === undefined && call.id <= this.#flushedId
+  }
 
   /** Ends a call that timed out or was aborted, and sends the server a Cancel. */
   #giveUp(call: Call, kind: 'Timeout' | 'Aborted', reason: string): CallResult<RpcName> {
@@ -345,7 +381,8 @@ class Channel implements RpcChannel, LinkOwner {
   #listen(call: Call, signal: AbortSignal): void {
     call.signal = signal
     call.onAbort = () => {
-      if (this.#calls.get(call.id) === call) this.#later(call.done, this.#giveUp(call, 'Aborted', 'aborted by the caller'))
+      if (this.#calls.get(call.id) === call)
+        this.#later(call.done, this.#giveUp(call, 'Aborted', 'aborted by the caller'))
     }
     this.#aborts.add(signal, call.onAbort)
   }
@@ -371,7 +408,11 @@ class Channel implements RpcChannel, LinkOwner {
   #extend(call: Call, nowMs: number): void {
     const link = this.#link
     if (link === undefined) return
-    const movedAtMs = Math.max(link.progressAtMs, call.sinceMs, call.outgoing === undefined ? -Infinity : link.segments!.movedAtMs)
+    const movedAtMs = Math.max(
+      link.progressAtMs,
+      call.sinceMs,
+      call.outgoing === undefined ? -Infinity : link.segments!.movedAtMs,
+    )
     this.#postpone(call, movedAtMs + call.timeoutMs + this.#path.rttMs)
     if (call.deadlineMs <= nowMs && link.isMidFrame && !call.hadGrace) {
       // Extend the deadline once, until a ping has had time to show whether there is a backlog.

@@ -23,10 +23,14 @@ export class Pacer {
   #timer: Timer | undefined
   #isResting = false
 
-  constructor(env: Env) { this.#env = env }
+  constructor(env: Env) {
+    this.#env = env
+  }
 
   /** Adds a stream, which is served from the next `pump` until it has no segment left. */
-  add(stream: PacedStream): void { this.#ready.add(stream) }
+  add(stream: PacedStream): void {
+    this.#ready.add(stream)
+  }
 
   remove(stream: PacedStream): void {
     this.#ready.delete(stream)

@@ -40,7 +40,13 @@ interface Round {
   isLimited: boolean
 }
 
-const roundFrom = (startMs: number): Round => ({ startMs, rttMsMin: Infinity, wantedBytes: 0, batchBytes: 0, isLimited: false })
+const roundFrom = (startMs: number): Round => ({
+  startMs,
+  rttMsMin: Infinity,
+  wantedBytes: 0,
+  batchBytes: 0,
+  isLimited: false,
+})
 
 /**
  * Decides how much may be in flight on a path: its measured rate times its round-trip time, plus a short queue. TCP alone would fill
@@ -66,10 +72,16 @@ export class SendWindow {
   #round = roundFrom(0)
   #floorRounds = 0
 
-  get bytes(): number { return this.#bytes }
+  get bytes(): number {
+    return this.#bytes
+  }
 
-  get #targetMs(): number { return Math.min(Math.max(this.#baseMs / 4, windowLimits.targetMsMin), windowLimits.targetMsMax) }
-  get #bytesPerMs(): number { return windowLimits.paceGain * this.#bytes / (this.#baseMs + this.#targetMs) }
+  get #targetMs(): number {
+    return Math.min(Math.max(this.#baseMs / 4, windowLimits.targetMsMin), windowLimits.targetMsMax)
+  }
+  get #bytesPerMs(): number {
+    return (windowLimits.paceGain * this.#bytes) / (this.#baseMs + this.#targetMs)
+  }
 
   /** Records a measured round-trip time. Call it at least once before anything is sent. */
   observeRtt(ms: number): void {
@@ -86,7 +98,7 @@ export class SendWindow {
     const isFull = this.#inFlight >= this.#bytes
     if (isUrgent && (!isFull || this.#urgentInFlight < this.#bytes / 2)) return 0
     const perMs = this.#bytesPerMs
-    const burstBytes = Math.max(Math.min(this.#bytes, windowLimits.initialBytes), perMs * this.#targetMs / 2)
+    const burstBytes = Math.max(Math.min(this.#bytes, windowLimits.initialBytes), (perMs * this.#targetMs) / 2)
     this.#credit = Math.min(burstBytes, this.#credit + (nowMs - this.#creditAtMs) * perMs)
     this.#creditAtMs = nowMs
     if (!isFull && this.#credit > 0) return 0
@@ -141,10 +153,15 @@ export class SendWindow {
     const steadyRate = (this.#delivered - flight.deliveredBefore) / Math.max(rttMs, 1)
     // A short burst shows a higher rate than its size per round trip. A traffic shaper may let it pass faster than its limit, so the
     // interval has a lower bound.
-    const burstRate = flight.deliveredBefore > this.#deliveredWhenIdle ? 0
-      : (this.#delivered - this.#deliveredWhenIdle) / Math.max(nowMs - this.#busySinceMs - baseMs, baseMs / 4, 5)
+    const burstRate =
+      flight.deliveredBefore > this.#deliveredWhenIdle
+        ? 0
+        : (this.#delivered - this.#deliveredWhenIdle) / Math.max(nowMs - this.#busySinceMs - baseMs, baseMs / 4, 5)
     const fullMs = baseMs + targetMs
-    return Math.max(steadyRate, burstRate) * (rttMs - baseMs < targetMs / 2 ? Math.max(fullMs, windowLimits.probeGain * baseMs) : fullMs)
+    return (
+      Math.max(steadyRate, burstRate) *
+      (rttMs - baseMs < targetMs / 2 ? Math.max(fullMs, windowLimits.probeGain * baseMs) : fullMs)
+    )
   }
 
   #endRound({ rttMsMin, wantedBytes, batchBytes, isLimited }: Round): void {
@@ -169,5 +186,7 @@ export class SendWindow {
     this.#needed(nowMs)
   }
 
-  #resize(bytes: number): void { this.#bytes = Math.min(Math.max(Math.round(bytes), windowLimits.bytesMin), windowLimits.bytesMax) }
+  #resize(bytes: number): void {
+    this.#bytes = Math.min(Math.max(Math.round(bytes), windowLimits.bytesMin), windowLimits.bytesMax)
+  }
 }

@@ -32,9 +32,13 @@ export class PeerPath {
   #pacer: Pacer | undefined
 
   /** The path's round-trip time; 0 until it has been measured. */
-  get rttMs(): number { return this.#rttMs }
+  get rttMs(): number {
+    return this.#rttMs
+  }
   /** The size of the send window; 0 until something has been paced. */
-  get windowBytes(): number { return this.#pacer?.window.bytes ?? 0 }
+  get windowBytes(): number {
+    return this.#pacer?.window.bytes ?? 0
+  }
 
   addRtt(ms: number): void {
     if (this.#rtts.push(ms) > rttSamples) this.#rtts.shift()
@@ -43,7 +47,9 @@ export class PeerPath {
     this.#pacer?.window.observeRtt(ms)
   }
 
-  markSlow(nowMs: number): void { this.#slowUntilMs = nowMs + slowMs }
+  markSlow(nowMs: number): void {
+    this.#slowUntilMs = nowMs + slowMs
+  }
 
   /** Whether bulk data must be paced. On a fast local path that would only cost time. */
   needsPacing(nowMs: number): boolean {
@@ -54,7 +60,9 @@ export class PeerPath {
    * Whether requests must be paced. It is stricter than `needsPacing`, because a client's connection may have been measured only under
    * load.
    */
-  isFarOrSlow(nowMs: number): boolean { return this.isInOtherZone || this.#lowestRttMs >= farRttMsMin || nowMs < this.#slowUntilMs }
+  isFarOrSlow(nowMs: number): boolean {
+    return this.isInOtherZone || this.#lowestRttMs >= farRttMsMin || nowMs < this.#slowUntilMs
+  }
 
   /** Returns the path's pacer, which is created on first use. Call it only after a round trip has been measured. */
   pacer(env: Env): Pacer {

@@ -17,7 +17,8 @@ interface Known {
 }
 
 const quoted = (zone: string): string => `"${zone.replace(/["\\\n]/g, '_')}"`
-const zoneBytes = (from: string, to: string): string => `transport_zone_bytes_total{from=${quoted(from)},to=${quoted(to)}}`
+const zoneBytes = (from: string, to: string): string =>
+  `transport_zone_bytes_total{from=${quoted(from)},to=${quoted(to)}}`
 
 /** The paths from this node to the other nodes of its role, and the zones that they lead to. */
 export class PeerPaths {
@@ -29,7 +30,7 @@ export class PeerPaths {
   to(id: StoreId): PeerPath {
     let known = this.#known.get(id)
     if (known !== undefined) return known.path
-    this.#known.set(id, known = { path: new PeerPath(), zone: '', sentBytes: 0, receivedBytes: 0 })
+    this.#known.set(id, (known = { path: new PeerPath(), zone: '', sentBytes: 0, receivedBytes: 0 }))
     this.#place(id, known)
     return known.path
   }
@@ -44,9 +45,17 @@ export class PeerPaths {
 
   /** For a store heartbeat: the paths that carried the most bytes. */
   report(): PeerLink[] {
-    return Array.from(this.#known, ([storeId, { path: { rttMs, sentBytes, receivedBytes, savedBytes, connections } }]) =>
-      ({ storeId, rttMs, sentBytes, receivedBytes, savedBytes, isConnected: connections > 0 }))
-      .sort((left, right) => right.sentBytes - left.sentBytes).slice(0, reportedMax)
+    return Array.from(
+      this.#known,
+      ([
+        storeId,
+        {
+          path: { rttMs, sentBytes, receivedBytes, savedBytes, connections },
+        },
+      ]) => ({ storeId, rttMs, sentBytes, receivedBytes, savedBytes, isConnected: connections > 0 }),
+    )
+      .sort((left, right) => right.sentBytes - left.sentBytes)
+      .slice(0, reportedMax)
   }
 
   metrics(): Record<string, number> {
@@ -54,7 +63,8 @@ export class PeerPaths {
     const paths = Array.from(this.#known.values(), ({ path }) => path)
     const sum = (of: (path: PeerPath) => number): number => paths.reduce((total, path) => total + of(path), 0)
     const metrics: Record<string, number> = {
-      ...this.#zoneBytes.read(), transport_segments_sent_total: sum(path => path.segments),
+      ...this.#zoneBytes.read(),
+      transport_segments_sent_total: sum(path => path.segments),
       transport_compression_saved_bytes_total: sum(path => path.savedBytes),
       transport_compression_skipped_bytes_total: sum(path => path.incompressibleBytes),
       transport_extended_attempts_total: sum(path => path.extensions),
@@ -74,7 +84,10 @@ export class PeerPaths {
 
   #countByZone(): void {
     for (const known of this.#known.values()) {
-      const { zone, path: { sentBytes, receivedBytes } } = known
+      const {
+        zone,
+        path: { sentBytes, receivedBytes },
+      } = known
       if (zone === '' || this.#ownZone === '') continue
       this.#zoneBytes.add(zoneBytes(this.#ownZone, zone), sentBytes - known.sentBytes)
       this.#zoneBytes.add(zoneBytes(zone, this.#ownZone), receivedBytes - known.receivedBytes)

@@ -10,9 +10,13 @@ type Parts = Pick<ServerParts<never>, 'onRaft' | 'counters' | 'decoder'>
 /** Checks a Raft frame and delivers its messages. Raft runs only between nodes of the same role. */
 // Hot path: measure changes with bench put.
 export function deliverRaft(
-  { onRaft, counters, decoder }: Parts, frame: FrameReader, { role, nodeId }: Hello, ownRole: Hello['role'] | undefined,
+  { onRaft, counters, decoder }: Parts,
+  frame: FrameReader,
+  { role, nodeId }: Hello,
+  ownRole: Hello['role'] | undefined,
 ): FrameError | undefined {
-  if (onRaft === undefined || role === 'client' || role !== ownRole || nodeId === 0) return { kind: 'UnknownKind', frameKind: frame.kind }
+  if (onRaft === undefined || role === 'client' || role !== ownRole || nodeId === 0)
+    return { kind: 'UnknownKind', frameKind: frame.kind }
   const isSteady = frame.kind === steadyFrameKind
   const envelopes = isSteady ? decodeSteady(frame, nodeId as StoreId) : decoder.decodeRaft(frame)
   if (!envelopes.ok) return envelopes.error

@@ -46,7 +46,9 @@ export interface RaftLinksHandle extends RaftLinks {
   close(): void
 }
 
-export function createRaftLinks(options: RaftLinksOptions): RaftLinksHandle { return new Links(options) }
+export function createRaftLinks(options: RaftLinksOptions): RaftLinksHandle {
+  return new Links(options)
+}
 
 /** Keeps one connection and one queue for each store that this node sends Raft messages to. */
 class Links implements RaftLinksHandle {
@@ -58,23 +60,39 @@ class Links implements RaftLinksHandle {
 
   constructor(options: RaftLinksOptions) {
     const { env } = options
-    const later = (tell: () => void): void => { env.defer(() => { if (!this.#isClosed) tell() }) }
+    const later = (tell: () => void): void => {
+      env.defer(() => {
+        if (!this.#isClosed) tell()
+      })
+    }
     this.#parts = {
-      env, hello: options.hello, secret: options.secret, incarnations: options.incarnations,
-      addressOf: options.addressOf, counters: this.#counters,
-      paths: options.paths ?? new PeerPaths(), compression: options.compression, ends: new StaggeredEnds(),
+      env,
+      hello: options.hello,
+      secret: options.secret,
+      incarnations: options.incarnations,
+      addressOf: options.addressOf,
+      counters: this.#counters,
+      paths: options.paths ?? new PeerPaths(),
+      compression: options.compression,
+      ends: new StaggeredEnds(),
       // Shared by all targets, and large enough that a turn's messages to one of them need no allocation.
       writer: new FrameWriter(limits.frameBytesMax, keptBytes),
-      onUp: (to, theirs) => { later(() => options.onUp?.(to, theirs)) },
-      onDown: to => { later(() => options.onDown?.(to)) },
-      onSuperseded: () => { later(() => options.onSuperseded?.()) },
+      onUp: (to, theirs) => {
+        later(() => options.onUp?.(to, theirs))
+      },
+      onDown: to => {
+        later(() => options.onDown?.(to))
+      },
+      onSuperseded: () => {
+        later(() => options.onSuperseded?.())
+      },
     }
   }
 
   send(to: StoreId, envelope: RaftEnvelope): boolean {
     if (this.#isClosed) return false
     let target = this.#targets.get(to)
-    if (target === undefined) this.#targets.set(to, target = new RaftTarget(to, this.#parts))
+    if (target === undefined) this.#targets.set(to, (target = new RaftTarget(to, this.#parts)))
     if (!target.send(envelope)) return false
     if (!target.isDirty) {
       target.isDirty = true
@@ -107,8 +125,11 @@ class Links implements RaftLinksHandle {
       queuedBytes += target.queuedBytes()
     }
     return {
-      ...this.#counters.read(), transport_raft_links: this.#targets.size, transport_raft_links_connected: connected,
-      transport_raft_queued_bytes: queuedBytes, ...this.#parts.paths.metrics(),
+      ...this.#counters.read(),
+      transport_raft_links: this.#targets.size,
+      transport_raft_links_connected: connected,
+      transport_raft_queued_bytes: queuedBytes,
+      ...this.#parts.paths.metrics(),
     }
   }
 

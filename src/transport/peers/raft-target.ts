@@ -54,7 +54,15 @@ const sentBytes = 'transport_raft_sent_bytes_total'
 const linkUps = 'transport_raft_link_ups_total'
 const linkDowns = 'transport_raft_link_downs_total'
 export const raftCounterNames = [
-  droppedDown, droppedFull, droppedOversize, droppedRepeat, sentEnvelopes, sentFrames, sentBytes, linkUps, linkDowns,
+  droppedDown,
+  droppedFull,
+  droppedOversize,
+  droppedRepeat,
+  sentEnvelopes,
+  sentFrames,
+  sentBytes,
+  linkUps,
+  linkDowns,
 ]
 
 /** A generous bound for the frame header, table and list around one envelope. */
@@ -89,19 +97,28 @@ export class RaftTarget implements LinkOwner {
   #takesSteady = false
   #isClosed = false
 
-  constructor(readonly to: StoreId, parts: RaftTargetParts) {
+  constructor(
+    readonly to: StoreId,
+    parts: RaftTargetParts,
+  ) {
     this.#parts = parts
     this.#env = parts.env
     this.#backoff = new Backoff(parts.env)
     this.#path = parts.paths.to(to)
   }
 
-  get isUp(): boolean { return this.#link !== undefined && this.#link.isReady }
+  get isUp(): boolean {
+    return this.#link !== undefined && this.#link.isReady
+  }
 
   /** When a backlog of messages last moved. */
-  get backloggedAtMs(): number { return this.#link?.segments?.backloggedAtMs ?? -Infinity }
+  get backloggedAtMs(): number {
+    return this.#link?.segments?.backloggedAtMs ?? -Infinity
+  }
 
-  queuedBytes(): number { return this.#queueBytes + (this.#appends?.bytes ?? 0) + (this.#link?.bufferedBytes() ?? 0) }
+  queuedBytes(): number {
+    return this.#queueBytes + (this.#appends?.bytes ?? 0) + (this.#link?.bufferedBytes() ?? 0)
+  }
 
   /** @returns false if the message was dropped */
   send(envelope: RaftEnvelope): boolean {
@@ -161,7 +178,9 @@ export class RaftTarget implements LinkOwner {
   }
 
   onReady(theirs: Hello): void {
-    this.#leave = this.#parts.incarnations?.enter(theirs, () => { this.#dropLink(staleText(theirs)) })
+    this.#leave = this.#parts.incarnations?.enter(theirs, () => {
+      this.#dropLink(staleText(theirs))
+    })
     this.#takesSteady = hasSteadyFrames(theirs)
     const segments = this.#link?.segments
     this.#appends = segments && this.#queuesOn(segments)
@@ -171,7 +190,9 @@ export class RaftTarget implements LinkOwner {
   }
 
   /** Raft frames have no responses, so any incoming frame is an error. */
-  onFrame(frame: FrameReader): FrameError | undefined { return { kind: 'UnknownKind', frameKind: frame.kind } }
+  onFrame(frame: FrameReader): FrameError | undefined {
+    return { kind: 'UnknownKind', frameKind: frame.kind }
+  }
 
   #dropLink(reason: string): void {
     this.#link?.close(reason)
@@ -195,7 +216,9 @@ export class RaftTarget implements LinkOwner {
     this.#dialWhenDue()
   }
 
-  expectsAnswers(): boolean { return true }
+  expectsAnswers(): boolean {
+    return true
+  }
 
   // ---- dialling
 
@@ -217,7 +240,10 @@ export class RaftTarget implements LinkOwner {
       return
     }
     const { hello, secret, compression } = this.#parts
-    this.#link = new Link({ env: this.#env, address, hello, secret, log: this.#logOf(address), path: this.#path, compression }, this)
+    this.#link = new Link(
+      { env: this.#env, address, hello, secret, log: this.#logOf(address), path: this.#path, compression },
+      this,
+    )
   }
 
   /** Returns the connection log for an address, and starts a new one if the store's address has changed. */
@@ -287,7 +313,10 @@ export class RaftTarget implements LinkOwner {
     const hasOneEntry = envelopes.length === 1 && first.message.entries.length === 1
     if (!hasOneEntry || !this.#isSteady(first)) return this.#encode(envelopes, writer) ? [writer.view()] : []
     const parts = encodeSteadyInParts(first, writer)
-    this.#countFrame(1, parts.reduce((sum, part) => sum + part.length, 0))
+    this.#countFrame(
+      1,
+      parts.reduce((sum, part) => sum + part.length, 0),
+    )
     return parts
   }
 
@@ -340,7 +369,9 @@ export class RaftTarget implements LinkOwner {
     counters.add(sentBytes, bytes)
   }
 
-  #isSteady({ isSteady }: RaftEnvelope): boolean { return isSteady === true && this.#takesSteady }
+  #isSteady({ isSteady }: RaftEnvelope): boolean {
+    return isSteady === true && this.#takesSteady
+  }
 
   #drop(counter: string): false {
     this.#parts.counters.add(counter)

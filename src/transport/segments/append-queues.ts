@@ -42,14 +42,20 @@ export class AppendQueues {
   readonly #repeats = new RepeatedAppends()
   readonly #lanes = new Map<RegionId, Lane>()
   /** For each stream, the lanes whose next append belongs there. */
-  readonly #ready = { [Stream.Small]: new Set<Lane>(), [Stream.Medium]: new Set<Lane>(), [Stream.Large]: new Set<Lane>() }
+  readonly #ready = {
+    [Stream.Small]: new Set<Lane>(),
+    [Stream.Medium]: new Set<Lane>(),
+    [Stream.Large]: new Set<Lane>(),
+  }
 
   constructor(sender: SegmentSender, ports: AppendPorts) {
     this.#sender = sender
     this.#ports = ports
   }
 
-  get isEmpty(): boolean { return this.#lanes.size === 0 }
+  get isEmpty(): boolean {
+    return this.#lanes.size === 0
+  }
 
   /** The number of queued messages. */
   get count(): number {
@@ -72,7 +78,7 @@ export class AppendQueues {
     const { regionId } = envelope
     const bytes = envelopeBytes(envelope)
     let lane = this.#lanes.get(regionId)
-    if (lane === undefined) this.#lanes.set(regionId, lane = { regionId, queued: [], taken: 0 })
+    if (lane === undefined) this.#lanes.set(regionId, (lane = { regionId, queued: [], taken: 0 }))
     this.bytes += bytes
     if (lane.queued.push({ envelope, bytes }) === 1) this.#offer(lane)
     return true
@@ -89,7 +95,9 @@ export class AppendQueues {
     this.#sender.enqueue(stream, {
       frame: () => this.#ports.encode(this.#gather(stream, lanes)),
       beforeEnd: (frameBytes, tookMs, nowMs) => this.#ports.ends.waitMs(frameBytes, tookMs, nowMs),
-      onWritten: () => { for (const lane of lanes) this.#advance(lane) },
+      onWritten: () => {
+        for (const lane of lanes) this.#advance(lane)
+      },
     })
   }
 

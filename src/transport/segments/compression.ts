@@ -25,10 +25,13 @@ export class CompressionTrial {
   #skips = 0
   #left = 0
 
-  shouldTry(plainBytes: number): boolean { return plainBytes < ineffective.bytesMin || this.#left-- <= 0 }
+  shouldTry(plainBytes: number): boolean {
+    return plainBytes < ineffective.bytesMin || this.#left-- <= 0
+  }
 
   record(plainBytes: number, compressedBytes: number): void {
     if (plainBytes < ineffective.bytesMin) return
-    this.#left = this.#skips = compressedBytes > plainBytes * ineffective.shareMax ? Math.min(2 * this.#skips + 1, skipsMax) : 0
+    this.#left = this.#skips =
+      compressedBytes > plainBytes * ineffective.shareMax ? Math.min(2 * this.#skips + 1, skipsMax) : 0
   }
 }

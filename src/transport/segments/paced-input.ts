@@ -39,7 +39,9 @@ export class PacedInput {
     else if (nowMs - this.#unansweredSinceMs >= transportLimits.receiptMs) this.#request(0)
   }
 
-  onPing(): void { if (this.#parts.isReplicating()) this.#request(ReceiptFlag.Replicating) }
+  onPing(): void {
+    if (this.#parts.isReplicating()) this.#request(ReceiptFlag.Replicating)
+  }
 
   onFrame(frame: FrameReader): FrameError | undefined {
     if (frame.kind === PacingKind.Segment) return this.#onSegment(frame)
@@ -61,13 +63,17 @@ export class PacedInput {
     this.#due = -1
   }
 
-  close(): void { this.#segments?.close() }
+  close(): void {
+    this.#segments?.close()
+  }
 
   /** Only authenticated nodes may compress, so that a client's frames never take more memory than it has sent. */
   #onSegment(frame: FrameReader): FrameError | undefined {
     const [parts, ports] = [this.#parts, this.#ports]
     const { isPeer } = ports.connection
-    this.#segments ??= new SegmentReceiver(parts, ports.connection, isPeer ? parts.compression : undefined, inner => ports.onFrame(inner))
+    this.#segments ??= new SegmentReceiver(parts, ports.connection, isPeer ? parts.compression : undefined, inner =>
+      ports.onFrame(inner),
+    )
     if ((frame.flags & SegmentFlag.WantsReceipt) !== 0) this.#request(0)
     const error = this.#segments.take(frame, parts.env.clock.monotonicMs())
     if (!isPeer) parts.awaitRest()

@@ -28,7 +28,10 @@ export class RepeatedAppends {
       if (entries.length <= count) return undefined
       const last = entries[count - 1]!
       sent.count = entries.length
-      return { ...envelope, message: { ...message, index: last.index, logTerm: last.term, entries: entries.slice(count) } }
+      return {
+        ...envelope,
+        message: { ...message, index: last.index, logTerm: last.term, entries: entries.slice(count) },
+      }
     }
     this.#latest.delete(regionId)
     if (bytes <= smallBytesMax) return envelope

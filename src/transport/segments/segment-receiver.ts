@@ -25,7 +25,10 @@ export class SegmentReceiver implements FrameSink {
 
   /** @param compression  undefined: compressed segments are refused */
   constructor(
-    parts: JoinerParts, owner: Unfinished, compression: Compression | undefined, onFrame: (frame: FrameReader) => FrameError | undefined,
+    parts: JoinerParts,
+    owner: Unfinished,
+    compression: Compression | undefined,
+    onFrame: (frame: FrameReader) => FrameError | undefined,
   ) {
     this.#parts = parts
     this.#owner = owner
@@ -34,7 +37,10 @@ export class SegmentReceiver implements FrameSink {
   }
 
   /** Takes a Segment, and passes on the frames that it completes. */
-  take({ bytes, bodyStart, bodyEnd, flags, requestId: plainBytes }: FrameReader, nowMs: number): FrameError | undefined {
+  take(
+    { bytes, bodyStart, bodyEnd, flags, requestId: plainBytes }: FrameReader,
+    nowMs: number,
+  ): FrameError | undefined {
     if (plainBytes > segmentBytesMax) return { kind: 'TooLarge', frameBytes: plainBytes, max: segmentBytesMax }
     let payload: Uint8Array | undefined = bytes.subarray(bodyStart, bodyEnd)
     if ((flags & SegmentFlag.Compressed) !== 0) {
@@ -54,7 +60,9 @@ export class SegmentReceiver implements FrameSink {
     return undefined
   }
 
-  push(frames: Uint8Array): void { this.#complete.push(frames) }
+  push(frames: Uint8Array): void {
+    this.#complete.push(frames)
+  }
 
   close(): void {
     this.#isClosed = true
@@ -78,8 +86,14 @@ export class SegmentReceiver implements FrameSink {
     if (joiner !== undefined) return joiner
     // Each stream's incomplete frame is limited on its own, so each needs an identity.
     const owner = this.#owner
-    const own = { isPeer: owner.isPeer, isLimited: owner.isLimited === true, giveUp: (reason: string): void => { owner.giveUp(reason) } }
-    this.#joiners.set(stream, joiner = new FrameJoiner(this.#parts, own, this))
+    const own = {
+      isPeer: owner.isPeer,
+      isLimited: owner.isLimited === true,
+      giveUp: (reason: string): void => {
+        owner.giveUp(reason)
+      },
+    }
+    this.#joiners.set(stream, (joiner = new FrameJoiner(this.#parts, own, this)))
     return joiner
   }
 }

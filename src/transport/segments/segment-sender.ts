@@ -62,15 +62,26 @@ export class SegmentSender {
     this.#parts = parts
     this.#pacer = parts.path.pacer(parts.env)
     const queue = (stream: QueuedStream): StreamQueue =>
-      new StreamQueue(stream === Stream.Small, parts.env, this.#pacer,
-        (bytes, trial, flags) => { this.#write(stream | flags, bytes, trial) })
-    this.#queues = { [Stream.Small]: queue(Stream.Small), [Stream.Medium]: queue(Stream.Medium), [Stream.Large]: queue(Stream.Large) }
+      new StreamQueue(stream === Stream.Small, parts.env, this.#pacer, (bytes, trial, flags) => {
+        this.#write(stream | flags, bytes, trial)
+      })
+    this.#queues = {
+      [Stream.Small]: queue(Stream.Small),
+      [Stream.Medium]: queue(Stream.Medium),
+      [Stream.Large]: queue(Stream.Large),
+    }
   }
 
-  get isCompressing(): boolean { return this.#parts.compression !== undefined && this.#parts.path.isInOtherZone }
-  get awaitsReceipt(): boolean { return this.#flights.length > 0 }
+  get isCompressing(): boolean {
+    return this.#parts.compression !== undefined && this.#parts.path.isInOtherZone
+  }
+  get awaitsReceipt(): boolean {
+    return this.#flights.length > 0
+  }
 
-  isEmpty(stream: QueuedStream): boolean { return this.#queues[stream].isEmpty }
+  isEmpty(stream: QueuedStream): boolean {
+    return this.#queues[stream].isEmpty
+  }
 
   /** Sends whole frames at once, ahead of everything that is queued. */
   sendControl(frames: Uint8Array): void {
@@ -88,9 +99,13 @@ export class SegmentSender {
   }
 
   /** Takes back a frame that is not completely written. The receiver discards what it has of it. */
-  withdraw(outgoing: Outgoing): void { for (const queue of Object.values(this.#queues)) queue.withdraw(outgoing) }
+  withdraw(outgoing: Outgoing): void {
+    for (const queue of Object.values(this.#queues)) queue.withdraw(outgoing)
+  }
 
-  pump(): void { this.#pacer.pump() }
+  pump(): void {
+    this.#pacer.pump()
+  }
 
   /** @returns false if it confirms more segments than were sent */
   onReceipt(count: number): boolean {
@@ -98,9 +113,10 @@ export class SegmentSender {
     let done = 0
     while (done < this.#numbers.length && this.#numbers[done]! <= count) done++
     if (done === 0) return true
-    const nowMs = this.movedAtMs = this.#parts.env.clock.monotonicMs()
+    const nowMs = (this.movedAtMs = this.#parts.env.clock.monotonicMs())
     const { [Stream.Small]: small, [Stream.Medium]: medium, [Stream.Large]: large } = this.#queues
-    if (nowMs - Math.min(small.busySinceMs, medium.busySinceMs, large.busySinceMs) >= backlogMs) this.backloggedAtMs = nowMs
+    if (nowMs - Math.min(small.busySinceMs, medium.busySinceMs, large.busySinceMs) >= backlogMs)
+      this.backloggedAtMs = nowMs
     this.#numbers.splice(0, done)
     this.#pacer.window.confirmed(this.#flights.splice(0, done), nowMs)
     this.#pacer.pump()
@@ -115,7 +131,10 @@ export class SegmentSender {
     }
     this.#compressor?.close()
     // Other connections may be waiting for this share of the window.
-    if (this.#pacer.window.release(this.#flights.splice(0)) > 0) this.#parts.env.defer(() => { this.#pacer.pump() })
+    if (this.#pacer.window.release(this.#flights.splice(0)) > 0)
+      this.#parts.env.defer(() => {
+        this.#pacer.pump()
+      })
   }
 
   #write(flags: number, plain: Uint8Array, trial: CompressionTrial): void {
@@ -165,10 +184,21 @@ class StreamQueue implements PacedStream {
   /** Set while the end of the current frame waits. */
   #hold: Timer | undefined
 
-  constructor(readonly isUrgent: boolean, readonly env: Env, readonly pacer: Pacer, write: Write) { this.#write = write }
+  constructor(
+    readonly isUrgent: boolean,
+    readonly env: Env,
+    readonly pacer: Pacer,
+    write: Write,
+  ) {
+    this.#write = write
+  }
 
-  get isEmpty(): boolean { return this.#waiting.size === 0 }
-  get hasSegment(): boolean { return !this.isEmpty && this.#hold === undefined }
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0
+  }
+  get hasSegment(): boolean {
+    return !this.isEmpty && this.#hold === undefined
+  }
 
   push(outgoing: Outgoing, nowMs: number): void {
     this.busySinceMs = Math.min(this.busySinceMs, nowMs)
@@ -177,7 +207,7 @@ class StreamQueue implements PacedStream {
 
   sendSegment(bytesMax: number): number {
     if (this.#current === undefined) {
-      [this.#current] = this.#waiting
+      ;[this.#current] = this.#waiting
       this.#rest = [...this.#current!.frame()]
       this.#frameBytes = this.#restBytes = this.#rest.reduce((sum, part) => sum + part.length, 0)
       if (this.#frameBytes > segmentBytesMax) this.#begunAtMs = this.env.clock.monotonicMs()
@@ -192,7 +222,8 @@ class StreamQueue implements PacedStream {
       // Notify before removing the frame, so that a stream that the callback refills never counts as idle.
       outgoing.onWritten()
       this.#remove(outgoing)
-    } else if (this.#restBytes <= segmentBytesMax && this.#restBytes + part.length > segmentBytesMax) this.#beforeEnd(outgoing)
+    } else if (this.#restBytes <= segmentBytesMax && this.#restBytes + part.length > segmentBytesMax)
+      this.#beforeEnd(outgoing)
     return part.length
   }
 
@@ -212,7 +243,9 @@ class StreamQueue implements PacedStream {
     this.#remove(outgoing)
   }
 
-  clear(): void { for (const outgoing of this.#waiting) this.#remove(outgoing) }
+  clear(): void {
+    for (const outgoing of this.#waiting) this.#remove(outgoing)
+  }
 
   #remove(outgoing: Outgoing): void {
     this.#waiting.delete(outgoing)

@@ -40,7 +40,12 @@ export class DialledSocket implements Connection, MessageSink {
   #lastError = ''
   #isEnded = false
 
-  constructor(env: Env, readonly remote: string, handler: ConnectionHandler, onGone: () => void) {
+  constructor(
+    env: Env,
+    readonly remote: string,
+    handler: ConnectionHandler,
+    onGone: () => void,
+  ) {
     this.#env = env
     this.#handler = handler
     this.#onGone = onGone
@@ -49,10 +54,13 @@ export class DialledSocket implements Connection, MessageSink {
   /** Connects without a timeout, because the caller has its own (link.ts). */
   dial(place: HostAndPort, tls?: TlsCredentials): void {
     const key = Buffer.from(Array.from({ length: 16 }, () => this.#env.random.below(256))).toString('base64')
-    const accept = createHash('sha1').update(key + websocketGuid).digest('base64')
+    const accept = createHash('sha1')
+      .update(key + websocketGuid)
+      .digest('base64')
     let isVerified = tls === undefined
     const options = {
-      ...place, noDelay: true,
+      ...place,
+      noDelay: true,
       onread: {
         buffer: () => this.#reader.free,
         callback: (bytes: number) => {
@@ -64,20 +72,31 @@ export class DialledSocket implements Connection, MessageSink {
       },
     }
     // Node.js would drop a server that fails verification without an alert, and the server could not log the cause.
-    const socket = tls === undefined ? connect(options)
-      : connectTls({ ...options, ...tls.dialOptions(place.host), rejectUnauthorized: false }).setNoDelay(true)
+    const socket =
+      tls === undefined
+        ? connect(options)
+        : connectTls({ ...options, ...tls.dialOptions(place.host), rejectUnauthorized: false }).setNoDelay(true)
     this.#tcp = socket
-    if (tls !== undefined) socket.on('connect', () => { this.#progress() })
+    if (tls !== undefined)
+      socket.on('connect', () => {
+        this.#progress()
+      })
     socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
       const problem = isVerified ? undefined : serverProblem(socket as TLSSocket, place.host)
       if (problem !== undefined) return this.#rejectServer(socket, problem)
       isVerified = true
       this.#progress()
-      socket.write(`GET / HTTP/1.1\r\nHost: ${formatAddress(place)}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n`
-        + `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n${maxMessageHeader}: ${transportLimits.pieceBytesMax}\r\n\r\n`)
+      socket.write(
+        `GET / HTTP/1.1\r\nHost: ${formatAddress(place)}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n` +
+          `Sec-WebSocket-Key: ${key}\r\nSec-WebSocket-Version: 13\r\n${maxMessageHeader}: ${transportLimits.pieceBytesMax}\r\n\r\n`,
+      )
     })
-    socket.on('drain', () => { if (!this.#isEnded) this.#handler.onDrain?.() })
-    socket.on('error', error => { this.#lastError ||= dialProblem(error) })
+    socket.on('drain', () => {
+      if (!this.#isEnded) this.#handler.onDrain?.()
+    })
+    socket.on('error', error => {
+      this.#lastError ||= dialProblem(error)
+    })
     socket.on('close', () => {
       this.#onGone()
       this.#end(this.#lastError || 'closed with code 1006')
@@ -102,8 +121,10 @@ export class DialledSocket implements Connection, MessageSink {
     const status = /^HTTP\/1\.1 (\d{3})/.exec(answer)?.[1]
     const refusal = refusalPattern.exec(answer)?.[1]
     if (refusal !== undefined) this.#fail(refusal)
-    else if (status !== '101') this.#fail(status === undefined ? 'not a WebSocket handshake' : `Unexpected server response: ${status}`)
-    else if (/^sec-websocket-accept: *(\S+)/im.exec(answer)?.[1] !== accept) this.#fail('Invalid Sec-WebSocket-Accept header')
+    else if (status !== '101')
+      this.#fail(status === undefined ? 'not a WebSocket handshake' : `Unexpected server response: ${status}`)
+    else if (/^sec-websocket-accept: *(\S+)/im.exec(answer)?.[1] !== accept)
+      this.#fail('Invalid Sec-WebSocket-Accept header')
     else {
       this.#reader.skip(end + 4)
       this.#isOpen = true
@@ -118,7 +139,9 @@ export class DialledSocket implements Connection, MessageSink {
     else if (this.#reader.pendingBytes > 0) this.#progress()
   }
 
-  #progress(): void { if (!this.#isEnded) this.#handler.onProgress?.(this.#reader.pendingBytes) }
+  #progress(): void {
+    if (!this.#isEnded) this.#handler.onProgress?.(this.#reader.pendingBytes)
+  }
 
   #fail(reason: string): void {
     this.#lastError ||= reason
@@ -138,9 +161,13 @@ export class DialledSocket implements Connection, MessageSink {
     else this.#tcp?.resume()
   }
 
-  sendWhole(): void { this.#pieceBytesMax = transportLimits.messageBytesMax }
+  sendWhole(): void {
+    this.#pieceBytesMax = transportLimits.messageBytesMax
+  }
 
-  bufferedBytes(): number { return this.#tcp === undefined || this.#isEnded ? 0 : this.#tcp.writableLength }
+  bufferedBytes(): number {
+    return this.#tcp === undefined || this.#isEnded ? 0 : this.#tcp.writableLength
+  }
 
   close(reason: string): void {
     if (this.#isEnded) return
@@ -150,7 +177,9 @@ export class DialledSocket implements Connection, MessageSink {
   }
 
   /** Fails the connection without attempting to dial. */
-  refuse(reason: string): void { this.#endLater(reason) }
+  refuse(reason: string): void {
+    this.#endLater(reason)
+  }
 
   /** Destroys the socket without a close handshake, because the network is closing. */
   terminate(): void {
@@ -159,8 +188,12 @@ export class DialledSocket implements Connection, MessageSink {
   }
 
   // ---- MessageSink
-  get isDiscarding(): boolean { return this.#isClosing || this.#tcp?.destroyed !== false }
-  onFrames(bytes: Uint8Array): void { if (!this.#isEnded) this.#handler.onMessage(bytes) }
+  get isDiscarding(): boolean {
+    return this.#isClosing || this.#tcp?.destroyed !== false
+  }
+  onFrames(bytes: Uint8Array): void {
+    if (!this.#isEnded) this.#handler.onMessage(bytes)
+  }
   /** A server that is not reading gets no more pongs. */
   onPing(payload: Uint8Array): void {
     if (this.bufferedBytes() < transportLimits.messageBytesSoft) this.#tcp?.write(controlToServer('pong', payload))
@@ -180,7 +213,9 @@ export class DialledSocket implements Connection, MessageSink {
     tcp.end(controlToServer('close', text))
     const timer = setTimeout(() => tcp.destroy(), closeMsMax)
     timer.unref()
-    tcp.once('close', () => { clearTimeout(timer) })
+    tcp.once('close', () => {
+      clearTimeout(timer)
+    })
   }
 
   #end(reason: string): void {

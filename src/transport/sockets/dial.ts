@@ -22,7 +22,9 @@ export class DialNetwork implements Network {
 
   dial(address: string, handler: ConnectionHandler): Connection {
     const place = this.#isClosed ? undefined : parseAddress(address)
-    const socket = new DialledSocket(this.#env, address, handler, () => { this.#sockets.delete(socket) })
+    const socket = new DialledSocket(this.#env, address, handler, () => {
+      this.#sockets.delete(socket)
+    })
     if (place === undefined) socket.refuse(this.#isClosed ? 'the network is closed' : `not an address: ${address}`)
     else {
       this.#sockets.add(socket)

@@ -30,28 +30,44 @@ const packageName = 'uWebSockets.js'
  */
 export function loadUws(root: string): SocketLibrary {
   const require = createRequire(join(root, 'package.json'))
-  const folders = (require.resolve.paths(packageName) ?? []).map(parent => join(parent, packageName))
+  const folders = (require.resolve.paths(packageName) ?? [])
+    .map(parent => join(parent, packageName))
     .filter(folder => existsSync(join(folder, 'package.json')))
   const failures: string[] = []
   for (const build of ['official', 'pinned'] as const) {
     for (const folder of folders) {
       try {
-        const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { name: string; version: string }
+        const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as {
+          name: string
+          version: string
+        }
         if ((name === packageName) !== (build === 'official')) continue
         // Load the pinned build's binary directly. Its own entry point would silently substitute an incomplete JavaScript implementation.
-        const path = build === 'official' ? folder
-          : join(folder, `binaries/uws_${process.platform}_${process.arch}_${process.versions.modules}.node`)
-        if (!existsSync(path)) throw new Error(`no binary for Node ${process.versions.node} on ${process.platform} ${process.arch}`)
+        const path =
+          build === 'official'
+            ? folder
+            : join(folder, `binaries/uws_${process.platform}_${process.arch}_${process.versions.modules}.node`)
+        if (!existsSync(path))
+          throw new Error(`no binary for Node ${process.versions.node} on ${process.platform} ${process.arch}`)
         // Node's own resolution skips symbolic links after a stat of a socket. A binary that is loaded twice crashes at exit.
         const uws = require(realpathSync.native(path)) as Uws
         if (typeof uws.App !== 'function') throw new Error('it exports no App')
-        return { library: packageName, fallback: false, reason: [`${build} build ${version}`, ...failures].join('; '), uws }
+        return {
+          library: packageName,
+          fallback: false,
+          reason: [`${build} build ${version}`, ...failures].join('; '),
+          uws,
+        }
       } catch (error) {
         failures.push(`${build} build: ${(error as Error).message.split('\n')[0]}`)
       }
     }
   }
-  return { library: 'ws', fallback: true, reason: `uWebSockets.js cannot be loaded (${failures.join('; ') || 'it is not installed'})` }
+  return {
+    library: 'ws',
+    fallback: true,
+    reason: `uWebSockets.js cannot be loaded (${failures.join('; ') || 'it is not installed'})`,
+  }
 }
 
 let loaded: SocketLibrary | undefined
@@ -59,7 +75,7 @@ let loaded: SocketLibrary | undefined
 /** The library that listeners with this `sockets` setting use. */
 export function socketLibrary(sockets: ListenerLimits['sockets']): SocketLibrary {
   if (sockets === 'ws') return { library: 'ws', fallback: false, reason: 'chosen' }
-  return loaded ??= loadUws(installRoot)
+  return (loaded ??= loadUws(installRoot))
 }
 
 export function socketLibraryStatus(sockets: ListenerLimits['sockets'] = 'auto'): SocketLibraryStatus {

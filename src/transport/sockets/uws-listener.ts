@@ -53,7 +53,11 @@ export class UwsListener implements Listener {
   #look: NodeJS.Timeout | undefined
 
   constructor(
-    env: Env, uws: Uws, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler,
+    env: Env,
+    uws: Uws,
+    limits: ListenerLimits,
+    place: HostAndPort,
+    accept: (connection: Connection) => ConnectionHandler,
     onGone: () => void,
   ) {
     this.#admission = new Admission(limits)
@@ -71,7 +75,9 @@ export class UwsListener implements Listener {
     this.#app.ws<UserData>('/*large', this.#behavior(true))
   }
 
-  get address(): string { return formatAddress(this.#place) }
+  get address(): string {
+    return formatAddress(this.#place)
+  }
 
   /** @returns false if the address cannot be bound */
   listen(): boolean {
@@ -83,7 +89,9 @@ export class UwsListener implements Listener {
 
   /** Starts listening. uWebSockets.js calls the callback before `listen` returns. */
   #open(): void {
-    this.#app.listen(this.#place.host, this.#place.port, socket => { this.#listening = socket === false ? undefined : socket })
+    this.#app.listen(this.#place.host, this.#place.port, socket => {
+      this.#listening = socket === false ? undefined : socket
+    })
   }
 
   /** Stops listening while too many files are open. uWebSockets.js accepts connections without asking, and keeps silent ones for 10 s. */
@@ -92,9 +100,16 @@ export class UwsListener implements Listener {
     if (this.#listening !== undefined && count > this.#limits.filesMax) {
       this.#uws.us_listen_socket_close(this.#listening)
       this.#listening = undefined
-      this.#env.log('warn', 'transport.door-shut', { address: this.address, openFiles: count, max: this.#limits.filesMax })
+      this.#env.log('warn', 'transport.door-shut', {
+        address: this.address,
+        openFiles: count,
+        max: this.#limits.filesMax,
+      })
     } else if (this.#listening === undefined && count < this.#limits.filesMax * filesFreeShare) this.#open()
-    const lookMs = Math.min(Math.max((this.#limits.filesMax - count) / filesLookMs.files, filesLookMs.min), filesLookMs.max)
+    const lookMs = Math.min(
+      Math.max((this.#limits.filesMax - count) / filesLookMs.files, filesLookMs.min),
+      filesLookMs.max,
+    )
     this.#watchFilesAt(performance.now() + lookMs, this.#listening === undefined ? 0 : idleIterationsMax)
   }
 
@@ -103,11 +118,19 @@ export class UwsListener implements Listener {
     if (this.#isClosed) return
     const leftMs = dueMs - performance.now()
     if (leftMs <= 0) this.#watchFiles()
-    else if (iterationsLeft > 0) setImmediate(() => { this.#watchFilesAt(dueMs, iterationsLeft - 1) }).unref()
-    else this.#look = setTimeout(() => { this.#watchFiles() }, leftMs).unref()
+    else if (iterationsLeft > 0)
+      setImmediate(() => {
+        this.#watchFilesAt(dueMs, iterationsLeft - 1)
+      }).unref()
+    else
+      this.#look = setTimeout(() => {
+        this.#watchFiles()
+      }, leftMs).unref()
   }
 
-  metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
+  metrics(): Record<string, number> {
+    return { ...this.#admission.metrics(), ...this.#slots.metrics() }
+  }
 
   close(): void {
     if (this.#isClosed) return
@@ -133,26 +156,41 @@ export class UwsListener implements Listener {
         }
         const address = Buffer.from(response.getRemoteAddressAsText()).toString()
         if (!this.#admission.onOpen(address)) {
-          response.writeStatus('503 Service Unavailable').writeHeader('retry-after', '1').end('too many connections', true)
+          response
+            .writeStatus('503 Service Unavailable')
+            .writeHeader('retry-after', '1')
+            .end('too many connections', true)
           return
         }
         const isLocal = isLocalUpgrade(address, name => request.getHeader(name) !== '')
         const freeSlot = this.#slots.take(announced, address)
-        response.upgrade({ accepted: undefined, address, isLocal, freeSlot }, request.getHeader('sec-websocket-key'),
-          request.getHeader('sec-websocket-protocol'), request.getHeader('sec-websocket-extensions'), context)
+        response.upgrade(
+          { accepted: undefined, address, isLocal, freeSlot },
+          request.getHeader('sec-websocket-key'),
+          request.getHeader('sec-websocket-protocol'),
+          request.getHeader('sec-websocket-extensions'),
+          context,
+        )
       },
       open: ws => this.#onOpen(ws as WebSocket<UserData>),
       message: (ws, message, isBinary) => acceptedOf(ws).onMessage(new Uint8Array(message), isBinary),
       ping: (ws, message) => acceptedOf(ws).onPing(message.byteLength),
       drain: ws => acceptedOf(ws).onDrain(),
-      close: (ws, code, message) => acceptedOf(ws).onGone(Buffer.from(message).toString() || `closed with code ${code}`),
+      close: (ws, code, message) =>
+        acceptedOf(ws).onGone(Buffer.from(message).toString() || `closed with code ${code}`),
     }
   }
 
   #onOpen(ws: WebSocket<UserData>): void {
     this.#accepted++
     const { address, isLocal, freeSlot } = ws.getUserData()
-    const accepted = new AcceptedSocket(this.#env, new UwsSocket(ws), this.#admission, address, `${address}#${this.#accepted}`)
+    const accepted = new AcceptedSocket(
+      this.#env,
+      new UwsSocket(ws),
+      this.#admission,
+      address,
+      `${address}#${this.#accepted}`,
+    )
     accepted.isLocal = isLocal
     accepted.freeSlot = freeSlot
     ws.getUserData().accepted = accepted
@@ -165,10 +203,16 @@ const acceptedOf = (ws: WebSocket<unknown>): AcceptedSocket => (ws as WebSocket<
 class UwsSocket implements LowerSocket {
   readonly #ws: WebSocket<UserData>
 
-  constructor(ws: WebSocket<UserData>) { this.#ws = ws }
+  constructor(ws: WebSocket<UserData>) {
+    this.#ws = ws
+  }
 
-  send(bytes: Uint8Array): void { this.#ws.send(bytes, true, false) }
-  bufferedBytes(): number { return this.#ws.getBufferedAmount() }
+  send(bytes: Uint8Array): void {
+    this.#ws.send(bytes, true, false)
+  }
+  bufferedBytes(): number {
+    return this.#ws.getBufferedAmount()
+  }
 
   end(code: number, reason: string): void {
     if (this.#ws.getBufferedAmount() <= politeCloseBytesMax) this.#ws.end(code, reason)

@@ -30,9 +30,15 @@ const tickMs = 1_000
 /** A connection is pinged after half of the time for which it may be silent. */
 const pingMs = transportLimits.silentMsMax / 2
 
-const upgrader = (maxPayload: number): WebSocketServer => new (library().WebSocketServer)({
-  noServer: true, clientTracking: false, perMessageDeflate: false, skipUTF8Validation: true, autoPong: false, maxPayload,
-})
+const upgrader = (maxPayload: number): WebSocketServer =>
+  new (library().WebSocketServer)({
+    noServer: true,
+    clientTracking: false,
+    perMessageDeflate: false,
+    skipUTF8Validation: true,
+    autoPong: false,
+    maxPayload,
+  })
 
 interface Upgraded {
   readonly address: string
@@ -52,9 +58,14 @@ export class WsListener implements Listener {
   /** The quota for certificates below admin. Admission limits everybody by address. */
   readonly #quota: Quota
   readonly #sockets = new Set<WsSocket>()
-  readonly #http = createServer({ maxHeaderSize: upgradeHeaderBytesMax, connectionsCheckingInterval: tickMs }, (request, response) => {
-    response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('this port speaks karst, over WebSocket\n')
-  })
+  readonly #http = createServer(
+    { maxHeaderSize: upgradeHeaderBytesMax, connectionsCheckingInterval: tickMs },
+    (request, response) => {
+      response
+        .writeHead(426, { connection: 'close', upgrade: 'websocket' })
+        .end('this port speaks karst, over WebSocket\n')
+    },
+  )
   readonly #slots: LargeMessageSlots
   readonly #small = upgrader(transportLimits.pieceBytesMax)
   readonly #large = upgrader(transportLimits.messageBytesMax)
@@ -62,7 +73,11 @@ export class WsListener implements Listener {
   #tick: NodeJS.Timeout | undefined
 
   constructor(
-    env: Env, limits: ListenerLimits, place: HostAndPort, accept: (connection: Connection) => ConnectionHandler, onGone: () => void,
+    env: Env,
+    limits: ListenerLimits,
+    place: HostAndPort,
+    accept: (connection: Connection) => ConnectionHandler,
+    onGone: () => void,
     tls?: TlsAcceptor,
   ) {
     tls?.protect(this.#http)
@@ -76,10 +91,14 @@ export class WsListener implements Listener {
     // This also limits the connections that have not requested an upgrade yet.
     this.#http.maxConnections = limits.connectionsMax + provingMax
     this.#http.headersTimeout = this.#http.requestTimeout = transportLimits.handshakeMsMax
-    this.#http.on('upgrade', (request, socket, head) => { this.#onUpgrade(request, socket, head) })
+    this.#http.on('upgrade', (request, socket, head) => {
+      this.#onUpgrade(request, socket, head)
+    })
   }
 
-  get address(): string { return formatAddress(this.#place) }
+  get address(): string {
+    return formatAddress(this.#place)
+  }
 
   /** @returns false if the address cannot be bound */
   listen(): Promise<boolean> {
@@ -90,9 +109,13 @@ export class WsListener implements Listener {
   }
 
   /** Instead of `listen`: takes a connection from a listener that serves several protocols, with the whole upgrade request unread. */
-  accept(socket: Socket): void { this.#http.emit('connection', socket) }
+  accept(socket: Socket): void {
+    this.#http.emit('connection', socket)
+  }
 
-  metrics(): Record<string, number> { return { ...this.#admission.metrics(), ...this.#slots.metrics() } }
+  metrics(): Record<string, number> {
+    return { ...this.#admission.metrics(), ...this.#slots.metrics() }
+  }
 
   close(): void {
     clearInterval(this.#tick)
@@ -111,12 +134,17 @@ export class WsListener implements Listener {
     tcp.on('error', () => tcp.destroy())
     const turnAway = (reason: string): void => {
       const header = `${refusalHeader}: ${reason.replace(/[^ -~]/g, '?')}`
-      tcp.end(`HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n${header}\r\n\r\n${reason}`, () => tcp.destroy())
+      tcp.end(
+        `HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\n${header}\r\n\r\n${reason}`,
+        () => tcp.destroy(),
+      )
     }
     if (isLimited(client)) {
       const share = this.#quota.take(client)
       if (share === undefined) return turnAway(overQuota(client, 'connections', this.#quota.max))
-      tcp.once('close', () => { share.change(-1) })
+      tcp.once('close', () => {
+        share.change(-1)
+      })
     }
     if (!this.#admission.onOpen(origin)) return turnAway('too many connections')
     // Refuse browsers under TLS, because a browser would present its user's certificate for any site's page.
@@ -136,13 +164,20 @@ export class WsListener implements Listener {
     const server = freeSlot === undefined ? this.#small : this.#large
     server.handleUpgrade(request, tcp, head, ws => {
       isOpen = true
-      this.#onOpen(ws, tcp, { address, origin, isLocal: isLocalUpgrade(address, name => name in request.headers), freeSlot })
+      this.#onOpen(ws, tcp, {
+        address,
+        origin,
+        isLocal: isLocalUpgrade(address, name => name in request.headers),
+        freeSlot,
+      })
     })
   }
 
   #onOpen(ws: WebSocket, tcp: Socket, { address, origin, isLocal, freeSlot }: Upgraded): void {
     this.#accepted++
-    this.#tick ??= setInterval(() => { for (const one of this.#sockets) one.tick() }, pingMs).unref()
+    this.#tick ??= setInterval(() => {
+      for (const one of this.#sockets) one.tick()
+    }, pingMs).unref()
     const socket = new WsSocket(ws, tcp)
     const accepted = new AcceptedSocket(this.#env, socket, this.#admission, origin, `${address}#${this.#accepted}`)
     accepted.identity = identityOf(tcp)
@@ -152,13 +187,17 @@ export class WsListener implements Listener {
     tcp.setNoDelay(true)
     tcp.on('drain', () => accepted.onDrain())
     let failure = ''
-    ws.on('error', error => { failure = error.message })
+    ws.on('error', error => {
+      failure = error.message
+    })
     ws.on('ping', (data: Buffer) => {
       socket.isAlive = true
       ws.pong(data, false)
       accepted.onPing(data.length)
     })
-    ws.on('pong', () => { socket.isAlive = true })
+    ws.on('pong', () => {
+      socket.isAlive = true
+    })
     ws.on('close', (code, reason) => {
       this.#sockets.delete(socket)
       accepted.onGone(failure || reason.toString() || `closed with code ${code}`)
@@ -183,8 +222,12 @@ class WsSocket implements LowerSocket {
     this.#tcp = tcp
   }
 
-  send(bytes: Uint8Array): void { if (this.#tcp.writable) this.#tcp.write(messageToClient(bytes)) }
-  bufferedBytes(): number { return this.#tcp.writableLength }
+  send(bytes: Uint8Array): void {
+    if (this.#tcp.writable) this.#tcp.write(messageToClient(bytes))
+  }
+  bufferedBytes(): number {
+    return this.#tcp.writableLength
+  }
 
   pause(isPaused: boolean): void {
     this.#isPaused = isPaused
@@ -206,5 +249,7 @@ class WsSocket implements LowerSocket {
     this.#ws.ping()
   }
 
-  terminate(): void { this.#ws.terminate() }
+  terminate(): void {
+    this.#ws.terminate()
+  }
 }

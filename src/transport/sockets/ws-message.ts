@@ -23,10 +23,12 @@ export function messagesToServer(bytes: Uint8Array, pieceBytesMax: number = tran
   const fullCount = Math.floor(length / pieceBytesMax)
   const restBytes = length - fullCount * pieceBytesMax
   const isRest = restBytes > 0 || length === 0
-  const headersBytes = fullCount * (headerBytes(pieceBytesMax) + maskBytes) + (isRest ? headerBytes(restBytes) + maskBytes : 0)
+  const headersBytes =
+    fullCount * (headerBytes(pieceBytesMax) + maskBytes) + (isRest ? headerBytes(restBytes) + maskBytes : 0)
   const messages = Buffer.allocUnsafe(headersBytes + length)
   let at = 0
-  for (let i = 0; i < fullCount; i++) at = putMessage(messages, at, bytes.subarray(i * pieceBytesMax, (i + 1) * pieceBytesMax), masked)
+  for (let i = 0; i < fullCount; i++)
+    at = putMessage(messages, at, bytes.subarray(i * pieceBytesMax, (i + 1) * pieceBytesMax), masked)
   if (isRest) putMessage(messages, at, fullCount === 0 ? bytes : bytes.subarray(length - restBytes), masked)
   return messages
 }
@@ -38,7 +40,7 @@ export function controlToServer(kind: keyof typeof controls, payload: Uint8Array
   return Buffer.concat([Uint8Array.of(controls[kind], masked | payload.length, 0, 0, 0, 0), payload])
 }
 
-const headerBytes = (payloadBytes: number): number => payloadBytes < 126 ? 2 : payloadBytes < 1 << 16 ? 4 : 10
+const headerBytes = (payloadBytes: number): number => (payloadBytes < 126 ? 2 : payloadBytes < 1 << 16 ? 4 : 10)
 
 /** @returns the offset after the message */
 function putMessage(out: Buffer, at: number, payload: Uint8Array, mask: typeof masked | 0): number {

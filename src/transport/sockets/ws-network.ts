@@ -13,7 +13,10 @@ import { probe } from './port-probe.js'
 
 const listenAttemptsMax = 5
 
-export interface NetworkTls { readonly credentials: TlsCredentials; readonly acceptor: TlsAcceptor }
+export interface NetworkTls {
+  readonly credentials: TlsCredentials
+  readonly acceptor: TlsAcceptor
+}
 
 export interface WsNetworkHandle extends Network {
   metrics(): Record<string, number>
@@ -25,7 +28,11 @@ export interface WsNetworkHandle extends Network {
  * uncompressed, and those to a server are split to the size that it accepts. Received bytes are borrowed: uWebSockets.js reuses
  * its buffer when the callback returns, so the RPC classes copy them once. After close(), nothing keeps the process alive.
  */
-export function createWsNetwork(env: Env, limits: ListenerLimits = defaultListenerLimits, tls?: NetworkTls): WsNetworkHandle {
+export function createWsNetwork(
+  env: Env,
+  limits: ListenerLimits = defaultListenerLimits,
+  tls?: NetworkTls,
+): WsNetworkHandle {
   return new WsNetwork(env, limits, tls)
 }
 
@@ -66,14 +73,21 @@ class WsNetwork implements WsNetworkHandle {
     const sockets = this.#acceptor === undefined ? this.#limits.sockets : 'ws'
     const { library, reason, uws } = socketLibrary(sockets)
     if (uws === undefined && sockets === 'uwebsockets') {
-      throw new Error(`cannot listen on ${formatAddress(place)}: ${reason}; set sockets = "ws" to run without uWebSockets.js`)
+      throw new Error(
+        `cannot listen on ${formatAddress(place)}: ${reason}; set sockets = "ws" to run without uWebSockets.js`,
+      )
     }
     const fields = { address: formatAddress(place), sockets: library, why: reason }
-    if (uws === undefined && sockets === 'auto') this.#env.log('warn', 'transport.sockets', { ...fields, advice: fallbackAdvice })
+    if (uws === undefined && sockets === 'auto')
+      this.#env.log('warn', 'transport.sockets', { ...fields, advice: fallbackAdvice })
     else this.#env.log('info', 'transport.sockets', fields)
-    const onGone = (): void => { this.#listeners.delete(listener) }
-    const listener = uws === undefined ? new WsListener(this.#env, this.#limits, place, accept, onGone, this.#acceptor)
-      : new UwsListener(this.#env, uws, this.#limits, place, accept, onGone)
+    const onGone = (): void => {
+      this.#listeners.delete(listener)
+    }
+    const listener =
+      uws === undefined
+        ? new WsListener(this.#env, this.#limits, place, accept, onGone, this.#acceptor)
+        : new UwsListener(this.#env, uws, this.#limits, place, accept, onGone)
     return listener
   }
 
@@ -85,7 +99,9 @@ class WsNetwork implements WsNetworkHandle {
     return sum
   }
 
-  dial(address: string, handler: ConnectionHandler): Connection { return this.#outgoing.dial(address, handler) }
+  dial(address: string, handler: ConnectionHandler): Connection {
+    return this.#outgoing.dial(address, handler)
+  }
 
   close(): void {
     this.#isClosed = true

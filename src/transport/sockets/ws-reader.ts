@@ -44,17 +44,29 @@ export class MessageReader {
   #leftBytes = 0
   #isLast = true
 
-  constructor(sink: MessageSink) { this.#sink = sink }
+  constructor(sink: MessageSink) {
+    this.#sink = sink
+  }
 
   /** The buffer for the next read. */
-  get free(): Uint8Array { return this.#slab.subarray(this.#to, this.#to + readBytesMax) }
+  get free(): Uint8Array {
+    return this.#slab.subarray(this.#to, this.#to + readBytesMax)
+  }
 
   /** The bytes that are not parsed yet, for reading the handshake response. */
-  get unread(): Uint8Array { return this.#slab.subarray(this.#at, this.#to) }
+  get unread(): Uint8Array {
+    return this.#slab.subarray(this.#at, this.#to)
+  }
   /** The bytes of an incomplete frame. */
-  get pendingBytes(): number { return this.#at - this.#start }
-  skip(bytes: number): void { this.#start = this.#at += bytes }
-  take(bytes: number): void { this.#to += bytes }
+  get pendingBytes(): number {
+    return this.#at - this.#start
+  }
+  skip(bytes: number): void {
+    this.#start = this.#at += bytes
+  }
+  take(bytes: number): void {
+    this.#to += bytes
+  }
 
   /** Parses the received bytes. @returns a description of the server's protocol violation, if any */
   read(): string | undefined {
@@ -93,12 +105,14 @@ export class MessageReader {
     if (second >= 0x80) return 'a server must not mask frames'
     const bodyAt = at + (second < 126 ? 2 : second === 126 ? 4 : 10)
     if (bodyAt > this.#to) return undefined
-    const length = second < 126 ? second : second === 126 ? this.#view.getUint16(at + 2) : Number(this.#view.getBigUint64(at + 2))
+    const length =
+      second < 126 ? second : second === 126 ? this.#view.getUint16(at + 2) : Number(this.#view.getBigUint64(at + 2))
     const isLast = first >= 0x80
     const opcode = first & 0x0f
     if (opcode >= 8) return this.#readControl(opcode, isLast, bodyAt, length)
     if (opcode !== Opcode.Binary && opcode !== Opcode.Continuation) return 'binary messages only'
-    if ((opcode === Opcode.Continuation) === this.#isLast) return 'a message continues that did not begin, or begins inside another'
+    if ((opcode === Opcode.Continuation) === this.#isLast)
+      return 'a message continues that did not begin, or begins inside another'
     const { messageBytesMax } = transportLimits
     if (this.#at - this.#start + length > messageBytesMax) return `a message of more than ${messageBytesMax} bytes`
     this.#isLast = isLast
@@ -133,7 +147,10 @@ export class MessageReader {
     const hereBytes = this.#to - this.#start
     if (hereBytes === 0) this.#start = this.#at = this.#to = this.#given
     const pending = this.#slab.subarray(this.#start, this.#at)
-    const wantedBytes = Math.max(hereBytes + readBytesMin, Math.min(frameBytesAt(pending, 0), capacityPerByte * hereBytes))
+    const wantedBytes = Math.max(
+      hereBytes + readBytesMin,
+      Math.min(frameBytesAt(pending, 0), capacityPerByte * hereBytes),
+    )
     if (this.#start + wantedBytes <= this.#slab.length) return
     const slab = new Uint8Array(Math.max(slabBytes, wantedBytes))
     slab.set(this.#slab.subarray(this.#start, this.#to))

@@ -14,12 +14,14 @@ const handshakeMsMax = 10_000
 const pendingMax = 1_024
 export const tlsHandshakeRecord = 0x16
 const rejectionPattern = new RegExp(`^${refusalHeader}: ([ -~]{1,512})`)
-const abandoned = 'the client closed the connection during the TLS handshake: it probably rejects this node\'s certificate '
-  + '(wrong CA, wrong host name or expired)'
+const abandoned =
+  "the client closed the connection during the TLS handshake: it probably rejects this node's certificate " +
+  '(wrong CA, wrong host name or expired)'
 /** Without tickets no session is resumed, so each connection's certificate is verified against the current CA and time. */
 const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
-const plaintext = 'plaintext connection to a TLS port: connect with TLS and a client certificate '
-  + '(--ca-path, --cert-path and --key-path, or the tls option)'
+const plaintext =
+  'plaintext connection to a TLS port: connect with TLS and a client certificate ' +
+  '(--ca-path, --cert-path and --key-path, or the tls option)'
 
 export interface AcceptorHooks {
   /** @returns the client's identity, or why it is refused */
@@ -31,16 +33,25 @@ type Serve = (socket: Socket) => void
 
 const remoteOf = (socket: Socket): string => `${socket.remoteAddress ?? ''}:${socket.remotePort ?? 0}`
 /** A key made of the remote and local addresses, which is the same for a TCP socket and the TLS socket on top of it. */
-export const endsOf = (socket: Socket): string => `${remoteOf(socket)} ${socket.localAddress ?? ''}:${socket.localPort ?? 0}`
+export const endsOf = (socket: Socket): string =>
+  `${remoteOf(socket)} ${socket.localAddress ?? ''}:${socket.localPort ?? 0}`
 
 /** Mutual TLS for all ports of a node. Only a connection with a valid certificate reaches a protocol handler. */
 export class TlsAcceptor {
   readonly #credentials: TlsCredentials
   readonly #hooks: AcceptorHooks
   // Verification failures are handled in #onSecure, so that the client learns the cause. HTTP clients that offer both get HTTP/1.1.
-  readonly #server = createServer({
-    requestCert: true, rejectUnauthorized: false, ALPNProtocols: ['http/1.1', 'h2'], handshakeTimeout: handshakeMsMax,
-  }, socket => { this.#onSecure(socket) })
+  readonly #server = createServer(
+    {
+      requestCert: true,
+      rejectUnauthorized: false,
+      ALPNProtocols: ['http/1.1', 'h2'],
+      handshakeTimeout: handshakeMsMax,
+    },
+    socket => {
+      this.#onSecure(socket)
+    },
+  )
   readonly #pending = new Map<string, { readonly tcp: Socket; readonly admit: Serve }>()
   /** The address of each client that has begun a handshake, until this side drops it. */
   readonly #handshaking = new WeakMap<Socket, string>()
@@ -62,7 +73,9 @@ export class TlsAcceptor {
   /** @param serve  gets the TLS socket, whose `identityOf` is set */
   accept(tcp: Socket, serve: Serve): void {
     const ends = endsOf(tcp)
-    const deadline = setTimeout(() => { this.#drop(tcp, `the TLS handshake took more than ${handshakeMsMax} ms`) }, handshakeMsMax).unref()
+    const deadline = setTimeout(() => {
+      this.#drop(tcp, `the TLS handshake took more than ${handshakeMsMax} ms`)
+    }, handshakeMsMax).unref()
     for (const [oldestEnds, oldest] of this.#pending) {
       if (this.#pending.size < pendingMax) break
       this.#pending.delete(oldestEnds)
@@ -73,12 +86,16 @@ export class TlsAcceptor {
       if (this.#pending.get(ends)?.tcp === tcp) this.#pending.delete(ends)
     }
     this.#pending.set(ends, {
-      tcp, admit: socket => {
+      tcp,
+      admit: socket => {
         forget()
         serve(socket)
       },
     })
-    tcp.setNoDelay(true).on('error', () => tcp.destroy()).once('close', forget)
+    tcp
+      .setNoDelay(true)
+      .on('error', () => tcp.destroy())
+      .once('close', forget)
     onFirstBytes(tcp, first => {
       if (first[0] !== tlsHandshakeRecord) {
         this.#hooks.onRefused(remoteOf(tcp), plaintext)
@@ -95,7 +112,9 @@ export class TlsAcceptor {
   /** Puts TLS in front of an HTTP server. Connections that were admitted on another port may still be passed to it. */
   protect(server: NetServer): void {
     const listeners = server.listeners('connection') as Serve[]
-    const serve: Serve = socket => { for (const listener of listeners) listener.call(server, socket) }
+    const serve: Serve = socket => {
+      for (const listener of listeners) listener.call(server, socket)
+    }
     server.removeAllListeners('connection').on('connection', socket => {
       if (identityOf(socket) === undefined) this.accept(socket, serve)
       else serve(socket)
@@ -130,13 +149,15 @@ export class TlsAcceptor {
 
   #identify(socket: TLSSocket): Identity | string {
     const certificate = socket.getPeerX509Certificate()
-    if (certificate === undefined) return 'the client sent no TLS certificate: use one that the cluster\'s CA has signed'
+    if (certificate === undefined) return "the client sent no TLS certificate: use one that the cluster's CA has signed"
     if (socket.authorized) return this.#hooks.identify(certificate, remoteOf(socket))
     return certificateProblem('client', String(socket.authorizationError))
   }
 
   /** Closes the connections that are not admitted yet. */
-  close(): void { for (const { tcp } of this.#pending.values()) this.#drop(tcp) }
+  close(): void {
+    for (const { tcp } of this.#pending.values()) this.#drop(tcp)
+  }
 }
 
 function onFirstBytes(socket: Socket, run: (first: Buffer) => void): void {
@@ -151,9 +172,11 @@ function onFirstBytes(socket: Socket, run: (first: Buffer) => void): void {
 export function refuse(socket: Socket, first: Buffer, status: string, reason: string): void {
   const text = reason.replace(/[^ -~]/g, '?')
   const body = `${JSON.stringify({ code: 'Unauthenticated', error: text })}\n`
-  const response = first.toString('latin1', 0, 3) === 'PRI' ? goAway(text)
-    : `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n`
-      + `${refusalHeader}: ${text}\r\n\r\n${body}`
+  const response =
+    first.toString('latin1', 0, 3) === 'PRI'
+      ? goAway(text)
+      : `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n` +
+        `${refusalHeader}: ${text}\r\n\r\n${body}`
   socket.end(response)
   socket.resume()
 }

@@ -22,7 +22,11 @@ export class TlsConfigError extends Error {
   override readonly name = 'TlsConfigError'
 }
 
-export interface Pem { readonly ca: string; readonly cert: string; readonly key: string }
+export interface Pem {
+  readonly ca: string
+  readonly cert: string
+  readonly key: string
+}
 
 export interface LoadedTls {
   readonly pem: Pem
@@ -61,7 +65,11 @@ function plainPem(bytes: Buffer): string {
   if (/^308[12]/.test(start) && !text.includes('-----BEGIN')) {
     throw new Error('it is DER or PKCS #12, not PEM. Convert it with openssl x509, openssl pkey or openssl pkcs12')
   }
-  return text.split(/\r\n|\r|\n/).map(line => line.trim().replace(/\s/g, ' ')).join('\n').replace(/----- ?-----/g, '-----\n-----')
+  return text
+    .split(/\r\n|\r|\n/)
+    .map(line => line.trim().replace(/\s/g, ' '))
+    .join('\n')
+    .replace(/----- ?-----/g, '-----\n-----')
 }
 
 /** A CA, a certificate and its key. Replaced files apply to new connections, once all three fit together. */
@@ -89,7 +97,12 @@ export class TlsCredentials {
   /** Options for `tls.connect` and `https.get`. The server's certificate must name `host`. */
   dialOptions(host: string): ConnectionOptions {
     // rejectUnauthorized is explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn verification off.
-    return { host, secureContext: this.current.context, rejectUnauthorized: true, ...(isIP(host) === 0 && { servername: host }) }
+    return {
+      host,
+      secureContext: this.current.context,
+      rejectUnauthorized: true,
+      ...(isIP(host) === 0 && { servername: host }),
+    }
   }
 
   /** Reloads the files. Never rejects. Without a `check` hook, new files are in use when this returns. */
@@ -115,18 +128,25 @@ export class TlsCredentials {
     }
   }
 
-  #describe(part: Part): string { return `the TLS ${partNames[part]} ${this.#options[`${part}Path`] ?? `in tls.${part}`}` }
-  #readAll(): Pem { return { ca: this.#read('ca'), cert: this.#read('cert'), key: this.#read('key') } }
+  #describe(part: Part): string {
+    return `the TLS ${partNames[part]} ${this.#options[`${part}Path`] ?? `in tls.${part}`}`
+  }
+  #readAll(): Pem {
+    return { ca: this.#read('ca'), cert: this.#read('cert'), key: this.#read('key') }
+  }
 
   #read(part: Part): string {
     const { [part]: text, [`${part}Path` as const]: path } = this.#options
     if ((text === undefined) === (path === undefined)) {
-      throw new TlsConfigError(`TLS needs a CA, a certificate and a key: set exactly one of tls.${part}Path and tls.${part}`)
+      throw new TlsConfigError(
+        `TLS needs a CA, a certificate and a key: set exactly one of tls.${part}Path and tls.${part}`,
+      )
     }
     return this.#attempt(part, 'cannot be read', () => {
       if (path === undefined) return plainPem(Buffer.from(text!))
       const found = statSync(path)
-      if (!found.isFile() || found.size > fileBytesMax) throw new Error(`it must be a file of at most ${fileBytesMax} bytes`)
+      if (!found.isFile() || found.size > fileBytesMax)
+        throw new Error(`it must be a file of at most ${fileBytesMax} bytes`)
       return plainPem(readFileSync(path))
     })
   }
@@ -141,7 +161,9 @@ export class TlsCredentials {
 
   #certificates(part: 'ca' | 'cert', pem: Pem): LoadedTls['chain'] {
     return this.#attempt(part, 'is not valid', () => {
-      const [first, ...rest] = pem[part].split(/(?=-----BEGIN )/).filter(block => block.startsWith('-----BEGIN CERTIFICATE'))
+      const [first, ...rest] = pem[part]
+        .split(/(?=-----BEGIN )/)
+        .filter(block => block.startsWith('-----BEGIN CERTIFICATE'))
         .map(block => new X509Certificate(block))
       if (first === undefined) throw new Error('it contains no PEM certificate')
       return [first, ...rest]
@@ -152,12 +174,15 @@ export class TlsCredentials {
     const [authorities, chain] = [this.#certificates('ca', pem), this.#certificates('cert', pem)]
     const key = this.#attempt('key', 'is not an unencrypted PEM key', () => {
       if (!pem.key.includes('PRIVATE KEY-----')) throw new Error('it contains no PEM private key')
-      if (/BEGIN ENCRYPTED|,ENCRYPTED/.test(pem.key)) throw new Error('it has a passphrase. Remove that with openssl pkey')
+      if (/BEGIN ENCRYPTED|,ENCRYPTED/.test(pem.key))
+        throw new Error('it has a passphrase. Remove that with openssl pkey')
       return createPrivateKey(pem.key)
     })
     const [own] = chain
-    if (!own.checkPrivateKey(key)) throw new TlsConfigError(`${this.#describe('key')} does not belong to ${this.#describe('cert')}`)
-    if (expiryMsOf(own) < Date.now()) throw new TlsConfigError(`${this.#describe('cert')} expired on ${own.validTo}: renew it`)
+    if (!own.checkPrivateKey(key))
+      throw new TlsConfigError(`${this.#describe('key')} does not belong to ${this.#describe('cert')}`)
+    if (expiryMsOf(own) < Date.now())
+      throw new TlsConfigError(`${this.#describe('cert')} expired on ${own.validTo}: renew it`)
     if (new Date(own.validFrom) > new Date()) {
       throw new TlsConfigError(`${this.#describe('cert')} is not valid before ${own.validFrom}: check the clock`)
     }
@@ -168,8 +193,13 @@ export class TlsCredentials {
   /** OpenSSL accepts a certificate only if it leads to a self-signed one that is valid now. */
   #checkRoots(authorities: readonly X509Certificate[]): void {
     const roots = authorities.filter(({ issuer, subject }) => issuer === subject)
-    const problems = roots.map(root => expiryMsOf(root) < Date.now() ? `expired on ${root.validTo}: renew it`
-      : new Date(root.validFrom) > new Date() ? `is not valid before ${root.validFrom}: check the clock` : undefined)
+    const problems = roots.map(root =>
+      expiryMsOf(root) < Date.now()
+        ? `expired on ${root.validTo}: renew it`
+        : new Date(root.validFrom) > new Date()
+          ? `is not valid before ${root.validFrom}: check the clock`
+          : undefined,
+    )
     if (problems.includes(undefined)) return
     const noRoot = `has only an intermediate CA: append the root certificate, ${authorities[0]?.issuer.replace(/\n/g, ', ')}`
     throw new TlsConfigError(`${this.#describe('ca')} ${problems[0] ?? noRoot}`)

@@ -5,13 +5,14 @@ import type { LoadedTls } from './credentials.js'
 
 /** What one stream writes, the other reads. */
 function streamPair(): readonly [Duplex, Duplex] {
-  const open = (other: () => Duplex): Duplex => new Duplex({
-    read: () => undefined,
-    write: (chunk: Buffer, _encoding, done) => {
-      setImmediate(() => other().push(chunk))
-      done()
-    },
-  })
+  const open = (other: () => Duplex): Duplex =>
+    new Duplex({
+      read: () => undefined,
+      write: (chunk: Buffer, _encoding, done) => {
+        setImmediate(() => other().push(chunk))
+        done()
+      },
+    })
   const left: Duplex = open(() => right)
   const right: Duplex = open(() => left)
   return [left, right]
@@ -26,13 +27,20 @@ export async function handshakeProblem({ pem, context }: LoadedTls): Promise<str
   const [near, far] = streamPair()
   try {
     return await new Promise<string | undefined>(resolve => {
-      const fail = (error: Error): void => { resolve(dialProblem(error)) }
+      const fail = (error: Error): void => {
+        resolve(dialProblem(error))
+      }
       const server = createServer({ ...pem, requestCert: true, rejectUnauthorized: false }, socket => {
         socket.on('error', fail)
         resolve(socket.authorized ? undefined : certificateProblem('client', String(socket.authorizationError)))
       })
       server.on('tlsClientError', fail).emit('connection', far)
-      connect({ socket: near, secureContext: context, rejectUnauthorized: true, checkServerIdentity: () => undefined }).on('error', fail)
+      connect({
+        socket: near,
+        secureContext: context,
+        rejectUnauthorized: true,
+        checkServerIdentity: () => undefined,
+      }).on('error', fail)
     })
   } finally {
     near.destroy()

@@ -6,27 +6,34 @@
  */
 export const refusalHeader = 'Karst-Refusal'
 
-const untrusted = 'is not signed by a CA that the other side trusts (wrong CA): compare their CA files, and append any intermediate '
-  + 'certificates to the certificate file'
+const untrusted =
+  'is not signed by a CA that the other side trusts (wrong CA): compare their CA files, and append any intermediate ' +
+  'certificates to the certificate file'
 const notCa = 'has an issuer that may not sign it: check basicConstraints and keyUsage of the CA and its intermediates'
 
 /** Messages by certificate verification code. */
 const certificateProblems: Readonly<Record<string, string>> = {
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrusted, UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrusted, SELF_SIGNED_CERT_IN_CHAIN: untrusted,
-  DEPTH_ZERO_SELF_SIGNED_CERT: untrusted, CERT_SIGNATURE_FAILURE: untrusted, CERT_UNTRUSTED: untrusted,
-  UNABLE_TO_GET_ISSUER_CERT: 'leads to an intermediate CA whose root the other side lacks (wrong CA): add the root to its CA file',
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrusted,
+  SELF_SIGNED_CERT_IN_CHAIN: untrusted,
+  DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
+  CERT_SIGNATURE_FAILURE: untrusted,
+  CERT_UNTRUSTED: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT:
+    'leads to an intermediate CA whose root the other side lacks (wrong CA): add the root to its CA file',
   CERT_NOT_YET_VALID: 'or its CA is not valid yet: check the clocks',
-  INVALID_CA: notCa, PATH_LENGTH_EXCEEDED: notCa,
+  INVALID_CA: notCa,
+  PATH_LENGTH_EXCEEDED: notCa,
   UNSPECIFIED: 'fails verification: check its name constraints, critical extensions and key sizes with openssl verify',
 }
 
 /** Messages for the other side's TLS alerts, by the suffix of the error code. */
 const alerts: Readonly<Record<string, string>> = {
-  UNKNOWN_CA: 'the other side does not trust the CA of this side\'s certificate (wrong CA)',
-  CERTIFICATE_EXPIRED: 'the other side found that this side\'s certificate, or its CA, has expired',
-  BAD_CERTIFICATE: 'the other side rejected this side\'s certificate (wrong CA or wrong host name)',
-  CERTIFICATE_UNKNOWN: 'the other side rejected this side\'s certificate (wrong CA or wrong host name)',
-  UNSUPPORTED_CERTIFICATE: 'the other side rejected the key usages of this side\'s certificate',
+  UNKNOWN_CA: "the other side does not trust the CA of this side's certificate (wrong CA)",
+  CERTIFICATE_EXPIRED: "the other side found that this side's certificate, or its CA, has expired",
+  BAD_CERTIFICATE: "the other side rejected this side's certificate (wrong CA or wrong host name)",
+  CERTIFICATE_UNKNOWN: "the other side rejected this side's certificate (wrong CA or wrong host name)",
+  UNSUPPORTED_CERTIFICATE: "the other side rejected the key usages of this side's certificate",
   CERTIFICATE_REQUIRED: 'the server requires a client certificate',
   PROTOCOL_VERSION: 'the two sides have no TLS version in common: use 1.2 or 1.3',
   UNSUPPORTED_PROTOCOL: 'the two sides have no TLS version in common: use 1.2 or 1.3',
@@ -37,7 +44,8 @@ const alerts: Readonly<Record<string, string>> = {
 export function certificateProblem(whose: 'client' | 'server', code: string): string {
   const subject = `the ${whose}'s TLS certificate`
   if (code === 'CERT_HAS_EXPIRED') return `${subject}, or its CA, has expired: renew it`
-  if (code === 'INVALID_PURPOSE') return `${subject}, or its CA, lacks the key usage ${whose}Auth or may not sign: issue it again`
+  if (code === 'INVALID_PURPOSE')
+    return `${subject}, or its CA, lacks the key usage ${whose}Auth or may not sign: issue it again`
   return `${subject} ${certificateProblems[code] ?? `is not valid: ${code}`}`
 }
 
@@ -67,12 +75,15 @@ export function serverProblem(socket: SecureSocket, host: string): string | unde
 /** Why an outgoing connection failed. */
 export function dialProblem(error: Error): string {
   const { code = '', host, cert } = error as { code?: string; host?: string; cert?: { subjectaltname?: string } }
-  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `the server's TLS certificate ${wrongHost(host, cert?.subjectaltname)}`
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return `the server's TLS certificate ${wrongHost(host, cert?.subjectaltname)}`
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || /wrong version number|packet length too long/.test(error.message)) {
     return 'the server responded in plaintext to a TLS handshake: turn TLS on there, or connect without a certificate'
   }
   if (code.startsWith('ERR_SSL')) return handshakeFailure(code)
-  return code in certificateProblems || /CERT|INVALID_PURPOSE/.test(code) ? certificateProblem('server', code) : error.message
+  return code in certificateProblems || /CERT|INVALID_PURPOSE/.test(code)
+    ? certificateProblem('server', code)
+    : error.message
 }
 
 /** For a list of addresses that did not respond: ` (REASON)` if TLS failed at one of them, otherwise ''. */

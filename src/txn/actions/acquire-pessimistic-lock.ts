@@ -23,15 +23,22 @@ export interface LockedKey {
 /** Locks all keys of a statement or none. After a Locked error the caller waits and runs it again, unless the client does not wait. */
 export const acquirePessimisticLock: Action<AcquirePessimisticLockRequest, readonly LockedKey[]> = {
   name: 'acquirePessimisticLock',
-  reads: ({ keys, startTs, returnValues, allowLockWithConflict }) => keys.map(({ key }) =>
-    ({ ...readVersions(key, startTs), value: returnValues || allowLockWithConflict ? 'newest' : 'none' })),
+  reads: ({ keys, startTs, returnValues, allowLockWithConflict }) =>
+    keys.map(({ key }) => ({
+      ...readVersions(key, startTs),
+      value: returnValues || allowLockWithConflict ? 'newest' : 'none',
+    })),
   beganAt: ({ startTs }) => startTs,
   latestTs: ({ startTs, forUpdateTs, minCommitTs }) => laterTs(startTs, laterTs(forUpdateTs, minCommitTs)),
-  readTs: request => readsKeys(request) ? request.forUpdateTs : tsZero,
+  readTs: request => (readsKeys(request) ? request.forUpdateTs : tsZero),
   run(request, views, changes) {
     const { startTs, primary, keys } = request
-    const invalid = request.lockOnlyIfExists && !request.returnValues ? 'lockOnlyIfExists needs returnValues' :
-      request.allowLockWithConflict && keys.length > 1 ? 'fair locking takes one key per request' : undefined
+    const invalid =
+      request.lockOnlyIfExists && !request.returnValues
+        ? 'lockOnlyIfExists needs returnValues'
+        : request.allowLockWithConflict && keys.length > 1
+          ? 'fair locking takes one key per request'
+          : undefined
     if (invalid !== undefined) return err([abort('InvalidRequest', startTs, primary, invalid)])
     const locked: LockedKey[] = []
     for (let at = 0; at < views.length; at++) {
@@ -54,8 +61,19 @@ export const conflictAfterWait = ({ key, lockVersion }: LockInfo): typeof acquir
     if (!outcome.ok) return outcome
     const { startTs, primary } = request
     const record = views.find(view => equalBytes(view.key, key))?.newest
-    const conflictCommitTs = record?.write.startTs === lockVersion && record.commitTs !== lockVersion ? record.commitTs : tsZero
-    return err([{ kind: 'WriteConflict', startTs, conflictTs: lockVersion, conflictCommitTs, key, primary, reason: 'PessimisticRetry' }])
+    const conflictCommitTs =
+      record?.write.startTs === lockVersion && record.commitTs !== lockVersion ? record.commitTs : tsZero
+    return err([
+      {
+        kind: 'WriteConflict',
+        startTs,
+        conflictTs: lockVersion,
+        conflictCommitTs,
+        key,
+        primary,
+        reason: 'PessimisticRetry',
+      },
+    ])
   },
 })
 
@@ -63,41 +81,67 @@ const readsKeys = (request: AcquirePessimisticLockRequest): boolean =>
   request.returnValues || request.checkExistence || request.keys.some(each => each.shouldNotExist)
 
 /** Checks in the same order as prewrite: the transaction's own lock, its outcome, then other transactions. */
-function lockKey(request: AcquirePessimisticLockRequest, shouldNotExist: boolean, view: KeyView, changes: Changes): LockedKey | KeyError {
+function lockKey(
+  request: AcquirePessimisticLockRequest,
+  shouldNotExist: boolean,
+  view: KeyView,
+  changes: Changes,
+): LockedKey | KeyError {
   const { startTs } = request
   const { key, lock } = view
   if (lock?.startTs === startTs) return lockAgain(request, shouldNotExist, view, lock, changes)
   const record = view.commitRecord()
-  if (record.kind === 'rolledBack') return abort('PessimisticLockRolledBack', startTs, key, 'the transaction is rolled back')
+  if (record.kind === 'rolledBack')
+    return abort('PessimisticLockRolledBack', startTs, key, 'the transaction is rolled back')
   if (record.kind === 'committed') return { kind: 'Committed', startTs, commitTs: record.commitTs, key }
   if (lock !== undefined) return { kind: 'Locked', lock: lockInfo(key, lock) }
   return lockFree(request, shouldNotExist, view, changes)
 }
 
-function lockFree(request: AcquirePessimisticLockRequest, shouldNotExist: boolean, view: KeyView, changes: Changes): LockedKey | KeyError {
+function lockFree(
+  request: AcquirePessimisticLockRequest,
+  shouldNotExist: boolean,
+  view: KeyView,
+  changes: Changes,
+): LockedKey | KeyError {
   const conflict = view.newestTs > request.forUpdateTs ? view.newest : undefined
   const isRead = conflict !== undefined || shouldNotExist || request.returnValues || request.checkExistence
   const put = isRead && (conflict === undefined || request.allowLockWithConflict) ? view.put : undefined
   const isUnwanted = (shouldNotExist && put !== undefined) || (request.lockOnlyIfExists && put === undefined)
-  if (conflict !== undefined && (isUnwanted || !request.allowLockWithConflict)) return readAgain(request, view, conflict)
+  if (conflict !== undefined && (isUnwanted || !request.allowLockWithConflict))
+    return readAgain(request, view, conflict)
   if (shouldNotExist && put !== undefined) return { kind: 'AlreadyExist', key: view.key }
   if (!isUnwanted) {
-    changes.putLock(view, newLock({
-      type: LockType.Pessimistic, primary: request.primary, startTs: request.startTs, ttl: request.lockTtl,
-      forUpdateTs: conflict?.commitTs ?? request.forUpdateTs, minCommitTs: request.minCommitTs, lastChange: view.lastChange(),
-      isLockedWithConflict: conflict !== undefined,
-    }))
+    changes.putLock(
+      view,
+      newLock({
+        type: LockType.Pessimistic,
+        primary: request.primary,
+        startTs: request.startTs,
+        ttl: request.lockTtl,
+        forUpdateTs: conflict?.commitTs ?? request.forUpdateTs,
+        minCommitTs: request.minCommitTs,
+        lastChange: view.lastChange(),
+        isLockedWithConflict: conflict !== undefined,
+      }),
+    )
   }
   return answer(request, view, put, conflict?.commitTs)
 }
 
 /** Handles a key that the transaction has already locked: a retry after a lost response, or a later statement. */
 function lockAgain(
-  request: AcquirePessimisticLockRequest, shouldNotExist: boolean, view: KeyView, lock: Lock, changes: Changes,
+  request: AcquirePessimisticLockRequest,
+  shouldNotExist: boolean,
+  view: KeyView,
+  lock: Lock,
+  changes: Changes,
 ): LockedKey | KeyError {
   const { startTs } = request
-  if (lock.type !== LockType.Pessimistic) return abort('LockTypeNotMatch', startTs, view.key, 'the key is prewritten already')
-  const conflictTs = request.allowLockWithConflict && request.forUpdateTs < lock.forUpdateTs ? lock.forUpdateTs : undefined
+  if (lock.type !== LockType.Pessimistic)
+    return abort('LockTypeNotMatch', startTs, view.key, 'the key is prewritten already')
+  const conflictTs =
+    request.allowLockWithConflict && request.forUpdateTs < lock.forUpdateTs ? lock.forUpdateTs : undefined
   const isRead = conflictTs !== undefined || shouldNotExist || request.returnValues || request.checkExistence
   const data = isRead ? view.data : undefined
   // The key has not changed since it was locked, but the statement may have read it before that.
@@ -108,7 +152,10 @@ function lockAgain(
   }
   if (request.forUpdateTs > lock.forUpdateTs) {
     changes.putLock(view, {
-      ...lock, primary: request.primary, forUpdateTs: request.forUpdateTs, ttl: longerTtl(lock.ttl, request.lockTtl),
+      ...lock,
+      primary: request.primary,
+      forUpdateTs: request.forUpdateTs,
+      ttl: longerTtl(lock.ttl, request.lockTtl),
       minCommitTs: laterTs(lock.minCommitTs, request.minCommitTs),
     })
   }
@@ -119,11 +166,15 @@ const readAgain = (request: AcquirePessimisticLockRequest, view: KeyView, confli
   writeConflict(request, view, conflict, 'PessimisticRetry')
 
 function answer(
-  request: AcquirePessimisticLockRequest, view: KeyView, put: Version | undefined, lockedWithConflictTs: Ts | undefined,
+  request: AcquirePessimisticLockRequest,
+  view: KeyView,
+  put: Version | undefined,
+  lockedWithConflictTs: Ts | undefined,
 ): LockedKey {
   const returnsValue = request.returnValues || lockedWithConflictTs !== undefined
   return {
     exists: returnsValue || request.checkExistence ? put !== undefined : undefined,
-    value: returnsValue && put !== undefined ? view.valueOf(put.write) : undefined, lockedWithConflictTs,
+    value: returnsValue && put !== undefined ? view.valueOf(put.write) : undefined,
+    lockedWithConflictTs,
   }
 }

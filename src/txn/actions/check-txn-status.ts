@@ -16,7 +16,8 @@ import { putRollback, remindLock, rollbackLock } from './rollback-records.js'
 
 type Status = Result<TxnStatus, readonly KeyError[]>
 
-const ended = (action: CheckTxnAction, commitTs: Ts = tsZero): Status => ok({ action, lockTtl: 0n, commitTs, lock: undefined })
+const ended = (action: CheckTxnAction, commitTs: Ts = tsZero): Status =>
+  ok({ action, lockTtl: 0n, commitTs, lock: undefined })
 
 /** Reports a transaction's status to other transactions, from its primary key. A result of "rolled back" is final. */
 export const checkTxnStatus: Action<CheckTxnStatusRequest, TxnStatus> = {
@@ -24,17 +25,20 @@ export const checkTxnStatus: Action<CheckTxnStatusRequest, TxnStatus> = {
   reads: ({ primary, lockTs }) => [readVersions(primary, lockTs)],
   latestTs: ({ lockTs }) => lockTs,
   readTs: ({ lockTs, callerStartTs, currentTs }) =>
-    [callerStartTs, currentTs].reduce((later, ts) => ts === tsMax ? later : laterTs(later, ts), lockTs),
+    [callerStartTs, currentTs].reduce((later, ts) => (ts === tsMax ? later : laterTs(later, ts)), lockTs),
   run(request, [view], changes) {
     const lock = view!.lock
-    return lock?.startTs === request.lockTs ? withLock(request, view!, lock, changes) : withoutLock(request, view!, changes)
+    return lock?.startTs === request.lockTs
+      ? withLock(request, view!, lock, changes)
+      : withoutLock(request, view!, changes)
   },
 }
 
 function withLock(request: CheckTxnStatusRequest, view: KeyView, lock: Lock, changes: Changes): Status {
   const isPessimistic = lock.type === LockType.Pessimistic
   if (request.verifyIsPrimary && !equalBytes(lock.primary, view.key)) {
-    if (!isPessimistic || request.resolvingPessimisticLock) return err([{ kind: 'PrimaryMismatch', lock: lockInfo(view.key, lock) }])
+    if (!isPessimistic || request.resolvingPessimisticLock)
+      return err([{ kind: 'PrimaryMismatch', lock: lockInfo(view.key, lock) }])
     // The caller met a prewritten lock, whose primary is final. This pessimistic lock is left over from before the primary changed.
     const status = withoutLock(request, view, changes)
     if (status.ok) changes.unlock(view, lock.startTs, tsZero)
@@ -59,18 +63,31 @@ function withLock(request: CheckTxnStatusRequest, view: KeyView, lock: Lock, cha
 }
 
 /** Pushes the lock's minCommitTs above the reader, which then need not wait. A lock whose minCommitTs is 0 cannot be pushed. */
-function pushMinCommitTs({ callerStartTs, currentTs }: CheckTxnStatusRequest, view: KeyView, lock: Lock, changes: Changes): Status {
+function pushMinCommitTs(
+  { callerStartTs, currentTs }: CheckTxnStatusRequest,
+  view: KeyView,
+  lock: Lock,
+  changes: Changes,
+): Status {
   if (callerStartTs === tsMax) return alive(view, lock, true)
   if (lock.minCommitTs === tsZero || callerStartTs < lock.minCommitTs) {
     return alive(view, lock, callerStartTs !== tsZero && lock.minCommitTs > callerStartTs)
   }
-  const pushed = { ...lock, minCommitTs: currentTs === tsMax ? tsNext(callerStartTs) : laterTs(tsNext(callerStartTs), currentTs) }
+  const pushed = {
+    ...lock,
+    minCommitTs: currentTs === tsMax ? tsNext(callerStartTs) : laterTs(tsNext(callerStartTs), currentTs),
+  }
   changes.putLock(view, pushed)
   return alive(view, pushed, true)
 }
 
 const alive = (view: KeyView, lock: Lock, isPushed: boolean): Status =>
-  ok({ action: isPushed ? 'MinCommitTSPushed' : 'NoAction', lockTtl: lock.ttl, commitTs: tsZero, lock: lockInfo(view.key, lock) })
+  ok({
+    action: isPushed ? 'MinCommitTSPushed' : 'NoAction',
+    lockTtl: lock.ttl,
+    commitTs: tsZero,
+    lock: lockInfo(view.key, lock),
+  })
 
 function withoutLock(request: CheckTxnStatusRequest, view: KeyView, changes: Changes): Status {
   const { lockTs } = request

@@ -45,7 +45,11 @@ export interface KeyRollback {
 }
 
 /** Rolls back one key. @returns Committed if it is too late, or Locked if the lock has not expired */
-export function rollbackKey(view: KeyView, { startTs, currentTs, isProtected }: KeyRollback, changes: Changes): KeyError | undefined {
+export function rollbackKey(
+  view: KeyView,
+  { startTs, currentTs, isProtected }: KeyRollback,
+  changes: Changes,
+): KeyError | undefined {
   const { key, lock } = view
   if (lock?.startTs === startTs) {
     if (currentTs !== tsZero && !isExpired(lock, currentTs)) return { kind: 'Locked', lock: lockInfo(key, lock) }
@@ -65,4 +69,5 @@ export function rollbackKey(view: KeyView, { startTs, currentTs, isProtected }: 
 const physicalBits = 18n
 
 /** Whether the lock's TTL has expired at `currentTs`. It uses bigint arithmetic, because a TTL may be any 64-bit value. */
-export const isExpired = (lock: Lock, currentTs: Ts): boolean => (lock.startTs >> physicalBits) + lock.ttl < currentTs >> physicalBits
+export const isExpired = (lock: Lock, currentTs: Ts): boolean =>
+  (lock.startTs >> physicalBits) + lock.ttl < currentTs >> physicalBits

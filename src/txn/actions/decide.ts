@@ -27,7 +27,12 @@ export interface Action<Request, Value> {
   readonly readTs?: (request: Request) => Ts
   /** For commands that create locks: the start timestamp. Below the GC safe point, rollbacks and conflicts may have been deleted. */
   readonly beganAt?: (request: Request) => Ts
-  readonly run: (request: Request, keys: readonly KeyView[], changes: Changes, concurrency: ConcurrencyManager) => Outcome<Value>
+  readonly run: (
+    request: Request,
+    keys: readonly KeyView[],
+    changes: Changes,
+    concurrency: ConcurrencyManager,
+  ) => Outcome<Value>
 }
 
 /** A command's result. If there are several errors, all are of kind Locked. */
@@ -61,13 +66,17 @@ export interface Fetched {
  * @param shortValueBytes  longer values are stored in CF default
  */
 export function decide<Request, Value>(
-  action: Action<Request, Value>, request: Request, { reads, memory }: Fetched, concurrency: ConcurrencyManager,
+  action: Action<Request, Value>,
+  request: Request,
+  { reads, memory }: Fetched,
+  concurrency: ConcurrencyManager,
   shortValueBytes = shortValueBytesMax,
 ): Decision<Value> | Undecided {
   assert(reads.length === memory.length, 'an answer for each read')
   // In records, timestamp 0 means "none".
   const unstarted = reads.find(({ startTs }) => startTs === tsZero)
-  if (unstarted !== undefined) return refused(abort('InvalidRequest', tsZero, unstarted.key, 'the start timestamp is 0: get one from PD'))
+  if (unstarted !== undefined)
+    return refused(abort('InvalidRequest', tsZero, unstarted.key, 'the start timestamp is 0: get one from PD'))
   const [latestTs, readTs] = [action.latestTs(request), action.readTs?.(request) ?? tsZero]
   if (concurrency.isAhead(latestTs) || !concurrency.raiseMaxTs(readTs)) {
     return refused(isAhead(laterTs(latestTs, readTs), reads[0]?.key ?? emptyBytes))
@@ -87,21 +96,37 @@ export function decide<Request, Value>(
   return { kind: 'decided', outcome, modifies, released, acquired, memoryLocks }
 }
 
-const refused = (error: KeyError): Decision<never> =>
-  ({ kind: 'decided', outcome: err([error]), modifies: [], released: [], acquired: [], memoryLocks: [] })
+const refused = (error: KeyError): Decision<never> => ({
+  kind: 'decided',
+  outcome: err([error]),
+  modifies: [],
+  released: [],
+  acquired: [],
+  memoryLocks: [],
+})
 
 // ---- prefetch requests ----
 
 /** Reads only the key's lock. Its versions are fetched later if the command needs them. */
-export const readLock = (key: Uint8Array, startTs: Ts): KeyRead =>
-  ({ key, engineKey: encodeBytes(key), startTs, withVersions: false, value: 'none' })
+export const readLock = (key: Uint8Array, startTs: Ts): KeyRead => ({
+  key,
+  engineKey: encodeBytes(key),
+  startTs,
+  withVersions: false,
+  value: 'none',
+})
 
 /** Reads the key's lock and versions. */
-export const readVersions = (key: Uint8Array, startTs: Ts): KeyRead =>
-  ({ key, engineKey: encodeBytes(key), startTs, withVersions: true, value: 'none' })
+export const readVersions = (key: Uint8Array, startTs: Ts): KeyRead => ({
+  key,
+  engineKey: encodeBytes(key),
+  startTs,
+  withVersions: true,
+  value: 'none',
+})
 
 /** Extends the reads by what was missing. If one key needs its versions, the others probably do too. */
 function widen(reads: readonly KeyRead[], missing: number, what: 'versions' | Ts): readonly KeyRead[] {
   if (what === 'versions') return reads.map(read => ({ ...read, withVersions: true }))
-  return reads.map((read, at) => at === missing ? { ...read, value: what } : read)
+  return reads.map((read, at) => (at === missing ? { ...read, value: what } : read))
 }

@@ -21,36 +21,63 @@ export const flush: Action<FlushRequest, undefined> = {
   reads: ({ mutations, startTs }) => mutations.map(({ key }) => readVersions(key, startTs)),
   beganAt: ({ startTs }) => startTs,
   latestTs: ({ startTs }) => startTs,
-  readTs: ({ mutations, startTs }) => mutations.some(requiresAbsence) ? startTs : tsZero,
+  readTs: ({ mutations, startTs }) => (mutations.some(requiresAbsence) ? startTs : tsZero),
   run(request, keys, changes) {
     const { startTs, generation, primary, assertionLevel } = request
     if (generation === 0n) return err([abort('InvalidRequest', startTs, primary, 'generations begin at 1')])
     const txn: PrewriteTxn = {
-      startTs, primary, forUpdateTs: tsZero, skipConstraintCheck: false, isRetryRequest: false, assertionLevel, generation,
+      startTs,
+      primary,
+      forUpdateTs: tsZero,
+      skipConstraintCheck: false,
+      isRetryRequest: false,
+      assertionLevel,
+      generation,
     }
     const checked = checkMutations(txn, request.mutations, keys)
     if (!checked.ok) return checked.error[0]?.kind === 'Committed' ? ok(undefined) : checked
     for (let at = 0; at < keys.length; at++) {
       const found = checked.value[at]!
       const mutation = request.mutations[at]!
-      if (found.kind === 'free' && mutation.op !== 'CheckNotExists') flushKey(request, mutation, keys[at]!, found, changes)
+      if (found.kind === 'free' && mutation.op !== 'CheckNotExists')
+        flushKey(request, mutation, keys[at]!, found, changes)
     }
     return ok(undefined)
   },
 }
 
-function flushKey(request: FlushRequest, mutation: Mutation, view: KeyView, { previous, lastChange }: Free, changes: Changes): void {
+function flushKey(
+  request: FlushRequest,
+  mutation: Mutation,
+  view: KeyView,
+  { previous, lastChange }: Free,
+  changes: Changes,
+): void {
   const { startTs } = request
   const shortValue = keepValue(view, mutation, startTs, changes)
   const type = lockTypes[mutation.op]
   const carriesValue = type !== LockType.Put || shortValue !== undefined
-  if (previous?.type === LockType.Put && previous.shortValue === undefined && carriesValue) changes.deleteValue(view, startTs)
+  if (previous?.type === LockType.Put && previous.shortValue === undefined && carriesValue)
+    changes.deleteValue(view, startTs)
   // Keep a minCommitTs that readers pushed, and a TTL that heartbeats extended.
   const minCommitTs = laterTs(tsNext(startTs), previous?.minCommitTs ?? tsZero)
   const ttl = longerTtl(request.lockTtl, previous?.ttl ?? 0n)
   changes.putLock(view, {
-    type, primary: request.primary, startTs, ttl, shortValue, forUpdateTs: tsZero, txnSize: unknownTxnSize, minCommitTs,
-    useAsyncCommit: false, useOnePc: false, secondaries: [], rollbackTs: previous?.rollbackTs ?? [], lastChange,
-    txnSource: request.txnSource, isLockedWithConflict: false, generation: request.generation,
+    type,
+    primary: request.primary,
+    startTs,
+    ttl,
+    shortValue,
+    forUpdateTs: tsZero,
+    txnSize: unknownTxnSize,
+    minCommitTs,
+    useAsyncCommit: false,
+    useOnePc: false,
+    secondaries: [],
+    rollbackTs: previous?.rollbackTs ?? [],
+    lastChange,
+    txnSource: request.txnSource,
+    isLockedWithConflict: false,
+    generation: request.generation,
   } satisfies Lock)
 }

@@ -24,7 +24,11 @@ export const ingest: Action<IngestRequest, undefined> = {
       const isLong = value !== undefined && value.length > changes.shortValueBytes
       if (isLong) changes.putValue(view, commitTs, value)
       const type = value === undefined ? WriteType.Delete : WriteType.Put
-      changes.putWrite(view, positionOf(view, commitTs), newWrite(type, commitTs, isLong ? undefined : value, unknownChange, 0n))
+      changes.putWrite(
+        view,
+        positionOf(view, commitTs),
+        newWrite(type, commitTs, isLong ? undefined : value, unknownChange, 0n),
+      )
       // Clear the lock's last-change pointer. Its commit record would inherit it, and readers would skip the new version.
       if (view.lock !== undefined) changes.putLock(view, { ...view.lock, lastChange: unknownChange })
     }

@@ -15,14 +15,22 @@ import { abort, writeConflict } from './key-errors.js'
  * - done: a duplicate of this request has already written the lock.
  */
 export type Prewritable = Free | { readonly kind: 'done'; readonly lock: Lock }
-export interface Free { readonly kind: 'free'; readonly lastChange: LastChange; readonly previous: Lock | undefined }
+export interface Free {
+  readonly kind: 'free'
+  readonly lastChange: LastChange
+  readonly previous: Lock | undefined
+}
 
 /** Checks whether a key may be prewritten: first for the transaction's own lock, then for its outcome, then for other transactions. */
 export function prewritable(txn: PrewriteTxn, mutation: Mutation, view: KeyView): Prewritable | KeyError {
   const { lock } = view
   if (lock?.startTs === txn.startTs) return withOwnLock(txn, mutation, view, lock)
-  if (lock === undefined && mutation.pessimisticAction === 'DoPessimisticCheck') return amendLostLock(txn, mutation, view)
-  const refusal = isOver(txn, view) ?? (lock && foreignLockRefusal(txn, mutation, view, lock)) ?? brokenConstraint(txn, mutation, view) ??
+  if (lock === undefined && mutation.pessimisticAction === 'DoPessimisticCheck')
+    return amendLostLock(txn, mutation, view)
+  const refusal =
+    isOver(txn, view) ??
+    (lock && foreignLockRefusal(txn, mutation, view, lock)) ??
+    brokenConstraint(txn, mutation, view) ??
     failedAssertion(txn, mutation, view, !skipsConstraints(txn, mutation))
   return refusal ?? { kind: 'free', lastChange: lastChange(txn, mutation, view), previous: undefined }
 }
@@ -41,7 +49,13 @@ function withOwnLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView, lock: 
   if (txn.generation <= lock.generation) return { kind: 'done', lock }
   if (lock.type === LockType.Put && requiresAbsence(mutation)) return { kind: 'AlreadyExist', key: view.key }
   // Assertions are checked only at a key's first flush.
-  return brokenConstraint(txn, mutation, view) ?? { kind: 'free', lastChange: lastChange(txn, mutation, view), previous: lock }
+  return (
+    brokenConstraint(txn, mutation, view) ?? {
+      kind: 'free',
+      lastChange: lastChange(txn, mutation, view),
+      previous: lock,
+    }
+  )
 }
 
 /** Prewrites over the transaction's pessimistic lock. The checks made when it was acquired still hold, but assertions remain. */
@@ -49,16 +63,25 @@ function withPessimisticLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView
   if (txn.forUpdateTs === tsZero) return abort('LockTypeNotMatch', txn.startTs, view.key, 'it has a pessimistic lock')
   const expected = mutation.expectedForUpdateTs
   // If the client names no expected timestamp, it knows of no version above its forUpdateTs. A later lock came from a late duplicate.
-  const isUnexpected = expected === undefined ? lock.isLockedWithConflict && lock.forUpdateTs > txn.forUpdateTs
-    : expected !== lock.forUpdateTs
+  const isUnexpected =
+    expected === undefined
+      ? lock.isLockedWithConflict && lock.forUpdateTs > txn.forUpdateTs
+      : expected !== lock.forUpdateTs
   if (isUnexpected) {
-    return isOver(txn, view) ??
+    return (
+      isOver(txn, view) ??
       lockIsLost(txn, view, `forUpdateTs is ${lock.forUpdateTs}: the one of ${expected ?? txn.forUpdateTs} is lost`)
+    )
   }
   // A lock granted despite a conflict may come from a late duplicate request, after the transaction ended.
   const over = lock.isLockedWithConflict ? isOver(txn, view) : undefined
-  const refusal = over ?? brokenConstraint(txn, mutation, view) ?? failedAssertion(txn, mutation, view, !skipsConstraints(txn, mutation))
-  return refusal ?? { kind: 'free', lastChange: mutation.op === 'Lock' ? lock.lastChange : unknownChange, previous: lock }
+  const refusal =
+    over ??
+    brokenConstraint(txn, mutation, view) ??
+    failedAssertion(txn, mutation, view, !skipsConstraints(txn, mutation))
+  return (
+    refusal ?? { kind: 'free', lastChange: mutation.op === 'Lock' ? lock.lastChange : unknownChange, previous: lock }
+  )
 }
 
 /**
@@ -66,8 +89,15 @@ function withPessimisticLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView
  * not changed since the transaction started.
  */
 function amendLostLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView): Prewritable | KeyError {
-  if (view.newestTs >= txn.startTs) return isOver(txn, view) ?? lockIsLost(txn, view, `the key was changed at ${view.newestTs}`)
-  return failedAssertion(txn, mutation, view, true) ?? { kind: 'free', lastChange: lastChange(txn, mutation, view), previous: undefined }
+  if (view.newestTs >= txn.startTs)
+    return isOver(txn, view) ?? lockIsLost(txn, view, `the key was changed at ${view.newestTs}`)
+  return (
+    failedAssertion(txn, mutation, view, true) ?? {
+      kind: 'free',
+      lastChange: lastChange(txn, mutation, view),
+      previous: undefined,
+    }
+  )
 }
 
 /**
@@ -76,15 +106,18 @@ function amendLostLock(txn: PrewriteTxn, mutation: Mutation, view: KeyView): Pre
  */
 function isOver(txn: PrewriteTxn, view: KeyView): KeyError | undefined {
   const record = view.commitRecord()
-  if (record.kind === 'committed') return { kind: 'Committed', startTs: txn.startTs, commitTs: record.commitTs, key: view.key }
+  if (record.kind === 'committed')
+    return { kind: 'Committed', startTs: txn.startTs, commitTs: record.commitTs, key: view.key }
   if (record.kind === 'none') return undefined
   return writeConflict(txn, view, view.atStart!, 'SelfRolledBack')
 }
 
 function skipsConstraints(txn: PrewriteTxn, mutation: Mutation): boolean {
   if (txn.forUpdateTs === tsZero) return txn.skipConstraintCheck
-  return mutation.pessimisticAction === 'DoPessimisticCheck' ||
+  return (
+    mutation.pessimisticAction === 'DoPessimisticCheck' ||
     (mutation.pessimisticAction === 'SkipPessimisticCheck' && !txn.isRetryRequest)
+  )
 }
 
 const brokenConstraint = (txn: PrewriteTxn, mutation: Mutation, view: KeyView): KeyError | undefined =>
@@ -94,10 +127,12 @@ function newerVersion(txn: PrewriteTxn, mutation: Mutation, view: KeyView): KeyE
   const isOptimistic = txn.forUpdateTs === tsZero
   if (view.newestTs > txn.startTs) {
     if (isOptimistic) return writeConflict(txn, view, view.newest!, 'Optimistic')
-    if (mutation.pessimisticAction === 'DoConstraintCheck') return writeConflict(txn, view, view.newest!, 'LazyUniquenessCheck')
+    if (mutation.pessimisticAction === 'DoConstraintCheck')
+      return writeConflict(txn, view, view.newest!, 'LazyUniquenessCheck')
   }
   // Ignore Rollback records, which other transactions write even while the key is locked.
-  if (!isOptimistic && view.newestCommitTs > txn.forUpdateTs) return lockIsLost(txn, view, `the key was changed at ${view.newestCommitTs}`)
+  if (!isOptimistic && view.newestCommitTs > txn.forUpdateTs)
+    return lockIsLost(txn, view, `the key was changed at ${view.newestCommitTs}`)
   return requiresAbsence(mutation) && view.put !== undefined ? { kind: 'AlreadyExist', key: view.key } : undefined
 }
 
@@ -108,14 +143,22 @@ function newerVersion(txn: PrewriteTxn, mutation: Mutation, view: KeyView): KeyE
  */
 function failedAssertion(txn: PrewriteTxn, mutation: Mutation, view: KeyView, isLoaded: boolean): KeyError | undefined {
   const { assertion } = mutation
-  if (assertion === 'None' || txn.assertionLevel === 'Off' || (txn.assertionLevel === 'Fast' && !isLoaded)) return undefined
+  if (assertion === 'None' || txn.assertionLevel === 'Off' || (txn.assertionLevel === 'Fast' && !isLoaded))
+    return undefined
   if ((view.put !== undefined) === (assertion === 'Exist')) return undefined
   const { data } = view
   // If a rollback or a newer version explains the failure, report that instead.
-  return isOver(txn, view) ?? newerVersion(txn, mutation, view) ?? {
-    kind: 'AssertionFailed', startTs: txn.startTs, key: view.key, assertion,
-    existingStartTs: data?.write.startTs ?? tsZero, existingCommitTs: data?.commitTs ?? tsZero,
-  }
+  return (
+    isOver(txn, view) ??
+    newerVersion(txn, mutation, view) ?? {
+      kind: 'AssertionFailed',
+      startTs: txn.startTs,
+      key: view.key,
+      assertion,
+      existingStartTs: data?.write.startTs ?? tsZero,
+      existingCommitTs: data?.commitTs ?? tsZero,
+    }
+  )
 }
 
 /** Only a Lock record needs a last-change pointer, because Puts and Deletes are changes themselves. */
@@ -125,4 +168,5 @@ const lastChange = (txn: PrewriteTxn, mutation: Mutation, view: KeyView): LastCh
 const lockIsLost = (txn: PrewriteTxn, view: KeyView, detail: string): KeyError =>
   abort('PessimisticLockNotFound', txn.startTs, view.key, detail)
 
-export const requiresAbsence = (mutation: Mutation): boolean => mutation.op === 'Insert' || mutation.op === 'CheckNotExists'
+export const requiresAbsence = (mutation: Mutation): boolean =>
+  mutation.op === 'Insert' || mutation.op === 'CheckNotExists'

@@ -18,12 +18,14 @@ import type { Free, Prewritable } from './prewrite-key.js'
 /** The first phase of commit (Percolator §2.2), in all of TiKV's variants. It writes all keys or none. */
 export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
   name: 'prewrite',
-  reads: ({ mutations, startTs }) => mutations.map(({ key, pessimisticAction }) =>
-    pessimisticAction === 'DoPessimisticCheck' ? readLock(key, startTs) : readVersions(key, startTs)),
+  reads: ({ mutations, startTs }) =>
+    mutations.map(({ key, pessimisticAction }) =>
+      pessimisticAction === 'DoPessimisticCheck' ? readLock(key, startTs) : readVersions(key, startTs),
+    ),
   beganAt: ({ startTs }) => startTs,
   latestTs: ({ startTs, forUpdateTs, minCommitTs }) => laterTs(startTs, laterTs(forUpdateTs, minCommitTs)),
   /** Checking that a key is absent is a read, so it must raise max_ts. */
-  readTs: ({ mutations, startTs }) => mutations.some(requiresAbsence) ? startTs : tsZero,
+  readTs: ({ mutations, startTs }) => (mutations.some(requiresAbsence) ? startTs : tsZero),
   run(request, keys, changes, concurrency) {
     const checked = checkMutations(request, request.mutations, keys)
     if (!checked.ok) {
@@ -51,9 +53,12 @@ export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
  */
 function supersededIn(mutations: readonly Mutation[]): ReadonlySet<number> | undefined {
   if (mutations.every(({ key }, at) => at === 0 || compareBytes(mutations[at - 1]!.key, key) < 0)) return undefined
-  const written = [...mutations.keys()].filter(at => mutations[at]!.op !== 'CheckNotExists')
+  const written = [...mutations.keys()]
+    .filter(at => mutations[at]!.op !== 'CheckNotExists')
     .sort((left, right) => compareBytes(mutations[left]!.key, mutations[right]!.key) || left - right)
-  return new Set(written.slice(0, -1).filter((at, rank) => equalBytes(mutations[at]!.key, mutations[written[rank + 1]!]!.key)))
+  return new Set(
+    written.slice(0, -1).filter((at, rank) => equalBytes(mutations[at]!.key, mutations[written[rank + 1]!]!.key)),
+  )
 }
 
 /** The response for a transaction that is or will be committed at `commitTs`. With 0, the client commits in two phases. */
@@ -67,7 +72,9 @@ const resultOf = (request: PrewriteRequest, commitTs: Ts): PrewriteResult => ({
  * assertion only after all keys are checked. `Committed` means that a duplicate of this request has already succeeded.
  */
 export function checkMutations(
-  txn: PrewriteTxn, mutations: readonly Mutation[], keys: readonly KeyView[],
+  txn: PrewriteTxn,
+  mutations: readonly Mutation[],
+  keys: readonly KeyView[],
 ): Outcome<readonly Prewritable[]> {
   const checked: Prewritable[] = []
   const locked: KeyError[] = []
@@ -89,7 +96,10 @@ export function checkMutations(
  * if neither was requested, maxCommitTs is exceeded, or an earlier duplicate of the request fell back.
  */
 function calculatedCommitTs(
-  request: PrewriteRequest, keys: readonly KeyView[], checked: readonly Prewritable[], concurrency: ConcurrencyManager,
+  request: PrewriteRequest,
+  keys: readonly KeyView[],
+  checked: readonly Prewritable[],
+  concurrency: ConcurrencyManager,
 ): Ts {
   if (!request.tryOnePc && request.secondaries === undefined) return tsZero
   let commitTs = laterTs(request.minCommitTs, tsNext(request.startTs))
@@ -113,29 +123,52 @@ function calculatedCommitTs(
 const noSecondaries: readonly Uint8Array[] = []
 const noRollbacks: readonly Ts[] = []
 
-function lockOf(request: PrewriteRequest, mutation: Mutation, view: KeyView, found: Free, commitTs: Ts, changes: Changes): Lock {
+function lockOf(
+  request: PrewriteRequest,
+  mutation: Mutation,
+  view: KeyView,
+  found: Free,
+  commitTs: Ts,
+  changes: Changes,
+): Lock {
   const { previous } = found
   const isAsync = commitTs !== tsZero && !request.tryOnePc
   const minCommitTs = previous === undefined ? request.minCommitTs : laterTs(request.minCommitTs, previous.minCommitTs)
   return {
-    type: lockTypes[mutation.op], primary: request.primary, startTs: request.startTs,
+    type: lockTypes[mutation.op],
+    primary: request.primary,
+    startTs: request.startTs,
     ttl: longerTtl(request.lockTtl, previous?.ttl ?? 0n),
     shortValue: keepValue(view, mutation, request.startTs, changes),
     forUpdateTs: previous === undefined ? request.forUpdateTs : laterTs(request.forUpdateTs, previous.forUpdateTs),
-    txnSize: request.txnSize, minCommitTs: commitTs === tsZero ? minCommitTs : commitTs, useAsyncCommit: isAsync,
+    txnSize: request.txnSize,
+    minCommitTs: commitTs === tsZero ? minCommitTs : commitTs,
+    useAsyncCommit: isAsync,
     useOnePc: commitTs !== tsZero && request.tryOnePc,
     secondaries: isAsync && equalBytes(mutation.key, request.primary) ? request.secondaries! : noSecondaries,
-    rollbackTs: previous?.rollbackTs ?? noRollbacks, lastChange: found.lastChange, txnSource: request.txnSource,
-    isLockedWithConflict: false, generation: request.generation,
+    rollbackTs: previous?.rollbackTs ?? noRollbacks,
+    lastChange: found.lastChange,
+    txnSource: request.txnSource,
+    isLockedWithConflict: false,
+    generation: request.generation,
   }
 }
 
 export const lockTypes = {
-  Put: LockType.Put, Insert: LockType.Put, Del: LockType.Delete, Lock: LockType.Lock, CheckNotExists: LockType.Lock,
+  Put: LockType.Put,
+  Insert: LockType.Put,
+  Del: LockType.Delete,
+  Lock: LockType.Lock,
+  CheckNotExists: LockType.Lock,
 } as const
 
 /** @returns the value if it is short enough to be inline. A longer one is written to CF default. */
-export function keepValue(view: KeyView, { op, value }: Mutation, startTs: Ts, changes: Changes): Uint8Array | undefined {
+export function keepValue(
+  view: KeyView,
+  { op, value }: Mutation,
+  startTs: Ts,
+  changes: Changes,
+): Uint8Array | undefined {
   if (op !== 'Put' && op !== 'Insert') return undefined
   if (value.length <= changes.shortValueBytes) return value
   changes.putValue(view, startTs, value)
@@ -147,6 +180,10 @@ export function keepValue(view: KeyView, { op, value }: Mutation, startTs: Ts, c
  * protected rollback can exist at this commit timestamp, because it would have raised max_ts.
  */
 function commitAtOnce(view: KeyView, lock: Lock, commitTs: Ts, changes: Changes): void {
-  changes.putWrite(view, commitTs, newWrite(writeTypeOf(lock.type), lock.startTs, lock.shortValue, lock.lastChange, lock.txnSource))
+  changes.putWrite(
+    view,
+    commitTs,
+    newWrite(writeTypeOf(lock.type), lock.startTs, lock.shortValue, lock.lastChange, lock.txnSource),
+  )
   if (view.lock !== undefined) changes.unlock(view, lock.startTs, commitTs)
 }

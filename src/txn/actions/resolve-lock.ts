@@ -28,8 +28,10 @@ export interface ResolveLockRequest {
 /** Commits or rolls back secondary locks according to their primary's outcome. */
 export const resolveLock: Action<ResolveLockRequest, undefined> = {
   name: 'resolveLock',
-  reads: ({ locks }) => locks.map(({ key, startTs, commitTs }) => (commitTs === tsZero ? readVersions : readLock)(key, startTs)),
-  latestTs: ({ locks }) => locks.reduce((latest, { startTs, commitTs }) => laterTs(latest, laterTs(startTs, commitTs)), tsZero),
+  reads: ({ locks }) =>
+    locks.map(({ key, startTs, commitTs }) => (commitTs === tsZero ? readVersions : readLock)(key, startTs)),
+  latestTs: ({ locks }) =>
+    locks.reduce((latest, { startTs, commitTs }) => laterTs(latest, laterTs(startTs, commitTs)), tsZero),
   run({ locks, isLite }, views, changes) {
     assert(locks.length === views.length, 'a view for each lock')
     for (let at = 0; at < views.length; at++) {
@@ -58,10 +60,12 @@ export function resolvedLocks(
   found: readonly { readonly key: Uint8Array; readonly lock: { readonly startTs: Ts } }[],
   fates: readonly { readonly startTs: Ts; readonly commitTs: Ts }[],
 ): ResolvedLock[] {
-  const sorted = fates.toSorted((left, right) => left.startTs < right.startTs ? -1 : left.startTs > right.startTs ? 1 : 0)
+  const sorted = fates.toSorted((left, right) =>
+    left.startTs < right.startTs ? -1 : left.startTs > right.startTs ? 1 : 0,
+  )
   return found.map(({ key, lock: { startTs } }) => {
     let low = 0
-    for (let high = sorted.length; low < high;) {
+    for (let high = sorted.length; low < high; ) {
       const middle = (low + high) >>> 1
       if (sorted[middle]!.startTs < startTs) low = middle + 1
       else high = middle

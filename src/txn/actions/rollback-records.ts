@@ -17,7 +17,13 @@ import type { Changes } from './changes.js'
  *
  * @param record  the key's lookup result for the transaction, which has no record yet
  */
-export function putRollback(changes: Changes, view: KeyView, startTs: Ts, record: NoRecord, isProtected: boolean): void {
+export function putRollback(
+  changes: Changes,
+  view: KeyView,
+  startTs: Ts,
+  record: NoRecord,
+  isProtected: boolean,
+): void {
   const { overlapped, gcFence } = record
   if (overlapped === undefined) {
     changes.putWrite(view, startTs, newRollback(startTs, isProtected))
@@ -29,7 +35,8 @@ export function putRollback(changes: Changes, view: KeyView, startTs: Ts, record
 
 export function collapsePrevious(changes: Changes, view: KeyView): void {
   const previous = view.atStart
-  if (previous?.write.type === WriteType.Rollback && !previous.write.isProtected) changes.deleteWrite(view, previous.commitTs)
+  if (previous?.write.type === WriteType.Rollback && !previous.write.isProtected)
+    changes.deleteWrite(view, previous.commitTs)
 }
 
 /** Rolls back a lock and its prewritten value. */

@@ -16,7 +16,11 @@ export const txnHeartBeat: Action<TxnHeartBeatRequest, LockInfo> = {
     if (lock?.startTs !== startTs) return err([{ kind: 'TxnNotFound', startTs, primaryKey: primary }])
     const mayPush = lock.generation > 0n && !lock.useAsyncCommit && minCommitTs > lock.minCommitTs
     if (adviseLockTtl <= lock.ttl && !mayPush) return ok(lockInfo(primary, lock))
-    const kept = { ...lock, ttl: longerTtl(lock.ttl, adviseLockTtl), minCommitTs: mayPush ? minCommitTs : lock.minCommitTs }
+    const kept = {
+      ...lock,
+      ttl: longerTtl(lock.ttl, adviseLockTtl),
+      minCommitTs: mayPush ? minCommitTs : lock.minCommitTs,
+    }
     changes.putLock(view!, kept)
     return ok(lockInfo(primary, kept))
   },

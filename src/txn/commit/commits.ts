@@ -32,7 +32,9 @@ export class Commits {
 
   constructor(ports: CommitPorts) {
     this.#ports = ports
-    this.delayed = new DelayedCommits(ports.env, (commits, done) => { this.#runGroup(commits, done) })
+    this.delayed = new DelayedCommits(ports.env, (commits, done) => {
+      this.#runGroup(commits, done)
+    })
   }
 
   /** @param one  its keys and timestamps have been validated */
@@ -53,7 +55,15 @@ export class Commits {
       const isForgotten = result.value.error[0]?.kind === 'TxnLockNotFound' && request.commitTs <= safeTs
       respond(isForgotten ? err({ kind: 'BelowSafePoint', safeTs }) : ok({ errors: result.value.error }))
     }
-    this.#ports.scheduler.run({ action: commit, request, context: request.context, untilMs, mayUseReserve: true, isWoken: false, done })
+    this.#ports.scheduler.run({
+      action: commit,
+      request,
+      context: request.context,
+      untilMs,
+      mayUseReserve: true,
+      isWoken: false,
+      done,
+    })
   }
 
   #runGroup(commits: readonly Commit[], ended: () => void): void {
@@ -73,10 +83,21 @@ export class Commits {
       }
       // Nothing was written, and the error may concern only one of the commits, so retry each alone.
       let left = commits.length
-      for (const one of commits) this.#runAlone(one, () => { if (--left === 0) ended() })
+      for (const one of commits)
+        this.#runAlone(one, () => {
+          if (--left === 0) ended()
+        })
     }
     const request = commits.map(one => one.request)
     const { context } = request[0]!
-    this.#ports.scheduler.run({ action: commitAll, request, context, untilMs, mayUseReserve: true, isWoken: false, done })
+    this.#ports.scheduler.run({
+      action: commitAll,
+      request,
+      context,
+      untilMs,
+      mayUseReserve: true,
+      isWoken: false,
+      done,
+    })
   }
 }

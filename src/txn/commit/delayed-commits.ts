@@ -36,7 +36,10 @@ export interface Commit {
 export type RunCommits = (commits: readonly Commit[], done: () => void) => void
 
 /** A range of engine keys. An empty `end` is unbounded. */
-interface Range { readonly start: Uint8Array; readonly end: Uint8Array }
+interface Range {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
 
 /** The delayed commits of one region. Times are on the monotonic clock. */
 class RegionCommits {
@@ -73,7 +76,9 @@ export class DelayedCommits implements RegionObserver {
     this.#run = run
   }
 
-  get #nowMs(): number { return this.#env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#env.clock.monotonicMs()
+  }
 
   metrics(): Readonly<Record<string, number>> {
     return { txn_delayed_commits_total: this.#commits, txn_delayed_commit_groups_total: this.#groups }
@@ -83,7 +88,8 @@ export class DelayedCommits implements RegionObserver {
   add(commit: Commit): boolean {
     const { context, keys } = commit.request
     const region = this.#regions.get(context.regionId)
-    if (region === undefined || context.extras !== undefined || keys.length === 0 || keys.length > commitDelays.keysMax) return false
+    if (region === undefined || context.extras !== undefined || keys.length === 0 || keys.length > commitDelays.keysMax)
+      return false
     const nowMs = this.#nowMs
     if (nowMs - region.secondLastPrewriteMs > commitDelays.busyMs || nowMs < region.suspendedUntilMs) return false
     if (commit.untilMs - nowMs < 10 * commitDelays.maxMs) return false
@@ -133,7 +139,9 @@ export class DelayedCommits implements RegionObserver {
     const all = ranges()
     const isRead = (key: Uint8Array): boolean =>
       all.some(({ start, end }) => compareBytes(start, key) <= 0 && (end.length === 0 || compareBytes(key, end) < 0))
-    const isMet = all.length > comparedRangesMax || region.delayed.some(({ request }) => request.keys.some(key => isRead(encodeBytes(key))))
+    const isMet =
+      all.length > comparedRangesMax ||
+      region.delayed.some(({ request }) => request.keys.some(key => isRead(encodeBytes(key))))
     if (!isMet) return read()
     this.#suspend(region, commitDelays.suspendedMs)
     this.#startBefore(region, read)
@@ -147,12 +155,15 @@ export class DelayedCommits implements RegionObserver {
     this.#start(region)
   }
 
-  #suspend(region: RegionCommits, forMs: number): void { region.suspendedUntilMs = Math.max(region.suspendedUntilMs, this.#nowMs + forMs) }
+  #suspend(region: RegionCommits, forMs: number): void {
+    region.suspendedUntilMs = Math.max(region.suspendedUntilMs, this.#nowMs + forMs)
+  }
 
   /** @returns the region, if it delays the commit of one of the keys */
   #metBy(regionId: RegionId, keys: readonly Uint8Array[]): RegionCommits | undefined {
     const region = this.#regions.get(regionId)
-    if (region === undefined || region.delayed.length === 0 || !keys.some(key => region.keys.has(hashBytes(key)))) return undefined
+    if (region === undefined || region.delayed.length === 0 || !keys.some(key => region.keys.has(hashBytes(key))))
+      return undefined
     // Suspend delays if keys are hot: nearly every delay would be cut short by another request, and only hold the locks for longer.
     if (region.wasMet && region.delayed.length <= 2) this.#suspend(region, commitDelays.suspendedMs)
     region.wasMet = true
@@ -197,13 +208,18 @@ export class DelayedCommits implements RegionObserver {
     })
   }
 
-  onLeading({ regionId }: Region): void { if (!this.#regions.has(regionId)) this.#regions.set(regionId, new RegionCommits()) }
+  onLeading({ regionId }: Region): void {
+    if (!this.#regions.has(regionId)) this.#regions.set(regionId, new RegionCommits())
+  }
 
   /** The region's delayed commits get a region error, so that their clients retry at the new leader. */
   onFollowing(regionId: RegionId): void {
     const region = this.#regions.get(regionId)
     this.#regions.delete(regionId)
-    if (region !== undefined && region.delayed.length > 0) this.#env.defer(() => { this.#start(region) })
+    if (region !== undefined && region.delayed.length > 0)
+      this.#env.defer(() => {
+        this.#start(region)
+      })
   }
 
   /** The commits are written before a leader transfer, split or merge, which would make their clients repeat them. */
@@ -211,6 +227,9 @@ export class DelayedCommits implements RegionObserver {
     const region = this.#regions.get(regionId)
     if (region !== undefined) this.#suspend(region, commitDelays.suspendedMs)
     if (region === undefined || region.delayed.length === 0) ready()
-    else this.#env.defer(() => { this.#start(region, ready) })
+    else
+      this.#env.defer(() => {
+        this.#start(region, ready)
+      })
   }
 }

@@ -28,17 +28,20 @@ export class Prewritten {
   #issuedTs = tsZero
 
   /** Call it when an async-commit or 1PC prewrite begins. Clients set its `minCommitTs` just above a timestamp that PD has issued. */
-  observe({ minCommitTs }: PrewriteRequest): void { this.#issuedTs = laterTs(this.#issuedTs, tsPrevious(minCommitTs)) }
+  observe({ minCommitTs }: PrewriteRequest): void {
+    this.#issuedTs = laterTs(this.#issuedTs, tsPrevious(minCommitTs))
+  }
 
   /** @param maxTs  the store's max_ts, if the prewrite has written async-commit locks */
   add({ startTs, primary, mutations }: PrewriteRequest, maxTs: Ts | undefined): void {
     let txn = this.#txns.get(startTs)
     if (txn === undefined) {
       if (this.#txns.size === txnsMax) this.#txns.clear()
-      this.#txns.set(startTs, txn = { primaryHash: hashBytes(primary), open: 0, decidedUpTo: tsZero })
+      this.#txns.set(startTs, (txn = { primaryHash: hashBytes(primary), open: 0, decidedUpTo: tsZero }))
     }
     txn.open++
-    if (maxTs !== undefined && mutations.some(({ key }) => equalBytes(key, primary))) txn.decidedUpTo = laterTs(maxTs, this.#issuedTs)
+    if (maxTs !== undefined && mutations.some(({ key }) => equalBytes(key, primary)))
+      txn.decidedUpTo = laterTs(maxTs, this.#issuedTs)
   }
 
   /** Records a commit. @returns true if its transaction is known to be decided without it */

@@ -32,7 +32,9 @@ export interface IngestGuards {
   readonly checkTs: (ts: Ts, done: Done) => void
 }
 
-interface IngestFilesPorts extends IngestGuards { readonly store: Pick<StoreApi, 'ingests' | 'read' | 'write'> }
+interface IngestFilesPorts extends IngestGuards {
+  readonly store: Pick<StoreApi, 'ingests' | 'read' | 'write'>
+}
 
 const deleting = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 })
 
@@ -45,12 +47,19 @@ export function ingestFiles(ports: IngestFilesPorts): RpcHandler<'IngestFiles'> 
     else start()
   }
   return ({ context, fileIds }, respond) => {
-    const done: Done = result => { respond(result.ok ? ok({}) : result) }
+    const done: Done = result => {
+      respond(result.ok ? ok({}) : result)
+    }
     ports.store.ingests.prepare(context, fileIds, prepared => {
       if (!prepared.ok) return respond(prepared)
-      if (prepared.value.files.every(({ newestTs }) => newestTs === tsZero)) return prepared.value.propose(() => {}, done)
+      if (prepared.value.files.every(({ newestTs }) => newestTs === tsZero))
+        return prepared.value.propose(() => {}, done)
       const { regionId } = context
-      const start = (): void => { new VersionIngest(ports, context, prepared.value, done, () => { next(regionId) }).run() }
+      const start = (): void => {
+        new VersionIngest(ports, context, prepared.value, done, () => {
+          next(regionId)
+        }).run()
+      }
       const queue = queues.get(regionId)
       queues.set(regionId, queue ?? [])
       if (queue === undefined) start()
@@ -76,7 +85,13 @@ class VersionIngest {
   #bar: RegionBar | undefined
   #hasEnded = false
 
-  constructor(ports: IngestFilesPorts, context: RequestContext, prepared: PreparedIngest, done: Done, onEnded: () => void) {
+  constructor(
+    ports: IngestFilesPorts,
+    context: RequestContext,
+    prepared: PreparedIngest,
+    done: Done,
+    onEnded: () => void,
+  ) {
     this.#ports = ports
     this.#context = context
     this.#prepared = prepared
@@ -85,21 +100,27 @@ class VersionIngest {
     const { start, last = start } = prepared.range
     const lastKey = engineKeyOfVersion(last)
     this.#span = { start: engineKeyOfVersion(start), end: afterVersions(lastKey), last: lastKey, single: false }
-    this.#oldestTs = prepared.files.map(({ oldestTs }) => oldestTs).filter(ts => ts !== tsZero).reduce((low, ts) => ts < low ? ts : low)
+    this.#oldestTs = prepared.files
+      .map(({ oldestTs }) => oldestTs)
+      .filter(ts => ts !== tsZero)
+      .reduce((low, ts) => (ts < low ? ts : low))
   }
 
   run(): void {
     const { store, bar, checkTs } = this.#ports
-    checkTs(this.#prepared.files.reduce((latest, { newestTs }) => laterTs(latest, newestTs), tsZero), checked => {
-      if (!checked.ok) return this.#fail(checked)
-      this.#bar = bar(this.#context.regionId, this.#span)
-      if (this.#bar === undefined) return this.#fail(deleting)
-      // Once an empty write is visible, so are all commands that were proposed before it.
-      store.write(this.#context, this.#prepared.range, emptyBytes, written => {
-        if (written.ok) this.#erase(Cf.Lock, this.#span.start)
-        else this.#fail(written)
-      })
-    })
+    checkTs(
+      this.#prepared.files.reduce((latest, { newestTs }) => laterTs(latest, newestTs), tsZero),
+      checked => {
+        if (!checked.ok) return this.#fail(checked)
+        this.#bar = bar(this.#context.regionId, this.#span)
+        if (this.#bar === undefined) return this.#fail(deleting)
+        // Once an empty write is visible, so are all commands that were proposed before it.
+        store.write(this.#context, this.#prepared.range, emptyBytes, written => {
+          if (written.ok) this.#erase(Cf.Lock, this.#span.start)
+          else this.#fail(written)
+        })
+      },
+    )
   }
 
   #erase(cf: Cf, start: Uint8Array): void {
@@ -109,23 +130,30 @@ class VersionIngest {
       if (!viewed.ok) return this.#fail(viewed)
       const view = viewed.value
       const options = { cf, start, end: this.#span.end, rowsMax: 4_096, bytesMax: 1 << 20, isOnce: true }
-      readLater<ScanPage>(view, done => view.reader.scanLater(options, done), ({ rows, more, resume }) => {
-        const goOn: Done = written => {
-          if (!written.ok) this.#fail(written)
-          else if (more) this.#erase(cf, resume ?? afterKey(rows.at(-1)!.key))
-          else if (cf === Cf.Lock) this.#erase(Cf.Write, this.#span.start)
-          else this.#propose()
-        }
-        let records: Uint8Array
-        try {
-          records = this.#withoutPointers(cf, rows)
-        } catch (error) {
-          return this.#fail(err(readFailure(view, error)))
-        }
-        if (this.#bar!.isDisturbed()) this.#fail(deleting)
-        else if (records.length === 0) goOn(ok(undefined))
-        else store.write(this.#context, range, records, goOn, { term: view.term })
-      }, result => { if (!result.ok) this.#fail(result) })
+      readLater<ScanPage>(
+        view,
+        done => view.reader.scanLater(options, done),
+        ({ rows, more, resume }) => {
+          const goOn: Done = written => {
+            if (!written.ok) this.#fail(written)
+            else if (more) this.#erase(cf, resume ?? afterKey(rows.at(-1)!.key))
+            else if (cf === Cf.Lock) this.#erase(Cf.Write, this.#span.start)
+            else this.#propose()
+          }
+          let records: Uint8Array
+          try {
+            records = this.#withoutPointers(cf, rows)
+          } catch (error) {
+            return this.#fail(err(readFailure(view, error)))
+          }
+          if (this.#bar!.isDisturbed()) this.#fail(deleting)
+          else if (records.length === 0) goOn(ok(undefined))
+          else store.write(this.#context, range, records, goOn, { term: view.term })
+        },
+        result => {
+          if (!result.ok) this.#fail(result)
+        },
+      )
     })
   }
 
@@ -147,7 +175,10 @@ class VersionIngest {
     const refusal = this.#ports.watchRefusal(this.#context.regionId, [start, last!].map(ceilDecoded))
     if (refusal !== undefined) this.#fail(err(refusal))
     else if (this.#bar!.isDisturbed()) this.#fail(deleting)
-    else this.#prepared.propose(() => { this.#end() }, this.#done)
+    else
+      this.#prepared.propose(() => {
+        this.#end()
+      }, this.#done)
   }
 
   /** Fails the ingest. Nothing was ingested, so `Undetermined` from a preparatory write becomes a retryable ServerIsBusy. */
@@ -155,7 +186,9 @@ class VersionIngest {
     if (this.#hasEnded) return
     this.#prepared.cancel()
     this.#end()
-    this.#done(err(error.kind === 'Undetermined' ? { kind: 'ServerIsBusy', reason: error.reason, backoffMs: 100 } : error))
+    this.#done(
+      err(error.kind === 'Undetermined' ? { kind: 'ServerIsBusy', reason: error.reason, backoffMs: 100 } : error),
+    )
   }
 
   #end(): void {

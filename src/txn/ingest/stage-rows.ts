@@ -32,11 +32,21 @@ const stagedValueBytesMax = limits.entryBytesMax - (31 << 10)
 
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 
-const unknown = err<ServerError>({ kind: 'ServerIsBusy', reason: 'no such file is being staged: write it again', backoffMs: 3_000 })
+const unknown = err<ServerError>({
+  kind: 'ServerIsBusy',
+  reason: 'no such file is being staged: write it again',
+  backoffMs: 3_000,
+})
 
 export function stageRows(store: Store, checkRaw: RawRowCheck): RpcHandler<'StageRows'> {
   const streams = new Map<string, Stream>()
-  const begin = ({ fileId, context: { regionId, epoch: { version } } }: Requests['StageRows']): Result<Stream, ServerError> => {
+  const begin = ({
+    fileId,
+    context: {
+      regionId,
+      epoch: { version },
+    },
+  }: Requests['StageRows']): Result<Stream, ServerError> => {
     streams.get(toHex(fileId))?.upload.discard()
     for (const [id, { upload }] of streams) if (!upload.isOpen) streams.delete(id)
     const opened = store.ingests.open(fileId, { regionId, version })
@@ -52,8 +62,10 @@ export function stageRows(store: Store, checkRaw: RawRowCheck): RpcHandler<'Stag
     const stream = found.value
     if (stream === undefined) return respond(unknown)
     const { upload } = stream
-    const records = stream.sequence === sequence ? convert(request, stream, store, checkRaw)
-      : invalid(`request ${sequence} of the file is out of order: write the file again`)
+    const records =
+      stream.sequence === sequence
+        ? convert(request, stream, store, checkRaw)
+        : invalid(`request ${sequence} of the file is out of order: write the file again`)
     if (!records.ok) {
       upload.discard()
       return respond(records)
@@ -61,30 +73,48 @@ export function stageRows(store: Store, checkRaw: RawRowCheck): RpcHandler<'Stag
     stream.sequence = undefined
     upload.add(records.value, added => {
       if (!added.ok) return respond(added)
-      if (isLast) return upload.seal(sealed => { respond(sealed.ok ? ok({}) : sealed) })
+      if (isLast)
+        return upload.seal(sealed => {
+          respond(sealed.ok ? ok({}) : sealed)
+        })
       stream.sequence = sequence + 1
       respond(ok({}))
     })
   }
 }
 
-function convert({ rows, commitTs, isDelete }: Requests['StageRows'], stream: Stream, store: Store,
-  checkRaw: RawRowCheck): Result<Uint8Array, ServerError> {
+function convert(
+  { rows, commitTs, isDelete }: Requests['StageRows'],
+  stream: Stream,
+  store: Store,
+  checkRaw: RawRowCheck,
+): Result<Uint8Array, ServerError> {
   if (rows.length === 0) return ok(emptyBytes)
-  if (isDelete.length > 0 && isDelete.length !== rows.length) return invalid('is_delete must be empty, or have a byte for each row')
-  const large = rows.bytes.length > stagedValueBytesMax ? rows.unpack().find(({ value }) => value.length > stagedValueBytesMax) : undefined
+  if (isDelete.length > 0 && isDelete.length !== rows.length)
+    return invalid('is_delete must be empty, or have a byte for each row')
+  const large =
+    rows.bytes.length > stagedValueBytesMax
+      ? rows.unpack().find(({ value }) => value.length > stagedValueBytesMax)
+      : undefined
   if (large !== undefined) return invalid(`a value has ${large.value.length} bytes, at most ${stagedValueBytesMax}`)
   if (commitTs === tsZero) return rawRecords(rows.unpack(), isDelete, stream, checkRaw)
   const bounds = boundsOf(rows)
   if ('kind' in bounds) return err(bounds)
   if (compareBytes(bounds[0]!, stream.lastKey) <= 0) return unsorted
   stream.lastKey = copyBytes(bounds[1]!)
-  return ok(recordsOf(rows, commitTs, store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax, isDelete))
+  return ok(
+    recordsOf(rows, commitTs, store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax, isDelete),
+  )
 }
 
 const unsorted = invalid('the keys must be ascending')
 
-function rawRecords(rows: readonly Row[], isDelete: Uint8Array, stream: Stream, checkRaw: RawRowCheck): Result<Uint8Array, ServerError> {
+function rawRecords(
+  rows: readonly Row[],
+  isDelete: Uint8Array,
+  stream: Stream,
+  checkRaw: RawRowCheck,
+): Result<Uint8Array, ServerError> {
   const writer = new BatchWriter()
   let last = stream.lastKey
   for (const [at, { key, value }] of rows.entries()) {

@@ -24,15 +24,25 @@ export class DeadlockDetector implements RegionObserver {
   /** The stores that have sent a full report, with the time of their last report. */
   readonly #heardAtMs = new Map<StoreId, number>()
 
-  constructor(clock: Clock) { this.#clock = clock }
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   /** The first region, if this store leads it and so is the detector. */
-  get firstRegion(): RegionId | undefined { return this.#firstRegion }
+  get firstRegion(): RegionId | undefined {
+    return this.#firstRegion
+  }
 
-  onLeading({ regionId, startKey }: Region): void { if (startKey.length === 0) this.#begin(regionId) }
-  onFollowing(regionId: RegionId): void { if (regionId === this.#firstRegion) this.#begin(undefined) }
+  onLeading({ regionId, startKey }: Region): void {
+    if (startKey.length === 0) this.#begin(regionId)
+  }
+  onFollowing(regionId: RegionId): void {
+    if (regionId === this.#firstRegion) this.#begin(undefined)
+  }
   /** After a split, the parent's id belongs to the rightmost part, which is no longer the first region. */
-  onSplit(regions: readonly Region[]): void { if (regions.at(-1)?.regionId === this.#firstRegion) this.#begin(undefined) }
+  onSplit(regions: readonly Region[]): void {
+    if (regions.at(-1)?.regionId === this.#firstRegion) this.#begin(undefined)
+  }
 
   #begin(firstRegion: RegionId | undefined): void {
     this.#firstRegion = firstRegion
@@ -40,8 +50,12 @@ export class DeadlockDetector implements RegionObserver {
     this.#heardAtMs.clear()
   }
 
-  report({ regionId, isAll, began, ended }: Requests['ReportWaits'], storeId: StoreId): Result<Responses['ReportWaits'], ServerError> {
-    if (this.#firstRegion === undefined || regionId !== this.#firstRegion) return err({ kind: 'NotLeader', regionId, leader: undefined })
+  report(
+    { regionId, isAll, began, ended }: Requests['ReportWaits'],
+    storeId: StoreId,
+  ): Result<Responses['ReportWaits'], ServerError> {
+    if (this.#firstRegion === undefined || regionId !== this.#firstRegion)
+      return err({ kind: 'NotLeader', regionId, leader: undefined })
     this.#forgetSilent()
     if (isAll) this.#graph.forget(storeId)
     else if (!this.#heardAtMs.has(storeId)) return err({ kind: 'StaleCommand' })

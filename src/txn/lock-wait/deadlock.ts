@@ -3,7 +3,9 @@ import { extend } from '../../common/extend.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { WaitForEntry } from '../../common/key-error.js'
 
-interface Edge extends WaitForEntry { readonly storeId: StoreId }
+interface Edge extends WaitForEntry {
+  readonly storeId: StoreId
+}
 
 /** The wait-for graph, which detects whether a new wait would close a cycle. It is pure: the caller adds and removes the waits. */
 export class WaitGraph {
@@ -12,7 +14,9 @@ export class WaitGraph {
   #count = 0
 
   /** The number of waits, not of transactions. */
-  get size(): number { return this.#count }
+  get size(): number {
+    return this.#count
+  }
 
   /**
    * Adds a wait, unless it would cause a deadlock.
@@ -31,7 +35,10 @@ export class WaitGraph {
 
   remove(wait: WaitForEntry, storeId: StoreId): void {
     const waits = this.#edges.get(wait.txn)
-    const at = waits?.findIndex(one => one.waitForTxn === wait.waitForTxn && one.storeId === storeId && isSame(one.key, wait.key)) ?? -1
+    const at =
+      waits?.findIndex(
+        one => one.waitForTxn === wait.waitForTxn && one.storeId === storeId && isSame(one.key, wait.key),
+      ) ?? -1
     if (waits === undefined || at < 0) return
     waits.splice(at, 1)
     this.#count--
@@ -69,7 +76,7 @@ const isSame = (left: Uint8Array, right: Uint8Array): boolean => compareBytes(le
 function wayBack(cameBy: ReadonlyMap<Ts, Edge | undefined>, to: Ts): readonly WaitForEntry[] {
   const way: WaitForEntry[] = []
   for (let edge = cameBy.get(to); edge !== undefined; edge = cameBy.get(edge.txn)) {
-    way.unshift({ txn: edge.txn, waitForTxn: edge.waitForTxn, key: edge.key, ...edge.tag && { tag: edge.tag } })
+    way.unshift({ txn: edge.txn, waitForTxn: edge.waitForTxn, key: edge.key, ...(edge.tag && { tag: edge.tag }) })
   }
   return way
 }

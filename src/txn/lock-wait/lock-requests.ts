@@ -29,7 +29,11 @@ const waitersMax = 65_536
 const waitMsMax = 20_000
 /** The longest lock wait of a prewrite or flush. It is short, because the request's values stay in memory meanwhile. */
 const writeWaitMsMax = 1_000
-const overloaded = err<ServerError>({ kind: 'ServerIsBusy', reason: 'too many transactions are waiting for locks', backoffMs: 100 })
+const overloaded = err<ServerError>({
+  kind: 'ServerIsBusy',
+  reason: 'too many transactions are waiting for locks',
+  backoffMs: 100,
+})
 
 const nameOf = (startTs: Ts, key: Uint8Array): string => `${startTs} ${textKey(key)}`
 
@@ -49,7 +53,11 @@ export class LockRequests {
 
   /** @param acquire  tries once; after a wait it gets the lock that was waited for */
   run(request: Request, acquire: (done: Done, waitedFor: LockInfo | undefined) => void, done: Done): void {
-    const open: Open = { request, untilMs: this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax), waiter: undefined }
+    const open: Open = {
+      request,
+      untilMs: this.#env.clock.monotonicMs() + Math.min(request.waitMs, waitMsMax),
+      waiter: undefined,
+    }
     const names = request.keys.map(({ key }) => nameOf(request.startTs, key))
     for (const name of names) this.#open.set(name, (this.#open.get(name) ?? new Set<Open>()).add(open))
     const answer: Done = result => {
@@ -67,7 +75,10 @@ export class LockRequests {
         // If this request was woken for a key and did not take it, wake the next waiter.
         const isTaken = result.ok && result.value.ok
         const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
-        if (wokenFor !== undefined && !isTaken && !isSame) this.#env.defer(() => { this.#waits.next(wokenFor) })
+        if (wokenFor !== undefined && !isTaken && !isSame)
+          this.#env.defer(() => {
+            this.#waits.next(wokenFor)
+          })
         if (!isWaiting) answer(result)
       }, waitedFor)
     }
@@ -80,7 +91,8 @@ export class LockRequests {
    * @param write  tries once
    */
   runWrite<Value>(
-    { context, startTs, waitMs = 0 }: Requests['KvPrewrite' | 'KvFlush'], write: (done: Done<Value>, isWoken: boolean) => void,
+    { context, startTs, waitMs = 0 }: Requests['KvPrewrite' | 'KvFlush'],
+    write: (done: Done<Value>, isWoken: boolean) => void,
     done: Done<Value>,
   ): void {
     const { clock } = this.#env
@@ -90,12 +102,23 @@ export class LockRequests {
         const [error] = result.ok && !result.value.ok ? result.value.error : []
         // Even a success may leave the key free: a one-phase commit takes no lock.
         const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
-        if (wokenFor !== undefined && !isSame) this.#env.defer(() => { this.#waits.next(wokenFor) })
-        if (error?.kind !== 'Locked' || clock.monotonicMs() >= untilMs || this.#waits.count >= waitersMax) return done(result)
+        if (wokenFor !== undefined && !isSame)
+          this.#env.defer(() => {
+            this.#waits.next(wokenFor)
+          })
+        if (error?.kind !== 'Locked' || clock.monotonicMs() >= untilMs || this.#waits.count >= waitersMax)
+          return done(result)
         const { lock } = error
         context.trace?.enter(Stage.lock)
         this.#waits.add({
-          regionId: context.regionId, startTs, lock, untilMs, resume: why => { if (why === 'late') done(result); else attempt(lock.key) },
+          regionId: context.regionId,
+          startTs,
+          lock,
+          untilMs,
+          resume: why => {
+            if (why === 'late') done(result)
+            else attempt(lock.key)
+          },
         })
       }, wokenFor !== undefined)
     }
@@ -120,21 +143,30 @@ export class LockRequests {
 
   /** Makes a request wait for a lock. @returns true if this method takes care of the response, now or later */
   #wait(open: Open, error: Locked, attempt: (waitedFor: LockInfo) => void, answer: Done): boolean {
-    const { request: { startTs, context, tag }, untilMs } = open
+    const {
+      request: { startTs, context, tag },
+      untilMs,
+    } = open
     const { lock } = error
     if (this.#env.clock.monotonicMs() >= untilMs) return false
     if (this.#waits.count >= waitersMax) {
       answer(overloaded)
       return true
     }
-    const wait: WaitForEntry = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key, ...tag && { tag } }
+    const wait: WaitForEntry = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key, ...(tag && { tag }) }
     const report: Report = {
-      wait, onDeadlock: waitChain => {
+      wait,
+      onDeadlock: waitChain => {
         if (this.#waits.cancel(waiter)) answer(ok(err([{ kind: 'Deadlock', startTs, lock, waitChain }])))
       },
     }
     const waiter: Waiter = {
-      regionId: context.regionId, startTs, lock, tag, untilMs, resume: why => {
+      regionId: context.regionId,
+      startTs,
+      lock,
+      tag,
+      untilMs,
+      resume: why => {
         this.#reports.end(report)
         if (why === 'late') answer(ok(err([error])))
         else attempt(lock)

@@ -50,9 +50,13 @@ export class LockWaits {
   /** Called when a request has begun to wait. */
   onWait: (waiter: Waiter) => void = () => {}
 
-  constructor(env: Env) { this.#env = env }
+  constructor(env: Env) {
+    this.#env = env
+  }
 
-  get count(): number { return this.#count }
+  get count(): number {
+    return this.#count
+  }
 
   /** The start timestamp of the oldest transaction that blocks a waiter. */
   get oldestHolder(): Ts | undefined {
@@ -84,7 +88,9 @@ export class LockWaits {
     this.onWait(waiter)
   }
 
-  has(key: Uint8Array): boolean { return this.#count > 0 && this.#queues.has(textKey(key)) }
+  has(key: Uint8Array): boolean {
+    return this.#count > 0 && this.#queues.has(textKey(key))
+  }
 
   /** Wakes the key's first waiter, because the lock was released or the previously woken waiter did not take it. */
   next(key: Uint8Array): void {
@@ -94,17 +100,20 @@ export class LockWaits {
     if (queue === undefined) return
     if (queue.length > 1) {
       this.#settling.get(name)?.cancel()
-      this.#settling.set(name, this.#env.setTimer(settledMs.base + settledMs.perWaiter * (queue.length - 1), () => {
-        this.#settling.delete(name)
-        for (const waiter of [...queue]) this.#resume(waiter, 'released')
-      }))
+      this.#settling.set(
+        name,
+        this.#env.setTimer(settledMs.base + settledMs.perWaiter * (queue.length - 1), () => {
+          this.#settling.delete(name)
+          for (const waiter of [...queue]) this.#resume(waiter, 'released')
+        }),
+      )
     }
     this.#resume(queue[0]!, 'released')
   }
 
   /** Wakes all waiters of a region that has split or lost its leader. Their retries return the new route. */
   wakeAll(regionId: RegionId): void {
-    for (const waiter of [...this.#inRegions.get(regionId)?.keys() ?? []]) this.#resume(waiter, 'released')
+    for (const waiter of [...(this.#inRegions.get(regionId)?.keys() ?? [])]) this.#resume(waiter, 'released')
   }
 
   /** Removes a waiter without resuming it. @returns false if it was not waiting */
@@ -132,11 +141,19 @@ export class LockWaits {
   queues(queuesMax: number, waitersMax: number): LockQueue[] {
     const nowMs = this.#env.clock.monotonicMs()
     const waitedMs = (waiter: Waiter): number => nowMs - this.#inRegions.get(waiter.regionId)!.get(waiter)!.sinceMs
-    return [...this.#queues.values()].sort((left, right) => right.length - left.length).slice(0, queuesMax).map(queue => ({
-      key: queue[0]!.lock.key, waiting: queue.length,
-      waiters: queue.slice(0, waitersMax).map(waiter =>
-        ({ txn: waiter.startTs, waitedMs: waitedMs(waiter), waitForTxn: waiter.lock.lockVersion, ...waiter.tag && { tag: waiter.tag } })),
-    }))
+    return [...this.#queues.values()]
+      .sort((left, right) => right.length - left.length)
+      .slice(0, queuesMax)
+      .map(queue => ({
+        key: queue[0]!.lock.key,
+        waiting: queue.length,
+        waiters: queue.slice(0, waitersMax).map(waiter => ({
+          txn: waiter.startTs,
+          waitedMs: waitedMs(waiter),
+          waitForTxn: waiter.lock.lockVersion,
+          ...(waiter.tag && { tag: waiter.tag }),
+        })),
+      }))
   }
 
   #keepEnded(waiter: Waiter, { sinceMs }: Place): void {
@@ -155,7 +172,9 @@ export class LockWaits {
     return ended && ended.atMs + sameWaitMs >= nowMs ? ended.sinceMs : undefined
   }
 
-  #resume(waiter: Waiter, why: 'released' | 'late'): void { if (this.cancel(waiter)) waiter.resume(why) }
+  #resume(waiter: Waiter, why: 'released' | 'late'): void {
+    if (this.cancel(waiter)) waiter.resume(why)
+  }
 }
 
 const nameOf = ({ startTs, lock }: Waiter): string => `${startTs} ${textKey(lock.key)}`

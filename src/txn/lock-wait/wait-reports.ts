@@ -9,7 +9,9 @@ import type { RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 
 /** Looks up in PD the leader of the first region. The result is undefined if it is unknown, or if PD names this store. */
-export type FindDetector = (done: (found: { readonly regionId: RegionId; readonly channel: RpcChannel } | undefined) => void) => void
+export type FindDetector = (
+  done: (found: { readonly regionId: RegionId; readonly channel: RpcChannel } | undefined) => void,
+) => void
 
 /** This store's detector, which is active if it has a `firstRegion`. */
 export interface OwnDetector {
@@ -23,7 +25,10 @@ export interface Report {
   readonly onDeadlock: (chain: readonly WaitForEntry[]) => void
 }
 
-type Say = (request: Omit<Requests['ReportWaits'], 'regionId'>, done: (answer: Responses['ReportWaits'] | undefined) => void) => void
+type Say = (
+  request: Omit<Requests['ReportWaits'], 'regionId'>,
+  done: (answer: Responses['ReportWaits'] | undefined) => void,
+) => void
 
 /** The store id for reports to the local detector. No real store has it. */
 const ourselves = storeId(0)
@@ -91,7 +96,9 @@ export class WaitReports {
     this.#env.defer(this.#report)
   }
 
-  #lookAgain(): void { this.#env.setTimer(lookAgainMs, this.#report) }
+  #lookAgain(): void {
+    this.#env.setTimer(lookAgainMs, this.#report)
+  }
 
   readonly #report = (): void => {
     if (this.#open.size === 0 && this.#ended.length === 0) {
@@ -129,7 +136,10 @@ export class WaitReports {
       this.#isBusy = false
       for (const { at, chain } of answer.deadlocks) this.#refuse(reports[at], chain)
       if (this.#began.length + this.#ended.length > 0) this.#soon()
-      else this.#timer = this.#env.setTimer(reportIntervalMs, () => { this.#soon() })
+      else
+        this.#timer = this.#env.setTimer(reportIntervalMs, () => {
+          this.#soon()
+        })
     })
   }
 
@@ -141,8 +151,10 @@ export class WaitReports {
   }
 }
 
-const sayTo = ({ regionId, channel }: { readonly regionId: RegionId; readonly channel: RpcChannel }): Say => (request, done) => {
-  channel.send('ReportWaits', { ...request, regionId }, attemptOf(answerMsMax), result => {
-    done(result.answered && result.result.ok ? result.result.value : undefined)
-  })
-}
+const sayTo =
+  ({ regionId, channel }: { readonly regionId: RegionId; readonly channel: RpcChannel }): Say =>
+  (request, done) => {
+    channel.send('ReportWaits', { ...request, regionId }, attemptOf(answerMsMax), result => {
+      done(result.answered && result.result.ok ? result.result.value : undefined)
+    })
+  }

@@ -15,9 +15,11 @@ type Done<Value> = (result: Result<Value, ServerError>) => void
 export const noGet = { ...nothingRead, errors: [], keysRead: 0 }
 export const noScan = { ...nothingRead, errors: [], resume: undefined }
 
-export const withReadTs = <Value extends object>(respond: Done<Value>, readTs: () => Ts | undefined): Done<Value> => result => {
-  respond(result.ok ? ok(extend(result.value, { readTs: readTs() }) as Value) : result)
-}
+export const withReadTs =
+  <Value extends object>(respond: Done<Value>, readTs: () => Ts | undefined): Done<Value> =>
+  result => {
+    respond(result.ok ? ok(extend(result.value, { readTs: readTs() }) as Value) : result)
+  }
 
 /**
  * Serves the leader's reads that set `obtainsTs`. The whole read, with its checks of leadership and locks, runs after the timestamp has
@@ -33,11 +35,15 @@ export class FreshReads {
   }
 
   get(request: Requests['KvGet'], respond: Respond<'KvGet'>): void {
-    this.#serve(respond, noGet, (ts, done) => { this.#reads.get({ ...request, at: { ...request.at, ts } }, done) })
+    this.#serve(respond, noGet, (ts, done) => {
+      this.#reads.get({ ...request, at: { ...request.at, ts } }, done)
+    })
   }
 
   scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
-    this.#serve(respond, noScan, (ts, done) => { this.#reads.scan({ ...request, at: { ...request.at, ts } }, done) })
+    this.#serve(respond, noScan, (ts, done) => {
+      this.#reads.scan({ ...request, at: { ...request.at, ts } }, done)
+    })
   }
 
   readIndex({ context, reads: [read, ...others] }: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
@@ -49,10 +55,18 @@ export class FreshReads {
     })
   }
 
-  #serve<Value extends object>(respond: Done<Value>, nothing: NoInfer<Value>, read: (ts: Ts, done: Done<Value>) => void): void {
+  #serve<Value extends object>(
+    respond: Done<Value>,
+    nothing: NoInfer<Value>,
+    read: (ts: Ts, done: Done<Value>) => void,
+  ): void {
     this.#timestamps.obtain(ts => {
       if (ts === undefined) respond(ok(nothing))
-      else read(ts, withReadTs(respond, () => ts))
+      else
+        read(
+          ts,
+          withReadTs(respond, () => ts),
+        )
     })
   }
 }

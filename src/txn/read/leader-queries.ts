@@ -60,7 +60,8 @@ export class LeaderQueries {
     if (!leader.ok) ends.refused(leader)
     else if (leader.value === undefined) return false
     else if (ends.obtained !== undefined) this.#send([{ context, range, leader: leader.value, read, ends }])
-    else if (this.#asking.push({ context, range, leader: leader.value, read, ends }) === 1) this.#env.defer(this.#askAll)
+    else if (this.#asking.push({ context, range, leader: leader.value, read, ends }) === 1)
+      this.#env.defer(this.#askAll)
     return true
   }
 
@@ -81,30 +82,42 @@ export class LeaderQueries {
 
   /** Sends one query. The reads passed the local checks in the same turn, so they have the same epoch and leader. */
   #send(together: readonly Asking[]): void {
-    const { context: { regionId, epoch }, leader, ends: { obtained } } = together[0]!
-    const refuse = (reason: string): void => { for (const { ends } of together) ends.refused(notReady(regionId, reason)) }
+    const {
+      context: { regionId, epoch },
+      leader,
+      ends: { obtained },
+    } = together[0]!
+    const refuse = (reason: string): void => {
+      for (const { ends } of together) ends.refused(notReady(regionId, reason))
+    }
     const channel = this.#channelTo(leader.storeId)
     if (channel === undefined) return refuse(`the address of the leader's store ${leader.storeId} is unknown`)
     const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: askMsMax }
     const reads = together.map(({ read }) => read)
     const obtainsTs = obtained !== undefined
-    channel.send('KvReadIndex', { context, reads, obtainsTs }, { timeoutMs: askMsMax }, (answer: CallResult<'KvReadIndex'>) => {
-      if (!answer.answered) return refuse(`the leader on store ${leader.storeId} is not responding`)
-      if (!answer.result.ok) {
-        const { error } = answer.result
-        for (const { ends } of together) ends.refused(isForClient(error) ? err(error) : notReady(regionId, `the leader sent ${error.kind}`))
-        return
-      }
-      const { index, blocked, readTs } = answer.result.value
-      obtained?.(readTs)
-      if (obtained !== undefined && readTs === undefined) return
-      const errors = new Map(blocked.map(one => [one.at, one.errors]))
-      for (const [at, one] of together.entries()) {
-        const met = errors.get(at)
-        if (met === undefined) this.#read(one, index)
-        else one.ends.blocked(met)
-      }
-    })
+    channel.send(
+      'KvReadIndex',
+      { context, reads, obtainsTs },
+      { timeoutMs: askMsMax },
+      (answer: CallResult<'KvReadIndex'>) => {
+        if (!answer.answered) return refuse(`the leader on store ${leader.storeId} is not responding`)
+        if (!answer.result.ok) {
+          const { error } = answer.result
+          for (const { ends } of together)
+            ends.refused(isForClient(error) ? err(error) : notReady(regionId, `the leader sent ${error.kind}`))
+          return
+        }
+        const { index, blocked, readTs } = answer.result.value
+        obtained?.(readTs)
+        if (obtained !== undefined && readTs === undefined) return
+        const errors = new Map(blocked.map(one => [one.at, one.errors]))
+        for (const [at, one] of together.entries()) {
+          const met = errors.get(at)
+          if (met === undefined) this.#read(one, index)
+          else one.ends.blocked(met)
+        }
+      },
+    )
   }
 
   #read({ context, range, ends }: Asking, index: number): void {
@@ -116,6 +129,8 @@ export class LeaderQueries {
 }
 
 /** Whether the leader's error tells the client something about the region, and is passed on unchanged. */
-const isForClient = ({ kind }: ServerError): boolean => kind === 'EpochNotMatch' || kind === 'NotLeader' || kind === 'ServerIsBusy'
+const isForClient = ({ kind }: ServerError): boolean =>
+  kind === 'EpochNotMatch' || kind === 'NotLeader' || kind === 'ServerIsBusy'
 
-const notReady = (regionId: RegionId, reason: string): Result<never, ServerError> => err({ kind: 'ReadIndexNotReady', regionId, reason })
+const notReady = (regionId: RegionId, reason: string): Result<never, ServerError> =>
+  err({ kind: 'ReadIndexNotReady', regionId, reason })

@@ -43,7 +43,9 @@ export class ReadWaits {
     })
   }
 
-  has(key: Uint8Array): boolean { return this.#count > 0 && this.#byKey.has(textKey(key)) }
+  has(key: Uint8Array): boolean {
+    return this.#count > 0 && this.#byKey.has(textKey(key))
+  }
 
   onReleased(key: Uint8Array): void {
     if (this.#count > 0) for (const wake of this.#byKey.get(textKey(key)) ?? []) wake()
@@ -51,7 +53,9 @@ export class ReadWaits {
 
   /** How much longer a read may wait for an async commit lock. The lock's age is that of its minCommitTs, which the prewrite set. */
   #patienceMs(error: KeyError): number {
-    return error.kind === 'Locked' && error.lock.useAsyncCommit ? readWaitMsMax - this.#ageMs(error.lock.minCommitTs) : 0
+    return error.kind === 'Locked' && error.lock.useAsyncCommit
+      ? readWaitMsMax - this.#ageMs(error.lock.minCommitTs)
+      : 0
   }
 
   #wait(name: string, waitMs: number, resume: (isReleased: boolean) => void): void {
@@ -61,10 +65,16 @@ export class ReadWaits {
       this.#count--
       waiters.delete(wake)
       if (waiters.size === 0) this.#byKey.delete(name)
-      this.#env.defer(() => { resume(isReleased) })
+      this.#env.defer(() => {
+        resume(isReleased)
+      })
     }
-    const wake = (): void => { end(true) }
-    const timer = this.#env.setTimer(waitMs, () => { end(false) })
+    const wake = (): void => {
+      end(true)
+    }
+    const timer = this.#env.setTimer(waitMs, () => {
+      end(false)
+    })
     this.#byKey.set(name, waiters.add(wake))
     this.#count++
   }

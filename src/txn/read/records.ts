@@ -17,17 +17,29 @@ import type { RegionView } from '../../store/api.js'
 
 const { frameBytesMax } = limits
 /** The error for a result that does not fit into a frame. The client can request fewer keys. */
-const tooLarge: ServerError = { kind: 'LimitExceeded', limit: 'frameBytesMax', actual: frameBytesMax + 1, max: frameBytesMax }
+const tooLarge: ServerError = {
+  kind: 'LimitExceeded',
+  limit: 'frameBytesMax',
+  actual: frameBytesMax + 1,
+  max: frameBytesMax,
+}
 
 type Answer = Uint8Array | undefined | ScanPage
-const overloaded = { kind: 'ServerIsBusy', reason: 'too many reads are waiting for the disk', backoffMs: 20 } as const satisfies ServerError
+const overloaded = {
+  kind: 'ServerIsBusy',
+  reason: 'too many reads are waiting for the disk',
+  backoffMs: 20,
+} as const satisfies ServerError
 
 /** Like ReadDone. `overloaded`: the read pool was full when the read had to continue. */
 type Fetched<T> = (result: Result<T, StorageError> | typeof overloaded, blocksRead?: number) => void
 
 /** Thrown when a read misses the caches. `fetch` reads the data on a read thread. Not an Error, which would capture a stack. */
 class Cold {
-  constructor(readonly question: string, readonly fetch: (done: Fetched<Answer>) => PendingRead | undefined) {}
+  constructor(
+    readonly question: string,
+    readonly fetch: (done: Fetched<Answer>) => PendingRead | undefined,
+  ) {}
 }
 
 /**
@@ -35,11 +47,15 @@ class Cold {
  * queries, because GC can remove from a pinned state the old versions that its reader does not need (mvcc/gc.ts).
  */
 class HotRecords implements RecordSource {
-  constructor(readonly reader: EngineReader, readonly fetched: ReadonlyMap<string, Answer>) {}
+  constructor(
+    readonly reader: EngineReader,
+    readonly fetched: ReadonlyMap<string, Answer>,
+  ) {}
 
   get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
     const question = (): string => `${cf} ${toHex(key)}`
-    if (this.fetched.size > 0 && this.fetched.has(question())) return this.fetched.get(question()) as Uint8Array | undefined
+    if (this.fetched.size > 0 && this.fetched.has(question()))
+      return this.fetched.get(question()) as Uint8Array | undefined
     const found = this.reader.tryGet(cf, key, wholeValue)
     if (found === 'cold') throw new Cold(question(), done => this.reader.getLater(cf, key, wholeValue, done))
     return found
@@ -57,12 +73,22 @@ class HotRecords implements RecordSource {
 }
 
 /** Scans until it finds a row or the range ends. The engine may return an empty page among tombstones, which callers take for the end. */
-function scanOn(reader: EngineReader, options: ScanOptions, done: Fetched<ScanPage>, blocksBefore = 0): PendingRead | undefined {
+function scanOn(
+  reader: EngineReader,
+  options: ScanOptions,
+  done: Fetched<ScanPage>,
+  blocksBefore = 0,
+): PendingRead | undefined {
   return reader.scanLater(options, (result, blocksRead = 0) => {
     const blocks = blocksBefore + blocksRead
     const resume = result.ok && result.value.rows.length === 0 ? result.value.resume : undefined
     if (resume === undefined) return done(result, blocks)
-    const rest = scanOn(reader, options.reverse === true ? { ...options, end: resume } : { ...options, start: resume }, done, blocks)
+    const rest = scanOn(
+      reader,
+      options.reverse === true ? { ...options, end: resume } : { ...options, start: resume },
+      done,
+      blocks,
+    )
     if (rest === undefined) done(overloaded, blocks)
   })
 }
@@ -78,7 +104,11 @@ const nothingFetched: ReadonlyMap<string, Answer> = new Map()
  * @param done  called now or in a later turn, with the result as of now
  */
 export function readRecords<T>(
-  view: RegionView, isOneState: boolean, read: Read<T>, done: (result: Result<T, ServerError>) => void, readTs?: Ts,
+  view: RegionView,
+  isOneState: boolean,
+  read: Read<T>,
+  done: (result: Result<T, ServerError>) => void,
+  readTs?: Ts,
 ): void {
   if (!isOneState) {
     const found = attempt(view.reader, nothingFetched, read)
@@ -95,7 +125,11 @@ export function readRecords<T>(
 
 /** Runs a batch get, scan or prefetch on one snapshot, in a single native call if the engine supports that. */
 // Hot path: measure changes with bench txn.
-export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void): void {
+export function readPacked<T>(
+  view: RegionView,
+  read: PackedRead<T>,
+  done: (result: Result<T, ServerError>) => void,
+): void {
   const { records } = view.reader
   // An engine without a record reader is in memory, so no other thread writes during the read.
   if (records === undefined) return readRecords(view, false, read.reference, done, read.readTs)
@@ -106,14 +140,18 @@ export function readPacked<T>(view: RegionView, read: PackedRead<T>, done: (resu
     view.trace?.addBlocks(blocks)
     const ended = view.ended(read.readTs)
     if (ended !== undefined) return done(err(ended))
-    done(settle(view, answer.ok ? decoded(() => answer.value, read) as Found<T> : { thrown: answer.error }))
+    done(settle(view, answer.ok ? (decoded(() => answer.value, read) as Found<T>) : { thrown: answer.error }))
   })
   if (pending === undefined) done(err(overloaded))
 }
 
 /** The values of a prefix of the keys, as many as fit into `bytesMax` and at least one, in one read of the engine. */
 export function readValues(
-  view: RegionView, cf: Cf, keys: readonly Uint8Array[], bytesMax: number, done: (result: Result<ValuesPage, ServerError>) => void,
+  view: RegionView,
+  cf: Cf,
+  keys: readonly Uint8Array[],
+  bytesMax: number,
+  done: (result: Result<ValuesPage, ServerError>) => void,
 ): void {
   const pending = view.reader.multiGetLater(cf, PackedKeys.of(keys), bytesMax, (answer, blocks) => {
     view.trace?.addBlocks(blocks)
@@ -125,7 +163,9 @@ export function readValues(
 
 /** Like readPacked, for rows that are sent to a client. It also records their size for the heat map. */
 export function serveRows<T extends { readonly rows: PackedRows }>(
-  view: RegionView, read: PackedRead<T>, done: (result: Result<T, ServerError>) => void,
+  view: RegionView,
+  read: PackedRead<T>,
+  done: (result: Result<T, ServerError>) => void,
 ): void {
   readPacked(view, read, result => {
     if (result.ok) view.countRead(result.value.rows.bytes.length)
@@ -159,7 +199,10 @@ function settle<T>(view: RegionView, found: Found<T>): Result<T, ServerError> {
 }
 
 function readOn<T>(
-  pin: EngineReader, trace: RequestTrace | undefined, fetched: Map<string, Answer>, read: Read<T>,
+  pin: EngineReader,
+  trace: RequestTrace | undefined,
+  fetched: Map<string, Answer>,
+  read: Read<T>,
   done: (found: Found<T> | typeof overloaded) => void,
 ): void {
   const found = attempt(pin, fetched, read)

@@ -29,11 +29,13 @@ type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 /** A follower may still have a lock that the leader has committed, so a read of the latest version must not ignore it. */
 const ofReplica = (at: ReadAt): ReadAt => ({ ...at, isReplicaRead: true })
 /** At or below the safe timestamp, locks can be ignored, because their transactions will commit above it. */
-const ofSafe = (at: ReadAt): ReadAt => at.isolation === 'SI' ? { ...at, isolation: 'RC' } : at
+const ofSafe = (at: ReadAt): ReadAt => (at.isolation === 'SI' ? { ...at, isolation: 'RC' } : at)
 
 /** For a read that sets `obtainsTs`: adds the timestamp to its response, or responds with `nothing` if the leader obtains none. */
 function stamping<Value extends object>(
-  { obtainsTs }: Requests['KvGet' | 'KvScan'], reply: (result: Result<Value, ServerError>) => void, nothing: NoInfer<Value>,
+  { obtainsTs }: Requests['KvGet' | 'KvScan'],
+  reply: (result: Result<Value, ServerError>) => void,
+  nothing: NoInfer<Value>,
 ): { readonly respond: typeof reply; readonly obtained: ReadEnds['obtained'] } {
   if (obtainsTs !== true) return { respond: reply, obtained: undefined }
   let readTs: Ts | undefined
@@ -94,15 +96,26 @@ export class ReplicaReads {
       return true
     }
     context.trace?.enter(Stage.confirm)
-    return this.#leader.ask(context, range, read, { refused, blocked, seen: view => { seen(view, read.at) } })
+    return this.#leader.ask(context, range, read, {
+      refused,
+      blocked,
+      seen: view => {
+        seen(view, read.at)
+      },
+    })
   }
 
   /** The leader obtains the timestamp together with the read index, so the read takes one round trip to it. */
-  #serveFresh(context: RequestContext, { range, read, refused, blocked, answer }: Asked, obtained: (ts: Ts | undefined) => void): boolean {
+  #serveFresh(
+    context: RequestContext,
+    { range, read, refused, blocked, answer }: Asked,
+    obtained: (ts: Ts | undefined) => void,
+  ): boolean {
     let { at } = read
     context.trace?.enter(Stage.confirm)
     return this.#leader.ask(context, range, read, {
-      refused, blocked,
+      refused,
+      blocked,
       obtained: ts => {
         if (ts !== undefined) at = { ...at, ts }
         obtained(ts)
@@ -123,7 +136,10 @@ export class ReplicaReads {
     const engineKeys = keys.map(encodeBytes)
     const at = ofReplica(request.at)
     const isServed = this.#serve(context, {
-      range: rangeOfKeys(engineKeys), read: { at, keys: engineKeys, isRange: false }, refused: respond, obtained,
+      range: rangeOfKeys(engineKeys),
+      read: { at, keys: engineKeys, isRange: false },
+      refused: respond,
+      obtained,
       blocked: errors => {
         // Return only the keys before the first locked one, because a key without a row or an error counts as absent.
         const [error] = errors
@@ -131,7 +147,9 @@ export class ReplicaReads {
         if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, reply)
         else respond(ok(extend(nothingRead, { errors, keysRead: 1 })))
       },
-      answer: (view, seenAt) => { serveRows(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond) },
+      answer: (view, seenAt) => {
+        serveRows(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond)
+      },
     })
     if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).get(request, reply)
   }
@@ -142,9 +160,16 @@ export class ReplicaReads {
     const refusal = checkBounds(start, end) ?? checkRows(rowsMax)
     if (refusal !== undefined) return respond(err(refusal))
     const isServed = this.#serve(context, {
-      range: singleKey(start), read: { at: ofReplica(request.at), keys: [start, end], isRange: true }, refused: respond, obtained,
-      blocked: errors => { respond(ok(extend(nothingRead, { errors, resume: isReverse ? end : start }))) },
-      answer: (view, seenAt) => { serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond) },
+      range: singleKey(start),
+      read: { at: ofReplica(request.at), keys: [start, end], isRange: true },
+      refused: respond,
+      obtained,
+      blocked: errors => {
+        respond(ok(extend(nothingRead, { errors, resume: isReverse ? end : start })))
+      },
+      answer: (view, seenAt) => {
+        serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond)
+      },
     })
     if (!isServed) (obtained === undefined ? this.#reads : this.#fresh).scan(request, reply)
   }
@@ -152,8 +177,13 @@ export class ReplicaReads {
   /** The leader checks its memory locks from the start of the first range to the end of the last. */
   openRanges(request: RangeRead, outcomes: RangeReadOutcomes): void {
     const { context, at, ranges } = request
-    const read = { at: ofReplica(at), keys: ranges.length === 0 ? [] : [ranges[0]!.start, ranges.at(-1)!.end], isRange: ranges.length > 0 }
+    const read = {
+      at: ofReplica(at),
+      keys: ranges.length === 0 ? [] : [ranges[0]!.start, ranges.at(-1)!.end],
+      isRange: ranges.length > 0,
+    }
     const { refused, blocked, seen: answer } = outcomes
-    if (!this.#serve(context, { range: wholeRegion, read, refused, blocked, answer })) this.#reads.openRanges(request, outcomes)
+    if (!this.#serve(context, { range: wholeRegion, read, refused, blocked, answer }))
+      this.#reads.openRanges(request, outcomes)
   }
 }

@@ -35,9 +35,16 @@ type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 
 const noErrors: readonly KeyError[] = []
 const noRows = PackedRows.of([])
-export const nothingRead = { rows: noRows, commitTs: [], statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 } }
+export const nothingRead = {
+  rows: noRows,
+  commitTs: [],
+  statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 },
+}
 
-export type RegionLockScan = Omit<LockScan, 'start' | 'end'> & { readonly start: Uint8Array | undefined; readonly end?: Uint8Array }
+export type RegionLockScan = Omit<LockScan, 'start' | 'end'> & {
+  readonly start: Uint8Array | undefined
+  readonly end?: Uint8Array
+}
 
 /**
  * Serves transactional reads on the leader. Each raises max_ts, checks the memory locks and then reads the engine;
@@ -88,7 +95,8 @@ export class TxnReads {
       if (tooOld !== undefined) return respond(tooOld)
       const end = endWithin(request.end, viewed.value.region)
       const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
-      if (blocked.length > 0) return respond(ok(extend(nothingRead, { errors: blocked, resume: isReverse ? end : start })))
+      if (blocked.length > 0)
+        return respond(ok(extend(nothingRead, { errors: blocked, resume: isReverse ? end : start })))
       serveRows(viewed.value, packedRows(scanRead(request, at, end)), respond)
     })
   }
@@ -128,7 +136,8 @@ export class TxnReads {
   readIndex({ context, reads }: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
     this.#store.read(context, wholeRegion, viewed => {
       if (!viewed.ok) return respond(viewed)
-      const blocked = reads.map((read, at) => ({ at, errors: this.#blockedFor(read, viewed.value.region) }))
+      const blocked = reads
+        .map((read, at) => ({ at, errors: this.#blockedFor(read, viewed.value.region) }))
         .filter(({ errors }) => errors.length > 0)
       respond(ok({ index: viewed.value.indexForReplica(), blocked }))
     })
@@ -156,17 +165,26 @@ export class TxnReads {
     const refusal = checkBounds(start, end) ?? checkRows(locksMax)
     if (refusal !== undefined) return respond(err(refusal))
     // Async commits that start from now on commit above maxTs. One that is in flight is reported as an error.
-    const at: ReadAt = { ts: maxTs, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: true, needCommitTs: false }
+    const at: ReadAt = {
+      ts: maxTs,
+      isolation: 'SI',
+      resolvedLocks: [],
+      committedLocks: [],
+      isReplicaRead: true,
+      needCommitTs: false,
+    }
     const blocked = this.#arrive(at, reader => this.#concurrency.blockingIn(reader, start, end) ?? [])
     const [error] = blocked
-    if (error !== undefined && error.kind !== 'Locked') return respond(ok({ errors: blocked, locks: [], resume: undefined }))
+    if (error !== undefined && error.kind !== 'Locked')
+      return respond(ok({ errors: blocked, locks: [], resume: undefined }))
     const scan = { start, end, maxTs, startTs: undefined, forUpdateTsMax: undefined, locksMax }
     this.locks(context, scan, found => {
       if (!found.ok) return respond(found)
       const locks = found.value.locks.map(({ key, lock }) => lockInfo(key, lock))
       // Return the page together with the error, because an empty page would look like the end of the region.
       const { resume } = found.value
-      const isInPage = error !== undefined && (resume === undefined || compareBytes(encodeBytes(error.lock.key), resume) < 0)
+      const isInPage =
+        error !== undefined && (resume === undefined || compareBytes(encodeBytes(error.lock.key), resume) < 0)
       respond(ok({ errors: isInPage ? blocked : [], locks, resume }))
     })
   }
@@ -189,9 +207,14 @@ export class TxnReads {
     if (refusal !== undefined) return respond(err(refusal))
     this.#store.read(context, engineRangeOf(keys), viewed => {
       if (!viewed.ok) return respond(viewed)
-      readRecords(viewed.value, false, source => readFlushed(source, keys, startTs), found => {
-        respond(found.ok ? ok({ rows: PackedRows.of(found.value.rows), keysRead: found.value.keysRead }) : found)
-      })
+      readRecords(
+        viewed.value,
+        false,
+        source => readFlushed(source, keys, startTs),
+        found => {
+          respond(found.ok ? ok({ rows: PackedRows.of(found.value.rows), keysRead: found.value.keysRead }) : found)
+        },
+      )
     })
   }
 
@@ -202,27 +225,46 @@ export class TxnReads {
     if (refusal !== undefined) return respond(err(refusal))
     const engineKey = encodeBytes(key)
     const rowsMax = Math.max(1, Math.min(asked.versionsMax, versionsMax))
-    const range = { start: versionKey(engineKey, asked.latestTs ?? tsMax), end: afterVersions(engineKey), rowsMax, bytesMax: scanBytesMax }
+    const range = {
+      start: versionKey(engineKey, asked.latestTs ?? tsMax),
+      end: afterVersions(engineKey),
+      rowsMax,
+      bytesMax: scanBytesMax,
+    }
     this.#store.read(context, singleKey(engineKey), viewed => {
       if (!viewed.ok) return respond(viewed)
       const { start, end } = { start: engineKey, end: afterVersions(engineKey) }
       const anyLock = { start, end, maxTs: tsMax, startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 }
       const [unwritten] = this.unwritten(viewed.value, anyLock)
-      readRecords(viewed.value, true, source => {
-        const [writes, values] = [source.scan({ cf: Cf.Write, ...range }), source.scan({ cf: Cf.Default, ...range })]
-        const lock = source.get(Cf.Lock, engineKey) ?? (unwritten && encodeLock(unwritten.lock))
-        return { lock, writes: writes.packed, values: values.packed, more: writes.more || values.more }
-      }, respond)
+      readRecords(
+        viewed.value,
+        true,
+        source => {
+          const [writes, values] = [source.scan({ cf: Cf.Write, ...range }), source.scan({ cf: Cf.Default, ...range })]
+          const lock = source.get(Cf.Lock, engineKey) ?? (unwritten && encodeLock(unwritten.lock))
+          return { lock, writes: writes.packed, values: values.packed, more: writes.more || values.more }
+        },
+        respond,
+      )
     })
   }
 
-  #commitRecords(context: RequestContext, span: NonNullable<Requests['KvInspect']['span']>, respond: Respond<'KvInspect'>): void {
+  #commitRecords(
+    context: RequestContext,
+    span: NonNullable<Requests['KvInspect']['span']>,
+    respond: Respond<'KvInspect'>,
+  ): void {
     this.#store.read(context, wholeRegion, viewed => {
       if (!viewed.ok) return respond(viewed)
-      readRecords(viewed.value, true, source => {
-        const { packed, more } = source.scan({ cf: Cf.Write, ...span, rowsMax: versionsMax, bytesMax: scanBytesMax })
-        return { lock: undefined, writes: packed, values: noRows, more }
-      }, respond)
+      readRecords(
+        viewed.value,
+        true,
+        source => {
+          const { packed, more } = source.scan({ cf: Cf.Write, ...span, rowsMax: versionsMax, bytesMax: scanBytesMax })
+          return { lock: undefined, writes: packed, values: noRows, more }
+        },
+        respond,
+      )
     })
   }
 }
@@ -241,7 +283,18 @@ function engineRangeOf(keys: readonly Uint8Array[]): KeyRange {
 
 /** @param end  the request's end, clipped to the region */
 export const scanRead = (
-  { start, isReverse, rowsMax, keysOnly, sampleStep }: Requests['KvScan'], at: ReadAt, end: Uint8Array,
-): ScanRead => extend(at, {
-  kind: 'scan', start, end, isReverse, rowsMax, bytesMax: scanBytesMax, keysMax: scanKeysMax, keysOnly, sampleStep,
-})
+  { start, isReverse, rowsMax, keysOnly, sampleStep }: Requests['KvScan'],
+  at: ReadAt,
+  end: Uint8Array,
+): ScanRead =>
+  extend(at, {
+    kind: 'scan',
+    start,
+    end,
+    isReverse,
+    rowsMax,
+    bytesMax: scanBytesMax,
+    keysMax: scanKeysMax,
+    keysOnly,
+    sampleStep,
+  })

@@ -62,9 +62,15 @@ export class ResolvedTs implements RegionObserver {
     this.#concurrency = concurrency
   }
 
-  get(regionId: RegionId): LedRegion | undefined { return this.#led.get(regionId) }
-  get all(): Iterable<LedRegion> { return this.#led.values() }
-  isLed(led: LedRegion): boolean { return this.#led.get(led.region.regionId) === led }
+  get(regionId: RegionId): LedRegion | undefined {
+    return this.#led.get(regionId)
+  }
+  get all(): Iterable<LedRegion> {
+    return this.#led.values()
+  }
+  isLed(led: LedRegion): boolean {
+    return this.#led.get(led.region.regionId) === led
+  }
 
   onLeading(region: Region, term: Term, applied: LogIndex): void {
     const led: LedRegion = { region, term, index: applied, locks: new LockIndex(), locklessAt: undefined }
@@ -98,7 +104,9 @@ export class ResolvedTs implements RegionObserver {
   }
 
   /** A follower must have applied the ingest before it serves reads at a later safe timestamp. */
-  onIngested(regionId: RegionId, index: LogIndex): void { this.onReshaping(regionId, index) }
+  onIngested(regionId: RegionId, index: LogIndex): void {
+    this.onReshaping(regionId, index)
+  }
 
   #move(led: LedRegion, index: LogIndex): void {
     if (index > led.index) led.index = index
@@ -124,7 +132,7 @@ export class ResolvedTs implements RegionObserver {
   /** Marks the regions that have an async commit in flight, whose lock is not in any log yet. */
   moveLocked(): void {
     for (const { engineKey } of this.#concurrency.held) {
-      const led = this.#led.get(this.#store.regionAt(engineKey)?.regionId ?? 0 as RegionId)
+      const led = this.#led.get(this.#store.regionAt(engineKey)?.regionId ?? (0 as RegionId))
       if (led !== undefined) this.moving.add(led)
     }
   }
@@ -170,19 +178,31 @@ export class ResolvedTs implements RegionObserver {
 
   #read(led: LedRegion, start: Uint8Array): void {
     if (!this.isLed(led)) return this.#readOther()
-    const { region: { startKey, endKey }, index } = led
-    this.#see(led, source => lockRows(source, start, endKey), found => {
-      if (!found.ok) {
-        this.#env.setTimer(againMs, () => { this.#read(led, start) })
-        return
-      }
-      const { rows, resume } = found.value
-      for (const { key, value } of rows) led.locks.found(key, value)
-      if (resume !== undefined) return this.#env.defer(() => { this.#read(led, resume) })
-      led.locks.complete()
-      if (start === startKey && rows.length === 0) led.locklessAt = index
-      this.#readOther()
-    })
+    const {
+      region: { startKey, endKey },
+      index,
+    } = led
+    this.#see(
+      led,
+      source => lockRows(source, start, endKey),
+      found => {
+        if (!found.ok) {
+          this.#env.setTimer(againMs, () => {
+            this.#read(led, start)
+          })
+          return
+        }
+        const { rows, resume } = found.value
+        for (const { key, value } of rows) led.locks.found(key, value)
+        if (resume !== undefined)
+          return this.#env.defer(() => {
+            this.#read(led, resume)
+          })
+        led.locks.complete()
+        if (start === startKey && rows.length === 0) led.locklessAt = index
+        this.#readOther()
+      },
+    )
   }
 
   #readOther(): void {
@@ -192,7 +212,10 @@ export class ResolvedTs implements RegionObserver {
 
   /** Runs a read on the engine once the entries up to `led.index` are visible. */
   #see<T>(led: RegionAt, read: (source: RecordSource) => T, done: (found: Result<T, unknown>) => void): void {
-    const { region: { regionId, epoch }, index } = led
+    const {
+      region: { regionId, epoch },
+      index,
+    } = led
     const context: RequestContext = { regionId, epoch, peerId: peerId(0), timeoutMs }
     this.#store.readReplica(context, wholeRegion, index, viewed => {
       if (viewed.ok) readRecords(viewed.value, true, read, done)
@@ -206,11 +229,23 @@ export class ResolvedTs implements RegionObserver {
   isFree({ region, index }: RegionAt, maxTs: Ts, done: (isFree: boolean) => void): void {
     const led = this.#led.get(region.regionId)
     if (led === undefined) return done(false)
-    if (led.locklessAt === led.index && index <= led.index && sameEpoch(led.region.epoch, region.epoch)) return done(true)
-    const scan = { start: region.startKey, end: region.endKey, maxTs, startTs: undefined, forUpdateTsMax: undefined, locksMax: 1 }
-    this.#see({ region, index: index > led.index ? index : led.index }, source => scanLocks(source, scan), found => {
-      done(found.ok && found.value.locks.length === 0 && found.value.resume === undefined)
-    })
+    if (led.locklessAt === led.index && index <= led.index && sameEpoch(led.region.epoch, region.epoch))
+      return done(true)
+    const scan = {
+      start: region.startKey,
+      end: region.endKey,
+      maxTs,
+      startTs: undefined,
+      forUpdateTsMax: undefined,
+      locksMax: 1,
+    }
+    this.#see(
+      { region, index: index > led.index ? index : led.index },
+      source => scanLocks(source, scan),
+      found => {
+        done(found.ok && found.value.locks.length === 0 && found.value.resume === undefined)
+      },
+    )
   }
 
   /** Scans for the locks of large transactions, to find those that have finished. Call it periodically. */
@@ -219,12 +254,23 @@ export class ResolvedTs implements RegionObserver {
   }
 
   #look(led: LedRegion, txn: OpenTxn, start: Uint8Array, more = txn.more): void {
-    const scan = { start, end: led.region.endKey, maxTs: tsMax, startTs: [txn.startTs], forUpdateTsMax: undefined, locksMax: 1 }
-    this.#see(led, source => scanLocks(source, scan), found => {
-      if (!found.ok || found.value.locks.length > 0 || txn.more !== more || !this.isLed(led)) return
-      if (found.value.resume === undefined) led.locks.isOver(txn)
-      else this.#look(led, txn, found.value.resume, more)
-    })
+    const scan = {
+      start,
+      end: led.region.endKey,
+      maxTs: tsMax,
+      startTs: [txn.startTs],
+      forUpdateTsMax: undefined,
+      locksMax: 1,
+    }
+    this.#see(
+      led,
+      source => scanLocks(source, scan),
+      found => {
+        if (!found.ok || found.value.locks.length > 0 || txn.more !== more || !this.isLed(led)) return
+        if (found.value.resume === undefined) led.locks.isOver(txn)
+        else this.#look(led, txn, found.value.resume, more)
+      },
+    )
   }
 }
 

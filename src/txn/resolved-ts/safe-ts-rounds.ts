@@ -87,10 +87,14 @@ export class SafeTsRounds implements RegionObserver {
   }
 
   #wait(): void {
-    this.#ports.env.setTimer(this.#ports.advanceMs(), () => {
-      this.#wait()
-      if (!this.#isBusy) this.#round()
-    }, true)
+    this.#ports.env.setTimer(
+      this.#ports.advanceMs(),
+      () => {
+        this.#wait()
+        if (!this.#isBusy) this.#round()
+      },
+      true,
+    )
   }
 
   // --- region events - ---------------------------------------------------------------------------------------------
@@ -113,7 +117,10 @@ export class SafeTsRounds implements RegionObserver {
   onMembers({ regionId, peers }: Region): void {
     const announced = this.#announced.get(regionId)
     if (announced === undefined) return
-    this.#announce(announced.peers.filter(({ storeId }) => peerOnStore({ peers }, storeId) === undefined), this.#closed(announced.change))
+    this.#announce(
+      announced.peers.filter(({ storeId }) => peerOnStore({ peers }, storeId) === undefined),
+      this.#closed(announced.change),
+    )
     announced.peers = peers
     this.#announce(peers, announced.change)
   }
@@ -126,7 +133,8 @@ export class SafeTsRounds implements RegionObserver {
   #announce(peers: readonly PeerRef[], change: SafeTsChange): void {
     for (const { storeId } of peers) {
       let stream = this.#streams.get(storeId)
-      if (stream === undefined) this.#streams.set(storeId, stream = { sequence: 0, isNew: true, isHeard: true, changes: new Map() })
+      if (stream === undefined)
+        this.#streams.set(storeId, (stream = { sequence: 0, isNew: true, isHeard: true, changes: new Map() }))
       stream.changes.set(change.regionId, change)
     }
   }
@@ -153,9 +161,15 @@ export class SafeTsRounds implements RegionObserver {
       this.#nowAtMs = this.#ports.env.clock.monotonicMs()
       resolved.moveLocked()
       resolved.checkLarge()
-      const measured = this.#measured = [...resolved.moving].map((led): Measured => ({
-        led, version: led.region.epoch.version, index: led.index, ts: resolved.upTo(led, now), isLocked: led.locks.oldest !== undefined,
-      }))
+      const measured = (this.#measured = [...resolved.moving].map(
+        (led): Measured => ({
+          led,
+          version: led.region.epoch.version,
+          index: led.index,
+          ts: resolved.upTo(led, now),
+          isLocked: led.locks.oldest !== undefined,
+        }),
+      ))
       // Later changes are handled in the next round.
       resolved.moving.clear()
       this.#ask(answered => {
@@ -170,7 +184,9 @@ export class SafeTsRounds implements RegionObserver {
     const { storeId: own, channelTo } = this.#ports
     const answered = new Set<StoreId>([own])
     const waiting = new Set<StoreId>([own])
-    const end = (storeId: StoreId): void => { if (waiting.delete(storeId) && waiting.size === 0) done(answered) }
+    const end = (storeId: StoreId): void => {
+      if (waiting.delete(storeId) && waiting.size === 0) done(answered)
+    }
     for (const [storeId, stream] of this.#streams) {
       const channel = storeId === own ? undefined : channelTo(storeId)
       if (channel === undefined) {
@@ -202,12 +218,20 @@ export class SafeTsRounds implements RegionObserver {
         if (peerOnStore(led.region, storeId) !== undefined) stream.changes.set(change.regionId, change)
       }
     }
-    const changes = stream.changes.size <= changesMax ? [...stream.changes.values()] : [...stream.changes.values()].slice(0, changesMax)
+    const changes =
+      stream.changes.size <= changesMax
+        ? [...stream.changes.values()]
+        : [...stream.changes.values()].slice(0, changesMax)
     for (const { regionId } of changes) {
       stream.changes.delete(regionId)
       this.#announced.get(regionId)?.doubts?.delete(storeId)
     }
-    return { sequence: ++stream.sequence, isAll, closedTs: stream.changes.size === 0 ? this.#closedTs : tsZero, changes }
+    return {
+      sequence: ++stream.sequence,
+      isAll,
+      closedTs: stream.changes.size === 0 ? this.#closedTs : tsZero,
+      changes,
+    }
   }
 
   /** Records that a store did not confirm this leader. The region is resent each round, because its replica may not exist there yet. */
@@ -223,10 +247,22 @@ export class SafeTsRounds implements RegionObserver {
   #conclude(now: Ts, measured: readonly Measured[], answered: ReadonlySet<StoreId>): void {
     const { resolved, safe, storeId: own } = this.#ports
     // A store that has not yet been sent this region's leader and term could not have disputed them, so its response does not count.
-    const isUnsent = (storeId: StoreId, id: RegionId): boolean => storeId !== own && this.#streams.get(storeId)?.changes.has(id) !== false
-    const isAgreed = ({ led: { region: { regionId, peers } }, doubts }: Announced): boolean =>
-      haveMajority(peers, ({ storeId }) => answered.has(storeId) && doubts?.has(storeId) !== true && !isUnsent(storeId, regionId))
-    const silent = [...this.#streams.keys()].filter(storeId => !answered.has(storeId)).sort((left, right) => left - right).join()
+    const isUnsent = (storeId: StoreId, id: RegionId): boolean =>
+      storeId !== own && this.#streams.get(storeId)?.changes.has(id) !== false
+    const isAgreed = ({
+      led: {
+        region: { regionId, peers },
+      },
+      doubts,
+    }: Announced): boolean =>
+      haveMajority(
+        peers,
+        ({ storeId }) => answered.has(storeId) && doubts?.has(storeId) !== true && !isUnsent(storeId, regionId),
+      )
+    const silent = [...this.#streams.keys()]
+      .filter(storeId => !answered.has(storeId))
+      .sort((left, right) => left - right)
+      .join()
     const isSame = silent === this.#silent
     this.#silent = silent
     const looked = new Set(measured.map(({ led }) => led))
@@ -279,7 +315,10 @@ export class SafeTsRounds implements RegionObserver {
     }
     const txn = oldest?.locks.oldest
     const sample = txn && sampleOf(txn)
-    return { resolvedTs, heldBy: sample && { key: sample.key, primary: sample.lock.primary, startTs: sample.lock.startTs } }
+    return {
+      resolvedTs,
+      heldBy: sample && { key: sample.key, primary: sample.lock.primary, startTs: sample.lock.startTs },
+    }
   }
 
   /** The age of a timestamp by PD's clock, extrapolated while PD is unreachable. 0 if it is unknown or this store leads nothing. */

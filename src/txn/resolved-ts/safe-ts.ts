@@ -51,16 +51,23 @@ export class SafeTs implements RegionObserver {
   readonly #regions = new Map<RegionId, Known>()
   readonly #sources = new Map<StoreId, Source>()
 
-  constructor(store: Pick<RegionStore, 'termOf'>) { this.#store = store }
+  constructor(store: Pick<RegionStore, 'termOf'>) {
+    this.#store = store
+  }
 
-  get size(): number { return this.#regions.size }
+  get size(): number {
+    return this.#regions.size
+  }
 
-  learn({ sequence, isAll, closedTs, changes }: Requests['TellSafeTs'], from: StoreId): Result<Responses['TellSafeTs'], ServerError> {
+  learn(
+    { sequence, isAll, closedTs, changes }: Requests['TellSafeTs'],
+    from: StoreId,
+  ): Result<Responses['TellSafeTs'], ServerError> {
     let source = this.#sources.get(from)
     if (isAll) {
       // A full update: the regions that it omits keep their current safe timestamp.
       for (const known of this.#regions.values()) if (known.source === source) this.#settle(known)
-      this.#sources.set(from, source = { sequence: sequence - 1, closedTs, doubted: new Set() })
+      this.#sources.set(from, (source = { sequence: sequence - 1, closedTs, doubted: new Set() }))
     }
     if (source === undefined || source.sequence + 1 !== sequence) return err({ kind: 'StaleCommand' })
     source.sequence = sequence

@@ -1,7 +1,10 @@
 import { textKey } from '../../common/bytes.js'
 
 /** A watched key range. An empty end is unbounded. */
-export interface WatchedRange { readonly start: Uint8Array; readonly end: Uint8Array }
+export interface WatchedRange {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
 
 /** A watcher that has not polled again within this time counts as gone. */
 const keptMs = 5_000

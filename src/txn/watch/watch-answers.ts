@@ -54,11 +54,17 @@ interface Search {
 }
 
 /** @param blockers  a lock of each transaction that holds the watch back */
-export const watchAnswer = ({ changes, next }: Part, blockers: readonly LockInfo[] = []): WatchAnswer => ok<Responses['KvWatch']>({
-  changes: packChanges(changes), next: next.ts, nextKey: next.key, heldBy: blockers[0], alsoHeldBy: blockers.slice(1),
-})
+export const watchAnswer = ({ changes, next }: Part, blockers: readonly LockInfo[] = []): WatchAnswer =>
+  ok<Responses['KvWatch']>({
+    changes: packChanges(changes),
+    next: next.ts,
+    nextKey: next.key,
+    heldBy: blockers[0],
+    alsoHeldBy: blockers.slice(1),
+  })
 
-const rangeOf = ({ led, start, end }: Watched): string => `${led.region.regionId}/${start.length}/${textKey(start)}${textKey(end)}`
+const rangeOf = ({ led, start, end }: Watched): string =>
+  `${led.region.regionId}/${start.length}/${textKey(start)}${textKey(end)}`
 const isUnread = ({ value }: Change): boolean => value === undefined
 const isLong = (change: Change): boolean => isUnread(change) && change.shortValueBytes === undefined
 
@@ -85,7 +91,9 @@ export class WatchAnswers {
   /** Responds with changes from the region's change log, after reading any long values. */
   tell(watched: Watched, part: Part, done: AnswerWatch): void {
     if (part.changes.length < fewChanges && !part.changes.some(isUnread)) return done(watchAnswer(part))
-    this.#once(watched, done, all => { this.#withValues(watched, part, all) })
+    this.#once(watched, done, all => {
+      this.#withValues(watched, part, all)
+    })
   }
 
   /** Responds with changes that are older than the region's change log. @param upTo  the resolved timestamp */
@@ -147,7 +155,10 @@ export class WatchAnswers {
     const finish = (): void => {
       this.#searching--
       // Deferred: thousands may wait, and each may finish at once.
-      if (this.#searches.length > 0) this.#env.defer(() => { this.#searchNext() })
+      if (this.#searches.length > 0)
+        this.#env.defer(() => {
+          this.#searchNext()
+        })
     }
     if (this.#fromBacklog(watched, done)) return finish()
     this.#scan(watched, new PastChanges(cursor, upTo, start, end, backlogBytesMax), found => {
@@ -169,25 +180,39 @@ export class WatchAnswers {
 
   #scan(watched: Watched, past: PastChanges, done: (found: Result<Backlog, ServerError>) => void): void {
     this.#view(watched, done, view => {
-      readRecords(view, true, source => past.look(source), found => {
-        if (!found.ok) return done(found)
-        past.take(found.value)
-        if (past.isDone) done(ok(past.result))
-        else this.#env.defer(() => { this.#scan(watched, past, done) })
-      })
+      readRecords(
+        view,
+        true,
+        source => past.look(source),
+        found => {
+          if (!found.ok) return done(found)
+          past.take(found.value)
+          if (past.isDone) done(ok(past.result))
+          else
+            this.#env.defer(() => {
+              this.#scan(watched, past, done)
+            })
+        },
+      )
     })
   }
 
   /** Responds with as many of the changes as fit once their values are read. */
   #withValues(watched: Watched, part: Part, done: AnswerWatch): void {
-    const respond = (read: Part): void => { done(this.tooOld(watched.cursor) ?? watchAnswer(read)) }
-    this.#fill(watched, part, Cf.Write, done, withShort => { this.#fill(watched, withShort, Cf.Default, done, respond) })
+    const respond = (read: Part): void => {
+      done(this.tooOld(watched.cursor) ?? watchAnswer(read))
+    }
+    this.#fill(watched, part, Cf.Write, done, withShort => {
+      this.#fill(watched, withShort, Cf.Default, done, respond)
+    })
   }
 
   /** Reads the changes' values from one column family. The result ends before the first change whose value was not read. */
   #fill(watched: Watched, part: Part, cf: Cf, fail: AnswerWatch, done: (part: Part) => void): void {
     const isWanted = (change: Change): boolean => isUnread(change) && isLong(change) === (cf === Cf.Default)
-    const keys = part.changes.filter(isWanted).slice(0, valuesMax)
+    const keys = part.changes
+      .filter(isWanted)
+      .slice(0, valuesMax)
       .map(({ engineKey, startTs, commitTs }) => versionKey(engineKey, cf === Cf.Default ? startTs : commitTs))
     if (keys.length === 0) return done(part)
     this.#view(watched, fail, view => {
@@ -216,8 +241,15 @@ export class WatchAnswers {
     })
   }
 
-  #view({ led, epoch }: Watched, fail: (error: Result<never, ServerError>) => void, then: (view: RegionView) => void): void {
-    const { region: { regionId }, index } = led
+  #view(
+    { led, epoch }: Watched,
+    fail: (error: Result<never, ServerError>) => void,
+    then: (view: RegionView) => void,
+  ): void {
+    const {
+      region: { regionId },
+      index,
+    } = led
     this.#store.readReplica({ regionId, epoch, peerId: peerId(0), timeoutMs }, wholeRegion, index, viewed => {
       if (viewed.ok) then(viewed.value)
       else fail(err(viewed.error))

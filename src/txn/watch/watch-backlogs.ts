@@ -21,9 +21,13 @@ export class WatchBacklogs {
   #kept: CachedBacklog[] = []
   #timer: Timer | undefined
 
-  constructor(env: Env) { this.#env = env }
+  constructor(env: Env) {
+    this.#env = env
+  }
 
-  get bytes(): number { return this.#kept.reduce((sum, { backlog }) => sum + backlog.bytes, 0) }
+  get bytes(): number {
+    return this.#kept.reduce((sum, { backlog }) => sum + backlog.bytes, 0)
+  }
 
   find(range: string, cursor: Cursor): Backlog | undefined {
     const found = this.#kept.find(kept => kept.range === range && kept.backlog.covers(cursor))
@@ -36,7 +40,9 @@ export class WatchBacklogs {
     this.#kept.push({ range, backlog, usedAtMs: this.#env.clock.monotonicMs() })
     // Over the memory limit, halve the largest backlog. With eviction, watches that alternate would evict each other's at every poll.
     while (this.bytes > storeBytesMax) {
-      this.#kept.reduce((largest, kept) => kept.backlog.bytes > largest.backlog.bytes ? kept : largest).backlog.halve()
+      this.#kept
+        .reduce((largest, kept) => (kept.backlog.bytes > largest.backlog.bytes ? kept : largest))
+        .backlog.halve()
     }
     this.#timer ??= this.#env.setTimer(idleMs / 4, this.#sweep, true)
   }

@@ -58,10 +58,13 @@ const openMax = 65_536
 const rawMode = 0x72
 
 const overloaded = err<ServerError>({
-  kind: 'ServerIsBusy', reason: `this store has reached its limit of ${openMax} open watch requests`, backoffMs: 200,
+  kind: 'ServerIsBusy',
+  reason: `this store has reached its limit of ${openMax} open watch requests`,
+  backoffMs: 200,
 })
 const noVersions = err<ServerError>({
-  kind: 'InvalidArgument', reason: 'raw keys have no versions: only transactional keys can be watched',
+  kind: 'InvalidArgument',
+  reason: 'raw keys have no versions: only transactional keys can be watched',
 })
 
 export interface WatchPorts {
@@ -105,18 +108,25 @@ export class WatchHub implements RegionObserver {
     this.#answers = new WatchAnswers(ports.env, ports.store)
   }
 
-  get #nowMs(): number { return this.#ports.env.clock.monotonicMs() }
+  get #nowMs(): number {
+    return this.#ports.env.clock.monotonicMs()
+  }
 
   /** Whether an open or recently answered poll overlaps the span of these wire keys. */
   isWatched(regionId: RegionId, keys: readonly Uint8Array[]): boolean {
-    const polls = [...this.#regions.get(regionId)?.polls.all ?? [], ...this.#recent.all(this.#nowMs)]
+    const polls = [...(this.#regions.get(regionId)?.polls.all ?? []), ...this.#recent.all(this.#nowMs)]
     if (polls.length === 0) return false
     const span = rangeOfKeys(keys.map(encodeBytes))
     const end = span.single ? keyAfter(span.start) : span.end
-    return polls.some(poll => compareBytes(poll.start, end) < 0 && (poll.end.length === 0 || compareBytes(span.start, poll.end) < 0))
+    return polls.some(
+      poll => compareBytes(poll.start, end) < 0 && (poll.end.length === 0 || compareBytes(span.start, poll.end) < 0),
+    )
   }
 
-  watch({ context, start, end, after, afterKey, wanted, waitMs, bounds = [] }: Requests['KvWatch'], respond: AnswerWatch): void {
+  watch(
+    { context, start, end, after, afterKey, wanted, waitMs, bounds = [] }: Requests['KvWatch'],
+    respond: AnswerWatch,
+  ): void {
     const refusal = checkBounds(start, end, afterKey)
     if (refusal !== undefined) return respond(err(refusal))
     if (start[0] === rawMode) return respond(noVersions)
@@ -124,7 +134,8 @@ export class WatchHub implements RegionObserver {
     if (!leader.ok) return respond(leader)
     const { regionId } = context
     const led = this.#ports.resolved.get(regionId)
-    if (leader.value !== undefined || led === undefined) return respond(err({ kind: 'NotLeader', regionId, leader: leader.value }))
+    if (leader.value !== undefined || led === undefined)
+      return respond(err({ kind: 'NotLeader', regionId, leader: leader.value }))
     const cursor = { ts: after, key: afterKey }
     const tooOld = this.#answers.tooOld(cursor)
     if (tooOld !== undefined) return respond(tooOld)
@@ -132,7 +143,12 @@ export class WatchHub implements RegionObserver {
     this.#open++
     const region = this.#regionOf(led)
     const poll: Poll = {
-      led, epoch: led.region.epoch, start, end: endWithin(end, led.region), cursor, wanted,
+      led,
+      epoch: led.region.epoch,
+      start,
+      end: endWithin(end, led.region),
+      cursor,
+      wanted,
       untilMs: this.#nowMs + Math.min(waitMs, waitMsMax),
       respond: answer => {
         this.#open--
@@ -214,7 +230,9 @@ export class WatchHub implements RegionObserver {
     if (region === undefined || region.polls.size === 0) return
     const polls = region.polls.all
     for (const poll of polls) region.polls.delete(poll, region.log.mark)
-    this.#ports.env.defer(() => { for (const { respond } of polls) respond(err(error)) })
+    this.#ports.env.defer(() => {
+      for (const { respond } of polls) respond(err(error))
+    })
   }
 
   // --- advancing the resolved timestamp ----------------------------------------------------------------------------
@@ -302,7 +320,10 @@ export class WatchHub implements RegionObserver {
         continue
       }
       this.#followSafeTs(region)
-      this.#expire(region, region.polls.all.filter(({ untilMs }) => untilMs <= nowMs))
+      this.#expire(
+        region,
+        region.polls.all.filter(({ untilMs }) => untilMs <= nowMs),
+      )
       bytes += region.log.bytes
       if (bytes > storeBytesMax) restartLog(region)
     }
@@ -353,7 +374,10 @@ export class WatchHub implements RegionObserver {
       bytes += log.bytes
     }
     return {
-      txn_watched_regions: this.#regions.size, txn_watchers: watchers, txn_watch_bytes: bytes, txn_watch_changes_total: this.#changesSent,
+      txn_watched_regions: this.#regions.size,
+      txn_watchers: watchers,
+      txn_watch_bytes: bytes,
+      txn_watch_changes_total: this.#changesSent,
     }
   }
 }
@@ -368,9 +392,15 @@ function restartLog(region: WatchedRegion): void {
 function push({ locks }: LedRegion, bounds: readonly Ts[]): void {
   const byStart = new Map<Ts, Ts>()
   for (let at = 0; at + 1 < bounds.length; at += 2) byStart.set(bounds[at]!, bounds[at + 1]!)
-  for (const txn of locks.open) txn.commitsAbove = laterTs(txn.commitsAbove, tsPrevious(byStart.get(txn.startTs) ?? txn.startTs))
+  for (const txn of locks.open)
+    txn.commitsAbove = laterTs(txn.commitsAbove, tsPrevious(byStart.get(txn.startTs) ?? txn.startTs))
 }
 
-const contextOf = ({ region: { regionId, epoch } }: LedRegion): RequestContext => ({ regionId, epoch, peerId: peerId(0), timeoutMs: 1_000 })
+const contextOf = ({ region: { regionId, epoch } }: LedRegion): RequestContext => ({
+  regionId,
+  epoch,
+  peerId: peerId(0),
+  timeoutMs: 1_000,
+})
 
 const isNeedy = ({ log, polls }: WatchedRegion): boolean => polls.wanting > 0 || (polls.size > 0 && log.isPending)

@@ -25,10 +25,16 @@ export class WatchPolls {
   readonly #byRange = new RangeIndex<Poll>()
   #wanting = 0
 
-  get size(): number { return this.active.size + this.#parked.size }
+  get size(): number {
+    return this.active.size + this.#parked.size
+  }
   /** The number of polls that wait for the resolved timestamp to reach a given value. */
-  get wanting(): number { return this.#wanting }
-  get all(): Poll[] { return [...this.active, ...this.#parked] }
+  get wanting(): number {
+    return this.#wanting
+  }
+  get all(): Poll[] {
+    return [...this.active, ...this.#parked]
+  }
 
   add(poll: Poll): void {
     this.active.add(poll)

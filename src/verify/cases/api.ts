@@ -23,7 +23,9 @@ export interface CaseCluster {
 }
 
 /** The cluster did not do what the case expects. */
-export class CaseFailure extends Error { override readonly name = 'CaseFailure' }
+export class CaseFailure extends Error {
+  override readonly name = 'CaseFailure'
+}
 
 export function expect(isSo: boolean, otherwise: string): asserts isSo {
   if (!isSo) throw new CaseFailure(otherwise)

@@ -11,19 +11,27 @@ import { patienceMs } from '../waiting.js'
 import { CaseFailure, expect } from './api.js'
 import type { CaseCluster } from './api.js'
 
-export interface Replica extends PeerInfo { readonly store: string }
+export interface Replica extends PeerInfo {
+  readonly store: string
+}
 
 const timeoutMs = 3_000
 const pollMs = 300
 
-export const contextOf = ({ region, peerId: id }: Replica): RequestContext =>
-  ({ regionId: region.regionId, epoch: region.epoch, peerId: id, timeoutMs })
+export const contextOf = ({ region, peerId: id }: Replica): RequestContext => ({
+  regionId: region.regionId,
+  epoch: region.epoch,
+  peerId: id,
+  timeoutMs,
+})
 
 /** The steps that cases are built from. Each waits for its result, and rejects with CaseFailure on a timeout. */
 export class CaseDriver {
   constructor(readonly cluster: CaseCluster) {}
 
-  pick<T>(list: readonly T[]): T { return list[Math.floor(this.cluster.random() * list.length)]! }
+  pick<T>(list: readonly T[]): T {
+    return list[Math.floor(this.cluster.random() * list.length)]!
+  }
 
   /** Polls `look` until it returns a result. Undefined, false, refusals and timeouts all mean "not yet". */
   async until<T>(what: string, look: () => Promise<T | undefined | false>): Promise<T> {
@@ -33,7 +41,8 @@ export class CaseDriver {
         const found = await look()
         if (found !== undefined && found !== false) return found
       } catch (error) {
-        if (!(error instanceof KarstError || error instanceof PdRefusedError || error instanceof PdUnavailableError)) throw error
+        if (!(error instanceof KarstError || error instanceof PdRefusedError || error instanceof PdUnavailableError))
+          throw error
         last = `; last error: ${error.message}`
       }
       if (this.cluster.nowMs() > endMs) throw new CaseFailure(`${what}: not within ${patienceMs} ms${last}`)
@@ -49,7 +58,9 @@ export class CaseDriver {
     })
   }
 
-  put(key: string, value: string): Promise<number> { return this.insist(`put ${key}`, () => this.cluster.client.raw.put(key, value)) }
+  put(key: string, value: string): Promise<number> {
+    return this.insist(`put ${key}`, () => this.cluster.client.raw.put(key, value))
+  }
 
   async mustGet(key: string, wanted: string | undefined): Promise<void> {
     const { value } = await this.until(`get ${key}`, async () => ({ value: await this.cluster.client.raw.get(key) }))
@@ -66,17 +77,25 @@ export class CaseDriver {
 
   /** The replicas that the stores report. Waits until every store has responded. */
   async replicas(stores = this.cluster.stores): Promise<readonly Replica[]> {
-    const lists = await Promise.all(stores.map(store => this.until(`the replicas of ${store}`, async () => {
-      const answer = await this.cluster.channel(store).call('ListPeers', { regionId: regionId(0) }, { timeoutMs })
-      return answer.answered && answer.result.ok && answer.result.value.peers.map(peer => ({ ...peer, store }))
-    })))
+    const lists = await Promise.all(
+      stores.map(store =>
+        this.until(`the replicas of ${store}`, async () => {
+          const answer = await this.cluster.channel(store).call('ListPeers', { regionId: regionId(0) }, { timeoutMs })
+          return answer.answered && answer.result.ok && answer.result.value.peers.map(peer => ({ ...peer, store }))
+        }),
+      ),
+    )
     return lists.flat()
   }
 
   /** @param id  omit it for the leader of any region */
   leader(id?: RegionId): Promise<Replica> {
-    const leads = ({ role, region }: Replica): boolean => role === 'leader' && region.regionId === (id ?? region.regionId)
-    return this.until('a leader', async () => (await this.replicas()).filter(leads).sort((left, right) => right.term - left.term)[0])
+    const leads = ({ role, region }: Replica): boolean =>
+      role === 'leader' && region.regionId === (id ?? region.regionId)
+    return this.until(
+      'a leader',
+      async () => (await this.replicas()).filter(leads).sort((left, right) => right.term - left.term)[0],
+    )
   }
 
   /** PD's regions, once they cover all keys. */
@@ -84,14 +103,20 @@ export class CaseDriver {
     return this.until('regions that cover the key space', async () => {
       const all = (await this.cluster.client.pd.scanRegions(emptyBytes, emptyBytes, 0)).map(route => route.region)
       // The first start key and the last end key are both empty, so the comparison can wrap around.
-      return all.at(-1)?.endKey.length === 0 && all.every(({ startKey }, at) => equalBytes(startKey, all.at(at - 1)!.endKey)) && all
+      return (
+        all.at(-1)?.endKey.length === 0 &&
+        all.every(({ startKey }, at) => equalBytes(startKey, all.at(at - 1)!.endKey)) &&
+        all
+      )
     })
   }
 
   /** Returns a peer with id 0 if the store has no replica of the region. */
   async peerOn(store: string, { peers }: Region): Promise<PeerRef> {
     const { pd } = this.cluster.client
-    const { storeId } = await this.until(`the id of ${store}`, async () => (await pd.getStores()).find(one => one.address === store))
+    const { storeId } = await this.until(`the id of ${store}`, async () =>
+      (await pd.getStores()).find(one => one.address === store),
+    )
     return peers.find(peer => peer.storeId === storeId) ?? { peerId: peerId(0), storeId, role: 'learner' }
   }
 
@@ -99,28 +124,42 @@ export class CaseDriver {
   async setMember(id: RegionId, store: string, isWanted: boolean): Promise<void> {
     const { pd } = this.cluster.client
     await this.until(`${store} ${isWanted ? 'joins' : 'leaves'} region ${id}`, async () => {
-      const { region } = await pd.getRegionById(id) ?? {}
+      const { region } = (await pd.getRegionById(id)) ?? {}
       if (region === undefined) return false
       const peer = await this.peerOn(store, region)
       if (isWanted ? peer.role === 'voter' : peer.peerId === 0) return true
       const place = { regionId: id, epoch: region.epoch }
-      await pd.addOperator(!isWanted && peer.role === 'learner' ? { kind: 'removePeer', ...place, peer }
-        : { kind: 'changePeers', ...place, peers: [{ ...peer, role: isWanted ? 'voter' : 'learner' }] })
+      await pd.addOperator(
+        !isWanted && peer.role === 'learner'
+          ? { kind: 'removePeer', ...place, peer }
+          : { kind: 'changePeers', ...place, peers: [{ ...peer, role: isWanted ? 'voter' : 'learner' }] },
+      )
       return false
     })
   }
 
   async restart(stores: readonly string[]): Promise<void> {
-    await Promise.all(stores.map(async store => { await this.cluster.kill(store) }))
+    await Promise.all(
+      stores.map(async store => {
+        await this.cluster.kill(store)
+      }),
+    )
     for (const store of stores) this.cluster.start(store)
   }
 
   /** Waits until the stores have exactly the replicas that PD lists, and each region's replicas are equal in all column families. */
   async converged(): Promise<void> {
-    const idsOf = (peers: readonly { readonly peerId: number }[]): string => peers.map(peer => peer.peerId).sort().join()
-    await this.until('stores have the replicas that PD lists, and no others', async () =>
-      idsOf(await this.replicas()) === idsOf((await this.regions()).flatMap(region => region.peers)))
-    for (const { regionId: id } of await this.regions()) await this.until(`a check of region ${id}`, () => this.#isEqual(id))
+    const idsOf = (peers: readonly { readonly peerId: number }[]): string =>
+      peers
+        .map(peer => peer.peerId)
+        .sort()
+        .join()
+    await this.until(
+      'stores have the replicas that PD lists, and no others',
+      async () => idsOf(await this.replicas()) === idsOf((await this.regions()).flatMap(region => region.peers)),
+    )
+    for (const { regionId: id } of await this.regions())
+      await this.until(`a check of region ${id}`, () => this.#isEqual(id))
   }
 
   async #isEqual(id: RegionId): Promise<boolean> {
@@ -129,7 +168,10 @@ export class CaseDriver {
     const answer = await this.cluster.channel(leader.store).call('CheckRegion', { context, safePoint: tsZero }, context)
     if (!answer.answered || !answer.result.ok) return false
     const odd = answer.result.value.replicas.filter(one => one.verdict !== 'equal')
-    expect(odd.every(one => one.verdict === 'skipped'), `replicas of region ${id} are not equal: ${JSON.stringify(odd)}`)
+    expect(
+      odd.every(one => one.verdict === 'skipped'),
+      `replicas of region ${id} are not equal: ${JSON.stringify(odd)}`,
+    )
     return odd.length === 0
   }
 }

@@ -12,13 +12,18 @@ import type { CaseName } from './table.js'
 
 export function processesFor(name: CaseName): Partial<ProcessClusterOptions> {
   const settings = [
-    'raftstore.pd-heartbeat-tick-interval=1s', 'raftstore.pd-store-heartbeat-tick-interval=700ms',
+    'raftstore.pd-heartbeat-tick-interval=1s',
+    'raftstore.pd-store-heartbeat-tick-interval=700ms',
     'raftstore.peer-stale-state-check-interval=3s',
-    ...has(name, 'snapshots') ? [`raftstore.raft-log-gc-count-limit=${shortLogEntries}`, 'raftstore.idle-flush-interval=1s'] : [],
-    ...has(name, 'splits') ? ['coprocessor.region-split-size=64KiB'] : [],
+    ...(has(name, 'snapshots')
+      ? [`raftstore.raft-log-gc-count-limit=${shortLogEntries}`, 'raftstore.idle-flush-interval=1s']
+      : []),
+    ...(has(name, 'splits') ? ['coprocessor.region-split-size=64KiB'] : []),
   ]
   return {
-    stores: storeCount, hasRelays: true, flags: settings.flatMap(setting => ['--set', setting]),
+    stores: storeCount,
+    hasRelays: true,
+    flags: settings.flatMap(setting => ['--set', setting]),
     pdFlags: ['--set', `replication.max-replicas=${storeCount}`],
   }
 }
@@ -30,14 +35,33 @@ export async function runCaseOn(cluster: ProcessCluster, name: CaseName, seed: n
   const nodeOf = (store: string): NodeProcess => cluster.stores.find(node => node.address === store)!
   const reasons: string[] = []
   try {
-    const islands = await Promise.all(cluster.stores.map(async node =>
-      ({ address: node.address, nodeId: await waitFor('the id of a store', patienceMs, () => storeIdOf(connection, node), 300) })))
-    await playCase({
-      stores: islands.map(island => island.address), client: connection.client, channel: store => connection.channel(store),
-      roundMs: 3_000, thinkMs: 200, valueBytes: has(name, 'splits') ? 4_096 : 16, random, sleep, nowMs: () => performance.now(),
-      kill: async store => { await cluster.kill(nodeOf(store)) }, start: store => { cluster.launch(nodeOf(store)) },
-      ...networkOf(cluster, islands, random),
-    }, name)
+    const islands = await Promise.all(
+      cluster.stores.map(async node => ({
+        address: node.address,
+        nodeId: await waitFor('the id of a store', patienceMs, () => storeIdOf(connection, node), 300),
+      })),
+    )
+    await playCase(
+      {
+        stores: islands.map(island => island.address),
+        client: connection.client,
+        channel: store => connection.channel(store),
+        roundMs: 3_000,
+        thinkMs: 200,
+        valueBytes: has(name, 'splits') ? 4_096 : 16,
+        random,
+        sleep,
+        nowMs: () => performance.now(),
+        kill: async store => {
+          await cluster.kill(nodeOf(store))
+        },
+        start: store => {
+          cluster.launch(nodeOf(store))
+        },
+        ...networkOf(cluster, islands, random),
+      },
+      name,
+    )
   } catch (error) {
     if (!(error instanceof CaseFailure)) throw error
     reasons.push(error.message)
@@ -50,7 +74,9 @@ export async function runCaseOn(cluster: ProcessCluster, name: CaseName, seed: n
 
 /** TCP does not lose individual messages, so in unreliable cases the stores' connections stall and are reset instead. */
 function networkOf(
-  { relays }: ProcessCluster, islands: readonly Island[], random: () => number,
+  { relays }: ProcessCluster,
+  islands: readonly Island[],
+  random: () => number,
 ): Pick<CaseCluster, 'partition' | 'setUnreliable'> {
   const state = { side: [] as readonly string[], isUnreliable: false }
   const change = (to: Partial<typeof state>): void => {
@@ -59,5 +85,12 @@ function networkOf(
     relays.isolate(...islands.filter(island => side.includes(island.address)))
     if (isUnreliable) relays.disturb('all', 'loss', random)
   }
-  return { partition: side => { change({ side }) }, setUnreliable: isUnreliable => { change({ isUnreliable }) } }
+  return {
+    partition: side => {
+      change({ side })
+    },
+    setUnreliable: isUnreliable => {
+      change({ isUnreliable })
+    },
+  }
 }

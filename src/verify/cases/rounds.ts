@@ -13,17 +13,23 @@ export class Sequence {
   /** Keys whose write was retried. An attempt with an unknown outcome may still arrive after the delete. */
   readonly #repeated = new Set<string>()
 
-  constructor(readonly driver: CaseDriver, readonly prefix: string) {}
+  constructor(
+    readonly driver: CaseDriver,
+    readonly prefix: string,
+  ) {}
 
   async append(): Promise<void> {
     const key = `${this.prefix}/${String(this.#keys.length).padStart(6, '0')}`
-    if (await this.driver.put(key, key.padEnd(this.driver.cluster.valueBytes)) > 1) this.#repeated.add(key)
+    if ((await this.driver.put(key, key.padEnd(this.driver.cluster.valueBytes))) > 1) this.#repeated.add(key)
     this.#keys.push(key)
   }
 
   async check(): Promise<void> {
     const found = await this.#scan()
-    expect(found.join() === this.#keys.join(), `${this.#keys.length} keys were appended to ${this.prefix}; a scan shows [${found.join()}]`)
+    expect(
+      found.join() === this.#keys.join(),
+      `${this.#keys.length} keys were appended to ${this.prefix}; a scan shows [${found.join()}]`,
+    )
   }
 
   async clear(): Promise<void> {
@@ -43,7 +49,9 @@ export class Sequence {
 
   async #scan(): Promise<readonly string[]> {
     const range = { start: `${this.prefix}/`, end: `${this.prefix}0` }
-    const rows = await this.driver.until(`scan ${this.prefix}`, () => this.driver.cluster.client.raw.scan(range).toArray())
+    const rows = await this.driver.until(`scan ${this.prefix}`, () =>
+      this.driver.cluster.client.raw.scan(range).toArray(),
+    )
     return rows.map(row => {
       const [key, value] = [fromUtf8(row.key), fromUtf8(row.value).trimEnd()]
       expect(key === value, `${key} has the value of ${value}`)
@@ -56,7 +64,10 @@ export class Sequence {
 export async function playRounds(driver: CaseDriver, name: CaseName): Promise<void> {
   const { cluster } = driver
   for (let round = 0; round < rounds; round++) {
-    const sequences = Array.from({ length: has(name, 'many') ? 5 : 1 }, (_, at) => new Sequence(driver, `c${at}/${round}`))
+    const sequences = Array.from(
+      { length: has(name, 'many') ? 5 : 1 },
+      (_, at) => new Sequence(driver, `c${at}/${round}`),
+    )
     const endMs = cluster.nowMs() + cluster.roundMs
     const repeat = async (act: () => Promise<void>): Promise<void> => {
       do await act()
@@ -64,14 +75,24 @@ export async function playRounds(driver: CaseDriver, name: CaseName): Promise<vo
     }
     cluster.setUnreliable(has(name, 'unreliable'))
     await Promise.all([
-      ...sequences.map(sequence => repeat(async () => {
-        await sequence.append()
-        if (cluster.random() < 0.5) await sequence.check()
-        await cluster.sleep(2 * cluster.thinkMs * cluster.random())
-      })),
-      ...has(name, 'partitions') ? [repeat(() => repartition(driver)).then(() => { cluster.partition([]) })] : [],
-      ...has(name, 'members') ? [repeat(() => changeMember(driver))] : [],
-      cluster.sleep(cluster.roundMs).then(() => { cluster.setUnreliable(false) }),
+      ...sequences.map(sequence =>
+        repeat(async () => {
+          await sequence.append()
+          if (cluster.random() < 0.5) await sequence.check()
+          await cluster.sleep(2 * cluster.thinkMs * cluster.random())
+        }),
+      ),
+      ...(has(name, 'partitions')
+        ? [
+            repeat(() => repartition(driver)).then(() => {
+              cluster.partition([])
+            }),
+          ]
+        : []),
+      ...(has(name, 'members') ? [repeat(() => changeMember(driver))] : []),
+      cluster.sleep(cluster.roundMs).then(() => {
+        cluster.setUnreliable(false)
+      }),
     ])
     if (has(name, 'splits')) await sequences[0]!.fillToSplit()
     if (has(name, 'crash')) await driver.restart(cluster.stores)

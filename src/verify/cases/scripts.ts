@@ -6,17 +6,22 @@ import type { CaseName } from './table.js'
 
 /** The cases that follow a fixed script. */
 export const scripts: Partial<Record<CaseName, (driver: CaseDriver) => Promise<void>>> = {
-  OnePartition: onePartition, OneSnapshot: oneSnapshot, TransferLeader: transferLeader, BasicConfChange: basicConfChange,
-  ConfChangeRemoveLeader: removeLeader, OneSplit: oneSplit,
+  OnePartition: onePartition,
+  OneSnapshot: oneSnapshot,
+  TransferLeader: transferLeader,
+  BasicConfChange: basicConfChange,
+  ConfChangeRemoveLeader: removeLeader,
+  OneSplit: oneSplit,
 }
 
-const othersOf = ({ cluster }: CaseDriver, store: string): readonly string[] => cluster.stores.filter(one => one !== store)
+const othersOf = ({ cluster }: CaseDriver, store: string): readonly string[] =>
+  cluster.stores.filter(one => one !== store)
 
 /** A write to a leader in the minority never takes effect, even after healing. The majority keeps accepting writes. */
 async function onePartition(driver: CaseDriver): Promise<void> {
   const leader = await driver.leader()
   driver.cluster.partition([leader.store, driver.pick(othersOf(driver, leader.store))])
-  expect(await driver.putAt(leader, 'minority') !== 'ok', 'a minority acknowledged a write')
+  expect((await driver.putAt(leader, 'minority')) !== 'ok', 'a minority acknowledged a write')
   await driver.put('majority', 'yes')
   driver.cluster.partition([])
   await driver.converged()
@@ -32,7 +37,11 @@ async function oneSnapshot(driver: CaseDriver): Promise<void> {
   await driver.put('deleted', 'soon')
   await cluster.kill(away)
   await driver.insist('a delete', () => cluster.client.raw.delete('deleted'))
-  await driver.insist('a transaction', () => cluster.client.transact(async txn => { txn.put('long', 'v'.repeat(1_000)) }))
+  await driver.insist('a transaction', () =>
+    cluster.client.transact(async txn => {
+      txn.put('long', 'v'.repeat(1_000))
+    }),
+  )
   const missed = Math.max(...(await driver.replicas(others)).map(one => one.lastIndex))
   const sequence = new Sequence(driver, 'c')
   await driver.until('no log has what it missed', async () => {
@@ -68,7 +77,10 @@ async function basicConfChange(driver: CaseDriver): Promise<void> {
     await sequence.append()
     await driver.setMember(regionId, store, isWanted)
     await driver.converged()
-    expect((await driver.leader()).region.epoch.confVer > epoch.confVer, 'the membership changed, but the epoch did not')
+    expect(
+      (await driver.leader()).region.epoch.confVer > epoch.confVer,
+      'the membership changed, but the epoch did not',
+    )
     await sequence.check()
   }
   const last = driver.pick(driver.cluster.stores)
@@ -83,7 +95,7 @@ async function removeLeader(driver: CaseDriver): Promise<void> {
   await driver.put('before', 'yes')
   const leader = await driver.leader()
   await driver.setMember(leader.region.regionId, leader.store, false)
-  expect(await driver.putAt(leader, 'removed') !== 'ok', 'a removed leader acknowledged a write')
+  expect((await driver.putAt(leader, 'removed')) !== 'ok', 'a removed leader acknowledged a write')
   await driver.put('after', 'yes')
   await driver.mustGet('before', 'yes')
   await driver.mustGet('removed', undefined)
@@ -97,9 +109,12 @@ async function oneSplit(driver: CaseDriver): Promise<void> {
   await sequence.fillToSplit()
   driver.cluster.partition([])
   await driver.converged()
-  for (const [refusal, old] of [['EpochNotMatch', { region }], ['KeyNotInRegion', {}]] as const) {
+  for (const [refusal, old] of [
+    ['EpochNotMatch', { region }],
+    ['KeyNotInRegion', {}],
+  ] as const) {
     await driver.until(refusal, async () => {
-      const answer = await driver.putAt({ ...await driver.leader(region.regionId), ...old }, 'a')
+      const answer = await driver.putAt({ ...(await driver.leader(region.regionId)), ...old }, 'a')
       expect(answer !== 'ok', 'the right region accepted a key of the left region')
       return answer === refusal
     })

@@ -40,7 +40,14 @@ export const cases = {
   ConfChangeUnreliable: ['members', 'many', 'unreliable'],
   ConfChangeUnreliableRecover: ['members', 'many', 'unreliable', 'crash'],
   ConfChangeSnapshotUnreliableRecover: ['members', 'snapshots', 'many', 'unreliable', 'crash'],
-  ConfChangeSnapshotUnreliableRecoverConcurrentPartition: ['members', 'snapshots', 'many', 'unreliable', 'crash', 'partitions'],
+  ConfChangeSnapshotUnreliableRecoverConcurrentPartition: [
+    'members',
+    'snapshots',
+    'many',
+    'unreliable',
+    'crash',
+    'partitions',
+  ],
 
   OneSplit: ['splits'],
   SplitRecover: ['splits', 'crash'],
@@ -48,8 +55,15 @@ export const cases = {
   SplitUnreliable: ['splits', 'many', 'unreliable'],
   SplitUnreliableRecover: ['splits', 'many', 'unreliable', 'crash'],
   SplitConfChangeSnapshotUnreliableRecover: ['splits', 'members', 'snapshots', 'many', 'unreliable', 'crash'],
-  SplitConfChangeSnapshotUnreliableRecoverConcurrentPartition:
-    ['splits', 'members', 'snapshots', 'many', 'unreliable', 'crash', 'partitions'],
+  SplitConfChangeSnapshotUnreliableRecoverConcurrentPartition: [
+    'splits',
+    'members',
+    'snapshots',
+    'many',
+    'unreliable',
+    'crash',
+    'partitions',
+  ],
 } satisfies Record<string, readonly Trait[]>
 
 export type CaseName = keyof typeof cases

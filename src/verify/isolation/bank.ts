@@ -9,7 +9,11 @@ export interface BankRules {
   readonly balance: number
 }
 
-interface Transfer { readonly from: string; readonly to: string; readonly amount: number }
+interface Transfer {
+  readonly from: string
+  readonly to: string
+  readonly amount: number
+}
 type Balances = Readonly<Record<string, number>>
 
 /** The final balances are checked against all combinations of up to this many transfers with unknown outcomes. */
@@ -19,13 +23,20 @@ const findingsMax = 20
 /**
  * Checks that every read of all accounts sees the correct total, and that a read after the last transfer reflects all acknowledged ones.
  */
-export function checkBank(lines: readonly TxnLine[], { accounts, balance }: BankRules, order: HistoryOrder = 'byTime'): readonly Finding[] {
+export function checkBank(
+  lines: readonly TxnLine[],
+  { accounts, balance }: BankRules,
+  order: HistoryOrder = 'byTime',
+): readonly Finding[] {
   const calls = callsOf(lines, order)
   const findings: Finding[] = []
   const total = accounts.length * balance
-  const reads = calls.filter(({ f, type }) => f === 'read' && type === 'ok').sort((left, right) => left.begin - right.begin)
+  const reads = calls
+    .filter(({ f, type }) => f === 'read' && type === 'ok')
+    .sort((left, right) => left.begin - right.begin)
   for (const { answered, begin } of reads) {
-    if (answered === null || typeof answered !== 'object') throw new HistoryError('a bank read must be an object of balances')
+    if (answered === null || typeof answered !== 'object')
+      throw new HistoryError('a bank read must be an object of balances')
     const mistake = mistakeIn(answered as Balances, accounts, total)
     if (mistake === undefined || findings.length >= findingsMax) continue
     findings.push({ kind: 'bank', text: `bank: ${mistake} in ${JSON.stringify(answered)} (read at ${begin})` })
@@ -34,12 +45,16 @@ export function checkBank(lines: readonly TxnLine[], { accounts, balance }: Bank
   const last = reads.at(-1)
   const isLast = last !== undefined && transfers.every(({ type, end }) => type === 'info' || end < last.begin)
   if (findings.length === 0 && isLast) {
-    const of = (type: string): Transfer[] => transfers.filter(one => one.type === type).map(({ asked }) => asked as Transfer)
+    const of = (type: string): Transfer[] =>
+      transfers.filter(one => one.type === type).map(({ asked }) => asked as Transfer)
     const missing = new Map(accounts.map(account => [account, (last.answered as Balances)[account]! - balance]))
     for (const transfer of of('ok')) take(missing, transfer, 1)
     const open = of('info')
     if (open.length <= openMax && !explains(missing, open, 0)) {
-      const text = [...missing].filter(([, amount]) => amount !== 0).map(([account, amount]) => `${account} ${amount}`).join(', ')
+      const text = [...missing]
+        .filter(([, amount]) => amount !== 0)
+        .map(([account, amount]) => `${account} ${amount}`)
+        .join(', ')
       const more = `${text} too much, with ${open.length} transfers of unknown outcome`
       findings.push({ kind: 'bank-end', text: `bank-end: the final balances do not match the transfers: ${more}` })
     }

@@ -3,7 +3,10 @@ import type { Finding, TxnLine } from './history.js'
 
 const findingsMax = 8
 
-interface Append { readonly element: number; readonly commitTs: bigint }
+interface Append {
+  readonly element: number
+  readonly commitTs: bigint
+}
 
 /**
  * Checks timestamps in a list-append history: a snapshot read must show an element if and only if it was committed at or below
@@ -23,8 +26,9 @@ export function checkExactReads(lines: readonly TxnLine[]): Finding[] {
       const seen = new Set(list)
       const wrong = appends.get(key)?.find(({ element, commitTs }) => seen.has(element) !== commitTs <= BigInt(startTs))
       if (wrong === undefined) continue
-      const text = `a read of ${key} at ${startTs} ${seen.has(wrong.element) ? 'shows' : 'lacks'} ${wrong.element}, `
-        + `which was committed at ${wrong.commitTs}`
+      const text =
+        `a read of ${key} at ${startTs} ${seen.has(wrong.element) ? 'shows' : 'lacks'} ${wrong.element}, ` +
+        `which was committed at ${wrong.commitTs}`
       if (findings.push({ kind: 'inexact-read', text }) === findingsMax) return findings
     }
   }

@@ -33,7 +33,10 @@ export interface Finding {
   readonly text: string
 }
 
-interface Begun { readonly line: TxnLine; readonly begin: number }
+interface Begun {
+  readonly line: TxnLine
+  readonly begin: number
+}
 
 /** Pairs each invoke with its completion. @throws HistoryError if the lines are not a valid history */
 export function callsOf(lines: readonly TxnLine[], order: HistoryOrder): Call[] {
@@ -49,7 +52,8 @@ export function callsOf(lines: readonly TxnLine[], order: HistoryOrder): Call[] 
       open.set(process, { line, begin: positionOf(line, at) })
       return
     }
-    if (begun === undefined) throw new HistoryError(`line ${at + 1}: process ${process} has a completion without an invoke`)
+    if (begun === undefined)
+      throw new HistoryError(`line ${at + 1}: process ${process} has a completion without an invoke`)
     open.delete(process)
     calls.push(callOf(begun, line.type, line.type === 'info' ? Infinity : positionOf(line, at), line))
   })
@@ -58,7 +62,12 @@ export function callsOf(lines: readonly TxnLine[], order: HistoryOrder): Call[] 
 }
 
 const callOf = ({ line, begin }: Begun, type: Call['type'], end: number, last: TxnLine): Call => ({
-  f: line.f, type, begin, end, asked: line.value, answered: last.value ?? line.value,
+  f: line.f,
+  type,
+  begin,
+  end,
+  asked: line.value,
+  answered: last.value ?? line.value,
   isPessimistic: line.pessimistic === true || last.pessimistic === true,
 })
 
@@ -68,6 +77,8 @@ function byTime(lines: readonly TxnLine[]): (line: TxnLine, at: number) => numbe
     if (time_ns === undefined) throw new HistoryError(`line ${at + 1}: no time_ns`)
     return BigInt(time_ns)
   })
-  const ranks = new Map([...new Set(stamps)].sort((left, right) => left < right ? -1 : 1).map((stamp, rank) => [stamp, rank]))
+  const ranks = new Map(
+    [...new Set(stamps)].sort((left, right) => (left < right ? -1 : 1)).map((stamp, rank) => [stamp, rank]),
+  )
   return (line, at) => ranks.get(stamps[at]!)! * 2 + (line.type === 'invoke' ? 0 : 1)
 }

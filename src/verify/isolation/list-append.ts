@@ -33,7 +33,9 @@ const findingsMax = 20
 export function checkListAppend(lines: readonly TxnLine[], order: HistoryOrder = 'byTime'): IsolationVerdict {
   const calls = callsOf(lines, order).filter(({ f }) => f === 'txn')
   const findings: Finding[] = []
-  const find = (finding: Finding): void => { if (findings.length < findingsMax) findings.push(finding) }
+  const find = (finding: Finding): void => {
+    if (findings.length < findingsMax) findings.push(finding)
+  }
   const uses = new Map<string, ListUse[]>()
   calls.forEach((call, txn) => {
     for (const [key, use] of usesOf(call, txn, find)) {
@@ -47,7 +49,14 @@ export function checkListAppend(lines: readonly TxnLine[], order: HistoryOrder =
   const isIn = calls.map(({ type }, txn) => type === 'ok' || (type === 'info' && seen.has(txn)))
   const graph = new OrderGraph()
   for (const _call of calls) graph.add(graph.point(), graph.point(), 'txn')
-  for (const [key, list] of uses) relate(graph, key, list.filter(({ txn }) => isIn[txn]), versions.get(key)!, calls)
+  for (const [key, list] of uses)
+    relate(
+      graph,
+      key,
+      list.filter(({ txn }) => isIn[txn]),
+      versions.get(key)!,
+      calls,
+    )
   addTime(graph, calls, isIn)
   if (findings.length === 0) for (const finding of circles(graph, calls)) find(finding)
   return { findings, committed: isIn.filter(Boolean).length, keys: uses.size }
@@ -56,8 +65,12 @@ export function checkListAppend(lines: readonly TxnLine[], order: HistoryOrder =
 /** Extracts what a transaction read from others, without its own appends, and reports internal inconsistencies. */
 function usesOf(call: Call, txn: number, find: (finding: Finding) => void): ReadonlyMap<string, ListUse> {
   const micros = (call.type === 'ok' ? call.answered : call.asked) as readonly Micro[]
-  if (!Array.isArray(micros)) throw new HistoryError('a transaction is a list of ["r", key, list] and ["append", key, element]')
-  const uses = new Map<string, { txn: number; read: readonly number[] | undefined; isLocking: boolean; appended: number[] }>()
+  if (!Array.isArray(micros))
+    throw new HistoryError('a transaction is a list of ["r", key, list] and ["append", key, element]')
+  const uses = new Map<
+    string,
+    { txn: number; read: readonly number[] | undefined; isLocking: boolean; appended: number[] }
+  >()
   for (const [f, key, value] of micros) {
     const use = uses.get(key) ?? { txn, read: undefined, isLocking: false, appended: [] }
     uses.set(key, use)
@@ -81,8 +94,14 @@ function usesOf(call: Call, txn: number, find: (finding: Finding) => void): Read
 const start = (txn: number): number => txn * 2
 const end = (txn: number): number => txn * 2 + 1
 
-function relate(graph: OrderGraph, key: string, uses: readonly ListUse[], { writers, unseen }: ListVersions, calls: readonly Call[]): void {
-  const writes = (txn: number): number => calls[txn]!.isPessimistic ? end(txn) : start(txn)
+function relate(
+  graph: OrderGraph,
+  key: string,
+  uses: readonly ListUse[],
+  { writers, unseen }: ListVersions,
+  calls: readonly Call[],
+): void {
+  const writes = (txn: number): number => (calls[txn]!.isPessimistic ? end(txn) : start(txn))
   const last = writers.at(-1)?.txn
   for (let at = 1; at < writers.length; at++) graph.add(end(writers[at - 1]!.txn), writes(writers[at]!.txn), 'ww', key)
   if (last !== undefined) for (const txn of unseen) graph.add(end(last), writes(txn), 'ww', key)
@@ -99,8 +118,11 @@ function relate(graph: OrderGraph, key: string, uses: readonly ListUse[], { writ
 
 /** Adds real-time order through a chain of completion points, which needs a linear number of edges instead of one per pair. */
 function addTime(graph: OrderGraph, calls: readonly Call[], isIn: readonly boolean[]): void {
-  const events = calls.flatMap(({ begin, end: ended }, txn) => !isIn[txn] ? [] :
-    [{ at: begin, txn, isEnd: false }, ...(ended === Infinity ? [] : [{ at: ended, txn, isEnd: true }])])
+  const events = calls.flatMap(({ begin, end: ended }, txn) =>
+    !isIn[txn]
+      ? []
+      : [{ at: begin, txn, isEnd: false }, ...(ended === Infinity ? [] : [{ at: ended, txn, isEnd: true }])],
+  )
   events.sort((left, right) => left.at - right.at || Number(left.isEnd) - Number(right.isEnd))
   let moment: number | undefined
   for (const { txn, isEnd } of events) {
@@ -116,13 +138,18 @@ function addTime(graph: OrderGraph, calls: readonly Call[], isIn: readonly boole
 }
 
 /** Each level adds a kind of edge. An anomaly is named after the first level that has a cycle. */
-const levels: readonly (readonly Reason[])[] =
-  [['txn', 'ww'], ['txn', 'ww', 'wr'], ['txn', 'ww', 'wr', 'rw'], ['txn', 'ww', 'wr', 'rw', 'time']]
+const levels: readonly (readonly Reason[])[] = [
+  ['txn', 'ww'],
+  ['txn', 'ww', 'wr'],
+  ['txn', 'ww', 'wr', 'rw'],
+  ['txn', 'ww', 'wr', 'rw', 'time'],
+]
 
 function circles(graph: OrderGraph, calls: readonly Call[]): readonly Finding[] {
   for (const reasons of levels) {
     const found = graph.cycles(new Set(reasons), 5)
-    if (found.length > 0) return found.map(cycle => ({ kind: nameOf(cycle), text: `${nameOf(cycle)}: ${describe(cycle, calls)}` }))
+    if (found.length > 0)
+      return found.map(cycle => ({ kind: nameOf(cycle), text: `${nameOf(cycle)}: ${describe(cycle, calls)}` }))
   }
   return []
 }
@@ -133,20 +160,37 @@ function nameOf(cycle: Cycle): string {
   const isTimed = count('time') > 0
   const isOfWrites = count('ww') === 1 && count('wr') === 0 && keys.size === 1 && !isTimed
   const unseen = count('rw')
-  const base = unseen > 1 ? 'G-nonadjacent' : unseen === 0 ? count('wr') > 0 ? 'G1c' : 'G0' : isOfWrites ? 'lost-update' : 'G-single'
+  const base =
+    unseen > 1
+      ? 'G-nonadjacent'
+      : unseen === 0
+        ? count('wr') > 0
+          ? 'G1c'
+          : 'G0'
+        : isOfWrites
+          ? 'lost-update'
+          : 'G-single'
   return isTimed ? `${base}-realtime` : base
 }
 
 const words: Readonly<Record<Reason, string>> = {
-  txn: '', ww: 'was overwritten by', wr: 'was read by', rw: 'did not see', time: 'had ended before',
+  txn: '',
+  ww: 'was overwritten by',
+  wr: 'was read by',
+  rw: 'did not see',
+  time: 'had ended before',
 }
 
 function describe(cycle: Cycle, calls: readonly Call[]): string {
   const steps = cycle.filter(({ reason }) => reason !== 'txn')
-  return steps.flatMap(({ at, reason, key }) => {
-    const call = calls[Math.floor(at / 2)]
-    // The points of the real-time chain are not transactions.
-    if (at >= calls.length * 2 || call === undefined) return []
-    return [`[${call.begin}–${call.end} ${JSON.stringify(call.answered)}] ${words[reason]}${key === '' ? '' : ` (${key})`}`]
-  }).join(' ')
+  return steps
+    .flatMap(({ at, reason, key }) => {
+      const call = calls[Math.floor(at / 2)]
+      // The points of the real-time chain are not transactions.
+      if (at >= calls.length * 2 || call === undefined) return []
+      return [
+        `[${call.begin}–${call.end} ${JSON.stringify(call.answered)}] ${words[reason]}${key === '' ? '' : ` (${key})`}`,
+      ]
+    })
+    .join(' ')
 }

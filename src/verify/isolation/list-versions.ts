@@ -23,12 +23,20 @@ export interface ListVersions {
  * @param fateOf  a transaction's outcome
  */
 export function versionsOf(
-  key: string, uses: readonly ListUse[], fateOf: (txn: number) => 'ok' | 'fail' | 'info', find: (finding: Finding) => void,
+  key: string,
+  uses: readonly ListUse[],
+  fateOf: (txn: number) => 'ok' | 'fail' | 'info',
+  find: (finding: Finding) => void,
 ): ListVersions {
   const writerOf = new Map<number, ListUse>()
   for (const use of uses) for (const element of use.appended) writerOf.set(element, use)
-  const longest = uses.reduce<readonly number[]>((best, { read }) => read !== undefined && read.length > best.length ? read : best, [])
-  const say = (kind: string, text: string): void => { find({ kind, text: `${kind}: ${key} ${text}` }) }
+  const longest = uses.reduce<readonly number[]>(
+    (best, { read }) => (read !== undefined && read.length > best.length ? read : best),
+    [],
+  )
+  const say = (kind: string, text: string): void => {
+    find({ kind, text: `${kind}: ${key} ${text}` })
+  }
   if (new Set(longest).size < longest.length) say('duplicate-element', `was ${longest.join(' ')}`)
   for (const { read = [] } of uses) {
     const at = read.findIndex((element, position) => element !== longest[position])
@@ -54,7 +62,8 @@ export function versionsOf(
     else writers.push({ txn, end: at + 1 })
   })
   const seen = new Set(longest)
-  const unseen = uses.filter(({ txn, appended }) =>
-    appended.length > 0 && fateOf(txn) === 'ok' && !appended.some(element => seen.has(element)))
+  const unseen = uses.filter(
+    ({ txn, appended }) => appended.length > 0 && fateOf(txn) === 'ok' && !appended.some(element => seen.has(element)),
+  )
   return { writers, unseen: unseen.map(({ txn }) => txn) }
 }

@@ -14,12 +14,18 @@ export type Cycle = readonly { readonly at: number; readonly reason: Reason; rea
 export class OrderGraph {
   readonly #edges: Edge[][] = []
 
-  point(): number { return this.#edges.push([]) - 1 }
-  add(from: number, to: number, reason: Reason, key = ''): void { if (from !== to) this.#edges[from]!.push({ to, reason, key }) }
+  point(): number {
+    return this.#edges.push([]) - 1
+  }
+  add(from: number, to: number, reason: Reason, key = ''): void {
+    if (from !== to) this.#edges[from]!.push({ to, reason, key })
+  }
 
   /** A short cycle from each strongly connected component, using only edges with these reasons. */
   cycles(reasons: ReadonlySet<Reason>, max: number): readonly Cycle[] {
-    return this.#components(reasons).slice(0, max).map(component => this.#shortest(new Set(component), reasons))
+    return this.#components(reasons)
+      .slice(0, max)
+      .map(component => this.#shortest(new Set(component), reasons))
   }
 
   /** Strongly connected components of more than one point (Tarjan), without recursion. */

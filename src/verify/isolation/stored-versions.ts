@@ -15,15 +15,23 @@ export interface StoredVersion {
  * Compares the stored versions with what clients read and were told. It trusts the timestamps, which lets it name the wrong
  * version. `floorTs` checks the timestamps against real time.
  */
-export function checkStoredVersions(stored: readonly StoredVersion[], records: readonly TxnRecord[]): readonly Finding[] {
+export function checkStoredVersions(
+  stored: readonly StoredVersion[],
+  records: readonly TxnRecord[],
+): readonly Finding[] {
   const findings: Finding[] = []
-  const byKey = grouped(stored.toSorted((left, right) => left.commitTs < right.commitTs ? -1 : 1), ({ key }) => key)
+  const byKey = grouped(
+    stored.toSorted((left, right) => (left.commitTs < right.commitTs ? -1 : 1)),
+    ({ key }) => key,
+  )
   const byTxn = grouped(stored, ({ startTs }) => startTs)
   const below = (key: string, ts: Ts, isIncluded: boolean): string | undefined =>
-    byKey.get(key)?.findLast(({ commitTs }) => isIncluded ? commitTs <= ts : commitTs < ts)?.value
+    byKey.get(key)?.findLast(({ commitTs }) => (isIncluded ? commitTs <= ts : commitTs < ts))?.value
   for (const { startTs, mode, floorTs, reads, writes, fate } of records) {
     if (startTs === 0n) continue
-    const say = (kind: string, text: string): void => { findings.push({ kind, text: `${kind}: ${mode} transaction ${startTs} ${text}` }) }
+    const say = (kind: string, text: string): void => {
+      findings.push({ kind, text: `${kind}: ${mode} transaction ${startTs} ${text}` })
+    }
     const own = byTxn.get(startTs) ?? []
     const commitTs = own[0]?.commitTs
     if (startTs < floorTs) say('timestamps', `began after another commit was acknowledged at ${floorTs}`)
@@ -34,7 +42,8 @@ export function checkStoredVersions(stored: readonly StoredVersion[], records: r
     if (fate?.kind === 'committed' && writes.size > 0 && commitTs !== fate.commitTs) {
       say('lost-write', `was committed at ${fate.commitTs}, and is at ${commitTs ?? 'none'}`)
     }
-    if (fate?.kind === 'failed' && own.length > 0) say('G1a', `failed (${fate.reason}), and is committed at ${commitTs}`)
+    if (fate?.kind === 'failed' && own.length > 0)
+      say('G1a', `failed (${fate.reason}), and is committed at ${commitTs}`)
     for (const { key, value, isLocked } of reads) {
       const then = below(key, startTs, true)
       if (!isLocked && then !== value) say('wrong-version', `read ${key} as ${short(value)}, it is ${short(then)}`)
@@ -47,9 +56,13 @@ export function checkStoredVersions(stored: readonly StoredVersion[], records: r
   return findings
 }
 
-const short = (value: string | undefined): string => value === undefined ? 'absent' : value.length > 60 ? `…${value.slice(-60)}` : value
+const short = (value: string | undefined): string =>
+  value === undefined ? 'absent' : value.length > 60 ? `…${value.slice(-60)}` : value
 
-function grouped<K>(versions: readonly StoredVersion[], keyOf: (version: StoredVersion) => K): ReadonlyMap<K, readonly StoredVersion[]> {
+function grouped<K>(
+  versions: readonly StoredVersion[],
+  keyOf: (version: StoredVersion) => K,
+): ReadonlyMap<K, readonly StoredVersion[]> {
   const groups = new Map<K, StoredVersion[]>()
   for (const version of versions) {
     const group = groups.get(keyOf(version))

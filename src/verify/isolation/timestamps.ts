@@ -6,7 +6,8 @@ const findingsMax = 20
 
 /** Checks that each timestamp is unique, and greater than all that were received before it was requested. Values are decimal strings. */
 export function checkTimestamps(lines: readonly TxnLine[], order: HistoryOrder = 'byTime'): readonly Finding[] {
-  const given = callsOf(lines, order).filter(({ f, type }) => f === 'tso' && type === 'ok')
+  const given = callsOf(lines, order)
+    .filter(({ f, type }) => f === 'tso' && type === 'ok')
     .map(({ begin, end, answered }) => ({ begin, end, ts: BigInt(answered as string) }))
   const findings: Finding[] = []
   const find = (kind: string, text: string): void => {
@@ -21,7 +22,8 @@ export function checkTimestamps(lines: readonly TxnLine[], order: HistoryOrder =
   let latest = 0n
   let known = 0
   for (const { begin, ts } of given.toSorted((left, right) => left.begin - right.begin)) {
-    for (; known < byEnd.length && byEnd[known]!.end < begin; known++) if (byEnd[known]!.ts > latest) latest = byEnd[known]!.ts
+    for (; known < byEnd.length && byEnd[known]!.end < begin; known++)
+      if (byEnd[known]!.ts > latest) latest = byEnd[known]!.ts
     if (ts <= latest) find('ts-back', `${ts} was issued after ${latest}`)
   }
   return findings

@@ -20,20 +20,31 @@ const textOf = ({ key, value, commitTs }: Version): string =>
  * @param collectedTs  versions at or below it may have been garbage-collected
  */
 export function checkWatch(
-  delivered: readonly DeliveredChange[], stored: readonly StoredVersion[], fromTs: bigint, collectedTs = 0n,
+  delivered: readonly DeliveredChange[],
+  stored: readonly StoredVersion[],
+  fromTs: bigint,
+  collectedTs = 0n,
 ): readonly Finding[] {
-  const heard = delivered.map(({ key, value, commitTs }) => ({ key: fromUtf8(key), value: value && fromUtf8(value), commitTs }))
+  const heard = delivered.map(({ key, value, commitTs }) => ({
+    key: fromUtf8(key),
+    value: value && fromUtf8(value),
+    commitTs,
+  }))
   const findings: Finding[] = []
-  const say = (kind: string, text: string): void => { findings.push({ kind, text: `${kind}: ${text}` }) }
+  const say = (kind: string, text: string): void => {
+    findings.push({ kind, text: `${kind}: ${text}` })
+  }
   for (let at = 1; at < heard.length; at++) {
     const [one, next] = [heard[at - 1]!, heard[at]!]
     const isInOrder = one.commitTs < next.commitTs || (one.commitTs === next.commitTs && one.key < next.key)
-    if (!isInOrder) say(textOf(one) === textOf(next) ? 'twice' : 'order', `${textOf(next)} was delivered after ${textOf(one)}`)
+    if (!isInOrder)
+      say(textOf(one) === textOf(next) ? 'twice' : 'order', `${textOf(next)} was delivered after ${textOf(one)}`)
   }
   const expected = new Set(stored.filter(({ commitTs }) => commitTs > fromTs).map(textOf))
   for (const text of heard.map(textOf)) expected.delete(text)
   for (const text of expected) say('gap', `${text} was not delivered`)
   const known = new Set(stored.map(textOf))
-  for (const one of heard) if (one.commitTs > collectedTs && !known.has(textOf(one))) say('invented', `${textOf(one)} is not stored`)
+  for (const one of heard)
+    if (one.commitTs > collectedTs && !known.has(textOf(one))) say('invented', `${textOf(one)} is not stored`)
   return findings
 }

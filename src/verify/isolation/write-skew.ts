@@ -2,7 +2,10 @@ import type { HistoryOrder } from '../linearizability/operations.js'
 import { callsOf } from './history.js'
 import type { TxnLine } from './history.js'
 
-interface Written { readonly own: string; readonly sawAbsent: ReadonlySet<string> }
+interface Written {
+  readonly own: string
+  readonly sawAbsent: ReadonlySet<string>
+}
 
 /**
  * Counts pairs of transactions that each read the other's key as absent, in a workload that writes each key once. Snapshot

@@ -33,10 +33,28 @@ export class HistoryError extends Error {
 }
 
 const kinds: Readonly<Record<string, 'read' | 'write' | 'delete' | 'cas'>> = {
-  read: 'read', get: 'read', raw_get: 'read', r: 'read', batch_read: 'read', batch_get: 'read', scan: 'read', raw_scan: 'read',
-  write: 'write', put: 'write', set: 'write', raw_put: 'write', w: 'write', batch_write: 'write', batch_put: 'write',
-  delete: 'delete', del: 'delete', raw_delete: 'delete', batch_delete: 'delete',
-  cas: 'cas', compare_and_swap: 'cas', raw_cas: 'cas',
+  read: 'read',
+  get: 'read',
+  raw_get: 'read',
+  r: 'read',
+  batch_read: 'read',
+  batch_get: 'read',
+  scan: 'read',
+  raw_scan: 'read',
+  write: 'write',
+  put: 'write',
+  set: 'write',
+  raw_put: 'write',
+  w: 'write',
+  batch_write: 'write',
+  batch_put: 'write',
+  delete: 'delete',
+  del: 'delete',
+  raw_delete: 'delete',
+  batch_delete: 'delete',
+  cas: 'cas',
+  compare_and_swap: 'cas',
+  raw_cas: 'cas',
 }
 
 interface Open {
@@ -48,7 +66,10 @@ interface Open {
 export type HistoryOrder = 'byTime' | 'byIndex'
 
 /** Groups operations by key. Batches are split up, because they need not be atomic across keys. @throws HistoryError */
-export function operationsByKey(lines: readonly RegisterLine[], order: HistoryOrder): ReadonlyMap<string, readonly Operation[]> {
+export function operationsByKey(
+  lines: readonly RegisterLine[],
+  order: HistoryOrder,
+): ReadonlyMap<string, readonly Operation[]> {
   const builder = new Builder()
   const stampOf = order === 'byTime' ? timeStamps(lines) : (_line: RegisterLine, at: number): number => at
   const open = new Map<string, Open>()
@@ -64,7 +85,12 @@ export function operationsByKey(lines: readonly RegisterLine[], order: HistoryOr
     if (invoked === undefined) throw new HistoryError(`line ${at + 1}: completion without invoke of process ${process}`)
     open.delete(process)
     if (line.type === 'fail') return
-    builder.add(process, invoked, line.type === 'ok' ? line : undefined, line.type === 'ok' ? stampOf(line, at) : Infinity)
+    builder.add(
+      process,
+      invoked,
+      line.type === 'ok' ? line : undefined,
+      line.type === 'ok' ? stampOf(line, at) : Infinity,
+    )
   })
   for (const [process, invoked] of open) builder.add(process, invoked, undefined, Infinity)
   return builder.byKey
@@ -94,18 +120,35 @@ class Builder {
     const push = (key: string, text: string, rules: Partial<Operation>): void => {
       const operations = this.byKey.get(key) ?? []
       if (operations.length === 0) this.byKey.set(key, operations)
-      operations.push({ id: this.#id++, process, text, begin, end, expect: undefined, not: undefined, put: undefined, ...rules })
+      operations.push({
+        id: this.#id++,
+        process,
+        text,
+        begin,
+        end,
+        expect: undefined,
+        not: undefined,
+        put: undefined,
+        ...rules,
+      })
     }
     if (line.keys !== undefined) this.#addBatch(kind, line, done, push)
     else if (line.key !== undefined) addSingle(kind, line.key, line.value, done, push)
     else throw new HistoryError(`${line.f} without key`)
   }
 
-  #addBatch(kind: 'read' | 'write' | 'delete' | 'cas', line: RegisterLine, done: RegisterLine | undefined, push: Push): void {
+  #addBatch(
+    kind: 'read' | 'write' | 'delete' | 'cas',
+    line: RegisterLine,
+    done: RegisterLine | undefined,
+    push: Push,
+  ): void {
     const keys = line.keys ?? []
     const given = kind === 'read' ? done?.value : line.value
     keys.forEach((key, at) => {
-      const one = Array.isArray(given) ? (given as unknown[])[at] : (given as Record<string, unknown> | undefined)?.[key]
+      const one = Array.isArray(given)
+        ? (given as unknown[])[at]
+        : (given as Record<string, unknown> | undefined)?.[key]
       if (kind === 'cas') throw new HistoryError('batches of cas are not supported')
       if (kind === 'read') push(key, `read ${show(one)}`, { expect: valueOf(one) })
       else if (kind === 'write') push(key, `write ${show(one)}`, { put: valueOf(one) })
@@ -122,8 +165,13 @@ export function valueOf(value: unknown): RegisterValue {
 
 const show = (value: unknown): string => valueOf(value) ?? 'absent'
 
-function addSingle(kind: 'read' | 'write' | 'delete' | 'cas', key: string, argument: unknown,
-  done: RegisterLine | undefined, push: Push): void {
+function addSingle(
+  kind: 'read' | 'write' | 'delete' | 'cas',
+  key: string,
+  argument: unknown,
+  done: RegisterLine | undefined,
+  push: Push,
+): void {
   const unknown = done === undefined ? '?' : ''
   if (kind === 'read') push(key, `read ${show(done?.value)}`, { expect: valueOf(done?.value) })
   else if (kind === 'write') push(key, `write ${show(argument)}${unknown}`, { put: valueOf(argument) })
@@ -137,7 +185,10 @@ function addCas(key: string, argument: unknown, done: RegisterLine | undefined, 
   const name = `cas ${expected ?? 'absent'} → ${fresh ?? 'absent'}`
   const answer = done?.value
   const isObject = typeof answer === 'object' && answer !== null
-  const swapped = done === undefined || answer === undefined || answer === true ||
+  const swapped =
+    done === undefined ||
+    answer === undefined ||
+    answer === true ||
     (isObject && (answer as { succeed?: unknown }).succeed === true)
   if (swapped) {
     push(key, done === undefined ? `${name}?` : `${name} swapped`, { expect: expected, put: fresh })

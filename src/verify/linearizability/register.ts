@@ -42,11 +42,18 @@ export function checkRegister(lines: readonly RegisterLine[], options: RegisterO
       findings.push({ key, kind: 'violation', text: describe(key, result) })
     }
   }
-  const verdict = findings.some(one => one.kind === 'violation') ? 'violation' : findings.length > 0 ? 'unknown' : 'linearizable'
+  const verdict = findings.some(one => one.kind === 'violation')
+    ? 'violation'
+    : findings.length > 0
+      ? 'unknown'
+      : 'linearizable'
   return { verdict, keys: byKey.size, operations, findings }
 }
 
-function describe(key: string, result: { state: RegisterValue; placed: readonly Operation[]; stuck: readonly Operation[] }): string {
+function describe(
+  key: string,
+  result: { state: RegisterValue; placed: readonly Operation[]; stuck: readonly Operation[] },
+): string {
   const line = (one: Operation): string =>
     `    ${one.text}  process ${one.process}  [${one.begin}, ${one.end === Infinity ? '…' : one.end}]`
   return [

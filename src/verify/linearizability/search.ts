@@ -8,8 +8,12 @@ export interface SearchLimits {
 export type SearchResult =
   | { readonly kind: 'linearizable' }
   | { readonly kind: 'unknown'; readonly states: number }
-  | { readonly kind: 'violation'; readonly state: RegisterValue; readonly placed: readonly Operation[]
-      readonly stuck: readonly Operation[] }
+  | {
+      readonly kind: 'violation'
+      readonly state: RegisterValue
+      readonly placed: readonly Operation[]
+      readonly stuck: readonly Operation[]
+    }
 
 /** An operation in the linked list of unplaced ones. Values are numbered: 0 is absent, and -1 is "not given". */
 interface Item {
@@ -38,7 +42,11 @@ const none = -1
  *
  * A pass is proved by a witness. A failure could be due to a collision in the 53-bit memo, so it is confirmed with different hashes.
  */
-export function searchOrder(operations: readonly Operation[], initial: RegisterValue, limits: SearchLimits): SearchResult {
+export function searchOrder(
+  operations: readonly Operation[],
+  initial: RegisterValue,
+  limits: SearchLimits,
+): SearchResult {
   const first = new Search(operations, initial, limits, 0x9e3779b9).run()
   return first.kind === 'violation' ? new Search(operations, initial, limits, 0x2545f491).run() : first
 }
@@ -89,7 +97,7 @@ class Search {
   }
 
   #build(operations: readonly Operation[], salt: number): void {
-    const numbered = (value: RegisterValue | undefined): number => value === undefined ? none : this.#number(value)
+    const numbered = (value: RegisterValue | undefined): number => (value === undefined ? none : this.#number(value))
     const sorted = [...operations].sort((a, b) => a.begin - b.begin || a.id - b.id)
     const seen = new Set<number>()
     for (const one of sorted) {
@@ -106,8 +114,17 @@ class Search {
       const put = numbered(operation.put)
       const isDead = put !== none && !this.#hasBlindRefusal && !seen.has(put)
       const item: Item = {
-        operation, begin: operation.begin, end: operation.end, expect: numbered(operation.expect), not: numbered(operation.not),
-        put, isDead, hashHigh: nextHash(), hashLow: nextHash() & 0x1fffff, previous: tail, next: undefined,
+        operation,
+        begin: operation.begin,
+        end: operation.end,
+        expect: numbered(operation.expect),
+        not: numbered(operation.not),
+        put,
+        isDead,
+        hashHigh: nextHash(),
+        hashLow: nextHash() & 0x1fffff,
+        previous: tail,
+        next: undefined,
       }
       // A write with an unknown outcome that was never seen can be left out.
       if (item.end === Infinity && isDead) continue
@@ -142,7 +159,7 @@ class Search {
 
   #isNew(): boolean {
     const mixed = (this.#low ^ (Math.imul(this.#state, 0x9e3779b1) >>> 11)) & 0x1fffff
-    const key = mixed * 0x100000000 + (this.#high ^ Math.imul(this.#state, 0x85ebca77) >>> 0) % 0x100000000
+    const key = mixed * 0x100000000 + ((this.#high ^ (Math.imul(this.#state, 0x85ebca77) >>> 0)) % 0x100000000)
     if (this.#seen.has(key)) return false
     this.#seen.add(key)
     return true
@@ -160,8 +177,11 @@ class Search {
     if (this.#placedCount > this.#deepest) {
       this.#deepest = this.#placedCount
       this.#witness = {
-        state: this.#state, placed: this.#newest(12),
-        stuck: this.#minimal().filter(item => item.end !== Infinity).map(item => item.operation),
+        state: this.#state,
+        placed: this.#newest(12),
+        stuck: this.#minimal()
+          .filter(item => item.end !== Infinity)
+          .map(item => item.operation),
       }
     }
   }
@@ -286,10 +306,26 @@ class Search {
 
 function sentinel(): Item {
   const operation: Operation = {
-    id: -1, process: '', text: '', begin: -Infinity, end: Infinity, expect: undefined, not: undefined, put: undefined,
+    id: -1,
+    process: '',
+    text: '',
+    begin: -Infinity,
+    end: Infinity,
+    expect: undefined,
+    not: undefined,
+    put: undefined,
   }
   return {
-    operation, begin: -Infinity, end: Infinity, expect: none, not: none, put: none, isDead: false, hashHigh: 0, hashLow: 0,
-    previous: undefined, next: undefined,
+    operation,
+    begin: -Infinity,
+    end: Infinity,
+    expect: none,
+    not: none,
+    put: none,
+    isDead: false,
+    hashHigh: 0,
+    hashLow: 0,
+    previous: undefined,
+    next: undefined,
   }
 }

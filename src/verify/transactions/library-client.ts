@@ -9,20 +9,30 @@ import { certain } from './txn-tools.js'
 
 /** Runs transactions through the client library. They share histories and keys with TxnClient, so each meets the other's locks. */
 export const librarySource = (client: KarstClient, lockTtlMs: number): TxnSource => ({
-  begin: ({ isPessimistic, mode }) => Promise.resolve(new LibraryTxn(client.begin({
-    pessimistic: isPessimistic, asyncCommit: mode !== '2pc', onePc: mode === '1pc', lockTtlMs,
-  }))),
+  begin: ({ isPessimistic, mode }) =>
+    Promise.resolve(
+      new LibraryTxn(
+        client.begin({
+          pessimistic: isPessimistic,
+          asyncCommit: mode !== '2pc',
+          onePc: mode === '1pc',
+          lockTtlMs,
+        }),
+      ),
+    ),
 })
 
 class LibraryTxn implements CheckedTxn {
   constructor(readonly txn: Transaction) {}
 
   /** The start timestamp, which is known after the first read, lock or commit. */
-  get startTs(): Ts { return ts(this.txn.startTs ?? 0n) }
+  get startTs(): Ts {
+    return ts(this.txn.startTs ?? 0n)
+  }
 
   async get(keys: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const values = await certain(() => this.txn.batchGet(keys))
-    return new Map(values.flatMap((value, at) => value === undefined ? [] : [[keys[at]!, fromUtf8(value)]]))
+    return new Map(values.flatMap((value, at) => (value === undefined ? [] : [[keys[at]!, fromUtf8(value)]])))
   }
 
   async scan(start: string, end: string, isReverse: boolean): Promise<ReadonlyMap<string, string>> {
@@ -37,8 +47,12 @@ class LibraryTxn implements CheckedTxn {
 
   /** Writes are buffered here: the library throws on a write once it knows that its locks are lost, and only `commit` may report that. */
   readonly #writes = new Map<string, string | undefined>()
-  put(key: string, value: string): void { this.#writes.set(key, value) }
-  delete(key: string): void { this.#writes.set(key, undefined) }
+  put(key: string, value: string): void {
+    this.#writes.set(key, value)
+  }
+  delete(key: string): void {
+    this.#writes.set(key, undefined)
+  }
 
   async commit(): Promise<Fate> {
     try {
@@ -53,5 +67,7 @@ class LibraryTxn implements CheckedTxn {
     }
   }
 
-  rollback(): Promise<void> { return this.txn.rollback() }
+  rollback(): Promise<void> {
+    return this.txn.rollback()
+  }
 }

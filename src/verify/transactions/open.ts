@@ -18,18 +18,33 @@ export const lockTtlMs = 3_000
  * @param step  a crash point; see `Place.step`
  */
 export function openTxnClient(
-  pdAddresses: readonly string[], timeoutMs: number, onBroken: (error: unknown) => void, step: () => void = () => {},
+  pdAddresses: readonly string[],
+  timeoutMs: number,
+  onBroken: (error: unknown) => void,
+  step: () => void = () => {},
 ): { readonly client: TxnClient; readonly close: () => void } {
   const node = openClientEnv({ name: 'verify', log: noLog, tls: commandTls() })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: 0n, role: 'client', nodeId: 0 })
   const open = (address: string): RpcChannel => openChannel({ env, address, hello })
   const pd = createPdClient({ env, addresses: pdAddresses, channelFor: open, deadlineMs: timeoutMs })
-  const client = new TxnClient({ env, pd, openChannel: open, aborts: new AbortWatch(), timeoutMs, lockTtlMs, step, onBroken })
-  return { client, close: () => {
-    client.close()
-    pd.close()
-    // Pending requests need an event-loop turn to learn that their channel is closed.
-    setImmediate(() => setImmediate(node.close))
-  } }
+  const client = new TxnClient({
+    env,
+    pd,
+    openChannel: open,
+    aborts: new AbortWatch(),
+    timeoutMs,
+    lockTtlMs,
+    step,
+    onBroken,
+  })
+  return {
+    client,
+    close: () => {
+      client.close()
+      pd.close()
+      // Pending requests need an event-loop turn to learn that their channel is closed.
+      setImmediate(() => setImmediate(node.close))
+    },
+  }
 }

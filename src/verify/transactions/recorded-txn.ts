@@ -20,16 +20,29 @@ export class RecordBook {
   readonly records: TxnRecord[] = []
   #floorTs = 0n as Ts
 
-  of(source: TxnSource): TxnSource { return { begin: options => this.#begin(source, options) } }
+  of(source: TxnSource): TxnSource {
+    return { begin: options => this.#begin(source, options) }
+  }
 
   async #begin(source: TxnSource, options: TxnOptions): Promise<CheckedTxn> {
     const floorTs = this.#floorTs
     const txn = await source.begin(options)
     const mode = `${options.isPessimistic ? 'pessimistic ' : ''}${options.mode}`
-    const record: TxnRecord = { get startTs() { return txn.startTs }, mode, floorTs, reads: [], writes: new Map(), fate: undefined }
+    const record: TxnRecord = {
+      get startTs() {
+        return txn.startTs
+      },
+      mode,
+      floorTs,
+      reads: [],
+      writes: new Map(),
+      fate: undefined,
+    }
     this.records.push(record)
     return {
-      get startTs() { return txn.startTs },
+      get startTs() {
+        return txn.startTs
+      },
       get: async keys => {
         const values = await txn.get(keys)
         for (const key of keys) record.reads.push({ key, value: values.get(key), isLocked: false })
@@ -54,7 +67,7 @@ export class RecordBook {
         txn.delete(key)
       },
       commit: async () => {
-        const fate = record.fate = await txn.commit()
+        const fate = (record.fate = await txn.commit())
         if (fate.kind === 'committed' && fate.commitTs > this.#floorTs) this.#floorTs = fate.commitTs
         return fate
       },

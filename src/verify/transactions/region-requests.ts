@@ -51,10 +51,16 @@ export interface Answer<N extends Name> {
 }
 
 /** A range in engine keys. Neither bound is empty. */
-export interface EngineRange { readonly start: Uint8Array; readonly end: Uint8Array }
-interface Page { readonly value: Responses['KvScan']; readonly rest: EngineRange | undefined }
+export interface EngineRange {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
+interface Page {
+  readonly value: Responses['KvScan']
+  readonly rest: EngineRange | undefined
+}
 
-const greater = (left: Uint8Array, right: Uint8Array): Uint8Array => compareBytes(left, right) < 0 ? right : left
+const greater = (left: Uint8Array, right: Uint8Array): Uint8Array => (compareBytes(left, right) < 0 ? right : left)
 
 /** Sends requests for keys in several regions, one region at a time, and regroups the keys when regions change. */
 export class RegionRequests {
@@ -70,17 +76,23 @@ export class RegionRequests {
     this.#router = router
   }
 
-  close(): void { this.#pool.close() }
+  close(): void {
+    this.#pool.close()
+  }
 
   /** Alternates between followers and leaders, because the result must not depend on the replica. */
-  get #anybody(): ReadFrom { return this.#reads++ % 2 === 0 ? 'follower' : 'leader' }
+  get #anybody(): ReadFrom {
+    return this.#reads++ % 2 === 0 ? 'follower' : 'leader'
+  }
 
   /**
    * @param take  receives each region's response, and returns the keys to request again, or 'stop' to end early
    * @throws KarstError
    */
   async each<N extends Name>(
-    keys: readonly string[], asked: Asked<N>, take: (answer: Answer<N>) => readonly string[] | 'stop',
+    keys: readonly string[],
+    asked: Asked<N>,
+    take: (answer: Answer<N>) => readonly string[] | 'stop',
   ): Promise<void> {
     let open = keys
     const sent = { copies: 0 }
@@ -102,13 +114,27 @@ export class RegionRequests {
     const { start, end } = range
     const place = { key: isReverse ? end : start, isBefore: isReverse }
     step()
-    const outcome = await this.#router.call('KvScan', place, (context, { region }) => ({
-      context, ...how, start: isReverse ? greater(start, region.startKey) : start, end, isReverse, keysOnly: false, sampleStep: 0,
-    }), { kind: 'read', timeoutMs, signal: undefined, readFrom: this.#anybody })
+    const outcome = await this.#router.call(
+      'KvScan',
+      place,
+      (context, { region }) => ({
+        context,
+        ...how,
+        start: isReverse ? greater(start, region.startKey) : start,
+        end,
+        isReverse,
+        keysOnly: false,
+        sampleStep: 0,
+      }),
+      { kind: 'read', timeoutMs, signal: undefined, readFrom: this.#anybody },
+    )
     step()
     if (outcome.kind === 'failed') throw outcome.error
     assert(outcome.kind === 'done', 'no region is refused')
-    const { value, route: { region } } = outcome
+    const {
+      value,
+      route: { region },
+    } = outcome
     const border = value.resume ?? (isReverse ? region.startKey : region.endKey)
     const isOver = isReverse ? compareBytes(border, start) <= 0 : border.length === 0 || compareBytes(border, end) >= 0
     return { value, rest: isOver ? undefined : isReverse ? { start, end: border } : { start: border, end } }
@@ -124,19 +150,28 @@ export class RegionRequests {
 
   /** @returns undefined if the region no longer holds all the keys */
   async #ask<N extends Name>(
-    part: readonly string[], { name, isRead, request, readFrom }: Asked<N>, sent: { copies: number },
+    part: readonly string[],
+    { name, isRead, request, readFrom }: Asked<N>,
+    sent: { copies: number },
   ): Promise<Responses[N] | undefined> {
     const { step, nap, timeoutMs } = this.#place
     const engineKeys = part.map(engineKeyOf)
     step()
     await nap?.()
-    const outcome = this.#router.call(name, { key: engineKeys[0]!, isBefore: false }, (context, { region }) => {
-      if (!engineKeys.every(key => regionContains(region, key))) return undefined
-      return { ...request(part, sent.copies++ > 0), context } as unknown as Requests[N]
-    }, {
-      kind: isRead ? 'read' : 'idempotentWrite', timeoutMs, signal: undefined,
-      ...(name === 'KvGet' && { readFrom: readFrom ?? this.#anybody }),
-    })
+    const outcome = this.#router.call(
+      name,
+      { key: engineKeys[0]!, isBefore: false },
+      (context, { region }) => {
+        if (!engineKeys.every(key => regionContains(region, key))) return undefined
+        return { ...request(part, sent.copies++ > 0), context } as unknown as Requests[N]
+      },
+      {
+        kind: isRead ? 'read' : 'idempotentWrite',
+        timeoutMs,
+        signal: undefined,
+        ...(name === 'KvGet' && { readFrom: readFrom ?? this.#anybody }),
+      },
+    )
     step()
     const ended = await outcome
     step()

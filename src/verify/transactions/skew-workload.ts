@@ -23,9 +23,15 @@ const groupsReadLast = 250
 export class SkewWorkload implements Workload {
   #acts = 0
 
-  constructor(readonly random: Random, readonly history: TxnHistory, readonly keyOf: (group: number, at: number) => string) {}
+  constructor(
+    readonly random: Random,
+    readonly history: TxnHistory,
+    readonly keyOf: (group: number, at: number) => string,
+  ) {}
 
-  #keys(group: number): string[] { return Array.from({ length: keysInGroup }, (_, at) => this.keyOf(group, at)) }
+  #keys(group: number): string[] {
+    return Array.from({ length: keysInGroup }, (_, at) => this.keyOf(group, at))
+  }
 
   async act(source: TxnSource): Promise<void> {
     const element = ++this.#acts
@@ -59,9 +65,17 @@ export class SkewWorkload implements Workload {
     const groups = Math.ceil(this.#acts / actsInGroup)
     const from = Math.max(0, groups - groupsReadLast)
     const keys = Array.from({ length: groups - from }, (_, at) => this.#keys(from + at)).flat()
-    const end = this.history.invoke('txn', keys.map(key => ['r', key, null]))
+    const end = this.history.invoke(
+      'txn',
+      keys.map(key => ['r', key, null]),
+    )
     const done = await run(source, { isPessimistic: false, mode: '2pc' }, txn => txn.get(keys))
-    end(...outcomeOf(done && { txn: done.txn, value: undefined }, keys.map(key => ['r', key, listOf(done?.value.get(key))])))
+    end(
+      ...outcomeOf(
+        done && { txn: done.txn, value: undefined },
+        keys.map(key => ['r', key, listOf(done?.value.get(key))]),
+      ),
+    )
     return done !== undefined
   }
 }

@@ -28,8 +28,14 @@ interface Past {
 
 const textOf = (values: ReadonlyMap<string, string>): string => JSON.stringify([...values])
 
-const readAt = (ts: Ts, resolvedLocks: readonly Ts[]): ReadAt =>
-  ({ ts, isolation: 'SI', resolvedLocks, committedLocks: [], isReplicaRead: false, needCommitTs: false })
+const readAt = (ts: Ts, resolvedLocks: readonly Ts[]): ReadAt => ({
+  ts,
+  isolation: 'SI',
+  resolvedLocks,
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+})
 
 /**
  * A minimal transaction client on the wire protocol, so that the history checkers do not depend on the library they check. It
@@ -48,14 +54,20 @@ export class TxnClient implements TxnSource {
     this.resolver = new LockResolver(this.#regions, place.pd)
   }
 
-  close(): void { this.#regions.close() }
+  close(): void {
+    this.#regions.close()
+  }
 
   begin(options: TxnOptions): Promise<CheckedTxn> {
     return certain(async () => {
       const startTs = await this.#now()
       return new Txn(startTs, options, {
-        place: this.#place, regions: this.#regions, now: () => this.#now(), snapshot: (keys, ts) => this.snapshot(keys, ts),
-        scan: (range, ts) => this.#scan(range, ts), end: (ts, primary, keys) => this.resolver.end(ts, primary, keys),
+        place: this.#place,
+        regions: this.#regions,
+        now: () => this.#now(),
+        snapshot: (keys, ts) => this.snapshot(keys, ts),
+        scan: (range, ts) => this.#scan(range, ts),
+        end: (ts, primary, keys) => this.resolver.end(ts, primary, keys),
         makeWay: (locks, readTs, since) => this.#makeWay(locks, readTs, since),
       })
     })
@@ -92,18 +104,25 @@ export class TxnClient implements TxnSource {
     while (open.length > 0) {
       const locks: LockInfo[] = []
       const locked = new Set<string>()
-      await this.#regions.each(open, {
-        name: 'KvGet', isRead: true, ...(readFrom && { readFrom }), request: part => ({ at, keys: part.map(wireKeyOf) }),
-      }, ({ part, value: { rows, errors, keysRead } }) => {
-        for (const lock of locksOf(errors)) {
-          locks.push(lock)
-          locked.add(textOfKey(lock.key))
-        }
-        for (const { key, value } of rows.unpack()) values.set(textOfKey(key), fromUtf8(value))
-        return part.slice(keysRead)
-      })
+      await this.#regions.each(
+        open,
+        {
+          name: 'KvGet',
+          isRead: true,
+          ...(readFrom && { readFrom }),
+          request: part => ({ at, keys: part.map(wireKeyOf) }),
+        },
+        ({ part, value: { rows, errors, keysRead } }) => {
+          for (const lock of locksOf(errors)) {
+            locks.push(lock)
+            locked.add(textOfKey(lock.key))
+          }
+          for (const { key, value } of rows.unpack()) values.set(textOfKey(key), fromUtf8(value))
+          return part.slice(keysRead)
+        },
+      )
       open = open.filter(key => locked.has(key))
-      if (locks.length > 0) passed.push(...await this.#makeWay(locks, ts, since))
+      if (locks.length > 0) passed.push(...(await this.#makeWay(locks, ts, since)))
     }
     return values
   }
@@ -116,9 +135,12 @@ export class TxnClient implements TxnSource {
     let open: EngineRange | undefined = { start: engineKeyOf(start), end: engineKeyOf(end) }
     while (open !== undefined) {
       const rowsMax = Math.max(3, values.size)
-      const { value: { rows, errors }, rest } = await this.#regions.page(open, isReverse, { at: readAt(ts, passed), rowsMax })
+      const {
+        value: { rows, errors },
+        rest,
+      } = await this.#regions.page(open, isReverse, { at: readAt(ts, passed), rowsMax })
       if (errors.length > 0) {
-        passed.push(...await this.#makeWay(locksOf(errors), ts, since))
+        passed.push(...(await this.#makeWay(locksOf(errors), ts, since)))
         continue
       }
       for (const { key, value } of rows.unpack()) {
@@ -133,7 +155,8 @@ export class TxnClient implements TxnSource {
   /** Resolves the locks, and backs off if one is alive. @returns the start timestamps of locks that the reader may bypass */
   async #makeWay(locks: readonly LockInfo[], readTs: Ts, since: Since): Promise<readonly Ts[]> {
     const { env, timeoutMs } = this.#place
-    if (env.clock.monotonicMs() > since.startedMs + timeoutMs) throw new TxnFailed('others were in the way for too long')
+    if (env.clock.monotonicMs() > since.startedMs + timeoutMs)
+      throw new TxnFailed('others were in the way for too long')
     const pushed: Ts[] = []
     let mustWait = false
     for (const lock of locks) {
@@ -143,9 +166,13 @@ export class TxnClient implements TxnSource {
     }
     if (!mustWait) return pushed
     const pauseMs = Math.min(pauseMsMax, 2 ** since.tries++) * (0.5 + env.random.float())
-    await new Promise<void>(resolve => { env.setTimer(pauseMs, resolve) })
+    await new Promise<void>(resolve => {
+      env.setTimer(pauseMs, resolve)
+    })
     return pushed
   }
 
-  #since(): Since { return { startedMs: this.#place.env.clock.monotonicMs(), tries: 0 } }
+  #since(): Since {
+    return { startedMs: this.#place.env.clock.monotonicMs(), tries: 0 }
+  }
 }

@@ -11,7 +11,11 @@ export interface ClientPlace extends Place {
   readonly lockTtlMs: number
 }
 
-export interface TextRange { readonly start: string; readonly end: string; readonly isReverse: boolean }
+export interface TextRange {
+  readonly start: string
+  readonly end: string
+  readonly isReverse: boolean
+}
 
 /** The services that a transaction gets from its client. */
 export interface TxnTools {
@@ -27,7 +31,10 @@ export interface TxnTools {
 }
 
 /** When an operation started, and how often it has backed off. */
-export interface Since { readonly startedMs: number; tries: number }
+export interface Since {
+  readonly startedMs: number
+  tries: number
+}
 
 /** @throws TxnFailed for any other error */
 export function locksOf(errors: readonly KeyError[]): readonly LockInfo[] {
@@ -38,7 +45,8 @@ export function locksOf(errors: readonly KeyError[]): readonly LockInfo[] {
 }
 
 /** True for errors that mean the cluster is unreachable or timed out. */
-export const isTrouble = (error: unknown): error is Error => error instanceof KarstError || error instanceof PdUnavailableError
+export const isTrouble = (error: unknown): error is Error =>
+  error instanceof KarstError || error instanceof PdUnavailableError
 
 /** Runs a step that writes nothing if it fails. @throws TxnFailed, or any error that indicates a bug */
 export async function certain<T>(run: () => Promise<T>): Promise<T> {

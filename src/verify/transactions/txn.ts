@@ -32,7 +32,11 @@ export class Txn implements CheckedTxn {
   readonly #locked = new Map<string, Ts>()
   #primary: string | undefined
 
-  constructor(readonly startTs: Ts, readonly options: TxnOptions, readonly tools: TxnTools) {}
+  constructor(
+    readonly startTs: Ts,
+    readonly options: TxnOptions,
+    readonly tools: TxnTools,
+  ) {}
 
   get(keys: readonly string[]): Promise<ReadonlyMap<string, string>> {
     return certain(() => this.tools.snapshot(keys, this.startTs))
@@ -42,8 +46,12 @@ export class Txn implements CheckedTxn {
     return certain(() => this.tools.scan({ start, end, isReverse }, this.startTs))
   }
 
-  put(key: string, value: string): void { this.#writes.set(key, value) }
-  delete(key: string): void { this.#writes.set(key, undefined) }
+  put(key: string, value: string): void {
+    this.#writes.set(key, value)
+  }
+  delete(key: string): void {
+    this.#writes.set(key, undefined)
+  }
 
   getForUpdate(key: string): Promise<string | undefined> {
     this.#primary ??= key
@@ -60,23 +68,45 @@ export class Txn implements CheckedTxn {
     })
   }
 
-  async #lock(key: string, forUpdateTs: Ts): Promise<{ readonly value: string | undefined } | { readonly errors: readonly KeyError[] }> {
+  async #lock(
+    key: string,
+    forUpdateTs: Ts,
+  ): Promise<{ readonly value: string | undefined } | { readonly errors: readonly KeyError[] }> {
     const { place, regions } = this.tools
     const isFair = place.env.random.below(2) === 0
     let found: { readonly value: string | undefined } | { readonly errors: readonly KeyError[] } | undefined
     // Recorded before the request, so that a rollback releases the lock even if the response is lost.
     this.#locked.set(key, forUpdateTs)
-    await regions.each([key], {
-      name: 'KvPessimisticLock', isRead: false, request: () => ({
-        keys: [{ key: wireKeyOf(key), shouldNotExist: false }], primary: wireKeyOf(this.#primary!), startTs: this.startTs, forUpdateTs,
-        lockTtl: BigInt(place.lockTtlMs), minCommitTs: tsZero, returnValues: true, checkExistence: false, lockOnlyIfExists: false,
-        allowLockWithConflict: isFair, waitMs: 200,
-      }),
-    }, ({ value: { errors, locked: [locked] } }) => {
-      found = errors.length > 0 ? { errors } : { value: locked!.value && fromUtf8(locked!.value) }
-      if (locked !== undefined) this.#locked.set(key, laterTs(forUpdateTs, locked.lockedWithConflictTs))
-      return []
-    })
+    await regions.each(
+      [key],
+      {
+        name: 'KvPessimisticLock',
+        isRead: false,
+        request: () => ({
+          keys: [{ key: wireKeyOf(key), shouldNotExist: false }],
+          primary: wireKeyOf(this.#primary!),
+          startTs: this.startTs,
+          forUpdateTs,
+          lockTtl: BigInt(place.lockTtlMs),
+          minCommitTs: tsZero,
+          returnValues: true,
+          checkExistence: false,
+          lockOnlyIfExists: false,
+          allowLockWithConflict: isFair,
+          waitMs: 200,
+        }),
+      },
+      ({
+        value: {
+          errors,
+          locked: [locked],
+        },
+      }) => {
+        found = errors.length > 0 ? { errors } : { value: locked!.value && fromUtf8(locked!.value) }
+        if (locked !== undefined) this.#locked.set(key, laterTs(forUpdateTs, locked.lockedWithConflictTs))
+        return []
+      },
+    )
     return found!
   }
 
@@ -85,7 +115,7 @@ export class Txn implements CheckedTxn {
     this.#primary ??= keys[0]!
     const primary = this.#primary
     const ordered = [primary, ...keys.filter(key => key !== primary)]
-    const fate = await this.#prewrite(ordered, primary) ?? await this.#commitPrimary(primary)
+    const fate = (await this.#prewrite(ordered, primary)) ?? (await this.#commitPrimary(primary))
     if (fate.kind === 'failed') this.#later(this.rollback())
     if (fate.kind === 'unknown') this.#later(this.tools.end(this.startTs, primary, ordered))
     // The other keys are committed in the background, or by whichever reader meets their locks.
@@ -95,7 +125,8 @@ export class Txn implements CheckedTxn {
 
   async #commitOthers(keys: readonly string[], commitTs: Ts): Promise<void> {
     const error = await this.#commitKeys(keys, commitTs)
-    if (error !== undefined) throw new TxnRuleBroken(`${this.startTs} is committed at ${commitTs}, but ${describeError(error)}`)
+    if (error !== undefined)
+      throw new TxnRuleBroken(`${this.startTs} is committed at ${commitTs}, but ${describeError(error)}`)
   }
 
   /** @returns undefined if all keys are prewritten and the primary must still be committed */
@@ -107,32 +138,38 @@ export class Txn implements CheckedTxn {
     try {
       const minCommitTs = tsNext(isCalculated ? await this.tools.now() : this.startTs)
       const since = this.#since()
-      for (let open = keys; open.length > 0;) {
+      for (let open = keys; open.length > 0; ) {
         const errors: KeyError[] = []
         const refused: string[] = []
-        await this.tools.regions.each(open, {
-          name: 'KvPrewrite', isRead: false, before: part => {
-            if (!prewritten.triedOnePc || part.length === keys.length) return
-            mayBeDone = true
-            throw new TxnFailed('the region was cut under a commit in one phase')
+        await this.tools.regions.each(
+          open,
+          {
+            name: 'KvPrewrite',
+            isRead: false,
+            before: part => {
+              if (!prewritten.triedOnePc || part.length === keys.length) return
+              mayBeDone = true
+              throw new TxnFailed('the region was cut under a commit in one phase')
+            },
+            request: (part, isAgain) => {
+              const tryOnePc = mode === '1pc' && part.length === keys.length
+              prewritten.triedOnePc ||= tryOnePc
+              mayBeDone ||= isCalculated && isAgain
+              return this.#prewriteRequest(part, { keys, primary, minCommitTs, tryOnePc, isAgain })
+            },
           },
-          request: (part, isAgain) => {
-            const tryOnePc = mode === '1pc' && part.length === keys.length
-            prewritten.triedOnePc ||= tryOnePc
-            mayBeDone ||= isCalculated && isAgain
-            return this.#prewriteRequest(part, { keys, primary, minCommitTs, tryOnePc, isAgain })
-          },
-        }, answer => {
-          if (answer.value.errors.length > 0) {
-            errors.push(...answer.value.errors)
-            refused.push(...answer.part)
+          answer => {
+            if (answer.value.errors.length > 0) {
+              errors.push(...answer.value.errors)
+              refused.push(...answer.part)
+              return []
+            }
+            prewritten.isPlain ||= answer.value.minCommitTs === tsZero
+            prewritten.commitTs = laterTs(prewritten.commitTs, answer.value.minCommitTs)
+            prewritten.onePcTs = laterTs(prewritten.onePcTs, answer.value.onePcCommitTs)
             return []
-          }
-          prewritten.isPlain ||= answer.value.minCommitTs === tsZero
-          prewritten.commitTs = laterTs(prewritten.commitTs, answer.value.minCommitTs)
-          prewritten.onePcTs = laterTs(prewritten.onePcTs, answer.value.onePcCommitTs)
-          return []
-        })
+          },
+        )
         if (errors.length > 0) await this.#outwait(locksOf(errors), since, refused.length < keys.length)
         open = refused
       }
@@ -152,8 +189,11 @@ export class Txn implements CheckedTxn {
    * @throws TxnFailed
    */
   async #outwait(locks: readonly LockInfo[], since: Since, isHolding: boolean): Promise<void> {
-    const stronger = locks.find(({ lockVersion, lockType }) => lockVersion < this.startTs || lockType === 'PessimisticLock')
-    if (isHolding && stronger !== undefined && since.tries > 0) throw new TxnFailed(`it gives way to ${stronger.lockVersion}`)
+    const stronger = locks.find(
+      ({ lockVersion, lockType }) => lockVersion < this.startTs || lockType === 'PessimisticLock',
+    )
+    if (isHolding && stronger !== undefined && since.tries > 0)
+      throw new TxnFailed(`it gives way to ${stronger.lockVersion}`)
     await this.tools.makeWay(locks, tsZero, since)
   }
 
@@ -161,10 +201,21 @@ export class Txn implements CheckedTxn {
     const { keys, primary, minCommitTs, tryOnePc, isAgain } = how
     const secondaries = part.includes(primary) ? keys.filter(key => key !== primary).map(wireKeyOf) : []
     return {
-      mutations: part.map(key => this.#mutation(key)), primary: wireKeyOf(primary), startTs: this.startTs, skipConstraintCheck: false,
-      forUpdateTs: this.options.isPessimistic ? [...this.#locked.values()].reduce(laterTs, this.startTs) : tsZero, isRetryRequest: isAgain,
-      assertionLevel: 'Off', generation: 0n, lockTtl: BigInt(this.tools.place.lockTtlMs), txnSize: BigInt(keys.length), minCommitTs,
-      maxCommitTs: tsZero, secondaries: this.options.mode === 'async' ? secondaries : undefined, tryOnePc, txnSource: 0n,
+      mutations: part.map(key => this.#mutation(key)),
+      primary: wireKeyOf(primary),
+      startTs: this.startTs,
+      skipConstraintCheck: false,
+      forUpdateTs: this.options.isPessimistic ? [...this.#locked.values()].reduce(laterTs, this.startTs) : tsZero,
+      isRetryRequest: isAgain,
+      assertionLevel: 'Off',
+      generation: 0n,
+      lockTtl: BigInt(this.tools.place.lockTtlMs),
+      txnSize: BigInt(keys.length),
+      minCommitTs,
+      maxCommitTs: tsZero,
+      secondaries: this.options.mode === 'async' ? secondaries : undefined,
+      tryOnePc,
+      txnSource: 0n,
     }
   }
 
@@ -172,8 +223,11 @@ export class Txn implements CheckedTxn {
     const value = this.#writes.get(key)
     const expectedForUpdateTs = this.#locked.get(key)
     return {
-      op: !this.#writes.has(key) ? 'Lock' : value === undefined ? 'Del' : 'Put', key: wireKeyOf(key),
-      value: value === undefined ? emptyBytes : utf8(value), assertion: 'None', expectedForUpdateTs,
+      op: !this.#writes.has(key) ? 'Lock' : value === undefined ? 'Del' : 'Put',
+      key: wireKeyOf(key),
+      value: value === undefined ? emptyBytes : utf8(value),
+      assertion: 'None',
+      expectedForUpdateTs,
       pessimisticAction: expectedForUpdateTs === undefined ? 'SkipPessimisticCheck' : 'DoPessimisticCheck',
     }
   }
@@ -201,29 +255,49 @@ export class Txn implements CheckedTxn {
 
   async #commitKeys(keys: readonly string[], commitTs: Ts): Promise<KeyError | undefined> {
     let refusal: KeyError | undefined
-    await this.tools.regions.each(keys, {
-      name: 'KvCommit', isRead: false, request: part => ({ keys: part.map(wireKeyOf), startTs: this.startTs, commitTs }),
-    }, ({ value: { errors: [error] } }) => {
-      refusal = error
-      return error === undefined ? [] : 'stop'
-    })
+    await this.tools.regions.each(
+      keys,
+      {
+        name: 'KvCommit',
+        isRead: false,
+        request: part => ({ keys: part.map(wireKeyOf), startTs: this.startTs, commitTs }),
+      },
+      ({
+        value: {
+          errors: [error],
+        },
+      }) => {
+        refusal = error
+        return error === undefined ? [] : 'stop'
+      },
+    )
     return refusal
   }
 
   async rollback(): Promise<void> {
     const keys = [...new Set([...this.#locked.keys(), ...this.#writes.keys()])]
     try {
-      await this.tools.regions.each(keys, {
-        name: 'KvBatchRollback', isRead: false, request: part => ({ keys: part.map(wireKeyOf), startTs: this.startTs }),
-      }, () => [])
+      await this.tools.regions.each(
+        keys,
+        {
+          name: 'KvBatchRollback',
+          isRead: false,
+          request: part => ({ keys: part.map(wireKeyOf), startTs: this.startTs }),
+        },
+        () => [],
+      )
     } catch (error) {
       if (!isTrouble(error)) throw error
     }
   }
 
   #later(work: Promise<unknown>): void {
-    work.catch((error: unknown) => { if (!isTrouble(error)) this.tools.place.onBroken(error) })
+    work.catch((error: unknown) => {
+      if (!isTrouble(error)) this.tools.place.onBroken(error)
+    })
   }
 
-  #since(): Since { return { startedMs: this.tools.place.env.clock.monotonicMs(), tries: 0 } }
+  #since(): Since {
+    return { startedMs: this.tools.place.env.clock.monotonicMs(), tries: 0 }
+  }
 }

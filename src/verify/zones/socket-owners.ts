@@ -15,22 +15,35 @@ export class SocketOwners {
    */
   async pidOf(accepted: Socket, likely: () => Iterable<number>): Promise<number | undefined> {
     const hex = (port = 0): string => port.toString(16).toUpperCase().padStart(4, '0')
-    const row = new RegExp(`: \\w{8}:${hex(accepted.remotePort)} \\w{8}:${hex(accepted.localPort)}(?: +\\S+){6} +([1-9]\\d*) `)
+    const row = new RegExp(
+      `: \\w{8}:${hex(accepted.remotePort)} \\w{8}:${hex(accepted.localPort)}(?: +\\S+){6} +([1-9]\\d*) `,
+    )
     // The table is not a snapshot: a row can be missed while other sockets close.
     const inode = (row.exec(await this.#table()) ?? row.exec(await this.#table()))?.[1]
     if (inode === undefined) return undefined
     const holds = (pid: number): boolean =>
-      list(`/proc/${pid}/fd`).reverse().some(fd => target(`/proc/${pid}/fd/${fd}`) === `socket:[${inode}]`)
-    return [...likely()].find(holds) ?? list('/proc').map(Number).filter(pid => pid > 0).sort((a, b) => b - a).find(holds)
+      list(`/proc/${pid}/fd`)
+        .reverse()
+        .some(fd => target(`/proc/${pid}/fd/${fd}`) === `socket:[${inode}]`)
+    return (
+      [...likely()].find(holds) ??
+      list('/proc')
+        .map(Number)
+        .filter(pid => pid > 0)
+        .sort((a, b) => b - a)
+        .find(holds)
+    )
   }
 
   #table(): Promise<string> {
-    return this.#nextRead ??= this.#reading.then(() => {
+    return (this.#nextRead ??= this.#reading.then(() => {
       this.#nextRead = undefined
       const read = readFile('/proc/net/tcp', 'latin1')
-      this.#reading = read.catch((error: unknown) => { ignore(error, 'the callers of this read get the error') })
+      this.#reading = read.catch((error: unknown) => {
+        ignore(error, 'the callers of this read get the error')
+      })
       return read
-    })
+    }))
   }
 }
 

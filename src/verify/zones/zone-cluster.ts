@@ -10,7 +10,8 @@ import { preferZoneA, threeZones, twoCitiesNetwork, untilLedFromZoneA } from './
 import type { Zone } from './three-zones.js'
 import type { ZoneNetwork } from './zone-network.js'
 
-export interface ZoneClusterOptions extends Pick<ProcessClusterOptions, 'folder' | 'flags' | 'pdFlags' | 'environment'> {
+export interface ZoneClusterOptions
+  extends Pick<ProcessClusterOptions, 'folder' | 'flags' | 'pdFlags' | 'environment'> {
   /** The zone of each store. Default: one store in each zone. */
   readonly stores?: readonly Zone[]
 }
@@ -23,7 +24,11 @@ export class ZoneCluster {
   readonly admin: Connection
   readonly #clients: Connection[] = []
 
-  private constructor(readonly processes: ProcessCluster, readonly network: ZoneNetwork, readonly storeZones: readonly Zone[]) {
+  private constructor(
+    readonly processes: ProcessCluster,
+    readonly network: ZoneNetwork,
+    readonly storeZones: readonly Zone[],
+  ) {
     this.admin = openConnection({ name: 'admin', log: noLog, pdAddresses: processes.pdAddresses })
   }
 
@@ -32,7 +37,10 @@ export class ZoneCluster {
     const { stores = threeZones } = options
     const network = twoCitiesNetwork()
     const processes = await ProcessCluster.start({
-      ...options, members: threeZones.length, stores: stores.length, zones: { network, members: threeZones, stores },
+      ...options,
+      members: threeZones.length,
+      stores: stores.length,
+      zones: { network, members: threeZones, stores },
     })
     const cluster = new ZoneCluster(processes, network, stores)
     try {
@@ -45,19 +53,30 @@ export class ZoneCluster {
     }
   }
 
-  get pd(): PdClient { return this.admin.pd }
+  get pd(): PdClient {
+    return this.admin.pd
+  }
 
-  member(zone: Zone): NodeProcess { return this.processes.members[threeZones.indexOf(zone)]! }
+  member(zone: Zone): NodeProcess {
+    return this.processes.members[threeZones.indexOf(zone)]!
+  }
 
-  memberName(zone: Zone): string { return `pd-${this.member(zone).index}` }
+  memberName(zone: Zone): string {
+    return `pd-${this.member(zone).index}`
+  }
 
   /** The first store of a zone. */
-  store(zone: Zone): NodeProcess { return this.processes.stores[this.storeZones.indexOf(zone)]! }
+  store(zone: Zone): NodeProcess {
+    return this.processes.stores[this.storeZones.indexOf(zone)]!
+  }
 
   /** Opens a client in a zone, with that zone as its label. It closes with the cluster. */
   client(zone: Zone, options: ClientOptions = {}): KarstClient {
     const connection = openConnection({
-      ...options, name: `client-${zone}`, log: noLog, labels: { zone },
+      ...options,
+      name: `client-${zone}`,
+      log: noLog,
+      labels: { zone },
       pdAddresses: [...new Set([this.member(zone).address, ...this.processes.pdAddresses])],
       redirect: address => this.network.addressFrom(zone, address),
     })
@@ -65,10 +84,14 @@ export class ZoneCluster {
     return connection.client
   }
 
-  closeClients(): void { for (const connection of this.#clients.splice(0)) connection.close() }
+  closeClients(): void {
+    for (const connection of this.#clients.splice(0)) connection.close()
+  }
 
   /** Waits until every region has a voter in each zone, and the leaders of PD and of all regions are in a. */
-  settle(): Promise<void> { return untilLedFromZoneA(this.pd, this.memberName('a'), patienceMs) }
+  settle(): Promise<void> {
+    return untilLedFromZoneA(this.pd, this.memberName('a'), patienceMs)
+  }
 
   async close(): Promise<void> {
     this.closeClients()

@@ -18,7 +18,12 @@ class Stream implements Sender {
   #unacknowledgedSinceMs: number | undefined
   #target: Socket | undefined
 
-  constructor(readonly source: Socket, readonly link: ZoneLink, readonly back: ZoneLink, readonly onClosed: () => void) {
+  constructor(
+    readonly source: Socket,
+    readonly link: ZoneLink,
+    readonly back: ZoneLink,
+    readonly onClosed: () => void,
+  ) {
     source.on('data', (bytes: Buffer) => {
       this.#waiting.push(bytes)
       this.#waitingBytes += bytes.length
@@ -46,10 +51,16 @@ class Stream implements Sender {
 
   take(bytesMax: number): Packet | undefined {
     const [target, first, last] = [this.#target!, this.#waiting[0], this.#last]
-    if ((first === undefined && last === undefined) || this.#windowBytes >= windowBytesMax || this.#isStalled()) return undefined
+    if ((first === undefined && last === undefined) || this.#windowBytes >= windowBytesMax || this.#isStalled())
+      return undefined
     if (first === undefined) {
       this.#last = undefined
-      return { size: 0, deliver: () => { this.#finish(target, last!) } }
+      return {
+        size: 0,
+        deliver: () => {
+          this.#finish(target, last!)
+        },
+      }
     }
     const bytes = first.subarray(0, bytesMax)
     if (bytes.length === first.length) this.#waiting.shift()
@@ -57,7 +68,14 @@ class Stream implements Sender {
     this.#waitingBytes -= bytes.length
     this.#windowBytes += bytes.length
     if (this.#waitingBytes < waitingBytesMax) this.source.resume()
-    return { size: bytes.length, deliver: () => { target.write(bytes, () => { this.#onWritten(bytes.length) }) } }
+    return {
+      size: bytes.length,
+      deliver: () => {
+        target.write(bytes, () => {
+          this.#onWritten(bytes.length)
+        })
+      },
+    }
   }
 
   #onWritten(size: number): void {
@@ -118,7 +136,9 @@ export class ZoneConnection {
   }
 
   /** Resumes the directions that were waiting for acknowledgements. */
-  wake(): void { for (const stream of this.#streams) stream.wake() }
+  wake(): void {
+    for (const stream of this.#streams) stream.wake()
+  }
 }
 
 /** Sends one packet without data. */

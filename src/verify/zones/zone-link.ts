@@ -41,9 +41,13 @@ export class ZoneLink {
   #timer: { readonly atMs: number; readonly timer: Timer } | undefined
   #isRunning = false
 
-  constructor(time: LinkTime) { this.#time = time }
+  constructor(time: LinkTime) {
+    this.#time = time
+  }
 
-  get isDropping(): boolean { return this.#droppingSinceMs !== undefined }
+  get isDropping(): boolean {
+    return this.#droppingSinceMs !== undefined
+  }
 
   /** TCP retransmits what is dropped, so the data waits, and crosses the link when the dropping ends. */
   set isDropping(isDropping: boolean) {
@@ -53,7 +57,9 @@ export class ZoneLink {
     if (sinceMs !== undefined) {
       const lostMs = this.#time.nowMs() - sinceMs
       this.#busyUntilMs += lostMs
-      this.#inFlight.forEach(({ atMs, packet }, at) => { this.#inFlight[at] = { atMs: atMs + lostMs, packet } })
+      this.#inFlight.forEach(({ atMs, packet }, at) => {
+        this.#inFlight[at] = { atMs: atMs + lostMs, packet }
+      })
     }
     this.#run()
   }
@@ -108,12 +114,15 @@ export class ZoneLink {
     const atMs = this.isDropping ? Infinity : Math.min(this.#inFlight[0]?.atMs ?? Infinity, admitAtMs)
     if (atMs === this.#timer?.atMs) return
     this.#timer?.timer.cancel()
-    this.#timer = atMs === Infinity ? undefined : {
-      atMs,
-      timer: this.#time.setTimer(Math.max(0, atMs - nowMs), () => {
-        this.#timer = undefined
-        this.#run()
-      }),
-    }
+    this.#timer =
+      atMs === Infinity
+        ? undefined
+        : {
+            atMs,
+            timer: this.#time.setTimer(Math.max(0, atMs - nowMs), () => {
+              this.#timer = undefined
+              this.#run()
+            }),
+          }
   }
 }

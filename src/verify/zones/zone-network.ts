@@ -11,7 +11,11 @@ const realTime: LinkTime = {
   nowMs: () => performance.now(),
   setTimer: (delayMs, run) => {
     const timer = setTimeout(run, Math.round(delayMs))
-    return { cancel: () => { clearTimeout(timer) } }
+    return {
+      cancel: () => {
+        clearTimeout(timer)
+      },
+    }
   },
 }
 
@@ -45,21 +49,32 @@ export class ZoneNetwork {
   }
 
   /** Sets both directions between two zones. It applies to open connections too. */
-  shape(one: string, other: string, shape: LinkShape): void { this.#link(one, other).shape = this.#link(other, one).shape = shape }
+  shape(one: string, other: string, shape: LinkShape): void {
+    this.#link(one, other).shape = this.#link(other, one).shape = shape
+  }
 
-  shapeOf(from: string, to: string): LinkShape { return this.#link(from, to).shape }
+  shapeOf(from: string, to: string): LinkShape {
+    return this.#link(from, to).shape
+  }
 
   /** Forwards connections from `address` to `target`, a server in `zone`. */
   async open(zone: string, address: string, target: string): Promise<void> {
     await this.#ports.listen(address, caller => {
-      this.#zoneOf(caller, zone).then(from => {
-        if (from === undefined) caller.destroy()
-        else this.#carry(caller, from, zone, target)
-      }, (error: unknown) => { caller.destroy(error as Error) })
+      this.#zoneOf(caller, zone).then(
+        from => {
+          if (from === undefined) caller.destroy()
+          else this.#carry(caller, from, zone, target)
+        },
+        (error: unknown) => {
+          caller.destroy(error as Error)
+        },
+      )
     })
     for (const from of this.zones) {
       const [port] = await freePorts(1)
-      const entrance = await this.#ports.listen(`127.0.0.1:${port}`, caller => { this.#carry(caller, from, zone, target) })
+      const entrance = await this.#ports.listen(`127.0.0.1:${port}`, caller => {
+        this.#carry(caller, from, zone, target)
+      })
       this.#entrances.set(`${from} ${address}`, entrance)
     }
   }
@@ -87,15 +102,23 @@ export class ZoneNetwork {
   }
 
   /** The address at which a client of this process reaches a relay from `zone`. Any other address is returned unchanged. */
-  addressFrom(zone: string, address: string): string { return this.#entrances.get(`${zone} ${address}`) ?? address }
+  addressFrom(zone: string, address: string): string {
+    return this.#entrances.get(`${zone} ${address}`) ?? address
+  }
 
   /** Silently drops the packets from one zone to another. TCP needs both directions, so the opposite one soon stalls too. */
-  drop(from: string, to: string): void { this.#link(from, to).isDropping = true }
+  drop(from: string, to: string): void {
+    this.#link(from, to).isDropping = true
+  }
 
   /** Drops all packets into and out of a zone. */
-  isolate(zone: string): void { for (const link of this.#linksOf(zone)) link.isDropping = true }
+  isolate(zone: string): void {
+    for (const link of this.#linksOf(zone)) link.isDropping = true
+  }
 
-  isIsolated(zone: string): boolean { return this.#linksOf(zone).every(link => link.isDropping) }
+  isIsolated(zone: string): boolean {
+    return this.#linksOf(zone).every(link => link.isDropping)
+  }
 
   /** Ends the dropping on the links of one zone, or on all links. */
   heal(zone?: string): void {
@@ -104,7 +127,9 @@ export class ZoneNetwork {
   }
 
   /** The TCP payload delivered so far from one zone to another. */
-  bytes(from: string, to: string): number { return this.#link(from, to).bytes }
+  bytes(from: string, to: string): number {
+    return this.#link(from, to).bytes
+  }
 
   close(): void {
     for (const link of this.#links.values()) link.close()
@@ -113,12 +138,15 @@ export class ZoneNetwork {
 
   #link(from: string, to: string): ZoneLink {
     const link = this.#links.get(`${from} ${to}`)
-    if (link === undefined) throw new Error(`no link from zone "${from}" to zone "${to}": the zones are ${this.zones.join(', ')}`)
+    if (link === undefined)
+      throw new Error(`no link from zone "${from}" to zone "${to}": the zones are ${this.zones.join(', ')}`)
     return link
   }
 
   #linksOf(zone: string): ZoneLink[] {
-    return this.zones.filter(other => other !== zone).flatMap(other => [this.#link(zone, other), this.#link(other, zone)])
+    return this.zones
+      .filter(other => other !== zone)
+      .flatMap(other => [this.#link(zone, other), this.#link(other, zone)])
   }
 
   /** @returns undefined if the caller has already gone, or belongs to another user */
@@ -133,13 +161,21 @@ export class ZoneNetwork {
     return dialled
   }
 
-  #forgetExitedVisitors(): void { for (const pid of this.#visitors.keys()) if (!existsSync(`/proc/${pid}`)) this.#visitors.delete(pid) }
+  #forgetExitedVisitors(): void {
+    for (const pid of this.#visitors.keys()) if (!existsSync(`/proc/${pid}`)) this.#visitors.delete(pid)
+  }
 
   #carry(caller: Socket, from: string, to: string, target: string): void {
     const path = { out: this.#link(from, to), back: this.#link(to, from) }
     if (caller.destroyed) return
-    const connection: ZoneConnection =
-      new ZoneConnection(caller, path, () => this.#ports.dial(target), () => { this.#connections.delete(connection) })
+    const connection: ZoneConnection = new ZoneConnection(
+      caller,
+      path,
+      () => this.#ports.dial(target),
+      () => {
+        this.#connections.delete(connection)
+      },
+    )
     this.#connections.add(connection)
   }
 }

@@ -12,22 +12,29 @@ useSteadyClock()
 
 const [dir, capacity] = [folder(t), 2 ** 30]
 const cluster = await startCluster({
-  dataDir: join(dir, 'cluster'), storeConfig: { 'raftstore.capacity': '1G', 'storage.reserve-space': 0 },
+  dataDir: join(dir, 'cluster'),
+  storeConfig: { 'raftstore.capacity': '1G', 'storage.reserve-space': 0 },
   pdConfig: { 'schedule.leader-schedule-limit': 0 },
 })
 t.teardown(() => cluster.close())
 const client = cluster.client()
 const pd = ['--pd', cluster.pdAddresses.join(), '--timeout', '60s']
 
-interface Compacted { readonly stores: readonly { readonly bytesBefore: number; readonly bytesAfter: number }[] }
-const compact = async (...args: string[]): Promise<Compacted> => JSON.parse((await karst(['ctl', 'compact', ...args, '--json', ...pd])).out) as Compacted
+interface Compacted {
+  readonly stores: readonly { readonly bytesBefore: number; readonly bytesAfter: number }[]
+}
+const compact = async (...args: string[]): Promise<Compacted> =>
+  JSON.parse((await karst(['ctl', 'compact', ...args, '--json', ...pd])).out) as Compacted
 
 t.test('a store reports its configured capacity', async t => {
   const stores = await waitFor('a heartbeat of each store', patienceMs, async () => {
     const { stores: all } = await client.pd.getHealth()
     return all.every(store => store.stats.capacityBytes > 0) ? all : undefined
   })
-  t.strictSame(stores.map(({ stats }) => [stats.capacityBytes, stats.availableBytes <= capacity]), [0, 1, 2].map(() => [capacity, true]))
+  t.strictSame(
+    stores.map(({ stats }) => [stats.capacityBytes, stats.availableBytes <= capacity]),
+    [0, 1, 2].map(() => [capacity, true]),
+  )
 })
 
 t.test('ctl compact reclaims the space of deleted rows', async t => {
@@ -37,7 +44,10 @@ t.test('ctl compact reclaims the space of deleted rows', async t => {
   t.ok((await compact('--store', leader)).stores[0]!.bytesAfter > 1_000_000, 'the rows are in files')
   await client.raw.batchDelete(keys)
   const { stores } = await compact('--prefix', 'tmp/')
-  t.ok(stores.some(store => store.bytesBefore > 1_000_000 && store.bytesAfter < 100_000), JSON.stringify(stores))
+  t.ok(
+    stores.some(store => store.bytesBefore > 1_000_000 && store.bytesAfter < 100_000),
+    JSON.stringify(stores),
+  )
   t.equal(stores.length, 3)
   t.same(await client.raw.get('kept'), Buffer.from('value'))
   t.match(await karst(['ctl', 'compact', ...pd]), { code: 2, err: /--store ID/ })
@@ -59,5 +69,9 @@ t.test('ctl status fails while a follower that was restored from a disk snapshot
   t.match(status, { code: 1, out: new RegExp(`store ${cluster.stores[index]!.storeId} is behind and not catching up`) })
   const advice = /run: karst (ctl region remove-peer .*)/.exec(status.out)![1]!
   t.match(await karst(advice.split(' ')), { code: 0 })
-  t.match(await karstUntil(['ctl', 'status', ...pd], ({ code }) => code === 0), { code: 0 }, 'the advised command repairs it')
+  t.match(
+    await karstUntil(['ctl', 'status', ...pd], ({ code }) => code === 0),
+    { code: 0 },
+    'the advised command repairs it',
+  )
 })

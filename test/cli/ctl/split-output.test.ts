@@ -6,8 +6,16 @@ import type { PeerRef, Region } from '../../../src/common/region.js'
 
 t.test('a split is not shown with the range that PD had before it', async t => {
   const leader: PeerRef = { peerId: peerId(2), storeId: storeId(1), role: 'voter' }
-  const before: Region = { regionId: regionId(1), startKey: emptyBytes, endKey: emptyBytes, epoch: { confVer: 5, version: 1 }, peers: [leader] }
+  const before: Region = {
+    regionId: regionId(1),
+    startKey: emptyBytes,
+    endKey: emptyBytes,
+    epoch: { confVer: 5, version: 1 },
+    peers: [leader],
+  }
   const after: Region = { ...before, startKey: utf8('k'), epoch: { confVer: 5, version: 2 } }
   const known = [before, after]
-  t.same(await routesOf({ getRegionById: async () => ({ region: known.shift()!, leader }) }, [after]), [{ region: after, leader }])
+  t.same(await routesOf({ getRegionById: async () => ({ region: known.shift()!, leader }) }, [after]), [
+    { region: after, leader },
+  ])
 })

@@ -14,10 +14,14 @@ useSteadyClock()
 const cluster = await startCluster()
 t.teardown(() => cluster.close())
 const client = cluster.client()
-const run = (...args: string[]): ReturnType<typeof karst> => karst([...args, '--pd', cluster.pdAddresses.join(), '--timeout', '60s'])
+const run = (...args: string[]): ReturnType<typeof karst> =>
+  karst([...args, '--pd', cluster.pdAddresses.join(), '--timeout', '60s'])
 
 t.test('words and quotes', async t => {
-  const wordsOf = (line: string): string[] => statementsOfLine(line).flat().map(word => word.text)
+  const wordsOf = (line: string): string[] =>
+    statementsOfLine(line)
+      .flat()
+      .map(word => word.text)
   t.same(wordsOf(' put "two words" x\\y "say \\"hi\\"" '), ['put', 'two words', 'x\\y', 'say "hi"'])
   t.throws(() => wordsOf('put "open'), /not closed/)
 })
@@ -32,23 +36,39 @@ t.test('kv txn: one line, a file, and what fails is rolled back', async t => {
   t.match(await run('kv', 'txn', 'fetch a'), { code: 2, err: /unknown statement fetch/ })
 
   const folder = mkdtempSync(join(tmpdir(), 'karst-txn-'))
-  t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
-  writeFileSync(join(folder, 'lines'), '# moves a to c\nbegin pessimistic\ngetForUpdate a\ndel a\nput c 1\ncommit\nget a\nget c\n')
+  t.teardown(() => {
+    rmSync(folder, { recursive: true, force: true })
+  })
+  writeFileSync(
+    join(folder, 'lines'),
+    '# moves a to c\nbegin pessimistic\ngetForUpdate a\ndel a\nput c 1\ncommit\nget a\nget c\n',
+  )
   const file = await run('kv', 'txn', '--file', join(folder, 'lines'), '--json')
   t.equal(file.code, 0, file.err)
-  const lines = file.out.trim().split('\n').map(line => JSON.parse(line) as unknown)
+  const lines = file.out
+    .trim()
+    .split('\n')
+    .map(line => JSON.parse(line) as unknown)
   t.match(lines, [{ key: 'a', value: '1' }, { commitTs: /\d+/ }, { key: 'a', value: null }, { key: 'c', value: '1' }])
 })
 
 t.test('ctl mvcc shows the lock, commits and values; ctl lock shows the owners of locks', async t => {
   const txn = client.begin({ pessimistic: true })
   await txn.getForUpdate('row')
-  await client.transact(other => { other.put('seen', 'x'.repeat(1_100)) })
+  await client.transact(other => {
+    other.put('seen', 'x'.repeat(1_100))
+  })
   const lock = await run('ctl', 'lock')
   t.equal(lock.code, 0, lock.err)
   t.match(lock.out, new RegExp(`row +PessimisticLock +${txn.startTs} +[\\d.]+ s ago +[\\d.]+ s +row`))
-  t.match(await run('ctl', 'mvcc', 'row'), { code: 0, out: new RegExp(`^row lock Pessimistic start=${txn.startTs} primary=row`) })
-  t.match(await run('ctl', 'mvcc', 'seen'), { code: 0, out: /^seen write@\d+ Put start=\d+.*\nseen value@\d+ 1100 bytes\n$/ })
+  t.match(await run('ctl', 'mvcc', 'row'), {
+    code: 0,
+    out: new RegExp(`^row lock Pessimistic start=${txn.startTs} primary=row`),
+  })
+  t.match(await run('ctl', 'mvcc', 'seen'), {
+    code: 0,
+    out: /^seen write@\d+ Put start=\d+.*\nseen value@\d+ 1100 bytes\n$/,
+  })
   t.match(await run('ctl', 'mvcc', 'nothing'), { code: 0, out: /no records for/ })
   await txn.rollback()
   t.same(JSON.parse((await run('ctl', 'lock', '--json')).out), { locks: [], waits: [] })
@@ -63,19 +83,40 @@ t.test('ctl lock shows the waiter, the holder, the key and the duration', async 
     await txn.lock(['hot'])
     await txn.rollback()
   })
-  interface View { readonly waits: readonly { readonly waiting: number; readonly waiters: readonly { readonly waitedMs: number }[] }[] }
+  interface View {
+    readonly waits: readonly { readonly waiting: number; readonly waiters: readonly { readonly waitedMs: number }[] }[]
+  }
   // Between two of its requests a client is in no queue.
-  const view = (): Promise<View> => waitFor('seven who wait', patienceMs, async () => {
-    const found = JSON.parse((await run('ctl', 'lock', '--json')).out) as View
-    return found.waits[0]?.waiting === 7 ? found : undefined
-  })
+  const view = (): Promise<View> =>
+    waitFor('seven who wait', patienceMs, async () => {
+      const found = JSON.parse((await run('ctl', 'lock', '--json')).out) as View
+      return found.waits[0]?.waiting === 7 ? found : undefined
+    })
   await view()
-  await new Promise(resolve => { setTimeout(resolve, 1_500) })
+  await new Promise(resolve => {
+    setTimeout(resolve, 1_500)
+  })
   const { waits } = await view()
-  t.match(waits, [{ key: 'hot', lockedBy: String(holder.startTs), waiters: waiting.slice(0, 5).map(({ startTs }) => ({ txn: String(startTs) })) }])
-  t.ok(waits[0]!.waiters.every(({ waitedMs }) => waitedMs > 1_400), 'although clients ask every second')
-  const { out } = await karstUntil(['ctl', 'lock', '--pd', cluster.pdAddresses.join()], one => one.out.includes('and 2 more'))
-  t.match(out, new RegExp(`hot +${holder.startTs} +[\\d.]+ s ago +${waiting[0]!.startTs} +[\\d.]+ s ago\\n +${waiting[1]!.startTs} `))
+  t.match(waits, [
+    {
+      key: 'hot',
+      lockedBy: String(holder.startTs),
+      waiters: waiting.slice(0, 5).map(({ startTs }) => ({ txn: String(startTs) })),
+    },
+  ])
+  t.ok(
+    waits[0]!.waiters.every(({ waitedMs }) => waitedMs > 1_400),
+    'although clients ask every second',
+  )
+  const { out } = await karstUntil(['ctl', 'lock', '--pd', cluster.pdAddresses.join()], one =>
+    one.out.includes('and 2 more'),
+  )
+  t.match(
+    out,
+    new RegExp(
+      `hot +${holder.startTs} +[\\d.]+ s ago +${waiting[0]!.startTs} +[\\d.]+ s ago\\n +${waiting[1]!.startTs} `,
+    ),
+  )
   t.match(out, /and 2 more/)
   await holder.rollback()
   await Promise.all(turns)

@@ -21,8 +21,18 @@ t.test('the command that the playground prints adds a store when it is pasted in
     })
     return child
   }
-  const playground = start(process.execPath, [program, 'playground', '--stores', '1', '--pd-port', '0', '--data-dir', 'it\'s here',
-    '--set', 'server.graceful-shutdown-timeout=0'])
+  const playground = start(process.execPath, [
+    program,
+    'playground',
+    '--stores',
+    '1',
+    '--pd-port',
+    '0',
+    '--data-dir',
+    "it's here",
+    '--set',
+    'server.graceful-shutdown-timeout=0',
+  ])
   const command = await firstMatch(playground, / store .*--cluster-secret-file/)
   const store = start('/bin/sh', ['-c', `exec ${command} --json`])
   t.match(JSON.parse(await firstMatch(store, /^\{/)), { ready: true, role: 'store' })

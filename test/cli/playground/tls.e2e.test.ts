@@ -8,7 +8,17 @@ import { folder, karst, patientElections, program } from '../kit.js'
 
 t.test('karst playground --tls prints commands that work', async t => {
   const cwd = folder(t)
-  const args = ['playground', '--tls', '--stores', '1', '--pd-port', '0', '--set', 'server.graceful-shutdown-timeout=0', ...patientElections]
+  const args = [
+    'playground',
+    '--tls',
+    '--stores',
+    '1',
+    '--pd-port',
+    '0',
+    '--set',
+    'server.graceful-shutdown-timeout=0',
+    ...patientElections,
+  ]
   const playground = spawn(process.execPath, [program, ...args], { cwd, stdio: ['ignore', 'pipe', 'ignore'] })
   const exited = once(playground, 'exit')
   t.teardown(async () => {
@@ -28,5 +38,8 @@ t.test('karst playground --tls prints commands that work', async t => {
   const reader = ['--ca-path', file('ca'), '--cert-path', file('reader'), '--key-path', file('reader-key')]
   t.match(await karst(['kv', 'put', 'k', 'v', ...pd, ...reader]), { code: 1, out: /"PermissionDenied"/ })
   t.match(await karst(['kv', 'get', 'k', ...pd, ...reader.slice(0, 4)]), { code: 2, out: /add --key-path/ })
-  t.match(await karst(['ctl', 'store', ...pd, '--timeout', '4s']), { code: 1, out: /plaintext connection to a TLS port/ })
+  t.match(await karst(['ctl', 'store', ...pd, '--timeout', '4s']), {
+    code: 1,
+    out: /plaintext connection to a TLS port/,
+  })
 })

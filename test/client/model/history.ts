@@ -1,24 +1,39 @@
 import assert from 'node:assert/strict'
 
 export type Value = string | undefined
-export interface Version { readonly key: string; readonly value: Value; readonly commitTs: bigint }
+export interface Version {
+  readonly key: string
+  readonly value: Value
+  readonly commitTs: bigint
+}
 
 /** The model of the transactional keys: every committed write, in the order in which a watch delivers them. */
 export class History {
   readonly versions: Version[] = []
   readonly #readAt = new Map<string, bigint>()
 
-  get lastTs(): bigint { return this.versions.at(-1)?.commitTs ?? 0n }
+  get lastTs(): bigint {
+    return this.versions.at(-1)?.commitTs ?? 0n
+  }
 
-  at(key: string, ts?: bigint): Value { return this.#newest(key, ts)?.value }
-  changedAt(key: string): bigint { return this.#newest(key, undefined)?.commitTs ?? 0n }
-  ago(versions: number): Version { return this.versions.at(-1 - versions) ?? this.versions[0]! }
+  at(key: string, ts?: bigint): Value {
+    return this.#newest(key, ts)?.value
+  }
+  changedAt(key: string): bigint {
+    return this.#newest(key, undefined)?.commitTs ?? 0n
+  }
+  ago(versions: number): Version {
+    return this.versions.at(-1 - versions) ?? this.versions[0]!
+  }
 
   /** False for the delete of an absent key. Whether a transaction records one depends on what it knew about the key. */
-  readonly isChange = ({ key, value, commitTs }: Version): boolean => value !== undefined || this.at(key, commitTs - 1n) !== undefined
+  readonly isChange = ({ key, value, commitTs }: Version): boolean =>
+    value !== undefined || this.at(key, commitTs - 1n) !== undefined
 
   /** No later commit may change what was read. */
-  markRead(key: string, ts: bigint): void { if (ts > (this.#readAt.get(key) ?? 0n)) this.#readAt.set(key, ts) }
+  markRead(key: string, ts: bigint): void {
+    if (ts > (this.#readAt.get(key) ?? 0n)) this.#readAt.set(key, ts)
+  }
 
   commit(writes: ReadonlyMap<string, Value>, commitTs: bigint): void {
     for (const [key, value] of writes) {

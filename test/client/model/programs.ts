@@ -3,7 +3,16 @@ import type { Arbitrary } from 'fast-check'
 import type { ClientOptions } from '../../../src/client/client.js'
 import type { ExplainOption } from '../../../src/client/explain.js'
 import type {
-  CasOptions, LargeTxnOptions, LockOptions, PutOptions, ReadOptions, ScanOptions, SnapshotOptions, TransactOptions, TxnScanOptions, WatchOptions,
+  CasOptions,
+  LargeTxnOptions,
+  LockOptions,
+  PutOptions,
+  ReadOptions,
+  ScanOptions,
+  SnapshotOptions,
+  TransactOptions,
+  TxnScanOptions,
+  WatchOptions,
 } from '../../../src/index.js'
 import { fc } from '../../fast-check.js'
 
@@ -14,13 +23,17 @@ type Drawn<A> = A extends Arbitrary<infer T> ? T : never
 const pick = <const T>(...values: T[]): Arbitrary<T> => fc.constantFrom(...values)
 const rarely = <T>(some: Arbitrary<T>, oneIn: number): Arbitrary<T | undefined> =>
   fc.oneof({ arbitrary: fc.constant(undefined), weight: oneIn - 1 }, { arbitrary: some, weight: 1 })
-const weighted = <const A extends readonly (readonly [number, Arbitrary<unknown>])[]>(...choices: A): Arbitrary<Drawn<A[number][1]>> =>
+const weighted = <const A extends readonly (readonly [number, Arbitrary<unknown>])[]>(
+  ...choices: A
+): Arbitrary<Drawn<A[number][1]>> =>
   fc.oneof(...choices.map(([weight, arbitrary]) => ({ weight, arbitrary }))) as Arbitrary<Drawn<A[number][1]>>
-const list = <T>(item: Arbitrary<T>, minLength: number, maxLength: number): Arbitrary<T[]> => fc.array(item, { minLength, maxLength, size: 'max' })
+const list = <T>(item: Arbitrary<T>, minLength: number, maxLength: number): Arbitrary<T[]> =>
+  fc.array(item, { minLength, maxLength, size: 'max' })
 
 /** Needs a generator for every option of T, so a new option does not compile until it is drawn here. */
 function optionsOf<T>(fields: { [K in keyof T]-?: Arbitrary<T[K] | undefined> }): Arbitrary<T> {
-  return fc.record(fields as Record<string, Arbitrary<unknown>>)
+  return fc
+    .record(fields as Record<string, Arbitrary<unknown>>)
     .map(drawn => Object.fromEntries(Object.entries(drawn).filter(([, value]) => value !== undefined)) as T)
 }
 /** `signal` and `timeoutMs` of a single call come from its fault. */
@@ -39,13 +52,21 @@ const fault = weighted(
 export type Fault = Drawn<typeof fault>
 
 const range = weighted(
-  [2, fc.constant({})], [1, fc.record({ prefix: pick('', ...keys) })], [2, fc.record({ start: pick('a', 'b', 'n'), end: pick('', 'y', 'z') })],
+  [2, fc.constant({})],
+  [1, fc.record({ prefix: pick('', ...keys) })],
+  [2, fc.record({ start: pick('a', 'b', 'n'), end: pick('', 'y', 'z') })],
 ) as Arbitrary<{ prefix: string } | { start?: string; end?: string }>
 export type Range = Drawn<typeof range>
 
 const scan = fc.record({
-  op: pick('scan', 'reverseScan'), range, consume: pick('toArray', 'pages', 'rows', 'first row'),
-  options: optionsOf<Own<ScanOptions & TxnScanOptions>>({ limit: rarely(pick(0, 1, 2), 2), keysOnly: rarely(pick(true), 4), pageRows: rarely(pick(1, 2), 2) }),
+  op: pick('scan', 'reverseScan'),
+  range,
+  consume: pick('toArray', 'pages', 'rows', 'first row'),
+  options: optionsOf<Own<ScanOptions & TxnScanOptions>>({
+    limit: rarely(pick(0, 1, 2), 2),
+    keysOnly: rarely(pick(true), 4),
+    pageRows: rarely(pick(1, 2), 2),
+  }),
 })
 export type ScanOp = Drawn<typeof scan>
 
@@ -62,39 +83,88 @@ const lock = weighted(
   [1, fc.record({ op: pick('lock'), keys: someKeys, options: lockOptions })],
 )
 /** One or more writes of the same key in a row. A write that is undone at once is a case of its own for the write buffer. */
-const writes: Arbitrary<readonly ('put' | 'insert' | 'delete')[]> =
-  weighted([3, pick(['put'])], [2, pick(['insert', 'delete'], ['insert', 'delete'], ['delete', 'insert'])], [3, list(pick('put', 'insert', 'delete'), 1, 3)])
+const writes: Arbitrary<readonly ('put' | 'insert' | 'delete')[]> = weighted(
+  [3, pick(['put'])],
+  [2, pick(['insert', 'delete'], ['insert', 'delete'], ['delete', 'insert'])],
+  [3, list(pick('put', 'insert', 'delete'), 1, 3)],
+)
 const write = fc.record({ op: pick('write'), key, how: writes })
 
 const interruption = weighted(
-  [1, fc.record({ op: pick('pause'), ms: pick(30, 1_700, 1_700) })], [2, fc.record({ op: pick('close', 'close', 'crash', 'abort') })],
+  [1, fc.record({ op: pick('pause'), ms: pick(30, 1_700, 1_700) })],
+  [2, fc.record({ op: pick('close', 'close', 'crash', 'abort') })],
 )
-const event = weighted([6, interruption], [3, fc.record({ op: pick('split', 'move leader'), key })], [1, fc.record({ op: pick('restart leader'), key })])
+const event = weighted(
+  [6, interruption],
+  [3, fc.record({ op: pick('split', 'move leader'), key })],
+  [1, fc.record({ op: pick('restart leader'), key })],
+)
 export type Event = Drawn<typeof event>
 /** Another client writes these keys. */
 const rival = fc.record({ op: pick('rival'), keys: list(key, 2, 4) })
 /** Another client runs a whole step. */
-interface Nested { readonly op: 'nested'; readonly step: Step }
+interface Nested {
+  readonly op: 'nested'
+  readonly step: Step
+}
 export type Interlude = Event | Drawn<typeof rival> | Nested
 
-export type TxnOp = (ReadOp | Drawn<typeof lock> | Drawn<typeof write> | Interlude) & { readonly fault?: Fault | undefined }
+export type TxnOp = (ReadOp | Drawn<typeof lock> | Drawn<typeof write> | Interlude) & {
+  readonly fault?: Fault | undefined
+}
 
 const readFrom = rarely(pick('leader', 'follower', 'nearest'), 3)
-const lifetime = { lockTtlMs: weighted([1, fc.constant(undefined)], [15, pick(1_000)]), idleMs: rarely(pick(1_000), 2), timeoutMs: rarely(pick(300), 4) }
+const lifetime = {
+  lockTtlMs: weighted([1, fc.constant(undefined)], [15, pick(1_000)]),
+  idleMs: rarely(pick(1_000), 2),
+  timeoutMs: rarely(pick(300), 4),
+}
 const txnOptions = optionsOf<Omit<TransactOptions, 'signal' | 'onRetry'>>({
-  ...lifetime, readFrom, pessimistic: rarely(pick(true), 2), isolation: rarely(pick('snapshot', 'committed'), 4),
-  asyncCommit: rarely(pick(false), 4), onePc: rarely(pick(false), 4), causal: rarely(pick(true), 6),
-  priority: rarely(pick('low', 'normal', 'high'), 4), withinMs: rarely(pick(1_000, 5_000), 4),
+  ...lifetime,
+  readFrom,
+  pessimistic: rarely(pick(true), 2),
+  isolation: rarely(pick('snapshot', 'committed'), 4),
+  asyncCommit: rarely(pick(false), 4),
+  onePc: rarely(pick(false), 4),
+  causal: rarely(pick(true), 6),
+  priority: rarely(pick('low', 'normal', 'high'), 4),
+  withinMs: rarely(pick(1_000, 5_000), 4),
 })
 const largeOptions = optionsOf<Omit<LargeTxnOptions, 'signal'>>({ ...lifetime, flushBytes: pick(undefined, 1, 150) })
 
-const putOptions = optionsOf<Own<PutOptions & CasOptions>>({ ttlSeconds: rarely(pick(0, 3_600), 2), retryUndetermined: rarely(pick(true), 3) })
+const putOptions = optionsOf<Own<PutOptions & CasOptions>>({
+  ttlSeconds: rarely(pick(0, 3_600), 2),
+  retryUndetermined: rarely(pick(true), 3),
+})
 const rawOp = weighted(
   [3, read],
   [1, fc.record({ op: pick('getTtl'), key })],
-  [4, fc.record({ op: pick('put', 'delete', 'putIfAbsent', 'compareAndSwap', 'compareAndDelete'), key, matches: fc.boolean(), options: putOptions })],
-  [3, fc.record({ op: pick('batchPut', 'batchPut with an oversized pair', 'batchDelete'), keys: someKeys, options: putOptions })],
-  [2, fc.record({ op: pick('deleteRange', 'destroyRange'), start: pick('a', 'b'), end: pick('y', 'zz'), options: putOptions })],
+  [
+    4,
+    fc.record({
+      op: pick('put', 'delete', 'putIfAbsent', 'compareAndSwap', 'compareAndDelete'),
+      key,
+      matches: fc.boolean(),
+      options: putOptions,
+    }),
+  ],
+  [
+    3,
+    fc.record({
+      op: pick('batchPut', 'batchPut with an oversized pair', 'batchDelete'),
+      keys: someKeys,
+      options: putOptions,
+    }),
+  ],
+  [
+    2,
+    fc.record({
+      op: pick('deleteRange', 'destroyRange'),
+      start: pick('a', 'b'),
+      end: pick('y', 'zz'),
+      options: putOptions,
+    }),
+  ],
 )
 export type RawOp = Drawn<typeof rawOp> & { readonly fault?: Fault | undefined }
 
@@ -131,41 +201,77 @@ export interface WatchStep {
   readonly exit: 'return' | 'return at once' | 'abort' | 'close'
 }
 /** Fails to compile when `watch` gets an option that WatchStep does not cover. */
-export const watchOptions: Record<keyof WatchOptions, keyof WatchStep> =
-  { key: 'range', prefix: 'range', start: 'range', end: 'range', from: 'start', withState: 'start', signal: 'exit' }
+export const watchOptions: Record<keyof WatchOptions, keyof WatchStep> = {
+  key: 'range',
+  prefix: 'range',
+  start: 'range',
+  end: 'range',
+  from: 'start',
+  withState: 'start',
+  signal: 'exit',
+}
 
-export type Step = TxnStep | SnapshotStep | WatchStep | { readonly step: 'raw'; readonly ops: readonly RawOp[] } | { readonly step: 'warmUp' }
+export type Step =
+  | TxnStep
+  | SnapshotStep
+  | WatchStep
+  | { readonly step: 'raw'; readonly ops: readonly RawOp[] }
+  | { readonly step: 'warmUp' }
 
 const withFault = <T extends object>(op: Arbitrary<T>, oneIn: number): Arbitrary<T & { fault?: Fault }> =>
-  fc.tuple(op, rarely(fault, oneIn)).map(([drawn, fault]) => fault === undefined ? drawn : { ...drawn, fault })
+  fc.tuple(op, rarely(fault, oneIn)).map(([drawn, fault]) => (fault === undefined ? drawn : { ...drawn, fault }))
 
 function stepOf(nested: Arbitrary<Nested> | undefined): Arbitrary<Step> {
   const interlude: Arbitrary<Interlude> = weighted([2, rival], [5, event], [2, nested ?? rival])
   const inOrder = (...parts: Arbitrary<TxnOp[]>[]): Arbitrary<TxnOp[]> => fc.tuple(...parts).map(lists => lists.flat())
   // Uniformly random operations rarely get far, so most transactions have one of three common shapes.
-  const anything = list(weighted([3, withFault(read, 8)], [3, withFault(lock, 5)], [4, write], [2, interlude]), 1, 8) as Arbitrary<TxnOp[]>
+  const anything = list(
+    weighted([3, withFault(read, 8)], [3, withFault(lock, 5)], [4, write], [2, interlude]),
+    1,
+    8,
+  ) as Arbitrary<TxnOp[]>
   const blindWrites = list(write, 2, 4)
   const contended = inOrder(list(weighted([4, lock], [1, read]), 2, 3), list(rival, 1, 1), list(write, 0, 2))
   const interrupted = inOrder(list(lock, 1, 2), list(write, 1, 2), list(interruption, 1, 1))
-  const txn = (step: TxnStep['step'], options: Arbitrary<TxnStep['options']>, ops: Arbitrary<TxnOp[]>): Arbitrary<TxnStep> => fc.record({
-    step: pick(step), options, ops, hasSignal: fc.boolean(), catches: fc.boolean(),
-    end: weighted([4, pick('return')], [1, pick('commit', 'commit without await', 'rollback', 'throw')]), endFault: rarely(fault, 5),
-    retry: weighted([2, pick('the same')], [4, pick('no writes')], [1, pick('nothing')]), retryEnd: pick('return', 'rollback', 'throw'),
-    afterError: pick('continue', 'close', 'crash', 'crash'),
-  })
+  const txn = (
+    step: TxnStep['step'],
+    options: Arbitrary<TxnStep['options']>,
+    ops: Arbitrary<TxnOp[]>,
+  ): Arbitrary<TxnStep> =>
+    fc.record({
+      step: pick(step),
+      options,
+      ops,
+      hasSignal: fc.boolean(),
+      catches: fc.boolean(),
+      end: weighted([4, pick('return')], [1, pick('commit', 'commit without await', 'rollback', 'throw')]),
+      endFault: rarely(fault, 5),
+      retry: weighted([2, pick('the same')], [4, pick('no writes')], [1, pick('nothing')]),
+      retryEnd: pick('return', 'rollback', 'throw'),
+      afterError: pick('continue', 'close', 'crash', 'crash'),
+    })
   const snapshot = fc.record({
-    step: pick('snapshot'), commitsAgo: rarely(pick(0, 1, 3), 3), options: optionsOf<SnapshotOptions>({ readFrom, agoMs: rarely(pick(50, 2_500), 3) }),
+    step: pick('snapshot'),
+    commitsAgo: rarely(pick(0, 1, 3), 3),
+    options: optionsOf<SnapshotOptions>({ readFrom, agoMs: rarely(pick(50, 2_500), 3) }),
     ops: list(weighted([3, withFault(read, 6)], [1, interlude]), 1, 4),
   })
   const watch = fc.record({
-    step: pick('watch'), range: fc.oneof(range, fc.record({ key })), start: pick('now', 'withState', 'from a timestamp', 'from a change'),
-    commitsAgo: pick(0, 1, 3), meanwhile: list(interlude, 0, 2), exit: pick('return', 'return at once', 'abort', 'close'),
+    step: pick('watch'),
+    range: fc.oneof(range, fc.record({ key })),
+    start: pick('now', 'withState', 'from a timestamp', 'from a change'),
+    commitsAgo: pick(0, 1, 3),
+    meanwhile: list(interlude, 0, 2),
+    exit: pick('return', 'return at once', 'abort', 'close'),
   })
   return weighted(
     [24, txn('transact', txnOptions, weighted([3, anything], [3, blindWrites], [5, contended], [3, interrupted]))],
     [8, txn('begin', txnOptions, weighted([3, anything], [3, blindWrites], [1, contended], [1, interrupted]))],
-    [4, txn('beginLarge', largeOptions, weighted([3, anything], [1, interrupted]))], [2, snapshot], [2, watch],
-    [3, fc.record({ step: pick('raw'), ops: list(withFault(rawOp, 5), 1, 8) })], [1, fc.record({ step: pick('warmUp') })],
+    [4, txn('beginLarge', largeOptions, weighted([3, anything], [1, interrupted]))],
+    [2, snapshot],
+    [2, watch],
+    [3, fc.record({ step: pick('raw'), ops: list(withFault(rawOp, 5), 1, 8) })],
+    [1, fc.record({ step: pick('warmUp') })],
   )
 }
 
@@ -178,7 +284,14 @@ export interface Program {
 
 export const programs: Arbitrary<Program> = fc.record({
   gcLifeTimeMs: pick(0, 1_500),
-  client: optionsOf<ClientOptions>({ keyspace: rarely(pick(7), 3), timeoutMs: pick(400), readFrom, labels: fc.constant({ zone: 'z1' }) }),
+  client: optionsOf<ClientOptions>({
+    keyspace: rarely(pick(7), 3),
+    timeoutMs: pick(400),
+    readFrom,
+    labels: fc.constant({ zone: 'z1' }),
+  }),
   // About 64 steps. Several short lists vary less in total length than a long one, and shrink as well.
-  steps: list(list(stepOf(fc.record({ op: pick('nested'), step: stepOf(undefined) })), 0, 16), 8, 8).map(lists => lists.flat()),
+  steps: list(list(stepOf(fc.record({ op: pick('nested'), step: stepOf(undefined) })), 0, 16), 8, 8).map(lists =>
+    lists.flat(),
+  ),
 })

@@ -30,23 +30,45 @@ export async function runSnapshot(session: Session, { commitsAgo, options, ops }
   }
 }
 
-export const versionOf = ({ key, value, commitTs }: Change): Version => ({ key: take(key)!, value: take(value), commitTs })
+export const versionOf = ({ key, value, commitTs }: Change): Version => ({
+  key: take(key)!,
+  value: take(value),
+  commitTs,
+})
 
 /** Opens two watches with the same options, which share a feed in the client. Each must deliver exactly the model's changes. */
 export async function runWatch(session: Session, step: WatchStep): Promise<void> {
   const { model } = session
   const { history } = model
-  const isWatched = (key: string): boolean => 'key' in step.range ? key === step.range.key : isIn(step.range, key)
+  const isWatched = (key: string): boolean => ('key' in step.range ? key === step.range.key : isIn(step.range, key))
   const from = history.ago(step.commitsAgo)
   const starts: Record<WatchStep['start'], () => WatchOptions> = {
-    'now': () => ({}), 'withState': () => ({ withState: true }), 'from a timestamp': () => ({ from: from.commitTs }),
+    now: () => ({}),
+    withState: () => ({ withState: true }),
+    'from a timestamp': () => ({ from: from.commitTs }),
     'from a change': () => ({ from: { commitTs: from.commitTs, key: utf8(from.key) } }),
   }
-  const skipped = new Set(history.versions.filter((version, at) => step.start === 'from a timestamp' ? version.commitTs <= from.commitTs
-    : step.start !== 'from a change' || at <= history.versions.indexOf(from)))
-  const state = keys.filter(key => step.start === 'withState' && isWatched(key) && history.at(key) !== undefined).map(key => [key, history.at(key)])
-  const watches = [0, 1].map(() => model.coverage.of(session.start(() =>
-    session.client.watch({ ...lendRange(session, step.range) as object, ...starts[step.start](), signal: session.stop.signal }))))
+  const skipped = new Set(
+    history.versions.filter((version, at) =>
+      step.start === 'from a timestamp'
+        ? version.commitTs <= from.commitTs
+        : step.start !== 'from a change' || at <= history.versions.indexOf(from),
+    ),
+  )
+  const state = keys
+    .filter(key => step.start === 'withState' && isWatched(key) && history.at(key) !== undefined)
+    .map(key => [key, history.at(key)])
+  const watches = [0, 1].map(() =>
+    model.coverage.of(
+      session.start(() =>
+        session.client.watch({
+          ...(lendRange(session, step.range) as object),
+          ...starts[step.start](),
+          signal: session.stop.signal,
+        }),
+      ),
+    ),
+  )
   const iterators = watches.map(watch => watch[Symbol.asyncIterator]())
   const next = async (iterator: AsyncIterator<Change, unknown>): Promise<Version | undefined> => {
     const result = await iterator.next()
@@ -57,15 +79,24 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
   if (step.exit !== 'return at once') {
     await model.cluster.pause(100)
     for (const op of step.meanwhile) await model.interlude(op, session)
-    const changes = history.versions.filter(version => !skipped.has(version) && isWatched(version.key) && history.isChange(version))
+    const changes = history.versions.filter(
+      version => !skipped.has(version) && isWatched(version.key) && history.isChange(version),
+    )
     for (const [at, iterator] of iterators.entries()) {
-      const outcome = await session.call(undefined, async () => {
-        const seen: Version[] = []
-        while (seen.length < state.length + changes.length) seen.push((await next(iterator))!)
-        return seen
-      }, 60_000)
+      const outcome = await session.call(
+        undefined,
+        async () => {
+          const seen: Version[] = []
+          while (seen.length < state.length + changes.length) seen.push((await next(iterator))!)
+          return seen
+        },
+        60_000,
+      )
       if (outcome.kind !== 'resolved') continue
-      assert.deepEqual(outcome.value.slice(0, state.length).map(({ key, value }) => [key, value]), state)
+      assert.deepEqual(
+        outcome.value.slice(0, state.length).map(({ key, value }) => [key, value]),
+        state,
+      )
       assert.deepEqual(outcome.value.slice(state.length), changes)
       assert.equal(typeof watches[at]!.resolvedTs, 'bigint')
     }
@@ -74,6 +105,7 @@ export async function runWatch(session: Session, step: WatchStep): Promise<void>
     const waiting = iterators.map(iterator => session.call(undefined, () => next(iterator)))
     await model.cluster.pause(50)
     session[step.exit]()
-    for (const outcome of await Promise.all(waiting)) assert.ok(outcome.kind !== 'resolved' || !outcome.value, 'a watch delivers an extra change')
+    for (const outcome of await Promise.all(waiting))
+      assert.ok(outcome.kind !== 'resolved' || !outcome.value, 'a watch delivers an extra change')
   } else for (const iterator of iterators) await session.call(undefined, () => iterator.return?.())
 }

@@ -21,11 +21,15 @@ export const isIn = (range: Range, key: string): boolean =>
   'prefix' in range ? key.startsWith(range.prefix) : key >= (range.start ?? '') && (!range.end || key < range.end)
 
 export const lendRange = (session: Session, range: object): KeyRangeInput<Uint8Array> =>
-  Object.fromEntries(Object.entries(range as Record<string, string>).map(([name, bound]) => [name, session.lend(bound)]))
+  Object.fromEntries(
+    Object.entries(range as Record<string, string>).map(([name, bound]) => [name, session.lend(bound)]),
+  )
 
 async function rowsOf(scan: Scan, consume: ScanOp['consume']): Promise<Value[][]> {
   const rows: Value[][] = []
-  const add = ({ key, value }: Row): void => { rows.push([take(key), take(value)]) }
+  const add = ({ key, value }: Row): void => {
+    rows.push([take(key), take(value)])
+  }
   if (consume === 'toArray') (await scan.toArray()).forEach(add)
   else if (consume === 'pages') {
     for await (const page of scan.pages()) {
@@ -43,16 +47,28 @@ async function rowsOf(scan: Scan, consume: ScanOp['consume']): Promise<Value[][]
 
 /** Runs a read. @param expected  is asked after the read has resolved */
 export async function checkRead(
-  session: Session, reader: Reader, op: ReadOp & { readonly fault?: Fault | undefined }, expected: (key: string) => Value,
+  session: Session,
+  reader: Reader,
+  op: ReadOp & { readonly fault?: Fault | undefined },
+  expected: (key: string) => Value,
 ): Promise<Outcome<unknown>> {
   const { lend, model } = session
   session.observed.lastReadTs = undefined
-  const outcome = await session.call<unknown>(op.fault, options => {
-    if (op.op === 'batchGet') return reader.batchGet(op.keys.map(lend), options).then(values => values.map(take))
-    if (op.op !== 'get') return rowsOf(model.coverage.of(reader[op.op](lendRange(session, op.range), { ...op.options, ...options })), op.consume)
-    return reader.get(lend(op.key), { ...op.options, ...options })
-      .then(found => take(found instanceof Uint8Array ? found : (found as { value?: Uint8Array } | undefined)?.value))
-  }, 'range' in op ? Infinity : undefined)
+  const outcome = await session.call<unknown>(
+    op.fault,
+    options => {
+      if (op.op === 'batchGet') return reader.batchGet(op.keys.map(lend), options).then(values => values.map(take))
+      if (op.op !== 'get')
+        return rowsOf(
+          model.coverage.of(reader[op.op](lendRange(session, op.range), { ...op.options, ...options })),
+          op.consume,
+        )
+      return reader
+        .get(lend(op.key), { ...op.options, ...options })
+        .then(found => take(found instanceof Uint8Array ? found : (found as { value?: Uint8Array } | undefined)?.value))
+    },
+    'range' in op ? Infinity : undefined,
+  )
   if (outcome.kind !== 'resolved') return outcome
   if (op.op === 'get') assert.equal(outcome.value, expected(op.key))
   else if (op.op === 'batchGet') assert.deepEqual(outcome.value, op.keys.map(expected))

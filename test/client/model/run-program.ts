@@ -22,19 +22,32 @@ const quietMs = 6_000
 const avoidedMs = 500
 
 const writing = (written: readonly string[], timeoutMs: number): TxnStep => ({
-  step: 'begin', options: { timeoutMs }, hasSignal: false, catches: false, end: 'commit', endFault: undefined, retry: 'nothing',
-  retryEnd: 'return', afterError: 'continue', ops: written.map(key => ({ op: 'write', key: key as 'a', how: ['put'] })),
+  step: 'begin',
+  options: { timeoutMs },
+  hasSignal: false,
+  catches: false,
+  end: 'commit',
+  endFault: undefined,
+  retry: 'nothing',
+  retryEnd: 'return',
+  afterError: 'continue',
+  ops: written.map(key => ({ op: 'write', key: key as 'a', how: ['put'] })),
 })
 
 /** Runs a program on a fresh simulated cluster. Rejects with the first difference from the model. */
 export async function runProgram(program: Program, coverage: Coverage): Promise<void> {
-  const world = await TxnWorld.start({ pd: { gcLifeTimeMs: program.gcLifeTimeMs }, store: { storeHeartbeatMs: 1_000, gcCheckMs: 600 } })
+  const world = await TxnWorld.start({
+    pd: { gcLifeTimeMs: program.gcLifeTimeMs },
+    store: { storeHeartbeatMs: 1_000, gcCheckMs: 600 },
+  })
   const run = new Run(world, program, coverage)
   await world.cluster.run(() => run.prepare())
   for (const [at, step] of program.steps.entries()) {
-    await world.cluster.run(() => run.step(step)).catch((error: unknown) => {
-      throw new Error(`step ${at} failed: ${String(error)}\n${JSON.stringify(step)}`, { cause: error })
-    })
+    await world.cluster
+      .run(() => run.step(step))
+      .catch((error: unknown) => {
+        throw new Error(`step ${at} failed: ${String(error)}\n${JSON.stringify(step)}`, { cause: error })
+      })
   }
   await world.cluster.run(() => run.audit())
 }
@@ -61,7 +74,11 @@ class Run implements Model {
   /** The locks of a crashed client may still delay calls. */
   #isUnsettled = false
 
-  constructor(world: TxnWorld, program: Program, readonly coverage: Coverage) {
+  constructor(
+    world: TxnWorld,
+    program: Program,
+    readonly coverage: Coverage,
+  ) {
     this.#world = world
     this.#program = program
     this.cluster = world.cluster
@@ -72,20 +89,27 @@ class Run implements Model {
     this.locks = new LockLister(this.cluster)
   }
 
-  nextValue(): string { return `v${++this.#values}` }
+  nextValue(): string {
+    return `v${++this.#values}`
+  }
 
   async prepare(): Promise<void> {
-    for (const key of [toWireKey(this.keyspace, 'n'), toTxnKey(this.keyspace, 'n')]) await this.#world.split(engineKeyOf(key))
+    for (const key of [toWireKey(this.keyspace, 'n'), toTxnKey(this.keyspace, 'n')])
+      await this.#world.split(engineKeyOf(key))
     const watch = this.auditor.watch({ from: await this.auditor.pd.tso(1) })
-    void (async () => { for await (const change of watch) this.#watched.push(versionOf(change)) })()
-      .catch((error: unknown) => { this.#watchFailure = error })
+    void (async () => {
+      for await (const change of watch) this.#watched.push(versionOf(change))
+    })().catch((error: unknown) => {
+      this.#watchFailure = error
+    })
     await this.step(writing(['a', 'y', 'z'], this.timeoutMs))
   }
 
   async step(step: Step): Promise<void> {
     const depth = this.#depth++
     const last = this.#clients[depth]
-    if (last === undefined || last.isClosed || last.hasCrashed) this.#clients[depth] = new ObservedClient(this.cluster, this.#program.client)
+    if (last === undefined || last.isClosed || last.hasCrashed)
+      this.#clients[depth] = new ObservedClient(this.cluster, this.#program.client)
     const session = new Session(this, this.#clients[depth]!)
     if (depth === 0 && this.#isUnsettled) this.#isUnsettled = (await this.locks.list()).length > 0
     if (depth > 0 || this.#isUnsettled || session.observed.hasLostStore) session.disturb()
@@ -108,20 +132,30 @@ class Run implements Model {
     session.expected.add('KeyExists')
     const place = 'key' in op ? engineKeyOf(toTxnKey(this.keyspace, op.key)) : undefined
     switch (op.op) {
-      case 'rival': return await this.step(writing(op.keys, 100))
-      case 'nested': return await this.step(op.step)
-      case 'pause': return await this.cluster.pause(op.ms)
-      case 'close': return session.close()
-      case 'crash': return session.observed.crash()
-      case 'abort': return session.abort()
+      case 'rival':
+        return await this.step(writing(op.keys, 100))
+      case 'nested':
+        return await this.step(op.step)
+      case 'pause':
+        return await this.cluster.pause(op.ms)
+      case 'close':
+        return session.close()
+      case 'crash':
+        return session.observed.crash()
+      case 'abort':
+        return session.abort()
       case 'split':
         if (this.#splits.has(op.key)) return
         this.#splits.add(op.key)
         return await this.#world.split(place!)
-      case 'move leader': return await this.#world.moveLeader(place!)
+      case 'move leader':
+        return await this.#world.moveLeader(place!)
       case 'restart leader': {
         const leader = (await this.auditor.pd.getRegion(place!))?.leader
-        const index = Math.max(0, this.cluster.stores.findIndex(({ storeId }) => storeId === leader?.storeId))
+        const index = Math.max(
+          0,
+          this.cluster.stores.findIndex(({ storeId }) => storeId === leader?.storeId),
+        )
         for (const client of this.#clients) client.hasLostStore = true
         this.cluster.killStore(index)
         await this.cluster.startStore(index)
@@ -133,16 +167,30 @@ class Run implements Model {
   /** The stores hold exactly what the model holds, and the open clients have stopped sending. */
   async audit(): Promise<void> {
     const stored = (await this.auditor.snapshot().batchGet(keys)).map(take)
-    assert.deepEqual(stored, keys.map(key => this.history.at(key)), 'the stored values differ from the reported outcomes')
+    assert.deepEqual(
+      stored,
+      keys.map(key => this.history.at(key)),
+      'the stored values differ from the reported outcomes',
+    )
     // A large transaction resolves its locks beyond the client's timeout, so it may still be waiting for an avoided store.
     await this.cluster.pause(this.timeoutMs + (this.#clients.some(client => client.hasLostStore) ? avoidedMs : 0))
     for (const client of this.#clients) client.sent.length = 0
     await this.cluster.pause(quietMs)
-    assert.deepEqual(this.#clients.flatMap(client => client.sent), [], 'a client without open handles still sends requests')
-    await this.auditor.transact(txn => { txn.put('zz', 'the end') })
+    assert.deepEqual(
+      this.#clients.flatMap(client => client.sent),
+      [],
+      'a client without open handles still sends requests',
+    )
+    await this.auditor.transact(txn => {
+      txn.put('zz', 'the end')
+    })
     while (this.#watched.at(-1)?.key !== 'zz' && this.#watchFailure === undefined) await this.cluster.pause(100)
     assert.ifError(this.#watchFailure)
     const { versions, isChange } = this.history
-    assert.deepEqual(this.#watched.slice(0, -1).filter(isChange), versions.filter(isChange), 'the committed changes differ from the reported outcomes')
+    assert.deepEqual(
+      this.#watched.slice(0, -1).filter(isChange),
+      versions.filter(isChange),
+      'the committed changes differ from the reported outcomes',
+    )
   }
 }

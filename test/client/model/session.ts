@@ -31,7 +31,9 @@ export interface Model {
 export class Coverage {
   readonly counts = new Map<string, number>()
 
-  add(name: string): void { this.counts.set(name, (this.counts.get(name) ?? 0) + 1) }
+  add(name: string): void {
+    this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
+  }
 
   /** Records only what the test calls on `handle`, not what the library calls internally. */
   of<T extends object>(handle: T): T {
@@ -39,7 +41,7 @@ export class Coverage {
       get: (target, name) => {
         this.add(`${target.constructor.name}.${String(name)}`)
         const member: unknown = Reflect.get(target, name)
-        return typeof member === 'function' ? member.bind(target) as unknown : member
+        return typeof member === 'function' ? (member.bind(target) as unknown) : member
       },
     })
   }
@@ -58,8 +60,16 @@ export type Outcome<T> =
   | { readonly kind: 'crashed' }
 
 /** The errors that contention, faults and old timestamps can cause. */
-const disturbedCodes: readonly KarstErrorCode[] =
-  ['Timeout', 'LockTimeout', 'WriteConflict', 'Deadlock', 'TxnLost', 'TxnEnded', 'Undetermined', 'PartialWrite']
+const disturbedCodes: readonly KarstErrorCode[] = [
+  'Timeout',
+  'LockTimeout',
+  'WriteConflict',
+  'Deadlock',
+  'TxnLost',
+  'TxnEnded',
+  'Undetermined',
+  'PartialWrite',
+]
 /** How far a call may overrun its timeout. */
 const slackMs = 60
 
@@ -73,7 +83,10 @@ export class Session {
   readonly #signals = [this.stop.signal]
   #lent: Uint8Array[] = []
 
-  constructor(readonly model: Model, readonly observed: ObservedClient) {
+  constructor(
+    readonly model: Model,
+    readonly observed: ObservedClient,
+  ) {
     this.client = model.coverage.of(observed.client)
     observed.lockers.clear()
   }
@@ -111,38 +124,75 @@ export class Session {
   }
 
   /** @returns the options that carry the fault, and a function that cancels it */
-  inject(fault: Fault | undefined, stop = new AbortController()): { readonly options: ReadOptions; readonly cancel: () => void } {
+  inject(
+    fault: Fault | undefined,
+    stop = new AbortController(),
+  ): { readonly options: ReadOptions; readonly cancel: () => void } {
     if (fault === undefined) return { options: {}, cancel: () => undefined }
     this.disturb()
     if (fault.kind === 'timeout') return { options: { timeoutMs: fault.timeoutMs }, cancel: () => undefined }
     if ('nth' in fault) {
       let requests = 0
-      this.observed.deliver = () => ++requests === fault.nth ? fault.kind : 'normal'
-      return { options: {}, cancel: () => { this.observed.deliver = () => 'normal' } }
+      this.observed.deliver = () => (++requests === fault.nth ? fault.kind : 'normal')
+      return {
+        options: {},
+        cancel: () => {
+          this.observed.deliver = () => 'normal'
+        },
+      }
     }
-    const strike = { abort: () => { this.abort(stop) }, close: () => { this.close() }, crash: () => { this.observed.crash() } }[fault.kind]
+    const strike = {
+      abort: () => {
+        this.abort(stop)
+      },
+      close: () => {
+        this.close()
+      },
+      crash: () => {
+        this.observed.crash()
+      },
+    }[fault.kind]
     const timer = this.model.cluster.after(fault.afterMs, strike)
     this.#signals.push(stop.signal)
-    return { options: fault.kind === 'abort' ? { signal: stop.signal } : {}, cancel: () => { timer.cancel() } }
+    return {
+      options: fault.kind === 'abort' ? { signal: stop.signal } : {},
+      cancel: () => {
+        timer.cancel()
+      },
+    }
   }
 
   /** @param boundMs  the call's time limit, unless the fault sets one; Infinity if the limit is per request */
-  async call<T>(fault: Fault | undefined, run: (options: ReadOptions) => Promise<T> | T, boundMs = this.model.timeoutMs): Promise<Outcome<T>> {
+  async call<T>(
+    fault: Fault | undefined,
+    run: (options: ReadOptions) => Promise<T> | T,
+    boundMs = this.model.timeoutMs,
+  ): Promise<Outcome<T>> {
     if (this.observed.hasCrashed) return { kind: 'crashed' }
     const { cluster } = this.model
     const { options, cancel } = this.inject(fault)
     const startedAtMs = cluster.nowMs
-    const settled = await this.observed.outcomeOf(new Promise<T>(resolve => { resolve(this.start(() => run(options))) }))
+    const settled = await this.observed.outcomeOf(
+      new Promise<T>(resolve => {
+        resolve(this.start(() => run(options)))
+      }),
+    )
     cancel()
     if (settled === undefined) return { kind: 'crashed' }
-    const [tookMs, limitMs] = [cluster.nowMs - startedAtMs, boundMs === Infinity ? boundMs : options.timeoutMs ?? boundMs]
+    const [tookMs, limitMs] = [
+      cluster.nowMs - startedAtMs,
+      boundMs === Infinity ? boundMs : (options.timeoutMs ?? boundMs),
+    ]
     assert.ok(tookMs <= limitMs + slackMs, `a call with a limit of ${limitMs} ms took ${tookMs} ms`)
-    return settled.status === 'fulfilled' ? { kind: 'resolved', value: settled.value } : { kind: 'rejected', error: this.#checked(settled.reason) }
+    return settled.status === 'fulfilled'
+      ? { kind: 'resolved', value: settled.value }
+      : { kind: 'rejected', error: this.#checked(settled.reason) }
   }
 
   #checked(error: unknown): KarstError {
     if (!(error instanceof KarstError)) throw error
-    if (!this.expected.has(error.code)) throw new Error(`nothing in the program explains ${error.name}: ${error.message}`, { cause: error })
+    if (!this.expected.has(error.code))
+      throw new Error(`nothing in the program explains ${error.name}: ${error.message}`, { cause: error })
     this.model.coverage.add(error.code)
     for (const field of Object.values(error)) if (field instanceof Uint8Array) take(field)
     return error
@@ -151,7 +201,8 @@ export class Session {
   /** After the step: a client that has not crashed leaves no lock, and no listener on a signal. */
   async checkReleased(): Promise<void> {
     if (this.observed.hasCrashed) return
-    if (this.observed.lockers.size > 0) assert.deepEqual(await this.model.locks.leftBy(this.observed.lockers, 2_000), [], 'keys stay locked')
+    if (this.observed.lockers.size > 0)
+      assert.deepEqual(await this.model.locks.leftBy(this.observed.lockers, 2_000), [], 'keys stay locked')
     const listeners = (): number => this.#signals.flatMap(signal => getEventListeners(signal, 'abort')).length
     if (listeners() > 0) await this.model.cluster.pause(this.model.timeoutMs)
     assert.equal(listeners(), 0, 'listeners stay on a signal')

@@ -22,7 +22,9 @@ export class TxnModel {
   }
 
   /** The changes that a commit makes. An insert that was deleted again makes none. */
-  get changes(): Map<string, Value> { return new Map([...this.#writes].filter(([key, value]) => value !== undefined || !this.#inserted.has(key))) }
+  get changes(): Map<string, Value> {
+    return new Map([...this.#writes].filter(([key, value]) => value !== undefined || !this.#inserted.has(key)))
+  }
 
   /** @param ts  the timestamp that the read sent to a store; undefined if the client answered it from a lock */
   read(key: string, ts: bigint | undefined): Value {
@@ -30,14 +32,19 @@ export class TxnModel {
     if (this.#locked.has(key)) return this.#locked.get(key)
     if (ts === undefined) return this.#history.at(key)
     this.#readTs ??= ts
-    assert.ok(ts >= (this.#isReadCommitted ? this.#history.lastTs : this.#beganAfter), 'a read misses an acknowledged commit')
+    assert.ok(
+      ts >= (this.#isReadCommitted ? this.#history.lastTs : this.#beganAfter),
+      'a read misses an acknowledged commit',
+    )
     if (!this.#isReadCommitted) assert.equal(ts, this.#readTs, 'two reads use different snapshots')
     this.#history.markRead(key, ts)
     return this.#history.at(key, ts)
   }
 
   /** Whether an insert of this key may fail, now or at the commit. */
-  mayExist(key: string): boolean { return (this.#writes.get(key) ?? this.#locked.get(key) ?? this.#history.at(key)) !== undefined }
+  mayExist(key: string): boolean {
+    return (this.#writes.get(key) ?? this.#locked.get(key) ?? this.#history.at(key)) !== undefined
+  }
 
   write(key: string, value: Value, isInsert: boolean): void {
     if (isInsert) assert.equal(this.#writes.get(key), undefined, 'an insert overwrites an own write')
@@ -54,8 +61,10 @@ export class TxnModel {
   /** Checks snapshot isolation, locks and inserts. @param commitTs  undefined if it changes nothing */
   commit(commitTs: bigint | undefined): void {
     const history = this.#history
-    for (const [key, version] of this.#guarded) assert.equal(history.changedAt(key), version, `it committed although locked key ${key} changed`)
-    for (const key of this.#inserted) assert.equal(history.at(key), undefined, `it committed although inserted key ${key} exists`)
+    for (const [key, version] of this.#guarded)
+      assert.equal(history.changedAt(key), version, `it committed although locked key ${key} changed`)
+    for (const key of this.#inserted)
+      assert.equal(history.at(key), undefined, `it committed although inserted key ${key} exists`)
     for (const key of [...this.#writes.keys(), ...this.#guarded.keys()]) {
       if (this.#locked.has(key) || this.#readTs === undefined) continue
       assert.ok(history.changedAt(key) <= this.#readTs, `it committed although ${key} changed after its snapshot`)

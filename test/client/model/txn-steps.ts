@@ -56,9 +56,14 @@ class Attempt {
     const isPessimistic = this.#step.options.pessimistic === true
     if (op.options.waitMs !== undefined) session.expected.add('LockTimeout')
     session.observed.lastReadTs = undefined
-    const outcome = await session.call<Uint8Array | undefined | void>(op.fault, options => op.op === 'lock'
-      ? txn.lock(keys.map(session.lend), { ...op.options, ...options }) : txn.getForUpdate(session.lend(op.key), { ...op.options, ...options }),
-    session.model.timeoutMs + (op.options.waitMs ?? 0))
+    const outcome = await session.call<Uint8Array | undefined | void>(
+      op.fault,
+      options =>
+        op.op === 'lock'
+          ? txn.lock(keys.map(session.lend), { ...op.options, ...options })
+          : txn.getForUpdate(session.lend(op.key), { ...op.options, ...options }),
+      session.model.timeoutMs + (op.options.waitMs ?? 0),
+    )
     if (outcome.kind === 'resolved') {
       for (const key of keys) this.model.lock(key, isPessimistic)
       if (op.op === 'getForUpdate') assert.equal(take(outcome.value ?? undefined), read(op.key))
@@ -83,8 +88,16 @@ class Attempt {
       const value = session.model.nextValue()
       const isInsert = kind === 'insert' && 'insert' in txn
       if (isInsert && this.model.mayExist(key)) session.expected.add('KeyExists')
-      const outcome = await session.call(undefined, () =>
-        kind === 'delete' ? txn.delete(lend(key)) : isInsert ? txn.insert(lend(key), lend(value)) : txn.put(lend(key), lend(value)), Infinity)
+      const outcome = await session.call(
+        undefined,
+        () =>
+          kind === 'delete'
+            ? txn.delete(lend(key))
+            : isInsert
+              ? txn.insert(lend(key), lend(value))
+              : txn.put(lend(key), lend(value)),
+        Infinity,
+      )
       if (outcome.kind !== 'resolved') return outcome
       this.model.write(key, kind === 'delete' ? undefined : value, isInsert)
     }
@@ -94,30 +107,46 @@ class Attempt {
   async commit(): Promise<Outcome<bigint>> {
     this.isCommitting = true
     // A large transaction that has no timeout gives each flush 60 s.
-    const { step, options: { timeoutMs }, endFault } = this.#step
+    const {
+      step,
+      options: { timeoutMs },
+      endFault,
+    } = this.#step
     const isUnbounded = step === 'beginLarge' && timeoutMs === undefined && endFault?.kind !== 'timeout'
-    const outcome = await this.#session.call(endFault, options => this.#txn.commit(options), isUnbounded ? Infinity : undefined)
+    const outcome = await this.#session.call(
+      endFault,
+      options => this.#txn.commit(options),
+      isUnbounded ? Infinity : undefined,
+    )
     if (outcome.kind !== 'crashed') assert.equal(this.#txn.isOpen, false)
     return outcome
   }
 
   async rollback(): Promise<void> {
-    const boundMs = this.#step.step === 'beginLarge' ? this.#step.options.timeoutMs ?? Infinity : undefined
+    const boundMs = this.#step.step === 'beginLarge' ? (this.#step.options.timeoutMs ?? Infinity) : undefined
     assert.notEqual((await this.#session.call(undefined, () => this.#txn.rollback(), boundMs)).kind, 'rejected')
   }
 
   /** Updates the history from the reported outcome. A definite rejection is left as it is: later reads and the audit check it. */
   async settle(outcome: Outcome<unknown>): Promise<void> {
-    const { model: { auditor, coverage }, observed } = this.#session
+    const {
+      model: { auditor, coverage },
+      observed,
+    } = this.#session
     const ticket = observed.lastTicket
     if (outcome.kind === 'rejected' && this.#step.afterError === 'crash') observed.crash()
     if (outcome.kind === 'rejected' && this.#step.afterError === 'close') this.#session.close()
     await this.#session.checkReleased()
     if (!this.isCommitting || (outcome.kind === 'rejected' && !outcome.error.isUndetermined)) return
     if (this.model.changes.size === 0) return outcome.kind === 'resolved' ? this.model.commit(undefined) : undefined
-    const fate = ticket && await coverage.of(auditor).fateOf(ticket).catch((error: unknown) => {
-      if (!(error instanceof TooOldError)) throw error
-    })
+    const fate =
+      ticket &&
+      (await coverage
+        .of(auditor)
+        .fateOf(ticket)
+        .catch((error: unknown) => {
+          if (!(error instanceof TooOldError)) throw error
+        }))
     if (outcome.kind === 'resolved') assert.ok(fate?.isCommitted, 'it resolved, but nothing was committed')
     if (fate?.isCommitted !== true) return
     if (outcome.kind === 'resolved' && typeof outcome.value === 'bigint') assert.equal(outcome.value, fate.commitTs)
@@ -127,7 +156,7 @@ class Attempt {
 }
 
 export async function runTxn(session: Session, step: TxnStep): Promise<void> {
-  const options = { ...step.options, ...step.hasSignal && { signal: session.stop.signal } }
+  const options = { ...step.options, ...(step.hasSignal && { signal: session.stop.signal }) }
   if (step.step === 'transact') return await runTransact(session, step, options)
   const attempt = new Attempt(session, step, session.client[step.step](options))
   let outcome = await attempt.run(step.ops)
@@ -136,18 +165,32 @@ export async function runTxn(session: Session, step: TxnStep): Promise<void> {
   await attempt.settle(outcome)
 }
 
-const opsOf = ({ ops, retry }: TxnStep, attempt: number): readonly TxnOp[] => attempt === 1 ? ops : ops.filter(op => retry !== 'nothing' &&
-  (op.op === 'write' ? retry === 'the same' : ['get', 'batchGet', 'scan', 'reverseScan', 'lock', 'getForUpdate'].includes(op.op)))
-  .map(op => ({ ...op, fault: undefined }))
+const opsOf = ({ ops, retry }: TxnStep, attempt: number): readonly TxnOp[] =>
+  attempt === 1
+    ? ops
+    : ops
+        .filter(
+          op =>
+            retry !== 'nothing' &&
+            (op.op === 'write'
+              ? retry === 'the same'
+              : ['get', 'batchGet', 'scan', 'reverseScan', 'lock', 'getForUpdate'].includes(op.op)),
+        )
+        .map(op => ({ ...op, fault: undefined }))
 
 async function runTransact(session: Session, step: TxnStep, options: TxnStep['options']): Promise<void> {
   const bodies: Promise<unknown>[] = []
-  const state: { attempt?: Attempt; ownCommit?: Promise<Outcome<bigint>> | undefined; isOver?: true; cancel?: () => void } = {}
+  const state: {
+    attempt?: Attempt
+    ownCommit?: Promise<Outcome<bigint>> | undefined
+    isOver?: true
+    cancel?: () => void
+  } = {}
   let retries = 0
   const body = async (txn: Transaction): Promise<Outcome<unknown>> => {
     state.cancel?.()
     state.ownCommit = undefined
-    const attempt = state.attempt = new Attempt(session, step, txn)
+    const attempt = (state.attempt = new Attempt(session, step, txn))
     assert.equal(txn.attempt, retries + 1)
     const early = await attempt.run(opsOf(step, txn.attempt), () => state.isOver === true)
     if (early.kind !== 'resolved' || state.isOver) return early
@@ -165,13 +208,26 @@ async function runTransact(session: Session, step: TxnStep, options: TxnStep['op
     return done
   }
   if (step.end === 'throw' || step.retryEnd === 'throw') session.expected.add(thrown.code)
-  const outcome = await session.call(undefined, () => session.client.transact(async txn => {
-    const running = body(txn)
-    bodies.push(running)
-    const ended = await running
-    if (ended.kind === 'crashed') await crashed
-    if (ended.kind === 'rejected') throw ended.error
-  }, { ...options, onRetry: (_, attempts) => { retries = attempts } }), step.options.withinMs ?? Infinity)
+  const outcome = await session.call(
+    undefined,
+    () =>
+      session.client.transact(
+        async txn => {
+          const running = body(txn)
+          bodies.push(running)
+          const ended = await running
+          if (ended.kind === 'crashed') await crashed
+          if (ended.kind === 'rejected') throw ended.error
+        },
+        {
+          ...options,
+          onRetry: (_, attempts) => {
+            retries = attempts
+          },
+        },
+      ),
+    step.options.withinMs ?? Infinity,
+  )
   state.isOver = true
   state.cancel?.()
   if (retries > 0) session.model.coverage.add('retried')
@@ -179,5 +235,7 @@ async function runTransact(session: Session, step: TxnStep, options: TxnStep['op
   await Promise.all(bodies)
   const own = await state.ownCommit
   // The body has seen the error of a commit that failed at once.
-  await state.attempt?.settle(own?.kind === 'rejected' && outcome.kind === 'resolved' && own.error.code === 'Closed' ? own : outcome)
+  await state.attempt?.settle(
+    own?.kind === 'rejected' && outcome.kind === 'resolved' && own.error.code === 'Closed' ? own : outcome,
+  )
 }

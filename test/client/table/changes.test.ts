@@ -25,40 +25,61 @@ t.teardown(async () => {
 })
 const { client } = observed
 const rows = 3_000
-const table = await openTable(client, { name: 'numbers', columns: { id: 'integer', n: 'bigint', label: 'text?' }, primaryKey: ['id'] })
-const rowOf = (id: number): { id: number; n: bigint; label: string | null } =>
-  ({ id, n: id === 1_500 ? 2n ** 60n + 1n : BigInt(id), label: id % 3 === 0 ? null : String(id).padEnd(200, '.') })
+const table = await openTable(client, {
+  name: 'numbers',
+  columns: { id: 'integer', n: 'bigint', label: 'text?' },
+  primaryKey: ['id'],
+})
+const rowOf = (id: number): { id: number; n: bigint; label: string | null } => ({
+  id,
+  n: id === 1_500 ? 2n ** 60n + 1n : BigInt(id),
+  label: id % 3 === 0 ? null : String(id).padEnd(200, '.'),
+})
 await client.transact(txn => table.insert(txn, range(0, rows).map(rowOf)))
 const keys = (await regions.tableKeys(client)).slice(-rows)
 let expected = range(0, rows).reduce((sum, id) => sum + rowOf(id).n, 0n)
 
 const total = async (snapshot?: Snapshot, options?: QueryOptions): Promise<bigint | null> =>
-  (await table.query(snapshot).aggregate(row => ({ n: row.n.sum() })).first(options))!.n
+  (await table
+    .query(snapshot)
+    .aggregate(row => ({ n: row.n.sum() }))
+    .first(options))!.n
 
 async function hitsOf(run: () => Promise<unknown>): Promise<number> {
   const before = await regions.metric('coprocessor_column_cache_hits_total')
   await run()
-  return await regions.metric('coprocessor_column_cache_hits_total') - before
+  return (await regions.metric('coprocessor_column_cache_hits_total')) - before
 }
 
 /** Secondary locks are committed in the background, and each commit changes the region. */
-const warm = (): Promise<unknown> => eventually(async () => await hitsOf(total) >= 3)
+const warm = (): Promise<unknown> => eventually(async () => (await hitsOf(total)) >= 3)
 
 void t.test('an unchanged region is read from the cache, whatever the constants', async t => {
   await warm()
-  const below = (limit: bigint): Promise<number> => table.query().where(row => row.n.lt(limit)).count()
-  t.ok(await hitsOf(async () => t.same([await below(10n), await below(2n ** 60n + 1n), await total()], [10, rows - 1, expected])) >= 9)
+  const below = (limit: bigint): Promise<number> =>
+    table
+      .query()
+      .where(row => row.n.lt(limit))
+      .count()
+  t.ok(
+    (await hitsOf(async () =>
+      t.same([await below(10n), await below(2n ** 60n + 1n), await total()], [10, rows - 1, expected]),
+    )) >= 9,
+  )
   t.equal(await hitsOf(async () => t.equal(await total(undefined, { cache: false }), expected)), 0)
   for (const direction of ['asc', 'desc'] as const) {
     const all = table.query().orderBy('id', direction)
-    const wanted = JSON.stringify((direction === 'asc' ? range(0, rows) : range(0, rows).reverse()).map(id => Object.values(rowOf(id)).join()))
-    const read = async (): Promise<unknown> => t.ok(JSON.stringify((await all.toArray()).map(row => Object.values(row).join())) === wanted)
+    const wanted = JSON.stringify(
+      (direction === 'asc' ? range(0, rows) : range(0, rows).reverse()).map(id => Object.values(rowOf(id)).join()),
+    )
+    const read = async (): Promise<unknown> =>
+      t.ok(JSON.stringify((await all.toArray()).map(row => Object.values(row).join())) === wanted)
     await read()
-    t.ok(await hitsOf(read) >= 3, 'strings, nulls and wide integers are cached too')
+    t.ok((await hitsOf(read)) >= 3, 'strings, nulls and wide integers are cached too')
   }
   await table.query().select('label').toArray()
-  t.ok(await regions.metric('coprocessor_column_cache_evictions_total') > 0)
-  t.ok(await regions.metric('coprocessor_column_cache_bytes') <= 1 << 20)
+  t.ok((await regions.metric('coprocessor_column_cache_evictions_total')) > 0)
+  t.ok((await regions.metric('coprocessor_column_cache_bytes')) <= 1 << 20)
 })
 
 void t.test('a write invalidates the cache, and snapshots of different age do not share rows', async t => {
@@ -79,24 +100,58 @@ void t.test('a lock is resolved although the range was cached (80)', async t => 
   const { regionId, epoch, peers } = await regions.at(keys[0]!)
   const context = { regionId, epoch, peerId: peers[0]!.peerId, timeoutMs: 60_000 }
   const [primary, startTs] = [wireKeyOf(0, 'primary'), await client.pd.tso(1)]
-  const mutations = [primary, storedKeyOf(keys[2_500]!)].map(key =>
-    ({ key, op: 'Del', value: emptyBytes, assertion: 'None', expectedForUpdateTs: undefined, pessimisticAction: 'SkipPessimisticCheck' }) as const)
-  t.match(await channel.call('KvPrewrite', {
-    context, mutations, primary, startTs, forUpdateTs: tsZero, lockTtl: 600_000n, txnSize: 2n, minCommitTs: ts(startTs + 1n), maxCommitTs: tsZero,
-    secondaries: undefined, tryOnePc: false, assertionLevel: 'Off', isRetryRequest: false, generation: 0n, txnSource: 0n, skipConstraintCheck: false,
-  }, context), { result: { ok: true } })
+  const mutations = [primary, storedKeyOf(keys[2_500]!)].map(
+    key =>
+      ({
+        key,
+        op: 'Del',
+        value: emptyBytes,
+        assertion: 'None',
+        expectedForUpdateTs: undefined,
+        pessimisticAction: 'SkipPessimisticCheck',
+      }) as const,
+  )
+  t.match(
+    await channel.call(
+      'KvPrewrite',
+      {
+        context,
+        mutations,
+        primary,
+        startTs,
+        forUpdateTs: tsZero,
+        lockTtl: 600_000n,
+        txnSize: 2n,
+        minCommitTs: ts(startTs + 1n),
+        maxCommitTs: tsZero,
+        secondaries: undefined,
+        tryOnePc: false,
+        assertionLevel: 'Off',
+        isRetryRequest: false,
+        generation: 0n,
+        txnSource: 0n,
+        skipConstraintCheck: false,
+      },
+      context,
+    ),
+    { result: { ok: true } },
+  )
   const during = client.snapshot()
   t.same([await total(during), await total()], [expected, expected], 'the transaction is still running')
   const commitTs = await client.pd.tso(1)
-  t.match(await channel.call('KvCommit', { context, keys: [primary], startTs, commitTs }, context), { result: { ok: true } })
+  t.match(await channel.call('KvCommit', { context, keys: [primary], startTs, commitTs }, context), {
+    result: { ok: true },
+  })
   t.equal(await total(during), expected)
-  t.equal(await total(), expected -= 2_500n, 'only its primary key is committed')
+  t.equal(await total(), (expected -= 2_500n), 'only its primary key is committed')
   await client.transact(txn => table.insert(txn, rowOf(2_500)))
   expected += 2_500n
 })
 
 void t.test('no row is lost or counted twice when regions split and merge between pages (81)', async t => {
-  t.teardown(() => { observed.reset() })
+  t.teardown(() => {
+    observed.reset()
+  })
   observed.scanRowsMax = 700
   const reshaping = (): void => {
     let requests = 0
@@ -106,50 +161,77 @@ void t.test('no row is lost or counted twice when regions split and merge betwee
     }
   }
   reshaping()
-  t.same(await table.query().aggregate(row => ({ rows: count(), n: row.n.sum() })).toArray(), [{ rows, n: expected }])
+  t.same(
+    await table
+      .query()
+      .aggregate(row => ({ rows: count(), n: row.n.sum() }))
+      .toArray(),
+    [{ rows, n: expected }],
+  )
   t.ok(observed.requests > 5)
   reshaping()
-  t.equal((await table.query().orderBy('id', 'desc').select('id').toArray()).map(({ id }) => id).join(), range(0, rows).reverse().join())
+  t.equal(
+    (await table.query().orderBy('id', 'desc').select('id').toArray()).map(({ id }) => id).join(),
+    range(0, rows).reverse().join(),
+  )
 })
 
-void t.test('a split ends the cached version, and requests are bounded by the concurrency and the consumer', async t => {
-  t.teardown(() => { observed.reset() })
-  await warm()
-  for (const at of range(1, 10)) await regions.split(keys[300 * at]!)
-  t.equal(await total(), expected)
-  observed.reset()
-  t.equal(await total(undefined, { concurrency: 3 }), expected)
-  t.same([observed.requests, observed.inFlightMax], [10, 3])
-  observed.reset()
-  t.same(await table.query().orderBy('id').select('id').limit(2).toArray(), [{ id: 0 }, { id: 1 }])
-  t.equal(observed.requests, 1, 'a limit starts with one region')
-  observed.reset()
-  const abort = new AbortController()
-  const pages = table.query().pages({ concurrency: 2, signal: abort.signal })
-  await pages.next()
-  await table.get(client.snapshot(), { id: 1 })
-  t.equal(observed.requests, 2, 'nothing more is read while the consumer waits')
-  abort.abort()
-  await t.rejects(pages.next(), { code: 'Aborted' })
-  observed.reset()
-  for await (const row of table.query().orderBy('id').rows({ concurrency: 2 })) if (row.id === 3) break
-  await table.get(client.snapshot(), { id: 1 })
-  t.equal(observed.requests, 2, 'nor after it has left')
-})
+void t.test(
+  'a split ends the cached version, and requests are bounded by the concurrency and the consumer',
+  async t => {
+    t.teardown(() => {
+      observed.reset()
+    })
+    await warm()
+    for (const at of range(1, 10)) await regions.split(keys[300 * at]!)
+    t.equal(await total(), expected)
+    observed.reset()
+    t.equal(await total(undefined, { concurrency: 3 }), expected)
+    t.same([observed.requests, observed.inFlightMax], [10, 3])
+    observed.reset()
+    t.same(await table.query().orderBy('id').select('id').limit(2).toArray(), [{ id: 0 }, { id: 1 }])
+    t.equal(observed.requests, 1, 'a limit starts with one region')
+    observed.reset()
+    const abort = new AbortController()
+    const pages = table.query().pages({ concurrency: 2, signal: abort.signal })
+    await pages.next()
+    await table.get(client.snapshot(), { id: 1 })
+    t.equal(observed.requests, 2, 'nothing more is read while the consumer waits')
+    abort.abort()
+    await t.rejects(pages.next(), { code: 'Aborted' })
+    observed.reset()
+    for await (const row of table.query().orderBy('id').rows({ concurrency: 2 })) if (row.id === 3) break
+    await table.get(client.snapshot(), { id: 1 })
+    t.equal(observed.requests, 2, 'nor after it has left')
+  },
+)
 
 void t.test('a result that exceeds a response is read in smaller pages', async t => {
-  const copies = table.query().where(row => row.id.lt(300)).select(row => Object.fromEntries(range(0, 350).map(at => [`c${at}`, row.label])))
+  const copies = table
+    .query()
+    .where(row => row.id.lt(300))
+    .select(row => Object.fromEntries(range(0, 350).map(at => [`c${at}`, row.label])))
   observed.reset()
-  t.same((await copies.toArray()).map(row => row['c349']), range(0, 300).map(id => rowOf(id).label))
+  t.same(
+    (await copies.toArray()).map(row => row['c349']),
+    range(0, 300).map(id => rowOf(id).label),
+  )
   t.ok(observed.requests > 1)
 })
 
 void t.test('a large region is divided among the workers if the result is small', async t => {
-  t.teardown(() => { observed.reset() })
+  t.teardown(() => {
+    observed.reset()
+  })
   const wide = await openTable(client, { name: 'wide', columns: { id: 'integer', text: 'text' }, primaryKey: ['id'] })
-  await client.transact(txn => wide.insert(txn, range(0, rows).map(id => ({ id, text: '.'.repeat(900) }))))
+  await client.transact(txn =>
+    wide.insert(
+      txn,
+      range(0, rows).map(id => ({ id, text: '.'.repeat(900) })),
+    ),
+  )
   const sums = wide.query().aggregate(row => ({ rows: count(), ids: row.id.sum() }))
-  const wanted = [{ rows, ids: rows * (rows - 1) / 2 }]
+  const wanted = [{ rows, ids: (rows * (rows - 1)) / 2 }]
   // The first read resolves the locks that are left, which takes further requests.
   t.same(await sums.toArray(), wanted)
   const withRequests = async (result: () => Promise<unknown>): Promise<unknown[]> => {
@@ -164,33 +246,59 @@ void t.test('a large region is divided among the workers if the result is small'
   t.same(await withRequests(() => sums.toArray({ concurrency: 1 })), [wanted, 1])
   const top = wide.query().orderBy('text').orderBy('id', 'desc').select('id').limit(2)
   t.same(await withRequests(() => top.toArray()), [[{ id: rows - 1 }, { id: rows - 2 }], 3])
-  t.same(await withRequests(async () => (await wide.query().groupBy('text').aggregate(() => ({ rows: count() })).first())?.rows), [rows, 1])
-  t.same(await withRequests(() => wide.query().where(row => row.id.lt(100)).count()), [100, 1])
+  t.same(
+    await withRequests(
+      async () =>
+        (
+          await wide
+            .query()
+            .groupBy('text')
+            .aggregate(() => ({ rows: count() }))
+            .first()
+        )?.rows,
+    ),
+    [rows, 1],
+  )
+  t.same(
+    await withRequests(() =>
+      wide
+        .query()
+        .where(row => row.id.lt(100))
+        .count(),
+    ),
+    [100, 1],
+  )
 
   const wideKeys = (await regions.tableKeys(client)).slice(-rows)
   observed.reset()
   observed.scanRowsMax = 400
-  observed.before = async () => { if (observed.requests === 2) await regions.split(wideKeys[700]!) }
+  observed.before = async () => {
+    if (observed.requests === 2) await regions.split(wideKeys[700]!)
+  }
   t.same(await sums.toArray(), wanted, 'the parts are paged, and the region splits after it was divided')
 })
 
 void t.test('an abort or a disconnect stops the work on the store (85)', async t => {
   const definition = { name: 'texts', columns: { text: 'text', id: 'integer' }, primaryKey: ['id'] } as const
-  await client.transact(async txn => await (await openTable(client, definition)).insert(txn, { id: 1, text: 'a'.repeat(1_000_000) }))
+  await client.transact(
+    async txn => await (await openTable(client, definition)).insert(txn, { id: 1, text: 'a'.repeat(1_000_000) }),
+  )
   for (const way of ['abort', 'close']) {
     const [other, abort] = [cluster.client({ timeoutMs: 3_600_000 }), new AbortController()]
     const query = (await openTable(other, definition)).query().where(row => row.text.like(`%${'a'.repeat(500_000)}b`))
     const failed = t.rejects(query.count({ signal: abort.signal }), { code: way === 'abort' ? 'Aborted' : 'Closed' })
-    await eventually(async () => await regions.metric('coprocessor_tasks{lane="long"') === 1)
+    await eventually(async () => (await regions.metric('coprocessor_tasks{lane="long"')) === 1)
     if (way === 'abort') abort.abort()
     else other.close()
     await failed
-    await eventually(async () => await regions.metric('coprocessor_tasks') === 0)
+    await eventually(async () => (await regions.metric('coprocessor_tasks')) === 0)
   }
 })
 
 void t.test('a store of an older release gets a clear error', async t => {
-  t.teardown(() => { observed.reset() })
+  t.teardown(() => {
+    observed.reset()
+  })
   observed.refusal = { kind: 'Unimplemented', what: 'frame kind 126' }
   await t.rejects(total(), { code: 'Unsupported', message: /table queries: upgrade every store/ })
 })

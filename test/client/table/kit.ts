@@ -6,21 +6,43 @@ import type { Connection } from '../../../src/server/connection.js'
 
 export const itemsDefinition = {
   name: 'items',
-  columns: { id: 'integer', shop: 'text', code: 'bigint?', price: 'double', stock: 'integer?', isNew: 'boolean', tag: 'bytes?' },
+  columns: {
+    id: 'integer',
+    shop: 'text',
+    code: 'bigint?',
+    price: 'double',
+    stock: 'integer?',
+    isNew: 'boolean',
+    tag: 'bytes?',
+  },
   primaryKey: ['id'],
-  indexes: { byShop: { columns: ['shop', 'price'] }, byCode: { columns: ['code'], unique: true }, byStock: { columns: ['stock'] } },
+  indexes: {
+    byShop: { columns: ['shop', 'price'] },
+    byCode: { columns: ['code'], unique: true },
+    byStock: { columns: ['stock'] },
+  },
 } as const
 
 export interface Item {
-  id: number; shop: string; code: bigint | null; price: number; stock: number | null; isNew: boolean; tag: Uint8Array | null
+  id: number
+  shop: string
+  code: bigint | null
+  price: number
+  stock: number | null
+  isNew: boolean
+  tag: Uint8Array | null
 }
 
 export const shops = ['', 'a', 'a\0', 'a ', 'ab', 'zürich', '\uffff', '😀']
 
 /** Prices are multiples of a quarter, so their sums are exact in any order. */
 export const itemOf = (id: number, salt = 0): Item => ({
-  id, shop: shops[Math.abs(id * 7 + salt) % shops.length]!, code: id % 5 === 0 ? null : BigInt(id) * 2n ** 50n + BigInt(salt),
-  price: ((id * 37 + salt) % 101) / 4 + 0, stock: (id + salt) % 3 === 0 ? null : (id * 13 + salt) % 17 + 0, isNew: id % 2 === 0,
+  id,
+  shop: shops[Math.abs(id * 7 + salt) % shops.length]!,
+  code: id % 5 === 0 ? null : BigInt(id) * 2n ** 50n + BigInt(salt),
+  price: ((id * 37 + salt) % 101) / 4 + 0,
+  stock: (id + salt) % 3 === 0 ? null : ((id * 13 + salt) % 17) + 0,
+  isNew: id % 2 === 0,
   tag: id % 4 === 0 ? null : Uint8Array.of(id & 1 ? 255 : 0, id),
 })
 
@@ -38,7 +60,9 @@ export async function eventually<T>(attempt: () => Promise<T | undefined | false
 /** Splits and merges the regions of a cluster with one store. */
 export class Regions {
   readonly #connection: Connection
-  constructor(readonly cluster: Cluster) { this.#connection = cluster.connection() }
+  constructor(readonly cluster: Cluster) {
+    this.#connection = cluster.connection()
+  }
 
   /** The keys of all tables in keyspace 0, rows and index entries alike. */
   async tableKeys(client: KarstClient): Promise<Uint8Array[]> {
@@ -46,14 +70,18 @@ export class Regions {
     return rows.map(({ key }) => engineKeyOf(wireKeyOf(0, Buffer.from(key).toString('latin1'))))
   }
 
-  at(key: Uint8Array): Promise<Region> { return eventually(async () => (await this.#connection.pd.getRegion(key))?.region) }
+  at(key: Uint8Array): Promise<Region> {
+    return eventually(async () => (await this.#connection.pd.getRegion(key))?.region)
+  }
 
   async split(key: Uint8Array): Promise<void> {
     await eventually(async () => {
       const { regionId, epoch, peers, startKey } = await this.at(key)
       if (Buffer.compare(startKey, key) === 0) return true
       const context = { regionId, epoch, peerId: peers[0]!.peerId, timeoutMs: 10_000 }
-      await this.#connection.channel(this.cluster.stores[0]!.address).call('SplitRegion', { context, keys: [key] }, context)
+      await this.#connection
+        .channel(this.cluster.stores[0]!.address)
+        .call('SplitRegion', { context, keys: [key] }, context)
       return false
     })
   }
@@ -64,8 +92,13 @@ export class Regions {
       const [source, target] = [await this.at(key), (await this.#connection.pd.getPreviousRegion(key))?.region]
       if (Buffer.compare(source.startKey, key) !== 0) return true
       await fetch(`http://${this.cluster.pdStatusAddresses[0]!}/pd/api/v1/operators`, {
-        method: 'POST', headers: { 'content-type': 'application/json' },
-        body: JSON.stringify({ name: 'merge-region', source_region_id: source.regionId, target_region_id: target?.regionId }),
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({
+          name: 'merge-region',
+          source_region_id: source.regionId,
+          target_region_id: target?.regionId,
+        }),
       })
       return false
     })

@@ -23,17 +23,30 @@ export class ObservedQueries {
     const openChannel = (address: string): RpcChannel => {
       const channel = connection.channel(address)
       return {
-        address, get isConnected() { return channel.isConnected }, call: (...args) => channel.call(...args), close: () => undefined,
+        address,
+        get isConnected() {
+          return channel.isConnected
+        },
+        call: (...args) => channel.call(...args),
+        close: () => undefined,
         send: (name, request, options, done) => {
           if (name !== 'Query') channel.send(name, request, options, done)
-          else void this.#query(channel, request as Requests['Query'], options).then(done as (result: CallResult<'Query'>) => void)
+          else
+            void this.#query(channel, request as Requests['Query'], options).then(
+              done as (result: CallResult<'Query'>) => void,
+            )
         },
       }
     }
-    this.client = new KarstClient({ env: node.env, pd: connection.pd, openChannel, onClose: node.close }, { timeoutMs: 120_000 })
+    this.client = new KarstClient(
+      { env: node.env, pd: connection.pd, openChannel, onClose: node.close },
+      { timeoutMs: 120_000 },
+    )
   }
 
-  reset(): void { Object.assign(this, { requests: 0, inFlightMax: 0, before: undefined, scanRowsMax: 0, refusal: undefined }) }
+  reset(): void {
+    Object.assign(this, { requests: 0, inFlightMax: 0, before: undefined, scanRowsMax: 0, refusal: undefined })
+  }
 
   async #query(channel: RpcChannel, request: Requests['Query'], options: CallOptions): Promise<CallResult<'Query'>> {
     this.requests++
@@ -42,7 +55,8 @@ export class ObservedQueries {
       await this.before?.()
       if (this.refusal !== undefined) return { answered: true, result: { ok: false, error: this.refusal } }
       const given = decodePlan(request.plan)
-      const plan = given.ok && this.scanRowsMax > 0 ? encodePlan({ ...given.value, scanRowsMax: this.scanRowsMax }) : request.plan
+      const plan =
+        given.ok && this.scanRowsMax > 0 ? encodePlan({ ...given.value, scanRowsMax: this.scanRowsMax }) : request.plan
       return await channel.call('Query', { ...request, plan }, options)
     } finally {
       this.#inFlight--

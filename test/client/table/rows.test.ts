@@ -15,20 +15,67 @@ const invalid = (message: RegExp): { code: string; message: RegExp } => ({ code:
 
 void t.test('rows keep extreme values, under a composite primary key', async t => {
   const columns = { a: 'text', b: 'double', n: 'integer', big: 'bigint', constructor: 'bytes?' } as const
-  const table = await openTable(client, { name: 'extremes', columns, primaryKey: ['a', 'b'], indexes: { byBig: { columns: ['big', 'a'] } } })
-  const numbers = [0, -1, 127, 128, -128, -129, 32_768, -32_769, 2 ** 31, -(2 ** 31) - 1, Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER]
+  const table = await openTable(client, {
+    name: 'extremes',
+    columns,
+    primaryKey: ['a', 'b'],
+    indexes: { byBig: { columns: ['big', 'a'] } },
+  })
+  const numbers = [
+    0,
+    -1,
+    127,
+    128,
+    -128,
+    -129,
+    32_768,
+    -32_769,
+    2 ** 31,
+    -(2 ** 31) - 1,
+    Number.MAX_SAFE_INTEGER,
+    Number.MIN_SAFE_INTEGER,
+  ]
   const rows = numbers.map((n, at) => ({
-    a: '\ufeffé\0', b: [-Number.MAX_VALUE, -5e-324, 0][at] ?? at / 3, n, big: at % 2 === 0 ? -(2n ** 63n) : 2n ** 63n - 1n,
+    a: '\ufeffé\0',
+    b: [-Number.MAX_VALUE, -5e-324, 0][at] ?? at / 3,
+    n,
+    big: at % 2 === 0 ? -(2n ** 63n) : 2n ** 63n - 1n,
     constructor: at === 0 ? null : new Uint8Array(at === 1 ? 70_000 : at - 2).fill(255),
   }))
   await client.transact(txn => table.insert(txn, rows))
   t.ok(isDeepStrictEqual(await table.query().orderBy('a').orderBy('b').toArray(), rows))
   t.ok(isDeepStrictEqual(await Promise.all(rows.map(row => table.get(client.snapshot(), row))), rows))
   t.equal((await table.get(client.snapshot(), { a: rows[0]!.a, b: -0 }))?.n, 127)
-  t.same(await table.query().where(row => row.big.gt(0n)).orderBy('b').select('n').toArray(), numbers.filter((_, at) => at % 2).map(n => ({ n })))
-  await t.rejects(table.query().select(row => ({ twice: row.n.times(2) })).toArray(), invalid(/twice is 18014398509481982.*not a safe/))
-  await t.rejects(table.query().select(row => ({ next: row.big.plus(1n) })).toArray(), invalid(/out of range/))
-  t.same(await table.query().select(row => ({ ratio: row.n.dividedBy(0) })).first(), { ratio: null })
+  t.same(
+    await table
+      .query()
+      .where(row => row.big.gt(0n))
+      .orderBy('b')
+      .select('n')
+      .toArray(),
+    numbers.filter((_, at) => at % 2).map(n => ({ n })),
+  )
+  await t.rejects(
+    table
+      .query()
+      .select(row => ({ twice: row.n.times(2) }))
+      .toArray(),
+    invalid(/twice is 18014398509481982.*not a safe/),
+  )
+  await t.rejects(
+    table
+      .query()
+      .select(row => ({ next: row.big.plus(1n) }))
+      .toArray(),
+    invalid(/out of range/),
+  )
+  t.same(
+    await table
+      .query()
+      .select(row => ({ ratio: row.n.dividedBy(0) }))
+      .first(),
+    { ratio: null },
+  )
 })
 
 void t.test('a duplicate fails its whole call, and the transaction goes on', async t => {
@@ -36,34 +83,69 @@ void t.test('a duplicate fails its whole call, and the transaction goes on', asy
     const base = pessimistic ? 100 : 0
     const [one, two, three] = range(1, 4).map(id => itemOf(base + id))
     await client.transact(txn => items.insert(txn, one!))
-    await client.transact(async txn => {
-      await t.rejects(items.insert(txn, [two!, one!]), { code: 'KeyExists', message: /already has a row with id \d+ \(primary key/ })
-      t.type(await items.insert(txn, [two!, two!]).catch((error: unknown) => error), DuplicateRowError)
-      await t.rejects(items.insert(txn, { ...two!, code: one!.code }), { message: /unique index byCode/ })
-      await t.rejects(items.insert(txn, [two!, { ...three!, shop: 'x'.repeat(9_000) }]), { code: 'LimitExceeded' })
-      const settled = await Promise.allSettled([items.insert(txn, two!), items.insert(txn, { ...three!, code: two!.code })])
-      t.same(settled.map(({ status }) => status), ['fulfilled', 'rejected'])
-      await t.rejects(items.update(txn, two!, { code: one!.code }), { message: /unique index byCode/ })
-      await items.update(txn, one!, { code: null })
-      t.match(await items.update(txn, two!, { code: one!.code }), { id: two!.id, code: one!.code })
-      await items.insert(txn, { ...three!, code: null })
-    }, { pessimistic })
-    const query = items.query().where(row => row.id.between(base, base + 9)).orderBy('id').select('code')
-    for (const index of ['primary', 'byCode']) t.same(await query.useIndex(index).toArray(), [null, one!.code, null].map(code => ({ code })))
+    await client.transact(
+      async txn => {
+        await t.rejects(items.insert(txn, [two!, one!]), {
+          code: 'KeyExists',
+          message: /already has a row with id \d+ \(primary key/,
+        })
+        t.type(await items.insert(txn, [two!, two!]).catch((error: unknown) => error), DuplicateRowError)
+        await t.rejects(items.insert(txn, { ...two!, code: one!.code }), { message: /unique index byCode/ })
+        await t.rejects(items.insert(txn, [two!, { ...three!, shop: 'x'.repeat(9_000) }]), { code: 'LimitExceeded' })
+        const settled = await Promise.allSettled([
+          items.insert(txn, two!),
+          items.insert(txn, { ...three!, code: two!.code }),
+        ])
+        t.same(
+          settled.map(({ status }) => status),
+          ['fulfilled', 'rejected'],
+        )
+        await t.rejects(items.update(txn, two!, { code: one!.code }), { message: /unique index byCode/ })
+        await items.update(txn, one!, { code: null })
+        t.match(await items.update(txn, two!, { code: one!.code }), { id: two!.id, code: one!.code })
+        await items.insert(txn, { ...three!, code: null })
+      },
+      { pessimistic },
+    )
+    const query = items
+      .query()
+      .where(row => row.id.between(base, base + 9))
+      .orderBy('id')
+      .select('code')
+    for (const index of ['primary', 'byCode'])
+      t.same(
+        await query.useIndex(index).toArray(),
+        [null, one!.code, null].map(code => ({ code })),
+      )
   }
 })
 
 void t.test('of concurrent transactions that claim one unique value, one commits', async t => {
-  const settled = await Promise.allSettled(range(200, 206).map(id =>
-    client.transact(txn => items.insert(txn, { ...itemOf(id), code: 42n }), { pessimistic: id % 2 === 0 })))
-  t.same(settled.map(one => one.status === 'fulfilled' ? 'ok' : (one.reason as DuplicateRowError).index).sort(), [...Array<string>(5).fill('byCode'), 'ok'])
-  t.equal(await items.query().where(row => row.code.eq(42n)).count(), 1)
+  const settled = await Promise.allSettled(
+    range(200, 206).map(id =>
+      client.transact(txn => items.insert(txn, { ...itemOf(id), code: 42n }), { pessimistic: id % 2 === 0 }),
+    ),
+  )
+  t.same(settled.map(one => (one.status === 'fulfilled' ? 'ok' : (one.reason as DuplicateRowError).index)).sort(), [
+    ...Array<string>(5).fill('byCode'),
+    'ok',
+  ])
+  t.equal(
+    await items
+      .query()
+      .where(row => row.code.eq(42n))
+      .count(),
+    1,
+  )
 })
 
 void t.test('a row that a pessimistic transaction locks after another changed it appears once', async t => {
   await client.transact(txn => items.insert(txn, { ...itemOf(301), stock: 1_000 }))
   const txn = client.begin({ pessimistic: true })
-  const stocks = items.query(txn).where(row => row.stock.gte(1_000)).select('stock')
+  const stocks = items
+    .query(txn)
+    .where(row => row.stock.gte(1_000))
+    .select('stock')
   t.same(await stocks.toArray(), [{ stock: 1_000 }])
   await client.transact(other => items.update(other, { id: 301 }, { stock: 1_001 }))
   t.equal((await items.getForUpdate(txn, { id: 301 }))?.stock, 1_001)
@@ -71,7 +153,14 @@ void t.test('a row that a pessimistic transaction locks after another changed it
   await items.update(txn, { id: 301 }, { stock: 1_002 })
   t.same(await stocks.toArray(), [{ stock: 1_002 }])
   await txn.commit()
-  t.same(await items.query().where(row => row.stock.gte(1_000)).select('stock').toArray(), [{ stock: 1_002 }])
+  t.same(
+    await items
+      .query()
+      .where(row => row.stock.gte(1_000))
+      .select('stock')
+      .toArray(),
+    [{ stock: 1_002 }],
+  )
   await t.rejects(stocks.toArray(), { code: 'TxnEnded' })
 })
 
@@ -84,25 +173,45 @@ void t.test('a definition may differ from the stored one only in nullable column
     await added.insert(txn, { id: 2, title: 'two', body: 'kept' })
     await old.update(txn, { id: 2 }, { title: 'second' })
   })
-  t.same(await added.query().orderBy('id').toArray(), [{ id: 1, title: 'one', body: null }, { id: 2, title: 'second', body: 'kept' }])
-  await t.rejects(openTable(client, { ...first, columns: { id: 'integer', title: 'bytes' } }), invalid(/title is text, not bytes/))
+  t.same(await added.query().orderBy('id').toArray(), [
+    { id: 1, title: 'one', body: null },
+    { id: 2, title: 'second', body: 'kept' },
+  ])
+  await t.rejects(
+    openTable(client, { ...first, columns: { id: 'integer', title: 'bytes' } }),
+    invalid(/title is text, not bytes/),
+  )
   await t.rejects(openTable(client, { ...first, columns: { id: 'integer' } }), invalid(/title is text, not absent/))
-  await t.rejects(openTable(client, { ...first, columns: { ...first.columns, more: 'text' } }), invalid(/more is absent, not text/))
+  await t.rejects(
+    openTable(client, { ...first, columns: { ...first.columns, more: 'text' } }),
+    invalid(/more is absent, not text/),
+  )
   await t.rejects(openTable(client, { ...first, primaryKey: ['title'] }), invalid(/its primary key is id/))
-  await t.rejects(openTable(client, { ...first, indexes: { byTitle: { columns: ['title'] } } }), invalid(/it has no indexes/))
+  await t.rejects(
+    openTable(client, { ...first, indexes: { byTitle: { columns: ['title'] } } }),
+    invalid(/it has no indexes/),
+  )
   const elsewhere = cluster.client({ keyspace: 9, timeoutMs: 120_000 })
   t.equal(await (await openTable(elsewhere, first)).query().count(), 0)
   t.throws(() => old.query(elsewhere.snapshot()), invalid(/opened in keyspace 0/))
 })
 
 void t.test('result types are inferred', async t => {
-  const row = await items.query().where(one => one.id.eq(1)).select(one => ({ worth: one.price.times(one.stock), cost: one.price.plus(1) })).first()
+  const row = await items
+    .query()
+    .where(one => one.id.eq(1))
+    .select(one => ({ worth: one.price.times(one.stock), cost: one.price.plus(1) }))
+    .first()
   const typed: { worth: number | null; cost: number } = row!
   t.same(typed, { worth: itemOf(1).price * itemOf(1).stock!, cost: itemOf(1).price + 1 })
   // @ts-expect-error stock is nullable
   const worth: number = row!.worth
-  const groups: { isNew: boolean; rows: number; codes: bigint | null }[] = await items.query().where(one => one.id.eq(1)).groupBy('isNew')
-    .aggregate(one => ({ rows: count(), codes: one.code.sum() })).toArray()
+  const groups: { isNew: boolean; rows: number; codes: bigint | null }[] = await items
+    .query()
+    .where(one => one.id.eq(1))
+    .groupBy('isNew')
+    .aggregate(one => ({ rows: count(), codes: one.code.sum() }))
+    .toArray()
   t.same([groups, typeof worth], [[{ isNew: false, rows: 1, codes: null }], 'number'])
 })
 
@@ -135,7 +244,13 @@ void t.test('what the compiler rejects also fails at run time', async t => {
   t.throws(() => nested(10_000), { message: /expressionDepthMax/ })
   await t.rejects(query.toArray({ concurrency: 0 }), invalid(/concurrency/))
   await t.rejects(query.orderBy('isNew').toArray({ bufferRows: 2 }), { message: /bufferRows/ })
-  await t.rejects(query.groupBy('id').aggregate(() => ({})).toArray({ bufferRows: 2 }), { message: /bufferRows/ })
+  await t.rejects(
+    query
+      .groupBy('id')
+      .aggregate(() => ({}))
+      .toArray({ bufferRows: 2 }),
+    { message: /bufferRows/ },
+  )
   t.same([await items.update(txn, { id: 900 }, {}), await items.delete(txn, { id: 900 })], [undefined, false])
   await txn.rollback()
 })

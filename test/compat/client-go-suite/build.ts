@@ -18,13 +18,17 @@ const tidbImport = /^\t(\w+ )?"github\.com\/pingcap\/tidb\/[\w/]*?(\w+)"$/gm
 const testModules = /github\.com\/(?:tidwall|ninedraft)\/\S+ v\S+/g
 
 const testFiles = (folder: string): string[] =>
-  readdirSync(folder).filter(name => name.endsWith('_test.go')).sort().map(name => join(folder, name))
+  readdirSync(folder)
+    .filter(name => name.endsWith('_test.go'))
+    .sort()
+    .map(name => join(folder, name))
 
 /** The other tests create a mock, whatever `--with-tikv` says. */
 function clusterTests(source: string): string[] {
   if (!/\*withTiKV|NewTest(Uni)?Store\(/.test(source)) return []
-  return [...source.matchAll(/^func (Test\w+)\(t \*testing\.T\) \{$([^]*?)^\}$/gm)]
-    .flatMap(([, name, body]) => body!.includes('NewMockTiKV(') ? [] : name!)
+  return [...source.matchAll(/^func (Test\w+)\(t \*testing\.T\) \{$([^]*?)^\}$/gm)].flatMap(([, name, body]) =>
+    body!.includes('NewMockTiKV(') ? [] : name!,
+  )
 }
 
 /** The tests become packages of the client's own module. @param copy  a folder that is replaced */
@@ -37,9 +41,17 @@ export function buildSuite(checkout: string, copy: string): { readonly txn: Test
   cpSync(standIn, join(tests, 'notidb/notidb.go'))
   for (const file of testFiles(tests)) {
     const source = readFileSync(file, 'utf8')
-    writeFileSync(file, source.replace(tidbImport, (_line, alias: string | undefined, name: string) => `\t${alias ?? `${name} `}"${standInPath}"`))
+    writeFileSync(
+      file,
+      source.replace(
+        tidbImport,
+        (_line, alias: string | undefined, name: string) => `\t${alias ?? `${name} `}"${standInPath}"`,
+      ),
+    )
   }
-  const go = (...args: string[]): void => { execFileSync('go', args, { cwd: copy, stdio: 'inherit', env: { ...process.env, GOWORK: 'off' } }) }
+  const go = (...args: string[]): void => {
+    execFileSync('go', args, { cwd: copy, stdio: 'inherit', env: { ...process.env, GOWORK: 'off' } })
+  }
   go('mod', 'edit', ...modules.map(module => `-require=${module.replace(' ', '@')}`))
   const build = (folder: string): TestProgram => {
     const program = join(folder, 'suite.test')

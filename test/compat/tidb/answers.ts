@@ -4,13 +4,17 @@ import { decodeUtf8 } from '../../../src/coprocessor/types/values.js'
 import { rows } from './kit.js'
 import type { Row, Sql } from './kit.js'
 
-export interface Answer { readonly rows: readonly Row[]; readonly error?: Warning; readonly fields?: readonly mysql.FieldPacket[] }
+export interface Answer {
+  readonly rows: readonly Row[]
+  readonly error?: Warning
+  readonly fields?: readonly mysql.FieldPacket[]
+}
 
 /** An SQL error is an answer. A lost connection is not. */
 export async function answerTo(sql: Sql, query: string): Promise<Answer> {
   try {
     const [result, fields] = await sql.query(query)
-    return { rows: Array.isArray(result) ? result as unknown as Row[] : [], fields }
+    return { rows: Array.isArray(result) ? (result as unknown as Row[]) : [], fields }
   } catch (error) {
     const { errno, sqlMessage } = error as { errno: number; sqlMessage?: string }
     if (sqlMessage === undefined) throw error
@@ -19,13 +23,18 @@ export async function answerTo(sql: Sql, query: string): Promise<Answer> {
 }
 
 /** The warnings of the last statement. */
-export const warningsOf = async (sql: Sql): Promise<Warning[]> => (await rows(sql, 'show warnings'))
-  .filter(([level]) => level !== 'Error').map(([, code, message]) => ({ code: Number(code), message: decodeUtf8(message!) }))
+export const warningsOf = async (sql: Sql): Promise<Warning[]> =>
+  (await rows(sql, 'show warnings'))
+    .filter(([level]) => level !== 'Error')
+    .map(([, code, message]) => ({ code: Number(code), message: decodeUtf8(message!) }))
 
 /** Whether the query runs an operator other than a scan in the store, by the execution summaries that the store returns. */
 export async function isPushedDown(sql: Sql, query: string): Promise<boolean> {
   const { rows: plan } = await answerTo(sql, `explain analyze ${query}`)
-  return plan.some(([id, , , task, , info]) => task === 'cop[tikv]' && /Selection|Agg|TopN|Projection/.test(id!) && info!.includes('tikv_task'))
+  return plan.some(
+    ([id, , , task, , info]) =>
+      task === 'cop[tikv]' && /Selection|Agg|TopN|Projection/.test(id!) && info!.includes('tikv_task'),
+  )
 }
 
 /** Collects differences, and prints a few for each cause. */
@@ -46,7 +55,8 @@ export class Differences {
   print(examplesMax: number): void {
     for (const [cause, details] of [...this.#byCause].sort(([, a], [, b]) => b.length - a.length)) {
       console.log(`  ${details.length} x ${cause}`)
-      for (const detail of details.sort((a, b) => a.length - b.length).slice(0, examplesMax)) console.log(`      ${detail}`)
+      for (const detail of details.sort((a, b) => a.length - b.length).slice(0, examplesMax))
+        console.log(`      ${detail}`)
     }
   }
 }

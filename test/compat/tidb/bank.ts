@@ -10,7 +10,12 @@ const opening = 1_000
 const total = String(accounts * opening)
 
 /** Repeats `step` until the time is over. After a SQL error, which may be an unknown outcome, it reconnects. */
-async function keepRunning(tidb: TidbProcess, untilMs: number, errors: Map<string, number>, step: (sql: Sql) => Promise<void>): Promise<void> {
+async function keepRunning(
+  tidb: TidbProcess,
+  untilMs: number,
+  errors: Map<string, number>,
+  step: (sql: Sql) => Promise<void>,
+): Promise<void> {
   while (performance.now() < untilMs) {
     const sql = await connectSql(tidb)
     try {
@@ -25,7 +30,11 @@ async function keepRunning(tidb: TidbProcess, untilMs: number, errors: Map<strin
   }
 }
 
-export async function runBank(testbed: Testbed, seconds: number, underFaults: (work: () => Promise<unknown>) => Promise<unknown>): Promise<void> {
+export async function runBank(
+  testbed: Testbed,
+  seconds: number,
+  underFaults: (work: () => Promise<unknown>) => Promise<unknown>,
+): Promise<void> {
   const servers = [await testbed.startTidb(), await testbed.startTidb()]
   const sql = await connectSql(servers[0]!)
   await sql.query(`create table accounts (id int primary key, balance bigint, key (balance));
@@ -43,24 +52,44 @@ export async function runBank(testbed: Testbed, seconds: number, underFaults: (w
     acknowledged.push(id)
   }
   const audit = async (session: Sql): Promise<void> => {
-    assert.equal(await scalar(session, `select sum(balance) from accounts ${audits++ % 2 === 0 ? 'use' : 'ignore'} index (balance)`), total)
+    assert.equal(
+      await scalar(
+        session,
+        `select sum(balance) from accounts ${audits++ % 2 === 0 ? 'use' : 'ignore'} index (balance)`,
+      ),
+      total,
+    )
   }
   const untilMs = performance.now() + seconds * 1_000
   await underFaults(() =>
-    Promise.all(servers.flatMap(tidb => [transfer, transfer, transfer, audit].map(step => keepRunning(tidb, untilMs, errors, step)))))
+    Promise.all(
+      servers.flatMap(tidb =>
+        [transfer, transfer, transfer, audit].map(step => keepRunning(tidb, untilMs, errors, step)),
+      ),
+    ),
+  )
   console.log(`# ${acknowledged.length} transfers acknowledged, ${audits} audits`)
   for (const [cause, count] of errors) console.log(`# ${count} × ${cause}`)
 
-  const stored = (await rows(sql, 'select * from transfers')).map(row => row.map(Number) as [number, number, number, number])
+  const stored = (await rows(sql, 'select * from transfers')).map(
+    row => row.map(Number) as [number, number, number, number],
+  )
   const present = new Set(stored.map(([id]) => id))
   assert.ok(acknowledged.length > 0)
-  assert.deepEqual(acknowledged.filter(id => !present.has(id)), [], 'acknowledged transfers are missing')
+  assert.deepEqual(
+    acknowledged.filter(id => !present.has(id)),
+    [],
+    'acknowledged transfers are missing',
+  )
   const expected = new Array<number>(accounts).fill(opening)
   for (const [, payer, payee, amount] of stored) {
     expected[payer]! -= amount
     expected[payee]! += amount
   }
-  assert.deepEqual((await rows(sql, 'select balance from accounts order by id')).map(([balance]) => Number(balance)), expected)
+  assert.deepEqual(
+    (await rows(sql, 'select balance from accounts order by id')).map(([balance]) => Number(balance)),
+    expected,
+  )
   await sql.query('admin check table accounts, transfers')
   await sql.end()
 }

@@ -34,12 +34,21 @@ interface TableState {
   readonly rest: readonly unknown[]
 }
 
-const stateOf = (sql: Sql): Promise<TableState[]> => Promise.all(tables.map(async table => {
-  const [, , crc, ...totals] = (await rows(sql, `admin checksum table shop.${table}`))[0]!
-  const id = await scalar(sql, `select tidb_table_id from information_schema.tables where table_schema = 'shop' and table_name = '${table}'`)
-  const contents = await rows(sql, `select count(*), bit_xor(crc32(concat_ws(',', id, name, body))) from shop.${table}`)
-  return { id: id!, crc: crc!, rest: [table, ...totals, ...contents] }
-}))
+const stateOf = (sql: Sql): Promise<TableState[]> =>
+  Promise.all(
+    tables.map(async table => {
+      const [, , crc, ...totals] = (await rows(sql, `admin checksum table shop.${table}`))[0]!
+      const id = await scalar(
+        sql,
+        `select tidb_table_id from information_schema.tables where table_schema = 'shop' and table_name = '${table}'`,
+      )
+      const contents = await rows(
+        sql,
+        `select count(*), bit_xor(crc32(concat_ws(',', id, name, body))) from shop.${table}`,
+      )
+      return { id: id!, crc: crc!, rest: [table, ...totals, ...contents] }
+    }),
+  )
 
 /** Values of up to 12,000 bytes, and of each length around 255; integer, string and hidden row ids. */
 async function createTables(sql: Sql): Promise<void> {
@@ -71,7 +80,11 @@ class Exchange {
   async sql(): Promise<void> {
     let expected: { readonly atFull: TableState[]; readonly atEnd: TableState[] }
     await this.#along(async stop => {
-      const tidb = await TidbProcess.spawn({ program: await tidbProgram(), folder: join(this.folder, `tidb-${stop.index}`), pd: [stop.pd] })
+      const tidb = await TidbProcess.spawn({
+        program: await tidbProgram(),
+        folder: join(this.folder, `tidb-${stop.index}`),
+        pd: [stop.pd],
+      })
       try {
         const sql = await connectSql(await tidb.ready())
         if (stop.index === 0) await createTables(sql)
@@ -92,13 +105,24 @@ class Exchange {
     })
   }
 
-  async #restoreTables(stop: Stop, sql: Sql, atFull: readonly TableState[], atEnd: readonly TableState[]): Promise<void> {
+  async #restoreTables(
+    stop: Stop,
+    sql: Sql,
+    atFull: readonly TableState[],
+    atEnd: readonly TableState[],
+  ): Promise<void> {
     const compare = async (expected: readonly TableState[], areIdsKept: boolean): Promise<void> => {
       const found = await stateOf(sql)
       if (areIdsKept) assert.deepEqual(found, expected)
-      else assert.deepEqual(found.map((state, at) => [state.id === expected[at]!.id, state.rest]), expected.map(state => [false, state.rest]))
+      else
+        assert.deepEqual(
+          found.map((state, at) => [state.id === expected[at]!.id, state.rest]),
+          expected.map(state => [false, state.rest]),
+        )
       await sql.query(`admin check table ${tables.map(table => `shop.${table}`).join()}`)
-      console.log(`# equal on ${stop.name}, ${areIdsKept ? `with the CRCs ${found.map(state => state.crc).join(' ')}` : 'with new table ids'}`)
+      console.log(
+        `# equal on ${stop.name}, ${areIdsKept ? `with the CRCs ${found.map(state => state.crc).join(' ')}` : 'with new table ids'}`,
+      )
     }
     // BR keeps the ids that a new cluster has not used yet.
     await this.#br(stop, 'restore', 'full', 'full', '--checksum=true')
@@ -112,11 +136,15 @@ class Exchange {
 
   async keys(mode: 'raw' | 'txn'): Promise<void> {
     const program = join(this.folder, 'rows')
-    await runProgram('go', ['build', '-o', program, './rows'], { cwd: join(packageRoot, 'test/compat/client-go'), quiet: true })
+    await runProgram('go', ['build', '-o', program, './rows'], {
+      cwd: join(packageRoot, 'test/compat/client-go'),
+      quiet: true,
+    })
     const range = mode === 'raw' ? ['--format', 'raw', '--start', 'a', '--end', 'z'] : []
     let expected = ''
     await this.#along(async stop => {
-      const client = (...args: string[]): Promise<string> => runProgram(program, [stop.pd, mode, ...args], { quiet: true })
+      const client = (...args: string[]): Promise<string> =>
+        runProgram(program, [stop.pd, mode, ...args], { quiet: true })
       if (stop.index > 0) {
         await this.#br(stop, 'restore', mode, mode, ...range)
         assert.equal(await client('digest'), expected)
@@ -134,7 +162,9 @@ class Exchange {
     for (const [index, name] of route.entries()) {
       const at = (pd: string): Promise<void> => visit({ name, pd, index, isLast: index === route.length - 1 })
       if (name === 'karst') {
-        await Testbed.run(async testbed => { await at((await testbed.startCluster()).pd.address) })
+        await Testbed.run(async testbed => {
+          await at((await testbed.startCluster()).pd.address)
+        })
         continue
       }
       const cluster = await TikvCluster.start(this.programs, join(this.folder, 'tikv'), signal)
@@ -148,13 +178,26 @@ class Exchange {
   }
 
   /** A restore reads the backup of that name from the cluster before. @returns BR's log @throws with its last warnings */
-  async #br({ name, pd, index }: Stop, action: 'backup' | 'restore', kind: string, backup: string, ...more: string[]): Promise<string> {
+  async #br(
+    { name, pd, index }: Stop,
+    action: 'backup' | 'restore',
+    kind: string,
+    backup: string,
+    ...more: string[]
+  ): Promise<string> {
     const logFile = join(this.folder, `br-${++this.#runs}.log`)
     const storage = `local://${join(this.folder, `${backup}-${action === 'backup' ? index : index - 1}`)}`
     const args = [action, kind, '--storage', storage, '--pd', pd, '--log-file', logFile, ...more]
     await runProgram(await installTidb('br'), args, { cwd: this.folder, quiet: true }).catch((error: Error) => {
-      const warnings = readFileSync(logFile, 'utf8').split('\n').filter(line => /\[(WARN|ERROR)\]/.test(line))
-      throw new Error(`${name}: ${error.message}\n${warnings.slice(-12).map(line => line.substring(0, 600)).join('\n')}`)
+      const warnings = readFileSync(logFile, 'utf8')
+        .split('\n')
+        .filter(line => /\[(WARN|ERROR)\]/.test(line))
+      throw new Error(
+        `${name}: ${error.message}\n${warnings
+          .slice(-12)
+          .map(line => line.substring(0, 600))
+          .join('\n')}`,
+      )
     })
     console.log(`# ${name}: ${action} ${backup}`)
     return readFileSync(logFile, 'utf8')
@@ -164,11 +207,16 @@ class Exchange {
 /** @param programs  the folder of `pd-server` and `tikv-server` @param chosen  some of `sql`, `raw` and `txn`; empty: all */
 export async function exchangeWithTikv(programs: string, chosen: readonly string[]): Promise<void> {
   assert.deepEqual(missingForTikv(programs), [], `${programs} must have the executables pd-server and tikv-server`)
-  for (const name of chosen) assert.ok(parts.some(part => part === name), `unknown part ${name}; choose from ${parts.join(' ')}`)
+  for (const name of chosen)
+    assert.ok(
+      parts.some(part => part === name),
+      `unknown part ${name}; choose from ${parts.join(' ')}`,
+    )
   isolateProcess()
   const exchange = new Exchange(resolve(programs))
   try {
-    for (const part of parts.filter(name => chosen.length === 0 || chosen.includes(name))) await (part === 'sql' ? exchange.sql() : exchange.keys(part))
+    for (const part of parts.filter(name => chosen.length === 0 || chosen.includes(name)))
+      await (part === 'sql' ? exchange.sql() : exchange.keys(part))
   } catch (error) {
     console.log(`# the backups and BR's logs are in ${exchange.folder}`)
     throw error

@@ -13,17 +13,32 @@ export async function killAndRestart(cluster: ProcessCluster, node: NodeProcess)
 
 /** Runs `work` while the stores are killed in turn: the first after half a period, then one in each period. */
 export function withStoreKills<T>(cluster: ProcessCluster, periodMs: number, work: () => Promise<T>): Promise<T> {
-  return withKills('stores', cluster.stores, periodMs, work, node => cluster.kill(node), node => { cluster.launch(node) })
+  return withKills(
+    'stores',
+    cluster.stores,
+    periodMs,
+    work,
+    node => cluster.kill(node),
+    node => {
+      cluster.launch(node)
+    },
+  )
 }
 
 export async function withKills<T>(
-  what: string, nodes: readonly NodeProcess[], periodMs: number, work: () => Promise<T>,
-  kill: (node: NodeProcess) => Promise<unknown>, launch: (node: NodeProcess) => void,
+  what: string,
+  nodes: readonly NodeProcess[],
+  periodMs: number,
+  work: () => Promise<T>,
+  kill: (node: NodeProcess) => Promise<unknown>,
+  launch: (node: NodeProcess) => void,
 ): Promise<T> {
   const over = new AbortController()
   let kills = 0
   const killing = (async () => {
-    while (await sleep(kills === 0 ? periodMs / 2 : periodMs - downMs, true, { signal: over.signal }).catch(() => false)) {
+    while (
+      await sleep(kills === 0 ? periodMs / 2 : periodMs - downMs, true, { signal: over.signal }).catch(() => false)
+    ) {
       const node = nodes[kills++ % nodes.length]!
       await kill(node)
       await sleep(downMs)
@@ -43,31 +58,47 @@ export async function withKills<T>(
 }
 
 export async function pdLeader(cluster: ProcessCluster): Promise<NodeProcess | undefined> {
-  const { name } = await (await fetch(`http://${cluster.pd.address}/pd/api/v1/leader`)).json() as { name?: string }
+  const { name } = (await (await fetch(`http://${cluster.pd.address}/pd/api/v1/leader`)).json()) as { name?: string }
   return cluster.members.find(({ index }) => name === `pd-${index}`)
 }
 
 /** One figure of each store. */
 export async function metricOf({ stores }: ProcessCluster, name: string): Promise<number[]> {
-  return await Promise.all(stores.map(async ({ statusAddress }) => {
-    const page = await (await fetch(`http://${statusAddress}/metrics`)).text()
-    return Number(new RegExp(`^karst_${name}\\S* (\\S+)$`, 'm').exec(page)?.[1] ?? Number.NaN)
-  }))
+  return await Promise.all(
+    stores.map(async ({ statusAddress }) => {
+      const page = await (await fetch(`http://${statusAddress}/metrics`)).text()
+      return Number(new RegExp(`^karst_${name}\\S* (\\S+)$`, 'm').exec(page)?.[1] ?? Number.NaN)
+    }),
+  )
 }
 
 /** Starts `work`, and runs `fault` as soon as the first store stages a file for it. */
-export async function whileStaging<T>(cluster: ProcessCluster, work: () => Promise<T>, fault: () => Promise<unknown>): Promise<T> {
+export async function whileStaging<T>(
+  cluster: ProcessCluster,
+  work: () => Promise<T>,
+  fault: () => Promise<unknown>,
+): Promise<T> {
   const staged = async (): Promise<number> => (await metricOf(cluster, 'ingest_staged_files'))[0]!
   const before = await waitFor('the store', patienceMs, () => staged().catch(() => undefined))
   let [fewest, isOver] = [before, false]
-  const [result] = await Promise.all([work().finally(() => { isOver = true }), (async () => {
-    await waitFor('a staged file', 10 * patienceMs, async () => {
-      const now = await staged()
-      fewest = Math.min(fewest, now)
-      return isOver || now > fewest || undefined
-    }, 100)
-    if (isOver) throw new Error('the work ended before the fault')
-    await fault()
-  })()])
+  const [result] = await Promise.all([
+    work().finally(() => {
+      isOver = true
+    }),
+    (async () => {
+      await waitFor(
+        'a staged file',
+        10 * patienceMs,
+        async () => {
+          const now = await staged()
+          fewest = Math.min(fewest, now)
+          return isOver || now > fewest || undefined
+        },
+        100,
+      )
+      if (isOver) throw new Error('the work ended before the fault')
+      await fault()
+    })(),
+  ])
   return result
 }

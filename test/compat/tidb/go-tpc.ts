@@ -4,7 +4,8 @@ import { packageRoot } from '#package'
 import type { TidbProcess } from '../../../src/server/tidb/tidb-process.js'
 import { runProgram } from './programs.js'
 
-const go = (args: readonly string[]): Promise<string> => runProgram('go', args, { cwd: join(packageRoot, 'test/compat/go-tpc'), quiet: true })
+const go = (args: readonly string[]): Promise<string> =>
+  runProgram('go', args, { cwd: join(packageRoot, 'test/compat/go-tpc'), quiet: true })
 
 /** @returns its output */
 export const goTpc = (tidb: TidbProcess, args: readonly string[]): Promise<string> =>

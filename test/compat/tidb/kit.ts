@@ -15,18 +15,32 @@ export type Sql = mysql.Connection
 export type Row = (string | null)[]
 
 export function connectSql(tidb: Pick<TidbProcess, 'port'>, database = 'test'): Promise<Sql> {
-  return mysql.createConnection({
-    host: '127.0.0.1', port: tidb.port, user: 'root', database, charset: 'utf8mb4_bin', rowsAsArray: true, multipleStatements: true,
-    connectTimeout: 60_000, typeCast: field => field.buffer()?.toString('latin1') ?? null,
-  }).then(connection => connection.on('error', () => { /* A lost connection also fails the next query. */ }))
+  return mysql
+    .createConnection({
+      host: '127.0.0.1',
+      port: tidb.port,
+      user: 'root',
+      database,
+      charset: 'utf8mb4_bin',
+      rowsAsArray: true,
+      multipleStatements: true,
+      connectTimeout: 60_000,
+      typeCast: field => field.buffer()?.toString('latin1') ?? null,
+    })
+    .then(connection =>
+      connection.on('error', () => {
+        /* A lost connection also fails the next query. */
+      }),
+    )
 }
 
 export async function rows(sql: Sql, query: string, values?: unknown[]): Promise<Row[]> {
   const [result] = await sql.query(query, values)
-  return Array.isArray(result) ? result as unknown as Row[] : []
+  return Array.isArray(result) ? (result as unknown as Row[]) : []
 }
 
-export const scalar = async (sql: Sql, query: string): Promise<string | null | undefined> => (await rows(sql, query))[0]?.[0]
+export const scalar = async (sql: Sql, query: string): Promise<string | null | undefined> =>
+  (await rows(sql, query))[0]?.[0]
 
 /** Everything that one check starts. `close` stops it. The folder stays if KARST_KEEP is set or a check failed. */
 export class Testbed {
@@ -51,17 +65,19 @@ export class Testbed {
   /** PD and three stores with default settings, unless the options say otherwise. */
   async startCluster(options: Partial<ProcessClusterOptions> = {}): Promise<ProcessCluster> {
     await tidbProgram()
-    const cluster = this.cluster = await ProcessCluster.start({ folder: this.folder, stores: 3, ...options })
-    await untilWhole(cluster, this.connection = connectTo(cluster.pdAddresses, 30_000))
+    const cluster = (this.cluster = await ProcessCluster.start({ folder: this.folder, stores: 3, ...options }))
+    await untilWhole(cluster, (this.connection = connectTo(cluster.pdAddresses, 30_000)))
     return cluster
   }
 
   /** TiDB on the cluster, which is started first if there is none. */
   async startTidb(flags: readonly string[] = []): Promise<TidbProcess> {
-    return await this.#start((this.cluster ?? await this.startCluster()).pdAddresses, flags)
+    return await this.#start((this.cluster ?? (await this.startCluster())).pdAddresses, flags)
   }
 
-  startUnistore(flags: readonly string[] = []): Promise<TidbProcess> { return this.#start(undefined, flags) }
+  startUnistore(flags: readonly string[] = []): Promise<TidbProcess> {
+    return this.#start(undefined, flags)
+  }
 
   async #start(pd: readonly string[] | undefined, flags: readonly string[]): Promise<TidbProcess> {
     const folder = mkdtempSync(join(this.folder, 'tidb-'))

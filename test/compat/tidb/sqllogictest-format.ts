@@ -39,5 +39,7 @@ export function resultOf(rows: readonly Row[], { header: [, letters = '', sort],
   const values = (sort === 'rowsort' ? lines.sort() : lines).flatMap(line => line.split('\n'))
   if (sort === 'valuesort') values.sort()
   if (expected[0]?.includes(' values hashing to ') !== true) return values.join(' ')
-  return `${values.length} values hashing to ${createHash('md5').update(values.map(value => `${value}\n`).join('')).digest('hex')}`
+  return `${values.length} values hashing to ${createHash('md5')
+    .update(values.map(value => `${value}\n`).join(''))
+    .digest('hex')}`
 }

@@ -23,28 +23,41 @@ export class ArraySource implements RowSource {
   position = 0
   isOpened = false
 
-  constructor(readonly rows: readonly Row[], readonly batchRows = 1024) {}
+  constructor(
+    readonly rows: readonly Row[],
+    readonly batchRows = 1024,
+  ) {}
 
   next(rowsMax: number): ReturnType<RowSource['next']> {
     const rows = this.rows.slice(this.position, this.position + Math.min(rowsMax, this.batchRows))
     this.position += rows.length
-    return rows.length === 0 ? undefined : {
-      count: rows.length,
-      column: offset => {
-        const vector = vectorOf(rows.length, row => rows[row]![offset])
-        const hasOnlyNumbers = rows.every(row => typeof (row[offset] ?? 0) === 'number')
-        // What lies under a null flag must not matter.
-        return hasOnlyNumbers ? { ...vector, values: Float64Array.from(rows, (row, at) => row[offset] as number | null ?? at) } : vector
-      },
-    }
+    return rows.length === 0
+      ? undefined
+      : {
+          count: rows.length,
+          column: offset => {
+            const vector = vectorOf(rows.length, row => rows[row]![offset])
+            const hasOnlyNumbers = rows.every(row => typeof (row[offset] ?? 0) === 'number')
+            // What lies under a null flag must not matter.
+            return hasOnlyNumbers
+              ? { ...vector, values: Float64Array.from(rows, (row, at) => (row[offset] as number | null) ?? at) }
+              : vector
+          },
+        }
   }
 
-  rangeCounts(): number[] { return [this.position] }
+  rangeCounts(): number[] {
+    return [this.position]
+  }
 }
 
 export const environmentOf = (source: ArraySource, rest: Partial<TaskEnvironment> = {}): TaskEnvironment => ({
   openSource: () => Object.assign(source, { isOpened: true }),
-  host: { ...testHost, randomBytes }, nowMs: () => 0, memoryBytesMax: 256 << 20, pagingSize: 0, ...rest,
+  host: { ...testHost, randomBytes },
+  nowMs: () => 0,
+  memoryBytesMax: 256 << 20,
+  pagingSize: 0,
+  ...rest,
 })
 
 export function finish<T>(task: Task<T>): T {
@@ -54,21 +67,33 @@ export function finish<T>(task: Task<T>): T {
   }
 }
 
-export const run = (type: number, request: Uint8Array, source: ArraySource, rest?: Partial<TaskEnvironment>): TaskResult =>
-  finish(runRequest(type, request, environmentOf(source, rest)))
+export const run = (
+  type: number,
+  request: Uint8Array,
+  source: ArraySource,
+  rest?: Partial<TaskEnvironment>,
+): TaskResult => finish(runRequest(type, request, environmentOf(source, rest)))
 
 const twosComplement = (value: number): bigint => BigInt.asUintN(64, BigInt(value))
-const keyOf = <T>(map: ReadonlyMap<number, T>, value: T): number => [...map].find(([, it]) => it === value)?.[0] ?? 99_999
-const comparableInt = (value: number): Buffer => Buffer.from((BigInt(value) + (1n << 63n)).toString(16).padStart(16, '0'), 'hex')
+const keyOf = <T>(map: ReadonlyMap<number, T>, value: T): number =>
+  [...map].find(([, it]) => it === value)?.[0] ?? 99_999
+const comparableInt = (value: number): Buffer =>
+  Buffer.from((BigInt(value) + (1n << 63n)).toString(16).padStart(16, '0'), 'hex')
 
-function writeType(out: MessageWriter, type: FieldType, [flags, length, decimals, collation]: readonly number[] = [2, 3, 4, 5]): void {
+function writeType(
+  out: MessageWriter,
+  type: FieldType,
+  [flags, length, decimals, collation]: readonly number[] = [2, 3, 4, 5],
+): void {
   out.int(flags!, type.flags).int(length!, twosComplement(type.length)).int(decimals!, twosComplement(type.decimals))
   out.int(collation!, twosComplement(type.collation))
   for (const member of type.members) out.bytes(7, member)
 }
 
 export function writeColumns(out: MessageWriter, field: number, types: readonly FieldType[]): void {
-  types.forEach((type, at) => out.message(field, () => writeType(out.int(1, at + 1).int(2, type.type), type, [6, 4, 5, 3])))
+  types.forEach((type, at) =>
+    out.message(field, () => writeType(out.int(1, at + 1).int(2, type.type), type, [6, 4, 5, 3])),
+  )
 }
 
 /** A constant must be a signed integer, a string or NULL. */
@@ -85,8 +110,12 @@ export function writeExpression(out: MessageWriter, field: number, expression: E
 }
 
 function writeStep(out: MessageWriter, step: Step): void {
-  const type = step.step === 'filter' ? ExecType.selection
-    : step.step === 'aggregation' && step.isInputGrouped ? ExecType.streamAgg : ExecType[step.step]
+  const type =
+    step.step === 'filter'
+      ? ExecType.selection
+      : step.step === 'aggregation' && step.isInputGrouped
+        ? ExecType.streamAgg
+        : ExecType[step.step]
   const writeAll = (expressions: readonly Expression[]): void => expressions.forEach(it => writeExpression(out, 1, it))
   out.int(1, type).message(bodyFields[type]!, () => {
     if (step.step === 'filter') return writeAll(step.conditions)
@@ -102,13 +131,18 @@ function writeStep(out: MessageWriter, step: Step): void {
     }
     out.int(step.step === 'topN' ? 2 : 1, step.limit)
     for (const it of step.partitionBy) out.message(step.step === 'topN' ? 4 : 3, () => writeExpression(out, 1, it))
-    for (const it of step.step === 'limit' ? step.withTiesBy ?? [] : []) writeExpression(out, 4, it)
-    for (const it of step.step === 'topN' ? step.orderBy : []) out.message(1, () => writeExpression(out.int(2, +it.descending), 1, it.expression))
+    for (const it of step.step === 'limit' ? (step.withTiesBy ?? []) : []) writeExpression(out, 4, it)
+    for (const it of step.step === 'topN' ? step.orderBy : [])
+      out.message(1, () => writeExpression(out.int(2, +it.descending), 1, it.expression))
   })
 }
 
 /** The result is open, so that a test can add fields. */
-export function dagRequest(types: readonly FieldType[], steps: readonly Step[], outputOffsets: readonly number[]): MessageWriter {
+export function dagRequest(
+  types: readonly FieldType[],
+  steps: readonly Step[],
+  outputOffsets: readonly number[],
+): MessageWriter {
   const out = new MessageWriter()
   out.message(2, () => out.int(1, ExecType.tableScan).message(2, () => writeColumns(out, 2, types)))
   for (const step of steps) out.message(2, () => writeStep(out, step))
@@ -121,15 +155,26 @@ export class Fields {
 
   #all<T>(field: number, read: (message: MessageReader) => T): T[] {
     const values: T[] = []
-    for (const message = MessageReader.of(this.data); message.next();) if (message.field === field) values.push(read(message))
+    for (const message = MessageReader.of(this.data); message.next(); )
+      if (message.field === field) values.push(read(message))
     return values
   }
 
-  ints(field: number): number[] { return this.#all(field, message => message.uint64()) }
-  int(field: number): number | undefined { return this.ints(field)[0] }
-  bytes(field: number): Buffer[] { return this.#all(field, message => Buffer.from(message.bytes(), 'latin1')) }
-  messages(field: number): Fields[] { return this.bytes(field).map(bytes => new Fields(bytes)) }
-  message(field: number): Fields { return this.messages(field)[0]! }
+  ints(field: number): number[] {
+    return this.#all(field, message => message.uint64())
+  }
+  int(field: number): number | undefined {
+    return this.ints(field)[0]
+  }
+  bytes(field: number): Buffer[] {
+    return this.#all(field, message => Buffer.from(message.bytes(), 'latin1'))
+  }
+  messages(field: number): Fields[] {
+    return this.bytes(field).map(bytes => new Fields(bytes))
+  }
+  message(field: number): Fields {
+    return this.messages(field)[0]!
+  }
 }
 
 /** Builds the bytes from the inside out, because a writer would overflow its own stack. */
@@ -137,5 +182,7 @@ export function nestedRequest(depth: number): Uint8Array {
   const wrap = (field: number, bytes: Uint8Array): Uint8Array => new MessageWriter().bytes(field, bytes).finish()
   let expression: Uint8Array = new Uint8Array(0)
   for (let level = 0; level < depth; level++) expression = wrap(3, expression)
-  return dagRequest([types.int], [], [0]).message(2, executor => executor.int(1, 2).bytes(4, wrap(1, expression))).finish()
+  return dagRequest([types.int], [], [0])
+    .message(2, executor => executor.int(1, 2).bytes(4, wrap(1, expression)))
+    .finish()
 }

@@ -12,11 +12,24 @@ import { ArraySource, environmentOf, finish } from './kit.js'
 const column: PlanNode = { kind: 'column', type: 'integer', number: 0 }
 const constant = (text: string): PlanNode => ({ kind: 'constant', type: 'integer', number: 0, value: utf8(text) })
 const call = (signature: string, number: number): PlanNode => ({ kind: 'call', type: 'integer', number, signature })
-const step = (kind: PlanStep['kind'], nodes: readonly PlanNode[]): PlanStep =>
-  ({ kind, expressions: [{ nodes, descending: false }], aggregates: [], limit: 1 })
-const sum = (aggregate: string): PlanStep => ({ ...step('aggregation', [column]), aggregates: [{ nodes: [column], descending: false, aggregate }] })
+const step = (kind: PlanStep['kind'], nodes: readonly PlanNode[]): PlanStep => ({
+  kind,
+  expressions: [{ nodes, descending: false }],
+  aggregates: [],
+  limit: 1,
+})
+const sum = (aggregate: string): PlanStep => ({
+  ...step('aggregation', [column]),
+  aggregates: [{ nodes: [column], descending: false, aggregate }],
+})
 const planOf = (...steps: PlanStep[]): Uint8Array =>
-  encodePlan({ isIndex: false, descending: false, columns: [{ id: 1, type: 'integer', isHandle: false }], steps, scanRowsMax: 0 })
+  encodePlan({
+    isIndex: false,
+    descending: false,
+    columns: [{ id: 1, type: 'integer', isHandle: false }],
+    steps,
+    scanRowsMax: 0,
+  })
 
 function run(plan: Uint8Array, source = new ArraySource([[1], [2], [null]])): QueryResult {
   const result = decodeResult(finish(runQuery(0, plan, environmentOf(source))).data)
@@ -47,16 +60,19 @@ void t.test('a damaged plan gives a result or a PlanError', t => {
   const plan = planOf(step('filter', [column, constant('1'), call('GTInt', 2)]), sum('sum'), step('topN', [column]))
   t.match(run(plan), { chunks: [{ rows: 1, columns: { length: 2 } }] })
   let rejected = 0
-  fc.assert(fc.property(fc.array(fc.tuple(fc.nat(plan.length - 1), fc.nat(255)), { minLength: 1, maxLength: 3 }), edits => {
-    const damaged = plan.slice()
-    for (const [at, byte] of edits) damaged[at] = byte
-    try {
-      run(damaged)
-    } catch (error) {
-      if (!(error instanceof PlanError)) throw error
-      rejected++
-    }
-  }), { numRuns: rounds(1_000, 100_000) })
+  fc.assert(
+    fc.property(fc.array(fc.tuple(fc.nat(plan.length - 1), fc.nat(255)), { minLength: 1, maxLength: 3 }), edits => {
+      const damaged = plan.slice()
+      for (const [at, byte] of edits) damaged[at] = byte
+      try {
+        run(damaged)
+      } catch (error) {
+        if (!(error instanceof PlanError)) throw error
+        rejected++
+      }
+    }),
+    { numRuns: rounds(1_000, 100_000) },
+  )
   t.ok(rejected > 0)
   t.end()
 })

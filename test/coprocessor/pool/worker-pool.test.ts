@@ -30,25 +30,39 @@ t.teardown(async () => {
   await bed.close()
 })
 
-function start(type: number, rows = 10, remote?: string): { readonly cancel: (() => void) | undefined; readonly outcome: Promise<string> } {
+function start(
+  type: number,
+  rows = 10,
+  remote?: string,
+): { readonly cancel: (() => void) | undefined; readonly outcome: Promise<string> } {
   const codec = KeyCodec.unprefixed
   const spec = {
-    program: { format: 'tipb', type, bytes: emptyBytes }, at: latest, layout: codec.layout, snapshot: snapshot.shared, pagingSize: 0,
-    ranges: packRanges([codec.engineRange(rowKey(1, 0), rowKey(1, rows))]), memoryBytesMax: settings.taskMemoryBytesMax,
+    program: { format: 'tipb', type, bytes: emptyBytes },
+    at: latest,
+    layout: codec.layout,
+    snapshot: snapshot.shared,
+    pagingSize: 0,
+    ranges: packRanges([codec.engineRange(rowKey(1, 0), rowKey(1, rows))]),
+    memoryBytesMax: settings.taskMemoryBytesMax,
   } as const
   let cancel: (() => void) | undefined
   const outcome = new Promise<string>(resolve => {
     cancel = pool.submit({
       client: remote === undefined ? undefined : { remote },
-      spec, done: one => { resolve(one.kind === 'data' ? Buffer.from(one.data).toString() : 'reason' in one ? one.reason : one.kind) },
+      spec,
+      done: one => {
+        resolve(one.kind === 'data' ? Buffer.from(one.data).toString() : 'reason' in one ? one.reason : one.kind)
+      },
     })
   })
   return { cancel, outcome }
 }
 
 const figure = (name: string): number => pool.metrics()[`coprocessor_${name}`]!
-const tasks = (short: number, long: number): Promise<true> => waitFor(`${short} short and ${long} long tasks`, patienceMs,
-  () => Promise.resolve((figure('tasks{lane="short"}') === short && figure('tasks{lane="long"}') === long) || undefined))
+const tasks = (short: number, long: number): Promise<true> =>
+  waitFor(`${short} short and ${long} long tasks`, patienceMs, () =>
+    Promise.resolve((figure('tasks{lane="short"}') === short && figure('tasks{lane="long"}') === long) || undefined),
+  )
 
 void t.test('workers start on first use, and a long scan moves to the long lane', async t => {
   t.equal(figure('workers{lane="short"}'), 0)

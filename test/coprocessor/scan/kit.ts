@@ -22,7 +22,14 @@ import type { ReadAt } from '../../../src/mvcc/read.js'
 import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 
-export const latest: ReadAt = { ts: ts(100n), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
+export const latest: ReadAt = {
+  ts: ts(100n),
+  isolation: 'SI',
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+}
 
 export interface ScanOptions {
   readonly ranges: readonly EngineRange[]
@@ -37,9 +44,18 @@ export interface ScanOptions {
   readonly meanwhile?: () => void
 }
 
-export interface Scanned { readonly rows: unknown[][]; readonly thrown: unknown; readonly source: ScanSource }
+export interface Scanned {
+  readonly rows: unknown[][]
+  readonly thrown: unknown
+  readonly source: ScanSource
+}
 
-const host = { checkpoint: () => undefined, allocate: () => undefined, wallMs: () => 0, randomBytes: (count: number) => new Uint8Array(count) }
+const host = {
+  checkpoint: () => undefined,
+  allocate: () => undefined,
+  wallMs: () => 0,
+  randomBytes: (count: number) => new Uint8Array(count),
+}
 
 export class ScanBed {
   readonly #folder = temporaryFolder()
@@ -52,7 +68,11 @@ export class ScanBed {
     for (const [key, value] of pairs) {
       const engineKey = codec.toEngine(clientKey(codec, key))
       const short = value.length <= 255 ? value : undefined
-      batch.put(Cf.Write, versionKey(engineKey, ts(2n)), encodeWrite(newWrite(WriteType.Put, ts(1n), short, unknownChange, 0n)))
+      batch.put(
+        Cf.Write,
+        versionKey(engineKey, ts(2n)),
+        encodeWrite(newWrite(WriteType.Put, ts(1n), short, unknownChange, 0n)),
+      )
       if (short === undefined) batch.put(Cf.Default, versionKey(engineKey, ts(1n)), value)
     }
     this.engine.write(batch.finish())
@@ -62,13 +82,23 @@ export class ScanBed {
     const { at = latest, codec = KeyCodec.unprefixed, rowsMax = 1_024, session = selectSession } = options
     const [snapshot, ranges, descending] = [this.engine.snapshot(), packRanges(options.ranges), isDescending(scan)]
     options.meanwhile?.()
-    const reader = options.reader === 'pages'
-      ? new PageReader(ranges, descending, request => Promise.resolve(readPage(snapshot, at, options.ranges, request)))
-      : new SnapshotReader({ engine: this.engine.handle, snapshot: snapshot.id, at, ranges, descending, cancelled: new Uint8Array(1) })
+    const reader =
+      options.reader === 'pages'
+        ? new PageReader(ranges, descending, request =>
+            Promise.resolve(readPage(snapshot, at, options.ranges, request)),
+          )
+        : new SnapshotReader({
+            engine: this.engine.handle,
+            snapshot: snapshot.id,
+            at,
+            ranges,
+            descending,
+            cancelled: new Uint8Array(1),
+          })
     const source = new ScanSource(scan, new Context(session, host), codec.layout, reader, this.#memory)
     const rows: unknown[][] = []
     try {
-      for (let left = options.batchesMax ?? Infinity; left > 0;) {
+      for (let left = options.batchesMax ?? Infinity; left > 0; ) {
         const batch: ScanBatch | undefined = source.next(rowsMax)
         if (batch === undefined) break
         const { count } = batch
@@ -92,4 +122,5 @@ export class ScanBed {
   }
 }
 
-export const clientKey = ({ layout }: KeyCodec, key: Uint8Array): Uint8Array => layout.isEncoded ? key : Buffer.concat([layout.prefix, key])
+export const clientKey = ({ layout }: KeyCodec, key: Uint8Array): Uint8Array =>
+  layout.isEncoded ? key : Buffer.concat([layout.prefix, key])

@@ -14,7 +14,18 @@ import { bytesOf } from '../../../src/coprocessor/types/values.js'
 import { rounds } from '../../long.js'
 import { seededRandom } from '../../raft/random.js'
 import { seed } from '../../seed.js'
-import { bigEndian, bytes, indexKey, keyDatum, orderedInt, rowKey, rowV1, rowV2, tableRange, valueDatum } from '../tidb-rows.js'
+import {
+  bigEndian,
+  bytes,
+  indexKey,
+  keyDatum,
+  orderedInt,
+  rowKey,
+  rowV1,
+  rowV2,
+  tableRange,
+  valueDatum,
+} from '../tidb-rows.js'
 import type { Cell } from '../tidb-rows.js'
 import { clientKey, ScanBed } from './kit.js'
 import type { Scanned, ScanOptions } from './kit.js'
@@ -22,12 +33,27 @@ import type { Scanned, ScanOptions } from './kit.js'
 const bed = new ScanBed()
 t.teardown(() => bed.close())
 
-const column = (id: number, type: number, rest: Partial<FieldType> = {}, defaultValue = ''): ScanColumn =>
-  ({ id, type: fieldType(type, rest), isHandle: false, defaultValue })
-const tableScan = (columns: readonly ScanColumn[], rest: Partial<TableScan> = {}): Scan =>
-  ({ kind: 'table', columns, descending: false, primaryColumnIds: [], primaryPrefixColumnIds: [], ...rest })
-const indexScan = (columns: readonly ScanColumn[], primaryColumnIds: readonly number[] = []): Scan =>
-  ({ kind: 'index', columns, descending: false, unique: false, primaryColumnIds })
+const column = (id: number, type: number, rest: Partial<FieldType> = {}, defaultValue = ''): ScanColumn => ({
+  id,
+  type: fieldType(type, rest),
+  isHandle: false,
+  defaultValue,
+})
+const tableScan = (columns: readonly ScanColumn[], rest: Partial<TableScan> = {}): Scan => ({
+  kind: 'table',
+  columns,
+  descending: false,
+  primaryColumnIds: [],
+  primaryPrefixColumnIds: [],
+  ...rest,
+})
+const indexScan = (columns: readonly ScanColumn[], primaryColumnIds: readonly number[] = []): Scan => ({
+  kind: 'index',
+  columns,
+  descending: false,
+  unique: false,
+  primaryColumnIds,
+})
 const handle = column(-1, Type.longLong)
 
 type Pair = readonly [Uint8Array, Uint8Array]
@@ -43,21 +69,31 @@ function scanned(scan: Scan, pairs: () => readonly Pair[], options: Partial<Scan
 
 async function shown(...args: Parameters<typeof scanned>): Promise<string[]> {
   const { rows, thrown } = await scanned(...args)
-  const lines = rows.map(row => row.map(value => value instanceof Json ? formatJson(value) : String(value)).join('|'))
-  return thrown === undefined ? lines : [...lines, thrown instanceof DecodeError ? thrown.message.replace(/.*: /, 'error: ') : (thrown as Error).stack!]
+  const lines = rows.map(row => row.map(value => (value instanceof Json ? formatJson(value) : String(value))).join('|'))
+  return thrown === undefined
+    ? lines
+    : [...lines, thrown instanceof DecodeError ? thrown.message.replace(/.*: /, 'error: ') : (thrown as Error).stack!]
 }
 
 const decimal = (text: string): Cell => ({ flag: 6, payload: encodeDecimal(decimalOf(text)) })
 const instant = { unsigned: 0x19b24431050a5bf4n }
 const samples: readonly (readonly [type: number, rest: Partial<FieldType>, stored: Cell, expected: string])[] = [
-  [Type.long, {}, -300, '-300'], [Type.longLong, {}, -(2n ** 63n), '-9223372036854775808'], [Type.longLong, {}, 2n ** 53n + 1n, '9007199254740993'],
+  [Type.long, {}, -300, '-300'],
+  [Type.longLong, {}, -(2n ** 63n), '-9223372036854775808'],
+  [Type.longLong, {}, 2n ** 53n + 1n, '9007199254740993'],
   [Type.longLong, { flags: FieldFlag.unsigned }, { unsigned: 2n ** 64n - 1n }, '18446744073709551615'],
-  [Type.enum, {}, { unsigned: 200n }, '200'], [Type.double, {}, { real: -1.5 }, '-1.5'], [Type.varchar, {}, '', ''],
-  [Type.varchar, {}, 'a\xff\0 string of some length', 'a\xff\0 string of some length'], [Type.long, {}, null, 'null'],
-  [Type.decimal, {}, decimal('-123.45'), '-123.45'], [Type.decimal, {}, decimal('1234567890.1234'), '1234567890.1234'],
+  [Type.enum, {}, { unsigned: 200n }, '200'],
+  [Type.double, {}, { real: -1.5 }, '-1.5'],
+  [Type.varchar, {}, '', ''],
+  [Type.varchar, {}, 'a\xff\0 string of some length', 'a\xff\0 string of some length'],
+  [Type.long, {}, null, 'null'],
+  [Type.decimal, {}, decimal('-123.45'), '-123.45'],
+  [Type.decimal, {}, decimal('1234567890.1234'), '1234567890.1234'],
   [Type.decimal, {}, decimal('-9007199254740993.000000000001'), '-9007199254740993.000000000001'],
-  [Type.datetime, { decimals: 4 }, instant, '2024-01-02 03:04:05.6789'], [Type.timestamp, { decimals: 4 }, instant, '2024-01-02 11:04:05.6789'],
-  [Type.duration, { decimals: 0 }, -3_723e9, '-01:02:03'], [Type.json, {}, { flag: 10, payload: bytes(12, 2, 'hi') }, '"hi"'],
+  [Type.datetime, { decimals: 4 }, instant, '2024-01-02 03:04:05.6789'],
+  [Type.timestamp, { decimals: 4 }, instant, '2024-01-02 11:04:05.6789'],
+  [Type.duration, { decimals: 0 }, -3_723e9, '-01:02:03'],
+  [Type.json, {}, { flag: 10, payload: bytes(12, 2, 'hi') }, '"hi"'],
   [Type.vector, {}, { flag: 20, payload: bytes(1, 0, 0, 0, 0, 0, 0xc0, 0x3f) }, '1.5'],
 ]
 const sampleColumns = samples.map(([type, rest], at) => column(at + 1, type, rest))
@@ -70,8 +106,16 @@ void t.test('every type, in both row formats, all key layouts and both readers',
   for (const codec of [KeyCodec.unprefixed, KeyCodec.keyspace(7), KeyCodec.v1]) {
     for (const reader of ['snapshot', 'pages'] as const) {
       const pairs = (): Pair[] => values.map((value, at) => [rowKey(table, at - 1), value])
-      const lines = await shown(tableScan([handle, column(-3, Type.longLong), ...sampleColumns]), pairs, { codec, reader, session })
-      t.same(lines, [-1, 0, 1].map(id => `${id}|${table}|${line}`), `${codec.layout.kind}, ${reader}`)
+      const lines = await shown(tableScan([handle, column(-3, Type.longLong), ...sampleColumns]), pairs, {
+        codec,
+        reader,
+        session,
+      })
+      t.same(
+        lines,
+        [-1, 0, 1].map(id => `${id}|${table}|${line}`),
+        `${codec.layout.kind}, ${reader}`,
+      )
       const { rows } = await scanned({ kind: 'pairs' }, () => [[rowKey(table, 1), bytes('v')]], { codec, reader })
       t.same(rows, [[bytesOf(rowKey(table, 1)), 'v']], 'pairs have logical keys')
     }
@@ -81,19 +125,30 @@ void t.test('every type, in both row formats, all key layouts and both readers',
 void t.test('an absent column, a NULL and a default differ', async t => {
   const withDefault = column(1, Type.long, {}, bytesOf(valueDatum(7)))
   for (const format of [rowV1, rowV2]) {
-    const pairs = (): Pair[] => [{}, { 1: null }, { 1: 3, 9: 'dropped' }].map((cells, at) => [rowKey(table, at), format(cells)])
+    const pairs = (): Pair[] =>
+      [{}, { 1: null }, { 1: 3, 9: 'dropped' }].map((cells, at) => [rowKey(table, at), format(cells)])
     t.same(await shown(tableScan([withDefault, column(2, Type.long)]), pairs), ['7|null', 'null|null', '3|null'])
-    t.same(await shown(tableScan([column(1, Type.long, { flags: FieldFlag.notNull })]), pairs),
-      ['error: column 1 is NOT NULL, has no default, and is missing'])
+    t.same(await shown(tableScan([column(1, Type.long, { flags: FieldFlag.notNull })]), pairs), [
+      'error: column 1 is NOT NULL, has no default, and is missing',
+    ])
   }
 })
 
 void t.test('handles', async t => {
   const unsigned = { ...column(1, Type.longLong, { flags: FieldFlag.unsigned }), isHandle: true }
-  t.same(await shown(tableScan([unsigned]), () => [-1, 5].map(id => [rowKey(table, id), rowV2({})])), ['18446744073709551615', '5'])
+  t.same(await shown(tableScan([unsigned]), () => [-1, 5].map(id => [rowKey(table, id), rowV2({})])), [
+    '18446744073709551615',
+    '5',
+  ])
   const clustered = tableScan([column(2, Type.long), column(1, Type.varchar)], { primaryColumnIds: [1, 2] })
-  t.same(await shown(clustered, () => [[rowKey(table, ['\0A\0B', 4]), rowV2({ 1: 'Ab' })], [rowKey(table, ['k', 5]), rowV1({})]]),
-    ['4|Ab', '5|k'], 'the row\'s copy of a key column takes precedence')
+  t.same(
+    await shown(clustered, () => [
+      [rowKey(table, ['\0A\0B', 4]), rowV2({ 1: 'Ab' })],
+      [rowKey(table, ['k', 5]), rowV1({})],
+    ]),
+    ['4|Ab', '5|k'],
+    "the row's copy of a key column takes precedence",
+  )
 })
 
 const text = (id: number, collation: number): ScanColumn => column(id, Type.varchar, { collation })
@@ -102,13 +157,23 @@ const clusteredValue = bytes(0, 0x7d, 1, 0x7f, 0, 10, keyDatum('\0K'), rowV2({ 1
 
 void t.test('index entries', async t => {
   const pairs = (): Pair[] => [
-    [indexKey(table, 1, [null, 1]), bytes('0')], [indexKey(table, 1, ['\0A\0B', 2]), bytes(0, rowV2({ 2: 'Ab' }))],
-    [indexKey(table, 1, ['\0C']), bytes(8, rowV2({ 2: 'c' }), bigEndian(-3n))], [indexKey(table, 1, ['d']), bigEndian(4n)],
+    [indexKey(table, 1, [null, 1]), bytes('0')],
+    [indexKey(table, 1, ['\0A\0B', 2]), bytes(0, rowV2({ 2: 'Ab' }))],
+    [indexKey(table, 1, ['\0C']), bytes(8, rowV2({ 2: 'c' }), bigEndian(-3n))],
+    [indexKey(table, 1, ['d']), bigEndian(4n)],
     [indexKey(table, 1, ['e']), bytes(8, 0x7e, orderedInt(77), bigEndian(5n))],
   ]
-  t.same(await shown(indexScan([text(2, -45), handle, column(-3, Type.longLong)]), pairs),
-    [`null|1|${table}`, `Ab|2|${table}`, `c|-3|${table}`, `d|4|${table}`, 'e|5|77'])
-  const clustered = (): Pair[] => [[indexKey(table, 1, ['a']), clusteredValue], [indexKey(table, 1, ['b', 'x']), bytes(0, 0x7d, 1)]]
+  t.same(await shown(indexScan([text(2, -45), handle, column(-3, Type.longLong)]), pairs), [
+    `null|1|${table}`,
+    `Ab|2|${table}`,
+    `c|-3|${table}`,
+    `d|4|${table}`,
+    'e|5|77',
+  ])
+  const clustered = (): Pair[] => [
+    [indexKey(table, 1, ['a']), clusteredValue],
+    [indexKey(table, 1, ['b', 'x']), bytes(0, 0x7d, 1)],
+  ]
   t.same(await shown(clusteredIndex, clustered), ['a  |k', 'b|x'])
 })
 
@@ -118,28 +183,46 @@ void t.test('a batch is bounded in bytes, and a larger row still fits', async t 
     const pairs = (): Pair[] => sizes.map((size, at) => [rowKey(table, at), rowV2({ 1: 'x'.repeat(size) })])
     const scan = tableScan([column(1, Type.blob)])
     t.equal((await scanned(scan, pairs, { reader, batchesMax: 1 })).rows.length, 1)
-    t.same((await scanned(scan, pairs, { reader })).rows.map(([value]) => (value as string).length), sizes)
+    t.same(
+      (await scanned(scan, pairs, { reader })).rows.map(([value]) => (value as string).length),
+      sizes,
+    )
   }
 })
 
 void t.test('a damaged key or value gives rows or a DecodeError', async t => {
   const random = seededRandom(seed)
   const damaged = (intact: Buffer, from: number): Buffer => {
-    const copy = Buffer.from(intact.subarray(0, random.below(3) === 0 ? from + random.below(intact.length - from) : undefined))
-    for (let left = random.below(4); left > 0; left--) copy[from + random.below(intact.length - from)] = random.below(256)
+    const copy = Buffer.from(
+      intact.subarray(0, random.below(3) === 0 ? from + random.below(intact.length - from) : undefined),
+    )
+    for (let left = random.below(4); left > 0; left--)
+      copy[from + random.below(intact.length - from)] = random.below(256)
     return copy
   }
   const cases: readonly (readonly [Scan, () => Buffer, Buffer])[] = [
     [tableScan([handle, ...sampleColumns]), () => rowKey(table, 1), rowV1(sampleCells)],
     [tableScan(sampleColumns, { primaryColumnIds: [1] }), () => rowKey(table, [1]), rowV2(sampleCells)],
     [clusteredIndex, () => indexKey(table, 1, ['a']), clusteredValue],
-    [indexScan([...sampleColumns, handle]), () => indexKey(table, 1, [...Object.values(sampleCells), 1]), bytes(0, rowV2(sampleCells))],
+    [
+      indexScan([...sampleColumns, handle]),
+      () => indexKey(table, 1, [...Object.values(sampleCells), 1]),
+      bytes(0, rowV2(sampleCells)),
+    ],
   ]
   const outcomes = new Set<string>()
   for (let round = 0; round < rounds(2_000, 200_000); round++) {
     const [scan, key, value] = cases[round % cases.length]!
-    const { rows, thrown } = await scanned(scan, () => [random.below(3) === 0 ? [damaged(key(), 9), value] : [key(), damaged(value, 0)]])
-    outcomes.add(thrown === undefined ? `${rows.length} row` : thrown instanceof DecodeError ? 'DecodeError' : (thrown as Error).stack!)
+    const { rows, thrown } = await scanned(scan, () => [
+      random.below(3) === 0 ? [damaged(key(), 9), value] : [key(), damaged(value, 0)],
+    ])
+    outcomes.add(
+      thrown === undefined
+        ? `${rows.length} row`
+        : thrown instanceof DecodeError
+          ? 'DecodeError'
+          : (thrown as Error).stack!,
+    )
   }
   t.same([...outcomes].sort(), ['1 row', 'DecodeError'])
 })

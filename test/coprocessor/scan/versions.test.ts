@@ -28,19 +28,34 @@ const bed = new ScanBed()
 t.teardown(() => bed.close())
 
 const scanOf = (descending: boolean): Scan => ({
-  kind: 'table', descending, primaryColumnIds: [], primaryPrefixColumnIds: [],
-  columns: [-1, 1].map(id => ({ id, type: fieldType(id < 0 ? MysqlType.longLong : MysqlType.blob), isHandle: false, defaultValue: '' })),
+  kind: 'table',
+  descending,
+  primaryColumnIds: [],
+  primaryPrefixColumnIds: [],
+  columns: [-1, 1].map(id => ({
+    id,
+    type: fieldType(id < 0 ? MysqlType.longLong : MysqlType.blob),
+    isHandle: false,
+    defaultValue: '',
+  })),
 })
-const rangeOf = (table: number, start: number, end: number): EngineRange =>
-  ({ start: encodeBytes(rowKey(table, start)), end: encodeBytes(rowKey(table, end)) })
+const rangeOf = (table: number, start: number, end: number): EngineRange => ({
+  start: encodeBytes(rowKey(table, start)),
+  end: encodeBytes(rowKey(table, end)),
+})
 
 /** Each value becomes a row whose one column holds the first bytes of that value. */
 function historyOf(random: Random, key: Uint8Array): KeyHistory {
   const { lock, writes, longValues } = randomHistory(random, key)
-  const row = (value: Uint8Array | undefined): Uint8Array | undefined => value && rowV2({ 1: bytesOf(value.subarray(0, 8)) })
+  const row = (value: Uint8Array | undefined): Uint8Array | undefined =>
+    value && rowV2({ 1: bytesOf(value.subarray(0, 8)) })
   return {
-    key, lock: lock && random.below(3) === 0 ? { ...lock, shortValue: row(lock.shortValue) } : undefined,
-    writes: random.below(8) === 0 ? [] : writes.map(one => ({ ...one, write: { ...one.write, shortValue: row(one.write.shortValue) } })),
+    key,
+    lock: lock && random.below(3) === 0 ? { ...lock, shortValue: row(lock.shortValue) } : undefined,
+    writes:
+      random.below(8) === 0
+        ? []
+        : writes.map(one => ({ ...one, write: { ...one.write, shortValue: row(one.write.shortValue) } })),
     longValues: longValues.map(one => ({ ...one, value: row(one.value)! })),
   }
 }
@@ -50,7 +65,11 @@ function reference(ranges: readonly EngineRange[], at: ReadAt, isReverse: boolea
   for (let range of isReverse ? ranges.toReversed() : ranges) {
     for (;;) {
       const limits = { rowsMax: 1, bytesMax: 1, keysMax: 1_000, keysOnly: false, sampleStep: 0 }
-      const { rows: [row], resume, error = row?.error } = scanKeys(bed.engine, { ...at, ...range, ...limits, kind: 'scan', isReverse })
+      const {
+        rows: [row],
+        resume,
+        error = row?.error,
+      } = scanKeys(bed.engine, { ...at, ...range, ...limits, kind: 'scan', isReverse })
       if (error !== undefined) return [...lines, describeKeyError(error)]
       if (row !== undefined) lines.push(`${row.key.at(-1)},${bytesOf(row.value.subarray(9))}`)
       if (resume === undefined) break
@@ -62,13 +81,19 @@ function reference(ranges: readonly EngineRange[], at: ReadAt, isReverse: boolea
 
 function linesOf({ rows, thrown }: Scanned): string[] {
   if (thrown !== undefined && !(thrown instanceof BlockedError)) throw thrown as Error
-  return [...rows.map(String), ...thrown === undefined ? [] : [describeKeyError(thrown.keyError)]]
+  return [...rows.map(String), ...(thrown === undefined ? [] : [describeKeyError(thrown.keyError)])]
 }
 
 /** What a client requests after a page. */
-function after(ranges: readonly EngineRange[], resume: Uint8Array | undefined, descending: boolean): readonly EngineRange[] {
-  const cut = ({ start, end }: EngineRange, at: Uint8Array): EngineRange => descending
-    ? { start, end: Buffer.compare(at, end) < 0 ? at : end } : { start: Buffer.compare(at, start) > 0 ? at : start, end }
+function after(
+  ranges: readonly EngineRange[],
+  resume: Uint8Array | undefined,
+  descending: boolean,
+): readonly EngineRange[] {
+  const cut = ({ start, end }: EngineRange, at: Uint8Array): EngineRange =>
+    descending
+      ? { start, end: Buffer.compare(at, end) < 0 ? at : end }
+      : { start: Buffer.compare(at, start) > 0 ? at : start, end }
   return resume === undefined ? [] : normalizeRanges(ranges.map(range => cut(range, resume))).ranges
 }
 
@@ -81,15 +106,21 @@ void t.test('random histories, ranges and isolation levels, whole and in pages, 
     for (const { cf, key, value } of recordsOf(histories)) batch.put(cf, key, value)
     bed.engine.write(batch.finish())
     if (table % 100 === 0) await flushed(bed.engine)
-    const { ranges } = normalizeRanges(Array.from({ length: 6 }, () => random.below(24)).map(at => rangeOf(table, at, at + random.below(9))))
+    const { ranges } = normalizeRanges(
+      Array.from({ length: 6 }, () => random.below(24)).map(at => rangeOf(table, at, at + random.below(9))),
+    )
     for (const descending of [false, true]) {
       const at = { ...randomReadAt(random, histories), needCommitTs: false }
       const expected = reference(ranges, at, descending)
       // The reference reader drops a page's rows at a conflict, so its pages have one row then.
-      for (const [reader, rowsMax] of [['snapshot', 1_024], ['snapshot', 1], ['pages', at.isolation === 'RcCheckTs' ? 1 : 3]] as const) {
+      for (const [reader, rowsMax] of [
+        ['snapshot', 1_024],
+        ['snapshot', 1],
+        ['pages', at.isolation === 'RcCheckTs' ? 1 : 3],
+      ] as const) {
         const whole = linesOf(await bed.scan(scanOf(descending), { ranges, at, reader, rowsMax }))
         const paged: string[] = []
-        for (let rest = ranges; rest.length > 0;) {
+        for (let rest = ranges; rest.length > 0; ) {
           const page = await bed.scan(scanOf(descending), { ranges: rest, at, reader, rowsMax, batchesMax: 1 })
           paged.push(...linesOf(page))
           rest = page.thrown === undefined ? after(rest, page.source.reader.resume, descending) : []
@@ -102,7 +133,8 @@ void t.test('random histories, ranges and isolation levels, whole and in pages, 
       const first = await bed.scan(scanOf(descending), { ranges, at })
       const isCacheable = first.thrown === undefined && !first.source.statistics.hasMetNewer && at.ts < latest.ts
       const hasFence = histories.some(({ writes }) => writes.some(({ write }) => (write.gcFence ?? 0n) > 0n))
-      if (isCacheable && !hasFence && String(linesOf(first)) !== String(reference(ranges, latest, descending))) differences.push({ table, at })
+      if (isCacheable && !hasFence && String(linesOf(first)) !== String(reference(ranges, latest, descending)))
+        differences.push({ table, at })
     }
   }
   t.same(differences, [])
@@ -111,9 +143,12 @@ void t.test('random histories, ranges and isolation levels, whole and in pages, 
 void t.test('long runs of tombstones, with a snapshot that is older than the index of live locks', async t => {
   const table = 20_000
   const count = 70_000
-  const keys = Array.from({ length: count }, (_, at) => encodeBytes(Buffer.concat([rowKey(table, 1), Buffer.from(String(at).padStart(5))])))
+  const keys = Array.from({ length: count }, (_, at) =>
+    encodeBytes(Buffer.concat([rowKey(table, 1), Buffer.from(String(at).padStart(5))])),
+  )
   const batch = new BatchWriter()
-  for (const key of keys) for (const cf of [Cf.Write, Cf.Lock]) batch.del(cf, cf === Cf.Write ? afterVersions(key).subarray(0, -1) : key)
+  for (const key of keys)
+    for (const cf of [Cf.Write, Cf.Lock]) batch.del(cf, cf === Cf.Write ? afterVersions(key).subarray(0, -1) : key)
   bed.engine.write(batch.finish())
   bed.put([0, 3].map(handle => [rowKey(table, handle), rowV2({ 1: 'x' })]))
   const meanwhile = (): void => {

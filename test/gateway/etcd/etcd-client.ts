@@ -1,6 +1,13 @@
 import type { ClientDuplexStream } from '@grpc/grpc-js'
 import type {
-  Event, KVService, LeaseResponse, LeaseService, WatchCreateRequest, WatchRequest, WatchResponse, WatchService,
+  Event,
+  KVService,
+  LeaseResponse,
+  LeaseService,
+  WatchCreateRequest,
+  WatchRequest,
+  WatchResponse,
+  WatchService,
 } from '../../../src/gateway/generated/etcdserverpb.js'
 import { codecOf } from '../../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../../src/gateway/grpc/proto-codec.js'
@@ -8,9 +15,15 @@ import { answersOf, GrpcClient } from '../grpc-client.js'
 
 export const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
 export const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString('latin1')
-export const prefixed = (prefix: string): { key: Buffer; rangeEnd: Buffer } => ({ key: bytes(prefix), rangeEnd: bytes(`${prefix}\xff`) })
+export const prefixed = (prefix: string): { key: Buffer; rangeEnd: Buffer } => ({
+  key: bytes(prefix),
+  rangeEnd: bytes(`${prefix}\xff`),
+})
 
-const [requests, responses] = [codecOf<WatchRequest>('etcdserverpb.WatchRequest'), codecOf<WatchResponse>('etcdserverpb.WatchResponse')]
+const [requests, responses] = [
+  codecOf<WatchRequest>('etcdserverpb.WatchRequest'),
+  codecOf<WatchResponse>('etcdserverpb.WatchResponse'),
+]
 
 export class Watch {
   readonly #stream: ClientDuplexStream<Buffer, Buffer>
@@ -21,8 +34,12 @@ export class Watch {
     this.#incoming = stream[Symbol.asyncIterator]() as AsyncIterator<Buffer>
   }
 
-  send(request: Sent<WatchRequest>): void { this.#stream.write(requests.encode(request)) }
-  async next(): Promise<WatchResponse> { return responses.decode((await this.#incoming.next()).value as Buffer) }
+  send(request: Sent<WatchRequest>): void {
+    this.#stream.write(requests.encode(request))
+  }
+  async next(): Promise<WatchResponse> {
+    return responses.decode((await this.#incoming.next()).value as Buffer)
+  }
 
   /** @returns all events up to that revision, or the response that cancels the watcher */
   async until(revision: bigint): Promise<Event[] | WatchResponse> {
@@ -35,7 +52,9 @@ export class Watch {
     return events
   }
 
-  close(): void { this.#stream.cancel() }
+  close(): void {
+    this.#stream.cancel()
+  }
 }
 
 /** Talks to etcd and to PD alike. */
@@ -66,7 +85,9 @@ export class EtcdClient {
     return (await answersOf<LeaseResponse>(stream, 'etcdserverpb.LeaseResponse', 1))[0]!
   }
 
-  stream(): Watch { return new Watch(this.#watches.stream('Watch')) }
+  stream(): Watch {
+    return new Watch(this.#watches.stream('Watch'))
+  }
 
   /** Resolves when the watcher is created. */
   async watch(createRequest: Sent<WatchCreateRequest>): Promise<Watch> {
@@ -77,25 +98,43 @@ export class EtcdClient {
     return watch
   }
 
-  close(): void { for (const client of [this.kv, this.leases, this.#watches]) client.close() }
+  close(): void {
+    for (const client of [this.kv, this.leases, this.#watches]) client.close()
+  }
 }
 
 /** A contender in an election, by the recipe of etcd's Go client: the oldest key under the prefix leads. */
 export class Contender {
-  private constructor(readonly client: EtcdClient, readonly prefix: string, readonly lease: bigint, readonly revision: bigint) {}
+  private constructor(
+    readonly client: EtcdClient,
+    readonly prefix: string,
+    readonly lease: bigint,
+    readonly revision: bigint,
+  ) {}
 
   static async join(client: EtcdClient, prefix: string, ID: bigint, TTL = 600n): Promise<Contender> {
     await client.leases.call('LeaseGrant', { ID, TTL })
     const key = bytes(`${prefix}${ID}`)
-    const { header } = await client.kv.call('Txn', { compare: [{ key, target: 1 }], success: [{ requestPut: { key, lease: ID } }] })
+    const { header } = await client.kv.call('Txn', {
+      compare: [{ key, target: 1 }],
+      success: [{ requestPut: { key, lease: ID } }],
+    })
     return new Contender(client, prefix, ID, header!.revision)
   }
 
   /** Resolves when all older keys are deleted. */
   async elected(): Promise<void> {
     for (;;) {
-      const { kvs: [older], header } = await this.client.kv.call('Range',
-        { ...prefixed(this.prefix), maxCreateRevision: this.revision - 1n, sortTarget: 2, sortOrder: 2, limit: 1n })
+      const {
+        kvs: [older],
+        header,
+      } = await this.client.kv.call('Range', {
+        ...prefixed(this.prefix),
+        maxCreateRevision: this.revision - 1n,
+        sortTarget: 2,
+        sortOrder: 2,
+        limit: 1n,
+      })
       if (older === undefined) return
       const watch = await this.client.watch({ key: older.key, startRevision: header!.revision, filters: [0] })
       await watch.until(1n)

@@ -18,111 +18,150 @@ import { bytes, prefixed, text } from './etcd-client.js'
 
 const caller = { remote: 'test', arrivedAtMs: 0, bytes: 0 }
 const large = 64 << 10
-const putOf = (key: string, value: string): PutRequest => withDefaults<PutRequest>('etcdserverpb.PutRequest', { key: bytes(key), value: bytes(value) })
+const putOf = (key: string, value: string): PutRequest =>
+  withDefaults<PutRequest>('etcdserverpb.PutRequest', { key: bytes(key), value: bytes(value) })
 
 /** A member's gateway. @param change  wraps the member's replica */
 function gatewayOf(cluster: Cluster, name: string, change: Partial<EtcdMember> = {}) {
-  const client: KarstClient = connectFrom(cluster.env, ['pd-1:2379', 'pd-2:2379'], { pdTimeoutMs: 10_000, keyspace: metadataKeyspace })
+  const client: KarstClient = connectFrom(cluster.env, ['pd-1:2379', 'pd-2:2379'], {
+    pdTimeoutMs: 10_000,
+    keyspace: metadataKeyspace,
+  })
   const replica = cluster.members.get(name)!.etcd
   const etcd = new Proxy(replica, {
     get: (target, field: keyof EtcdMember) => {
       const value: unknown = change[field] ?? target[field]
-      return typeof value === 'function' ? value.bind(target) as unknown : value
+      return typeof value === 'function' ? (value.bind(target) as unknown) : value
     },
   })
   const options = { env: cluster.env, pd: client.pd, kept: new MetadataStore(client.raw), etcd, savesCopies: true }
   const calls = kvCalls(new EtcdAccess(options), options)
-  const range = (request: Partial<RangeRequest>) => calls.Range(withDefaults<RangeRequest>('etcdserverpb.RangeRequest', request), caller)
+  const range = (request: Partial<RangeRequest>) =>
+    calls.Range(withDefaults<RangeRequest>('etcdserverpb.RangeRequest', request), caller)
   return {
-    client, range, replica, options, put: (key: string, value: string) => calls.Put(putOf(key, value), caller),
+    client,
+    range,
+    replica,
+    options,
+    put: (key: string, value: string) => calls.Put(putOf(key, value), caller),
     get: async (key: string) => text((await range({ key: bytes(key) })).kvs?.[0]?.value),
     putAsRelease: async (key: string, value: string) => (await legacyPut(options, putOf(key, value))).header.revision,
     oldKeys: async () => (await client.raw.scan({ prefix: 'etcd/' }).toArray()).length,
   }
 }
 
-const enabled = (cluster: Cluster) => cluster.until('the etcd store', () => [...cluster.members.values()].every(({ etcd }) => etcd.isEnabled))
+const enabled = (cluster: Cluster) =>
+  cluster.until('the etcd store', () => [...cluster.members.values()].every(({ etcd }) => etcd.isEnabled))
 
-t.test('all old keys are imported, also if an import is interrupted', t => play(t, { members: 2, stores: 1 }, async cluster => {
-  await enabled(cluster)
-  let chunks = 0
-  const interrupted = gatewayOf(cluster, 'pd-1', {
-    propose: command => chunks++ === 0 ? cluster.members.get('pd-1')!.etcd.propose(command) : Promise.reject(new Error('interrupted')),
-  })
-  const written = new Map<string, readonly [string, bigint]>()
-  for (const key of ['\0', '\xff', 'empty', ...'abcdefghijkl']) {
-    const value = key.length === 1 ? key.repeat(large) : ''
-    written.set(key, [value, await interrupted.putAsRelease(key, value)])
-  }
-  await t.rejects(interrupted.get('a'), /interrupted/)
-  t.equal(await interrupted.oldKeys(), written.size)
+t.test('all old keys are imported, also if an import is interrupted', t =>
+  play(t, { members: 2, stores: 1 }, async cluster => {
+    await enabled(cluster)
+    let chunks = 0
+    const interrupted = gatewayOf(cluster, 'pd-1', {
+      propose: command =>
+        chunks++ === 0 ? cluster.members.get('pd-1')!.etcd.propose(command) : Promise.reject(new Error('interrupted')),
+    })
+    const written = new Map<string, readonly [string, bigint]>()
+    for (const key of ['\0', '\xff', 'empty', ...'abcdefghijkl']) {
+      const value = key.length === 1 ? key.repeat(large) : ''
+      written.set(key, [value, await interrupted.putAsRelease(key, value)])
+    }
+    await t.rejects(interrupted.get('a'), /interrupted/)
+    t.equal(await interrupted.oldKeys(), written.size)
 
-  const [first, second] = [gatewayOf(cluster, 'pd-1'), gatewayOf(cluster, 'pd-2')]
-  const [{ header }] = await Promise.all([first.put('new', '1'), second.put('other', '2')])
-  t.ok([...written.values()].every(([, revision]) => revision < header!.revision!), 'revisions continue above the old ones')
-  const { kvs = [] } = await second.range({ key: bytes('\0'), rangeEnd: bytes('\0') })
-  const found = new Map(kvs.map(kv => [text(kv.key), [text(kv.value), kv.modRevision]]))
-  t.same([...written].filter(([key, one]) => found.get(key)?.join() !== one.join()).map(([key]) => key), [])
-  t.equal(found.size, written.size + 2)
-  t.equal(await first.oldKeys(), written.size + 2, 'the old keys remain as copies')
-}))
+    const [first, second] = [gatewayOf(cluster, 'pd-1'), gatewayOf(cluster, 'pd-2')]
+    const [{ header }] = await Promise.all([first.put('new', '1'), second.put('other', '2')])
+    t.ok(
+      [...written.values()].every(([, revision]) => revision < header!.revision!),
+      'revisions continue above the old ones',
+    )
+    const { kvs = [] } = await second.range({ key: bytes('\0'), rangeEnd: bytes('\0') })
+    const found = new Map(kvs.map(kv => [text(kv.key), [text(kv.value), kv.modRevision]]))
+    t.same(
+      [...written].filter(([key, one]) => found.get(key)?.join() !== one.join()).map(([key]) => key),
+      [],
+    )
+    t.equal(found.size, written.size + 2)
+    t.equal(await first.oldKeys(), written.size + 2, 'the old keys remain as copies')
+  }),
+)
 
-t.test('a put on a member that does not know of the import yet is not lost', t => play(t, { members: 2, stores: 1 }, async cluster => {
-  await enabled(cluster)
-  const first = gatewayOf(cluster, 'pd-1')
-  await first.putAsRelease('k', 'old')
-  const replica = cluster.members.get('pd-2')!.etcd
-  let isBehind = true
-  const behind = gatewayOf(cluster, 'pd-2', {
-    get isEnabled() { return !isBehind },
-    get state() { return isBehind ? { ...replica.state, isImported: false } : replica.state },
-    sync: () => replica.sync().then(() => { isBehind = false }),
-  })
-  t.equal(await first.get('k'), 'old')
-  await behind.put('k', 'new')
-  t.equal(await first.get('k'), 'new')
-}))
+t.test('a put on a member that does not know of the import yet is not lost', t =>
+  play(t, { members: 2, stores: 1 }, async cluster => {
+    await enabled(cluster)
+    const first = gatewayOf(cluster, 'pd-1')
+    await first.putAsRelease('k', 'old')
+    const replica = cluster.members.get('pd-2')!.etcd
+    let isBehind = true
+    const behind = gatewayOf(cluster, 'pd-2', {
+      get isEnabled() {
+        return !isBehind
+      },
+      get state() {
+        return isBehind ? { ...replica.state, isImported: false } : replica.state
+      },
+      sync: () =>
+        replica.sync().then(() => {
+          isBehind = false
+        }),
+    })
+    t.equal(await first.get('k'), 'old')
+    await behind.put('k', 'new')
+    t.equal(await first.get('k'), 'new')
+  }),
+)
 
-t.test('keys that exceed the store stay where they are, and are served as before', t => play(t, { members: 1, stores: 1 }, async cluster => {
-  await enabled(cluster)
-  const gateway = gatewayOf(cluster, 'pd-1')
-  await gateway.putAsRelease('k', 'old')
-  // Writing 64 MiB to simulated stores takes seconds, so only the import's scan sees the excess.
-  const { kept } = gateway.options
-  const scan = kept.scanEtcd.bind(kept)
-  kept.scanEtcd = async function * () {
-    yield * scan()
-    yield { key: bytes('huge'), value: new Uint8Array(etcdLimits.liveBytesMax) }
-  }
-  await t.rejects(gateway.range(prefixed('k')), /exceed the etcd store's 67108864 bytes.*raw keys under "etcd\/"/)
-  await gateway.put('later', 'written')
-  t.same([await gateway.get('k'), await gateway.oldKeys(), gateway.replica.state.history.liveBytes], ['old', 2, 0])
+t.test('keys that exceed the store stay where they are, and are served as before', t =>
+  play(t, { members: 1, stores: 1 }, async cluster => {
+    await enabled(cluster)
+    const gateway = gatewayOf(cluster, 'pd-1')
+    await gateway.putAsRelease('k', 'old')
+    // Writing 64 MiB to simulated stores takes seconds, so only the import's scan sees the excess.
+    const { kept } = gateway.options
+    const scan = kept.scanEtcd.bind(kept)
+    kept.scanEtcd = async function* () {
+      yield* scan()
+      yield { key: bytes('huge'), value: new Uint8Array(etcdLimits.liveBytesMax) }
+    }
+    await t.rejects(gateway.range(prefixed('k')), /exceed the etcd store's 67108864 bytes.*raw keys under "etcd\/"/)
+    await gateway.put('later', 'written')
+    t.same([await gateway.get('k'), await gateway.oldKeys(), gateway.replica.state.history.liveBytes], ['old', 2, 0])
 
-  kept.scanEtcd = scan
-  await cluster.sleep(61_000)
-  t.equal((await gateway.range({ ...prefixed('k'), countOnly: true })).count, 1n, 'they are imported once they fit')
-  t.same([await gateway.get('k'), await gateway.get('later')], ['old', 'written'])
-}))
+    kept.scanEtcd = scan
+    await cluster.sleep(61_000)
+    t.equal((await gateway.range({ ...prefixed('k'), countOnly: true })).count, 1n, 'they are imported once they fit')
+    t.same([await gateway.get('k'), await gateway.get('later')], ['old', 'written'])
+  }),
+)
 
-t.test('the stores have a copy of each acknowledged put, and later changes follow', t => play(t, { members: 2, stores: 1 }, async cluster => {
-  await enabled(cluster)
-  const gateways = [gatewayOf(cluster, 'pd-1'), gatewayOf(cluster, 'pd-2')] as const
-  const [{ options, replica, get, put }] = gateways
-  const copyOf = async (key: string) => (await options.kept.getEtcd(bytes(key)))?.subarray(revisionBytes)
-  await Promise.all(Array.from({ length: 20 }, async (_, at) => {
-    const { header } = await gateways[at % 2]!.put('contended', String(at))
-    t.ok(readU64((await options.kept.getEtcd(bytes('contended')))!, 0) >= header!.revision!)
-  }))
-  t.equal(text(await copyOf('contended')), await get('contended'))
-  await put('k'.repeat(9_000), 'a key that the stores cannot hold has no copy')
+t.test('the stores have a copy of each acknowledged put, and later changes follow', t =>
+  play(t, { members: 2, stores: 1 }, async cluster => {
+    await enabled(cluster)
+    const gateways = [gatewayOf(cluster, 'pd-1'), gatewayOf(cluster, 'pd-2')] as const
+    const [{ options, replica, get, put }] = gateways
+    const copyOf = async (key: string) => (await options.kept.getEtcd(bytes(key)))?.subarray(revisionBytes)
+    await Promise.all(
+      Array.from({ length: 20 }, async (_, at) => {
+        const { header } = await gateways[at % 2]!.put('contended', String(at))
+        t.ok(readU64((await options.kept.getEtcd(bytes('contended')))!, 0) >= header!.revision!)
+      }),
+    )
+    t.equal(text(await copyOf('contended')), await get('contended'))
+    await put('k'.repeat(9_000), 'a key that the stores cannot hold has no copy')
 
-  for (const key of ['changed', 'deleted', 'leased']) await put(key, 'old')
-  keepCopiesCurrent(options)
-  await replica.propose({ kind: 'grant', id: 1n, ttlSeconds: 600 })
-  await putKey(replica, { key: bytes('changed'), value: bytes('new') })
-  await putKey(replica, { key: bytes('leased'), lease: 1n })
-  await deleteKeys(replica, { key: bytes('deleted') })
-  await options.kept.putEtcd(bytes('newer'), storedValue(1n << 62n, bytes('kept')))
-  await cluster.sleep(61_000)
-  t.same(await Promise.all(['changed', 'deleted', 'leased', 'newer'].map(copyOf)), [bytes('new'), undefined, undefined, bytes('kept')])
-}))
+    for (const key of ['changed', 'deleted', 'leased']) await put(key, 'old')
+    keepCopiesCurrent(options)
+    await replica.propose({ kind: 'grant', id: 1n, ttlSeconds: 600 })
+    await putKey(replica, { key: bytes('changed'), value: bytes('new') })
+    await putKey(replica, { key: bytes('leased'), lease: 1n })
+    await deleteKeys(replica, { key: bytes('deleted') })
+    await options.kept.putEtcd(bytes('newer'), storedValue(1n << 62n, bytes('kept')))
+    await cluster.sleep(61_000)
+    t.same(await Promise.all(['changed', 'deleted', 'leased', 'newer'].map(copyOf)), [
+      bytes('new'),
+      undefined,
+      undefined,
+      bytes('kept'),
+    ])
+  }),
+)

@@ -18,9 +18,11 @@ useSteadyClock()
 const cluster = await startCluster({ pd: 3, stores: 1 })
 const native = cluster.client().pd
 const leaderAt = async (): Promise<number> =>
-  cluster.pdAddresses.indexOf((await native.getMembers()).find(one => one.isLeader)!.clientUrls[0]!.replace('http://', ''))
+  cluster.pdAddresses.indexOf(
+    (await native.getMembers()).find(one => one.isLeader)!.clientUrls[0]!.replace('http://', ''),
+  )
 const clients = cluster.pdAddresses.map(address => new EtcdClient(address))
-const followerAt = (await leaderAt() + 1) % 3
+const followerAt = ((await leaderAt()) + 1) % 3
 const [follower, address] = [clients[followerAt]!, cluster.pdAddresses[followerAt]!]
 const pd = new GrpcClient<PDService>(address, 'pdpb.PD')
 const meta = new GrpcClient<MetaStorageService>(address, 'meta_storagepb.MetaStorage')
@@ -44,7 +46,10 @@ await t.test('every member reads a write that another has acknowledged', async t
     await clients[round % 3]!.put('fresh', String(round))
     read.push(await Promise.all(clients.map(client => client.get('fresh'))))
   }
-  t.same(read, read.map((_, round) => clients.map(() => String(round))))
+  t.same(
+    read,
+    read.map((_, round) => clients.map(() => String(round))),
+  )
 })
 
 await t.test('global config', async t => {
@@ -53,16 +58,30 @@ await t.test('global config', async t => {
     stream.end(codecOf<{ revision: bigint }>('pdpb.WatchGlobalConfigRequest').encode({ revision }))
     return (count: number) => answersOf<WatchGlobalConfigResponse>(stream, 'pdpb.WatchGlobalConfigResponse', count)
   }
-  await pd.call('StoreGlobalConfig', { changes: [{ name: 'a', value: '1' }, { name: 'b', payload: bytes('\xff') }] })
-  t.match((await pd.call('LoadGlobalConfig', { names: ['b', 'none'] })).items,
-    [{ name: 'b', payload: bytes('\xff') }, { name: 'none', error: { type: ErrorType.GLOBAL_CONFIG_NOT_FOUND } }])
+  await pd.call('StoreGlobalConfig', {
+    changes: [
+      { name: 'a', value: '1' },
+      { name: 'b', payload: bytes('\xff') },
+    ],
+  })
+  t.match((await pd.call('LoadGlobalConfig', { names: ['b', 'none'] })).items, [
+    { name: 'b', payload: bytes('\xff') },
+    { name: 'none', error: { type: ErrorType.GLOBAL_CONFIG_NOT_FOUND } },
+  ])
   const { items, revision } = await pd.call('LoadGlobalConfig', {})
-  t.same(items.map(({ name }) => name), ['/global/config/a', '/global/config/b'])
+  t.same(
+    items.map(({ name }) => name),
+    ['/global/config/a', '/global/config/b'],
+  )
   await pd.call('StoreGlobalConfig', { configPath: '/elsewhere', changes: [{ name: 'a', value: '2' }] })
   t.equal(await follower.get('/elsewhere/a'), '2')
   await pd.call('StoreGlobalConfig', { changes: [{ name: 'a', kind: EventType.DELETE }] })
-  t.match(await watch(revision + 1n)(1),
-    [{ revision: revision + 2n, changes: { length: 1, 0: { name: '/global/config/a', kind: EventType.DELETE, payload: bytes('1') } } }])
+  t.match(await watch(revision + 1n)(1), [
+    {
+      revision: revision + 2n,
+      changes: { length: 1, 0: { name: '/global/config/a', kind: EventType.DELETE, payload: bytes('1') } },
+    },
+  ])
   await follower.kv.call('Compact', { revision: revision + 2n })
   t.match(await watch(revision)(1), [{ header: { error: { type: ErrorType.DATA_COMPACTED } } }])
   await t.rejects(pd.call('LoadGlobalConfig', { names: Array.from({ length: 1_025 }, String) }), /at most 1024 names/)
@@ -70,12 +89,16 @@ await t.test('global config', async t => {
 
 await t.test('resource groups are stored where meta storage shows them', async t => {
   const group = { name: 'rg', mode: 1, priority: 3, ruSettings: { ru: { settings: { fillRate: 100n } } } }
-  const names = async (): Promise<string[]> => (await groups.call('ListResourceGroups', {})).groups.map(({ name }) => name)
+  const names = async (): Promise<string[]> =>
+    (await groups.call('ListResourceGroups', {})).groups.map(({ name }) => name)
   await t.rejects(groups.call('ModifyResourceGroup', { group }), /NOT_FOUND/)
   await groups.call('AddResourceGroup', { group })
   t.match((await groups.call('GetResourceGroup', { resourceGroupName: 'rg' })).group, group)
   t.same(await names(), ['default', 'rg'])
-  t.same((await meta.call('Get', prefixed('resource_group/'))).kvs.map(({ key }) => text(key)), ['resource_group/settings/rg'])
+  t.same(
+    (await meta.call('Get', prefixed('resource_group/'))).kvs.map(({ key }) => text(key)),
+    ['resource_group/settings/rg'],
+  )
   await groups.call('DeleteResourceGroup', { resourceGroupName: 'rg' })
   t.same(await names(), ['default'])
 })
@@ -85,10 +108,22 @@ await t.test('a slow watcher gets every event in order, and a large revision in 
   const success = [1, 2, 3].map(at => ({ requestPut: { key: bytes(`large/${at}`), value: Buffer.alloc(300_000) } }))
   await follower.kv.call('Txn', { success })
   const parts = [await watch.next(), await watch.next(), await watch.next()]
-  t.same(parts.map(({ fragment, events }) => [fragment, text(events[0]!.kv!.key)]), [[true, 'large/1'], [true, 'large/2'], [false, 'large/3']])
-  const revisions = await Promise.all(Array.from({ length: 200 }, (_, at) => clients[at % 3]!.put(`large/${at}`, 'x'.repeat(2_000))))
+  t.same(
+    parts.map(({ fragment, events }) => [fragment, text(events[0]!.kv!.key)]),
+    [
+      [true, 'large/1'],
+      [true, 'large/2'],
+      [false, 'large/3'],
+    ],
+  )
+  const revisions = await Promise.all(
+    Array.from({ length: 200 }, (_, at) => clients[at % 3]!.put(`large/${at}`, 'x'.repeat(2_000))),
+  )
   revisions.sort((left, right) => Number(left - right))
-  t.same((await watch.until(revisions.at(-1)!) as Event[]).map(({ kv }) => kv!.modRevision), revisions)
+  t.same(
+    ((await watch.until(revisions.at(-1)!)) as Event[]).map(({ kv }) => kv!.modRevision),
+    revisions,
+  )
   watch.close()
   await t.rejects(follower.watch({ key: Buffer.alloc(17 << 10) }), /the limit is 16384/)
 })
@@ -101,11 +136,21 @@ await t.test('writes that compact the history at once do not cancel a prompt wat
   await Promise.all([...puts(), follower.kv.call('DeleteRange', prefixed('bulk/')), ...puts()])
   const last = await follower.put('bulk-last', '')
   await follower.kv.call('Compact', { revision: last })
-  const events = await watch.until(last) as Event[]
-  t.same([...new Set(events.map(({ kv }) => Number(kv!.modRevision - first)))], Array.from({ length: 11 }, (_, at) => at))
-  t.same(events.filter(({ type }) => type !== 0).map(({ prevKv }) => prevKv?.value.length), [1, 2, 3, 4].map(() => 1 << 20))
+  const events = (await watch.until(last)) as Event[]
+  t.same(
+    [...new Set(events.map(({ kv }) => Number(kv!.modRevision - first)))],
+    Array.from({ length: 11 }, (_, at) => at),
+  )
+  t.same(
+    events.filter(({ type }) => type !== 0).map(({ prevKv }) => prevKv?.value.length),
+    [1, 2, 3, 4].map(() => 1 << 20),
+  )
   const late = await follower.watch({ ...prefixed('bulk'), startRevision: first })
-  t.match(await late.until(last), { canceled: true, compactRevision: last }, 'a new watcher cannot start below the compacted revision')
+  t.match(
+    await late.until(last),
+    { canceled: true, compactRevision: last },
+    'a new watcher cannot start below the compacted revision',
+  )
   for (const one of [watch, late]) one.close()
 })
 
@@ -119,16 +164,25 @@ await t.test('a lease, a watcher and an election survive the PD leader', async t
   await cluster.stopPd(stoppedAt)
   revisions.push(await left.put('seen/2', ''))
   t.equal((await left.keepAlive(21n)).TTL, 600n)
-  t.same((await watch.until(revisions[1]!) as Event[]).map(({ kv }) => kv!.modRevision), revisions)
+  t.same(
+    ((await watch.until(revisions[1]!)) as Event[]).map(({ kv }) => kv!.modRevision),
+    revisions,
+  )
   watch.close()
   t.ok(await first.resign())
   t.equal(await elected, undefined, 'the second contender leads only after the first has resigned')
 
   await cluster.startPd(stoppedAt)
   const restarted = new EtcdClient(cluster.pdAddresses[stoppedAt]!)
-  t.teardown(() => { restarted.close() })
+  t.teardown(() => {
+    restarted.close()
+  })
   const replay = await restarted.watch({ ...prefixed('seen/'), startRevision: revisions[0] })
-  t.same((await replay.until(revisions[1]!) as Event[]).map(({ kv }) => kv!.modRevision), revisions, 'the restarted member has the history')
+  t.same(
+    ((await replay.until(revisions[1]!)) as Event[]).map(({ kv }) => kv!.modRevision),
+    revisions,
+    'the restarted member has the history',
+  )
   replay.close()
   t.same((await restarted.leases.call('LeaseTimeToLive', { ID: 22n, keys: true })).keys.map(text), ['ddl/22'])
 })

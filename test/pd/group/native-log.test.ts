@@ -20,15 +20,24 @@ function realEnv(): Env {
     name: 'pd-1',
     clock: { monotonicMs: () => performance.now(), wallMs: () => Date.now() },
     random: {
-      float: () => Math.random(), below: bound => Math.floor(Math.random() * bound),
+      float: () => Math.random(),
+      below: bound => Math.floor(Math.random() * bound),
       bytes: count => Uint8Array.from({ length: count }, () => Math.floor(Math.random() * 256)),
     },
-    get network(): never { throw new Error('no network in this test') },
+    get network(): never {
+      throw new Error('no network in this test')
+    },
     setTimer(delayMs: number, run: () => void): Timer {
       const handle = setTimeout(run, delayMs)
-      return { cancel: () => { clearTimeout(handle) } }
+      return {
+        cancel: () => {
+          clearTimeout(handle)
+        },
+      }
     },
-    defer(run: () => void): void { setImmediate(run) },
+    defer(run: () => void): void {
+      setImmediate(run)
+    },
     log(): void {},
     failpoint(): void {},
   }
@@ -36,15 +45,25 @@ function realEnv(): Env {
 
 function start(raftLog: RaftLog): PdNode {
   const node = createPdNode({
-    env: realEnv(), name: 'pd-1', memberId: 1, raftLog, peerLinks: { send: () => true, flush: () => {} },
+    env: realEnv(),
+    name: 'pd-1',
+    memberId: 1,
+    raftLog,
+    peerLinks: { send: () => true, flush: () => {} },
     members: [{ name: 'pd-1', memberId: 1, clientUrls: ['127.0.0.1:2379'], peerUrls: [] }],
-    config: { compactEntries: 50, compactKeepEntries: 10 }, onFatal: error => { throw error },
+    config: { compactEntries: 50, compactKeepEntries: 10 },
+    onFatal: error => {
+      throw error
+    },
   })
   node.start()
   return node
 }
 
-const soon = (): Promise<void> => new Promise(resolve => { setImmediate(resolve) })
+const soon = (): Promise<void> =>
+  new Promise(resolve => {
+    setImmediate(resolve)
+  })
 
 async function served<N extends RpcName>(node: PdNode, name: N, request: Requests[N]): Promise<Responses[N]> {
   while (node.clusterId === 0n || !node.hasLease) await soon()
@@ -67,9 +86,16 @@ t.test('on the native log: everything is there after each reopening, also after 
   let last = await served(node, 'Tso', { count: 10 })
   for (let round = 0; round < 4; round++) {
     for (let i = 0; i < 60; i++) {
-      await served(node, 'PutStore', { store: store(first, { labels: { round: `${round}.${i}` } }), force: false, incarnation: 0, previous: [] })
+      await served(node, 'PutStore', {
+        store: store(first, { labels: { round: `${round}.${i}` } }),
+        force: false,
+        incarnation: 0,
+        previous: [],
+      })
     }
-    await new Promise<void>(resolve => { node.stop(100, resolve) })
+    await new Promise<void>(resolve => {
+      node.stop(100, resolve)
+    })
     await log.close()
     log = openNativeRaftLog({ dir: path, segmentBytes: 1 << 20 })
     node = start(log)
@@ -80,7 +106,9 @@ t.test('on the native log: everything is there after each reopening, also after 
     t.equal(node.clusterId, clusterId)
     t.equal(node.state.stores.get(store(first).storeId)?.labels.round, `${round}.59`)
   }
-  await new Promise<void>(resolve => { node.stop(100, resolve) })
+  await new Promise<void>(resolve => {
+    node.stop(100, resolve)
+  })
   await log.close()
   rmSync(join(path, '..'), { recursive: true })
 })

@@ -7,17 +7,28 @@ const data = Buffer.alloc(17 << 20, 'not a divisor of a piece')
 const snapshotOf = (bytes: Uint8Array, index = 9): Message =>
   ({ from: 1, to: 2, term: 3, context: emptyBytes, snapshot: { meta: { index }, data: bytes } }) as unknown as Message
 
-function transfer(message: Message, isFull: (tick: number) => boolean = () => false, termAt: (tick: number) => number = () => 3) {
+function transfer(
+  message: Message,
+  isFull: (tick: number) => boolean = () => false,
+  termAt: (tick: number) => number = () => 3,
+) {
   const sent: Message[] = []
   let [tick, isLost] = [0, false]
-  const sender = new SnapshotSender(piece => !isFull(tick) && sent.push(piece) > 0, () => { isLost = true })
-  for (sender.start(message); !isLost;) sender.onTick(termAt(++tick))
+  const sender = new SnapshotSender(
+    piece => !isFull(tick) && sent.push(piece) > 0,
+    () => {
+      isLost = true
+    },
+  )
+  for (sender.start(message); !isLost; ) sender.onTick(termAt(++tick))
   return { sent, ticks: tick }
 }
 
 function wholeOf(pieces: readonly Message[]): boolean[] {
   const assembly = new SnapshotAssembly()
-  return pieces.flatMap(piece => assembly.receive(piece) ?? []).map(({ snapshot, context }) => context.length === 0 && data.equals(snapshot!.data))
+  return pieces
+    .flatMap(piece => assembly.receive(piece) ?? [])
+    .map(({ snapshot, context }) => context.length === 0 && data.equals(snapshot!.data))
 }
 
 t.test('a snapshot that fits a frame is sent as earlier releases expect it', async t => {
@@ -39,6 +50,12 @@ t.test('only all pieces of one snapshot, in order, make a snapshot', async t => 
 })
 
 t.test('a transfer ends with its term, or when the link stays full', async t => {
-  t.match(transfer(snapshotOf(data), undefined, tick => tick < 2 ? 3 : 4), { sent: { length: 2 }, ticks: 2 })
-  t.match(transfer(snapshotOf(data), () => true), { sent: { length: 0 }, ticks: 180 })
+  t.match(
+    transfer(snapshotOf(data), undefined, tick => (tick < 2 ? 3 : 4)),
+    { sent: { length: 2 }, ticks: 2 },
+  )
+  t.match(
+    transfer(snapshotOf(data), () => true),
+    { sent: { length: 0 }, ticks: 180 },
+  )
 })

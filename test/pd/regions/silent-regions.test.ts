@@ -26,7 +26,9 @@ class Cluster {
     this.join(first + 1)
   }
 
-  join(id: number): void { mustOk(this.group, 'PutStore', { store: store(id), force: false, incarnation: 0, previous: [] }) }
+  join(id: number): void {
+    mustOk(this.group, 'PutStore', { store: store(id), force: false, incarnation: 0, previous: [] })
+  }
 
   /** The first store says that it leads this region, in term 5, and no other. */
   report(version: number, beats: readonly RegionBeat[] = []): Responses['RegionHeartbeat'] {
@@ -34,7 +36,9 @@ class Cluster {
     return mustOk(this.group, 'RegionHeartbeat', { beats, led: { storeId: storeId(this.ids[0]), count: 1, digest } })
   }
 
-  whole(version: number): RegionBeat { return beat({ id: this.id, confVer: 2, version, peers: this.peers }) }
+  whole(version: number): RegionBeat {
+    return beat({ id: this.id, confVer: 2, version, peers: this.peers })
+  }
 
   runFor(ms: number, heard: readonly number[], each: () => void = () => {}): void {
     for (let at = 0; at < ms; at += 5_000) {
@@ -45,7 +49,7 @@ class Cluster {
   }
 }
 
-t.test('a store\'s digest confirms all regions that it leads; without it they become stale', async t => {
+t.test("a store's digest confirms all regions that it leads; without it they become stale", async t => {
   const cluster = new Cluster()
   const both = cluster.ids.slice(0, 2)
   const leader = (): { leader: PeerRef | undefined; ageMs: number } => {
@@ -53,7 +57,9 @@ t.test('a store\'s digest confirms all regions that it leads; without it they be
     return { leader: route?.leader, ageMs: heardMsAgo }
   }
   t.equal(cluster.report(1, [cluster.whole(1)]).knowsAll, true)
-  cluster.runFor(120_000, both, () => { t.equal(cluster.report(1).knowsAll, true) })
+  cluster.runFor(120_000, both, () => {
+    t.equal(cluster.report(1).knowsAll, true)
+  })
   t.match(leader(), { leader: cluster.peers[0] })
   t.ok(leader().ageMs < 5_000, `${leader().ageMs} ms`)
   cluster.runFor(60_000, both)
@@ -72,14 +78,23 @@ t.test('PD reports a digest mismatch, and the store resends all its regions', as
 t.test('operators for a silent region come with the response to its store', async t => {
   const cluster = new Cluster()
   cluster.report(1, [cluster.whole(1)])
-  cluster.runFor(20_000, cluster.ids.slice(0, 2), () => { t.same(cluster.report(1).operators, [], 'there is no third store') })
+  cluster.runFor(20_000, cluster.ids.slice(0, 2), () => {
+    t.same(cluster.report(1).operators, [], 'there is no third store')
+  })
   cluster.join(cluster.ids[2])
-  cluster.runFor(10_000, cluster.ids, () => { cluster.report(1) })
+  cluster.runFor(10_000, cluster.ids, () => {
+    cluster.report(1)
+  })
   const [operator] = cluster.report(1).operators
   t.match(operator, { kind: 'addLearner', regionId: cluster.id, peer: { storeId: cluster.ids[2] } })
   const { peer: made } = operator as { peer: PeerRef }
   t.not(made.peerId, peerId(0))
   t.same(cluster.report(1).operators, [operator], 'until it is done')
-  const joined = beat({ id: cluster.id, confVer: 3, peers: [...cluster.peers, { ...made, role: 'learner' }], pending: [made] })
+  const joined = beat({
+    id: cluster.id,
+    confVer: 3,
+    peers: [...cluster.peers, { ...made, role: 'learner' }],
+    pending: [made],
+  })
   t.same(mustOk(cluster.group, 'RegionHeartbeat', { beats: [joined] }).operators, [])
 })

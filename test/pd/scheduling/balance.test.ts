@@ -23,11 +23,18 @@ t.test('a handful of regions stays where it is', async t => {
 
 t.test('manually placed leaders stay for the cooldown', async t => {
   const model = new Model(3)
-  model.fill(30, at => [...model.first.slice(1 + at % 2), ...model.first.slice(0, 1 + at % 2)])
+  model.fill(30, at => [...model.first.slice(1 + (at % 2)), ...model.first.slice(0, 1 + (at % 2))])
   model.run(200)
-  for (const region of model.regions) model.groups.lead(region, region.peers.find(peer => peer.storeId === model.first[0].storeId))
+  for (const region of model.regions)
+    model.groups.lead(
+      region,
+      region.peers.find(peer => peer.storeId === model.first[0].storeId),
+    )
   t.same(model.movesIn(59_000), [])
-  t.match(model.explain('region', model.regions[0]!.regionId).facts.join('\n'), /balance-leader: its leader changed 59 s ago/)
+  t.match(
+    model.explain('region', model.regions[0]!.regionId).facts.join('\n'),
+    /balance-leader: its leader changed 59 s ago/,
+  )
   model.settle(minute)
   t.same(model.leaders, [10, 10, 10])
 })
@@ -41,9 +48,12 @@ t.test('a new store is filled within its limit, is preparing meanwhile, and the 
   t.ok(moved >= 28 && moved <= 31, `${moved} in two minutes at 15 a minute`)
   const { state, progress } = model.status(added)
   t.equal(state, 'preparing')
-  t.ok(Math.abs(progress!.percent - 100 * moved / 90) < 2, `${progress!.percent} %`)
+  t.ok(Math.abs(progress!.percent - (100 * moved) / 90) < 2, `${progress!.percent} %`)
   const tookMs = model.until('it serves', () => model.status(added).state === 'serving', 10 * minute)
-  t.ok(Math.abs(progress!.secondsLeft * 1_000 / tookMs - 1) < 0.2, `${progress!.secondsLeft} s were told, it took ${tookMs} ms`)
+  t.ok(
+    Math.abs((progress!.secondsLeft * 1_000) / tookMs - 1) < 0.2,
+    `${progress!.secondsLeft} s were told, it took ${tookMs} ms`,
+  )
   model.settle(5 * minute)
   t.same(model.replicas, [90, 90, 90, 90])
   t.equal(model.movesOf('replica').length, 90)
@@ -64,7 +74,8 @@ t.test('with slow snapshots the moves under way are counted, and limited', async
 t.test('data is balanced by size', async t => {
   const model = new Model(6, { storeLimit: 200 })
   model.fill(200, at => evenly(at < 100 ? model.first.slice(0, 3) : model.first.slice(3))(at))
-  for (const region of model.regions.slice(100)) model.groups.change(region, { bytes: (1 + model.random.below(20)) * mib })
+  for (const region of model.regions.slice(100))
+    model.groups.change(region, { bytes: (1 + model.random.below(20)) * mib })
   model.settle(10 * minute)
   t.ok(spreadOf(model.stores.map(store => store.bytes)) < 0.05)
 })
@@ -76,7 +87,8 @@ t.test('with one voter or two each region moves at most once', async t => {
     model.settle(10 * minute)
     t.same(model.replicas, Array(3).fill(10 * maxReplicas))
     t.equal(regionsIn(model.movesOf('replica')), model.movesOf('replica').length)
-    for (const name of ['shuffle-leader', 'shuffle-region', `evict-leader-${model.first[0].storeId}`]) model.steer('add', name)
+    for (const name of ['shuffle-leader', 'shuffle-region', `evict-leader-${model.first[0].storeId}`])
+      model.steer('add', name)
     model.must('ScatterRegions', { regionIds: model.regions.map(region => region.regionId), group: '' })
     t.ok(model.movesIn(2 * minute).length > 10)
     model.steer('pause', 'all')
@@ -91,11 +103,20 @@ t.test('zones stay apart, however uneven that leaves the stores; the rejected ca
   model.fill(40, evenly(model.first.slice(0, 3)), mib)
   model.settle(5 * minute)
   t.same(model.replicas, [40, 40, 20, 20])
-  const { facts, decisions: [verdict, move] } = model.explain('scheduler', 'balance-region')
-  t.match(facts[0], /replicas are uneven, and none of the examined regions can move: store \d has 40 MiB, store \d has 20 MiB/)
+  const {
+    facts,
+    decisions: [verdict, move],
+  } = model.explain('scheduler', 'balance-region')
+  t.match(
+    facts[0],
+    /replicas are uneven, and none of the examined regions can move: store \d has 40 MiB, store \d has 20 MiB/,
+  )
   t.match(verdict!.rejected[0], { reason: /store \d is less isolated from the other replicas/ })
   t.match(move!.text, /region \d+, replica from store 3 to store 4/)
-  t.match(model.explain('region', model.regions[0]!.regionId).facts.join('\n'), /balance-region: replica from .* less isolated/)
+  t.match(
+    model.explain('region', model.regions[0]!.regionId).facts.join('\n'),
+    /balance-region: replica from .* less isolated/,
+  )
   t.ok(model.explain('store', 4).decisions.length > 1)
 })
 
@@ -111,7 +132,10 @@ t.test('small disks stay below the low-space line, and growth goes to the large 
   }
   t.ok(fullest > 0.7 && fullest < 0.8, `${fullest}`)
   model.settle(minute)
-  t.same(model.groups.moves.filter(move => move.of === 'replica' && move.to <= 3), [])
+  t.same(
+    model.groups.moves.filter(move => move.of === 'replica' && move.to <= 3),
+    [],
+  )
 })
 
 t.test('a store that has just died gets no leaders, although it has none and looks alive', async t => {
@@ -119,7 +143,10 @@ t.test('a store that has just died gets no leaders, although it has none and loo
   model.fill(60, evenly(model.first))
   model.run(minute)
   model.kill(model.first[0])
-  t.same(model.movesIn(2 * minute).filter(move => move.to === model.first[0].storeId), [])
+  t.same(
+    model.movesIn(2 * minute).filter(move => move.to === model.first[0].storeId),
+    [],
+  )
 })
 
 t.test('new leaders of PD with stores slow to report: what is not known moves nothing', async t => {

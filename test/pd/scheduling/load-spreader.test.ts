@@ -7,7 +7,10 @@ import { evenly } from '../../../src/sim/pd-model/model.js'
 import { isLong, rounds } from '../../long.js'
 import { mib, minute, Model, rangeOf } from '../model-kit.js'
 
-const uniform = (from = 0, to = 1): ModelClients['keyAt'] => share => 1 + Math.floor((keysEnd - 2) * (from + share * (to - from)))
+const uniform =
+  (from = 0, to = 1): ModelClients['keyAt'] =>
+  share =>
+    1 + Math.floor((keysEnd - 2) * (from + share * (to - from)))
 const reads = { keyAt: uniform(), writeShare: 0 }
 const writes = { keyAt: uniform(), writeShare: 1 }
 /** What one store can serve if it has a fair share of leaders and followers. */
@@ -39,21 +42,28 @@ for (const [name, clients] of Object.entries({ reads, writes })) {
       t.ok(share > 0.85, `${share} of the ideal rate`)
       model.run(rounds(1, 2) * minute)
       t.ok(model.regions.length <= 2 * zones.length, `${model.regions.length} regions`)
-      t.ok(model.regions.every(region => new Set(region.peers.map(peer => model.groups.storeOf(peer).labels.zone)).size === 3))
+      t.ok(
+        model.regions.every(
+          region => new Set(region.peers.map(peer => model.groups.storeOf(peer).labels.zone)).size === 3,
+        ),
+      )
       t.same(changesIn(model, watchedMs), [0, 0])
     })
   }
 }
 
-t.test('the followers of a hot region get no more of its parts because following is cheaper than PD assumes', async t => {
-  const { model, load } = cluster('abcabcabcabc')
-  load.writeCost = { leader: 3, follower: 0.4 }
-  load.busyExponent = 1
-  load.clients = [writes]
-  model.until('the load is spread', () => model.stores.every(store => store.requests > 0), minute)
-  const requests = model.stores.map(store => Math.round(store.requests))
-  t.ok(Math.max(...requests) < 1.3 * Math.min(...requests), requests.join())
-})
+t.test(
+  'the followers of a hot region get no more of its parts because following is cheaper than PD assumes',
+  async t => {
+    const { model, load } = cluster('abcabcabcabc')
+    load.writeCost = { leader: 3, follower: 0.4 }
+    load.busyExponent = 1
+    load.clients = [writes]
+    model.until('the load is spread', () => model.stores.every(store => store.requests > 0), minute)
+    const requests = model.stores.map(store => Math.round(store.requests))
+    t.ok(Math.max(...requests) < 1.3 * Math.min(...requests), requests.join())
+  },
+)
 
 t.test('a move that a brief stall cancels is tried again', async t => {
   const { model, load } = cluster('abcabc')
@@ -88,7 +98,7 @@ t.test('a store that must hold every region leads less, and so does a slow one',
   model.run(3 * minute)
   t.ok(load.rates[0]! > 0.85 * 5 * perStore.writes, `${load.rates[0]} requests/s`)
   const slow = cluster('abc')
-  slow.load.capacityOf = store => store === slow.model.first[1] ? 1_000 : 3_000
+  slow.load.capacityOf = store => (store === slow.model.first[1] ? 1_000 : 3_000)
   slow.load.clients = [reads]
   slow.model.run(4 * minute)
   t.ok(slow.load.rates[0]! > 0.8 * 7_000, `${slow.load.rates[0]} requests/s`)
@@ -107,13 +117,17 @@ t.test('a hot key is parted from the load around it, once', async t => {
   const { model, load } = cluster('abcabc')
   load.clients = [{ keyAt: share => uniform()(share < 0.3 ? share : share < 0.7 ? 0.3 : share, 0), writeShare: 0 }]
   model.run(3 * minute)
-  t.ok(load.rates[0]! > 0.8 * perStore.reads / 0.4, `${load.rates[0]} requests/s`)
+  t.ok(load.rates[0]! > (0.8 * perStore.reads) / 0.4, `${load.rates[0]} requests/s`)
   t.same(changesIn(model, watchedMs), [0, 0])
 })
 
 t.test('an evenly saturated cluster is left alone, even if its requests differ in cost', async t => {
   const { model, load } = cluster('abc', 3)
-  load.clients = [1, 3, 20].map((cost, at) => ({ keyAt: uniform(at / 3 + 0.01, (at + 1) / 3 - 0.01), writeShare: 0, cost }))
+  load.clients = [1, 3, 20].map((cost, at) => ({
+    keyAt: uniform(at / 3 + 0.01, (at + 1) / 3 - 0.01),
+    writeShare: 0,
+    cost,
+  }))
   t.same(changesIn(model, watchedMs), [0, 0])
 })
 
@@ -121,7 +135,9 @@ t.test('an evenly saturated cluster is left alone, even if its requests differ i
 function unevenlyBusy(clients: ModelClients): ReturnType<typeof cluster> {
   const { model, load } = cluster('abcabcabcabc', 36)
   load.busyExponent = 0.05
-  load.clients = [{ ...clients, keyAt: share => uniform()(share < 0.06 ? share / 3 : 0.02 + (share - 0.06) * 0.98 / 0.94, 0) }]
+  load.clients = [
+    { ...clients, keyAt: share => uniform()(share < 0.06 ? share / 3 : 0.02 + ((share - 0.06) * 0.98) / 0.94, 0) },
+  ]
   model.run(8_000)
   return { model, load }
 }
@@ -146,18 +162,23 @@ function fluctuate({ model, load }: ReturnType<typeof cluster>, swing: number): 
   }
   change()
   // Stores that become busy together report together, until their timers drift apart.
-  model.time.after(25_000, () => { for (const store of model.stores) store.heartbeatAtMs = model.time.now + model.random.below(5_000) })
+  model.time.after(25_000, () => {
+    for (const store of model.stores) store.heartbeatAtMs = model.time.now + model.random.below(5_000)
+  })
   load.busyExponent = 0.05
   load.capacityOf = store => 3_000 * speed * (store === slowest ? 0.9 : 1)
 }
 
 for (const swing of [0.4, 0.8]) {
-  t.test(`an even load stays in place while its rate swings by ${swing}, although the stores report at different times`, async t => {
-    const even = cluster('abcabcabcabc', 36)
-    fluctuate(even, swing)
-    even.load.clients = [reads]
-    t.same(changesIn(even.model, 2 * watchedMs), [0, 0])
-  })
+  t.test(
+    `an even load stays in place while its rate swings by ${swing}, although the stores report at different times`,
+    async t => {
+      const even = cluster('abcabcabcabc', 36)
+      fluctuate(even, swing)
+      even.load.clients = [reads]
+      t.same(changesIn(even.model, 2 * watchedMs), [0, 0])
+    },
+  )
 
   t.test(`one region is spread while its rate swings by ${swing}, and then nothing moves`, async t => {
     const { model, load } = cluster('abcabc')
@@ -190,17 +211,22 @@ t.test('written regions are not split for a queue alone', async t => {
 t.test('stores that are all over 90% busy are left alone if they report no queues', async t => {
   const { model, load } = cluster('abc', 3)
   load.reportsQueues = false
-  load.clients = [{ keyAt: share => uniform()(share < 0.37 ? share / 1.11 : 1 / 3 + (share - 0.37) / 0.945, 0), writeShare: 0 }]
+  load.clients = [
+    { keyAt: share => uniform()(share < 0.37 ? share / 1.11 : 1 / 3 + (share - 0.37) / 0.945, 0), writeShare: 0 },
+  ]
   t.same(changesIn(model, watchedMs), [0, 0])
   t.ok(model.stores.every(store => store.busyPercent! > 90))
 })
 
 t.test('a small difference in size waits while stores are busy, and a large one does not', async t => {
-  for (const [regionMib, isMovedUnderLoad] of [[2, false], [96, true]] as const) {
+  for (const [regionMib, isMovedUnderLoad] of [
+    [2, false],
+    [96, true],
+  ] as const) {
     const model = new Model('abcabc'.split(''))
     model.steer('pause', 'balance-leader')
     model.steer('pause', 'balance-region')
-    model.fill(24, at => at < 6 ? evenly(model.first)(at) : model.first.slice(0, 3), regionMib * mib)
+    model.fill(24, at => (at < 6 ? evenly(model.first)(at) : model.first.slice(0, 3)), regionMib * mib)
     const load = new ModelLoad(model)
     load.clients = [{ keyAt: uniform(0, 0.245), writeShare: 0 }]
     const moves = (ms: number): number => model.movesIn(ms).filter(move => move.of === 'replica').length
@@ -209,7 +235,9 @@ t.test('a small difference in size waits while stores are busy, and a large one 
     t.equal(moves(watchedMs) > 0, isMovedUnderLoad, `regions of ${regionMib} MiB`)
     load.clients = []
     model.run(5 * minute)
-    const counts = model.first.map(({ storeId }) => model.regions.filter(one => one.peers.some(peer => peer.storeId === storeId)).length)
+    const counts = model.first.map(
+      ({ storeId }) => model.regions.filter(one => one.peers.some(peer => peer.storeId === storeId)).length,
+    )
     t.ok(rangeOf(counts) <= 5, `even once the load has ended: ${counts.join(', ')}`)
   }
 })
@@ -240,7 +268,10 @@ t.test('leaders stay where the placement rules want them', async t => {
   model.setRules(['leader', 1, 'a'], ['follower', 2, 'b', 'c'])
   load.clients = [reads]
   model.run(2 * minute)
-  t.same(model.stores.map(store => Math.round(store.requests / perStore.reads)), [1, 0, 0, 1, 0, 0])
+  t.same(
+    model.stores.map(store => Math.round(store.requests / perStore.reads)),
+    [1, 0, 0, 1, 0, 0],
+  )
   t.equal(model.regions.length, 2)
 })
 

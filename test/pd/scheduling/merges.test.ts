@@ -25,9 +25,16 @@ const heartbeatOf = ({ mib, ...shape }: Shape): RegionBeat => ({ ...beat(shape),
 
 /** Regions side by side, `[id, MiB, stores]`, from left to right. */
 function side(...regions: [number, number, number[]?][]): [Shape, ...Shape[]] {
-  const edge = (at: number): string => at === 0 || at === regions.length ? '' : `k${at}`
-  return regions.map(([id, mib, stores = [1, 2, 3]], at): Shape =>
-    ({ id, start: edge(at), end: edge(at + 1), peers: on(...stores), mib })) as [Shape, ...Shape[]]
+  const edge = (at: number): string => (at === 0 || at === regions.length ? '' : `k${at}`)
+  return regions.map(
+    ([id, mib, stores = [1, 2, 3]], at): Shape => ({
+      id,
+      start: edge(at),
+      end: edge(at + 1),
+      peers: on(...stores),
+      mib,
+    }),
+  ) as [Shape, ...Shape[]]
 }
 
 const recordOf = (shape: Shape): RegionRecord => RegionRecord.fromHeartbeat(heartbeatOf(shape))
@@ -39,14 +46,26 @@ class Model {
   readonly requests = new Map<number, number>()
   #id = 500
   readonly merger = new RegionMerger({
-    labels: new RegionLabels(() => new KeyHistory(), () => 0),
+    labels: new RegionLabels(
+      () => new KeyHistory(),
+      () => 0,
+    ),
     busyPercentOf: () => 0,
-    env: new TestEnv(this.world, 'pd'), config: defaultPdConfig, requestsOf: region => this.requests.get(region.regionId) ?? 0,
-    tree: this.tree, operators: this.operators,
-    takeId: () => this.#id++, bounds: () => anySize, isPossible: () => true, isOverdue: () => false, nodeOf: () => undefined,
+    env: new TestEnv(this.world, 'pd'),
+    config: defaultPdConfig,
+    requestsOf: region => this.requests.get(region.regionId) ?? 0,
+    tree: this.tree,
+    operators: this.operators,
+    takeId: () => this.#id++,
+    bounds: () => anySize,
+    isPossible: () => true,
+    isOverdue: () => false,
+    nodeOf: () => undefined,
   })
 
-  tell(...regions: Shape[]): void { for (const region of regions) this.tree.putHeartbeat(heartbeatOf(region)) }
+  tell(...regions: Shape[]): void {
+    for (const region of regions) this.tree.putHeartbeat(heartbeatOf(region))
+  }
   patrol(afterMs = 1_000): string[] {
     this.world.runFor(afterMs)
     this.merger.patrol(this.world.nowMs)
@@ -95,12 +114,22 @@ t.test('a busy region is neither the source nor the target of a merge, so load s
 t.test('a merge is cancelled when its region splits or loses a replica, or its neighbour needs an operator', t => {
   const [small, large] = side([1, 10], [2, 100]) as [Shape, Shape]
   const spoilt: Record<string, (model: Model) => void> = {
-    'the neighbour is another one': model => { model.tell({ ...small, end: 'k05', version: 7 }) },
-    'a replica is lost': model => { model.tell({ ...small, down: [{ peer: peer(13, 3), downSeconds: 40 }] }) },
-    'the neighbour has lost one': model => { model.tell({ ...large, down: [{ peer: peer(13, 3), downSeconds: 40 }] }) },
+    'the neighbour is another one': model => {
+      model.tell({ ...small, end: 'k05', version: 7 })
+    },
+    'a replica is lost': model => {
+      model.tell({ ...small, down: [{ peer: peer(13, 3), downSeconds: 40 }] })
+    },
+    'the neighbour has lost one': model => {
+      model.tell({ ...large, down: [{ peer: peer(13, 3), downSeconds: 40 }] })
+    },
     'the neighbour gets another one': model => {
       const place = { regionId: regionId(2), epoch: { confVer: 1, version: 1 } }
-      model.operators.add(planOf({ kind: 'addLearner', ...place, peer: peer(0, 4, 'learner') }), 'checker', model.world.nowMs)
+      model.operators.add(
+        planOf({ kind: 'addLearner', ...place, peer: peer(0, 4, 'learner') }),
+        'checker',
+        model.world.nowMs,
+      )
     },
   }
   for (const [what, spoil] of Object.entries(spoilt)) {
@@ -117,7 +146,10 @@ t.test('replicas go to where those of the neighbour are, and then the regions ar
   const records = side([1, 10, [1, 2, 3]], [2, 100, [2, 3, 4]]).map(recordOf)
   const [source, target] = records as [RegionRecord, RegionRecord]
   const plan = mergePlan(source, target, [77])
-  t.same(plan.steps.map(step => step.kind), ['addLearner', 'changePeers', 'removePeer', 'mergeRegion'])
+  t.same(
+    plan.steps.map(step => step.kind),
+    ['addLearner', 'changePeers', 'removePeer', 'mergeRegion'],
+  )
   t.match(plan.steps[0], { peer: { peerId: 77, storeId: 4 } })
   t.match(plan.steps[2], { peer: { storeId: 1 } })
   t.end()

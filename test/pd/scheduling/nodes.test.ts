@@ -25,7 +25,14 @@ class NodeModel extends Model {
   readonly breaches: string[] = []
 
   constructor(sizes: readonly number[], config: Partial<PdConfig> = {}, labels: (node: number) => Labels = () => ({})) {
-    super(0, { locationLabels: [], tickMs: 1_000, storeLimit: 600, cooldownMs: 10_000, slowRecoveryMs: 30_000, ...config })
+    super(0, {
+      locationLabels: [],
+      tickMs: 1_000,
+      storeLimit: 600,
+      cooldownMs: 10_000,
+      slowRecoveryMs: 30_000,
+      ...config,
+    })
     for (const [at, size] of sizes.entries()) this.addNode(size, labels(at))
     const change = this.groups.change.bind(this.groups)
     this.groups.change = (region, changes) => {
@@ -34,31 +41,49 @@ class NodeModel extends Model {
       const after = this.voterNodes(region)
       const count = (all: readonly string[], node: string): number => all.filter(one => one === node).length
       const isBreach = after.some(node => count(after, node) > Math.max(1, count(before, node)))
-      if (isBreach && this.nodes.length >= 3) this.breaches.push(`region ${region.regionId}: ${before.join()} to ${after.join()}`)
+      if (isBreach && this.nodes.length >= 3)
+        this.breaches.push(`region ${region.regionId}: ${before.join()} to ${after.join()}`)
     }
   }
 
-  get a(): Stores { return this.nodes[0]! }
-  get b(): Stores { return this.nodes[1]! }
-  get c(): Stores { return this.nodes[2]! }
+  get a(): Stores {
+    return this.nodes[0]!
+  }
+  get b(): Stores {
+    return this.nodes[1]!
+  }
+  get c(): Stores {
+    return this.nodes[2]!
+  }
 
   addNode(size: number, labels: Labels = {}, capacityBytes?: number): Stores {
     const id = 'abcdef'[this.nodes.length]!
-    const stores = Array.from({ length: size }, () => this.addStore({ [nodeLabel]: id, ...labels }, capacityBytes)) as unknown as Stores
+    const stores = Array.from({ length: size }, () =>
+      this.addStore({ [nodeLabel]: id, ...labels }, capacityBytes),
+    ) as unknown as Stores
     this.nodes.push(stores)
     return stores
   }
 
   voterNodes({ peers }: ModelRegion): readonly string[] {
-    return peers.filter(peer => peer.role === 'voter').map(peer => this.groups.storeOf(peer).labels[nodeLabel]!).sort()
+    return peers
+      .filter(peer => peer.role === 'voter')
+      .map(peer => this.groups.storeOf(peer).labels[nodeLabel]!)
+      .sort()
   }
 
   /** The distinct placements of voters, such as `abc`. */
-  get layouts(): readonly string[] { return [...new Set(this.regions.map(region => this.voterNodes(region).join('')))].sort() }
+  get layouts(): readonly string[] {
+    return [...new Set(this.regions.map(region => this.voterNodes(region).join('')))].sort()
+  }
 
   /** Gives each region a voter on each of the first three nodes, with stores and leaders taking turns. */
   fillApart(count: number, bytes = mib): void {
-    this.fill(count, at => [0, 1, 2].map(index => this.nodes[(at + index) % 3]!).map(node => node[Math.floor(at / 3) % node.length]!), bytes)
+    this.fill(
+      count,
+      at => [0, 1, 2].map(index => this.nodes[(at + index) % 3]!).map(node => node[Math.floor(at / 3) % node.length]!),
+      bytes,
+    )
     this.run(11_000)
   }
 
@@ -72,29 +97,43 @@ class NodeModel extends Model {
   byHand(region: ModelRegion, step: object): string | undefined {
     let reason: string | undefined
     this.run(2_000)
-    this.pd.leadership.addOperator({ regionId: region.regionId, epoch: region, ...step } as unknown as Operator, result => {
-      if (!result.ok) reason = 'reason' in result.error ? result.error.reason : result.error.kind
-    })
+    this.pd.leadership.addOperator(
+      { regionId: region.regionId, epoch: region, ...step } as unknown as Operator,
+      result => {
+        if (!result.ok) reason = 'reason' in result.error ? result.error.reason : result.error.kind
+      },
+    )
     this.run(0)
     return reason
   }
 
   rules(...rules: readonly object[]): void {
     const text = JSON.stringify({ group_id: 'pd', rules: rules.map((rule, at) => ({ id: `r${at}`, ...rule })) })
-    this.pd.leadership.placement.change({ rules: text }, result => { if (!result.ok) throw new Error(JSON.stringify(result.error)) })
+    this.pd.leadership.placement.change({ rules: text }, result => {
+      if (!result.ok) throw new Error(JSON.stringify(result.error))
+    })
   }
 
-  rest(): void { this.settle(10 * minute, 21_000) }
+  rest(): void {
+    this.settle(10 * minute, 21_000)
+  }
 }
 
 const ledBy = (stores: readonly ModelStore[]): number => stores.reduce((sum, store) => sum + store.led.size, 0)
 const heldBy = (stores: readonly ModelStore[]): number => stores.reduce((sum, store) => sum + store.regions, 0)
-const fresh = ({ storeId: id }: ModelStore, role: PeerRole = 'voter'): PeerRef => ({ peerId: peerId(0), storeId: id, role })
-const peerOn = ({ peers }: ModelRegion, store: ModelStore): PeerRef => peers.find(peer => peer.storeId === store.storeId)!
+const fresh = ({ storeId: id }: ModelStore, role: PeerRole = 'voter'): PeerRef => ({
+  peerId: peerId(0),
+  storeId: id,
+  role,
+})
+const peerOn = ({ peers }: ModelRegion, store: ModelStore): PeerRef =>
+  peers.find(peer => peer.storeId === store.storeId)!
 
 t.test('stores are grouped by node id, and joined by a host label', async t => {
-  const groups = (...labels: Labels[]): string[] => groupByNode(labels.map((one, at) => ({ storeId: storeId(at + 1), labels: one })))
-    .map(({ name, stores }) => `${name}: ${stores.map(store => store.storeId).join()}`)
+  const groups = (...labels: Labels[]): string[] =>
+    groupByNode(labels.map((one, at) => ({ storeId: storeId(at + 1), labels: one }))).map(
+      ({ name, stores }) => `${name}: ${stores.map(store => store.storeId).join()}`,
+    )
   const node = (id: string, host = defaultHostLabel('localhost', id)): Labels => ({ [nodeLabel]: id, host })
   t.same(groups({ host: 'h' }, { host: 'h' }, {}), ['store-1: 1', 'store-2: 2', 'store-3: 3'], 'plain stores')
   t.same(groups(node('x'), node('y'), node('x')), ['localhost-x: 1,3', 'localhost-y: 2'], 'two machines of one name')
@@ -110,13 +149,21 @@ t.test('PD remembers that it has had three nodes, but writes that only with the 
     state.apply({ kind: 'allocIds', count: 10 })
     state.apply({ kind: 'enableFeatures', features: bits })
     for (const [at, one] of labels.entries()) {
-      const store = { storeId: storeId(at + 1), address: `s${at}:1`, statusAddress: '', labels: one, version: '', startedAtWallMs: 0 }
+      const store = {
+        storeId: storeId(at + 1),
+        address: `s${at}:1`,
+        statusAddress: '',
+        labels: one,
+        version: '',
+        startedAtWallMs: 0,
+      }
       state.apply({ kind: 'putStore', store: { ...store, state: 'up' } })
     }
     return state
   }
   const survives = (state: ClusterState): boolean => {
-    for (const next of ['offline', 'tombstone'] as const) state.apply({ kind: 'setStoreState', storeId: storeId(1), state: next })
+    for (const next of ['offline', 'tombstone'] as const)
+      state.apply({ kind: 'setStoreState', storeId: storeId(1), state: next })
     return ClusterState.decode(state.encode()).nodes.keepsVotersApart
   }
   const three = ['x', 'y', 'z'].map(id => ({ [nodeLabel]: id }))
@@ -131,21 +178,31 @@ t.test('PD remembers that it has had three nodes, but writes that only with the 
   t.ok(survives(upgrading))
 })
 
-t.test('one node holds three replicas, two share them, and a third gets one of each; all twelve stores end up even', async t => {
-  const model = new NodeModel([4])
-  model.fill(rounds(24, 480), () => [model.a[0]], mib)
-  model.rest()
-  t.same(model.layouts, ['aaa'])
-  t.match(model.pd.state.nodes.warning, /has 1 of the 3 nodes/)
-  model.addNode(4)
-  model.rest()
-  t.ok(model.layouts.every(layout => layout === 'aab' || layout === 'abb'), model.layouts.join())
-  model.groups.leastVoters = Infinity
-  model.addNode(4)
-  model.rest()
-  t.same([model.layouts, model.breaches, model.groups.leastVoters, model.pd.state.nodes.warning], [['abc'], [], 3, undefined])
-  for (const counts of [model.replicas, model.leaders]) t.ok(rangeOf(counts) <= rounds(2, 6) && !counts.includes(0), counts.join())
-})
+t.test(
+  'one node holds three replicas, two share them, and a third gets one of each; all twelve stores end up even',
+  async t => {
+    const model = new NodeModel([4])
+    model.fill(rounds(24, 480), () => [model.a[0]], mib)
+    model.rest()
+    t.same(model.layouts, ['aaa'])
+    t.match(model.pd.state.nodes.warning, /has 1 of the 3 nodes/)
+    model.addNode(4)
+    model.rest()
+    t.ok(
+      model.layouts.every(layout => layout === 'aab' || layout === 'abb'),
+      model.layouts.join(),
+    )
+    model.groups.leastVoters = Infinity
+    model.addNode(4)
+    model.rest()
+    t.same(
+      [model.layouts, model.breaches, model.groups.leastVoters, model.pd.state.nodes.warning],
+      [['abc'], [], 3, undefined],
+    )
+    for (const counts of [model.replicas, model.leaders])
+      t.ok(rangeOf(counts) <= rounds(2, 6) && !counts.includes(0), counts.join())
+  },
+)
 
 t.test('repair: a lost store is replaced on its node, and a lost node not at all until another joins', async t => {
   const model = new NodeModel([3, 3, 3])
@@ -154,9 +211,17 @@ t.test('repair: a lost store is replaced on its node, and a lost node not at all
   model.until('its replicas are replaced', () => model.a[0].regions === 0, 2 * minute)
   t.same(model.layouts, ['abc'])
   for (const store of model.c) model.kill(store)
-  t.same(model.movesIn(1.5 * minute).filter(move => move.of === 'replica' && model.b.some(one => one.storeId === move.to)), [])
-  t.match(model.explain('region', model.regions[0]!.regionId).facts.join(), /no healthy store is on a node without a voter/)
-  for (const store of model.c) for (const state of ['offline', 'tombstone'] as const) model.pd.must({ kind: 'setStoreState', storeId: store.storeId, state })
+  t.same(
+    model.movesIn(1.5 * minute).filter(move => move.of === 'replica' && model.b.some(one => one.storeId === move.to)),
+    [],
+  )
+  t.match(
+    model.explain('region', model.regions[0]!.regionId).facts.join(),
+    /no healthy store is on a node without a voter/,
+  )
+  for (const store of model.c)
+    for (const state of ['offline', 'tombstone'] as const)
+      model.pd.must({ kind: 'setStoreState', storeId: store.storeId, state })
   model.pd.changeLeader()
   model.run(minute)
   t.same(model.layouts, ['abc'], 'two nodes are left, and the rule stays')
@@ -180,9 +245,28 @@ t.test('rules: more voters than nodes, voters of two rules, and learners beside 
   model.fillApart(6)
   for (const [rules, replicas] of [
     [[{ role: 'voter', count: 5 }], 3],
-    [[{ role: 'leader', count: 1, ...inZone('x') }, { role: 'follower', count: 1, ...inZone('x') }, { role: 'follower', count: 2 }], 3],
-    [[{ role: 'voter', count: 3 }, { role: 'learner', count: 2 }], 5],
-    [[{ role: 'voter', count: 4 }, { role: 'learner', count: 1 }], 4],
+    [
+      [
+        { role: 'leader', count: 1, ...inZone('x') },
+        { role: 'follower', count: 1, ...inZone('x') },
+        { role: 'follower', count: 2 },
+      ],
+      3,
+    ],
+    [
+      [
+        { role: 'voter', count: 3 },
+        { role: 'learner', count: 2 },
+      ],
+      5,
+    ],
+    [
+      [
+        { role: 'voter', count: 4 },
+        { role: 'learner', count: 1 },
+      ],
+      4,
+    ],
   ] as const) {
     model.rules(...rules)
     model.rest()
@@ -193,7 +277,8 @@ t.test('rules: more voters than nodes, voters of two rules, and learners beside 
 t.test('a rule that wants another store of the same node moves the voter there', async t => {
   const model = new NodeModel([2, 2, 2])
   model.fillApart(6)
-  for (const [, second] of model.nodes) model.pd.must({ kind: 'labelStore', storeId: second.storeId, labels: { disk: 'ssd' } })
+  for (const [, second] of model.nodes)
+    model.pd.must({ kind: 'labelStore', storeId: second.storeId, labels: { disk: 'ssd' } })
   model.rules({ role: 'voter', count: 3, label_constraints: [{ key: 'disk', op: 'in', values: ['ssd'] }] })
   model.rest()
   t.same([model.replicas, model.breaches, model.groups.leastVoters], [[0, 6, 0, 6, 0, 6], [], 3])
@@ -211,7 +296,7 @@ t.test('a learner beside a voter is not promoted, even if the region lacks a vot
 })
 
 t.test('hot regions, scatter and the shuffles move voters only within their node or to a free one', async t => {
-  for (const sizes of [[3, 3, 3], ...isLong ? [[2, 2, 2, 2]] : []]) {
+  for (const sizes of [[3, 3, 3], ...(isLong ? [[2, 2, 2, 2]] : [])]) {
     const model = new NodeModel(sizes)
     model.steer('remove', 'balance-region')
     model.fill(12, () => [model.a[0], model.b[0], model.c[0]], mib)
@@ -232,7 +317,7 @@ t.test('hot regions, scatter and the shuffles move voters only within their node
 
 t.test('a merge does not align a region with a neighbour that has two voters on a node', async t => {
   const model = new NodeModel([2, 2, 2], { splitMergeIntervalMs: 1_000, replicaScheduleLimit: 0 })
-  model.fill(2, at => at === 0 ? [model.a[0], model.b[0], model.c[0]] : [model.a[0], model.a[1], model.b[1]], mib)
+  model.fill(2, at => (at === 0 ? [model.a[0], model.b[0], model.c[0]] : [model.a[0], model.a[1], model.b[1]]), mib)
   const [good, bad] = model.regions as [ModelRegion, ModelRegion]
   model.steer('pause', 'all')
   model.run(11_000)
@@ -255,17 +340,28 @@ t.test('an operator by hand cannot add a second voter, even with force; it can m
   t.match(model.byHand(region, { kind: 'addLearner', peer: fresh(a[1], 'learner') }), taken)
   t.match(model.byHand(region, { kind: 'changePeers', peers: [fresh(a[1])], isForced: true }), taken)
   t.match(model.byHand(region, { kind: 'changePeers', peers: [fresh(a[1]), leaving(c[0])] }), taken)
-  t.match(model.byHand(region, { kind: 'changePeers', peers: [fresh(a[1]), fresh(a[2]), leaving(a[0])] }), /stores 2 and 3 are on node a/)
-  t.match(model.byHand(region, { kind: 'promoteLearner', peer: model.addPeer(region, a[2], 'learner'), isForced: true }), taken)
+  t.match(
+    model.byHand(region, { kind: 'changePeers', peers: [fresh(a[1]), fresh(a[2]), leaving(a[0])] }),
+    /stores 2 and 3 are on node a/,
+  )
+  t.match(
+    model.byHand(region, { kind: 'promoteLearner', peer: model.addPeer(region, a[2], 'learner'), isForced: true }),
+    taken,
+  )
   t.equal(model.byHand(region, { kind: 'changePeers', peers: [fresh(a[1]), leaving(a[0])] }), undefined)
   model.until('it has moved', () => a[0].regions === 0, minute)
 
   model.groups.snapshotBytesPerSecond = mib / 5
   const [joined] = model.nodes[3]!
   t.equal(model.byHand(region, { kind: 'changePeers', peers: [fresh(joined), leaving(c[0])] }), undefined)
-  for (const store of [joined, b[0]]) model.pd.must({ kind: 'labelStore', storeId: store.storeId, labels: { host: 'h' } })
+  for (const store of [joined, b[0]])
+    model.pd.must({ kind: 'labelStore', storeId: store.storeId, labels: { host: 'h' } })
   model.run(30_000)
-  t.match(model.must('GetOperators', { regionIds: [] }).operators[0], { status: 'refused', detail: /node h has a voter/ }, 'joined meanwhile')
+  t.match(
+    model.must('GetOperators', { regionIds: [] }).operators[0],
+    { status: 'refused', detail: /node h has a voter/ },
+    'joined meanwhile',
+  )
   t.same([model.layouts, model.breaches], [['abc'], []])
 })
 
@@ -285,7 +381,9 @@ t.test('removal: stores drain into their siblings; one of three nodes cannot be 
   for (const store of model.c) model.remove(store)
   model.until('the node is removed', () => model.c.every(store => model.isRemoved(store)), 2 * minute)
   t.same([model.layouts, model.breaches, model.groups.leastVoters], [['abd'], [], 3])
-  t.match(model.ask('Explain', { subject: 'node', name: 'c' }), { error: { reason: 'there is no node "c"; there are a, b, d' } })
+  t.match(model.ask('Explain', { subject: 'node', name: 'c' }), {
+    error: { reason: 'there is no node "c"; there are a, b, d' },
+  })
 })
 
 t.test('removal counts only the space that can take the replicas', async t => {
@@ -295,16 +393,26 @@ t.test('removal counts only the space that can take the replicas', async t => {
     model.addNode(2)
     model.addNode(2)
     model.fillApart(12, 100 * mib)
-    t.match(model.explain('store', model.a[0].storeId).obstacles.join(), isOneDisk ? /^$/ : /holds 600 MiB.* room for 200 MiB/)
+    t.match(
+      model.explain('store', model.a[0].storeId).obstacles.join(),
+      isOneDisk ? /^$/ : /holds 600 MiB.* room for 200 MiB/,
+    )
   }
 })
 
 t.test('the stores on one disk are low on space together', async t => {
-  for (const [freeGib, isLow] of [[9, false], [7, true]] as const) {
+  for (const [freeGib, isLow] of [
+    [9, false],
+    [7, true],
+  ] as const) {
     const model = new NodeModel([])
-    for (const store of model.addNode(4, { [diskLabel]: 'd' }, 25 * 1_024 * mib)) store.bytes = (100 - freeGib) / 4 * 1_024 * mib
+    for (const store of model.addNode(4, { [diskLabel]: 'd' }, 25 * 1_024 * mib))
+      store.bytes = ((100 - freeGib) / 4) * 1_024 * mib
     model.run(11_000)
-    t.same(model.pd.leadership.health.stores().map(store => store.isLowSpace), Array(4).fill(isLow))
+    t.same(
+      model.pd.leadership.health.stores().map(store => store.isLowSpace),
+      Array(4).fill(isLow),
+    )
     t.equal(model.explain('store', 1).facts.join().includes('short of space'), isLow)
   }
 })
@@ -370,19 +478,43 @@ t.test('the status of a node sums its stores, and karst top groups them', async 
   await board.run(2)
   const overview = await board.ask('overview')
   t.match(overview.nodes, [
-    { name: 'a', state: 'maintenance', liveness: 'up', storeIds: [1, 2], leaders: 0, regions: 6, capacityBytes: 2 ** 51 },
-    { name: 'b', state: 'serving' }, { name: 'c' },
+    {
+      name: 'a',
+      state: 'maintenance',
+      liveness: 'up',
+      storeIds: [1, 2],
+      leaders: 0,
+      regions: 6,
+      capacityBytes: 2 ** 51,
+    },
+    { name: 'b', state: 'serving' },
+    { name: 'c' },
   ])
-  t.match(screenOf(overview, { columns: 200, rows: 50 }).join('\n'), /^NODES.*\na +maintenance +2\/2 [^]*^STORES.*\na store 1 .*\na store 2 /m)
+  t.match(
+    screenOf(overview, { columns: 200, rows: 50 }).join('\n'),
+    /^NODES.*\na +maintenance +2\/2 [^]*^STORES.*\na store 1 .*\na store 2 /m,
+  )
 })
 
 t.test('nodes of unequal size get leaders in proportion, and replicas as far as one voter a node allows', async t => {
-  for (const [sizes, replicas] of [[[4, 2, 2], [6, 12, 12]], [[2, 2, 1, 1], [12, 12, 12, 12]]] as const) {
+  for (const [sizes, replicas] of [
+    [
+      [4, 2, 2],
+      [6, 12, 12],
+    ],
+    [
+      [2, 2, 1, 1],
+      [12, 12, 12, 12],
+    ],
+  ] as const) {
     const model = new NodeModel(sizes, { tolerantRegions: 1 })
     model.fill(24, () => [model.b[0], model.a[0], model.c[0]], mib)
     model.rest()
     t.ok(rangeOf(model.leaders) <= 2, model.leaders.join())
-    t.ok(model.nodes.every((node, at) => node.every(store => Math.abs(store.regions - replicas[at]!) <= 1)), model.replicas.join())
+    t.ok(
+      model.nodes.every((node, at) => node.every(store => Math.abs(store.regions - replicas[at]!) <= 1)),
+      model.replicas.join(),
+    )
     t.same(model.breaches, [])
   }
 })

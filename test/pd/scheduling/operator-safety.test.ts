@@ -29,14 +29,19 @@ class Cluster {
     this.peers = this.stores.slice(0, 3).map((on, at) => peer(this.id + 1 + at, on))
     const alone = { id: this.id, peers: [this.peers[0]!] }
     mustOk(this.group, 'Bootstrap', { store: store(this.stores[0]!), region: region(alone) })
-    for (const id of this.stores.slice(1)) mustOk(this.group, 'PutStore', { store: store(id), force: false, incarnation: 0, previous: [] })
+    for (const id of this.stores.slice(1))
+      mustOk(this.group, 'PutStore', { store: store(id), force: false, incarnation: 0, previous: [] })
     this.hear(this.stores)
     this.beat({})
   }
 
-  hear(ids: readonly number[]): void { for (const id of ids) mustOk(this.group, 'StoreHeartbeat', { stats: stats(id), incarnation: 0, tsoBoundMs: 0 }) }
+  hear(ids: readonly number[]): void {
+    for (const id of ids) mustOk(this.group, 'StoreHeartbeat', { stats: stats(id), incarnation: 0, tsoBoundMs: 0 })
+  }
 
-  shape(more: RegionShape = {}): RegionShape { return { id: this.id, confVer: this.confVer, peers: this.peers, ...more } }
+  shape(more: RegionShape = {}): RegionShape {
+    return { id: this.id, confVer: this.confVer, peers: this.peers, ...more }
+  }
 
   beat(more: Beat): readonly ReceivedOperator[] {
     return mustOk(this.group, 'RegionHeartbeat', { beats: [beat({ ...this.shape(), ...more })] }).operators
@@ -52,15 +57,27 @@ class Cluster {
   }
 
   add(kind: 'addLearner' | 'promoteLearner' | 'removePeer' | 'transferLeader', on: PeerRef, isForced = false): string {
-    const operator = { kind, regionId: regionId(this.id), epoch: { confVer: 0, version: 0 }, peer: on, ...(isForced && { isForced }) }
+    const operator = {
+      kind,
+      regionId: regionId(this.id),
+      epoch: { confVer: 0, version: 0 },
+      peer: on,
+      ...(isForced && { isForced }),
+    }
     const result = must(this.group, 'AddOperator', { operator })
-    return result.ok ? 'ok' : 'reason' in result.error ? `${result.error.kind}: ${result.error.reason}` : result.error.kind
+    return result.ok
+      ? 'ok'
+      : 'reason' in result.error
+        ? `${result.error.kind}: ${result.error.reason}`
+        : result.error.kind
   }
 
   /** @param peers  each as it is to be; id 0: a new one */
   replace(peers: readonly PeerRef[], isForced = false): string {
     const place = { regionId: regionId(this.id), epoch: { confVer: 0, version: 0 } }
-    const result = must(this.group, 'AddOperator', { operator: { kind: 'changePeers', ...place, peers, ...(isForced && { isForced }) } })
+    const result = must(this.group, 'AddOperator', {
+      operator: { kind: 'changePeers', ...place, peers, ...(isForced && { isForced }) },
+    })
     return result.ok ? 'ok' : 'reason' in result.error ? result.error.reason : result.error.kind
   }
 
@@ -68,18 +85,35 @@ class Cluster {
   upgrade(): void {
     for (let round = 0; round < 2; round++) {
       for (const id of this.stores) {
-        must(this.group, 'StoreHeartbeat', { stats: stats(id), incarnation: 0, tsoBoundMs: 0 }, { role: 'store', nodeId: id, features: ownFeatures })
+        must(
+          this.group,
+          'StoreHeartbeat',
+          { stats: stats(id), incarnation: 0, tsoBoundMs: 0 },
+          { role: 'store', nodeId: id, features: ownFeatures },
+        )
       }
       this.world.runFor(500)
     }
   }
 
   tombstone(id: number, force: boolean): string {
-    const result = must(this.group, 'PutStore', { store: store(id, { state: 'tombstone' }), force, incarnation: 0, previous: [] })
+    const result = must(this.group, 'PutStore', {
+      store: store(id, { state: 'tombstone' }),
+      force,
+      incarnation: 0,
+      previous: [],
+    })
     return result.ok ? 'ok' : (result.error as { reason: string }).reason
   }
 
-  offline(id: number): void { mustOk(this.group, 'PutStore', { store: store(id, { state: 'offline' }), force: false, incarnation: 0, previous: [] }) }
+  offline(id: number): void {
+    mustOk(this.group, 'PutStore', {
+      store: store(id, { state: 'offline' }),
+      force: false,
+      incarnation: 0,
+      previous: [],
+    })
+  }
 }
 
 t.test('a removal that leaves no quorum is refused, and carried out by force', async t => {
@@ -87,7 +121,10 @@ t.test('a removal that leaves no quorum is refused, and carried out by force', a
   const [a, b, c] = cluster.stores as [number, number, number]
   const [, second, third] = cluster.peers as [PeerRef, PeerRef, PeerRef]
   cluster.silence([a, b])
-  t.match(cluster.add('removePeer', second), /InvalidArgument: .*lose its quorum: of the 2 voters left, 1 would be healthy .*--force/)
+  t.match(
+    cluster.add('removePeer', second),
+    /InvalidArgument: .*lose its quorum: of the 2 voters left, 1 would be healthy .*--force/,
+  )
   t.equal(cluster.add('removePeer', third), 'ok', 'the dead one may go')
   t.match(cluster.add('removePeer', third), /ok/, 'who lost the answer asks again')
   t.match(cluster.add('removePeer', second, true), /another operator under way/)
@@ -136,8 +173,12 @@ t.test('invalid operators are refused with a reason', async t => {
   cluster.silence([a, b])
   t.match(cluster.add('transferLeader', cluster.peers[2]!), /does not respond/)
   const split = (...keys: string[]): string => {
-    const operator = { kind: 'splitRegion' as const, regionId: regionId(cluster.id), epoch: { confVer: 0, version: 0 },
-      keys: keys.map(key => key.startsWith('!') ? utf8(key) : engineKeyOf(wireKey(0, utf8(key)))) }
+    const operator = {
+      kind: 'splitRegion' as const,
+      regionId: regionId(cluster.id),
+      epoch: { confVer: 0, version: 0 },
+      keys: keys.map(key => (key.startsWith('!') ? utf8(key) : engineKeyOf(wireKey(0, utf8(key))))),
+    }
     const result = must(cluster.group, 'AddOperator', { operator })
     return result.ok ? 'ok' : result.error.kind
   }
@@ -146,8 +187,12 @@ t.test('invalid operators are refused with a reason', async t => {
   t.equal(split('b', 'a'), 'InvalidArgument')
   t.equal(split('a', 'a'), 'InvalidArgument')
   t.equal(split('a', 'b'), 'ok')
-  t.equal(must(cluster.group, 'AddOperator', { operator: { kind: 'splitRegion', regionId: regionId(9_999),
-    epoch: { confVer: 0, version: 0 }, keys: [] } }).ok, false)
+  t.equal(
+    must(cluster.group, 'AddOperator', {
+      operator: { kind: 'splitRegion', regionId: regionId(9_999), epoch: { confVer: 0, version: 0 }, keys: [] },
+    }).ok,
+    false,
+  )
 })
 
 t.test('several replicas change at once if all stores support it, and the new voters have a quorum', async t => {

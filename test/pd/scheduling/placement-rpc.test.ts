@@ -26,15 +26,22 @@ class Cluster {
     this.#region = first + 3
     this.peers = this.stores.map((id, at) => peer(first + 4 + at, id))
     this.leader = this.peers[1]!
-    mustOk(this.group, 'Bootstrap', { store: this.#meta(0), region: region({ id: this.#region, peers: [this.peers[0]!] }) })
+    mustOk(this.group, 'Bootstrap', {
+      store: this.#meta(0),
+      region: region({ id: this.#region, peers: [this.peers[0]!] }),
+    })
     for (let tries = 0; this.#isOff; tries++) {
       if (tries > 20) throw new Error('the feature is not on')
       this.hear()
     }
   }
 
-  #meta(at: number): ReturnType<typeof store> { return store(this.stores[at]!, { labels: { zone: dcs[at]! } }) }
-  get #isOff(): boolean { return (this.group.awaitLeader().node!.state.features & (1n << 7n)) === 0n }
+  #meta(at: number): ReturnType<typeof store> {
+    return store(this.stores[at]!, { labels: { zone: dcs[at]! } })
+  }
+  get #isOff(): boolean {
+    return (this.group.awaitLeader().node!.state.features & (1n << 7n)) === 0n
+  }
 
   hear(): void {
     for (const [at, id] of this.stores.entries()) {
@@ -58,14 +65,24 @@ class Cluster {
     return result.ok ? 'ok' : result.error
   }
 
-  get violations(): readonly string[] { return mustOk(this.group, 'CheckPlacement', {}).violations.map(one => one.text) }
+  get violations(): readonly string[] {
+    return mustOk(this.group, 'CheckPlacement', {}).violations.map(one => one.text)
+  }
 }
 
 const inZone = (id: string, role: string, zone: string): object => ({
-  group_id: 'pd', id, role, count: 1, location_labels: ['zone'], label_constraints: [{ key: 'zone', op: 'in', values: [zone] }],
+  group_id: 'pd',
+  id,
+  role,
+  count: 1,
+  location_labels: ['zone'],
+  label_constraints: [{ key: 'zone', op: 'in', values: [zone] }],
 })
 const threeZones = [
-  { group_id: 'pd', rules: [inZone('lead', 'leader', 'dc1'), inZone('second', 'follower', 'dc2'), inZone('third', 'follower', 'dc3')] },
+  {
+    group_id: 'pd',
+    rules: [inZone('lead', 'leader', 'dc1'), inZone('second', 'follower', 'dc2'), inZone('third', 'follower', 'dc3')],
+  },
 ]
 
 t.test('rules are set, obeyed, checked, and outlive leaders of PD; then one is taken away', async t => {
@@ -73,13 +90,17 @@ t.test('rules are set, obeyed, checked, and outlive leaders of PD; then one is t
   cluster.beat()
   t.same(cluster.violations, [])
   t.equal(cluster.set(threeZones), 'ok')
-  t.match(cluster.violations, [/region \d+: .*store \d+ should not lead: rule pd\/lead requires the leader elsewhere \(zone in dc1\)/])
+  t.match(cluster.violations, [
+    /region \d+: .*store \d+ should not lead: rule pd\/lead requires the leader elsewhere \(zone in dc1\)/,
+  ])
   t.equal(cluster.beat(), 'transferLeader')
   cluster.beat()
   t.equal(cluster.leader.storeId, cluster.stores[0])
   t.same(cluster.violations, [])
   const before = mustOk(cluster.group, 'GetPlacement', {}).rules
-  t.match(JSON.parse(before), [{ group_id: 'pd', rules: [{ id: 'lead', role: 'leader' }, { id: 'second' }, { id: 'third' }] }])
+  t.match(JSON.parse(before), [
+    { group_id: 'pd', rules: [{ id: 'lead', role: 'leader' }, { id: 'second' }, { id: 'third' }] },
+  ])
   for (let i = 0; i < 5; i++) {
     cluster.group.kill(cluster.group.awaitLeader())
     cluster.group.startAll()
@@ -88,14 +109,16 @@ t.test('rules are set, obeyed, checked, and outlive leaders of PD; then one is t
     cluster.hear()
     t.equal(cluster.beat(), 'nothing')
   }
-  t.match(cluster.set({ group_id: 'pd', id: 'fourth', action: 'del' }),
-    { kind: 'InvalidArgument', reason: 'there is no rule pd/fourth; there are pd/lead, pd/second, pd/third' })
+  t.match(cluster.set({ group_id: 'pd', id: 'fourth', action: 'del' }), {
+    kind: 'InvalidArgument',
+    reason: 'there is no rule pd/fourth; there are pd/lead, pd/second, pd/third',
+  })
   t.equal(cluster.set({ group_id: 'pd', id: 'third', action: 'del' }), 'ok')
   t.match(cluster.violations, [/no rule needs the replica on store/])
   t.same(cluster.group.world.errors, [])
 })
 
-t.test('a store\'s new labels apply to the rules at once', async t => {
+t.test("a store's new labels apply to the rules at once", async t => {
   const cluster = new Cluster(5, 1)
   cluster.set(threeZones)
   cluster.beat()
@@ -109,7 +132,10 @@ t.test('a store\'s new labels apply to the rules at once', async t => {
   t.equal(label(first!, { zone: 'dc2' }), 'ok')
   t.equal(label(second!, { zone: 'dc1', rack: 'r1' }), 'ok')
   cluster.hear()
-  t.match(mustOk(cluster.group, 'GetStores', {}).stores.map(one => one.labels), [{ zone: 'dc2' }, { zone: 'dc1', rack: 'r1' }, { zone: 'dc3' }])
+  t.match(
+    mustOk(cluster.group, 'GetStores', {}).stores.map(one => one.labels),
+    [{ zone: 'dc2' }, { zone: 'dc1', rack: 'r1' }, { zone: 'dc3' }],
+  )
   t.match(cluster.violations, [/should not lead/])
   t.equal(cluster.beat(), 'transferLeader')
   cluster.beat()
@@ -117,7 +143,9 @@ t.test('a store\'s new labels apply to the rules at once', async t => {
   t.same(cluster.violations, [])
   t.match(label(99, { zone: 'x' }), { kind: 'InvalidArgument', reason: /^there is no store 99; there are \d/ })
   t.match(label(first!, {}), { reason: 'there is no label to set' })
-  t.match(label(first!, { 'a b': 'x' }), { reason: /"a b"="x" is not a valid label: names and values use letters, digits and/ })
+  t.match(label(first!, { 'a b': 'x' }), {
+    reason: /"a b"="x" is not a valid label: names and values use letters, digits and/,
+  })
 })
 
 t.test('with strictly-match-label a store names each location label, and no other', async t => {
@@ -125,11 +153,21 @@ t.test('with strictly-match-label a store names each location label, and no othe
   const put = (labels: Record<string, string>): unknown => {
     const { first } = mustOk(cluster.group, 'AllocId', { count: 1 })
     const from = { role: 'store', nodeId: first, features: ownFeatures } as const
-    const result = must(cluster.group, 'PutStore', { store: store(first, { labels }), force: false, incarnation: 0, previous: [] }, from)
+    const result = must(
+      cluster.group,
+      'PutStore',
+      { store: store(first, { labels }), force: false, incarnation: 0, previous: [] },
+      from,
+    )
     return result.ok ? 'ok' : result.error
   }
-  t.match(put({}), { kind: 'InvalidArgument', reason: 'strictly-match-label requires a store to have exactly the labels zone: it lacks zone' })
+  t.match(put({}), {
+    kind: 'InvalidArgument',
+    reason: 'strictly-match-label requires a store to have exactly the labels zone: it lacks zone',
+  })
   t.match(put({ zone: 'a', rack: 'b' }), { reason: /it has rack/ })
-  t.equal(put({ 'zone': 'a', 'engine': 'x', 'karst-grpc': 'y' }), 'ok')
-  t.match(must(cluster.group, 'SetStoreLabels', { storeId: storeId(cluster.stores[0]), labels: { zone: '' } }), { error: { reason: /it lacks zone/ } })
+  t.equal(put({ zone: 'a', engine: 'x', 'karst-grpc': 'y' }), 'ok')
+  t.match(must(cluster.group, 'SetStoreLabels', { storeId: storeId(cluster.stores[0]), labels: { zone: '' } }), {
+    error: { reason: /it lacks zone/ },
+  })
 })

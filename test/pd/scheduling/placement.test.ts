@@ -7,11 +7,18 @@ import type { StoreView } from '../../../src/pd/core/store-view.js'
 import { beat, peer, store } from '../samples.js'
 
 const config = { locationLabels: ['zone', 'host'] }
-const view = (id: number, zone: string, host = `h${id}`): StoreView =>
-  ({ meta: store(id, { labels: { zone, host } }), liveness: 'up', isBusy: false, regions: 1, space: noSpaceKnown })
+const view = (id: number, zone: string, host = `h${id}`): StoreView => ({
+  meta: store(id, { labels: { zone, host } }),
+  liveness: 'up',
+  isBusy: false,
+  regions: 1,
+  space: noSpaceKnown,
+})
 const views = [view(1, 'a'), view(2, 'b'), view(3, 'c'), view(4, 'c'), view(5, 'a')]
 const stores = new Map(views.map(one => [one.meta.storeId, one]))
-const region = RegionRecord.fromHeartbeat(beat({ peers: [peer(11, 1), peer(12, 2), peer(13, 3, 'learner')], leader: peer(11, 1) }))
+const region = RegionRecord.fromHeartbeat(
+  beat({ peers: [peer(11, 1), peer(12, 2), peer(13, 3, 'learner')], leader: peer(11, 1) }),
+)
 const to = (id: number): StoreView => stores.get(storeId(id))!
 
 t.test('a replica moves for balance only where the region is spread as well as before', async t => {

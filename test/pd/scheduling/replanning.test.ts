@@ -11,8 +11,16 @@ import { minute, Model } from '../model-kit.js'
 
 /** `storeDisconnectMs`, a region heartbeat and the repair itself. */
 const replanMs = 35_000
-const layoutOf = (peers: RegionRoute['region']['peers']): string => peers.map(peer => `${peer.storeId} ${peer.role}`).sort().join()
-const votersOn = (...stores: readonly StoreId[]): string => stores.map(id => `${id} voter`).sort().join()
+const layoutOf = (peers: RegionRoute['region']['peers']): string =>
+  peers
+    .map(peer => `${peer.storeId} ${peer.role}`)
+    .sort()
+    .join()
+const votersOn = (...stores: readonly StoreId[]): string =>
+  stores
+    .map(id => `${id} voter`)
+    .sort()
+    .join()
 
 async function onlyRegion(c: Cluster) {
   await c.pd.changeScheduling({ action: 'pause', scheduler: 'balance-region' })
@@ -24,34 +32,57 @@ async function onlyRegion(c: Cluster) {
   return { place, layout, leader: leader!.storeId, follower: follower!, other: other!.storeId, free }
 }
 
-t.test('a replica that is removed from a dead store is recreated on a live one', t => play(t, { members: 1, stores: 4 }, async c => {
-  const { place, layout, leader, follower, other, free } = await onlyRegion(c)
-  c.kill(c.nameOf(follower.storeId))
-  await c.sleep(1_000)
-  await c.pd.addOperator({ kind: 'removePeer', ...place, peer: follower })
-  await c.until('the learner on the dead store', async () => (await layout()).includes(`${follower.storeId} learner`), 15_000)
-  await c.until('three live voters', async () => await layout() === votersOn(leader, other, free[0]!), replanMs)
-}))
+t.test('a replica that is removed from a dead store is recreated on a live one', t =>
+  play(t, { members: 1, stores: 4 }, async c => {
+    const { place, layout, leader, follower, other, free } = await onlyRegion(c)
+    c.kill(c.nameOf(follower.storeId))
+    await c.sleep(1_000)
+    await c.pd.addOperator({ kind: 'removePeer', ...place, peer: follower })
+    await c.until(
+      'the learner on the dead store',
+      async () => (await layout()).includes(`${follower.storeId} learner`),
+      15_000,
+    )
+    await c.until('three live voters', async () => (await layout()) === votersOn(leader, other, free[0]!), replanMs)
+  }),
+)
 
-t.test('a store that reaches PD but not the leader loses its new replica', t => play(t, { members: 1, stores: 4 }, async c => {
-  const { place, layout, leader, follower, other, free } = await onlyRegion(c)
-  const name = c.nameOf(follower.storeId)
-  await c.pd.addOperator({ kind: 'removePeer', ...place, peer: follower })
-  await c.until('the removal', async () => !(await layout()).includes(`${follower.storeId} voter`), 15_000)
-  c.cut(name, [leader, other].map(id => c.nameOf(id)))
-  await c.until('three reachable voters', async () => await layout() === votersOn(leader, other, free[0]!), replanMs + 15_000)
-}))
+t.test('a store that reaches PD but not the leader loses its new replica', t =>
+  play(t, { members: 1, stores: 4 }, async c => {
+    const { place, layout, leader, follower, other, free } = await onlyRegion(c)
+    const name = c.nameOf(follower.storeId)
+    await c.pd.addOperator({ kind: 'removePeer', ...place, peer: follower })
+    await c.until('the removal', async () => !(await layout()).includes(`${follower.storeId} voter`), 15_000)
+    c.cut(
+      name,
+      [leader, other].map(id => c.nameOf(id)),
+    )
+    await c.until(
+      'three reachable voters',
+      async () => (await layout()) === votersOn(leader, other, free[0]!),
+      replanMs + 15_000,
+    )
+  }),
+)
 
-t.test('a manual move to a store that dies is cancelled with the reason', t => play(t, { members: 1, stores: 4 }, async c => {
-  const { place, layout, follower, free } = await onlyRegion(c)
-  const before = await layout()
-  c.kill(c.nameOf(free[0]!))
-  const peers = [{ peerId: peerId(0), storeId: free[0]!, role: 'voter' }, { ...follower, role: 'learner' }] as const
-  await c.pd.addOperator({ kind: 'changePeers', ...place, peers })
-  await c.until('the learner', async () => await layout() !== before, 15_000)
-  await c.until('the old replicas', async () => await layout() === before, replanMs)
-  t.match((await c.pd.getOperators()).find(one => one.name === 'replacePeers'), { detail: `store ${free[0]} is disconnected` })
-}))
+t.test('a manual move to a store that dies is cancelled with the reason', t =>
+  play(t, { members: 1, stores: 4 }, async c => {
+    const { place, layout, follower, free } = await onlyRegion(c)
+    const before = await layout()
+    c.kill(c.nameOf(free[0]!))
+    const peers = [
+      { peerId: peerId(0), storeId: free[0]!, role: 'voter' },
+      { ...follower, role: 'learner' },
+    ] as const
+    await c.pd.addOperator({ kind: 'changePeers', ...place, peers })
+    await c.until('the learner', async () => (await layout()) !== before, 15_000)
+    await c.until('the old replicas', async () => (await layout()) === before, replanMs)
+    t.match(
+      (await c.pd.getOperators()).find(one => one.name === 'replacePeers'),
+      { detail: `store ${free[0]} is disconnected` },
+    )
+  }),
+)
 
 /** One region on the first `count` stores. PD replaces the replicas of a silent store only after an hour. */
 function modelOf(stores: number | readonly string[], count = 3) {
@@ -60,8 +91,15 @@ function modelOf(stores: number | readonly string[], count = 3) {
   model.fill(1, () => model.first.slice(0, count))
   model.run(15_000)
   for (const name of ['balance-region', 'balance-leader']) model.steer('pause', name)
-  const resume = (): void => { model.steer('resume', 'all') }
-  return { model, resume, layout: () => layoutOf(model.regions[0]!.peers), ids: model.first.map(store => store.storeId) }
+  const resume = (): void => {
+    model.steer('resume', 'all')
+  }
+  return {
+    model,
+    resume,
+    layout: () => layoutOf(model.regions[0]!.peers),
+    ids: model.first.map(store => store.storeId),
+  }
 }
 
 /** Kills the target of the first step of a kind as that step arrives. Like a real leader, the region then refuses to rely on it. */
@@ -71,7 +109,7 @@ function killTarget(model: Model, kind: Operator['kind']): () => StoreId {
   let victim: ModelStore | undefined
   groups.carryOut = (store, step) => {
     const [target] = step.kind === 'addLearner' || step.kind === 'transferLeader' ? [step.peer] : votersOf(step)
-    if (step.kind === kind && victim === undefined) model.kill(victim = groups.storeOf(target!))
+    if (step.kind === kind && victim === undefined) model.kill((victim = groups.storeOf(target!)))
     if (step.kind === 'addLearner' || target === undefined || groups.storeOf(target).isAlive) carryOut(store, step)
   }
   return () => victim?.storeId ?? storeId(0)
@@ -86,7 +124,12 @@ t.test('a repair whose target dies at any step uses another store', async t => {
     model.until('the target dies', () => victim() !== 0, minute)
     model.run(replanMs)
     t.match(layout(), new RegExp(`^(\\d+ voter,?){3}$`), kind)
-    t.same(model.regions[0]!.peers.filter(peer => peer.storeId === victim() || (kind === 'changePeers' && peer.storeId === ids[2])), [])
+    t.same(
+      model.regions[0]!.peers.filter(
+        peer => peer.storeId === victim() || (kind === 'changePeers' && peer.storeId === ids[2]),
+      ),
+      [],
+    )
   }
 })
 
@@ -130,7 +173,8 @@ t.test('a removal that would need a failed voter is replanned', async t => {
   let victim: ModelStore | undefined
   groups.carryOut = (store, step) => {
     if (step.kind !== 'removePeer') return carryOut(store, step)
-    if (victim === undefined) model.kill(victim = model.first.find(one => one !== store && one.storeId !== step.peer.storeId)!)
+    if (victim === undefined)
+      model.kill((victim = model.first.find(one => one !== store && one.storeId !== step.peer.storeId)!))
     if (step.peer.storeId === victim.storeId) carryOut(store, step)
   }
   resume()

@@ -17,22 +17,37 @@ import { beat, peer, stats, store } from '../samples.js'
 
 const config = defaultPdConfig
 
-function view(id: number, liveness: Liveness = 'up', meta: Partial<StoreMeta> = {},
-  regions = 1): [ReturnType<typeof storeId>, StoreView] {
+function view(
+  id: number,
+  liveness: Liveness = 'up',
+  meta: Partial<StoreMeta> = {},
+  regions = 1,
+): [ReturnType<typeof storeId>, StoreView] {
   return [storeId(id), { meta: store(id, meta), liveness, isBusy: false, regions, space: noSpaceKnown }]
 }
 
 /** `1 2 3l` = voters on stores 1 and 2, a learner on 3; peer ids are store id + 10. The first leads. */
-function step(peers: string, stores: [ReturnType<typeof storeId>, StoreView][],
-  more: { pending?: number; down?: [number, number]; mayReplace?: boolean } = {}): string {
-  const refs: PeerRef[] = peers.split(' ').map(word => peer(parseInt(word) + 10, parseInt(word),
-    word.endsWith('l') ? 'learner' : 'voter'))
+function step(
+  peers: string,
+  stores: [ReturnType<typeof storeId>, StoreView][],
+  more: { pending?: number; down?: [number, number]; mayReplace?: boolean } = {},
+): string {
+  const refs: PeerRef[] = peers
+    .split(' ')
+    .map(word => peer(parseInt(word) + 10, parseInt(word), word.endsWith('l') ? 'learner' : 'voter'))
   const by = (id: number): PeerRef => refs.find(ref => ref.storeId === id)!
-  const record = RegionRecord.fromHeartbeat(beat({
-    peers: refs, leader: refs[0]!, pending: more.pending === undefined ? [] : [by(more.pending)],
-    down: more.down === undefined ? [] : [{ peer: by(more.down[0]), downSeconds: more.down[1] }],
-  }))
-  const found = checkReplicas(record, new Map(stores), config, { ...emptyContext, mayReplace: more.mayReplace ?? false })
+  const record = RegionRecord.fromHeartbeat(
+    beat({
+      peers: refs,
+      leader: refs[0]!,
+      pending: more.pending === undefined ? [] : [by(more.pending)],
+      down: more.down === undefined ? [] : [{ peer: by(more.down[0]), downSeconds: more.down[1] }],
+    }),
+  )
+  const found = checkReplicas(record, new Map(stores), config, {
+    ...emptyContext,
+    mayReplace: more.mayReplace ?? false,
+  })
   if (found.kind === 'none') return `none: ${found.reason}`
   if (found.kind === 'splitRegion') return found.kind
   return `${found.kind} ${found.kind === 'addLearner' ? found.storeId : found.peer.storeId}`
@@ -48,8 +63,10 @@ t.test('towards three good replicas, one change at a time', async t => {
   t.equal(step('1 2 3', [...three, view(4)]), 'none: all replicas are in place')
   t.equal(step('1 2 3 4', [...three, view(4)]), 'removePeer 4')
   t.equal(step('1', [view(1)]), 'none: no healthy store is without a replica')
-  t.equal(step('1', [view(1), view(2, 'disconnected'), view(3, 'unheard')]),
-    'none: no healthy store is without a replica')
+  t.equal(
+    step('1', [view(1), view(2, 'disconnected'), view(3, 'unheard')]),
+    'none: no healthy store is without a replica',
+  )
 })
 
 t.test('a silent store keeps its replicas for max-store-down-time; then they are rebuilt, then removed', async t => {
@@ -72,8 +89,11 @@ t.test('a replica with damaged rows votes, and is replaced: elsewhere first, els
   t.equal(step('1 2 3', three, { down }), 'removePeer 3')
   t.equal(step('1 2', three), 'addLearner 3')
   t.equal(step('1 3', [view(1), view(3)], { down }), 'removePeer 3', 'the leader has all of it')
-  t.equal(step('1 2 3', [view(1), view(2, 'disconnected'), view(3)], { down }), 'none: no healthy store is without a replica',
-    'its vote is needed')
+  t.equal(
+    step('1 2 3', [view(1), view(2, 'disconnected'), view(3)], { down }),
+    'none: no healthy store is without a replica',
+    'its vote is needed',
+  )
   t.equal(step('1 2 3', three, { down: [3, 1_801] }), 'removePeer 3', 'destroyed, on a store that is well')
 })
 
@@ -142,7 +162,8 @@ t.test('from any start the checker reaches three good replicas and never breaks 
         voters = voters.map(one => (one.peerId === voting.peerId ? { ...one, role: 'voter' } : one))
         if (next.kind === 'replacePeer') voters = voters.filter(one => one.peerId !== next.peer.peerId)
         // A leader that goes hands over to whom it can.
-        if (!voters.some(one => one.peerId === leader?.peerId)) leader = voters.find(one => one.role === 'voter' && isHealthy(one))!
+        if (!voters.some(one => one.peerId === leader?.peerId))
+          leader = voters.find(one => one.role === 'voter' && isHealthy(one))!
       }
       const voting = voters.filter(one => one.role === 'voter')
       if (voting.filter(isHealthy).length * 2 <= voting.length) throw new Error(`seed ${seed}: no healthy majority`)
@@ -168,7 +189,8 @@ t.test('liveness: up, disconnected after 20 s, down after 30 min of this leaders
 
 t.test('operators end as done, void or late, and manual ones go first', async t => {
   const operators = new Operators({ operatorTimeoutMs: 1_000, replicaScheduleLimit: 1 })
-  const record = (confVer: number, peers: PeerRef[]): RegionRecord => RegionRecord.fromHeartbeat(beat({ confVer, peers }))
+  const record = (confVer: number, peers: PeerRef[]): RegionRecord =>
+    RegionRecord.fromHeartbeat(beat({ confVer, peers }))
   const { regionId } = record(1, [peer(1, 1)])
   const add = { kind: 'addLearner' as const, regionId, epoch: { confVer: 1, version: 1 }, peer: peer(9, 2, 'learner') }
   t.ok(operators.add(planOf(add), 'checker', 0))
@@ -181,62 +203,88 @@ t.test('operators end as done, void or late, and manual ones go first', async t 
   operators.add(planOf(add), 'checker', 0)
   t.equal(operators.observe(record(1, [peer(1, 1)]), 1_000), 'late')
   operators.add(planOf(add), 'checker', 0)
-  t.ok(operators.add(planOf({ ...add, peer: { ...add.peer, peerId: peerId(12) } }), 'manual', 0), 'takes the checker\'s place')
+  t.ok(
+    operators.add(planOf({ ...add, peer: { ...add.peer, peerId: peerId(12) } }), 'manual', 0),
+    "takes the checker's place",
+  )
   t.notOk(operators.add(planOf(add), 'checker', 1))
-  t.ok(operators.add(planOf(add), 'manual', 1), 'who lost the answer asks again for a replica on the same store; the id is PD\'s to give')
+  t.ok(
+    operators.add(planOf(add), 'manual', 1),
+    "who lost the answer asks again for a replica on the same store; the id is PD's to give",
+  )
   t.match(operators.of(regionId), { peer: { peerId: 12 } }, 'and the first operator stays')
   t.notOk(operators.add(planOf({ ...add, peer: peer(9, 3, 'learner') }), 'manual', 1), 'another operator has to wait')
   operators.expire(1_000)
   t.equal(operators.size, 0)
 })
 
-t.test('an operator with several steps advances by the region\'s reports, and each step uses the current epoch', async t => {
-  const operators = new Operators({ operatorTimeoutMs: 1_000, replicaScheduleLimit: 1 })
-  const [first, second, third] = [peer(1, 1), peer(2, 2), peer(3, 3)]
-  const record = (confVer: number, peers: PeerRef[], more: Parameters<typeof beat>[0] = {}): RegionRecord =>
-    RegionRecord.fromHeartbeat(beat({ confVer, peers, ...more }))
-  const { regionId } = record(1, [first])
-  const epoch = { confVer: 4, version: 1 }
-  const manualOperator = { kind: 'changePeers' as const, regionId, epoch, peers: [peer(0, 4), { ...third, role: 'learner' as const }] }
-  t.equal(newPeersOf(manualOperator), 1)
-  const plan = manualPlan(manualOperator, epoch, 40)
-  t.same(plan.steps.map(one => one.kind), ['addLearner', 'changePeers', 'removePeer'])
-  const learner = peer(40, 4, 'learner')
-  const at = (): string => `${operators.of(regionId)?.kind} ${operators.of(regionId)?.epoch.confVer}`
-  const begin = (): void => { t.ok(operators.add(plan, 'manual', 0)) }
+t.test(
+  "an operator with several steps advances by the region's reports, and each step uses the current epoch",
+  async t => {
+    const operators = new Operators({ operatorTimeoutMs: 1_000, replicaScheduleLimit: 1 })
+    const [first, second, third] = [peer(1, 1), peer(2, 2), peer(3, 3)]
+    const record = (confVer: number, peers: PeerRef[], more: Parameters<typeof beat>[0] = {}): RegionRecord =>
+      RegionRecord.fromHeartbeat(beat({ confVer, peers, ...more }))
+    const { regionId } = record(1, [first])
+    const epoch = { confVer: 4, version: 1 }
+    const manualOperator = {
+      kind: 'changePeers' as const,
+      regionId,
+      epoch,
+      peers: [peer(0, 4), { ...third, role: 'learner' as const }],
+    }
+    t.equal(newPeersOf(manualOperator), 1)
+    const plan = manualPlan(manualOperator, epoch, 40)
+    t.same(
+      plan.steps.map(one => one.kind),
+      ['addLearner', 'changePeers', 'removePeer'],
+    )
+    const learner = peer(40, 4, 'learner')
+    const at = (): string => `${operators.of(regionId)?.kind} ${operators.of(regionId)?.epoch.confVer}`
+    const begin = (): void => {
+      t.ok(operators.add(plan, 'manual', 0))
+    }
 
-  begin()
-  t.equal(operators.observe(record(4, [first, second, third]), 10), undefined)
-  t.equal(at(), 'addLearner 4')
-  t.ok(operators.add(manualPlan(manualOperator, epoch, 50), 'manual', 10), 'who lost the answer asks again')
-  const catchingUp = record(5, [first, second, third, learner], { pending: [learner] })
-  for (const nowMs of [900, 1_800, 2_700]) t.equal(operators.observe(catchingUp, nowMs), undefined, 'a learner may take its time')
-  t.equal(at(), 'addLearner 4')
-  t.equal(operators.observe(record(5, [first, second, third, learner]), 3_000), undefined)
-  t.equal(at(), 'changePeers 5')
-  const joint = record(6, [first, second, peer(3, 3, 'demotingVoter'), peer(40, 4, 'incomingVoter')])
-  t.equal(operators.observe(joint, 3_900), undefined, 'it is between the two sets of voters')
-  t.equal(operators.observe(record(7, [first, second, peer(3, 3, 'learner'), peer(40, 4)]), 4_800), undefined)
-  t.equal(at(), 'removePeer 7')
-  t.equal(operators.observe(record(8, [first, second, peer(40, 4)]), 4_900), 'done')
-  t.equal(operators.size, 0)
+    begin()
+    t.equal(operators.observe(record(4, [first, second, third]), 10), undefined)
+    t.equal(at(), 'addLearner 4')
+    t.ok(operators.add(manualPlan(manualOperator, epoch, 50), 'manual', 10), 'who lost the answer asks again')
+    const catchingUp = record(5, [first, second, third, learner], { pending: [learner] })
+    for (const nowMs of [900, 1_800, 2_700])
+      t.equal(operators.observe(catchingUp, nowMs), undefined, 'a learner may take its time')
+    t.equal(at(), 'addLearner 4')
+    t.equal(operators.observe(record(5, [first, second, third, learner]), 3_000), undefined)
+    t.equal(at(), 'changePeers 5')
+    const joint = record(6, [first, second, peer(3, 3, 'demotingVoter'), peer(40, 4, 'incomingVoter')])
+    t.equal(operators.observe(joint, 3_900), undefined, 'it is between the two sets of voters')
+    t.equal(operators.observe(record(7, [first, second, peer(3, 3, 'learner'), peer(40, 4)]), 4_800), undefined)
+    t.equal(at(), 'removePeer 7')
+    t.equal(operators.observe(record(8, [first, second, peer(40, 4)]), 4_900), 'done')
+    t.equal(operators.size, 0)
 
-  begin()
-  t.equal(operators.observe(record(8, [first, second, peer(40, 4)]), 10), 'done', 'whatever was done before it was heard of')
-  begin()
-  operators.observe(record(5, [first, second, third, learner]), 10)
-  t.equal(operators.observe(record(6, [first, second, third]), 20), 'void', 'somebody took the learner away')
-  begin()
-  operators.observe(record(5, [first, second, third, learner]), 10)
-  t.equal(operators.observe(record(5, [first, second, third, learner]), 1_010), 'late', 'each step has its time')
-  t.equal(operators.outcomes.get('replacePeers/done'), 2)
-})
+    begin()
+    t.equal(
+      operators.observe(record(8, [first, second, peer(40, 4)]), 10),
+      'done',
+      'whatever was done before it was heard of',
+    )
+    begin()
+    operators.observe(record(5, [first, second, third, learner]), 10)
+    t.equal(operators.observe(record(6, [first, second, third]), 20), 'void', 'somebody took the learner away')
+    begin()
+    operators.observe(record(5, [first, second, third, learner]), 10)
+    t.equal(operators.observe(record(5, [first, second, third, learner]), 1_010), 'late', 'each step has its time')
+    t.equal(operators.outcomes.get('replacePeers/done'), 2)
+  },
+)
 
 t.test('configuration: mistakes are named, member ids come from names', async t => {
   t.same(checkPdConfig(defaultPdConfig), [])
   t.match(checkPdConfig({ ...defaultPdConfig, leaseMs: 600 }).join(), /lease/)
   const parsed = parseInitialCluster('a=http://x:1, b=http://y:2,a=http://z:3')
-  t.same(parsed.ok && parsed.value.map(member => [member.name, member.memberId, member.peerUrls]),
-    [['a', memberIdOf('a'), ['http://x:1', 'http://z:3']], ['b', memberIdOf('b'), ['http://y:2']]])
+  t.same(parsed.ok && parsed.value.map(member => [member.name, member.memberId, member.peerUrls]), [
+    ['a', memberIdOf('a'), ['http://x:1', 'http://z:3']],
+    ['b', memberIdOf('b'), ['http://y:2']],
+  ])
   t.notOk(parseInitialCluster('a').ok)
 })

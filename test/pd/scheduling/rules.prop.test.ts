@@ -24,15 +24,31 @@ const { locationLabels } = defaultPdConfig
 
 class Draw {
   readonly #random: () => number
-  constructor(seed: number) { this.#random = seededRandom(seed) }
-  below(bound: number): number { return Math.floor(this.#random() * bound) }
-  pick<T>(list: readonly T[]): T { return list[this.below(list.length)]! }
-  some<T>(list: readonly T[]): T[] { return list.filter(() => this.below(2) === 0) }
+  constructor(seed: number) {
+    this.#random = seededRandom(seed)
+  }
+  below(bound: number): number {
+    return Math.floor(this.#random() * bound)
+  }
+  pick<T>(list: readonly T[]): T {
+    return list[this.below(list.length)]!
+  }
+  some<T>(list: readonly T[]): T[] {
+    return list.filter(() => this.below(2) === 0)
+  }
 
   stores(): StoreView[] {
-    return Array.from({ length: 3 + this.below(6) }, (_, at) => storeAt(at + 1, {
-      zone: this.pick(zones), host: `h${this.below(6)}`, ...(this.below(3) === 0 && { disk: 'ssd' }),
-    }, { regions: this.below(4) }))
+    return Array.from({ length: 3 + this.below(6) }, (_, at) =>
+      storeAt(
+        at + 1,
+        {
+          zone: this.pick(zones),
+          host: `h${this.below(6)}`,
+          ...(this.below(3) === 0 && { disk: 'ssd' }),
+        },
+        { regions: this.below(4) },
+      ),
+    )
   }
 
   #constraint(): LabelConstraint {
@@ -43,8 +59,17 @@ class Draw {
   rule(at: number): PlacementRule {
     const role = this.pick(ruleRoles)
     return {
-      group: 'pd', id: at === 0 ? 'default' : `r${at}`, index: 0, isOverride: false, start: '', end: '', role, count: role === 'leader' ? 1 : 1 + this.below(3),
-      constraints: this.below(4) === 0 ? [] : [this.#constraint()], locationLabels, isolationLevel: this.below(5) === 0 ? 'zone' : '',
+      group: 'pd',
+      id: at === 0 ? 'default' : `r${at}`,
+      index: 0,
+      isOverride: false,
+      start: '',
+      end: '',
+      role,
+      count: role === 'leader' ? 1 : 1 + this.below(3),
+      constraints: this.below(4) === 0 ? [] : [this.#constraint()],
+      locationLabels,
+      isolationLevel: this.below(5) === 0 ? 'zone' : '',
     }
   }
 }
@@ -52,14 +77,20 @@ class Draw {
 /** As many slots as the stores that live could fill, if one began anew. */
 function mostServed(rules: readonly PlacementRule[], stores: readonly StoreView[]): number {
   const slots = rules.flatMap(rule => Array.from({ length: rule.count }, () => rule))
-  const costs = slots.map(rule => [...stores.map(({ meta }) => matches(meta.labels, rule.constraints) ? 0 : 2), ...slots.map(() => 1)])
+  const costs = slots.map(rule => [
+    ...stores.map(({ meta }) => (matches(meta.labels, rule.constraints) ? 0 : 2)),
+    ...slots.map(() => 1),
+  ])
   return assign(costs).filter((column, at) => costs[at]![column] === 0).length
 }
 
 function runOne(seed: number): 'refused' | 'whole' | 'short' {
   const draw = new Draw(seed)
   const stores = draw.stores()
-  const changes = Array.from({ length: 1 + draw.below(4) }, (_, at): PlacementChange => ({ kind: 'putRule', rule: draw.rule(at) }))
+  const changes = Array.from(
+    { length: 1 + draw.below(4) },
+    (_, at): PlacementChange => ({ kind: 'putRule', rule: draw.rule(at) }),
+  )
   const state = PlacementState.empty.changed(changes)
   if (!state.ok) return 'refused'
   const layout = Layout.of(state.value.effective({ ...defaultPdConfig, isolationLevel: '' }), state.value.groups)
@@ -67,11 +98,13 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
   if (draw.below(2) === 0) {
     const dead = draw.below(stores.length)
     const view = stores[dead]!
-    stores[dead] = draw.below(2) === 0 ? { ...view, liveness: 'down' } : { ...view, meta: { ...view.meta, state: 'offline' } }
+    stores[dead] =
+      draw.below(2) === 0 ? { ...view, liveness: 'down' } : { ...view, meta: { ...view.meta, state: 'offline' } }
   }
   const views = storesOf(stores)
   const isAlive = (one: PeerRef): boolean => views.get(one.storeId)?.liveness === 'up'
-  const peers = stores.slice(0, 1 + draw.below(Math.min(5, stores.length)))
+  const peers = stores
+    .slice(0, 1 + draw.below(Math.min(5, stores.length)))
     .map(({ meta }, at) => peer(meta.storeId + 10, meta.storeId, at > 0 && draw.below(5) === 0 ? 'learner' : 'voter'))
   const region = new RegionModel(peers, isAlive)
   if (region.alive * 2 <= region.voters.length) return 'refused'
@@ -90,7 +123,9 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
     if (region.alive < aliveMin) throw failure(`${region.alive} voters live, there were ${aliveMin}`)
   }
   const record = region.record()
-  const good = region.peers.map(one => peerViewOf(one, record, views, defaultPdConfig, true)).filter(view => !view.isLost)
+  const good = region.peers
+    .map(one => peerViewOf(one, record, views, defaultPdConfig, true))
+    .filter(view => !view.isLost)
   const of = { peers: good, rules, stores: views, config: defaultPdConfig }
   const violations = violationsOf(of, region.leader.peerId)
   if (violations.length === 0) return 'whole'
@@ -100,9 +135,11 @@ function runOne(seed: number): 'refused' | 'whole' | 'short' {
   const has = fitRegion(of, region.leader.peerId).served.flat().length
   const isFree = rules.rules.every(rule => rule.isolationLevel === '')
   if (isFree && (has < most || most === wanted)) {
-    throw new Error(`seed ${seed}: ${violations.join('; ')}, though ${most} of ${wanted} could be had; `
-      + `${JSON.stringify(living.map(one => one.meta.labels))} `
-      + `${JSON.stringify(rules.rules.map(({ id, role, count, constraints }) => [id, role, count, constraints]))}; ${history.join(' → ')}`)
+    throw new Error(
+      `seed ${seed}: ${violations.join('; ')}, though ${most} of ${wanted} could be had; ` +
+        `${JSON.stringify(living.map(one => one.meta.labels))} ` +
+        `${JSON.stringify(rules.rules.map(({ id, role, count, constraints }) => [id, role, count, constraints]))}; ${history.join(' → ')}`,
+    )
   }
   return 'short'
 }

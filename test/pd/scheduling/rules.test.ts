@@ -40,7 +40,10 @@ function layoutOf(state: PlacementState): Layout {
 }
 
 const rule = (id: string, more: object = {}): object => ({ group_id: 'pd', id, role: 'voter', count: 1, ...more })
-const inDc = (...values: string[]): object => ({ label_constraints: [{ key: 'dc', op: 'in', values }], location_labels: ['dc'] })
+const inDc = (...values: string[]): object => ({
+  label_constraints: [{ key: 'dc', op: 'in', values }],
+  location_labels: ['dc'],
+})
 const at = (id: number, dc: string, more: Partial<StoreView> = {}): StoreView => storeAt(id, { dc }, more)
 
 t.test('constraints look at labels; reserved stores are taken only by rules that name the label', async t => {
@@ -62,11 +65,21 @@ t.test('constraints look at labels; reserved stores are taken only by rules that
 
 t.test('rules hold by key range; groups and rules that override leave out what stands before them', async t => {
   const state = stateOf(
-    rule('wide', { index: 1, count: 2 }), rule('mine', { index: 2, override: true, start_key: hex('m'), end_key: hex('t') }),
-    { group_id: 'top', group_index: 5, group_override: true, rules: [{ id: 'x', role: 'voter', count: 5, start_key: hex('s') }] },
+    rule('wide', { index: 1, count: 2 }),
+    rule('mine', { index: 2, override: true, start_key: hex('m'), end_key: hex('t') }),
+    {
+      group_id: 'top',
+      group_index: 5,
+      group_override: true,
+      rules: [{ id: 'x', role: 'voter', count: 5, start_key: hex('s') }],
+    },
   )
   const layout = layoutOf(state)
-  const held = (key: string): string => layout.at(keyText(border(key))).rules.map(ruleName).join(' ')
+  const held = (key: string): string =>
+    layout
+      .at(keyText(border(key)))
+      .rules.map(ruleName)
+      .join(' ')
   t.equal(held('a'), 'pd/default pd/wide')
   t.equal(held('m'), 'pd/mine')
   t.equal(held('rz'), 'pd/mine')
@@ -82,15 +95,26 @@ t.test('rules hold by key range; groups and rules that override leave out what s
 t.test('a region is split where other rules begin, and each part follows its rules', async t => {
   const rules = layoutOf(stateOf(rule('mine', { start_key: hex('m'), override: true })))
   const region = new RegionModel(peersOf('1 2 3'), () => true)
-  const step = checkReplicas(region.record(), storesOf([at(1, 'a'), at(2, 'b'), at(3, 'c')]), { ...defaultPdConfig, rules }, emptyContext)
+  const step = checkReplicas(
+    region.record(),
+    storesOf([at(1, 'a'), at(2, 'b'), at(3, 'c')]),
+    { ...defaultPdConfig, rules },
+    emptyContext,
+  )
   t.match(step, { kind: 'splitRegion', keys: [border('m')] })
 })
 
 t.test('neighbours with other rules are not merged: they would be cut again', async t => {
   const rules = layoutOf(stateOf(rule('mine', { start_key: hex('m'), override: true })))
-  const part = (id: number, start: string, end: string): RegionRecord => RegionRecord.fromRegion({
-    ...region({ id }), startKey: start === '' ? emptyBytes : border(start), endKey: end === '' ? emptyBytes : border(end),
-  }, peerId(3))
+  const part = (id: number, start: string, end: string): RegionRecord =>
+    RegionRecord.fromRegion(
+      {
+        ...region({ id }),
+        startKey: start === '' ? emptyBytes : border(start),
+        endKey: end === '' ? emptyBytes : border(end),
+      },
+      peerId(3),
+    )
   const [left, middle, right] = [part(1, '', 'f'), part(2, 'f', 'm'), part(3, 'm', '')]
   t.equal(borderRefusal(left, middle, { rules }), undefined)
   t.equal(borderRefusal(middle, right, { rules }), 'different placement rules apply to region 3')
@@ -102,7 +126,12 @@ t.test('neighbours with other rules are not merged: they would be cut again', as
 function play(region: RegionModel, stores: readonly StoreView[], rules: Layout, mayReplace = true): string[] {
   const steps: string[] = []
   for (let i = 0; i < 40; i++) {
-    const next = checkReplicas(region.record(), storesOf(stores), { ...defaultPdConfig, rules }, { ...emptyContext, mayReplace })
+    const next = checkReplicas(
+      region.record(),
+      storesOf(stores),
+      { ...defaultPdConfig, rules },
+      { ...emptyContext, mayReplace },
+    )
     if (next.kind === 'none') return [...steps, `none: ${next.reason}`]
     const before = region.alive
     region.do(next)
@@ -113,10 +142,14 @@ function play(region: RegionModel, stores: readonly StoreView[], rules: Layout, 
 }
 
 t.test('leaders in dc1, one voter each in dc2 and dc3', async t => {
-  const rules = layoutOf(stateOf(
-    { group_id: 'pd', id: 'default', action: 'del' }, rule('lead', { role: 'leader', ...inDc('dc1') }),
-    rule('second', { role: 'follower', ...inDc('dc2') }), rule('third', { role: 'follower', ...inDc('dc3') }),
-  ))
+  const rules = layoutOf(
+    stateOf(
+      { group_id: 'pd', id: 'default', action: 'del' },
+      rule('lead', { role: 'leader', ...inDc('dc1') }),
+      rule('second', { role: 'follower', ...inDc('dc2') }),
+      rule('third', { role: 'follower', ...inDc('dc3') }),
+    ),
+  )
   const stores = [at(1, 'dc1'), at(2, 'dc2'), at(3, 'dc3'), at(4, 'dc2'), at(5, 'dc3')]
   const region = new RegionModel(peersOf('2 3 1'), () => true)
   t.same(play(region, stores, rules), ['1! 2 3', 'none: all replicas are in place'])
@@ -126,14 +159,22 @@ t.test('leaders in dc1, one voter each in dc2 and dc3', async t => {
   const record = region.record()
   const config = { ...defaultPdConfig, rules }
   const [first, second] = [region.peers.find(one => one.storeId === 1)!, region.peers.find(one => one.storeId === 2)!]
-  t.match(leaderRefusal(record, second, storesOf(stores), config), /store 2 should not lead: rule pd\/lead requires the leader at dc in dc1/)
+  t.match(
+    leaderRefusal(record, second, storesOf(stores), config),
+    /store 2 should not lead: rule pd\/lead requires the leader at dc in dc1/,
+  )
   t.equal(leaderRefusal(record, first, storesOf(stores), config), undefined)
   t.equal(moveRefusal(record, second, stores[3]!, storesOf(stores), config), undefined)
-  t.match(moveRefusal(record, second, stores[4]!, storesOf(stores), config), /store 5 is not allowed by rule pd\/second: dc in dc2/)
+  t.match(
+    moveRefusal(record, second, stores[4]!, storesOf(stores), config),
+    /store 5 is not allowed by rule pd\/second: dc in dc2/,
+  )
 })
 
 t.test('all of a region moves to another zone without ever having fewer than three live voters', async t => {
-  const rules = layoutOf(stateOf({ group_id: 'pd', id: 'default', action: 'del' }, rule('all', { count: 3, ...inDc('z2') })))
+  const rules = layoutOf(
+    stateOf({ group_id: 'pd', id: 'default', action: 'del' }, rule('all', { count: 3, ...inDc('z2') })),
+  )
   const stores = [1, 2, 3].map(id => at(id, 'z1')).concat([4, 5, 6].map(id => at(id, 'z2')))
   for (const mayReplace of [true, false]) {
     const region = new RegionModel(peersOf('1 2 3'), () => true)
@@ -143,7 +184,12 @@ t.test('all of a region moves to another zone without ever having fewer than thr
 })
 
 t.test('permanent learners beside voters; a voter that should be a learner is demoted', async t => {
-  const rules = layoutOf(stateOf(rule('default', { count: 3, ...inDc('a', 'b', 'c') }), rule('reports', { role: 'learner', ...inDc('far') })))
+  const rules = layoutOf(
+    stateOf(
+      rule('default', { count: 3, ...inDc('a', 'b', 'c') }),
+      rule('reports', { role: 'learner', ...inDc('far') }),
+    ),
+  )
   const stores = [at(1, 'a'), at(2, 'b'), at(3, 'c'), at(4, 'far')]
   const region = new RegionModel(peersOf('1 2 3'), () => true)
   t.same(play(region, stores, rules), ['1! 2 3 4l', 'none: all replicas are in place'])
@@ -152,38 +198,81 @@ t.test('permanent learners beside voters; a voter that should be a learner is de
 })
 
 t.test('voters are isolated, not just replicas: a learner and a voter swap roles', async t => {
-  const rules = layoutOf(stateOf(rule('default', { count: 3, location_labels: ['dc'] }), rule('reports', { role: 'learner' })))
+  const rules = layoutOf(
+    stateOf(rule('default', { count: 3, location_labels: ['dc'] }), rule('reports', { role: 'learner' })),
+  )
   const region = new RegionModel(peersOf('1 2 3 4l'), () => true)
-  t.same(play(region, [at(1, 'a'), at(2, 'b'), at(3, 'a'), at(4, 'c')], rules), ['1! 2 3l 4', 'none: all replicas are in place'])
+  t.same(play(region, [at(1, 'a'), at(2, 'b'), at(3, 'a'), at(4, 'c')], rules), [
+    '1! 2 3l 4',
+    'none: all replicas are in place',
+  ])
 })
 
 t.test('the isolation level is kept even at the cost of a replica, and a missing replica has a reason', async t => {
   const rules = layoutOf(stateOf(rule('default', { count: 3, location_labels: ['dc'], isolation_level: 'dc' })))
   const two = [at(1, 'a'), at(2, 'b'), at(3, 'b')]
-  t.same(play(new RegionModel(peersOf('1 2'), () => true), two, rules), ['none: no healthy store in another dc is without a replica'])
-  t.same(play(new RegionModel(peersOf('1 2 3'), () => true), [...two, at(4, 'c')], rules).at(-1), 'none: all replicas are in place')
+  t.same(play(new RegionModel(peersOf('1 2'), () => true), two, rules), [
+    'none: no healthy store in another dc is without a replica',
+  ])
+  t.same(
+    play(new RegionModel(peersOf('1 2 3'), () => true), [...two, at(4, 'c')], rules).at(-1),
+    'none: all replicas are in place',
+  )
   const nowhere = layoutOf(stateOf(rule('default', { count: 3, ...inDc('dc9') })))
-  t.match(play(new RegionModel(peersOf('1 2 3'), () => true), two, nowhere), ['none: no healthy store with dc in dc9 is without a replica'])
+  t.match(play(new RegionModel(peersOf('1 2 3'), () => true), two, nowhere), [
+    'none: no healthy store with dc in dc9 is without a replica',
+  ])
 })
 
 t.test('the only store of the wanted data centre is emptied: leaders go at once, and do not come back', async t => {
-  const rules = layoutOf(stateOf(rule('lead', { role: 'leader', ...inDc('dc1') }), rule('default', { role: 'follower', count: 2, location_labels: ['dc'] })))
+  const rules = layoutOf(
+    stateOf(
+      rule('lead', { role: 'leader', ...inDc('dc1') }),
+      rule('default', { role: 'follower', count: 2, location_labels: ['dc'] }),
+    ),
+  )
   const draining = at(1, 'dc1')
   const stores = [{ ...draining, meta: { ...draining.meta, state: 'offline' as const } }, at(2, 'dc2'), at(3, 'dc3')]
   const region = new RegionModel(peersOf('1 2 3'), () => true)
   t.same(play(region, stores, rules), ['1 2! 3', 'none: no healthy store with dc in dc1 is without a replica'])
 })
 
-t.test('PD\'s JSON round-trips, and all errors are reported at once with the allowed values', async t => {
-  const json = [{
-    group_id: 'pd', group_index: 2, group_override: true, rules: [{
-      group_id: 'pd', id: 'b', start_key: '', end_key: '', role: 'voter', is_witness: false, count: 1,
-    }, {
-      group_id: 'pd', id: 'a', index: 3, override: true, start_key: hex('a').toUpperCase(), end_key: hex('k').toUpperCase(), role: 'voter',
-      is_witness: false, count: 2, label_constraints: [{ key: 'dc', op: 'in', values: ['x'] }, { key: 'disk', op: 'notExists' }],
-      location_labels: ['dc', 'host'], isolation_level: 'dc',
-    }],
-  }]
+t.test("PD's JSON round-trips, and all errors are reported at once with the allowed values", async t => {
+  const json = [
+    {
+      group_id: 'pd',
+      group_index: 2,
+      group_override: true,
+      rules: [
+        {
+          group_id: 'pd',
+          id: 'b',
+          start_key: '',
+          end_key: '',
+          role: 'voter',
+          is_witness: false,
+          count: 1,
+        },
+        {
+          group_id: 'pd',
+          id: 'a',
+          index: 3,
+          override: true,
+          start_key: hex('a').toUpperCase(),
+          end_key: hex('k').toUpperCase(),
+          role: 'voter',
+          is_witness: false,
+          count: 2,
+          label_constraints: [
+            { key: 'dc', op: 'in', values: ['x'] },
+            { key: 'disk', op: 'notExists' },
+          ],
+          location_labels: ['dc', 'host'],
+          isolation_level: 'dc',
+        },
+      ],
+    },
+  ]
   const state = stateOf(...json)
   t.same(bundlesJson(state.effective(defaultPdConfig), state.groups), json)
   const refusal = (value: unknown): string => {
@@ -195,23 +284,45 @@ t.test('PD\'s JSON round-trips, and all errors are reported at once with the all
   t.match(refusal('{'), /invalid JSON/)
   t.match(refusal([]), /the input contains no rule/)
   t.match(refusal(7), /must be an object, not 7/)
-  t.match(refusal(rule('x', { role: 'boss' })), /rule pd\/x: role must be one of voter, leader, follower, learner, not "boss"/)
-  t.match(refusal(rule('x', { count: 0, start_key: 'xyz', colour: 1 })),
-    /unknown field "colour".*it is not hex.*count must be a whole number from 1 to 15, not 0/)
+  t.match(
+    refusal(rule('x', { role: 'boss' })),
+    /rule pd\/x: role must be one of voter, leader, follower, learner, not "boss"/,
+  )
+  t.match(
+    refusal(rule('x', { count: 0, start_key: 'xyz', colour: 1 })),
+    /unknown field "colour".*it is not hex.*count must be a whole number from 1 to 15, not 0/,
+  )
   t.match(refusal(rule('x', { role: 'leader', count: 2 })), /a region has one leader/)
-  t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'near' }] })), /op must be one of in, notIn, exists, notExists, not "near"/)
+  t.match(
+    refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'near' }] })),
+    /op must be one of in, notIn, exists, notExists, not "near"/,
+  )
   t.match(refusal(rule('x', { label_constraints: [{ key: 'dc', op: 'in' }] })), /in takes at least one of values/)
-  t.match(refusal(rule('x', { isolation_level: 'dc', location_labels: ['zone'] })), /isolation_level must be one of location_labels \(zone\), not dc/)
-  t.match(refusal({ group_id: 'pd', id: 'default', action: 'del' }), /no replica that can lead: at least one rule must have the role voter or leader/)
-  t.match(refusal([rule('x', { role: 'leader' }), rule('y', { role: 'leader' })]), /more than one leader, by pd\/x and pd\/y/)
+  t.match(
+    refusal(rule('x', { isolation_level: 'dc', location_labels: ['zone'] })),
+    /isolation_level must be one of location_labels \(zone\), not dc/,
+  )
+  t.match(
+    refusal({ group_id: 'pd', id: 'default', action: 'del' }),
+    /no replica that can lead: at least one rule must have the role voter or leader/,
+  )
+  t.match(
+    refusal([rule('x', { role: 'leader' }), rule('y', { role: 'leader' })]),
+    /more than one leader, by pd\/x and pd\/y/,
+  )
   t.match(refusal([rule('x', { count: 15 }), rule('y')]), /would have 16 voters; at most 15 are allowed/)
-  t.match(refusal(Array.from({ length: 70 }, (_, i) => rule(`r${i}`, { role: 'learner' }))), /at most 64 may apply to a key/)
+  t.match(
+    refusal(Array.from({ length: 70 }, (_, i) => rule(`r${i}`, { role: 'learner' }))),
+    /at most 64 may apply to a key/,
+  )
 })
 
-t.test('rules and labels are in PD\'s state: the same bytes everywhere, and without any it is as it was', async t => {
+t.test("rules and labels are in PD's state: the same bytes everywhere, and without any it is as it was", async t => {
   const state = new ClusterState()
   state.apply({ kind: 'allocIds', count: 9 })
-  const register = (labels: Record<string, string>): void => { state.apply({ kind: 'putStore', store: store(3, { labels }) }) }
+  const register = (labels: Record<string, string>): void => {
+    state.apply({ kind: 'putStore', store: store(3, { labels }) })
+  }
   const labels = (of = state): unknown => of.stores.get(storeId(3))?.labels
   register({ dc: 'a', host: 'h' })
   const before = state.encode()

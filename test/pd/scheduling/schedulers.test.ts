@@ -22,13 +22,20 @@ t.test('an eviction outlives the leader of PD, and goes with its store', async t
   model.steer('add', 'evict-leader-4')
   model.until('its leaders are gone', () => store.led.size === 0, 7_000)
   model.pd.changeLeader()
-  t.same(model.movesIn(3 * minute).filter(move => move.to === store.storeId), [])
+  t.same(
+    model.movesIn(3 * minute).filter(move => move.to === store.storeId),
+    [],
+  )
   model.steer('pause', 'evict-leader-4')
   model.until('they are back', () => store.led.size === 20, 20_000)
   model.remove(store)
   model.until('it is removed', () => model.isRemoved(store), minute)
-  t.match(model.ask('ChangeScheduling', command('remove', 'evict-leader-4')), { error: { reason: /there is no scheduler "evict-leader-4"/ } })
-  t.match(model.ask('ChangeScheduling', command('add', 'evict-leader-4')), { error: { reason: 'store 4 is a tombstone' } })
+  t.match(model.ask('ChangeScheduling', command('remove', 'evict-leader-4')), {
+    error: { reason: /there is no scheduler "evict-leader-4"/ },
+  })
+  t.match(model.ask('ChangeScheduling', command('add', 'evict-leader-4')), {
+    error: { reason: 'store 4 is a tombstone' },
+  })
   t.notMatch(Object.keys(scheduleMetrics(model.pd.leadership)).join(), /4"/)
 })
 
@@ -44,7 +51,10 @@ t.test('an eviction goes before the preference for a zone; a new store there pus
   model.steer('remove', 'evict-leader-1')
   model.until('they are back', () => preferred.led.size === 30, 10_000)
   const added = model.addStore({ zone: 'dc1' })
-  t.same(model.movesIn(3 * minute).filter(move => move.to !== added.storeId), [])
+  t.same(
+    model.movesIn(3 * minute).filter(move => move.to !== added.storeId),
+    [],
+  )
   t.same(model.leaders, [15, 0, 0, 15])
 })
 
@@ -74,18 +84,23 @@ t.test('what is paused or removed moves nothing, also under another leader of PD
   t.match(latest, { name: 'moveReplica', by: 'balance-region', status: 'done', reason: /store 4 has 288 MiB/ })
 })
 
-t.test('a client below admin leaves a part of the scatter queue to others, and all of them a part to admins', async t => {
-  const model = new Model(3)
-  model.fill(4_096, evenly(model.first), mib)
-  model.run(200)
-  let regionIds = model.regions.map(region => region.regionId)
-  const accepted = (holder?: string): number => {
-    const asked = regionIds.length
-    regionIds = model.must('ScatterRegions', { regionIds, group: '', holder }).refused.map(one => regionId(one.regionId))
-    return asked - regionIds.length
-  }
-  t.same([accepted('CN=a'), accepted('CN=a'), accepted('CN=b'), accepted()], [3_136, 0, 392, 568])
-})
+t.test(
+  'a client below admin leaves a part of the scatter queue to others, and all of them a part to admins',
+  async t => {
+    const model = new Model(3)
+    model.fill(4_096, evenly(model.first), mib)
+    model.run(200)
+    let regionIds = model.regions.map(region => region.regionId)
+    const accepted = (holder?: string): number => {
+      const asked = regionIds.length
+      regionIds = model
+        .must('ScatterRegions', { regionIds, group: '', holder })
+        .refused.map(one => regionId(one.regionId))
+      return asked - regionIds.length
+    }
+    t.same([accepted('CN=a'), accepted('CN=a'), accepted('CN=b'), accepted()], [3_136, 0, 392, 568])
+  },
+)
 
 t.test('scatter spreads replicas and leaders, one call or many, and names what it did not do', async t => {
   const model = new Model(5)
@@ -93,8 +108,9 @@ t.test('scatter spreads replicas and leaders, one call or many, and names what i
   model.fill(100, () => model.first.slice(0, 3), mib)
   model.run(200)
   const regionIds = model.regions.map(region => region.regionId)
-  t.same(model.must('ScatterRegions', { regionIds: [...regionIds.slice(50), regionId(1e6)], group: 'g' }).refused,
-    [{ regionId: 1e6, storeId: 0, reason: 'PD knows no such region' }])
+  t.same(model.must('ScatterRegions', { regionIds: [...regionIds.slice(50), regionId(1e6)], group: 'g' }).refused, [
+    { regionId: 1e6, storeId: 0, reason: 'PD knows no such region' },
+  ])
   for (const id of regionIds.slice(0, 50)) model.must('ScatterRegions', { regionIds: [id], group: 'g' })
   const statuses = (): string[] => model.must('GetOperators', { regionIds }).operators.map(one => one.status)
   t.same(statuses(), Array(100).fill('waiting'))
@@ -107,7 +123,10 @@ t.test('scatter spreads replicas and leaders, one call or many, and names what i
   model.run(30_000)
   model.must('ScatterRegions', { regionIds: [ill.regionId], group: '' })
   model.run(61_000)
-  t.match(model.must('GetOperators', { regionIds: [ill.regionId] }).operators[0], { status: 'refused', detail: /is to be replaced/ })
+  t.match(model.must('GetOperators', { regionIds: [ill.regionId] }).operators[0], {
+    status: 'refused',
+    detail: /is to be replaced/,
+  })
 })
 
 t.test('scatter obeys zones and evictions', async t => {
@@ -118,7 +137,10 @@ t.test('scatter obeys zones and evictions', async t => {
   model.must('ScatterRegions', { regionIds: model.regions.map(region => region.regionId), group: '' })
   model.settle(minute)
   t.same(model.replicas, [30, 30, 10, 10, 10])
-  t.same(model.groups.moves.filter(move => move.to === 2), [])
+  t.same(
+    model.groups.moves.filter(move => move.to === 2),
+    [],
+  )
 })
 
 t.test('scatter-range spreads a range in a cluster that is even as a whole', async t => {
@@ -154,24 +176,38 @@ t.test('each invalid scheduler request is refused with the allowed values, and c
   const before = model.pd.state.encode()
   t.same(ClusterState.decode(before).scheduling.schedulers, model.pd.state.scheduling.schedulers)
   const wrong = [
-    [command('add', 'balance-leeder'), /the schedulers are .*evict-leader-STORE.*balance-leader/], [command('add', 'evict-leader'), /the schedulers are/],
-    [command('add', 'evict-leader-01'), /the schedulers are/], [command('add', 'balance-leader-1'), /the schedulers are/],
+    [command('add', 'balance-leeder'), /the schedulers are .*evict-leader-STORE.*balance-leader/],
+    [command('add', 'evict-leader'), /the schedulers are/],
+    [command('add', 'evict-leader-01'), /the schedulers are/],
+    [command('add', 'balance-leader-1'), /the schedulers are/],
     [command('add', 'all'), /the schedulers are/],
-    [command('add', 'scatter-range-"\n'), /the schedulers are/], [command('add', 'evict-leader-9'), /no store 9; there are 1, 2, 3/],
-    [command('add', 'grant-leader-1'), /conflicts with evict-leader-1/], [command('add', 'scatter-range-b'), /overlap those of scatter-range-a/],
+    [command('add', 'scatter-range-"\n'), /the schedulers are/],
+    [command('add', 'evict-leader-9'), /no store 9; there are 1, 2, 3/],
+    [command('add', 'grant-leader-1'), /conflicts with evict-leader-1/],
+    [command('add', 'scatter-range-b'), /overlap those of scatter-range-a/],
     [command('add', 'scatter-range-b', { start: keyOf(2), end: keyOf(1) }), /must be above its start/],
     [command('add', 'scatter-range-b', { start: new Uint8Array(1 << 20) }), /at most \d+ bytes/],
-    [command('add', 'shuffle-leader', { end: keyOf(1) }), /only scatter-range/], [command('remove', 'all'), /there are evict-stopping-store/],
-    [command('pause', 'shuffle-leader'), /there are /], [command('slow', '', { storeId: storeId(1) }), /the actions are add, remove/],
-    [command('limit', '', { limit: 5 }), /no store 0/], [command('limit', '', { storeId: storeId(1), limit: 2e6 }), /1 to 1000000/],
+    [command('add', 'shuffle-leader', { end: keyOf(1) }), /only scatter-range/],
+    [command('remove', 'all'), /there are evict-stopping-store/],
+    [command('pause', 'shuffle-leader'), /there are /],
+    [command('slow', '', { storeId: storeId(1) }), /the actions are add, remove/],
+    [command('limit', '', { limit: 5 }), /no store 0/],
+    [command('limit', '', { storeId: storeId(1), limit: 2e6 }), /1 to 1000000/],
   ] as const
-  for (const [asked, reason] of wrong) t.match(model.ask('ChangeScheduling', asked), { error: { kind: 'InvalidArgument', reason } })
+  for (const [asked, reason] of wrong)
+    t.match(model.ask('ChangeScheduling', asked), { error: { kind: 'InvalidArgument', reason } })
   t.same(model.pd.state.encode(), before)
-  for (const [subject, name, reason] of [['peer', '1', /region, store, node, node-stop or scheduler/],
-    ['store', '-1', /whole number/], ['store', '9', /there are 1/],
-    ['scheduler', 'x', /there are evict/]] as const) t.match(model.ask('Explain', { subject, name }), { error: { kind: 'InvalidArgument', reason } })
+  for (const [subject, name, reason] of [
+    ['peer', '1', /region, store, node, node-stop or scheduler/],
+    ['store', '-1', /whole number/],
+    ['store', '9', /there are 1/],
+    ['scheduler', 'x', /there are evict/],
+  ] as const)
+    t.match(model.ask('Explain', { subject, name }), { error: { kind: 'InvalidArgument', reason } })
   t.match(model.ask('Explain', { subject: 'region', name: '9' }), { error: { kind: 'RegionNotFound' } })
-  t.match(model.ask('ScatterRegions', { regionIds: Array(5_000).fill(regionId(1)), group: '' }), { error: { kind: 'LimitExceeded' } })
+  t.match(model.ask('ScatterRegions', { regionIds: Array(5_000).fill(regionId(1)), group: '' }), {
+    error: { kind: 'LimitExceeded' },
+  })
   t.match(model.ask('ScatterRegions', { regionIds: [], group: 'g'.repeat(300) }), { error: { kind: 'LimitExceeded' } })
 })
 

@@ -8,7 +8,8 @@ import { mib, minute, Model, rangeOf } from '../model-kit.js'
 const deliveryMs = 7_000
 
 const leadersOf = (regions: readonly ModelRegion[]): number[] => regions.map(region => region.leader!.storeId)
-const splitBySize = (model: Model, region: ModelRegion, at?: number): ModelRegion => model.groups.split(region, at, true)
+const splitBySize = (model: Model, region: ModelRegion, at?: number): ModelRegion =>
+  model.groups.split(region, at, true)
 
 /** Small regions, as TiDB's system tables are, with so many leaders on each store. */
 function withLeaders(...counts: readonly number[]): Model {
@@ -19,18 +20,32 @@ function withLeaders(...counts: readonly number[]): Model {
   return model
 }
 
-t.test('the halves of a region that has grown get two leaders, wherever the counts stand within the tolerance', async t => {
-  for (const counts of [[1, 0, 0], [20, 20, 20], [15, 20, 20], [20, 16, 20]]) {
-    const model = withLeaders(...counts)
-    const right = model.regions[0]!
-    const parts = [splitBySize(model, right), right]
-    model.run(deliveryMs)
-    t.equal(new Set(leadersOf(parts)).size, 2, counts.join())
-    t.match(model.explain('region', right.regionId).decisions.map(one => one.text).join(), /leads 2 parts of a region that has split/)
-    model.settle(minute)
-    t.ok(rangeOf(model.leaders) <= 5, model.leaders.join())
-  }
-})
+t.test(
+  'the halves of a region that has grown get two leaders, wherever the counts stand within the tolerance',
+  async t => {
+    for (const counts of [
+      [1, 0, 0],
+      [20, 20, 20],
+      [15, 20, 20],
+      [20, 16, 20],
+    ]) {
+      const model = withLeaders(...counts)
+      const right = model.regions[0]!
+      const parts = [splitBySize(model, right), right]
+      model.run(deliveryMs)
+      t.equal(new Set(leadersOf(parts)).size, 2, counts.join())
+      t.match(
+        model
+          .explain('region', right.regionId)
+          .decisions.map(one => one.text)
+          .join(),
+        /leads 2 parts of a region that has split/,
+      )
+      model.settle(minute)
+      t.ok(rangeOf(model.leaders) <= 5, model.leaders.join())
+    }
+  },
+)
 
 t.test('the writes to a table that grows at its end visit every store, with one transfer for each split', async t => {
   const model = withLeaders(20, 20, 20)
@@ -43,7 +58,10 @@ t.test('the writes to a table that grows at its end visit every store, with one 
     model.groups.change(tail, { writes: 2_000 })
     model.run(10_000)
   }
-  t.ok(rangeOf(model.first.map(({ storeId }) => leadersOf(table).filter(id => id === storeId).length)) <= 2, leadersOf(table).join())
+  t.ok(
+    rangeOf(model.first.map(({ storeId }) => leadersOf(table).filter(id => id === storeId).length)) <= 2,
+    leadersOf(table).join(),
+  )
   t.equal(model.groups.moves.length, 11)
 })
 
@@ -66,34 +84,54 @@ t.test('regions that were split on request stay for half the cooldown, unless cl
   }
 })
 
-t.test('the parts go to no store that is evicted, dead or weighted down, and stay while balance-leader is paused', async t => {
-  const obstacles: Record<string, (model: Model) => void> = {
-    evicted: model => { for (const { storeId } of model.first.slice(1)) model.steer('add', `evict-leader-${storeId}`) },
-    granted: model => { model.steer('add', `grant-leader-${model.first[0].storeId}`) },
-    paused: model => { model.steer('pause', 'balance-leader') },
-    weighted: model => {
-      for (const { storeId } of model.first.slice(1)) {
-        model.pd.leadership.coordinator.change({ kind: 'weigh', storeId, weights: { leader: 0.01, region: 1 } }, () => {})
-      }
-    },
-  }
-  for (const [name, obstruct] of Object.entries(obstacles)) {
-    const model = withLeaders(1, 0, 0)
-    obstruct(model)
-    model.run(1_000)
+t.test(
+  'the parts go to no store that is evicted, dead or weighted down, and stay while balance-leader is paused',
+  async t => {
+    const obstacles: Record<string, (model: Model) => void> = {
+      evicted: model => {
+        for (const { storeId } of model.first.slice(1)) model.steer('add', `evict-leader-${storeId}`)
+      },
+      granted: model => {
+        model.steer('add', `grant-leader-${model.first[0].storeId}`)
+      },
+      paused: model => {
+        model.steer('pause', 'balance-leader')
+      },
+      weighted: model => {
+        for (const { storeId } of model.first.slice(1)) {
+          model.pd.leadership.coordinator.change(
+            { kind: 'weigh', storeId, weights: { leader: 0.01, region: 1 } },
+            () => {},
+          )
+        }
+      },
+    }
+    for (const [name, obstruct] of Object.entries(obstacles)) {
+      const model = withLeaders(1, 0, 0)
+      obstruct(model)
+      model.run(1_000)
+      splitBySize(model, model.regions[0]!)
+      t.same(model.movesIn(minute), [], name)
+    }
+    const model = new Model(3)
+    model.fill(1, evenly(model.first))
+    model.kill(model.first[1])
+    model.run(25_000)
     splitBySize(model, model.regions[0]!)
-    t.same(model.movesIn(minute), [], name)
-  }
-  const model = new Model(3)
-  model.fill(1, evenly(model.first))
-  model.kill(model.first[1])
-  model.run(25_000)
-  splitBySize(model, model.regions[0]!)
-  t.same(model.movesIn(deliveryMs).map(move => move.to), [model.first[2].storeId], 'dead')
-})
+    t.same(
+      model.movesIn(deliveryMs).map(move => move.to),
+      [model.first[2].storeId],
+      'dead',
+    )
+  },
+)
 
 t.test('a part goes to a store with less load only if that makes the loads more even', async t => {
-  for (const [reads, moves] of [[[7_000, 7_000, 7_000], 0], [[7_000, 6_500, 6_000], 0], [[7_000, 7_000, 1_000], 1]] as const) {
+  for (const [reads, moves] of [
+    [[7_000, 7_000, 7_000], 0],
+    [[7_000, 6_500, 6_000], 0],
+    [[7_000, 7_000, 1_000], 1],
+  ] as const) {
     const model = withLeaders(1, 1, 1)
     for (const [at, region] of model.regions.entries()) model.groups.change(region, { reads: reads[at]! })
     model.run(11_000)
@@ -103,10 +141,10 @@ t.test('a part goes to a store with less load only if that makes the loads more 
   }
 })
 
-t.test('neither a split nor the leader counts move a tenth of a store\'s load to a store that has as much', async t => {
+t.test("neither a split nor the leader counts move a tenth of a store's load to a store that has as much", async t => {
   const model = new Model(3)
   model.steer('pause', 'balance-leader')
-  model.fill(14, at => [0, 1, 2].map(next => model.first[((at < 10 ? 0 : 1 + at % 2) + next) % 3]!), mib)
+  model.fill(14, at => [0, 1, 2].map(next => model.first[((at < 10 ? 0 : 1 + (at % 2)) + next) % 3]!), mib)
   for (const [at, region] of model.regions.entries()) model.groups.change(region, { reads: at < 10 ? 700 : 3_500 })
   model.run(11_000)
   model.steer('resume', 'balance-leader')

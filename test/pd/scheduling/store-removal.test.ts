@@ -7,8 +7,10 @@ import type { ModelStore } from '../../../src/sim/pd-model/model-store.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
 import { mib, minute, Model } from '../model-kit.js'
 
-const isWhole = (model: Model) => ({ peers }: ModelRegion): boolean =>
-  peers.length === 3 && peers.every(peer => peer.role === 'voter' && model.groups.storeOf(peer).isAlive)
+const isWhole =
+  (model: Model) =>
+  ({ peers }: ModelRegion): boolean =>
+    peers.length === 3 && peers.every(peer => peer.role === 'voter' && model.groups.storeOf(peer).isAlive)
 
 function addExtra(model: Model, region: ModelRegion, { storeId }: ModelStore, role: PeerRole): void {
   const peer = { peerId: peerId(model.pd.must({ kind: 'allocIds', count: 1 })), storeId, role }
@@ -28,7 +30,10 @@ t.test('a store is removing, with progress and time left, and removed only when 
   t.ok(Math.abs(progress!.percent - 100 * (1 - leaving.regions / 150)) < 3)
   t.notMatch(model.explain('store', leaving.storeId).facts.join(), /safe to stop/)
   const tookMs = model.until('it is removed', () => model.status(leaving).state === 'removed', 10 * minute)
-  t.ok(Math.abs(progress!.secondsLeft * 1_000 / tookMs - 1) < 0.25, `${progress!.secondsLeft} s were told, it took ${tookMs} ms`)
+  t.ok(
+    Math.abs((progress!.secondsLeft * 1_000) / tookMs - 1) < 0.25,
+    `${progress!.secondsLeft} s were told, it took ${tookMs} ms`,
+  )
   t.equal(leaving.regions, 0)
   t.match(model.explain('store', leaving.storeId).facts, [/safe to stop/])
   t.equal(model.groups.leastVoters, 3)
@@ -48,23 +53,28 @@ t.test('a live store is drained within its own limit, however many stores receiv
   }
 })
 
-t.test('one of three stores cannot be emptied, alive or dead: no replica goes, and PD says what is missing', async t => {
-  for (const isDead of [false, true]) {
-    const model = new Model(3)
-    const [leaving] = model.first
-    model.fill(12, evenly(model.first), mib)
-    model.run(1_000)
-    if (isDead) model.kill(leaving)
-    model.remove(leaving)
-    model.run(5 * minute)
-    t.equal(leaving.regions, 12)
-    t.same(model.explain('store', leaving.storeId).obstacles, ['rule pd/default needs 3 stores, and 2 would be left: add 1'])
-    t.match(model.status(leaving), { state: 'removing', progress: { percent: 0, secondsLeft: -1 } })
-    model.addStore()
-    model.until('it is removed', () => model.isRemoved(leaving), minute)
-    t.equal(model.groups.leastVoters, 3)
-  }
-})
+t.test(
+  'one of three stores cannot be emptied, alive or dead: no replica goes, and PD says what is missing',
+  async t => {
+    for (const isDead of [false, true]) {
+      const model = new Model(3)
+      const [leaving] = model.first
+      model.fill(12, evenly(model.first), mib)
+      model.run(1_000)
+      if (isDead) model.kill(leaving)
+      model.remove(leaving)
+      model.run(5 * minute)
+      t.equal(leaving.regions, 12)
+      t.same(model.explain('store', leaving.storeId).obstacles, [
+        'rule pd/default needs 3 stores, and 2 would be left: add 1',
+      ])
+      t.match(model.status(leaving), { state: 'removing', progress: { percent: 0, secondsLeft: -1 } })
+      model.addStore()
+      model.until('it is removed', () => model.isRemoved(leaving), minute)
+      t.equal(model.groups.leastVoters, 3)
+    }
+  },
+)
 
 t.test('whether a removal can end is known before it begins: stores, zones, space', async t => {
   const obstacles = (model: Model, at: number): readonly string[] => {
@@ -85,34 +95,47 @@ t.test('whether a removal can end is known before it begins: stores, zones, spac
   t.match(obstacles(tight, 0), [/have room for 800 MiB/])
 })
 
-t.test('a region without a majority and one whose operator hangs hold up none of the others, and are named', async t => {
-  const model = new Model(6, { maxStoreDownMs: 60 * minute })
-  const [leaving] = model.first
-  const dead = model.first.slice(4)
-  model.fill(500, at => at === 0 ? [leaving, ...dead] : [model.first[1 + at % 3]!, model.first[1 + (at + 1) % 3]!, leaving], mib)
-  model.run(200)
-  const [lost, hanging] = model.regions as [ModelRegion, ModelRegion]
-  const carryOut = model.groups.carryOut.bind(model.groups)
-  model.groups.carryOut = (store, step) => { if (step.regionId !== hanging.regionId) carryOut(store, step) }
-  for (const store of dead) model.kill(store)
-  model.run(40_000)
-  model.remove(leaving)
-  model.until('the others have moved', () => leaving.regions === 2, minute)
-  model.run(1_000)
-  const { facts, obstacles } = model.explain('store', leaving.storeId)
-  t.same(obstacles, [`region ${lost.regionId} cannot move: 1 of its 3 voters are up`])
-  t.match(facts.join('\n'), `region ${hanging.regionId} is still here`)
-})
+t.test(
+  'a region without a majority and one whose operator hangs hold up none of the others, and are named',
+  async t => {
+    const model = new Model(6, { maxStoreDownMs: 60 * minute })
+    const [leaving] = model.first
+    const dead = model.first.slice(4)
+    model.fill(
+      500,
+      at => (at === 0 ? [leaving, ...dead] : [model.first[1 + (at % 3)]!, model.first[1 + ((at + 1) % 3)]!, leaving]),
+      mib,
+    )
+    model.run(200)
+    const [lost, hanging] = model.regions as [ModelRegion, ModelRegion]
+    const carryOut = model.groups.carryOut.bind(model.groups)
+    model.groups.carryOut = (store, step) => {
+      if (step.regionId !== hanging.regionId) carryOut(store, step)
+    }
+    for (const store of dead) model.kill(store)
+    model.run(40_000)
+    model.remove(leaving)
+    model.until('the others have moved', () => leaving.regions === 2, minute)
+    model.run(1_000)
+    const { facts, obstacles } = model.explain('store', leaving.storeId)
+    t.same(obstacles, [`region ${lost.regionId} cannot move: 1 of its 3 voters are up`])
+    t.match(facts.join('\n'), `region ${hanging.regionId} is still here`)
+  },
+)
 
 t.test('a healthy extra replica takes the place of a dead one, and no snapshot is made', async t => {
   for (const roles of [['voter'], ['learner', 'learner']] as const) {
     const model = new Model(5)
     model.steer('pause', 'all')
     model.fill(4, () => model.first.slice(0, 3))
-    for (const region of model.regions) for (const [at, role] of roles.entries()) addExtra(model, region, model.first[3 + at]!, role)
+    for (const region of model.regions)
+      for (const [at, role] of roles.entries()) addExtra(model, region, model.first[3 + at]!, role)
     model.kill(model.first[1])
     model.run(25_000)
-    t.ok(model.regions.every(region => region.peers.length === 3 + roles.length), 'the checker is paused, too')
+    t.ok(
+      model.regions.every(region => region.peers.length === 3 + roles.length),
+      'the checker is paused, too',
+    )
     model.steer('resume', 'all')
     model.until('three voters live', () => model.regions.every(isWhole(model)), 95_000)
     t.same(model.movesOf('replica'), [])
@@ -136,7 +159,13 @@ t.test('regions that lack most are repaired first', async t => {
   model.run(1_000)
   model.steer('resume', 'all')
   model.settle(5 * minute)
-  t.equal(model.movesOf('replica').slice(0, 12).filter(move => atRisk.has(move.regionId)).length, 10)
+  t.equal(
+    model
+      .movesOf('replica')
+      .slice(0, 12)
+      .filter(move => atRisk.has(move.regionId)).length,
+    10,
+  )
   t.ok(model.regions.every(region => region.peers.length === 5))
 })
 
@@ -157,7 +186,12 @@ t.test('a merge that cannot succeed any more gives its slot back', async t => {
     model.run(minute)
     const [source, target] = model.regions as [ModelRegion, ModelRegion]
     const { leadership } = model.pd
-    leadership.addOperator({ kind: 'mergeRegion', regionId: source.regionId, epoch: source, target: target.regionId }, result => { t.ok(result.ok) })
+    leadership.addOperator(
+      { kind: 'mergeRegion', regionId: source.regionId, epoch: source, target: target.regionId },
+      result => {
+        t.ok(result.ok)
+      },
+    )
     if (trouble === 'split') model.groups.split(source)
     else model.kill(model.first[2])
     model.until('it is dropped', () => leadership.operators.size === 0, trouble === 'split' ? 1_000 : 10_000)
@@ -175,6 +209,10 @@ t.test('a move to a store that dies is withdrawn, and leaves nothing behind', as
   model.kill(model.first[3])
   model.until('the learners are gone', () => model.regions.every(isWhole(model)), 30_000)
   model.run(1_000)
-  t.equal(model.must('GetOperators', { regionIds: [] }).operators.filter(one => one.detail === 'store 4 is disconnected').length, 4)
+  t.equal(
+    model.must('GetOperators', { regionIds: [] }).operators.filter(one => one.detail === 'store 4 is disconnected')
+      .length,
+    4,
+  )
   t.equal(model.pd.leadership.scheduler.learners.size, 0)
 })

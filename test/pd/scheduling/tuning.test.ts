@@ -5,7 +5,9 @@ import type { TuningChange } from '../../../src/pd/core/schedule/tuning.js'
 import { minute, Model } from '../model-kit.js'
 
 function tune(model: Model, change: TuningChange): void {
-  model.pd.leadership.coordinator.change(change, error => { if (error !== undefined) throw new Error(JSON.stringify(error)) })
+  model.pd.leadership.coordinator.change(change, error => {
+    if (error !== undefined) throw new Error(JSON.stringify(error))
+  })
   model.run(0)
 }
 const sum = (counts: readonly number[]): number => counts.reduce((all, count) => all + count)

@@ -6,7 +6,9 @@
 const logLine = /^\s*(DEBUG|INFO|WARN|WARNING|ERROR|FATAL) /
 
 export function significantLines(output: string): string[] {
-  return output.split('\n').map(line => line.trimEnd())
+  return output
+    .split('\n')
+    .map(line => line.trimEnd())
     .filter(line => line !== '' && line !== 'ok' && !logLine.test(line))
     .map(line => line.replace(/\S.*$/, text => phrases.get(text) ?? text))
 }

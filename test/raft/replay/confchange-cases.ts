@@ -31,15 +31,24 @@ export class ConfChangeCases {
     if (changes === undefined) throw new Error(`line ${one.line}: ${one.input}`)
     if (one.command === 'simple') return changer.simple(changes)
     if (one.command === 'leave-joint') return changer.leaveJoint()
-    return changer.enterJoint(one.args.some(arg => arg.key === 'autoleave' && arg.values[0] === 'true'), changes)
+    return changer.enterJoint(
+      one.args.some(arg => arg.key === 'autoleave' && arg.values[0] === 'true'),
+      changes,
+    )
   }
 }
 
 export function describeMember(one: Progress): string {
   const text = describeProgress({
-    match: asIndex(one.match), next: asIndex(one.next), state: one.state, paused: one.paused,
-    pendingSnapshot: asIndex(one.pendingSnapshot), recentActive: one.recentActive, isLearner: one.isLearner,
-    inflights: one.inflights.count, inflightsFull: one.inflights.full,
+    match: asIndex(one.match),
+    next: asIndex(one.next),
+    state: one.state,
+    paused: one.paused,
+    pendingSnapshot: asIndex(one.pendingSnapshot),
+    recentActive: one.recentActive,
+    isLearner: one.isLearner,
+    inflights: one.inflights.count,
+    inflightsFull: one.inflights.full,
   })
   return `${one.id}: ${text}\n`
 }

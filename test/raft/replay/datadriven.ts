@@ -25,7 +25,7 @@ export function parseDataFile(text: string): DataFile {
   const lines = text.split('\n')
   if (lines.at(-1) === '') lines.pop()
   const parts: (string | DataCase)[] = []
-  for (let at = 0; at < lines.length;) {
+  for (let at = 0; at < lines.length; ) {
     const line = lines[at]!
     if (line.trim() === '' || line.startsWith('#')) {
       parts.push(line)
@@ -61,7 +61,12 @@ function parseCommand(line: string): { command: string; args: DataArg[] } {
     const equals = word.indexOf('=')
     if (equals < 0) return { key: word, values: [] }
     const value = word.substring(equals + 1)
-    const list = value.startsWith('(') ? value.slice(1, -1).split(',').map(each => each.trim()) : [value]
+    const list = value.startsWith('(')
+      ? value
+          .slice(1, -1)
+          .split(',')
+          .map(each => each.trim())
+      : [value]
     return { key: word.substring(0, equals), values: list.filter(each => each !== '') }
   })
   return { command: words[0]!, args }

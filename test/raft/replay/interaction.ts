@@ -3,7 +3,12 @@ import { logIndex, peerId, term } from '../../../src/common/ids.js'
 import { decodeConfChange, parseChanges } from '../../../src/raft/confchange/conf-change.js'
 import type { ConfChangeTransition } from '../../../src/raft/confchange/conf-change.js'
 import {
-  describeEntries, describeMessage, describeProgress, describeReady, describeRole, messageNames,
+  describeEntries,
+  describeMessage,
+  describeProgress,
+  describeReady,
+  describeRole,
+  messageNames,
 } from '../../../src/raft/describe.js'
 import { MemoryStorage, emptyConfState } from '../../../src/raft/memory-storage.js'
 import { isLocalTarget, message } from '../../../src/raft/message.js'
@@ -17,7 +22,9 @@ import type { DataArg, DataCase } from './datadriven.js'
 /** Gives the newest state the node has applied, whatever the log was compacted to. */
 class HistoryStorage extends MemoryStorage {
   readonly history: RaftSnapshot[] = []
-  override snapshot(): RaftSnapshot { return this.history.at(-1)! }
+  override snapshot(): RaftSnapshot {
+    return this.history.at(-1)!
+  }
 }
 
 interface Member {
@@ -29,7 +36,11 @@ interface Member {
 }
 
 const stepErrors = {
-  dropped: 'proposal dropped', notFound: 'not found', localMessage: 'local message', refused: '', ok: '',
+  dropped: 'proposal dropped',
+  notFound: 'not found',
+  localMessage: 'local message',
+  refused: '',
+  ok: '',
 }
 
 /** A small group of RawNodes, the messages between them, and the commands of the data files. */
@@ -75,7 +86,9 @@ export class Interaction {
     return member
   }
 
-  get ids(): number[] { return this.#members.map((_, i) => i + 1) }
+  get ids(): number[] {
+    return this.#members.map((_, i) => i + 1)
+  }
 
   add(options: Partial<RaftConfig>, snapshot: RaftSnapshot): void {
     const id = peerId(this.#members.length + 1)
@@ -97,7 +110,9 @@ export class Interaction {
     member.node = new RawNode({ ...member.config, applied: logIndex(Math.min(index, committed)) })
   }
 
-  queue(...messages: readonly Message[]): void { this.#inFlight.push(...messages) }
+  queue(...messages: readonly Message[]): void {
+    this.#inFlight.push(...messages)
+  }
 
   /** @returns how many messages were handled */
   deliver(to: number, drop: boolean, type: number | undefined): number {
@@ -119,12 +134,18 @@ export class Interaction {
     return taken.length
   }
 
-  hasMessagesFor(to: number): boolean { return this.#inFlight.some(one => one.to === to) }
+  hasMessagesFor(to: number): boolean {
+    return this.#inFlight.some(one => one.to === to)
+  }
 
   processReady(id: number): void {
     const { node, config, storage, appendWork, applyWork } = this.member(id)
     const ready = node.ready()
-    this.print(describeReady(ready).replace(/([^\n])$/, '$1\n').replace('<empty Ready>\n', '<empty Ready>'))
+    this.print(
+      describeReady(ready)
+        .replace(/([^\n])$/, '$1\n')
+        .replace('<empty Ready>\n', '<empty Ready>'),
+    )
     if (!config.asyncStorageWrites) {
       write(storage, ready.hardState, ready.entries, ready.snapshot)
       this.#apply(id, ready.committedEntries)
@@ -180,7 +201,7 @@ export class Interaction {
   }
 
   stabilize(ids: readonly number[]): void {
-    for (let done = false; !done;) {
+    for (let done = false; !done; ) {
       done = true
       const each = (header: string, due: (id: number) => boolean, run: (id: number) => void): void => {
         for (const id of ids) {
@@ -190,16 +211,33 @@ export class Interaction {
           run(id)
         }
       }
-      each('handling Ready', id => this.member(id).node.hasReady(), id => this.indented(() => this.processReady(id)))
-      each('receiving messages', id => this.hasMessagesFor(id), id => this.indented(() => {
-        this.deliver(id, false, undefined)
-      }))
-      each('processing append thread', id => this.member(id).appendWork.length > 0, id => {
-        while (this.member(id).appendWork.length > 0) this.indented(() => this.processAppend(id))
-      })
-      each('processing apply thread', id => this.member(id).applyWork.length > 0, id => {
-        while (this.member(id).applyWork.length > 0) this.indented(() => this.processApply(id))
-      })
+      each(
+        'handling Ready',
+        id => this.member(id).node.hasReady(),
+        id => this.indented(() => this.processReady(id)),
+      )
+      each(
+        'receiving messages',
+        id => this.hasMessagesFor(id),
+        id =>
+          this.indented(() => {
+            this.deliver(id, false, undefined)
+          }),
+      )
+      each(
+        'processing append thread',
+        id => this.member(id).appendWork.length > 0,
+        id => {
+          while (this.member(id).appendWork.length > 0) this.indented(() => this.processAppend(id))
+        },
+      )
+      each(
+        'processing apply thread',
+        id => this.member(id).applyWork.length > 0,
+        id => {
+          while (this.member(id).applyWork.length > 0) this.indented(() => this.processApply(id))
+        },
+      )
     }
   }
 
@@ -218,14 +256,25 @@ export class Interaction {
 }
 
 const configStub: Omit<RaftConfig, 'id' | 'storage' | 'random' | 'applied'> = {
-  electionTicks: 3, heartbeatTicks: 1, preVote: false, checkQuorum: false, readOnly: 'safe',
-  maxSizePerMessage: Infinity, maxCommittedSizePerReady: 0, maxUncommittedEntriesSize: 0,
-  maxInflightMessages: 2 ** 31 - 1, maxInflightBytes: 0, asyncStorageWrites: false,
-  disableConfChangeValidation: false, stepDownOnRemoval: false,
+  electionTicks: 3,
+  heartbeatTicks: 1,
+  preVote: false,
+  checkQuorum: false,
+  readOnly: 'safe',
+  maxSizePerMessage: Infinity,
+  maxCommittedSizePerReady: 0,
+  maxUncommittedEntriesSize: 0,
+  maxInflightMessages: 2 ** 31 - 1,
+  maxInflightBytes: 0,
+  asyncStorageWrites: false,
+  disableConfChangeValidation: false,
+  stepDownOnRemoval: false,
 }
 
 function write(
-  storage: MemoryStorage, hardState: HardState | undefined, entries: readonly Entry[],
+  storage: MemoryStorage,
+  hardState: HardState | undefined,
+  entries: readonly Entry[],
   snapshot: RaftSnapshot | undefined,
 ): void {
   if (hardState !== undefined) storage.setHardState(hardState)
@@ -255,7 +304,9 @@ function addNodes(group: Interaction, one: DataCase): string | undefined {
   }
   const leaseTicks = number('lease-ticks')
   const options: Partial<RaftConfig> = {
-    preVote: flag('prevote'), checkQuorum: flag('checkquorum'), asyncStorageWrites: flag('async-storage-writes'),
+    preVote: flag('prevote'),
+    checkQuorum: flag('checkquorum'),
+    asyncStorageWrites: flag('async-storage-writes'),
     disableConfChangeValidation: flag('disable-conf-change-validation'),
     stepDownOnRemoval: flag('step-down-on-removal'),
     readOnly: value(one, 'read-only') === 'lease-based' ? 'leaseBased' : 'safe',
@@ -287,9 +338,10 @@ function proposeConfChange(group: Interaction, one: DataCase): string | undefine
   const transition = (value(one, 'transition') ?? 'auto') as ConfChangeTransition
   const { node } = group.member(first(one))
   const single = changes[0]
-  const result = value(one, 'v1') === 'true' && single !== undefined
-    ? node.proposeConfChange({ ...single, context: emptyBytes })
-    : node.proposeConfChange({ changes, transition, context: emptyBytes })
+  const result =
+    value(one, 'v1') === 'true' && single !== undefined
+      ? node.proposeConfChange({ ...single, context: emptyBytes })
+      : node.proposeConfChange({ changes, transition, context: emptyBytes })
   return stepErrors[result] || undefined
 }
 
@@ -339,23 +391,24 @@ type Command = (group: Interaction, one: DataCase) => string | undefined | void
 
 /** The commands of etcd's files, and after the blank line ours. */
 const commands: Readonly<Record<string, Command>> = {
-  '_breakpoint': () => undefined,
+  _breakpoint: () => undefined,
   'add-nodes': addNodes,
-  'campaign': (group, one) => group.member(first(one)).node.campaign(),
-  'compact': (group, one) => {
+  campaign: (group, one) => group.member(first(one)).node.campaign(),
+  compact: (group, one) => {
     group.member(first(one)).storage.compact(logIndex(Number(one.args[1]!.key)))
     group.printLog(first(one))
   },
   'deliver-msgs': deliverMessages,
   'forget-leader': (group, one) => group.member(first(one)).node.forgetLeader(),
-  'log-level': (group, one) => { group.setQuiet(one.args[0]!.key.toLowerCase() === 'none') },
+  'log-level': (group, one) => {
+    group.setQuiet(one.args[0]!.key.toLowerCase() === 'none')
+  },
   'process-append-thread': (group, one) =>
     forEachNode(group, one, 'processing append thread', id => group.processAppend(id)),
   'process-apply-thread': (group, one) =>
     forEachNode(group, one, 'processing apply thread', id => group.processApply(id)),
   'process-ready': (group, one) => forEachNode(group, one, 'handling Ready', id => group.processReady(id)),
-  'propose': (group, one) =>
-    stepErrors[group.member(first(one)).node.propose(utf8(one.args[1]!.key))] || undefined,
+  propose: (group, one) => stepErrors[group.member(first(one)).node.propose(utf8(one.args[1]!.key))] || undefined,
   'propose-conf-change': proposeConfChange,
   'raft-log': (group, one) => group.printLog(first(one)),
   'raft-state': printRaftState,
@@ -364,8 +417,8 @@ const commands: Readonly<Record<string, Command>> = {
   'send-snapshot': sendSnapshot,
   'set-randomized-election-timeout': (group, one) =>
     group.member(first(one)).node.setRandomizedElectionTicks(Number(value(one, 'timeout'))),
-  'stabilize': stabilize,
-  'status': (group, one) => {
+  stabilize: stabilize,
+  status: (group, one) => {
     for (const progress of group.member(first(one)).node.status().progress.values()) {
       group.print(`${progress.id}: ${describeProgress(progress)}\n`)
     }
@@ -380,6 +433,6 @@ const commands: Readonly<Record<string, Command>> = {
     stepErrors[group.member(first(one)).node.readIndex(utf8(one.args[1]!.key))] || undefined,
   'report-snapshot': (group, one) =>
     group.member(first(one)).node.reportSnapshot(peerId(Number(one.args[1]!.key)), value(one, 'ok') !== 'false'),
-  'restart': (group, one) => group.restart(first(one)),
-  'tick': (group, one) => ticks(group, one, Number(one.args[1]!.key)),
+  restart: (group, one) => group.restart(first(one)),
+  tick: (group, one) => ticks(group, one, Number(one.args[1]!.key)),
 }

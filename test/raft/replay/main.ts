@@ -5,8 +5,9 @@ import { exceptions, replay } from './replay.js'
 
 function dataFiles(path: string): string[] {
   if (!statSync(path).isDirectory()) return [path]
-  return readdirSync(path, { withFileTypes: true }).sort((left, right) => left.name < right.name ? -1 : 1)
-    .flatMap(each => each.isDirectory() || each.name.endsWith('.txt') ? dataFiles(join(path, each.name)) : [])
+  return readdirSync(path, { withFileTypes: true })
+    .sort((left, right) => (left.name < right.name ? -1 : 1))
+    .flatMap(each => (each.isDirectory() || each.name.endsWith('.txt') ? dataFiles(join(path, each.name)) : []))
 }
 
 const paths = process.argv.slice(2)

@@ -11,11 +11,13 @@ export function runQuorumCase(one: DataCase): string {
   const values = (key: string): readonly string[] => one.args.find(arg => arg.key === key)?.values ?? []
   const joint = one.args.some(arg => arg.key === 'cfgj')
   const left = values('cfg').map(Number)
-  const right = values('cfgj').filter(text => text !== 'zero').map(Number)
+  const right = values('cfgj')
+    .filter(text => text !== 'zero')
+    .map(Number)
   const voters = [...new Set([...left, ...right])]
   const given = values(one.command === 'vote' ? 'votes' : 'idx')
   if (given.length !== voters.length) return 'error: mismatched input'
-  const known = voters.flatMap((id, i) => given[i] === '_' ? [] : [[id, given[i]!] as const])
+  const known = voters.flatMap((id, i) => (given[i] === '_' ? [] : [[id, given[i]!] as const]))
   const config = { incoming: IdSet.of(left), outgoing: IdSet.of(right) }
   const swapped = { incoming: config.outgoing, outgoing: config.incoming }
 

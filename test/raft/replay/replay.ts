@@ -45,7 +45,7 @@ export function replay(name: string, text: string, stopAtFirst = true): ReplayRe
     try {
       output = run(one)
     } catch (error) {
-      output = `thrown: ${error instanceof Error ? error.stack ?? error.message : String(error)}`
+      output = `thrown: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`
     }
     outputs.push(output)
     const text = difference(one.expected, output)

@@ -33,23 +33,36 @@ t.test('without settings, the defaults of the modules apply', async t => {
 
 t.test('every wrong kind of value is refused, by file and by flag, with its place', async t => {
   const wrong: Readonly<Record<FieldKind, readonly string[]>> = {
-    duration: ['5', '"5"', '"fast"', '"-1s"', 'true', '["1s"]', '"1 s"'], size: ['-1', '1.5', '"12 parsecs"', 'false', '"1e3"'],
+    duration: ['5', '"5"', '"fast"', '"-1s"', 'true', '["1s"]', '"1 s"'],
+    size: ['-1', '1.5', '"12 parsecs"', 'false', '"1e3"'],
     integer: ['1.5', '"many"', '"0x10"', 'true', '[]'],
-    ratio: ['-1', '"many"', '"0x10"', 'true', '[]', '2'], boolean: ['"maybe"', '1', '"TRUE"'], text: ['1', 'true', '[]'],
-    choice: ['"loud"', '3', '""'], address: ['"nowhere"', '"host:99999"', '20160', '"a b:1"', '":1"'],
-    addresses: ['"nowhere"', '["127.0.0.1"]', '[1]', '7'], urls: ['["http://"]', '"http://host"', '3'],
-    labels: ['"zone"', '{ zone = 1 }', '"=a"', '["a"]', '{ "a b" = "c" }'], list: ['[1]', '5', 'true'],
+    ratio: ['-1', '"many"', '"0x10"', 'true', '[]', '2'],
+    boolean: ['"maybe"', '1', '"TRUE"'],
+    text: ['1', 'true', '[]'],
+    choice: ['"loud"', '3', '""'],
+    address: ['"nowhere"', '"host:99999"', '20160', '"a b:1"', '":1"'],
+    addresses: ['"nowhere"', '["127.0.0.1"]', '[1]', '7'],
+    urls: ['["http://"]', '"http://host"', '3'],
+    labels: ['"zone"', '{ zone = 1 }', '"=a"', '["a"]', '{ "a b" = "c" }'],
+    list: ['[1]', '5', 'true'],
   }
-  const inPdNotation: Readonly<Record<string, readonly string[]>> = { lease: ['5', '"5"'], 'schedule.tolerant-size-ratio': ['1.5'] }
+  const inPdNotation: Readonly<Record<string, readonly string[]>> = {
+    lease: ['5', '"5"'],
+    'schedule.tolerant-size-ratio': ['1.5'],
+  }
   for (const schema of [storeSchema, pdSchema]) {
     for (const field of schema.fields) {
       for (const value of wrong[field.kind].filter(one => !inPdNotation[field.key]?.includes(one))) {
-        const [table, key] = field.key.includes('.') ? [field.key.replace(/\.[^.]+$/, ''), field.key.replace(/^.*\./, '')] : ['', field.key]
+        const [table, key] = field.key.includes('.')
+          ? [field.key.replace(/\.[^.]+$/, ''), field.key.replace(/^.*\./, '')]
+          : ['', field.key]
         const lines = [...(table === '' ? [] : [`[${table}]`]), `${key} = ${value}`]
         const mistakes = mistakesOf(schema, fileOf(`# a comment\n${lines.join('\n')}\n`))
         const line = lines.length + 1
-        t.ok(mistakes.some(one => one.where.startsWith(`karst.toml:${line}:`) && one.text.includes(field.key)),
-          `${schema.program} ${field.key} = ${value}: ${JSON.stringify(mistakes)}`)
+        t.ok(
+          mistakes.some(one => one.where.startsWith(`karst.toml:${line}:`) && one.text.includes(field.key)),
+          `${schema.program} ${field.key} = ${value}: ${JSON.stringify(mistakes)}`,
+        )
       }
     }
   }
@@ -58,9 +71,15 @@ t.test('every wrong kind of value is refused, by file and by flag, with its plac
 })
 
 t.test('limits for unauthenticated clients are configurable, on stores and on PD', async t => {
-  const store = loadConfig(storeSchema, fileOf('server.answer-memory = "32MiB"\nserver.unfinished-frame-timeout = "5s"\nserver.sockets = "ws"'))
+  const store = loadConfig(
+    storeSchema,
+    fileOf('server.answer-memory = "32MiB"\nserver.unfinished-frame-timeout = "5s"\nserver.sockets = "ws"'),
+  )
   if (store.ok) {
-    t.match(storeSettings(store.values), { budgets: { answerBytesMax: 32 << 20, unfinishedMsMax: 5_000 }, connections: { sockets: 'ws' } })
+    t.match(storeSettings(store.values), {
+      budgets: { answerBytesMax: 32 << 20, unfinishedMsMax: 5_000 },
+      connections: { sockets: 'ws' },
+    })
   }
   const pd = loadConfig(pdSchema, fileOf('request-memory = "64MiB"\nhello-timeout = "1s"'))
   if (pd.ok) t.match(pdSettings(pd.values).budgets, { requestBytesMax: 64 << 20, helloMsMax: 1_000 })
@@ -75,21 +94,44 @@ t.test('bounds are named with their unit', async t => {
 })
 
 t.test('all mistakes of a file are reported at once, in the order of lines', async t => {
-  const mistakes = mistakesOf(storeSchema, fileOf([
-    '[server]', 'adr = "127.0.0.1:1"', 'addr = "nowhere"', '[raftstore]', 'raft-heartbeat-ticks = "x"', 'this is no TOML',
-    'raft-election-timeout-ticks = 4', 'vote-guard-ticks = 5', '[storge]', 'data-dir = "x"'].join('\n')))
-  t.strictSame(mistakes.map(one => Number(/:(\d+):/.exec(one.where)?.[1])), [2, 3, 5, 6, 8, 8, 10])
+  const mistakes = mistakesOf(
+    storeSchema,
+    fileOf(
+      [
+        '[server]',
+        'adr = "127.0.0.1:1"',
+        'addr = "nowhere"',
+        '[raftstore]',
+        'raft-heartbeat-ticks = "x"',
+        'this is no TOML',
+        'raft-election-timeout-ticks = 4',
+        'vote-guard-ticks = 5',
+        '[storge]',
+        'data-dir = "x"',
+      ].join('\n'),
+    ),
+  )
+  t.strictSame(
+    mistakes.map(one => Number(/:(\d+):/.exec(one.where)?.[1])),
+    [2, 3, 5, 6, 8, 8, 10],
+  )
   t.match(mistakes.map(one => one.text).join('\n'), /unknown key server\.adr; did you mean server\.addr\?/)
   t.match(mistakes.map(one => one.text).join('\n'), /storge\.data-dir; did you mean storage\.data-dir\?/)
   t.match(mistakes.map(one => one.text).join('\n'), /vote-guard-ticks must be less than/)
 })
 
 t.test('relations between keys', async t => {
-  const of = (schema: Schema, keys: Record<string, unknown>): string => mistakesOf(schema, { flags: {}, keys }).map(one => one.text).join('\n')
+  const of = (schema: Schema, keys: Record<string, unknown>): string =>
+    mistakesOf(schema, { flags: {}, keys })
+      .map(one => one.text)
+      .join('\n')
   t.match(of(storeSchema, { 'raftstore.raft-heartbeat-ticks': 20 }), /must exceed raftstore.raft-heartbeat-ticks/)
   t.match(of(storeSchema, { 'raftstore.vote-guard-ticks': 15 }), /must be less than/)
   t.match(of(storeSchema, { 'raftstore.raft-store-max-leader-lease': '600ms' }), /10 % shorter/)
-  t.match(of(storeSchema, { 'server.addr': '0.0.0.0:20160' }), /set server.advertise-addr to an address that others can reach/)
+  t.match(
+    of(storeSchema, { 'server.addr': '0.0.0.0:20160' }),
+    /set server.advertise-addr to an address that others can reach/,
+  )
   t.equal(of(storeSchema, { 'server.addr': '0.0.0.0:20160', 'server.advertise-addr': '10.0.0.7:20160' }), '')
   t.match(of(storeSchema, { 'server.advertise-addr': '0.0.0.0:1' }), /others can reach/)
   t.match(of(storeSchema, { 'server.addr': '' }), /must not be empty/)
@@ -108,14 +150,23 @@ t.test('relations between keys', async t => {
 })
 
 t.test('a relation says nothing about a value that is broken by itself', async t => {
-  const mistakes = mistakesOf(storeSchema, fileOf('raftstore.raft-heartbeat-ticks = "x"\nraftstore.raft-election-timeout-ticks = 20'))
+  const mistakes = mistakesOf(
+    storeSchema,
+    fileOf('raftstore.raft-heartbeat-ticks = "x"\nraftstore.raft-election-timeout-ticks = 20'),
+  )
   t.equal(mistakes.length, 1)
 })
 
 t.test('flags win over the file, programs over both; labels of a table are one value', async t => {
   const loaded = loadConfig(storeSchema, {
-    file: { path: 'a.toml', toml: readToml('server.addr = "127.0.0.1:1"\n[server.labels]\nzone = "a"\nhost = "h1"\n[pd]\nendpoints = "a:1,b:2"') },
-    flags: { addr: 'http://127.0.0.1:2' }, keys: { 'server.status-addr': '' },
+    file: {
+      path: 'a.toml',
+      toml: readToml(
+        'server.addr = "127.0.0.1:1"\n[server.labels]\nzone = "a"\nhost = "h1"\n[pd]\nendpoints = "a:1,b:2"',
+      ),
+    },
+    flags: { addr: 'http://127.0.0.1:2' },
+    keys: { 'server.status-addr': '' },
   })
   t.ok(loaded.ok)
   if (!loaded.ok) return
@@ -130,22 +181,40 @@ t.test('flags win over the file, programs over both; labels of a table are one v
 t.test('the modules accept whatever the schema accepts', async t => {
   const numRuns = rounds(300, 2_000)
   const ticks = fc.integer({ min: 1, max: 40 })
-  fc.assert(fc.property(fc.integer({ min: 1, max: 400 }), ticks, ticks, ticks, fc.integer({ min: 1, max: 4_000 }), (tick, beat, election, guard, lease) => {
-    const loaded = loadConfig(storeSchema, {
-      flags: {}, keys: {
-        'raftstore.raft-base-tick-interval': `${tick}ms`, 'raftstore.raft-heartbeat-ticks': beat, 'raftstore.vote-guard-ticks': guard,
-        'raftstore.raft-election-timeout-ticks': election, 'raftstore.raft-store-max-leader-lease': `${lease}ms`,
+  fc.assert(
+    fc.property(
+      fc.integer({ min: 1, max: 400 }),
+      ticks,
+      ticks,
+      ticks,
+      fc.integer({ min: 1, max: 4_000 }),
+      (tick, beat, election, guard, lease) => {
+        const loaded = loadConfig(storeSchema, {
+          flags: {},
+          keys: {
+            'raftstore.raft-base-tick-interval': `${tick}ms`,
+            'raftstore.raft-heartbeat-ticks': beat,
+            'raftstore.vote-guard-ticks': guard,
+            'raftstore.raft-election-timeout-ticks': election,
+            'raftstore.raft-store-max-leader-lease': `${lease}ms`,
+          },
+        })
+        return !loaded.ok || validateStoreConfig(storeSettings(loaded.values).raft).length === 0
       },
-    })
-    return !loaded.ok || validateStoreConfig(storeSettings(loaded.values).raft).length === 0
-  }), { numRuns })
+    ),
+    { numRuns },
+  )
   const ms = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max })
-  fc.assert(fc.property(ms(2_000), ms(20_000), ms(5_000), (tick, election, lease) => {
-    const loaded = loadConfig(pdSchema, {
-      flags: {}, keys: { 'tick-interval': `${tick}ms`, 'election-interval': `${election}ms`, lease: `${lease}ms` },
-    })
-    return !loaded.ok || checkPdConfig({ ...defaultPdConfig, ...pdSettings(loaded.values).config }).length === 0
-  }), { numRuns, examples: [[10, 50, 10]] })
+  fc.assert(
+    fc.property(ms(2_000), ms(20_000), ms(5_000), (tick, election, lease) => {
+      const loaded = loadConfig(pdSchema, {
+        flags: {},
+        keys: { 'tick-interval': `${tick}ms`, 'election-interval': `${election}ms`, lease: `${lease}ms` },
+      })
+      return !loaded.ok || checkPdConfig({ ...defaultPdConfig, ...pdSettings(loaded.values).config }).length === 0
+    }),
+    { numRuns, examples: [[10, 50, 10]] },
+  )
   t.pass(`${2 * numRuns} configurations`)
 })
 

@@ -10,7 +10,11 @@ import { folder } from '../../cli/kit.js'
 const home = folder(t)
 
 t.test('a syntax error names characters that come from pasting', async t => {
-  const cases = [['“', /typographic quote “ \(U\+201C\)/], ['\u00a0', /invisible character U\+00A0/], ['\u200b', /U\+200B/]] as const
+  const cases = [
+    ['“', /typographic quote “ \(U\+201C\)/],
+    ['\u00a0', /invisible character U\+00A0/],
+    ['\u200b', /U\+200B/],
+  ] as const
   const path = join(home, 'rules.json')
   for (const [character, hint] of cases) {
     t.match(readToml(`a = 1\nb = ${character}"x"`).mistakes, [{ place: { line: 2 }, text: hint }])
@@ -23,7 +27,11 @@ t.test('a syntax error names characters that come from pasting', async t => {
 
 t.test('PEM files are read in the forms that editors and templates give them', async t => {
   const files = new TestAuthority(join(home, 'ca')).create().issue('node')
-  const [ca, cert, key] = [files.caPath, files.certPath, files.keyPath].map(path => readFileSync(path, 'utf8')) as [string, string, string]
+  const [ca, cert, key] = [files.caPath, files.certPath, files.keyPath].map(path => readFileSync(path, 'utf8')) as [
+    string,
+    string,
+    string,
+  ]
   const clean = new TlsCredentials(files).current
   const forms: Record<string, (text: string) => string | Buffer> = {
     'byte order mark': text => `\ufeff${text}`,
@@ -39,5 +47,8 @@ t.test('PEM files are read in the forms that editors and templates give them', a
   }
   t.throws(() => new TlsCredentials({ ca, cert: clean.chain[0].raw, key }), /DER or PKCS #12/)
   t.throws(() => new TlsCredentials({ ca, cert, key: cert }), /contains no PEM private key/)
-  t.throws(() => new TlsCredentials({ ca, cert, key: key.replace(/(BEGIN|END) (EC )?/g, '$1 ENCRYPTED ') }), /has a passphrase/)
+  t.throws(
+    () => new TlsCredentials({ ca, cert, key: key.replace(/(BEGIN|END) (EC )?/g, '$1 ENCRYPTED ') }),
+    /has a passphrase/,
+  )
 })

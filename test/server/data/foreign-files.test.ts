@@ -9,7 +9,13 @@ import { waitFor } from '../../../src/verify/waiting.js'
 import { folder } from '../../cli/kit.js'
 
 const sizes = { blockCacheBytes: 1 << 20, memtableBytes: 4 << 20, backgroundJobs: 1 }
-const start = async (dir: string): Promise<void> => { await (await openStoreOnDisk(dir, sizes, error => { throw error })).close() }
+const start = async (dir: string): Promise<void> => {
+  await (
+    await openStoreOnDisk(dir, sizes, error => {
+      throw error
+    })
+  ).close()
+}
 
 function place(...parts: string[]): string {
   const path = join(...parts)
@@ -25,7 +31,10 @@ t.test('a start leaves the files of others in the data folder', async t => {
   paths.push(place(dir, 'db', 'staged-notes.txt'), place(dir, 'db', 'staged-'), place(dir, 'raft', 'spare-parts.tmp'))
   const leftover = place(dir, 'db', 'staged-7')
   await start(dir)
-  t.same(paths.filter(path => !existsSync(path)), [])
+  t.same(
+    paths.filter(path => !existsSync(path)),
+    [],
+  )
   t.notOk(existsSync(leftover), 'its own unfinished file is deleted')
 })
 

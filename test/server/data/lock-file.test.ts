@@ -9,7 +9,9 @@ const inUse = { code: 'dataDirInUse' }
 
 t.test('a folder is locked as long as its owner runs, whatever the file contains', t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-lock-'))
-  t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(folder, { recursive: true, force: true })
+  })
   const path = join(folder, 'LOCK')
   // What an earlier version left, or a process that was killed; its pid may be somebody else's by now.
   writeFileSync(path, `${process.pid} 1\n`)
@@ -26,9 +28,13 @@ t.test('a folder is locked as long as its owner runs, whatever the file contains
 
 t.test('the lock of a killed process is free at once, also while it is a zombie', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'karst-lock-'))
-  t.teardown(() => { rmSync(folder, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(folder, { recursive: true, force: true })
+  })
   const path = join(folder, 'LOCK')
-  const owner = spawn('flock', ['--no-fork', path, 'sh', '-c', 'echo taken; exec sleep 600'], { stdio: ['ignore', 'pipe', 'ignore'] })
+  const owner = spawn('flock', ['--no-fork', path, 'sh', '-c', 'echo taken; exec sleep 600'], {
+    stdio: ['ignore', 'pipe', 'ignore'],
+  })
   t.teardown(() => owner.kill('SIGKILL'))
   await new Promise(resolve => owner.stdout.once('data', resolve))
   t.throws(() => LockFile.take(folder), inUse)

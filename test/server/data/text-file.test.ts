@@ -20,10 +20,17 @@ t.test('every encoding and line ending gives the same lines, however the bytes a
   for (const text of ['\n', '\r\n', '\r'].flatMap(end => [lines.join(end), lines.join(end) + end])) {
     for (const bytes of [Buffer.from(text), Buffer.from(`\ufeff${text}`), utf16(text), utf16(text).swap16()]) {
       const expected = lines.map((line, at) => ({ number: at + 1, text: line }))
-      t.strictSame([1, 2, 3, 1_000].map(size => linesOf(bytes, size)), [expected, expected, expected, expected])
+      t.strictSame(
+        [1, 2, 3, 1_000].map(size => linesOf(bytes, size)),
+        [expected, expected, expected, expected],
+      )
     }
   }
-  t.strictSame(new LineDecoder('file').push(Buffer.from('a\n')), [{ number: 1, text: 'a' }], 'a short first line does not wait')
+  t.strictSame(
+    new LineDecoder('file').push(Buffer.from('a\n')),
+    [{ number: 1, text: 'a' }],
+    'a short first line does not wait',
+  )
 })
 
 t.test('an error names the file, the line and the cause', async t => {
@@ -42,8 +49,19 @@ t.test('an error names the file, the line and the cause', async t => {
 })
 
 t.test('a secret may be readable by its group only if root owns it', async t => {
-  const accepted = [[0o600, 1_000, 1_000], [0o440, 0, 999], [0o640, 0, 999], [0o440, 0, 0]] as const
-  const refused = [[0o440, 1_000, 999], [0o444, 0, 999], [0o460, 0, 999], [0o640, 0, 0]] as const
+  const accepted = [
+    [0o600, 1_000, 1_000],
+    [0o440, 0, 999],
+    [0o640, 0, 999],
+    [0o440, 0, 0],
+  ] as const
+  const refused = [
+    [0o440, 1_000, 999],
+    [0o444, 0, 999],
+    [0o460, 0, 999],
+    [0o640, 0, 0],
+  ] as const
   for (const [mode, uid, gid] of accepted) t.ok(isPrivateMode({ mode, uid, gid }), `${mode.toString(8)} ${uid}:${gid}`)
-  for (const [mode, uid, gid] of refused) t.notOk(isPrivateMode({ mode, uid, gid }), `${mode.toString(8)} ${uid}:${gid}`)
+  for (const [mode, uid, gid] of refused)
+    t.notOk(isPrivateMode({ mode, uid, gid }), `${mode.toString(8)} ${uid}:${gid}`)
 })

@@ -14,10 +14,15 @@ const requestFor = (path: string): string => `GET ${path} HTTP/1.1\r\nhost: loca
 
 t.test('more connections than the limit, in every state', async t => {
   const server = await StatusServer.listen('127.0.0.1:0', {
-    metrics: new NodeMetrics({ node: 'n' }), status: () => ({}), ready: () => [], config: () => ({}),
-    page: ({ path }) => path === '/hangs' ? new Promise(() => {}) : { kind: 'html', body: '' },
+    metrics: new NodeMetrics({ node: 'n' }),
+    status: () => ({}),
+    ready: () => [],
+    config: () => ({}),
+    page: ({ path }) => (path === '/hangs' ? new Promise(() => {}) : { kind: 'html', body: '' }),
   })
-  t.teardown(() => { server.close() })
+  t.teardown(() => {
+    server.close()
+  })
   const count = httpConnectionsMax(openFilesMax()) + 8
   const states = { polling: requestFor('/dashboard'), silent: '', halfway: 'GET /dash', waiting: requestFor('/hangs') }
   for (const [state, sent] of Object.entries(states)) {
@@ -28,13 +33,22 @@ t.test('more connections than the limit, in every state', async t => {
       socket.write(sent)
       await once(socket, state === 'polling' ? 'data' : 'connect')
     }
-    for (const path of ['/live', '/ready', '/metrics']) t.match(await http(undefined, server.address, path), { status: 200 }, `${state} ${path}`)
+    for (const path of ['/live', '/ready', '/metrics'])
+      t.match(await http(undefined, server.address, path), { status: 200 }, `${state} ${path}`)
     for (const socket of sockets) socket.destroy()
   }
   const pipelining = connect(portOf(server.address), '127.0.0.1')
-  pipelining.write(requestFor('/metrics').repeat(19) + requestFor('/metrics').replace('host', 'connection: close\r\nhost'))
-  const codes = Buffer.concat(await pipelining.toArray()).toString().match(/^HTTP\/1.1 \d+/gm)
-  t.same([codes?.length, codes?.filter(code => code.endsWith('200')).length], [20, 4], 'pipelined scrapes hold little memory')
+  pipelining.write(
+    requestFor('/metrics').repeat(19) + requestFor('/metrics').replace('host', 'connection: close\r\nhost'),
+  )
+  const codes = Buffer.concat(await pipelining.toArray())
+    .toString()
+    .match(/^HTTP\/1.1 \d+/gm)
+  t.same(
+    [codes?.length, codes?.filter(code => code.endsWith('200')).length],
+    [20, 4],
+    'pipelined scrapes hold little memory',
+  )
 })
 
 t.test('the client with the most connections loses its oldest', async t => {
@@ -50,7 +64,10 @@ t.test('the client with the most connections loses its oldest', async t => {
     connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => {})
     await once(server, 'connection')
   }
-  t.same(accepted.map(socket => socket.destroyed), [false, true, true, false, false, false])
+  t.same(
+    accepted.map(socket => socket.destroyed),
+    [false, true, true, false, false, false],
+  )
   for (const socket of accepted) socket.destroy()
   server.close()
 })

@@ -9,8 +9,12 @@ function bucketsOf(...durationsMs: number[]): readonly number[] {
 }
 
 t.test('a duration is counted under the first bound that it does not exceed', async t => {
-  const isRight = (ms: number): boolean => bucketsOf(ms).indexOf(1) === [...bucketBoundsMs, Infinity].findIndex(bound => ms <= bound)
-  t.same([-1, 0, 1e12, ...bucketBoundsMs, ...bucketBoundsMs.map(ms => ms + 0.0001)].filter(ms => !isRight(ms)), [])
+  const isRight = (ms: number): boolean =>
+    bucketsOf(ms).indexOf(1) === [...bucketBoundsMs, Infinity].findIndex(bound => ms <= bound)
+  t.same(
+    [-1, 0, 1e12, ...bucketBoundsMs, ...bucketBoundsMs.map(ms => ms + 0.0001)].filter(ms => !isRight(ms)),
+    [],
+  )
   fc.assert(fc.property(fc.integer({ min: -900, max: 2_000 }), power => isRight(2 ** (power / 100))))
 })
 

@@ -10,15 +10,27 @@ t.test('every HELP line of a store and of PD is a sentence, not its name again',
   t.teardown(() => cluster.close())
   await cluster.client().raw.put('a', '1')
   const texts = [await textOf(cluster.stores[0]!.statusAddress), await textOf(cluster.pdStatusAddresses[0]!)]
-  const helps = texts.flatMap(text => [...text.matchAll(/^# HELP (\S+) (.*)$/gm)].map(([, name = '', help = '']) => ({ name, help })))
+  const helps = texts.flatMap(text =>
+    [...text.matchAll(/^# HELP (\S+) (.*)$/gm)].map(([, name = '', help = '']) => ({ name, help })),
+  )
   t.ok(helps.length > 60, `${helps.length} figures`)
   for (const { name, help } of helps) {
     const words = name.replace(/^karst_/, '').replaceAll('_', ' ')
-    t.ok(/^[A-Z0-9].{15,}\.$/.test(help) && !help.toLowerCase().includes(words) && help !== 'Not described yet.', `${name}: ${help}`)
+    t.ok(
+      /^[A-Z0-9].{15,}\.$/.test(help) && !help.toLowerCase().includes(words) && help !== 'Not described yet.',
+      `${name}: ${help}`,
+    )
   }
   const pd = texts[1]!
-  for (const name of ['pd_regions_without_leader', 'pd_regions_with_missing_replicas', 'pd_regions_with_pending_replicas',
-    'pd_regions_with_down_replicas', 'pd_regions_with_extra_replicas', 'pd_learners', 'pd_stores_low_space']) {
+  for (const name of [
+    'pd_regions_without_leader',
+    'pd_regions_with_missing_replicas',
+    'pd_regions_with_pending_replicas',
+    'pd_regions_with_down_replicas',
+    'pd_regions_with_extra_replicas',
+    'pd_learners',
+    'pd_stores_low_space',
+  ]) {
     t.match(pd, new RegExp(`^karst_${name}\\{[^}]*\\} \\d`, 'm'))
   }
   t.match(pd, /karst_pd_stores_by_state\{state="up",[^}]*\} 3/)

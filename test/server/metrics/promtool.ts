@@ -22,26 +22,40 @@ function inNewFolder<T>(parent: string, work: (folder: string) => T): T {
 /** With lists of its own, so that it takes no lock that another apt-get may hold. */
 function unpack(folder: string, to: string): void {
   mkdirSync(join(folder, 'lists/partial'), { recursive: true })
-  const options = [`Dir::State::lists=${folder}/lists`, `Dir::Cache=${folder}`, 'Acquire::Retries=5'].flatMap(option => ['-o', option])
+  const options = [`Dir::State::lists=${folder}/lists`, `Dir::Cache=${folder}`, 'Acquire::Retries=5'].flatMap(
+    option => ['-o', option],
+  )
   // Its hooks would empty the cache of the whole machine.
-  writeFileSync(join(folder, 'apt.conf'), '#clear APT::Update::Post-Invoke;\n#clear APT::Update::Post-Invoke-Success;\n')
+  writeFileSync(
+    join(folder, 'apt.conf'),
+    '#clear APT::Update::Post-Invoke;\n#clear APT::Update::Post-Invoke-Success;\n',
+  )
   let said = ''
   const apt = (...words: string[]): boolean => {
-    const { status, stderr, error } = spawnSync('apt-get', ['-qq', '-c', 'apt.conf', ...options, ...words], { cwd: folder, encoding: 'utf8' })
+    const { status, stderr, error } = spawnSync('apt-get', ['-qq', '-c', 'apt.conf', ...options, ...words], {
+      cwd: folder,
+      encoding: 'utf8',
+    })
     said += error?.message ?? stderr
     return status === 0
   }
   apt('update')
   // It is a package of its own in later releases.
-  if (!apt('download', 'promtool') && !apt('download', 'prometheus')) throw new Error(`please install promtool; apt-get did not get it: ${said}`)
-  execFileSync('dpkg-deb', ['--extract', readdirSync(folder).find(name => name.endsWith('.deb'))!, 'root'], { cwd: folder })
+  if (!apt('download', 'promtool') && !apt('download', 'prometheus'))
+    throw new Error(`please install promtool; apt-get did not get it: ${said}`)
+  execFileSync('dpkg-deb', ['--extract', readdirSync(folder).find(name => name.endsWith('.deb'))!, 'root'], {
+    cwd: folder,
+  })
   renameSync(join(folder, 'root/usr/bin/promtool'), to)
 }
 
 function locate(): string {
   if (hasCommand('promtool')) return 'promtool'
   const path = join(toolsFolder, 'promtool')
-  if (!existsSync(path)) inNewFolder(toolsFolder, folder => { unpack(folder, path) })
+  if (!existsSync(path))
+    inNewFolder(toolsFolder, folder => {
+      unpack(folder, path)
+    })
   return path
 }
 
@@ -49,7 +63,11 @@ const program = locate()
 
 /** @returns what it objects to; '': nothing */
 export function promtool(words: readonly string[], input?: string): string {
-  const { status, stdout, stderr, error } = spawnSync(program, words, { input, encoding: 'utf8', env: { ...process.env, GOGC: '400' } })
+  const { status, stdout, stderr, error } = spawnSync(program, words, {
+    input,
+    encoding: 'utf8',
+    env: { ...process.env, GOGC: '400' },
+  })
   return status === 0 ? '' : `exit ${status}: ${error?.message ?? stdout + stderr}`
 }
 

@@ -10,7 +10,12 @@ import type { RequestExtras } from '../../../src/wire/context.js'
 import type { RequestContext, Requests } from '../../../src/wire/messages.js'
 import { TestEnv, World } from '../../pd/kit.js'
 
-const plain: RequestContext = { regionId: regionId(1), epoch: { confVer: 1, version: 1 }, peerId: peerId(1), timeoutMs: 1_000 }
+const plain: RequestContext = {
+  regionId: regionId(1),
+  epoch: { confVer: 1, version: 1 },
+  peerId: peerId(1),
+  timeoutMs: 1_000,
+}
 
 class Endpoint {
   readonly world = new World(1)
@@ -18,8 +23,10 @@ class Endpoint {
   readonly latencies = new LatencyRecorder(this.#env, () => storeId(1), defaultSlowLogSettings)
   readonly answers: (() => void)[] = []
   readonly #handler = this.latencies.timed('RawPut', (request, respond) => {
-    (request as Requests['RawPut']).context.trace?.continueAs(Stage.propose)
-    this.answers.push(() => { respond(ok({})) })
+    ;(request as Requests['RawPut']).context.trace?.continueAs(Stage.propose)
+    this.answers.push(() => {
+      respond(ok({}))
+    })
   })
 
   /** @returns the context under which it is served */
@@ -41,7 +48,9 @@ t.test('each has its own latency, and counts in the stages', async t => {
     answer()
   }
   t.has(endpoint.latencies.metrics(), {
-    'request_seconds_count{kind="RawPut"}': 3, 'request_seconds_sum{kind="RawPut"}': 0.24, 'request_stage_seconds_count{stage="propose"}': 3,
+    'request_seconds_count{kind="RawPut"}': 3,
+    'request_seconds_sum{kind="RawPut"}': 0.24,
+    'request_stage_seconds_count{stage="propose"}': 3,
     slow_requests_total: 1,
   })
 })
@@ -49,11 +58,19 @@ t.test('each has its own latency, and counts in the stages', async t => {
 t.test('a request that differs or comes late has its own trace', async t => {
   const endpoint = new Endpoint()
   const differences: Partial<RequestContext>[] = [
-    { regionId: regionId(2) }, { peerId: peerId(2) }, { timeoutMs: 2 }, { epoch: { confVer: 2, version: 1 } },
-    { epoch: { confVer: 1, version: 2 } }, { extras: { explain: true } as RequestExtras },
+    { regionId: regionId(2) },
+    { peerId: peerId(2) },
+    { timeoutMs: 2 },
+    { epoch: { confVer: 2, version: 1 } },
+    { epoch: { confVer: 1, version: 2 } },
+    { extras: { explain: true } as RequestExtras },
   ]
   for (const difference of differences) {
-    t.equal(new Set([endpoint.put(), endpoint.put({ ...plain, ...difference }), endpoint.put()].map(({ trace }) => trace)).size, 3)
+    t.equal(
+      new Set([endpoint.put(), endpoint.put({ ...plain, ...difference }), endpoint.put()].map(({ trace }) => trace))
+        .size,
+      3,
+    )
   }
   const early = endpoint.put()
   endpoint.world.runFor(1)

@@ -16,16 +16,25 @@ export class Scraper {
   #checkedSeconds = 0
 
   /** @param wanted  names of the metrics to keep */
-  constructor(readonly cluster: Cluster, readonly wanted: ReadonlySet<string>) { this.#scrape() }
+  constructor(
+    readonly cluster: Cluster,
+    readonly wanted: ReadonlySet<string>,
+  ) {
+    this.#scrape()
+  }
 
-  get #seconds(): number { return (this.#scrapes - 1) * intervalSeconds }
+  get #seconds(): number {
+    return (this.#scrapes - 1) * intervalSeconds
+  }
 
   #scrape(): void {
     const { members, stores, storeIds, figures, scheduler } = this.cluster
     for (const [name, node] of members) this.#keep(`node="${name}"`, pdMetrics(node))
     for (const name of stores.keys()) this.#keep(`node="${name}",store="${storeIds.get(name)}"`, figures.get(name)!())
     this.#scrapes++
-    scheduler.after(intervalSeconds * 1_000, () => { this.#scrape() })
+    scheduler.after(intervalSeconds * 1_000, () => {
+      this.#scrape()
+    })
   }
 
   #keep(nodeLabels: string, figures: Readonly<Record<string, number>>): void {
@@ -52,21 +61,35 @@ export class Scraper {
   }
 
   /** Exactly these alarms fire now. */
-  expectNow(...alarms: readonly string[]): void { this.#check('ALERTS{alertstate="firing"}', alarms) }
+  expectNow(...alarms: readonly string[]): void {
+    this.#check('ALERTS{alertstate="firing"}', alarms)
+  }
 
   #check(alerts: string, alarms: readonly string[]): void {
-    const samples = alarms.map(alarm => alarm.split(' ')).map(([name, store]) =>
-      ({ labels: `{alertname="Karst${name}"${store === undefined ? '' : `,store="${this.cluster.storeIds.get(store)}"`}}`, value: 1 }))
-    this.#checks.push({ expr: `group by (alertname, store) (${alerts})`, eval_time: `${this.#seconds}s`, exp_samples: samples })
+    const samples = alarms
+      .map(alarm => alarm.split(' '))
+      .map(([name, store]) => ({
+        labels: `{alertname="Karst${name}"${store === undefined ? '' : `,store="${this.cluster.storeIds.get(store)}"`}}`,
+        value: 1,
+      }))
+    this.#checks.push({
+      expr: `group by (alertname, store) (${alerts})`,
+      eval_time: `${this.#seconds}s`,
+      exp_samples: samples,
+    })
   }
 
   /** @returns the expectations that were not met; '': none */
   verdict(): string {
     const interval = `${intervalSeconds}s`
-    const input = [...this.#series].map(([series, values]) =>
-      ({ series, values: Array.from({ length: this.#scrapes }, (_, at) => values[at]?.toFixed(3) ?? 'stale').join(' ') }))
+    const input = [...this.#series].map(([series, values]) => ({
+      series,
+      values: Array.from({ length: this.#scrapes }, (_, at) => values[at]?.toFixed(3) ?? 'stale').join(' '),
+    }))
     return testRules({
-      rule_files: [opsFile('alerts.yml')], evaluation_interval: interval, tests: [{ interval, input_series: input, promql_expr_test: this.#checks }],
+      rule_files: [opsFile('alerts.yml')],
+      evaluation_interval: interval,
+      tests: [{ interval, input_series: input, promql_expr_test: this.#checks }],
     })
   }
 }

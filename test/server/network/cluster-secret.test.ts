@@ -1,11 +1,27 @@
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { createClusterSecretFile, defaultClusterSecretFile, openClusterSecret } from '../../../src/server/network/cluster-secret.js'
+import {
+  createClusterSecretFile,
+  defaultClusterSecretFile,
+  openClusterSecret,
+} from '../../../src/server/network/cluster-secret.js'
 
 const dir = mkdtempSync(join(tmpdir(), 'karst-secret-'))
-t.teardown(() => { rmSync(dir, { recursive: true, force: true }) })
+t.teardown(() => {
+  rmSync(dir, { recursive: true, force: true })
+})
 const message = new Uint8Array([1, 2, 3])
 const signed = (path: string): string => Buffer.from(openClusterSecret(path).sign(message)).toString('hex')
 
@@ -21,7 +37,9 @@ t.test('the first node of a user on a host makes it; the others find it', async 
   mkdirSync(home)
   const before = process.env.HOME
   process.env.HOME = home
-  t.teardown(() => { process.env.HOME = before })
+  t.teardown(() => {
+    process.env.HOME = before
+  })
   const first = signed('')
   const path = defaultClusterSecretFile(home)
   t.equal(signed(''), first)

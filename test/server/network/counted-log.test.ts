@@ -5,11 +5,24 @@ import { CountedLog } from '../../../src/server/network/counted-log.js'
 function open() {
   const lines: LogFields[] = []
   const clock = { ms: 0 }
-  return { lines, clock, log: new CountedLog((_level, _event, fields = {}) => { lines.push(fields) }, 'security.refused', () => clock.ms) }
+  return {
+    lines,
+    clock,
+    log: new CountedLog(
+      (_level, _event, fields = {}) => {
+        lines.push(fields)
+      },
+      'security.refused',
+      () => clock.ms,
+    ),
+  }
 }
 
 t.test('a client that retries does not hide the cause of another', async t => {
-  for (const [repeated, other] of [[{ reason: 'wrong CA' }, { reason: 'expired' }], [{ route: 'RawPut' }, { route: 'RawDelete' }]]) {
+  for (const [repeated, other] of [
+    [{ reason: 'wrong CA' }, { reason: 'expired' }],
+    [{ route: 'RawPut' }, { route: 'RawDelete' }],
+  ]) {
     const { lines, log } = open()
     for (let port = 0; port < 100; port++) log.add({ remote: `127.0.0.1:${port}`, ...repeated })
     for (const port of [1, 2]) log.add({ remote: `127.0.0.2:${port}`, ...other })

@@ -38,8 +38,16 @@ function fillStore(path: string, id: number, clusterId = '7'): void {
   for (const part of ['raft/1.seg', 'db/CURRENT']) write(join(path, part), 'data')
 }
 
-const metaOf = (id: number, address: string, more: Partial<StoreMeta> = {}): StoreMeta =>
-  ({ storeId: storeId(id), address, statusAddress: '', labels: {}, version: '', state: 'up', startedAtWallMs: 0, ...more })
+const metaOf = (id: number, address: string, more: Partial<StoreMeta> = {}): StoreMeta => ({
+  storeId: storeId(id),
+  address,
+  statusAddress: '',
+  labels: {},
+  version: '',
+  state: 'up',
+  startedAtWallMs: 0,
+  ...more,
+})
 
 /** Opens one node after another in a folder. Each `open` closes the previous one. */
 class Host {
@@ -49,16 +57,24 @@ class Host {
 
   constructor(t: Test) {
     this.root = folder(t)
-    t.teardown(() => { this.#layout?.close() })
+    t.teardown(() => {
+      this.#layout?.close()
+    })
   }
 
-  path(...names: string[]): string { return join(this.root, ...names) }
+  path(...names: string[]): string {
+    return join(this.root, ...names)
+  }
 
   layout(dirs: readonly string[], keys: Keys = { 'server.addr': '127.0.0.1:0' }, crashAt = ''): Layout {
     const cluster = () => Promise.resolve({ clusterId: '7', stores: this.stores })
     return new Layout({
-      values: valuesOf({ 'storage.data-dir': dirs.map(dir => this.path(dir)), ...keys }), log: () => {},
-      pd: { cluster, peek: cluster, addresses: 'pd' }, failpoint: name => { if (name === crashAt) throw new Error('crash') },
+      values: valuesOf({ 'storage.data-dir': dirs.map(dir => this.path(dir)), ...keys }),
+      log: () => {},
+      pd: { cluster, peek: cluster, addresses: 'pd' },
+      failpoint: name => {
+        if (name === crashAt) throw new Error('crash')
+      },
     })
   }
 
@@ -80,18 +96,38 @@ class Host {
     return layout
   }
 
-  folders(layout: Layout): string[] { return layout.usable.map(store => layout.folderOf(store).substring(this.root.length + 1)) }
+  folders(layout: Layout): string[] {
+    return layout.usable.map(store => layout.folderOf(store).substring(this.root.length + 1))
+  }
 }
 
 t.test('the count follows cores, memory and cgroup limits', async t => {
-  const count = (cores: number, gibs: number, disks = 1): number => automaticCount({ cores, memoryBytes: gibs * gib, openFiles: 1 }, disks)
-  t.same([count(0.5, 1), count(2, 8), count(7, 64), count(16, 64), count(128, 512), count(16, 4), count(2, 64, 3), count(2, 1, 3)],
-    [1, 1, 3, 8, 16, 2, 3, 1])
+  const count = (cores: number, gibs: number, disks = 1): number =>
+    automaticCount({ cores, memoryBytes: gibs * gib, openFiles: 1 }, disks)
+  t.same(
+    [
+      count(0.5, 1),
+      count(2, 8),
+      count(7, 64),
+      count(16, 64),
+      count(128, 512),
+      count(16, 4),
+      count(2, 64, 3),
+      count(2, 1, 3),
+    ],
+    [1, 1, 3, 8, 16, 2, 3, 1],
+  )
   for (const files of [
-    { 'proc/self/cgroup': '0::/pod/app\n', 'sys/fs/cgroup/pod/cpu.max': '50000 100000', 'sys/fs/cgroup/pod/app/memory.max': `${2 * gib}` },
     {
-      'proc/self/cgroup': '4:cpu,cpuacct:/app\n3:memory:/app\n', 'sys/fs/cgroup/cpu,cpuacct/app/cpu.cfs_quota_us': '50000',
-      'sys/fs/cgroup/cpu,cpuacct/app/cpu.cfs_period_us': '100000', 'sys/fs/cgroup/memory/app/memory.limit_in_bytes': `${2 * gib}`,
+      'proc/self/cgroup': '0::/pod/app\n',
+      'sys/fs/cgroup/pod/cpu.max': '50000 100000',
+      'sys/fs/cgroup/pod/app/memory.max': `${2 * gib}`,
+    },
+    {
+      'proc/self/cgroup': '4:cpu,cpuacct:/app\n3:memory:/app\n',
+      'sys/fs/cgroup/cpu,cpuacct/app/cpu.cfs_quota_us': '50000',
+      'sys/fs/cgroup/cpu,cpuacct/app/cpu.cfs_period_us': '100000',
+      'sys/fs/cgroup/memory/app/memory.limit_in_bytes': `${2 * gib}`,
     },
   ]) {
     const root = folder(t)
@@ -100,44 +136,99 @@ t.test('the count follows cores, memory and cgroup limits', async t => {
   }
 })
 
-t.test('configured sizes are divided, and defaults follow a store\'s share', async t => {
+t.test("configured sizes are divided, and defaults follow a store's share", async t => {
   const machine = { cores: 16, memoryBytes: 32 * gib, openFiles: 65_536 }
-  t.has(dividedValues(valuesOf({
-    'storage.block-cache.capacity': '50%', 'coprocessor.workers': 4, 'raftstore.capacity': '80GiB', 'server.answer-memory': '32MiB',
-    'server.snap-io-max-bytes-per-sec': '80MiB', 'coprocessor.column-cache-capacity': 0,
-  }), machine, 8), {
-    'storage.block-cache.capacity': 4 * gib, 'coprocessor.workers': 1, 'raftstore.capacity': 10 * gib, 'server.answer-memory': 16 * mib,
-    'server.snap-io-max-bytes-per-sec': 10 * mib, 'coprocessor.column-cache-capacity': 0,
-  })
+  t.has(
+    dividedValues(
+      valuesOf({
+        'storage.block-cache.capacity': '50%',
+        'coprocessor.workers': 4,
+        'raftstore.capacity': '80GiB',
+        'server.answer-memory': '32MiB',
+        'server.snap-io-max-bytes-per-sec': '80MiB',
+        'coprocessor.column-cache-capacity': 0,
+      }),
+      machine,
+      8,
+    ),
+    {
+      'storage.block-cache.capacity': 4 * gib,
+      'coprocessor.workers': 1,
+      'raftstore.capacity': 10 * gib,
+      'server.answer-memory': 16 * mib,
+      'server.snap-io-max-bytes-per-sec': 10 * mib,
+      'coprocessor.column-cache-capacity': 0,
+    },
+  )
   t.has(dividedValues(valuesOf({}), machine, 8), {
-    'storage.block-cache.capacity': Math.round(0.4 * gib), 'coprocessor.workers': 2, 'raftstore.capacity': 0,
-    'server.snap-io-max-bytes-per-sec': 12.5 * mib, 'rocksdb.write-buffer-size': 32 * mib, 'backup.max-bytes-per-sec': 16 * mib,
+    'storage.block-cache.capacity': Math.round(0.4 * gib),
+    'coprocessor.workers': 2,
+    'raftstore.capacity': 0,
+    'server.snap-io-max-bytes-per-sec': 12.5 * mib,
+    'rocksdb.write-buffer-size': 32 * mib,
+    'backup.max-bytes-per-sec': 16 * mib,
     'import.max-bytes-per-sec': 64 * mib,
   })
-  t.same([65_536, 4_096, 512].map(openFiles => shareOf({ ...machine, openFiles }, 8).openFiles), [8_192, 1_024, 512])
-  for (const keys of [{ 'node.stores': 65 }, { 'storage.data-dir': '' }, { 'server.node-id': 'a' }, { 'server.grpc-addr': 'h:20160' }]) {
+  t.same(
+    [65_536, 4_096, 512].map(openFiles => shareOf({ ...machine, openFiles }, 8).openFiles),
+    [8_192, 1_024, 512],
+  )
+  for (const keys of [
+    { 'node.stores': 65 },
+    { 'storage.data-dir': '' },
+    { 'server.node-id': 'a' },
+    { 'server.grpc-addr': 'h:20160' },
+  ]) {
     t.equal(loadConfig(nodeSchema, { flags: {}, keys }).ok, false, JSON.stringify(keys))
   }
 })
 
-const storeOf = (number: number): StoreRecord =>
-  ({ number, disk: 'a', folder: `slot-${number}`, storeId: number, state: 'active', listeners: noListeners, labels: {} })
+const storeOf = (number: number): StoreRecord => ({
+  number,
+  disk: 'a',
+  folder: `slot-${number}`,
+  storeId: number,
+  state: 'active',
+  listeners: noListeners,
+  labels: {},
+})
 
 t.test('ports come from one base, and stay', async t => {
-  const finder = { anyFree: () => Promise.resolve(1), isTaken: (address: string) => Promise.resolve(address === 'h:3002') }
+  const finder = {
+    anyFree: () => Promise.resolve(1),
+    isTaken: (address: string) => Promise.resolve(address === 'h:3002'),
+  }
   const assign = (record: NodeRecord, keys: Keys, isGrowing = false): Promise<NodeRecord> =>
     assignAddresses(record, basesOf(valuesOf(keys), record.bases), finder, isGrowing)
-  const series = ({ stores }: NodeRecord, name: keyof typeof noListeners): string => stores.map(store => store.listeners[name]).join(' ')
-  const empty = { nodeId: 'n', clusterId: '', nextNumber: 3, disks: {}, labels: {}, bases: {}, statusAddress: '', stores: [1, 2].map(storeOf) }
+  const series = ({ stores }: NodeRecord, name: keyof typeof noListeners): string =>
+    stores.map(store => store.listeners[name]).join(' ')
+  const empty = {
+    nodeId: 'n',
+    clusterId: '',
+    nextNumber: 3,
+    disks: {},
+    labels: {},
+    bases: {},
+    statusAddress: '',
+    stores: [1, 2].map(storeOf),
+  }
   const first = await assign(empty, { 'server.addr': 'h:3000', 'server.grpc-addr': 'h:4500' })
-  t.same([first.statusAddress, series(first, 'address'), series(first, 'status'), series(first, 'grpc')],
-    ['127.0.0.1:3020', 'h:3000 h:3001', '127.0.0.1:5000 127.0.0.1:5001', 'h:4500 h:4501'])
+  t.same(
+    [first.statusAddress, series(first, 'address'), series(first, 'status'), series(first, 'grpc')],
+    ['127.0.0.1:3020', 'h:3000 h:3001', '127.0.0.1:5000 127.0.0.1:5001', 'h:4500 h:4501'],
+  )
   t.same(await assign(first, {}), first, 'a start without addresses keeps them')
-  t.equal(series(await assign({ ...first, stores: [...first.stores, storeOf(3)] }, {}, true), 'address'), 'h:3000 h:3001 h:3003')
+  t.equal(
+    series(await assign({ ...first, stores: [...first.stores, storeOf(3)] }, {}, true), 'address'),
+    'h:3000 h:3001 h:3003',
+  )
   const moved = await assign(first, { 'server.addr': 'h:3001' })
-  t.same([series(moved, 'address'), series(moved, 'grpc')], ['h:3002 h:3001', ' '], 'no store takes a sibling\'s port')
+  t.same([series(moved, 'address'), series(moved, 'grpc')], ['h:3002 h:3001', ' '], "no store takes a sibling's port")
   const mapped = await assign(first, { 'server.addr': '0.0.0.0:3000', 'server.advertise-addr': 'out:9000' })
-  t.has(addressValues(mapped.stores[1]!, mapped.bases), { 'server.addr': '0.0.0.0:3001', 'server.advertise-addr': 'out:9001' })
+  t.has(addressValues(mapped.stores[1]!, mapped.bases), {
+    'server.addr': '0.0.0.0:3001',
+    'server.advertise-addr': 'out:9001',
+  })
   const many = await assign({ ...empty, stores: Array.from({ length: 22 }, (_, at) => storeOf(at)) }, {})
   t.match(series(many, 'address'), /20179 127.0.0.1:20181 127.0.0.1:20182$/, 'the status port is left out')
   await t.rejects(assign(empty, { 'server.addr': 'h:65000' }), /choose a lower --addr/)
@@ -168,7 +259,11 @@ t.test('a missing folder is an error, until the store is offline in PD', async t
   await t.rejects(host.open(['a', 'b']), { code: 'dataDirMissing', message: /store 101.*karst ctl store offline 101/ })
   t.notOk(existsSync(host.path('a')), 'nothing was created')
   const alone = await host.open(['a'], { 'server.addr': host.stores[0]!.address })
-  await t.rejects(alone.resize(1), { code: 'dataDirMissing', message: /belongs to store 101/ }, 'PD notices an only directory')
+  await t.rejects(
+    alone.resize(1),
+    { code: 'dataDirMissing', message: /belongs to store 101/ },
+    'PD notices an only directory',
+  )
   t.same(readdirSync(host.path('a')), ['NODE.lock'])
   rmSync(host.path('a'), { recursive: true })
   renameSync(host.path('away'), host.path('a'))
@@ -191,20 +286,31 @@ t.test('folders that are in use, copied, mixed or foreign are refused', async t 
   write(host.path('foreign/notes.txt'), '')
   write(host.path('pd/PD.json'), '{}')
   for (const [dirs, message] of [
-    [['a', 'copy'], /copies of one data directory/], [['a', 'other'], /directories of one node/], [['a', 'a/'], /same directory/],
-    [['a', 'a/inner'], /is inside/], [['a/slot-1'], /inside the folder of a node/], [['foreign'], /other files \(notes.txt\)/],
-    [['pd'], /PD member/], [['foreign/notes.txt'], /not a folder/],
-  ] as const) await t.rejects(host.open(dirs), message)
+    [['a', 'copy'], /copies of one data directory/],
+    [['a', 'other'], /directories of one node/],
+    [['a', 'a/'], /same directory/],
+    [['a', 'a/inner'], /is inside/],
+    [['a/slot-1'], /inside the folder of a node/],
+    [['foreign'], /other files \(notes.txt\)/],
+    [['pd'], /PD member/],
+    [['foreign/notes.txt'], /not a folder/],
+  ] as const)
+    await t.rejects(host.open(dirs), message)
   const [path, text] = [host.path('a/NODE.json'), readFileSync(host.path('a/NODE.json'), 'utf8')]
   for (const [damaged, code] of [
-    [text.substring(0, 50), 'dataDirDamaged'], [text.replace('"slot-1"', '"../other"'), 'dataDirDamaged'],
+    [text.substring(0, 50), 'dataDirDamaged'],
+    [text.replace('"slot-1"', '"../other"'), 'dataDirDamaged'],
     [text.replace('"format": 1', '"format": 2'), 'dataDirTooNew'],
   ] as const) {
     writeFileSync(path, damaged)
     await t.rejects(host.open(['a']), { code })
   }
   rmSync(path)
-  t.has((await host.open(['a'], {})).usable, [{ storeId: 101, folder: 'slot-1' }], 'without the record, the stores are adopted')
+  t.has(
+    (await host.open(['a'], {})).usable,
+    [{ storeId: 101, folder: 'slot-1' }],
+    'without the record, the stores are adopted',
+  )
 })
 
 t.test('a crash during the first start leaves a node that starts', async t => {
@@ -225,10 +331,13 @@ t.test('a crash during the first start leaves a node that starts', async t => {
   t.equal((await host.open(['a', 'b'])).usable.length, 3, 'the newest copy of the record counts')
 })
 
-t.test('an adopted store keeps its addresses and labels, and its folder stays a store\'s', async t => {
+t.test("an adopted store keeps its addresses and labels, and its folder stays a store's", async t => {
   const host = new Host(t)
   const labels = { zone: 'z', host: 'h', 'karst-grpc': '127.0.0.1:7500', 'karst-grpc-standard': '127.0.0.1:8000' }
-  host.stores = [metaOf(4, '127.0.0.1:7000', { statusAddress: '127.0.0.1:7100', labels }), metaOf(5, '127.0.0.1:7010', { labels: { zone: 'z' } })]
+  host.stores = [
+    metaOf(4, '127.0.0.1:7000', { statusAddress: '127.0.0.1:7100', labels }),
+    metaOf(5, '127.0.0.1:7010', { labels: { zone: 'z' } }),
+  ]
   fillStore(host.path('old'), 4)
   const running = claimFolder('store', host.path('old'))
   await t.rejects(host.open(['old'], {}), { code: 'dataDirInUse' })
@@ -236,15 +345,25 @@ t.test('an adopted store keeps its addresses and labels, and its folder stays a 
   const layout = await host.open(['old'], {})
   layout.save()
   t.has(layout.record, { statusAddress: '127.0.0.1:7100', labels: { zone: 'z', host: 'h' } })
-  t.has(layout.usable, [{ storeId: 4, folder: '.', listeners: { address: '127.0.0.1:7000', grpc: '127.0.0.1:7500', standardGrpc: '' } }])
+  t.has(layout.usable, [
+    { storeId: 4, folder: '.', listeners: { address: '127.0.0.1:7000', grpc: '127.0.0.1:7500', standardGrpc: '' } },
+  ])
   t.same((await host.open(['old'], {})).record, layout.record)
   claimFolder('store', host.path('old')).release()
 
-  for (const [dir, id, cluster] of [['four', 4, '7'], ['five', 5, '7'], ['alien', 4, '8']] as const) fillStore(host.path(dir), id, cluster)
-  const addresses = async (dirs: string[], keys: Keys): Promise<string[]> => (await host.open(dirs, keys)).usable.map(one => one.listeners.address)
+  for (const [dir, id, cluster] of [
+    ['four', 4, '7'],
+    ['five', 5, '7'],
+    ['alien', 4, '8'],
+  ] as const)
+    fillStore(host.path(dir), id, cluster)
+  const addresses = async (dirs: string[], keys: Keys): Promise<string[]> =>
+    (await host.open(dirs, keys)).usable.map(one => one.listeners.address)
   t.same(await addresses(['five', 'four'], {}), ['127.0.0.1:7000', '127.0.0.1:7010'])
-  t.same(await addresses(['five', 'four'], { 'server.addr': '0.0.0.0:6000', 'server.advertise-addr': '127.0.0.1:7000' }),
-    ['0.0.0.0:6000', '0.0.0.0:6010'])
+  t.same(
+    await addresses(['five', 'four'], { 'server.addr': '0.0.0.0:6000', 'server.advertise-addr': '127.0.0.1:7000' }),
+    ['0.0.0.0:6000', '0.0.0.0:6010'],
+  )
   t.same(await addresses(['four'], { 'server.addr': '127.0.0.1:6000' }), ['127.0.0.1:6000'])
   await t.rejects(host.open(['alien'], {}), { code: 'clusterMismatch' })
   await t.rejects(host.open(['old', 'four'], {}), /both hold store 4/)
@@ -253,44 +372,97 @@ t.test('an adopted store keeps its addresses and labels, and its folder stays a 
   await last.resize(2)
   write(host.path('old/notes.txt'), '')
   last.delete(last.usable[0]!)
-  t.same(readdirSync(host.path('old')).sort(), ['NODE.json', 'NODE.lock', 'notes.txt', 'slot-2'], 'only its own files are deleted')
+  t.same(
+    readdirSync(host.path('old')).sort(),
+    ['NODE.json', 'NODE.lock', 'notes.txt', 'slot-2'],
+    'only its own files are deleted',
+  )
   fillStore(host.path('old/slot-2'), 9)
   last.delete({ ...last.usable[0]!, storeId: 8 })
-  t.ok(existsSync(host.path('old/slot-2/db/CURRENT')), 'another store\'s data is never deleted')
+  t.ok(existsSync(host.path('old/slot-2/db/CURRENT')), "another store's data is never deleted")
 })
 
 t.test('a drain releases a store only when PD has no replica on it', async t => {
-  const step = async (state: StoreMeta['state'], facts: { regions?: number; unknown?: string; obstacles?: string[]; clusterId?: bigint },
-    own: StoreRecord['state'] = 'draining'): Promise<string> => {
+  const step = async (
+    state: StoreMeta['state'],
+    facts: { regions?: number; unknown?: string; obstacles?: string[]; clusterId?: bigint },
+    own: StoreRecord['state'] = 'draining',
+  ): Promise<string> => {
     const { regions = 0, unknown = '', obstacles = [], clusterId = 7n } = facts
     let put = ''
     const pd = {
-      clusterId, getStores: async () => [metaOf(1, 'h:1', { state })], explain: async () => ({ obstacles }),
-      getScheduling: async () => ({ unknown, stores: [{ storeId: 1, regions }] }), putStore: async (meta: StoreMeta) => { put = ` ${meta.state}` },
+      clusterId,
+      getStores: async () => [metaOf(1, 'h:1', { state })],
+      explain: async () => ({ obstacles }),
+      getScheduling: async () => ({ unknown, stores: [{ storeId: 1, regions }] }),
+      putStore: async (meta: StoreMeta) => {
+        put = ` ${meta.state}`
+      },
     } as unknown as DrainPd
     return (await drainStep(pd, '7', { ...storeOf(1), state: own })).kind + put
   }
-  t.same(await Promise.all([
-    step('up', { regions: 3 }), step('up', { obstacles: ['no store'] }), step('up', { unknown: 'new leader' }), step('offline', {}),
-    step('tombstone', {}), step('tombstone', { regions: 1 }), step('tombstone', { unknown: 'new leader' }), step('tombstone', { clusterId: 8n }),
-    step('offline', {}, 'returning'), step('tombstone', {}, 'returning'),
-  ]), ['moving offline', 'blocked', 'blocked', 'moving', 'released', 'removed', 'removed', 'blocked', 'returned up', 'released'])
+  t.same(
+    await Promise.all([
+      step('up', { regions: 3 }),
+      step('up', { obstacles: ['no store'] }),
+      step('up', { unknown: 'new leader' }),
+      step('offline', {}),
+      step('tombstone', {}),
+      step('tombstone', { regions: 1 }),
+      step('tombstone', { unknown: 'new leader' }),
+      step('tombstone', { clusterId: 8n }),
+      step('offline', {}, 'returning'),
+      step('tombstone', {}, 'returning'),
+    ]),
+    [
+      'moving offline',
+      'blocked',
+      'blocked',
+      'moving',
+      'released',
+      'removed',
+      'removed',
+      'blocked',
+      'returned up',
+      'released',
+    ],
+  )
 })
 
 t.test('merged metrics have each family once', async t => {
-  const page = (store: number): string => `# HELP karst_a A.\n# TYPE karst_a gauge\nkarst_a{store="${store}"} 1\n\n`
-    + `# HELP karst_b B.\n# TYPE karst_b gauge\nkarst_b{store="${store}"} 2\n# HELP other O.\n# TYPE other gauge\nother 1\n`
-  t.equal(mergeExpositions([page(1), page(2)]), '# HELP karst_a A.\n# TYPE karst_a gauge\nkarst_a{store="1"} 1\nkarst_a{store="2"} 1\n'
-    + '# HELP karst_b B.\n# TYPE karst_b gauge\nkarst_b{store="1"} 2\nkarst_b{store="2"} 2\n')
+  const page = (store: number): string =>
+    `# HELP karst_a A.\n# TYPE karst_a gauge\nkarst_a{store="${store}"} 1\n\n` +
+    `# HELP karst_b B.\n# TYPE karst_b gauge\nkarst_b{store="${store}"} 2\n# HELP other O.\n# TYPE other gauge\nother 1\n`
+  t.equal(
+    mergeExpositions([page(1), page(2)]),
+    '# HELP karst_a A.\n# TYPE karst_a gauge\nkarst_a{store="1"} 1\nkarst_a{store="2"} 1\n' +
+      '# HELP karst_b B.\n# TYPE karst_b gauge\nkarst_b{store="1"} 2\nkarst_b{store="2"} 2\n',
+  )
 })
 
 t.test('a silent store is killed after a minute, and restarted with a backoff', async t => {
   t.same([1, 2, 3, 8, 2_000].map(restartDelayMs), [250, 500, 1_000, 30_000, 30_000])
   const failures: string[] = []
-  const script = 'process.on("message", ({ kind }) => kind === "stop" ? process.exit() : process.send({ kind: "serving", store: {} }))'
+  const script =
+    'process.on("message", ({ kind }) => kind === "stop" ? process.exit() : process.send({ kind: "serving", store: {} }))'
   const store = new StoreProcess({
-    folder: '', log: () => {}, args: ['-e', script], onServing: () => {}, onFailure: ({ message }) => { failures.push(message) },
-    startMessage: () => ({ kind: 'start', nodePid: 0, values: {}, file: '', storeId: 0, cores: 1, openFiles: 0, failpoints: [] }),
+    folder: '',
+    log: () => {},
+    args: ['-e', script],
+    onServing: () => {},
+    onFailure: ({ message }) => {
+      failures.push(message)
+    },
+    startMessage: () => ({
+      kind: 'start',
+      nodePid: 0,
+      values: {},
+      file: '',
+      storeId: 0,
+      cores: 1,
+      openFiles: 0,
+      failpoints: [],
+    }),
   })
   t.teardown(() => store.stop())
   await waitFor('the store', 60_000, () => store.state === 'serving' || undefined)

@@ -55,13 +55,20 @@ const touchingProcess = (step: number, isBusy: boolean): string => `
   console.log(JSON.stringify({ hugeMib, grownMib, isIntact: words.every((word, at) => word === (at % (${step} << 10) === 0 ? at : 0)) }))`
 
 async function touch(step: number, isBusy: boolean): Promise<{ hugeMib: number; grownMib: number; isIntact: boolean }> {
-  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', touchingProcess(step, isBusy)])
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    '--input-type=module',
+    '-e',
+    touchingProcess(step, isBusy),
+  ])
   return JSON.parse(stdout) as { hugeMib: number; grownMib: number; isIntact: boolean }
 }
 
 const setting = '/sys/kernel/mm/transparent_hugepage/enabled'
-const collapses = process.arch === 'x64' && existsSync(setting) && readFileSync(setting, 'latin1').includes('[madvise]')
-  && release().localeCompare('6.1', 'en', { numeric: true }) >= 0
+const collapses =
+  process.arch === 'x64' &&
+  existsSync(setting) &&
+  readFileSync(setting, 'latin1').includes('[madvise]') &&
+  release().localeCompare('6.1', 'en', { numeric: true }) >= 0
 
 t.test('huge pages', { skip: !collapses && 'needs Linux 6.1 with transparent huge pages in madvise mode' }, async t => {
   const [dense, sparse, idle] = [await touch(1, true), await touch(2, true), await touch(1, false)]

@@ -16,19 +16,38 @@ t.test('a reopened log writes to the new file', async t => {
   log('n', 'info', 'three', {})
   t.match(readFileSync(`${file}.1`, 'utf8'), /one[^]*two/)
   t.match(readFileSync(file, 'utf8'), /^\S+ INFO {2}n three\n$/)
-  t.throws(() => { log.reopen({ ...options, file: '/dev/null/x.log' }) }, { code: 'config' })
+  t.throws(
+    () => {
+      log.reopen({ ...options, file: '/dev/null/x.log' })
+    },
+    { code: 'config' },
+  )
   log.reopen({ ...options, level: 'warn' })
   log('n', 'info', 'too low', {})
   log('n', 'warn', 'four', {})
-  t.match(readFileSync(file, 'utf8'), /^\S+ INFO {2}n three\n\S+ WARN {2}n four\n$/, 'a file that cannot be opened changes nothing; a level does')
+  t.match(
+    readFileSync(file, 'utf8'),
+    /^\S+ INFO {2}n three\n\S+ WARN {2}n four\n$/,
+    'a file that cannot be opened changes nothing; a level does',
+  )
 })
 
 t.test('a node goes on after HUP, and what ends it is in its file', async t => {
   const dir = folder(t)
   const file = join(dir, 'pd.log')
-  const flags = ['pd', '--client-urls', 'http://127.0.0.1:0', '--peer-urls', 'http://127.0.0.1:0', '--data-dir', join(dir, 'pd'), '--log-file', file]
+  const flags = [
+    'pd',
+    '--client-urls',
+    'http://127.0.0.1:0',
+    '--peer-urls',
+    'http://127.0.0.1:0',
+    '--data-dir',
+    join(dir, 'pd'),
+    '--log-file',
+    file,
+  ]
   const node = serve(t, [...flags, '--json'])
-  const { statusAddress } = await node.line as { statusAddress: string }
+  const { statusAddress } = (await node.line) as { statusAddress: string }
   renameSync(file, `${file}.1`)
   node.signal('SIGHUP')
   for (let i = 0; i < 2_400 && !(existsSync(file) && readFileSync(file, 'utf8').includes('node.log-reopened')); i++) {

@@ -24,11 +24,15 @@ export interface NotifySocket {
 /** @param address  a path, or `@name` for the abstract namespace */
 export async function listenNotify(t: Pick<Test, 'teardown'>, address: string): Promise<NotifySocket> {
   const child = spawn('python3', ['-c', listener, address], { stdio: ['ignore', 'pipe', 'inherit'] })
-  t.teardown(() => { child.kill('SIGKILL') })
+  t.teardown(() => {
+    child.kill('SIGKILL')
+  })
   let text = ''
   const messages: string[] = []
   const bound = new Promise<void>((resolve, reject) => {
-    child.once('exit', code => { reject(new Error(`the listener ended with ${code}`)) })
+    child.once('exit', code => {
+      reject(new Error(`the listener ended with ${code}`))
+    })
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
       resolve()
       const lines = `${text}${chunk}`.split('\n')
@@ -38,8 +42,11 @@ export async function listenNotify(t: Pick<Test, 'teardown'>, address: string): 
   })
   await bound
   const heard = async (pattern: RegExp, count = 1, from = 0): Promise<void> => {
-    await waitFor(`${count} of ${String(pattern)}`, heardMsMax, () =>
-      messages.slice(from).filter(message => pattern.test(message)).length >= count || undefined).catch((error: unknown) => {
+    await waitFor(
+      `${count} of ${String(pattern)}`,
+      heardMsMax,
+      () => messages.slice(from).filter(message => pattern.test(message)).length >= count || undefined,
+    ).catch((error: unknown) => {
       throw new Error(`${String(error)}; heard: ${JSON.stringify(messages.slice(-5))}`)
     })
   }

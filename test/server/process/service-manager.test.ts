@@ -15,22 +15,30 @@ const manyMs = 30_000
 
 /** A manager with a node, a disk and a socket that do as they are told. */
 function painted(watchMs: number): {
-  manager: ServiceManager; node: { name: string; isServing: boolean; statusLine: string }
-  world: { waitsMs: number; error: number; beats: number }; heard: string[]; beats: (count: number) => Promise<void>
+  manager: ServiceManager
+  node: { name: string; isServing: boolean; statusLine: string }
+  world: { waitsMs: number; error: number; beats: number }
+  heard: string[]
+  beats: (count: number) => Promise<void>
 } {
   const node = { name: 'n', isServing: false, statusLine: 'reads\nits data' }
   const world = { waitsMs: 0, error: 0, beats: 0 }
   const heard: string[] = []
-  const manager = new ServiceManager('/none', watchMs, {
-    notify: (_address, message) => {
-      if (world.error === 0) heard.push(message)
-      return world.error
+  const manager = new ServiceManager(
+    '/none',
+    watchMs,
+    {
+      notify: (_address, message) => {
+        if (world.error === 0) heard.push(message)
+        return world.error
+      },
+      logWaitsMs: () => {
+        world.beats++
+        return world.waitsMs
+      },
     },
-    logWaitsMs: () => {
-      world.beats++
-      return world.waitsMs
-    },
-  }, noLog)
+    noLog,
+  )
   const beats = async (count: number): Promise<void> => {
     const end = world.beats + count
     await waitFor('beats', manyMs, () => world.beats >= end || undefined, 1)
@@ -41,7 +49,9 @@ function painted(watchMs: number): {
 /** Neither test nor manager keeps the process alive: this does. */
 function stayAwake(t: Test): void {
   const timer = setInterval(() => {}, 1_000)
-  t.teardown(() => { clearInterval(timer) })
+  t.teardown(() => {
+    clearInterval(timer)
+  })
 }
 
 t.test('datagrams reach a socket by its path and by its abstract name; a missing listener is reported', async t => {
@@ -51,7 +61,8 @@ t.test('datagrams reach a socket by its path and by its abstract name; a missing
     t.equal(notify(address, 'STATUS=grüße\nREADY=1'), 0)
     await socket.heard(/^STATUS=grüße\nREADY=1$/)
   }
-  for (const address of ['', '/', 'relative', join(dir, 'nobody'), '@nobody-here', `/${'x'.repeat(300)}`]) t.not(notify(address, 'READY=1'), 0, address)
+  for (const address of ['', '/', 'relative', join(dir, 'nobody'), '@nobody-here', `/${'x'.repeat(300)}`])
+    t.not(notify(address, 'READY=1'), 0, address)
 })
 
 t.test('without NOTIFY_SOCKET nothing is sent', async t => {
@@ -79,7 +90,9 @@ t.test('READY is sent when the node serves, and again later if the socket was fu
   await beats(2)
   t.equal(heard.filter(message => /^READY=1\nSTATUS=serves\nWATCHDOG=1$/.test(message)).length, 1)
   heard.length = 0
-  await manager.reloading(async () => { await beats(2) })
+  await manager.reloading(async () => {
+    await beats(2)
+  })
   t.match(heard[0], /^RELOADING=1\nMONOTONIC_USEC=\d+\n/)
   t.match(heard.at(-1), /^READY=1/)
   t.notMatch(heard.join('\n'), /EXTEND/, 'it takes no time that it does not need')
@@ -109,7 +122,9 @@ t.test('a hung log disk stops the watchdog messages and is reported; they resume
 t.test('a log that has nothing to write waits for nothing', async t => {
   const log = openNativeRaftLog({ dir: folder(t), idleMarkMs: 0 })
   await waitFor('the first group', manyMs, () => logWaitsMs() === 0 || undefined)
-  await new Promise<void>(resolve => { log.append(log.batch(), true, resolve) })
+  await new Promise<void>(resolve => {
+    log.append(log.batch(), true, resolve)
+  })
   t.equal(logWaitsMs(), 0)
   await log.close()
   t.equal(logWaitsMs(), 0)

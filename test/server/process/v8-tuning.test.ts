@@ -25,7 +25,12 @@ const busyProcess = `
   work()`
 
 t.test('a busy process gets one full collection when it has had none for the given time', async t => {
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--no-memory-reducer', '--input-type=module', '-e', busyProcess])
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, [
+    '--no-memory-reducer',
+    '--input-type=module',
+    '-e',
+    busyProcess,
+  ])
   t.equal(stderr, '', 'V8 knows every flag')
   t.equal(stdout, '1\n')
 })
@@ -54,13 +59,24 @@ const clockedProcess = (ownSecond: number): string => `
 t.test('busy processes collect at the same moments, whenever each collected by itself', async t => {
   const moments = new Set<number>()
   for (const ownSecond of [90, 130, 149, 152]) {
-    const { stdout } = await promisify(execFile)(process.execPath, ['--expose-gc', '--input-type=module', '-e', clockedProcess(ownSecond)])
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      '--expose-gc',
+      '--input-type=module',
+      '-e',
+      clockedProcess(ownSecond),
+    ])
     const asked = JSON.parse(stdout) as number[]
     for (const second of asked) moments.add(second)
     const all = [0, ownSecond, ...asked, 400].sort((left, right) => left - right)
-    t.ok(all.every((second, at) => at === 0 || second - all[at - 1]! <= 90), `V8's memory reducer never gets its 100 s: ${all.join()}`)
+    t.ok(
+      all.every((second, at) => at === 0 || second - all[at - 1]! <= 90),
+      `V8's memory reducer never gets its 100 s: ${all.join()}`,
+    )
   }
-  t.same([...moments].sort((left, right) => left - right), [80, 160, 240, 320, 400])
+  t.same(
+    [...moments].sort((left, right) => left - right),
+    [80, 160, 240, 320, 400],
+  )
 })
 
 /** It prints whether V8's flags differ from the usual ones: at the start, and after it has been busy with each further number of cores. */
@@ -81,8 +97,21 @@ const resizedProcess = (cores: readonly number[]): string => `
 
 t.test('the limits on inlining are raised on Node 20, until there is a CPU quota below one core', async t => {
   const isRaised = process.versions.node.startsWith('20.')
-  for (const [cores, expected] of [[[2, 1, 0.5, 2], [isRaised, isRaised, false, false]], [[0.5, 2], [false, false]]] as const) {
-    const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', resizedProcess(cores)])
+  for (const [cores, expected] of [
+    [
+      [2, 1, 0.5, 2],
+      [isRaised, isRaised, false, false],
+    ],
+    [
+      [0.5, 2],
+      [false, false],
+    ],
+  ] as const) {
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, [
+      '--input-type=module',
+      '-e',
+      resizedProcess(cores),
+    ])
     t.same([stdout, stderr], [`${expected.join()}\n`, ''], `cores: ${cores.join(', ')}`)
   }
 })

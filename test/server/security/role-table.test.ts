@@ -6,36 +6,68 @@ import { routes } from '../../../src/server/http/pd-api/routes.js'
 import { rpcNameOf } from '../../../src/wire/codec.js'
 import { FrameKind } from '../../../src/wire/messages.js'
 
-interface Namespace { readonly nested?: Readonly<Record<string, Namespace>>; readonly methods?: object }
+interface Namespace {
+  readonly nested?: Readonly<Record<string, Namespace>>
+  readonly methods?: object
+}
 
-const methodsIn = ({ nested = {} }: Namespace, prefix: string): string[] => Object.entries(nested).flatMap(([name, inner]) =>
-  [...Object.keys(inner.methods ?? {}).map(method => `/${prefix}${name}/${method}`), ...methodsIn(inner, `${prefix}${name}.`)])
+const methodsIn = ({ nested = {} }: Namespace, prefix: string): string[] =>
+  Object.entries(nested).flatMap(([name, inner]) => [
+    ...Object.keys(inner.methods ?? {}).map(method => `/${prefix}${name}/${method}`),
+    ...methodsIn(inner, `${prefix}${name}.`),
+  ])
 
 const binary: readonly string[] = Object.values(FrameKind).flatMap(kind => rpcNameOf(kind) ?? [])
 const grpc = methodsIn(definitions as Namespace, '')
-const pdRoutes = Object.values(routes).flat().map(({ method, path }) => `${method} /pd/api/v1/${path.replace(/\{\w+\}/g, '1')}`)
-const pages = ['/', '/status', '/live', '/ready', '/metrics', '/config', '/regions', '/region/1', '/dashboard', '/dashboard/main.js',
-  '/dashboard/api/overview'].map(path => `GET ${path}`)
+const pdRoutes = Object.values(routes)
+  .flat()
+  .map(({ method, path }) => `${method} /pd/api/v1/${path.replace(/\{\w+\}/g, '1')}`)
+const pages = [
+  '/',
+  '/status',
+  '/live',
+  '/ready',
+  '/metrics',
+  '/config',
+  '/regions',
+  '/region/1',
+  '/dashboard',
+  '/dashboard/main.js',
+  '/dashboard/api/overview',
+].map(path => `GET ${path}`)
 
 t.test('src/common/roles.ts lists every route of the three protocols', async t => {
   t.ok(binary.length > 70 && grpc.length > 80 && pdRoutes.length > 90, 'the routes were found')
-  t.same([...binary, ...grpc, ...pdRoutes, ...pages, 'POST /dashboard/api/playground'].filter(route => listedRole(route) === undefined), [])
+  t.same(
+    [...binary, ...grpc, ...pdRoutes, ...pages, 'POST /dashboard/api/playground'].filter(
+      route => listedRole(route) === undefined,
+    ),
+    [],
+  )
 })
 
 t.test('it lists no route twice', async t => {
   const listed = routeEntries.map(([route]) => route)
-  t.same(listed.filter((route, at) => listed.indexOf(route) !== at), [])
+  t.same(
+    listed.filter((route, at) => listed.indexOf(route) !== at),
+    [],
+  )
 })
 
 t.test('over HTTP, only split and scatter change anything below admin', async t => {
-  t.same(pdRoutes.filter(route => !route.startsWith('GET') && listedRole(route) !== 'admin'),
-    ['POST /pd/api/v1/regions/split', 'POST /pd/api/v1/regions/scatter'])
+  t.same(
+    pdRoutes.filter(route => !route.startsWith('GET') && listedRole(route) !== 'admin'),
+    ['POST /pd/api/v1/regions/split', 'POST /pd/api/v1/regions/scatter'],
+  )
 })
 
 t.test('a request has the same role in the binary protocol and in gRPC', async t => {
   const shared = binary.filter(name => grpc.includes(`/tikvpb.Tikv/${name}`))
   t.ok(shared.length > 20)
-  t.same(shared.filter(name => listedRole(name) !== listedRole(`/tikvpb.Tikv/${name}`)), [])
+  t.same(
+    shared.filter(name => listedRole(name) !== listedRole(`/tikvpb.Tikv/${name}`)),
+    [],
+  )
 })
 
 t.test('an identity denies what its role lacks, and what is not listed', async t => {
@@ -44,7 +76,14 @@ t.test('an identity denies what its role lacks, and what is not listed', async t
   t.equal(as('read-only').denial('RawGet'), undefined)
   t.match(as('read-only').denial('RawPut'), /RawPut needs the role read-write.*"app" has read-only/)
   t.same(denials, [{ commonName: 'app', role: 'read-only', route: 'RawPut', needs: 'read-write' }])
-  for (const route of ['NewRequest', '/new.Service/Call', 'GET /new', 'GET /statusx', 'PUT /pd/api/v1/stores', 'constructor']) {
+  for (const route of [
+    'NewRequest',
+    '/new.Service/Call',
+    'GET /new',
+    'GET /statusx',
+    'PUT /pd/api/v1/stores',
+    'constructor',
+  ]) {
     t.match(as('read-write').denial(route), /needs the role admin/, `${route} is not listed`)
   }
   t.equal(as('read-only').barrierDenial(barrierTtlMsMax), undefined)

@@ -26,7 +26,10 @@ const dataDir = join(home, 'data')
 t.test('a plaintext cluster keeps its data when it restarts with TLS', async t => {
   const plain = await startCluster({ dataDir })
   await plain.client().raw.put('kept', 'yes')
-  await t.rejects(connect({ pd: plain.pdAddresses, tls: before, timeoutMs: 500 }), /responded in plaintext to a TLS handshake/)
+  await t.rejects(
+    connect({ pd: plain.pdAddresses, tls: before, timeoutMs: 500 }),
+    /responded in plaintext to a TLS handshake/,
+  )
   const portsOf = (addresses: readonly string[]): number[] => addresses.map(address => Number(address.split(':')[1]))
   const ports = { pd: portsOf(plain.pdAddresses), stores: portsOf(plain.stores.map(store => store.address)) }
   await plain.close()
@@ -42,24 +45,41 @@ t.test('a plaintext cluster keeps its data when it restarts with TLS', async t =
     writeFileSync(both, readFileSync(before.caPath, 'utf8') + readFileSync(after.caPath, 'utf8'))
     const load = { isOn: true, writes: 0, visitor: { ...before, caPath: both } }
     const write = async (lane: number): Promise<void> => {
-      for (; load.isOn; load.writes++) await client.transact(txn => { txn.put(`lane/${lane}`, String(load.writes)) })
+      for (; load.isOn; load.writes++)
+        await client.transact(txn => {
+          txn.put(`lane/${lane}`, String(load.writes))
+        })
     }
     const pages = [cluster.pdAddresses[0]!, ...cluster.stores.map(store => store.statusAddress)]
     const failures: unknown[] = []
     const lanes = Promise.all([0, 1].map(lane => write(lane).catch((error: unknown) => failures.push(error))))
     /** Opens new connections to all nodes, until the metrics of each match. */
-    const untilAll = (pattern: RegExp, reloads: number): Promise<unknown> => waitFor(String(pattern), patienceMs, async () => {
-      const responses = await Promise.all(pages.map(address => http(load.visitor, address, '/metrics')))
-      failures.push(...responses.filter(({ status }) => status !== 200))
-      return responses.every(({ body }) => pattern.test(body)) && of('security.reloaded').length === reloads * pages.length || undefined
-    }, 200)
+    const untilAll = (pattern: RegExp, reloads: number): Promise<unknown> =>
+      waitFor(
+        String(pattern),
+        patienceMs,
+        async () => {
+          const responses = await Promise.all(pages.map(address => http(load.visitor, address, '/metrics')))
+          failures.push(...responses.filter(({ status }) => status !== 200))
+          return (
+            (responses.every(({ body }) => pattern.test(body)) &&
+              of('security.reloaded').length === reloads * pages.length) ||
+            undefined
+          )
+        },
+        200,
+      )
     const isFine = /^karst_tls_reload_failing\S* 0$/m
 
     copyFileSync(both, live.caPath)
     await untilAll(isFine, 1)
     install(after, 'certPath')
     await untilAll(/^karst_tls_reload_failing\S* 1$/m, 1)
-    t.match(of('security.reload-failed'), pages.map(() => ({ reason: /private key .* does not belong to/ })), 'the old pair stays in use')
+    t.match(
+      of('security.reload-failed'),
+      pages.map(() => ({ reason: /private key .* does not belong to/ })),
+      'the old pair stays in use',
+    )
     install(after, 'keyPath')
     await untilAll(isFine, 2)
     load.visitor = after

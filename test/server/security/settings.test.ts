@@ -15,10 +15,13 @@ const home = folder(t)
 const ca = new TestAuthority(join(home, 'ca')).create()
 const [node, app] = [ca.issue('node'), ca.issue('app')]
 
-t.test('both programs take TiKV\'s and PD\'s keys, and reject incomplete ones', async t => {
+t.test("both programs take TiKV's and PD's keys, and reject incomplete ones", async t => {
   const pair = { 'security.cert-path': 'c', 'security.key-path': 'k' }
   const all = { ...pair, 'security.ca-path': 'a' }
-  for (const [schema, sockets] of [[storeSchema, 'server.sockets'], [pdSchema, 'sockets']] as const) {
+  for (const [schema, sockets] of [
+    [storeSchema, 'server.sockets'],
+    [pdSchema, 'sockets'],
+  ] as const) {
     const load = (keys: Record<string, string>) => tlsSettings(mustLoadConfig(schema, { flags: {}, keys }))
     t.equal(load({}), undefined)
     t.match(load(all), { caPath: 'a', certPath: 'c', keyPath: 'k' })
@@ -38,8 +41,14 @@ t.test('a node does not start with a certificate that other nodes would refuse',
   const foreign = new TestAuthority(join(home, 'other')).create().issue('node')
   await t.rejects(start(ca.issue('old', { days: -1 })), { code: 'config', message: /old.pem expired on/ })
   await t.rejects(start({ ...foreign, caPath: node.caPath }), { code: 'config', message: /wrong CA/ })
-  await t.rejects(start(ca.issue('half', { usages: 'serverAuth' })), { code: 'config', message: /serverAuth and clientAuth/ })
-  await t.rejects(start(node, { 'security.read-only-cn': 'node' }), { code: 'config', message: /a node needs the role admin/ })
+  await t.rejects(start(ca.issue('half', { usages: 'serverAuth' })), {
+    code: 'config',
+    message: /serverAuth and clientAuth/,
+  })
+  await t.rejects(start(node, { 'security.read-only-cn': 'node' }), {
+    code: 'config',
+    message: /a node needs the role admin/,
+  })
 })
 
 t.test('with only cert-allowed-cn, as in TiKV, a listed name may do everything', async t => {
@@ -47,7 +56,11 @@ t.test('with only cert-allowed-cn, as in TiKV, a listed name may do everything',
   const cluster = await startCluster({ stores: 0, tls: node, log, pdConfig: { 'security.cert-allowed-cn': ['app'] } })
   t.teardown(() => cluster.close())
   const [pd = ''] = cluster.pdAddresses
-  t.match(await http(app, pd, '/pd/api/v1/no-such-change', { method: 'POST' }), { status: 404 }, 'only admin gets past the role table')
+  t.match(
+    await http(app, pd, '/pd/api/v1/no-such-change', { method: 'POST' }),
+    { status: 404 },
+    'only admin gets past the role table',
+  )
   t.match(await http(ca.issue('other'), pd, '/status'), { status: 401, body: /add it to security.cert-allowed-cn/ })
   t.same(of('security.no-tls'), [])
 })

@@ -17,8 +17,10 @@ useSteadyClock()
 
 /** Proportions are those of production. */
 const quick = {
-  'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms',
-  'raftstore.pd-heartbeat-tick-interval': '500ms', 'raftstore.pd-store-heartbeat-tick-interval': '300ms',
+  'raftstore.raft-base-tick-interval': '40ms',
+  'raftstore.raft-store-max-leader-lease': '200ms',
+  'raftstore.pd-heartbeat-tick-interval': '500ms',
+  'raftstore.pd-store-heartbeat-tick-interval': '300ms',
 }
 const rows = 400
 const patienceMs = 120_000
@@ -41,8 +43,16 @@ async function start(t: Test, options: ClusterOptions): Promise<Running> {
   const events: string[] = []
   const fatal: string[] = []
   const cluster = await startCluster({
-    dataDir: folder, storeConfig: quick, timeoutMs: patienceMs, ...options, onFatal: (node, error) => { fatal.push(`${node}: ${error.message}`) },
-    log: (node, level, event, fields) => { if (level === 'error') events.push(`${node} ${event} ${JSON.stringify(fields)}`) },
+    dataDir: folder,
+    storeConfig: quick,
+    timeoutMs: patienceMs,
+    ...options,
+    onFatal: (node, error) => {
+      fatal.push(`${node}: ${error.message}`)
+    },
+    log: (node, level, event, fields) => {
+      if (level === 'error') events.push(`${node} ${event} ${JSON.stringify(fields)}`)
+    },
   })
   t.teardown(async () => {
     await cluster.close()
@@ -60,14 +70,17 @@ async function start(t: Test, options: ClusterOptions): Promise<Running> {
     const address = cluster.stores.find(store => store.storeId === leader?.storeId)?.address
     if (address === undefined) return undefined
     const context = { regionId: region.regionId, epoch: region.epoch, peerId: 0 as never, timeoutMs: 2_000 }
-    const answer = await connection.channel(address).call('SplitRegion', { context, keys: [engineKey('h'), engineKey('p')] }, { timeoutMs: 2_000 })
+    const answer = await connection
+      .channel(address)
+      .call('SplitRegion', { context, keys: [engineKey('h'), engineKey('p')] }, { timeoutMs: 2_000 })
     return answer.answered && answer.result.ok ? true : undefined
   })
   await cluster.settled(patienceMs)
   return { cluster, connection, folder, events, fatal }
 }
 
-const regionOf = async ({ connection }: Running, key: string): Promise<RegionRoute> => (await connection.pd.getRegion(engineKey(key)))!
+const regionOf = async ({ connection }: Running, key: string): Promise<RegionRoute> =>
+  (await connection.pd.getRegion(engineKey(key)))!
 
 /** Everything is written to disk, and then some of it is not what it was. */
 async function rot(running: Running, index: number, needle: string): Promise<void> {
@@ -88,7 +101,10 @@ async function rot(running: Running, index: number, needle: string): Promise<voi
 }
 
 /** Reads and writes that go on all the while; every answer is checked. */
-function busy({ connection }: Running, groups: readonly string[]): { readonly stop: () => Promise<{ count: number; wrong: string[]; slowestMs: number }> } {
+function busy(
+  { connection }: Running,
+  groups: readonly string[],
+): { readonly stop: () => Promise<{ count: number; wrong: string[]; slowestMs: number }> } {
   let isOver = false
   const result = { count: 0, wrong: [] as string[], slowestMs: 0 }
   const work = async (group: string): Promise<void> => {
@@ -97,7 +113,8 @@ function busy({ connection }: Running, groups: readonly string[]): { readonly st
       const found = await connection.client.raw.get(name(group, i), { timeoutMs: patienceMs })
       await connection.client.raw.put(`${group}-busy`, String(i), { timeoutMs: patienceMs, retryUndetermined: true })
       result.slowestMs = Math.max(result.slowestMs, performance.now() - startedMs)
-      if (found === undefined || fromUtf8(found) !== value(group, i)) result.wrong.push(`${name(group, i)} is ${found && fromUtf8(found)}`)
+      if (found === undefined || fromUtf8(found) !== value(group, i))
+        result.wrong.push(`${name(group, i)} is ${found && fromUtf8(found)}`)
       result.count++
       await new Promise(resolve => setTimeout(resolve, 5))
     }
@@ -121,7 +138,9 @@ async function lead(running: Running, key: string, index: number): Promise<void>
     const address = cluster.stores.find(store => store.storeId === leader?.storeId)?.address
     if (address === undefined) return undefined
     const context = { regionId: region.regionId, epoch: region.epoch, peerId: 0 as never, timeoutMs: 2_000 }
-    await connection.channel(address).call('TransferLeader', { context, toStoreId: storeId as never }, { timeoutMs: 5_000 })
+    await connection
+      .channel(address)
+      .call('TransferLeader', { context, toStoreId: storeId as never }, { timeoutMs: 5_000 })
     return undefined
   })
 }
@@ -130,61 +149,91 @@ async function mustHaveAll(t: Test, { connection }: Running, groups: readonly st
   for (const group of groups) {
     const found = await connection.client.raw.scan({ prefix: `${group}0` }, { timeoutMs: patienceMs }).toArray()
     t.equal(found.length, rows)
-    t.same(found.filter((row, i) => fromUtf8(row.value) !== value(group, i)).map(row => fromUtf8(row.key)), [], `${group}: every value is right`)
+    t.same(
+      found.filter((row, i) => fromUtf8(row.value) !== value(group, i)).map(row => fromUtf8(row.key)),
+      [],
+      `${group}: every value is right`,
+    )
   }
 }
 
-t.test('a conditional write meets a corrupt block on one store, then on the next: each replica is rebuilt from the others', async t => {
-  const running = await start(t, { stores: 3 })
-  const { cluster, connection, fatal, events } = running
-  const { raw } = connection.client
-  for (const index of [0, 1]) {
-    const before = (await regionOf(running, 'h')).region.peers.find(peer => peer.storeId === cluster.stores[index]!.storeId)!
-    const load = busy(running, ['a', 'h', 'p'])
-    const key = name('h', 100 + index)
-    await rot(running, index, `${key}=`)
-    // Where the damaged replica leads, it cannot tell what became of it. This one may be asked again.
-    const same = value('h', 100 + index)
-    t.match(await waitFor('an answer', patienceMs, () => raw.compareAndSwap(key, same, same, { timeoutMs: patienceMs })
-      .catch((error: unknown) => {
-        if (error instanceof UndeterminedError) return undefined
-        throw error
-      })), { swapped: true })
-    const after = await waitFor(`a new replica on store ${index + 1}`, patienceMs, async () => {
-      const { region } = await regionOf(running, 'h')
-      const peer = region.peers.find(one => one.storeId === before.storeId)
-      return peer !== undefined && peer.peerId !== before.peerId && peer.role === 'voter' ? region : undefined
-    })
-    t.equal(after.peers.length, 3)
-    t.ok(events.some(event => event.includes('peer.damaged') && event.includes(`"peer":${before.peerId}`)), 'the store says so')
-    const { count, wrong } = await load.stop()
-    t.ok(count > 0)
-    t.same(wrong, [])
-    await lead(running, 'h', index)
-    await mustHaveAll(t, running, ['a', 'h', 'p'])
-  }
-  t.same(fatal, [], 'no process ended')
-})
+t.test(
+  'a conditional write meets a corrupt block on one store, then on the next: each replica is rebuilt from the others',
+  async t => {
+    const running = await start(t, { stores: 3 })
+    const { cluster, connection, fatal, events } = running
+    const { raw } = connection.client
+    for (const index of [0, 1]) {
+      const before = (await regionOf(running, 'h')).region.peers.find(
+        peer => peer.storeId === cluster.stores[index]!.storeId,
+      )!
+      const load = busy(running, ['a', 'h', 'p'])
+      const key = name('h', 100 + index)
+      await rot(running, index, `${key}=`)
+      // Where the damaged replica leads, it cannot tell what became of it. This one may be asked again.
+      const same = value('h', 100 + index)
+      t.match(
+        await waitFor('an answer', patienceMs, () =>
+          raw.compareAndSwap(key, same, same, { timeoutMs: patienceMs }).catch((error: unknown) => {
+            if (error instanceof UndeterminedError) return undefined
+            throw error
+          }),
+        ),
+        { swapped: true },
+      )
+      const after = await waitFor(`a new replica on store ${index + 1}`, patienceMs, async () => {
+        const { region } = await regionOf(running, 'h')
+        const peer = region.peers.find(one => one.storeId === before.storeId)
+        return peer !== undefined && peer.peerId !== before.peerId && peer.role === 'voter' ? region : undefined
+      })
+      t.equal(after.peers.length, 3)
+      t.ok(
+        events.some(event => event.includes('peer.damaged') && event.includes(`"peer":${before.peerId}`)),
+        'the store says so',
+      )
+      const { count, wrong } = await load.stop()
+      t.ok(count > 0)
+      t.same(wrong, [])
+      await lead(running, 'h', index)
+      await mustHaveAll(t, running, ['a', 'h', 'p'])
+    }
+    t.same(fatal, [], 'no process ended')
+  },
+)
 
-t.test('the only copy of a region is corrupt: that is reported, and other regions keep working, also after restarts', async t => {
-  const running = await start(t, { stores: 1 })
-  const { cluster, connection, fatal, events } = running
-  const { raw } = connection.client
-  await rot(running, 0, `${name('h', 100)}=`)
-  await t.rejects(raw.compareAndSwap(name('h', 100), 'x', 'y', { timeoutMs: 2_000 }), { name: /Timeout|Undetermined/ })
-  for (let life = 0; life < 2; life++) {
-    await mustHaveAll(t, running, ['a', 'p'])
-    await raw.put('a-new', String(life))
-    t.equal(fromUtf8((await raw.get('a-new'))!), String(life))
-    // Where there is little time, a client may give up before the store has answered.
-    t.match(await waitFor('a refusal', patienceMs, async () => {
-      const end = await raw.put('h-new', '1', { timeoutMs: 1_000 }).then(() => 'written', (error: Error) => error.message)
-      return end === 'written' || end.includes('damaged') ? end : undefined
-    }), /damaged/)
-    t.ok(events.some(event => event.includes('peer.damaged') && event.includes('only copy')), events.join('\n'))
-    events.length = 0
-    await cluster.killStore(0)
-    await cluster.startStore(0)
-  }
-  t.same(fatal, [], 'the process goes on')
-})
+t.test(
+  'the only copy of a region is corrupt: that is reported, and other regions keep working, also after restarts',
+  async t => {
+    const running = await start(t, { stores: 1 })
+    const { cluster, connection, fatal, events } = running
+    const { raw } = connection.client
+    await rot(running, 0, `${name('h', 100)}=`)
+    await t.rejects(raw.compareAndSwap(name('h', 100), 'x', 'y', { timeoutMs: 2_000 }), {
+      name: /Timeout|Undetermined/,
+    })
+    for (let life = 0; life < 2; life++) {
+      await mustHaveAll(t, running, ['a', 'p'])
+      await raw.put('a-new', String(life))
+      t.equal(fromUtf8((await raw.get('a-new'))!), String(life))
+      // Where there is little time, a client may give up before the store has answered.
+      t.match(
+        await waitFor('a refusal', patienceMs, async () => {
+          const end = await raw.put('h-new', '1', { timeoutMs: 1_000 }).then(
+            () => 'written',
+            (error: Error) => error.message,
+          )
+          return end === 'written' || end.includes('damaged') ? end : undefined
+        }),
+        /damaged/,
+      )
+      t.ok(
+        events.some(event => event.includes('peer.damaged') && event.includes('only copy')),
+        events.join('\n'),
+      )
+      events.length = 0
+      await cluster.killStore(0)
+      await cluster.startStore(0)
+    }
+    t.same(fatal, [], 'the process goes on')
+  },
+)

@@ -21,11 +21,17 @@ import { useSteadyClock } from '../../steady-clock.js'
 useSteadyClock()
 
 /** Without a reserve: folders are copied here. */
-const quick = { 'raftstore.raft-base-tick-interval': '40ms', 'raftstore.raft-store-max-leader-lease': '200ms', 'storage.reserve-space': '0' }
+const quick = {
+  'raftstore.raft-base-tick-interval': '40ms',
+  'raftstore.raft-store-max-leader-lease': '200ms',
+  'storage.reserve-space': '0',
+}
 
 function folder(t: Test): string {
   const path = mkdtempSync(join(tmpdir(), 'karst-identity-'))
-  t.teardown(() => { rmSync(path, { recursive: true, force: true }) })
+  t.teardown(() => {
+    rmSync(path, { recursive: true, force: true })
+  })
   return path
 }
 
@@ -39,30 +45,59 @@ function secretFile(): { readonly 'security.cluster-secret-file': string } {
 async function start(t: Test, options: ClusterOptions = {}): Promise<Cluster> {
   const shared = secretFile()
   const cluster = await startCluster({
-    stores: 1, storeConfig: { ...quick, ...shared }, pdConfig: shared, timeoutMs: 120_000, ...options })
+    stores: 1,
+    storeConfig: { ...quick, ...shared },
+    pdConfig: shared,
+    timeoutMs: 120_000,
+    ...options,
+  })
   t.teardown(() => cluster.close())
   return cluster
 }
 
-interface LoneStore { readonly node: StoreNode; readonly events: string[]; readonly fatal: Promise<Error> }
+interface LoneStore {
+  readonly node: StoreNode
+  readonly events: string[]
+  readonly fatal: Promise<Error>
+}
 
 /** A store by itself, as `karst store` would make it. */
 function lone(
-  t: Test, dataDir: string, pd: readonly string[], keys: Record<string, unknown> = {}, failpoints: readonly string[] = [],
+  t: Test,
+  dataDir: string,
+  pd: readonly string[],
+  keys: Record<string, unknown> = {},
+  failpoints: readonly string[] = [],
 ): LoneStore {
   const values = mustLoadConfig(storeSchema, {
-    flags: {}, keys: {
-      'server.addr': '127.0.0.1:0', 'server.status-addr': '', 'pd.endpoints': pd, 'storage.data-dir': dataDir,
-      'raftstore.pd-store-heartbeat-tick-interval': '200ms', ...quick, ...keys,
+    flags: {},
+    keys: {
+      'server.addr': '127.0.0.1:0',
+      'server.status-addr': '',
+      'pd.endpoints': pd,
+      'storage.data-dir': dataDir,
+      'raftstore.pd-store-heartbeat-tick-interval': '200ms',
+      ...quick,
+      ...keys,
     },
   })
   const settings = storeSettings(values)
   const events: string[] = []
   let tell: (error: Error) => void = () => {}
-  const fatal = new Promise<Error>(resolve => { tell = resolve })
+  const fatal = new Promise<Error>(resolve => {
+    tell = resolve
+  })
   const node = new StoreNode({
-    name: 'store', settings, secret: openClusterSecret(secretFile()['security.cluster-secret-file']),
-    failpoints, log: (_node, _level, event) => { events.push(event) }, onFatal: error => { tell(error) },
+    name: 'store',
+    settings,
+    secret: openClusterSecret(secretFile()['security.cluster-secret-file']),
+    failpoints,
+    log: (_node, _level, event) => {
+      events.push(event)
+    },
+    onFatal: error => {
+      tell(error)
+    },
     openStorage: (_env, onDiskError) => openStoreOnDisk(settings.dataDir, settings, onDiskError),
   })
   t.teardown(() => node.stop(0))
@@ -77,7 +112,10 @@ t.test('a folder belongs to one node of one kind', async t => {
   const dir = folder(t)
   const store = join(dir, 'store')
   const lock = claimFolder('store', store)
-  t.throws(() => claimFolder('store', store), { code: 'dataDirInUse', message: /in use by process \d+.*its own --data-dir/s })
+  t.throws(() => claimFolder('store', store), {
+    code: 'dataDirInUse',
+    message: /in use by process \d+.*its own --data-dir/s,
+  })
   lock.release()
   claimFolder('store', store).release()
   writeFileSync(join(store, 'STORE.json'), '{}')
@@ -86,11 +124,20 @@ t.test('a folder belongs to one node of one kind', async t => {
   mkdirSync(photos)
   writeFileSync(join(photos, 'cat.jpg'), 'meow')
   t.throws(() => claimFolder('store', photos), { code: 'dataDirForeign', message: /contains other files \(cat\.jpg\)/ })
-  t.throws(() => claimFolder('store', join(photos, 'cat.jpg')), { code: 'dataDirForeign', message: /it is not a folder/ })
-  t.throws(() => claimFolder('store', join(photos, 'cat.jpg', 'deeper')), { code: 'dataDirForeign', message: /not a folder/ })
+  t.throws(() => claimFolder('store', join(photos, 'cat.jpg')), {
+    code: 'dataDirForeign',
+    message: /it is not a folder/,
+  })
+  t.throws(() => claimFolder('store', join(photos, 'cat.jpg', 'deeper')), {
+    code: 'dataDirForeign',
+    message: /not a folder/,
+  })
   t.notOk(existsSync(join(photos, 'LOCK')), 'nothing was left there')
   const sizes = { blockCacheBytes: 1 << 20, memtableBytes: 4 << 20, backgroundJobs: 1, reserveDiskBytes: 4_096 }
-  await t.rejects(openStoreOnDisk(photos, sizes, () => {}), { code: 'dataDirForeign' })
+  await t.rejects(
+    openStoreOnDisk(photos, sizes, () => {}),
+    { code: 'dataDirForeign' },
+  )
   await new Promise(resolve => setTimeout(resolve, 300))
   t.same(readdirSync(photos), ['cat.jpg'], 'no reserve is made in the folder of somebody else')
   const prepared = join(dir, 'prepared')
@@ -103,10 +150,13 @@ t.test('a folder belongs to one node of one kind', async t => {
   t.pass('the lock of a process that is gone is taken over')
 })
 
-t.test('a store\'s identity persists in its log, engine and file', async t => {
+t.test("a store's identity persists in its log, engine and file", async t => {
   const dir = join(folder(t), 's')
   const sizes = { blockCacheBytes: 1 << 20, memtableBytes: 4 << 20, backgroundJobs: 1, logSegmentBytes: 1 << 20 }
-  const open = (): ReturnType<typeof openStoreOnDisk> => openStoreOnDisk(dir, sizes, error => { throw error })
+  const open = (): ReturnType<typeof openStoreOnDisk> =>
+    openStoreOnDisk(dir, sizes, error => {
+      throw error
+    })
   const first = await open()
   const keeper = new IdentityKeeper(first)
   t.equal(keeper.load(), undefined)
@@ -126,7 +176,10 @@ t.test('a store\'s identity persists in its log, engine and file', async t => {
   t.match(JSON.parse(readFileSync(join(dir, 'STORE.json'), 'utf8')), { clusterId: '77', storeId: 5 })
   writeFileSync(join(dir, 'STORE.json'), '{"format":1,"clusterId":"78","storeId":5}')
   const fourth = await open()
-  t.throws(() => new IdentityKeeper(fourth).load(), { code: 'dataDirDamaged', message: /parts of two stores are mixed/ })
+  t.throws(() => new IdentityKeeper(fourth).load(), {
+    code: 'dataDirDamaged',
+    message: /parts of two stores are mixed/,
+  })
   await fourth.close()
   writeFileSync(join(dir, 'STORE.json'), 'not json')
   const fifth = await open()
@@ -181,12 +234,22 @@ t.test('a cluster keeps its API version: a store with another one is refused, al
   const bare = { 'storage.api-version': 1 }
   const cluster = await start(t, { storeConfig: { ...quick, ...secretFile(), ...bare } })
   const dataDir = folder(t)
-  await refused(t, lone(t, folder(t), cluster.pdAddresses).node.start(), 'clusterMismatch', /has storage.api-version = 1 and .*enable-ttl = false, and keeps/)
+  await refused(
+    t,
+    lone(t, folder(t), cluster.pdAddresses).node.start(),
+    'clusterMismatch',
+    /has storage.api-version = 1 and .*enable-ttl = false, and keeps/,
+  )
   const first = lone(t, dataDir, cluster.pdAddresses, bare).node
   await first.start()
   await first.stop(0)
   const next = lone(t, dataDir, cluster.pdAddresses, { ...bare, 'storage.enable-ttl': true }).node
-  await refused(t, next.start(), 'clusterMismatch', /started with storage.api-version = 1 and storage.enable-ttl = true/)
+  await refused(
+    t,
+    next.start(),
+    'clusterMismatch',
+    /started with storage.api-version = 1 and storage.enable-ttl = true/,
+  )
 })
 
 t.test('a store of another cluster is refused with a message', async t => {
@@ -200,9 +263,19 @@ t.test('a store of another cluster is refused with a message', async t => {
 t.test('two nodes on one folder; a taken address', async t => {
   const dataDir = folder(t)
   const cluster = await start(t, { dataDir })
-  await refused(t, lone(t, join(dataDir, 'store-1'), cluster.pdAddresses).node.start(), 'dataDirInUse', /in use by process/)
+  await refused(
+    t,
+    lone(t, join(dataDir, 'store-1'), cluster.pdAddresses).node.start(),
+    'dataDirInUse',
+    /in use by process/,
+  )
   const taken = cluster.stores[0]!.address
-  await refused(t, lone(t, join(dataDir, 'new'), cluster.pdAddresses, { 'server.addr': taken }).node.start(), 'addressInUse', /--addr/)
+  await refused(
+    t,
+    lone(t, join(dataDir, 'new'), cluster.pdAddresses, { 'server.addr': taken }).node.start(),
+    'addressInUse',
+    /--addr/,
+  )
   t.notOk(existsSync(join(dataDir, 'new', 'STORE.json')), 'it never asked for an id')
   await t.rejects(openLogOnDisk('pd', join(dataDir, 'pd-1'), {}), { code: 'dataDirInUse' })
   await t.rejects(openLogOnDisk('pd', join(dataDir, 'store-1'), {}), { code: 'dataDirForeign' })
@@ -220,10 +293,17 @@ t.test('a tombstone store cannot restart, and a running one exits', async t => {
   await pd.putStore({ ...meta, state: 'tombstone' }, true)
   t.match(await extra.fatal, { name: 'StartupError', code: 'storeTombstone', message: /must not come back/ })
   await extra.node.stop(0)
-  await refused(t, lone(t, join(dataDir, 'extra'), cluster.pdAddresses).node.start(), 'storeTombstone', /empty --data-dir/)
+  await refused(
+    t,
+    lone(t, join(dataDir, 'extra'), cluster.pdAddresses).node.start(),
+    'storeTombstone',
+    /empty --data-dir/,
+  )
 })
 
-const copyFolder = (from: string, to: string): void => { cpSync(from, to, { recursive: true, filter: path => !/LOCK$/.test(path) }) }
+const copyFolder = (from: string, to: string): void => {
+  cpSync(from, to, { recursive: true, filter: path => !/LOCK$/.test(path) })
+}
 /** Where nobody answers: for those who look, the process there is gone. */
 const unreachable = { 'server.advertise-addr': '127.0.0.1:1' }
 
@@ -232,12 +312,22 @@ async function wayTo(t: Test, from: number, to: number): Promise<{ cut(): void }
   const sockets = new Set<Socket>()
   const server = createServer(near => {
     const far = connect(to, '127.0.0.1')
-    for (const [one, other] of [[near, far], [far, near]] as const) {
+    for (const [one, other] of [
+      [near, far],
+      [far, near],
+    ] as const) {
       sockets.add(one)
-      one.on('error', () => {}).on('close', () => { other.destroy() }).pipe(other)
+      one
+        .on('error', () => {})
+        .on('close', () => {
+          other.destroy()
+        })
+        .pipe(other)
     }
   })
-  await new Promise<void>(resolve => { server.listen(from, '127.0.0.1', resolve) })
+  await new Promise<void>(resolve => {
+    server.listen(from, '127.0.0.1', resolve)
+  })
   const cut = (): void => {
     server.close()
     for (const socket of sockets) socket.destroy()
@@ -246,13 +336,18 @@ async function wayTo(t: Test, from: number, to: number): Promise<{ cut(): void }
   return { cut }
 }
 
-t.test('a copy of a running store\'s folder does not take over until that store is gone', async t => {
+t.test("a copy of a running store's folder does not take over until that store is gone", async t => {
   const dataDir = folder(t)
   const cluster = await start(t, { dataDir, stores: 1 })
   const first = lone(t, join(dataDir, 'a'), cluster.pdAddresses)
   await first.node.start()
   copyFolder(join(dataDir, 'a'), join(dataDir, 'b'))
-  await refused(t, lone(t, join(dataDir, 'b'), cluster.pdAddresses).node.start(), 'storeRefused', /store \d+ is running at .*a copy/)
+  await refused(
+    t,
+    lone(t, join(dataDir, 'b'), cluster.pdAddresses).node.start(),
+    'storeRefused',
+    /store \d+ is running at .*a copy/,
+  )
   await first.node.stop(0)
   const moved = lone(t, join(dataDir, 'b'), cluster.pdAddresses)
   await moved.node.start()
@@ -265,43 +360,69 @@ t.test('other stores notify an older incarnation of the newer one, also when it 
   const [own = 0, seen = 0] = await loopbackPorts([0, 0])
   const way = await wayTo(t, seen, own)
   const first = lone(t, join(dataDir, 'a'), cluster.pdAddresses, {
-    'server.addr': `127.0.0.1:${own}`, 'server.advertise-addr': `127.0.0.1:${seen}`, 'raftstore.pd-store-heartbeat-tick-interval': '60s',
+    'server.addr': `127.0.0.1:${own}`,
+    'server.advertise-addr': `127.0.0.1:${seen}`,
+    'raftstore.pd-store-heartbeat-tick-interval': '60s',
   })
   await first.node.start()
   const { pd } = cluster.connection()
-  const isVoter = async (): Promise<boolean> => (await pd.scanRegions(new Uint8Array(0), new Uint8Array(0), 0))
-    .every(({ region }) => region.peers.some(peer => peer.storeId === first.node.storeId && peer.role === 'voter'))
-  while (!await isVoter()) await new Promise(resolve => setTimeout(resolve, 50))
+  const isVoter = async (): Promise<boolean> =>
+    (await pd.scanRegions(new Uint8Array(0), new Uint8Array(0), 0)).every(({ region }) =>
+      region.peers.some(peer => peer.storeId === first.node.storeId && peer.role === 'voter'),
+    )
+  while (!(await isVoter())) await new Promise(resolve => setTimeout(resolve, 50))
   // Twice as long as a young store tells PD often that it is there.
   await new Promise(resolve => setTimeout(resolve, 10_000))
   copyFolder(join(dataDir, 'a'), join(dataDir, 'b'))
   // It lives and reaches the others, but nobody reaches it.
   way.cut()
   await lone(t, join(dataDir, 'b'), cluster.pdAddresses).node.start()
-  t.match(await first.fatal, { name: 'StartupError', code: 'storeRefused', message: /started again since.*Remove this folder/ })
+  t.match(await first.fatal, {
+    name: 'StartupError',
+    code: 'storeRefused',
+    message: /started again since.*Remove this folder/,
+  })
 })
 
-t.test('of two processes on copies of one folder, one serves the store; the other exits, and its folder is then refused', async t => {
-  const dataDir = folder(t)
-  const cluster = await start(t, { dataDir, stores: 1 })
-  const first = lone(t, join(dataDir, 'a'), cluster.pdAddresses, unreachable)
-  await first.node.start()
-  const id = first.node.storeId
-  copyFolder(join(dataDir, 'a'), join(dataDir, 'b'))
-  const copy = lone(t, join(dataDir, 'b'), cluster.pdAddresses)
-  await copy.node.start()
-  t.equal(copy.node.storeId, id)
-  t.match(await first.fatal, { name: 'StartupError', code: 'storeRefused', message: /now run by another process/ })
-  await first.node.stop(0)
-  await refused(t, lone(t, join(dataDir, 'a'), cluster.pdAddresses).node.start(), 'storeRefused', /store \d+ is running at .*a copy/)
-  await copy.node.stop(0)
-  await refused(t, lone(t, join(dataDir, 'a'), cluster.pdAddresses).node.start(), 'storeRefused', /another copy of this folder/)
-  await refused(t, lone(t, join(dataDir, 'a'), cluster.pdAddresses).node.start(), 'storeRefused', /another copy of this folder/)
-  // Who bears it starts again as often as it likes.
-  const again = lone(t, join(dataDir, 'b'), cluster.pdAddresses)
-  await again.node.start()
-  t.equal(again.node.storeId, id)
-})
+t.test(
+  'of two processes on copies of one folder, one serves the store; the other exits, and its folder is then refused',
+  async t => {
+    const dataDir = folder(t)
+    const cluster = await start(t, { dataDir, stores: 1 })
+    const first = lone(t, join(dataDir, 'a'), cluster.pdAddresses, unreachable)
+    await first.node.start()
+    const id = first.node.storeId
+    copyFolder(join(dataDir, 'a'), join(dataDir, 'b'))
+    const copy = lone(t, join(dataDir, 'b'), cluster.pdAddresses)
+    await copy.node.start()
+    t.equal(copy.node.storeId, id)
+    t.match(await first.fatal, { name: 'StartupError', code: 'storeRefused', message: /now run by another process/ })
+    await first.node.stop(0)
+    await refused(
+      t,
+      lone(t, join(dataDir, 'a'), cluster.pdAddresses).node.start(),
+      'storeRefused',
+      /store \d+ is running at .*a copy/,
+    )
+    await copy.node.stop(0)
+    await refused(
+      t,
+      lone(t, join(dataDir, 'a'), cluster.pdAddresses).node.start(),
+      'storeRefused',
+      /another copy of this folder/,
+    )
+    await refused(
+      t,
+      lone(t, join(dataDir, 'a'), cluster.pdAddresses).node.start(),
+      'storeRefused',
+      /another copy of this folder/,
+    )
+    // Who bears it starts again as often as it likes.
+    const again = lone(t, join(dataDir, 'b'), cluster.pdAddresses)
+    await again.node.start()
+    t.equal(again.node.storeId, id)
+  },
+)
 
 t.test('a second store on the address of a running one is refused', async t => {
   const dataDir = folder(t)
@@ -315,7 +436,8 @@ t.test('a store without PD waits, says so, and can be stopped', async t => {
   const { node, events } = lone(t, join(folder(t), 's'), ['127.0.0.1:1'])
   const started = node.start()
   const ended = t.rejects(started, { code: 'stopped' })
-  for (let i = 0; i < 6_000 && !events.includes('store.waits-for-pd'); i++) await new Promise(resolve => setTimeout(resolve, 20))
+  for (let i = 0; i < 6_000 && !events.includes('store.waits-for-pd'); i++)
+    await new Promise(resolve => setTimeout(resolve, 20))
   t.ok(events.includes('store.waits-for-pd'))
   await node.stop()
   await ended
@@ -327,7 +449,9 @@ t.test('a bootstrap that is cut off at any point is carried on', async t => {
   const { pd } = cluster.connection()
   const dataDir = join(dir, 'first')
   for (const point of ['join.before-identity', 'join.after-identity', 'join.after-offer', 'join.after-first-region']) {
-    await t.rejects(lone(t, dataDir, cluster.pdAddresses, {}, [`${point}=throw`]).node.start(), { message: `failpoint ${point}` })
+    await t.rejects(lone(t, dataDir, cluster.pdAddresses, {}, [`${point}=throw`]).node.start(), {
+      message: `failpoint ${point}`,
+    })
     t.equal(await pd.isBootstrapped(), point === 'join.after-offer' || point === 'join.after-first-region', point)
   }
   const { node } = lone(t, dataDir, cluster.pdAddresses)
@@ -361,7 +485,13 @@ t.test('members of PD: their own folder, name and log', async t => {
   cpSync(join(dataDir, 'pd-1'), join(dataDir, 'pd-2'), { recursive: true })
   await t.rejects(startCluster({ dataDir, pd: 2, stores: 1, storeConfig: quick }), { code: /dataDirForeign|config/ })
   rmSync(join(dataDir, 'pd-2'), { recursive: true })
-  await t.rejects(startCluster({ dataDir, pd: 3, stores: 1, storeConfig: quick }), { code: 'config', message: /initial-cluster names/ })
+  await t.rejects(startCluster({ dataDir, pd: 3, stores: 1, storeConfig: quick }), {
+    code: 'config',
+    message: /initial-cluster names/,
+  })
   rmSync(join(dataDir, 'pd-1', 'raft'), { recursive: true })
-  await t.rejects(startCluster({ dataDir, stores: 1, storeConfig: quick }), { code: 'dataDirDamaged', message: /has lost its Raft state/ })
+  await t.rejects(startCluster({ dataDir, stores: 1, storeConfig: quick }), {
+    code: 'dataDirDamaged',
+    message: /has lost its Raft state/,
+  })
 })

@@ -24,7 +24,10 @@ const hasFallocate = ((): boolean => {
 t.test('the placeholder is created when there is space, deleted when there is none, and created again', async t => {
   const dir = folder(t)
   const path = join(dir, 'space_placeholder_file')
-  const space = (availableBytes: number): { capacityBytes: number; availableBytes: number } => ({ capacityBytes: 1e12, availableBytes })
+  const space = (availableBytes: number): { capacityBytes: number; availableBytes: number } => ({
+    capacityBytes: 1e12,
+    availableBytes,
+  })
   const placeholder = new Placeholder(dir, mib)
   const made = async (): Promise<void> => {
     for (let i = 0; i < 6_000 && !placeholder.isHeld; i++) await new Promise(resolve => setTimeout(resolve, 20))

@@ -27,10 +27,18 @@ function rows(first: number): Uint8Array {
   for (let at = first; at < 600; at += 3) {
     const key = engineKey(`k${at}`, 'x')
     batch.put(Cf.Default, engineKey(`k${at}`), storedValue(utf8(`v${at}`), 0))
-    batch.put(Cf.Lock, key, encodeLock(newLock({ type: LockType.Delete, primary: utf8('p'), startTs: ts(40n), ttl: 1n })))
+    batch.put(
+      Cf.Lock,
+      key,
+      encodeLock(newLock({ type: LockType.Delete, primary: utf8('p'), startTs: ts(40n), ttl: 1n })),
+    )
     for (const start of [10n, 20n, 30n]) {
       batch.put(Cf.Default, versionKey(key, ts(start)), utf8(`${start}`.repeat(300)))
-      batch.put(Cf.Write, versionKey(key, ts(start + 1n)), encodeWrite(newWrite(WriteType.Put, ts(start), undefined, unknownChange, 0n)))
+      batch.put(
+        Cf.Write,
+        versionKey(key, ts(start + 1n)),
+        encodeWrite(newWrite(WriteType.Put, ts(start), undefined, unknownChange, 0n)),
+      )
     }
   }
   return batch.finish()
@@ -38,7 +46,10 @@ function rows(first: number): Uint8Array {
 
 function digest(engine: Engine): Promise<readonly string[]> {
   const pin: Partial<Pin> = {
-    region: region({ id: 1, peers: [] }), renew: () => {}, scanLater: engine.scanLater.bind(engine), multiGetLater: engine.multiGetLater.bind(engine),
+    region: region({ id: 1, peers: [] }),
+    renew: () => {},
+    scanLater: engine.scanLater.bind(engine),
+    multiGetLater: engine.multiGetLater.bind(engine),
   }
   return digestOf(new TestEnv(new World(1), 'store'), pin as Pin, { horizon: ts(25n), wallMs: 0 } as CheckPoint)
 }
@@ -46,7 +57,8 @@ function digest(engine: Engine): Promise<readonly string[]> {
 t.test('the digest of the same rows is the recorded one, in memory, in memtables and in files', async t => {
   const folder = temporaryFolder()
   const engines = {
-    memory: new MemEngine({ defer: setImmediate }), memtables: openRocksEngine({ path: `${folder.path}/a` }),
+    memory: new MemEngine({ defer: setImmediate }),
+    memtables: openRocksEngine({ path: `${folder.path}/a` }),
     files: openRocksEngine({ path: `${folder.path}/b` }),
   }
   for (const [name, engine] of Object.entries(engines)) {

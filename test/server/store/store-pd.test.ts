@@ -5,15 +5,29 @@ import { tsZero } from '../../../src/common/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../../../src/pd/api.js'
 import type { PdClient } from '../../../src/pd/api.js'
 import { StorePdAdapter } from '../../../src/server/store/store-pd.js'
-import type { LedRegions, Operator, ReceivedOperator, RegionBeat, Responses, StoreMeta, StoreStats } from '../../../src/wire/messages.js'
+import type {
+  LedRegions,
+  Operator,
+  ReceivedOperator,
+  RegionBeat,
+  Responses,
+  StoreMeta,
+  StoreStats,
+} from '../../../src/wire/messages.js'
 
-interface Waiting<T> { readonly resolve: (value: T) => void; readonly reject: (error: Error) => void }
+interface Waiting<T> {
+  readonly resolve: (value: T) => void
+  readonly reject: (error: Error) => void
+}
 
 /** PD as the adapter sees it: every request waits until the test answers it. */
 class World {
   nowMs = 0
   readonly timers: { atMs: number; run: () => void }[] = []
-  readonly beats: (Waiting<readonly ReceivedOperator[]> & { readonly sent: readonly RegionBeat[]; readonly led: LedRegions | undefined })[] = []
+  readonly beats: (Waiting<readonly ReceivedOperator[]> & {
+    readonly sent: readonly RegionBeat[]
+    readonly led: LedRegions | undefined
+  })[] = []
   knowsAll = true
   newStores = 0
   readonly reports: Waiting<readonly StoreMeta[]>[] = []
@@ -23,25 +37,59 @@ class World {
 
   constructor() {
     const env = {
-      clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs }, log: () => {},
+      clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs },
+      log: () => {},
       setTimer: (delayMs: number, run: () => void): Timer => {
         this.timers.push({ atMs: this.nowMs + delayMs, run })
         return { cancel: () => {} }
       },
     } as unknown as Env
     const pd = {
-      regionHeartbeat: (sent: readonly RegionBeat[], led?: LedRegions) => new Promise<Responses['RegionHeartbeat']>((resolve, reject) => {
-        this.beats.push({ sent, led, resolve: operators => { resolve({ operators, knowsAll: this.knowsAll }) }, reject })
-      }),
-      storeHeartbeat: () => new Promise<Responses['StoreHeartbeat']>((resolve, reject) => {
-        this.reports.push({
-          resolve: stores => { resolve({ stores, fullStoreIds: [], lowStoreIds: [], features: 0n, tsoBoundMs: 0, safePoint: tsZero, pollMs: 0 }) }, reject,
-        })
-      }),
+      regionHeartbeat: (sent: readonly RegionBeat[], led?: LedRegions) =>
+        new Promise<Responses['RegionHeartbeat']>((resolve, reject) => {
+          this.beats.push({
+            sent,
+            led,
+            resolve: operators => {
+              resolve({ operators, knowsAll: this.knowsAll })
+            },
+            reject,
+          })
+        }),
+      storeHeartbeat: () =>
+        new Promise<Responses['StoreHeartbeat']>((resolve, reject) => {
+          this.reports.push({
+            resolve: stores => {
+              resolve({
+                stores,
+                fullStoreIds: [],
+                lowStoreIds: [],
+                features: 0n,
+                tsoBoundMs: 0,
+                safePoint: tsZero,
+                pollMs: 0,
+              })
+            },
+            reject,
+          })
+        }),
     } as unknown as PdClient
     this.adapter = new StorePdAdapter({
-      env, pd, storeId: storeId(1), onNewStore: () => { this.newStores++ }, onStores: stores => { this.learnt.push(stores) },
-      onShortOfSpace: () => {}, onFeatures: () => {}, onSafePoint: () => {}, onRefused: error => { this.refused.push(error) },
+      env,
+      pd,
+      storeId: storeId(1),
+      onNewStore: () => {
+        this.newStores++
+      },
+      onStores: stores => {
+        this.learnt.push(stores)
+      },
+      onShortOfSpace: () => {},
+      onFeatures: () => {},
+      onSafePoint: () => {},
+      onRefused: error => {
+        this.refused.push(error)
+      },
     })
   }
 
@@ -64,7 +112,9 @@ const idsOf = (beats: readonly RegionBeat[]): number[] => beats.map(one => one.r
 t.test('while PD is away heartbeats do not pile up: the newest of each region waits', async t => {
   const { adapter, beats } = new World()
   const got: (readonly ReceivedOperator[])[] = []
-  const done = (operators: readonly ReceivedOperator[]): void => { got.push(operators) }
+  const done = (operators: readonly ReceivedOperator[]): void => {
+    got.push(operators)
+  }
   adapter.regionHeartbeat([beat(1), beat(2)], done)
   for (let term = 2; term < 50; term++) adapter.regionHeartbeat([beat(1, term), beat(3, term)], done)
   t.equal(beats.length, 1, 'one request is under way')
@@ -72,7 +122,13 @@ t.test('while PD is away heartbeats do not pile up: the newest of each region wa
   beats[0]!.reject(new PdUnavailableError('gone'))
   await settle()
   t.equal(beats.length, 2)
-  t.strictSame(beats[1]!.sent.map(one => [one.region.regionId, one.term]), [[1, 49], [3, 49]])
+  t.strictSame(
+    beats[1]!.sent.map(one => [one.region.regionId, one.term]),
+    [
+      [1, 49],
+      [3, 49],
+    ],
+  )
   const operator = { kind: 'addLearner' } as Operator
   beats[1]!.resolve([operator])
   await settle()
@@ -81,12 +137,18 @@ t.test('while PD is away heartbeats do not pile up: the newest of each region wa
 
 t.test('many regions go in several requests', async t => {
   const { adapter, beats } = new World()
-  adapter.regionHeartbeat(Array.from({ length: 600 }, (_, at) => beat(at + 1)), () => {})
+  adapter.regionHeartbeat(
+    Array.from({ length: 600 }, (_, at) => beat(at + 1)),
+    () => {},
+  )
   for (let at = 0; at < 3; at++) {
     beats[at]!.resolve([])
     await settle()
   }
-  t.strictSame(beats.map(one => one.sent.length), [256, 256, 88])
+  t.strictSame(
+    beats.map(one => one.sent.length),
+    [256, 256, 88],
+  )
 })
 
 t.test('the digest of all regions leaves with the last of them, as it is then', async t => {
@@ -94,12 +156,24 @@ t.test('the digest of all regions leaves with the last of them, as it is then', 
   const { adapter, beats } = world
   const heard: (boolean | undefined)[] = []
   const led = { count: 257, digest: 1 }
-  const done = (_operators: readonly ReceivedOperator[], isKnown: boolean | undefined): void => { heard.push(isKnown) }
-  adapter.regionHeartbeat(Array.from({ length: 257 }, (_, at) => beat(at + 1)), done, () => ({ ...led }))
+  const done = (_operators: readonly ReceivedOperator[], isKnown: boolean | undefined): void => {
+    heard.push(isKnown)
+  }
+  adapter.regionHeartbeat(
+    Array.from({ length: 257 }, (_, at) => beat(at + 1)),
+    done,
+    () => ({ ...led }),
+  )
   beats[0]!.resolve([])
   led.digest = 2
   await settle()
-  t.strictSame(beats.map(one => [one.sent.length, one.led]), [[256, undefined], [1, { storeId: 1, count: 257, digest: 2 }]])
+  t.strictSame(
+    beats.map(one => [one.sent.length, one.led]),
+    [
+      [256, undefined],
+      [1, { storeId: 1, count: 257, digest: 2 }],
+    ],
+  )
   beats[1]!.resolve([])
   await settle()
   adapter.regionHeartbeat([], done, () => led)
@@ -140,7 +214,9 @@ t.test('a new store polls PD often; when another store joins, regions are report
 t.test('refusals', async t => {
   const world = new World()
   world.adapter.storeHeartbeat(stats)
-  world.reports[0]!.reject(new PdRefusedError('StoreHeartbeat', { kind: 'InvalidArgument', reason: 'store 1 is a tombstone' }))
+  world.reports[0]!.reject(
+    new PdRefusedError('StoreHeartbeat', { kind: 'InvalidArgument', reason: 'store 1 is a tombstone' }),
+  )
   await settle()
   t.equal(world.refused.length, 1)
   world.adapter.regionHeartbeat([beat(1)], () => {})

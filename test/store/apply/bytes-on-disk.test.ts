@@ -9,30 +9,54 @@ import { encodeLogRecord, encodeRegion } from '../../../src/store/apply/state-re
 
 // What is in the folders of running clusters: a change of these bytes is a new version of a record, never a new golden text.
 const region: Region = {
-  regionId: regionId(300), startKey: utf8('a'), endKey: utf8('m'), epoch: { confVer: 2, version: 129 },
-  peers: [{ peerId: peerId(2 ** 33 + 5), storeId: storeId(1), role: 'voter' }, { peerId: peerId(7), storeId: storeId(2), role: 'learner' }],
+  regionId: regionId(300),
+  startKey: utf8('a'),
+  endKey: utf8('m'),
+  epoch: { confVer: 2, version: 129 },
+  peers: [
+    { peerId: peerId(2 ** 33 + 5), storeId: storeId(1), role: 'voter' },
+    { peerId: peerId(7), storeId: storeId(2), role: 'learner' },
+  ],
 }
-const regionHex = '2c0100000000000001000000000000006101000000000000006d020000000000000081000000000000000200000000000000'
-  + '05000000020000000100000000000000000700000000000000020000000000000001'
+const regionHex =
+  '2c0100000000000001000000000000006101000000000000006d020000000000000081000000000000000200000000000000' +
+  '05000000020000000100000000000000000700000000000000020000000000000001'
 const store = {
-  storeId: storeId(1), address: 'h:1', statusAddress: '', version: '1', state: 'offline' as const, startedAtWallMs: 5, labels: { b: '2', a: '1' },
+  storeId: storeId(1),
+  address: 'h:1',
+  statusAddress: '',
+  version: '1',
+  state: 'offline' as const,
+  startedAtWallMs: 5,
+  labels: { b: '2', a: '1' },
 }
 
 t.test('a store writes numbers as eight bytes', async t => {
   t.equal(toHex(encodeRegion(region)), `01${regionHex}`)
   const record = { state: 'applying' as const, peerId: peerId(7), index: logIndex(9), term: term(3), region }
   t.equal(toHex(encodeLogRecord(record)), `0102070000000000000009000000000000000300000000000000${regionHex}`)
-  t.equal(toHex(encodeLogRecord({ state: 'invited', peerId: peerId(7), confVer: 3 })), '010407000000000000000300000000000000')
+  t.equal(
+    toHex(encodeLogRecord({ state: 'invited', peerId: peerId(7), confVer: 3 })),
+    '010407000000000000000300000000000000',
+  )
   const part = { endKey: utf8('c'), ids: { regionId: regionId(4), peerIds: [peerId(5)] } }
-  t.equal(toHex(encodeSplit([part], region.epoch, 8)), '0200010002000000810000000000000000002040'
-    + '0100000000000000040000000000000001000000000000006301000000000000000500000000000000')
+  t.equal(
+    toHex(encodeSplit([part], region.epoch, 8)),
+    '0200010002000000810000000000000000002040' +
+      '0100000000000000040000000000000001000000000000006301000000000000000500000000000000',
+  )
   t.equal(toHex(encodePeerContext(region.peers[1]!, 2)), '07000000000000000200000000000000010200000000000000')
 })
 
 t.test('PD writes numbers as varints', async t => {
   const id = { incarnation: 300, sequence: 2 ** 40 }
-  t.equal(toHex(encodeProposal(id, { kind: 'bootstrap', store, region })),
-    '01ac02808080808020010103683a310001310105020161013101620132ac020161016d0281010285808080200100070201')
+  t.equal(
+    toHex(encodeProposal(id, { kind: 'bootstrap', store, region })),
+    '01ac02808080808020010103683a310001310105020161013101620132ac020161016d0281010285808080200100070201',
+  )
   const ids = { voters: [peerId(1), peerId(200)], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: true }
-  t.equal(toHex(encodeStateRecord({ index: logIndex(1000), term: term(2), confState: ids, data: utf8('state') })), '01e80702010201c801000000057374617465')
+  t.equal(
+    toHex(encodeStateRecord({ index: logIndex(1000), term: term(2), confState: ids, data: utf8('state') })),
+    '01e80702010201c801000000057374617465',
+  )
 })

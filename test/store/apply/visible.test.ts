@@ -57,7 +57,10 @@ t.test('a leader whose engine stands still serves no lease reads until an entry 
   const heirs = cluster.machines.filter(machine => machine !== old)
   for (const heir of heirs) heir.isStalled = true
   const put = cluster.put(old, 'a', '2')
-  t.ok(cluster.world.until(() => put.result !== undefined), 'acknowledged by the old leader')
+  t.ok(
+    cluster.world.until(() => put.result !== undefined),
+    'acknowledged by the old leader',
+  )
   cluster.kill(old)
   t.ok(cluster.world.until(() => heirs.includes(cluster.leader()!), 5_000))
   const heir = cluster.leader()!
@@ -78,7 +81,12 @@ t.test('a conditional write sees everything before it, however late the engine i
   const other = cluster.elect(cluster.at('a'))
   t.equal(other, leader, 'one store leads both')
   leader.isStalled = true
-  const put = cluster.write(leader, 'x', new BatchWriter().put(Cf.Default, utf8('x'), stored('1')).finish(), cluster.region(cluster.at('x')))
+  const put = cluster.write(
+    leader,
+    'x',
+    new BatchWriter().put(Cf.Default, utf8('x'), stored('1')).finish(),
+    cluster.region(cluster.at('x')),
+  )
   const first = cluster.write(leader, 'x', swap('x', '1', '2'), cluster.region(cluster.at('x')))
   const second = cluster.write(leader, 'x', swap('x', '1', '3'), cluster.region(cluster.at('x')))
   cluster.world.runFor(500)
@@ -89,7 +97,8 @@ t.test('a conditional write sees everything before it, however late the engine i
   t.ok(isSwapped(first))
   t.notOk(isSwapped(second))
   cluster.world.runFor(500)
-  for (const machine of cluster.machines) t.same(machine.engine!.get(Cf.Default, utf8('x')), stored('2'), 'on every replica')
+  for (const machine of cluster.machines)
+    t.same(machine.engine!.get(Cf.Default, utf8('x')), stored('2'), 'on every replica')
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -114,7 +123,10 @@ t.test('what a stalled engine was given bounds what raft hands out, and writes a
   cluster.release(leader)
   cluster.world.runFor(1_000)
   t.equal(leader.store!.metrics()['store_write_bytes_pending'], 0)
-  t.ok(outcomes.every(({ result }) => result !== undefined), 'everything was answered')
+  t.ok(
+    outcomes.every(({ result }) => result !== undefined),
+    'everything was answered',
+  )
   cluster.mustPut('after', '1')
   t.same(cluster.fatal, [])
   t.end()
@@ -126,7 +138,10 @@ t.test('all writes of a store together have a budget of bytes', t => {
   const value = 'v'.repeat(30_000)
   const outcomes = ['a', 'b', 'c', 'd', 'e'].map(key => cluster.put(leader, key, value))
   cluster.world.runFor(1_000)
-  t.same(outcomes.map(({ result }) => result!.ok), [true, true, true, false, false])
+  t.same(
+    outcomes.map(({ result }) => result!.ok),
+    [true, true, true, false, false],
+  )
   t.match(outcomes[3]!.result, { error: { kind: 'ServerIsBusy', reason: /bytes of writes/ } })
   cluster.mustPut('after', 'v'.repeat(200_000))
   t.equal(leader.store!.metrics()['store_write_bytes_pending'], 0)
@@ -164,7 +179,9 @@ t.test('a store that stops answers what is committed', t => {
   const put = cluster.put(machine!, 'a', '2')
   cluster.world.runFor(100)
   const stop = { isDone: false }
-  machine!.store!.stop(300, () => { stop.isDone = true })
+  machine!.store!.stop(300, () => {
+    stop.isDone = true
+  })
   t.ok(cluster.world.until(() => stop.isDone, 1_000))
   t.ok(put.result?.ok, 'it is in the log, for the next life')
   t.end()
@@ -186,9 +203,15 @@ t.test('a delete of a range and a condition under it make two entries, and no ke
     }
   }
   const range = new BatchWriter().add(BatchOp.DeleteRange, Cf.Default, utf8('r'), utf8('s')).finish()
-  const both = new BatchWriter().append(range, 1).append(swap('r7', '7', 'x'), 1).finish()
-  const apart = [cluster.write(leader, 'a', swap('r1', '1', 'x'), cluster.region()), cluster.write(leader, 'r', range, cluster.region()),
-    cluster.write(leader, 'a', swap('r1', 'x', 'y'), cluster.region())]
+  const both = new BatchWriter()
+    .append(range, 1)
+    .append(swap('r7', '7', 'x'), 1)
+    .finish()
+  const apart = [
+    cluster.write(leader, 'a', swap('r1', '1', 'x'), cluster.region()),
+    cluster.write(leader, 'r', range, cluster.region()),
+    cluster.write(leader, 'a', swap('r1', 'x', 'y'), cluster.region()),
+  ]
   const together = cluster.write(leader, 'r', both, cluster.region())
   t.ok(cluster.world.until(() => together.result !== undefined))
   t.ok(isSwapped(apart[0]!), 'before the range went')
@@ -204,14 +227,27 @@ t.test('a delete of a range and a condition under it make two entries, and no ke
 t.test('the engine applies batches before it confirms them, and the visible state never goes back', t => {
   const reported: (() => void)[] = []
   let isBusy = true
-  const engine = { tryWrite: () => !isBusy, submit: (_batch: Uint8Array, done: () => void) => { reported.push(done) }, write: () => {} }
-  const applier = new Applier({ engine, guarded: (run: () => void) => { run() } } as unknown as ApplierPorts)
+  const engine = {
+    tryWrite: () => !isBusy,
+    submit: (_batch: Uint8Array, done: () => void) => {
+      reported.push(done)
+    },
+    write: () => {},
+  }
+  const applier = new Applier({
+    engine,
+    guarded: (run: () => void) => {
+      run()
+    },
+  } as unknown as ApplierPorts)
   applier.endReplay()
   const state = visibleState({ regionId: regionId(1) } as Region, logIndex(5), term(1))
   const order: number[] = []
   const apply = (index: number): void => {
     applier.apply(state, { index: logIndex(index), term: term(1), type: EntryType.Normal, data: emptyBytes })
-    applier.whenVisible(() => { order.push(index) })
+    applier.whenVisible(() => {
+      order.push(index)
+    })
     applier.flush()
     for (const run of applier.takeVisible()) run()
   }

@@ -21,25 +21,32 @@ import { StoreCluster } from '../kit.js'
 
 const quick: Partial<StoreConfig> = { ttlCheckMs: 1_000 }
 const wallMs = (machine: Machine): number => machine.env.clock.wallMs()
-const seconds = (machine: Machine, ttl: number): number => ttl === 0 ? 0 : Math.ceil(wallMs(machine) / 1_000) + ttl
+const seconds = (machine: Machine, ttl: number): number => (ttl === 0 ? 0 : Math.ceil(wallMs(machine) / 1_000) + ttl)
 
 type Outcome = { result?: Result<unknown, ServerError> }
 
-function putAll(cluster: StoreCluster, leader: Machine, rows: readonly (readonly [key: string, value: string, ttl: number])[]): Outcome {
+function putAll(
+  cluster: StoreCluster,
+  leader: Machine,
+  rows: readonly (readonly [key: string, value: string, ttl: number])[],
+): Outcome {
   const writer = new BatchWriter()
-  for (const [key, value, ttl] of rows) writer.put(Cf.Default, utf8(key), storedValue(utf8(value), seconds(leader, ttl)))
+  for (const [key, value, ttl] of rows)
+    writer.put(Cf.Default, utf8(key), storedValue(utf8(value), seconds(leader, ttl)))
   const [first] = rows
   return cluster.write(leader, first![0], writer.finish(), cluster.region(cluster.at(first![0])))
 }
 
 function mustPutAll(cluster: StoreCluster, rows: Parameters<typeof putAll>[2]): void {
   const outcome = putAll(cluster, cluster.elect(cluster.at(rows[0]![0])), rows)
-  if (!cluster.world.until(() => outcome.result !== undefined) || !outcome.result!.ok) throw new Error(`put: ${JSON.stringify(outcome)}`)
+  if (!cluster.world.until(() => outcome.result !== undefined) || !outcome.result!.ok)
+    throw new Error(`put: ${JSON.stringify(outcome)}`)
 }
 
 const keysOf = ({ engine }: Machine): string[] =>
-  engine!.scan({ cf: Cf.Default, start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 1e6, bytesMax: 1e9 }).rows
-    .map(({ key }) => Buffer.from(key).toString())
+  engine!
+    .scan({ cf: Cf.Default, start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 1e6, bytesMax: 1e9 })
+    .rows.map(({ key }) => Buffer.from(key).toString())
 
 const sum = (cluster: StoreCluster, name: string): number =>
   cluster.machines.reduce((total, { store }) => total + (store?.metrics()[name] ?? 0), 0)
@@ -50,7 +57,9 @@ const many = (prefix: string, count: number, ttl: number): [string, string, numb
 function startWith(t: Test, config = quick, seed = 1): StoreCluster {
   const cluster = new StoreCluster(3, seed, config)
   cluster.bootstrap(3)
-  t.teardown(() => { if (cluster.fatal.length > 0) throw new Error(cluster.fatal.join('\n')) })
+  t.teardown(() => {
+    if (cluster.fatal.length > 0) throw new Error(cluster.fatal.join('\n'))
+  })
   return cluster
 }
 
@@ -75,7 +84,10 @@ t.test('expired rows are deleted from every replica, in bounded entries of plain
   t.ok(entries.size >= 5 && entries.size < 20, `${entries.size} entries`)
   for (const data of entries.values()) {
     const ops = [...readBatch(data.subarray(entryHeaderBytes))].map(({ op }) => op)
-    t.ok(ops.length <= 1_024 && ops.every(op => op === BatchOp.Delete), 'a version that knows nothing of this applies it the same way')
+    t.ok(
+      ops.length <= 1_024 && ops.every(op => op === BatchOp.Delete),
+      'a version that knows nothing of this applies it the same way',
+    )
   }
 })
 
@@ -98,12 +110,20 @@ t.test('a region without TTLs is not scanned, and its log does not grow', async 
 })
 
 t.test('expired rows are swept when they are many of the rows, or many of the bytes', async t => {
-  const large = (ttl: number): [string, string, number][] => many('r-large', 10, ttl).map(([key]) => [key, 'x'.repeat(100_000), ttl])
-  for (const [expiring, lasting] of [[many('r-small', 500, 2), large(0)], [large(2), many('r-small', 500, 0)]] as const) {
+  const large = (ttl: number): [string, string, number][] =>
+    many('r-large', 10, ttl).map(([key]) => [key, 'x'.repeat(100_000), ttl])
+  for (const [expiring, lasting] of [
+    [many('r-small', 500, 2), large(0)],
+    [large(2), many('r-small', 500, 0)],
+  ] as const) {
     const cluster = startWith(t)
     mustPutAll(cluster, [...expiring, ...lasting])
     cluster.world.runFor(15_000)
-    for (const machine of cluster.machines) t.same(keysOf(machine), lasting.map(([key]) => key))
+    for (const machine of cluster.machines)
+      t.same(
+        keysOf(machine),
+        lasting.map(([key]) => key),
+      )
   }
 })
 
@@ -111,7 +131,14 @@ t.test('many expired rows are compacted away, although they are few of the bytes
   const cluster = startWith(t)
   const engine = cluster.elect().engine!
   const compactions = t.capture(engine, 'compact', () => true)
-  engine.estimateExpired = () => ({ rows: 50_100, bytes: 1e8, deletions: 50_000, expiredRows: 50_000, expiredBytes: 9e5, freshBytes: 0 })
+  engine.estimateExpired = () => ({
+    rows: 50_100,
+    bytes: 1e8,
+    deletions: 50_000,
+    expiredRows: 50_000,
+    expiredBytes: 9e5,
+    freshBytes: 0,
+  })
   cluster.world.runFor(3_000)
   t.ok(compactions().length > 0)
 })
@@ -137,15 +164,24 @@ t.test('a row that is written anew while a sweep looks at it stays, by whichever
   const writes: Outcome[] = []
   const { engine } = leader
   const scan = engine!.scanLater.bind(engine)
-  engine!.scanLater = (options, done) => scan(options, page => {
-    // The page is read; what follows is proposed in a turn before the deletes, or in the same one.
-    if (writes.length === 0) {
-      writes.push(putAll(cluster, leader, [['r00007', 'anew', 0]]))
-      writes.push(cluster.write(leader, 'r00008', new BatchWriter().add(ApplyOp.CompareAndSwap, Cf.Default, utf8('r00008'), cas).finish(),
-        cluster.region()))
-      cluster.world.at(cluster.world.nowMs + 0.5, () => { done(page) })
-    } else done(page)
-  })
+  engine!.scanLater = (options, done) =>
+    scan(options, page => {
+      // The page is read; what follows is proposed in a turn before the deletes, or in the same one.
+      if (writes.length === 0) {
+        writes.push(putAll(cluster, leader, [['r00007', 'anew', 0]]))
+        writes.push(
+          cluster.write(
+            leader,
+            'r00008',
+            new BatchWriter().add(ApplyOp.CompareAndSwap, Cf.Default, utf8('r00008'), cas).finish(),
+            cluster.region(),
+          ),
+        )
+        cluster.world.at(cluster.world.nowMs + 0.5, () => {
+          done(page)
+        })
+      } else done(page)
+    })
   cluster.world.runFor(6_000)
   t.equal(writes.length, 2)
   for (const write of writes) t.ok(write.result?.ok)
@@ -158,11 +194,21 @@ t.test('a sweep that another leader interrupts deletes nothing that this one wro
   const old = cluster.elect()
   let held: (() => void) | undefined
   const scan = old.engine!.scanLater.bind(old.engine)
-  old.engine!.scanLater = (options, done) => scan(options, page => { held ??= () => { done(page) } })
-  t.ok(cluster.world.until(() => held !== undefined, 10_000), 'a page is read')
+  old.engine!.scanLater = (options, done) =>
+    scan(options, page => {
+      held ??= () => {
+        done(page)
+      }
+    })
+  t.ok(
+    cluster.world.until(() => held !== undefined, 10_000),
+    'a page is read',
+  )
   const transfer = async (from: Machine, to: Machine): Promise<void> => {
     let isDone = false
-    from.store!.transferLeader(cluster.context(cluster.region()), to.id, () => { isDone = true })
+    from.store!.transferLeader(cluster.context(cluster.region()), to.id, () => {
+      isDone = true
+    })
     t.ok(cluster.world.until(() => isDone && cluster.leader() === to, 10_000))
   }
   const other = cluster.machines.find(machine => machine !== old)!
@@ -176,101 +222,133 @@ t.test('a sweep that another leader interrupts deletes nothing that this one wro
   for (const machine of cluster.machines) t.ok(keysOf(machine).includes('r00007'))
 })
 
-t.test('a clock that steps ahead deletes nothing before there was time to set it right; one that steps back, neither', async t => {
-  const cluster = startWith(t)
-  mustPutAll(cluster, many('r', 200, 180))
-  const offsets = cluster.machines.map(({ env }) => env.clockState.wallOffsetMs)
-  const step = (byMs: number): void => {
-    cluster.machines.forEach(({ env }, at) => { env.clockState.wallOffsetMs = offsets[at]! + byMs })
-  }
-  cluster.world.runFor(3_000)
-  step(3_600_000)
-  cluster.world.runFor(60_000)
-  t.equal(keysOf(cluster.machines[1]!).length, 200, 'a minute an hour ahead')
-  step(-300_000)
-  cluster.world.runFor(10_000)
-  step(0)
-  cluster.world.runFor(60_000)
-  t.equal(keysOf(cluster.machines[1]!).length, 200)
-  cluster.world.runFor(400_000)
-  for (const machine of cluster.machines) t.same(keysOf(machine), [], 'and in the end they go')
-})
-
-t.test('replicas with different clocks stay equal, and the test would detect a local clock read during apply', async t => {
-  const run = (evaluatorOf: StoreCluster['evaluatorOf']): string => {
-    const cluster = new StoreCluster(3, 1, { ...quick, ttlCheckMs: 300 })
-    cluster.evaluatorOf = evaluatorOf
-    cluster.bootstrap(3)
-    cluster.machines.forEach(({ env }, at) => { env.clockState.wallOffsetMs += [0, 1_700, -3_600_000][at]! })
-    const audit = new RegionAudit()
-    for (let i = 0; i < 40; i++) {
-      const key = `r${i % 7}`
-      const operand = { expected: undefined, value: utf8(`${i}`), ttlSeconds: 1 + i % 2 }
-      const bytes = new Uint8Array(casOperandLength(operand))
-      writeCasOperand(bytes, 0, operand)
-      const write = cluster.write(cluster.elect(), key, new BatchWriter().add(ApplyOp.CompareAndSwap, Cf.Default, utf8(key), bytes).finish(),
-        cluster.region())
-      if (!cluster.world.until(() => write.result !== undefined)) return 'no answer'
-      cluster.world.runFor(150)
-      try {
-        for (const machine of cluster.machines) audit.look(`store-${machine.id}`, machine.engine!)
-      } catch (error) {
-        return (error as OracleFailure).rule
-      }
+t.test(
+  'a clock that steps ahead deletes nothing before there was time to set it right; one that steps back, neither',
+  async t => {
+    const cluster = startWith(t)
+    mustPutAll(cluster, many('r', 200, 180))
+    const offsets = cluster.machines.map(({ env }) => env.clockState.wallOffsetMs)
+    const step = (byMs: number): void => {
+      cluster.machines.forEach(({ env }, at) => {
+        env.clockState.wallOffsetMs = offsets[at]! + byMs
+      })
     }
-    return sum(cluster, 'store_expired_rows_swept_total') > 0 ? 'equal' : 'nothing was swept'
-  }
-  t.equal(run(() => rawEvaluator), 'equal')
-  const ownClock = (machine: Machine): ApplyEvaluator => ({
-    ...rawEvaluator, evaluate: (op, key, operand, current) => rawEvaluator.evaluate(op, key, operand, current, wallMs(machine)),
-  })
-  t.equal(run(ownClock), 'replicas are equal at every applied index')
-})
+    cluster.world.runFor(3_000)
+    step(3_600_000)
+    cluster.world.runFor(60_000)
+    t.equal(keysOf(cluster.machines[1]!).length, 200, 'a minute an hour ahead')
+    step(-300_000)
+    cluster.world.runFor(10_000)
+    step(0)
+    cluster.world.runFor(60_000)
+    t.equal(keysOf(cluster.machines[1]!).length, 200)
+    cluster.world.runFor(400_000)
+    for (const machine of cluster.machines) t.same(keysOf(machine), [], 'and in the end they go')
+  },
+)
 
-t.test('after any mix of writes, splits, transfers, crashes and sweeps, live rows exist and replicas are equal', async t => {
-  let swept = 0
-  for (let seed = 1; seed <= 6; seed++) {
-    const { below } = seededRandom(seed)
-    const cluster = startWith(t, { ...quick, ttlCheckMs: 300, idleFlushMs: 500 }, seed)
-    const edges = new Set<string>()
-    const lives = new Map<string, { readonly value: string; readonly untilMs: number }>()
-    cluster.elect()
-    for (let round = 0; round < 30; round++) {
-      const leader = cluster.elect()
-      const rows = Array.from({ length: 1 + below(30) }, () =>
-        [`r${String(below(60)).padStart(3, '0')}`, `${seed}-${round}`, [0, 1, 2, 6][below(4)]!] as [string, string, number])
-      for (const row of rows) {
-        const atMs = wallMs(cluster.elect(cluster.at(row[0])))
-        mustPutAll(cluster, [row])
-        lives.set(row[0], { value: row[1], untilMs: row[2] === 0 ? Infinity : atMs + row[2] * 1_000 })
+t.test(
+  'replicas with different clocks stay equal, and the test would detect a local clock read during apply',
+  async t => {
+    const run = (evaluatorOf: StoreCluster['evaluatorOf']): string => {
+      const cluster = new StoreCluster(3, 1, { ...quick, ttlCheckMs: 300 })
+      cluster.evaluatorOf = evaluatorOf
+      cluster.bootstrap(3)
+      cluster.machines.forEach(({ env }, at) => {
+        env.clockState.wallOffsetMs += [0, 1_700, -3_600_000][at]!
+      })
+      const audit = new RegionAudit()
+      for (let i = 0; i < 40; i++) {
+        const key = `r${i % 7}`
+        const operand = { expected: undefined, value: utf8(`${i}`), ttlSeconds: 1 + (i % 2) }
+        const bytes = new Uint8Array(casOperandLength(operand))
+        writeCasOperand(bytes, 0, operand)
+        const write = cluster.write(
+          cluster.elect(),
+          key,
+          new BatchWriter().add(ApplyOp.CompareAndSwap, Cf.Default, utf8(key), bytes).finish(),
+          cluster.region(),
+        )
+        if (!cluster.world.until(() => write.result !== undefined)) return 'no answer'
+        cluster.world.runFor(150)
+        try {
+          for (const machine of cluster.machines) audit.look(`store-${machine.id}`, machine.engine!)
+        } catch (error) {
+          return (error as OracleFailure).rule
+        }
       }
-      const draw = below(10)
-      const edge = `r${String(1 + below(58)).padStart(3, '0')}5`
-      if (draw === 0 && !edges.has(edge)) {
-        edges.add(edge)
-        cluster.mustSplit(edge)
-      }
-      if (draw === 1) leader.store!.transferLeader(cluster.context(cluster.region()), cluster.machines[below(3)]!.id, () => {})
-      if (draw === 2) {
-        swept += leader.store!.metrics()['store_expired_rows_swept_total']!
-        cluster.kill(leader, below(2))
-        cluster.world.runFor(below(2_000))
-        cluster.start(leader)
-      }
-      cluster.world.runFor(below(700))
-      const now = Math.max(...cluster.machines.map(wallMs))
-      for (const [key, { value, untilMs }] of lives) {
-        if (untilMs <= now + 100) continue
-        const row = cluster.mustGet(key)
-        if (row?.startsWith(value) !== true) t.fail(`seed ${seed} round ${round}: ${key} is ${row}, not ${value}`)
-      }
+      return sum(cluster, 'store_expired_rows_swept_total') > 0 ? 'equal' : 'nothing was swept'
     }
-    cluster.world.runFor(15_000)
-    swept += sum(cluster, 'store_expired_rows_swept_total')
-    const rowsOf = ({ engine }: Machine): string => JSON.stringify(engine!.scan(
-      { cf: Cf.Default, start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 1e6, bytesMax: 1e9 }).rows
-      .map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString('hex')]))
-    for (const machine of cluster.machines) t.equal(rowsOf(machine), rowsOf(cluster.machines[0]!), `seed ${seed}`)
-  }
-  t.ok(swept > 200, `${swept} rows were swept`)
-})
+    t.equal(
+      run(() => rawEvaluator),
+      'equal',
+    )
+    const ownClock = (machine: Machine): ApplyEvaluator => ({
+      ...rawEvaluator,
+      evaluate: (op, key, operand, current) => rawEvaluator.evaluate(op, key, operand, current, wallMs(machine)),
+    })
+    t.equal(run(ownClock), 'replicas are equal at every applied index')
+  },
+)
+
+t.test(
+  'after any mix of writes, splits, transfers, crashes and sweeps, live rows exist and replicas are equal',
+  async t => {
+    let swept = 0
+    for (let seed = 1; seed <= 6; seed++) {
+      const { below } = seededRandom(seed)
+      const cluster = startWith(t, { ...quick, ttlCheckMs: 300, idleFlushMs: 500 }, seed)
+      const edges = new Set<string>()
+      const lives = new Map<string, { readonly value: string; readonly untilMs: number }>()
+      cluster.elect()
+      for (let round = 0; round < 30; round++) {
+        const leader = cluster.elect()
+        const rows = Array.from(
+          { length: 1 + below(30) },
+          () =>
+            [`r${String(below(60)).padStart(3, '0')}`, `${seed}-${round}`, [0, 1, 2, 6][below(4)]!] as [
+              string,
+              string,
+              number,
+            ],
+        )
+        for (const row of rows) {
+          const atMs = wallMs(cluster.elect(cluster.at(row[0])))
+          mustPutAll(cluster, [row])
+          lives.set(row[0], { value: row[1], untilMs: row[2] === 0 ? Infinity : atMs + row[2] * 1_000 })
+        }
+        const draw = below(10)
+        const edge = `r${String(1 + below(58)).padStart(3, '0')}5`
+        if (draw === 0 && !edges.has(edge)) {
+          edges.add(edge)
+          cluster.mustSplit(edge)
+        }
+        if (draw === 1)
+          leader.store!.transferLeader(cluster.context(cluster.region()), cluster.machines[below(3)]!.id, () => {})
+        if (draw === 2) {
+          swept += leader.store!.metrics()['store_expired_rows_swept_total']!
+          cluster.kill(leader, below(2))
+          cluster.world.runFor(below(2_000))
+          cluster.start(leader)
+        }
+        cluster.world.runFor(below(700))
+        const now = Math.max(...cluster.machines.map(wallMs))
+        for (const [key, { value, untilMs }] of lives) {
+          if (untilMs <= now + 100) continue
+          const row = cluster.mustGet(key)
+          if (row?.startsWith(value) !== true) t.fail(`seed ${seed} round ${round}: ${key} is ${row}, not ${value}`)
+        }
+      }
+      cluster.world.runFor(15_000)
+      swept += sum(cluster, 'store_expired_rows_swept_total')
+      const rowsOf = ({ engine }: Machine): string =>
+        JSON.stringify(
+          engine!
+            .scan({ cf: Cf.Default, start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 1e6, bytesMax: 1e9 })
+            .rows.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString('hex')]),
+        )
+      for (const machine of cluster.machines) t.equal(rowsOf(machine), rowsOf(cluster.machines[0]!), `seed ${seed}`)
+    }
+    t.ok(swept > 200, `${swept} rows were swept`)
+  },
+)

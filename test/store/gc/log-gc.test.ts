@@ -18,15 +18,16 @@ const mebibyte = 1 << 20
 function withSpace(machine: Machine, space: { diskBytes: number; liveBytes?: number; pinnedBytes?: number }): void {
   const { disk } = machine
   const open = disk.open.bind(disk)
-  disk.open = env => new Proxy(open(env), {
-    get: (log, name) => {
-      if (name === 'space') return { ...log.space, ...space }
-      // What e87673d asked for.
-      if (name === 'diskBytes') return space.diskBytes
-      const value: unknown = Reflect.get(log, name, log)
-      return typeof value === 'function' ? value.bind(log) as unknown : value
-    },
-  })
+  disk.open = env =>
+    new Proxy(open(env), {
+      get: (log, name) => {
+        if (name === 'space') return { ...log.space, ...space }
+        // What e87673d asked for.
+        if (name === 'diskBytes') return space.diskBytes
+        const value: unknown = Reflect.get(log, name, log)
+        return typeof value === 'function' ? (value.bind(log) as unknown) : value
+      },
+    })
 }
 
 function countFlushes(machine: Machine): { count: number } {
@@ -90,19 +91,32 @@ function manyRegions(count: number): {
   readonly append: (regions: number, entries: number) => void
   readonly flush: () => void
 } {
-  const log = new MemRaftLog({ schedule: run => { run() } })
+  const log = new MemRaftLog({
+    schedule: run => {
+      run()
+    },
+  })
   const timers: (() => void)[] = []
   const clock = { now: 0 }
   const raft = { applied: Infinity }
   let looks = 0
   const persisted = new Map<RegionId, number>()
-  const peers = new Map(Array.from({ length: count }, (_, i) => {
-    const id = regionId(i + 1)
-    return [id, { regionId: id, isInstalling: false, state: {}, node: raft, isLeader: false }] as unknown as [RegionId, Peer]
-  }))
+  const peers = new Map(
+    Array.from({ length: count }, (_, i) => {
+      const id = regionId(i + 1)
+      return [id, { regionId: id, isInstalling: false, state: {}, node: raft, isLeader: false }] as unknown as [
+        RegionId,
+        Peer,
+      ]
+    }),
+  )
   const grown = new Set(peers.values())
   const shared = {
-    log, peers, grown, config: { ...defaultStoreConfig, logGcCountLimit: 10 }, isStopped: false,
+    log,
+    peers,
+    grown,
+    config: { ...defaultStoreConfig, logGcCountLimit: 10 },
+    isStopped: false,
     env: { clock: { monotonicMs: () => clock.now }, failpoint: () => {} },
     applier: { entriesApplied: 0, flush: () => {} },
     engine: {
@@ -111,9 +125,13 @@ function manyRegions(count: number): {
         const index = persisted.get(decodeRaftKey(key).regionId)
         return index === undefined ? undefined : encodeApplyState({ index: logIndex(index), term: term(1) })
       },
-      flush: (done: () => void) => { done() },
+      flush: (done: () => void) => {
+        done()
+      },
     },
-    later: (_ms: number, run: () => void) => { timers.push(run) },
+    later: (_ms: number, run: () => void) => {
+      timers.push(run)
+    },
   } as unknown as StoreShared
   const gc = new LogGc(shared)
   const counted = (run: () => void): number => {
@@ -124,10 +142,11 @@ function manyRegions(count: number): {
   const all = (): readonly { truncatedIndex: number; lastIndex: number }[] => log.regions()
   return {
     raft,
-    run: () => counted(() => {
-      clock.now += 1_000
-      gc.run()
-    }),
+    run: () =>
+      counted(() => {
+        clock.now += 1_000
+        gc.run()
+      }),
     rest: () => {
       let most = 0
       for (let slices = 0; timers.length > 0; slices++) {
@@ -141,13 +160,22 @@ function manyRegions(count: number): {
       for (let i = 1; i <= regions; i++) {
         const batch = log.batch()
         const first = (log.region(regionId(i))?.lastIndex ?? 0) + 1
-        batch.entries(regionId(i), Array.from({ length: entries }, (_, at) => (
-          { term: term(1), index: logIndex(first + at), type: EntryType.Normal, data: new Uint8Array(10) })))
+        batch.entries(
+          regionId(i),
+          Array.from({ length: entries }, (_, at) => ({
+            term: term(1),
+            index: logIndex(first + at),
+            type: EntryType.Normal,
+            data: new Uint8Array(10),
+          })),
+        )
         log.append(batch, true, () => {})
         grown.add(peers.get(regionId(i))!)
       }
     },
-    flush: () => { for (const region of log.regions()) persisted.set(region.regionId, region.lastIndex) },
+    flush: () => {
+      for (const region of log.regions()) persisted.set(region.regionId, region.lastIndex)
+    },
   }
 }
 

@@ -26,15 +26,23 @@ function twoRegions(): { stores: Stores; small: number } {
 
 t.test('a store drops the files of a large replica that it has given up, and later compacts its range, once', t => {
   const { stores, small } = twoRegions()
-  const drops = t.capture(stores.on(3).engine!, 'dropFilesLater', (_start, _end, done) => { done(undefined) })
+  const drops = t.capture(stores.on(3).engine!, 'dropFilesLater', (_start, _end, done) => {
+    done(undefined)
+  })
   const compactions = t.capture(stores.on(3).engine!, 'compact', () => true)
   for (const id of [small, 1]) stores.remove(id, 3)
   stores.world.runFor(10_000)
   const { startKey, endKey } = stores.region(1)
-  t.same(drops().map(({ args }) => args.slice(0, 2)), [[startKey, endKey]])
+  t.same(
+    drops().map(({ args }) => args.slice(0, 2)),
+    [[startKey, endKey]],
+  )
   t.same(compactions(), [])
   stores.world.runFor(70_000)
-  t.same(compactions().map(({ args }) => args), [Cf.Default, Cf.Write].map(cf => [cf, startKey, endKey]))
+  t.same(
+    compactions().map(({ args }) => args),
+    [Cf.Default, Cf.Write].map(cf => [cf, startKey, endKey]),
+  )
   t.same(drops(), [])
   t.end()
 })
@@ -54,7 +62,9 @@ t.test('no replica returns during a drop, and rows that the drop uncovers are de
   const { stores } = twoRegions()
   const engine = stores.on(3).engine!
   let finish: StageDone | undefined
-  t.capture(engine, 'dropFilesLater', (_start, _end, done) => { finish = done })
+  t.capture(engine, 'dropFilesLater', (_start, _end, done) => {
+    finish = done
+  })
   stores.remove(1, 3)
   stores.must('the drop', () => finish !== undefined)
   const uncovered = Buffer.concat([stores.region(1).startKey, key('old')])
@@ -88,8 +98,12 @@ t.test('a range that is cleared again during the flush is dropped only after the
   const drops = t.capture(engine, 'dropFilesLater')
   const waiting: (() => void)[] = []
   const ranges = new ClearedRanges({
-    engine, config: { regionSplitBytes: 1 << 20 }, flushes: { soon: (done: () => void) => waiting.push(done) }, table: new RegionTable(),
-    pins: { isHeld: () => false }, peers: new Map(),
+    engine,
+    config: { regionSplitBytes: 1 << 20 },
+    flushes: { soon: (done: () => void) => waiting.push(done) },
+    table: new RegionTable(),
+    pins: { isHeld: () => false },
+    peers: new Map(),
   } as unknown as ConstructorParameters<typeof ClearedRanges>[0])
   for (let count = 0; count < 2; count++) {
     ranges.onClearing(stores.region(1))
@@ -102,32 +116,39 @@ t.test('a range that is cleared again during the flush is dropped only after the
   t.end()
 })
 
-t.test('RocksDB frees the disk space of a range by a drop or by a compaction, and keeps the rows beside it', async t => {
-  const folder = temporaryFolder()
-  const engine = openRocksEngine({ path: folder.path })
-  t.teardown(async () => {
-    await engine.close()
-    folder.remove()
-  })
-  const names = ['a', 'm', 'n', 'y']
-  for (const name of names) {
-    for (const cf of [Cf.Default, Cf.Write]) {
-      const rows = new BatchWriter()
-      for (let at = 10; at < 26; at++) rows.put(cf, key(`${name}${at}-version`), randomBytes(64 << 10))
-      await ingested(engine, [rows.finish()])
+t.test(
+  'RocksDB frees the disk space of a range by a drop or by a compaction, and keeps the rows beside it',
+  async t => {
+    const folder = temporaryFolder()
+    const engine = openRocksEngine({ path: folder.path })
+    t.teardown(async () => {
+      await engine.close()
+      folder.remove()
+    })
+    const names = ['a', 'm', 'n', 'y']
+    for (const name of names) {
+      for (const cf of [Cf.Default, Cf.Write]) {
+        const rows = new BatchWriter()
+        for (let at = 10; at < 26; at++) rows.put(cf, key(`${name}${at}-version`), randomBytes(64 << 10))
+        await ingested(engine, [rows.finish()])
+      }
     }
-  }
-  const mebibytes = (): number => Math.round(engine.stats().diskBytes / 2 ** 20)
-  const kept = (): string[] => names.filter(name => [Cf.Default, Cf.Write].every(cf => engine.get(cf, key(`${name}10-version`)) !== undefined))
-  const drop = promisify(engine.dropFilesLater.bind(engine))
-  t.equal(mebibytes(), 8)
-  await drop(key('m'), key('n25-version'))
-  await drop(key('x'), emptyBytes)
-  t.same([mebibytes(), kept()], [4, ['a', 'n']], 'a file that holds the end key stays')
+    const mebibytes = (): number => Math.round(engine.stats().diskBytes / 2 ** 20)
+    const kept = (): string[] =>
+      names.filter(name => [Cf.Default, Cf.Write].every(cf => engine.get(cf, key(`${name}10-version`)) !== undefined))
+    const drop = promisify(engine.dropFilesLater.bind(engine))
+    t.equal(mebibytes(), 8)
+    await drop(key('m'), key('n25-version'))
+    await drop(key('x'), emptyBytes)
+    t.same([mebibytes(), kept()], [4, ['a', 'n']], 'a file that holds the end key stays')
 
-  await submitted(engine, new BatchWriter().deleteRange(Cf.Default, key('m'), key('o')).deleteRange(Cf.Write, key('m'), key('o')).finish())
-  await flushed(engine)
-  for (const cf of [Cf.Default, Cf.Write]) engine.compact(cf, key('m'), key('o'))
-  await waitFor('the space', 60_000, () => mebibytes() === 2 || undefined)
-  t.same(kept(), ['a'])
-})
+    await submitted(
+      engine,
+      new BatchWriter().deleteRange(Cf.Default, key('m'), key('o')).deleteRange(Cf.Write, key('m'), key('o')).finish(),
+    )
+    await flushed(engine)
+    for (const cf of [Cf.Default, Cf.Write]) engine.compact(cf, key('m'), key('o'))
+    await waitFor('the space', 60_000, () => mebibytes() === 2 || undefined)
+    t.same(kept(), ['a'])
+  },
+)

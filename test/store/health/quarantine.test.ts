@@ -24,7 +24,8 @@ function rot({ engine }: Machine, cf: Cf, key: Uint8Array): void {
   }
   found.scan = options => {
     const page = scan.call(found, options)
-    if (options.cf === cf && page.rows.some(row => isIt(row.key))) throw new StorageError('corruption', 'a rotten block')
+    if (options.cf === cf && page.rows.some(row => isIt(row.key)))
+      throw new StorageError('corruption', 'a rotten block')
     return page
   }
 }
@@ -42,7 +43,12 @@ function start(stores: number): { readonly cluster: StoreCluster; readonly leade
   cluster.mustPut('a', '1')
   cluster.mustSplit('m')
   const leader = cluster.elect(cluster.at('x'))
-  const put = cluster.write(leader, 'x', new BatchWriter().put(Cf.Default, utf8('x'), stored('1')).finish(), cluster.region(cluster.at('x')))
+  const put = cluster.write(
+    leader,
+    'x',
+    new BatchWriter().put(Cf.Default, utf8('x'), stored('1')).finish(),
+    cluster.region(cluster.at('x')),
+  )
   if (!cluster.world.until(() => put.result?.ok === true, 5_000)) throw new Error('x was not written')
   return { cluster, leader }
 }
@@ -53,7 +59,9 @@ t.test('the alarm for a damaged file stays until the engine has removed it', t =
   const { engine, store } = cluster.machines[1]!
   const found = [{ cf: Cf.Default, file: '/000012.sst', smallest: utf8('a'), largest: utf8('b'), reason: 'checksum' }]
   engine!.damages = () => found.splice(0)
-  engine!.dropFiles = () => { throw new StorageError('io', 'it is in level 0') }
+  engine!.dropFiles = () => {
+    throw new StorageError('io', 'it is in level 0')
+  }
   cluster.world.runFor(5_000)
   t.equal(store!.metrics()['engine_damaged_files'], 1)
   engine!.dropFiles = () => {}
@@ -69,8 +77,14 @@ function damageFollower(stores: Stores): void {
   stores.must('the damage is found', () => stores.figure('store_peers_damaged') === 1)
 }
 
-const isReported = (stores: Stores, id: number): boolean => stores.world.until(() =>
-  stores.beats.get(regionId(id))?.downPeers.some(down => down.peer.storeId === 3 && down.downSeconds === damagedDownSeconds) === true, 10_000)
+const isReported = (stores: Stores, id: number): boolean =>
+  stores.world.until(
+    () =>
+      stores.beats
+        .get(regionId(id))
+        ?.downPeers.some(down => down.peer.storeId === 3 && down.downSeconds === damagedDownSeconds) === true,
+    10_000,
+  )
 
 t.test('a region that is split from a damaged replica is reported too', t => {
   const stores = new Stores(3)
@@ -91,7 +105,11 @@ function replaceWhileLeaving(): { readonly stores: Stores; readonly id: number; 
   const flush = engine.flush.bind(engine)
   const flushes: (() => void)[] = []
   engine.dropFiles = () => {}
-  engine.flush = done => { flush(() => { flushes.push(done) }) }
+  engine.flush = done => {
+    flush(() => {
+      flushes.push(done)
+    })
+  }
   stores.remove(id, 3)
   stores.must('the first flush', () => flushes.length === 1)
   stores.remove(1, 3)
@@ -132,21 +150,35 @@ t.test('a region that takes over the rows of a damaged replica in a merge is rep
   t.end()
 })
 
-t.test('a leader that cannot read a condition\'s row steps down; its replica is reported and rebuilt', t => {
+t.test("a leader that cannot read a condition's row steps down; its replica is reported and rebuilt", t => {
   const { cluster, leader } = start(3)
   const id = regionId(cluster.at('x'))
   const old = cluster.region(id).peers.find(peer => peer.storeId === leader.id)!
   rot(leader, Cf.Default, utf8('x'))
   const asked = cluster.write(leader, 'x', swap('x', '1', '2'), cluster.region(id))
-  t.ok(cluster.world.until(() => asked.result !== undefined, 1_000), 'nobody waits for a row that never comes')
+  t.ok(
+    cluster.world.until(() => asked.result !== undefined, 1_000),
+    'nobody waits for a row that never comes',
+  )
   t.match(asked.result, { ok: false, error: { kind: 'Undetermined', reason: /damaged/ } })
-  t.ok(cluster.world.until(() => cluster.leader(id) !== undefined && cluster.leader(id) !== leader, 2_000), 'another one leads soon')
+  t.ok(
+    cluster.world.until(() => cluster.leader(id) !== undefined && cluster.leader(id) !== leader, 2_000),
+    'another one leads soon',
+  )
   const next = cluster.elect(id)
   t.same(next.engine!.get(Cf.Default, utf8('x')), stored('2'), 'and has carried it out')
   cluster.mustPut('a', '2')
   t.equal(cluster.mustGet('a'), '2', 'the other region goes on')
-  t.ok(cluster.world.until(() => cluster.beats.get(id)?.downPeers.some(down => down.peer.peerId === old.peerId
-    && down.downSeconds === damagedDownSeconds) === true, 5_000), 'PD is told')
+  t.ok(
+    cluster.world.until(
+      () =>
+        cluster.beats
+          .get(id)
+          ?.downPeers.some(down => down.peer.peerId === old.peerId && down.downSeconds === damagedDownSeconds) === true,
+      5_000,
+    ),
+    'PD is told',
+  )
 
   // The power goes; the block is as rotten as before.
   cluster.kill(leader)
@@ -155,12 +187,23 @@ t.test('a leader that cannot read a condition\'s row steps down; its replica is 
   cluster.mustPut('a', '3')
   t.not(cluster.elect(id), leader)
 
-  cluster.mustOperate({ kind: 'removePeer', regionId: id, epoch: cluster.region(id).epoch, peer: old }, region => region.peers.length === 2)
+  cluster.mustOperate(
+    { kind: 'removePeer', regionId: id, epoch: cluster.region(id).epoch, peer: old },
+    region => region.peers.length === 2,
+  )
   t.ok(cluster.world.until(() => leader.store!.peers(id).length === 0, 5_000))
   heal(leader)
   const peer = { peerId: peerId(5_000), storeId: leader.id, role: 'learner' as const }
-  cluster.mustOperate({ kind: 'addLearner', regionId: id, epoch: cluster.region(id).epoch, peer }, region => region.peers.length === 3)
-  t.ok(cluster.world.until(() => Buffer.compare(leader.engine!.get(Cf.Default, utf8('x')) ?? utf8(''), stored('2')) === 0, 20_000))
+  cluster.mustOperate(
+    { kind: 'addLearner', regionId: id, epoch: cluster.region(id).epoch, peer },
+    region => region.peers.length === 3,
+  )
+  t.ok(
+    cluster.world.until(
+      () => Buffer.compare(leader.engine!.get(Cf.Default, utf8('x')) ?? utf8(''), stored('2')) === 0,
+      20_000,
+    ),
+  )
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -171,7 +214,12 @@ t.test('the only copy stays, refuses what it cannot do, and its neighbour goes o
   rot(leader, Cf.Default, utf8('x'))
   const asked = cluster.write(leader, 'x', swap('x', '1', '2'), cluster.region(id))
   t.ok(cluster.world.until(() => asked.result !== undefined, 1_000))
-  const later = cluster.write(leader, 'y', new BatchWriter().put(Cf.Default, utf8('y'), stored('1')).finish(), cluster.region(id))
+  const later = cluster.write(
+    leader,
+    'y',
+    new BatchWriter().put(Cf.Default, utf8('y'), stored('1')).finish(),
+    cluster.region(id),
+  )
   t.match(later.result, { ok: false, error: { kind: 'ServerIsBusy', reason: /damaged/ } })
   t.ok(cluster.world.errors.some(line => line.includes('peer.damaged') && line.includes('only copy')))
   for (let life = 0; life < 2; life++) {
@@ -184,28 +232,39 @@ t.test('the only copy stays, refuses what it cannot do, and its neighbour goes o
   t.end()
 })
 
-t.test('a store that cannot read the record of one region starts with the others; that one is silent until it has a successor', t => {
-  const { cluster, leader } = start(3)
-  const id = regionId(cluster.at('x'))
-  const machine = cluster.machines.find(one => one !== leader)!
-  const old = cluster.region(id).peers.find(peer => peer.storeId === machine.id)!
-  machine.engine!.persist()
-  cluster.kill(machine)
-  rot(machine, Cf.Raft, regionKey(id))
-  cluster.start(machine)
-  let spoke = 0
-  cluster.onSend = envelope => { if (envelope.from.peerId === old.peerId) spoke++ }
-  cluster.world.runFor(5_000)
-  t.equal(spoke, 0, 'it breaks no promise: it makes none')
-  t.equal(machine.store!.peers(0).length, 1, 'the other region is there')
-  cluster.mustPut('a', '2')
-  t.ok(cluster.world.until(() => cluster.row(machine, 'a') === '2', 2_000))
-  cluster.mustOperate({ kind: 'removePeer', regionId: id, epoch: cluster.region(id).epoch, peer: old }, region => region.peers.length === 2)
-  heal(machine)
-  const peer = { peerId: peerId(5_000), storeId: machine.id, role: 'learner' as const }
-  cluster.mustOperate({ kind: 'addLearner', regionId: id, epoch: cluster.region(id).epoch, peer }, region => region.peers.length === 3)
-  t.ok(cluster.world.until(() => machine.store!.peers(id)[0]?.peerId === 5_000, 20_000))
-  t.ok(cluster.world.until(() => machine.store!.peers(id)[0]!.applied > 5, 20_000))
-  t.same(cluster.fatal, [])
-  t.end()
-})
+t.test(
+  'a store that cannot read the record of one region starts with the others; that one is silent until it has a successor',
+  t => {
+    const { cluster, leader } = start(3)
+    const id = regionId(cluster.at('x'))
+    const machine = cluster.machines.find(one => one !== leader)!
+    const old = cluster.region(id).peers.find(peer => peer.storeId === machine.id)!
+    machine.engine!.persist()
+    cluster.kill(machine)
+    rot(machine, Cf.Raft, regionKey(id))
+    cluster.start(machine)
+    let spoke = 0
+    cluster.onSend = envelope => {
+      if (envelope.from.peerId === old.peerId) spoke++
+    }
+    cluster.world.runFor(5_000)
+    t.equal(spoke, 0, 'it breaks no promise: it makes none')
+    t.equal(machine.store!.peers(0).length, 1, 'the other region is there')
+    cluster.mustPut('a', '2')
+    t.ok(cluster.world.until(() => cluster.row(machine, 'a') === '2', 2_000))
+    cluster.mustOperate(
+      { kind: 'removePeer', regionId: id, epoch: cluster.region(id).epoch, peer: old },
+      region => region.peers.length === 2,
+    )
+    heal(machine)
+    const peer = { peerId: peerId(5_000), storeId: machine.id, role: 'learner' as const }
+    cluster.mustOperate(
+      { kind: 'addLearner', regionId: id, epoch: cluster.region(id).epoch, peer },
+      region => region.peers.length === 3,
+    )
+    t.ok(cluster.world.until(() => machine.store!.peers(id)[0]?.peerId === 5_000, 20_000))
+    t.ok(cluster.world.until(() => machine.store!.peers(id)[0]!.applied > 5, 20_000))
+    t.same(cluster.fatal, [])
+    t.end()
+  },
+)

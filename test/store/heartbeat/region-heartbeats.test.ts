@@ -41,26 +41,32 @@ t.test('all regions are resent after a digest mismatch, and to a new PD leader b
   t.end()
 })
 
-t.test('a new PD leader gets the latest changes at once and other regions gradually; one without any regions gets all', t => {
-  const cluster = new StoreCluster(1)
-  cluster.bootstrap(1)
-  for (let at = 100; at < 299; at++) cluster.mustSplit(`k${at}`)
-  cluster.world.runFor(3 * intervalMs)
-  cluster.mustPut('k100', 'news')
-  cluster.world.runFor(3 * intervalMs)
-  const { store } = cluster.machines[0]!
-  cluster.reportedRegions.length = 0
-  store!.onPdForgot()
-  cluster.world.runFor(20)
-  t.same([cluster.reportedRegions.length, cluster.reportedRegions.some(id => id === cluster.at('k100'))], [resentPerReport, true])
-  cluster.world.runFor(4 * intervalMs)
-  t.equal(new Set(cluster.reportedRegions.splice(0)).size, 200)
-  cluster.pdForgets = true
-  store!.onPdForgot()
-  cluster.world.runFor(intervalMs / 10)
-  t.equal(new Set(cluster.reportedRegions).size, 200)
-  t.end()
-})
+t.test(
+  'a new PD leader gets the latest changes at once and other regions gradually; one without any regions gets all',
+  t => {
+    const cluster = new StoreCluster(1)
+    cluster.bootstrap(1)
+    for (let at = 100; at < 299; at++) cluster.mustSplit(`k${at}`)
+    cluster.world.runFor(3 * intervalMs)
+    cluster.mustPut('k100', 'news')
+    cluster.world.runFor(3 * intervalMs)
+    const { store } = cluster.machines[0]!
+    cluster.reportedRegions.length = 0
+    store!.onPdForgot()
+    cluster.world.runFor(20)
+    t.same(
+      [cluster.reportedRegions.length, cluster.reportedRegions.some(id => id === cluster.at('k100'))],
+      [resentPerReport, true],
+    )
+    cluster.world.runFor(4 * intervalMs)
+    t.equal(new Set(cluster.reportedRegions.splice(0)).size, 200)
+    cluster.pdForgets = true
+    store!.onPdForgot()
+    cluster.world.runFor(intervalMs / 10)
+    t.equal(new Set(cluster.reportedRegions).size, 200)
+    t.end()
+  },
+)
 
 t.test('a replica that is down is reported until it is back', t => {
   const cluster = quietCluster()
@@ -68,7 +74,8 @@ t.test('a replica that is down is reported until it is back', t => {
   const away = cluster.machines.find(machine => machine !== leader)!
   cluster.kill(away)
   cluster.world.runFor(15_000)
-  const downOf = (): readonly number[] => cluster.beats.get(cluster.region().regionId)!.downPeers.map(one => one.peer.storeId)
+  const downOf = (): readonly number[] =>
+    cluster.beats.get(cluster.region().regionId)!.downPeers.map(one => one.peer.storeId)
   t.same(downOf(), [away.id])
   cluster.start(away)
   cluster.world.runFor(5_000)

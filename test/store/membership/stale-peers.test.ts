@@ -30,7 +30,13 @@ for (const hasStaleSender of [false, true]) {
     stores.merge(source, 1)
     stores.start(stores.on(4))
     if (hasStaleSender) {
-      const message = raftMessage({ type: MessageType.PreVoteResponse, from: from!.peerId, to: to!.peerId, term: 1, reject: true })
+      const message = raftMessage({
+        type: MessageType.PreVoteResponse,
+        from: from!.peerId,
+        to: to!.peerId,
+        term: 1,
+        reject: true,
+      })
       stores.on(4).store!.onRaft({ ...region, from: from!, to: to!, isTombstone: false, message })
     }
     t.same(stores.infoOn(4, source)?.region.peers, [])
@@ -45,7 +51,9 @@ t.test('an uninitialized peer of a live region survives when PD does not know th
   const { stores, source } = withUninitializedLearner()
   const { term } = stores.infoOn(1, source)!
   let queries = 0
-  stores.onSend = ({ from, message }) => { if (from.storeId === 4 && message.type === MessageType.PreVoteResponse) queries++ }
+  stores.onSend = ({ from, message }) => {
+    if (from.storeId === 4 && message.type === MessageType.PreVoteResponse) queries++
+  }
   stores.keeps = ({ to, isTombstone }) => to.storeId === 4 && !isTombstone
   stores.restart(4)
   stores.shapes.get = () => undefined

@@ -11,7 +11,9 @@ for (const hasPrepare of [true, false]) {
     stores.mustPut('a', 'value')
     stores.world.runFor(1_000)
     const prepareIndex = stores.infoOn(3, source)!.lastIndex + 1
-    stores.keeps = ({ regionId, to, message }) => regionId === source && to.storeId === 3 &&
+    stores.keeps = ({ regionId, to, message }) =>
+      regionId === source &&
+      to.storeId === 3 &&
       (message.commit >= prepareIndex || (!hasPrepare && message.type === MessageType.Append))
     const seen: number[][] = []
     stores.world.onFailpoint = () => {

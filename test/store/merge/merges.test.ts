@@ -19,14 +19,20 @@ function halves(stores: number, seed: number, config = {}): { cluster: StoreClus
   return { cluster, left, right }
 }
 
-const mergeOperator = (cluster: StoreCluster, source: Region, target: Region): Operator =>
-  ({ kind: 'mergeRegion', regionId: source.regionId, epoch: cluster.region(source.regionId).epoch, target: target.regionId })
+const mergeOperator = (cluster: StoreCluster, source: Region, target: Region): Operator => ({
+  kind: 'mergeRegion',
+  regionId: source.regionId,
+  epoch: cluster.region(source.regionId).epoch,
+  target: target.regionId,
+})
 
 const isGone = (machine: Machine, id: number): boolean => (machine.store?.peers(regionId(id)).length ?? 0) === 0
 
 const isWhole = (cluster: StoreCluster, source: Region): boolean =>
-  cluster.machines.every(machine => isGone(machine, source.regionId)) && cluster.machines.every(({ store }) =>
-    store!.peers(0).every(({ region }) => region.startKey.length === 0 && region.endKey.length === 0))
+  cluster.machines.every(machine => isGone(machine, source.regionId)) &&
+  cluster.machines.every(({ store }) =>
+    store!.peers(0).every(({ region }) => region.startKey.length === 0 && region.endKey.length === 0),
+  )
 
 function mustMerge(cluster: StoreCluster, source: Region, target: Region): void {
   const operator = mergeOperator(cluster, source, target)
@@ -47,7 +53,12 @@ t.test('either neighbour absorbs the other with all its rows, and the merged reg
     cluster.mustPut('a', 'a1')
     cluster.mustPut('x', 'x1')
     cluster.world.runFor(500)
-    for (const machine of cluster.machines) t.same(['a', 'x'].map(key => cluster.row(machine, key)), ['a1', 'x1'], `store ${machine.id}`)
+    for (const machine of cluster.machines)
+      t.same(
+        ['a', 'x'].map(key => cluster.row(machine, key)),
+        ['a1', 'x1'],
+        `store ${machine.id}`,
+      )
     t.same(cluster.fatal, [])
   }
   t.end()
@@ -77,34 +88,53 @@ t.test('a merged region is split and merged again, across restarts of all stores
   t.end()
 })
 
-t.test('writes to the source are acknowledged by another store: the target shows nothing before its own engine has them', t => {
-  const { cluster, left, right } = halves(3, 5)
-  const [first, second] = [cluster.elect(left.regionId), cluster.machines.find(machine => machine !== cluster.elect(left.regionId))!]
-  cluster.mustOperate({
-    kind: 'transferLeader', regionId: right.regionId, epoch: cluster.region(right.regionId).epoch,
-    peer: cluster.region(right.regionId).peers.find(peer => peer.storeId === second.id)!,
-  }, () => cluster.leader(right.regionId) === second)
-  t.not(first, second)
-  cluster.world.runFor(500)
-  second.isStalled = true
-  cluster.mustPut('a', 'late')
-  cluster.operators.push(mergeOperator(cluster, left, right))
-  t.ok(cluster.world.until(() => isGone(second, left.regionId), 5_000), 'taken, and not in the engine yet')
-  const merged = second.store!.peers(right.regionId)[0]!.region
-  const read = cluster.get(second, 'a', merged)
-  cluster.world.runFor(100)
-  t.equal(read.done, undefined, 'it waits')
-  cluster.release(second)
-  t.ok(cluster.world.until(() => read.done === true, 5_000))
-  t.equal(read.value, 'late')
-  t.same(cluster.fatal, [])
-  t.end()
-})
+t.test(
+  'writes to the source are acknowledged by another store: the target shows nothing before its own engine has them',
+  t => {
+    const { cluster, left, right } = halves(3, 5)
+    const [first, second] = [
+      cluster.elect(left.regionId),
+      cluster.machines.find(machine => machine !== cluster.elect(left.regionId))!,
+    ]
+    cluster.mustOperate(
+      {
+        kind: 'transferLeader',
+        regionId: right.regionId,
+        epoch: cluster.region(right.regionId).epoch,
+        peer: cluster.region(right.regionId).peers.find(peer => peer.storeId === second.id)!,
+      },
+      () => cluster.leader(right.regionId) === second,
+    )
+    t.not(first, second)
+    cluster.world.runFor(500)
+    second.isStalled = true
+    cluster.mustPut('a', 'late')
+    cluster.operators.push(mergeOperator(cluster, left, right))
+    t.ok(
+      cluster.world.until(() => isGone(second, left.regionId), 5_000),
+      'taken, and not in the engine yet',
+    )
+    const merged = second.store!.peers(right.regionId)[0]!.region
+    const read = cluster.get(second, 'a', merged)
+    cluster.world.runFor(100)
+    t.equal(read.done, undefined, 'it waits')
+    cluster.release(second)
+    t.ok(cluster.world.until(() => read.done === true, 5_000))
+    t.equal(read.value, 'late')
+    t.same(cluster.fatal, [])
+    t.end()
+  },
+)
 
 t.test('a replica that was away during the merge gets it by entry, or by raft snapshot when the log is cut', t => {
-  for (const [seed, config] of [[6, {}], [7, { logGcCountLimit: 1, idleFlushMs: 300 }]] as const) {
+  for (const [seed, config] of [
+    [6, {}],
+    [7, { logGcCountLimit: 1, idleFlushMs: 300 }],
+  ] as const) {
     const { cluster, left, right } = halves(3, seed, config)
-    const away = cluster.machines.find(machine => machine !== cluster.leader(left.regionId) && machine !== cluster.leader(right.regionId))!
+    const away = cluster.machines.find(
+      machine => machine !== cluster.leader(left.regionId) && machine !== cluster.leader(right.regionId),
+    )!
     // It has all entries, and not the news that they are committed.
     cluster.mustPut('a', 'a1')
     cluster.world.runFor(1_000)
@@ -121,9 +151,15 @@ t.test('a replica that was away during the merge gets it by entry, or by raft sn
       cluster.start(away)
     }
     cluster.cut.clear()
-    t.ok(cluster.world.until(() => isGone(away, left.regionId) && cluster.row(away, 'x') === '39', 20_000), 'it has caught up')
+    t.ok(
+      cluster.world.until(() => isGone(away, left.regionId) && cluster.row(away, 'x') === '39', 20_000),
+      'it has caught up',
+    )
     t.equal(cluster.snapshots > snapshots, seed === 7)
-    t.same(['a', 'b'].map(key => cluster.row(away, key)), ['a1', '38'])
+    t.same(
+      ['a', 'b'].map(key => cluster.row(away, key)),
+      ['a1', '38'],
+    )
     t.same(cluster.fatal, [])
   }
   t.end()
@@ -132,25 +168,35 @@ t.test('a replica that was away during the merge gets it by entry, or by raft sn
 t.test('a split of the target cancels the merge: the source is rolled back on all replicas, and merged again', t => {
   const { cluster, left, right } = halves(3, 8)
   const leader = cluster.elect(right.regionId)
-  const epochs = (id: number): string[] => cluster.machines.map(({ store }) => JSON.stringify(store!.peers(regionId(id))[0]?.region.epoch))
+  const epochs = (id: number): string[] =>
+    cluster.machines.map(({ store }) => JSON.stringify(store!.peers(regionId(id))[0]?.region.epoch))
   // The target commits nothing: a split is in its log, and the commit of the merge comes behind it.
   cluster.keeps = envelope => envelope.regionId === right.regionId
   leader.store!.splitRegion(cluster.context(right), [utf8('x')], () => {})
   cluster.world.runFor(20)
   cluster.operators.push(mergeOperator(cluster, left, right))
-  t.ok(cluster.world.until(() => epochs(left.regionId).every(epoch => epoch === '{"confVer":2,"version":3}'), 5_000), 'frozen')
+  t.ok(
+    cluster.world.until(() => epochs(left.regionId).every(epoch => epoch === '{"confVer":2,"version":3}'), 5_000),
+    'frozen',
+  )
   cluster.operators.length = 0
   const refused = cluster.get(cluster.leader(left.regionId)!, 'a')
   t.match(refused.error, { kind: 'ProposalInMergingMode', regionId: left.regionId })
   cluster.keeps = undefined
-  t.ok(cluster.world.until(() => epochs(left.regionId).every(epoch => epoch === '{"confVer":2,"version":4}'), 20_000), 'rolled back')
+  t.ok(
+    cluster.world.until(() => epochs(left.regionId).every(epoch => epoch === '{"confVer":2,"version":4}'), 20_000),
+    'rolled back',
+  )
   cluster.mustPut('a', 'a1')
   const middle = cluster.region(cluster.at('n'))
   t.not(middle.regionId, right.regionId)
   cluster.operators.push(mergeOperator(cluster, left, middle))
   t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, left.regionId)), 20_000))
   cluster.operators.length = 0
-  t.same(['a', 'b', 'x'].map(key => cluster.mustGet(key)), ['a1', 'b0', 'x0'])
+  t.same(
+    ['a', 'b', 'x'].map(key => cluster.mustGet(key)),
+    ['a1', 'b0', 'x0'],
+  )
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -166,11 +212,17 @@ for (const end of ['merged', 'merged, and a store is down', 'moved'] as const) {
     const held = new Set([id])
     const leader = cluster.elect(id)
     // The target keeps its leader, and commits nothing.
-    cluster.keeps = ({ regionId: of, message }) => held.has(of) && (of !== id || message.type === MessageType.AppendResponse)
+    cluster.keeps = ({ regionId: of, message }) =>
+      held.has(of) && (of !== id || message.type === MessageType.AppendResponse)
     leader.store!.splitRegion(cluster.context(target), [utf8('e')], () => {})
     cluster.world.runFor(20)
     cluster.operators.push(mergeOperator(cluster, source, target))
-    t.ok(cluster.world.until(() => homes.every(({ store }) => store!.peers(source.regionId)[0]!.region.epoch.version > source.epoch.version), 500))
+    t.ok(
+      cluster.world.until(
+        () => homes.every(({ store }) => store!.peers(source.regionId)[0]!.region.epoch.version > source.epoch.version),
+        500,
+      ),
+    )
     cluster.operators.length = 0
     // The frozen source has no leader while its target leaves its side, and then its stores.
     held.add(source.regionId)
@@ -179,10 +231,19 @@ for (const end of ['merged', 'merged, and a store is down', 'moved'] as const) {
     t.ok(cluster.world.until(() => cluster.at('d') !== id, 10_000))
     cluster.elect(id)
     if (end === 'moved') {
-      const place = (): { regionId: typeof id; epoch: Region['epoch'] } => ({ regionId: id, epoch: cluster.region(id).epoch })
-      const operate = (operator: Operator): void => { cluster.mustOperate(operator, now => now.epoch.confVer > operator.epoch.confVer) }
+      const place = (): { regionId: typeof id; epoch: Region['epoch'] } => ({
+        regionId: id,
+        epoch: cluster.region(id).epoch,
+      })
+      const operate = (operator: Operator): void => {
+        cluster.mustOperate(operator, now => now.epoch.confVer > operator.epoch.confVer)
+      }
       for (const [at, old] of target.peers.entries()) {
-        const peer = { peerId: peerId(cluster.nextId++), storeId: cluster.machines[3 + at]!.id, role: 'learner' } as const
+        const peer = {
+          peerId: peerId(cluster.nextId++),
+          storeId: cluster.machines[3 + at]!.id,
+          role: 'learner',
+        } as const
         operate({ kind: 'addLearner', ...place(), peer })
         operate({ kind: 'promoteLearner', ...place(), peer })
         operate({ kind: 'removePeer', ...place(), peer: old })
@@ -194,69 +255,89 @@ for (const end of ['merged', 'merged, and a store is down', 'moved'] as const) {
     held.clear()
     cluster.world.runFor(8_000)
     cluster.mustPut('a', 'a1')
-    t.same(['a', 'b', 'x'].map(key => cluster.mustGet(key)), ['a1', 'b0', 'x0'])
+    t.same(
+      ['a', 'b', 'x'].map(key => cluster.mustGet(key)),
+      ['a1', 'b0', 'x0'],
+    )
     t.same(cluster.fatal, [])
     t.end()
   })
 }
 
 for (const laterMerges of [0, 2]) {
-  t.test(`a source whose target took another region is rolled back, after a long merge history and ${laterMerges} later merges`, t => {
-    const { cluster, left, right } = halves(3, 10)
-    const at = (key: string): Region => cluster.region(cluster.at(key))
-    const split = (key: string): void => { for (const part of cluster.mustSplit(key)) cluster.elect(part.regionId) }
-    const merge = (source: Region, target: Region): void => {
-      cluster.operators.push(mergeOperator(cluster, source, target))
-      t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, source.regionId)), 20_000))
-      cluster.operators.length = 0
-    }
-    // Both parts of a split inherit the history, so each merge doubles it until older entries are dropped.
-    mustMerge(cluster, left, right)
-    for (let round = 0; round < 7; round++) {
-      split('m')
-      merge(at('a'), at('x'))
-    }
-    split('c')
-    split('m')
-    const [loser, winner, target] = [at('x'), at('a'), at('d')]
-    const isFrozen = ({ regionId: id, epoch }: Region): boolean =>
-      cluster.machines.every(({ store }) => store!.peers(id)[0]?.region.epoch.version === epoch.version + 1)
-    const held = new Set([target.regionId])
-    cluster.keeps = envelope => held.has(envelope.regionId)
-    for (const source of [winner, loser]) {
-      cluster.operators.push(mergeOperator(cluster, source, target))
-      t.ok(cluster.world.until(() => isFrozen(source), 500), 'frozen')
-      cluster.operators.length = 0
-    }
-    // The loser has no leader while the target moves on.
-    held.add(loser.regionId)
-    t.ok(cluster.world.until(() => cluster.leader(loser.regionId) === undefined, 10_000))
-    held.delete(target.regionId)
-    t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, winner.regionId)), 20_000))
-    for (let round = 0; round < laterMerges; round++) {
+  t.test(
+    `a source whose target took another region is rolled back, after a long merge history and ${laterMerges} later merges`,
+    t => {
+      const { cluster, left, right } = halves(3, 10)
+      const at = (key: string): Region => cluster.region(cluster.at(key))
+      const split = (key: string): void => {
+        for (const part of cluster.mustSplit(key)) cluster.elect(part.regionId)
+      }
+      const merge = (source: Region, target: Region): void => {
+        cluster.operators.push(mergeOperator(cluster, source, target))
+        t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, source.regionId)), 20_000))
+        cluster.operators.length = 0
+      }
+      // Both parts of a split inherit the history, so each merge doubles it until older entries are dropped.
+      mustMerge(cluster, left, right)
+      for (let round = 0; round < 7; round++) {
+        split('m')
+        merge(at('a'), at('x'))
+      }
       split('c')
-      merge(at('a'), at('d'))
-    }
-    held.clear()
-    cluster.world.runFor(10_000)
-    cluster.mustPut('x', 'x1')
-    t.same(['a', 'x', 'y'].map(key => cluster.mustGet(key)), ['a0', 'x1', 'y0'])
-    t.same(cluster.fatal, [])
-    t.end()
-  })
+      split('m')
+      const [loser, winner, target] = [at('x'), at('a'), at('d')]
+      const isFrozen = ({ regionId: id, epoch }: Region): boolean =>
+        cluster.machines.every(({ store }) => store!.peers(id)[0]?.region.epoch.version === epoch.version + 1)
+      const held = new Set([target.regionId])
+      cluster.keeps = envelope => held.has(envelope.regionId)
+      for (const source of [winner, loser]) {
+        cluster.operators.push(mergeOperator(cluster, source, target))
+        t.ok(
+          cluster.world.until(() => isFrozen(source), 500),
+          'frozen',
+        )
+        cluster.operators.length = 0
+      }
+      // The loser has no leader while the target moves on.
+      held.add(loser.regionId)
+      t.ok(cluster.world.until(() => cluster.leader(loser.regionId) === undefined, 10_000))
+      held.delete(target.regionId)
+      t.ok(cluster.world.until(() => cluster.machines.every(machine => isGone(machine, winner.regionId)), 20_000))
+      for (let round = 0; round < laterMerges; round++) {
+        split('c')
+        merge(at('a'), at('d'))
+      }
+      held.clear()
+      cluster.world.runFor(10_000)
+      cluster.mustPut('x', 'x1')
+      t.same(
+        ['a', 'x', 'y'].map(key => cluster.mustGet(key)),
+        ['a0', 'x1', 'y0'],
+      )
+      t.same(cluster.fatal, [])
+      t.end()
+    },
+  )
 }
 
-t.test('a store that dies before it has flushed a split and the merge of its child replays both, and keeps the rows of before', t => {
-  const { cluster, left, right } = halves(3, 9)
-  const victim = cluster.machines.find(machine => machine !== cluster.leader(right.regionId))!
-  victim.engine!.flush = () => {}
-  mustMerge(cluster, left, right)
-  cluster.world.runFor(50)
-  cluster.kill(victim)
-  t.equal(cluster.row(victim, 'a'), undefined, 'the engine has kept nothing')
-  cluster.start(victim)
-  cluster.world.runFor(500)
-  t.same(['a', 'b', 'x'].map(key => cluster.row(victim, key)), ['a0', 'b0', 'x0'])
-  t.same(cluster.fatal, [])
-  t.end()
-})
+t.test(
+  'a store that dies before it has flushed a split and the merge of its child replays both, and keeps the rows of before',
+  t => {
+    const { cluster, left, right } = halves(3, 9)
+    const victim = cluster.machines.find(machine => machine !== cluster.leader(right.regionId))!
+    victim.engine!.flush = () => {}
+    mustMerge(cluster, left, right)
+    cluster.world.runFor(50)
+    cluster.kill(victim)
+    t.equal(cluster.row(victim, 'a'), undefined, 'the engine has kept nothing')
+    cluster.start(victim)
+    cluster.world.runFor(500)
+    t.same(
+      ['a', 'b', 'x'].map(key => cluster.row(victim, key)),
+      ['a0', 'b0', 'x0'],
+    )
+    t.same(cluster.fatal, [])
+    t.end()
+  },
+)

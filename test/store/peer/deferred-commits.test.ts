@@ -10,7 +10,9 @@ class Streaming extends Stores {
   /** @returns how many appends without entries were sent */
   puts(count: number): number {
     let empty = 0
-    this.onSend = ({ message }) => { if (message.type === MessageType.Append && message.entries.length === 0) empty++ }
+    this.onSend = ({ message }) => {
+      if (message.type === MessageType.Append && message.entries.length === 0) empty++
+    }
     for (let at = 0; at < count; at++) {
       this.mustPut('k', 'v')
       this.world.runFor(10)
@@ -18,7 +20,9 @@ class Streaming extends Stores {
     return empty
   }
 
-  get followerLag(): number { return this.infoOn(1, 1)!.applied - this.infoOn(2, 1)!.applied }
+  get followerLag(): number {
+    return this.infoOn(1, 1)!.applied - this.infoOn(2, 1)!.applied
+  }
 }
 
 function streaming(): Streaming {
@@ -27,18 +31,21 @@ function streaming(): Streaming {
   return stores
 }
 
-t.test('the commit of a single write is sent at once; in a stream only the last commit waits, for a heartbeat', async t => {
-  t.ok(new Streaming(3).puts(10) >= 20)
-  const stores = streaming()
-  t.ok(stores.puts(100) < 20)
-  stores.world.runFor(210)
-  t.equal(stores.followerLag, 0)
-})
+t.test(
+  'the commit of a single write is sent at once; in a stream only the last commit waits, for a heartbeat',
+  async t => {
+    t.ok(new Streaming(3).puts(10) >= 20)
+    const stores = streaming()
+    t.ok(stores.puts(100) < 20)
+    stores.world.runFor(210)
+    t.equal(stores.followerLag, 0)
+  },
+)
 
 t.test('a leader sends heartbeats every five ticks while a stream commits, and every two when it does not', async t => {
   const stores = streaming()
   let heartbeats = 0
-  const count = ({ message }: { message: { type: number, context: Uint8Array } }): void => {
+  const count = ({ message }: { message: { type: number; context: Uint8Array } }): void => {
     if (message.type === MessageType.Heartbeat && message.context.length === 0) heartbeats++
   }
   stores.onSend = count
@@ -60,8 +67,11 @@ t.test('on a busy store, the lease renewals of a region that is only read replac
   const [term, region] = [stores.term(leader), stores.region()]
   const heartbeatsIn = (ms: number): number => {
     let heartbeats = 0
-    stores.onSend = ({ message }) => { if (message.type === MessageType.Heartbeat) heartbeats++ }
-    for (const endMs = stores.world.nowMs + ms; stores.world.nowMs < endMs; stores.world.runFor(50)) stores.get(leader, 'k', region)
+    stores.onSend = ({ message }) => {
+      if (message.type === MessageType.Heartbeat) heartbeats++
+    }
+    for (const endMs = stores.world.nowMs + ms; stores.world.nowMs < endMs; stores.world.runFor(50))
+      stores.get(leader, 'k', region)
     return heartbeats
   }
   heartbeatsIn(2_000)
@@ -88,9 +98,11 @@ t.test('a stream is known by twenty writes in a second, before that is over', as
 
 t.test('not while followers serve reads', async t => {
   const stores = streaming()
-  stores.on(1).store!.read(stores.context(stores.region()), { start: emptyBytes, end: emptyBytes, single: false }, view => {
-    if (view.ok) view.value.indexForReplica()
-  })
+  stores
+    .on(1)
+    .store!.read(stores.context(stores.region()), { start: emptyBytes, end: emptyBytes, single: false }, view => {
+      if (view.ok) view.value.indexForReplica()
+    })
   t.ok(stores.puts(200) >= 390)
 })
 
@@ -112,7 +124,10 @@ t.test('a follower applies a stream in batches', async t => {
 })
 
 t.test('it defers a limited number of entries and bytes', async t => {
-  for (const [value, lagMax] of [['v', storeLimits.deferredApplyEntriesMax + 2], ['v'.repeat(20 << 10), 5]] as const) {
+  for (const [value, lagMax] of [
+    ['v', storeLimits.deferredApplyEntriesMax + 2],
+    ['v'.repeat(20 << 10), 5],
+  ] as const) {
     const stores = streaming()
     stores.world.runFor(210)
     let lag = 0

@@ -55,7 +55,10 @@ t.test('a read of a hibernated region gets the newest value, from a leader that 
   // Behind its back somebody else is elected: it cannot know, and may not answer.
   cluster.isolate(old.id)
   for (const other of cluster.machines) if (other !== old) other.store!.onLinkDown(old.id)
-  t.ok(cluster.world.until(() => cluster.leader() !== old, 5_000), 'another leads')
+  t.ok(
+    cluster.world.until(() => cluster.leader() !== old, 5_000),
+    'another leads',
+  )
   const asked = cluster.get(old, 'a', old.store!.peers(regionId(1))[0]!.region)
   cluster.world.runFor(3_000)
   t.ok(asked.done !== true || asked.error !== undefined, 'the old one does not answer')
@@ -68,7 +71,10 @@ t.test('a dead store wakes the regions that it led, and they have other leaders 
   const led = (machine: Machine): number => machine.store?.peers(0).filter(({ role }) => role === 'leader').length ?? 0
   const rest = cluster.machines.filter(machine => machine !== dead)
   cluster.kill(dead)
-  t.ok(cluster.world.until(() => rest.reduce((sum, one) => sum + led(one), 0) === keys.length + 1, 3_000), 'all are led again in 3 s')
+  t.ok(
+    cluster.world.until(() => rest.reduce((sum, one) => sum + led(one), 0) === keys.length + 1, 3_000),
+    'all are led again in 3 s',
+  )
   cluster.world.runFor(20_000)
   t.equal(asleep(cluster), 0, 'who misses a member does not sleep')
   cluster.start(dead)
@@ -107,10 +113,23 @@ t.test('a campaign in a hibernated region reaches all peers, and the leader firs
   const { region, peerId: from, term, lastIndex } = loud.store!.peers(regionId(1))[0]!
   for (const machine of [other, leader]) {
     const to = region.peers.find(peer => peer.storeId === machine.id)!
-    const asked = message({ type: MessageType.PreVote, from, to: to.peerId, term: term + 1, index: lastIndex, logTerm: term })
+    const asked = message({
+      type: MessageType.PreVote,
+      from,
+      to: to.peerId,
+      term: term + 1,
+      index: lastIndex,
+      logTerm: term,
+    })
     machine.store!.onRaft({
-      regionId: regionId(1), epoch: region.epoch, from: region.peers.find(peer => peer.peerId === peerId(from))!, to, message: asked,
-      startKey: region.startKey, endKey: region.endKey, isTombstone: false,
+      regionId: regionId(1),
+      epoch: region.epoch,
+      from: region.peers.find(peer => peer.peerId === peerId(from))!,
+      to,
+      message: asked,
+      startKey: region.startKey,
+      endKey: region.endKey,
+      isTombstone: false,
     })
   }
   cluster.world.runFor(3_000)
@@ -138,13 +157,18 @@ t.test('members change, regions split and leaders move out of their sleep', t =>
   const cluster = sleeping(t, [])
   const leader = cluster.elect()
   const to = cluster.region().peers.find(({ storeId }) => storeId !== leader.id)!
-  cluster.mustOperate({ kind: 'transferLeader', regionId: regionId(1), epoch: cluster.region().epoch, peer: to }, () =>
-    cluster.leader()?.id === to.storeId)
+  cluster.mustOperate(
+    { kind: 'transferLeader', regionId: regionId(1), epoch: cluster.region().epoch, peer: to },
+    () => cluster.leader()?.id === to.storeId,
+  )
   t.ok(fallAsleep(cluster, 3, 20_000))
   cluster.mustSplit('m')
   t.ok(fallAsleep(cluster, 6, 20_000))
   const gone = cluster.region().peers.find(({ storeId }) => storeId !== cluster.leader()!.id)!
-  cluster.mustOperate({ kind: 'removePeer', regionId: regionId(1), epoch: cluster.region().epoch, peer: gone }, ({ peers }) => peers.length === 2)
+  cluster.mustOperate(
+    { kind: 'removePeer', regionId: regionId(1), epoch: cluster.region().epoch, peer: gone },
+    ({ peers }) => peers.length === 2,
+  )
   t.ok(fallAsleep(cluster, 5, 20_000))
   t.same(cluster.fatal, [])
   t.end()

@@ -20,13 +20,17 @@ class Streaming extends Stores {
   /** @returns by store, the appends with entries that so many puts cause */
   appends(count: number, value = 'v'): number[] {
     const sent = this.machines.map(() => 0)
-    this.onSend = ({ to, message }) => { if (message.type === MessageType.Append && message.entries.length > 0) sent[to.storeId - 1]!++ }
+    this.onSend = ({ to, message }) => {
+      if (message.type === MessageType.Append && message.entries.length > 0) sent[to.storeId - 1]!++
+    }
     this.puts(count, value)
     this.onSend = undefined
     return sent
   }
 
-  lagOf(store: number): number { return this.infoOn(this.leader()!.id, 1)!.lastIndex - this.infoOn(store, 1)!.lastIndex }
+  lagOf(store: number): number {
+    return this.infoOn(this.leader()!.id, 1)!.lastIndex - this.infoOn(store, 1)!.lastIndex
+  }
 }
 
 function streaming(config: Partial<StoreConfig> = {}, count = 3): Streaming {
@@ -62,16 +66,25 @@ t.test('of five voters two are lazy, and a learner never is', async t => {
   const stores = streaming({}, 6)
   for (const store of [4, 5, 6]) stores.addLearner(1, store)
   stores.mustAgree(t)
-  stores.runOperator(stores.change(1, [4, 5], []), () => stores.region().peers.filter(({ role }) => role === 'voter').length === 5)
+  stores.runOperator(
+    stores.change(1, [4, 5], []),
+    () => stores.region().peers.filter(({ role }) => role === 'voter').length === 5,
+  )
   stores.world.runFor(1_000)
   stores.puts(600)
-  t.same(stores.appends(100).map(count => count === 100), [false, true, true, false, false, true])
+  t.same(
+    stores.appends(100).map(count => count === 100),
+    [false, true, true, false, false, true],
+  )
 })
 
 t.test('what is withheld is limited in entries and in bytes', async t => {
   const stores = streaming({ lazyAppendMs: 1_000 })
   const lags = Array.from({ length: 300 }, () => stores.puts(1) && stores.lagOf(3))
-  t.ok(Math.max(...lags) > 50 && Math.max(...lags) <= storeLimits.withheldProposalsMax + 2, `${Math.max(...lags)} entries`)
+  t.ok(
+    Math.max(...lags) > 50 && Math.max(...lags) <= storeLimits.withheldProposalsMax + 2,
+    `${Math.max(...lags)} entries`,
+  )
   t.ok(stores.appends(10, 'v'.repeat(storeLimits.withheldBytesMax))[2]! >= 10)
 })
 
@@ -88,7 +101,10 @@ t.test('a follower that falls silent delays a few writes by one interval each', 
 t.test('a follower whose connection ends delays none', async t => {
   const stores = streaming()
   stores.sever(1, 2)
-  t.same(stores.puts(100).filter(ms => ms > 10), [])
+  t.same(
+    stores.puts(100).filter(ms => ms > 10),
+    [],
+  )
 })
 
 t.test('a lazy follower takes the leadership at once when it is asked to', async t => {
@@ -113,7 +129,9 @@ t.test('many regions with few writes each are a stream as well', async t => {
   const stores = new Streaming(3)
   const keys = Array.from({ length: 30 }, (_, at) => `r${String(at).padStart(2, '0')}`)
   for (const key of keys) stores.splitOff(key)
-  const round = (): void => { for (const key of keys) stores.mustPut(key, 'v') }
+  const round = (): void => {
+    for (const key of keys) stores.mustPut(key, 'v')
+  }
   for (let at = 0; at < 14; at++) round()
   stores.world.runFor(lazyAppendMs + 5)
   stores.mustPut(keys[0]!, 'v')
@@ -125,7 +143,10 @@ t.test('many regions with few writes each are a stream as well', async t => {
 t.test('entries leave the log cache when they are applied, and on the leader when all followers have them', async t => {
   const stores = streaming()
   const uncached = [0, 0, 0]
-  for (const store of [1, 2, 3]) stores.on(store).log!.uncache = (_, index) => { uncached[store - 1] = index }
+  for (const store of [1, 2, 3])
+    stores.on(store).log!.uncache = (_, index) => {
+      uncached[store - 1] = index
+    }
   stores.isolate(3)
   stores.puts(50)
   stores.world.runFor(500)

@@ -9,8 +9,13 @@ import type { RaftEnvelope } from '../../../src/wire/messages.js'
 import { StoreCluster } from '../kit.js'
 
 const envelope = (id: number, from: number, to: number, fields: MessageFields): RaftEnvelope => ({
-  regionId: regionId(id), epoch: { confVer: 1, version: 2 }, isTombstone: false, startKey: utf8('z'), endKey: emptyBytes,
-  from: { peerId: peerId(from), storeId: storeId(from % 10), role: 'voter' }, to: { peerId: peerId(to), storeId: storeId(to % 10), role: 'voter' },
+  regionId: regionId(id),
+  epoch: { confVer: 1, version: 2 },
+  isTombstone: false,
+  startKey: utf8('z'),
+  endKey: emptyBytes,
+  from: { peerId: peerId(from), storeId: storeId(from % 10), role: 'voter' },
+  to: { peerId: peerId(to), storeId: storeId(to % 10), role: 'voter' },
   message: message({ ...fields, from, to }),
 })
 
@@ -30,14 +35,23 @@ t.test('a vote guard from before a split holds for the peer that the split creat
   cluster.world.until(() => (store.peers(regionId(1000))[0]?.region.peers.length ?? 0) > 0, 300)
   const [born] = store.peers(regionId(1000))
   t.same([born?.region.peers.length, born?.term], [3, 9], 'the split has come')
-  cluster.onSend = one => { if (one.regionId === 1000 && one.from.peerId === 1003) sent.push(one) }
+  cluster.onSend = one => {
+    if (one.regionId === 1000 && one.from.peerId === 1003) sent.push(one)
+  }
   store.onRaft(envelope(1000, 1002, 1003, { type: MessageType.Vote, term: 10, index: 99, logTerm: 99 }))
   cluster.world.runFor(50)
-  t.same(sent.filter(one => one.message.type === MessageType.VoteResponse && !one.message.reject), [])
+  t.same(
+    sent.filter(one => one.message.type === MessageType.VoteResponse && !one.message.reject),
+    [],
+  )
   cluster.world.runFor(700)
   store.onRaft(envelope(1000, 1002, 1003, { type: MessageType.Vote, term: 1_000, index: 99, logTerm: 99 }))
   cluster.world.runFor(50)
-  t.equal(sent.filter(one => one.message.type === MessageType.VoteResponse && !one.message.reject).length, 1, 'when it is over it votes')
+  t.equal(
+    sent.filter(one => one.message.type === MessageType.VoteResponse && !one.message.reject).length,
+    1,
+    'when it is over it votes',
+  )
   t.same(cluster.fatal, [])
   t.end()
 })
@@ -59,7 +73,7 @@ function silence(cluster: StoreCluster, leader: number, follower: number, ms: nu
   return asked
 }
 
-t.test('a leader\'s message cancels the early campaign after a restart or a broken link', t => {
+t.test("a leader's message cancels the early campaign after a restart or a broken link", t => {
   for (const seed of [1, 2, 3]) {
     const cluster = new StoreCluster(3, seed, { electionTicksMin: 15 })
     cluster.bootstrap(3)
@@ -79,18 +93,24 @@ t.test('a leader\'s message cancels the early campaign after a restart or a brok
   t.end()
 })
 
-t.test('a follower whose link to the leader broke campaigns when the vote guard ends, not after the election timeout', t => {
-  for (const seed of [1, 2, 3]) {
-    const cluster = new StoreCluster(3, seed)
-    cluster.bootstrap(3)
-    const leader = cluster.elect()
-    cluster.world.runFor(2_000)
-    const killedAt = cluster.world.nowMs
-    cluster.kill(leader)
-    t.ok(cluster.world.until(() => cluster.leader() !== undefined && cluster.leader() !== leader, 1_400), `${cluster.world.nowMs - killedAt} ms`)
-  }
-  t.end()
-})
+t.test(
+  'a follower whose link to the leader broke campaigns when the vote guard ends, not after the election timeout',
+  t => {
+    for (const seed of [1, 2, 3]) {
+      const cluster = new StoreCluster(3, seed)
+      cluster.bootstrap(3)
+      const leader = cluster.elect()
+      cluster.world.runFor(2_000)
+      const killedAt = cluster.world.nowMs
+      cluster.kill(leader)
+      t.ok(
+        cluster.world.until(() => cluster.leader() !== undefined && cluster.leader() !== leader, 1_400),
+        `${cluster.world.nowMs - killedAt} ms`,
+      )
+    }
+    t.end()
+  },
+)
 
 t.test('a transfer whose outcome is open is not refused with an error that says it failed', t => {
   for (const seed of [1, 2, 3]) {
@@ -104,20 +124,32 @@ t.test('a transfer whose outcome is open is not refused with an error that says 
     cluster.keeps = one => one.message.type === MessageType.TimeoutNow && late.push(one) > 0
     const answers: (string | undefined)[] = []
     const term = cluster.term(leader)
-    leader.store!.transferLeader(cluster.context(cluster.region()), target.id, error => { answers.push(error?.kind) })
+    leader.store!.transferLeader(cluster.context(cluster.region()), target.id, error => {
+      answers.push(error?.kind)
+    })
     t.ok(cluster.world.until(() => answers.length > 0, 4_000))
     t.same([answers[0], late.length > 0], ['ServerIsBusy', true])
     t.equal(cluster.term(leader), term + 1, 'it is certain: the leader has taken the next term for itself')
-    t.ok(cluster.world.until(() => leader.store!.peers(regionId(1))[0]!.leaseValid || cluster.get(leader, 'a').done === undefined, 100))
+    t.ok(
+      cluster.world.until(
+        () => leader.store!.peers(regionId(1))[0]!.leaseValid || cluster.get(leader, 'a').done === undefined,
+        100,
+      ),
+    )
     cluster.get(leader, 'a')
-    t.ok(cluster.world.until(() => leader.store!.peers(regionId(1))[0]!.leaseValid, 1_000), 'and reads by lease again')
+    t.ok(
+      cluster.world.until(() => leader.store!.peers(regionId(1))[0]!.leaseValid, 1_000),
+      'and reads by lease again',
+    )
     cluster.keeps = undefined
     for (const one of late) target.store!.onRaft(one)
     cluster.world.runFor(1_000)
     t.same([cluster.leader()?.id, cluster.term(leader)], [leader.id, term + 1])
     cluster.keeps = one => one.message.type === MessageType.TimeoutNow
     const open: (string | undefined)[] = []
-    leader.store!.transferLeader(cluster.context(cluster.region()), target.id, error => { open.push(error?.kind) })
+    leader.store!.transferLeader(cluster.context(cluster.region()), target.id, error => {
+      open.push(error?.kind)
+    })
     cluster.world.runFor(50)
     cluster.isolate(leader.id)
     t.ok(cluster.world.until(() => open.length > 0, 5_000))
@@ -132,8 +164,12 @@ t.test('a leader reports a completed transfer, or that it has no voter to transf
   const leader = cluster.elect()
   const target = cluster.machines.find(machine => machine !== leader && machine.id !== 4)!
   const answers: unknown[] = []
-  leader.store!.transferLeader(cluster.context(cluster.region()), storeId(4), error => { answers.push(error?.kind) })
-  leader.store!.transferLeader(cluster.context(cluster.region()), target.id, error => { answers.push(error) })
+  leader.store!.transferLeader(cluster.context(cluster.region()), storeId(4), error => {
+    answers.push(error?.kind)
+  })
+  leader.store!.transferLeader(cluster.context(cluster.region()), target.id, error => {
+    answers.push(error)
+  })
   t.ok(cluster.world.until(() => answers.length === 2, 4_000))
   t.same(answers, ['InvalidArgument', undefined])
   t.equal(cluster.elect().id, target.id)

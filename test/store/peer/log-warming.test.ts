@@ -3,7 +3,11 @@ import t from 'tap'
 import { logIndex, regionId } from '../../../src/common/ids.js'
 import { names, Stores } from '../situation-kit.js'
 
-interface Warmed { readonly first: number | undefined; readonly last: number | undefined; readonly leader: number | undefined }
+interface Warmed {
+  readonly first: number | undefined
+  readonly last: number | undefined
+  readonly leader: number | undefined
+}
 
 /** Store 3 lacks so many entries, and store 2 has none in memory. @returns what store 2 puts into its cache */
 function lagging(stores: Stores, entries: number, valueBytes: number): Warmed[] {
@@ -13,7 +17,9 @@ function lagging(stores: Stores, entries: number, valueBytes: number): Warmed[] 
   const log = stores.on(2).log!
   const warmed: Warmed[] = []
   log.firstCached = id => logIndex(log.region(id)!.lastIndex + 1)
-  log.cache = (_, read) => { warmed.push({ first: read[0]?.index, last: read.at(-1)?.index, leader: stores.leader(1)?.id }) }
+  log.cache = (_, read) => {
+    warmed.push({ first: read[0]?.index, last: read.at(-1)?.index, leader: stores.leader(1)?.id })
+  }
   return warmed
 }
 
@@ -27,7 +33,10 @@ t.test('the target has what the slowest follower lacks in memory before it leads
 })
 
 t.test('nothing is read for a follower that lacks little, or is down', t => {
-  for (const [entries, silentMs] of [[5, 0], [100, 3_000]] as const) {
+  for (const [entries, silentMs] of [
+    [5, 0],
+    [100, 3_000],
+  ] as const) {
     const stores = new Stores(3)
     const warmed = lagging(stores, entries, 1)
     stores.world.runFor(silentMs)
@@ -52,11 +61,22 @@ t.test('whatever is asked, a bounded part of the log is read', t => {
   const stores = new Stores(3)
   const warmed = lagging(stores, 12, 1 << 20)
   let answers = 0
-  for (const [id, from] of [[99, 1], [0, 0], [1, 2 ** 53 - 1], [1, 0], [1, 0]] as const) {
-    stores.on(2).store!.warmLog(regionId(id), from, () => { answers++ })
+  for (const [id, from] of [
+    [99, 1],
+    [0, 0],
+    [1, 2 ** 53 - 1],
+    [1, 0],
+    [1, 0],
+  ] as const) {
+    stores.on(2).store!.warmLog(regionId(id), from, () => {
+      answers++
+    })
   }
   stores.must('all answers', () => answers === 5)
-  t.same(warmed.flatMap(({ last }) => last ?? []), [stores.infoOn(2, 1)!.lastIndex - 4])
+  t.same(
+    warmed.flatMap(({ last }) => last ?? []),
+    [stores.infoOn(2, 1)!.lastIndex - 4],
+  )
   t.same(stores.fatal, [])
   t.end()
 })

@@ -9,8 +9,13 @@ import type { RaftEnvelope } from '../../../src/wire/messages.js'
 import { StoreCluster } from '../kit.js'
 
 const envelope = (region: number, from: number, to: number, fields: MessageFields): RaftEnvelope => ({
-  regionId: regionId(region), epoch: { confVer: 1, version: 1 }, isTombstone: false, startKey: utf8('a'), endKey: emptyBytes,
-  from: { peerId: peerId(from), storeId: storeId(2), role: 'voter' }, to: { peerId: peerId(to), storeId: storeId(to % 10), role: 'voter' },
+  regionId: regionId(region),
+  epoch: { confVer: 1, version: 1 },
+  isTombstone: false,
+  startKey: utf8('a'),
+  endKey: emptyBytes,
+  from: { peerId: peerId(from), storeId: storeId(2), role: 'voter' },
+  to: { peerId: peerId(to), storeId: storeId(to % 10), role: 'voter' },
   message: message({ from, to, ...fields }),
 })
 
@@ -20,12 +25,19 @@ t.test('messages that once crashed all three stores crash none, and each store c
   cluster.mustPut('a', '1')
   const term = cluster.term(cluster.elect())
   const strange: MessageFields[] = [
-    { type: MessageType.Heartbeat, term, commit: 1_000_000 }, { type: MessageType.Heartbeat, term: term + 1, commit: 1_000_000 },
+    { type: MessageType.Heartbeat, term, commit: 1_000_000 },
+    { type: MessageType.Heartbeat, term: term + 1, commit: 1_000_000 },
     { type: MessageType.StorageAppendResponse, from: localAppendThread, term, index: 99, logTerm: term },
-    { type: MessageType.StorageApplyResponse, from: localAppendThread - 1 }, { type: MessageType.Hup }, { type: MessageType.Beat },
-    { type: MessageType.Vote, term: 2 ** 53 - 1, index: 99, logTerm: 99 }, { type: MessageType.Vote, term: 2 ** 53, index: 99, logTerm: 99 },
-    { type: MessageType.Append, term: term + 1, index: 2 ** 53 }, { type: MessageType.TimeoutNow, from: 99, term }, { type: MessageType.ForgetLeader },
-    { type: MessageType.AppendResponse, term, index: 1_000_000 }, { type: MessageType.VoteResponse, term: 2 ** 53 - 1 },
+    { type: MessageType.StorageApplyResponse, from: localAppendThread - 1 },
+    { type: MessageType.Hup },
+    { type: MessageType.Beat },
+    { type: MessageType.Vote, term: 2 ** 53 - 1, index: 99, logTerm: 99 },
+    { type: MessageType.Vote, term: 2 ** 53, index: 99, logTerm: 99 },
+    { type: MessageType.Append, term: term + 1, index: 2 ** 53 },
+    { type: MessageType.TimeoutNow, from: 99, term },
+    { type: MessageType.ForgetLeader },
+    { type: MessageType.AppendResponse, term, index: 1_000_000 },
+    { type: MessageType.VoteResponse, term: 2 ** 53 - 1 },
   ]
   for (const machine of cluster.machines) {
     for (const fields of strange) {
@@ -52,7 +64,8 @@ t.test('votes for children that never come are kept for a while, and few of them
   const store = cluster.machines[0]!.store!
   const parked = (): number => store.metrics().store_parked_votes ?? -1
   for (let round = 0; round < 20; round++) {
-    for (let region = 100; region < 1_000; region++) store.onRaft(envelope(region, region * 10 + 2, region * 10 + 1, { type: MessageType.Vote, term: 6 }))
+    for (let region = 100; region < 1_000; region++)
+      store.onRaft(envelope(region, region * 10 + 2, region * 10 + 1, { type: MessageType.Vote, term: 6 }))
   }
   t.ok(parked() > 0 && parked() <= 4_096, `${parked()} of 18,000`)
   cluster.world.runFor(13_000)

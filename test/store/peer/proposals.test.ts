@@ -8,17 +8,32 @@ import type { WriteDone } from '../../../src/store/write/write-ledger.js'
 const stale: ServerError = { kind: 'StaleCommand' }
 
 /** What each pending write was told, by name. */
-function watched(): { pending: PendingProposals; reported: Record<string, string>; add: (name: string, index: number, at: number) => void
-  apply: (index: number, at: number) => void; giveUp: () => void; timeOut: () => void; ledger: WriteLedger } {
+function watched(): {
+  pending: PendingProposals
+  reported: Record<string, string>
+  add: (name: string, index: number, at: number) => void
+  apply: (index: number, at: number) => void
+  giveUp: () => void
+  timeOut: () => void
+  ledger: WriteLedger
+} {
   const ledger = new WriteLedger()
   const pending = new PendingProposals(ledger)
   const reported: Record<string, string> = {}
-  const run = (answers: (() => void)[]): void => { for (const answer of answers) answer() }
+  const run = (answers: (() => void)[]): void => {
+    for (const answer of answers) answer()
+  }
   return {
-    pending, reported, ledger,
+    pending,
+    reported,
+    ledger,
     add: (name, index, at) => {
-      const done: WriteDone = result => { reported[name] = `${reported[name] ?? ''}${result.ok ? 'ok' : result.error.kind}` }
-      const onSettled = (): void => { reported[name] = `${reported[name] ?? ''} settled ` }
+      const done: WriteDone = result => {
+        reported[name] = `${reported[name] ?? ''}${result.ok ? 'ok' : result.error.kind}`
+      }
+      const onSettled = (): void => {
+        reported[name] = `${reported[name] ?? ''} settled `
+      }
       const write = { records: new Uint8Array(0), bytes: 10, version: 1, done, options: { onSettled } }
       ledger.begin(write)
       pending.add({ index: logIndex(index), term: term(at), proposedAtMs: index, admin: undefined, writes: [write] })

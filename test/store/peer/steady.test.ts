@@ -20,22 +20,39 @@ import { Stores } from '../situation-kit.js'
 
 /** As it arrives in a steady frame. A peer's id ends in its store's. */
 const steady = (from: number, to: number, fields: MessageFields, region = 1): RaftEnvelope => ({
-  regionId: regionId(region), epoch: { confVer: 0, version: 0 }, message: message({ from, to, ...fields }),
+  regionId: regionId(region),
+  epoch: { confVer: 0, version: 0 },
+  message: message({ from, to, ...fields }),
   from: { peerId: peerId(from), storeId: storeId(from % 10), role: 'voter' },
   to: { peerId: peerId(to), storeId: storeId(to % 10), role: 'voter' },
-  startKey: emptyBytes, endKey: emptyBytes, isTombstone: false, isSteady: true,
+  startKey: emptyBytes,
+  endKey: emptyBytes,
+  isTombstone: false,
+  isSteady: true,
 })
 
 function append(inTerm: number, index: number, ...texts: string[]): MessageFields {
-  const entries = texts.map((text, at): Entry =>
-    ({ term: term(inTerm), index: logIndex(index + 1 + at), type: EntryType.Normal, data: utf8(text) }))
+  const entries = texts.map(
+    (text, at): Entry => ({
+      term: term(inTerm),
+      index: logIndex(index + 1 + at),
+      type: EntryType.Normal,
+      data: utf8(text),
+    }),
+  )
   return { type: MessageType.Append, term: inTerm, logTerm: inTerm, index, commit: index, entries }
 }
 
-const ack = (inTerm: number, index: number): MessageFields => ({ type: MessageType.AppendResponse, term: inTerm, index })
+const ack = (inTerm: number, index: number): MessageFields => ({
+  type: MessageType.AppendResponse,
+  term: inTerm,
+  index,
+})
 
 const samples = [
-  steady(11, 12, append(7, 9, 'one', '', 'three')), steady(21, 22, ack(3, 2 ** 31), 2), steady(11, 12, append(2 ** 32, 2 ** 51), 2 ** 40),
+  steady(11, 12, append(7, 9, 'one', '', 'three')),
+  steady(21, 22, ack(3, 2 ** 31), 2),
+  steady(11, 12, append(2 ** 32, 2 ** 51), 2 ** 40),
 ]
 
 function frameOf(envelopes: readonly RaftEnvelope[]): FrameReader {
@@ -88,18 +105,38 @@ t.test('steady and other messages stay in order, and a node without steady frame
     const world = new FakeWorld()
     const got: RaftEnvelope[] = []
     await listenRpc({
-      env: world.env('store-2'), address: 'two:1', secret, hello: () => ({ ...hello('store', 2), ...theirs }), handlers: {},
-      onRaft: one => { got.push(one) },
+      env: world.env('store-2'),
+      address: 'two:1',
+      secret,
+      hello: () => ({ ...hello('store', 2), ...theirs }),
+      handlers: {},
+      onRaft: one => {
+        got.push(one)
+      },
     })
-    const links = createRaftLinks({ env: world.env('store-1'), secret, hello: () => hello('store', 1), addressOf: () => 'two:1' })
+    const links = createRaftLinks({
+      env: world.env('store-1'),
+      secret,
+      hello: () => hello('store', 1),
+      addressOf: () => 'two:1',
+    })
     for (const one of sent) links.send(storeId(2), one)
     links.flush()
     world.run(10)
-    t.strictSame(got.map(one => one.message), sent.map(one => one.message))
+    t.strictSame(
+      got.map(one => one.message),
+      sent.map(one => one.message),
+    )
     return got
   }
-  t.same((await arrivals({})).map(one => one.epoch.confVer), [0, 4, 0, 0, 4])
-  t.same((await arrivals({ framing: Framing.Segments })).map(one => one.epoch.confVer), [4, 4, 4, 4, 4])
+  t.same(
+    (await arrivals({})).map(one => one.epoch.confVer),
+    [0, 4, 0, 0, 4],
+  )
+  t.same(
+    (await arrivals({ framing: Framing.Segments })).map(one => one.epoch.confVer),
+    [4, 4, 4, 4, 4],
+  )
 })
 
 function stream(stores: Stores, count: number): void {
@@ -114,7 +151,9 @@ t.test('a stream of writes is replicated by steady messages, and survives a cras
   stream(stores, 5)
   const others: number[] = []
   // The fixture reorders messages, so a few appends are rejected.
-  stores.onSend = ({ isSteady, message: { type, reject } }) => { if (isSteady !== true && !reject) others.push(type) }
+  stores.onSend = ({ isSteady, message: { type, reject } }) => {
+    if (isSteady !== true && !reject) others.push(type)
+  }
   stream(stores, 200)
   t.same(new Set(others), new Set([MessageType.Heartbeat, MessageType.HeartbeatResponse]))
   const stored = stores.on(1).log!.region(regionId(1))!
@@ -138,13 +177,24 @@ t.test('steady messages that no correct peer could have sent change nothing', as
   const stores = new Stores(3)
   stream(stores, 5)
   stores.world.runFor(300)
-  const state = (): unknown => [1, 2, 3].map(store => stores.infoOn(store, 1)!).map(one => [one.term, one.lastIndex, one.committed])
+  const state = (): unknown =>
+    [1, 2, 3].map(store => stores.infoOn(store, 1)!).map(one => [one.term, one.lastIndex, one.committed])
   const before = state()
   const { term: now, lastIndex } = stores.infoOn(1, 1)!
-  const refused = [steady(12, 11, ack(now, lastIndex + 1)), steady(11, 11, ack(now, lastIndex)), steady(13, 12, append(now, lastIndex, '')),
-    steady(12, 11, append(now, lastIndex, '')), steady(11, 12, append(now + 2 ** 33, lastIndex, ''))]
-  const ignored = [steady(11, 12, append(now, lastIndex + 9, '')), steady(11, 12, append(now - 1, lastIndex, '')),
-    steady(11, 12, { ...append(now, lastIndex), commit: 2 ** 40 }), steady(13, 12, ack(now, lastIndex)), steady(77, 11, ack(now, lastIndex))]
+  const refused = [
+    steady(12, 11, ack(now, lastIndex + 1)),
+    steady(11, 11, ack(now, lastIndex)),
+    steady(13, 12, append(now, lastIndex, '')),
+    steady(12, 11, append(now, lastIndex, '')),
+    steady(11, 12, append(now + 2 ** 33, lastIndex, '')),
+  ]
+  const ignored = [
+    steady(11, 12, append(now, lastIndex + 9, '')),
+    steady(11, 12, append(now - 1, lastIndex, '')),
+    steady(11, 12, { ...append(now, lastIndex), commit: 2 ** 40 }),
+    steady(13, 12, ack(now, lastIndex)),
+    steady(77, 11, ack(now, lastIndex)),
+  ]
   for (const one of [...refused, ...ignored]) stores.on(one.to.storeId).store!.onRaft(one)
   stores.world.runFor(300)
   t.same(state(), before)

@@ -26,7 +26,9 @@ t.test('each is visited in the tick in which it is due, and in no other', t => {
   const late = new One(200)
   const asleep = new One(Infinity)
   for (const one of [busy, soon, late, asleep]) table.plan(one)
-  run(table, 300, one => { if (one !== busy) one.dueTick = Infinity })
+  run(table, 300, one => {
+    if (one !== busy) one.dueTick = Infinity
+  })
   t.same([busy.visits.length, soon.visits, late.visits, asleep.visits], [300, [5], [200], []])
   t.end()
 })
@@ -43,7 +45,9 @@ t.test('a peer that is rescheduled by an event is visited sooner; a postponed on
   for (let i = 0; i < 5; i++) for (const one of [woken, hurried]) table.plan(one)
   // A heartbeat came: nobody tells the timetable, it finds out when the page is there.
   putOff.dueTick = 30
-  run(table, 100, one => { one.dueTick = Infinity })
+  run(table, 100, one => {
+    one.dueTick = Infinity
+  })
   t.same([woken.visits, hurried.visits, putOff.visits], [[4], [8], [30]])
   t.end()
 })
@@ -53,7 +57,8 @@ t.test('idle regions cost a fraction of their ticks, and serve the next request'
   cluster.bootstrap(3)
   const keys = Array.from({ length: 20 }, (_, at) => `k${at + 10}`)
   for (const key of keys) cluster.mustSplit(key)
-  const visited = (): number => cluster.machines.reduce((sum, { store }) => sum + (store!.metrics()['store_region_ticks_total'] ?? 0), 0)
+  const visited = (): number =>
+    cluster.machines.reduce((sum, { store }) => sum + (store!.metrics()['store_region_ticks_total'] ?? 0), 0)
   cluster.world.runFor(5_000)
   const before = visited()
   cluster.world.runFor(10_000)
@@ -75,7 +80,10 @@ t.test('a region whose leader falls silent is woken by its own followers', t => 
   const leader = cluster.elect()
   cluster.world.runFor(10_000)
   cluster.isolate(leader.id)
-  t.ok(cluster.world.until(() => cluster.leader() !== undefined && cluster.leader() !== leader, 5_000), 'another leads in time')
+  t.ok(
+    cluster.world.until(() => cluster.leader() !== undefined && cluster.leader() !== leader, 5_000),
+    'another leads in time',
+  )
   t.same(cluster.fatal, [])
   t.end()
 })

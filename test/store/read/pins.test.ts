@@ -17,7 +17,9 @@ import type { Machine } from '../kit.js'
 
 function viewOf(cluster: StoreCluster, machine: Machine, timeoutMs = 0): RegionView {
   let view: RegionView | undefined
-  machine.store!.read({ ...cluster.context(cluster.region()), timeoutMs }, wholeRegion, result => { if (result.ok) view = result.value })
+  machine.store!.read({ ...cluster.context(cluster.region()), timeoutMs }, wholeRegion, result => {
+    if (result.ok) view = result.value
+  })
   if (!cluster.world.until(() => view !== undefined, 5_000)) throw new Error('nothing to read')
   return view!
 }
@@ -53,16 +55,33 @@ function oneLeader(): { readonly cluster: StoreCluster; readonly leader: Machine
 }
 
 const gone = { message: /was released: StaleCommand/ }
-const region = { regionId: 1, startKey: emptyBytes, endKey: emptyBytes, epoch: { version: 1, confVer: 1 }, peers: [] } as unknown as RegionView['region']
+const region = {
+  regionId: 1,
+  startKey: emptyBytes,
+  endKey: emptyBytes,
+  epoch: { version: 1, confVer: 1 },
+  peers: [],
+} as unknown as RegionView['region']
 
 function bare(): { readonly env: FakeEnv; readonly pins: Pins; readonly take: (pinRequest: PinRequest) => Pin } {
   const env = new FakeEnv()
-  const pins = new Pins({ env, engine: new MemEngine({ defer: run => { env.defer(run) } }) })
-  return { env, pins, take: pinRequest => {
-    const pin = pins.take(region, logIndex(7), pinRequest)
-    if (!pin.ok) throw new Error(pin.error.kind)
-    return pin.value
-  } }
+  const pins = new Pins({
+    env,
+    engine: new MemEngine({
+      defer: run => {
+        env.defer(run)
+      },
+    }),
+  })
+  return {
+    env,
+    pins,
+    take: pinRequest => {
+      const pin = pins.take(region, logIndex(7), pinRequest)
+      if (!pin.ok) throw new Error(pin.error.kind)
+      return pin.value
+    },
+  }
 }
 
 t.test('a pinned state stays as it was while others write, until its reader lets it go', t => {
@@ -80,22 +99,31 @@ t.test('a pinned state stays as it was while others write, until its reader lets
   t.end()
 })
 
-t.test('a pin expires with its request\'s timeout, and its reader gets an error; a reader that makes progress keeps it', t => {
-  const { cluster, leader } = oneLeader()
-  const view = viewOf(cluster, leader, 3_000)
-  const [forgotten, busy] = [pinned(view), pinned(view)]
-  cluster.world.runFor(2_500)
-  busy.renew(3_000)
-  cluster.world.runFor(2_000)
-  t.equal(figure(leader, 'store_pins'), 1, 'also when nobody asks any more')
-  t.equal(figure(leader, 'store_pins_expired_total'), 1)
-  t.same(refusalOf(view, () => valueOf(forgotten, 'k')), { kind: 'DeadlineExceeded' })
-  t.equal(valueOf(busy, 'k'), 'old')
-  cluster.world.runFor(3_000)
-  t.same(refusalOf(view, () => valueOf(busy, 'k')), { kind: 'DeadlineExceeded' })
-  t.same(cluster.fatal, [])
-  t.end()
-})
+t.test(
+  "a pin expires with its request's timeout, and its reader gets an error; a reader that makes progress keeps it",
+  t => {
+    const { cluster, leader } = oneLeader()
+    const view = viewOf(cluster, leader, 3_000)
+    const [forgotten, busy] = [pinned(view), pinned(view)]
+    cluster.world.runFor(2_500)
+    busy.renew(3_000)
+    cluster.world.runFor(2_000)
+    t.equal(figure(leader, 'store_pins'), 1, 'also when nobody asks any more')
+    t.equal(figure(leader, 'store_pins_expired_total'), 1)
+    t.same(
+      refusalOf(view, () => valueOf(forgotten, 'k')),
+      { kind: 'DeadlineExceeded' },
+    )
+    t.equal(valueOf(busy, 'k'), 'old')
+    cluster.world.runFor(3_000)
+    t.same(
+      refusalOf(view, () => valueOf(busy, 'k')),
+      { kind: 'DeadlineExceeded' },
+    )
+    t.same(cluster.fatal, [])
+    t.end()
+  },
+)
 
 t.test('readers of a destroyed replica get an error, never a partial result', t => {
   const { cluster, leader } = oneLeader()
@@ -110,7 +138,10 @@ t.test('readers of a destroyed replica get an error, never a partial result', t 
   const { regionId, epoch, peers } = cluster.region()
   cluster.operators.push({ kind: 'removePeer', regionId, epoch, peer: peers.find(peer => peer.storeId === leader.id)! })
   t.ok(cluster.world.until(() => figure(leader, 'store_pins_ended_total') > 0, 20_000))
-  t.same(refusalOf(view, () => valueOf(pin, 'k')), { kind: 'RegionNotFound', regionId: 1 })
+  t.same(
+    refusalOf(view, () => valueOf(pin, 'k')),
+    { kind: 'RegionNotFound', regionId: 1 },
+  )
   t.same(view.ended(), { kind: 'RegionNotFound', regionId: 1 }, 'a read without a pin asks when it has its answer')
   t.equal(figure(leader, 'store_pins'), 0)
   t.same(cluster.fatal, [])
@@ -121,10 +152,16 @@ t.test('a response is discarded if its rows were deleted while it was read', asy
   const { env, pins, take } = bare()
   const pin = take({})
   const answers: Result<unknown, StorageError>[] = []
-  pin.getLater(Cf.Default, utf8('k'), wholeValue, answer => { answers.push(answer) })
-  pin.scanLater({ cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 9, bytesMax: 99 }, answer => { answers.push(answer) })
+  pin.getLater(Cf.Default, utf8('k'), wholeValue, answer => {
+    answers.push(answer)
+  })
+  pin.scanLater({ cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 9, bytesMax: 99 }, answer => {
+    answers.push(answer)
+  })
   pins.end({ start: emptyBytes, end: utf8('z') }, { kind: 'StaleCommand' })
-  pin.getLater(Cf.Default, utf8('k'), wholeValue, answer => { answers.push(answer) })
+  pin.getLater(Cf.Default, utf8('k'), wholeValue, answer => {
+    answers.push(answer)
+  })
   t.equal(answers.length, 0)
   await env.advance(1)
   t.equal(answers.length, 3, 'who asks on, too')
@@ -145,7 +182,11 @@ t.test('deleting a range cancels only the readers of that range, or waits for th
   t.equal(pins.endedSince(era, { ...region, startKey: utf8('m') }), undefined)
   t.equal(pins.endedSince(pins.era, region), undefined, 'who came afterwards saw what was left')
   for (let i = 0; i < 1_000; i++) pins.end(between('b', 'c'), { kind: 'RegionNotFound', regionId: region.regionId })
-  t.same(pins.endedSince(era, { ...region, startKey: utf8('m') }), { kind: 'StaleCommand' }, 'who slept too long reads again')
+  t.same(
+    pins.endedSince(era, { ...region, startKey: utf8('m') }),
+    { kind: 'StaleCommand' },
+    'who slept too long reads again',
+  )
   t.end()
 })
 
@@ -159,7 +200,10 @@ t.test('versions below the oldest pinned timestamp may be collected, and a read 
   t.throws(() => old.tryGet(Cf.Write, utf8('k')), gone)
   for (const pin of [young, raw]) t.equal(pin.tryGet(Cf.Write, utf8('k')), undefined)
   t.equal(pins.oldestReadTs, 70n)
-  t.same([ts(59n), ts(60n), undefined].map(readTs => pins.endedSince(era, region, readTs)?.kind), ['StaleCommand', undefined, undefined])
+  t.same(
+    [ts(59n), ts(60n), undefined].map(readTs => pins.endedSince(era, region, readTs)?.kind),
+    ['StaleCommand', undefined, undefined],
+  )
   t.end()
 })
 

@@ -23,9 +23,15 @@ for (const removed of [['p'], ['g'], ['g', 'p'], ['a']]) {
     stores.world.runFor(100)
     delete (machine.engine as unknown as Record<string, unknown>)['flush']
     stores.restart(3)
-    t.same(keys.filter(key => stores.infoOn(3, stores.at(key)) === undefined), removed)
+    t.same(
+      keys.filter(key => stores.infoOn(3, stores.at(key)) === undefined),
+      removed,
+    )
     stores.world.runFor(100)
-    t.same(keys.filter(key => stores.row(machine, key) === undefined), removed)
+    t.same(
+      keys.filter(key => stores.row(machine, key) === undefined),
+      removed,
+    )
     stores.mustAgree(t)
     stores.restart(3)
     stores.mustAgree(t)

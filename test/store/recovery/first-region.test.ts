@@ -12,7 +12,10 @@ t.test('a store restarts after a crash that follows the merge of the first regio
     await client.raw.put('a', 'kept')
     await c.until('merges are enabled', () => c.logged.has('pd-1 pd.features-on'))
     await c.split('m')
-    await c.until('two regions', async () => (await c.routes()).filter(route => route.leader !== undefined).length === 2)
+    await c.until(
+      'two regions',
+      async () => (await c.routes()).filter(route => route.leader !== undefined).length === 2,
+    )
     const [target, source] = (await c.routes()).map(route => route.region)
     t.equal(source!.regionId, first!.region.regionId)
 
@@ -20,7 +23,12 @@ t.test('a store restarts after a crash that follows the merge of the first regio
     const { engine } = c.machine('store-1').disk
     const flush = engine.flush.bind(engine)
     engine.flush = () => {}
-    await c.pd.addOperator({ kind: 'mergeRegion', regionId: source!.regionId, epoch: source!.epoch, target: target!.regionId })
+    await c.pd.addOperator({
+      kind: 'mergeRegion',
+      regionId: source!.regionId,
+      epoch: source!.epoch,
+      target: target!.regionId,
+    })
     await c.until('the merge', () => c.logged.has('store-1 merge.grown'))
     await c.sleep(100)
     c.kill('store-1')
@@ -40,7 +48,12 @@ t.test('a first region that was merged away is not created again when the crash 
   for (let round = 0; round < 100; round++) cluster.mustPut('x', `${round}`)
   founder.engine!.persist()
   cluster.world.runFor(3_000)
-  cluster.operators.push({ kind: 'mergeRegion', regionId: first.regionId, epoch: cluster.region(first.regionId).epoch, target: child.regionId })
+  cluster.operators.push({
+    kind: 'mergeRegion',
+    regionId: first.regionId,
+    epoch: cluster.region(first.regionId).epoch,
+    target: child.regionId,
+  })
   t.ok(cluster.world.until(() => founder.store!.peers(first.regionId).length === 0, 20_000))
   cluster.operators.length = 0
   founder.engine!.persist()
@@ -48,7 +61,10 @@ t.test('a first region that was merged away is not created again when the crash 
 
   cluster.start(founder)
   cluster.world.runFor(1_000)
-  t.same(founder.store!.peers(0).map(({ region }) => region.regionId), [child.regionId])
+  t.same(
+    founder.store!.peers(0).map(({ region }) => region.regionId),
+    [child.regionId],
+  )
   t.equal(cluster.row(founder, 'x'), '99')
   t.same(cluster.fatal, [])
   t.end()

@@ -12,19 +12,32 @@ import { seed } from '../../seed.js'
 
 const [rows, rowBytes] = [20, 20_000]
 const snapshotBytes = rows * rowBytes
-const zones = await Zones.start({
-  geo: { ...threeZones(), stores: ['a', 'b', 'c', 'c'], members: ['a'] },
-  // A snapshot takes two seconds.
-  store: { snapshotBytesPerSecond: snapshotBytes / 2, snapshotChunkBytes: rowBytes, storeHeartbeatMs: 500, stableMs: 200 },
-  pd: { regionScheduleLimit: 0, storeLimit: 6_000 },
-}, 'a')
+const zones = await Zones.start(
+  {
+    geo: { ...threeZones(), stores: ['a', 'b', 'c', 'c'], members: ['a'] },
+    // A snapshot takes two seconds.
+    store: {
+      snapshotBytesPerSecond: snapshotBytes / 2,
+      snapshotChunkBytes: rowBytes,
+      storeHeartbeatMs: 500,
+      stableMs: 200,
+    },
+    pd: { regionScheduleLimit: 0, storeLimit: 6_000 },
+  },
+  'a',
+)
 const { cluster, pd, client } = zones
 const { world, geography } = cluster
 const keyOf = (row: number): string => `row-${row + 10}`
 const figure = (name: string): number => zones.store('a').store!.metrics()[name]!
-const first = (): Region => world.leaders().map(({ region }) => region).find(({ startKey }) => startKey.length === 0)!
+const first = (): Region =>
+  world
+    .leaders()
+    .map(({ region }) => region)
+    .find(({ startKey }) => startKey.length === 0)!
 /** The stores of zone c with and without a replica of the first region. */
-const inC = (has: boolean): number => [0, 1].find(nth => first().peers.some(peer => peer.storeId === zones.storeId('c', nth)) === has)!
+const inC = (has: boolean): number =>
+  [0, 1].find(nth => first().peers.some(peer => peer.storeId === zones.storeId('c', nth)) === has)!
 
 /** Moves the first region's replica within zone c, and calls `meanwhile` once its snapshot is under way. @returns the bytes from a to c */
 async function move(meanwhile?: (from: number, to: number) => unknown): Promise<number> {
@@ -33,15 +46,24 @@ async function move(meanwhile?: (from: number, to: number) => unknown): Promise<
   const storeId: StoreId = zones.storeId('c', to)
   const old = peers.find(peer => peer.storeId === zones.storeId('c', from))!
   await pd.addOperator({
-    kind: 'changePeers', regionId, epoch, peers: [{ peerId: peerId(0), storeId, role: 'voter' }, { ...old, role: 'learner' }],
+    kind: 'changePeers',
+    regionId,
+    epoch,
+    peers: [
+      { peerId: peerId(0), storeId, role: 'voter' },
+      { ...old, role: 'learner' },
+    ],
   })
   await zones.until('the snapshot is under way', () => zones.store('c', to).store!.stats().snapshotsReceiving > 0)
   await cluster.pause(500)
   await meanwhile?.(from, to)
-  const hasAll = (): boolean => Array.from({ length: rows }, (_, row) => engineKeyOf(wireKeyOfText(0, keyOf(row)))).every(key => {
-    const [ours, theirs] = [zones.store('a'), zones.store('c', to)].map(({ disk }) => disk.engine.get(Cf.Default, key))
-    return theirs !== undefined && equalBytes(ours!, theirs)
-  })
+  const hasAll = (): boolean =>
+    Array.from({ length: rows }, (_, row) => engineKeyOf(wireKeyOfText(0, keyOf(row)))).every(key => {
+      const [ours, theirs] = [zones.store('a'), zones.store('c', to)].map(({ disk }) =>
+        disk.engine.get(Cf.Default, key),
+      )
+      return theirs !== undefined && equalBytes(ours!, theirs)
+    })
   await zones.until('the new replica has all rows', hasAll)
   await zones.until('the move has ended', () => world.leaders().every(({ region }) => region.peers.length === 3))
   await cluster.pause(1_500)
@@ -78,12 +100,15 @@ cluster.test('a snapshot that the recipient lost in a restart is sent again', as
 
 cluster.test('a split during the transfer reaches the new replica through the log', async t => {
   const before = figure('snapshots_delegated_total')
-  const bytes = await move(() => new Promise(resolve => {
-    world.onLeaderOf(first().regionId, (store, { region: { regionId, epoch }, peerId: own }) => {
-      const context = { regionId, epoch, peerId: own, timeoutMs: 5_000 }
-      store.splitRegion(context, [engineKeyOf(wireKeyOfText(0, keyOf(rows / 2)))], resolve)
-    })
-  }))
+  const bytes = await move(
+    () =>
+      new Promise(resolve => {
+        world.onLeaderOf(first().regionId, (store, { region: { regionId, epoch }, peerId: own }) => {
+          const context = { regionId, epoch, peerId: own, timeoutMs: 5_000 }
+          store.splitRegion(context, [engineKeyOf(wireKeyOfText(0, keyOf(rows / 2)))], resolve)
+        })
+      }),
+  )
   t.equal(world.leaders().length, 2)
   t.ok(bytes < snapshotBytes / 4, `${bytes} bytes from a to c`)
   t.ok(figure('snapshots_delegated_total') > before)

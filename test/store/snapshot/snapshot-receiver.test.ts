@@ -24,26 +24,62 @@ const self = storeId(3)
  * @param runs  what the engine has yet to do
  * @param failure  the result of every staged write
  */
-function receiver(snapshotConcurrencyMax: number, runs: (() => void)[] = [], freeBytes = Infinity, failure?: StorageError): SnapshotReceiver {
-  const failing = { stage: () => ({ add: (_rows: Uint8Array, done: StageDone) => { done(failure) }, discard: () => {} }) }
+function receiver(
+  snapshotConcurrencyMax: number,
+  runs: (() => void)[] = [],
+  freeBytes = Infinity,
+  failure?: StorageError,
+): SnapshotReceiver {
+  const failing = {
+    stage: () => ({
+      add: (_rows: Uint8Array, done: StageDone) => {
+        done(failure)
+      },
+      discard: () => {},
+    }),
+  }
   const engine = failure === undefined ? new MemEngine({ defer: run => runs.push(run) }) : failing
-  return new SnapshotReceiver({
-    deps: { storeId: self, engine }, config: { snapshotConcurrencyMax }, counters: {},
-    env: { clock: { monotonicMs: () => 0 }, log: () => {}, failpoint: () => {} }, guarded: (run: () => void) => { run() },
-    checksum: (bytes: Uint8Array, before: number) => crc32c(bytes, 0, bytes.length, before),
-  } as unknown as StoreShared, bytes => bytes > freeBytes ? { kind: 'DiskFull', storeIds: [self], reason: 'full' } : undefined, () => {})
+  return new SnapshotReceiver(
+    {
+      deps: { storeId: self, engine },
+      config: { snapshotConcurrencyMax },
+      counters: {},
+      env: { clock: { monotonicMs: () => 0 }, log: () => {}, failpoint: () => {} },
+      guarded: (run: () => void) => {
+        run()
+      },
+      checksum: (bytes: Uint8Array, before: number) => crc32c(bytes, 0, bytes.length, before),
+    } as unknown as StoreShared,
+    bytes => (bytes > freeBytes ? { kind: 'DiskFull', storeIds: [self], reason: 'full' } : undefined),
+    () => {},
+  )
 }
 
 function snapshotOf(id: number, snapshotId: string, inTerm: number): RaftEnvelope {
   const region: Region = {
-    regionId: regionId(id), startKey: emptyBytes, endKey: emptyBytes, epoch: { confVer: 1, version: 1 },
-    peers: [{ peerId: peerId(10), storeId: storeId(1), role: 'voter' }, { peerId: peerId(12), storeId: self, role: 'learner' }],
+    regionId: regionId(id),
+    startKey: emptyBytes,
+    endKey: emptyBytes,
+    epoch: { confVer: 1, version: 1 },
+    peers: [
+      { peerId: peerId(10), storeId: storeId(1), role: 'voter' },
+      { peerId: peerId(12), storeId: self, role: 'learner' },
+    ],
   }
-  const confState = { voters: [peerId(10)], learners: [peerId(12)], votersOutgoing: [], learnersNext: [], autoLeave: false }
+  const confState = {
+    voters: [peerId(10)],
+    learners: [peerId(12)],
+    votersOutgoing: [],
+    learnersNext: [],
+    autoLeave: false,
+  }
   const data = encodeSnapshotData({ snapshotId, region, safePoint: ts(0n), merge: noMerges })
   const snapshot = { meta: { index: logIndex(50), term: term(inTerm), confState }, data }
   return {
-    ...region, from: region.peers[0]!, to: region.peers[1]!, isTombstone: false,
+    ...region,
+    from: region.peers[0]!,
+    to: region.peers[1]!,
+    isTombstone: false,
     message: message({ type: MessageType.Snapshot, from: peerId(10), to: peerId(12), term: term(inTerm), snapshot }),
   }
 }
@@ -52,7 +88,9 @@ t.test('a snapshot that its sender gave up takes no place from the next one of t
   const store = receiver(1)
   const begin = (id: number, snapshotId: string, inTerm: number): ServerError['kind'] | 'taken' => {
     let outcome: ServerError | undefined
-    store.begin(snapshotId, snapshotOf(id, snapshotId, inTerm), 0, error => { outcome = error })
+    store.begin(snapshotId, snapshotOf(id, snapshotId, inTerm), 0, error => {
+      outcome = error
+    })
     return outcome?.kind ?? 'taken'
   }
   t.equal(begin(7, '1-7-50-1', 6), 'taken')
@@ -65,11 +103,16 @@ t.test('a snapshot that its sender gave up takes no place from the next one of t
 })
 
 t.test('a sender of invalid data loses its snapshot, and each of its calls gets a response', t => {
-  const firstRefusal = (keys: readonly number[], { freeBytes = Infinity, crcError = 0 } = {}): ServerError | undefined => {
+  const firstRefusal = (
+    keys: readonly number[],
+    { freeBytes = Infinity, crcError = 0 } = {},
+  ): ServerError | undefined => {
     const runs: (() => void)[] = []
     const store = receiver(1, runs, freeBytes)
     const answers: (ServerError | undefined)[] = []
-    const done = (error: ServerError | undefined): void => { answers.push(error) }
+    const done = (error: ServerError | undefined): void => {
+      answers.push(error)
+    }
     const chunks = keys.map(key => new BatchWriter().put(Cf.Default, Uint8Array.of(key), new Uint8Array(100)).finish())
     store.begin('id', snapshotOf(7, 'id', 6), 10, done)
     for (const [at, rows] of chunks.entries()) store.chunk('id', at, rows, crc32c(rows), done)
@@ -94,7 +137,9 @@ t.test('a failed write makes the sender back off, and only a full disk is report
     const rows = new BatchWriter().put(Cf.Default, Uint8Array.of(1), new Uint8Array(100)).finish()
     const refusals: (ServerError | undefined)[] = []
     store.begin('id', snapshotOf(7, 'id', 6), 10, () => {})
-    store.chunk('id', 0, rows, crc32c(rows), error => { refusals.push(error) })
+    store.chunk('id', 0, rows, crc32c(rows), error => {
+      refusals.push(error)
+    })
     t.same(refusals, [{ kind: 'DiskFull', storeIds: [self], reason: reasons[code] }])
     t.equal(store.count, 0)
   }

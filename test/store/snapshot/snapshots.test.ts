@@ -6,7 +6,9 @@ import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { names, Stores } from '../situation-kit.js'
 
 const slow = { snapshotChunkBytes: 1_000, snapshotBytesPerSecond: 10_000 }
-const fill = (stores: Stores, keys: readonly string[]): void => { for (const key of keys) stores.mustPut(key, key.repeat(250)) }
+const fill = (stores: Stores, keys: readonly string[]): void => {
+  for (const key of keys) stores.mustPut(key, key.repeat(250))
+}
 
 t.test('a region is cut again and again while its snapshot travels: no rows travel twice', t => {
   const keys = names('k', 60)
@@ -21,7 +23,10 @@ t.test('a region is cut again and again while its snapshot travels: no rows trav
       stores.world.runFor(50)
     }
     stores.mustAgree(t, 120_000)
-    t.ok(stores.figure('snapshots_sent_total') <= 1.1 * stores.on(4).store!.peers(0).length, `${stores.figure('snapshots_sent_total')} snapshots`)
+    t.ok(
+      stores.figure('snapshots_sent_total') <= 1.1 * stores.on(4).store!.peers(0).length,
+      `${stores.figure('snapshots_sent_total')} snapshots`,
+    )
     return stores.world.nowMs - fromMs
   }) as [number, number]
   t.ok(busyMs <= 2 * quietMs, `${busyMs} ms, and ${quietMs} ms without splits`)
@@ -33,7 +38,7 @@ t.test('three senders and a receiver of two at a time: nothing is read that is n
   const keys = names('k', 120)
   fill(stores, keys)
   const ids = [...keys.filter((_, at) => at > 0 && at % 10 === 0).map(key => stores.splitOff(key)), 1]
-  for (const [at, id] of ids.entries()) stores.lead(id, at % 3 + 1)
+  for (const [at, id] of ids.entries()) stores.lead(id, (at % 3) + 1)
   const most = { pins: 0, files: 0 }
   let chunks = 0
   stores.onChunk = chunk => {
@@ -56,7 +61,7 @@ t.test('a stream that breaks after every few blocks goes on at the block where i
     const stores = new Stores(4, { snapshotChunkBytes: 1_000 })
     fill(stores, names('k', 60))
     let chunks = 0
-    stores.onChunk = chunk => ++chunks % 10 === 0 ? fate : chunk
+    stores.onChunk = chunk => (++chunks % 10 === 0 ? fate : chunk)
     stores.addLearner(1, 4)
     stores.mustAgree(t)
     t.equal(stores.snapshots, 1)
@@ -64,54 +69,77 @@ t.test('a stream that breaks after every few blocks goes on at the block where i
   t.end()
 })
 
-t.test('a block that never arrives whole: pauses grow, other regions pass, and it is done within a minute of healing', t => {
-  for (const isFlipped of [false, true]) {
-    const stores = new Stores(4, { snapshotChunkBytes: 1_000 })
-    fill(stores, [...names('a', 3), ...names('k', 20)])
-    const other = stores.splitOff('b')
-    let tries = 0
-    stores.onChunk = chunk => {
-      if (chunk.sequence !== 10) return chunk
-      tries++
-      return isFlipped ? { ...chunk, rows: chunk.rows.map((byte, at) => at === 500 ? byte ^ 1 : byte) } : 'lost'
+t.test(
+  'a block that never arrives whole: pauses grow, other regions pass, and it is done within a minute of healing',
+  t => {
+    for (const isFlipped of [false, true]) {
+      const stores = new Stores(4, { snapshotChunkBytes: 1_000 })
+      fill(stores, [...names('a', 3), ...names('k', 20)])
+      const other = stores.splitOff('b')
+      let tries = 0
+      stores.onChunk = chunk => {
+        if (chunk.sequence !== 10) return chunk
+        tries++
+        return isFlipped ? { ...chunk, rows: chunk.rows.map((byte, at) => (at === 500 ? byte ^ 1 : byte)) } : 'lost'
+      }
+      stores.addLearner(1, 4)
+      stores.world.runFor(600_000)
+      t.ok(stores.snapshots <= 30 && tries <= 150, `${stores.snapshots} snapshots and ${tries} tries in ten minutes`)
+      t.equal(stores.row(stores.on(4), 'k010'), undefined)
+      const failed = stores.figure('snapshots_failed_total')
+      stores.must('the next failure', () => stores.figure('snapshots_failed_total') > failed, 60_000)
+      stores.addLearner(other, 4)
+      t.ok(
+        stores.world.until(() => stores.row(stores.on(4), 'a000') !== undefined, 2_000),
+        'another region does not wait',
+      )
+      stores.onChunk = undefined
+      stores.mustAgree(t, 60_000)
     }
-    stores.addLearner(1, 4)
-    stores.world.runFor(600_000)
-    t.ok(stores.snapshots <= 30 && tries <= 150, `${stores.snapshots} snapshots and ${tries} tries in ten minutes`)
-    t.equal(stores.row(stores.on(4), 'k010'), undefined)
-    const failed = stores.figure('snapshots_failed_total')
-    stores.must('the next failure', () => stores.figure('snapshots_failed_total') > failed, 60_000)
-    stores.addLearner(other, 4)
-    t.ok(stores.world.until(() => stores.row(stores.on(4), 'a000') !== undefined, 2_000), 'another region does not wait')
-    stores.onChunk = undefined
-    stores.mustAgree(t, 60_000)
-  }
-  t.end()
-})
+    t.end()
+  },
+)
 
-t.test('power lost at each step of an installation: the replica has its old rows, its new ones or none, and catches up', t => {
-  const left = { staged: 'old', marked: 'old', cleared: 'old', vacant: 'none', ingested: 'none', written: 'none', flushed: 'new' } as const
-  const rows = { old: ['old', undefined], none: [undefined, undefined], new: ['new', 'new'] }
-  for (const [step, expected] of Object.entries(left)) {
-    const stores = new Stores(3, { logGcCountLimit: 20 })
-    stores.mustPut('k000', 'old')
-    stores.mustAgree(t)
-    stores.on(3).engine!.persist()
-    stores.isolate(3)
-    for (const key of names('k', 60)) stores.mustPut(key, 'new')
-    stores.world.runFor(40_000)
-    let isThere = false
-    stores.world.onFailpoint = (_, name) => { isThere ||= name === `store.snapshot-${step}` }
-    stores.cut.clear()
-    t.ok(stores.world.until(() => isThere))
-    stores.isolate(3)
-    stores.restart(3)
-    t.same(['k000', 'k059'].map(key => stores.row(stores.on(3), key)), rows[expected], step)
-    stores.cut.clear()
-    stores.mustAgree(t)
-  }
-  t.end()
-})
+t.test(
+  'power lost at each step of an installation: the replica has its old rows, its new ones or none, and catches up',
+  t => {
+    const left = {
+      staged: 'old',
+      marked: 'old',
+      cleared: 'old',
+      vacant: 'none',
+      ingested: 'none',
+      written: 'none',
+      flushed: 'new',
+    } as const
+    const rows = { old: ['old', undefined], none: [undefined, undefined], new: ['new', 'new'] }
+    for (const [step, expected] of Object.entries(left)) {
+      const stores = new Stores(3, { logGcCountLimit: 20 })
+      stores.mustPut('k000', 'old')
+      stores.mustAgree(t)
+      stores.on(3).engine!.persist()
+      stores.isolate(3)
+      for (const key of names('k', 60)) stores.mustPut(key, 'new')
+      stores.world.runFor(40_000)
+      let isThere = false
+      stores.world.onFailpoint = (_, name) => {
+        isThere ||= name === `store.snapshot-${step}`
+      }
+      stores.cut.clear()
+      t.ok(stores.world.until(() => isThere))
+      stores.isolate(3)
+      stores.restart(3)
+      t.same(
+        ['k000', 'k059'].map(key => stores.row(stores.on(3), key)),
+        rows[expected],
+        step,
+      )
+      stores.cut.clear()
+      stores.mustAgree(t)
+    }
+    t.end()
+  },
+)
 
 t.test('a new replica costs one flush, removed ones share theirs, and a successor does not wait for that', t => {
   const stores = new Stores(4)
@@ -154,7 +182,13 @@ t.test('no damaged file is dropped while a snapshot is installed: its files coul
   stores.world.onFailpoint = (_, name) => {
     if (name !== 'store.snapshot-ingested') return
     engine.flush = () => {}
-    found.push({ cf: Cf.Default, file: '1.sst', smallest: Uint8Array.of(0), largest: Uint8Array.of(255), reason: 'checksum' })
+    found.push({
+      cf: Cf.Default,
+      file: '1.sst',
+      smallest: Uint8Array.of(0),
+      largest: Uint8Array.of(255),
+      reason: 'checksum',
+    })
   }
   stores.addLearner(1, 4)
   stores.world.runFor(5_000)
@@ -162,23 +196,26 @@ t.test('no damaged file is dropped while a snapshot is installed: its files coul
   t.end()
 })
 
-t.test('beside clients a replica that is only moved travels slowly; one that is missed does not, nor any on an idle store', t => {
-  const travelMs = (hasClients: boolean, isRepair: boolean): number => {
-    const stores = new Stores(4, { snapshotChunkBytes: 256 << 10, snapshotBytesPerSecond: 100 << 20 })
-    for (const key of names('k', 32)) stores.mustPut(key, 'v'.repeat(256 << 10))
-    if (isRepair) stores.kill(stores.on(3))
-    stores.world.runFor(4_000)
-    if (hasClients) stores.mustPut('a', 'value')
-    const sentAtMs: number[] = []
-    stores.onChunk = chunk => {
-      sentAtMs.push(stores.world.nowMs)
-      return chunk
+t.test(
+  'beside clients a replica that is only moved travels slowly; one that is missed does not, nor any on an idle store',
+  t => {
+    const travelMs = (hasClients: boolean, isRepair: boolean): number => {
+      const stores = new Stores(4, { snapshotChunkBytes: 256 << 10, snapshotBytesPerSecond: 100 << 20 })
+      for (const key of names('k', 32)) stores.mustPut(key, 'v'.repeat(256 << 10))
+      if (isRepair) stores.kill(stores.on(3))
+      stores.world.runFor(4_000)
+      if (hasClients) stores.mustPut('a', 'value')
+      const sentAtMs: number[] = []
+      stores.onChunk = chunk => {
+        sentAtMs.push(stores.world.nowMs)
+        return chunk
+      }
+      stores.addLearner(1, 4)
+      stores.must('the snapshot', () => (stores.infoOn(4, 1)?.applied ?? 0) > 0)
+      return sentAtMs.at(-1)! - sentAtMs[0]!
     }
-    stores.addLearner(1, 4)
-    stores.must('the snapshot', () => (stores.infoOn(4, 1)?.applied ?? 0) > 0)
-    return sentAtMs.at(-1)! - sentAtMs[0]!
-  }
-  const [moved, repaired, idle] = [travelMs(true, false), travelMs(true, true), travelMs(false, false)]
-  t.ok(moved > 250 && repaired < 100 && idle < 100, `8 MiB took ${moved}, ${repaired} and ${idle} ms`)
-  t.end()
-})
+    const [moved, repaired, idle] = [travelMs(true, false), travelMs(true, true), travelMs(false, false)]
+    t.ok(moved > 250 && repaired < 100 && idle < 100, `8 MiB took ${moved}, ${repaired} and ${idle} ms`)
+    t.end()
+  },
+)

@@ -14,8 +14,16 @@ function report(stores: Stores, machine: Machine, load: Partial<EngineStats>): v
 
 /** One writer for each key, each with one write in flight. */
 function write(stores: Stores, values: Record<string, string>, ms: number) {
-  const writers = Object.keys(values).map(key => ({ key, count: 0, slowestMs: 0, sinceMs: stores.world.nowMs, put: start(key) }))
-  function start(key: string) { return stores.put(stores.leader(stores.at(key))!, key, values[key]!) }
+  const writers = Object.keys(values).map(key => ({
+    key,
+    count: 0,
+    slowestMs: 0,
+    sinceMs: stores.world.nowMs,
+    put: start(key),
+  }))
+  function start(key: string) {
+    return stores.put(stores.leader(stores.at(key))!, key, values[key]!)
+  }
   const errors: string[] = []
   for (const endMs = stores.world.nowMs + ms; stores.world.nowMs < endMs; stores.world.runFor(1)) {
     for (const one of writers) {
@@ -35,11 +43,15 @@ t.test('writes slow down step by step as compaction falls behind, and none is re
     report(stores, stores.on(1), load)
     const { writers, errors } = write(stores, { key: value }, 500)
     t.same(errors, [])
-    return 2 * writers[0]!.count * value.length / mib
+    return (2 * writers[0]!.count * value.length) / mib
   }
   const free = rateWith({ level0Files: 16 })
   t.equal(stores.figure('store_writes_paused_seconds_total'), 0)
-  const [half, most, byBytes] = [{ level0Files: 22 }, { level0Files: 25 }, { pendingCompactionBytes: 24_576 * mib }].map(rateWith)
+  const [half, most, byBytes] = [
+    { level0Files: 22 },
+    { level0Files: 25 },
+    { pendingCompactionBytes: 24_576 * mib },
+  ].map(rateWith)
   t.ok(free > 8, `${free} MiB/s without a backlog`)
   t.ok(half! >= 4 && half! <= 5.1, `${half} MiB/s at 22 files`)
   t.ok(most! >= 1 && most! <= 1.5, `${most} MiB/s at 25 files`)
@@ -56,7 +68,8 @@ t.test('no region waits for more than one pause, whatever the others write', t =
   report(stores, stores.on(1), { level0Files: 40 })
   const { writers, errors } = write(stores, { ...Object.fromEntries(keys.map(key => [key, value])), a: 'small' }, 3_000)
   t.same(errors, [])
-  for (const { key, slowestMs } of writers) t.ok(slowestMs > 400 && slowestMs < 550, `${key} waited for ${slowestMs} ms`)
+  for (const { key, slowestMs } of writers)
+    t.ok(slowestMs > 400 && slowestMs < 550, `${key} waited for ${slowestMs} ms`)
   t.end()
 })
 
@@ -85,7 +98,10 @@ t.test('a store that is behind takes one snapshot in ten seconds, and the rest o
   stores.world.runFor(9_000)
   t.equal(received(), 1)
   t.ok(stores.figure('snapshots_delayed_total') > 0)
-  t.ok(stores.world.until(() => received() === 2, 40_000), 'it is not starved')
+  t.ok(
+    stores.world.until(() => received() === 2, 40_000),
+    'it is not starved',
+  )
   report(stores, stores.on(4), {})
   stores.mustAgree(t, 60_000)
   t.equal(received(), ids.length)

@@ -28,23 +28,36 @@ class Loaded extends Stores {
     super.mustAgree(...given)
   }
 
-  get groups(): number { return this.figure('store_write_groups_total') }
+  get groups(): number {
+    return this.figure('store_write_groups_total')
+  }
 
   /** Each client writes its own key in a loop, with a pause of up to 10 ms. All writes have ended when it returns. */
   load(clients: number, ms: number, value = ''): { readonly syncsPerWrite: number; readonly lost: string[] } {
     const { world } = this
     const syncs = (): number => this.on(1).store!.metrics()['raft_log_syncs_total']!
     const [syncsBefore, endMs] = [syncs(), world.nowMs + ms]
-    const writers = names('k', clients).map(key => ({ key, count: 0, atMs: world.nowMs, put: undefined as ReturnType<Stores['put']> | undefined }))
+    const writers = names('k', clients).map(key => ({
+      key,
+      count: 0,
+      atMs: world.nowMs,
+      put: undefined as ReturnType<Stores['put']> | undefined,
+    }))
     for (; world.nowMs < endMs || writers.some(({ put }) => put !== undefined); world.runFor(0.25)) {
       for (const one of writers) {
-        if (one.put === undefined && world.nowMs >= one.atMs && world.nowMs < endMs) one.put = this.put(this.on(1), one.key, value + ++one.count)
-        if (world.nowMs > endMs + 1_000 || one.put?.result?.ok === false) throw new Error(`the write of ${one.key} has failed or hangs`)
-        if (one.put?.result !== undefined) Object.assign(one, { put: undefined, atMs: world.nowMs + 10 * world.random() })
+        if (one.put === undefined && world.nowMs >= one.atMs && world.nowMs < endMs)
+          one.put = this.put(this.on(1), one.key, value + ++one.count)
+        if (world.nowMs > endMs + 1_000 || one.put?.result?.ok === false)
+          throw new Error(`the write of ${one.key} has failed or hangs`)
+        if (one.put?.result !== undefined)
+          Object.assign(one, { put: undefined, atMs: world.nowMs + 10 * world.random() })
       }
     }
     const syncsPerWrite = (syncs() - syncsBefore) / writers.reduce((sum, { count }) => sum + count, 0)
-    return { syncsPerWrite, lost: writers.filter(({ key, count }) => this.mustGet(key) !== value + count).map(({ key }) => key) }
+    return {
+      syncsPerWrite,
+      lost: writers.filter(({ key, count }) => this.mustGet(key) !== value + count).map(({ key }) => key),
+    }
   }
 
   /** Leaves one write waiting for the clients of a burst, which do not return. */
@@ -63,19 +76,30 @@ t.test('the writes of several regions share syncs, and all are stored', async t 
   const [alone, grouped] = [new Loaded(false), new Loaded()]
   const [before, after] = [alone.load(30, 500), grouped.load(30, 500)]
   t.equal(alone.groups, 0)
-  t.ok(after.syncsPerWrite < before.syncsPerWrite / 3, `${after.syncsPerWrite} syncs a write, and ${before.syncsPerWrite} without groups`)
+  t.ok(
+    after.syncsPerWrite < before.syncsPerWrite / 3,
+    `${after.syncsPerWrite} syncs a write, and ${before.syncsPerWrite} without groups`,
+  )
   t.same(after.lost, [])
   grouped.mustAgree(t)
 })
 
-t.test('no write waits if few are in flight, if it is large, if the setting is 0, or if no other leader has writes', async t => {
-  const [few, large, off, only] = [new Loaded(), new Loaded(), new Loaded(true, { groupCommitMs: 0 }), new Loaded(true, {}, false)]
-  few.load(defaultStoreConfig.groupCommitMargin + 1, 300)
-  large.load(12, 30, 'v'.repeat(groupLimits.bytesMax))
-  off.load(30, 300)
-  only.load(30, 300)
-  t.same([few.groups, large.groups, off.groups, only.groups], [0, 0, 0, 0])
-})
+t.test(
+  'no write waits if few are in flight, if it is large, if the setting is 0, or if no other leader has writes',
+  async t => {
+    const [few, large, off, only] = [
+      new Loaded(),
+      new Loaded(),
+      new Loaded(true, { groupCommitMs: 0 }),
+      new Loaded(true, {}, false),
+    ]
+    few.load(defaultStoreConfig.groupCommitMargin + 1, 300)
+    large.load(12, 30, 'v'.repeat(groupLimits.bytesMax))
+    off.load(30, 300)
+    only.load(30, 300)
+    t.same([few.groups, large.groups, off.groups, only.groups], [0, 0, 0, 0])
+  },
+)
 
 /** One client writes 200 times, and each time waits for the group's timer, if any. @returns those waits */
 function waitsBeside(othersAt: (write: number) => number): number[] {
@@ -84,10 +108,16 @@ function waitsBeside(othersAt: (write: number) => number): number[] {
   const waits: number[] = []
   const [peer, ledger] = [{ queue: [1], awaitsGroup: false }, { count: 0 }]
   const group = new GroupCommit({
-    clock: { monotonicMs: () => nowMs, competesForCores: () => true }, config: defaultStoreConfig, ledger, resume: () => {},
+    clock: { monotonicMs: () => nowMs, competesForCores: () => true },
+    config: defaultStoreConfig,
+    ledger,
+    resume: () => {},
     later: (delayMs, run) => {
       waits.push(delayMs)
-      expire = () => { nowMs += delayMs; run() }
+      expire = () => {
+        nowMs += delayMs
+        run()
+      }
       return { cancel: () => {} }
     },
   })
@@ -108,13 +138,22 @@ t.test('the wait for groups that never fill grows from 1 ms to the setting, and 
 
 t.test('writes that are stuck in another region are not waited for once they count as slow', async t => {
   const waits = waitsBeside(() => 100)
-  t.same(waits.filter(ms => ms >= groupLimits.slowMs), [waits.at(-1)])
+  t.same(
+    waits.filter(ms => ms >= groupLimits.slowMs),
+    [waits.at(-1)],
+  )
 })
 
 t.test('an idle store does not check its cores, so the verdict on one burst holds for the next', async t => {
   let [nowMs, checks] = [0, 0]
   const clock = { monotonicMs: () => nowMs, competesForCores: () => ++checks > 0 }
-  const group = new GroupCommit({ clock, config: defaultStoreConfig, ledger: { count: 30 }, resume: () => {}, later: () => ({ cancel: () => {} }) })
+  const group = new GroupCommit({
+    clock,
+    config: defaultStoreConfig,
+    ledger: { count: 30 },
+    resume: () => {},
+    later: () => ({ cancel: () => {} }),
+  })
   group.add({ queue: [1], awaitsGroup: false }, 10)
   group.followedAtMs = nowMs
   for (; nowMs < 5_000; nowMs += groupLimits.othersMs) group.onTurnEnd()
@@ -129,8 +168,12 @@ t.test('when the clients leave, only one more write waits', async t => {
 })
 
 for (const [event, run] of Object.entries({
-  'a leader transfer': (stores: Loaded) => { stores.lead(1, 2) },
-  'a split': (stores: Loaded) => { stores.splitOff('y') },
+  'a leader transfer': (stores: Loaded) => {
+    stores.lead(1, 2)
+  },
+  'a split': (stores: Loaded) => {
+    stores.splitOff('y')
+  },
   'a lost quorum': (stores: Loaded) => {
     for (const other of [2, 3]) stores.sever(1, other)
     stores.world.runFor(5_000)
@@ -144,7 +187,10 @@ for (const [event, run] of Object.entries({
     stores.must('a response', () => put.result !== undefined)
     const { result } = put
     const stored = stores.mustGet('z')
-    t.ok(result!.ok ? stored === 'waits' : stored === undefined || result!.error.kind === 'Undetermined', `${JSON.stringify(result)}, ${stored}`)
+    t.ok(
+      result!.ok ? stored === 'waits' : stored === undefined || result!.error.kind === 'Undetermined',
+      `${JSON.stringify(result)}, ${stored}`,
+    )
     stores.mustAgree(t)
     t.equal(stores.figure('store_writes_pending'), 0)
   })
@@ -154,7 +200,9 @@ t.test('a store that stops responds to a waiting write', async t => {
   const stores = new Loaded()
   const put = stores.waiting()
   let isStopped = false
-  stores.on(1).store!.stop(0, () => { isStopped = true })
+  stores.on(1).store!.stop(0, () => {
+    isStopped = true
+  })
   stores.must('the stop', () => isStopped)
   t.not(put.result, undefined)
 })

@@ -14,14 +14,22 @@ interface Story {
 
 function write(cluster: StoreCluster, machine: Machine, key: string): Story {
   const story: Story = { reported: [], places: [] }
-  const at = (stage: string) => (place: EntryPlace): void => {
-    story.reported.push(stage)
-    story.places.push(place)
-  }
+  const at =
+    (stage: string) =>
+    (place: EntryPlace): void => {
+      story.reported.push(stage)
+      story.places.push(place)
+    }
   const records = new BatchWriter().add(BatchOp.Put, Cf.Default, utf8(key), utf8('new')).finish()
-  machine.store!.write(cluster.context(cluster.region()), { start: utf8(key), end: emptyBytes, single: true }, records,
-    result => { story.reported.push(result.ok ? 'visible' : result.error.kind) },
-    { onProposed: at('proposed'), onCommitted: at('committed') })
+  machine.store!.write(
+    cluster.context(cluster.region()),
+    { start: utf8(key), end: emptyBytes, single: true },
+    records,
+    result => {
+      story.reported.push(result.ok ? 'visible' : result.error.kind)
+    },
+    { onProposed: at('proposed'), onCommitted: at('committed') },
+  )
   return story
 }
 
@@ -70,7 +78,9 @@ t.test('an entry that a split voids is not reported as committed, although a maj
   const { cluster, leader } = oneLeader()
   cluster.isolate(leader.id)
   const split: string[] = []
-  leader.store!.splitRegion(cluster.context(cluster.region()), [utf8('m')], result => { split.push(result.ok ? 'ok' : result.error.kind) })
+  leader.store!.splitRegion(cluster.context(cluster.region()), [utf8('m')], result => {
+    split.push(result.ok ? 'ok' : result.error.kind)
+  })
   cluster.world.runFor(50)
   const { reported } = write(cluster, leader, 'k')
   cluster.world.runFor(50)

@@ -17,7 +17,13 @@ const path = { rttMs: 20, mbitPerSecond: 100 }
 const both = { compression: [zstd, zstd] } as const
 const hex = (bytes: number): string => Buffer.from(incompressible(bytes)).toString('hex')
 const row = (id: number): string =>
-  JSON.stringify({ id, token: hex(8), email: `user${id * 7919 % 100_000}@example.com`, status: ['new', 'paid', 'sent'][id % 3], cents: id * 31 % 9_973 })
+  JSON.stringify({
+    id,
+    token: hex(8),
+    email: `user${(id * 7919) % 100_000}@example.com`,
+    status: ['new', 'paid', 'sent'][id % 3],
+    cents: (id * 31) % 9_973,
+  })
 const rows = Array.from({ length: 300 }, (_, id) => utf8(row(id)))
 const table = utf8(Array.from({ length: 5_000 }, (_, id) => row(id)).join('\n'))
 
@@ -27,7 +33,8 @@ function bytesFor(pair: Pair, values: readonly Uint8Array[]): number {
   for (const [at, value] of values.entries()) {
     pair.arrivals.length = 0
     pair.delayOf(append(1, Math.floor(pair.nowMs) + at, value))
-    if (Buffer.compare(pair.arrivals[0]!.envelope.message.entries[0]!.data, value) !== 0) throw new Error(`value ${at} has changed`)
+    if (Buffer.compare(pair.arrivals[0]!.envelope.message.entries[0]!.data, value) !== 0)
+      throw new Error(`value ${at} has changed`)
   }
   return pair.bytes - before
 }
@@ -42,9 +49,20 @@ void t.test('JSON rows take less than half the bytes, one at a time and in bulk'
 
 void t.test('snapshots are compressed too, and the bytes are counted by pair of zones', async t => {
   const got: Uint8Array[] = []
-  const pair = await Pair.start(path, { ...both, handlers: { SnapshotChunk: (chunk, respond) => { got.push(chunk.rows); respond(ok({})) } } })
+  const pair = await Pair.start(path, {
+    ...both,
+    handlers: {
+      SnapshotChunk: (chunk, respond) => {
+        got.push(chunk.rows)
+        respond(ok({}))
+      },
+    },
+  })
   const chunk = { snapshotId: '1-1', sequence: 0, rows: table, crc32c: 0 }
-  t.equal(pair.call(pair.storeChannel(), 'SnapshotChunk', chunk, { ...attemptOf(1_000), isBulk: true }).outcome, 'answered')
+  t.equal(
+    pair.call(pair.storeChannel(), 'SnapshotChunk', chunk, { ...attemptOf(1_000), isBulk: true }).outcome,
+    'answered',
+  )
   t.equal(Buffer.compare(got[0]!, table), 0)
   const [metrics, sent] = [pair.links.metrics(), pair.geography.bytes('a', 'b')]
   t.ok(sent < table.length / 2)
@@ -63,16 +81,23 @@ void t.test('incompressible data is mostly skipped, and compression resumes afte
   t.ok(bytesFor(pair, [table, table, table, table]) < 2 * table.length)
 })
 
-void t.test('nothing is compressed within a zone, without zones, or if one side has it off; a new label takes effect', async t => {
-  const cases: readonly PairOptions[] =
-    [{ ...both, zones: ['a', 'a'] }, { ...both, zones: ['a', ''] }, { compression: [zstd, undefined] }, { compression: [undefined, zstd] }]
-  for (const options of cases) t.ok(bytesFor(await Pair.start(path, options), [table]) > table.length)
-  const pair = await Pair.start(path, both)
-  for (const zone of ['b', 'a', 'c']) {
-    pair.label(['a', zone])
-    t.equal(bytesFor(pair, [table]) < table.length / 2, zone !== 'a')
-  }
-})
+void t.test(
+  'nothing is compressed within a zone, without zones, or if one side has it off; a new label takes effect',
+  async t => {
+    const cases: readonly PairOptions[] = [
+      { ...both, zones: ['a', 'a'] },
+      { ...both, zones: ['a', ''] },
+      { compression: [zstd, undefined] },
+      { compression: [undefined, zstd] },
+    ]
+    for (const options of cases) t.ok(bytesFor(await Pair.start(path, options), [table]) > table.length)
+    const pair = await Pair.start(path, both)
+    for (const zone of ['b', 'a', 'c']) {
+      pair.label(['a', zone])
+      t.equal(bytesFor(pair, [table]) < table.length / 2, zone !== 'a')
+    }
+  },
+)
 
 void t.test('a bad segment closes only its connection', async t => {
   const pair = await Pair.start(path, both)
@@ -96,10 +121,20 @@ void t.test('a bad segment closes only its connection', async t => {
   for (const [role, bytes, reason] of cases) {
     const reasons: string[] = []
     const parts = { env: pair.near, address: 'b:1', secret, log: new LinkLog(pair.near, 'b:1'), path: new PeerPath() }
-    const link: Link = new Link({ ...parts, hello: () => hello(role, role === 'store' ? 3 : 0) }, {
-      refuses: () => undefined, onReady: () => { link.send(bytes) }, onFrame: () => undefined, expectsAnswers: () => false,
-      onDown: why => { reasons.push(why) },
-    })
+    const link: Link = new Link(
+      { ...parts, hello: () => hello(role, role === 'store' ? 3 : 0) },
+      {
+        refuses: () => undefined,
+        onReady: () => {
+          link.send(bytes)
+        },
+        onFrame: () => undefined,
+        expectsAnswers: () => false,
+        onDown: why => {
+          reasons.push(why)
+        },
+      },
+    )
     pair.until(() => reasons.length > 0)
     t.match(reasons[0], reason)
   }

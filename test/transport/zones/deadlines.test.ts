@@ -18,16 +18,19 @@ const get = (bytes: number) => ({ context, key: utf8(String(bytes)) })
 
 async function serve(path: PathQuality, options: PairOptions = {}): Promise<{ pair: Pair; puts: number[] }> {
   const puts: number[] = []
-  const pair = await Pair.start(path, { ...options, handlers: {
-    RawPut: ({ value }, respond) => {
-      puts.push(value.length)
-      respond(ok({}))
+  const pair = await Pair.start(path, {
+    ...options,
+    handlers: {
+      RawPut: ({ value }, respond) => {
+        puts.push(value.length)
+        respond(ok({}))
+      },
+      RawGet: ({ key }, respond) => {
+        const bytes = Number(Buffer.from(key).toString())
+        if (bytes > 0) respond(ok({ value: sixMb.subarray(0, bytes) }))
+      },
     },
-    RawGet: ({ key }, respond) => {
-      const bytes = Number(Buffer.from(key).toString())
-      if (bytes > 0) respond(ok({ value: sixMb.subarray(0, bytes) }))
-    },
-  } })
+  })
   return { pair, puts }
 }
 
@@ -43,37 +46,54 @@ void t.test('an upload outlasts its attempt, and other calls overtake it', async
   t.same([large.outcome, puts], ['answered', [10, 6e6]])
 })
 
-void t.test('the caller\'s limit ends an upload, which is then not executed and frees the path and the server\'s memory', async t => {
-  const { pair, puts } = await serve(slow)
-  const channel = pair.clientChannel()
-  for (const options of [{ timeoutMs: 3_000 }, { timeoutMs: 1_000, limitMs: 3_000 }]) {
-    const { outcome, tookMs } = pair.call(channel, 'RawPut', put(6e6), options)
-    t.same([outcome, Math.round(tookMs / 100)], ['Timeout, not sent', 30])
-    pair.pass(200)
-    t.equal(pair.server.metrics()['transport_unfinished_bytes'], 0)
-  }
-  t.ok(pair.call(channel, 'RawPut', put(500e3), { timeoutMs: 3_000 }).tookMs < 800)
-  t.same(puts, [500e3])
-})
-
-void t.test('a download outlasts its attempt, and so do the calls behind it, also from a server without receipts', async t => {
-  for (const theirs of [{}, { framing: undefined }]) {
-    const { pair } = await serve(slow, { hellos: [{}, theirs] })
+void t.test(
+  "the caller's limit ends an upload, which is then not executed and frees the path and the server's memory",
+  async t => {
+    const { pair, puts } = await serve(slow)
     const channel = pair.clientChannel()
-    const calls = [6e6, 10, ...Array<number>(100).fill(30e3)].map(bytes => pair.begin(channel, 'RawGet', get(bytes), attemptOf(2_000)))
-    const limited = pair.begin(channel, 'RawGet', get(10), { timeoutMs: 2_000, limitMs: 4_000 })
-    const ignored = pair.begin(channel, 'RawGet', get(0), attemptOf(2_000))
-    pair.until(() => ignored.outcome !== undefined)
-    t.same([...new Set(calls.map(({ outcome }) => outcome))], ['answered'])
-    t.same([limited.outcome, Math.round(limited.tookMs / 100)], ['Timeout, sent', 40])
-    t.ok(ignored.outcome === 'Timeout, sent' && ignored.tookMs < 12_000, `without a response it ends after ${ignored.tookMs} ms`)
-  }
-})
+    for (const options of [{ timeoutMs: 3_000 }, { timeoutMs: 1_000, limitMs: 3_000 }]) {
+      const { outcome, tookMs } = pair.call(channel, 'RawPut', put(6e6), options)
+      t.same([outcome, Math.round(tookMs / 100)], ['Timeout, not sent', 30])
+      pair.pass(200)
+      t.equal(pair.server.metrics()['transport_unfinished_bytes'], 0)
+    }
+    t.ok(pair.call(channel, 'RawPut', put(500e3), { timeoutMs: 3_000 }).tookMs < 800)
+    t.same(puts, [500e3])
+  },
+)
+
+void t.test(
+  'a download outlasts its attempt, and so do the calls behind it, also from a server without receipts',
+  async t => {
+    for (const theirs of [{}, { framing: undefined }]) {
+      const { pair } = await serve(slow, { hellos: [{}, theirs] })
+      const channel = pair.clientChannel()
+      const calls = [6e6, 10, ...Array<number>(100).fill(30e3)].map(bytes =>
+        pair.begin(channel, 'RawGet', get(bytes), attemptOf(2_000)),
+      )
+      const limited = pair.begin(channel, 'RawGet', get(10), { timeoutMs: 2_000, limitMs: 4_000 })
+      const ignored = pair.begin(channel, 'RawGet', get(0), attemptOf(2_000))
+      pair.until(() => ignored.outcome !== undefined)
+      t.same([...new Set(calls.map(({ outcome }) => outcome))], ['answered'])
+      t.same([limited.outcome, Math.round(limited.tookMs / 100)], ['Timeout, sent', 40])
+      t.ok(
+        ignored.outcome === 'Timeout, sent' && ignored.tookMs < 12_000,
+        `without a response it ends after ${ignored.tookMs} ms`,
+      )
+    }
+  },
+)
 
 void t.test('a response that begins just before the end of its attempt is awaited', async t => {
-  const pair = await Pair.start(slow, { handlers: {
-    RawGet: (_request, respond) => { pair.far.setTimer(1_800, () => { respond(ok({ value: sixMb.subarray(0, 4e6) })) }) },
-  } })
+  const pair = await Pair.start(slow, {
+    handlers: {
+      RawGet: (_request, respond) => {
+        pair.far.setTimer(1_800, () => {
+          respond(ok({ value: sixMb.subarray(0, 4e6) }))
+        })
+      },
+    },
+  })
   t.equal(pair.call(pair.clientChannel(), 'RawGet', get(1), attemptOf(2_000)).outcome, 'answered')
 })
 
@@ -120,5 +140,8 @@ void t.test('a reader counts as stalled below the minimum rate, by its socket or
     }
     return stalledMs
   }
-  t.same([after20s(0, 0), after20s(2_000, 0), after20s(8_000, 0), after20s(0, 8_000), after20s(0, 1e12)], [20_000, 15_000, 0, 0, 19_000])
+  t.same(
+    [after20s(0, 0), after20s(2_000, 0), after20s(8_000, 0), after20s(0, 8_000), after20s(0, 1e12)],
+    [20_000, 15_000, 0, 0, 19_000],
+  )
 })

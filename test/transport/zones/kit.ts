@@ -28,15 +28,24 @@ export const incompressible = (bytes: number): Uint8Array => new Uint8Array(nois
 
 /** An append of the entries after `index`. */
 export const append = (region: number, index: number, ...data: Uint8Array[]): RaftEnvelope => ({
-  ...envelope, regionId: regionId(region),
+  ...envelope,
+  regionId: regionId(region),
   message: {
-    ...envelope.message, type: MessageType.Append, index: logIndex(index), logTerm: term(7), term: term(7), commit: logIndex(index),
+    ...envelope.message,
+    type: MessageType.Append,
+    index: logIndex(index),
+    logTerm: term(7),
+    term: term(7),
+    commit: logIndex(index),
     entries: data.map((one, at) => ({ term: term(7), index: logIndex(index + at + 1), type: 0, data: one })),
   },
 })
 
-export const heartbeat = (region: number): RaftEnvelope =>
-  ({ ...envelope, regionId: regionId(region), message: { ...envelope.message, type: MessageType.Heartbeat, entries: [] } })
+export const heartbeat = (region: number): RaftEnvelope => ({
+  ...envelope,
+  regionId: regionId(region),
+  message: { ...envelope.message, type: MessageType.Heartbeat, entries: [] },
+})
 
 export interface PairOptions extends Partial<Pick<RpcServerOptions, 'handlers' | 'budgets' | 'isReplicating'>> {
   /** The zone labels of the two stores. Default: different ones. */
@@ -64,8 +73,15 @@ export class Pair {
     const [scheduler, random] = [this.#scheduler, this.#random]
     const network = new SimNetwork(this.#wires, random.fork('network'))
     const world: SimWorld = {
-      scheduler, random, trace: new Trace(undefined), networkOf: env => network.of(env),
-      onCrash: (_node, error) => { throw error }, onEnded: () => undefined, onFailpoint: () => undefined,
+      scheduler,
+      random,
+      trace: new Trace(undefined),
+      networkOf: env => network.of(env),
+      onCrash: (_node, error) => {
+        throw error
+      },
+      onEnded: () => undefined,
+      onFailpoint: () => undefined,
     }
     const boot = (name: string): SimEnv => {
       const node = new SimNode(world, name)
@@ -79,16 +95,28 @@ export class Pair {
     this.geography.setPath('a', 'b', quality)
     this.label(options.zones ?? ['a', 'b'])
     this.links = createRaftLinks({
-      env: this.near, secret, hello: this.#hello, addressOf: () => 'b:1', paths: this.paths, compression: options.compression?.[0],
+      env: this.near,
+      secret,
+      hello: this.#hello,
+      addressOf: () => 'b:1',
+      paths: this.paths,
+      compression: options.compression?.[0],
     })
   }
 
   static async start(quality: PathQuality, options: PairOptions = {}): Promise<Pair> {
     const pair = new Pair(quality, options)
     pair.server = await listenRpc({
-      handlers: {}, ...options, env: pair.far, address: 'b:1', secret, compression: options.compression?.[1],
+      handlers: {},
+      ...options,
+      env: pair.far,
+      address: 'b:1',
+      secret,
+      compression: options.compression?.[1],
       hello: () => ({ ...hello('store', 2), ...options.hellos?.[1] }),
-      onRaft: one => { pair.arrivals.push({ envelope: one, atMs: pair.nowMs }) },
+      onRaft: one => {
+        pair.arrivals.push({ envelope: one, atMs: pair.nowMs })
+      },
     })
     pair.send(heartbeat(1))
     pair.until(() => pair.arrivals.length > 0)
@@ -98,12 +126,19 @@ export class Pair {
 
   readonly #hello = (): Hello => ({ ...hello('store', 1), ...this.#options.hellos?.[0] })
 
-  get nowMs(): number { return this.#scheduler.now }
+  get nowMs(): number {
+    return this.#scheduler.now
+  }
   /** In both directions. */
-  get bytes(): number { return this.geography.bytes('a', 'b') + this.geography.bytes('b', 'a') }
+  get bytes(): number {
+    return this.geography.bytes('a', 'b') + this.geography.bytes('b', 'a')
+  }
 
   label(zones: readonly string[]): void {
-    this.paths.learn(storeId(1), zones.map((zone, at) => ({ storeId: storeId(at + 1), labels: { zone } }) as Partial<StoreMeta> as StoreMeta))
+    this.paths.learn(
+      storeId(1),
+      zones.map((zone, at) => ({ storeId: storeId(at + 1), labels: { zone } }) as Partial<StoreMeta> as StoreMeta),
+    )
   }
 
   /** From now on, the event loop of one side reads its input only at random intervals of up to `msMax`. */
@@ -111,20 +146,29 @@ export class Pair {
     const ms = this.#random.float() * msMax
     const to = this.nowMs + ms
     // The network applies this when bytes are sent, so it is shifted by their way.
-    this.#wires.clog(side === 'a' ? 'b' : 'a', side, to + (this.geography.pipeBetween('a', 'b')?.quality.rttMs ?? 0) / 2)
-    this.#scheduler.after(ms, () => { this.overload(side, msMax) })
+    this.#wires.clog(
+      side === 'a' ? 'b' : 'a',
+      side,
+      to + (this.geography.pipeBetween('a', 'b')?.quality.rttMs ?? 0) / 2,
+    )
+    this.#scheduler.after(ms, () => {
+      this.overload(side, msMax)
+    })
   }
 
   pass(ms: number): void {
     const end = { isReached: false }
-    this.#scheduler.after(ms, () => { end.isReached = true })
+    this.#scheduler.after(ms, () => {
+      end.isReached = true
+    })
     this.until(() => end.isReached)
   }
 
   /** @returns the time that it took */
   until(isDone: () => boolean): number {
     const startMs = this.nowMs
-    while (!isDone()) if (!this.#scheduler.step(startMs + 900_000)) throw new Error('not done after 15 simulated minutes')
+    while (!isDone())
+      if (!this.#scheduler.step(startMs + 900_000)) throw new Error('not done after 15 simulated minutes')
     return this.nowMs - startMs
   }
 
@@ -137,13 +181,24 @@ export class Pair {
   delayOf(one: RaftEnvelope): number {
     const from = this.arrivals.length
     this.send(one)
-    return this.until(() => this.arrivals.some(({ envelope: { regionId: id, message } }, at) =>
-      at >= from && id === one.regionId && message.type === one.message.type))
+    return this.until(() =>
+      this.arrivals.some(
+        ({ envelope: { regionId: id, message } }, at) =>
+          at >= from && id === one.regionId && message.type === one.message.type,
+      ),
+    )
   }
 
   storeChannel(): RpcChannel {
     const compression = this.#options.compression?.[0]
-    return openChannel({ env: this.near, address: 'b:1', hello: this.#hello, secret, path: this.paths.to(storeId(2)), compression })
+    return openChannel({
+      env: this.near,
+      address: 'b:1',
+      hello: this.#hello,
+      secret,
+      path: this.paths.to(storeId(2)),
+      compression,
+    })
   }
 
   clientChannel(more: Partial<Hello> = {}): RpcChannel {
@@ -155,7 +210,9 @@ export class Pair {
     const pending: Pending<N> = { outcome: undefined, tookMs: Infinity }
     channel.send(name, request, options, result => {
       pending.result = result
-      pending.outcome = result.answered ? 'answered' : `${result.failure.kind}, ${result.failure.sent ? 'sent' : 'not sent'}`
+      pending.outcome = result.answered
+        ? 'answered'
+        : `${result.failure.kind}, ${result.failure.sent ? 'sent' : 'not sent'}`
       pending.tookMs = this.nowMs - startMs
     })
     return pending

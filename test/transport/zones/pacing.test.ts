@@ -15,7 +15,8 @@ const appendsOf = (pair: Pair, region: number): Pair['arrivals'] =>
 /** Alternates heartbeats of region 1 and small entries of region 2. @returns their worst delay beyond half a round trip */
 function worstWait(pair: Pair, { rttMs }: PathQuality, isDone: () => boolean): number {
   let worstMs = 0
-  for (let at = 0; !isDone(); at++) worstMs = Math.max(worstMs, pair.delayOf(at % 2 === 0 ? heartbeat(1) : append(2, at, small)))
+  for (let at = 0; !isDone(); at++)
+    worstMs = Math.max(worstMs, pair.delayOf(at % 2 === 0 ? heartbeat(1) : append(2, at, small)))
   return Math.round(worstMs - rttMs / 2)
 }
 
@@ -61,9 +62,17 @@ void t.test('the window follows a rate that falls and rises, and a longer route'
     const [from, , to] = appendsOf(pair, 1).slice(-3)
     return { mbit: 16_000 / (to!.atMs - from!.atMs), waitMs }
   }
-  for (const [rttMs, mbitPerSecond] of [[60, 40], [60, 8], [60, 40], [200, 8]] as const) {
+  for (const [rttMs, mbitPerSecond] of [
+    [60, 40],
+    [60, 8],
+    [60, 40],
+    [200, 8],
+  ] as const) {
     const { mbit, waitMs } = transfer({ rttMs, mbitPerSecond })
-    t.ok(mbit > 0.85 * mbitPerSecond && waitMs < rttMs, `${mbit.toFixed(1)} of ${mbitPerSecond} Mbit/s, and a wait of ${waitMs} ms`)
+    t.ok(
+      mbit > 0.85 * mbitPerSecond && waitMs < rttMs,
+      `${mbit.toFixed(1)} of ${mbitPerSecond} Mbit/s, and a wait of ${waitMs} ms`,
+    )
   }
 })
 
@@ -76,11 +85,17 @@ void t.test('a path that became slow and distant while it was idle is measured a
   const startMs = pair.nowMs
   pair.send(append(1, 2, sixMb))
   const waitMs = worstWait(pair, path, () => appendsOf(pair, 1).length === 2)
-  t.ok(waitMs <= 60 && pair.nowMs - startMs < 2_900, `it took ${pair.nowMs - startMs} ms, and others waited ${waitMs} ms at most`)
+  t.ok(
+    waitMs <= 60 && pair.nowMs - startMs < 2_900,
+    `it took ${pair.nowMs - startMs} ms, and others waited ${waitMs} ms at most`,
+  )
 })
 
 void t.test('overloaded event loops at both ends do not choke a path', async t => {
-  for (const [path, withinMs] of [[{ rttMs: 2, mbitPerSecond: 1_000 }, 400], [{ rttMs: 60, mbitPerSecond: 20 }, 2_900]] as const) {
+  for (const [path, withinMs] of [
+    [{ rttMs: 2, mbitPerSecond: 1_000 }, 400],
+    [{ rttMs: 60, mbitPerSecond: 20 }, 2_900],
+  ] as const) {
     const pair = await Pair.start(path)
     for (const side of ['a', 'b'] as const) pair.overload(side, 20)
     const tookMs = pair.delayOf(append(1, 1, sixMb))
@@ -99,56 +114,91 @@ void t.test('a busy event loop, which delays and batches receipts, does not shri
   t.ok(window.bytes > 4 << 20, `${window.bytes} bytes`)
 })
 
-void t.test('the appends of a region stay in order whatever their sizes, and a medium one overtakes a large one', async t => {
-  const pair = await Pair.start({ rttMs: 40, mbitPerSecond: 20 })
-  const sizes = [1e6, 10, 0, 100e3, 20e3, 400e3, 10, 10, 16e3, 0, 30e3]
-  for (const [at, bytes] of sizes.entries()) {
-    for (const region of [1, 2]) pair.send(bytes === 0 ? append(region, at) : append(region, at, sixMb.subarray(0, bytes)))
-    pair.pass(at % 3)
-  }
-  t.ok(pair.delayOf(append(3, 1, sixMb.subarray(0, 100e3))) < 300)
-  pair.pass(3_000)
-  for (const region of [1, 2]) t.same(appendsOf(pair, region).map(({ envelope }) => envelope.message.index), [...sizes.keys()])
-  t.equal(pair.links.metrics()['transport_raft_queued_bytes'], 0)
-})
+void t.test(
+  'the appends of a region stay in order whatever their sizes, and a medium one overtakes a large one',
+  async t => {
+    const pair = await Pair.start({ rttMs: 40, mbitPerSecond: 20 })
+    const sizes = [1e6, 10, 0, 100e3, 20e3, 400e3, 10, 10, 16e3, 0, 30e3]
+    for (const [at, bytes] of sizes.entries()) {
+      for (const region of [1, 2])
+        pair.send(bytes === 0 ? append(region, at) : append(region, at, sixMb.subarray(0, bytes)))
+      pair.pass(at % 3)
+    }
+    t.ok(pair.delayOf(append(3, 1, sixMb.subarray(0, 100e3))) < 300)
+    pair.pass(3_000)
+    for (const region of [1, 2])
+      t.same(
+        appendsOf(pair, region).map(({ envelope }) => envelope.message.index),
+        [...sizes.keys()],
+      )
+    t.equal(pair.links.metrics()['transport_raft_queued_bytes'], 0)
+  },
+)
 
 void t.test('small entries that exceed the rate delay no heartbeat, and do not starve a large one', async t => {
   const path = { rttMs: 60, mbitPerSecond: 8 }
   const pair = await Pair.start(path)
-  pair.send(append(1, 1, sixMb.subarray(0, 400e3)), ...Array.from({ length: 400 }, (_, at) => append(10 + at, 1, sixMb.subarray(0, 10e3))))
+  pair.send(
+    append(1, 1, sixMb.subarray(0, 400e3)),
+    ...Array.from({ length: 400 }, (_, at) => append(10 + at, 1, sixMb.subarray(0, 10e3))),
+  )
   const startMs = pair.nowMs
   let worstMs = 0
-  while (pair.links.metrics()['transport_raft_queued_bytes']! > 0) worstMs = Math.max(worstMs, pair.delayOf(heartbeat(1)))
+  while (pair.links.metrics()['transport_raft_queued_bytes']! > 0)
+    worstMs = Math.max(worstMs, pair.delayOf(heartbeat(1)))
   t.ok(worstMs < 30 + 120, `a heartbeat took ${worstMs} ms`)
   t.ok(appendsOf(pair, 1)[0]!.atMs - startMs < 3_000)
 })
 
-void t.test('a probe that is repeated while it is on its way is sent once, and again only when its response is overdue', async t => {
-  const pair = await Pair.start({ rttMs: 70, mbitPerSecond: 8 })
-  const data = sixMb.subarray(0, 900e3)
-  for (let at = 0; at < 8; at++) {
-    pair.send(at < 3 ? append(1, 5, data) : append(1, 5, data, small))
-    pair.pass(200)
-  }
-  const seen = (): number[][] => appendsOf(pair, 1).map(({ envelope: { message } }) => [message.index, ...message.entries.map(one => one.index)])
-  t.same(seen(), [[5, 6], [6, 7]])
-  t.equal(pair.links.metrics()['transport_raft_dropped_total{reason="repeat"}'], 6)
-  pair.pass(1_000)
-  pair.delayOf(append(1, 5, data, small))
-  t.same(seen().at(-1), [5, 6, 7])
-})
+void t.test(
+  'a probe that is repeated while it is on its way is sent once, and again only when its response is overdue',
+  async t => {
+    const pair = await Pair.start({ rttMs: 70, mbitPerSecond: 8 })
+    const data = sixMb.subarray(0, 900e3)
+    for (let at = 0; at < 8; at++) {
+      pair.send(at < 3 ? append(1, 5, data) : append(1, 5, data, small))
+      pair.pass(200)
+    }
+    const seen = (): number[][] =>
+      appendsOf(pair, 1).map(({ envelope: { message } }) => [message.index, ...message.entries.map(one => one.index)])
+    t.same(seen(), [
+      [5, 6],
+      [6, 7],
+    ])
+    t.equal(pair.links.metrics()['transport_raft_dropped_total{reason="repeat"}'], 6)
+    pair.pass(1_000)
+    pair.delayOf(append(1, 5, data, small))
+    t.same(seen().at(-1), [5, 6, 7])
+  },
+)
 
 void t.test('a snapshot shares the window with Raft, and its chunks stay in order', async t => {
   const path = { rttMs: 60, mbitPerSecond: 20 }
   const sequences: number[] = []
-  const pair = await Pair.start(path, { handlers: { SnapshotChunk: ({ sequence }, respond) => { sequences.push(sequence); respond(ok({})) } } })
+  const pair = await Pair.start(path, {
+    handlers: {
+      SnapshotChunk: ({ sequence }, respond) => {
+        sequences.push(sequence)
+        respond(ok({}))
+      },
+    },
+  })
   const channel = pair.storeChannel()
-  const chunks = [3e6, 10, 256e3, 10].map((bytes, sequence) => pair.begin(channel, 'SnapshotChunk',
-    { snapshotId: '1-1', sequence, rows: sixMb.subarray(0, bytes), crc32c: 0 }, { timeoutMs: 500, limitMs: Infinity, isBulk: true }))
+  const chunks = [3e6, 10, 256e3, 10].map((bytes, sequence) =>
+    pair.begin(
+      channel,
+      'SnapshotChunk',
+      { snapshotId: '1-1', sequence, rows: sixMb.subarray(0, bytes), crc32c: 0 },
+      { timeoutMs: 500, limitMs: Infinity, isBulk: true },
+    ),
+  )
   pair.send(append(1, 1, sixMb.subarray(0, 2e6)))
   const waitMs = worstWait(pair, path, () => chunks.every(({ outcome }) => outcome !== undefined))
   t.ok(waitMs <= 60, `others waited ${waitMs} ms at most`)
-  t.same(chunks.map(({ outcome }) => outcome), Array(4).fill('answered'))
+  t.same(
+    chunks.map(({ outcome }) => outcome),
+    Array(4).fill('answered'),
+  )
   t.same(sequences, [0, 1, 2, 3])
   t.ok(chunks[3]!.tookMs < 2_800 && appendsOf(pair, 1).length === 1, `both were done after ${chunks[3]!.tookMs} ms`)
 })
@@ -169,7 +219,9 @@ void t.test('a cut is noticed during a transfer, and the next connection has the
 void t.test('a local path without zones has no segments, until it turns out to be slow', async t => {
   const pair = await Pair.start({ rttMs: 0.2, mbitPerSecond: 1_000 }, { zones: ['', ''] })
   const segments = (): number | undefined => pair.links.metrics()['transport_segments_sent_total']
-  const megabytes = (): void => { pair.send(...[1, 2, 3, 4, 5].map(region => append(region, pair.nowMs >> 0, sixMb.subarray(0, 1e6)))) }
+  const megabytes = (): void => {
+    pair.send(...[1, 2, 3, 4, 5].map(region => append(region, pair.nowMs >> 0, sixMb.subarray(0, 1e6))))
+  }
   megabytes()
   pair.pass(3_000)
   t.same([pair.arrivals.length, segments()], [5, 0])
@@ -182,7 +234,10 @@ void t.test('a local path without zones has no segments, until it turns out to b
 })
 
 void t.test('a node without segments gets and sends plain frames', async t => {
-  for (const hellos of [[{ framing: undefined }, {}], [{}, { framing: undefined }]] as const) {
+  for (const hellos of [
+    [{ framing: undefined }, {}],
+    [{}, { framing: undefined }],
+  ] as const) {
     const pair = await Pair.start({ rttMs: 70, mbitPerSecond: 20 }, { hellos })
     pair.send(append(1, 1, sixMb.subarray(0, 3e6)), append(1, 2, emptyBytes))
     pair.pass(3_000)

@@ -36,7 +36,10 @@ async function ring(): Promise<Ring> {
     t.same((await client.lock(startTs, name, 0)).errors, [])
   }
   const found: Ring = {
-    txns, victims: [], locked: [], wait: at => {
+    txns,
+    victims: [],
+    locked: [],
+    wait: at => {
       void client.lock(txns[at]!, names[(at + 1) % names.length]!, 15_000).then(({ errors: [error] }) => {
         if (error === undefined) found.locked.push(at)
         // It waited as long as one may.
@@ -48,15 +51,23 @@ async function ring(): Promise<Ring> {
   return found
 }
 
-async function until(isTrue: () => boolean): Promise<void> { while (!isTrue()) await pause(5) }
+async function until(isTrue: () => boolean): Promise<void> {
+  while (!isTrue()) await pause(5)
+}
 
 /** The error names the whole circle: from whom the victim would wait for, back to itself. */
 function isWhole({ txns, victims: [victim] }: Ring): void {
   const { error, at } = victim!
   t.equal(error.kind, 'Deadlock')
   const circle = names.map((_, step) => (at + step) % names.length)
-  t.same(error.waitChain.map(({ txn }) => txn), circle.slice(1).map(one => txns[one]))
-  t.same(error.waitChain.map(wait => fromUtf8(wait.key.subarray(4))), circle.slice(1).map(one => names[(one + 1) % names.length]))
+  t.same(
+    error.waitChain.map(({ txn }) => txn),
+    circle.slice(1).map(one => txns[one]),
+  )
+  t.same(
+    error.waitChain.map(wait => fromUtf8(wait.key.subarray(4))),
+    circle.slice(1).map(one => names[(one + 1) % names.length]),
+  )
 }
 
 /** The victim gives up, and each of the others has its lock when the one before it is through. */
@@ -73,7 +84,9 @@ test('a cycle of five over three stores has one victim, which gets the whole wai
   for (const state of ['fresh', 'known']) {
     const found = await ring()
     const beganMs = cluster.nowMs
-    names.forEach((_, at) => { found.wait(at) })
+    names.forEach((_, at) => {
+      found.wait(at)
+    })
     await until(() => found.victims.length > 0)
     t.comment(`${state} detector: found after ${Math.round(found.victims[0]!.atMs - beganMs)} ms`)
     isWhole(found)

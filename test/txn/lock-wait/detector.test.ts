@@ -10,22 +10,37 @@ import { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
 import type { Requests, RpcResult } from '../../../src/wire/messages.js'
 import { FakeEnv } from '../../rawkv/fake-store.js'
 
-const wait = (txn: number, waitForTxn: number): WaitForEntry =>
-  ({ txn: ts(BigInt(txn)), waitForTxn: ts(BigInt(waitForTxn)), key: utf8(`held by ${waitForTxn}`) })
-const region = (id: number, start: string): Region =>
-  ({ regionId: regionId(id), startKey: utf8(start), endKey: utf8(''), epoch: { confVer: 1, version: 1 }, peers: [] })
+const wait = (txn: number, waitForTxn: number): WaitForEntry => ({
+  txn: ts(BigInt(txn)),
+  waitForTxn: ts(BigInt(waitForTxn)),
+  key: utf8(`held by ${waitForTxn}`),
+})
+const region = (id: number, start: string): Region => ({
+  regionId: regionId(id),
+  startKey: utf8(start),
+  endKey: utf8(''),
+  epoch: { confVer: 1, version: 1 },
+  peers: [],
+})
 
 class Setup {
   readonly env = new FakeEnv()
   readonly detector = new DeadlockDetector(this.env.clock)
 
-  constructor() { this.detector.onLeading(region(7, '')) }
+  constructor() {
+    this.detector.onLeading(region(7, ''))
+  }
 
   /** What store `from` hears. */
   report(from: number, began: readonly WaitForEntry[], more: Partial<Requests['ReportWaits']> = {}): string {
-    const answer = this.detector.report({ regionId: regionId(7), isAll: true, began, ended: [], ...more }, storeId(from))
+    const answer = this.detector.report(
+      { regionId: regionId(7), isAll: true, began, ended: [], ...more },
+      storeId(from),
+    )
     if (!answer.ok) return answer.error.kind
-    return answer.value.deadlocks.map(({ at, chain }) => `${at}: ${chain.map(one => `${one.txn}>${one.waitForTxn}`).join(' ')}`).join()
+    return answer.value.deadlocks
+      .map(({ at, chain }) => `${at}: ${chain.map(one => `${one.txn}>${one.waitForTxn}`).join(' ')}`)
+      .join()
   }
 }
 
@@ -73,14 +88,28 @@ t.test('a store sends one report at a time, and a full one when a response is lo
   const channel = {
     send: (_name: string, request: Requests['ReportWaits'], _options: object, done: (result: object) => void) => {
       said.push(request)
-      answer = result => { done(result === undefined ? { answered: false } : { answered: true, result }) }
+      answer = result => {
+        done(result === undefined ? { answered: false } : { answered: true, result })
+      }
     },
   } as unknown as RpcChannel
-  const nowhere = { firstRegion: undefined, report: (): never => { throw new Error('it is elsewhere') } }
-  const reports = new WaitReports(env, nowhere, done => { done({ regionId: regionId(7), channel }) })
+  const nowhere = {
+    firstRegion: undefined,
+    report: (): never => {
+      throw new Error('it is elsewhere')
+    },
+  }
+  const reports = new WaitReports(env, nowhere, done => {
+    done({ regionId: regionId(7), channel })
+  })
   const heard: string[] = []
   const begin = (txn: number, waitForTxn: number): Parameters<WaitReports['begin']>[0] => {
-    const report = { wait: wait(txn, waitForTxn), onDeadlock: () => { heard.push(`${txn}`) } }
+    const report = {
+      wait: wait(txn, waitForTxn),
+      onDeadlock: () => {
+        heard.push(`${txn}`)
+      },
+    }
     reports.begin(report)
     return report
   }
@@ -98,7 +127,11 @@ t.test('a store sends one report at a time, and a full one when a response is lo
   answer(undefined)
   await env.advance(100)
   t.match(said[2], { isAll: true, ended: [] })
-  t.same(said[2]!.began.map(({ txn }) => txn), [2n, 3n], 'to whoever is the detector now')
+  t.same(
+    said[2]!.began.map(({ txn }) => txn),
+    [2n, 3n],
+    'to whoever is the detector now',
+  )
   answer({ ok: true, value: { deadlocks: [{ at: 1, chain: [] }] } })
   t.same(heard, ['3'])
   await env.advance(250)

@@ -11,15 +11,26 @@ import type { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'
 import type { Requests } from '../../../src/wire/messages.js'
 import { FakeEnv } from '../../rawkv/fake-store.js'
 
-t.test('queues are listed longest first, in grant order, and a wait continues across its client\'s retries', async t => {
+t.test("queues are listed longest first, in grant order, and a wait continues across its client's retries", async t => {
   const env = new FakeEnv()
   const waits = new LockWaits(env)
   const wait = (startTs: number, row: string, forMs = 1_000): void => {
     const lock = { key: utf8(row), lockVersion: ts(1n) } as LockInfo
-    waits.add({ regionId: regionId(1), startTs: ts(BigInt(startTs)), lock, untilMs: env.clock.monotonicMs() + forMs, resume: () => {} })
+    waits.add({
+      regionId: regionId(1),
+      startTs: ts(BigInt(startTs)),
+      lock,
+      untilMs: env.clock.monotonicMs() + forMs,
+      resume: () => {},
+    })
   }
-  const queueLines = (): string[] => waits.queues(10, 2).map(({ key, waiting, waiters }) =>
-    `${fromUtf8(key)} ${waiting}: ${waiters.map(({ txn, waitedMs }) => `${txn} since ${waitedMs}`).join(', ')}`)
+  const queueLines = (): string[] =>
+    waits
+      .queues(10, 2)
+      .map(
+        ({ key, waiting, waiters }) =>
+          `${fromUtf8(key)} ${waiting}: ${waiters.map(({ txn, waitedMs }) => `${txn} since ${waitedMs}`).join(', ')}`,
+      )
   wait(9, 'cold')
   wait(5, 'hot')
   await env.advance(300)
@@ -38,30 +49,45 @@ t.test('queues are listed longest first, in grant order, and a wait continues ac
   await env.advance(4_000)
 })
 
-t.test('those who stay in a queue retry once its lock has stopped changing hands, and the later the more they are', async t => {
-  for (const [waiters, delayMs] of [[4, 21], [1_002, 520]] as const) {
-    const env = new FakeEnv()
-    const waits = new LockWaits(env)
-    const lock = { key: utf8('hot'), lockVersion: ts(1n) } as LockInfo
-    let woken = 0
-    for (let at = 0; at < waiters; at++) {
-      waits.add({ regionId: regionId(1), startTs: ts(BigInt(2 + at)), lock, untilMs: env.nowMs + 5_000, resume: () => { woken++ } })
+t.test(
+  'those who stay in a queue retry once its lock has stopped changing hands, and the later the more they are',
+  async t => {
+    for (const [waiters, delayMs] of [
+      [4, 21],
+      [1_002, 520],
+    ] as const) {
+      const env = new FakeEnv()
+      const waits = new LockWaits(env)
+      const lock = { key: utf8('hot'), lockVersion: ts(1n) } as LockInfo
+      let woken = 0
+      for (let at = 0; at < waiters; at++) {
+        waits.add({
+          regionId: regionId(1),
+          startTs: ts(BigInt(2 + at)),
+          lock,
+          untilMs: env.nowMs + 5_000,
+          resume: () => {
+            woken++
+          },
+        })
+      }
+      waits.next(lock.key)
+      await env.advance(15)
+      waits.next(lock.key)
+      await env.advance(delayMs - 1)
+      t.equal(woken, 2, 'one for each release')
+      await env.advance(1)
+      t.same([woken, waits.count], [waiters, 0])
     }
-    waits.next(lock.key)
-    await env.advance(15)
-    waits.next(lock.key)
-    await env.advance(delayMs - 1)
-    t.equal(woken, 2, 'one for each release')
-    await env.advance(1)
-    t.same([woken, waits.count], [waiters, 0])
-  }
-})
+  },
+)
 
 t.test('a request to wait for seven weeks releases its slot within half a minute', t => {
   let nowMs = 0
   const timers: { readonly atMs: number; readonly run: () => void }[] = []
   const env = {
-    clock: { monotonicMs: () => nowMs }, defer: () => {},
+    clock: { monotonicMs: () => nowMs },
+    defer: () => {},
     setTimer: (ms: number, run: () => void) => {
       timers.push({ atMs: nowMs + ms, run })
       return { cancel: () => {} }
@@ -70,9 +96,22 @@ t.test('a request to wait for seven weeks releases its slot within half a minute
   const waits = new LockWaits(env)
   const reports = { begin: () => {}, end: () => {} } as unknown as WaitReports
   const locked = { kind: 'Locked', lock: { key: utf8('row'), lockVersion: ts(1n) } } as KeyError
-  const request = { context: { regionId: regionId(1) }, startTs: ts(2n), keys: [], waitMs: 2 ** 32 - 1 } as unknown as Requests['KvPessimisticLock']
+  const request = {
+    context: { regionId: regionId(1) },
+    startTs: ts(2n),
+    keys: [],
+    waitMs: 2 ** 32 - 1,
+  } as unknown as Requests['KvPessimisticLock']
   const answers: unknown[] = []
-  new LockRequests(env, waits, reports).run(request, done => { done(ok(err([locked]))) }, result => { answers.push(result) })
+  new LockRequests(env, waits, reports).run(
+    request,
+    done => {
+      done(ok(err([locked])))
+    },
+    result => {
+      answers.push(result)
+    },
+  )
   t.equal(waits.count, 1)
   while (answers.length === 0 && nowMs < 30_000) {
     const timer = timers.shift()!

@@ -15,13 +15,27 @@ class Readers extends TxnStores {
   }
 
   /** @returns what a commit or rollback of the key needs */
-  lock(name: string, more: Partial<Requests['KvPrewrite']> = { secondaries: [] }): { keys: Uint8Array[]; startTs: Ts; commitTs: Ts } {
+  lock(
+    name: string,
+    more: Partial<Requests['KvPrewrite']> = { secondaries: [] },
+  ): { keys: Uint8Array[]; startTs: Ts; commitTs: Ts } {
     const startTs = this.now()
-    return { keys: [key(name)], startTs, commitTs: this.must('KvPrewrite', this.prewriteOf(startTs, [put(name, name)], more)).minCommitTs }
+    return {
+      keys: [key(name)],
+      startTs,
+      commitTs: this.must('KvPrewrite', this.prewriteOf(startTs, [put(name, name)], more)).minCommitTs,
+    }
   }
 
   get(names: readonly string[], timeoutMs?: number): Asked<'KvGet'> {
-    const at = { ts: this.now(), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false } as const
+    const at = {
+      ts: this.now(),
+      isolation: 'SI',
+      resolvedLocks: [],
+      committedLocks: [],
+      isReplicaRead: false,
+      needCommitTs: false,
+    } as const
     return this.ask('KvGet', { at, keys: names.map(key) }, undefined, timeoutMs)
   }
 
@@ -56,7 +70,10 @@ t.test('a lock that stays is returned when it is too old, and from then on at on
   const stores = new Readers()
   stores.lock('a')
   const asked = stores.get(['a'])
-  t.same([stores.after(readWaitMsMax - 30, asked), stores.after(35, asked), stores.after(1, stores.get(['a']))], ['waiting', 'Locked', 'Locked'])
+  t.same(
+    [stores.after(readWaitMsMax - 30, asked), stores.after(35, asked), stores.after(1, stores.get(['a']))],
+    ['waiting', 'Locked', 'Locked'],
+  )
 })
 
 t.test('it waits for half of its timeout at most', async t => {

@@ -15,23 +15,55 @@ import { TxnReads } from '../../../src/txn/read/txn-reads.js'
 import type { RequestContext, Responses } from '../../../src/wire/messages.js'
 
 const key = (name: string): Uint8Array => utf8(`x\0\0\0${name}`)
-const region = { regionId: regionId(1), startKey: new Uint8Array(), endKey: encodeBytes(key('z')), epoch: { confVer: 1, version: 1 }, peers: [] }
+const region = {
+  regionId: regionId(1),
+  startKey: new Uint8Array(),
+  endKey: encodeBytes(key('z')),
+  epoch: { confVer: 1, version: 1 },
+  peers: [],
+}
 /** Whoever asks for the records fails: nothing may be read past the lock. */
-const store = { read: (_context, _range, done) => { done(ok({ region } as unknown as RegionView)) } } as Pick<RegionStore, 'read'> as RegionStore
+const store = {
+  read: (_context, _range, done) => {
+    done(ok({ region } as unknown as RegionView))
+  },
+} as Pick<RegionStore, 'read'> as RegionStore
 const lock: Lock = {
-  type: LockType.Put, primary: key('b'), startTs: ts(5n), ttl: 3_000n, shortValue: utf8('1'), forUpdateTs: tsZero, txnSize: 1n, minCommitTs: ts(6n),
-  useAsyncCommit: true, useOnePc: false, secondaries: [], rollbackTs: [], lastChange: unknownChange, txnSource: 0n, isLockedWithConflict: false,
+  type: LockType.Put,
+  primary: key('b'),
+  startTs: ts(5n),
+  ttl: 3_000n,
+  shortValue: utf8('1'),
+  forUpdateTs: tsZero,
+  txnSize: 1n,
+  minCommitTs: ts(6n),
+  useAsyncCommit: true,
+  useOnePc: false,
+  secondaries: [],
+  rollbackTs: [],
+  lastChange: unknownChange,
+  txnSource: 0n,
+  isLockedWithConflict: false,
   generation: 0n,
 }
 const concurrency = new ConcurrencyManager()
 concurrency.lock({ key: key('b'), engineKey: encodeBytes(key('b')), lock })
 const reads = new TxnReads(store, concurrency)
-const at: ReadAt = { ts: ts(10n), isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }
+const at: ReadAt = {
+  ts: ts(10n),
+  isolation: 'SI',
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+}
 const context = {} as RequestContext
 
 t.test('of the keys behind it a get says nothing', async t => {
   let answer: Responses['KvGet'] | undefined
-  reads.get({ context, at, keys: [key('b'), key('c')] }, result => { answer = result.ok ? result.value : undefined })
+  reads.get({ context, at, keys: [key('b'), key('c')] }, result => {
+    answer = result.ok ? result.value : undefined
+  })
   t.match(answer, { errors: [{ kind: 'Locked' }], keysRead: 1 })
 })
 
@@ -40,7 +72,10 @@ t.test('a scan is not done: it goes on from where it began', async t => {
   for (const isReverse of [false, true]) {
     const range = { start: encodeBytes(key('a')), end: encodeBytes(key('d')) }
     reads.scan({ context, at, ...range, isReverse, rowsMax: 10, keysOnly: false, sampleStep: 0 }, result => {
-      if (result.ok) resumes.push(`${result.value.errors[0]?.kind} ${fromUtf8((result.value.resume ?? new Uint8Array()).subarray(4, 5))}`)
+      if (result.ok)
+        resumes.push(
+          `${result.value.errors[0]?.kind} ${fromUtf8((result.value.resume ?? new Uint8Array()).subarray(4, 5))}`,
+        )
     })
   }
   t.same(resumes, ['Locked a', 'Locked d'])

@@ -26,27 +26,51 @@ import { FakeEnv } from '../../rawkv/fake-store.js'
 const key = Buffer.from('k')
 const engineKey = encodeBytes(key)
 const record = encodeWrite(newWrite(WriteType.Put, ts(9n), Buffer.from('v'), unknownChange, 0n))
-const put = (value: Uint8Array): Uint8Array => new BatchWriter().put(Cf.Write, versionKey(engineKey, ts(10n)), value).finish()
+const put = (value: Uint8Array): Uint8Array =>
+  new BatchWriter().put(Cf.Write, versionKey(engineKey, ts(10n)), value).finish()
 
-function viewOf(engine: Engine, pins = new Pins({ env: new FakeEnv(), engine })): { readonly view: RegionView; readonly failures: StorageError[] } {
+function viewOf(
+  engine: Engine,
+  pins = new Pins({ env: new FakeEnv(), engine }),
+): { readonly view: RegionView; readonly failures: StorageError[] } {
   const failures: StorageError[] = []
-  const region = { regionId: regionId(1), startKey: emptyBytes, endKey: emptyBytes, epoch: { version: 1, confVer: 1 }, peers: [] }
-  return { failures, view: {
-    indexForReplica: () => logIndex(9),
-    reader: engine, region, term: term(1), visibleIndex: logIndex(9), nowMs: 0,
-    pin: pinRequest => pins.take(region, logIndex(9), pinRequest), countRead: () => {}, ended: readTs => pins.endedSince(0, region, readTs),
-    failed: (_, error) => {
-      failures.push(error)
-      return { kind: 'ServerIsBusy', reason: error.code, backoffMs: 1 }
+  const region = {
+    regionId: regionId(1),
+    startKey: emptyBytes,
+    endKey: emptyBytes,
+    epoch: { version: 1, confVer: 1 },
+    peers: [],
+  }
+  return {
+    failures,
+    view: {
+      indexForReplica: () => logIndex(9),
+      reader: engine,
+      region,
+      term: term(1),
+      visibleIndex: logIndex(9),
+      nowMs: 0,
+      pin: pinRequest => pins.take(region, logIndex(9), pinRequest),
+      countRead: () => {},
+      ended: readTs => pins.endedSince(0, region, readTs),
+      failed: (_, error) => {
+        failures.push(error)
+        return { kind: 'ServerIsBusy', reason: error.code, backoffMs: 1 }
+      },
     },
-  } }
+  }
 }
 
 /** @returns whether the answer came within the call, and the answer */
-function ask<T>(view: RegionView, read: PackedRead<T>): Promise<readonly ['at once' | 'later', Result<T, ServerError>]> {
+function ask<T>(
+  view: RegionView,
+  read: PackedRead<T>,
+): Promise<readonly ['at once' | 'later', Result<T, ServerError>]> {
   return new Promise(resolve => {
     let when: 'at once' | 'later' = 'at once'
-    readPacked(view, read, result => { resolve([when, result]) })
+    readPacked(view, read, result => {
+      resolve([when, result])
+    })
     when = 'later'
   })
 }
@@ -65,7 +89,10 @@ t.test('from caches at once, from the disk later, and the same', async t => {
   const { view, failures } = viewOf(engine)
   t.match(await ask(view, get), ['later', found])
   t.match(await ask(view, get), ['at once', found])
-  t.match(await ask(view, prefetch), ['at once', { ok: true, value: [{ lock: undefined, versions: { versionsToData: 1 } }] }])
+  t.match(await ask(view, prefetch), [
+    'at once',
+    { ok: true, value: [{ lock: undefined, versions: { versionsToData: 1 } }] },
+  ])
   engine.write(put(record.subarray(1)))
   t.match(await ask(view, get), ['at once', { ok: false, error: { reason: 'corruption' } }])
   t.match(failures, [{ code: 'corruption' }])
@@ -74,39 +101,66 @@ t.test('from caches at once, from the disk later, and the same', async t => {
 })
 
 t.test('if versions are collected during a read, a read below them gets an error and one above does not', async t => {
-  const engine = new MemEngine({ defer: run => { setImmediate(run) } })
+  const engine = new MemEngine({
+    defer: run => {
+      setImmediate(run)
+    },
+  })
   const pins = new Pins({ env: new FakeEnv(), engine })
   const { view } = viewOf(engine, pins)
   const readLater: RecordReader['readLater'] = (_request, done) => {
     pins.end({ start: emptyBytes, end: emptyBytes, belowTs: ts(25n) }, { kind: 'StaleCommand' })
-    setImmediate(() => { done({ ok: true, value: emptyBytes }) })
+    setImmediate(() => {
+      done({ ok: true, value: emptyBytes })
+    })
     return { cancel: () => {} }
   }
   const records = { tryRead: () => 'cold', readLater } as Partial<RecordReader> as RecordReader
-  const readAt = (readTs: bigint): PackedRead<string> => (
-    { readTs: ts(readTs), request: () => emptyBytes, decode: () => 'rows', reference: () => 'rows' })
+  const readAt = (readTs: bigint): PackedRead<string> => ({
+    readTs: ts(readTs),
+    request: () => emptyBytes,
+    decode: () => 'rows',
+    reference: () => 'rows',
+  })
   const cold = { ...view, reader: { records } as Partial<Engine> as Engine }
   t.same(await ask(cold, readAt(24n)), ['later', { ok: false, error: { kind: 'StaleCommand' } }])
   t.same(await ask(cold, readAt(25n)), ['later', { ok: true, value: 'rows' }])
 })
 
 t.test('an engine in memory is read by the reference', async t => {
-  const engine = new MemEngine({ defer: run => { setImmediate(run) } })
+  const engine = new MemEngine({
+    defer: run => {
+      setImmediate(run)
+    },
+  })
   engine.write(put(record))
   t.match(await ask(viewOf(engine).view, get), ['at once', found])
 })
 
-t.test('a scan that cannot continue because the read pool is full fails, and is not taken for the end of the range', async t => {
-  const { view } = viewOf(new MemEngine({ defer: run => { setImmediate(run) } }))
-  let slots = 1
-  const scanLater: Engine['scanLater'] = (_options, done) => {
-    if (slots-- === 0) return undefined
-    setImmediate(() => { done({ ok: true, value: { rows: [], packed: PackedRows.of([]), more: true, resume: engineKey } }) })
-    return { cancel: () => {} }
-  }
-  const pin = { tryScan: () => 'cold', scanLater, release: () => {} }
-  const cold = { ...view, pin: () => ({ ok: true, value: pin }) } as unknown as RegionView
-  const scan = { cf: Cf.Lock, start: emptyBytes, end: emptyBytes, rowsMax: 1, bytesMax: 1 }
-  const result = await new Promise(resolve => { readRecords(cold, true, source => source.scan(scan), resolve) })
-  t.match(result, { ok: false, error: { kind: 'ServerIsBusy' } })
-})
+t.test(
+  'a scan that cannot continue because the read pool is full fails, and is not taken for the end of the range',
+  async t => {
+    const { view } = viewOf(
+      new MemEngine({
+        defer: run => {
+          setImmediate(run)
+        },
+      }),
+    )
+    let slots = 1
+    const scanLater: Engine['scanLater'] = (_options, done) => {
+      if (slots-- === 0) return undefined
+      setImmediate(() => {
+        done({ ok: true, value: { rows: [], packed: PackedRows.of([]), more: true, resume: engineKey } })
+      })
+      return { cancel: () => {} }
+    }
+    const pin = { tryScan: () => 'cold', scanLater, release: () => {} }
+    const cold = { ...view, pin: () => ({ ok: true, value: pin }) } as unknown as RegionView
+    const scan = { cf: Cf.Lock, start: emptyBytes, end: emptyBytes, rowsMax: 1, bytesMax: 1 }
+    const result = await new Promise(resolve => {
+      readRecords(cold, true, source => source.scan(scan), resolve)
+    })
+    t.match(result, { ok: false, error: { kind: 'ServerIsBusy' } })
+  },
+)

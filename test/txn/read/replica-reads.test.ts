@@ -12,11 +12,23 @@ import { key, put, TxnStores } from '../stores.js'
 import type { Asked } from '../stores.js'
 
 const byReplica: RequestExtras = { ...noExtras, readMode: 'replica' }
-const at = (ts: Ts, more: Partial<ReadAt> = {}): ReadAt =>
-  ({ ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false, ...more })
+const at = (ts: Ts, more: Partial<ReadAt> = {}): ReadAt => ({
+  ts,
+  isolation: 'SI',
+  resolvedLocks: [],
+  committedLocks: [],
+  isReplicaRead: false,
+  needCommitTs: false,
+  ...more,
+})
 const followerOf = ({ cluster }: TxnStores): Machine => cluster.machines.find(machine => machine !== cluster.leader())!
-const get = (stores: TxnStores, name: string, ts: Ts, machine = followerOf(stores), more: Partial<ReadAt> = {}): Asked<'KvGet'> =>
-  stores.ask('KvGet', { at: at(ts, more), keys: [key(name)] }, machine, 5_000, byReplica)
+const get = (
+  stores: TxnStores,
+  name: string,
+  ts: Ts,
+  machine = followerOf(stores),
+  more: Partial<ReadAt> = {},
+): Asked<'KvGet'> => stores.ask('KvGet', { at: at(ts, more), keys: [key(name)] }, machine, 5_000, byReplica)
 const rowsOf = ({ rows }: Pick<Responses['KvGet'], 'rows'>): string[] => rows.unpack().map(row => fromUtf8(row.value))
 
 function write(stores: TxnStores, name: string, value: string): Ts {
@@ -32,21 +44,36 @@ t.test('a follower returns earlier acknowledged writes, also when it has not rec
   write(stores, 'row', 'first')
   write(stores, 'row', 'second')
   t.same(rowsOf(stores.answerOf(get(stores, 'row', stores.now()))), ['second'])
-  const scanned = stores.ask('KvScan', {
-    at: at(stores.now()), start: encodeBytes(key('a')), end: emptyBytes, isReverse: false, rowsMax: 10, keysOnly: false, sampleStep: 0,
-  }, followerOf(stores), 5_000, byReplica)
+  const scanned = stores.ask(
+    'KvScan',
+    {
+      at: at(stores.now()),
+      start: encodeBytes(key('a')),
+      end: emptyBytes,
+      isReverse: false,
+      rowsMax: 10,
+      keysOnly: false,
+      sampleStep: 0,
+    },
+    followerOf(stores),
+    5_000,
+    byReplica,
+  )
   t.same(rowsOf(stores.answerOf(scanned)), ['second'])
   t.equal(followerOf(stores).store!.metrics()['store_replica_reads_total'], 2)
   t.end()
 })
 
-t.test('no commit is calculated at or below the timestamp of a follower\'s read afterwards', t => {
+t.test("no commit is calculated at or below the timestamp of a follower's read afterwards", t => {
   const stores = new TxnStores()
   stores.cluster.world.runFor(100)
   const startTs = stores.now()
   const readTs = stores.now()
   t.same(rowsOf(stores.answerOf(get(stores, 'row', readTs))), [])
-  const { onePcCommitTs } = stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('row', 'late')], { tryOnePc: true }))
+  const { onePcCommitTs } = stores.must(
+    'KvPrewrite',
+    stores.prewriteOf(startTs, [put('row', 'late')], { tryOnePc: true }),
+  )
   t.ok(onePcCommitTs > readTs)
   t.same(rowsOf(stores.answerOf(get(stores, 'row', readTs))), [], 'so the same read sees the same')
   t.end()
@@ -66,8 +93,14 @@ t.test('an in-memory lock on the leader blocks a follower read, unless the reade
   t.equal(met.errors[0]?.kind, 'Locked')
   t.same(rowsOf(stores.answerOf(get(stores, 'row', readTs, followerOf(stores), { resolvedLocks: [startTs] }))), [])
   t.equal(stores.answerOf(get(stores, 'row', tsMax)).errors[0]?.kind, 'Locked', '"the latest" does not pass it either')
-  const both = stores.answerOf(stores.ask('KvGet', { at: at(readTs), keys: [key('other'), key('row')] }, followerOf(stores), 5_000, byReplica))
-  t.same([rowsOf(both), both.errors, both.keysRead], [['value'], [], 1], 'what comes before it can be told, and nothing is said of the rest')
+  const both = stores.answerOf(
+    stores.ask('KvGet', { at: at(readTs), keys: [key('other'), key('row')] }, followerOf(stores), 5_000, byReplica),
+  )
+  t.same(
+    [rowsOf(both), both.errors, both.keysRead],
+    [['value'], [], 1],
+    'what comes before it can be told, and nothing is said of the rest',
+  )
   stores.stallLogs(false)
   stores.answerOf(slow)
   t.end()
@@ -79,7 +112,9 @@ t.test('a reader that knows a lock is committed gets its value, where the follow
   stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('row', 'new')]))
   const readTs = stores.now()
   t.equal(stores.answerOf(get(stores, 'row', readTs)).errors[0]?.kind, 'Locked')
-  t.same(rowsOf(stores.answerOf(get(stores, 'row', readTs, followerOf(stores), { committedLocks: [startTs] }))), ['new'])
+  t.same(rowsOf(stores.answerOf(get(stores, 'row', readTs, followerOf(stores), { committedLocks: [startTs] }))), [
+    'new',
+  ])
   t.end()
 })
 
@@ -146,7 +181,12 @@ t.test('a region that was split meanwhile is reported to the client', t => {
 })
 
 t.test('a follower that waits for a raft snapshot refuses reads within 50 ms', t => {
-  const stores = new TxnStores(3, { logGcCountLimit: 10, idleFlushMs: 300, snapshotChunkBytes: 500, snapshotBytesPerSecond: 2_000 })
+  const stores = new TxnStores(3, {
+    logGcCountLimit: 10,
+    idleFlushMs: 300,
+    snapshotChunkBytes: 500,
+    snapshotBytesPerSecond: 2_000,
+  })
   const { cluster } = stores
   const follower = followerOf(stores)
   cluster.isolate(follower.id)
@@ -160,7 +200,11 @@ t.test('a follower that waits for a raft snapshot refuses reads within 50 ms', t
     if (asked.result === undefined) break
     outcomes.push(asked.result.ok)
   }
-  t.same([cluster.snapshots > 0, outcomes.length > 40, outcomes.at(-1)], [true, true, true], 'refused for seconds, never kept waiting')
+  t.same(
+    [cluster.snapshots > 0, outcomes.length > 40, outcomes.at(-1)],
+    [true, true, true],
+    'refused for seconds, never kept waiting',
+  )
   t.same(rowsOf(stores.answerOf(get(stores, 'row', stores.now()))), ['199'])
   t.end()
 })

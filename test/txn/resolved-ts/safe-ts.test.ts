@@ -13,10 +13,19 @@ import { key, put, TxnStores } from '../stores.js'
 import type { Asked } from '../stores.js'
 
 const stale: RequestExtras = { ...noExtras, readMode: 'stale' }
-const get = (stores: TxnStores, name: string, ts: Ts, machine: Machine): Asked<'KvGet'> => stores.ask('KvGet', {
-  at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false }, keys: [key(name)],
-}, machine, 5_000, stale)
-const followers = ({ cluster }: TxnStores): Machine[] => cluster.machines.filter(machine => machine !== cluster.leader())
+const get = (stores: TxnStores, name: string, ts: Ts, machine: Machine): Asked<'KvGet'> =>
+  stores.ask(
+    'KvGet',
+    {
+      at: { ts, isolation: 'SI', resolvedLocks: [], committedLocks: [], isReplicaRead: false, needCommitTs: false },
+      keys: [key(name)],
+    },
+    machine,
+    5_000,
+    stale,
+  )
+const followers = ({ cluster }: TxnStores): Machine[] =>
+  cluster.machines.filter(machine => machine !== cluster.leader())
 
 function write(stores: TxnStores, name: string, value: string): Ts {
   const startTs = stores.now()
@@ -35,7 +44,12 @@ function valueAt(stores: TxnStores, name: string, ts: Ts, machine: Machine): str
     return undefined
   }
   if (asked.result.value.errors.length > 0) throw new Error('a lock was in the way')
-  return asked.result.value.rows.unpack().map(row => fromUtf8(row.value)).join() || 'nothing'
+  return (
+    asked.result.value.rows
+      .unpack()
+      .map(row => fromUtf8(row.value))
+      .join() || 'nothing'
+  )
 }
 
 t.test('two seconds later every replica answers, each timestamp with what was there', t => {
@@ -48,7 +62,11 @@ t.test('two seconds later every replica answers, each timestamp with what was th
   t.equal(valueAt(stores, 'row', after, followers(stores)[0]!), undefined)
   world.runFor(2_000)
   for (const machine of stores.cluster.machines) {
-    t.same([before, first, second, after].map(ts => valueAt(stores, 'row', ts, machine)), ['nothing', 'one', 'two', 'two'], `store ${machine.id}`)
+    t.same(
+      [before, first, second, after].map(ts => valueAt(stores, 'row', ts, machine)),
+      ['nothing', 'one', 'two', 'two'],
+      `store ${machine.id}`,
+    )
   }
   t.end()
 })
@@ -68,7 +86,11 @@ t.test('with the leader dead, what was known stays true; what was not is refused
   write(stores, 'row', 'two')
   const later = stores.now()
   cluster.world.runFor(4_000)
-  for (const machine of others) t.same([ts, later].map(one => valueAt(stores, 'row', one, machine)), ['one', 'two'])
+  for (const machine of others)
+    t.same(
+      [ts, later].map(one => valueAt(stores, 'row', one, machine)),
+      ['one', 'two'],
+    )
   t.end()
 })
 
@@ -82,7 +104,10 @@ t.test('a lock holds back what was committed since it began, and not what was be
   const since = write(stores, 'row', 'two')
   cluster.world.runFor(5_000)
   const [follower] = followers(stores) as [Machine]
-  t.same([ts, since].map(one => valueAt(stores, 'row', one, follower)), ['one', undefined])
+  t.same(
+    [ts, since].map(one => valueAt(stores, 'row', one, follower)),
+    ['one', undefined],
+  )
   const { heldBy, resolvedTs } = stores.txnsOf(cluster.leader()!).resolved()
   t.same([heldBy?.key, heldBy?.primary, heldBy?.startTs], [key('other'), key('other'), startTs])
   t.ok(resolvedTs <= startTs && resolvedTs >= ts)
@@ -127,7 +152,8 @@ t.test('an isolated, deposed leader does not advance the safe timestamp: others 
   cluster.world.runFor(5_000)
   t.equal(valueAt(stores, 'row', commitTs, old), undefined)
   t.ok(stores.txnsOf(old).safeTs(cluster.region()) < commitTs)
-  for (const machine of followers(stores)) if (machine !== old) t.equal(valueAt(stores, 'row', commitTs, machine), 'two')
+  for (const machine of followers(stores))
+    if (machine !== old) t.equal(valueAt(stores, 'row', commitTs, machine), 'two')
   cluster.cut.clear()
   cluster.world.runFor(4_000)
   t.equal(valueAt(stores, 'row', commitTs, old), 'two')
@@ -140,8 +166,11 @@ t.test('regions that are cut, and led by others, go on: nothing goes back', t =>
   write(stores, 'row', 'one')
   cluster.world.runFor(2_000)
   const [follower] = followers(stores) as [Machine]
-  const lowest = (): Ts => follower.store!.peers(0).map(({ region }) => stores.txnsOf(follower).safeTs(region))
-    .reduce((low, ts) => ts < low ? ts : low)
+  const lowest = (): Ts =>
+    follower
+      .store!.peers(0)
+      .map(({ region }) => stores.txnsOf(follower).safeTs(region))
+      .reduce((low, ts) => (ts < low ? ts : low))
   let last = lowest()
   t.ok(last > tsZero)
   for (let round = 0; round < 4; round++) {
@@ -165,8 +194,14 @@ t.test('an idle region costs no message of its own', t => {
   stores.safeTsUpdates.length = 0
   cluster.world.runFor(10_000)
   t.ok(stores.safeTsUpdates.length > 0)
-  t.same(stores.safeTsUpdates.filter(({ changes }) => changes.length > 0), [])
-  t.ok(stores.safeTsUpdates.length <= 12 * 2 * cluster.machines.length, `${stores.safeTsUpdates.length} messages in 10 s, to two others each`)
+  t.same(
+    stores.safeTsUpdates.filter(({ changes }) => changes.length > 0),
+    [],
+  )
+  t.ok(
+    stores.safeTsUpdates.length <= 12 * 2 * cluster.machines.length,
+    `${stores.safeTsUpdates.length} messages in 10 s, to two others each`,
+  )
   t.end()
 })
 
@@ -199,10 +234,16 @@ t.test('a leader that has not applied its own split shows nothing old of the key
 
 t.test('a deposed leader is disputed in every round, also by a store that follows its successor', t => {
   const safe = new SafeTs({ termOf: () => term(7) })
-  const tell = (from: number, sequence: number, inTerm: number): unknown => safe.learn({
-    sequence, isAll: sequence === 1, closedTs: tsZero,
-    changes: [{ regionId: regionId(1), term: inTerm, version: 1, index: 9, ts: tsZero, isOpen: false }],
-  }, storeId(from))
+  const tell = (from: number, sequence: number, inTerm: number): unknown =>
+    safe.learn(
+      {
+        sequence,
+        isAll: sequence === 1,
+        closedTs: tsZero,
+        changes: [{ regionId: regionId(1), term: inTerm, version: 1, index: 9, ts: tsZero, isOpen: false }],
+      },
+      storeId(from),
+    )
   t.same(tell(2, 1, 7), { ok: true, value: { doubted: [] } })
   for (const sequence of [1, 2]) t.same(tell(1, sequence, 6), { ok: true, value: { doubted: [1] } })
   t.end()
@@ -212,10 +253,15 @@ t.test('a safe timestamp names the term of the leader that confirmed it', t => {
   const safe = new SafeTs({ termOf: () => term(6) })
   const region = { regionId: regionId(1), epoch: { version: 1, confVer: 1 } }
   const tell = (from: number, sequence: number, inTerm: number, ts: bigint): unknown => {
-    safe.learn({
-      sequence, isAll: sequence === 1, closedTs: tsZero,
-      changes: [{ regionId: regionId(1), term: inTerm, version: 1, index: 9, ts: ts as Ts, isOpen: false }],
-    }, storeId(from))
+    safe.learn(
+      {
+        sequence,
+        isAll: sequence === 1,
+        closedTs: tsZero,
+        changes: [{ regionId: regionId(1), term: inTerm, version: 1, index: 9, ts: ts as Ts, isOpen: false }],
+      },
+      storeId(from),
+    )
     return [safe.of(region).ts, safe.of(region).leaderTerm]
   }
   t.same(tell(1, 1, 6, 100n), [100n, 6])

@@ -13,18 +13,39 @@ import { FakeEnv } from '../../rawkv/fake-store.js'
 import { key, put, TxnStores } from '../stores.js'
 import type { Asked } from '../stores.js'
 
-const poll = (stores: TxnStores, start: string, end: string, after: Ts, afterKey = emptyBytes, waitMs = 1_000): Asked<'KvWatch'> =>
-  stores.ask('KvWatch', { start: encodeBytes(key(start)), end: encodeBytes(key(end)), after, afterKey, wanted: tsZero, waitMs })
+const poll = (
+  stores: TxnStores,
+  start: string,
+  end: string,
+  after: Ts,
+  afterKey = emptyBytes,
+  waitMs = 1_000,
+): Asked<'KvWatch'> =>
+  stores.ask('KvWatch', {
+    start: encodeBytes(key(start)),
+    end: encodeBytes(key(end)),
+    after,
+    afterKey,
+    wanted: tsZero,
+    waitMs,
+  })
 
 function write(stores: TxnStores, names: readonly string[], value: (name: string) => string = () => ''): void {
   const startTs = stores.now()
-  stores.must('KvPrewrite', stores.prewriteOf(startTs, names.map(name => put(name, value(name)))))
+  stores.must(
+    'KvPrewrite',
+    stores.prewriteOf(
+      startTs,
+      names.map(name => put(name, value(name))),
+    ),
+  )
   stores.must('KvCommit', { keys: names.map(name => key(name)), startTs, commitTs: stores.now() })
 }
 
-const metricsOf = (stores: TxnStores): Readonly<Record<string, number>> => stores.txnsOf(stores.cluster.leader()!).metrics()
+const metricsOf = (stores: TxnStores): Readonly<Record<string, number>> =>
+  stores.txnsOf(stores.cluster.leader()!).metrics()
 
-t.test('a watch that resumes before many responses\' worth of changes has its range scanned once', t => {
+t.test("a watch that resumes before many responses' worth of changes has its range scanned once", t => {
   const stores = new TxnStores(1)
   const from = stores.now()
   const valueOf = (name: string): string => name.padEnd([200, 1_000, 3_000][name.charCodeAt(name.length - 1) % 3]!, '.')
@@ -43,21 +64,27 @@ t.test('a watch that resumes before many responses\' worth of changes has its ra
       const name = fromUtf8(row.key)
       found.push(fromUtf8(row.value.subarray(changeHeaderBytes)) === valueOf(name) ? name : `wrong value of ${name}`)
     }
-    [after, afterKey] = [next, nextKey]
+    ;[after, afterKey] = [next, nextKey]
     stores.cluster.world.runFor(200)
   }
   t.equal(found.join(), expected.join())
   t.ok(responses > 5, `${responses} responses`)
   t.equal(scans().filter(({ args: [page] }) => page.next === undefined).length, 1)
   stores.cluster.world.runFor(40_000)
-  t.match(metricsOf(stores), { txn_watched_regions: 0, txn_watchers: 0, txn_watch_bytes: 0 }, 'nothing is kept for a watcher that has left')
+  t.match(
+    metricsOf(stores),
+    { txn_watched_regions: 0, txn_watchers: 0, txn_watch_bytes: 0 },
+    'nothing is kept for a watcher that has left',
+  )
   t.end()
 })
 
 t.test('a commit costs nothing for the watchers of other keys', t => {
   const stores = new TxnStores(1)
   const { next } = stores.answerOf(poll(stores, 'a', 'z', stores.now()))
-  const polls = Array.from({ length: 2_000 }, (_, at) => poll(stores, `key${at}`, `key${at}\0`, next, emptyBytes, 30_000))
+  const polls = Array.from({ length: 2_000 }, (_, at) =>
+    poll(stores, `key${at}`, `key${at}\0`, next, emptyBytes, 30_000),
+  )
   stores.cluster.world.runFor(2_000)
   const lookups = t.capture(ChangeLog.prototype, 'after', ChangeLog.prototype.after)
   for (let at = 0; at < 50; at++) {
@@ -68,22 +95,31 @@ t.test('a commit costs nothing for the watchers of other keys', t => {
   t.end()
 })
 
-t.test('a waiting watcher gets its change when the region\'s change log overflows', t => {
+t.test("a waiting watcher gets its change when the region's change log overflows", t => {
   const stores = new TxnStores(1)
   const { next } = stores.answerOf(poll(stores, 'a', 'z', stores.now()))
   const waiting = poll(stores, 'mine', 'mine\0', next, emptyBytes, 30_000)
   const startTs = stores.now()
   stores.must('KvPrewrite', stores.prewriteOf(startTs, [put('open', '')]))
   write(stores, ['mine'])
-  for (let txn = 0; txn < 2; txn++) write(stores, Array.from({ length: 4_000 }, (_, at) => `other${at}`), () => 'v'.repeat(1_000))
+  for (let txn = 0; txn < 2; txn++)
+    write(
+      stores,
+      Array.from({ length: 4_000 }, (_, at) => `other${at}`),
+      () => 'v'.repeat(1_000),
+    )
   stores.must('KvBatchRollback', { keys: [key('open')], startTs })
   let answer = stores.answerOf(waiting)
-  for (let polls = 0; polls < 3 && answer.changes.length === 0; polls++) answer = stores.answerOf(poll(stores, 'mine', 'mine\0', answer.next))
-  t.same(answer.changes.unpack(4).map(row => fromUtf8(row.key)), ['mine'])
+  for (let polls = 0; polls < 3 && answer.changes.length === 0; polls++)
+    answer = stores.answerOf(poll(stores, 'mine', 'mine\0', answer.next))
+  t.same(
+    answer.changes.unpack(4).map(row => fromUtf8(row.key)),
+    ['mine'],
+  )
   t.end()
 })
 
-t.test('backlogs are shortened to fit the store\'s budget, and all stay usable', t => {
+t.test("backlogs are shortened to fit the store's budget, and all stay usable", t => {
   const backlogs = new WatchBacklogs(new FakeEnv())
   const entry = `${'\0'.repeat(7)}\x05`.padEnd(8_000, 'k')
   const [from, to] = [afterAll(1n as Ts), afterAll(9n as Ts)]
@@ -96,14 +132,18 @@ t.test('backlogs are shortened to fit the store\'s budget, and all stay usable',
 
 t.test('the range index finds exactly the ranges that contain a key', t => {
   const bytes = fc.uint8Array({ max: 2, maxLength: 3 })
-  fc.assert(fc.property(fc.array(fc.record({ start: bytes, end: bytes })), bytes, (ranges, found) => {
-    const index = new RangeIndex<(typeof ranges)[number]>()
-    for (const range of ranges) index.add(range)
-    for (const range of ranges.splice(0, ranges.length >>> 1)) index.delete(range)
-    const items = [...index.containing(found)].flatMap(group => [...group.items])
-    const expected = ranges.filter(({ start, end }) => Buffer.compare(start, found) <= 0 && (end.length === 0 || Buffer.compare(found, end) < 0))
-    return items.length === expected.length && expected.every(range => items.includes(range))
-  }))
+  fc.assert(
+    fc.property(fc.array(fc.record({ start: bytes, end: bytes })), bytes, (ranges, found) => {
+      const index = new RangeIndex<(typeof ranges)[number]>()
+      for (const range of ranges) index.add(range)
+      for (const range of ranges.splice(0, ranges.length >>> 1)) index.delete(range)
+      const items = [...index.containing(found)].flatMap(group => [...group.items])
+      const expected = ranges.filter(
+        ({ start, end }) => Buffer.compare(start, found) <= 0 && (end.length === 0 || Buffer.compare(found, end) < 0),
+      )
+      return items.length === expected.length && expected.every(range => items.includes(range))
+    }),
+  )
   t.pass('for random ranges and keys')
   t.end()
 })

@@ -12,24 +12,48 @@ import type { Asked } from '../stores.js'
 
 type Watching = Partial<Omit<Requests['KvWatch'], 'context'>>
 const everywhere = { start: encodeBytes(key('a')), end: encodeBytes(key('z')) }
-const watch = (stores: TxnStores, after: Ts, more: Watching = {}): Asked<'KvWatch'> => stores.ask('KvWatch', {
-  ...everywhere, after, afterKey: emptyBytes, wanted: tsZero, waitMs: 1_000, ...more,
-})
+const watch = (stores: TxnStores, after: Ts, more: Watching = {}): Asked<'KvWatch'> =>
+  stores.ask('KvWatch', {
+    ...everywhere,
+    after,
+    afterKey: emptyBytes,
+    wanted: tsZero,
+    waitMs: 1_000,
+    ...more,
+  })
 const textsOf = ({ changes }: Responses['KvWatch']): string[] =>
   changes.unpack(4).map(row => `${fromUtf8(row.key)}=${fromUtf8(row.value.subarray(changeHeaderBytes))}`)
 
-interface Place { readonly id?: number; readonly key?: Uint8Array }
+interface Place {
+  readonly id?: number
+  readonly key?: Uint8Array
+}
 
 /** As a client does it: goes on from where the last answer ended, until there are so many changes. */
-function collect(stores: TxnStores, from: Ts, count: number, { id = 1, key: behind = emptyBytes }: Place = {}): string[] {
+function collect(
+  stores: TxnStores,
+  from: Ts,
+  count: number,
+  { id = 1, key: behind = emptyBytes }: Place = {},
+): string[] {
   const texts: string[] = []
   const { cluster } = stores
   for (let [after, afterKey, rounds] = [from, behind, 0]; texts.length < count && rounds < 40; rounds++) {
     const region = cluster.region(id)
     const start = compareBytes(region.startKey, everywhere.start) > 0 ? region.startKey : everywhere.start
-    const asked = stores.send('KvWatch', {
-      context: { ...cluster.context(region), timeoutMs: 60_000 }, ...everywhere, start, after, afterKey, wanted: tsZero, waitMs: 200,
-    }, cluster.leader(id)!)
+    const asked = stores.send(
+      'KvWatch',
+      {
+        context: { ...cluster.context(region), timeoutMs: 60_000 },
+        ...everywhere,
+        start,
+        after,
+        afterKey,
+        wanted: tsZero,
+        waitMs: 200,
+      },
+      cluster.leader(id)!,
+    )
     stores.cluster.world.until(() => asked.result !== undefined, 2_000)
     if (asked.result?.ok !== true) {
       stores.cluster.world.runFor(20)
@@ -65,7 +89,10 @@ t.test('a waiting watcher gets a commit within 20 ms; after a quiet second it ge
   const reported = stores.answerOf(waits)
   t.same([textsOf(reported), reported.next >= commitTs], [['row=value'], true])
   const wanted = watch(stores, reported.next, { wanted: stores.now() })
-  t.ok(world.until(() => wanted.result !== undefined, 20), 'a region in which nothing happens says so at once when it is asked to')
+  t.ok(
+    world.until(() => wanted.result !== undefined, 20),
+    'a region in which nothing happens says so at once when it is asked to',
+  )
   t.end()
 })
 
@@ -112,7 +139,10 @@ t.test('waiting watchers are notified at once of a split or a new leader', t => 
     if (event === 'split') cluster.mustSplit('y')
     else stores.transfer()
     t.ok(cluster.world.until(() => waits.result !== undefined, 50))
-    t.match(waits.result, { ok: false, error: event === 'split' ? { kind: 'EpochNotMatch', currentRegions: { length: 2 } } : { kind: 'NotLeader' } })
+    t.match(waits.result, {
+      ok: false,
+      error: event === 'split' ? { kind: 'EpochNotMatch', currentRegions: { length: 2 } } : { kind: 'NotLeader' },
+    })
   }
   t.end()
 })
@@ -141,8 +171,10 @@ t.test('behind a commit comes the very next timestamp, once, though the region i
     t.not(left, right)
     for (const id of [left, right]) cluster.elect(id)
     for (const name of ['c', 'o']) commit(name, second, tsNext(commitTs))
-    const reported = (behind?: string): string[][] => [left, right].map(id =>
-      collect(stores, commitTs, 9, { id, ...(behind !== undefined && { key: encodeBytes(key(behind)) }) }))
+    const reported = (behind?: string): string[][] =>
+      [left, right].map(id =>
+        collect(stores, commitTs, 9, { id, ...(behind !== undefined && { key: encodeBytes(key(behind)) }) }),
+      )
     t.same(reported(), [['c=2'], ['o=2']], 'behind all of the first')
     t.same(reported('b'), [['c=2'], ['n=1', 'o=2']], 'behind its first key')
     const { txn_watch_changes_total: remembered = 0 } = stores.txnsOf(cluster.leader()!).metrics()
@@ -161,46 +193,65 @@ t.test('a watch below the safe point is refused; one exactly at it gets all chan
   write(stores, 'row', 'new')
   const tooOld = { ok: false, error: { kind: 'BelowSafePoint', safeTs: safePoint } }
   t.match(watch(stores, tsPrevious(safePoint)).result, tooOld)
-  t.match(watch(stores, safePoint, { afterKey: encodeBytes(key('a')) }).result, tooOld, 'a delete at exactly the safe point may be gone')
+  t.match(
+    watch(stores, safePoint, { afterKey: encodeBytes(key('a')) }).result,
+    tooOld,
+    'a delete at exactly the safe point may be gone',
+  )
   t.same(collect(stores, safePoint, 1), ['row=new'])
   t.end()
 })
 
-t.test('two hundred watchers resume behind a transaction that exceeds memory: each gets all of it, from one shared read', t => {
-  const stores = new TxnStores()
-  const { world } = stores.cluster
-  const from = stores.now()
-  let bytes = 0
-  const look = (): void => { bytes = Math.max(bytes, stores.txnsOf(stores.cluster.leader()!).metrics().txn_watch_bytes!) }
-  t.equal(collect(stores, from, 1).length, 0, 'somebody watches already')
-  const [startTs, rows, perRequest] = [stores.now(), 14_000, 1_000]
-  const value = 'v'.repeat(700)
-  const names = Array.from({ length: rows }, (_, at) => `row${String(at).padStart(6, '0')}`)
-  const parts = Array.from({ length: rows / perRequest }, (_, at) => names.slice(at * perRequest, (at + 1) * perRequest))
-  for (const part of parts) stores.must('KvPrewrite', stores.prewriteOf(startTs, part.map(name => put(name, value)), { primary: key(names[0]!) }))
-  const commitTs = stores.now()
-  for (const part of parts) {
-    stores.must('KvCommit', { keys: part.map(name => key(name)), startTs, commitTs })
-    look()
-  }
-  const watchers = Array.from({ length: 200 }, () => ({ ts: from, key: emptyBytes, heard: 0 }))
-  const answers = new Set<unknown>()
-  for (let round = 0; round < 60 && watchers.some(({ heard }) => heard < rows); round++) {
-    const asked = watchers.map(({ ts, key: afterKey }) => watch(stores, ts, { afterKey }))
-    world.until(() => asked.every(({ result }) => result !== undefined), 20_000)
-    for (const [at, one] of asked.entries()) {
-      const { changes, next, nextKey } = stores.answerOf(one)
-      if (changes.length > 0) answers.add(changes)
-      const watcher = watchers[at]!
-      Object.assign(watcher, { ts: next, key: nextKey, heard: watcher.heard + changes.length })
+t.test(
+  'two hundred watchers resume behind a transaction that exceeds memory: each gets all of it, from one shared read',
+  t => {
+    const stores = new TxnStores()
+    const { world } = stores.cluster
+    const from = stores.now()
+    let bytes = 0
+    const look = (): void => {
+      bytes = Math.max(bytes, stores.txnsOf(stores.cluster.leader()!).metrics().txn_watch_bytes!)
     }
-    look()
-  }
-  t.same(new Set(watchers.map(({ heard }) => heard)), new Set([rows]))
-  t.ok(bytes < 10 << 20, `${bytes} bytes were remembered, of ${rows * value.length}`)
-  t.ok(answers.size < 40, `${answers.size} answers were put together`)
-  t.end()
-})
+    t.equal(collect(stores, from, 1).length, 0, 'somebody watches already')
+    const [startTs, rows, perRequest] = [stores.now(), 14_000, 1_000]
+    const value = 'v'.repeat(700)
+    const names = Array.from({ length: rows }, (_, at) => `row${String(at).padStart(6, '0')}`)
+    const parts = Array.from({ length: rows / perRequest }, (_, at) =>
+      names.slice(at * perRequest, (at + 1) * perRequest),
+    )
+    for (const part of parts)
+      stores.must(
+        'KvPrewrite',
+        stores.prewriteOf(
+          startTs,
+          part.map(name => put(name, value)),
+          { primary: key(names[0]!) },
+        ),
+      )
+    const commitTs = stores.now()
+    for (const part of parts) {
+      stores.must('KvCommit', { keys: part.map(name => key(name)), startTs, commitTs })
+      look()
+    }
+    const watchers = Array.from({ length: 200 }, () => ({ ts: from, key: emptyBytes, heard: 0 }))
+    const answers = new Set<unknown>()
+    for (let round = 0; round < 60 && watchers.some(({ heard }) => heard < rows); round++) {
+      const asked = watchers.map(({ ts, key: afterKey }) => watch(stores, ts, { afterKey }))
+      world.until(() => asked.every(({ result }) => result !== undefined), 20_000)
+      for (const [at, one] of asked.entries()) {
+        const { changes, next, nextKey } = stores.answerOf(one)
+        if (changes.length > 0) answers.add(changes)
+        const watcher = watchers[at]!
+        Object.assign(watcher, { ts: next, key: nextKey, heard: watcher.heard + changes.length })
+      }
+      look()
+    }
+    t.same(new Set(watchers.map(({ heard }) => heard)), new Set([rows]))
+    t.ok(bytes < 10 << 20, `${bytes} bytes were remembered, of ${rows * value.length}`)
+    t.ok(answers.size < 40, `${answers.size} answers were put together`)
+    t.end()
+  },
+)
 
 t.test('commits between two polls, or behind a lock that is older than the watch, also arrive within 20 ms', t => {
   const stores = new TxnStores()
@@ -228,7 +279,11 @@ t.test('a deposed leader does not move its mark by what its successor calls safe
   stores.timestampMs = 5_000
   const change = { regionId: regionId(1), term: cluster.term(old) + 1, version: 1, index: 50, ts, isOpen: false }
   const from = { remote: 'successor', role: 'store', nodeId: 9, features: 0n, arrivedAtMs: 0 } as const
-  stores.txnsOf(old).handlers.TellSafeTs!({ sequence: 1, isAll: true, closedTs: tsZero, changes: [change] }, () => {}, from)
+  stores.txnsOf(old).handlers.TellSafeTs!(
+    { sequence: 1, isAll: true, closedTs: tsZero, changes: [change] },
+    () => {},
+    from,
+  )
   t.ok(stores.answerOf(waits).next < ts, 'it lacks the entries up to 50')
   t.end()
 })
@@ -236,7 +291,9 @@ t.test('a deposed leader does not move its mark by what its successor calls safe
 t.test('the number of waiting polls is bounded', t => {
   const stores = new TxnStores()
   const { next } = stores.answerOf(watch(stores, stores.now()))
-  const refused = Array.from({ length: 65_540 }, () => watch(stores, next, { waitMs: 100 })).filter(({ result }) => result !== undefined)
+  const refused = Array.from({ length: 65_540 }, () => watch(stores, next, { waitMs: 100 })).filter(
+    ({ result }) => result !== undefined,
+  )
   t.equal(refused.length, 4)
   t.match(refused[0], { result: { error: { kind: 'ServerIsBusy' } } })
   stores.cluster.world.runFor(300)

@@ -15,7 +15,8 @@ import type { Int } from '../../types/values.js'
 
 type Operator = '+' | '-' | '*'
 
-const overflow = (typeName: string, expression: string): SqlError => new SqlError(1690, outOfRange(typeName, expression))
+const overflow = (typeName: string, expression: string): SqlError =>
+  new SqlError(1690, outOfRange(typeName, expression))
 const hasUnsignedOperand = ({ args }: Call): boolean => args.some(arg => isUnsigned(arg.type))
 
 /** @throws SqlError if the value is out of range */
@@ -30,14 +31,23 @@ function checkedReal(value: number, left: number, operator: string, right: numbe
 }
 
 /** The results that doubles give exactly. Adding `zero` turns -0 into 0 for integers, and changes nothing for reals. */
-interface Range { readonly lowest: number; readonly highest: number; readonly zero: number }
+interface Range {
+  readonly lowest: number
+  readonly highest: number
+  readonly zero: number
+}
 const signedRange: Range = { lowest: -Number.MAX_SAFE_INTEGER, highest: Number.MAX_SAFE_INTEGER, zero: 0 }
 const unsignedRange: Range = { ...signedRange, lowest: 0 }
 const realRange: Range = { lowest: -Number.MAX_VALUE, highest: Number.MAX_VALUE, zero: -0 }
 
 /** Computes a batch in `Float64Array`s. @returns false if a result is outside the range */
 function computeNumbers(
-  operator: Operator, left: Vector<number>, right: Vector<number>, range: Range, { rows, count }: Selection, out: Vector<number>,
+  operator: Operator,
+  left: Vector<number>,
+  right: Vector<number>,
+  range: Range,
+  { rows, count }: Selection,
+  out: Vector<number>,
 ): boolean {
   const { values: leftValues, nulls: leftNulls } = left
   const { values: rightValues, nulls: rightNulls } = right
@@ -47,7 +57,8 @@ function computeNumbers(
   const sign = operator === '-' ? -1 : 1
   for (let at = 0; at < count; at++) {
     const row = rows[at]!
-    const value = (multiplies ? leftValues[row]! * rightValues[row]! : leftValues[row]! + sign * rightValues[row]!) + zero
+    const value =
+      (multiplies ? leftValues[row]! * rightValues[row]! : leftValues[row]! + sign * rightValues[row]!) + zero
     const isNull = leftNulls[row]! | rightNulls[row]!
     if (!(value >= lowest && value <= highest) && isNull === 0) return false
     values[row] = value
@@ -58,20 +69,34 @@ function computeNumbers(
 
 /** Tries a batch in doubles, and repeats it with `exact` if an operand or a result does not fit. */
 function bindOperator<T extends Int>(
-  operator: Operator, call: Call<readonly [Operand<T>, Operand<T>]>, range: Range, exact: (left: T, right: T) => T,
+  operator: Operator,
+  call: Call<readonly [Operand<T>, Operand<T>]>,
+  range: Range,
+  exact: (left: T, right: T) => T,
 ): Evaluate<T> {
-  const { context: { batchRows }, args: [first, second] } = call
+  const {
+    context: { batchRows },
+    args: [first, second],
+  } = call
   const numbers = newNumberVector(batchRows)
-  let mixed = range === realRange ? numbers as Vector<T> : undefined
+  let mixed = range === realRange ? (numbers as Vector<T>) : undefined
   return (batch, selection) => {
     const left = first.evaluate(batch, selection)
     const right = second.evaluate(batch, selection)
-    if (left.values instanceof Float64Array && right.values instanceof Float64Array
-      && computeNumbers(operator, left as Vector<number>, right as Vector<number>, range, selection, numbers)) return numbers as Vector<T>
+    if (
+      left.values instanceof Float64Array &&
+      right.values instanceof Float64Array &&
+      computeNumbers(operator, left as Vector<number>, right as Vector<number>, range, selection, numbers)
+    )
+      return numbers as Vector<T>
     mixed ??= newVector<T>(batchRows)
     for (let at = 0; at < selection.count; at++) {
       const row = selection.rows[at]!
-      setValue(mixed, row, (left.nulls[row]! | right.nulls[row]!) === 1 ? null : exact(left.values[row]!, right.values[row]!))
+      setValue(
+        mixed,
+        row,
+        (left.nulls[row]! | right.nulls[row]!) === 1 ? null : exact(left.values[row]!, right.values[row]!),
+      )
     }
     return mixed
   }
@@ -86,16 +111,27 @@ function exactInt(operator: Operator, left: Int, right: Int, unsigned: boolean):
     if (Number.isSafeInteger(value) && (value >= 0 || !unsigned)) return value
   }
   const [a, b] = [BigInt(left), BigInt(right)]
-  return checkedInt(operator === '+' ? a + b : operator === '-' ? a - b : a * b, unsigned, () => `(${left} ${operator} ${right})`)
+  return checkedInt(
+    operator === '+' ? a + b : operator === '-' ? a - b : a * b,
+    unsigned,
+    () => `(${left} ${operator} ${right})`,
+  )
 }
 
-const intOperator = (operator: Operator, givesUnsigned: (call: Call) => boolean): Signature => vectorized(['int', 'int'], 'int', call => {
-  const unsigned = givesUnsigned(call)
-  return bindOperator<Int>(operator, call, unsigned ? unsignedRange : signedRange, (a, b) => exactInt(operator, a, b, unsigned))
-})
+const intOperator = (operator: Operator, givesUnsigned: (call: Call) => boolean): Signature =>
+  vectorized(['int', 'int'], 'int', call => {
+    const unsigned = givesUnsigned(call)
+    return bindOperator<Int>(operator, call, unsigned ? unsignedRange : signedRange, (a, b) =>
+      exactInt(operator, a, b, unsigned),
+    )
+  })
 
-const realOperator = (operator: Operator): Signature => vectorized(['real', 'real'], 'real', call =>
-  bindOperator<number>(operator, call, realRange, (left, right) => checkedReal(apply(operator, left, right), left, operator, right)))
+const realOperator = (operator: Operator): Signature =>
+  vectorized(['real', 'real'], 'real', call =>
+    bindOperator<number>(operator, call, realRange, (left, right) =>
+      checkedReal(apply(operator, left, right), left, operator, right),
+    ),
+  )
 
 function checkedDecimal(value: Decimal, left: Decimal, operator: string, right: Decimal): Decimal {
   const limited = value.limited()
@@ -103,11 +139,13 @@ function checkedDecimal(value: Decimal, left: Decimal, operator: string, right: 
   return limited
 }
 
-const decimalSum = (operator: '+' | '-'): Signature => strict(['decimal', 'decimal'], 'decimal', () => (left, right) => {
-  const sum = operator === '+' ? left.add(right) : left.subtract(right)
-  if (checkedDecimal(sum, left, operator, right) !== sum) throw new SqlError(1265, 'Data truncated for column \'%s\' at row %d')
-  return sum
-})
+const decimalSum = (operator: '+' | '-'): Signature =>
+  strict(['decimal', 'decimal'], 'decimal', () => (left, right) => {
+    const sum = operator === '+' ? left.add(right) : left.subtract(right)
+    if (checkedDecimal(sum, left, operator, right) !== sum)
+      throw new SqlError(1265, "Data truncated for column '%s' at row %d")
+    return sum
+  })
 
 function quotient(context: Context, left: Decimal, right: Decimal): Decimal {
   const exact = left.divide(right, context.session.divPrecisionIncrement)
@@ -118,7 +156,9 @@ function quotient(context: Context, left: Decimal, right: Decimal): Decimal {
 
 const modInt = strict(['int', 'int'], 'int', ({ context }) => (left, right) => {
   if (right === 0) return context.dividedByZero()
-  return typeof left === 'number' && typeof right === 'number' ? left % right + 0 : toInt(BigInt(left) % BigInt(right))
+  return typeof left === 'number' && typeof right === 'number'
+    ? (left % right) + 0
+    : toInt(BigInt(left) % BigInt(right))
 })
 
 export const arithmetic: Family = {
@@ -127,16 +167,29 @@ export const arithmetic: Family = {
   MinusInt: intOperator('-', ({ type }) => isUnsigned(type)),
   MultiplyInt: intOperator('*', hasUnsignedOperand),
   // TiDB reads a negative operand as its 64-bit complement here.
-  MultiplyIntUnsigned: strict(['int', 'int'], 'int', () => (left, right) => exactInt('*', wrapInt(left, true), wrapInt(right, true), true)),
+  MultiplyIntUnsigned: strict(
+    ['int', 'int'],
+    'int',
+    () => (left, right) => exactInt('*', wrapInt(left, true), wrapInt(right, true), true),
+  ),
   PlusReal: realOperator('+'),
   MinusReal: realOperator('-'),
   MultiplyReal: realOperator('*'),
   PlusDecimal: decimalSum('+'),
   MinusDecimal: decimalSum('-'),
-  MultiplyDecimal: strict(['decimal', 'decimal'], 'decimal', () => (left, right) => checkedDecimal(left.multiply(right), left, '*', right)),
+  MultiplyDecimal: strict(
+    ['decimal', 'decimal'],
+    'decimal',
+    () => (left, right) => checkedDecimal(left.multiply(right), left, '*', right),
+  ),
 
-  DivideReal: strict(['real', 'real'], 'real', ({ context }) => (left, right) =>
-    right === 0 ? context.dividedByZero() : checkedReal(left / right, left, '/', right)),
+  DivideReal: strict(
+    ['real', 'real'],
+    'real',
+    ({ context }) =>
+      (left, right) =>
+        right === 0 ? context.dividedByZero() : checkedReal(left / right, left, '/', right),
+  ),
   DivideDecimal: strict(['decimal', 'decimal'], 'decimal', ({ context, type }) => (left, right) => {
     if (right.isZero) return context.dividedByZero()
     const value = quotient(context, left, right)
@@ -148,7 +201,7 @@ export const arithmetic: Family = {
     return (left, right) => {
       if (right === 0) return call.context.dividedByZero()
       if (typeof left === 'number' && typeof right === 'number') {
-        const value = (left - left % right) / right + 0
+        const value = (left - (left % right)) / right + 0
         if (value >= 0 || !unsigned) return value
       }
       return checkedInt(BigInt(left) / BigInt(right), unsigned, () => `(${left}, ${right})`)
@@ -168,12 +221,26 @@ export const arithmetic: Family = {
   ModIntSignedUnsigned: modInt,
   ModIntUnsignedSigned: modInt,
   ModIntUnsignedUnsigned: modInt,
-  ModReal: strict(['real', 'real'], 'real', ({ context }) => (left, right) => right === 0 ? context.dividedByZero() : left % right),
-  ModDecimal: strict(['decimal', 'decimal'], 'decimal', ({ context }) => (left, right) =>
-    right.isZero ? context.dividedByZero() : left.remainder(right)),
+  ModReal: strict(
+    ['real', 'real'],
+    'real',
+    ({ context }) =>
+      (left, right) =>
+        right === 0 ? context.dividedByZero() : left % right,
+  ),
+  ModDecimal: strict(
+    ['decimal', 'decimal'],
+    'decimal',
+    ({ context }) =>
+      (left, right) =>
+        right.isZero ? context.dividedByZero() : left.remainder(right),
+  ),
 
-  UnaryMinusInt: strict(['int'], 'int', () => value =>
-    typeof value === 'number' ? 0 - value : checkedInt(-value, false, () => `-${value}`)),
+  UnaryMinusInt: strict(
+    ['int'],
+    'int',
+    () => value => (typeof value === 'number' ? 0 - value : checkedInt(-value, false, () => `-${value}`)),
+  ),
   UnaryMinusReal: strict(['real'], 'real', () => value => -value),
   UnaryMinusDecimal: strict(['decimal'], 'decimal', () => value => value.negate()),
 }

@@ -13,7 +13,13 @@ const equal = 2
 const greater = 4
 
 /** Compares a batch in `Float64Array`s, without branching on the data. Results for NULL rows are ignored. */
-function compareNumbers(left: Vector<number>, right: Vector<number>, outcomes: number, selection: Selection, out: Vector<number>): void {
+function compareNumbers(
+  left: Vector<number>,
+  right: Vector<number>,
+  outcomes: number,
+  selection: Selection,
+  out: Vector<number>,
+): void {
   const { rows, count } = selection
   const { values: leftValues, nulls: leftNulls } = left
   const { values: rightValues, nulls: rightNulls } = right
@@ -22,20 +28,25 @@ function compareNumbers(left: Vector<number>, right: Vector<number>, outcomes: n
     const row = rows[at]!
     const a = leftValues[row]!
     const b = rightValues[row]!
-    values[row] = outcomes >> (+(a >= b) + +(a > b)) & 1
+    values[row] = (outcomes >> (+(a >= b) + +(a > b))) & 1
     nulls[row] = leftNulls[row]! | rightNulls[row]!
   }
 }
 
 function compareValues(
-  left: Vector<unknown>, right: Vector<unknown>, outcomes: number, selection: Selection, out: Vector<number>, compare: Comparator<unknown>,
+  left: Vector<unknown>,
+  right: Vector<unknown>,
+  outcomes: number,
+  selection: Selection,
+  out: Vector<number>,
+  compare: Comparator<unknown>,
 ): void {
   const { rows, count } = selection
   for (let at = 0; at < count; at++) {
     const row = rows[at]!
     if ((out.nulls[row] = left.nulls[row]! | right.nulls[row]!) === 1) continue
     const order = compare(left.values[row], right.values[row])
-    out.values[row] = outcomes >> (+(order >= 0) + +(order > 0)) & 1
+    out.values[row] = (outcomes >> (+(order >= 0) + +(order > 0))) & 1
   }
 }
 
@@ -68,7 +79,8 @@ function bindIn(kind: Kind, { context, type, args: [subject, ...items] }: Call):
   const keyOf = hashKeyOf(type, kind)
   // JSON's equality of an integer and a double has a tolerance, which no hash key can express.
   const compared = items.filter(item => item.constant === undefined || kind === 'json')
-  const constants = kind === 'json' ? [] : items.flatMap(item => item.constant === undefined ? [] : [item.constant.value])
+  const constants =
+    kind === 'json' ? [] : items.flatMap(item => (item.constant === undefined ? [] : [item.constant.value]))
   const keys = new Set(constants.filter(value => value !== null).map(keyOf))
   const hasNull = constants.includes(null) ? 1 : 0
   const out = newNumberVector(context.batchRows)

@@ -23,10 +23,16 @@ function adapter(kind: Kind, type: FieldType, setsFsp: boolean): Adapt | undefin
   return undefined
 }
 
-function copy(input: Vector<unknown>, { rows, count }: Selection, out: Vector<unknown>, adapt: Adapt | undefined): void {
+function copy(
+  input: Vector<unknown>,
+  { rows, count }: Selection,
+  out: Vector<unknown>,
+  adapt: Adapt | undefined,
+): void {
   for (let at = 0; at < count; at++) {
     const row = rows[at]!
-    if ((out.nulls[row] = input.nulls[row]!) === 0) out.values[row] = adapt === undefined ? input.values[row] : adapt(input.values[row])
+    if ((out.nulls[row] = input.nulls[row]!) === 0)
+      out.values[row] = adapt === undefined ? input.values[row] : adapt(input.values[row])
   }
 }
 
@@ -40,7 +46,8 @@ function split(truth: Vector<unknown>, { rows, count }: Selection, taken: Select
   }
 }
 
-const newResult = (kind: Kind, rows: number): Vector<unknown> => kind === 'real' ? newNumberVector(rows) : newVector(rows)
+const newResult = (kind: Kind, rows: number): Vector<unknown> =>
+  kind === 'real' ? newNumberVector(rows) : newVector(rows)
 
 /** The operands are pairs of a condition and a value, and then an optional ELSE. */
 function bindCase(kind: Kind, { context: { batchRows }, type, args }: Call): Evaluate<never> {
@@ -62,7 +69,11 @@ function bindCase(kind: Kind, { context: { batchRows }, type, args }: Call): Eva
   }
 }
 
-function bindFirstNonNull(kind: Kind, { context: { batchRows }, args }: Call, adapt: Adapt | undefined): Evaluate<never> {
+function bindFirstNonNull(
+  kind: Kind,
+  { context: { batchRows }, args }: Call,
+  adapt: Adapt | undefined,
+): Evaluate<never> {
   const out = newResult(kind, batchRows)
   const nullRows = newSelection(batchRows)
   return (batch, selection) => {
@@ -80,17 +91,21 @@ function bindFirstNonNull(kind: Kind, { context: { batchRows }, args }: Call, ad
 
 const caseWhen = (kind: Kind): Signature => ({
   result: kind,
-  kindsFor: count => Array.from({ length: count }, (_, at) => at % 2 === 0 && at + 1 < count ? 'int' : kind),
+  kindsFor: count => Array.from({ length: count }, (_, at) => (at % 2 === 0 && at + 1 < count ? 'int' : kind)),
   bind: call => bindCase(kind, call),
 })
 
 const coalesce = (kind: Kind): Signature => ({
-  result: kind, kindsFor: repeating([], [kind]), bind: call => bindFirstNonNull(kind, call, adapter(kind, call.type, true)),
+  result: kind,
+  kindsFor: repeating([], [kind]),
+  bind: call => bindFirstNonNull(kind, call, adapter(kind, call.type, true)),
 })
 
 export const control: Family = {
   ...perKind('If*', kind => vectorized(['int', kind, kind], kind, call => bindCase(kind, call))),
   ...perKind('CaseWhen*', caseWhen),
-  ...perKind('IfNull*', kind => vectorized([kind, kind], kind, call => bindFirstNonNull(kind, call, adapter(kind, call.type, false)))),
+  ...perKind('IfNull*', kind =>
+    vectorized([kind, kind], kind, call => bindFirstNonNull(kind, call, adapter(kind, call.type, false))),
+  ),
   ...perKind('Coalesce*', coalesce),
 }

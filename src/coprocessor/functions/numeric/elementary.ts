@@ -2,7 +2,8 @@
 // `Math` is more accurate, but rounds differently. The approximations are the published ones that Go uses: Cephes for the circular
 // functions, fdlibm for the logarithm, and Shibata's for the exponential. The order of operations matters throughout.
 
-const horner = (x: number, coefficients: readonly number[]): number => coefficients.reduce((sum, coefficient) => sum * x + coefficient)
+const horner = (x: number, coefficients: readonly number[]): number =>
+  coefficients.reduce((sum, coefficient) => sum * x + coefficient)
 const isNegative = (x: number): boolean => x < 0 || Object.is(x, -0)
 
 const scratch = new DataView(new ArrayBuffer(8))
@@ -12,8 +13,8 @@ function frexp(x: number): [fraction: number, exponent: number] {
   const lift = Math.abs(x) < 2 ** -1000 ? 64 : 0
   scratch.setFloat64(0, x * 2 ** lift)
   const high = scratch.getUint16(0)
-  scratch.setUint16(0, high & 0x800f | 1022 << 4)
-  return [scratch.getFloat64(0), (high >> 4 & 0x7ff) - 1022 - lift]
+  scratch.setUint16(0, (high & 0x800f) | (1022 << 4))
+  return [scratch.getFloat64(0), ((high >> 4) & 0x7ff) - 1022 - lift]
 }
 
 function powerOfTwo(exponent: number): number {
@@ -23,7 +24,8 @@ function powerOfTwo(exponent: number): number {
 }
 
 /** Multiplies by a power of two in two steps, because the factor alone may be out of range. */
-const ldexp = (x: number, exponent: number): number => x * powerOfTwo(exponent >> 1) * powerOfTwo(exponent - (exponent >> 1))
+const ldexp = (x: number, exponent: number): number =>
+  x * powerOfTwo(exponent >> 1) * powerOfTwo(exponent - (exponent >> 1))
 
 /** a * b + c, with the rounding errors of both operations added back. */
 function fusedMultiplyAdd(a: number, b: number, c: number): number {
@@ -43,7 +45,8 @@ export function exp(x: number): number {
   if (x < -746) return 0
   const twos = Math.round(x * Math.LOG2E)
   if (twos > 1023) return Infinity
-  const reduced = fusedMultiplyAdd(-twos, 2.8235290563031577e-13, fusedMultiplyAdd(-twos, 0.6931471805596629565, x)) / 16
+  const reduced =
+    fusedMultiplyAdd(-twos, 2.8235290563031577e-13, fusedMultiplyAdd(-twos, 0.6931471805596629565, x)) / 16
   // The series gives e^(r/16) - 1, and each squaring keeps that form.
   let excess = reduced * inverseFactorials.reduce((sum, coefficient) => fusedMultiplyAdd(sum, reduced, coefficient))
   for (let step = 0; step < 3; step++) excess *= excess + 2
@@ -108,43 +111,52 @@ function computeFourOverPi(): bigint {
     for (let k = 1n, power = (1n << fixedPointBits) / n; power !== 0n; k += 2n, power /= -n * n) sum += power / k
     return sum
   }
-  return (1n << 2n * fixedPointBits) / (4n * inverseArctangent(5n) - inverseArctangent(239n))
+  return (1n << (2n * fixedPointBits)) / (4n * inverseArctangent(5n) - inverseArctangent(239n))
 }
 
 /** Writes x >= 0 as an even number of eighths of a turn, modulo 8, plus an angle of at most one eighth either way. */
 function reduceAngle(x: number): [eighths: number, angle: number] {
   if (x < 2 ** 29) {
     const whole = Math.floor(x * (4 / Math.PI))
-    const even = whole + whole % 2
+    const even = whole + (whole % 2)
     return [even % 8, x - even * 0.7853981256484985 - even * 3.774894707930798e-8 - even * 2.6951514290790595e-15]
   }
   const [fraction, exponent] = frexp(x)
-  const product = BigInt(fraction * 2 ** 53) * (fourOverPi ??= computeFourOverPi()) >> fixedPointBits - BigInt(exponent - 53) - 128n
-  const whole = Number(product >> 128n & 7n)
+  const product =
+    (BigInt(fraction * 2 ** 53) * (fourOverPi ??= computeFourOverPi())) >>
+    (fixedPointBits - BigInt(exponent - 53) - 128n)
+  const whole = Number((product >> 128n) & 7n)
   const rest = BigInt.asUintN(128, product)
   const dropped = BigInt(Math.max(rest.toString(2).length - 53, 0))
-  const part = Number(rest >> dropped << dropped) * powerOfTwo(-128)
-  return [(whole + whole % 2) % 8, (part - whole % 2) * (Math.PI / 4)]
+  const part = Number((rest >> dropped) << dropped) * powerOfTwo(-128)
+  return [(whole + (whole % 2)) % 8, (part - (whole % 2)) * (Math.PI / 4)]
 }
 
 const sineTerms = [
-  1.5896230157654656e-10, -2.5050747762857807e-8, 2.7557313621385722e-6, -1.984126982958954e-4, 8.333333333322118e-3, -0.1666666666666663,
+  1.5896230157654656e-10, -2.5050747762857807e-8, 2.7557313621385722e-6, -1.984126982958954e-4, 8.333333333322118e-3,
+  -0.1666666666666663,
 ]
 const cosineTerms = [
-  -1.1358536521387682e-11, 2.087570084197473e-9, -2.755731417929674e-7, 2.4801587288851704e-5, -1.3888888888873056e-3, 0.041666666666666595,
+  -1.1358536521387682e-11, 2.087570084197473e-9, -2.755731417929674e-7, 2.4801587288851704e-5, -1.3888888888873056e-3,
+  0.041666666666666595,
 ]
 
 function sineOf(eighths: number, angle: number): number {
   const square = angle * angle
-  const value = eighths % 4 === 0 ? angle + angle * square * horner(square, sineTerms)
-    : 1 - 0.5 * square + square * square * horner(square, cosineTerms)
+  const value =
+    eighths % 4 === 0
+      ? angle + angle * square * horner(square, sineTerms)
+      : 1 - 0.5 * square + square * square * horner(square, cosineTerms)
   return eighths % 8 < 4 ? value : -value
 }
 
 /** Extends a function of x >= 0 by f(-x) = -f(x). */
-const odd = (positive: (x: number) => number) => (x: number): number => isNegative(x) ? -positive(-x) : positive(x)
+const odd =
+  (positive: (x: number) => number) =>
+  (x: number): number =>
+    isNegative(x) ? -positive(-x) : positive(x)
 
-export const sin = odd(x => Number.isFinite(x) ? sineOf(...reduceAngle(x)) : NaN)
+export const sin = odd(x => (Number.isFinite(x) ? sineOf(...reduceAngle(x)) : NaN))
 
 export function cos(x: number): number {
   if (!Number.isFinite(x)) return NaN
@@ -159,16 +171,24 @@ export const tan = odd(x => {
   if (!Number.isFinite(x)) return NaN
   const [eighths, angle] = reduceAngle(x)
   const square = angle * angle
-  const value = square > 1e-14 ? angle + angle * (square * horner(square, tangentNumerator) / horner(square, tangentDenominator)) : angle
+  const value =
+    square > 1e-14
+      ? angle + angle * ((square * horner(square, tangentNumerator)) / horner(square, tangentDenominator))
+      : angle
   return eighths % 4 === 0 ? value : -1 / value
 })
 
-const arctangentNumerator = [-0.8750608600031904, -16.157537187333652, -75.00855792314705, -122.88666844901361, -64.85021904942025]
-const arctangentDenominator = [1, 24.858464901423062, 165.02700983169885, 432.88106049129027, 485.3903996359137, 194.5506571482614]
+const arctangentNumerator = [
+  -0.8750608600031904, -16.157537187333652, -75.00855792314705, -122.88666844901361, -64.85021904942025,
+]
+const arctangentDenominator = [
+  1, 24.858464901423062, 165.02700983169885, 432.88106049129027, 485.3903996359137, 194.5506571482614,
+]
 /** The rounding error of the double nearest to pi/2. */
 const halfPiError = 6.123233995736766e-17
 
-const smallArctangent = (x: number): number => x * (x * x * horner(x * x, arctangentNumerator) / horner(x * x, arctangentDenominator)) + x
+const smallArctangent = (x: number): number =>
+  x * ((x * x * horner(x * x, arctangentNumerator)) / horner(x * x, arctangentDenominator)) + x
 
 export const atan = odd(x => {
   if (x <= 0.66) return smallArctangent(x)
@@ -182,5 +202,5 @@ export function atan2(y: number, x: number): number {
   return x > 0 ? angle : angle <= 0 ? angle + Math.PI : angle - Math.PI
 }
 
-export const asin = odd(x => x > 0.7 ? Math.PI / 2 - atan(Math.sqrt(1 - x * x) / x) : atan(x / Math.sqrt(1 - x * x)))
+export const asin = odd(x => (x > 0.7 ? Math.PI / 2 - atan(Math.sqrt(1 - x * x) / x) : atan(x / Math.sqrt(1 - x * x))))
 export const acos = (x: number): number => Math.PI / 2 - asin(x)

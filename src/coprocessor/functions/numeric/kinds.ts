@@ -3,7 +3,14 @@ import type { Kind } from '../../types/field-type.js'
 
 /** How the names of signatures spell each kind. */
 const kindNames: Readonly<Record<Kind, string>> = {
-  int: 'Int', real: 'Real', decimal: 'Decimal', string: 'String', time: 'Time', duration: 'Duration', json: 'Json', vector: 'VectorFloat32',
+  int: 'Int',
+  real: 'Real',
+  decimal: 'Decimal',
+  string: 'String',
+  time: 'Time',
+  duration: 'Duration',
+  json: 'Json',
+  vector: 'VectorFloat32',
 }
 export const allKinds = Object.keys(kindNames) as readonly Kind[]
 

@@ -14,13 +14,15 @@ import { acos, asin, atan, atan2, cos, exp, log, log10, log2, pow, sin, tan } fr
 const ofReal = (compute: (value: number) => number | null): Signature => strict(['real'], 'real', () => compute)
 const sameInt = strict(['int'], 'int', () => value => value)
 const intAsDecimal = strict(['int'], 'decimal', () => value => Decimal.fromInt(value))
-const wholeDecimal = (rounding: Rounding): Signature => strict(['decimal'], 'decimal', () => value => value.round(0, rounding))
+const wholeDecimal = (rounding: Rounding): Signature =>
+  strict(['decimal'], 'decimal', () => value => value.round(0, rounding))
 
-const wholeInt = (rounding: Rounding): Signature => strict(['decimal'], 'int', ({ type }) => value => {
-  const whole = value.toBigInt(rounding)
-  if (whole < int64Min || whole > int64Max) throw new SqlError(1690, outOfRange('BIGINT', value.toString()))
-  return wrapInt(whole, isUnsigned(type))
-})
+const wholeInt = (rounding: Rounding): Signature =>
+  strict(['decimal'], 'int', ({ type }) => value => {
+    const whole = value.toBigInt(rounding)
+    if (whole < int64Min || whole > int64Max) throw new SqlError(1690, outOfRange('BIGINT', value.toString()))
+    return wrapInt(whole, isUnsigned(type))
+  })
 
 function finite(value: number, describe: () => string): number {
   if (!Number.isFinite(value)) throw new SqlError(1690, outOfRange('DOUBLE', describe()))
@@ -33,26 +35,32 @@ function invalidLogarithm(context: Context): null {
 }
 
 const logarithm = (compute: (value: number) => number): Signature =>
-  strict(['real'], 'real', ({ context }) => value => value > 0 ? compute(value) : invalidLogarithm(context))
+  strict(
+    ['real'],
+    'real',
+    ({ context }) =>
+      value =>
+        value > 0 ? compute(value) : invalidLogarithm(context),
+  )
 
 /** The first value that MySQL's RAND generates from a seed. */
 function firstRandom(seed: Int): number {
   const modulus = 0x3fffffff
   const low = Number(BigInt.asUintN(32, BigInt(seed)))
-  const first = (Math.imul(low, 0x10001) + 55555555 >>> 0) % modulus
+  const first = ((Math.imul(low, 0x10001) + 55555555) >>> 0) % modulus
   const second = (Math.imul(low, 0x10000001) >>> 0) % modulus
-  return (3 * first + second) % modulus / modulus
+  return ((3 * first + second) % modulus) / modulus
 }
 
 const crcTable = Int32Array.from({ length: 256 }, (_, byte) => {
   let crc = byte
-  for (let bit = 0; bit < 8; bit++) crc = crc >>> 1 ^ (crc & 1) * 0xedb88320
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ ((crc & 1) * 0xedb88320)
   return crc
 })
 
 function crc32(text: Bytes): number {
   let crc = -1
-  for (let at = 0; at < text.length; at++) crc = crc >>> 8 ^ crcTable[(crc ^ text.charCodeAt(at)) & 0xff]!
+  for (let at = 0; at < text.length; at++) crc = (crc >>> 8) ^ crcTable[(crc ^ text.charCodeAt(at)) & 0xff]!
   return ~crc >>> 0
 }
 
@@ -65,7 +73,8 @@ function parseInBase(input: Bytes, base: number): { negative: boolean; magnitude
   for (let digit; (digit = parseInt(text.charAt(end), base)) >= 0; end++) {
     if (magnitude <= uint64Max) magnitude = magnitude * BigInt(base) + BigInt(digit)
   }
-  if (magnitude > uint64Max) throw new SqlError(1690, outOfRange('BIGINT UNSIGNED', text.slice(start, Math.min(end, 256))))
+  if (magnitude > uint64Max)
+    throw new SqlError(1690, outOfRange('BIGINT UNSIGNED', text.slice(start, Math.min(end, 256))))
   return { negative: text[0] === '-', magnitude }
 }
 
@@ -102,29 +111,40 @@ export const math: Family = {
   RoundDec: wholeDecimal('halfUp'),
   RoundReal: ofReal(roundToEven),
 
-  Sqrt: ofReal(value => value < 0 ? null : Math.sqrt(value)),
-  Pow: strict(['real', 'real'], 'real', () => (base, power) =>
-    finite(pow(base, power), () => `pow(${formatReal(base)}, ${formatReal(power)})`)),
+  Sqrt: ofReal(value => (value < 0 ? null : Math.sqrt(value))),
+  Pow: strict(
+    ['real', 'real'],
+    'real',
+    () => (base, power) => finite(pow(base, power), () => `pow(${formatReal(base)}, ${formatReal(power)})`),
+  ),
   Exp: ofReal(value => finite(exp(value), () => `exp(${formatRealInMessage(value)})`)),
   Log1Arg: logarithm(log),
   Log2: logarithm(log2),
   Log10: logarithm(log10),
-  Log2Args: strict(['real', 'real'], 'real', ({ context }) => (base, value) =>
-    base > 0 && base !== 1 && value > 0 ? log(value) / log(base) : invalidLogarithm(context)),
+  Log2Args: strict(
+    ['real', 'real'],
+    'real',
+    ({ context }) =>
+      (base, value) =>
+        base > 0 && base !== 1 && value > 0 ? log(value) / log(base) : invalidLogarithm(context),
+  ),
 
   PI: strict([], 'real', () => () => Math.PI),
   Sin: ofReal(sin),
   Cos: ofReal(cos),
   Cot: ofReal(value => finite(1 / tan(value), () => `cot(${formatReal(value)})`)),
-  Asin: ofReal(value => Math.abs(value) > 1 ? null : asin(value)),
-  Acos: ofReal(value => Math.abs(value) > 1 ? null : acos(value)),
+  Asin: ofReal(value => (Math.abs(value) > 1 ? null : asin(value))),
+  Acos: ofReal(value => (Math.abs(value) > 1 ? null : acos(value))),
   Atan1Arg: ofReal(atan),
   Atan2Args: strict(['real', 'real'], 'real', () => atan2),
   Radians: ofReal(value => value * (Math.PI / 180)),
-  Degrees: ofReal(value => value * 180 / Math.PI),
+  Degrees: ofReal(value => (value * 180) / Math.PI),
 
   RandWithSeedFirstGen: nullable(['int'], 'real', () => seed => firstRandom(seed ?? 0)),
   CRC32: strict(['string'], 'int', () => crc32),
-  Conv: strict(['string', 'int', 'int'], 'string', () => (text, from, to) =>
-    convertBase(text, Number(wrapInt(from, false)), Number(wrapInt(to, false)))),
+  Conv: strict(
+    ['string', 'int', 'int'],
+    'string',
+    () => (text, from, to) => convertBase(text, Number(wrapInt(from, false)), Number(wrapInt(to, false))),
+  ),
 }

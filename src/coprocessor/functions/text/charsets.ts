@@ -19,8 +19,9 @@ function changeCase(packed: string, changeAscii: (text: Bytes) => Bytes): Signat
   const table = lazyTable(packed)
   return strict(['string'], 'string', ({ context, args: [{ type }] }) => {
     const change = (point: number): Bytes =>
-      encodeCodePoint(type.charset === 'gbk' && caselessInGbk.has(point) ? point : table().values[point] ?? point)
-    return text => accounted(context, isAscii(text) ? changeAscii(text) : mapCharacters(text, change, context.host.checkpoint))
+      encodeCodePoint(type.charset === 'gbk' && caselessInGbk.has(point) ? point : (table().values[point] ?? point))
+    return text =>
+      accounted(context, isAscii(text) ? changeAscii(text) : mapCharacters(text, change, context.host.checkpoint))
   })
 }
 
@@ -29,11 +30,21 @@ const hex = (bytes: Bytes): string => arrayOf(bytes).toString('hex').toUpperCase
 function toBinary(context: Context, text: Bytes, charset: string): Bytes {
   if (isAscii(text) || charset === 'binary' || charset === 'latin1') return text
   const encode = charset === 'gbk' ? encodeGbk : charset === 'ascii' ? () => undefined : encodeCodePoint
-  return accounted(context, mapCharacters(text, (point, at, width) => {
-    const bytes = point < 0x80 ? text[at] : width === 1 ? undefined : encode(point)
-    if (bytes !== undefined) return bytes
-    throw new SqlError(1300, `Invalid ${charset === 'utf8' ? 'utf8mb4' : charset} character string: '${hex(text.slice(at, at + width))}'`)
-  }, context.host.checkpoint))
+  return accounted(
+    context,
+    mapCharacters(
+      text,
+      (point, at, width) => {
+        const bytes = point < 0x80 ? text[at] : width === 1 ? undefined : encode(point)
+        if (bytes !== undefined) return bytes
+        throw new SqlError(
+          1300,
+          `Invalid ${charset === 'utf8' ? 'utf8mb4' : charset} character string: '${hex(text.slice(at, at + width))}'`,
+        )
+      },
+      context.host.checkpoint,
+    ),
+  )
 }
 
 /** @returns undefined if the bytes are not valid in the character set */
@@ -41,9 +52,9 @@ function decode(context: Context, bytes: Bytes, charset: string): Bytes | null |
   if (isAscii(bytes) || charset === 'binary' || charset === 'latin1') return bytes
   if (charset !== 'gbk') return charset !== 'ascii' && isValidUtf8(bytes) ? bytes : undefined
   const pieces = new Pieces(context)
-  for (let at = 0; at < bytes.length;) {
+  for (let at = 0; at < bytes.length; ) {
     const lead = bytes.charCodeAt(at++)
-    const point = lead < 0x80 ? lead : decodeGbk(lead << 8 | bytes.charCodeAt(at++))
+    const point = lead < 0x80 ? lead : decodeGbk((lead << 8) | bytes.charCodeAt(at++))
     if (point === 0 && lead !== 0) return undefined
     pieces.add(encodeCodePoint(point))
   }
@@ -65,9 +76,21 @@ export const charsets: Family = {
   Lower: unchanged,
   UpperUTF8: changeCase(upperCase, text => text.toUpperCase()),
   LowerUTF8: changeCase(lowerCase, text => text.toLowerCase()),
-  ToBinary: strict(['string'], 'string', ({ context, args: [{ type }] }) => text => toBinary(context, text, type.charset)),
+  ToBinary: strict(
+    ['string'],
+    'string',
+    ({ context, args: [{ type }] }) =>
+      text =>
+        toBinary(context, text, type.charset),
+  ),
   FromBinary: {
-    ...strict(['string'], 'string', ({ context, type }) => bytes => fromBinary(context, bytes, type.charset)),
+    ...strict(
+      ['string'],
+      'string',
+      ({ context, type }) =>
+        bytes =>
+          fromBinary(context, bytes, type.charset),
+    ),
     note: 'invalid bytes give NULL and a warning, as in an explicit CAST under a strict sql_mode',
   },
 }

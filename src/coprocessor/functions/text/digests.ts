@@ -14,7 +14,7 @@ const ticksBefore1970 = 0x01b21dd213814000n
 /** Generates version 1 UUIDs, with a random clock sequence and node for each use in a plan. */
 function uuids(host: Host): () => Bytes {
   const random = Buffer.from(host.randomBytes(8))
-  random[0] = random[0]! & 0x3f | 0x80
+  random[0] = (random[0]! & 0x3f) | 0x80
   // The multicast bit marks a node that is not a hardware address.
   random[2] = random[2]! | 1
   const suffix = `${random.toString('hex', 0, 2)}-${random.toString('hex', 2)}`
@@ -37,14 +37,24 @@ function uuidDigits(text: Bytes, functionName: string): string {
 function uuidMicros(digits: string): bigint | undefined {
   const [first, second, third] = [digits.slice(0, 8), digits.slice(8, 12), digits.slice(13, 16)]
   switch (digits[12]) {
-    case '1': return (BigInt(`0x${third}${second}${first}`) - ticksBefore1970) / 10n
-    case '6': return (BigInt(`0x${first}${second}${third}`) - ticksBefore1970) / 10n
-    case '7': return BigInt(`0x${first}${second}`) * 1_000n
-    default: return undefined
+    case '1':
+      return (BigInt(`0x${third}${second}${first}`) - ticksBefore1970) / 10n
+    case '6':
+      return (BigInt(`0x${first}${second}${third}`) - ticksBefore1970) / 10n
+    case '7':
+      return BigInt(`0x${first}${second}`) * 1_000n
+    default:
+      return undefined
   }
 }
 
-const sha2Algorithms = new Map<Int, string>([[0, 'sha256'], [224, 'sha224'], [256, 'sha256'], [384, 'sha384'], [512, 'sha512']])
+const sha2Algorithms = new Map<Int, string>([
+  [0, 'sha256'],
+  [224, 'sha224'],
+  [256, 'sha256'],
+  [384, 'sha384'],
+  [512, 'sha512'],
+])
 
 export const digests: Family = {
   MD5: strict(['string'], 'string', () => text => hexDigest('md5', arrayOf(text))),

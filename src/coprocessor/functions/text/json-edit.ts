@@ -5,7 +5,7 @@ import type { Bytes } from '../../types/values.js'
 import { fromStart, select } from './json-path.js'
 import type { Leg } from './json-path.js'
 
-export const asElements = (json: Json): Json[] => json.isArray ? json.children() : [json]
+export const asElements = (json: Json): Json[] => (json.isArray ? json.children() : [json])
 
 /** @param target  a value that was read from `document` */
 export function substitute(document: Json, target: Json, value: Json): Json {
@@ -13,7 +13,9 @@ export function substitute(document: Json, target: Json, value: Json): Json {
   const children = document.children()
   const index = children.findIndex(child => child.at <= target.at && target.at < child.at + child.size)
   const changed = substitute(children[index]!, target, value)
-  return document.isArray ? jsonArray(children.with(index, changed)) : jsonObject(document.members().set(document.key(index), changed))
+  return document.isArray
+    ? jsonArray(children.with(index, changed))
+    : jsonObject(document.members().set(document.key(index), changed))
 }
 
 /** Adds a value at a path that selects nothing. Without a parent of the right type, the document stays as it is. */
@@ -29,7 +31,11 @@ export function remove(document: Json, legs: readonly Leg[], checkpoint: () => v
   const [parent] = select(document, legs.slice(0, -1), checkpoint)
   const leg = legs.at(-1)!
   if (leg.step === 'index' && parent?.isArray === true) {
-    return substitute(document, parent, jsonArray(parent.children().filter((_, index) => index !== fromStart(leg.first, parent))))
+    return substitute(
+      document,
+      parent,
+      jsonArray(parent.children().filter((_, index) => index !== fromStart(leg.first, parent))),
+    )
   }
   if (leg.step !== 'member' || parent?.isObject !== true) return document
   const members = parent.members()

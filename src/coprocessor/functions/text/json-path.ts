@@ -34,7 +34,9 @@ class PathParser {
     const legs: Leg[] = []
     for (this.#take(spaces); this.#at < this.text.length; this.#take(spaces)) {
       const mark = this.#take(/[.[*]/y) ?? this.#fail()
-      if (legs.push(mark === '.' ? this.#member() : mark === '[' ? this.#subscript() : this.#descendants()) > pathLegsMax) {
+      if (
+        legs.push(mark === '.' ? this.#member() : mark === '[' ? this.#subscript() : this.#descendants()) > pathLegsMax
+      ) {
         throw new SqlError(3143, `Invalid JSON path expression. It has more than ${pathLegsMax} steps.`)
       }
     }
@@ -101,7 +103,9 @@ class PathParser {
     return isFound
   }
 
-  #expect(mark: string): void { if (this.#at >= this.text.length || this.text[this.#at++] !== mark) this.#fail() }
+  #expect(mark: string): void {
+    if (this.#at >= this.text.length || this.text[this.#at++] !== mark) this.#fail()
+  }
 
   #take(pattern: RegExp): Bytes | undefined {
     pattern.lastIndex = this.#at
@@ -118,11 +122,13 @@ class PathParser {
 /** @throws SqlError */
 export const parsePath = (text: Bytes): JsonPath => new PathParser(text).parse()
 
-export const fromStart = (index: number, array: Json): number => index < 0 ? array.count + index : index
+export const fromStart = (index: number, array: Json): number => (index < 0 ? array.count + index : index)
 
 /** Adds what one leg selects below `json`. A value that was found before keeps its place. */
 function follow(json: Json, leg: Leg, found: Map<number, Json>): void {
-  const add = (value: Json | undefined): void => { if (value !== undefined) found.set(value.at, value) }
+  const add = (value: Json | undefined): void => {
+    if (value !== undefined) found.set(value.at, value)
+  }
   switch (leg.step) {
     case 'member':
       if (json.isObject) (leg.key === '*' ? json.children() : [json.member(leg.key)]).forEach(add)

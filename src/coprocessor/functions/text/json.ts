@@ -20,8 +20,12 @@ class Arguments {
 
   constructor(readonly context: Context) {}
 
-  get checkpoint(): () => void { return this.context.host.checkpoint }
-  json(at: number): Json | null { return this.values[at] as Json | null }
+  get checkpoint(): () => void {
+    return this.context.host.checkpoint
+  }
+  json(at: number): Json | null {
+    return this.values[at] as Json | null
+  }
 
   path(at: number): JsonPath | null {
     const text = this.values[at] as Bytes | null
@@ -46,7 +50,7 @@ class Arguments {
     const document = this.json(0)
     if (document === null || pathAt >= this.values.length) return document
     const path = this.path(pathAt)
-    return path === null ? null : select(document, singleLegs(path), this.checkpoint)[0] ?? null
+    return path === null ? null : (select(document, singleLegs(path), this.checkpoint)[0] ?? null)
   }
 }
 
@@ -55,7 +59,11 @@ function singleLegs({ legs, isMultiple }: JsonPath): readonly Leg[] {
   throw new SqlError(3149, 'In this situation, path expressions may not contain the * and ** tokens or an array range.')
 }
 
-const overRow = (kindsFor: Signature['kindsFor'], result: 'json' | 'int', compute: (row: Arguments) => Json | number | null): Signature =>
+const overRow = (
+  kindsFor: Signature['kindsFor'],
+  result: 'json' | 'int',
+  compute: (row: Arguments) => Json | number | null,
+): Signature =>
   variadic(kindsFor, result, ({ context }) => {
     const row = new Arguments(context)
     return values => {
@@ -83,25 +91,33 @@ const jsonHandleBytes = 48
 const editing = (edit: (document: Json, old: Json | undefined, value: Json, add: () => Json) => Json): Signature =>
   overRow(repeating(['json'], ['string', 'json']), 'json', row => {
     const paths = row.paths(2)
-    return paths === null ? null : paths.map(singleLegs).reduce((document, legs, pair) => {
-      if (pair > 0) row.checkpoint()
-      const value = row.json(2 * pair + 2) ?? jsonNull
-      const edited = edit(document, select(document, legs, row.checkpoint)[0], value, () => insert(document, legs, value, row.checkpoint))
-      return checkDepth(edited)
-    }, row.json(0)!)
+    return paths === null
+      ? null
+      : paths.map(singleLegs).reduce((document, legs, pair) => {
+          if (pair > 0) row.checkpoint()
+          const value = row.json(2 * pair + 2) ?? jsonNull
+          const edited = edit(document, select(document, legs, row.checkpoint)[0], value, () =>
+            insert(document, legs, value, row.checkpoint),
+          )
+          return checkDepth(edited)
+        }, row.json(0)!)
   })
 
 function contains(json: Json, candidate: Json, checkpoint: () => void): boolean {
   if (!json.isContainer) return compareJson(json, candidate) === 0
   checkpoint()
   if (json.isArray) {
-    return candidate.isArray ? candidate.children().every(element => contains(json, element, checkpoint))
+    return candidate.isArray
+      ? candidate.children().every(element => contains(json, element, checkpoint))
       : json.children().some(element => contains(element, candidate, checkpoint))
   }
-  return candidate.isObject && candidate.children().every((value, index) => {
-    const member = json.member(candidate.key(index))
-    return member !== undefined && contains(member, value, checkpoint)
-  })
+  return (
+    candidate.isObject &&
+    candidate.children().every((value, index) => {
+      const member = json.member(candidate.key(index))
+      return member !== undefined && contains(member, value, checkpoint)
+    })
+  )
 }
 
 function unquote(context: Context, text: Bytes): Bytes {
@@ -110,20 +126,42 @@ function unquote(context: Context, text: Bytes): Bytes {
   return accounted(context, isValidJson(text, context.host.checkpoint) ? unquoteJson(text) : parseJson(text).bytes)
 }
 
-const merge = (warns: boolean): Signature => overRow(repeating(['json'], ['json']), 'json', ({ values, context, checkpoint }) => {
-  if (values.includes(null)) return null
-  if (warns) context.warn(1681, 'JSON_MERGE is deprecated and will be removed in a future release.')
-  return mergePreserve(values as Json[], checkpoint)
-})
+const merge = (warns: boolean): Signature =>
+  overRow(repeating(['json'], ['json']), 'json', ({ values, context, checkpoint }) => {
+    if (values.includes(null)) return null
+    if (warns) context.warn(1681, 'JSON_MERGE is deprecated and will be removed in a future release.')
+    return mergePreserve(values as Json[], checkpoint)
+  })
 
 export const json: Family = {
   JsonTypeSig: strict(['json'], 'string', () => jsonTypeName),
-  JsonUnquoteSig: strict(['string'], 'string', ({ context }) => text => unquote(context, text)),
+  JsonUnquoteSig: strict(
+    ['string'],
+    'string',
+    ({ context }) =>
+      text =>
+        unquote(context, text),
+  ),
   JsonValidJsonSig: strict(['json'], 'int', () => () => 1),
-  JsonValidStringSig: strict(['string'], 'int', ({ context }) => text => isValidJson(text, context.host.checkpoint) ? 1 : 0),
-  JsonValidOthersSig: variadic(count => count === 1 ? ['any'] : undefined, 'int', () => ([value]) => value === null ? null : 0),
-  JsonMemberOfSig: strict(['json', 'json'], 'int', () =>
-    (value, array) => asElements(array).some(element => compareJson(element, value) === 0) ? 1 : 0),
+  JsonValidStringSig: strict(
+    ['string'],
+    'int',
+    ({ context }) =>
+      text =>
+        isValidJson(text, context.host.checkpoint) ? 1 : 0,
+  ),
+  JsonValidOthersSig: variadic(
+    count => (count === 1 ? ['any'] : undefined),
+    'int',
+    () =>
+      ([value]) =>
+        value === null ? null : 0,
+  ),
+  JsonMemberOfSig: strict(
+    ['json', 'json'],
+    'int',
+    () => (value, array) => (asElements(array).some(element => compareJson(element, value) === 0) ? 1 : 0),
+  ),
   JsonExtractSig: overRow(repeating(['json'], ['string']), 'json', extract),
   JsonLengthSig: overRow(optional(['json', 'string'], 1), 'int', row => {
     const part = row.part(1)
@@ -134,8 +172,9 @@ export const json: Family = {
     return part === null ? null : Number(contains(part, row.json(1)!, row.checkpoint))
   }),
 
-  JsonArraySig: overRow(repeating([], ['json'], 0), 'json',
-    row => checkDepth(jsonArray(row.values.map((_, at) => row.json(at) ?? jsonNull)))),
+  JsonArraySig: overRow(repeating([], ['json'], 0), 'json', row =>
+    checkDepth(jsonArray(row.values.map((_, at) => row.json(at) ?? jsonNull))),
+  ),
   JsonObjectSig: overRow(repeating([], ['string', 'json'], 0), 'json', row => {
     const members = new Map<Bytes, Json>()
     for (let at = 0; at < row.values.length; at += 2) {
@@ -145,23 +184,32 @@ export const json: Family = {
     return checkDepth(jsonObject(members))
   }),
 
-  JsonSetSig: editing((document, old, value, add) => old === undefined ? add() : substitute(document, old, value)),
-  JsonInsertSig: editing((document, old, _, add) => old === undefined ? add() : document),
-  JsonReplaceSig: editing((document, old, value) => old === undefined ? document : substitute(document, old, value)),
+  JsonSetSig: editing((document, old, value, add) => (old === undefined ? add() : substitute(document, old, value))),
+  JsonInsertSig: editing((document, old, _, add) => (old === undefined ? add() : document)),
+  JsonReplaceSig: editing((document, old, value) => (old === undefined ? document : substitute(document, old, value))),
   JsonArrayAppendSig: {
-    ...editing((document, old, value) => old === undefined ? document : substitute(document, old, jsonArray([...asElements(old), value]))),
+    ...editing((document, old, value) =>
+      old === undefined ? document : substitute(document, old, jsonArray([...asElements(old), value])),
+    ),
     note: 'appends an array as one element, as MySQL does',
   },
-  JsonRemoveSig: overRow(repeating(['json'], ['string']), 'json', row => row.paths(1)?.reduce((document, path) => {
-    if (path.legs.length === 0) throw new SqlError(3153, 'The path expression \'$\' is not allowed in this context.')
-    row.checkpoint()
-    return remove(document, singleLegs(path), row.checkpoint)
-  }, row.json(0)!) ?? null),
+  JsonRemoveSig: overRow(
+    repeating(['json'], ['string']),
+    'json',
+    row =>
+      row.paths(1)?.reduce((document, path) => {
+        if (path.legs.length === 0) throw new SqlError(3153, "The path expression '$' is not allowed in this context.")
+        row.checkpoint()
+        return remove(document, singleLegs(path), row.checkpoint)
+      }, row.json(0)!) ?? null,
+  ),
   JsonMergeSig: merge(true),
   JsonMergePreserveSig: merge(false),
   // A patch that is not an object replaces everything before it, even a NULL.
-  JsonMergePatchSig: overRow(repeating(['json'], ['json']), 'json', row => (row.values as (Json | null)[]).reduce((target, patch) => {
-    row.checkpoint()
-    return patch === null || !patch.isObject ? patch : target === null ? null : mergePatch(target, patch)
-  })),
+  JsonMergePatchSig: overRow(repeating(['json'], ['json']), 'json', row =>
+    (row.values as (Json | null)[]).reduce((target, patch) => {
+      row.checkpoint()
+      return patch === null || !patch.isObject ? patch : target === null ? null : mergePatch(target, patch)
+    }),
+  ),
 }

@@ -18,7 +18,7 @@ interface Alphabet {
 
 function parse(pattern: Bytes, escape: number, isBytes: boolean): number[] {
   const items: number[] = []
-  for (let at = 0, isEscaped = false; at < pattern.length;) {
+  for (let at = 0, isEscaped = false; at < pattern.length; ) {
     const width = isBytes ? 1 : widthAt(pattern, at)
     const point = isBytes ? pattern.charCodeAt(at) : codePointAt(pattern, at, width)
     at += width
@@ -43,7 +43,11 @@ function matchItems(text: Bytes, items: readonly number[], { isBytes, keyOf }: A
     }
     const width = isBytes ? 1 : widthAt(text, at)
     const point = isBytes ? text.charCodeAt(at) : codePointAt(text, at, width)
-    if (item === point || item === anyOne || (item !== undefined && keyOf !== undefined && keyOf(item) === keyOf(point))) {
+    if (
+      item === point ||
+      item === anyOne ||
+      (item !== undefined && keyOf !== undefined && keyOf(item) === keyOf(point))
+    ) {
       at += width
     } else {
       if (retryNext < 0) return false

@@ -18,11 +18,14 @@ export const patternBytesMax = 65_536
 const stepsPerCheckpoint = 1 << 20
 const instructionBytes = 100
 
-function fail(reason: string): never { throw new SqlError(1139, `Got error '${[...reason].slice(0, 64).join('')}' from regexp`) }
+function fail(reason: string): never {
+  throw new SqlError(1139, `Got error '${[...reason].slice(0, 64).join('')}' from regexp`)
+}
 
 function compile(pattern: Bytes, matchType: Bytes, ignoresCase: boolean): RE2JS {
   if (/[^icms]/.test(matchType)) fail('Invalid match type')
-  if (pattern.length > patternBytesMax) fail(`pattern of ${pattern.length} bytes is over the limit of ${patternBytesMax}`)
+  if (pattern.length > patternBytesMax)
+    fail(`pattern of ${pattern.length} bytes is over the limit of ${patternBytesMax}`)
   if (!isValidUtf8(pattern)) fail('error parsing regexp: invalid UTF-8')
   const caseOrder = matchType.lastIndexOf('i') - matchType.lastIndexOf('c')
   const isCaseless = caseOrder === 0 ? ignoresCase : caseOrder > 0
@@ -31,7 +34,8 @@ function compile(pattern: Bytes, matchType: Bytes, ignoresCase: boolean): RE2JS 
   try {
     return library.RE2JS.compile((flags === '' ? '' : `(?${flags})`) + decodeUtf8(pattern))
   } catch (error) {
-    if (error instanceof library.RE2JSException) fail(error.message.endsWith('`') ? error.message : `${error.message}: \`\``)
+    if (error instanceof library.RE2JSException)
+      fail(error.message.endsWith('`') ? error.message : `${error.message}: \`\``)
     throw error
   }
 }
@@ -45,7 +49,7 @@ function inputOf(text: Bytes, regex: RE2JS, host: Host): Uint8Array {
     get(bytes, key) {
       if (++reads % readsPerCheckpoint === 0) host.checkpoint()
       const value: unknown = Reflect.get(bytes, key)
-      return typeof value === 'function' ? value.bind(bytes) as unknown : value
+      return typeof value === 'function' ? (value.bind(bytes) as unknown) : value
     },
   })
 }
@@ -78,7 +82,9 @@ function ignoresCase({ type, args }: Call): boolean {
 
 /** Defines a REGEXP function. @param kinds  of its arguments: text and pattern first, match type last. Integers are read as signed. */
 function searching<Result extends Kind>(
-  kinds: readonly Kind[], countMin: number, result: Result,
+  kinds: readonly Kind[],
+  countMin: number,
+  result: Result,
   compute: (context: Context, search: () => Search, text: Bytes, ...rest: never[]) => Values[Result] | null,
 ): Signature {
   return variadic(optional(kinds, countMin), result, call => {
@@ -97,8 +103,10 @@ function searching<Result extends Kind>(
         context.host.allocate(regex.programSize() * instructionBytes)
         return (latest = { pattern, matchType, search: searchOf(regex, context.host) }).search
       }
-      const rest = values.slice(2).map(value => typeof value === 'string' ? value : Number(wrapInt(value as Int, false)))
-      return compute(context, search, text, ...rest as never[])
+      const rest = values
+        .slice(2)
+        .map(value => (typeof value === 'string' ? value : Number(wrapInt(value as Int, false))))
+      return compute(context, search, text, ...(rest as never[]))
     }
   })
 }
@@ -126,7 +134,9 @@ function instr(_: Context, search: () => Search, text: Bytes, position = 1, occu
   const rest = text === '' && position > 0 ? '' : text.slice(offsetOf(text, position))
   if (returnsEnd !== 0 && returnsEnd !== 1) fail('Incorrect arguments to regexp_instr: return_option must be 1 or 0')
   const match = nthMatch(search(), rest, occurrence)
-  return match === undefined ? 0 : position + characterCount(rest.slice(0, returnsEnd === 1 ? match.end() : match.start()))
+  return match === undefined
+    ? 0
+    : position + characterCount(rest.slice(0, returnsEnd === 1 ? match.end() : match.start()))
 }
 
 /** In the replacement, a backslash before a digit stands for that group, and before anything else is dropped. */
@@ -143,7 +153,14 @@ function addReplacement(pieces: Pieces, replacement: Bytes, text: Bytes, match: 
 }
 
 /** @param occurrence  0 replaces every match */
-function replace(context: Context, search: () => Search, text: Bytes, replacement: Bytes, position = 1, occurrence = 0): Bytes | null {
+function replace(
+  context: Context,
+  search: () => Search,
+  text: Bytes,
+  replacement: Bytes,
+  position = 1,
+  occurrence = 0,
+): Bytes | null {
   const offset = offsetOf(text, position)
   const rest = text.slice(offset)
   const pieces = new Pieces(context)
@@ -160,7 +177,9 @@ function replace(context: Context, search: () => Search, text: Bytes, replacemen
   return pieces.finish('regexp_replace')
 }
 
-const regexpLike = searching(['string', 'string', 'string'], 2, 'int', (_, search, text) => search().test(text) ? 1 : 0)
+const regexpLike = searching(['string', 'string', 'string'], 2, 'int', (_, search, text) =>
+  search().test(text) ? 1 : 0,
+)
 
 export const regexp: Family = {
   RegexpSig: regexpLike,

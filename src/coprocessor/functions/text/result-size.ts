@@ -33,7 +33,9 @@ export class Pieces {
 
   constructor(readonly context: Context) {}
 
-  get isTooLarge(): boolean { return this.length > resultBytesMax }
+  get isTooLarge(): boolean {
+    return this.length > resultBytesMax
+  }
 
   add(piece: Bytes): void {
     this.length += piece.length
@@ -42,5 +44,7 @@ export class Pieces {
     this.context.host.checkpoint()
   }
 
-  finish(name: string): Bytes | null { return reserve(this.context, name, this.length) ? this.#joined + this.#recent.join('') : null }
+  finish(name: string): Bytes | null {
+    return reserve(this.context, name, this.length) ? this.#joined + this.#recent.join('') : null
+  }
 }

@@ -27,19 +27,26 @@ const substring: Span = (length, position, count?: Int) => {
   return [start, Math.min(start + signed(count), length)]
 }
 
-const sliceBytes = (span: Span) => () => (text: Bytes, ...numbers: Int[]): Bytes => text.slice(...span(text.length, ...numbers))
+const sliceBytes =
+  (span: Span) =>
+  () =>
+  (text: Bytes, ...numbers: Int[]): Bytes =>
+    text.slice(...span(text.length, ...numbers))
 
-const sliceCharacters = (span: Span) => ({ context }: Call) => (input: Bytes, ...numbers: Int[]): Bytes => {
-  if (isAscii(input)) return input.slice(...span(input.length, ...numbers))
-  const text = wellFormed(input, context.host.checkpoint)
-  const [start, end] = span(characterCount(text), ...numbers)
-  const from = skipCharacters(text, start)
-  return text.slice(from, skipCharacters(text, end - start, from))
-}
+const sliceCharacters =
+  (span: Span) =>
+  ({ context }: Call) =>
+  (input: Bytes, ...numbers: Int[]): Bytes => {
+    if (isAscii(input)) return input.slice(...span(input.length, ...numbers))
+    const text = wellFormed(input, context.host.checkpoint)
+    const [start, end] = span(characterCount(text), ...numbers)
+    const from = skipCharacters(text, start)
+    return text.slice(from, skipCharacters(text, end - start, from))
+  }
 
 function reverseCharacters(text: Bytes): Bytes {
   const reversed = Buffer.allocUnsafe(text.length)
-  for (let at = 0; at < text.length;) {
+  for (let at = 0; at < text.length; ) {
     const width = widthAt(text, at)
     for (let byte = 0; byte < width; byte++) reversed[text.length - at - width + byte] = text.charCodeAt(at + byte)
     at += width
@@ -88,8 +95,13 @@ function bindElt({ context, args }: Call): Evaluate<Bytes> {
 const field = <T>(kind: Kind, equality: (call: Call) => (left: T, right: T) => boolean): Signature =>
   variadic(repeating([kind], [kind]), 'int', call => {
     const equal = equality(call)
-    return values => values[0] === null ? 0
-      : Math.max(values.findIndex((value, at) => at > 0 && value !== null && equal(values[0] as T, value as T)), 0)
+    return values =>
+      values[0] === null
+        ? 0
+        : Math.max(
+            values.findIndex((value, at) => at > 0 && value !== null && equal(values[0] as T, value as T)),
+            0,
+          )
   })
 
 /** SPACE is NULL beyond the size of a MEDIUMBLOB. */
@@ -100,7 +112,7 @@ export const strings: Family = {
   BitLength: strict(['string'], 'int', () => text => text.length * 8),
   CharLength: strict(['string'], 'int', () => text => text.length),
   CharLengthUTF8: strict(['string'], 'int', () => characterCount),
-  ASCII: strict(['string'], 'int', () => text => text === '' ? 0 : text.charCodeAt(0)),
+  ASCII: strict(['string'], 'int', () => text => (text === '' ? 0 : text.charCodeAt(0))),
 
   Right: strict(['string', 'int'], 'string', sliceBytes(right)),
   RightUTF8: strict(['string', 'int'], 'string', sliceCharacters(right)),
@@ -111,21 +123,55 @@ export const strings: Family = {
   LTrim: strict(['string'], 'string', () => text => text.replace(/^ +/, '')),
   RTrim: strict(['string'], 'string', () => trimPadding),
 
-  Concat: variadic(repeating([], ['string']), 'string', ({ context }) =>
-    values => values.includes(null) ? null : join(context, 'concat', values as Bytes[], '')),
-  ConcatWS: variadic(repeating(['string'], ['string']), 'string', ({ context }) => ([separator, ...parts]) =>
-    separator === null ? null : join(context, 'concat_ws', parts.filter(part => part !== null) as Bytes[], separator as Bytes)),
-  Replace: strict(['string', 'string', 'string'], 'string', ({ context }) => (text, from, to) => replace(context, text, from, to)),
+  Concat: variadic(
+    repeating([], ['string']),
+    'string',
+    ({ context }) =>
+      values =>
+        values.includes(null) ? null : join(context, 'concat', values as Bytes[], ''),
+  ),
+  ConcatWS: variadic(
+    repeating(['string'], ['string']),
+    'string',
+    ({ context }) =>
+      ([separator, ...parts]) =>
+        separator === null
+          ? null
+          : join(context, 'concat_ws', parts.filter(part => part !== null) as Bytes[], separator as Bytes),
+  ),
+  Replace: strict(
+    ['string', 'string', 'string'],
+    'string',
+    ({ context }) =>
+      (text, from, to) =>
+        replace(context, text, from, to),
+  ),
   Space: strict(['int'], 'string', ({ context }) => value => {
     const count = Math.max(signed(value), 0)
     return reserve(context, 'space', count) && count <= spacesMax ? ' '.repeat(count) : null
   }),
-  Reverse: strict(['string'], 'string', ({ context }) => text => accounted(context, arrayOf(text).reverse().toString('latin1'))),
-  ReverseUTF8: strict(['string'], 'string', ({ context }) =>
-    text => accounted(context, reverseCharacters(wellFormed(text, context.host.checkpoint)))),
+  Reverse: strict(
+    ['string'],
+    'string',
+    ({ context }) =>
+      text =>
+        accounted(context, arrayOf(text).reverse().toString('latin1')),
+  ),
+  ReverseUTF8: strict(
+    ['string'],
+    'string',
+    ({ context }) =>
+      text =>
+        accounted(context, reverseCharacters(wellFormed(text, context.host.checkpoint))),
+  ),
   HexIntArg: strict(['int'], 'string', () => value => wrapInt(value, true).toString(16).toUpperCase()),
-  HexStrArg: strict(['string'], 'string', ({ context }) =>
-    text => reserve(context, 'hex', 2 * text.length) ? arrayOf(text).toString('hex').toUpperCase() : null),
+  HexStrArg: strict(
+    ['string'],
+    'string',
+    ({ context }) =>
+      text =>
+        reserve(context, 'hex', 2 * text.length) ? arrayOf(text).toString('hex').toUpperCase() : null,
+  ),
 
   Strcmp: strict(['string', 'string'], 'int', ({ type }) => collationOf(type.collation).compare),
   Elt: { result: 'string', kindsFor: repeating(['int'], ['string']), bind: bindElt },

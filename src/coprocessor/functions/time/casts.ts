@@ -20,7 +20,11 @@ import { onToday, volatile } from './now.js'
 type Target = Pick<Call, 'context' | 'type'>
 
 const timeTypeOf = ({ type }: FieldType): number =>
-  type === MysqlType.date || type === MysqlType.timestamp ? type : type === MysqlType.newDate ? MysqlType.date : MysqlType.datetime
+  type === MysqlType.date || type === MysqlType.timestamp
+    ? type
+    : type === MysqlType.newDate
+      ? MysqlType.date
+      : MysqlType.datetime
 
 /** Completes a cast to a time: returns NULL after a parse problem, and drops the time of day for a DATE. */
 function accept({ context, type }: Target, parsed: Time | Warning): Time | null {
@@ -48,7 +52,8 @@ function numberTextToTime(target: Target): (text: string) => Time | null {
 function intToTime(call: Call): (value: Int) => Time | null {
   const [type, rules] = [timeTypeOf(call.type), dateRules(call.context)]
   if (call.args[0]!.type.type === MysqlType.year) {
-    return year => year === 0 ? Time.zero(MysqlType.date) : new Time(Number(year) & 0x3fff, 0, 0, 0, 0, 0, 0, MysqlType.datetime, 0)
+    return year =>
+      year === 0 ? Time.zero(MysqlType.date) : new Time(Number(year) & 0x3fff, 0, 0, 0, 0, 0, 0, MysqlType.datetime, 0)
   }
   return value => {
     if (value === 0) return Time.zero(type)
@@ -93,13 +98,16 @@ export function stringToDuration({ context, type }: Target, keepsInexact = true)
 const asDeclared = (duration: Duration, { type }: Operand): Duration =>
   duration.fsp === fspOf(type.decimals) ? duration : new Duration(duration.nanos, fspOf(type.decimals))
 
-const via = <From, Step, To>(first: (value: From) => Step, second: (value: Step) => To) => (value: From): To => second(first(value))
+const via =
+  <From, Step, To>(first: (value: From) => Step, second: (value: Step) => To) =>
+  (value: From): To =>
+    second(first(value))
 
 export const casts: Family = {
   CastIntAsTime: strict(['int'], 'time', intToTime),
   CastRealAsTime: strict(['real'], 'time', call => {
     const convert = numberTextToTime(call)
-    return value => Object.is(value, 0) ? Time.zero(MysqlType.datetime) : convert(formatReal(value))
+    return value => (Object.is(value, 0) ? Time.zero(MysqlType.datetime) : convert(formatReal(value)))
   }),
   CastDecimalAsTime: strict(['decimal'], 'time', call => via(String, numberTextToTime(call))),
   CastStringAsTime: strict(['string'], 'time', stringToTime),
@@ -113,29 +121,74 @@ export const casts: Family = {
       return parsed instanceof Duration ? parsed : reject(context, parsed)
     }
   }),
-  CastRealAsDuration: strict(['real'], 'duration', call => via((value: number) => formatReal(value), stringToDuration(call, false))),
+  CastRealAsDuration: strict(['real'], 'duration', call =>
+    via((value: number) => formatReal(value), stringToDuration(call, false)),
+  ),
   CastDecimalAsDuration: strict(['decimal'], 'duration', call => via(String, stringToDuration(call, false))),
   CastStringAsDuration: strict(['string'], 'duration', call => stringToDuration(call)),
-  CastTimeAsDuration: strict(['time'], 'duration', ({ type }) => time => clockOf(time).round(fspOf(type.decimals))),
-  CastDurationAsDuration: strict(['duration'], 'duration', ({ type }) => ({ nanos }) => new Duration(nanos, 9).round(fspOf(type.decimals))),
+  CastTimeAsDuration: strict(
+    ['time'],
+    'duration',
+    ({ type }) =>
+      time =>
+        clockOf(time).round(fspOf(type.decimals)),
+  ),
+  CastDurationAsDuration: strict(
+    ['duration'],
+    'duration',
+    ({ type }) =>
+      ({ nanos }) =>
+        new Duration(nanos, 9).round(fspOf(type.decimals)),
+  ),
 
   CastTimeAsInt: strict(['time'], 'int', ({ context }) => {
     const zone = zoneOf(context.session)
     return time => roundTime(time, 0, zone).toInteger()
   }),
   CastTimeAsReal: strict(['time'], 'real', () => time => time.toNumber()),
-  CastTimeAsDecimal: strict(['time'], 'decimal', ({ context, type }) => time => fitDecimal(context, time.toDecimal(), type)),
-  CastTimeAsString: strict(['time'], 'string', ({ context, type }) => time => fitString(context, time.toString(), type)),
+  CastTimeAsDecimal: strict(
+    ['time'],
+    'decimal',
+    ({ context, type }) =>
+      time =>
+        fitDecimal(context, time.toDecimal(), type),
+  ),
+  CastTimeAsString: strict(
+    ['time'],
+    'string',
+    ({ context, type }) =>
+      time =>
+        fitString(context, time.toString(), type),
+  ),
 
   // A cast to YEAR depends on today's date.
-  CastDurationAsInt: volatile(strict(['duration'], 'int', ({ context, type, args: [input] }) => {
-    if (type.type !== MysqlType.year) return value => wrapInt(asDeclared(value, input).round(0).toNumber(), isUnsigned(type))
-    const today = onToday(context)
-    return value => today(value, 0).year
-  })),
-  CastDurationAsReal: strict(['duration'], 'real', ({ args: [input] }) => value => asDeclared(value, input).toNumber()),
-  CastDurationAsDecimal: strict(['duration'], 'decimal', ({ context, type, args: [input] }) =>
-    value => fitDecimal(context, asDeclared(value, input).toDecimal(), type)),
-  CastDurationAsString: strict(['duration'], 'string', ({ context, type, args: [input] }) =>
-    value => fitString(context, asDeclared(value, input).toString(), type)),
+  CastDurationAsInt: volatile(
+    strict(['duration'], 'int', ({ context, type, args: [input] }) => {
+      if (type.type !== MysqlType.year)
+        return value => wrapInt(asDeclared(value, input).round(0).toNumber(), isUnsigned(type))
+      const today = onToday(context)
+      return value => today(value, 0).year
+    }),
+  ),
+  CastDurationAsReal: strict(
+    ['duration'],
+    'real',
+    ({ args: [input] }) =>
+      value =>
+        asDeclared(value, input).toNumber(),
+  ),
+  CastDurationAsDecimal: strict(
+    ['duration'],
+    'decimal',
+    ({ context, type, args: [input] }) =>
+      value =>
+        fitDecimal(context, asDeclared(value, input).toDecimal(), type),
+  ),
+  CastDurationAsString: strict(
+    ['duration'],
+    'string',
+    ({ context, type, args: [input] }) =>
+      value =>
+        fitString(context, asDeclared(value, input).toString(), type),
+  ),
 }

@@ -12,7 +12,7 @@ import type { Int } from '../../types/values.js'
 import { dateOfDayNumber, dayNumber } from './day-count.js'
 import { sessionClock, volatile } from './now.js'
 
-const periodYear = (year: bigint): bigint => year < 100n ? BigInt(fullYear(Number(year))) : year
+const periodYear = (year: bigint): bigint => (year < 100n ? BigInt(fullYear(Number(year))) : year)
 
 /** Months since year 0 of a period, which is YYMM or YYYYMM. */
 function monthsOfPeriod(value: Int, functionName: string): bigint {
@@ -39,8 +39,10 @@ export const construct: Family = {
     return (hour, minute, second) => {
       if (minute < 0 || minute > 59 || second < 0 || second >= 60) return null
       const hours = Math.abs(Number(hour))
-      const text = hours > 838 || (hours === 838 && minute === 59 && second > 59) ? `${hour < 0 ? '-' : ''}838:59:59`
-        : `${padded(Number(hour))}:${padded(Number(minute))}:${formatRealInMessage(second)}`
+      const text =
+        hours > 838 || (hours === 838 && minute === 59 && second > 59)
+          ? `${hour < 0 ? '-' : ''}838:59:59`
+          : `${padded(Number(hour))}:${padded(Number(minute))}:${formatRealInMessage(second)}`
       const { value, problem } = parseDuration(text, fspOf(type.decimals), rules)
       if (problem !== undefined) throw new SqlError(problem.code, problem.message)
       return value
@@ -50,17 +52,24 @@ export const construct: Family = {
   // Like MySQL, it computes in unsigned 64 bits.
   PeriodAdd: strict(['int', 'int'], 'int', () => (period, count) => {
     const months = BigInt.asUintN(64, monthsOfPeriod(period, 'period_add') + BigInt(count))
-    return months === 0n ? 0 : wrapInt(periodYear(months / 12n) * 100n + months % 12n + 1n, false)
+    return months === 0n ? 0 : wrapInt(periodYear(months / 12n) * 100n + (months % 12n) + 1n, false)
   }),
-  PeriodDiff: strict(['int', 'int'], 'int', () =>
-    (end, start) => wrapInt(monthsOfPeriod(end, 'period_diff') - monthsOfPeriod(start, 'period_diff'), false)),
+  PeriodDiff: strict(
+    ['int', 'int'],
+    'int',
+    () => (end, start) => wrapInt(monthsOfPeriod(end, 'period_diff') - monthsOfPeriod(start, 'period_diff'), false),
+  ),
 
-  SysDateWithoutFsp: volatile(strict([], 'time', ({ context }) => {
-    const now = sessionClock(context)
-    return () => now(0)
-  })),
-  SysDateWithFsp: volatile(strict(['int'], 'time', ({ context }) => {
-    const now = sessionClock(context)
-    return fsp => now(fspOf(Number(fsp)))
-  })),
+  SysDateWithoutFsp: volatile(
+    strict([], 'time', ({ context }) => {
+      const now = sessionClock(context)
+      return () => now(0)
+    }),
+  ),
+  SysDateWithFsp: volatile(
+    strict(['int'], 'time', ({ context }) => {
+      const now = sessionClock(context)
+      return fsp => now(fspOf(Number(fsp)))
+    }),
+  ),
 }

@@ -5,7 +5,7 @@ import { MysqlType } from '../../types/field-type.js'
 import { Time } from '../../types/time.js'
 
 const epochDayNumber = 719_528
-const modulo7 = (value: number): number => (value % 7 + 7) % 7
+const modulo7 = (value: number): number => ((value % 7) + 7) % 7
 
 /** TO_DAYS. For MySQL, year 0 is not a leap year. */
 export const dayNumber = ({ year, month, day }: CalendarDate): number =>
@@ -36,6 +36,12 @@ export function weekOf(date: CalendarDate, mode: number): { year: number; week: 
     return newYear(year) - daysBefore + (daysBefore > daysBeforeMax ? 7 : 0)
   }
   const day = dayNumber(date)
-  const year = hasWeekZero ? date.year : day < weekOne(date.year) ? date.year - 1 : day < weekOne(date.year + 1) ? date.year : date.year + 1
+  const year = hasWeekZero
+    ? date.year
+    : day < weekOne(date.year)
+      ? date.year - 1
+      : day < weekOne(date.year + 1)
+        ? date.year
+        : date.year + 1
   return { year, week: Math.floor((day - weekOne(year)) / 7) + 1 }
 }

@@ -16,10 +16,21 @@ function areWhole(context: Context, times: readonly Time[]): boolean {
   return partial.length === 0
 }
 
-const monthsPerUnit: ReadonlyMap<string, number> = new Map([['YEAR', 12], ['QUARTER', 3], ['MONTH', 1]])
-const microsPerUnit: ReadonlyMap<string, bigint> = new Map(Object.entries({
-  WEEK: 7e6 * secondsPerDay, DAY: 1e6 * secondsPerDay, HOUR: 3600e6, MINUTE: 60e6, SECOND: 1e6, MICROSECOND: 1,
-}).map(([unit, micros]) => [unit, BigInt(micros)]))
+const monthsPerUnit: ReadonlyMap<string, number> = new Map([
+  ['YEAR', 12],
+  ['QUARTER', 3],
+  ['MONTH', 1],
+])
+const microsPerUnit: ReadonlyMap<string, bigint> = new Map(
+  Object.entries({
+    WEEK: 7e6 * secondsPerDay,
+    DAY: 1e6 * secondsPerDay,
+    HOUR: 3600e6,
+    MINUTE: 60e6,
+    SECOND: 1e6,
+    MICROSECOND: 1,
+  }).map(([unit, micros]) => [unit, BigInt(micros)]),
+)
 
 function wholeMonths(earlier: Time, later: Time): number {
   const rest = later.day - earlier.day || later.secondOfDay - earlier.secondOfDay || later.micro - earlier.micro
@@ -36,8 +47,20 @@ function unitsBetween(unit: string, start: Time, end: Time): Int {
 }
 
 export const differences: Family = {
-  DateDiff: strict(['time', 'time'], 'int', ({ context }) => (end, start) =>
-    (!end.hasZeroInDate && !start.hasZeroInDate) || areWhole(context, [end, start]) ? dayNumber(end) - dayNumber(start) : null),
-  TimestampDiff: strict(['string', 'time', 'time'], 'int', ({ context }) => (unit, start, end) =>
-    areWhole(context, [start, end]) ? unitsBetween(unit, start, end) : null),
+  DateDiff: strict(
+    ['time', 'time'],
+    'int',
+    ({ context }) =>
+      (end, start) =>
+        (!end.hasZeroInDate && !start.hasZeroInDate) || areWhole(context, [end, start])
+          ? dayNumber(end) - dayNumber(start)
+          : null,
+  ),
+  TimestampDiff: strict(
+    ['string', 'time', 'time'],
+    'int',
+    ({ context }) =>
+      (unit, start, end) =>
+        areWhole(context, [start, end]) ? unitsBetween(unit, start, end) : null,
+  ),
 }

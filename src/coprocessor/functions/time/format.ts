@@ -10,13 +10,25 @@ import type { Bytes } from '../../types/values.js'
 import { dayOfYear, weekOf, weekday } from './day-count.js'
 
 export const monthNames = [
-  'January', 'February', 'March', 'April', 'May', 'June', 'July', 'August', 'September', 'October', 'November', 'December',
+  'January',
+  'February',
+  'March',
+  'April',
+  'May',
+  'June',
+  'July',
+  'August',
+  'September',
+  'October',
+  'November',
+  'December',
 ]
 const dayNames = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday']
 
 const hour12 = ({ hour }: Time): number => hour % 12 || 12
-const meridiem = ({ hour }: Time): string => hour < 12 ? 'AM' : 'PM'
-const ordinal = (day: number): string => `${day}${(day < 11 || day > 13 ? ['th', 'st', 'nd', 'rd'][day % 10] : undefined) ?? 'th'}`
+const meridiem = ({ hour }: Time): string => (hour < 12 ? 'AM' : 'PM')
+const ordinal = (day: number): string =>
+  `${day}${(day < 11 || day > 13 ? ['th', 'st', 'nd', 'rd'][day % 10] : undefined) ?? 'th'}`
 const weekYear = (time: Time, mode: number): string => padded(weekOf(time, mode).year >>> 0, 4)
 
 const specifiers: Readonly<Record<string, (time: Time) => string | number>> = {

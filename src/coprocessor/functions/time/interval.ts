@@ -11,7 +11,10 @@ import { int64Max, int64Min } from '../../types/values.js'
 import type { Bytes, Int } from '../../types/values.js'
 
 /** The length of one unit of an interval field, such as one year or one hour. */
-interface Step { readonly months: bigint; readonly micros: bigint }
+interface Step {
+  readonly months: bigint
+  readonly micros: bigint
+}
 
 export interface Unit {
   /** The fields of the interval, from the largest field to the smallest. A compound unit has several. */
@@ -25,20 +28,38 @@ const inMicros = (micros: bigint): Step => ({ months: 0n, micros })
 const microsPerDay = 86_400_000_000n
 const [microsecond, second] = [inMicros(1n), inMicros(1_000_000n)]
 const fields: Readonly<Record<string, Step>> = {
-  YEAR: inMonths(12n), MONTH: inMonths(1n), DAY: inMicros(microsPerDay), HOUR: inMicros(3_600_000_000n), MINUTE: inMicros(60_000_000n),
-  SECOND: second, MICROSECOND: microsecond, QUARTER: inMonths(3n), WEEK: inMicros(7n * microsPerDay),
+  YEAR: inMonths(12n),
+  MONTH: inMonths(1n),
+  DAY: inMicros(microsPerDay),
+  HOUR: inMicros(3_600_000_000n),
+  MINUTE: inMicros(60_000_000n),
+  SECOND: second,
+  MICROSECOND: microsecond,
+  QUARTER: inMonths(3n),
+  WEEK: inMicros(7n * microsPerDay),
 }
 const fieldNames = Object.keys(fields)
 const compoundNames = [
-  'YEAR_MONTH', 'DAY_HOUR', 'DAY_MINUTE', 'DAY_SECOND', 'DAY_MICROSECOND', 'HOUR_MINUTE', 'HOUR_SECOND', 'HOUR_MICROSECOND',
-  'MINUTE_SECOND', 'MINUTE_MICROSECOND', 'SECOND_MICROSECOND',
+  'YEAR_MONTH',
+  'DAY_HOUR',
+  'DAY_MINUTE',
+  'DAY_SECOND',
+  'DAY_MICROSECOND',
+  'HOUR_MINUTE',
+  'HOUR_SECOND',
+  'HOUR_MICROSECOND',
+  'MINUTE_SECOND',
+  'MINUTE_MICROSECOND',
+  'SECOND_MICROSECOND',
 ]
 
-export const units: ReadonlyMap<string, Unit> = new Map([...fieldNames, ...compoundNames].map(name => {
-  const [first = '', last = first] = name.split('_')
-  const steps = Object.values(fields).slice(fieldNames.indexOf(first), fieldNames.indexOf(last) + 1)
-  return [name, { steps, hasClock: steps.some(({ micros }) => micros > 0n && micros < microsPerDay) }]
-}))
+export const units: ReadonlyMap<string, Unit> = new Map(
+  [...fieldNames, ...compoundNames].map(name => {
+    const [first = '', last = first] = name.split('_')
+    const steps = Object.values(fields).slice(fieldNames.indexOf(first), fieldNames.indexOf(last) + 1)
+    return [name, { steps, hasClock: steps.some(({ micros }) => micros > 0n && micros < microsPerDay) }]
+  }),
+)
 
 /**
  * A parsed interval. It has months, or days and microseconds, but never both. A number that is too large to be exact overflows every
@@ -56,8 +77,15 @@ export interface Interval {
   readonly isInMicros: boolean
 }
 
-interface Amount { readonly text: string; readonly problem?: Warning | undefined }
-interface Reading { readonly counts: readonly bigint[]; readonly steps: readonly Step[]; readonly problem?: Warning | undefined }
+interface Amount {
+  readonly text: string
+  readonly problem?: Warning | undefined
+}
+interface Reading {
+  readonly counts: readonly bigint[]
+  readonly steps: readonly Step[]
+  readonly problem?: Warning | undefined
+}
 
 const isSeconds = ({ steps }: Unit): boolean => steps.length === 1 && steps[0] === second
 
@@ -84,22 +112,29 @@ function amountOf(value: Int | Bytes | Decimal, { kind, type }: { kind: Kind; ty
   if (typeof value === 'string') return stringAmount(value, unit)
   if (value instanceof Decimal) return decimalAmount(value, unit)
   if (kind !== 'real' || typeof value !== 'number') return { text: String(value) }
-  return { text: type.decimals >= 0 && Math.abs(value) < 1e21 ? value.toFixed(Math.min(type.decimals, 100)) : formatReal(value) }
+  return {
+    text:
+      type.decimals >= 0 && Math.abs(value) < 1e21 ? value.toFixed(Math.min(type.decimals, 100)) : formatReal(value),
+  }
 }
 
-const clipped = (digits: string): bigint => exceedsInt64(digits) ? int64Max : BigInt(digits)
+const clipped = (digits: string): bigint => (exceedsInt64(digits) ? int64Max : BigInt(digits))
 
 /** Parses the amount of a single-unit interval. SECOND keeps a fraction; other units round it, with a warning. */
 function readSimple(text: string, unit: Unit): Reading {
   const [, sign = '', digits = '', fraction = ''] = /^([+-]?)(\d*)\.?(\d{0,6})/.exec(text)!
   const micros = BigInt(fraction.padEnd(6, '0'))
-  const signed = (count: bigint): bigint => sign === '-' ? -count : count
+  const signed = (count: bigint): bigint => (sign === '-' ? -count : count)
   const isReadable = digits !== '' && (!exceedsInt64(digits) || text === String(int64Min))
   const problem = isReadable ? undefined : wrongValue('datetime', text)
   if (isSeconds(unit)) return { counts: [clipped(digits), micros].map(signed), steps: [second, microsecond], problem }
   // Reproduce TiDB's message, whose format string lacks an argument.
   const rounding = fraction === '' ? undefined : truncatedValue(text.slice(0, 64), '%!s(MISSING)')
-  return { counts: [signed(clipped(digits) + (micros >= 500_000n ? 1n : 0n))], steps: unit.steps, problem: problem ?? rounding }
+  return {
+    counts: [signed(clipped(digits) + (micros >= 500_000n ? 1n : 0n))],
+    steps: unit.steps,
+    problem: problem ?? rounding,
+  }
 }
 
 /** Parses a compound interval such as DAY_SECOND. If numbers are missing, the largest fields are omitted. A leading sign applies to all. */
@@ -114,13 +149,22 @@ function readCompound(text: string, unit: Unit): Reading {
   return { counts, steps, problem: runs.some(exceedsInt64) ? wrongValue('datetime', text) : undefined }
 }
 
-export function intervalOf(value: Int | Bytes | Decimal, operand: { kind: Kind; type: FieldType }, unit: Unit): Interval {
+export function intervalOf(
+  value: Int | Bytes | Decimal,
+  operand: { kind: Kind; type: FieldType },
+  unit: Unit,
+): Interval {
   const amount = amountOf(value, operand, unit)
-  const { counts, steps, problem } = unit.steps.length > 1 ? readCompound(amount.text, unit) : readSimple(amount.text, unit)
+  const { counts, steps, problem } =
+    unit.steps.length > 1 ? readCompound(amount.text, unit) : readSimple(amount.text, unit)
   const total = (field: keyof Step): bigint => counts.reduce((sum, count, at) => sum + count * steps[at]![field], 0n)
   const micros = total('micros')
   return {
-    months: Number(total('months')), days: Number(micros / microsPerDay), micros: Number(micros % microsPerDay),
-    amountProblem: amount.problem, problem, isInMicros: unit.steps[0] === microsecond,
+    months: Number(total('months')),
+    days: Number(micros / microsPerDay),
+    micros: Number(micros % microsPerDay),
+    amountProblem: amount.problem,
+    problem,
+    isInMicros: unit.steps[0] === microsecond,
   }
 }

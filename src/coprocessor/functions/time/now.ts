@@ -14,7 +14,7 @@ export function sessionClock(context: Context): (fsp: number) => Time {
   const zone = zoneOf(context.session)
   return fsp => {
     const unit = 10 ** (6 - fsp)
-    const micros = Math.round(context.host.wallMs() * 1000 / unit) * unit
+    const micros = Math.round((context.host.wallMs() * 1000) / unit) * unit
     const instant = Math.floor(micros / 1e6)
     return Time.fromSeconds(instant + zone.offsetAt(instant), micros - instant * 1e6, MysqlType.datetime, fsp)
   }

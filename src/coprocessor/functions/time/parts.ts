@@ -13,7 +13,13 @@ const rejectDate = (context: Context, time: Time): null => reject(context, wrong
 
 /** Builds a date function that rejects dates with a zero month or day. */
 const ofWholeDate = (compute: (time: Time) => number): Signature =>
-  strict(['time'], 'int', ({ context }) => time => time.hasZeroInDate ? rejectDate(context, time) : compute(time))
+  strict(
+    ['time'],
+    'int',
+    ({ context }) =>
+      time =>
+        time.hasZeroInDate ? rejectDate(context, time) : compute(time),
+  )
 
 /** As in TiDB, the result is NULL for a row whose argument fails. */
 const clockField = (field: (duration: Duration) => number): Signature =>
@@ -28,22 +34,33 @@ export const parts: Family = {
   WeekOfYear: ofWholeDate(time => weekOf(time, 3).week),
   WeekWithMode: nullable(['time', 'int'], 'int', ({ context }) => (time, mode) => {
     if (time?.hasZeroInDate === true) return rejectDate(context, time)
-    return time === null || mode === null ? null : weekOf(time, typeof mode === 'bigint' ? Number(mode & 7n) : mode).week
+    return time === null || mode === null
+      ? null
+      : weekOf(time, typeof mode === 'bigint' ? Number(mode & 7n) : mode).week
   }),
-  WeekWithoutMode: { ...ofWholeDate(time => weekOf(time, 0).week), note: 'mode 0 only: TiDB does not send default_week_format' },
+  WeekWithoutMode: {
+    ...ofWholeDate(time => weekOf(time, 0).week),
+    note: 'mode 0 only: TiDB does not send default_week_format',
+  },
 
-  'Date': strict(['time'], 'time', ({ context }) => {
+  Date: strict(['time'], 'time', ({ context }) => {
     const { allowsZeroDate } = dateRules(context)
-    return time => time.isZero && !allowsZeroDate ? rejectDate(context, time) : time.toDate()
+    return time => (time.isZero && !allowsZeroDate ? rejectDate(context, time) : time.toDate())
   }),
   MonthName: strict(['time'], 'string', ({ context }) => {
     const { allowsZeroDate } = dateRules(context)
-    return time => time.isZero && !allowsZeroDate ? rejectDate(context, time) : monthNames[time.month - 1] ?? null
+    return time => (time.isZero && !allowsZeroDate ? rejectDate(context, time) : (monthNames[time.month - 1] ?? null))
   }),
 
   Hour: clockField(duration => duration.hour),
   Minute: clockField(duration => duration.minute),
   Second: clockField(duration => duration.second),
   MicroSecond: clockField(duration => duration.micro),
-  TimeToSec: strict(['duration'], 'int', () => ({ nanos, wholeSeconds }) => nanos < 0 ? 0 - wholeSeconds : wholeSeconds),
+  TimeToSec: strict(
+    ['duration'],
+    'int',
+    () =>
+      ({ nanos, wholeSeconds }) =>
+        nanos < 0 ? 0 - wholeSeconds : wholeSeconds,
+  ),
 }

@@ -9,7 +9,10 @@ import { SqlError } from '../../types/errors.js'
  * @param failed  the result of such a row
  */
 export function tolerant<In, Out>(
-  context: Context, input: Operand<In>, compute: (value: In) => Out, failed: (error: SqlError) => Out | null = () => null,
+  context: Context,
+  input: Operand<In>,
+  compute: (value: In) => Out,
+  failed: (error: SqlError) => Out | null = () => null,
 ): Evaluate<Out> {
   const out = newVector<Out>(context.batchRows)
   const tryRows = (batch: Batch, selection: Selection): SqlError | undefined => {

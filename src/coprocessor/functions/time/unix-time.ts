@@ -14,7 +14,7 @@ const instantMax = 32_536_771_199
 /** A local time that a clock change skipped maps to the instant of that change, if it is at most this far away. */
 const gapSecondsMax = 4 * 3600
 
-const digitsOf = ({ type: { decimals } }: Call): number => decimals < 0 || decimals > 6 ? 6 : decimals
+const digitsOf = ({ type: { decimals } }: Call): number => (decimals < 0 || decimals > 6 ? 6 : decimals)
 
 function fromUnixTime(call: Call): (seconds: Decimal) => Time | null {
   const [zone, fsp] = [zoneOf(call.context.session), digitsOf(call)]
@@ -53,17 +53,24 @@ export const unixTime: Family = {
   }),
   UnixTimestampInt: vectorized(['time'], 'int', ({ context, args: [input] }) => {
     const zone = zoneOf(context.session)
-    return tolerant(context, input, time => {
-      const instant = zone.shows(time) ? zone.instantOf(time.seconds) : time.isValid ? changeAround(time, zone) : 0
-      return isInRange(instant) ? instant : 0
-    }, ({ code }) => code === 1292 ? 0 : null)
+    return tolerant(
+      context,
+      input,
+      time => {
+        const instant = zone.shows(time) ? zone.instantOf(time.seconds) : time.isValid ? changeAround(time, zone) : 0
+        return isInRange(instant) ? instant : 0
+      },
+      ({ code }) => (code === 1292 ? 0 : null),
+    )
   }),
   // As in TiDB, this form gives 0 for a skipped time.
   UnixTimestampDec: vectorized(['time'], 'decimal', call => {
     const [zone, digits] = [zoneOf(call.context.session), digitsOf(call)]
     return tolerant(call.context, call.args[0], time => {
       const instant = zone.shows(time) ? zone.instantOf(time.seconds) : 0
-      return isInRange(instant) ? new Decimal(BigInt(instant) * 1_000_000n + BigInt(time.micro), 6).round(digits, 'down') : Decimal.zero
+      return isInRange(instant)
+        ? new Decimal(BigInt(instant) * 1_000_000n + BigInt(time.micro), 6).round(digits, 'down')
+        : Decimal.zero
     })
   }),
 }

@@ -7,8 +7,19 @@ import { KeyHistory, sizeOf, spanOf } from './key-history.js'
 import { holds, readRange } from './queries.js'
 import { etcdFailures, etcdLimits } from './types.js'
 import type {
-  DeleteRequest, DeleteResponse, EtcdCommand, EtcdFailure, EtcdOutcome, ImportedKey, KeyRange, PutRequest, PutResponse, RequestOp,
-  ResponseOp, TxnRequest, TxnResponse,
+  DeleteRequest,
+  DeleteResponse,
+  EtcdCommand,
+  EtcdFailure,
+  EtcdOutcome,
+  ImportedKey,
+  KeyRange,
+  PutRequest,
+  PutResponse,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+  TxnResponse,
 } from './types.js'
 
 export type EtcdResult = Result<EtcdOutcome, EtcdFailure>
@@ -36,9 +47,13 @@ export class EtcdState {
   #stamp = 0
   #isImported = false
 
-  get leases(): ReadonlyMap<bigint, Readonly<Lease>> { return this.#leases }
+  get leases(): ReadonlyMap<bigint, Readonly<Lease>> {
+    return this.#leases
+  }
   /** Whether the keys that earlier releases kept in the stores have been imported. */
-  get isImported(): boolean { return this.#isImported }
+  get isImported(): boolean {
+    return this.#isImported
+  }
   get isUntouched(): boolean {
     return !this.#isImported && this.#stamp === 0 && this.history.revision === 1n && this.history.compactRevision === 0n
   }
@@ -46,27 +61,40 @@ export class EtcdState {
   /** @param command  owns its bytes; a transaction has passed `checkTxn` */
   apply(command: EtcdCommand): EtcdResult {
     switch (command.kind) {
-      case 'txn': return this.txn(command.txn)
-      case 'compact': return this.#compact(command.revision)
-      case 'grant': return this.#grant(command.id, command.ttlSeconds)
-      case 'renew': return this.#renew(command.id)
-      case 'revoke': return this.#revoke(command.id)
-      case 'expire': return this.#leases.get(command.id)?.stamp === command.stamp ? this.#revoke(command.id) : this.#done()
-      case 'import': return this.#import(command.keys, command.revision, command.isLast)
-      case 'barrier': return this.#done()
-      default: return unreachable(command, 'etcd command')
+      case 'txn':
+        return this.txn(command.txn)
+      case 'compact':
+        return this.#compact(command.revision)
+      case 'grant':
+        return this.#grant(command.id, command.ttlSeconds)
+      case 'renew':
+        return this.#renew(command.id)
+      case 'revoke':
+        return this.#revoke(command.id)
+      case 'expire':
+        return this.#leases.get(command.id)?.stamp === command.stamp ? this.#revoke(command.id) : this.#done()
+      case 'import':
+        return this.#import(command.keys, command.revision, command.isLast)
+      case 'barrier':
+        return this.#done()
+      default:
+        return unreachable(command, 'etcd command')
     }
   }
 
-  #done(more?: Omit<EtcdOutcome, 'revision'>): EtcdResult { return ok({ revision: this.history.revision, ...more }) }
+  #done(more?: Omit<EtcdOutcome, 'revision'>): EtcdResult {
+    return ok({ revision: this.history.revision, ...more })
+  }
 
   /** Applies all of a transaction or nothing. One without writes changes nothing, and need not go through the log. */
   txn(txn: TxnRequest): EtcdResult {
     const plan: Plan = { outcomes: new Map(), keysVisited: 0, growthBytes: 0, newKeys: 0 }
     const failure = this.#plan(txn, plan)
     if (failure !== undefined) return err(failure)
-    if (plan.growthBytes > 0 && this.history.liveBytes + plan.growthBytes > etcdLimits.liveBytesMax) return err(etcdFailures.noSpace)
-    if (plan.newKeys > 0 && this.history.liveKeys + plan.newKeys > etcdLimits.liveKeysMax) return err(etcdFailures.noSpace)
+    if (plan.growthBytes > 0 && this.history.liveBytes + plan.growthBytes > etcdLimits.liveBytesMax)
+      return err(etcdFailures.noSpace)
+    if (plan.newKeys > 0 && this.history.liveKeys + plan.newKeys > etcdLimits.liveKeysMax)
+      return err(etcdFailures.noSpace)
     const before = this.history.revision
     const response = this.#run(txn, plan, before + 1n)
     if (this.history.revision > before) this.history.trim()
@@ -75,17 +103,23 @@ export class EtcdState {
 
   #plan(txn: TxnRequest, plan: Plan): EtcdFailure | undefined {
     let failure: EtcdFailure | undefined
-    const succeeded = txn.compare.every(compare => (failure = this.#visit(compare, plan)) === undefined && holds(this.history, compare))
+    const succeeded = txn.compare.every(
+      compare => (failure = this.#visit(compare, plan)) === undefined && holds(this.history, compare),
+    )
     plan.outcomes.set(txn, succeeded)
     for (const op of succeeded ? txn.success : txn.failure) failure ??= this.#planOp(op, plan)
     return failure
   }
 
-  #planOp({ requestRange: range, requestPut: put, requestDeleteRange, requestTxn }: RequestOp, plan: Plan): EtcdFailure | undefined {
+  #planOp(
+    { requestRange: range, requestPut: put, requestDeleteRange, requestTxn }: RequestOp,
+    plan: Plan,
+  ): EtcdFailure | undefined {
     if (requestTxn !== undefined) return this.#plan(requestTxn, plan)
     if (put === undefined) {
       if (range !== undefined && range.revision > this.history.revision) return etcdFailures.futureRevision
-      if (range !== undefined && range.revision > 0n && range.revision < this.history.compactRevision) return etcdFailures.compacted
+      if (range !== undefined && range.revision > 0n && range.revision < this.history.compactRevision)
+        return etcdFailures.compacted
       return this.#visit((range ?? requestDeleteRange)!, plan)
     }
     const known = this.history.get(keyText(put.key))
@@ -108,7 +142,8 @@ export class EtcdState {
     const responses = (succeeded ? txn.success : txn.failure).map((op): ResponseOp => {
       if (op.requestRange !== undefined) return { responseRange: readRange(this.history, op.requestRange) }
       if (op.requestPut !== undefined) return { responsePut: this.#put(op.requestPut, revision) }
-      if (op.requestDeleteRange !== undefined) return { responseDeleteRange: this.#delete(op.requestDeleteRange, revision) }
+      if (op.requestDeleteRange !== undefined)
+        return { responseDeleteRange: this.#delete(op.requestDeleteRange, revision) }
       // etcd leaves the header of a nested transaction empty.
       return { responseTxn: { ...this.#run(op.requestTxn!, plan, revision), header: { revision: 0n } } }
     })
@@ -119,12 +154,16 @@ export class EtcdState {
     const name = keyText(put.key)
     const known = this.history.get(name)
     // The transaction may have deleted the key since it was planned.
-    const lease = put.ignoreLease ? known?.lease ?? 0n : put.lease
+    const lease = put.ignoreLease ? (known?.lease ?? 0n) : put.lease
     this.#leases.get(known?.lease ?? 0n)?.names.delete(name)
     this.#leases.get(lease)?.names.add(name)
     this.history.append({
-      key: known?.key ?? put.key, value: put.ignoreValue ? known?.value ?? put.value : put.value,
-      createRevision: known?.createRevision ?? revision, modRevision: revision, version: (known?.version ?? 0n) + 1n, lease,
+      key: known?.key ?? put.key,
+      value: put.ignoreValue ? (known?.value ?? put.value) : put.value,
+      createRevision: known?.createRevision ?? revision,
+      modRevision: revision,
+      version: (known?.version ?? 0n) + 1n,
+      lease,
     })
     return { header: { revision }, prevKv: put.prevKv ? known : undefined }
   }
@@ -135,7 +174,11 @@ export class EtcdState {
       this.#leases.get(lease)?.names.delete(keyText(key))
       this.history.delete(key, revision)
     }
-    return { header: { revision: this.history.revision }, deleted: BigInt(found.length), prevKvs: request.prevKv ? found : [] }
+    return {
+      header: { revision: this.history.revision },
+      deleted: BigInt(found.length),
+      prevKvs: request.prevKv ? found : [],
+    }
   }
 
   #compact(revision: bigint): EtcdResult {
@@ -148,7 +191,10 @@ export class EtcdState {
   #grant(id: bigint, ttlSeconds: number): EtcdResult {
     if (this.#leases.has(id)) return err(etcdFailures.leaseExists)
     if (this.#leases.size >= etcdLimits.leasesMax) {
-      return err({ status: 'RESOURCE_EXHAUSTED', message: `etcdserver: ${etcdLimits.leasesMax} leases exist, the limit: revoke some` })
+      return err({
+        status: 'RESOURCE_EXHAUSTED',
+        message: `etcdserver: ${etcdLimits.leasesMax} leases exist, the limit: revoke some`,
+      })
     }
     this.#leases.set(id, { ttlSeconds, stamp: ++this.#stamp, names: new Set() })
     return this.#done({ ttlSeconds })
@@ -174,7 +220,8 @@ export class EtcdState {
     if (this.#isImported) return this.#done()
     this.#isImported = isLast
     // Imported keys have no events, so the history starts after them.
-    if (keys.length > 0) this.history.compact((revision > this.history.revision ? revision : this.history.revision) + 1n)
+    if (keys.length > 0)
+      this.history.compact((revision > this.history.revision ? revision : this.history.revision) + 1n)
     for (const { key, value, revision: written } of keys) {
       this.history.seed({ key, value, createRevision: written, modRevision: written, version: 1n, lease: 0n })
     }
@@ -192,9 +239,14 @@ export class EtcdState {
     this.#isImported = reader.u8() === 1
     this.#stamp = reader.uint()
     for (let left = reader.uint(); left > 0; left--) {
-      this.#leases.set(BigInt.asIntN(64, reader.u64()), { ttlSeconds: reader.uint(), stamp: reader.uint(), names: new Set() })
+      this.#leases.set(BigInt.asIntN(64, reader.u64()), {
+        ttlSeconds: reader.uint(),
+        stamp: reader.uint(),
+        names: new Set(),
+      })
     }
     this.history.read(reader)
-    for (const { key, lease } of this.history.range({ start: '', end: afterAllKeys })) this.#leases.get(lease)?.names.add(keyText(key))
+    for (const { key, lease } of this.history.range({ start: '', end: afterAllKeys }))
+      this.#leases.get(lease)?.names.add(keyText(key))
   }
 }

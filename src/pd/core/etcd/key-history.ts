@@ -25,7 +25,8 @@ export function spanOf({ key, rangeEnd }: KeyRange): Span {
 }
 
 export const isInSpan = ({ start, end }: Span, name: string): boolean => name >= start && name < end
-export const liveOf = (version: Version | undefined): KeyValue | undefined => version?.kv.version === 0n ? undefined : version?.kv
+export const liveOf = (version: Version | undefined): KeyValue | undefined =>
+  version?.kv.version === 0n ? undefined : version?.kv
 export const sizeOf = (kv: Pick<KeyValue, 'key' | 'value'> | undefined): number =>
   kv === undefined ? 0 : kv.key.length + kv.value.length + etcdLimits.versionOverheadBytes
 export const eventSize = ({ kv, previous }: Version): number =>
@@ -55,17 +56,31 @@ export class KeyHistory {
   /** The versions that were written at `#compactRevision` or later, in the order of writing. */
   #events: Version[] = []
 
-  get revision(): bigint { return this.#revision }
+  get revision(): bigint {
+    return this.#revision
+  }
   /** The oldest revision that can be read or watched. */
-  get compactRevision(): bigint { return this.#compactRevision }
-  get liveBytes(): number { return this.#liveBytes }
-  get liveKeys(): number { return this.#liveKeys }
-  get historyBytes(): number { return this.#historyBytes }
+  get compactRevision(): bigint {
+    return this.#compactRevision
+  }
+  get liveBytes(): number {
+    return this.#liveBytes
+  }
+  get liveKeys(): number {
+    return this.#liveKeys
+  }
+  get historyBytes(): number {
+    return this.#historyBytes
+  }
 
-  get(name: string): KeyValue | undefined { return liveOf(this.#latest.get(name)) }
+  get(name: string): KeyValue | undefined {
+    return liveOf(this.#latest.get(name))
+  }
 
   /** How many keys a read of `span` visits. */
-  width({ start, end }: Span): number { return Math.max(0, this.#position(end) - this.#position(start)) }
+  width({ start, end }: Span): number {
+    return Math.max(0, this.#position(end) - this.#position(start))
+  }
 
   range({ start, end }: Span, revision = this.#revision): KeyValue[] {
     const found: KeyValue[] = []
@@ -79,12 +94,16 @@ export class KeyHistory {
   }
 
   /** The events from `revision` on, oldest first. The history must not change during the iteration. */
-  * eventsFrom(revision: bigint): Generator<Version> {
+  *eventsFrom(revision: bigint): Generator<Version> {
     for (let at = this.#eventPosition(revision); at < this.#events.length; at++) yield this.#events[at]!
   }
 
-  #position(name: string): number { return partition(this.#names.length, at => this.#names[at]! < name) }
-  #eventPosition(revision: bigint): number { return partition(this.#events.length, at => this.#events[at]!.kv.modRevision < revision) }
+  #position(name: string): number {
+    return partition(this.#names.length, at => this.#names[at]! < name)
+  }
+  #eventPosition(revision: bigint): number {
+    return partition(this.#events.length, at => this.#events[at]!.kv.modRevision < revision)
+  }
 
   /** @param kv  owns its bytes; its `modRevision` becomes the current revision */
   append(kv: KeyValue): void {
@@ -99,7 +118,9 @@ export class KeyHistory {
   }
 
   /** Adds a key that has no version yet, without an event. */
-  seed(kv: KeyValue): void { if (!this.#latest.has(keyText(kv.key))) this.#link(kv) }
+  seed(kv: KeyValue): void {
+    if (!this.#latest.has(keyText(kv.key))) this.#link(kv)
+  }
 
   #link(kv: KeyValue): Version {
     const name = keyText(kv.key)
@@ -124,7 +145,8 @@ export class KeyHistory {
       this.#historyBytes -= eventSize(version)
       version.previous = undefined
       if (version.kv.modRevision === revision) this.#historyBytes += eventSize(version)
-      else if (version.kv.version === 0n && this.#latest.get(version.name) === version) this.#latest.delete(version.name)
+      else if (version.kv.version === 0n && this.#latest.get(version.name) === version)
+        this.#latest.delete(version.name)
     }
     this.#events = this.#events.slice(this.#eventPosition(revision))
     if (this.#names.length > this.#latest.size) this.#names = this.#names.filter(name => this.#latest.has(name))
@@ -133,7 +155,7 @@ export class KeyHistory {
   /** Compacts a history that is over its limit down to three quarters of it. The latest revision stays, however large. */
   trim(): void {
     if (this.#historyBytes <= etcdLimits.historyBytesMax) return
-    let [excess, last] = [this.#historyBytes - etcdLimits.historyBytesMax * 3 / 4, 0n]
+    let [excess, last] = [this.#historyBytes - (etcdLimits.historyBytesMax * 3) / 4, 0n]
     for (const version of this.#events) {
       if (excess <= 0 || version.kv.modRevision === this.#revision) break
       excess -= eventSize(version)

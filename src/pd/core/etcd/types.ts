@@ -65,7 +65,9 @@ export interface PutRequest {
   readonly ignoreLease: boolean
 }
 
-export interface DeleteRequest extends KeyRange { readonly prevKv: boolean }
+export interface DeleteRequest extends KeyRange {
+  readonly prevKv: boolean
+}
 
 export interface Compare extends KeyRange {
   readonly result: number
@@ -91,11 +93,25 @@ export interface TxnRequest {
   readonly failure: readonly RequestOp[]
 }
 
-interface Headed { readonly header: { readonly revision: bigint } }
-export interface RangeResponse extends Headed { readonly kvs: readonly KeyValue[]; readonly more: boolean; readonly count: bigint }
-export interface PutResponse extends Headed { readonly prevKv: KeyValue | undefined }
-export interface DeleteResponse extends Headed { readonly deleted: bigint; readonly prevKvs: readonly KeyValue[] }
-export interface TxnResponse extends Headed { readonly succeeded: boolean; readonly responses: readonly ResponseOp[] }
+interface Headed {
+  readonly header: { readonly revision: bigint }
+}
+export interface RangeResponse extends Headed {
+  readonly kvs: readonly KeyValue[]
+  readonly more: boolean
+  readonly count: bigint
+}
+export interface PutResponse extends Headed {
+  readonly prevKv: KeyValue | undefined
+}
+export interface DeleteResponse extends Headed {
+  readonly deleted: bigint
+  readonly prevKvs: readonly KeyValue[]
+}
+export interface TxnResponse extends Headed {
+  readonly succeeded: boolean
+  readonly responses: readonly ResponseOp[]
+}
 
 export interface ResponseOp {
   readonly responseRange?: RangeResponse
@@ -120,7 +136,12 @@ export type EtcdCommand =
   /** Revokes the lease unless it was renewed after the leader saw it at `stamp`. */
   | { readonly kind: 'expire'; readonly id: bigint; readonly stamp: number }
   /** Adds keys and moves the store to `revision`. Ignored once a command with `isLast` is applied. */
-  | { readonly kind: 'import'; readonly keys: readonly ImportedKey[]; readonly revision: bigint; readonly isLast: boolean }
+  | {
+      readonly kind: 'import'
+      readonly keys: readonly ImportedKey[]
+      readonly revision: bigint
+      readonly isLast: boolean
+    }
   /** Changes nothing. A member that has applied its own barrier has applied every write that was acknowledged before. */
   | { readonly kind: 'barrier' }
 
@@ -132,11 +153,20 @@ export interface EtcdOutcome {
 
 export interface EtcdFailure {
   /** The name of a gRPC status. */
-  readonly status: 'INVALID_ARGUMENT' | 'OUT_OF_RANGE' | 'NOT_FOUND' | 'FAILED_PRECONDITION' | 'RESOURCE_EXHAUSTED' | 'UNAVAILABLE'
+  readonly status:
+    | 'INVALID_ARGUMENT'
+    | 'OUT_OF_RANGE'
+    | 'NOT_FOUND'
+    | 'FAILED_PRECONDITION'
+    | 'RESOURCE_EXHAUSTED'
+    | 'UNAVAILABLE'
   readonly message: string
 }
 
-const failure = (status: EtcdFailure['status'], text: string): EtcdFailure => ({ status, message: `etcdserver: ${text}` })
+const failure = (status: EtcdFailure['status'], text: string): EtcdFailure => ({
+  status,
+  message: `etcdserver: ${text}`,
+})
 
 /** etcd's clients recognize an error by its exact text. */
 export const etcdFailures = {

@@ -26,13 +26,20 @@ export class HeatColumn {
    * @param starts  the start keys of the spans, ascending from ''
    * @param counts  for each span, one count per measure
    */
-  constructor(readonly period: Period, readonly starts: readonly string[], readonly counts: Float32Array) {}
+  constructor(
+    readonly period: Period,
+    readonly starts: readonly string[],
+    readonly counts: Float32Array,
+  ) {}
 
   /**
    * Builds a column from spans that may overlap, like a region and its halves. A span that others cut is shared evenly among its pieces.
    */
   static of(period: Period, spans: readonly HeatSpan[]): HeatColumn {
-    const places = new Map([['', 0], [afterAllKeys, 0]])
+    const places = new Map([
+      ['', 0],
+      [afterAllKeys, 0],
+    ])
     for (const { start, end } of spans) places.set(start, 0).set(end, 0)
     const borders = [...places.keys()].sort()
     borders.forEach((key, at) => places.set(key, at))
@@ -51,7 +58,8 @@ export class HeatColumn {
     const spans: HeatSpan[] = []
     for (let span = 0, at = 0; span < starts.length; span++, at += width) {
       const counts = [all[at]!, all[at + 1]!, all[at + 2]!, all[at + 3]!]
-      if (counts.some(count => count > 0)) spans.push({ start: starts[span]!, end: starts[span + 1] ?? afterAllKeys, counts })
+      if (counts.some(count => count > 0))
+        spans.push({ start: starts[span]!, end: starts[span + 1] ?? afterAllKeys, counts })
     }
     return spans
   }
@@ -59,7 +67,7 @@ export class HeatColumn {
   /** The index of the span that holds `key`. */
   spanAt(key: string): number {
     let low = 0
-    for (let high = this.starts.length; high - low > 1;) {
+    for (let high = this.starts.length; high - low > 1; ) {
       const middle = (low + high) >>> 1
       if (this.starts[middle]! <= key) low = middle
       else high = middle
@@ -69,10 +77,12 @@ export class HeatColumn {
 
   /** Sums one measure for each row between adjacent `borders`, which ascend. A span that they cut is shared evenly among its pieces. */
   project(borders: readonly string[], measure: number): number[] {
-    const holders = borders.map(key => key === afterAllKeys ? this.starts.length : this.spanAt(key))
+    const holders = borders.map(key => (key === afterAllKeys ? this.starts.length : this.spanAt(key)))
     const isCut = borders.map((key, at) => key !== (this.starts[holders[at]!] ?? afterAllKeys))
     const cuts = new Uint16Array(this.starts.length)
-    holders.forEach((span, at) => { if (isCut[at]) cuts[span]!++ })
+    holders.forEach((span, at) => {
+      if (isCut[at]) cuts[span]!++
+    })
     return holders.slice(1).map((next, row) => {
       const end = isCut[row + 1] ? next + 1 : next
       let sum = 0
@@ -87,7 +97,7 @@ export class HeatColumn {
     const totals = measures.map(() => Number.MIN_VALUE)
     for (let at = 0; at < counts.length; at++) totals[at % width]! += counts[at]!
     // The weights sum to at most `width`, and any two adjacent groups exceed this limit, which bounds the number of groups.
-    const weightMax = 2 * width / (spansMax - 1)
+    const weightMax = (2 * width) / (spansMax - 1)
     const starts: string[] = []
     const sums = new Float64Array(counts.length)
     let gathered = 0
@@ -106,7 +116,11 @@ export class HeatColumn {
 
   /** Encodes the column for other PD members. schemas/pd_members.fbs has the layout. */
   encode(): Uint8Array {
-    const { period: { atMs, ms, coveredMs }, starts, counts } = this
+    const {
+      period: { atMs, ms, coveredMs },
+      starts,
+      counts,
+    } = this
     const writer = new ByteWriter('varint').u8(1).uint(atMs).uint(ms).uint(coveredMs).uint(starts.length)
     for (const start of starts) writer.bytes(keyBytes(start))
     const view = new DataView(new ArrayBuffer(counts.byteLength))
@@ -133,7 +147,10 @@ export class HeatColumn {
     must(starts.length > 0 && packed.length === 4 * width * starts.length, `${width} counts for each key`)
     const view = new DataView(packed.buffer, packed.byteOffset)
     const counts = new Float32Array(width * starts.length).map((_, at) => view.getFloat32(4 * at, true))
-    must(counts.every(count => count >= 0 && count < Infinity), 'finite counts from 0 on')
+    must(
+      counts.every(count => count >= 0 && count < Infinity),
+      'finite counts from 0 on',
+    )
     return new HeatColumn(period, starts, counts)
   }
 }

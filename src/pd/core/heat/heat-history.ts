@@ -35,9 +35,13 @@ export class HeatHistory {
 
   constructor(readonly bytesMax = bytesMaxDefault) {}
 
-  get bytes(): number { return this.#bytes }
+  get bytes(): number {
+    return this.#bytes
+  }
   /** The end of the newest column, or 0. */
-  get untilMs(): number { return this.#untilMs }
+  get untilMs(): number {
+    return this.#untilMs
+  }
 
   /** @returns false, without adding it, unless the column is a whole step or minute after all others */
   add(column: HeatColumn): boolean {
@@ -73,16 +77,26 @@ export class HeatHistory {
     const atMs = floorTo(this.#untilMs - 1, minuteMs)
     const steps = this.columnsOf(atMs, minuteMs)
     if (steps[0]?.period.ms !== stepMs) return
-    this.#minutes.push(this.#keep(HeatColumn.of({ atMs, ms: minuteMs, coveredMs: coveredMsOf(steps) }, steps.flatMap(one => one.spans()))))
+    this.#minutes.push(
+      this.#keep(
+        HeatColumn.of(
+          { atMs, ms: minuteMs, coveredMs: coveredMsOf(steps) },
+          steps.flatMap(one => one.spans()),
+        ),
+      ),
+    )
   }
 
   #expire(tier: HeatColumn[], keptMs: number): void {
-    while (tier.length > 0 && tier[0]!.period.atMs + tier[0]!.period.ms <= this.#untilMs - keptMs) this.#release(tier.shift()!)
+    while (tier.length > 0 && tier[0]!.period.atMs + tier[0]!.period.ms <= this.#untilMs - keptMs)
+      this.#release(tier.shift()!)
   }
 
   /** @returns false if no column can be made smaller */
   #coarsenWidest(): boolean {
-    const widest = [...this.#minutes, ...this.#steps].reduce((best, one) => one.starts.length > best.starts.length ? one : best)
+    const widest = [...this.#minutes, ...this.#steps].reduce((best, one) =>
+      one.starts.length > best.starts.length ? one : best,
+    )
     if (widest.starts.length === 1) return false
     const tier = widest.period.ms === stepMs ? this.#steps : this.#minutes
     tier[tier.indexOf(widest)] = this.#keep(halved(widest))
@@ -92,17 +106,22 @@ export class HeatHistory {
 
   #keep(column: HeatColumn): HeatColumn {
     const { period, starts, counts } = column
-    if (starts.length > spansMax || starts.reduce((sum, key) => sum + key.length, 0) > columnKeyBytesMax) return this.#keep(halved(column))
+    if (starts.length > spansMax || starts.reduce((sum, key) => sum + key.length, 0) > columnKeyBytesMax)
+      return this.#keep(halved(column))
     this.#bytes += spanBytes * starts.length
-    return new HeatColumn(period, starts.map(text => {
-      let shared = this.#keys.get(text)
-      if (shared === undefined) {
-        this.#keys.set(text, shared = { text, uses: 0 })
-        this.#bytes += text.length + keyOverheadBytes
-      }
-      shared.uses++
-      return shared.text
-    }), counts)
+    return new HeatColumn(
+      period,
+      starts.map(text => {
+        let shared = this.#keys.get(text)
+        if (shared === undefined) {
+          this.#keys.set(text, (shared = { text, uses: 0 }))
+          this.#bytes += text.length + keyOverheadBytes
+        }
+        shared.uses++
+        return shared.text
+      }),
+      counts,
+    )
   }
 
   #release({ starts }: HeatColumn): void {
@@ -115,4 +134,5 @@ export class HeatHistory {
   }
 }
 
-export const coveredMsOf = (columns: readonly HeatColumn[]): number => columns.reduce((sum, { period }) => sum + period.coveredMs, 0)
+export const coveredMsOf = (columns: readonly HeatColumn[]): number =>
+  columns.reduce((sum, { period }) => sum + period.coveredMs, 0)

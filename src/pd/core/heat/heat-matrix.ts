@@ -34,15 +34,28 @@ export function heatMatrix(history: HeatHistory, tree: RegionTree, window: HeatW
   const borders = bordersOf(tree, periods.flat(), window)
   const columns = periods.map(parts => {
     const counts = new Array<number>(borders.length - 1).fill(0)
-    for (const part of parts) part.project(borders, measures.indexOf(window.measure)).forEach((count, row) => { counts[row]! += count })
+    for (const part of parts)
+      part.project(borders, measures.indexOf(window.measure)).forEach((count, row) => {
+        counts[row]! += count
+      })
     return { coveredMs: coveredMsOf(parts), counts }
   })
   return { borders, fromMs, columnMs, columns }
 }
 
 /** Each row has the same number of current regions. Any spare rows show borders that merges have removed. */
-function bordersOf(tree: RegionTree, columns: readonly HeatColumn[], { start, end, rowsMax }: HeatWindow): readonly string[] {
-  const present = new Set([start, ...tree.sample(start, end, rowsMax).slice(1).map(({ first }) => first.start)])
+function bordersOf(
+  tree: RegionTree,
+  columns: readonly HeatColumn[],
+  { start, end, rowsMax }: HeatWindow,
+): readonly string[] {
+  const present = new Set([
+    start,
+    ...tree
+      .sample(start, end, rowsMax)
+      .slice(1)
+      .map(({ first }) => first.start),
+  ])
   const rowsLeft = rowsMax - present.size
   const past = new Set<string>()
   for (const column of rowsLeft > 0 ? columns : []) {
@@ -53,4 +66,4 @@ function bordersOf(tree: RegionTree, columns: readonly HeatColumn[], { start, en
 }
 
 const thinned = (keys: readonly string[], length: number): readonly string[] =>
-  keys.length <= length ? keys : Array.from({ length }, (_, at) => keys[Math.floor(at * keys.length / length)]!)
+  keys.length <= length ? keys : Array.from({ length }, (_, at) => keys[Math.floor((at * keys.length) / length)]!)

@@ -29,10 +29,12 @@ class OpenStep {
     let span = this.#latest.get(regionId)
     if (span?.version === version) return span.counts
     if (this.spans.length >= 2 * spansMax) {
-      this.spans = HeatColumn.of({ atMs: 0, ms: 0, coveredMs: 0 }, this.spans).coarsened(spansMax / 2).spans()
+      this.spans = HeatColumn.of({ atMs: 0, ms: 0, coveredMs: 0 }, this.spans)
+        .coarsened(spansMax / 2)
+        .spans()
       this.#latest.clear()
     }
-    this.#latest.set(regionId, span = { start, end: end || afterAllKeys, version, counts: [0, 0, 0, 0] })
+    this.#latest.set(regionId, (span = { start, end: end || afterAllKeys, version, counts: [0, 0, 0, 0] }))
     this.spans.push(span)
     return span.counts
   }
@@ -57,16 +59,23 @@ export class HeatRecorder {
   #openFromMs: number
   readonly #lastReports = new Map<StoreId, { readonly id: string; readonly atMs: number }>()
 
-  constructor(readonly history: HeatHistory, source: HeatSource) {
+  constructor(
+    readonly history: HeatHistory,
+    source: HeatSource,
+  ) {
     this.#source = source
     this.#sinceMs = Math.max(source.nowMs(), history.untilMs)
     this.#openFromMs = floorTo(this.#sinceMs, stepMs)
   }
 
-  get nowMs(): number { return this.#source.nowMs() }
+  get nowMs(): number {
+    return this.#source.nowMs()
+  }
 
   /** When the store last reported any traffic. */
-  busyAtMs(store: StoreId): number { return this.#lastReports.get(store)?.atMs ?? -Infinity }
+  busyAtMs(store: StoreId): number {
+    return this.#lastReports.get(store)?.atMs ?? -Infinity
+  }
 
   /** Records a report, spread evenly over its period. The part before this leadership is dropped. */
   heard(store: StoreId, incarnation: number, traffic: Traffic): void {
@@ -76,9 +85,12 @@ export class HeatRecorder {
     this.#lastReports.set(store, { id, atMs: nowMs })
     this.#seal(nowMs)
     const tree = this.#source.tree()
-    const rows = sampleRows(traffic, tree.size <= spansMax ? spansMax : Math.max(storeRowsMin, roundRowsMax / this.#source.storeCount()))
+    const rows = sampleRows(
+      traffic,
+      tree.size <= spansMax ? spansMax : Math.max(storeRowsMin, roundRowsMax / this.#source.storeCount()),
+    )
     const ms = Math.max(1, traffic.ms)
-    for (let fromMs = Math.max(nowMs - ms, this.#sinceMs); fromMs < nowMs;) {
+    for (let fromMs = Math.max(nowMs - ms, this.#sinceMs); fromMs < nowMs; ) {
       const atMs = Math.max(this.#openFromMs, floorTo(fromMs, stepMs))
       const toMs = Math.min(nowMs, atMs + stepMs)
       this.#book(atMs, tree, rows, (toMs - fromMs) / ms)
@@ -97,7 +109,9 @@ export class HeatRecorder {
     }
   }
 
-  onTick(): void { this.#seal(this.nowMs) }
+  onTick(): void {
+    this.#seal(this.nowMs)
+  }
 
   #seal(nowMs: number): void {
     while (this.#openFromMs + stepMs + graceMs <= nowMs) {
@@ -110,5 +124,7 @@ export class HeatRecorder {
     }
   }
 
-  forget(store: StoreId): void { this.#lastReports.delete(store) }
+  forget(store: StoreId): void {
+    this.#lastReports.delete(store)
+  }
 }

@@ -8,10 +8,14 @@ const isReserving = (key: string): boolean => key.startsWith('$') || key === 'en
 function holds({ key, op, values }: LabelConstraint, labels: Labels): boolean {
   const value = labelOf(labels, key)
   switch (op) {
-    case 'in': return value !== '' && values.includes(value)
-    case 'notIn': return value === '' || !values.includes(value)
-    case 'exists': return value !== ''
-    case 'notExists': return value === ''
+    case 'in':
+      return value !== '' && values.includes(value)
+    case 'notIn':
+      return value === '' || !values.includes(value)
+    case 'exists':
+      return value !== ''
+    case 'notExists':
+      return value === ''
   }
 }
 

@@ -54,16 +54,24 @@ export const serves = (view: PeerView, rule: PlacementRule, stores: FitCase['sto
   matches(labelsOf(view, stores), rule.constraints)
 
 /** The number of location labels that two stores share. Their node counts as one more, whatever the labels are. */
-export function sharedBy(left: StoreView | undefined, right: StoreView | undefined, locationLabels: readonly string[]): number {
+export function sharedBy(
+  left: StoreView | undefined,
+  right: StoreView | undefined,
+  locationLabels: readonly string[],
+): number {
   if (left === undefined || right === undefined) return 0
-  return sharedLevels(left.meta.labels, right.meta.labels, locationLabels) + Number(left.node !== undefined && left.node === right.node)
+  return (
+    sharedLevels(left.meta.labels, right.meta.labels, locationLabels) +
+    Number(left.node !== undefined && left.node === right.node)
+  )
 }
 
 /** The number of locations that a replica shares with all others. */
 export function nearnessOf(view: PeerView, { peers, rules, stores }: FitCase): number {
   const own = stores.get(view.peer.storeId)
   let near = 0
-  for (const other of peers) if (other !== view) near += sharedBy(own, stores.get(other.peer.storeId), rules.locationLabels)
+  for (const other of peers)
+    if (other !== view) near += sharedBy(own, stores.get(other.peer.storeId), rules.locationLabels)
   return Math.min(near, nearMax)
 }
 
@@ -88,10 +96,13 @@ function rivalGroupsOf({ peers, stores }: FitCase): readonly PeerView[][] {
  * group's first replica is the voter.
  */
 function barredChoices(groups: readonly (readonly PeerView[])[]): readonly (readonly PeerView[])[] {
-  return groups.reduce<readonly (readonly PeerView[])[]>((choices, group) => {
-    const voters = group.slice(0, Math.max(1, Math.floor(choicesMax / choices.length)))
-    return choices.flatMap(barred => voters.map(voter => [...barred, ...group.filter(view => view !== voter)]))
-  }, [[]])
+  return groups.reduce<readonly (readonly PeerView[])[]>(
+    (choices, group) => {
+      const voters = group.slice(0, Math.max(1, Math.floor(choicesMax / choices.length)))
+      return choices.flatMap(barred => voters.map(voter => [...barred, ...group.filter(view => view !== voter)]))
+    },
+    [[]],
+  )
 }
 
 const isVoter = ({ peer }: PeerView): boolean => peer.role !== 'learner'
@@ -101,12 +112,21 @@ const isMismatch = ({ role }: PlacementRule, { peer: { peerId } }: PeerView, lea
 
 /** Ranks replicas, best first: the leader, then by health, being caught up, free space and fewest regions. */
 function ranksOf({ peers, stores, config }: FitCase, leaderId: PeerId): ReadonlyMap<PeerView, number> {
-  const grades = new Map(peers.map(view => {
-    const store = stores.get(view.peer.storeId)
-    const isLow = store !== undefined && isLowSpace(store.space, store.regions, config)
-    const { peer: { peerId }, isHealthy, isPending } = view
-    return [view, [peerId === leaderId ? 0 : 1, isHealthy ? 0 : 1, isPending ? 1 : 0, isLow ? 1 : 0, store?.regions ?? 0, peerId]]
-  }))
+  const grades = new Map(
+    peers.map(view => {
+      const store = stores.get(view.peer.storeId)
+      const isLow = store !== undefined && isLowSpace(store.space, store.regions, config)
+      const {
+        peer: { peerId },
+        isHealthy,
+        isPending,
+      } = view
+      return [
+        view,
+        [peerId === leaderId ? 0 : 1, isHealthy ? 0 : 1, isPending ? 1 : 0, isLow ? 1 : 0, store?.regions ?? 0, peerId],
+      ]
+    }),
+  )
   const compare = (left: PeerView, right: PeerView): number => {
     const [one, other] = [grades.get(left)!, grades.get(right)!]
     const at = one.findIndex((grade, index) => grade !== other[index])
@@ -128,19 +148,34 @@ interface Seat {
  */
 function partVoters(seats: readonly Seat[], { rules: { locationLabels }, stores }: FitCase, leaderId: PeerId): void {
   const [voting, learning] = [seats.filter(seat => isVoting(seat.rule)), seats.filter(seat => !isVoting(seat.rule))]
-  const nearIn = (place: Seat, view: PeerView): number => voting.reduce((sum, seat) =>
-    seat === place ? sum : sum + sharedBy(stores.get(view.peer.storeId), stores.get(seat.view.peer.storeId), locationLabels), 0)
-  const mayChange = (seat: Seat, { rule, view }: Seat): boolean => seat.view.isHealthy && !seat.view.isPending
-    && view.peer.peerId !== leaderId && serves(seat.view, rule, stores) && serves(view, seat.rule, stores)
-    && rivalsOf(seat.view.peer.storeId, voting.map(one => one.view), stores).every(rival => rival === view)
-  const changeOne = (): boolean => learning.some(seat => {
-    const place = voting.find(other => mayChange(seat, other) && nearIn(other, seat.view) < nearIn(other, other.view))
-    if (place === undefined) return false
-    const { view } = place
-    place.view = seat.view
-    seat.view = view
-    return true
-  })
+  const nearIn = (place: Seat, view: PeerView): number =>
+    voting.reduce(
+      (sum, seat) =>
+        seat === place
+          ? sum
+          : sum + sharedBy(stores.get(view.peer.storeId), stores.get(seat.view.peer.storeId), locationLabels),
+      0,
+    )
+  const mayChange = (seat: Seat, { rule, view }: Seat): boolean =>
+    seat.view.isHealthy &&
+    !seat.view.isPending &&
+    view.peer.peerId !== leaderId &&
+    serves(seat.view, rule, stores) &&
+    serves(view, seat.rule, stores) &&
+    rivalsOf(
+      seat.view.peer.storeId,
+      voting.map(one => one.view),
+      stores,
+    ).every(rival => rival === view)
+  const changeOne = (): boolean =>
+    learning.some(seat => {
+      const place = voting.find(other => mayChange(seat, other) && nearIn(other, seat.view) < nearIn(other, other.view))
+      if (place === undefined) return false
+      const { view } = place
+      place.view = seat.view
+      seat.view = view
+      return true
+    })
   while (changeOne());
 }
 
@@ -150,15 +185,24 @@ function partVoters(seats: readonly Seat[], { rules: { locationLabels }, stores 
  * @param leaderId  the peer to treat as the leader
  */
 export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
-  const { peers, stores, rules: { rules } } = of
+  const {
+    peers,
+    stores,
+    rules: { rules },
+  } = of
   const [only] = rules
   const groups = rivalGroupsOf(of)
-  const isEasy = rules.length === 1 && peers.length <= only!.count && groups.length === 0
-    && peers.every(view => serves(view, only!, stores))
+  const isEasy =
+    rules.length === 1 &&
+    peers.length <= only!.count &&
+    groups.length === 0 &&
+    peers.every(view => serves(view, only!, stores))
   if (isEasy) return { served: [peers], spare: [] }
   const ranks = ranksOf(of, leaderId)
   const near = new Map(peers.map(view => [view, nearnessOf(view, of)]))
-  const slots = rules.flatMap((rule, at) => Array.from({ length: Math.min(rule.count, peers.length) }, () => ({ rule, at })))
+  const slots = rules.flatMap((rule, at) =>
+    Array.from({ length: Math.min(rule.count, peers.length) }, () => ({ rule, at })),
+  )
   // A briefly silent voter keeps its place against a learner that is no better placed.
   const isWhole = peers.every(view => view.isHealthy || !isVoter(view))
   const costOf = (view: PeerView, rule: PlacementRule): number => {
@@ -171,17 +215,24 @@ export function fitRegion(of: FitCase, leaderId: PeerId): RegionFit {
   const unfilled = slots.map(() => weights.missing)
   const byMerit = (left: PeerView, right: PeerView): number =>
     Number(isVoter(right)) - Number(isVoter(left)) || ranks.get(left)! - ranks.get(right)!
-  const { chosen } = barredChoices(groups.map(group => group.toSorted(byMerit))).map(barred => {
-    const costs = slots.map(({ rule }) =>
-      [...peers.map(view => isVoting(rule) && barred.includes(view) ? 2 * weights.missing : costOf(view, rule)), ...unfilled])
-    const columns = assign(costs)
-    return { chosen: columns, cost: columns.reduce((sum, column, slot) => sum + costs[slot]![column]!, 0) }
-  }).reduce((best, one) => one.cost < best.cost ? one : best)
-  const seats = chosen.flatMap((column, slot) => column < peers.length ? [{ ...slots[slot]!, view: peers[column]! }] : [])
+  const { chosen } = barredChoices(groups.map(group => group.toSorted(byMerit)))
+    .map(barred => {
+      const costs = slots.map(({ rule }) => [
+        ...peers.map(view => (isVoting(rule) && barred.includes(view) ? 2 * weights.missing : costOf(view, rule))),
+        ...unfilled,
+      ])
+      const columns = assign(costs)
+      return { chosen: columns, cost: columns.reduce((sum, column, slot) => sum + costs[slot]![column]!, 0) }
+    })
+    .reduce((best, one) => (one.cost < best.cost ? one : best))
+  const seats = chosen.flatMap((column, slot) =>
+    column < peers.length ? [{ ...slots[slot]!, view: peers[column]! }] : [],
+  )
   if (of.rules.learners > 0) partVoters(seats, of, leaderId)
   const served = rules.map((_rule, at) => seats.filter(seat => seat.at === at).map(seat => seat.view))
   const used = new Set(served.flat())
-  const spare = peers.filter(view => !used.has(view))
+  const spare = peers
+    .filter(view => !used.has(view))
     .sort((left, right) => near.get(right)! - near.get(left)! || ranks.get(right)! - ranks.get(left)!)
   return { served, spare }
 }

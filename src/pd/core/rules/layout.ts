@@ -22,8 +22,9 @@ export interface KeyRules {
   readonly placeKeys: readonly string[]
 }
 
-const nameOf = (key: string): string => key === '' ? 'the end' : `x'${toHex(keyBytes(key))}'`
-const rangeText = (start: string, end: string): string => `keys from ${start === '' ? 'the first' : nameOf(start)} to ${nameOf(end)}`
+const nameOf = (key: string): string => (key === '' ? 'the end' : `x'${toHex(keyBytes(key))}'`)
+const rangeText = (start: string, end: string): string =>
+  `keys from ${start === '' ? 'the first' : nameOf(start)} to ${nameOf(end)}`
 
 /** The key space, divided into ranges with the same rules. It is immutable, except for a cache for the most recent set of stores. */
 export class Layout {
@@ -31,7 +32,9 @@ export class Layout {
   #stores: ReadonlyMap<StoreId, StoreView> | undefined
   readonly #places = new Map<string, Places>()
 
-  private constructor(ranges: readonly KeyRules[]) { this.#ranges = ranges }
+  private constructor(ranges: readonly KeyRules[]) {
+    this.#ranges = ranges
+  }
 
   /** @returns the layout, or the reason why the rules are invalid */
   static of(rules: readonly PlacementRule[], groups: ReadonlyMap<string, RuleGroup>): Result<Layout, string> {
@@ -53,7 +56,9 @@ export class Layout {
       if (added.length > 0) active = [...active, ...added].sort((left, right) => compareRules(left, right, groups))
       const end = starts[at + 1] ?? ''
       if (active.length > ruleLimits.rulesPerKeyMax) {
-        return err(`${rangeText(start, end)} have ${active.length} rules; at most ${ruleLimits.rulesPerKeyMax} may apply to a key`)
+        return err(
+          `${rangeText(start, end)} have ${active.length} rules; at most ${ruleLimits.rulesPerKeyMax} may apply to a key`,
+        )
       }
       const held = holding(active, groups)
       const mistake = mistakeOf(held)
@@ -78,9 +83,13 @@ export class Layout {
     return undefined
   }
 
-  get caresWhoLeads(): boolean { return this.#ranges.some(range => range.caresWhoLeads) }
+  get caresWhoLeads(): boolean {
+    return this.#ranges.some(range => range.caresWhoLeads)
+  }
 
-  at(key: string): KeyRules { return this.#ranges[this.#indexOf(key)]! }
+  at(key: string): KeyRules {
+    return this.#ranges[this.#indexOf(key)]!
+  }
 
   /** The first `max` keys at which a region must be split, so that one set of rules applies to each part. */
   bordersIn(start: string, end: string, max: number): readonly string[] {
@@ -101,7 +110,8 @@ export class Layout {
     }
     const key = of.placeKeys[at]!
     let places = this.#places.get(key)
-    if (places === undefined) this.#places.set(key, places = new Places(stores, of.rules[at]!.constraints, of.locationLabels))
+    if (places === undefined)
+      this.#places.set(key, (places = new Places(stores, of.rules[at]!.constraints, of.locationLabels)))
     return places
   }
 
@@ -135,10 +145,15 @@ function mistakeOf(rules: readonly PlacementRule[]): string | undefined {
 
 function keyRules(start: string, rules: readonly PlacementRule[]): KeyRules {
   const voting = rules.filter(isVoting)
-  const labelled = voting.find(rule => rule.locationLabels.length > 0) ?? rules.find(rule => rule.locationLabels.length > 0)
+  const labelled =
+    voting.find(rule => rule.locationLabels.length > 0) ?? rules.find(rule => rule.locationLabels.length > 0)
   const locationLabels = labelled?.locationLabels ?? []
   return {
-    start, rules, locationLabels, voters: countOf(voting), learners: countOf(rules) - countOf(voting),
+    start,
+    rules,
+    locationLabels,
+    voters: countOf(voting),
+    learners: countOf(rules) - countOf(voting),
     caresWhoLeads: rules.some(rule => rule.role !== 'voter'),
     placeKeys: rules.map(rule => JSON.stringify([rule.constraints, locationLabels])),
   }

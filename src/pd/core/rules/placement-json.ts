@@ -20,7 +20,11 @@ export interface RuleJson {
   readonly role: string
   readonly is_witness: boolean
   readonly count: number
-  readonly label_constraints?: readonly { readonly key: string; readonly op: string; readonly values?: readonly string[] }[]
+  readonly label_constraints?: readonly {
+    readonly key: string
+    readonly op: string
+    readonly values?: readonly string[]
+  }[]
   readonly location_labels?: readonly string[]
   readonly isolation_level?: string
 }
@@ -37,10 +41,21 @@ const hexKey = (text: string): string => toHex(keyBytes(text)).toUpperCase()
 
 export function ruleJson(rule: PlacementRule): RuleJson {
   return {
-    group_id: rule.group, id: rule.id, ...(rule.index > 0 && { index: rule.index }), ...(rule.isOverride && { override: true }),
-    start_key: hexKey(rule.start), end_key: hexKey(rule.end), role: rule.role, is_witness: false, count: rule.count,
+    group_id: rule.group,
+    id: rule.id,
+    ...(rule.index > 0 && { index: rule.index }),
+    ...(rule.isOverride && { override: true }),
+    start_key: hexKey(rule.start),
+    end_key: hexKey(rule.end),
+    role: rule.role,
+    is_witness: false,
+    count: rule.count,
     ...(rule.constraints.length > 0 && {
-      label_constraints: rule.constraints.map(({ key, op, values }) => ({ key, op, ...(values.length > 0 && { values }) })),
+      label_constraints: rule.constraints.map(({ key, op, values }) => ({
+        key,
+        op,
+        ...(values.length > 0 && { values }),
+      })),
     }),
     ...(rule.locationLabels.length > 0 && { location_labels: rule.locationLabels }),
     ...(rule.isolationLevel !== '' && { isolation_level: rule.isolationLevel }),
@@ -48,15 +63,23 @@ export function ruleJson(rule: PlacementRule): RuleJson {
 }
 
 /** The groups and their rules, in order of precedence, lowest first. */
-export function bundlesJson(rules: readonly PlacementRule[], groups: ReadonlyMap<string, RuleGroup>): readonly BundleJson[] {
+export function bundlesJson(
+  rules: readonly PlacementRule[],
+  groups: ReadonlyMap<string, RuleGroup>,
+): readonly BundleJson[] {
   const ids = [...new Set([...rules.map(rule => rule.group), ...groups.keys()])]
   const byGroup = new Map(ids.map((id): [string, RuleJson[]] => [id, []]))
-  for (const rule of [...rules].sort((left, right) => compareRules(left, right, groups))) byGroup.get(rule.group)?.push(ruleJson(rule))
+  for (const rule of [...rules].sort((left, right) => compareRules(left, right, groups)))
+    byGroup.get(rule.group)?.push(ruleJson(rule))
   const indexOf = (id: string): number => groups.get(id)?.index ?? 0
-  return ids.sort((left, right) => indexOf(left) - indexOf(right) || (left < right ? -1 : 1)).map(id => ({
-    group_id: id, group_index: indexOf(id), group_override: groups.get(id)?.isOverride ?? false,
-    rules: byGroup.get(id) ?? [],
-  }))
+  return ids
+    .sort((left, right) => indexOf(left) - indexOf(right) || (left < right ? -1 : 1))
+    .map(id => ({
+      group_id: id,
+      group_index: indexOf(id),
+      group_override: groups.get(id)?.isOverride ?? false,
+      rules: byGroup.get(id) ?? [],
+    }))
 }
 
 const namePattern = /^[!-~]+$/
@@ -78,7 +101,9 @@ class Fields {
     this.#mistakes = mistakes
   }
 
-  wrong(text: string): void { this.#mistakes.push(`${this.where}: ${text}`) }
+  wrong(text: string): void {
+    this.#mistakes.push(`${this.where}: ${text}`)
+  }
 
   only(allowed: readonly string[]): void {
     for (const key of Object.keys(this.#value)) {
@@ -90,14 +115,18 @@ class Fields {
     const value = this.#value[key] ?? ''
     if (value === '' && !isNeeded) return ''
     if (typeof value === 'string' && pattern.test(value) && value.length <= ruleLimits.textLengthMax) return value
-    this.wrong(`${key} must be a string of 1 to ${ruleLimits.textLengthMax} characters (${allowed}), not ${describe(this.#value[key])}`)
+    this.wrong(
+      `${key} must be a string of 1 to ${ruleLimits.textLengthMax} characters (${allowed}), not ${describe(this.#value[key])}`,
+    )
     return ''
   }
 
   texts(key: string, most: number): readonly string[] {
     const value = this.#value[key] ?? []
-    const isRight = Array.isArray(value) && value.length <= most
-      && value.every(one => typeof one === 'string' && labelPattern.test(one) && one.length <= ruleLimits.textLengthMax)
+    const isRight =
+      Array.isArray(value) &&
+      value.length <= most &&
+      value.every(one => typeof one === 'string' && labelPattern.test(one) && one.length <= ruleLimits.textLengthMax)
     if (isRight && new Set(value).size === value.length) return value as string[]
     this.wrong(`${key} must be a list of up to ${most} distinct strings (${labels.allowed}), not ${describe(value)}`)
     return []
@@ -118,7 +147,8 @@ class Fields {
 
   choice<T extends string>(key: string, choices: readonly T[]): T {
     const found = choices.find(one => one === this.#value[key])
-    if (found === undefined) this.wrong(`${key} must be one of ${choices.join(', ')}, not ${describe(this.#value[key])}`)
+    if (found === undefined)
+      this.wrong(`${key} must be one of ${choices.join(', ')}, not ${describe(this.#value[key])}`)
     return found ?? choices[0]!
   }
 
@@ -126,8 +156,10 @@ class Fields {
   key(key: string): string {
     const value = this.#value[key] ?? ''
     const bytes = typeof value === 'string' ? fromHex(value) : undefined
-    const mistake = bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : validateBoundary(bytes, true)
-    if (mistake !== undefined) this.wrong(`${key} must be a region boundary in hex, as PD lists it, not ${describe(value)}: ${mistake}`)
+    const mistake =
+      bytes === undefined ? 'it is not hex' : bytes.length === 0 ? undefined : validateBoundary(bytes, true)
+    if (mistake !== undefined)
+      this.wrong(`${key} must be a region boundary in hex, as PD lists it, not ${describe(value)}: ${mistake}`)
     return bytes === undefined ? '' : keyText(bytes)
   }
 
@@ -145,37 +177,64 @@ function describe(value: unknown): string {
 }
 
 const ruleFields = [
-  'group_id', 'id', 'index', 'override', 'start_key', 'end_key', 'role', 'is_witness', 'count', 'label_constraints', 'location_labels',
-  'isolation_level', 'version', 'create_timestamp',
+  'group_id',
+  'id',
+  'index',
+  'override',
+  'start_key',
+  'end_key',
+  'role',
+  'is_witness',
+  'count',
+  'label_constraints',
+  'location_labels',
+  'isolation_level',
+  'version',
+  'create_timestamp',
 ]
 
 function constraintOf(value: Readonly<Record<string, unknown>>, where: string, mistakes: string[]): LabelConstraint {
   const fields = new Fields(value, `${where}, label_constraints`, mistakes)
   fields.only(['key', 'op', 'values'])
   const constraint = {
-    key: fields.text('key', labels), op: fields.choice('op', constraintOps), values: fields.texts('values', ruleLimits.valuesMax),
+    key: fields.text('key', labels),
+    op: fields.choice('op', constraintOps),
+    values: fields.texts('values', ruleLimits.valuesMax),
   }
   const isList = constraint.op === 'in' || constraint.op === 'notIn'
-  if (isList !== constraint.values.length > 0) fields.wrong(`${constraint.op} takes ${isList ? 'at least one of' : 'no'} values`)
+  if (isList !== constraint.values.length > 0)
+    fields.wrong(`${constraint.op} takes ${isList ? 'at least one of' : 'no'} values`)
   return constraint
 }
 
 /** @param group  the id of the enclosing bundle, if any */
-function ruleOf(value: Readonly<Record<string, unknown>>, group: string | undefined, mistakes: string[]): PlacementRule {
+function ruleOf(
+  value: Readonly<Record<string, unknown>>,
+  group: string | undefined,
+  mistakes: string[],
+): PlacementRule {
   const fields = new Fields(group === undefined ? value : { group_id: group, ...value }, 'a rule', mistakes)
   const name = { group: fields.text('group_id', names), id: fields.text('id', names) }
   fields.where = `rule ${ruleName(name)}`
   fields.only(ruleFields)
   const { votersMax, indexMax, constraintsMax, locationLabelsMax } = ruleLimits
   const rule: PlacementRule = {
-    ...name, index: fields.whole('index', 0, indexMax, 0), isOverride: fields.flag('override'), start: fields.key('start_key'),
-    end: fields.key('end_key'), role: fields.choice('role', ruleRoles), count: fields.whole('count', 1, votersMax),
+    ...name,
+    index: fields.whole('index', 0, indexMax, 0),
+    isOverride: fields.flag('override'),
+    start: fields.key('start_key'),
+    end: fields.key('end_key'),
+    role: fields.choice('role', ruleRoles),
+    count: fields.whole('count', 1, votersMax),
     constraints: fields.list('label_constraints', constraintsMax).map(one => constraintOf(one, fields.where, mistakes)),
-    locationLabels: fields.texts('location_labels', locationLabelsMax), isolationLevel: fields.text('isolation_level', labels, false),
+    locationLabels: fields.texts('location_labels', locationLabelsMax),
+    isolationLevel: fields.text('isolation_level', labels, false),
   }
   if (group && rule.group !== group) fields.wrong(`it is listed in group ${group}, but its group_id is ${rule.group}`)
-  if (rule.end !== '' && rule.end <= rule.start) fields.wrong('end_key must be above start_key, or empty for no upper bound')
-  if (rule.role === 'leader' && rule.count > 1) fields.wrong(`a region has one leader, not ${rule.count}: count must be 1`)
+  if (rule.end !== '' && rule.end <= rule.start)
+    fields.wrong('end_key must be above start_key, or empty for no upper bound')
+  if (rule.role === 'leader' && rule.count > 1)
+    fields.wrong(`a region has one leader, not ${rule.count}: count must be 1`)
   if (fields.flag('is_witness')) fields.wrong('is_witness must be false: karst has no witness replicas')
   if (rule.isolationLevel !== '' && !rule.locationLabels.includes(rule.isolationLevel)) {
     const allowed = rule.locationLabels.join(', ') || 'there are none'
@@ -187,7 +246,11 @@ function ruleOf(value: Readonly<Record<string, unknown>>, group: string | undefi
 function groupOf(fields: Fields): RuleGroup {
   const id = fields.text('group_id', names)
   fields.where = `group ${id}`
-  return { id, index: fields.whole('group_index', 0, ruleLimits.indexMax, 0), isOverride: fields.flag('group_override') }
+  return {
+    id,
+    index: fields.whole('group_index', 0, ruleLimits.indexMax, 0),
+    isOverride: fields.flag('group_override'),
+  }
 }
 
 function bundleOf(value: Readonly<Record<string, unknown>>, mistakes: string[]): PlacementChange[] {
@@ -198,7 +261,8 @@ function bundleOf(value: Readonly<Record<string, unknown>>, mistakes: string[]):
   const rules = fields.list('rules', ruleLimits.rulesMax).map(one => ruleOf(one, id, mistakes))
   const isPlain = group.index === 0 && !group.isOverride
   return [
-    { kind: 'removeGroup', id }, ...(isPlain ? [] : [{ kind: 'putGroup', group } as const]),
+    { kind: 'removeGroup', id },
+    ...(isPlain ? [] : [{ kind: 'putGroup', group } as const]),
     ...rules.map(rule => ({ kind: 'putRule', rule }) as const),
   ]
 }
@@ -209,7 +273,8 @@ function bundleOf(value: Readonly<Record<string, unknown>>, mistakes: string[]):
 function actionOf({ action, ...value }: Readonly<Record<string, unknown>>, mistakes: string[]): PlacementChange {
   const fields = new Fields({ action, ...value }, 'a change', mistakes)
   if (action === 'group') return { kind: 'putGroup', group: groupOf(fields) }
-  if (fields.choice('action', ['add', 'del']) === 'add') return { kind: 'putRule', rule: ruleOf(value, undefined, mistakes) }
+  if (fields.choice('action', ['add', 'del']) === 'add')
+    return { kind: 'putRule', rule: ruleOf(value, undefined, mistakes) }
   return { kind: 'removeRule', group: fields.text('group_id', names), id: fields.text('id', names) }
 }
 

@@ -14,7 +14,12 @@ export type PlacementChange =
   /** Removes a rule group with all of its rules. */
   | { readonly kind: 'removeGroup'; readonly id: string }
 
-const changeKinds = ['putRule', 'removeRule', 'putGroup', 'removeGroup'] as const satisfies readonly PlacementChange['kind'][]
+const changeKinds = [
+  'putRule',
+  'removeRule',
+  'putGroup',
+  'removeGroup',
+] as const satisfies readonly PlacementChange['kind'][]
 const noDefaults: ReplicationDefaults = { maxReplicas: 0, locationLabels: [], isolationLevel: '' }
 /** A rule's unique key. Display names (`ruleName`) can collide. */
 const keyOf = ({ group, id }: Pick<PlacementRule, 'group' | 'id'>): string => `${group}\n${id}`
@@ -34,9 +39,13 @@ export class PlacementState {
     readonly isDefaultRemoved: boolean,
   ) {}
 
-  get isEmpty(): boolean { return this.rules.size + this.groups.size === 0 && !this.isDefaultRemoved }
+  get isEmpty(): boolean {
+    return this.rules.size + this.groups.size === 0 && !this.isDefaultRemoved
+  }
 
-  rule(group: string, id: string): PlacementRule | undefined { return this.rules.get(keyOf({ group, id })) }
+  rule(group: string, id: string): PlacementRule | undefined {
+    return this.rules.get(keyOf({ group, id }))
+  }
 
   /** The rules in force, including the default rule. @param defaults  from this member's configuration */
   effective(defaults: ReplicationDefaults): readonly PlacementRule[] {
@@ -66,19 +75,23 @@ export class PlacementState {
     if (rules.has(defaultKey)) isDefaultRemoved = false
     const next = new PlacementState(rules, groups, isDefaultRemoved)
     const { rulesMax, groupsMax, stateBytesMax } = ruleLimits
-    if (rules.size > rulesMax) return err({ kind: 'LimitExceeded', limit: 'rulesMax', actual: rules.size, max: rulesMax })
-    if (groups.size > groupsMax) return err({ kind: 'LimitExceeded', limit: 'groupsMax', actual: groups.size, max: groupsMax })
+    if (rules.size > rulesMax)
+      return err({ kind: 'LimitExceeded', limit: 'rulesMax', actual: rules.size, max: rulesMax })
+    if (groups.size > groupsMax)
+      return err({ kind: 'LimitExceeded', limit: 'groupsMax', actual: groups.size, max: groupsMax })
     const writer = new ByteWriter('varint')
     next.write(writer)
     const bytes = writer.finish().length
-    if (bytes > stateBytesMax) return err({ kind: 'LimitExceeded', limit: 'stateBytesMax', actual: bytes, max: stateBytesMax })
+    if (bytes > stateBytesMax)
+      return err({ kind: 'LimitExceeded', limit: 'stateBytesMax', actual: bytes, max: stateBytesMax })
     const layout = Layout.of(next.effective(noDefaults), groups)
     const mistake = layout.ok ? layout.value.excess() : layout.error
     return mistake === undefined ? ok(next) : err({ kind: 'InvalidArgument', reason: `with these rules ${mistake}` })
   }
 
   write(writer: ByteWriter): void {
-    const sorted = <T>(map: ReadonlyMap<string, T>): T[] => [...map].sort(([left], [right]) => left < right ? -1 : 1).map(([, one]) => one)
+    const sorted = <T>(map: ReadonlyMap<string, T>): T[] =>
+      [...map].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, one]) => one)
     writer.u8(this.isDefaultRemoved ? 1 : 0).uint(this.groups.size)
     for (const group of sorted(this.groups)) writeGroup(writer, group)
     writer.uint(this.rules.size)
@@ -90,7 +103,11 @@ export class PlacementState {
     const isDefaultRemoved = reader.u8() === 1
     const groups = Array.from({ length: reader.uint() }, () => readGroup(reader))
     const rules = Array.from({ length: reader.uint() }, () => readRule(reader))
-    return new PlacementState(new Map(rules.map(rule => [keyOf(rule), rule])), new Map(groups.map(one => [one.id, one])), isDefaultRemoved)
+    return new PlacementState(
+      new Map(rules.map(rule => [keyOf(rule), rule])),
+      new Map(groups.map(one => [one.id, one])),
+      isDefaultRemoved,
+    )
   }
 }
 
@@ -105,18 +122,29 @@ export function writeChange(writer: ByteWriter, change: PlacementChange): void {
 export function readChange(reader: ByteReader): PlacementChange {
   const kind = reader.choice(changeKinds)
   switch (kind) {
-    case 'putRule': return { kind, rule: readRule(reader) }
-    case 'putGroup': return { kind, group: readGroup(reader) }
-    case 'removeRule': return { kind, group: reader.text(), id: reader.text() }
-    case 'removeGroup': return { kind, id: reader.text() }
+    case 'putRule':
+      return { kind, rule: readRule(reader) }
+    case 'putGroup':
+      return { kind, group: readGroup(reader) }
+    case 'removeRule':
+      return { kind, group: reader.text(), id: reader.text() }
+    case 'removeGroup':
+      return { kind, id: reader.text() }
   }
 }
 
 function writeGroup(writer: ByteWriter, { id, index, isOverride }: RuleGroup): void {
-  writer.text(id).uint(index).u8(isOverride ? 1 : 0)
+  writer
+    .text(id)
+    .uint(index)
+    .u8(isOverride ? 1 : 0)
 }
 
-const readGroup = (reader: ByteReader): RuleGroup => ({ id: reader.text(), index: reader.uint(), isOverride: reader.u8() === 1 })
+const readGroup = (reader: ByteReader): RuleGroup => ({
+  id: reader.text(),
+  index: reader.uint(),
+  isOverride: reader.u8() === 1,
+})
 
 function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
   writer.uint(texts.length)
@@ -126,7 +154,13 @@ function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
 const readTexts = (reader: ByteReader): string[] => Array.from({ length: reader.uint() }, () => reader.text())
 
 function writeRule(writer: ByteWriter, rule: PlacementRule): void {
-  writer.text(rule.group).text(rule.id).uint(rule.index).u8(rule.isOverride ? 1 : 0).text(rule.start).text(rule.end)
+  writer
+    .text(rule.group)
+    .text(rule.id)
+    .uint(rule.index)
+    .u8(rule.isOverride ? 1 : 0)
+    .text(rule.start)
+    .text(rule.end)
   writer.u8(ruleRoles.indexOf(rule.role)).uint(rule.count).uint(rule.constraints.length)
   for (const { key, op, values } of rule.constraints) writeTexts(writer.text(key).u8(constraintOps.indexOf(op)), values)
   writeTexts(writer, rule.locationLabels)
@@ -134,11 +168,31 @@ function writeRule(writer: ByteWriter, rule: PlacementRule): void {
 }
 
 function readRule(reader: ByteReader): PlacementRule {
-  const [group, id, index, isOverride, start, end] =
-    [reader.text(), reader.text(), reader.uint(), reader.u8() === 1, reader.text(), reader.text()]
+  const [group, id, index, isOverride, start, end] = [
+    reader.text(),
+    reader.text(),
+    reader.uint(),
+    reader.u8() === 1,
+    reader.text(),
+    reader.text(),
+  ]
   const [role, count] = [reader.choice(ruleRoles), reader.uint()]
-  const constraints = Array.from({ length: reader.uint() }, (): LabelConstraint =>
-    ({ key: reader.text(), op: reader.choice(constraintOps), values: readTexts(reader) }))
+  const constraints = Array.from(
+    { length: reader.uint() },
+    (): LabelConstraint => ({ key: reader.text(), op: reader.choice(constraintOps), values: readTexts(reader) }),
+  )
   const locationLabels = readTexts(reader)
-  return { group, id, index, isOverride, start, end, role, count, constraints, locationLabels, isolationLevel: reader.text() }
+  return {
+    group,
+    id,
+    index,
+    isOverride,
+    start,
+    end,
+    role,
+    count,
+    constraints,
+    locationLabels,
+    isolationLevel: reader.text(),
+  }
 }

@@ -20,7 +20,11 @@ export class Places {
   readonly #constraints: readonly LabelConstraint[]
   readonly #root = emptyNode()
 
-  constructor(stores: ReadonlyMap<StoreId, StoreView>, constraints: readonly LabelConstraint[], locationLabels: readonly string[]) {
+  constructor(
+    stores: ReadonlyMap<StoreId, StoreView>,
+    constraints: readonly LabelConstraint[],
+    locationLabels: readonly string[],
+  ) {
     this.#labels = locationLabels
     this.#constraints = constraints
     for (const { meta, liveness } of stores.values()) {
@@ -29,22 +33,31 @@ export class Places {
       node.stores++
       for (const value of this.#pathOf(meta.labels)) {
         let next = node.children.get(value)
-        if (next === undefined) node.children.set(value, next = emptyNode())
+        if (next === undefined) node.children.set(value, (next = emptyNode()))
         next.stores++
         node = next
       }
     }
   }
 
-  #pathOf(labels: Labels): string[] { return this.#labels.map(label => labels[label] ?? '') }
+  #pathOf(labels: Labels): string[] {
+    return this.#labels.map(label => labels[label] ?? '')
+  }
 
   /**
    * The fewest location labels that any free store shares with `others` (sharedLevels). Infinity if no store is free.
    * @param taken  the stores that have a replica, each listed once
    */
   leastShared(others: readonly Labels[], taken: readonly StoreView[]): number {
-    const held = taken.filter(({ meta, liveness }) => meta.state === 'up' && liveness === 'up' && matches(meta.labels, this.#constraints))
-    return this.#least(this.#root, 0, others.map(labels => this.#pathOf(labels)), held.map(({ meta }) => this.#pathOf(meta.labels)))
+    const held = taken.filter(
+      ({ meta, liveness }) => meta.state === 'up' && liveness === 'up' && matches(meta.labels, this.#constraints),
+    )
+    return this.#least(
+      this.#root,
+      0,
+      others.map(labels => this.#pathOf(labels)),
+      held.map(({ meta }) => this.#pathOf(meta.labels)),
+    )
   }
 
   #least(node: Node, depth: number, others: readonly string[][], taken: readonly string[][]): number {

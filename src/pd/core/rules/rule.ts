@@ -72,23 +72,44 @@ export interface ReplicationDefaults {
 }
 
 export const defaultRule = ({ maxReplicas, locationLabels, isolationLevel }: ReplicationDefaults): PlacementRule => ({
-  group: defaultGroup, id: defaultRuleId, index: 0, isOverride: false, start: '', end: '', role: 'voter', count: maxReplicas,
-  constraints: [], locationLabels, isolationLevel,
+  group: defaultGroup,
+  id: defaultRuleId,
+  index: 0,
+  isOverride: false,
+  start: '',
+  end: '',
+  role: 'voter',
+  count: maxReplicas,
+  constraints: [],
+  locationLabels,
+  isolationLevel,
 })
 
 export const ruleName = ({ group, id }: Pick<PlacementRule, 'group' | 'id'>): string => `${group}/${id}`
 export const isVoting = ({ role }: PlacementRule): boolean => role !== 'learner'
 
-const byText = (left: string, right: string): number => left < right ? -1 : left > right ? 1 : 0
+const byText = (left: string, right: string): number => (left < right ? -1 : left > right ? 1 : 0)
 
 /** The order of precedence: an overriding rule hides those that sort before it. */
-export function compareRules(left: PlacementRule, right: PlacementRule, groups: ReadonlyMap<string, RuleGroup>): number {
+export function compareRules(
+  left: PlacementRule,
+  right: PlacementRule,
+  groups: ReadonlyMap<string, RuleGroup>,
+): number {
   const indexOf = (rule: PlacementRule): number => groups.get(rule.group)?.index ?? 0
-  return indexOf(left) - indexOf(right) || byText(left.group, right.group) || left.index - right.index || byText(left.id, right.id)
+  return (
+    indexOf(left) - indexOf(right) ||
+    byText(left.group, right.group) ||
+    left.index - right.index ||
+    byText(left.id, right.id)
+  )
 }
 
 /** Removes the overridden rules from the sorted rules of one key. */
-export function holding(rules: readonly PlacementRule[], groups: ReadonlyMap<string, RuleGroup>): readonly PlacementRule[] {
+export function holding(
+  rules: readonly PlacementRule[],
+  groups: ReadonlyMap<string, RuleGroup>,
+): readonly PlacementRule[] {
   let before: PlacementRule[] = []
   let ofGroup: PlacementRule[] = []
   let group: string | undefined

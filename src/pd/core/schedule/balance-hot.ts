@@ -27,9 +27,11 @@ const candidatesMax = 64
 /** After a split, a region's load counts as unknown for this share of the move cooldown. */
 const unmeasuredShare = 1 / 4
 
-export const isLoaded = (store: StoreSums): boolean => store.requests > loadMin.requests || store.writtenBytes > loadMin.writtenBytes
+export const isLoaded = (store: StoreSums): boolean =>
+  store.requests > loadMin.requests || store.writtenBytes > loadMin.writtenBytes
 
-const storesOf = (round: Round, load: Load): readonly StoreSums[] => load === 'requests' ? round.leading : round.serving
+const storesOf = (round: Round, load: Load): readonly StoreSums[] =>
+  load === 'requests' ? round.leading : round.serving
 
 function loadOf(round: Round, region: RegionRecord, load: Load): number {
   const { heat } = round.cluster
@@ -45,18 +47,24 @@ function loadOf(round: Round, region: RegionRecord, load: Load): number {
  * Other schedulers move only regions well below it to such a store, so the two never pass the same ones back and forth.
  */
 const notableLoad = (store: StoreSums, load: Load, mean: number): number =>
-  Math.min(0.02 * mean, 0.9 * store[load] / Math.max(1, load === 'requests' ? store.leaders : store.view.regions))
+  Math.min(0.02 * mean, (0.9 * store[load]) / Math.max(1, load === 'requests' ? store.leaders : store.view.regions))
 
 /** Keeps the schedulers that count regions, bytes or requests from working against the load spreader. */
 function busyGuard(round: Round, region: RegionRecord, to: StoreSums, from: StoreSums): string | undefined {
-  const { nowMs, cluster: { heat, cooldowns, config, settings } } = round
-  const isFilling = ({ view: { space } }: StoreSums): boolean => space.availableBytes < (1 - config.highSpaceRatio) * space.capacityBytes
+  const {
+    nowMs,
+    cluster: { heat, cooldowns, config, settings },
+  } = round
+  const isFilling = ({ view: { space } }: StoreSums): boolean =>
+    space.availableBytes < (1 - config.highSpaceRatio) * space.capacityBytes
   if (!settings().isOn('balance-hot-region') || (isFilling(from) && !isFilling(to))) return undefined
   const carriesLoad = region.leaderStore === from.storeId || (heat.flowOf(region)?.writes ?? 0) > 0
   const percent = carriesLoad ? Math.max(heat.busyPercentOf(region), heat.busyPercentOf(region, to.storeId)) : 0
-  if (percent === 0 && cooldowns.refusal(region.regionId, 'split', nowMs, unmeasuredShare) === undefined) return undefined
+  if (percent === 0 && cooldowns.refusal(region.regionId, 'split', nowMs, unmeasuredShare) === undefined)
+    return undefined
   if (nowMs < heat.busy.spreadingUntilMs) return 'the load of busy stores is being spread'
-  if (heat.busy.percentOf(to.storeId) + percent >= stillBusyPercent) return `the move would make store ${to.storeId} busy`
+  if (heat.busy.percentOf(to.storeId) + percent >= stillBusyPercent)
+    return `the move would make store ${to.storeId} busy`
   const isBusy = heat.busy.percentOf(from.storeId) >= busyPercentMin
   return isBusy ? `store ${from.storeId} is busy, so its regions are placed by their load` : undefined
 }
@@ -99,7 +107,9 @@ export class BalanceHot implements Scheduler {
   }
 
   explain(round: Round, region: RegionRecord): readonly string[] {
-    return round.cluster.heat.flowOf(region) === undefined ? ['it is not a hot region'] : this.#transfers.explain(round, region)
+    return round.cluster.heat.flowOf(region) === undefined
+      ? ['it is not a hot region']
+      : this.#transfers.explain(round, region)
   }
 
   /** Excludes stores that are being filled, which get their share of the load along with their share of the regions. */
@@ -123,16 +133,27 @@ export class BalanceHot implements Scheduler {
     const isLongHot = ({ storeId }: StoreSums): boolean =>
       round.nowMs - (this.#hotSinceMs[load].get(storeId) ?? Infinity) >= patience * round.cluster.config.cooldownMs
     return {
-      name: load === 'requests' ? 'requests' : 'written bytes', stores, weight,
+      name: load === 'requests' ? 'requests' : 'written bytes',
+      stores,
+      weight,
       score: (store, added) => store[load] + added,
       isUneven: (from, to, isLevelling) =>
-        to[load] < mean && from[load] > Math.max(loadMin[load], relievedRatio * mean) && (isLevelling || isLongHot(from)),
-      candidates: from => from.hot.filter(region => load === 'writtenBytes' || region.leaderStore === from.storeId)
-        .sort((left, right) => weight(right) - weight(left)).slice(0, candidatesMax),
-      regionRefusal: (region, from) => weight(region) >= notableLoad(from, load, mean) ? undefined : 'its load is too small to matter',
-      refusal: (region, to, from) => round.cluster.heat.busy.percentOf(to.storeId) >= stillBusyPercent ? `store ${to.storeId} is busy`
-        : busyGuard(round, region, to, from),
-      text: store => load === 'requests' ? `${store.requests} requests/s` : `${Math.round(store.writtenBytes / 1024)} KiB/s`,
+        to[load] < mean &&
+        from[load] > Math.max(loadMin[load], relievedRatio * mean) &&
+        (isLevelling || isLongHot(from)),
+      candidates: from =>
+        from.hot
+          .filter(region => load === 'writtenBytes' || region.leaderStore === from.storeId)
+          .sort((left, right) => weight(right) - weight(left))
+          .slice(0, candidatesMax),
+      regionRefusal: (region, from) =>
+        weight(region) >= notableLoad(from, load, mean) ? undefined : 'its load is too small to matter',
+      refusal: (region, to, from) =>
+        round.cluster.heat.busy.percentOf(to.storeId) >= stillBusyPercent
+          ? `store ${to.storeId} is busy`
+          : busyGuard(round, region, to, from),
+      text: store =>
+        load === 'requests' ? `${store.requests} requests/s` : `${Math.round(store.writtenBytes / 1024)} KiB/s`,
     }
   }
 }

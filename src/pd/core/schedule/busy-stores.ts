@@ -58,17 +58,26 @@ export class BusyStores {
   #sinceMs: number | undefined
   #waitingSinceMs: number | undefined
 
-  constructor(tree: RegionTree) { this.#tree = tree }
+  constructor(tree: RegionTree) {
+    this.#tree = tree
+  }
 
   heard(store: StoreId, load: StoreLoad, nowMs: number): void {
     if (load.busyPercent === undefined) return this.forget(store)
     const earlier = this.#stores.get(store)?.anchors.findLast(anchor => nowMs - anchor.atMs >= settleMs)
     const report: Report = {
-      atMs: nowMs, percent: Math.min(100, load.busyPercent), load: { ...load, busiest: load.busiest.slice(0, busiestMax) },
+      atMs: nowMs,
+      percent: Math.min(100, load.busyPercent),
+      load: { ...load, busiest: load.busiest.slice(0, busiestMax) },
       swing: earlier === undefined ? 0 : swingOf(earlier.load, load),
     }
-    const known = this.#stores.get(store)
-      ?? { latest: report, anchors: [report, report], busySinceMs: Infinity, ignoredUntilMs: -Infinity, reports: [] }
+    const known = this.#stores.get(store) ?? {
+      latest: report,
+      anchors: [report, report],
+      busySinceMs: Infinity,
+      ignoredUntilMs: -Infinity,
+      reports: [],
+    }
     this.#stores.set(store, known)
     known.latest = report
     if (earlier === known.anchors[1]) known.anchors = [earlier, report]
@@ -80,7 +89,8 @@ export class BusyStores {
     if (this.#sinceMs === undefined || nowMs < Math.max(this.#sinceMs, known.ignoredUntilMs)) return
     const last = known.reports.at(-1)
     if (last !== undefined && nowMs - this.#sinceMs >= jump.afterMs && isJump(last, report)) return this.restart(nowMs)
-    const versions = report.load.busiest.filter(flow => requestsOf(flow) >= notableShare * requestsOf(load))
+    const versions = report.load.busiest
+      .filter(flow => requestsOf(flow) >= notableShare * requestsOf(load))
       .map(({ regionId }) => [regionId, this.#tree.byId(regionId)?.version] as const)
     const slotAtMs = last !== undefined && nowMs - last.slotAtMs < settleMs ? known.reports.pop()!.slotAtMs : nowMs
     if (known.reports.push({ ...report, slotAtMs, versions }) > reportsMax) known.reports.shift()
@@ -98,7 +108,13 @@ export class BusyStores {
   }
 
   leaderMoved(region: RegionId, from: StoreId, to: StoreId, nowMs: number): void {
-    if (this.#stores.get(from)?.reports.at(-1)?.versions.some(([id]) => id === region) !== true) return
+    if (
+      this.#stores
+        .get(from)
+        ?.reports.at(-1)
+        ?.versions.some(([id]) => id === region) !== true
+    )
+      return
     for (const store of [from, to]) this.#invalidate(this.#stores.get(store), nowMs)
   }
 
@@ -108,10 +124,14 @@ export class BusyStores {
     known.ignoredUntilMs = nowMs + settleMs
   }
 
-  forget(store: StoreId): void { this.#stores.delete(store) }
+  forget(store: StoreId): void {
+    this.#stores.delete(store)
+  }
 
   /** The store's event-loop utilization in percent, from its latest report; 0 if unknown. */
-  percentOf(store: StoreId): number { return this.#stores.get(store)?.latest.percent ?? 0 }
+  percentOf(store: StoreId): number {
+    return this.#stores.get(store)?.latest.percent ?? 0
+  }
 
   /** Estimates the percentage of the store's event loop that `requests` per second take. */
   percentFor(store: StoreId, requests: number): number {
@@ -121,7 +141,11 @@ export class BusyStores {
 
   isLongBusy(store: StoreId): boolean {
     const known = this.#stores.get(store)
-    return known !== undefined && known.latest.percent >= busyPercentMin && known.latest.atMs - known.busySinceMs >= confirmMs
+    return (
+      known !== undefined &&
+      known.latest.percent >= busyPercentMin &&
+      known.latest.atMs - known.busySinceMs >= confirmMs
+    )
   }
 
   /** @returns the reports of those stores that have any, oldest first; undefined if no store is busy, or reports are still expected */
@@ -129,25 +153,31 @@ export class BusyStores {
     if (this.#sinceMs === undefined || nowMs < this.#sinceMs) return undefined
     if (stores.every(store => this.percentOf(store) < stillBusyPercent)) this.#clear()
     // Use only reports from after a store became busy, because earlier ones may predate the load.
-    const fromMs = Math.min(...stores.filter(store => this.isLongBusy(store)).map(store => this.#stores.get(store)!.busySinceMs))
+    const fromMs = Math.min(
+      ...stores.filter(store => this.isLongBusy(store)).map(store => this.#stores.get(store)!.busySinceMs),
+    )
     if (fromMs === Infinity) return undefined
     const measured = new Map<StoreId, readonly Report[]>()
     let isComplete = true
     for (const store of stores) {
       const known = this.#stores.get(store)
       if (known === undefined) continue
-      const hasSplit = known.reports[0]?.versions.some(([id, version]) => this.#tree.byId(id)?.version !== version) === true
+      const hasSplit =
+        known.reports[0]?.versions.some(([id, version]) => this.#tree.byId(id)?.version !== version) === true
       if (hasSplit) this.#invalidate(known, nowMs)
       const reports = known.reports.filter(report => report.atMs >= fromMs && nowMs - report.atMs < staleMs)
       if (reports.length > 0) measured.set(store, reports)
       else isComplete = false
     }
-    this.#waitingSinceMs = isComplete ? undefined : this.#waitingSinceMs ?? nowMs
+    this.#waitingSinceMs = isComplete ? undefined : (this.#waitingSinceMs ?? nowMs)
     return nowMs - (this.#waitingSinceMs ?? -Infinity) >= waitMsMax ? measured : undefined
   }
 }
 
 function isJump(before: Report, after: Report): boolean {
   const requests = [requestsOf(before.load), requestsOf(after.load)]
-  return Math.max(before.percent, after.percent) >= jump.percentMin && Math.max(...requests) > jump.factor * Math.min(...requests)
+  return (
+    Math.max(before.percent, after.percent) >= jump.percentMin &&
+    Math.max(...requests) > jump.factor * Math.min(...requests)
+  )
 }

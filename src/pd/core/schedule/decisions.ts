@@ -22,20 +22,26 @@ export class Decisions {
 
   constructor(readonly scheduler: string) {}
 
-  get verdict(): string { return this.#verdict?.text ?? 'it has not run yet' }
-  get all(): readonly Decision[] { return this.#verdict === undefined ? this.#moves : [...this.#moves, this.#verdict] }
+  get verdict(): string {
+    return this.#verdict?.text ?? 'it has not run yet'
+  }
+  get all(): readonly Decision[] {
+    return this.#verdict === undefined ? this.#moves : [...this.#moves, this.#verdict]
+  }
 
   /** Records the reason against a candidate, if there is one. @returns true if there is none */
   accepts(regionId: RegionId | 0, storeId: StoreId | 0, reason: string | undefined): boolean {
     if (reason === undefined) return true
     const isNoted = (one: Rejection): boolean => one.regionId === regionId && one.reason === reason
-    if (this.#rejected.length < rejectionsMax && !this.#rejected.some(isNoted)) this.#rejected.push({ regionId, storeId, reason })
+    if (this.#rejected.length < rejectionsMax && !this.#rejected.some(isNoted))
+      this.#rejected.push({ regionId, storeId, reason })
     return false
   }
 
   moved(regionId: RegionId, storeIds: readonly StoreId[], text: string, atMs: number): void {
     const { scheduler } = this
-    if (this.#moves.push({ scheduler, atMs, text, regionId, storeIds, rejected: this.#rejected }) > decisionsMax) this.#moves.shift()
+    if (this.#moves.push({ scheduler, atMs, text, regionId, storeIds, rejected: this.#rejected }) > decisionsMax)
+      this.#moves.shift()
     this.#rejected = []
   }
 

@@ -14,11 +14,16 @@ const batchMax = 128
 
 /** @param idleText  the verdict while `storesOf` returns no store */
 export const evictLeaders = (storesOf: (round: Round) => readonly StoreId[], idleText: string): Scheduler => ({
-  run: (round, decisions) => storesOf(round).flatMap(id => round.stores.get(id) ?? []).map(store => {
-    const reason = round.cluster.conditions.leaderBar(store.storeId) ?? ''
-    for (const region of round.sample(store, 'led', batchMax)) if (store.transfers < batchMax) evict(round, decisions, region, reason)
-    return `${reason}; it leads ${round.cluster.tree.countsOf(store.storeId).leaders} regions`
-  }).join('; ') || idleText,
+  run: (round, decisions) =>
+    storesOf(round)
+      .flatMap(id => round.stores.get(id) ?? [])
+      .map(store => {
+        const reason = round.cluster.conditions.leaderBar(store.storeId) ?? ''
+        for (const region of round.sample(store, 'led', batchMax))
+          if (store.transfers < batchMax) evict(round, decisions, region, reason)
+        return `${reason}; it leads ${round.cluster.tree.countsOf(store.storeId).leaders} regions`
+      })
+      .join('; ') || idleText,
 })
 
 function evict(round: Round, decisions: Decisions, region: RegionRecord, reason: string): void {
@@ -31,14 +36,27 @@ function evict(round: Round, decisions: Decisions, region: RegionRecord, reason:
   const isSibling = ({ view: { node } }: StoreSums): boolean => node !== undefined && node === from?.view.node
   // Treat the other stores of a stopping node as stopping too, although they may not have reported it yet.
   const isStopping = from !== undefined && round.cluster.conditions.stopping.includes(from.storeId)
-  const able = round.followersOf(region).filter(to => decisions.accepts(regionId, to.storeId,
-    isStopping && isSibling(to) ? `store ${to.storeId} is on the node that is stopping` : transfereeRefusal(round, region, to)))
+  const able = round
+    .followersOf(region)
+    .filter(to =>
+      decisions.accepts(
+        regionId,
+        to.storeId,
+        isStopping && isSibling(to)
+          ? `store ${to.storeId} is on the node that is stopping`
+          : transfereeRefusal(round, region, to),
+      ),
+    )
   // An eviction does not wait for the voter that the placement rules prefer as leader. It takes the available one with the lowest
   // penalty.
   const { config, liveness } = round.cluster
   const penalties = leaderPenalties(region.peers(), rulesOf(config, region.peerCount).at(region.start), round.views)
-  const [transferee] = able.sort((left, right) => penalties.get(left.storeId)! - penalties.get(right.storeId)!
-    || Number(isSibling(left)) - Number(isSibling(right)) || liveness.compareTargets(region.leaderStore, left.storeId, right.storeId))
+  const [transferee] = able.sort(
+    (left, right) =>
+      penalties.get(left.storeId)! - penalties.get(right.storeId)! ||
+      Number(isSibling(left)) - Number(isSibling(right)) ||
+      liveness.compareTargets(region.leaderStore, left.storeId, right.storeId),
+  )
   if (transferee === undefined) decisions.accepts(regionId, 0, 'no other replica can lead it')
   else round.start(decisions, region, planOf(transferStep(region, transferee)), reason)
 }
@@ -50,7 +68,8 @@ export const grantLeaders = (id: StoreId): Scheduler => ({
     if (refusal !== undefined) return refusal
     for (const region of round.sample(store, 'followed', batchMax)) {
       if (store.transfers >= batchMax) break
-      if (!decisions.accepts(region.regionId, id, busyRefusal(round, region) ?? transferRefusal(round, region, store))) continue
+      if (!decisions.accepts(region.regionId, id, busyRefusal(round, region) ?? transferRefusal(round, region, store)))
+        continue
       round.start(decisions, region, planOf(transferStep(region, store)), `leaders are granted to store ${id}`)
     }
     return `store ${id} leads ${round.cluster.tree.countsOf(id).leaders} of its ${store.view.regions} regions`

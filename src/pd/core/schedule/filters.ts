@@ -19,14 +19,17 @@ export function leaderlessRefusal({ cluster }: Round, region: RegionRecord): str
 export function busyRefusal(round: Round, region: RegionRecord): string | undefined {
   if (round.mergeTargets.has(region.regionId)) return 'a neighbour is being merged into it'
   const pending = round.cluster.operators.pendingOf(region.regionId)
-  return pending === undefined ? leaderlessRefusal(round, region) : `${pending.name} is under way, by ${pending.by ?? pending.source}`
+  return pending === undefined
+    ? leaderlessRefusal(round, region)
+    : `${pending.name} is under way, by ${pending.by ?? pending.source}`
 }
 
 /** Balancers move replicas only of healthy regions that satisfy their rules. The replica checker handles the others. */
 export function illRefusal({ cluster: { config }, views }: Round, region: RegionRecord): string | undefined {
   for (const peer of region.peers()) {
     const { isHealthy, isLost, isPending } = peerViewOf(peer, region, views, config, true)
-    if (isLost || !isHealthy) return `its replica on store ${peer.storeId} ${isLost ? 'is to be replaced' : 'does not respond'}`
+    if (isLost || !isHealthy)
+      return `its replica on store ${peer.storeId} ${isLost ? 'is to be replaced' : 'does not respond'}`
     if (isPending) return `its replica on store ${peer.storeId} has not caught up`
     if (peer.role !== 'voter' && peer.role !== 'learner') return 'its membership is changing'
   }
@@ -62,26 +65,40 @@ export function transfereeRefusal(round: Round, region: RegionRecord, store: Sto
 }
 
 export function grantRefusal({ cluster }: Round, { leaderStore: store }: RegionRecord): string | undefined {
-  return store !== undefined && cluster.conditions.isGranted(store) ? `leaders are granted to store ${store}` : undefined
+  return store !== undefined && cluster.conditions.isGranted(store)
+    ? `leaders are granted to store ${store}`
+    : undefined
 }
 
 export const unstableRefusal = ({ cluster }: Round, region: RegionRecord, to: StoreId): string | undefined =>
   cluster.liveness.instability(region.leaderStore, to)
 
 export function transferRefusal(round: Round, region: RegionRecord, to: StoreSums): string | undefined {
-  return transfereeRefusal(round, region, to) ?? grantRefusal(round, region) ?? unstableRefusal(round, region, to.storeId)
-    ?? leaderRefusal(region, region.peerOn(to.storeId)!, round.views, round.cluster.config)
+  return (
+    transfereeRefusal(round, region, to) ??
+    grantRefusal(round, region) ??
+    unstableRefusal(round, region, to.storeId) ??
+    leaderRefusal(region, region.peerOn(to.storeId)!, round.views, round.cluster.config)
+  )
 }
 
-export function transferDelay({ cluster: { config, conditions } }: Round, { storeId, transfers }: StoreSums): string | undefined {
-  return transfers < config.leaderScheduleLimit ? conditions.suspicionOf(storeId)
+export function transferDelay(
+  { cluster: { config, conditions } }: Round,
+  { storeId, transfers }: StoreSums,
+): string | undefined {
+  return transfers < config.leaderScheduleLimit
+    ? conditions.suspicionOf(storeId)
     : `store ${storeId} has ${transfers} transfers under way (leader-schedule-limit)`
 }
 
 // --- replicas ----------------------------------------------------------------------------------------------------
 
 /** A store's expected space after the moves since its last report, those in progress, and `bytes` more. */
-export function spaceAfter({ cluster }: Round, { storeId, view: { space }, weight }: StoreSums, bytes: number): StoreSpace {
+export function spaceAfter(
+  { cluster }: Round,
+  { storeId, view: { space }, weight }: StoreSums,
+  bytes: number,
+): StoreSpace {
   const { capacityBytes, availableBytes, reserveBytes, isDiskFull, storesOnDisk = 1 } = space
   const coming = weight - cluster.reportedWeight(storeId) + bytes
   return { capacityBytes, availableBytes: availableBytes - coming, reserveBytes, isDiskFull, storesOnDisk }
@@ -92,13 +109,21 @@ export function replicaTargetRefusal(round: Round, store: StoreSums, bytes = 0):
   const { conditions, config } = round.cluster
   const space = spaceAfter(round, store, bytes)
   const isShort = isLowSpace(space, view.regions, config) || !hasSpaceFor(space, 0)
-  return absenceRefusal(store) ?? conditions.unhealthyReason(storeId)
-    ?? (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : undefined)
+  return (
+    absenceRefusal(store) ??
+    conditions.unhealthyReason(storeId) ??
+    (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : undefined)
+  )
 }
 
 export function moveDelay(round: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined {
-  const { cluster: { config }, moving } = round
-  return moving < config.regionScheduleLimit ? storeDelay(round, store, way) : `${moving} replicas are being moved (region-schedule-limit)`
+  const {
+    cluster: { config },
+    moving,
+  } = round
+  return moving < config.regionScheduleLimit
+    ? storeDelay(round, store, way)
+    : `${moving} replicas are being moved (region-schedule-limit)`
 }
 
 export function storeDelay({ cluster, nowMs }: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined {
@@ -109,6 +134,7 @@ export function storeDelay({ cluster, nowMs }: Round, store: StoreSums, way: 'ad
   if (moves >= config.maxPendingPeers) return `store ${storeId} has ${moves} moves under way (max-pending-peer-count)`
   const stats = liveness.statsOf(storeId)
   const snapshots = Math.max(stats?.snapshotsReceiving ?? 0, stats?.snapshotsSending ?? 0)
-  if (snapshots >= config.maxSnapshots) return `store ${storeId} has ${snapshots} raft snapshots under way (max-snapshot-count)`
+  if (snapshots >= config.maxSnapshots)
+    return `store ${storeId} has ${snapshots} raft snapshots under way (max-snapshot-count)`
   return conditions.suspicionOf(storeId) ?? priority.refusal(0, nowMs) ?? limits.refusal(storeId, way, nowMs)
 }

@@ -38,7 +38,7 @@ export class HotRegions {
   heard(store: StoreId, load: StoreLoad, nowMs: number): void {
     this.busy.heard(store, load, nowMs)
     const named = load.busiest.slice(0, busiestMax)
-    const heat = new Map([...this.#heat.get(store) ?? []].filter(([, { movedAtMs }]) => nowMs - movedAtMs < settleMs))
+    const heat = new Map([...(this.#heat.get(store) ?? [])].filter(([, { movedAtMs }]) => nowMs - movedAtMs < settleMs))
     let rest = named.reduce((sum, flow) => sum - requestsOf(flow), requestsOf(load))
     for (const [id, { flow }] of heat) if (!named.some(one => one.regionId === id)) rest -= requestsOf(flow)
     for (const flow of named) {
@@ -63,7 +63,9 @@ export class HotRegions {
     this.#rest.delete(store)
   }
 
-  restOn(store: StoreId): number { return this.#rest.get(store) ?? 0 }
+  restOn(store: StoreId): number {
+    return this.#rest.get(store) ?? 0
+  }
 
   flowOf({ regionId, leaderStore }: RegionRecord): Flow | undefined {
     return leaderStore === undefined ? undefined : this.#heat.get(leaderStore)?.get(regionId)?.flow

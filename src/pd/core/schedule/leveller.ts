@@ -67,7 +67,14 @@ export class Leveller implements Scheduler {
     if (lowest === undefined || highest === undefined) return `no store can take ${measure.name}`
     const span = spanText(measure, highest, lowest)
     if (!this.#isUneven(round, measure, highest, lowest)) return `${measure.name} are within the tolerance: ${span}`
-    const run: Run = { round, measure, decisions, mean: meanOf(stores, store => measure.score(store, 0)), pairs: 0, delay: undefined }
+    const run: Run = {
+      round,
+      measure,
+      decisions,
+      mean: meanOf(stores, store => measure.score(store, 0)),
+      pairs: 0,
+      delay: undefined,
+    }
     const moves = this.#level(run, stores)
     if (moves > 0) return `${measure.name} are being moved: ${span}`
     if (run.delay === undefined) return `${measure.name} are uneven, and none of the examined regions can move: ${span}`
@@ -85,10 +92,16 @@ export class Leveller implements Scheduler {
     let moves = 0
     for (let left = sourcesMax; left > 0 && run.pairs < pairsMax; left--) {
       const highest = ascending(stores, measure).at(-1)!
-      const targets = this.#ready(run, ascending(able, measure).filter(to => this.#isUneven(round, measure, highest, to)), 'add')
+      const targets = this.#ready(
+        run,
+        ascending(able, measure).filter(to => this.#isUneven(round, measure, highest, to)),
+        'add',
+      )
       const [lowest] = targets
       if (lowest === undefined) break
-      const sources = stores.filter(from => !this.#tried.has(from.storeId) && this.#isUneven(round, measure, from, lowest)).reverse()
+      const sources = stores
+        .filter(from => !this.#tried.has(from.storeId) && this.#isUneven(round, measure, from, lowest))
+        .reverse()
       const [source] = this.#ready(run, sources, 'remove', 1)
       if (source === undefined) {
         this.#tried.clear()
@@ -125,12 +138,15 @@ export class Leveller implements Scheduler {
     // A transfer candidate may have been sampled from the target's followers, so any store may lead it.
     const from = move.of === 'leader' ? round.leaderOf(region) : source
     if (from === undefined || run.pairs++ >= pairsMax) return false
-    if (from !== source && (measure.score(from, 0) <= run.mean || move.delay(round, from, 'remove') !== undefined)) return false
+    if (from !== source && (measure.score(from, 0) <= run.mean || move.delay(round, from, 'remove') !== undefined))
+      return false
     if (!decisions.accepts(region.regionId, 0, this.#regionRefusal(round, measure, region, from))) return false
-    const to = this.#possible(region, targets).filter(target => !this.#isNodeTaken(round, region, from, target)).find(target => {
-      run.pairs++
-      return decisions.accepts(region.regionId, target.storeId, this.#refusal(round, measure, region, from, target))
-    })
+    const to = this.#possible(region, targets)
+      .filter(target => !this.#isNodeTaken(round, region, from, target))
+      .find(target => {
+        run.pairs++
+        return decisions.accepts(region.regionId, target.storeId, this.#refusal(round, measure, region, from, target))
+      })
     const plan = to && move.plan(round, region, from, to)
     if (to === undefined || plan === undefined) return false
     round.start(decisions, region, plan, spanText(measure, from, to))
@@ -146,21 +162,32 @@ export class Leveller implements Scheduler {
   #isNodeTaken({ views }: Round, region: RegionRecord, from: StoreSums, { view: { node } }: StoreSums): boolean {
     if (this.#move.of === 'leader' || node?.takesOneVoter !== true || node === from.view.node) return false
     const voters = region.peers().filter(peer => peer.role === 'voter')
-    return voters.some(peer => peer.storeId === from.storeId) && voters.some(peer => views.get(peer.storeId)?.node === node)
+    return (
+      voters.some(peer => peer.storeId === from.storeId) && voters.some(peer => views.get(peer.storeId)?.node === node)
+    )
   }
 
   /** The possible targets: a leader moves to a store that has a replica, a replica to a store that has none. */
   #possible(region: RegionRecord, stores: readonly StoreSums[]): readonly StoreSums[] {
     const [there, leader] = [region.peers().map(peer => peer.storeId), region.leaderStore]
-    return stores.filter(({ storeId }) => storeId !== leader && there.includes(storeId) === (this.#move.of === 'leader'))
+    return stores.filter(
+      ({ storeId }) => storeId !== leader && there.includes(storeId) === (this.#move.of === 'leader'),
+    )
   }
 
   #regionRefusal(round: Round, measure: Measure, region: RegionRecord, from: StoreSums): string | undefined {
-    const { cluster: { cooldowns }, nowMs } = round
-    return this.#move.regionRefusal(round, region) ?? round.cluster.labels.scheduleRefusal(region) ?? measure.regionRefusal(region, from)
-      ?? cooldowns.refusal(region.regionId, 'failure', nowMs)
-      ?? (this.#move.of === 'replica' ? cooldowns.refusal(region.regionId, 'replica', nowMs) : undefined)
-      ?? (region.leaderStore === from.storeId ? cooldowns.refusal(region.regionId, 'leader', nowMs) : undefined)
+    const {
+      cluster: { cooldowns },
+      nowMs,
+    } = round
+    return (
+      this.#move.regionRefusal(round, region) ??
+      round.cluster.labels.scheduleRefusal(region) ??
+      measure.regionRefusal(region, from) ??
+      cooldowns.refusal(region.regionId, 'failure', nowMs) ??
+      (this.#move.of === 'replica' ? cooldowns.refusal(region.regionId, 'replica', nowMs) : undefined) ??
+      (region.leaderStore === from.storeId ? cooldowns.refusal(region.regionId, 'leader', nowMs) : undefined)
+    )
   }
 
   #refusal(round: Round, measure: Measure, region: RegionRecord, from: StoreSums, to: StoreSums): string | undefined {
@@ -174,16 +201,27 @@ export class Leveller implements Scheduler {
   explain(round: Round, region: RegionRecord): readonly string[] {
     const measure = this.#measure(round)
     const move = this.#move
-    const stores = ascending([...round.stores.values()].filter(({ view }) => view.meta.state !== 'tombstone'), measure)
-    const from = move.of === 'leader' ? round.leaderOf(region) : stores.filter(one => region.peerOn(one.storeId) !== undefined).at(-1)
+    const stores = ascending(
+      [...round.stores.values()].filter(({ view }) => view.meta.state !== 'tombstone'),
+      measure,
+    )
+    const from =
+      move.of === 'leader'
+        ? round.leaderOf(region)
+        : stores.filter(one => region.peerOn(one.storeId) !== undefined).at(-1)
     if (from === undefined) return ['its leader has not reported']
     const refusal = this.#regionRefusal(round, measure, region, from)
     const isTaken = (to: StoreSums): number => Number(this.#isNodeTaken(round, region, from, to))
-    const targets = this.#possible(region, stores).toSorted((left, right) => isTaken(left) - isTaken(right)).slice(0, explainedMax)
+    const targets = this.#possible(region, stores)
+      .toSorted((left, right) => isTaken(left) - isTaken(right))
+      .slice(0, explainedMax)
     if (refusal !== undefined || targets.length === 0) return [refusal ?? 'there is no other store for it']
     return targets.map(to => {
-      const reason = move.targetRefusal(round, to) ?? this.#refusal(round, measure, region, from, to)
-        ?? move.delay(round, from, 'remove') ?? move.delay(round, to, 'add')
+      const reason =
+        move.targetRefusal(round, to) ??
+        this.#refusal(round, measure, region, from, to) ??
+        move.delay(round, from, 'remove') ??
+        move.delay(round, to, 'add')
       return `${move.of} from store ${from.storeId} to store ${to.storeId}: ${reason ?? 'it may be chosen'}`
     })
   }

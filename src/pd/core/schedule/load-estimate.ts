@@ -56,11 +56,15 @@ function workOf({ reads, writes, writtenBytes }: Flow): RegionCost {
 }
 
 /** The average work of the regions that the reporting store still leads, and each store's total. */
-function averageWork(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: RegionTree):
-{ readonly regions: ReadonlyMap<RegionId, RegionCost>; readonly stores: ReadonlyMap<StoreId, number> } {
+function averageWork(
+  measured: ReadonlyMap<StoreId, readonly Report[]>,
+  tree: RegionTree,
+): { readonly regions: ReadonlyMap<RegionId, RegionCost>; readonly stores: ReadonlyMap<StoreId, number> } {
   const regions = new Map<RegionId, RegionCost>()
   const stores = new Map<StoreId, number>()
-  const add = (store: StoreId, work: number): void => { stores.set(store, (stores.get(store) ?? 0) + work) }
+  const add = (store: StoreId, work: number): void => {
+    stores.set(store, (stores.get(store) ?? 0) + work)
+  }
   for (const [store, reports] of measured) {
     for (const { load } of reports) {
       const all = workOf(load)
@@ -80,12 +84,14 @@ function averageWork(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: Re
 
 /** The mean wait of requests at each busy store that reports one and serves mostly reads. */
 function busyWaitsOf(measured: ReadonlyMap<StoreId, readonly Report[]>): ReadonlyMap<StoreId, number> {
-  return new Map([...measured].flatMap(([store, reports]) => {
-    const waitMs = meanOf(reports, report => report.load.queueMs ?? NaN)
-    const isRead = reports.every(({ load }) => load.writes <= queues.writeShareMax * (load.reads + load.writes))
-    const isBusy = meanOf(reports, report => report.percent) >= busyPercentMin
-    return isRead && isBusy && Number.isFinite(waitMs) && waitMs >= 0 ? [[store, waitMs]] : []
-  }))
+  return new Map(
+    [...measured].flatMap(([store, reports]) => {
+      const waitMs = meanOf(reports, report => report.load.queueMs ?? NaN)
+      const isRead = reports.every(({ load }) => load.writes <= queues.writeShareMax * (load.reads + load.writes))
+      const isBusy = meanOf(reports, report => report.percent) >= busyPercentMin
+      return isRead && isBusy && Number.isFinite(waitMs) && waitMs >= 0 ? [[store, waitMs]] : []
+    }),
+  )
 }
 
 /**
@@ -95,22 +101,35 @@ function busyWaitsOf(measured: ReadonlyMap<StoreId, readonly Report[]>): Readonl
  * their requests.
  * @returns undefined if no busy store serves enough requests
  */
-export function estimateLoad(measured: ReadonlyMap<StoreId, readonly Report[]>, tree: RegionTree): LoadEstimate | undefined {
+export function estimateLoad(
+  measured: ReadonlyMap<StoreId, readonly Report[]>,
+  tree: RegionTree,
+): LoadEstimate | undefined {
   const work = averageWork(measured, tree)
   const waitsMs = busyWaitsOf(measured)
   const longestMs = Math.max(0, ...waitsMs.values())
   const all = [...measured].map(([storeId, reports]) => {
     const share = meanOf(reports, report => report.percent) / 100
     const shortness = longestMs < queues.longMs ? 0 : 1 - (waitsMs.get(storeId) ?? longestMs) / longestMs
-    return { storeId, reports, share, busy: share * (1 - queues.discount * shortness), work: work.stores.get(storeId) ?? 0 }
+    return {
+      storeId,
+      reports,
+      share,
+      busy: share * (1 - queues.discount * shortness),
+      work: work.stores.get(storeId) ?? 0,
+    }
   })
-  const [busiest] = all.filter(store => store.work >= workMin).sort((left, right) => right.busy - left.busy || right.work - left.work)
+  const [busiest] = all
+    .filter(store => store.work >= workMin)
+    .sort((left, right) => right.busy - left.busy || right.work - left.work)
   if (busiest === undefined) return undefined
   const unit = busiest.share / busiest.work
-  const stores = new Map(all.map(({ storeId, share, busy, work: own }) => {
-    const load = Math.min(share, Math.max(busy ** 3, own * unit))
-    return [storeId, { busy, load, fixed: load, unit: own >= workMin ? load / own : unit }]
-  }))
+  const stores = new Map(
+    all.map(({ storeId, share, busy, work: own }) => {
+      const load = Math.min(share, Math.max(busy ** 3, own * unit))
+      return [storeId, { busy, load, fixed: load, unit: own >= workMin ? load / own : unit }]
+    }),
+  )
   const regions = new Map<RegionId, RegionCost>()
   for (const [id, { leader, replica }] of work.regions) {
     const region = tree.byId(id)!
@@ -118,13 +137,19 @@ export function estimateLoad(measured: ReadonlyMap<StoreId, readonly Report[]>, 
     const holders = region.peers().flatMap(peer => stores.get(peer.storeId) ?? [])
     // A replica costs no more than the least busy of its stores explains, or that store would seem to have room once it is rid of it.
     const replicaUnit = Math.min(unit, ...holders.map(store => store.unit))
-    const cost = { leader: leader * home.unit + replica * (Math.min(unit, home.unit) - replicaUnit), replica: replica * replicaUnit }
+    const cost = {
+      leader: leader * home.unit + replica * (Math.min(unit, home.unit) - replicaUnit),
+      replica: replica * replicaUnit,
+    }
     regions.set(id, cost)
     home.fixed -= cost.leader
     for (const store of holders) store.fixed -= cost.replica
   }
   const windows = 1 + (busiest.reports.at(-1)!.atMs - busiest.reports[0]!.atMs) / reportWindowMs
-  const chance = tolerance.deviations / Math.sqrt(busiest.work * windows * reportWindowMs / 1_000)
-  const drift = Math.max(tolerance.drift, tolerance.swings * meanOf([...measured.values()].flat(), report => report.swing))
+  const chance = tolerance.deviations / Math.sqrt((busiest.work * windows * reportWindowMs) / 1_000)
+  const drift = Math.max(
+    tolerance.drift,
+    tolerance.swings * meanOf([...measured.values()].flat(), report => report.swing),
+  )
   return { stores, regions, tolerance: tolerance.base + drift / windows + chance }
 }

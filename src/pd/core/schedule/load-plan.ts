@@ -71,8 +71,10 @@ interface Part {
 
 const loadOf = (bin: Bin): number => bin.fixed + bin.led + bin.held
 const fairLoadOf = (bin: Bin): number => bin.fixed + bin.led + bin.fairHeld
-const meanOf = (bins: readonly Bin[], of: (bin: Bin) => number): number => bins.reduce((sum, bin) => sum + of(bin), 0) / bins.length
-const descending = <T>(items: Iterable<T>, of: (item: T) => number): T[] => [...items].sort((left, right) => of(right) - of(left))
+const meanOf = (bins: readonly Bin[], of: (bin: Bin) => number): number =>
+  bins.reduce((sum, bin) => sum + of(bin), 0) / bins.length
+const descending = <T>(items: Iterable<T>, of: (item: T) => number): T[] =>
+  [...items].sort((left, right) => of(right) - of(left))
 
 /** Sampling for a split takes seconds, so moves of whole regions go ahead if they bring most of the relief. */
 export function planLoad(round: Round, estimate: LoadEstimate, policy: LoadPolicy): LoadPlan {
@@ -126,7 +128,9 @@ class Planner {
       this.bins.set(sums.storeId, { sums, busy, fixed, led: 0, held: 0, fairHeld: 0, parts: new Set() })
     }
     const before = (bin: Bin): number => estimate.stores.get(bin.sums.storeId)!.load
-    this.#active = descending(this.bins.values(), before).filter((_, at, all) => at < sourcesMax || at >= all.length - targetsMax)
+    this.#active = descending(this.bins.values(), before).filter(
+      (_, at, all) => at < sourcesMax || at >= all.length - targetsMax,
+    )
     this.#mean = meanOf(this.#active, before)
     for (const [id, cost] of estimate.regions) {
       const region = round.cluster.tree.byId(id)
@@ -139,10 +143,20 @@ class Planner {
     const leader = region.leaderStore === undefined ? undefined : this.bins.get(region.leaderStore)
     if (leader === undefined) return
     const stores = (whole.leader + region.peerCount * whole.replica) / this.#mean
-    const count = this.#isTrial && this.#policy.maySplit(region) ? Math.min(loadSharesMax, Math.max(1, Math.floor(stores + 0.3))) : 1
+    const count =
+      this.#isTrial && this.#policy.maySplit(region)
+        ? Math.min(loadSharesMax, Math.max(1, Math.floor(stores + 0.3)))
+        : 1
     const cost = { leader: whole.leader / count, replica: whole.replica / count }
     for (let left = count; left > 0; left--) {
-      const part: Part = { original: region, cost, mayMove: count > 1 || this.#policy.mayMove(region), record: region, leader, moves: [] }
+      const part: Part = {
+        original: region,
+        cost,
+        mayMove: count > 1 || this.#policy.mayMove(region),
+        record: region,
+        leader,
+        moves: [],
+      }
       this.parts.push(part)
       leader.led += cost.leader
       for (const bin of region.peers().flatMap(peer => this.bins.get(peer.storeId) ?? [])) {
@@ -157,17 +171,29 @@ class Planner {
   /** @returns the regions that must be split first, with the shares of their parts */
   spreadLeaders(): ReadonlyMap<RegionId, readonly number[]> {
     const splits = new Map<RegionId, readonly number[]>()
-    const sources = descending(this.#active.filter(bin => bin.busy >= sourceBusyMin), fairLoadOf).slice(0, sourcesMax)
+    const sources = descending(
+      this.#active.filter(bin => bin.busy >= sourceBusyMin),
+      fairLoadOf,
+    ).slice(0, sourcesMax)
     const leading = this.#active.filter(bin => leaderTargetRefusal(this.#round, bin.sums) === undefined)
     for (const from of sources) {
-      const led = descending([...from.parts].filter(part => part.leader === from && part.moves.length === 0), part => part.cost.leader)
+      const led = descending(
+        [...from.parts].filter(part => part.leader === from && part.moves.length === 0),
+        part => part.cost.leader,
+      )
       const largest = led.find(part => part.mayMove || this.#policy.maySplit(part.original))
       if (largest === undefined) continue
       const targets = leading.filter(to => to !== from && this.#leaderMove(largest, to) !== undefined)
       const level = meanOf([from, ...targets], fairLoadOf)
       if (fairLoadOf(from) <= (1 + this.#tolerance / 2) * level) continue
       // Transfers copy no data, so they come first.
-      for (const part of led) this.#moveWhole(part, targets.filter(to => to.parts.has(part)), level, true)
+      for (const part of led)
+        this.#moveWhole(
+          part,
+          targets.filter(to => to.parts.has(part)),
+          level,
+          true,
+        )
       for (const part of led) this.#moveWhole(part, targets, level, true)
       for (const part of led.filter(one => one.moves.length === 0)) {
         const shares = this.#carve(part, targets, level)
@@ -182,21 +208,28 @@ class Planner {
    * Moves a region's leader without splitting it. @param mustFit  if false, any move that lowers the higher of the two loads is accepted
    */
   #moveWhole(part: Part, targets: readonly Bin[], level: number, mustFit: boolean): void {
-    const { leader: from, cost: { leader: cost } } = part
+    const {
+      leader: from,
+      cost: { leader: cost },
+    } = part
     const excess = fairLoadOf(from) - level
     if (part.moves.length > 0 || !part.mayMove || cost < shareMin.move * level || excess < shareMin.part * level) return
     for (const to of descending(targets, bin => -fairLoadOf(bin))) {
       if (mustFit && cost > overshoot * Math.min(excess, level - fairLoadOf(to))) return
       // Add the cost of a new replica on the target, if the trial run did not account for it.
       const unplanned = mustFit || to.parts.has(part) ? 0 : Math.max(0, to.held + part.cost.replica - to.fairHeld)
-      const move = fairLoadOf(to) + costMargin * (cost + unplanned) < fairLoadOf(from) ? this.#leaderMove(part, to) : undefined
+      const move =
+        fairLoadOf(to) + costMargin * (cost + unplanned) < fairLoadOf(from) ? this.#leaderMove(part, to) : undefined
       if (move !== undefined) return this.#apply(part, move)
     }
   }
 
   /** Splits a region into parts that fill the least loaded stores. @returns the share that stays, if any, and the shares that leave */
   #carve(part: Part, targets: readonly Bin[], level: number): readonly number[] {
-    const { leader: from, cost: { leader: cost } } = part
+    const {
+      leader: from,
+      cost: { leader: cost },
+    } = part
     if (cost < shareMin.split * level || !this.#policy.maySplit(part.original)) return []
     const shares: number[] = []
     let left = cost
@@ -216,14 +249,25 @@ class Planner {
 
   /** The move that makes the store the region's leader: a leader transfer, or replacing the replica that is least needed. */
   #leaderMove(part: Part, to: Bin): LoadMove | undefined {
-    const { views, cluster: { config } } = this.#round
+    const {
+      views,
+      cluster: { config },
+    } = this.#round
     const { storeId } = to.sums
     if (grantRefusal(this.#round, part.original) !== undefined) return undefined
-    const mayLead = (record: RegionRecord): boolean => leaderRefusal(record, record.peerOn(storeId)!, views, config) === undefined
+    const mayLead = (record: RegionRecord): boolean =>
+      leaderRefusal(record, record.peerOn(storeId)!, views, config) === undefined
     if (to.parts.has(part)) return mayLead(part.record) ? { to: storeId, from: undefined, leads: true } : undefined
-    const holders = part.record.peers().flatMap(peer => peer.role === 'voter' ? this.bins.get(peer.storeId) ?? [] : [])
-      .sort((left, right) => right.held - right.fairHeld - (left.held - left.fairHeld) || right.sums.weight - left.sums.weight)
-    const from = holders.find(bin => this.#mayReplace(part, bin, to) && mayLead(withReplica(part.record, bin.sums.storeId, storeId)))
+    const holders = part.record
+      .peers()
+      .flatMap(peer => (peer.role === 'voter' ? (this.bins.get(peer.storeId) ?? []) : []))
+      .sort(
+        (left, right) =>
+          right.held - right.fairHeld - (left.held - left.fairHeld) || right.sums.weight - left.sums.weight,
+      )
+    const from = holders.find(
+      bin => this.#mayReplace(part, bin, to) && mayLead(withReplica(part.record, bin.sums.storeId, storeId)),
+    )
     return from && { to: storeId, from: from.sums.storeId, leads: true }
   }
 
@@ -240,12 +284,20 @@ class Planner {
     while (this.#checks < checksMax) {
       const [from] = descending(open, measure)
       if (from === undefined || measure(from) <= bound) return
-      const targets = descending(this.#active.filter(to => !this.#isTrial || to.fixed + to.led < this.#mean), bin => -measure(bin))
+      const targets = descending(
+        this.#active.filter(to => !this.#isTrial || to.fixed + to.led < this.#mean),
+        bin => -measure(bin),
+      )
       const isMoved = descending(from.parts, part => part.cost.replica).some(part => {
-        const isPinned = (part.leader === from && !this.#isTrial) || part.moves.some(move => move.to === from.sums.storeId)
+        const isPinned =
+          (part.leader === from && !this.#isTrial) || part.moves.some(move => move.to === from.sums.storeId)
         if (isPinned || !part.mayMove || part.cost.replica < shareMin.move * this.#mean) return false
-        const to = targets.find(bin =>
-          measure(bin) + costMargin * part.cost.replica < measure(from) && !bin.parts.has(part) && this.#mayReplace(part, from, bin))
+        const to = targets.find(
+          bin =>
+            measure(bin) + costMargin * part.cost.replica < measure(from) &&
+            !bin.parts.has(part) &&
+            this.#mayReplace(part, from, bin),
+        )
         if (to !== undefined) this.#apply(part, { to: to.sums.storeId, from: from.sums.storeId, leads: false })
         return to !== undefined
       })
@@ -254,9 +306,15 @@ class Planner {
   }
 
   #mayReplace({ record, original }: Part, from: Bin, to: Bin): boolean {
-    const { views, cluster: { config } } = this.#round
-    return this.#checks++ < checksMax && (replicaTargetRefusal(this.#round, to.sums, original.approximateBytes)
-      ?? moveRefusal(record, record.peerOn(from.sums.storeId)!, to.sums.view, views, config)) === undefined
+    const {
+      views,
+      cluster: { config },
+    } = this.#round
+    return (
+      this.#checks++ < checksMax &&
+      (replicaTargetRefusal(this.#round, to.sums, original.approximateBytes) ??
+        moveRefusal(record, record.peerOn(from.sums.storeId)!, to.sums.view, views, config)) === undefined
+    )
   }
 
   #apply(part: Part, move: LoadMove): void {
@@ -278,4 +336,4 @@ class Planner {
 }
 
 const withReplica = (region: RegionRecord, from: StoreId, to: StoreId): RegionRecord =>
-  region.withPeers(region.peers().map(peer => peer.storeId === from ? { ...peer, storeId: to } : peer))
+  region.withPeers(region.peers().map(peer => (peer.storeId === from ? { ...peer, storeId: to } : peer)))

@@ -71,13 +71,18 @@ export class LoadSpreader {
 
   /** @returns a verdict, or undefined if no store needs relief */
   run(round: Round, decisions: Decisions): string | undefined {
-    const { nowMs, cluster: { heat: { busy } } } = round
+    const {
+      nowMs,
+      cluster: {
+        heat: { busy },
+      },
+    } = round
     if (nowMs - this.#ranAtMs > pausedMsMin) {
       this.#pass = undefined
       busy.restart(nowMs)
     }
     this.#ranAtMs = nowMs
-    const pass = this.#pass ??= begin(round, decisions)
+    const pass = (this.#pass ??= begin(round, decisions))
     if (pass === undefined) return undefined
     if (pass.splits.length > 0 && collectParts(round, pass)) adopt(round, decisions, pass, plan(round, pass, false))
     for (const [id, job] of pass.jobs) advance(round, decisions, pass, id, job)
@@ -91,14 +96,26 @@ export class LoadSpreader {
 }
 
 function begin(round: Round, decisions: Decisions): Pass | undefined {
-  const { nowMs, serving, cluster: { heat: { busy }, tree } } = round
-  const measured = busy.measurement(serving.map(store => store.storeId), nowMs)
+  const {
+    nowMs,
+    serving,
+    cluster: {
+      heat: { busy },
+      tree,
+    },
+  } = round
+  const measured = busy.measurement(
+    serving.map(store => store.storeId),
+    nowMs,
+  )
   const estimate = measured && estimateLoad(measured, tree)
   if (estimate === undefined) return undefined
   const stores = [...estimate.stores].sort(([, left], [, right]) => right.load - left.load)
-  const bound = (1 + estimate.tolerance) * stores.reduce((sum, [, { load }]) => sum + load, 0) / stores.length
+  const bound = ((1 + estimate.tolerance) * stores.reduce((sum, [, { load }]) => sum + load, 0)) / stores.length
   const busyMin = Math.max(busyPercentMin / 100, busyGapMin + Math.min(...stores.map(([, store]) => store.busy)))
-  const overloaded = stores.flatMap(([id, store]) => busy.isLongBusy(id) && store.busy >= busyMin && store.load > bound ? [id] : [])
+  const overloaded = stores.flatMap(([id, store]) =>
+    busy.isLongBusy(id) && store.busy >= busyMin && store.load > bound ? [id] : [],
+  )
   if (overloaded.length === 0) return undefined
   const textOf = (id: StoreId): string => `store ${id} is ${Math.round(100 * estimate.stores.get(id)!.busy)}% busy`
   const reason = `${textOf(overloaded[0]!)}, and ${textOf(stores.at(-1)![0])}`
@@ -111,14 +128,20 @@ function begin(round: Round, decisions: Decisions): Pass | undefined {
 }
 
 function plan(round: Round, { estimate, overloaded, parts }: Pass, maySplit: boolean): LoadPlan {
-  const { nowMs, ranges, cluster: { cooldowns, labels } } = round
-  const isFree = (region: RegionRecord, share: number): boolean => !ranges.some(range => isInRange(region, range))
-    && cooldowns.refusal(region.regionId, 'failure', nowMs, share) === undefined
-    && (busyRefusal(round, region) ?? labels.scheduleRefusal(region)) === undefined
+  const {
+    nowMs,
+    ranges,
+    cluster: { cooldowns, labels },
+  } = round
+  const isFree = (region: RegionRecord, share: number): boolean =>
+    !ranges.some(range => isInRange(region, range)) &&
+    cooldowns.refusal(region.regionId, 'failure', nowMs, share) === undefined &&
+    (busyRefusal(round, region) ?? labels.scheduleRefusal(region)) === undefined
   const isRested = ({ regionId }: RegionRecord): boolean =>
     (cooldowns.refusal(regionId, 'leader', nowMs) ?? cooldowns.refusal(regionId, 'replica', nowMs)) === undefined
   return planLoad(round, estimate, {
-    overloaded, mayMove: region => isFree(region, failureShare) && (parts.has(region.regionId) || isRested(region)),
+    overloaded,
+    mayMove: region => isFree(region, failureShare) && (parts.has(region.regionId) || isRested(region)),
     maySplit: region => maySplit && isFree(region, 1),
   })
 }
@@ -129,7 +152,12 @@ function adopt(round: Round, decisions: Decisions, pass: Pass, { splits, moves }
   pass.untilMs = round.nowMs + (splits.size > 0 ? splitMsMax : movesMsMax)
   for (const { region, shares } of pass.splits) {
     const loadShares = shares.map(share => Math.ceil(wholeShare * share))
-    round.start(decisions, region, planOf({ kind: 'splitRegion', ...placeOf(region), keys: [], loadShares }), pass.reason)
+    round.start(
+      decisions,
+      region,
+      planOf({ kind: 'splitRegion', ...placeOf(region), keys: [], loadShares }),
+      pass.reason,
+    )
   }
 }
 
@@ -141,17 +169,27 @@ function collectParts({ nowMs, cluster: { tree, operators, heat } }: Round, pass
   // PD can learn of the parts in any order, and can move only those whose leader has reported.
   const isExpected = (split: Split): boolean => {
     const parts = partsOf(split)
-    return isRunning(split) || parts.some((part, at) => part.term === 0 || part.start !== (parts[at - 1]?.end ?? split.region.start))
+    return (
+      isRunning(split) ||
+      parts.some((part, at) => part.term === 0 || part.start !== (parts[at - 1]?.end ?? split.region.start))
+    )
   }
   if (nowMs < pass.untilMs && pass.splits.some(isExpected)) return false
   for (const split of pass.splits) {
-    const { region: { regionId }, shares } = split
-    if (isRunning(split) && operators.pendingOf(regionId)?.source === 'scheduler') operators.cancel(regionId, 'its load cannot be divided')
+    const {
+      region: { regionId },
+      shares,
+    } = split
+    if (isRunning(split) && operators.pendingOf(regionId)?.source === 'scheduler')
+      operators.cancel(regionId, 'its load cannot be divided')
     const [parts, cost] = [partsOf(split), pass.estimate.regions.get(regionId)!]
     // With fewer parts than requested, only the next measurement knows their costs. Until then the region counts as whole.
     if (parts.length !== shares.length) continue
     for (const [at, part] of parts.entries()) {
-      pass.estimate.regions.set(part.regionId, { leader: cost.leader * shares[at]!, replica: cost.replica * shares[at]! })
+      pass.estimate.regions.set(part.regionId, {
+        leader: cost.leader * shares[at]!,
+        replica: cost.replica * shares[at]!,
+      })
       pass.parts.add(part.regionId)
     }
   }
@@ -161,23 +199,34 @@ function collectParts({ nowMs, cluster: { tree, operators, heat } }: Round, pass
 
 /** Starts the region's next move if it can. A move that fails for good cancels the later ones, which build on it. */
 function advance(round: Round, decisions: Decisions, pass: Pass, id: RegionId, job: Job): void {
-  const { nowMs, cluster: { tree, operators } } = round
+  const {
+    nowMs,
+    cluster: { tree, operators },
+  } = round
   const [region, [move, ...rest]] = [tree.byId(id), job.moves]
   if (operators.of(id) !== undefined) return
   if (region === undefined || move === undefined || nowMs >= pass.untilMs) return void pass.jobs.delete(id)
-  const hasArrived = move.from === undefined || (region.peerOn(move.from) === undefined && region.peerOn(move.to) !== undefined)
-  if (hasArrived && (!move.leads || region.leaderStore === move.to)) return void pass.jobs.set(id, { moves: rest, tries: 0 })
+  const hasArrived =
+    move.from === undefined || (region.peerOn(move.from) === undefined && region.peerOn(move.to) !== undefined)
+  if (hasArrived && (!move.leads || region.leaderStore === move.to))
+    return void pass.jobs.set(id, { moves: rest, tries: 0 })
   if (job.tries === triesMax || nowMs - (job.refusedAtMs ?? nowMs) >= refusedMsMax) return void pass.jobs.delete(id)
   const next = operatorFor(round, region, hasArrived ? { ...move, from: undefined } : move)
-  job.refusedAtMs = 'isRefusal' in next && next.isRefusal ? job.refusedAtMs ?? nowMs : undefined
+  job.refusedAtMs = 'isRefusal' in next && next.isRefusal ? (job.refusedAtMs ?? nowMs) : undefined
   if ('reason' in next) return void decisions.accepts(id, move.to, next.reason)
   job.tries++
   round.start(decisions, region, next, pass.reason)
 }
 
-function operatorFor(round: Round, region: RegionRecord, { from: replaced, to: target, leads }: LoadMove):
-OperatorPlan | { readonly reason: string; readonly isRefusal: boolean } {
-  const [from, to] = [replaced === undefined ? round.leaderOf(region) : round.stores.get(replaced), round.stores.get(target)]
+function operatorFor(
+  round: Round,
+  region: RegionRecord,
+  { from: replaced, to: target, leads }: LoadMove,
+): OperatorPlan | { readonly reason: string; readonly isRefusal: boolean } {
+  const [from, to] = [
+    replaced === undefined ? round.leaderOf(region) : round.stores.get(replaced),
+    round.stores.get(target),
+  ]
   if (from === undefined || to === undefined || region.peerOn(from.storeId) === undefined) {
     return { reason: 'the region has changed since the move was planned', isRefusal: true }
   }
@@ -185,12 +234,15 @@ OperatorPlan | { readonly reason: string; readonly isRefusal: boolean } {
   const kind = replaced === undefined ? transferLeader : leads && isLeaders ? moveLeader : moveReplica
   const delay = kind.regionRefusal(round, region) ?? kind.delay(round, from, 'remove') ?? kind.delay(round, to, 'add')
   if (delay !== undefined) return { reason: delay, isRefusal: false }
-  const refusal = kind.refusal(round, region, from, to)
-    ?? (leads ? leaderTargetRefusal(round, to) ?? unstableRefusal(round, region, target) : undefined)
+  const refusal =
+    kind.refusal(round, region, from, to) ??
+    (leads ? (leaderTargetRefusal(round, to) ?? unstableRefusal(round, region, target)) : undefined)
   if (refusal !== undefined) return { reason: refusal, isRefusal: true }
   const waiting = { reason: 'PD is waiting to allocate more ids', isRefusal: false }
   if (kind !== moveReplica || !leads) return kind.plan(round, region, from, to) ?? waiting
-  const voters = region.peers().flatMap(peer => peer.role !== 'voter' ? [] : peer.storeId === replaced ? target : peer.storeId)
+  const voters = region
+    .peers()
+    .flatMap(peer => (peer.role !== 'voter' ? [] : peer.storeId === replaced ? target : peer.storeId))
   const [first, ...steps] = scatterSteps(round, region, { voters, leader: target }) ?? []
   return first === undefined ? waiting : { name: 'moveLeader', steps: [first, ...steps] }
 }

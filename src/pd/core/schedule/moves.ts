@@ -8,7 +8,14 @@ import { moveRefusal } from '../placement.js'
 import type { RegionRecord } from '../region-record.js'
 import { nodesIn } from '../store-view.js'
 import {
-  busyRefusal, grantRefusal, illRefusal, leaderTargetRefusal, moveDelay, replicaTargetRefusal, transferDelay, transferRefusal,
+  busyRefusal,
+  grantRefusal,
+  illRefusal,
+  leaderTargetRefusal,
+  moveDelay,
+  replicaTargetRefusal,
+  transferDelay,
+  transferRefusal,
   unstableRefusal,
 } from './filters.js'
 import type { Round } from './round.js'
@@ -25,11 +32,16 @@ export interface Move {
   plan(round: Round, region: RegionRecord, from: StoreSums, to: StoreSums): OperatorPlan | undefined
 }
 
-export const placeOf = ({ regionId, confVer, version }: RegionRecord): Pick<Operator, 'regionId' | 'epoch'> =>
-  ({ regionId, epoch: { confVer, version } })
+export const placeOf = ({ regionId, confVer, version }: RegionRecord): Pick<Operator, 'regionId' | 'epoch'> => ({
+  regionId,
+  epoch: { confVer, version },
+})
 
-export const transferStep = (region: RegionRecord, to: StoreSums): Operator =>
-  ({ kind: 'transferLeader', ...placeOf(region), peer: region.peerOn(to.storeId)! })
+export const transferStep = (region: RegionRecord, to: StoreSums): Operator => ({
+  kind: 'transferLeader',
+  ...placeOf(region),
+  peer: region.peerOn(to.storeId)!,
+})
 
 export const transferLeader: Move = {
   of: 'leader',
@@ -40,8 +52,9 @@ export const transferLeader: Move = {
   plan: (_round, region, _from, to) => planOf(transferStep(region, to)),
 }
 
-const placeRefusal: Move['refusal'] = (round, region, from, to) => replicaTargetRefusal(round, to, region.approximateBytes)
-  ?? moveRefusal(region, region.peerOn(from.storeId)!, to.view, round.views, round.cluster.config)
+const placeRefusal: Move['refusal'] = (round, region, from, to) =>
+  replicaTargetRefusal(round, to, region.approximateBytes) ??
+  moveRefusal(region, region.peerOn(from.storeId)!, to.view, round.views, round.cluster.config)
 
 function newPeer({ cluster }: Round, { storeId }: StoreSums): PeerRef | undefined {
   const id = cluster.takeId()
@@ -50,7 +63,10 @@ function newPeer({ cluster }: Round, { storeId }: StoreSums): PeerRef | undefine
 
 /** Replaces a voter with a new peer in a joint change. */
 function swapSteps(region: RegionRecord, old: PeerRef, peer: PeerRef): OperatorPlan['steps'] {
-  const peers: readonly PeerRef[] = [{ ...peer, role: 'voter' }, { ...old, role: 'learner' }]
+  const peers: readonly PeerRef[] = [
+    { ...peer, role: 'voter' },
+    { ...old, role: 'learner' },
+  ]
   return replacePlan({ kind: 'changePeers', ...placeOf(region), peers }, [peer]).steps
 }
 
@@ -64,18 +80,24 @@ export const moveLeader: Move = {
   targetRefusal: (round, to) => replicaTargetRefusal(round, to) ?? leaderTargetRefusal(round, to),
   delay: moveDelay,
   regionRefusal: (round, region) => busyRefusal(round, region) ?? illRefusal(round, region),
-  refusal: (round, region, from, to) => grantRefusal(round, region) ?? leaderTargetRefusal(round, to)
-    ?? unstableRefusal(round, region, to.storeId) ?? placeRefusal(round, region, from, to),
+  refusal: (round, region, from, to) =>
+    grantRefusal(round, region) ??
+    leaderTargetRefusal(round, to) ??
+    unstableRefusal(round, region, to.storeId) ??
+    placeRefusal(round, region, from, to),
   plan(round, region, from, to) {
     const [place, peer] = [placeOf(region), newPeer(round, to)]
     if (peer === undefined) return undefined
     const [name, old] = ['moveLeader', region.peerOn(from.storeId)!]
     const transfer: Operator = { kind: 'transferLeader', ...place, peer: { ...peer, role: 'voter' } }
-    if (areRivals(nodesIn(round.views), from.storeId, to.storeId)) return { name, steps: [...swapSteps(region, old, peer), transfer] }
+    if (areRivals(nodesIn(round.views), from.storeId, to.storeId))
+      return { name, steps: [...swapSteps(region, old, peer), transfer] }
     return {
       name,
       steps: [
-        { kind: 'addLearner', ...place, peer }, { kind: 'promoteLearner', ...place, peer }, transfer,
+        { kind: 'addLearner', ...place, peer },
+        { kind: 'promoteLearner', ...place, peer },
+        transfer,
         { kind: 'removePeer', ...place, peer: old },
       ],
     }
@@ -96,15 +118,26 @@ export const moveReplica: Move = {
   ...moveLeader,
   targetRefusal: replicaTargetRefusal,
   refusal: (round, region, from, to) =>
-    keepsLead(round, region, from) ? moveLeader.refusal(round, region, from, to) : placeRefusal(round, region, from, to),
+    keepsLead(round, region, from)
+      ? moveLeader.refusal(round, region, from, to)
+      : placeRefusal(round, region, from, to),
   plan(round, region, from, to) {
     if (keepsLead(round, region, from)) return moveLeader.plan(round, region, from, to)
     const [name, place, old, peer] = ['moveReplica', placeOf(region), region.peerOn(from.storeId)!, newPeer(round, to)]
     if (peer === undefined) return undefined
     if (old.role === 'learner') {
-      return { name, steps: [{ kind: 'addLearner', ...place, peer }, { kind: 'removePeer', ...place, peer: old }] }
+      return {
+        name,
+        steps: [
+          { kind: 'addLearner', ...place, peer },
+          { kind: 'removePeer', ...place, peer: old },
+        ],
+      }
     }
     const steps = swapSteps(region, old, peer)
-    return { name, steps: old.peerId === region.leaderId ? [transferStep(region, transfereeOf(round, region)!), ...steps] : steps }
+    return {
+      name,
+      steps: old.peerId === region.leaderId ? [transferStep(region, transfereeOf(round, region)!), ...steps] : steps,
+    }
   },
 }

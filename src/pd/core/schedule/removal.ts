@@ -16,7 +16,7 @@ const regionsMax = 50_000
 const namedMax = 20
 
 /** The unit that may hold one voter of a region: the store's node if that takes only one voter, otherwise the store. */
-const voterPlaceOf = ({ view }: StoreSums): object => view.node?.takesOneVoter === true ? view.node : view
+const voterPlaceOf = ({ view }: StoreSums): object => (view.node?.takesOneVoter === true ? view.node : view)
 
 /** Why these stores cannot be drained now, and what to do about it; empty if they can. Only serving stores count as targets. */
 export function removalObstacles(round: Round, leaving: readonly StoreSums[]): readonly string[] {
@@ -32,64 +32,102 @@ export function removalObstacles(round: Round, leaving: readonly StoreSums[]): r
     const voters = region.peers().filter(peer => peer.role !== 'learner')
     const staying = (peers: readonly { readonly storeId: StoreId }[]): readonly StoreSums[] =>
       peers.flatMap(peer => round.stores.get(peer.storeId) ?? []).filter(store => !leaving.includes(store))
-    for (const place of new Set([...staying(region.peers()).map(store => store.view), ...staying(voters).map(voterPlaceOf)])) {
+    for (const place of new Set([
+      ...staying(region.peers()).map(store => store.view),
+      ...staying(voters).map(voterPlaceOf),
+    ])) {
       shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
     }
     const answering = voters.filter(peer => round.views.get(peer.storeId)?.liveness === 'up').length
-    const reason = 2 * answering > voters.length ? leaderlessRefusal(round, region) : `${answering} of its ${voters.length} voters are up`
+    const reason =
+      2 * answering > voters.length
+        ? leaderlessRefusal(round, region)
+        : `${answering} of its ${voters.length} voters are up`
     if (reason !== undefined) stuck.push(`region ${id} cannot move: ${reason}`)
   }
-  const lacks = [...new Set([...ranges].flatMap(rules => {
-    const ofNodes = lackOfNodes(rules, others)
-    return ofNodes.length > 0 ? ofNodes : lackOfStores(rules, leaving, others)
-  }))]
-  const all = [...lacks.length > 0 ? lacks : lackOfSpace(round, leaving, others, shared), ...stuck]
+  const lacks = [
+    ...new Set(
+      [...ranges].flatMap(rules => {
+        const ofNodes = lackOfNodes(rules, others)
+        return ofNodes.length > 0 ? ofNodes : lackOfStores(rules, leaving, others)
+      }),
+    ),
+  ]
+  const all = [...(lacks.length > 0 ? lacks : lackOfSpace(round, leaving, others, shared)), ...stuck]
   return all.length <= namedMax ? all : [...all.slice(0, namedMax), `and ${all.length - namedMax} more`]
 }
 
 function regionsOn({ cluster: { tree } }: Round, stores: readonly StoreSums[]): ReadonlySet<RegionId> {
   const ids = new Set<RegionId>()
-  for (const { storeId } of stores) for (const id of tree.byStore.on(storeId)) if (ids.add(id).size === regionsMax) return ids
+  for (const { storeId } of stores)
+    for (const id of tree.byStore.on(storeId)) if (ids.add(id).size === regionsMax) return ids
   return ids
 }
 
 const lackText = (wanted: number, there: number): string => `and ${there} would be left: add ${wanted - there}`
-const withText = ({ constraints }: PlacementRule): string => constraints.length === 0 ? '' : ` with ${constraintsText(constraints)}`
+const withText = ({ constraints }: PlacementRule): string =>
+  constraints.length === 0 ? '' : ` with ${constraintsText(constraints)}`
 
 /** Each voter needs a node of its own. */
 function lackOfNodes({ rules, voters }: KeyRules, others: readonly StoreSums[]): readonly string[] {
   if (!others.some(({ view }) => view.node?.takesOneVoter === true)) return []
   const voting = rules.filter(isVoting)
   const nodesFor = (some: readonly PlacementRule[]): number =>
-    new Set(others.filter(({ view }) => some.some(rule => matches(view.meta.labels, rule.constraints))).map(voterPlaceOf)).size
-  const lacks = voting.filter(rule => nodesFor([rule]) < rule.count)
-    .map(rule => `rule ${ruleName(rule)} needs ${rule.count} nodes${withText(rule)}, ${lackText(rule.count, nodesFor([rule]))}`)
+    new Set(
+      others.filter(({ view }) => some.some(rule => matches(view.meta.labels, rule.constraints))).map(voterPlaceOf),
+    ).size
+  const lacks = voting
+    .filter(rule => nodesFor([rule]) < rule.count)
+    .map(
+      rule =>
+        `rule ${ruleName(rule)} needs ${rule.count} nodes${withText(rule)}, ${lackText(rule.count, nodesFor([rule]))}`,
+    )
   const usable = nodesFor(voting)
-  return lacks.length > 0 || usable >= voters ? lacks : [`the rules need ${voters} nodes in all, ${lackText(voters, usable)}`]
+  return lacks.length > 0 || usable >= voters
+    ? lacks
+    : [`the rules need ${voters} nodes in all, ${lackText(voters, usable)}`]
 }
 
 function lackOfStores(
-  { rules, voters, learners }: KeyRules, leaving: readonly StoreSums[], others: readonly StoreSums[],
+  { rules, voters, learners }: KeyRules,
+  leaving: readonly StoreSums[],
+  others: readonly StoreSums[],
 ): readonly string[] {
   const labels = others.map(({ view }) => view.meta.labels)
-  const lacks = rules.filter(rule => leaving.some(({ view }) => matches(view.meta.labels, rule.constraints))).flatMap(rule => {
-    const apart: typeof labels = []
-    for (const one of labels) {
-      if (matches(one, rule.constraints) && !apart.some(other => isTogether(one, other, rule)) && apart.push(one) === rule.count) return []
-    }
-    const where = rule.isolationLevel === '' ? '' : `, each in another ${rule.isolationLevel}`
-    return `rule ${ruleName(rule)} needs ${rule.count} stores${withText(rule)}${where}, ${lackText(rule.count, apart.length)}`
-  })
-  const [wanted, usable] = [voters + learners, labels.filter(one => rules.some(rule => matches(one, rule.constraints))).length]
-  return lacks.length > 0 || usable >= wanted ? lacks : [`the rules need ${wanted} stores in all, ${lackText(wanted, usable)}`]
+  const lacks = rules
+    .filter(rule => leaving.some(({ view }) => matches(view.meta.labels, rule.constraints)))
+    .flatMap(rule => {
+      const apart: typeof labels = []
+      for (const one of labels) {
+        if (
+          matches(one, rule.constraints) &&
+          !apart.some(other => isTogether(one, other, rule)) &&
+          apart.push(one) === rule.count
+        )
+          return []
+      }
+      const where = rule.isolationLevel === '' ? '' : `, each in another ${rule.isolationLevel}`
+      return `rule ${ruleName(rule)} needs ${rule.count} stores${withText(rule)}${where}, ${lackText(rule.count, apart.length)}`
+    })
+  const [wanted, usable] = [
+    voters + learners,
+    labels.filter(one => rules.some(rule => matches(one, rule.constraints))).length,
+  ]
+  return lacks.length > 0 || usable >= wanted
+    ? lacks
+    : [`the rules need ${wanted} stores in all, ${lackText(wanted, usable)}`]
 }
 
 /** @param shared  for each `voterPlaceOf`, the bytes of the leaving stores' regions that it already holds and so cannot receive */
 function lackOfSpace(
-  { cluster: { tree, config } }: Round, leaving: readonly StoreSums[], others: readonly StoreSums[], shared: ReadonlyMap<object, number>,
+  { cluster: { tree, config } }: Round,
+  leaving: readonly StoreSums[],
+  others: readonly StoreSums[],
+  shared: ReadonlyMap<object, number>,
 ): readonly string[] {
   const diskOf = ({ view }: StoreSums): string => labelOf(view.meta.labels, diskLabel)
-  const bytesOn = (stores: readonly StoreSums[]): number => stores.reduce((sum, { storeId }) => sum + tree.byStore.bytesOn(storeId), 0)
+  const bytesOn = (stores: readonly StoreSums[]): number =>
+    stores.reduce((sum, { storeId }) => sum + tree.byStore.bytesOn(storeId), 0)
   const freeBytesOf = (store: StoreSums): number => {
     const { space, regions } = store.view
     if (isLowSpace(space, regions, config)) return 0
@@ -97,12 +135,16 @@ function lackOfSpace(
     // A move within one disk frees the space that it takes.
     const freed = bytesOn(leaving.filter(one => diskOf(one) !== '' && diskOf(one) === diskOf(store)))
     // A store with few regions may exceed the low-space threshold.
-    return space.capacityBytes === 0 ? Infinity : freed + (belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes)
+    return space.capacityBytes === 0
+      ? Infinity
+      : freed + (belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes)
   }
   const rooms = new Map<object, number>()
   for (const store of others) rooms.set(voterPlaceOf(store), (rooms.get(voterPlaceOf(store)) ?? 0) + freeBytesOf(store))
   const bytes = bytesOn(leaving)
   const freeBytes = [...rooms].reduce((sum, [place, free]) => sum + Math.min(free, bytes - (shared.get(place) ?? 0)), 0)
   const mib = (count: number): string => `${Math.round(count / 2 ** 20)} MiB`
-  return bytes <= freeBytes ? [] : [`it holds ${mib(bytes)}, and the other stores have room for ${mib(freeBytes)}: add space`]
+  return bytes <= freeBytes
+    ? []
+    : [`it holds ${mib(bytes)}, and the other stores have room for ${mib(freeBytes)}: add space`]
 }

@@ -76,11 +76,17 @@ export class Round {
   readonly mergeTargets = new Set<RegionId>()
   #moving = 0
 
-  constructor(readonly cluster: Cluster, readonly views: ReadonlyMap<StoreId, StoreView>, readonly nowMs: number) {
+  constructor(
+    readonly cluster: Cluster,
+    readonly views: ReadonlyMap<StoreId, StoreView>,
+    readonly nowMs: number,
+  ) {
     const { tree, heat, operators, settings, conditions } = cluster
     this.stores = sumsOf(views, tree, heat, nowMs)
     this.serving = [...this.stores.values()].filter(({ view }) => view.meta.state === 'up' && view.liveness === 'up')
-    this.leading = this.serving.filter(({ storeId }) => conditions.leaderBar(storeId) === undefined && !conditions.isGranted(storeId))
+    this.leading = this.serving.filter(
+      ({ storeId }) => conditions.leaderBar(storeId) === undefined && !conditions.isGranted(storeId),
+    )
     this.ranges = settings().schedulers.filter(one => one.kind === 'scatter-range' && !one.isPaused)
     for (const { steps, at, operator, source } of operators.all()) {
       for (const step of steps) if (step.kind === 'mergeRegion') this.mergeTargets.add(step.target)
@@ -93,7 +99,9 @@ export class Round {
   }
 
   /** The number of replicas that schedulers are moving. */
-  get moving(): number { return this.#moving }
+  get moving(): number {
+    return this.#moving
+  }
 
   /** Samples a store's regions round-robin, so that each call returns different ones. */
   sample({ storeId }: StoreSums, part: Part, count: number): readonly RegionRecord[] {
@@ -107,7 +115,9 @@ export class Round {
 
   /** The stores of all replicas except the leader, ordered by leader count, lowest first. */
   followersOf(region: RegionRecord): readonly StoreSums[] {
-    return region.peers().flatMap(peer => peer.peerId === region.leaderId ? [] : this.stores.get(peer.storeId) ?? [])
+    return region
+      .peers()
+      .flatMap(peer => (peer.peerId === region.leaderId ? [] : (this.stores.get(peer.storeId) ?? [])))
       .sort((left, right) => left.leaders - right.leaders)
   }
 
@@ -120,11 +130,18 @@ export class Round {
     this.#moving += removed.length
     for (const store of added) limits.take(store, 'add', region.approximateBytes, this.nowMs)
     for (const store of removed) limits.take(store, 'remove', region.approximateBytes, this.nowMs)
-    const leaders = leader === region.leaderStore ? [] : [region.leaderStore, leader].filter(store => store !== undefined)
-    const what = [
-      ...added.length === 0 ? [] : [`replica from store ${removed.join(', ')} to store ${added.join(', ')}`],
-      ...leaders.length === 0 ? [] : [`leader from store ${leaders.join(' to store ')}`],
-    ].join(', ') || plan.name
-    decisions.moved(region.regionId, [...added, ...removed, ...leaders], `region ${region.regionId}, ${what}: ${reason}`, this.nowMs)
+    const leaders =
+      leader === region.leaderStore ? [] : [region.leaderStore, leader].filter(store => store !== undefined)
+    const what =
+      [
+        ...(added.length === 0 ? [] : [`replica from store ${removed.join(', ')} to store ${added.join(', ')}`]),
+        ...(leaders.length === 0 ? [] : [`leader from store ${leaders.join(' to store ')}`]),
+      ].join(', ') || plan.name
+    decisions.moved(
+      region.regionId,
+      [...added, ...removed, ...leaders],
+      `region ${region.regionId}, ${what}: ${reason}`,
+      this.nowMs,
+    )
   }
 }

@@ -20,9 +20,13 @@ export interface ScatterLayout {
 
 /** Assigns each voter, and then the leader, to the store with the fewest of the group that the rules allow. On a tie it stays. */
 export function scatterLayout(round: Round, region: RegionRecord, tally: Tally): ScatterLayout {
-  const { views, cluster: { config } } = round
+  const {
+    views,
+    cluster: { config },
+  } = round
   const votersOn = ({ storeId }: PeerRef | StoreSums): number => tally.voters.get(storeId) ?? 0
-  const leadersOn = ({ storeId }: PeerRef): number => (tally.leaders.get(storeId) ?? 0) - (storeId === region.leaderStore ? 0.5 : 0)
+  const leadersOn = ({ storeId }: PeerRef): number =>
+    (tally.leaders.get(storeId) ?? 0) - (storeId === region.leaderStore ? 0.5 : 0)
   const isGranted = grantRefusal(round, region) !== undefined
   const free = round.serving
     .filter(store => region.peerOn(store.storeId) === undefined)
@@ -31,22 +35,35 @@ export function scatterLayout(round: Round, region: RegionRecord, tally: Tally):
   for (const peer of votersOf(region).sort((left, right) => votersOn(right) - votersOn(left))) {
     const leads = peer.peerId === region.leaderId
     if (leads && isGranted) continue
-    const refusalOf = (store: StoreSums): string | undefined => replicaTargetRefusal(round, store, region.approximateBytes)
-      ?? (leads ? leaderTargetRefusal(round, store) : undefined) ?? moveRefusal(moved, peer, store.view, views, config)
+    const refusalOf = (store: StoreSums): string | undefined =>
+      replicaTargetRefusal(round, store, region.approximateBytes) ??
+      (leads ? leaderTargetRefusal(round, store) : undefined) ??
+      moveRefusal(moved, peer, store.view, views, config)
     const to = free.find(store => votersOn(store) < votersOn(peer) && refusalOf(store) === undefined)
     if (to === undefined) continue
-    moved = moved.withPeers(moved.peers().map(one => one.peerId === peer.peerId ? { ...one, storeId: to.storeId } : one))
+    moved = moved.withPeers(
+      moved.peers().map(one => (one.peerId === peer.peerId ? { ...one, storeId: to.storeId } : one)),
+    )
   }
-  const mayLead = (peer: PeerRef): boolean => !isGranted && (leaderRefusal(moved, peer, views, config)
-    ?? leaderTargetRefusal(round, round.stores.get(peer.storeId)!) ?? unstableRefusal(round, region, peer.storeId)) === undefined
-  const [leader = moved.leader!] = votersOf(moved).filter(mayLead).sort((left, right) => leadersOn(left) - leadersOn(right))
+  const mayLead = (peer: PeerRef): boolean =>
+    !isGranted &&
+    (leaderRefusal(moved, peer, views, config) ??
+      leaderTargetRefusal(round, round.stores.get(peer.storeId)!) ??
+      unstableRefusal(round, region, peer.storeId)) === undefined
+  const [leader = moved.leader!] = votersOf(moved)
+    .filter(mayLead)
+    .sort((left, right) => leadersOn(left) - leadersOn(right))
   return { voters: votersOf(moved).map(peer => peer.storeId), leader: leader.storeId }
 }
 
 const votersOf = (region: RegionRecord): PeerRef[] => region.peers().filter(peer => peer.role === 'voter')
 
 /** @returns an empty list if the region already has the layout; undefined if no peer id is available */
-export function scatterSteps(round: Round, region: RegionRecord, { voters, leader }: ScatterLayout): readonly Operator[] | undefined {
+export function scatterSteps(
+  round: Round,
+  region: RegionRecord,
+  { voters, leader }: ScatterLayout,
+): readonly Operator[] | undefined {
   const coming: PeerRef[] = []
   for (const storeId of voters.filter(store => region.peerOn(store) === undefined)) {
     const id = round.cluster.takeId()
@@ -54,8 +71,13 @@ export function scatterSteps(round: Round, region: RegionRecord, { voters, leade
     coming.push({ peerId: peerId(id), storeId, role: 'voter' })
   }
   const place = placeOf(region)
-  const going = votersOf(region).filter(peer => !voters.includes(peer.storeId)).map((peer): PeerRef => ({ ...peer, role: 'learner' }))
-  const moves = coming.length === 0 ? [] : replacePlan({ kind: 'changePeers', ...place, peers: [...coming, ...going] }, coming).steps
+  const going = votersOf(region)
+    .filter(peer => !voters.includes(peer.storeId))
+    .map((peer): PeerRef => ({ ...peer, role: 'learner' }))
+  const moves =
+    coming.length === 0
+      ? []
+      : replacePlan({ kind: 'changePeers', ...place, peers: [...coming, ...going] }, coming).steps
   const peer = [...region.peers(), ...coming].find(one => one.storeId === leader)!
   return leader === region.leaderStore ? moves : [...moves, { kind: 'transferLeader', ...place, peer }]
 }

@@ -25,7 +25,9 @@ export class ScatterRange implements Scheduler {
   readonly #leaders = new Leveller(transferLeader, round => this.#measure(round, 'leader'))
   #piece: readonly RegionRecord[] = []
 
-  constructor(range: Range) { this.#range = range }
+  constructor(range: Range) {
+    this.#range = range
+  }
 
   run(round: Round, decisions: Decisions): string {
     const { start, end } = this.#range
@@ -40,7 +42,8 @@ export class ScatterRange implements Scheduler {
     const shifts = new Map<StoreSums, number>()
     const countOf = (store: StoreSums): number => held.get(store.storeId)!.length + (shifts.get(store) ?? 0)
     return {
-      name: `${of}s`, stores: of === 'leader' ? round.leading : round.serving,
+      name: `${of}s`,
+      stores: of === 'leader' ? round.leading : round.serving,
       score: (store, added) => countOf(store) + added,
       weight: () => 1,
       isUneven: (from, to) => countOf(from) - countOf(to) > 1,
@@ -51,7 +54,9 @@ export class ScatterRange implements Scheduler {
       },
       regionRefusal: () => undefined,
       refusal: heatGuard(round, of === 'leader' ? 'requests' : 'writtenBytes'),
-      moved: (from, to) => { shifts.set(from, (shifts.get(from) ?? 0) - 1).set(to, (shifts.get(to) ?? 0) + 1) },
+      moved: (from, to) => {
+        shifts.set(from, (shifts.get(from) ?? 0) - 1).set(to, (shifts.get(to) ?? 0) + 1)
+      },
       text: store => `${countOf(store)} ${of}s of the range`,
     }
   }
@@ -61,5 +66,13 @@ export class ScatterRange implements Scheduler {
 function storesAfter({ cluster }: Round, region: RegionRecord, of: Move['of']): readonly (StoreId | undefined)[] {
   const pending = cluster.operators.pendingOf(region.regionId)
   const { added, removed, leader } = influenceOf(pending?.steps.slice(pending.at) ?? [], region)
-  return of === 'leader' ? [leader] : [...region.peers().map(peer => peer.storeId).filter(store => !removed.includes(store)), ...added]
+  return of === 'leader'
+    ? [leader]
+    : [
+        ...region
+          .peers()
+          .map(peer => peer.storeId)
+          .filter(store => !removed.includes(store)),
+        ...added,
+      ]
 }

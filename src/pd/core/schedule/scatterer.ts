@@ -42,9 +42,13 @@ export class Scatterer {
   /** The scatter groups, in order of last use, oldest first. */
   readonly #groups = new Map<string, { readonly tally: Tally; readonly atMs: number }>()
 
-  constructor(history: OperatorHistory) { this.#history = history }
+  constructor(history: OperatorHistory) {
+    this.#history = history
+  }
 
-  get size(): number { return this.#jobs.size }
+  get size(): number {
+    return this.#jobs.size
+  }
   get waiting(): readonly OperatorNote[] {
     return [...this.#jobs].filter(([, job]) => job.layout === undefined).map(([id, job]) => noteOf(id, job, 'waiting'))
   }
@@ -60,25 +64,42 @@ export class Scatterer {
   /** @returns the reason if the region is not queued */
   add(regionId: RegionId, group: string, nowMs: number, holder?: string): string | undefined {
     if (this.#jobs.has(regionId)) return undefined
-    if (this.#jobs.size >= scatterQueueMax) return `${scatterQueueMax} regions are already waiting to be scattered: retry later`
+    if (this.#jobs.size >= scatterQueueMax)
+      return `${scatterQueueMax} regions are already waiting to be scattered: retry later`
     const known = this.#groups.get(group)
-    const tally: Tally = known !== undefined && nowMs - known.atMs < groupMs ? known.tally : { voters: new Map(), leaders: new Map() }
+    const tally: Tally =
+      known !== undefined && nowMs - known.atMs < groupMs ? known.tally : { voters: new Map(), leaders: new Map() }
     this.#groups.delete(group)
     this.#groups.set(group, { tally, atMs: nowMs })
     if (this.#groups.size > groupsMax) this.#groups.delete(this.#groups.keys().next().value!)
-    this.#jobs.set(regionId, { tally, holder, askedAtMs: nowMs, readyAtMs: nowMs, attempts: 0, detail: '', layout: undefined })
+    this.#jobs.set(regionId, {
+      tally,
+      holder,
+      askedAtMs: nowMs,
+      readyAtMs: nowMs,
+      attempts: 0,
+      detail: '',
+      layout: undefined,
+    })
     return undefined
   }
 
   run(round: Round): void {
-    const { nowMs, cluster: { tree } } = round
+    const {
+      nowMs,
+      cluster: { tree },
+    } = round
     for (const [id, job] of [...this.#jobs].filter(([, one]) => one.layout === undefined).slice(0, regionsPerRound)) {
       this.#jobs.delete(id)
       const region = tree.byId(id)
       const obstacle = region === undefined ? 'the region no longer exists' : obstacleOf(round, region)
       job.detail = obstacle ?? ''
-      const end = region !== undefined && obstacle === undefined ? this.#start(round, region, job)
-        : region === undefined || nowMs - job.readyAtMs >= unreadyMsMax ? 'refused' : undefined
+      const end =
+        region !== undefined && obstacle === undefined
+          ? this.#start(round, region, job)
+          : region === undefined || nowMs - job.readyAtMs >= unreadyMsMax
+            ? 'refused'
+            : undefined
       if (end === undefined) this.#jobs.set(id, job)
       else this.#history.add(noteOf(id, job, end), nowMs)
     }
@@ -124,5 +145,14 @@ function count({ voters, leaders }: Tally, layout: ScatterLayout, by: 1 | -1): v
   leaders.set(layout.leader, (leaders.get(layout.leader) ?? 0) + by)
 }
 
-const noteOf = (regionId: RegionId, { detail, askedAtMs }: Job, status: string): OperatorNote =>
-  ({ regionId, name: scatterName, by: scatterName, reason, steps: [], stepsDone: 0, status, detail, startedAtMs: askedAtMs })
+const noteOf = (regionId: RegionId, { detail, askedAtMs }: Job, status: string): OperatorNote => ({
+  regionId,
+  name: scatterName,
+  by: scatterName,
+  reason,
+  steps: [],
+  stepsDone: 0,
+  status,
+  detail,
+  startedAtMs: askedAtMs,
+})

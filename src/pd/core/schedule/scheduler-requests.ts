@@ -22,22 +22,32 @@ export const absentText = (name: string, state: SchedulingState): string =>
 export function changeOf(request: SchedulingRequest, state: SchedulingState): Result<SchedulingChange, string> {
   const { action: kind, scheduler: name, limit } = request
   switch (kind) {
-    case 'add': return additionOf(request)
-    case 'remove': case 'pause': case 'resume':
-      return state.has(name) || (name === everything && kind !== 'remove') ? ok({ kind, name }) : err(absentText(name, state))
+    case 'add':
+      return additionOf(request)
+    case 'remove':
+    case 'pause':
+    case 'resume':
+      return state.has(name) || (name === everything && kind !== 'remove')
+        ? ok({ kind, name })
+        : err(absentText(name, state))
     case 'limit':
-      return limit <= storeLimitMax ? ok({ kind, storeId: storeId(request.storeId), limit })
+      return limit <= storeLimitMax
+        ? ok({ kind, storeId: storeId(request.storeId), limit })
         : err(`a store limit must be 1 to ${storeLimitMax} regions a minute, or 0 for the configured one`)
-    default: return err(`unknown action ${quoted(kind)}; the actions are add, remove, pause, resume, limit`)
+    default:
+      return err(`unknown action ${quoted(kind)}; the actions are add, remove, pause, resume, limit`)
   }
 }
 
 function additionOf(request: SchedulingRequest): Result<SchedulingChange, string> {
   const parsed = parseSchedulerName(request.scheduler)
-  if (parsed === undefined) return err(`unknown scheduler ${quoted(request.scheduler)}; the schedulers are ${schedulerNamesText}`)
+  if (parsed === undefined)
+    return err(`unknown scheduler ${quoted(request.scheduler)}; the schedulers are ${schedulerNamesText}`)
   const longest = Math.max(request.start.length, request.end.length)
   if (parsed.kind !== 'scatter-range' && longest > 0) return err('only scatter-range takes keys')
   if (longest > boundBytesMax) return err(`a range bound may have at most ${boundBytesMax} bytes`)
   const [start, end] = [keyText(request.start), keyText(request.end)]
-  return end !== '' && end <= start ? err('the end of a range must be above its start') : ok({ kind: 'add', name: parsed.name, start, end })
+  return end !== '' && end <= start
+    ? err('the end of a range must be above its start')
+    : ok({ kind: 'add', name: parsed.name, start, end })
 }

@@ -45,41 +45,76 @@ export class SchedulingState {
   #slowStore: StoreId | undefined
   #isUntouched = true
 
-  get isUntouched(): boolean { return this.#isUntouched }
-  get isPaused(): boolean { return this.#isPaused }
+  get isUntouched(): boolean {
+    return this.#isUntouched
+  }
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
   /** The store that evict-slow-store keeps leaders off, together with the rest of its node. There is at most one. */
-  get slowStore(): StoreId | undefined { return this.#slowStore }
+  get slowStore(): StoreId | undefined {
+    return this.#slowStore
+  }
 
   /** The schedulers, in run order. */
   get schedulers(): readonly SchedulerEntry[] {
-    return [...this.#schedulers.values()].sort((left, right) =>
-      schedulerKinds.indexOf(left.kind) - schedulerKinds.indexOf(right.kind) || (left.name < right.name ? -1 : 1))
+    return [...this.#schedulers.values()].sort(
+      (left, right) =>
+        schedulerKinds.indexOf(left.kind) - schedulerKinds.indexOf(right.kind) || (left.name < right.name ? -1 : 1),
+    )
   }
 
-  has(name: string): boolean { return this.#schedulers.has(name) }
+  has(name: string): boolean {
+    return this.#schedulers.has(name)
+  }
   /** True if the scheduler exists and is not paused individually. */
-  isOn(name: string): boolean { return this.#schedulers.get(name)?.isPaused === false }
-  limitOf(store: StoreId): number | undefined { return this.#limits.get(store) }
+  isOn(name: string): boolean {
+    return this.#schedulers.get(name)?.isPaused === false
+  }
+  limitOf(store: StoreId): number | undefined {
+    return this.#limits.get(store)
+  }
 
   apply(change: SchedulingChange, stores: Stores): Result<number, RequestError> {
-    const reason = change.kind === 'add' ? this.#conflict(entryOf(change.name, change.start, change.end), stores)
-      : 'storeId' in change ? validateStore(change.storeId, stores) : undefined
+    const reason =
+      change.kind === 'add'
+        ? this.#conflict(entryOf(change.name, change.start, change.end), stores)
+        : 'storeId' in change
+          ? validateStore(change.storeId, stores)
+          : undefined
     if (reason !== undefined) return err({ kind: 'InvalidArgument', reason })
     this.#isUntouched = false
     if ('name' in change) this.tuning.pausedUntilMs.delete(change.name)
     switch (change.kind) {
-      case 'configure': this.tuning.configure(change.settings); break
-      case 'weigh': this.tuning.weights.set(change.storeId, change.weights); break
-      case 'endPauses': for (const name of this.tuning.pausesOver(change.nowMs)) this.apply({ kind: 'resume', name }, stores); break
+      case 'configure':
+        this.tuning.configure(change.settings)
+        break
+      case 'weigh':
+        this.tuning.weights.set(change.storeId, change.weights)
+        break
+      case 'endPauses':
+        for (const name of this.tuning.pausesOver(change.nowMs)) this.apply({ kind: 'resume', name }, stores)
+        break
       case 'pauseUntil':
         this.#pause(change.name, true)
         this.tuning.pausedUntilMs.set(change.name, change.untilMs)
         break
-      case 'add': this.#schedulers.set(change.name, entryOf(change.name, change.start, change.end)); break
-      case 'remove': this.#schedulers.delete(change.name); break
-      case 'pause': case 'resume': this.#pause(change.name, change.kind === 'pause'); break
-      case 'slow': this.#slowStore ??= change.storeId; break
-      case 'recovered': if (this.#slowStore === change.storeId) this.#slowStore = undefined; break
+      case 'add':
+        this.#schedulers.set(change.name, entryOf(change.name, change.start, change.end))
+        break
+      case 'remove':
+        this.#schedulers.delete(change.name)
+        break
+      case 'pause':
+      case 'resume':
+        this.#pause(change.name, change.kind === 'pause')
+        break
+      case 'slow':
+        this.#slowStore ??= change.storeId
+        break
+      case 'recovered':
+        if (this.#slowStore === change.storeId) this.#slowStore = undefined
+        break
       case 'limit':
         if (change.limit === 0) this.#limits.delete(change.storeId)
         else this.#limits.set(change.storeId, change.limit)
@@ -99,7 +134,9 @@ export class SchedulingState {
     const others = this.schedulers.filter(one => one.name !== name)
     if (store !== undefined) {
       const rival = others.find(one => one.storeId === store)
-      return rival === undefined ? validateStore(store, stores) : `${name} conflicts with ${rival.name}; remove that scheduler first`
+      return rival === undefined
+        ? validateStore(store, stores)
+        : `${name} conflicts with ${rival.name}; remove that scheduler first`
     }
     const ranges = others.filter(one => one.kind === kind)
     const rival = ranges.find(one => (end === '' || one.start < end) && (one.end === '' || start < one.end))
@@ -116,10 +153,15 @@ export class SchedulingState {
   }
 
   write(writer: ByteWriter): void {
-    writer.u8(Number(this.#isPaused)).uint(this.#slowStore ?? 0).uint(this.#schedulers.size)
-    for (const { name, start, end, isPaused } of this.schedulers) writer.text(name).text(start).text(end).u8(Number(isPaused))
+    writer
+      .u8(Number(this.#isPaused))
+      .uint(this.#slowStore ?? 0)
+      .uint(this.#schedulers.size)
+    for (const { name, start, end, isPaused } of this.schedulers)
+      writer.text(name).text(start).text(end).u8(Number(isPaused))
     writer.uint(this.#limits.size)
-    for (const [store, limit] of [...this.#limits].sort(([left], [right]) => left - right)) writer.uint(store).uint(limit)
+    for (const [store, limit] of [...this.#limits].sort(([left], [right]) => left - right))
+      writer.uint(store).uint(limit)
   }
 
   /** @throws StorageError('corruption') */
@@ -161,10 +203,21 @@ export function writeSchedulingChange(writer: ByteWriter, change: SchedulingChan
 export function readSchedulingChange(reader: ByteReader): SchedulingChange {
   const kind = reader.choice(changeKinds)
   switch (kind) {
-    case 'add': return { kind, name: reader.text(), start: reader.text(), end: reader.text() }
-    case 'remove': case 'pause': case 'resume': return { kind, name: reader.text() }
-    case 'limit': return { kind, storeId: storeId(reader.uint()), limit: reader.uint() }
-    case 'slow': case 'recovered': return { kind, storeId: storeId(reader.uint()) }
-    case 'configure': case 'weigh': case 'pauseUntil': case 'endPauses': return readTuningChange(reader, kind)
+    case 'add':
+      return { kind, name: reader.text(), start: reader.text(), end: reader.text() }
+    case 'remove':
+    case 'pause':
+    case 'resume':
+      return { kind, name: reader.text() }
+    case 'limit':
+      return { kind, storeId: storeId(reader.uint()), limit: reader.uint() }
+    case 'slow':
+    case 'recovered':
+      return { kind, storeId: storeId(reader.uint()) }
+    case 'configure':
+    case 'weigh':
+    case 'pauseUntil':
+    case 'endPauses':
+      return readTuningChange(reader, kind)
   }
 }

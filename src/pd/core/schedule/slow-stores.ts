@@ -30,7 +30,10 @@ export class SlowStores {
   readonly #paces = new Map<StoreId, Pace>()
   readonly #recoveredAtMs = new Map<StoreId, number>()
 
-  constructor(readonly recoveryMs: number, readonly nodes: () => Nodes) {}
+  constructor(
+    readonly recoveryMs: number,
+    readonly nodes: () => Nodes,
+  ) {}
 
   heard(store: StoreId, load: StoreLoad, atMs: number): void {
     const [syncMs, applyMs] = [measured(load.syncMs), measured(load.applyMs)]
@@ -38,7 +41,11 @@ export class SlowStores {
     const score = ratio === 0 ? 0 : Math.max(1, Math.min(slowScore, Math.floor(slowScore * ratio)))
     const before = this.#paces.get(store)
     this.#paces.set(store, {
-      syncMs, applyMs, score, atMs, slowSinceMs: score === slowScore ? Math.min(atMs, before?.slowSinceMs ?? atMs) : Infinity,
+      syncMs,
+      applyMs,
+      score,
+      atMs,
+      slowSinceMs: score === slowScore ? Math.min(atMs, before?.slowSinceMs ?? atMs) : Infinity,
       wellSinceMs: score < wellScore ? Math.min(atMs, before?.wellSinceMs ?? atMs) : Infinity,
     })
   }
@@ -47,16 +54,24 @@ export class SlowStores {
   #ratio(store: StoreId, of: keyof typeof slowMsMin, ms: number): number {
     if (slowScore * ms < wellScore * slowMsMin[of]) return ms / slowMsMin[of]
     const nodes = this.nodes()
-    const median = medianOf(nodes.all.filter(node => node !== nodes.of(store)).flatMap(({ stores }) => {
-      const active = stores.flatMap(({ storeId }) => this.#paces.get(storeId) ?? []).filter(pace => pace.syncMs > 0)
-      return medianOf(active.map(pace => pace[of])) ?? []
-    }))
+    const median = medianOf(
+      nodes.all
+        .filter(node => node !== nodes.of(store))
+        .flatMap(({ stores }) => {
+          const active = stores.flatMap(({ storeId }) => this.#paces.get(storeId) ?? []).filter(pace => pace.syncMs > 0)
+          return medianOf(active.map(pace => pace[of])) ?? []
+        }),
+    )
     return median === undefined ? 0 : ms / Math.max(slowMsMin[of], slowFactor * median)
   }
 
   /** The store's slow score: 1 to 100, or 0 if unknown. */
-  scoreOf(store: StoreId): number { return this.#paces.get(store)?.score ?? 0 }
-  isSlow(store: StoreId): boolean { return this.scoreOf(store) === slowScore }
+  scoreOf(store: StoreId): number {
+    return this.#paces.get(store)?.score ?? 0
+  }
+  isSlow(store: StoreId): boolean {
+    return this.scoreOf(store) === slowScore
+  }
 
   /** True if the store has been slow in every report for `confirmMs`. */
   isConfirmed(store: StoreId): boolean {
@@ -82,7 +97,9 @@ export class SlowStores {
     return undefined
   }
 
-  recovered(store: StoreId, nowMs: number): void { for (const id of this.nodes().storesWith(store)) this.#recoveredAtMs.set(id, nowMs) }
+  recovered(store: StoreId, nowMs: number): void {
+    for (const id of this.nodes().storesWith(store)) this.#recoveredAtMs.set(id, nowMs)
+  }
 
   /** The fraction of its leader share that a store may hold. It rises from 0 at recovery to 1 after `recoveryMs`. */
   shareOf(store: StoreId, nowMs: number): number {
@@ -95,5 +112,6 @@ export class SlowStores {
   }
 }
 
-const medianOf = (values: readonly number[]): number | undefined => values.toSorted((left, right) => left - right)[values.length >> 1]
-const measured = (ms: number): number => Number.isFinite(ms) && ms > 0 ? ms : 0
+const medianOf = (values: readonly number[]): number | undefined =>
+  values.toSorted((left, right) => left - right)[values.length >> 1]
+const measured = (ms: number): number => (Number.isFinite(ms) && ms > 0 ? ms : 0)

@@ -19,21 +19,35 @@ export interface SpreadPolicy {
  * table that grows at its end move from store to store.
  * @returns false if the call must be repeated, because a part has to wait, or its transfer has started and may fail
  */
-export function spreadParts(round: Round, decisions: Decisions, policy: SpreadPolicy, parts: readonly RegionId[]): boolean {
+export function spreadParts(
+  round: Round,
+  decisions: Decisions,
+  policy: SpreadPolicy,
+  parts: readonly RegionId[],
+): boolean {
   const regions = parts.flatMap(id => round.cluster.tree.byId(id) ?? [])
-  if (!regions.every(region => decisions.accepts(region.regionId, 0, transferLeader.regionRefusal(round, region)))) return false
+  if (!regions.every(region => decisions.accepts(region.regionId, 0, transferLeader.regionRefusal(round, region))))
+    return false
   const leaders = regions.map(region => round.leaderOf(region))
   const partsOn = (store: StoreSums): number => leaders.filter(leader => leader === store).length
   let isDone = true
   for (const [at, region] of [...regions.entries()].reverse()) {
     const from = leaders[at]
     if (from === undefined || !decisions.accepts(region.regionId, 0, policy.regionRefusal(region))) continue
-    const targets = round.followersOf(region)
+    const targets = round
+      .followersOf(region)
       .filter(to => partsOn(to) + 1 < partsOn(from) && round.cluster.heat.busy.percentOf(to.storeId) < stillBusyPercent)
       .sort((left, right) => partsOn(left) - partsOn(right) || policy.score(left, 1) - policy.score(right, 1))
-    const to = targets.find(target => decisions.accepts(region.regionId, target.storeId,
-      transferLeader.refusal(round, region, from, target) ?? policy.refusal(region, from, target)
-      ?? transferLeader.delay(round, from, 'remove') ?? transferLeader.delay(round, target, 'add')))
+    const to = targets.find(target =>
+      decisions.accepts(
+        region.regionId,
+        target.storeId,
+        transferLeader.refusal(round, region, from, target) ??
+          policy.refusal(region, from, target) ??
+          transferLeader.delay(round, from, 'remove') ??
+          transferLeader.delay(round, target, 'add'),
+      ),
+    )
     isDone &&= targets.length === 0
     if (to === undefined) continue
     const reason = `store ${from.storeId} leads ${partsOn(from)} parts of a region that has split`

@@ -18,11 +18,16 @@ export function stopObstacles({ cluster, views, nowMs }: Round, node: NodeView):
   const { tree, conditions, liveness, settings } = cluster
   const absences = new Map<StoreId, string>()
   for (const [id, view] of views) {
-    const absence = view.liveness !== 'up' ? `store ${id} is ${view.liveness}`
-      : liveness.isOverdue(id, nowMs) ? `store ${id} has missed a heartbeat`
-      : conditions.stopping.includes(id) ? `store ${id} is stopping`
-      : view.node !== undefined && isInMaintenance(name => settings().isOn(name), view.node) ? `node ${view.node.name} is in maintenance`
-      : undefined
+    const absence =
+      view.liveness !== 'up'
+        ? `store ${id} is ${view.liveness}`
+        : liveness.isOverdue(id, nowMs)
+          ? `store ${id} has missed a heartbeat`
+          : conditions.stopping.includes(id)
+            ? `store ${id} is stopping`
+            : view.node !== undefined && isInMaintenance(name => settings().isOn(name), view.node)
+              ? `node ${view.node.name} is in maintenance`
+              : undefined
     if (absence !== undefined) absences.set(id, absence)
   }
   const isHere = ({ storeId }: PeerRef): boolean => views.get(storeId)?.node === node
@@ -31,11 +36,17 @@ export function stopObstacles({ cluster, views, nowMs }: Round, node: NodeView):
     for (const id of tree.byStore.on(storeId)) {
       const region = tree.byId(id)!
       const voters = region.peers().filter(votes)
-      const absenceOf = ({ peerId, storeId: store }: PeerRef): string | undefined => absences.get(store)
-        ?? (region.down.some(down => down.peerId === peerId) ? `their replicas on store ${store} do not respond`
-          : region.pending.includes(peerId) ? `their replicas on store ${store} have not caught up` : undefined)
+      const absenceOf = ({ peerId, storeId: store }: PeerRef): string | undefined =>
+        absences.get(store) ??
+        (region.down.some(down => down.peerId === peerId)
+          ? `their replicas on store ${store} do not respond`
+          : region.pending.includes(peerId)
+            ? `their replicas on store ${store} have not caught up`
+            : undefined)
       if (!voters.some(isHere) || haveMajority(voters, peer => !isHere(peer) && absenceOf(peer) === undefined)) continue
-      const [cause = 'too few of their voters are on other nodes'] = voters.flatMap(peer => isHere(peer) ? [] : absenceOf(peer) ?? [])
+      const [cause = 'too few of their voters are on other nodes'] = voters.flatMap(peer =>
+        isHere(peer) ? [] : (absenceOf(peer) ?? []),
+      )
       regionsByCause.set(cause, (regionsByCause.get(cause) ?? new Set<number>()).add(id))
     }
   }

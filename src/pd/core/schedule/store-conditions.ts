@@ -18,7 +18,9 @@ export class StoreConditions {
     this.slow = new SlowStores(slowRecoveryMs, nodes)
   }
 
-  get stopping(): readonly StoreId[] { return [...this.#stopping] }
+  get stopping(): readonly StoreId[] {
+    return [...this.#stopping]
+  }
 
   /** The stores of the node that evict-slow-store keeps leaders off. */
   get evictedAsSlow(): readonly StoreId[] {
@@ -34,8 +36,12 @@ export class StoreConditions {
   }
 
   /** Marks a store as suspect until its next heartbeat. A dead store looks alive for a while, and emptier than all the others. */
-  doubt(store: StoreId, sign: string): void { this.#doubts.set(store, `store ${store} ${sign} and has sent no heartbeat since`) }
-  suspicionOf(store: StoreId): string | undefined { return this.#doubts.get(store) }
+  doubt(store: StoreId, sign: string): void {
+    this.#doubts.set(store, `store ${store} ${sign} and has sent no heartbeat since`)
+  }
+  suspicionOf(store: StoreId): string | undefined {
+    return this.#doubts.get(store)
+  }
 
   /** Why the store should receive neither leaders nor replicas. */
   unhealthyReason(store: StoreId): string | undefined {
@@ -43,15 +49,21 @@ export class StoreConditions {
     if (this.#stopping.has(store)) return `store ${store} is stopping`
     const isSlow = settings.slowStore === store || (settings.isOn('evict-slow-store') && this.slow.isSlow(store))
     if (isSlow) return `store ${store} is slow`
-    return this.evictedAsSlow.includes(store) ? `store ${store} is on the node of the slow store ${settings.slowStore}` : undefined
+    return this.evictedAsSlow.includes(store)
+      ? `store ${store} is on the node of the slow store ${settings.slowStore}`
+      : undefined
   }
 
   /** Why the store should receive no leaders. */
   leaderBar(store: StoreId): string | undefined {
-    return this.#settings().isOn(`evict-leader-${store}`) ? `the leaders of store ${store} are evicted` : this.unhealthyReason(store)
+    return this.#settings().isOn(`evict-leader-${store}`)
+      ? `the leaders of store ${store} are evicted`
+      : this.unhealthyReason(store)
   }
 
-  isGranted(store: StoreId): boolean { return this.#settings().isOn(`grant-leader-${store}`) }
+  isGranted(store: StoreId): boolean {
+    return this.#settings().isOn(`grant-leader-${store}`)
+  }
 
   forget(store: StoreId): void {
     this.#stopping.delete(store)

@@ -10,13 +10,18 @@ type Way = 'add' | 'remove'
 
 /** Rate limits on adding and removing replicas: one token bucket per store and direction. A new limit takes effect at once. */
 export class StoreLimits {
-  readonly #debts: Record<Way, Map<StoreId, { readonly regions: number; readonly atMs: number }>> = { add: new Map(), remove: new Map() }
+  readonly #debts: Record<Way, Map<StoreId, { readonly regions: number; readonly atMs: number }>> = {
+    add: new Map(),
+    remove: new Map(),
+  }
 
   /** @param limitOf  in regions per minute */
   constructor(readonly limitOf: (store: StoreId) => number) {}
 
   refusal(store: StoreId, way: Way, nowMs: number): string | undefined {
-    return this.#debt(store, way, nowMs) <= 0 ? undefined : `store ${store} is at its limit of ${this.limitOf(store)} regions a minute`
+    return this.#debt(store, way, nowMs) <= 0
+      ? undefined
+      : `store ${store} is at its limit of ${this.limitOf(store)} regions a minute`
   }
 
   /** Repairs take tokens without checking the limit first, so the debt is capped at one region. */

@@ -27,7 +27,9 @@ interface Course {
 export class StoreProgresses {
   readonly #courses = new Map<StoreId, Course>()
 
-  isPreparing(store: StoreId): boolean { return this.#courses.get(store)?.state === 'preparing' }
+  isPreparing(store: StoreId): boolean {
+    return this.#courses.get(store)?.state === 'preparing'
+  }
 
   stateOf({ storeId, state }: StoreMeta): NodeState {
     if (state === 'up') return this.isPreparing(storeId) ? 'preparing' : 'serving'
@@ -37,9 +39,13 @@ export class StoreProgresses {
   progressOf(store: StoreId, state: NodeState, nowMs: number): StoreProgress | undefined {
     const course = this.#courses.get(store)
     if (course?.state !== state) return undefined
-    const { total, left, samples: [first] } = course
+    const {
+      total,
+      left,
+      samples: [first],
+    } = course
     const done = first!.left - left
-    const secondsLeft = left === 0 ? 0 : done > 0 ? Math.ceil(left / done * (nowMs - first!.atMs) / 1_000) : -1
+    const secondsLeft = left === 0 ? 0 : done > 0 ? Math.ceil(((left / done) * (nowMs - first!.atMs)) / 1_000) : -1
     return { percent: total === 0 ? 100 : Math.floor(1_000 * (1 - left / total)) / 10, secondsLeft }
   }
 
@@ -79,4 +85,5 @@ export class StoreProgresses {
   }
 }
 
-const isReceiving = ({ cluster }: Round, store: StoreSums): boolean => store.incoming + cluster.joiningOn(store.storeId) > 0
+const isReceiving = ({ cluster }: Round, store: StoreSums): boolean =>
+  store.incoming + cluster.joiningOn(store.storeId) > 0

@@ -35,7 +35,7 @@ export interface Influence {
 
 export function influenceOf(steps: readonly Operator[], region: RegionRecord): Influence {
   const storesOf = (kind: Operator['kind']): readonly StoreId[] =>
-    steps.flatMap(step => step.kind === kind && 'peer' in step ? step.peer.storeId : [])
+    steps.flatMap(step => (step.kind === kind && 'peer' in step ? step.peer.storeId : []))
   return {
     added: storesOf('addLearner').filter(store => region.peerOn(store) === undefined),
     removed: storesOf('removePeer').filter(store => region.peerOn(store) !== undefined),
@@ -45,13 +45,24 @@ export function influenceOf(steps: readonly Operator[], region: RegionRecord): I
 
 /** The current totals, without the influence of running operators. */
 export function sumsOf(
-  views: ReadonlyMap<StoreId, StoreView>, tree: RegionTree, heat: HotRegions, nowMs: number,
+  views: ReadonlyMap<StoreId, StoreView>,
+  tree: RegionTree,
+  heat: HotRegions,
+  nowMs: number,
 ): ReadonlyMap<StoreId, StoreSums> {
   const sums = new Map<StoreId, StoreSums>()
   for (const [storeId, view] of views) {
     sums.set(storeId, {
-      storeId, view, leaders: tree.countsOf(storeId).leaders, weight: tree.byStore.weightOn(storeId),
-      requests: view.liveness === 'up' ? heat.restOn(storeId) : 0, writtenBytes: 0, transfers: 0, incoming: 0, outgoing: 0, hot: [],
+      storeId,
+      view,
+      leaders: tree.countsOf(storeId).leaders,
+      weight: tree.byStore.weightOn(storeId),
+      requests: view.liveness === 'up' ? heat.restOn(storeId) : 0,
+      writtenBytes: 0,
+      transfers: 0,
+      incoming: 0,
+      outgoing: 0,
+      hot: [],
     })
   }
   heat.each(nowMs, (region, flow, leader) => {
@@ -66,7 +77,12 @@ export function sumsOf(
   return sums
 }
 
-export function addInfluence(sums: ReadonlyMap<StoreId, StoreSums>, region: RegionRecord, influence: Influence, heat: HotRegions): void {
+export function addInfluence(
+  sums: ReadonlyMap<StoreId, StoreSums>,
+  region: RegionRecord,
+  influence: Influence,
+  heat: HotRegions,
+): void {
   const { added, removed, leader } = influence
   const flow = heat.flowOf(region)
   const shiftReplica = (id: StoreId, by: 1 | -1): void => {

@@ -10,8 +10,10 @@ type Settings = Readonly<Record<string, Setting>>
 type Change = readonly [name: string, value: Setting | null]
 
 /** The change that overrides a setting until a wall-clock time. */
-export const temporarily = (name: string, value: Setting, untilMs: number): Change =>
-  [prefix + name, [JSON.stringify(value), String(untilMs)]]
+export const temporarily = (name: string, value: Setting, untilMs: number): Change => [
+  prefix + name,
+  [JSON.stringify(value), String(untilMs)],
+]
 
 export const notTemporarily = (name: string): Change => [prefix + name, null]
 

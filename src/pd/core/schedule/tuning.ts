@@ -19,7 +19,8 @@ export type TuningChange =
   | { readonly kind: 'endPauses'; readonly nowMs: number }
 
 export const tuningKinds = ['configure', 'weigh', 'pauseUntil', 'endPauses'] as const
-export const isTuning = (change: { readonly kind: string }): change is TuningChange => tuningKinds.some(kind => kind === change.kind)
+export const isTuning = (change: { readonly kind: string }): change is TuningChange =>
+  tuningKinds.some(kind => kind === change.kind)
 
 const even: StoreWeights = { leader: 1, region: 1 }
 
@@ -31,15 +32,23 @@ export class Tuning {
   readonly pausedUntilMs = new Map<string, number>()
 
   /** Run-time overrides of each member's configuration. Every change creates a new object, so callers can compare by identity. */
-  get settings(): Readonly<Record<string, Setting>> { return this.#settings }
-  get isEmpty(): boolean { return Object.keys(this.#settings).length + this.weights.size + this.pausedUntilMs.size === 0 }
+  get settings(): Readonly<Record<string, Setting>> {
+    return this.#settings
+  }
+  get isEmpty(): boolean {
+    return Object.keys(this.#settings).length + this.weights.size + this.pausedUntilMs.size === 0
+  }
 
-  weightsOf(store: StoreId): StoreWeights { return this.weights.get(store) ?? even }
-  pausesOver(nowMs: number): readonly string[] { return [...this.pausedUntilMs].filter(([, ms]) => ms <= nowMs).map(([name]) => name) }
+  weightsOf(store: StoreId): StoreWeights {
+    return this.weights.get(store) ?? even
+  }
+  pausesOver(nowMs: number): readonly string[] {
+    return [...this.pausedUntilMs].filter(([, ms]) => ms <= nowMs).map(([name]) => name)
+  }
 
   configure(changes: Readonly<Record<string, Setting | null>>): void {
     const all = sorted(Object.entries({ ...this.#settings, ...changes }))
-    this.#settings = Object.fromEntries(all.flatMap(([name, value]) => value === null ? [] : [[name, value]]))
+    this.#settings = Object.fromEntries(all.flatMap(([name, value]) => (value === null ? [] : [[name, value]])))
   }
 
   write(writer: ByteWriter): void {
@@ -56,28 +65,44 @@ export class Tuning {
   }
 }
 
-const sorted = <K, V>(entries: Iterable<[K, V]>): [K, V][] => [...entries].sort(([left], [right]) => left < right ? -1 : 1)
-const readSettings = (reader: ByteReader): Record<string, Setting | null> => JSON.parse(reader.text()) as Record<string, Setting | null>
+const sorted = <K, V>(entries: Iterable<[K, V]>): [K, V][] =>
+  [...entries].sort(([left], [right]) => (left < right ? -1 : 1))
+const readSettings = (reader: ByteReader): Record<string, Setting | null> =>
+  JSON.parse(reader.text()) as Record<string, Setting | null>
 
 /** Writes a store's weights in thousandths. */
 const writeWeights = (writer: ByteWriter, { leader, region }: StoreWeights): ByteWriter =>
   writer.uint(Math.round(1_000 * leader)).uint(Math.round(1_000 * region))
-const readWeights = (reader: ByteReader): StoreWeights => ({ leader: reader.uint() / 1_000, region: reader.uint() / 1_000 })
+const readWeights = (reader: ByteReader): StoreWeights => ({
+  leader: reader.uint() / 1_000,
+  region: reader.uint() / 1_000,
+})
 
 export function writeTuningChange(writer: ByteWriter, change: TuningChange): void {
   switch (change.kind) {
-    case 'configure': writer.text(JSON.stringify(change.settings)); break
-    case 'weigh': writeWeights(writer.uint(change.storeId), change.weights); break
-    case 'pauseUntil': writer.text(change.name).uint(change.untilMs); break
-    case 'endPauses': writer.uint(change.nowMs)
+    case 'configure':
+      writer.text(JSON.stringify(change.settings))
+      break
+    case 'weigh':
+      writeWeights(writer.uint(change.storeId), change.weights)
+      break
+    case 'pauseUntil':
+      writer.text(change.name).uint(change.untilMs)
+      break
+    case 'endPauses':
+      writer.uint(change.nowMs)
   }
 }
 
 export function readTuningChange(reader: ByteReader, kind: TuningChange['kind']): TuningChange {
   switch (kind) {
-    case 'configure': return { kind, settings: readSettings(reader) }
-    case 'weigh': return { kind, storeId: storeId(reader.uint()), weights: readWeights(reader) }
-    case 'pauseUntil': return { kind, name: reader.text(), untilMs: reader.uint() }
-    case 'endPauses': return { kind, nowMs: reader.uint() }
+    case 'configure':
+      return { kind, settings: readSettings(reader) }
+    case 'weigh':
+      return { kind, storeId: storeId(reader.uint()), weights: readWeights(reader) }
+    case 'pauseUntil':
+      return { kind, name: reader.text(), untilMs: reader.uint() }
+    case 'endPauses':
+      return { kind, nowMs: reader.uint() }
   }
 }

@@ -18,8 +18,10 @@ export function withdrawalReason(round: Round, { operator, steps, at, by = '' }:
     if (step.kind !== 'addLearner' && step.kind !== 'transferLeader') continue
     const { storeId } = step.peer
     const store = round.stores.get(storeId)
-    const refusal = store === undefined ? `there is no store ${storeId}`
-      : absenceRefusal(store) ?? (step.kind === 'transferLeader' ? conditions.leaderBar(storeId) : undefined)
+    const refusal =
+      store === undefined
+        ? `there is no store ${storeId}`
+        : (absenceRefusal(store) ?? (step.kind === 'transferLeader' ? conditions.leaderBar(storeId) : undefined))
     if (refusal !== undefined) return refusal
   }
   if (operator.kind !== 'addLearner') return undefined

@@ -18,13 +18,22 @@ export class PdApi {
   readonly #host: ApiHost
   #lastTurn = Promise.resolve()
 
-  constructor(host: ApiHost) { this.#host = host }
+  constructor(host: ApiHost) {
+    this.#host = host
+  }
 
   /** This event loop also serves timestamps. So API requests take turns, one step at a time, and sockets are read between steps. */
   readonly #turn = (): Promise<void> => {
     const { env } = this.#host
     // A timer alone is not enough: if it is due when a step ends, it runs before any socket is read.
-    return this.#lastTurn = this.#lastTurn.then(() => new Promise(resolve => { env.setTimer(1, () => { env.defer(resolve) }) }))
+    return (this.#lastTurn = this.#lastTurn.then(
+      () =>
+        new Promise(resolve => {
+          env.setTimer(1, () => {
+            env.defer(resolve)
+          })
+        }),
+    ))
   }
 
   async answer(request: StatusRequest): Promise<StatusPage> {
@@ -37,13 +46,19 @@ export class PdApi {
       if (route.isLocal !== true && !this.#host.node.isLeader) return askLeader
       const answer = await route.handler(new Call(this.#host, request, params, this.#turn))
       if (route.role === 'admin') {
-        this.#host.env.log('info', 'pd.http-change', { method, path: path + search, body: body.substring(0, loggedLengthMax) })
+        this.#host.env.log('info', 'pd.http-change', {
+          method,
+          path: path + search,
+          body: body.substring(0, loggedLengthMax),
+        })
       }
       const { text, cursor } = answer instanceof Piece ? answer : new Piece(`${goJson(answer)}\n`, '')
       return { kind: 'bytes', contentType: jsonContentType, body: Buffer.from(text), cursor }
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
-      return error.code === 'NotLeader' ? askLeader : { kind: 'json', code: error.status, body: { code: error.code, error: error.message } }
+      return error.code === 'NotLeader'
+        ? askLeader
+        : { kind: 'json', code: error.status, body: { code: error.code, error: error.message } }
     }
   }
 }
@@ -64,20 +79,28 @@ function checkChange({ trust, query }: StatusRequest, route: Route): void {
   const isTemporary = query.has('ttlSecond') && route.path === 'config'
   if (trust !== 'loopback' && !isRole(trust) && !(trust === 'tidb' && (isTemporary || tidbPaths.test(route.path)))) {
     const what = trust === 'tidb' ? 'security.tidb-hosts does not cover this change. Other changes' : 'changes'
-    throw new ApiError('PermissionDenied', `${what} are accepted from loopback only: send the request to 127.0.0.1 on any PD host`)
+    throw new ApiError(
+      'PermissionDenied',
+      `${what} are accepted from loopback only: send the request to 127.0.0.1 on any PD host`,
+    )
   }
   // Reject `ttlSecond` where it is not supported. Ignoring it would make a change permanent that the tool meant to be temporary.
-  if (query.has('ttlSecond') && !isTemporary) throw invalid('only the settings of `POST config` can expire: omit ttlSecond')
+  if (query.has('ttlSecond') && !isTemporary)
+    throw invalid('only the settings of `POST config` can expire: omit ttlSecond')
 }
 
 function paramsOf({ path }: Route, segments: readonly string[]): ReadonlyMap<string, string> | undefined {
   const parts = path.split('/')
-  if (parts.length !== segments.length || parts.some((part, at) => !part.startsWith('{') && part !== segments[at])) return undefined
-  return new Map(parts.flatMap((part, at) => part.startsWith('{') ? [[part.slice(1, -1), segments[at] ?? '']] : []))
+  if (parts.length !== segments.length || parts.some((part, at) => !part.startsWith('{') && part !== segments[at]))
+    return undefined
+  return new Map(parts.flatMap((part, at) => (part.startsWith('{') ? [[part.slice(1, -1), segments[at] ?? '']] : [])))
 }
 
 /** @throws ApiError that lists the available paths or methods */
-export function routeFor({ method, path }: Pick<StatusRequest, 'method' | 'path'>): { route: Route; params: ReadonlyMap<string, string> } {
+export function routeFor({ method, path }: Pick<StatusRequest, 'method' | 'path'>): {
+  route: Route
+  params: ReadonlyMap<string, string>
+} {
   const rest = path.startsWith(prefix) ? path.substring(prefix.length).replace(/\/$/, '') : ''
   const segments = rest.split('/')
   const methods = new Set<string>()
@@ -86,7 +109,8 @@ export function routeFor({ method, path }: Pick<StatusRequest, 'method' | 'path'
     if (params !== undefined && route.method === method) return { route, params }
     if (params !== undefined) methods.add(route.method)
   }
-  if (methods.size > 0) throw new ApiError('MethodNotAllowed', `${path} takes ${[...methods].join(', ')}, not ${method}`)
+  if (methods.size > 0)
+    throw new ApiError('MethodNotAllowed', `${path} takes ${[...methods].join(', ')}, not ${method}`)
   const reason = Object.entries(absent).find(([start]) => rest.startsWith(start))?.[1]
   if (reason !== undefined) throw notFound(`karst does not support ${path}: ${reason}`)
   const topicOf = (route: Route): string => route.path.split('/')[0] ?? ''

@@ -34,7 +34,10 @@ export type Handler = (call: Call) => unknown
 
 /** One part of a long response. The handler is called again with `cursor`, possibly on another leader. An empty cursor ends it. */
 export class Piece {
-  constructor(readonly text: string, readonly cursor: string) {}
+  constructor(
+    readonly text: string,
+    readonly cursor: string,
+  ) {}
 }
 
 /** How long a request is retried while PD returns ServerIsBusy. */
@@ -50,34 +53,59 @@ export class Call {
    * @param params  the variable parts of the path, still escaped
    * @param turn  resolves when this request may use the event loop again
    */
-  constructor(readonly host: ApiHost, readonly request: StatusRequest, params: ReadonlyMap<string, string>,
-    readonly turn: () => Promise<void>) {
+  constructor(
+    readonly host: ApiHost,
+    readonly request: StatusRequest,
+    params: ReadonlyMap<string, string>,
+    readonly turn: () => Promise<void>,
+  ) {
     this.#params = params
   }
 
-  get node(): PdNode { return this.host.node }
-  get wallMs(): number { return this.host.env.clock.wallMs() }
-  get keys(): ClientKeys { return this.#keys ??= new ClientKeys(this.node.state.stores, this.port) }
-  get port(): Port { return this.request.port ?? 'extra' }
+  get node(): PdNode {
+    return this.host.node
+  }
+  get wallMs(): number {
+    return this.host.env.clock.wallMs()
+  }
+  get keys(): ClientKeys {
+    return (this.#keys ??= new ClientKeys(this.node.state.stores, this.port))
+  }
+  get port(): Port {
+    return this.request.port ?? 'extra'
+  }
   /** The keys whose regions, rules and labels this port shows. The other ports show all of them. */
-  get shown(): KeyRange { return this.port === 'standard' ? this.keys.view : allKeys }
-  shows(range: KeyRange): boolean { return overlaps(range, this.shown) }
+  get shown(): KeyRange {
+    return this.port === 'standard' ? this.keys.view : allKeys
+  }
+  shows(range: KeyRange): boolean {
+    return overlaps(range, this.shown)
+  }
 
   /** The region of an operator may have been merged away since. */
-  showsRegion(id: number): boolean { return this.shows(this.tree.byId(regionId(id)) ?? allKeys) }
+  showsRegion(id: number): boolean {
+    return this.shows(this.tree.byId(regionId(id)) ?? allKeys)
+  }
 
   get regionCount(): number {
-    const { shown: { start, end }, tree } = this
+    const {
+      shown: { start, end },
+      tree,
+    } = this
     if (end === '' || tree.size === 0) return tree.size
     const [run] = tree.sample(start, end, 1)
     return run === undefined ? 0 : run.count - Number(!this.shows(run.first))
   }
 
   /** The region tree, including the regions that a new leader has inherited. */
-  get tree(): RegionTree { return this.leader.routes.tree }
+  get tree(): RegionTree {
+    return this.leader.routes.tree
+  }
 
   /** The standard port reports TiKV's version, because TiDB's tools check it. The other ports report karst's own. */
-  version(own: string): string { return this.port === 'standard' ? tikvVersion : own }
+  version(own: string): string {
+    return this.port === 'standard' ? tikvVersion : own
+  }
 
   get leader(): Leadership {
     const { leadership } = this.node
@@ -97,21 +125,29 @@ export class Call {
     return new Input(name, text && unescaped(text.replaceAll('+', '%2B')).toString())
   }
 
-  query(name: string): Input { return new Input(name, this.request.query.get(name) || undefined) }
-  queries(name: string): readonly Input[] { return this.request.query.getAll(name).map(value => new Input(name, value)) }
-  flag(name: string): boolean { return this.request.query.has(name) && this.query(name).or('true').pick({ true: true, false: false }) }
+  query(name: string): Input {
+    return new Input(name, this.request.query.get(name) || undefined)
+  }
+  queries(name: string): readonly Input[] {
+    return this.request.query.getAll(name).map(value => new Input(name, value))
+  }
+  flag(name: string): boolean {
+    return this.request.query.has(name) && this.query(name).or('true').pick({ true: true, false: false })
+  }
 
   /** A client's key in the path or the query: escaped bytes, or hex with `format=hex`. Absent: empty. */
   key(name: string): Uint8Array {
     const text = this.#params.get(name) ?? new RegExp(`[?&]${name}=([^&]*)`).exec(this.request.search)?.[1] ?? ''
-    return this.query('format').or('raw').choice(['raw', 'hex']) === 'hex' ? new Input(name, text).hex() : unescaped(text)
+    return this.query('format').or('raw').choice(['raw', 'hex']) === 'hex'
+      ? new Input(name, text).hex()
+      : unescaped(text)
   }
 
   get body(): Input {
     if (this.#body !== undefined) return this.#body
     const parsed = parseJson(this.request.body)
     if (!parsed.ok) throw invalid(`the body must be JSON: ${parsed.error}`)
-    return this.#body = new Input('the body', parsed.value)
+    return (this.#body = new Input('the body', parsed.value))
   }
 
   store(input = this.param('id')): StoreMeta {
@@ -125,21 +161,36 @@ export class Call {
     const region = this.tree.byId(regionId(input.id()))
     if (region === undefined) throw notFound(noRegionText(input.id()))
     if (!overlaps(region, within)) {
-      throw notFound(`region ${region.regionId} holds keys that this port does not serve: use PD's status port, or karst ctl`)
+      throw notFound(
+        `region ${region.regionId} holds keys that this port does not serve: use PD's status port, or karst ctl`,
+      )
     }
     return region
   }
 
-  sleep(ms: number): Promise<void> { return new Promise(resolve => { this.host.env.setTimer(ms, resolve) }) }
+  sleep(ms: number): Promise<void> {
+    return new Promise(resolve => {
+      this.host.env.setTimer(ms, resolve)
+    })
+  }
 
   /** Calls the binary protocol's handler, so that both protocols apply the same checks. */
   async attempt<N extends RpcName>(name: N, request: Requests[N]): Promise<RpcResult<N>> {
     const { clock } = this.host.env
     const handler = this.node.server.handlers[name] as RpcHandler<N>
-    const context = { remote: 'http', role: 'client', nodeId: 0, features: ownFeatures, arrivedAtMs: clock.monotonicMs() } as const
+    const context = {
+      remote: 'http',
+      role: 'client',
+      nodeId: 0,
+      features: ownFeatures,
+      arrivedAtMs: clock.monotonicMs(),
+    } as const
     for (;;) {
-      const result = await new Promise<RpcResult<N>>(resolve => { handler(request, resolve, context) })
-      if (result.ok || result.error.kind !== 'ServerIsBusy' || clock.monotonicMs() - context.arrivedAtMs >= busyMsMax) return result
+      const result = await new Promise<RpcResult<N>>(resolve => {
+        handler(request, resolve, context)
+      })
+      if (result.ok || result.error.kind !== 'ServerIsBusy' || clock.monotonicMs() - context.arrivedAtMs >= busyMsMax)
+        return result
       await this.sleep(result.error.backoffMs)
     }
   }
@@ -153,7 +204,14 @@ export class Call {
   /** Resolves when all changes are durable and applied. */
   async change(...changes: readonly SchedulingChange[]): Promise<void> {
     const { coordinator } = this.leader
-    const errors = await Promise.all(changes.map(one => new Promise<ServerError | undefined>(done => { coordinator.change(one, done) })))
+    const errors = await Promise.all(
+      changes.map(
+        one =>
+          new Promise<ServerError | undefined>(done => {
+            coordinator.change(one, done)
+          }),
+      ),
+    )
     for (const error of errors) if (error !== undefined) throw apiErrorOf(error)
   }
 }

@@ -7,7 +7,10 @@ const marked = new RegExp(`"${mark}(\\d+)"`, 'g')
 
 /** Formats JSON, indented because pd-ctl prints it unchanged. A bigint becomes an exact number: cluster ids and timestamps are uint64. */
 export const goJson = (value: unknown): string =>
-  JSON.stringify(value ?? null, (_name, one: unknown) => typeof one === 'bigint' ? `${mark}${one}` : one, 2).replace(marked, '$1')
+  JSON.stringify(value ?? null, (_name, one: unknown) => (typeof one === 'bigint' ? `${mark}${one}` : one), 2).replace(
+    marked,
+    '$1',
+  )
 
 export const mebibyte = 1 << 20
 export const mibOf = (bytes: number): number => Math.ceil(bytes / mebibyte)

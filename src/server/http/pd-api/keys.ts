@@ -30,11 +30,17 @@ export class ClientKeys {
     this.view = this.range(emptyBytes, emptyBytes)
   }
 
-  get isTranslated(): boolean { return this.#bare !== undefined }
+  get isTranslated(): boolean {
+    return this.#bare !== undefined
+  }
 
-  isVisible(range: KeyRange): boolean { return overlaps(range, this.view) }
+  isVisible(range: KeyRange): boolean {
+    return overlaps(range, this.view)
+  }
 
-  engineKey(key: Uint8Array): Uint8Array { return this.#bare?.boundary(key) ?? key }
+  engineKey(key: Uint8Array): Uint8Array {
+    return this.#bare?.boundary(key) ?? key
+  }
 
   range(start: Uint8Array, end: Uint8Array): KeyRange {
     return { start: keyText(this.engineKey(start)), end: keyText(this.#bare?.endBoundary(end) ?? end) }

@@ -14,8 +14,13 @@ async function membersOf({ host, node, port }: Call): Promise<readonly Member[]>
   })
 }
 
-const memberJson = ({ name, memberId, peerUrls, clientUrls, leaderPriority }: Member): object =>
-  ({ name, member_id: memberId, peer_urls: peerUrls, client_urls: clientUrls, leader_priority: leaderPriority })
+const memberJson = ({ name, memberId, peerUrls, clientUrls, leaderPriority }: Member): object => ({
+  name,
+  member_id: memberId,
+  peer_urls: peerUrls,
+  client_urls: clientUrls,
+  leader_priority: leaderPriority,
+})
 
 export const list: Handler = async call => {
   const members = await membersOf(call)
@@ -23,7 +28,8 @@ export const list: Handler = async call => {
   return { header: { cluster_id: call.node.clusterId }, members: members.map(memberJson), leader, etcd_leader: leader }
 }
 
-export const leader: Handler = async call => (await membersOf(call)).filter(one => one.memberId === call.node.memberId).map(memberJson)[0]
+export const leader: Handler = async call =>
+  (await membersOf(call)).filter(one => one.memberId === call.node.memberId).map(memberJson)[0]
 
 export const health: Handler = async call =>
   (await membersOf(call)).map(member => ({ ...memberJson(member), health: call.node.group.answers(member.memberId) }))
@@ -32,7 +38,8 @@ function idOf(call: Call): number {
   if (call.param('id').isGiven) return call.param('id').id()
   const [name, members] = [call.param('name').text(), call.node.members()]
   const found = members.find(member => member.name === name)
-  if (found === undefined) throw notFound(`PD has no member ${quoted(name)}; it has ${listText(members.map(member => member.name))}`)
+  if (found === undefined)
+    throw notFound(`PD has no member ${quoted(name)}; it has ${listText(members.map(member => member.name))}`)
   return found.memberId
 }
 
@@ -55,7 +62,8 @@ export const transfer: Handler = async call => {
 
 export const resign: Handler = async call => {
   const { node } = call
-  const [transferee] = node.members()
+  const [transferee] = node
+    .members()
     .filter(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
     .sort((left, right) => node.preference.compare(left.memberId, right.memberId))
   if (transferee === undefined) throw invalid('no other voter of PD is responding: start or add one first')

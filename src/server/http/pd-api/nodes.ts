@@ -18,9 +18,18 @@ const statuses = ({ leader }: Call, nodes: readonly NodeView[]): readonly NodeSt
   nodeStatuses(nodes, schedulingStatus(leader), leader.health.stores())
 
 const nodeJson = (node: NodeStatus): object => ({
-  name: node.name, node_ids: node.nodeIds, state: node.state, liveness: node.liveness, store_ids: node.storeIds, stores_up: node.storesUp,
-  leader_count: node.leaders, region_count: node.regions, region_bytes: node.regionBytes, requests: node.requests,
-  capacity_bytes: node.capacityBytes, available_bytes: node.availableBytes,
+  name: node.name,
+  node_ids: node.nodeIds,
+  state: node.state,
+  liveness: node.liveness,
+  store_ids: node.storeIds,
+  stores_up: node.storesUp,
+  leader_count: node.leaders,
+  region_count: node.regions,
+  region_bytes: node.regionBytes,
+  requests: node.requests,
+  capacity_bytes: node.capacityBytes,
+  available_bytes: node.availableBytes,
 })
 
 const obstaclesOf = async (call: Call, subject: 'node' | 'node-stop', { name }: NodeView): Promise<readonly string[]> =>
@@ -41,21 +50,34 @@ export const one: Handler = async call => {
 export const remove: Handler = async call => {
   const node = named(call)
   const obstacles = call.flag('force') ? [] : await obstaclesOf(call, 'node', node)
-  if (obstacles.length > 0) throw invalid(`the node cannot be drained: ${obstacles.join('; ')}. With ?force=true PD moves what it can`)
-  await Promise.all(node.stores.filter(store => store.state === 'up')
-    .map(store => call.ask('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] })))
+  if (obstacles.length > 0)
+    throw invalid(`the node cannot be drained: ${obstacles.join('; ')}. With ?force=true PD moves what it can`)
+  await Promise.all(
+    node.stores
+      .filter(store => store.state === 'up')
+      .map(store =>
+        call.ask('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] }),
+      ),
+  )
   return 'The stores of the node are offline and are being drained.'
 }
 
 export const beginMaintenance: Handler = async call => {
   const node = named(call)
   const obstacles = call.flag('force') ? [] : await obstaclesOf(call, 'node-stop', node)
-  if (obstacles.length > 0) throw invalid(`the node is not safe to stop: ${obstacles.join('; ')}. With ?force=true PD moves its leaders`)
-  await call.change(...node.stores.map(({ storeId }) => ({ kind: 'add', name: `evict-leader-${storeId}`, start: '', end: '' } as const)))
+  if (obstacles.length > 0)
+    throw invalid(`the node is not safe to stop: ${obstacles.join('; ')}. With ?force=true PD moves its leaders`)
+  await call.change(
+    ...node.stores.map(
+      ({ storeId }) => ({ kind: 'add', name: `evict-leader-${storeId}`, start: '', end: '' }) as const,
+    ),
+  )
   return 'The node is in maintenance, and its leaders are being moved.'
 }
 
 export const endMaintenance: Handler = async call => {
-  await call.change(...named(call).stores.map(({ storeId }) => ({ kind: 'remove', name: `evict-leader-${storeId}` } as const)))
+  await call.change(
+    ...named(call).stores.map(({ storeId }) => ({ kind: 'remove', name: `evict-leader-${storeId}` }) as const),
+  )
   return 'The node can lead regions again.'
 }

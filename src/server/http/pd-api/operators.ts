@@ -16,28 +16,48 @@ import type { Input } from '../../../common/http/input.js'
 import { splitKeys, splitRegion } from './splits.js'
 
 /** The names of pdpb.OperatorStatus. Every other status is CANCEL. */
-const statusNames: Readonly<Record<string, string>> =
-  { waiting: 'RUNNING', running: 'RUNNING', done: 'SUCCESS', late: 'TIMEOUT', replaced: 'REPLACE' }
+const statusNames: Readonly<Record<string, string>> = {
+  waiting: 'RUNNING',
+  running: 'RUNNING',
+  done: 'SUCCESS',
+  late: 'TIMEOUT',
+  replaced: 'REPLACE',
+}
 const withdrawn = 'withdrawn by hand'
 
 /** Formats an operator as one line of text, as TiKV's PD does. */
-function lineOf({ wallMs }: Call, { name, by, reason, regionId: id, steps, stepsDone, startedMsAgo }: OperatorRecord): string {
+function lineOf(
+  { wallMs }: Call,
+  { name, by, reason, regionId: id, steps, stepsDone, startedMsAgo }: OperatorRecord,
+): string {
   const dashed = name.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)
-  return `${by === 'manual' ? `admin-${dashed}` : by} {${dashed}: ${reason}} (region:${id}, createAt:${timeText(wallMs - startedMsAgo)}, `
-    + `currentStep:${stepsDone}, steps:[${steps.map((step, at) => `${at}:{${step}}`).join(', ')}])`
+  return (
+    `${by === 'manual' ? `admin-${dashed}` : by} {${dashed}: ${reason}} (region:${id}, createAt:${timeText(wallMs - startedMsAgo)}, ` +
+    `currentStep:${stepsDone}, steps:[${steps.map((step, at) => `${at}:{${step}}`).join(', ')}])`
+  )
 }
 
 const statusLine = (call: Call, record: OperatorRecord): string =>
   `status: ${statusNames[record.status] ?? 'CANCEL'}, operator: ${lineOf(call, record)}${record.detail && ` ${record.detail}`}`
 
 export const list: Handler = call => {
-  const { operators, coordinator: { nowMs, scatterer } } = call.leader
+  const {
+    operators,
+    coordinator: { nowMs, scatterer },
+  } = call.leader
   const kinds = call.queries('kind').map(kind => kind.choice(['admin', 'leader', 'region', 'waiting']))
-  const isWanted = ({ source, steps }: PendingOperator): boolean => kinds.length === 0 || (source === 'manual' && kinds.includes('admin'))
-    || steps.some(step => kinds.includes(step.kind === 'transferLeader' ? 'leader' : 'region'))
-  const running = operators.all().filter(isWanted).map(one => noteOf(one, 'running'))
-  return [...running, ...kinds.includes('waiting') ? scatterer.waiting : []].map(note => recordOf(note, nowMs))
-    .filter(record => call.showsRegion(record.regionId)).map(record => lineOf(call, record))
+  const isWanted = ({ source, steps }: PendingOperator): boolean =>
+    kinds.length === 0 ||
+    (source === 'manual' && kinds.includes('admin')) ||
+    steps.some(step => kinds.includes(step.kind === 'transferLeader' ? 'leader' : 'region'))
+  const running = operators
+    .all()
+    .filter(isWanted)
+    .map(one => noteOf(one, 'running'))
+  return [...running, ...(kinds.includes('waiting') ? scatterer.waiting : [])]
+    .map(note => recordOf(note, nowMs))
+    .filter(record => call.showsRegion(record.regionId))
+    .map(record => lineOf(call, record))
 }
 
 export const ofRegion: Handler = call => {
@@ -51,22 +71,29 @@ export const ofRegion: Handler = call => {
 export const records: Handler = call => {
   const { history, nowMs } = call.leader.coordinator
   const fromMs = 1_000 * call.query('from').or(0).integer(0)
-  return history.list(() => true, nowMs).filter(record => call.showsRegion(record.regionId)).flatMap(record => {
-    const endMs = call.wallMs - record.startedMsAgo + record.tookMs
-    return endMs < fromMs ? [] : `${statusLine(call, record)} (finishAt:${timeText(endMs)}, duration:${durationText(record.tookMs)})`
-  })
+  return history
+    .list(() => true, nowMs)
+    .filter(record => call.showsRegion(record.regionId))
+    .flatMap(record => {
+      const endMs = call.wallMs - record.startedMsAgo + record.tookMs
+      return endMs < fromMs
+        ? []
+        : `${statusLine(call, record)} (finishAt:${timeText(endMs)}, duration:${durationText(record.tookMs)})`
+    })
 }
 
 export const cancel: Handler = call => {
   const [{ operators }, { regionId: id }] = [call.leader, call.region()]
-  if (operators.of(id) === undefined) throw notFound(`region ${id} has no operator; GET operators lists the running ones`)
+  if (operators.of(id) === undefined)
+    throw notFound(`region ${id} has no operator; GET operators lists the running ones`)
   operators.cancel(id, withdrawn)
   return 'The operator is cancelled.'
 }
 
 export const cancelAll: Handler = call => {
   const { operators } = call.leader
-  for (const { operator } of operators.all()) if (call.showsRegion(operator.regionId)) operators.cancel(operator.regionId, withdrawn)
+  for (const { operator } of operators.all())
+    if (call.showsRegion(operator.regionId)) operators.cancel(operator.regionId, withdrawn)
   return 'All operators are cancelled.'
 }
 
@@ -77,15 +104,24 @@ function peerOn(region: RegionRecord, store: Input): PeerRef {
 }
 
 /** A peer with id 0, to which PD assigns an id. */
-const newPeer = (call: Call, store: Input, role: PeerRef['role']): PeerRef =>
-  ({ peerId: peerId(0), storeId: call.store(store).storeId, role })
+const newPeer = (call: Call, store: Input, role: PeerRef['role']): PeerRef => ({
+  peerId: peerId(0),
+  storeId: call.store(store).storeId,
+  role,
+})
 const leaving = (peer: PeerRef): PeerRef => ({ ...peer, role: 'learner' })
 
 function transferRegion(call: Call, region: RegionRecord): readonly PeerRef[] {
   for (const role of call.body.field('peer_roles').or([]).list(ruleLimits.votersMax)) role.choice(['voter'])
-  const wanted = call.body.field('to_store_ids').list(ruleLimits.votersMax).map(store => newPeer(call, store, 'voter'))
+  const wanted = call.body
+    .field('to_store_ids')
+    .list(ruleLimits.votersMax)
+    .map(store => newPeer(call, store, 'voter'))
   const voters = region.peers().filter(peer => peer.role === 'voter')
-  const isNotIn = (peers: readonly PeerRef[]) => ({ storeId }: PeerRef): boolean => peers.every(peer => peer.storeId !== storeId)
+  const isNotIn =
+    (peers: readonly PeerRef[]) =>
+    ({ storeId }: PeerRef): boolean =>
+      peers.every(peer => peer.storeId !== storeId)
   return [...wanted.filter(isNotIn(voters)), ...voters.filter(isNotIn(wanted)).map(leaving)]
 }
 
@@ -97,7 +133,9 @@ async function split(call: Call, region: RegionRecord): Promise<void> {
 
 async function scatter(call: Call, region: RegionRecord): Promise<void> {
   const group = call.body.field('group').or('').text()
-  const { refused: [refusal] } = await call.ask('ScatterRegions', { regionIds: [region.regionId], group })
+  const {
+    refused: [refusal],
+  } = await call.ask('ScatterRegions', { regionIds: [region.regionId], group })
   if (refusal !== undefined) throw invalid(refusal.reason)
 }
 
@@ -107,14 +145,17 @@ export const add: Handler = async call => {
   const change = (region: RegionRecord, peers: readonly PeerRef[]): Promise<unknown> =>
     start({ kind: 'changePeers', ...placeOf(region), peers })
   const carryOut = field('name').pick<(region: RegionRecord) => Promise<unknown>>({
-    'transfer-leader': region => start({ kind: 'transferLeader', ...placeOf(region), peer: peerOn(region, field('to_store_id')) }),
+    'transfer-leader': region =>
+      start({ kind: 'transferLeader', ...placeOf(region), peer: peerOn(region, field('to_store_id')) }),
     'transfer-region': region => change(region, transferRegion(call, region)),
     'transfer-peer': region =>
       change(region, [newPeer(call, field('to_store_id'), 'voter'), leaving(peerOn(region, field('from_store_id')))]),
     'add-peer': region => change(region, [newPeer(call, field('store_id'), 'voter')]),
-    'add-learner': region => start({ kind: 'addLearner', ...placeOf(region), peer: newPeer(call, field('store_id'), 'learner') }),
+    'add-learner': region =>
+      start({ kind: 'addLearner', ...placeOf(region), peer: newPeer(call, field('store_id'), 'learner') }),
     'remove-peer': region => start({ kind: 'removePeer', ...placeOf(region), peer: peerOn(region, field('store_id')) }),
-    'merge-region': region => start({ kind: 'mergeRegion', ...placeOf(region), target: call.region(field('target_region_id')).regionId }),
+    'merge-region': region =>
+      start({ kind: 'mergeRegion', ...placeOf(region), target: call.region(field('target_region_id')).regionId }),
     'split-region': region => split(call, region),
     'scatter-region': region => scatter(call, region),
   })

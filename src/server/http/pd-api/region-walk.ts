@@ -12,12 +12,17 @@ const regionsPerSlice = 1_024
 const pieceBytesSoft = 96 << 10
 
 const roles = {
-  voter: { role_name: 'Voter', is_learner: false }, learner: { role: 1, role_name: 'Learner', is_learner: true },
+  voter: { role_name: 'Voter', is_learner: false },
+  learner: { role: 1, role_name: 'Learner', is_learner: true },
   incomingVoter: { role: 2, role_name: 'IncomingVoter', is_learner: false },
   demotingVoter: { role: 3, role_name: 'DemotingVoter', is_learner: false },
 }
 
-export const peerJson = ({ peerId, storeId, role }: PeerRef): object => ({ id: peerId, store_id: storeId, ...roles[role] })
+export const peerJson = ({ peerId, storeId, role }: PeerRef): object => ({
+  id: peerId,
+  store_id: storeId,
+  ...roles[role],
+})
 
 export function regionJson({ keys, leader }: Pick<Call, 'keys' | 'leader'>, region: RegionRecord): object {
   const { down, pending, leaderId } = region
@@ -26,10 +31,18 @@ export function regionJson({ keys, leader }: Pick<Call, 'keys' | 'leader'>, regi
   const [start, end] = keys.hex(region)
   const { readBytes = 0, writtenBytes = 0 } = leader.flows.ofRegion(region) ?? {}
   return {
-    id: region.regionId, start_key: start, end_key: end, epoch: { conf_ver: region.confVer, version: region.version }, peers,
-    leader: peerOf(leaderId), term: region.term, pending_peers: pending.map(peerOf),
+    id: region.regionId,
+    start_key: start,
+    end_key: end,
+    epoch: { conf_ver: region.confVer, version: region.version },
+    peers,
+    leader: peerOf(leaderId),
+    term: region.term,
+    pending_peers: pending.map(peerOf),
     down_peers: down.map(one => ({ peer: peerOf(one.peerId), down_seconds: one.downSeconds })),
-    written_bytes: writtenBytes, read_bytes: readBytes, approximate_size: mibOf(region.approximateBytes),
+    written_bytes: writtenBytes,
+    read_bytes: readBytes,
+    approximate_size: mibOf(region.approximateBytes),
     approximate_keys: region.approximateKeys,
   }
 }
@@ -60,9 +73,16 @@ interface Listing {
 }
 
 /** The next piece of `{"regions": […], "count": n}`. The cursor holds the count so far and the next key, so PD keeps no state. */
-export function listRegions(call: Call, { range = call.shown, limit = Infinity, isWanted = () => true, total }: Listing): Piece {
-  const { request: { cursor }, keys, leader } = call
-  const [before, start] = cursor === undefined ? [0, range.start] : JSON.parse(cursor) as [number, string]
+export function listRegions(
+  call: Call,
+  { range = call.shown, limit = Infinity, isWanted = () => true, total }: Listing,
+): Piece {
+  const {
+    request: { cursor },
+    keys,
+    leader,
+  } = call
+  const [before, start] = cursor === undefined ? [0, range.start] : (JSON.parse(cursor) as [number, string])
   let count = before
   let text = cursor === undefined ? '{"regions":[' : ''
   const next = slice(call, { start, end: range.end }, region => {
@@ -70,5 +90,7 @@ export function listRegions(call: Call, { range = call.shown, limit = Infinity, 
     return count < limit && text.length < pieceBytesSoft
   })
   const isDone = next === undefined || count >= limit
-  return isDone ? new Piece(`${text}],"count":${total ?? count}}\n`, '') : new Piece(text, JSON.stringify([count, next]))
+  return isDone
+    ? new Piece(`${text}],"count":${total ?? count}}\n`, '')
+    : new Piece(text, JSON.stringify([count, next]))
 }

@@ -9,14 +9,17 @@ import { hexOf } from './keys.js'
 
 const translates = (call: Call): boolean => call.port === 'standard' && call.keys.isTranslated
 
-export const ruleKey = (call: Call, key: Uint8Array): string => keyText(translates(call) ? call.keys.engineKey(key) : key)
+export const ruleKey = (call: Call, key: Uint8Array): string =>
+  keyText(translates(call) ? call.keys.engineKey(key) : key)
 
 /** A rule, or a bundle of rules, with engine keys. What is malformed stays as it is, for SetPlacement to explain. */
 export function withEngineKeys(call: Call, change: unknown): unknown {
   if (!translates(call) || !isObject(change)) return change
-  if (Array.isArray(change['rules'])) return { ...change, rules: change['rules'].map(rule => withEngineKeys(call, rule)) }
-  const [startKey, endKey] = [change['start_key'] ?? '', change['end_key'] ?? '']
-    .map(key => typeof key === 'string' ? fromHex(key) : undefined)
+  if (Array.isArray(change['rules']))
+    return { ...change, rules: change['rules'].map(rule => withEngineKeys(call, rule)) }
+  const [startKey, endKey] = [change['start_key'] ?? '', change['end_key'] ?? ''].map(key =>
+    typeof key === 'string' ? fromHex(key) : undefined,
+  )
   if (!('role' in change) || startKey === undefined || endKey === undefined) return change
   // The default group has to cover the keys of all views.
   if (change['group_id'] === defaultGroup && startKey.length + endKey.length === 0) return change

@@ -18,10 +18,11 @@ const removal = ({ group, id }: PlacementRule): object => ({ action: 'del', grou
 const addition = (rule: Input): object => ({ ...rule.object(), action: 'add', delete_by_id_prefix: undefined })
 
 /** Leaves out the groups that have rules for other key views only. */
-export const bundles = (call: Call): readonly BundleJson[] => bundlesJson(allRules(call), call.node.state.placement.groups).flatMap(one => {
-  const rules = withClientKeys(call, one.rules)
-  return rules.length === 0 && one.rules.length > 0 ? [] : { ...one, rules }
-})
+export const bundles = (call: Call): readonly BundleJson[] =>
+  bundlesJson(allRules(call), call.node.state.placement.groups).flatMap(one => {
+    const rules = withClientKeys(call, one.rules)
+    return rules.length === 0 && one.rules.length > 0 ? [] : { ...one, rules }
+  })
 
 export function bundle(call: Call): BundleJson {
   const id = call.param('group').text()
@@ -37,15 +38,17 @@ function knownBundle(call: Call): BundleJson {
 function knownRule(call: Call): PlacementRule {
   const name = { group: call.param('group').text(), id: call.param('id').text() }
   const found = allRules(call).find(({ group, id }) => group === name.group && id === name.id)
-  if (found === undefined) throw notFound(`there is no rule ${quoted(ruleName(name))}; there are ${listText(rulesOf(call).map(ruleName))}`)
-  if (!call.shows(found)) throw notFound('the rule applies to keys that this port does not serve: use PD\'s status port')
+  if (found === undefined)
+    throw notFound(`there is no rule ${quoted(ruleName(name))}; there are ${listText(rulesOf(call).map(ruleName))}`)
+  if (!call.shows(found)) throw notFound("the rule applies to keys that this port does not serve: use PD's status port")
   return found
 }
 
 export const all: Handler = call => bundles(call).flatMap(({ rules }) => rules)
 export const one: Handler = call => withClientKeys(call, [ruleJson(knownRule(call))])[0]
 export const ofGroup: Handler = call => bundle(call).rules
-export const ofRegion: Handler = call => withClientKeys(call, call.leader.placement.rules.at(call.region().start).rules.map(ruleJson))
+export const ofRegion: Handler = call =>
+  withClientKeys(call, call.leader.placement.rules.at(call.region().start).rules.map(ruleJson))
 export const ofKey: Handler = call =>
   withClientKeys(call, call.leader.placement.rules.at(ruleKey(call, call.param('key').hex())).rules.map(ruleJson))
 export const groups: Handler = call => bundles(call).map(groupJson)
@@ -53,8 +56,10 @@ export const group: Handler = call => groupJson(knownBundle(call))
 
 async function apply(call: Call, changes: readonly object[]): Promise<string> {
   // Keep the rules of other key views. A bundle replaces its whole group, and its sender has not seen them.
-  const replaced = new Set(changes.flatMap(one => 'rules' in one && 'group_id' in one ? [one.group_id] : []))
-  const kept = allRules(call).filter(rule => replaced.has(rule.group) && !call.shows(rule)).map(ruleJson)
+  const replaced = new Set(changes.flatMap(one => ('rules' in one && 'group_id' in one ? [one.group_id] : [])))
+  const kept = allRules(call)
+    .filter(rule => replaced.has(rule.group) && !call.shows(rule))
+    .map(ruleJson)
   const rules = JSON.stringify([...changes.map(one => withEngineKeys(call, one)), ...kept])
   if (changes.length > 0) await call.ask('SetPlacement', { rules })
   return 'The rules are updated.'
@@ -66,14 +71,19 @@ export const remove: Handler = call => apply(call, [removal(knownRule(call))])
 
 export const batch: Handler = call => {
   const left = new Set(rulesOf(call))
-  return apply(call, call.body.list(ruleLimits.groupsMax).flatMap(change => {
-    if (change.field('action').choice(['add', 'del']) === 'add') return addition(change)
-    const [ofGroup, id] = [change.field('group_id').text(), change.field('id').text()]
-    const isPrefix = change.field('delete_by_id_prefix').value === true
-    const gone = [...left].filter(rule => rule.group === ofGroup && (isPrefix ? rule.id.startsWith(id) : rule.id === id))
-    for (const rule of gone) left.delete(rule)
-    return gone.map(removal)
-  }))
+  return apply(
+    call,
+    call.body.list(ruleLimits.groupsMax).flatMap(change => {
+      if (change.field('action').choice(['add', 'del']) === 'add') return addition(change)
+      const [ofGroup, id] = [change.field('group_id').text(), change.field('id').text()]
+      const isPrefix = change.field('delete_by_id_prefix').value === true
+      const gone = [...left].filter(
+        rule => rule.group === ofGroup && (isPrefix ? rule.id.startsWith(id) : rule.id === id),
+      )
+      for (const rule of gone) left.delete(rule)
+      return gone.map(removal)
+    }),
+  )
 }
 
 export const setGroup: Handler = call => {
@@ -85,7 +95,10 @@ export const resetGroup: Handler = call => apply(call, [{ action: 'group', group
 
 export const setBundles: Handler = call => {
   const dropped = call.flag('partial') ? [] : bundles(call).map(({ group_id: id }) => emptyBundle(id))
-  return apply(call, [...dropped, ...call.body.list(ruleLimits.groupsMax).map(given => ({ rules: [], ...given.object() }))])
+  return apply(call, [
+    ...dropped,
+    ...call.body.list(ruleLimits.groupsMax).map(given => ({ rules: [], ...given.object() })),
+  ])
 }
 
 export const setBundle: Handler = call => {

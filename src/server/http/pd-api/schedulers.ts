@@ -14,18 +14,22 @@ import { unescaped } from '../../../common/http/input.js'
 import { allKeys } from './keys.js'
 
 const delaySecondsMax = 2 ** 31
-const kindsByName: Readonly<Record<string, SchedulerKind>> =
-  { ...Object.fromEntries(schedulerKinds.map(kind => [`${kind}-scheduler`, kind])), 'scatter-range': 'scatter-range' }
+const kindsByName: Readonly<Record<string, SchedulerKind>> = {
+  ...Object.fromEntries(schedulerKinds.map(kind => [`${kind}-scheduler`, kind])),
+  'scatter-range': 'scatter-range',
+}
 
 const isOfStores = (kind: SchedulerKind): boolean => kind === 'evict-leader' || kind === 'grant-leader'
 const fullName = ({ kind, name }: SchedulerEntry): string => `${kind}-scheduler${name.substring(kind.length)}`
-const pdName = (entry: SchedulerEntry): string => isOfStores(entry.kind) ? `${entry.kind}-scheduler` : fullName(entry)
-const entriesOf = (call: Call): readonly SchedulerEntry[] => call.node.state.scheduling.schedulers.filter(entry => call.shows(entry))
+const pdName = (entry: SchedulerEntry): string => (isOfStores(entry.kind) ? `${entry.kind}-scheduler` : fullName(entry))
+const entriesOf = (call: Call): readonly SchedulerEntry[] =>
+  call.node.state.scheduling.schedulers.filter(entry => call.shows(entry))
 
 function named(call: Call, name = call.param('name').text()): readonly [SchedulerEntry, ...SchedulerEntry[]] {
   const [first, ...rest] = entriesOf(call).filter(entry => [pdName(entry), fullName(entry), entry.name].includes(name))
   // Deployment tools match the first three words of this error message.
-  if (first === undefined) throw notFound(`scheduler not found: ${quoted(name)}; there are ${listText(entriesOf(call).map(fullName))}`)
+  if (first === undefined)
+    throw notFound(`scheduler not found: ${quoted(name)}; there are ${listText(entriesOf(call).map(fullName))}`)
   return [first, ...rest]
 }
 
@@ -44,9 +48,19 @@ async function addKind(call: Call, kind: SchedulerKind): Promise<string> {
   if (body.field('ranges').isGiven) throw invalid('only scatter-range-scheduler accepts a key range: omit ranges')
   const keyOf = (name: string): Uint8Array => unescaped(body.field(name).text())
   const { start, end } = isRange ? call.keys.range(keyOf('start_key'), keyOf('end_key')) : allKeys
-  const suffix = isRange ? `-${body.field('range_name').text()}` : isOfStores(kind) ? `-${body.field('store_id').id()}` : ''
-  await call.ask('ChangeScheduling',
-    { action: 'add', scheduler: kind + suffix, start: keyBytes(start), end: keyBytes(end), storeId: 0, limit: 0 })
+  const suffix = isRange
+    ? `-${body.field('range_name').text()}`
+    : isOfStores(kind)
+      ? `-${body.field('store_id').id()}`
+      : ''
+  await call.ask('ChangeScheduling', {
+    action: 'add',
+    scheduler: kind + suffix,
+    start: keyBytes(start),
+    end: keyBytes(end),
+    storeId: 0,
+    limit: 0,
+  })
   return 'The scheduler is created.'
 }
 
@@ -55,12 +69,16 @@ export const add: Handler = call => addKind(call, call.body.field('name').pick(k
 export const addStore: Handler = call => {
   const [{ kind }] = named(call)
   if (isOfStores(kind) && call.body.field('store_id').isGiven) return addKind(call, kind)
-  throw invalid('only store_id can be set, for evict-leader-scheduler and grant-leader-scheduler; limits are set with POST config')
+  throw invalid(
+    'only store_id can be set, for evict-leader-scheduler and grant-leader-scheduler; limits are set with POST config',
+  )
 }
 
 export const remove: Handler = async call => {
   const store = call.param('id').isGiven ? `-${call.param('id').id()}` : ''
-  await call.change(...named(call, call.param('name').text() + store).map(({ name }) => ({ kind: 'remove', name }) as const))
+  await call.change(
+    ...named(call, call.param('name').text() + store).map(({ name }) => ({ kind: 'remove', name }) as const),
+  )
   return 'The scheduler is removed.'
 }
 
@@ -80,19 +98,29 @@ export const config: Handler = call => {
   const [first] = entries
   const [start, end] = call.keys.hex(first)
   const range = { 'start-key': start, 'end-key': end }
-  if (isOfStores(first.kind)) return { 'store-id-ranges': Object.fromEntries(entries.map(({ storeId = 0 }) => [storeId, [range]])) }
-  return first.kind === 'scatter-range' ? { 'range-name': first.name.substring(first.kind.length + 1), ...range } : { ranges: [range] }
+  if (isOfStores(first.kind))
+    return { 'store-id-ranges': Object.fromEntries(entries.map(({ storeId = 0 }) => [storeId, [range]])) }
+  return first.kind === 'scatter-range'
+    ? { 'range-name': first.name.substring(first.kind.length + 1), ...range }
+    : { ranges: [range] }
 }
 
 export const diagnostic: Handler = call => {
   const entries = named(call)
   const { schedulers, isPaused } = schedulingStatus(call.leader)
   const found = schedulers.filter(one => entries.some(entry => entry.name === one.name))
-  const status = found.every(one => one.isPaused) ? 'paused' : found.some(one => one.operators > 0) ? 'scheduling' : 'normal'
+  const status = found.every(one => one.isPaused)
+    ? 'paused'
+    : found.some(one => one.operators > 0)
+      ? 'scheduling'
+      : 'normal'
   return {
-    name: pdName(entries[0]), status: isPaused ? 'halted' : status, summary: found.map(one => one.verdict).join('; '),
+    name: pdName(entries[0]),
+    status: isPaused ? 'halted' : status,
+    summary: found.map(one => one.verdict).join('; '),
     timestamp: secondsOf(call.wallMs),
   }
 }
 
-export const explain: Handler = call => call.ask('Explain', { subject: call.param('subject').text(), name: call.param('name').text() })
+export const explain: Handler = call =>
+  call.ask('Explain', { subject: call.param('subject').text(), name: call.param('name').text() })

@@ -22,7 +22,8 @@ const pauseMs = 100
 export function splitKeys(call: Call, input: Input): readonly string[] {
   const keys = input.list(call.leader.config.splitCountMax).map(one => {
     const key = call.keys.engineKey(one.hex())
-    const mistake = validateBoundary(key, hasFeature(call.node.state.features, 'tidbBoundaries')) ?? call.leader.validateKey(key)
+    const mistake =
+      validateBoundary(key, hasFeature(call.node.state.features, 'tidbBoundaries')) ?? call.leader.validateKey(key)
     if (mistake !== undefined) throw invalid(`cannot split at ${one.name}: ${mistake}`)
     return keyText(key)
   })
@@ -35,12 +36,23 @@ export function splitKeys(call: Call, input: Input): readonly string[] {
  * @returns the parts, or an error if a retry may succeed
  * @throws ApiError if it cannot
  */
-export async function splitRegion(call: Call, region: RegionRecord, keys: readonly string[]): Promise<readonly Region[] | ApiError> {
-  const { node: { env, state, clusterId } } = call
-  const later = (reason: string): ApiError => new ApiError('Unavailable', `region ${region.regionId} cannot be split yet: ${reason}`)
+export async function splitRegion(
+  call: Call,
+  region: RegionRecord,
+  keys: readonly string[],
+): Promise<readonly Region[] | ApiError> {
+  const {
+    node: { env, state, clusterId },
+  } = call
+  const later = (reason: string): ApiError =>
+    new ApiError('Unavailable', `region ${region.regionId} cannot be split yet: ${reason}`)
   const store = region.leader && state.stores.get(region.leader.storeId)
   if (store === undefined) return later('it has no leader')
-  const channel = openChannel({ env, address: store.address, hello: () => ({ protocolVersion, clusterId, role: 'client', nodeId: 0 }) })
+  const channel = openChannel({
+    env,
+    address: store.address,
+    hello: () => ({ protocolVersion, clusterId, role: 'client', nodeId: 0 }),
+  })
   const context = { ...placeOf(region), peerId: region.leaderId, timeoutMs }
   const answer = await channel.call('SplitRegion', { context, keys: keys.map(keyBytes) }, { timeoutMs })
   channel.close()
@@ -57,9 +69,11 @@ export const split: Handler = async call => {
   const untilMs = clock.monotonicMs() + timeoutMs
   for (; ; await call.sleep(pauseMs)) {
     const regions = keys.map(key => call.tree.byKey(keyBytes(key)))
-    const ids = regions.flatMap((region, at) => region !== undefined && region.start === keys[at] ? region.regionId : [])
+    const ids = regions.flatMap((region, at) =>
+      region !== undefined && region.start === keys[at] ? region.regionId : [],
+    )
     if (ids.length === keys.length || clock.monotonicMs() >= untilMs) {
-      return { 'processed-percentage': Math.floor(100 * ids.length / keys.length), 'regions-id': ids }
+      return { 'processed-percentage': Math.floor((100 * ids.length) / keys.length), 'regions-id': ids }
     }
     for (const region of new Set(regions.filter(one => one !== undefined))) {
       const inside = keys.filter(key => key !== region.start && region.contains(key))
@@ -69,7 +83,11 @@ export const split: Handler = async call => {
 }
 
 function regionsToScatter({ body, keys, tree }: Call): readonly RegionId[] {
-  if (!body.field('start_key').isGiven) return body.field('regions_id').list(scatterQueueMax).map(id => regionId(id.id()))
+  if (!body.field('start_key').isGiven)
+    return body
+      .field('regions_id')
+      .list(scatterQueueMax)
+      .map(id => regionId(id.id()))
   const { start, end } = keys.range(body.field('start_key').hex(), body.field('end_key').hex())
   return tree.scan(keyBytes(start), keyBytes(end), scatterQueueMax + 1).map(region => region.regionId)
 }
@@ -79,7 +97,11 @@ export const scatter: Handler = async call => {
   const shown = regionIds.filter(id => call.showsRegion(id))
   // A request that a follower has forwarded carries only its sender's role, so all read-write certificates share one quota.
   const holder = call.request.trust === 'read-write' ? 'HTTP' : undefined
-  const { refused } = await call.ask('ScatterRegions', { regionIds: shown, group: call.body.field('group').or('').text(), holder })
+  const { refused } = await call.ask('ScatterRegions', {
+    regionIds: shown,
+    group: call.body.field('group').or('').text(),
+    holder,
+  })
   const failed = refused.length + regionIds.length - shown.length
-  return { 'processed-percentage': Math.floor(100 - 100 * failed / Math.max(1, regionIds.length)) }
+  return { 'processed-percentage': Math.floor(100 - (100 * failed) / Math.max(1, regionIds.length)) }
 }

@@ -20,41 +20,85 @@ export const byStore = <T>(stores: readonly StoreMeta[], of: (store: StoreMeta) 
   Object.fromEntries(stores.map(store => [store.storeId, of(store)]))
 
 const labelsOf = (store: StoreMeta): { key: string; value: string }[] =>
-  Object.entries(store.labels).filter(([key]) => !isOwnLabel(key)).map(([key, value]) => ({ key, value }))
+  Object.entries(store.labels)
+    .filter(([key]) => !isOwnLabel(key))
+    .map(([key, value]) => ({ key, value }))
 
-export function stateName({ leader: { liveness, coordinator: { nowMs }, config } }: Call, { storeId, state }: StoreMeta): string {
+export function stateName(
+  {
+    leader: {
+      liveness,
+      coordinator: { nowMs },
+      config,
+    },
+  }: Call,
+  { storeId, state }: StoreMeta,
+): string {
   if (state !== 'up') return state === 'offline' ? 'Offline' : 'Tombstone'
   if (liveness.of(storeId, nowMs) === 'down') return 'Down'
   return liveness.silentMs(storeId, nowMs) < config.storeDisconnectMs ? 'Up' : 'Disconnected'
 }
 
-export function timesOf({ leader: { liveness, coordinator }, wallMs }: Call, { storeId, startedAtWallMs }: StoreMeta): object {
+export function timesOf(
+  { leader: { liveness, coordinator }, wallMs }: Call,
+  { storeId, startedAtWallMs }: StoreMeta,
+): object {
   const heardAtMs = wallMs - liveness.silentMs(storeId, coordinator.nowMs)
   return {
     start_ts: timeText(startedAtWallMs),
-    ...(liveness.statsOf(storeId) && { last_heartbeat_ts: timeText(heardAtMs), uptime: durationText(heardAtMs - startedAtWallMs) }),
+    ...(liveness.statsOf(storeId) && {
+      last_heartbeat_ts: timeText(heardAtMs),
+      uptime: durationText(heardAtMs - startedAtWallMs),
+    }),
   }
 }
 
 function storeJson(call: Call, store: StoreMeta): object {
-  const { leader: { liveness, coordinator: { progress, cluster } }, tree } = call
+  const {
+    leader: {
+      liveness,
+      coordinator: { progress, cluster },
+    },
+    tree,
+  } = call
   const { storeId: id } = store
-  const [stats, { leaders, regions }, weights] = [liveness.statsOf(id), tree.countsOf(id), cluster.settings().tuning.weightsOf(id)]
+  const [stats, { leaders, regions }, weights] = [
+    liveness.statsOf(id),
+    tree.countsOf(id),
+    cluster.settings().tuning.weightsOf(id),
+  ]
   return {
     store: {
-      id, address: addressOn(call.port, store), peer_address: store.address, status_address: store.statusAddress,
-      version: call.version(store.version), ...(call.port === 'standard' && { karst_version: store.version }),
-      labels: labelsOf(store), start_timestamp: secondsOf(store.startedAtWallMs), state: states.indexOf(store.state),
-      node_state: nodeStates.indexOf(progress.stateOf(store)), state_name: stateName(call, store),
+      id,
+      address: addressOn(call.port, store),
+      peer_address: store.address,
+      status_address: store.statusAddress,
+      version: call.version(store.version),
+      ...(call.port === 'standard' && { karst_version: store.version }),
+      labels: labelsOf(store),
+      start_timestamp: secondsOf(store.startedAtWallMs),
+      state: states.indexOf(store.state),
+      node_state: nodeStates.indexOf(progress.stateOf(store)),
+      state_name: stateName(call, store),
     },
     status: {
-      capacity: sizeText(stats?.capacityBytes ?? 0), available: sizeText(stats?.availableBytes ?? 0),
-      used_size: sizeText(stats?.usedBytes ?? 0), leader_count: leaders, leader_weight: weights.leader,
-      leader_score: leaders / weights.leader, leader_size: mibOf(tree.byStore.ledBytesOn(id)), region_count: regions,
-      region_weight: weights.region, region_score: mibOf(tree.byStore.weightOn(id)) / weights.region,
-      region_size: mibOf(tree.byStore.bytesOn(id)), slow_score: Math.round(cluster.conditions.slow.scoreOf(id)),
-      sending_snap_count: stats?.snapshotsSending, receiving_snap_count: stats?.snapshotsReceiving, is_busy: stats?.isBusy ?? false,
-      silent_ms: Math.round(liveness.silentMs(id, call.leader.coordinator.nowMs)), ...timesOf(call, store),
+      capacity: sizeText(stats?.capacityBytes ?? 0),
+      available: sizeText(stats?.availableBytes ?? 0),
+      used_size: sizeText(stats?.usedBytes ?? 0),
+      leader_count: leaders,
+      leader_weight: weights.leader,
+      leader_score: leaders / weights.leader,
+      leader_size: mibOf(tree.byStore.ledBytesOn(id)),
+      region_count: regions,
+      region_weight: weights.region,
+      region_score: mibOf(tree.byStore.weightOn(id)) / weights.region,
+      region_size: mibOf(tree.byStore.bytesOn(id)),
+      slow_score: Math.round(cluster.conditions.slow.scoreOf(id)),
+      sending_snap_count: stats?.snapshotsSending,
+      receiving_snap_count: stats?.snapshotsReceiving,
+      is_busy: stats?.isBusy ?? false,
+      silent_ms: Math.round(liveness.silentMs(id, call.leader.coordinator.nowMs)),
+      ...timesOf(call, store),
     },
   }
 }
@@ -68,7 +112,7 @@ export const one: Handler = call => storeJson(call, call.store())
 
 export const list: Handler = call => {
   const wanted = call.queries('state').map(state => states[state.integer(0, states.length - 1)])
-  return storesJson(call, ({ state }) => wanted.length === 0 ? state !== 'tombstone' : wanted.includes(state))
+  return storesJson(call, ({ state }) => (wanted.length === 0 ? state !== 'tombstone' : wanted.includes(state)))
 }
 
 export const check: Handler = call => {
@@ -80,15 +124,27 @@ export const check: Handler = call => {
   return storesJson(call, store => wanted.length === 0 || wanted.includes(stateName(call, store).toLowerCase()))
 }
 
-export const labels: Handler = call =>
-  [...new Map(liveStores(call).flatMap(labelsOf).map(label => [`${label.key}=${label.value}`, label])).values()]
+export const labels: Handler = call => [
+  ...new Map(
+    liveStores(call)
+      .flatMap(labelsOf)
+      .map(label => [`${label.key}=${label.value}`, label]),
+  ).values(),
+]
 
 /** TiKV's PD accepts regular expressions here. karst does not, because an untrusted one could block the event loop indefinitely. */
 export const withLabel: Handler = call => {
   const [name = '', value = ''] = ['name', 'value'].map(part => call.query(part).or('').text().toLowerCase())
-  if (!/^[\w./$-]*$/.test(name + value)) throw invalid('name and value match substrings of a label: use no regular expressions')
-  return storesJson(call, store => store.state !== 'tombstone'
-    && labelsOf(store).some(label => label.key.toLowerCase().includes(name) && label.value.toLowerCase().includes(value)))
+  if (!/^[\w./$-]*$/.test(name + value))
+    throw invalid('name and value match substrings of a label: use no regular expressions')
+  return storesJson(
+    call,
+    store =>
+      store.state !== 'tombstone' &&
+      labelsOf(store).some(
+        label => label.key.toLowerCase().includes(name) && label.value.toLowerCase().includes(value),
+      ),
+  )
 }
 
 export const remove: Handler = async call => {
@@ -96,7 +152,8 @@ export const remove: Handler = async call => {
   if (store.state === 'up' && !call.flag('force')) {
     call.informedLeader()
     const { obstacles } = await call.ask('Explain', { subject: 'store', name: String(store.storeId) })
-    if (obstacles.length > 0) throw invalid(`the store cannot be drained: ${obstacles.join('; ')}. With ?force=true PD moves what it can`)
+    if (obstacles.length > 0)
+      throw invalid(`the store cannot be drained: ${obstacles.join('; ')}. With ?force=true PD moves what it can`)
   }
   await call.ask('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] })
   return 'The store is offline and is being drained.'
@@ -126,14 +183,19 @@ export const removeLabel: Handler = async call => {
 
 export const setWeights: Handler = async call => {
   const weightOf = (name: string): number => call.body.field(name).number(...weightRange)
-  await call.change({ kind: 'weigh', storeId: call.store().storeId, weights: { leader: weightOf('leader'), region: weightOf('region') } })
+  await call.change({
+    kind: 'weigh',
+    storeId: call.store().storeId,
+    weights: { leader: weightOf('leader'), region: weightOf('region') },
+  })
   return 'The weights are set.'
 }
 
-export const limits: Handler = call => byStore(liveStores(call), ({ storeId }) => {
-  const limit = call.leader.scheduler.limits.limitOf(storeId)
-  return { 'add-peer': limit, 'remove-peer': limit }
-})
+export const limits: Handler = call =>
+  byStore(liveStores(call), ({ storeId }) => {
+    const limit = call.leader.scheduler.limits.limitOf(storeId)
+    return { 'add-peer': limit, 'remove-peer': limit }
+  })
 
 function rateOf({ body }: Call): number {
   if (body.field('type').isGiven) throw invalid('a store has one limit for add-peer and remove-peer: omit type')
@@ -147,7 +209,9 @@ export const setLimit: Handler = async call => {
 
 export const setLimits: Handler = async call => {
   const [rate, wanted] = [rateOf(call), call.body.field('labels').or({}).fields()]
-  const stores = liveStores(call).filter(store => wanted.every(label => labelOf(store.labels, label.name) === label.text()))
+  const stores = liveStores(call).filter(store =>
+    wanted.every(label => labelOf(store.labels, label.name) === label.text()),
+  )
   const isForAll = wanted.length === 0
   if (isForAll) await call.change({ kind: 'configure', settings: { storeLimit: rate } })
   else if (stores.length === 0) throw notFound('no store has these labels; GET labels lists those in use')
@@ -159,12 +223,15 @@ export const setLimits: Handler = async call => {
 export const progress: Handler = call => {
   const id = call.query('id').isGiven ? call.store(call.query('id')).storeId : undefined
   const action = id === undefined ? call.query('action').choice(['preparing', 'removing']) : undefined
-  const moving = schedulingStatus(call.leader).stores
-    .flatMap(({ storeId, state, progress }) => progress && (storeId === id || state === action) ? { state, ...progress } : [])
+  const moving = schedulingStatus(call.leader).stores.flatMap(({ storeId, state, progress }) =>
+    progress && (storeId === id || state === action) ? { state, ...progress } : [],
+  )
   if (moving[0] === undefined) throw notFound('no matching store is being filled or drained')
   return {
-    action: moving[0].state, store_id: id, progress: moving.reduce((sum, { percent }) => sum + percent, 0) / moving.length / 100,
+    action: moving[0].state,
+    store_id: id,
+    progress: moving.reduce((sum, { percent }) => sum + percent, 0) / moving.length / 100,
     // TiKV's PD uses this value for "unknown".
-    left_seconds: Math.max(...moving.map(({ secondsLeft }) => secondsLeft < 0 ? Number.MAX_VALUE : secondsLeft)),
+    left_seconds: Math.max(...moving.map(({ secondsLeft }) => (secondsLeft < 0 ? Number.MAX_VALUE : secondsLeft))),
   }
 }

@@ -20,8 +20,9 @@ import type { Check } from '../main.js'
 import { runProgram } from '../programs.js'
 
 /** It has all that BR, TiDB and the stores need, so that they look for nothing elsewhere. */
-const s3Url = ({ endpoint, region, credentials }: Seaweed, prefix: string): string => `s3://backups/${prefix}?endpoint=${endpoint}`
-  + `&region=${region}&provider=other&access-key=${credentials.accessKeyId}&secret-access-key=${credentials.secretAccessKey}`
+const s3Url = ({ endpoint, region, credentials }: Seaweed, prefix: string): string =>
+  `s3://backups/${prefix}?endpoint=${endpoint}` +
+  `&region=${region}&provider=other&access-key=${credentials.accessKeyId}&secret-access-key=${credentials.secretAccessKey}`
 
 const localUrl = ({ folder }: Testbed, name: string): string => `local://${join(folder, name)}`
 
@@ -33,18 +34,27 @@ async function br(testbed: Testbed, ...args: string[]): Promise<string> {
   const logFile = join(testbed.folder, `br-${++runs}.log`)
   const flags = ['--pd', testbed.cluster!.pdAddresses.join(), '--log-file', logFile]
   const startedMs = performance.now()
-  await runProgram(await installTidb('br'), [...args, ...flags], { cwd: testbed.folder, quiet: true }).catch((error: Error) => {
-    const complaints = readFileSync(logFile, 'utf8').split('\n').filter(line => /\[(WARN|ERROR)\]/.test(line))
-    throw new Error(`${error.message}\n${complaints.slice(-12).map(line => line.substring(0, 600)).join('\n')}`)
-  })
+  await runProgram(await installTidb('br'), [...args, ...flags], { cwd: testbed.folder, quiet: true }).catch(
+    (error: Error) => {
+      const complaints = readFileSync(logFile, 'utf8')
+        .split('\n')
+        .filter(line => /\[(WARN|ERROR)\]/.test(line))
+      throw new Error(
+        `${error.message}\n${complaints
+          .slice(-12)
+          .map(line => line.substring(0, 600))
+          .join('\n')}`,
+      )
+    },
+  )
   console.log(`# br ${args.slice(0, 2).join(' ')}: ${Math.round(performance.now() - startedMs)} ms`)
   return readFileSync(logFile, 'utf8')
 }
 
 const checksums = async (sql: Sql): Promise<Row[]> => [
   ...(await rows(sql, 'admin checksum table shop.people, shop.parts')).sort(),
-  ...await rows(sql, 'select count(*), bit_xor(crc32(concat_ws(",", id, name, note))) from shop.people'),
-  ...await rows(sql, 'select count(*), bit_xor(crc32(concat_ws(",", id, n))) from shop.parts'),
+  ...(await rows(sql, 'select count(*), bit_xor(crc32(concat_ws(",", id, name, note))) from shop.people')),
+  ...(await rows(sql, 'select count(*), bit_xor(crc32(concat_ws(",", id, n))) from shop.parts')),
 ]
 
 /** BR keeps a table's id, which is part of its CRC, if the target has not used that id. The first table moves the ids far enough. */
@@ -64,17 +74,33 @@ async function backUpUnderFaults(source: Testbed, sql: Sql, location: string): P
   let isOver = false
   const transfers = (async () => {
     const own = await connectSql(source.servers[0]!)
-    while (!isOver) await own.query('update accounts set balance = balance + if(id = 1, 1, -1); do sleep(0.05)').catch(() => undefined)
+    while (!isOver)
+      await own
+        .query('update accounts set balance = balance + if(id = 1, 1, -1); do sleep(0.05)')
+        .catch(() => undefined)
     own.destroy()
   })()
-  const backup = br(source, 'backup', 'full', '-s', location, '--checksum=true', ...slowly)
-    .finally(() => { isOver = true })
+  const backup = br(source, 'backup', 'full', '-s', location, '--checksum=true', ...slowly).finally(() => {
+    isOver = true
+  })
   const faults = async (): Promise<void> => {
-    const hasBegun = (): boolean => isOver || /Backup Ranges Started/.test(readFileSync(join(source.folder, `br-${runs}.log`), 'utf8'))
-    await waitFor('the backup to start', patienceMs, () => Promise.resolve().then(hasBegun).catch(() => false), 100)
+    const hasBegun = (): boolean =>
+      isOver || /Backup Ranges Started/.test(readFileSync(join(source.folder, `br-${runs}.log`), 'utf8'))
+    await waitFor(
+      'the backup to start',
+      patienceMs,
+      () =>
+        Promise.resolve()
+          .then(hasBegun)
+          .catch(() => false),
+      100,
+    )
     await sql.query('split table shop.people by (100), (600), (900)')
-    const leaderId = await scalar(sql, `select p.store_id from information_schema.tikv_region_peers p
-      join information_schema.tikv_region_status r using (region_id) where r.table_name = 'people' and p.is_leader order by r.start_key desc limit 1`)
+    const leaderId = await scalar(
+      sql,
+      `select p.store_id from information_schema.tikv_region_peers p
+      join information_schema.tikv_region_status r using (region_id) where r.table_name = 'people' and p.is_leader order by r.start_key desc limit 1`,
+    )
     const { address } = (await source.connection!.pd.getStores()).find(({ storeId }) => String(storeId) === leaderId)!
     const victim = cluster.stores.find(store => store.address === address)!
     assert.ok(!isOver, 'the backup ended before a store was killed')
@@ -88,15 +114,24 @@ async function backUpUnderFaults(source: Testbed, sql: Sql, location: string): P
 async function checkRefusals(source: Testbed): Promise<void> {
   const table = ['backup', 'table', '--db', 'test', '--table', 'accounts']
   const cipher = ['--crypter.method', 'aes128-ctr', '--crypter.key', '0123456789abcdef0123456789abcdef']
-  await assert.rejects(br(source, ...table, '-s', localUrl(source, 'encrypted'), ...cipher), /does not support encrypted backup files/)
-  await assert.rejects(br(source, 'log', 'start', '--task-name', 'log', '-s', localUrl(source, 'log')), /Unable to create task about log-backup/)
+  await assert.rejects(
+    br(source, ...table, '-s', localUrl(source, 'encrypted'), ...cipher),
+    /does not support encrypted backup files/,
+  )
+  await assert.rejects(
+    br(source, 'log', 'start', '--task-name', 'log', '-s', localUrl(source, 'log')),
+    /Unable to create task about log-backup/,
+  )
 }
 
 /** Runs BR at 40,000 bytes a second for each store. @param share  of the files, the least that the busiest store handles */
 async function slowBr(testbed: Testbed, share: number, ...args: string[]): Promise<void> {
   const startedMs = performance.now()
   const bytes = Number(/\[Size=(\d+)\]/.exec(await br(testbed, ...args, ...slowly))![1])
-  assert.ok(bytes > 400_000 && performance.now() - startedMs > 0.9 * share * bytes / 40, `${bytes} bytes were moved too fast`)
+  assert.ok(
+    bytes > 400_000 && performance.now() - startedMs > (0.9 * share * bytes) / 40,
+    `${bytes} bytes were moved too fast`,
+  )
 }
 
 /** Runs `backUp` on a new cluster with the tables, and stops that cluster. */
@@ -112,7 +147,8 @@ async function withSource<T>(source: Testbed, backUp: (sql: Sql) => Promise<T>):
 
 /** @param hasNewIds  the tables' ids differ from the source's, and so does their CRC. BR compares that itself, with the ids translated. */
 async function expectRows(sql: Sql, expected: readonly Row[], hasNewIds = false): Promise<void> {
-  const comparable = (found: readonly Row[]): Row[] => found.map(row => hasNewIds && row.length === 5 ? row.toSpliced(2, 1) : row)
+  const comparable = (found: readonly Row[]): Row[] =>
+    found.map(row => (hasNewIds && row.length === 5 ? row.toSpliced(2, 1) : row))
   assert.deepEqual(comparable(await checksums(sql)), comparable(expected))
   await sql.query('admin check table shop.people, shop.parts')
 }
@@ -132,15 +168,24 @@ const checkFull: Part = async (source, target, s3) => {
     await checkRefusals(source)
     return [before, await checksums(sql)] as const
   })
-  const { Contents: objects = [] } = await s3.client.send(new ListObjectsV2Command({ Bucket: 'backups', Prefix: 'changes/' }))
+  const { Contents: objects = [] } = await s3.client.send(
+    new ListObjectsV2Command({ Bucket: 'backups', Prefix: 'changes/' }),
+  )
   assert.ok(objects.some(({ Key: key }) => key!.endsWith('_write.sst')))
   if (target === undefined) return
   const cluster = await target.startCluster()
   const sql = await connectSql(await target.startTidb())
-  await whileStaging(cluster, () => br(target, 'restore', 'full', '-s', full, '--checksum=true', ...slowly), async () => {
-    await sql.query('split table shop.people by (150), (550)')
-    await Promise.all([killAndRestart(cluster, cluster.stores[0]!), sleep(3_000).then(() => sql.query('split table shop.people by (350), (850)'))])
-  })
+  await whileStaging(
+    cluster,
+    () => br(target, 'restore', 'full', '-s', full, '--checksum=true', ...slowly),
+    async () => {
+      await sql.query('split table shop.people by (150), (550)')
+      await Promise.all([
+        killAndRestart(cluster, cluster.stores[0]!),
+        sleep(3_000).then(() => sql.query('split table shop.people by (350), (850)')),
+      ])
+    },
+  )
   await expectRows(sql, atFull)
   assert.equal(await scalar(sql, 'select sum(balance) from test.accounts'), '200')
   await br(target, 'restore', 'db', '--db', 'shop', '-s', changes)
@@ -155,7 +200,9 @@ const checkKinds: Part = async (source, target, s3) => {
   const expected = await withSource(source, async sql => {
     await br(source, 'backup', 'txn', '-s', txn)
     await slowBr(source, 1 / 3, 'backup', 'db', '--db', 'shop', '-s', db, '--checksum=true')
-    await sql.query(`backup database shop to '${sqlDb}' checksum = true; backup table shop.people to '${sqlTable}' rate_limit = 1 mb/second`)
+    await sql.query(
+      `backup database shop to '${sqlDb}' checksum = true; backup table shop.people to '${sqlTable}' rate_limit = 1 mb/second`,
+    )
     await br(source, 'backup', 'table', '--db', 'shop', '--table', 'parts', '-s', table, '--checksum=true')
     return await checksums(sql)
   })
@@ -169,10 +216,15 @@ const checkKinds: Part = async (source, target, s3) => {
   await expectRows(sql, expected, true)
   await sql.query(`drop database shop; restore database shop from '${sqlDb}' checksum = true`)
   await expectRows(sql, expected, true)
-  await sql.query(`drop table shop.parts, shop.people; restore table shop.people from '${sqlTable}' rate_limit = 1 mb/second`)
+  await sql.query(
+    `drop table shop.parts, shop.people; restore table shop.people from '${sqlTable}' rate_limit = 1 mb/second`,
+  )
   await br(target, 'restore', 'table', '--db', 'shop', '--table', 'parts', '-s', table, '--checksum=true')
   await expectRows(sql, expected, true)
-  assert.ok((await metricOf(target.cluster!, 'ingests_total')).every(ingests => ingests > 0), 'every store has ingested files')
+  assert.ok(
+    (await metricOf(target.cluster!, 'ingests_total')).every(ingests => ingests > 0),
+    'every store has ingested files',
+  )
   sql.destroy()
 }
 
@@ -182,8 +234,13 @@ async function checkRaw(source: Testbed, target: Testbed | undefined, s3: Seawee
   await target?.startCluster()
   const keys = Array.from({ length: 500 }, (_, at) => Buffer.concat([sharedSpace, Buffer.from(`key${1_000 + at}`)]))
   const packed = PackedRows.of(keys.map((key, at) => ({ key, value: storedValue(Buffer.alloc(at, 'v'), 0) })))
-  await onCluster(source.cluster!, link => link.call('RawIngest', 'idempotentWrite', encodeBytes(keys[0]!), context => ({ context, rows: packed })))
-  for (const [start, end, location] of [['a', 'key1250', localUrl(source, 'raw')], ['key1250', 'z', s3Url(s3, 'raw')]] as const) {
+  await onCluster(source.cluster!, link =>
+    link.call('RawIngest', 'idempotentWrite', encodeBytes(keys[0]!), context => ({ context, rows: packed })),
+  )
+  for (const [start, end, location] of [
+    ['a', 'key1250', localUrl(source, 'raw')],
+    ['key1250', 'z', s3Url(s3, 'raw')],
+  ] as const) {
     const range = ['--format', 'raw', '--start', start, '--end', end, '-s', location]
     assert.match(await br(source, 'backup', 'raw', ...range), /total-kv=250\]/)
     if (target !== undefined) await br(target, 'restore', 'raw', ...range)
@@ -196,9 +253,9 @@ async function checkRaw(source: Testbed, target: Testbed | undefined, s3: Seawee
 const parts: Readonly<Record<string, Part>> = { full: checkFull, kinds: checkKinds, raw: checkRaw }
 
 export const check: Check = {
-  about: 'BR\'s backups and restores, under a store kill and splits [--only full|kinds|raw] [--backup-only]',
+  about: "BR's backups and restores, under a store kill and splits [--only full|kinds|raw] [--backup-only]",
   run: async args => {
-    const { values } = parseArgs({ args, options: { 'backup-only': { type: 'boolean' }, 'only': { type: 'string' } } })
+    const { values } = parseArgs({ args, options: { 'backup-only': { type: 'boolean' }, only: { type: 'string' } } })
     const chosen = Object.entries(parts).filter(([name]) => name === (values.only ?? name))
     assert.ok(chosen.length > 0, '--only takes full, kinds or raw')
     isolateProcess()
@@ -206,7 +263,11 @@ export const check: Check = {
     try {
       await s3.start()
       for (const [, part] of chosen) {
-        await Testbed.run(source => values['backup-only'] === true ? part(source, undefined, s3) : Testbed.run(target => part(source, target, s3)))
+        await Testbed.run(source =>
+          values['backup-only'] === true
+            ? part(source, undefined, s3)
+            : Testbed.run(target => part(source, target, s3)),
+        )
       }
     } finally {
       await s3.close()

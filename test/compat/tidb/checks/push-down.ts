@@ -13,10 +13,15 @@ import type { Check } from '../main.js'
 import { inSessions } from '../sessions.js'
 
 const options = {
-  only: { type: 'string', default: '' }, rows: { type: 'string', default: '64' }, every: { type: 'string', default: '1' },
+  only: { type: 'string', default: '' },
+  rows: { type: 'string', default: '64' },
+  every: { type: 'string', default: '1' },
   examples: { type: 'string', default: '2' },
 } as const
-const inserts = [['strict INSERT', 'default'], ['INSERT without strict mode', '"ERROR_FOR_DIVISION_BY_ZERO"']] as const
+const inserts = [
+  ['strict INSERT', 'default'],
+  ['INSERT without strict mode', '"ERROR_FOR_DIVISION_BY_ZERO"'],
+] as const
 /** Few enough that the store lists all their warnings. */
 const batchRows = 16
 
@@ -30,12 +35,19 @@ function labelOf({ code, message }: Warning): string {
   return message.startsWith('Data truncated for') ? '1292' : passedCodes.includes(code) ? String(code) : message
 }
 
-interface Outcome { readonly text: string; readonly isError: boolean; readonly kinds: readonly string[] }
+interface Outcome {
+  readonly text: string
+  readonly isError: boolean
+  readonly kinds: readonly string[]
+}
 
 async function outcomeOf(sql: Sql, query: string): Promise<Outcome> {
   const { rows, error } = await answerTo(sql, query)
   const labels = (error === undefined ? await warningsOf(sql) : [error]).map(labelOf).sort()
-  const text = [...rows.map(row => JSON.stringify(row)).sort(), ...labels.map(label => `${error ? 'error' : 'warning'} ${label}`)].join(' ')
+  const text = [
+    ...rows.map(row => JSON.stringify(row)).sort(),
+    ...labels.map(label => `${error ? 'error' : 'warning'} ${label}`),
+  ].join(' ')
   return { text, isError: error !== undefined, kinds: labels.map(label => label.slice(0, 12)) }
 }
 
@@ -50,7 +62,11 @@ function queries(fields: string, table: Table, first: number, last: number): [on
 }
 
 class Comparison {
-  constructor(readonly sql: Sql, readonly differences: Differences, readonly counts: Counts) {}
+  constructor(
+    readonly sql: Sql,
+    readonly differences: Differences,
+    readonly counts: Counts,
+  ) {}
 
   async compare(call: GeneratedCall, table: Table, rowsMax: number): Promise<void> {
     await this.sql.query('set sql_mode = ?', [selectMode])
@@ -59,7 +75,11 @@ class Comparison {
     const last = table.rows.length - 1
     if (await isPushedDown(this.sql, queries(`max(${call.sql})`, table, last, last)[0])) this.counts.pushed++
     const reported = new Map<string, number>()
-    for (const batch of sampleIds(Math.ceil(table.rows.length / batchRows), Math.ceil(rowsMax / batchRows), call.sql.length)) {
+    for (const batch of sampleIds(
+      Math.ceil(table.rows.length / batchRows),
+      Math.ceil(rowsMax / batchRows),
+      call.sql.length,
+    )) {
       await this.#select(call, table, batch * batchRows, Math.min(batch * batchRows + batchRows - 1, last), reported)
     }
     // The kind of statement matters only where something is reported.
@@ -76,18 +96,27 @@ class Comparison {
 
   /** The number of warnings depends on the plan, so only rows and errors count. */
   async #query(call: GeneratedCall, table: Table): Promise<void> {
-    const [pushed, local] = [table.name, `(select * from ${table.name} limit 999)`].map(source => call.sql.replaceAll(' T ', ` ${source} `))
+    const [pushed, local] = [table.name, `(select * from ${table.name} limit 999)`].map(source =>
+      call.sql.replaceAll(' T ', ` ${source} `),
+    )
     if (await isPushedDown(this.sql, pushed!)) this.counts.pushed++
     const [on, off] = [await outcomeOf(this.sql, pushed!), await outcomeOf(this.sql, local!)]
     this.counts.rows += table.rows.length
-    if (on.text.split(/ ?warning/)[0] !== off.text.split(/ ?warning/)[0]) this.#differs('SELECT', call, table, 0, on, off)
+    if (on.text.split(/ ?warning/)[0] !== off.text.split(/ ?warning/)[0])
+      this.#differs('SELECT', call, table, 0, on, off)
   }
 
   /**
    * Compares a batch, and halves it to find the rows that differ or fail.
    * @param reported  receives one row for each kind of error or warning
    */
-  async #select(call: GeneratedCall, table: Table, first: number, last: number, reported: Map<string, number>): Promise<void> {
+  async #select(
+    call: GeneratedCall,
+    table: Table,
+    first: number,
+    last: number,
+    reported: Map<string, number>,
+  ): Promise<void> {
     const [on, off] = await this.#both(...queries(`position, max(${call.sql})`, table, first, last))
     if (first < last && (on.text !== off.text || off.isError || off.kinds.some(kind => !reported.has(kind)))) {
       const middle = Math.floor((first + last) / 2)
@@ -114,39 +143,51 @@ class Comparison {
       this.counts.known++
       return
     }
-    this.differences.add(`${statement}: ${titleOf(call)}`, `${JSON.stringify(table.rows[row])}: pushed ${on.text}, in TiDB ${off.text}`)
+    this.differences.add(
+      `${statement}: ${titleOf(call)}`,
+      `${JSON.stringify(table.rows[row])}: pushed ${on.text}, in TiDB ${off.text}`,
+    )
   }
 }
 
 export const check: Check = {
   about: 'generated calls with push-down on and off [--only REGEXP] [--every NTH-CALL] [--rows N] [--examples N]',
-  run: args => Testbed.run(async testbed => {
-    const { only, every, rows: rowsMax, examples } = parseArgs({ args, options }).values
-    const calls = [...await generators()]
-      .flatMap(([name, each]) => each.filter(call => new RegExp(only).test(`${name} ${call.signature ?? ''} ${titleOf(call)}`)))
-      .filter((_, at) => at % Number(every) === 0)
-    assert.ok(calls.length > 0, `no generated call matches "${only}"`)
-    const [tables, differences, counts] = [new Tables(), new Differences(true), { rows: 0, inserts: 0, known: 0, calls: 0, pushed: 0 }]
-    await testbed.startCluster({ stores: 1 })
-    await inSessions(await testbed.startTidb(), calls, async sql => {
-      // A temporary table stays in TiDB's memory, so writing it costs no commit.
-      await sql.query('create temporary table sink (v bigint)')
-      // Waiting for statistics can time out on a busy machine, which adds a warning.
-      await sql.query('set tidb_stats_load_sync_wait = 0')
-      const comparison = new Comparison(sql, differences, counts)
-      return async (call, at) => {
-        if (at % 500 === 0) console.log(`  call ${at} of ${calls.length}`)
-        const table = await tables.of(sql, call)
-        // One timestamp serves all queries of a transaction.
-        await sql.query('begin')
-        await comparison.compare(call, table, Number(rowsMax))
-        await sql.query('rollback')
-      }
-    })
-    differences.print(Number(examples))
-    console.log(`  ${differences.count} of ${counts.rows} rows and ${counts.inserts} INSERTs differ, besides ${counts.known} known differences`)
-    console.log(`  ${counts.pushed} of ${counts.calls} calls ran in the store`)
-    assert.ok(counts.pushed > 0, 'nothing was pushed down')
-    assert.equal(differences.count, 0)
-  }),
+  run: args =>
+    Testbed.run(async testbed => {
+      const { only, every, rows: rowsMax, examples } = parseArgs({ args, options }).values
+      const calls = [...(await generators())]
+        .flatMap(([name, each]) =>
+          each.filter(call => new RegExp(only).test(`${name} ${call.signature ?? ''} ${titleOf(call)}`)),
+        )
+        .filter((_, at) => at % Number(every) === 0)
+      assert.ok(calls.length > 0, `no generated call matches "${only}"`)
+      const [tables, differences, counts] = [
+        new Tables(),
+        new Differences(true),
+        { rows: 0, inserts: 0, known: 0, calls: 0, pushed: 0 },
+      ]
+      await testbed.startCluster({ stores: 1 })
+      await inSessions(await testbed.startTidb(), calls, async sql => {
+        // A temporary table stays in TiDB's memory, so writing it costs no commit.
+        await sql.query('create temporary table sink (v bigint)')
+        // Waiting for statistics can time out on a busy machine, which adds a warning.
+        await sql.query('set tidb_stats_load_sync_wait = 0')
+        const comparison = new Comparison(sql, differences, counts)
+        return async (call, at) => {
+          if (at % 500 === 0) console.log(`  call ${at} of ${calls.length}`)
+          const table = await tables.of(sql, call)
+          // One timestamp serves all queries of a transaction.
+          await sql.query('begin')
+          await comparison.compare(call, table, Number(rowsMax))
+          await sql.query('rollback')
+        }
+      })
+      differences.print(Number(examples))
+      console.log(
+        `  ${differences.count} of ${counts.rows} rows and ${counts.inserts} INSERTs differ, besides ${counts.known} known differences`,
+      )
+      console.log(`  ${counts.pushed} of ${counts.calls} calls ran in the store`)
+      assert.ok(counts.pushed > 0, 'nothing was pushed down')
+      assert.equal(differences.count, 0)
+    }),
 }

@@ -5,7 +5,8 @@ import { connectSql, rows, scalar, Testbed } from '../kit.js'
 import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
-const countUp = (count: number): string => `with recursive n(i) as (select 1 union all select i + 1 from n where i < ${count})`
+const countUp = (count: number): string =>
+  `with recursive n(i) as (select 1 union all select i + 1 from n where i < ${count})`
 
 /** Each case has two sessions and uses tables of its own. */
 const cases: Record<string, (sql: Sql, other: Sql) => Promise<void>> = {
@@ -14,20 +15,37 @@ const cases: Record<string, (sql: Sql, other: Sql) => Promise<void>> = {
       insert into a values (1, 'x'), (2, 'y'), (3, 'z'); insert into b values (1, 1.5), (1, 2.25), (2, 4);
       update a set name = 'w' where id = 2; delete from a where name = 'z'`)
     await assert.rejects(sql.query('insert into a values (4, "x")'), { errno: 1062 })
-    assert.deepEqual(await rows(sql, 'select name, sum(n) from a join b on a.id = b.a group by name order by name'), [['w', '4.00'], ['x', '3.75']])
+    assert.deepEqual(await rows(sql, 'select name, sum(n) from a join b on a.id = b.a group by name order by name'), [
+      ['w', '4.00'],
+      ['x', '3.75'],
+    ])
     await sql.query('admin check table a, b')
   },
   'a lock wait is listed, and a deadlock is broken': async (sql, other) => {
-    await sql.query('create table locks (id int primary key); insert into locks values (1), (2); begin; select * from locks where id = 1 for update')
+    await sql.query(
+      'create table locks (id int primary key); insert into locks values (1), (2); begin; select * from locks where id = 1 for update',
+    )
     await other.query('begin; select * from locks where id = 2 for update')
-    const waiting = other.query('select * from locks where id = 1 for update').then(() => 0, (error: { errno: number }) => error.errno)
-    await waitFor('a row in data_lock_waits', patienceMs, async () => (await rows(sql, 'select `key` from information_schema.data_lock_waits'))[0])
-    const own = await sql.query('select * from locks where id = 2 for update').then(() => 0, (error: { errno: number }) => error.errno)
+    const waiting = other.query('select * from locks where id = 1 for update').then(
+      () => 0,
+      (error: { errno: number }) => error.errno,
+    )
+    await waitFor(
+      'a row in data_lock_waits',
+      patienceMs,
+      async () => (await rows(sql, 'select `key` from information_schema.data_lock_waits'))[0],
+    )
+    const own = await sql.query('select * from locks where id = 2 for update').then(
+      () => 0,
+      (error: { errno: number }) => error.errno,
+    )
     assert.deepEqual([own, await waiting].sort(), [0, 1213])
     await Promise.all([sql.query('rollback'), other.query('rollback')])
   },
   'optimistic transactions conflict': async (sql, other) => {
-    await sql.query('create table o (id int primary key, n int); insert into o values (1, 0); begin optimistic; update o set n = 1')
+    await sql.query(
+      'create table o (id int primary key, n int); insert into o values (1, 0); begin optimistic; update o set n = 1',
+    )
     await other.query('update o set n = 2')
     await assert.rejects(sql.query('commit'), { errno: 9007 })
   },
@@ -35,19 +53,28 @@ const cases: Record<string, (sql: Sql, other: Sql) => Promise<void>> = {
     await sql.query(`create table s (id int primary key); create table p (id int primary key) partition by hash (id) partitions 3;
       insert into s ${countUp(900)} select i from n; insert into p select * from s`)
     assert.equal(await scalar(sql, 'split table s by (250), (500), (750)'), '3')
-    await waitFor('four regions', patienceMs, async () => (await rows(sql, 'show table s regions')).length >= 4 || undefined)
+    await waitFor(
+      'four regions',
+      patienceMs,
+      async () => (await rows(sql, 'show table s regions')).length >= 4 || undefined,
+    )
     await sql.query('alter table p truncate partition p0; rename table s to t')
     assert.deepEqual(await rows(sql, 'select (select sum(id) from t), (select count(*) from p)'), [['405450', '600']])
   },
   'ADD INDEX with default settings, ANALYZE and checksums': async sql => {
     await sql.query(`create table i (id int primary key, k int, s varchar(20) collate utf8mb4_general_ci);
       insert into i ${countUp(1_000)} select i, i % 10, concat('Row', i) from n`)
-    await sql.query('alter table i add index (k), add unique index (s); admin check table i; analyze table i all columns')
+    await sql.query(
+      'alter table i add index (k), add unique index (s); admin check table i; analyze table i all columns',
+    )
     await assert.rejects(sql.query('alter table i add unique index twice (k)'), { errno: 1062 })
     assert.equal(await scalar(sql, 'select count(*) from i use index (k) where k = 3'), '100')
     assert.equal((await rows(sql, 'admin checksum table i'))[0]?.[3], '3000')
     const histograms = await rows(sql, 'show stats_histograms where table_name = "i" and column_name = "k"')
-    assert.deepEqual(histograms.map(row => row[6]), ['10', '10'])
+    assert.deepEqual(
+      histograms.map(row => row[6]),
+      ['10', '10'],
+    )
   },
   'follower reads, stale reads and a row of 5 MB': async sql => {
     await sql.query('create table r (id int primary key, v longblob); insert into r values (1, repeat("a", 5000000))')
@@ -67,38 +94,72 @@ const cases: Record<string, (sql: Sql, other: Sql) => Promise<void>> = {
   'resource groups, placement policies and attributes': async sql => {
     await sql.query(`create resource group batch ru_per_sec = 1000; create placement policy two followers = 1;
       create table placed (id int primary key) placement policy = two; alter table placed attributes 'merge_option=deny'`)
-    assert.equal(await scalar(sql, 'select ru_per_sec from information_schema.resource_groups where name = "batch"'), '1000')
-    assert.equal(await scalar(sql, 'select attributes from information_schema.attributes where id = "schema/test/placed"'), '"merge_option=deny"')
-    await waitFor('two replicas', patienceMs, async () => (await rows(sql, 'show table placed regions'))[0]?.[5]?.split(',').length === 2 || undefined, 500)
-    await sql.query('set resource group batch; insert into placed values (1); set resource group default; drop resource group batch')
+    assert.equal(
+      await scalar(sql, 'select ru_per_sec from information_schema.resource_groups where name = "batch"'),
+      '1000',
+    )
+    assert.equal(
+      await scalar(sql, 'select attributes from information_schema.attributes where id = "schema/test/placed"'),
+      '"merge_option=deny"',
+    )
+    await waitFor(
+      'two replicas',
+      patienceMs,
+      async () => (await rows(sql, 'show table placed regions'))[0]?.[5]?.split(',').length === 2 || undefined,
+      500,
+    )
+    await sql.query(
+      'set resource group batch; insert into placed values (1); set resource group default; drop resource group batch',
+    )
   },
   'the cluster tables': async sql => {
     assert.equal(await scalar(sql, 'select count(*) from information_schema.tikv_store_status'), '3')
-    assert.deepEqual(await rows(sql, 'select type, count(*) from information_schema.cluster_info group by type order by type'),
-      [['pd', '1'], ['tidb', '1'], ['tikv', '3']])
-    assert.notEqual(await scalar(sql, 'select count(*) from information_schema.tikv_region_status where db_name = "mysql"'), '0')
+    assert.deepEqual(
+      await rows(sql, 'select type, count(*) from information_schema.cluster_info group by type order by type'),
+      [
+        ['pd', '1'],
+        ['tidb', '1'],
+        ['tikv', '3'],
+      ],
+    )
+    assert.notEqual(
+      await scalar(sql, 'select count(*) from information_schema.tikv_region_status where db_name = "mysql"'),
+      '0',
+    )
   },
   'unsupported features fail at once': async sql => {
     await sql.query('create table f (id int primary key)')
     await assert.rejects(sql.query('alter table f set tiflash replica 1'), /tiflash/i)
-    await assert.rejects(sql.query({ sql: 'backup table f to "noop://"', timeout: 30_000 }), /not supported|does not support/i)
+    await assert.rejects(
+      sql.query({ sql: 'backup table f to "noop://"', timeout: 30_000 }),
+      /not supported|does not support/i,
+    )
   },
 }
 
 export const check: Check = {
-  about: 'SQL features, one by one [TEXT of the cases to run]', isDefault: true,
-  run: ([only = '']) => Testbed.run(async testbed => {
-    const tidb = await testbed.startTidb()
-    const failed: string[] = []
-    for (const [name, run] of Object.entries(cases).filter(([title]) => title.includes(only))) {
-      const sessions = [await connectSql(tidb), await connectSql(tidb)] as const
-      const limit = sleep(patienceMs, undefined, { ref: false }).then(() => { throw new Error('timed out') })
-      await Promise.race([run(...sessions), limit]).then(() => { console.log(`  ok - ${name}`) }, (error: unknown) => {
-        console.log(`  not ok - ${name}: ${String(error)}`)
-        failed.push(name)
-      })
-      for (const sql of sessions) sql.destroy()
-    }
-    assert.deepEqual(failed, [])
-  }),
+  about: 'SQL features, one by one [TEXT of the cases to run]',
+  isDefault: true,
+  run: ([only = '']) =>
+    Testbed.run(async testbed => {
+      const tidb = await testbed.startTidb()
+      const failed: string[] = []
+      for (const [name, run] of Object.entries(cases).filter(([title]) => title.includes(only))) {
+        const sessions = [await connectSql(tidb), await connectSql(tidb)] as const
+        const limit = sleep(patienceMs, undefined, { ref: false }).then(() => {
+          throw new Error('timed out')
+        })
+        await Promise.race([run(...sessions), limit]).then(
+          () => {
+            console.log(`  ok - ${name}`)
+          },
+          (error: unknown) => {
+            console.log(`  not ok - ${name}: ${String(error)}`)
+            failed.push(name)
+          },
+        )
+        for (const sql of sessions) sql.destroy()
+      }
+      assert.deepEqual(failed, [])
+    }),
 }

@@ -18,7 +18,10 @@ import { connectSql, rows, scalar, Testbed } from '../kit.js'
 import type { Check } from '../main.js'
 
 const run = promisify(execFile)
-const roleFlags = ['admin-cn=tidb', 'read-write-cn=writer', 'read-only-cn=reader'].flatMap(key => ['--set', `security.${key}`])
+const roleFlags = ['admin-cn=tidb', 'read-write-cn=writer', 'read-only-cn=reader'].flatMap(key => [
+  '--set',
+  `security.${key}`,
+])
 
 async function curl({ caPath, certPath, keyPath }: CertificateFiles, url: string): Promise<string> {
   return (await run('curl', ['-sS', '--cacert', caPath, '--cert', certPath, '--key', keyPath, url])).stdout
@@ -44,19 +47,39 @@ async function checkClientGo(folder: string, ca: TestAuthority, pd: string): Pro
 /** Replaces the nodes' certificate while SQL transactions run. */
 async function checkRotation(tidb: TidbProcess, cluster: ProcessCluster, ca: TestAuthority): Promise<void> {
   const load = { isOn: true, commits: 0 }
-  const lanes = Promise.all([1, 2, 3, 4].map(async id => {
-    const sql = await connectSql(tidb)
-    for (; load.isOn; load.commits++) await sql.query('update t set n = n + 1 where id = ?', [id])
-    await sql.end()
-  }))
+  const lanes = Promise.all(
+    [1, 2, 3, 4].map(async id => {
+      const sql = await connectSql(tidb)
+      for (; load.isOn; load.commits++) await sql.query('update t set n = n + 1 where id = ?', [id])
+      await sql.end()
+    }),
+  )
   const [next, live] = [ca.issue('next', { commonName: 'node', days: 30 }), ca.filesOf('node')]
   for (const part of ['certPath', 'keyPath'] as const) copyFileSync(next[part], live[part])
-  const rotated = Promise.all(cluster.nodes.map(node => waitFor('the new certificate', patienceMs, async () =>
-    /certificate="node"\S* 25\d{5}$/m.test(await curl(ca.filesOf('reader'), `https://${node.statusAddress}/metrics`)) || undefined, 200)))
-  await Promise.all([lanes, rotated.then(async () => {
-    const before = load.commits
-    await waitFor('commits after the rotation', patienceMs, async () => load.commits > before + 100 || undefined)
-  }).finally(() => { load.isOn = false })])
+  const rotated = Promise.all(
+    cluster.nodes.map(node =>
+      waitFor(
+        'the new certificate',
+        patienceMs,
+        async () =>
+          /certificate="node"\S* 25\d{5}$/m.test(
+            await curl(ca.filesOf('reader'), `https://${node.statusAddress}/metrics`),
+          ) || undefined,
+        200,
+      ),
+    ),
+  )
+  await Promise.all([
+    lanes,
+    rotated
+      .then(async () => {
+        const before = load.commits
+        await waitFor('commits after the rotation', patienceMs, async () => load.commits > before + 100 || undefined)
+      })
+      .finally(() => {
+        load.isOn = false
+      }),
+  ])
   const sql = await connectSql(tidb)
   assert.equal(await scalar(sql, 'select sum(n) from t'), String(load.commits))
   console.log(`# ${load.commits} commits during the rotation, none failed`)
@@ -65,7 +88,10 @@ async function checkRotation(tidb: TidbProcess, cluster: ProcessCluster, ca: Tes
 
 async function checkTidb(testbed: Testbed, cluster: ProcessCluster, ca: TestAuthority): Promise<void> {
   const tidb = await TidbProcess.spawn({
-    program: await tidbProgram(), folder: join(testbed.folder, 'tidb'), pd: cluster.pdAddresses, tls: ca.filesOf('tidb'),
+    program: await tidbProgram(),
+    folder: join(testbed.folder, 'tidb'),
+    pd: cluster.pdAddresses,
+    tls: ca.filesOf('tidb'),
   })
   testbed.servers.push(tidb)
   const sql = await connectSql(await tidb.ready())
@@ -80,25 +106,38 @@ async function checkTidb(testbed: Testbed, cluster: ProcessCluster, ca: TestAuth
 }
 
 export const check: Check = {
-  about: 'client-go, TiDB and curl over mutual TLS, and a rotation under SQL load [client-go | tidb]', isDefault: true,
-  run: ([only]) => Testbed.run(async testbed => {
-    const { folder } = testbed
-    const ca = new TestAuthority(join(folder, 'tls')).create()
-    for (const name of ['node', 'tidb', 'writer', 'reader']) ca.issue(name)
-    const node = ca.filesOf('node')
-    const flags = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath, ...roleFlags]
-    const extra = `127.0.0.1:${(await freePorts(1))[0]}`
-    const cluster = testbed.cluster = await ProcessCluster.start({
-      folder, stores: 3, flags: [...flags, ...patientElections, '--grpc-addr', '127.0.0.1:0'], pdFlags: [...flags, '--grpc-addr', extra],
-    })
-    const { pd } = testbed.connection = openConnection({
-      name: 'check', log: noLog, pdAddresses: cluster.pdAddresses, timeoutMs: patienceMs, tls: clientTls(ca.filesOf('reader')),
-    })
-    await untilSettled(pd, 3, patienceMs)
-    assert.match(await curl(ca.filesOf('reader'), `https://${cluster.pd.address}/pd/api/v1/members`), /"https:\/\/127/)
-    if (only !== 'client-go') await checkTidb(testbed, cluster, ca)
-    await Promise.all(testbed.servers.map(tidb => tidb.stop()))
-    if (only !== 'tidb') await checkClientGo(folder, ca, extra)
-    for (const one of cluster.nodes) assert.doesNotMatch(readFileSync(cluster.logPath(one), 'utf8'), /security\.refused/)
-  }),
+  about: 'client-go, TiDB and curl over mutual TLS, and a rotation under SQL load [client-go | tidb]',
+  isDefault: true,
+  run: ([only]) =>
+    Testbed.run(async testbed => {
+      const { folder } = testbed
+      const ca = new TestAuthority(join(folder, 'tls')).create()
+      for (const name of ['node', 'tidb', 'writer', 'reader']) ca.issue(name)
+      const node = ca.filesOf('node')
+      const flags = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath, ...roleFlags]
+      const extra = `127.0.0.1:${(await freePorts(1))[0]}`
+      const cluster = (testbed.cluster = await ProcessCluster.start({
+        folder,
+        stores: 3,
+        flags: [...flags, ...patientElections, '--grpc-addr', '127.0.0.1:0'],
+        pdFlags: [...flags, '--grpc-addr', extra],
+      }))
+      const { pd } = (testbed.connection = openConnection({
+        name: 'check',
+        log: noLog,
+        pdAddresses: cluster.pdAddresses,
+        timeoutMs: patienceMs,
+        tls: clientTls(ca.filesOf('reader')),
+      }))
+      await untilSettled(pd, 3, patienceMs)
+      assert.match(
+        await curl(ca.filesOf('reader'), `https://${cluster.pd.address}/pd/api/v1/members`),
+        /"https:\/\/127/,
+      )
+      if (only !== 'client-go') await checkTidb(testbed, cluster, ca)
+      await Promise.all(testbed.servers.map(tidb => tidb.stop()))
+      if (only !== 'tidb') await checkClientGo(folder, ca, extra)
+      for (const one of cluster.nodes)
+        assert.doesNotMatch(readFileSync(cluster.logPath(one), 'utf8'), /security\.refused/)
+    }),
 }

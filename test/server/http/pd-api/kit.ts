@@ -6,7 +6,11 @@ import type { StatusRequest } from '../../../../src/server/http/status-http.js'
 import { engineKey } from '../../../pd/cluster-kit.js'
 import type { Cluster } from '../../../pd/cluster-kit.js'
 
-export interface Answer { readonly code: number; readonly text: string; readonly json: unknown }
+export interface Answer {
+  readonly code: number
+  readonly text: string
+  readonly json: unknown
+}
 
 interface Asking {
   /** Default: one that follows, if there is one. */
@@ -28,7 +32,7 @@ export function requestOf(line: string, trust: Trust = 'loopback'): StatusReques
 
 export async function http(cluster: Cluster, line: string, { member, trust, onPiece }: Asking = {}): Promise<Answer> {
   const pages = cluster.pages.get(member ?? cluster.followers[0] ?? cluster.leader)!
-  for (let [request, text] = [requestOf(line, trust), '']; ;) {
+  for (let [request, text] = [requestOf(line, trust), '']; ; ) {
     const { code = 200, body, cursor } = bytesPage((await pages.page(request))!)
     text += Buffer.from(body).toString()
     if (!cursor) return { code, text: oneLine(text), json: JSON.parse(text) }
