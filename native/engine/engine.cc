@@ -105,9 +105,9 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   cf.arena_block_size = 256 << 10;
   cf.memtable_factory = NewTreeMemtables();
   cf.level_compaction_dynamic_level_bytes = true;
-  cf.target_file_size_base = 16 << 20;
+  cf.target_file_size_base = (16 << 20) / options.scale;
   cf.target_file_size_multiplier = 2;  // every file keeps a reader open, and most are in the lowest level
-  cf.max_bytes_for_level_base = 128 << 20;
+  cf.max_bytes_for_level_base = (128 << 20) / options.scale;
   if (family == kFamilyDefault || family == kFamilyWrite) {
     // Each replica that comes or goes leaves a tiny file over all keys, and compacting those rewrites a whole level. Full memtables
     // reach max_bytes_for_level_base first, which starts a compaction as well.

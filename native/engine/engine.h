@@ -40,6 +40,8 @@ struct EngineOptions {
   uint64_t memtableBytes = 32u << 20;
   uint64_t blockCacheBytes = 64u << 20;
   int backgroundJobs = 2;
+  /** Divides the sizes of files and levels, so that a test reaches the shape of a large store with little data. */
+  uint64_t scale = 1;
 };
 
 /** Released when the last holder lets go, whichever thread that is; never after the DB (see Engine::Close). */

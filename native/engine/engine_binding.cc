@@ -60,9 +60,9 @@ Failure SessionOf(napi_env env, int32_t handle, EngineSession** session) {
   return {};
 }
 
-/** engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead, onStaged): handle. Disk. */
+/** engineOpen(path, memtableBytes, blockCacheBytes, backgroundJobs, onDone(applied, flushed, error), onRead, onStaged, scale): handle. Disk. */
 napi_value EngineOpen(napi_env env, napi_callback_info info) {
-  Args<7> args(env, info);
+  Args<8> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   EngineOptions options;
@@ -71,6 +71,7 @@ napi_value EngineOpen(napi_env env, napi_callback_info info) {
   options.memtableBytes = args.U64(1);
   options.blockCacheBytes = args.U64(2);
   options.backgroundJobs = std::max(1, args.Int(3));
+  options.scale = std::max<uint64_t>(1, args.U64(7));
   std::shared_ptr<EngineSession> session;
   if (Failure failure = EngineSession::Open(env, options, args.Raw(4), &session); !failure.ok()) return Throw(env, failure);
   session->compactor = std::make_unique<Compactor>(session->engine());

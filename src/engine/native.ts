@@ -29,6 +29,7 @@ export interface Addon {
     onDone: (applied: number, flushed: number, error: Error | undefined) => void,
     onRead: (fields: readonly ReadField[]) => void,
     onStaged: (errors: readonly (Error | undefined)[]) => void,
+    scale: number,
   ): number
   engineClose(engine: number): void
   engineWrite(engine: number, batch: Uint8Array): void

@@ -35,6 +35,8 @@ export interface RocksEngineOptions {
   readonly memtableBytes?: number
   readonly blockCacheBytes?: number
   readonly backgroundJobs?: number
+  /** For tests: divides the sizes of files and levels, so that little data has the shape of a large store. */
+  readonly scale?: number
   /** Called when a background write or flush fails. No later submit is acknowledged. Default: the error is thrown asynchronously. */
   readonly onError?: (error: StorageError) => void
 }
@@ -93,6 +95,7 @@ export class RocksEngine implements Engine {
         (applied, flushed, error) => this.#onProgress(applied, flushed, error),
         fields => this.reads.onRead(fields),
         errors => this.#staging.onDone(errors),
+        options.scale ?? 1,
       )
     } catch (error) {
       throw storageError(error)

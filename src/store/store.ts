@@ -105,13 +105,8 @@ class Store implements StoreApi {
   constructor(deps: StoreDependencies) {
     const mistakes = validateStoreConfig(deps.config)
     if (mistakes.length > 0) throw new Error(`store configuration: ${mistakes.join('; ')}`)
-    const shared = new StoreShared(
-      deps,
-      (...asked) => this.#lifecycle.childAction(...asked),
-      peer => {
-        this.#turn.markDirty(peer)
-      },
-    )
+    const markDirty = (peer: Peer): void => this.#turn.markDirty(peer)
+    const shared = new StoreShared(deps, (...asked) => this.#lifecycle.childAction(...asked), markDirty)
     this.#shared = shared
     this.#pressure = new WritePressure(deps.config)
     this.#context = {
@@ -173,9 +168,7 @@ class Store implements StoreApi {
     shared.onUnreadable = (regionId, reason) => {
       this.#quarantine.take(shared.peers.get(regionId), reason)
     }
-    this.#sender = new SnapshotSender(shared, peer => {
-      this.#turn.markDirty(peer)
-    })
+    this.#sender = new SnapshotSender(shared, markDirty)
     this.#receiver = new SnapshotReceiver(
       shared,
       (bytes, first) => arrivals.refusal(bytes, first),
@@ -206,9 +199,7 @@ class Store implements StoreApi {
     this.ingests = new Ingests({
       shared,
       disk: this.#disk,
-      markDirty: peer => {
-        this.#turn.markDirty(peer)
-      },
+      markDirty,
       takerOf: source => this.#merges.takerOf(source),
       onIngested: peer => {
         if (peer.isLeader) this.#splitChecker.note(peer)
@@ -234,12 +225,7 @@ class Store implements StoreApi {
       lifecycle: this.#lifecycle,
     })
     this.#logGc = new LogGc(shared)
-    const ofSweeper = {
-      markDirty: (peer: Peer) => {
-        this.#turn.markDirty(peer)
-      },
-      isBusy: () => this.isBusy,
-    }
+    const ofSweeper = { markDirty, isBusy: () => this.isBusy }
     this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)
     this.#versions = deps.versions && new VersionCollector(shared, deps.versions, () => this.isBusy)
     this.snapshots = {
