@@ -44,7 +44,10 @@ export const defaultStoreConfig: StoreConfig = {
   splitDetectSeconds: 10,
   ttlCheckMs: 60_000,
   gcCheckMs: 10_000,
+  consistencyCheckMs: 30 * 24 * 3_600_000,
 }
+
+const mayBeZero = ['reserveDiskBytes', 'lazyAppendMs', 'groupCommitMs', 'groupCommitMargin', 'consistencyCheckMs']
 
 /** The margin for clock drift between two stores, assumed below 5 %. The lease also omits one tick, because the first may be short. */
 const driftShare = 0.95
@@ -57,7 +60,7 @@ export function validateStoreConfig(config: StoreConfig): readonly string[] {
   }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
   for (const [name, value] of Object.entries(config) as [string, number][]) {
-    const least = ['reserveDiskBytes', 'lazyAppendMs', 'groupCommitMs', 'groupCommitMargin'].includes(name) ? 0 : 1
+    const least = mayBeZero.includes(name) ? 0 : 1
     check(Number.isFinite(value) && value >= least, `${name} must be at least ${least}, not ${value}`)
   }
   check(

@@ -59,4 +59,6 @@ export interface StoreConfig {
   readonly ttlCheckMs: number
   /** How often the store checks for old versions to collect. */
   readonly gcCheckMs: number
+  /** The period in which each region gets a consistency check. 0: no automatic checks, not even after an ingest. */
+  readonly consistencyCheckMs: number
 }

@@ -385,6 +385,15 @@ const heartbeatFields: readonly Field[] = [
     doc: 'Time without reads or writes after which a region hibernates.',
   },
   {
+    key: 'raftstore.consistency-check-interval',
+    kind: 'duration',
+    default: initial.consistencyCheckMs,
+    min: second,
+    max: 3_650 * 24 * 60 * minute,
+    mayBeZero: true,
+    doc: 'Period in which the replicas of each region are compared. A region is also checked after an ingest. 0: no automatic checks.',
+  },
+  {
     key: 'import.max-bytes-per-sec',
     kind: 'size',
     default: initial.ingestBytesPerSecond,
@@ -495,6 +504,7 @@ const liveKeys = new Set([
   'raftstore.peer-stale-state-check-interval',
   'raftstore.hibernate-timeout',
   'server.snap-io-max-bytes-per-sec',
+  'raftstore.consistency-check-interval',
   'import.max-bytes-per-sec',
   'import.max-staged-size',
   'import.staged-file-timeout',
@@ -709,5 +719,6 @@ function raftConfig(values: ConfigValues): StoreConfig {
     stopQuietMs: values.number('server.graceful-shutdown-quiet-time'),
     ttlCheckMs: values.number('storage.ttl-check-poll-interval'),
     gcCheckMs: values.number('gc.check-interval'),
+    consistencyCheckMs: raftstore('consistency-check-interval'),
   }
 }
