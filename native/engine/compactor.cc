@@ -151,6 +151,7 @@ rocksdb::Status Compactor::CompactNextFiles(rocksdb::ColumnFamilyHandle* family,
   // A compaction lowers the priority of its thread for good. This one keeps its own, because its flushes hold up writers.
   std::thread([&] { status = db->CompactFiles(options, family, inputs, static_cast<int>(output), -1, nullptr, &job); }).join();
   // CompactFiles does not notify listeners.
+  engine_->counters().OnCompactionCompleted(db, job);
   if (status.IsCorruption()) engine_->damage().LookThroughFiles(db, job.input_files);
   if (!status.ok()) return status;
   if (level == 0) progress->level++;

@@ -102,7 +102,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   rocksdb::ColumnFamilyOptions cf;
   cf.write_buffer_size = options.memtableBytes;  // the manager's total acts first; this is the ceiling for one family
   cf.max_write_buffer_number = kMemtablesMax;
-  cf.arena_block_size = 256 << 10;
+  cf.arena_block_size = std::max<uint64_t>(4 << 10, (256 << 10) / options.scale);
   cf.memtable_factory = NewTreeMemtables();
   cf.level_compaction_dynamic_level_bytes = true;
   cf.target_file_size_base = (16 << 20) / options.scale;
@@ -119,7 +119,7 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
                               rocksdb::kLZ4Compression, rocksdb::kLZ4Compression, rocksdb::kLZ4Compression};
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = cache;
-  table.block_size = 16 << 10;
+  table.block_size = std::clamp<uint64_t>(cf.target_file_size_base / 16, 1 << 10, 16 << 10);  // less only in a scaled-down engine
   table.cache_index_and_filter_blocks = true;
   table.pin_l0_filter_and_index_blocks_in_cache = true;
   // What was just written is read soon: a flush must not turn it cold.
@@ -167,6 +167,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   const uint64_t rowBytes = options.blockCacheBytes / kRowsPart;
   const auto cache = rocksdb::NewLRUCache(options.blockCacheBytes - rowBytes, 4);
   std::unique_ptr<Engine> engine(new Engine());
+  engine->scale_ = options.scale;
   engine->versions_ = std::make_shared<Versions>();
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
   for (size_t i = 0; i < kFamilies; i++) families.emplace_back(kFamilyNames[i], FamilyOptions(options, i, cache, engine->versions_));
@@ -174,7 +175,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   engine->newestVersions_ = std::make_unique<RowCache>(rowBytes / kNewestVersionsPart);
   rocksdb::DB* db = nullptr;
   rocksdb::DBOptions dbOptions = DbOptions(options);
-  dbOptions.listeners = {engine->damage_, std::make_shared<CompactionsGiveWay>()};
+  dbOptions.listeners = {engine->damage_, engine->counters_, std::make_shared<CompactionsGiveWay>()};
   engine->healer_ = std::make_unique<Healer>(options);
   engine->damage_->onOutOfSpace = [healer = engine->healer_.get()] { healer->Wake(); };
   rocksdb::Status status = rocksdb::DB::Open(dbOptions, options.path, families, &engine->families_, &db);

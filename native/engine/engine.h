@@ -21,6 +21,7 @@
 #include "../common/errors.h"
 #include "../mvcc/live_locks.h"
 #include "row_cache.h"
+#include "table_counters.h"
 
 namespace karst {
 
@@ -107,6 +108,9 @@ class Engine {
   /** Moves files with rows of [start, end) in, of all families or of none; durable at once. Waits for the disk: never on a JS thread. */
   rocksdb::Status Ingest(const std::vector<rocksdb::IngestExternalFileArg>& files, const std::string& start, const std::string& end);
   uint64_t NextStagedFile() { return ++stagedFiles_; }
+  /** A size that shapes the tree, divided by EngineOptions::scale. */
+  uint64_t Scaled(uint64_t bytes) const { return bytes / scale_; }
+  TableCounters& counters() const { return *counters_; }
 
   /** Of CF default. Whoever changes what RocksDB answers for it says so there. */
   RowCache& rows() const { return *rows_; }
@@ -142,6 +146,8 @@ class Engine {
   Engine() = default;
   static Failure OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* engine);
   const std::shared_ptr<DamageListener> damage_ = std::make_shared<DamageListener>();
+  const std::shared_ptr<TableCounters> counters_ = std::make_shared<TableCounters>();
+  uint64_t scale_ = 1;
   std::unique_ptr<Healer> healer_;
   std::unique_ptr<RowCache> rows_;
   std::unique_ptr<RowCache> newestVersions_;

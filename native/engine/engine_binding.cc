@@ -288,7 +288,7 @@ napi_value Damages(napi_env env, napi_callback_info info) {
 }
 
 /** engineStats(handle): [diskBytes, memtableBytes, pendingCompactionBytes, stalled, references, snapshots, rangeTombstones,
- *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed, level0Files] */
+ *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed, level0Files, then the five TableCounters] */
 napi_value Stats(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
   EngineSession* session = nullptr;
@@ -297,7 +297,7 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   Engine* engine = session->engine();
   const char* const properties[] = {"rocksdb.total-sst-files-size", "rocksdb.cur-size-all-mem-tables",
                                     "rocksdb.estimate-pending-compaction-bytes"};
-  double values[11] = {};
+  double values[16] = {};
   for (size_t i = 0; i < 3; i++) {
     for (auto* family : engine->families()) {
       uint64_t value = 0;
@@ -317,9 +317,14 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   values[8] = static_cast<double>(compactions.pending);
   values[9] = static_cast<double>(compactions.failed);
   values[10] = static_cast<double>(engine->Level0Files());
+  const TableCounters& tables = engine->counters();
+  size_t at = 11;
+  for (const auto* bytes : {&tables.flushed, &tables.ingested, &tables.compactionRead, &tables.compactionWritten, &tables.largestCompaction}) {
+    values[at++] = static_cast<double>(bytes->load());
+  }
   napi_value result = nullptr;
-  napi_create_array_with_length(env, 11, &result);
-  for (uint32_t i = 0; i < 11; i++) napi_set_element(env, result, i, Number(env, values[i]));
+  napi_create_array_with_length(env, 16, &result);
+  for (uint32_t i = 0; i < 16; i++) napi_set_element(env, result, i, Number(env, values[i]));
   return result;
 }
 

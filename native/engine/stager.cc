@@ -71,7 +71,7 @@ class StagedRows {
     if (!status_.ok()) return status_;
     if (held_.empty()) held_ = std::move(batch);
     else held_ += batch;
-    if (files_.empty() && held_.size() <= kBatchBytesMax) return status_;
+    if (files_.empty() && held_.size() <= engine_->Scaled(kBatchBytesMax)) return status_;
     return status_ = ForEachRow(std::exchange(held_, {}), [this](int family, Slice key, Slice value) { return Put(family, key, value); });
   }
 
@@ -98,7 +98,7 @@ class StagedRows {
 
   Status Put(int cf, const Slice& key, const Slice& value) {
     rocksdb::ColumnFamilyHandle* family = engine_->Family(cf);
-    if (writer_ == nullptr || files_.back().column_family != family || writer_->FileSize() >= kFileBytesMax) {
+    if (writer_ == nullptr || files_.back().column_family != family || writer_->FileSize() >= engine_->Scaled(kFileBytesMax)) {
       if (Status status = EndFile(); !status.ok()) return status;
       if (Status status = BeginFile(family); !status.ok()) return status;
     }

@@ -129,7 +129,8 @@ Status RowFileWriter::Add(RowKind kind, const Slice& key, const Slice& value) {
     oldestTs_ = std::min(oldestTs_, ts);
     newestTs_ = std::max(newestTs_, ts);
   }
-  if (parts.open != nullptr && (parts.open->FileSize() >= kPartBytesMax || parts.openRowBytes >= kPartRowBytesMax)) {
+  if (parts.open != nullptr &&
+      (parts.open->FileSize() >= engine_->Scaled(kPartBytesMax) || parts.openRowBytes >= engine_->Scaled(kPartRowBytesMax))) {
     if (Status status = std::exchange(parts.open, nullptr)->Finish(); !status.ok()) return status;
   }
   if (parts.open == nullptr) {
@@ -217,7 +218,7 @@ Status ReadPart(const Part& part, const Slice& start, size_t bytesMax, std::stri
 }
 
 Status IngestParts(Engine* engine, const std::vector<Part>& parts, uint64_t bytes, const std::string& start, const std::string& end) {
-  if (bytes <= kSmallIngestBytes) return IngestAsBatch(engine, parts);
+  if (bytes <= engine->Scaled(kSmallIngestBytes)) return IngestAsBatch(engine, parts);
   MovedFiles moved(engine);
   std::map<int, rocksdb::IngestExternalFileArg> families;
   for (const Part& part : parts) {

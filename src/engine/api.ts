@@ -122,6 +122,16 @@ export interface EngineSnapshot extends EngineReader {
   release(): void
 }
 
+/** Bytes of table files that the engine has read and written in the background since it was opened. */
+export interface TableBytes {
+  readonly flushed: number
+  readonly ingested: number
+  readonly compactionRead: number
+  readonly compactionWritten: number
+  /** The largest input of one compaction. */
+  readonly largestCompaction: number
+}
+
 export interface EngineStats {
   readonly diskBytes: number
   readonly memtableBytes: number
@@ -137,6 +147,8 @@ export interface EngineStats {
   readonly isOutOfSpace: boolean
   /** The number of range compactions that are queued or running, and of those that failed. Absent for the in-memory engine. */
   readonly rangeCompactions?: { readonly pending: number; readonly failed: number }
+  /** Absent for the in-memory engine. */
+  readonly tableBytes?: TableBytes
   /** How long engine calls have blocked the event loop. Undefined for the in-memory engine. */
   readonly calls: EngineCalls | undefined
 }

@@ -297,6 +297,11 @@ export class RocksEngine implements Engine {
         pending,
         failed,
         level0Files,
+        flushed,
+        ingested,
+        compactionRead,
+        compactionWritten,
+        largestCompaction,
       ] = addon.engineStats(this.#handle)
       return {
         diskBytes: diskBytes!,
@@ -308,6 +313,13 @@ export class RocksEngine implements Engine {
         rangeTombstones: rangeTombstones!,
         isOutOfSpace: outOfSpace !== 0,
         rangeCompactions: { pending: pending!, failed: failed! },
+        tableBytes: {
+          flushed: flushed!,
+          ingested: ingested!,
+          compactionRead: compactionRead!,
+          compactionWritten: compactionWritten!,
+          largestCompaction: largestCompaction!,
+        },
         calls: callsOf(addon.engineCalls(this.#handle), this.reads.left),
       }
     } catch (error) {
