@@ -149,6 +149,10 @@ export class ByteReader {
     return found
   }
 
+  get isAtEnd(): boolean {
+    return this.#at === this.#source.length
+  }
+
   end(): void {
     if (this.#at !== this.#source.length) this.#fail(`${this.#source.length - this.#at} bytes too many`)
   }

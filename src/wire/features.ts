@@ -49,6 +49,8 @@ export const features = {
   nodes: 1n << 23n,
   /** Replicas stage files and ingest them at a Raft entry, and a follower can request a Raft snapshot. */
   sstIngest: 1n << 27n,
+  /** An ingest entry carries the leader's GC safe point, at which every replica first collects the ingested keys. */
+  ingestSafePoint: 1n << 28n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

@@ -1,5 +1,7 @@
 import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
 import { concatBytes } from '../../common/bytes.js'
+import { ts } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
 import { sameEpoch } from '../../common/region.js'
 import type { Epoch } from '../../common/region.js'
 import { writeF64, writeU32 } from '../../common/u32.js'
@@ -25,11 +27,28 @@ export interface IngestEntry {
   readonly names: readonly Uint8Array[]
   /** Some replica lacked the files at the proposal, so the others keep them for a while after ingesting them. */
   readonly isPartial: boolean
+  /** Needs the feature `ingestSafePoint`. */
+  readonly history?: KeyHistory | undefined
 }
 
-export function encodeIngest({ names, isPartial }: IngestEntry, epoch: Epoch, wallMs: number): Uint8Array {
+/** What makes the result of an ingest independent of each replica's GC progress (key-history.ts). */
+export interface KeyHistory {
+  /** The leader's GC safe point. */
+  readonly safePoint: Ts
+  /** A packed batch: the Delete records above the safe point that hide ingested versions. */
+  readonly deletes: Uint8Array
+}
+
+/** Optional sections follow the file names, each as a tag and its bytes. Release 0.4.0 can decode none. */
+const sectionTags = { history: 1 } as const
+
+export function encodeIngest({ names, isPartial, history }: IngestEntry, epoch: Epoch, wallMs: number): Uint8Array {
   const writer = new ByteWriter('wide').uint(isPartial ? 1 : 0).uint(names.length)
   for (const name of names) writer.bytes(name)
+  if (history !== undefined)
+    writer
+      .uint(sectionTags.history)
+      .bytes(new ByteWriter('wide').u64(history.safePoint).bytes(history.deletes).finish())
   const data = concatBytes(new Uint8Array(entryHeaderBytes), writer.finish())
   writeEntryHeader(data, { kind: EntryKind.Ingest, flags: 0, requests: 1, epoch, wallMs })
   return data
@@ -40,8 +59,10 @@ export function decodeIngest(data: Uint8Array): IngestEntry {
   const reader = new ByteReader(data.subarray(entryHeaderBytes), 'ingest entry', 'wide')
   const isPartial = reader.uint() === 1
   const names = Array.from({ length: reader.uint() }, () => reader.bytes())
-  reader.end()
-  return { names, isPartial }
+  const sections = new Map<number, ByteReader>()
+  while (!reader.isAtEnd) sections.set(reader.uint(), new ByteReader(reader.bytes(), 'ingest entry', 'wide'))
+  const history = sections.get(sectionTags.history)
+  return { names, isPartial, history: history && { safePoint: ts(history.u64()), deletes: history.bytes() } }
 }
 
 export const isIngest = ({ type, data }: Entry): boolean =>
