@@ -1,6 +1,7 @@
 #include "engine.h"
 
 #include <rocksdb/cache.h>
+#include <rocksdb/convenience.h>
 #include <rocksdb/env.h>
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/options.h>
@@ -187,6 +188,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   }
   if (!status.ok()) return Failure::Of(status);
   engine->db_.reset(db);
+  engine->versions_->Attach(db, engine->families_[kFamilyWrite]);
   engine->readsFromCache_ = !isDamaged;
   SweepStaged(options.path);
   engine->healer_->Start(db, &engine->families_, engine->damage_.get());
@@ -201,6 +203,8 @@ Engine::~Engine() {
   if (db_ == nullptr) return;
   healer_->Stop();
   snapshots_.clear();
+  // The compaction filter reads through a family's handle.
+  rocksdb::CancelAllBackgroundWork(db_.get(), true);
   for (auto* family : families_) db_->DestroyColumnFamilyHandle(family);
   db_->Close();
 }

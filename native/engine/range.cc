@@ -239,18 +239,13 @@ napi_value Horizon(napi_env env, napi_callback_info info) {
   return nullptr;
 }
 
-/** versionsGarbage(handle): [deletes, ended], see Garbage; undefined: there is none. */
+/** versionsGarbage(handle): see Garbage; undefined: there is none. */
 napi_value TakeGarbage(napi_env env, napi_callback_info info) {
   const Args<1> args(env, info);
   Reader reader;
   if (Failure failure = ReaderOf(env, args.Int(0), 0, 0, &reader); !failure.ok()) return Throw(env, failure);
   const Garbage garbage = reader.engine->versions().Take();
-  if (garbage.deletes.empty() && garbage.ended.empty()) return nullptr;
-  napi_value result = nullptr;
-  napi_create_array_with_length(env, 2, &result);
-  napi_set_element(env, result, 0, Bytes(env, garbage.deletes.data(), garbage.deletes.size()));
-  napi_set_element(env, result, 1, Bytes(env, garbage.ended.data(), garbage.ended.size()));
-  return result;
+  return garbage.empty() ? nullptr : Bytes(env, garbage.data(), garbage.size());
 }
 
 /** tidy(handle, horizonMs, restSeconds): 1, or 0 when it is under way. Never waits. */

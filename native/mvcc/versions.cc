@@ -4,7 +4,7 @@
 
 #include "../common/bytes.h"
 #include "mvcc_record.h"
-#include "../engine/write_batch.h"
+#include "../engine/checked_iterator.h"
 
 namespace karst {
 namespace {
@@ -13,20 +13,17 @@ namespace {
 constexpr size_t kWaitingBytesMax = 8u << 20;
 /** A filter hands over what it has found from so much on, and at its end. */
 constexpr size_t kHandOverBytes = 64u << 10;
+/** An iterator keeps memtables and files alive, so a filter releases its own after this many records. */
+constexpr uint32_t kRecordsPerIterator = 4096;
 
 uint64_t TsOf(const char* bytes) { return __builtin_bswap64(Load<uint64_t>(bytes)); }
-
-void AppendDelete(size_t family, const Slice& key, const char* ts, std::string* batch) {
-  char header[kBatchHeaderBytes] = {};
-  header[0] = kDelete;
-  header[1] = static_cast<char>(family);
-  Store<uint32_t>(header + 4, static_cast<uint32_t>(key.size() + kTimestampBytes));
-  batch->append(header, sizeof header).append(key.data(), key.size()).append(ts, kTimestampBytes);
-}
 
 /**
  * One compaction. Its records come in order, newest first, but perhaps not all that there are of a key. So it never concludes from what it
  * does not see: a Delete may hide an older Put in another file, and stays until somebody has looked.
+ *
+ * It also sees records that are deleted: RocksDB runs the filter before it applies range tombstones, and any tombstone may be in a file
+ * outside the compaction. An older version may have been ingested since. So a record hides older ones only if the DB still has it.
  */
 class VersionFilter : public rocksdb::CompactionFilter {
  public:
@@ -35,19 +32,29 @@ class VersionFilter : public rocksdb::CompactionFilter {
   const char* Name() const override { return "karst.versions"; }
 
   Decision FilterV2(int, const Slice& key, ValueType type, const Slice& value, std::string*, std::string*) const override {
+    if (++records_ % kRecordsPerIterator == 0) live_.reset();
     if (type != ValueType::kValue || key.size() <= kTimestampBytes) return Decision::kKeep;
     const Slice engineKey(key.data(), key.size() - kTimestampBytes);
     if (engineKey != Slice(engineKey_)) {
       engineKey_.assign(engineKey.data(), engineKey.size());
-      isCovered_ = false;
+      cover_ = Cover::kNone;
+      isReported_ = false;
     }
     const char* commitTs = key.data() + engineKey.size();
     WriteRecord record;
     // Damage is for those to find who read it.
     if (TsOf(commitTs) < horizon_ || !record.Parse(value)) return Decision::kKeep;
-    if (isCovered_ || !record.isData()) return Drop(engineKey, commitTs, record);
-    isCovered_ = true;
-    if (record.type() == WriteRecord::kDelete || IsGhost(record)) End(engineKey);
+    if (!record.isData()) return Decision::kRemove;
+    if (cover_ != Cover::kNone && record.type() == WriteRecord::kPut && !record.hasShortValue()) {
+      // Without a log of its own the engine may lose the value's delete and keep the file that this writes: both go in one batch.
+      Report();
+      return Decision::kKeep;
+    }
+    if (cover_ == Cover::kSeen) cover_ = IsCoverLive() ? Cover::kLive : Cover::kNone;
+    if (cover_ == Cover::kLive) return Decision::kRemove;
+    cover_ = Cover::kSeen;
+    coverKey_.assign(key.data(), key.size());
+    if (record.type() == WriteRecord::kDelete || IsGhost(record)) Report();
     return Decision::kKeep;
   }
 
@@ -58,32 +65,39 @@ class VersionFilter : public rocksdb::CompactionFilter {
     return fence != nullptr && !IsTsZero(fence) && TsOf(fence) >= horizon_;
   }
 
-  /** Without a log of its own the engine may lose the value's delete and keep the file that this writes: both go in one batch. */
-  Decision Drop(const Slice& engineKey, const char* commitTs, const WriteRecord& record) const {
-    if (record.type() != WriteRecord::kPut || record.hasShortValue()) return Decision::kRemove;
-    AppendDelete(kFamilyDefault, engineKey, record.startTs(), &found_.deletes);
-    AppendDelete(kFamilyWrite, engineKey, commitTs, &found_.deletes);
-    if (found_.deletes.size() >= kHandOverBytes) HandOver();
-    return Decision::kKeep;
+  /** A failed read counts as false, which keeps the older versions. */
+  bool IsCoverLive() const {
+    if (live_ == nullptr) live_ = versions_->LiveRecords();
+    live_->Seek(coverKey_);
+    WriteRecord record;
+    return live_->Valid() && live_->key() == Slice(coverKey_) && record.Parse(live_->value()) && record.isData();
   }
 
-  void End(const Slice& engineKey) const {
+  void Report() const {
+    if (std::exchange(isReported_, true)) return;
     char length[4];
-    Store<uint32_t>(length, static_cast<uint32_t>(engineKey.size()));
-    found_.ended.append(length, sizeof length).append(engineKey.data(), engineKey.size());
-    if (found_.ended.size() >= kHandOverBytes) HandOver();
+    Store<uint32_t>(length, static_cast<uint32_t>(engineKey_.size()));
+    found_.append(length, sizeof length).append(engineKey_);
+    if (found_.size() >= kHandOverBytes) HandOver();
   }
 
   void HandOver() const {
-    if (!found_.deletes.empty() || !found_.ended.empty()) versions_->Add(found_);
-    found_ = {};
+    if (!found_.empty()) versions_->Add(found_);
+    found_.clear();
   }
+
+  /** The newest Put or Delete of the current key at or below the horizon. It is looked up only when it would hide a record. */
+  enum class Cover { kNone, kSeen, kLive };
 
   const std::shared_ptr<Versions> versions_;
   const uint64_t horizon_;
   /** RocksDB's signature is const; one thread calls. */
   mutable std::string engineKey_;
-  mutable bool isCovered_ = false;
+  mutable Cover cover_ = Cover::kNone;
+  mutable std::string coverKey_;
+  mutable bool isReported_ = false;
+  mutable uint32_t records_ = 0;
+  mutable std::unique_ptr<rocksdb::Iterator> live_;
   mutable Garbage found_;
 };
 
@@ -109,11 +123,17 @@ void Versions::SetHorizon(uint64_t horizon) {
   }
 }
 
+std::unique_ptr<rocksdb::Iterator> Versions::LiveRecords() const {
+  rocksdb::ReadOptions options;
+  options.fill_cache = false;
+  options.prefix_same_as_start = true;
+  return NewCheckedIterator(db_, options, family_);
+}
+
 bool Versions::Add(const Garbage& garbage) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  if (waiting_.deletes.size() + waiting_.ended.size() > kWaitingBytesMax) return false;
-  waiting_.deletes += garbage.deletes;
-  waiting_.ended += garbage.ended;
+  if (waiting_.size() > kWaitingBytesMax) return false;
+  waiting_ += garbage;
   return true;
 }
 

@@ -13,13 +13,11 @@
 
 namespace karst {
 
-/** What the event loop has to see to, because a filter neither writes nor knows what other files hold. */
-struct Garbage {
-  /** A packed batch: long values in CF default and the commit records that name them. */
-  std::string deletes;
-  /** u32 length and engine key each: the newest change below the horizon is a Delete. */
-  std::string ended;
-};
+/**
+ * What the event loop has to see to, because a filter neither writes nor knows what other files hold: the keys that had a Delete or an
+ * obsolete long value below the horizon, as u32 length and engine key each. They may have changed since.
+ */
+using Garbage = std::string;
 
 /**
  * What filters and loop have between them. A timestamp is the number that its eight bytes are (src/mvcc/LAYOUT.md), so that newer is less.
@@ -27,6 +25,14 @@ struct Garbage {
 class Versions {
  public:
   static constexpr uint64_t kNone = UINT64_MAX;
+
+  /** Call it before a horizon is set. Both must stay valid until the last compaction has ended. */
+  void Attach(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
+    db_ = db;
+    family_ = family;
+  }
+  /** An iterator over the current commit records, for seeks to a single key. */
+  std::unique_ptr<rocksdb::Iterator> LiveRecords() const;
 
   /** Any thread. Only ever newer. */
   void SetHorizon(uint64_t horizon);
@@ -37,6 +43,8 @@ class Versions {
   Garbage Take();
 
  private:
+  rocksdb::DB* db_ = nullptr;
+  rocksdb::ColumnFamilyHandle* family_ = nullptr;
   std::atomic<uint64_t> horizon_{kNone};
   std::mutex mutex_;
   Garbage waiting_;

@@ -168,17 +168,6 @@ export interface ExpiryEstimate {
   readonly freshBytes: number
 }
 
-/**
- * Old MVCC versions that compactions found but could not remove, because a compaction cannot write or see other files. The store deletes
- * them.
- */
-export interface VersionGarbage {
-  /** A packed batch that deletes obsolete versions together with their long values. */
-  readonly deletes: Uint8Array
-  /** Engine keys whose newest version is a Delete, which can be removed together with all older versions. */
-  readonly ended: readonly Uint8Array[]
-}
-
 export interface EngineDamage {
   readonly cf: Cf
   readonly file: string
@@ -327,8 +316,11 @@ export interface Engine extends EngineReader {
    * below it must already be refused. The horizon never decreases, and is unset after the engine is reopened.
    */
   setHorizon(horizon: Ts): void
-  /** The garbage found since the last call, or undefined. Garbage that the caller does not delete is found again. */
-  takeGarbage(): VersionGarbage | undefined
+  /**
+   * The engine keys in which compactions have found garbage since the last call, and could not remove it: a Delete, or an obsolete long
+   * value. The keys may have changed since, so read them again. Garbage that the caller does not delete is found again.
+   */
+  takeGarbage(): readonly Uint8Array[]
   /**
    * Starts background compactions of files with many old versions or tombstones.
    * @param restMs  files younger than this are skipped

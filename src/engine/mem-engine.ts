@@ -19,7 +19,6 @@ import type {
   StagedRows,
   StageDone,
   ValuesPage,
-  VersionGarbage,
 } from './api.js'
 import { isBatch, readBatch } from './batch-writer.js'
 import type { BatchRecord } from './batch-writer.js'
@@ -367,8 +366,8 @@ export class MemEngine implements Engine {
   setHorizon(horizon: Ts): void {
     if (this.#versions !== undefined) this.#versions.horizon = horizon
   }
-  takeGarbage(): VersionGarbage | undefined {
-    return this.#versions?.take()
+  takeGarbage(): readonly Uint8Array[] {
+    return this.#versions?.take() ?? []
   }
 
   tidy(): boolean {

@@ -1,9 +1,7 @@
 import type { Ts } from '../common/ids.js'
-import { emptyBytes } from '../common/bytes.js'
+import { compareBytes, emptyBytes } from '../common/bytes.js'
 import { tsBytes, tsZero } from '../common/ts-codec.js'
-import { Cf } from './api.js'
-import type { Row, VersionGarbage } from './api.js'
-import { BatchWriter } from './batch-writer.js'
+import type { Row } from './api.js'
 import { CowTree } from './cow-tree.js'
 import type { TreeView } from './cow-tree.js'
 
@@ -23,9 +21,7 @@ const garbageMax = 10_000
  */
 export class MemVersions {
   readonly #rules: VersionRules
-  readonly #deletes = new BatchWriter()
-  #ended: Uint8Array[] = []
-  #count = 0
+  readonly #garbage: Uint8Array[] = []
   horizon = tsZero
 
   constructor(rules: VersionRules) {
@@ -40,23 +36,20 @@ export class MemVersions {
       if (!meets()) return true
       const row = { key, value }
       const verdict = classify(row)
-      if (verdict === 'drop') {
-        const valueKey = this.#rules.longValueKey(row)
-        if (valueKey === undefined) gone.push(row)
-        else if (this.#count++ < garbageMax) this.#deletes.del(Cf.Default, valueKey).del(Cf.Write, key)
-      } else if (verdict === 'end' && this.#count++ < garbageMax)
-        this.#ended.push(key.subarray(0, key.length - tsBytes))
+      if (verdict === 'drop' && this.#rules.longValueKey(row) === undefined) gone.push(row)
+      else if (verdict !== 'keep') this.#report(key.subarray(0, key.length - tsBytes))
       return true
     })
     return gone
   }
 
-  take(): VersionGarbage | undefined {
-    if (this.#count === 0) return undefined
-    const garbage = { deletes: this.#deletes.finish(), ended: this.#ended }
-    this.#ended = []
-    this.#count = 0
-    return garbage
+  #report(engineKey: Uint8Array): void {
+    const isNew = compareBytes(engineKey, this.#garbage.at(-1) ?? emptyBytes) !== 0
+    if (isNew && this.#garbage.length < garbageMax) this.#garbage.push(engineKey)
+  }
+
+  take(): readonly Uint8Array[] {
+    return this.#garbage.splice(0)
   }
 }
 

@@ -156,7 +156,7 @@ export interface Addon {
   ): number[]
   compact(engine: number, cf: number, start: Uint8Array, end: Uint8Array): number
   versionsHorizon(engine: number, ts: Uint8Array): void
-  versionsGarbage(engine: number): readonly [deletes: Uint8Array, ended: Uint8Array] | undefined
+  versionsGarbage(engine: number): Uint8Array | undefined
   tidy(engine: number, horizonMs: number, restSeconds: number): number
 
   logOpen(dir: string, segmentBytes: number, idleMarkMs: number, onDurable: (sequence: number) => void): number

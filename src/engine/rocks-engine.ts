@@ -22,7 +22,6 @@ import type {
   StagedRows,
   StageDone,
   ValuesPage,
-  VersionGarbage,
 } from './api.js'
 import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
@@ -272,9 +271,9 @@ export class RocksEngine implements Engine {
     addon.versionsHorizon(this.#handle, bytes)
   }
 
-  takeGarbage(): VersionGarbage | undefined {
+  takeGarbage(): readonly Uint8Array[] {
     const found = addon.versionsGarbage(this.#handle)
-    return found && { deletes: found[0], ended: lengthPrefixed(found[1]) }
+    return found === undefined ? [] : lengthPrefixed(found)
   }
 
   tidy(restMs: number): boolean {

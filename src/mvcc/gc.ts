@@ -3,7 +3,7 @@ import { readTs, tsBytes, tsZero } from '../common/ts-codec.js'
 import { Cf } from '../engine/api.js'
 import type { Row } from '../engine/api.js'
 import { afterVersions, engineKeyOfVersion, versionKey, versionKeyOfBytes } from './keys.js'
-import { checkWrite, gcFenceAt, shortValueOf, writeStartTsAt, WriteType } from './write.js'
+import { checkWrite, gcFenceAt, isDeleteRecord, shortValueOf, writeStartTsAt, WriteType } from './write.js'
 import { typeOf } from './record-bytes.js'
 
 /**
@@ -103,3 +103,6 @@ export function garbageOf(rows: readonly Row[], horizon: Ts, isAll = true): Garb
     return [...(value === undefined ? [] : [{ cf: Cf.Default, key: value }]), { cf: Cf.Write, key: row.key }]
   })
 }
+
+/** All rules that a store needs for GC. */
+export const versionedRows = { ...versionRules, versionsAt, garbageOf, isDelete: isDeleteRecord }

@@ -94,8 +94,11 @@ export interface VersionedRows {
    * @returns the rows that can be deleted, in one batch
    */
   garbageOf(rows: readonly Row[], horizon: Ts, isAll: boolean): readonly { readonly cf: Cf; readonly key: Uint8Array }[]
-  /** Whether a commit record is a Delete. If omitted, ingests below the safe point are not checked. */
-  isDelete?(record: Uint8Array): boolean
+  /** Classifies commit records, which must come in key order. The classifier throws a StorageError for a bad record. */
+  classifierAt(horizon: Ts): (row: Row) => 'keep' | 'drop' | 'end'
+  /** The key of a record's value in CF default, if it has one there. */
+  longValueKey(row: Row): Uint8Array | undefined
+  isDelete(record: Uint8Array): boolean
 }
 
 /**

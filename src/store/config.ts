@@ -213,6 +213,8 @@ export const storeLimits = {
   gcRows: 256,
   gcBytes: 256 << 10,
   gcRestMs: 5,
+  /** A key whose region changes during this many reads is left for a later compaction to report. */
+  gcTriesMax: 64,
   /** GC rewrites a file only if it is older than this many check intervals. */
   gcFileRestChecks: 6,
   /** How many times a stopping store tries to transfer a region's leadership to each replica. */

@@ -13,7 +13,7 @@ import type { Feature } from '../wire/features.js'
 import { localTtlClock } from './api.js'
 import type { Checksum, StoreConfig, StoreDependencies, SuspectReplica, TtlClock } from './api.js'
 import { Applier } from './apply/applier.js'
-import type { ApplierPorts } from './apply/applier.js'
+import type { ApplierPorts, ReplicaState } from './apply/applier.js'
 import { Elections } from './peer/elections.js'
 import { Flushes } from './apply/flushes.js'
 import { LeaderChoice } from './peer/leader-choice.js'
@@ -74,6 +74,7 @@ export interface IngestHooks {
   admits(peer: Peer, entry: Entry): boolean
   onApplied(peer: Peer): void
   lacksFile(peer: Peer): boolean
+  isIngesting(peer: Peer): boolean
   whenIdle(run: () => void): void
 }
 
@@ -240,6 +241,15 @@ export class StoreShared {
     this.peers.set(peer.regionId, peer)
     this.grown.add(peer)
     this.timetable.plan(peer)
+  }
+
+  /** The state of the replica that holds the key, unless a Raft snapshot or an ingest is changing its rows. */
+  stableReplicaAt(key: Uint8Array): ReplicaState | undefined {
+    const region = this.table.at(key)
+    const peer = region && this.peers.get(region.regionId)
+    return peer === undefined || peer.isInstalling || peer.isRemoved || this.ingests.isIngesting(peer)
+      ? undefined
+      : peer.state
   }
 
   /** Whether every node of the cluster supports the feature. */

@@ -17,6 +17,7 @@ import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { rounds } from '../long.js'
+import { garbageDeletes } from './garbage.js'
 import { flushed, ingested, key, submitted, temporaryFolder, text } from './helpers.js'
 
 class Disk {
@@ -219,7 +220,7 @@ t.test('a few large old versions among many small rows give their space back', a
   engine.setHorizon(at(5_000))
   await until('the space', () => {
     engine.tidy(0)
-    const deletes = engine.takeGarbage()?.deletes
+    const deletes = garbageDeletes(engine, at(5_000))
     if (deletes !== undefined && deletes.length > 0) {
       // The tombstones share their file with many new rows.
       const fresh = new BatchWriter()

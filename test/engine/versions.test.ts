@@ -9,7 +9,7 @@ import type { Engine, Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import { garbageOf, GcRule, longValueKey, versionRules, versionsAt } from '../../src/mvcc/gc.js'
+import { GcRule, longValueKey, versionRules } from '../../src/mvcc/gc.js'
 import { engineKeyOfVersion, versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
@@ -17,6 +17,7 @@ import { rounds } from '../long.js'
 import { randomHistories, recordsOf, tsEnd } from '../mvcc/random-mvcc.js'
 import type { KeyHistory } from '../mvcc/random-mvcc.js'
 import { seededRandom } from '../raft/random.js'
+import { garbageDeletes } from './garbage.js'
 import { crashRocks, flushed, nextTurn, submitted, temporaryFolder } from './helpers.js'
 
 const everything = { start: new Uint8Array(0), end: new Uint8Array(0), rowsMax: 1e6, bytesMax: 1e9 }
@@ -123,21 +124,11 @@ for (const kind of kinds) {
         .map(({ row }) => toHex(row.key))
         .join('\n')
       await until(() => keysOf(engine, Cf.Write) === left, 'the compaction is over')
-      const garbage = engine.takeGarbage()!
-      t.same(
-        garbage.ended.map(toHex).sort(),
-        verdicts
-          .filter(({ verdict }) => verdict === 'end')
-          .map(({ row }) => toHex(engineKeyOfVersion(row.key)))
-          .sort(),
-      )
-      if (garbage.deletes.length > 0) await submitted(engine, garbage.deletes)
-      const ended = new BatchWriter()
-      for (const key of garbage.ended) {
-        const { rows } = engine.scan({ cf: Cf.Write, ...versionsAt(key, horizon), rowsMax: 1e6, bytesMax: 1e9 })
-        for (const one of garbageOf(rows, horizon)) ended.del(one.cf, one.key)
-      }
-      if (ended.count > 0) await submitted(engine, ended.finish())
+      const keys = engine.takeGarbage()
+      const reported = verdicts.filter(one => one.verdict !== 'keep' && !isPlain(one))
+      t.same(keys.map(toHex).sort(), [...new Set(reported.map(({ row }) => toHex(engineKeyOfVersion(row.key))))].sort())
+      const deletes = garbageDeletes(engine, horizon, keys)
+      if (deletes !== undefined) await submitted(engine, deletes)
       const again = new GcRule(horizon)
       t.ok(writesOf(engine).every(row => again.classify(row) === 'keep'))
       t.equal(
@@ -173,7 +164,7 @@ for (const kind of kinds) {
       engine.setHorizon(ts(100n))
       kind.compactAll(engine)
       let deletes: Uint8Array | undefined
-      await until(() => (deletes = engine.takeGarbage()?.deletes) !== undefined, 'garbage')
+      await until(() => (deletes = garbageDeletes(engine, ts(100n))) !== undefined, 'garbage')
       return deletes!
     }
     const deletes = await collect()
@@ -225,7 +216,7 @@ t.test('files with many old versions are found and compacted, which frees their 
   let deleted = 0
   await until(() => {
     engine.tidy(0)
-    const deletes = engine.takeGarbage()?.deletes
+    const deletes = garbageDeletes(engine, at(5_000))
     if (deletes !== undefined && deletes.length > 0) {
       deleted++
       engine.submit(deletes, () => {})

@@ -9,8 +9,7 @@ import { BatchOp, Cf } from '../../src/engine/api.js'
 import type { RaftLog } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
-import { garbageOf, versionRules, versionsAt } from '../../src/mvcc/gc.js'
-import { isDeleteRecord } from '../../src/mvcc/write.js'
+import { versionedRows, versionRules } from '../../src/mvcc/gc.js'
 import { rawExpiring, storedLength, writeStored } from '../../src/rawkv/codec.js'
 import { casOperandLength, rawEvaluator, writeCasOperand } from '../../src/rawkv/evaluator.js'
 import { ApplyOp } from '../../src/store/api.js'
@@ -171,7 +170,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
       raftLog: machine.log,
       evaluator: this.evaluatorOf(machine),
       expiring: rawExpiring,
-      versions: { versionsAt, garbageOf, isDelete: isDeleteRecord },
+      versions: versionedRows,
       config: { ...defaultStoreConfig, ...small, ...this.config },
       pd: this.#pd(machine),
       links: { send: (to, envelope) => this.#send(machine.id, to, envelope), flush: () => {} },

@@ -297,8 +297,8 @@ t.test('version GC passes a key with a malformed commit record', async t => {
   cluster.bootstrap(1)
   const { engine, store } = cluster.elect()
   const key = engineKey('k', 'x')
-  const garbage = [{ deletes: emptyBytes, ended: [key] }]
-  Object.assign(engine!, { takeGarbage: () => garbage.pop(), tidy: () => true, setHorizon: () => {} })
+  const garbage = [key]
+  Object.assign(engine!, { takeGarbage: () => garbage.splice(0), tidy: () => true, setHorizon: () => {} })
   engine!.write(new BatchWriter().put(Cf.Write, versionKey(key, ts(5n)), Uint8Array.of(0xff)).finish())
   store!.onSafePoint(ts(9n))
   cluster.world.runFor(3_000)

@@ -6,8 +6,7 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import { createPdClient } from '../../client/pd-client.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
-import { garbageOf, versionsAt } from '../../mvcc/gc.js'
-import { isDeleteRecord } from '../../mvcc/write.js'
+import { versionedRows } from '../../mvcc/gc.js'
 import type { PdClient } from '../../pd/api.js'
 import { rawExpiring } from '../../rawkv/codec.js'
 import { rawEvaluator } from '../../rawkv/evaluator.js'
@@ -395,7 +394,7 @@ export class StoreAssembly {
       evaluator: rawEvaluator,
       expiring: rawExpiring,
       ttlClock: clock,
-      versions: { versionsAt, garbageOf, isDelete: isDeleteRecord },
+      versions: versionedRows,
       config,
       onFatal,
       validateBoundary: key => validateBoundary(key, allowsTidb()),

@@ -1,14 +1,40 @@
-import type { Ts } from '../../common/ids.js'
-import { tsZero } from '../../common/ts-codec.js'
 import { emptyBytes } from '../../common/bytes.js'
+import { isUnreadable } from '../../common/errors.js'
+import type { StorageError } from '../../common/errors.js'
+import type { RegionId, Ts } from '../../common/ids.js'
+import { afterKey } from '../../common/key-range.js'
+import { tsZero } from '../../common/ts-codec.js'
 import { Cf } from '../../engine/api.js'
-import type { ScanPage } from '../../engine/api.js'
+import type { Engine, Row, ScanOptions, ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { VersionedRows } from '../api.js'
+import type { Applier, ReplicaState } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
-import type { Peer } from '../peer/peer.js'
-import { readOf } from '../shared.js'
-import type { StoreShared } from '../shared.js'
+import type { Pins } from '../read/pins.js'
+
+export interface CollectorPorts {
+  readonly engine: Engine
+  readonly config: { readonly gcCheckMs: number }
+  readonly safePoint: { readonly ts: Ts; readonly durable: Ts }
+  readonly pins: Pick<Pins, 'oldestReadTs' | 'end'>
+  readonly applier: Pick<Applier, 'write'>
+  /** The replica that holds the key. Undefined while a Raft snapshot or an ingest may still bring older versions. */
+  stableReplicaAt(key: Uint8Array): Replica | undefined
+  onReadFailed(regionId: RegionId, error: StorageError): void
+  guarded(run: () => void): void
+  later(delayMs: number, run: () => void): void
+}
+
+type Replica = Pick<ReplicaState, 'region' | 'appliedIndex' | 'visibleIndex'>
+
+/** A key to collect. */
+interface Task {
+  readonly key: Uint8Array
+  /** How often its region was changing when the key was read. */
+  readonly tries: number
+  /** For a key with more than a page of versions: the record that hides them, and where the next page starts. */
+  readonly rest?: { readonly cover: Row; readonly start: Uint8Array }
+}
 
 const everything = { start: emptyBytes, end: emptyBytes }
 
@@ -22,19 +48,24 @@ const everything = { start: emptyBytes, end: emptyBytes }
  * A compaction cannot drop a record whose value is in CF default: the engine has no WAL, so a crash could lose the value's delete and keep
  * the new file. Nor can it drop a Delete, because another file may hold an older version. Both kinds are deleted in one batch with their
  * related rows. No progress is persisted: the next compaction finds again whatever a crash has undone.
+ *
+ * A compaction only names the key. What is deleted is decided from rows that are read while the region applies nothing, because a range
+ * delete and a restore can turn a hidden version into the current one.
  */
 export class VersionCollector {
-  readonly #shared: StoreShared
+  readonly #shared: CollectorPorts
   readonly #rows: VersionedRows
   readonly #isBusy: () => boolean
   #horizon = tsZero
-  #ended: readonly Uint8Array[] = []
+  /** The next task is the last. */
+  #tasks: Task[] = []
+  #postponed: Task[] = []
   #isCollecting = false
   /** The number of unflushed delete batches. Files are not rewritten while a crash could undo them. */
   #unflushed = 0
   #versions = 0
 
-  constructor(shared: StoreShared, rows: VersionedRows, isBusy: () => boolean) {
+  constructor(shared: CollectorPorts, rows: VersionedRows, isBusy: () => boolean) {
     this.#shared = shared
     this.#rows = rows
     this.#isBusy = isBusy
@@ -46,7 +77,7 @@ export class VersionCollector {
       gc_safe_point_seconds: seconds(this.#shared.safePoint.ts),
       gc_horizon_seconds: seconds(this.#horizon),
       gc_versions_deleted_total: this.#versions,
-      gc_keys_waiting: this.#ended.length,
+      gc_keys_waiting: this.#tasks.length + this.#postponed.length,
     }
   }
 
@@ -72,13 +103,14 @@ export class VersionCollector {
   #collect(): void {
     const { engine } = this.#shared
     if (this.#isBusy()) return this.#later(storeLimits.sweepBusyMs)
-    if (this.#ended.length === 0) {
-      const garbage = engine.takeGarbage()
-      if (garbage === undefined) return this.#end()
-      this.#ended = garbage.ended
-      if (garbage.deletes.length > 0) return this.#delete(garbage.deletes, storeLimits.gcRestMs)
-    }
-    this.#next()
+    if (this.#tasks.length === 0) this.#tasks = this.#postponed.splice(0).reverse()
+    if (this.#tasks.length === 0)
+      this.#tasks = engine
+        .takeGarbage()
+        .map(key => ({ key, tries: 0 }))
+        .reverse()
+    if (this.#tasks.length === 0) this.#end()
+    else this.#next()
   }
 
   #later(ms: number): void {
@@ -87,11 +119,12 @@ export class VersionCollector {
     })
   }
 
-  #delete(deletes: Uint8Array, restMs: number): void {
+  /** Submits the deletes at once, so that no entry is applied between their read and their write. */
+  #delete(writer: BatchWriter, then: () => void): void {
+    if (writer.count === 0) return then()
     this.#unflushed++
-    this.#shared.applier.write(deletes, () => {
-      this.#later(restMs)
-    })
+    this.#versions += writer.count
+    this.#shared.applier.write(writer.finish(), then)
   }
 
   /** Ends a run. Files are rewritten only after a flush, when a crash can no longer undo the deletes. */
@@ -110,68 +143,80 @@ export class VersionCollector {
     })
   }
 
-  /** Collects the next deleted keys. The remaining versions of a key are removed in one batch. */
+  /** Collects the next keys. The remaining versions of a deleted key are removed in one batch. */
   #next(): void {
     const writer = new BatchWriter()
-    const keys = this.#ended.slice(0, storeLimits.gcKeys)
-    this.#ended = this.#ended.slice(keys.length)
-    const cold: Uint8Array[] = []
-    for (const key of keys) {
-      const peer = this.#placeOf(key)
-      if (peer === undefined) continue
-      readOf(this.#shared, peer.regionId, () => {
-        const page = this.#shared.engine.tryScan(this.#olderThanHorizon(key))
-        if (page === 'cold') cold.push(key)
-        else this.#add(writer, page)
-      })
+    const cold: Task[] = []
+    for (const task of this.#tasks.splice(-storeLimits.gcKeys).reverse()) {
+      const replica = this.#shared.stableReplicaAt(task.key)
+      if (replica === undefined) continue
+      if (replica.visibleIndex !== replica.appliedIndex) this.#postpone(task)
+      else
+        this.#reading(replica, () => {
+          const page = this.#shared.engine.tryScan(this.#olderThanHorizon(task))
+          if (page === 'cold') cold.push(task)
+          else this.#add(writer, task, page)
+        })
     }
-    this.#fetch(cold, writer)
+    this.#delete(writer, () => this.#fetch(cold))
   }
 
   /** Reads the keys that missed the cache on a read thread, one at a time. */
-  #fetch(keys: readonly Uint8Array[], writer: BatchWriter): void {
-    const [key, ...others] = keys
-    if (key === undefined)
-      return writer.count === 0 ? this.#later(0) : this.#delete(writer.finish(), storeLimits.gcRestMs)
-    const peer = this.#placeOf(key)
-    const { engine, pins } = this.#shared
-    const { era } = pins
-    const asked =
-      peer &&
-      engine.scanLater(this.#olderThanHorizon(key), result => {
-        this.#shared.guarded(() => {
-          // A Raft snapshot that was installed during the read may have brought older versions.
-          const isSame = this.#placeOf(key) === peer && pins.endedSince(era, peer.region!) === undefined
-          if (result.ok && isSame)
-            readOf(this.#shared, peer.regionId, () => {
-              this.#add(writer, result.value)
-            })
-          this.#fetch(others, writer)
-        })
+  #fetch(tasks: readonly Task[]): void {
+    const [task, ...others] = tasks
+    if (task === undefined) return this.#later(storeLimits.gcRestMs)
+    const replica = this.#shared.stableReplicaAt(task.key)
+    if (replica === undefined) return this.#fetch(others)
+    const { visibleIndex } = replica
+    const pending = this.#shared.engine.scanLater(this.#olderThanHorizon(task), result => {
+      this.#shared.guarded(() => {
+        const writer = new BatchWriter()
+        // After a change the rows are out of date, but they are now in the cache for the next try.
+        if (this.#shared.stableReplicaAt(task.key) !== replica || replica.appliedIndex !== visibleIndex)
+          this.#postpone(task)
+        else if (result.ok) this.#reading(replica, () => this.#add(writer, task, result.value))
+        this.#delete(writer, () => this.#fetch(others))
       })
-    if (asked === undefined) this.#fetch(others, writer)
+    })
+    if (pending === undefined) this.#fetch(others)
   }
 
-  #olderThanHorizon(key: Uint8Array): Parameters<StoreShared['engine']['scanLater']>[0] {
+  #postpone(task: Task): void {
+    if (task.tries < storeLimits.gcTriesMax) this.#postponed.push({ ...task, tries: task.tries + 1 })
+  }
+
+  #reading({ region }: Replica, read: () => void): void {
+    try {
+      read()
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+      this.#shared.onReadFailed(region.regionId, error)
+    }
+  }
+
+  #olderThanHorizon({ key, rest }: Task): ScanOptions {
+    const { start, end } = this.#rows.versionsAt(key, this.#horizon)
     return {
       cf: Cf.Write,
-      ...this.#rows.versionsAt(key, this.#horizon),
+      start: rest?.start ?? start,
+      end,
       rowsMax: storeLimits.gcRows,
       bytesMax: storeLimits.gcBytes,
     }
   }
 
-  #add(writer: BatchWriter, { rows, more, resume }: ScanPage): void {
-    const garbage = this.#rows.garbageOf(rows, this.#horizon, !more && resume === undefined)
-    for (const { cf, key } of garbage) writer.del(cf, key)
-    this.#versions += garbage.length
-  }
-
-  /** The complete replica that holds the key. While a snapshot is being installed, older versions may still appear. */
-  #placeOf(key: Uint8Array): Peer | undefined {
-    const { table, peers } = this.#shared
-    const region = table.at(key)
-    const peer = region && peers.get(region.regionId)
-    return peer === undefined || peer.isInstalling || peer.isRemoved || peer.state === undefined ? undefined : peer
+  #add(writer: BatchWriter, { key, rest }: Task, { rows: page, more, resume }: ScanPage): void {
+    const stored = rest && this.#shared.engine.tryGet(Cf.Write, rest.cover.key)
+    if (rest !== undefined && !(stored instanceof Uint8Array)) return
+    // A Delete stays unless one page had all the versions. The next compaction reports it again.
+    const rows = rest === undefined ? page : [rest.cover, ...page]
+    const isLast = !more && resume === undefined
+    for (const garbage of this.#rows.garbageOf(rows, this.#horizon, isLast && rest === undefined))
+      writer.del(garbage.cf, garbage.key)
+    if (isLast) return
+    const classify = this.#rows.classifierAt(this.#horizon)
+    const cover = rows.find(row => classify(row) !== 'drop')
+    if (cover !== undefined)
+      this.#postponed.push({ key, tries: 0, rest: { cover, start: resume ?? afterKey(page.at(-1)!.key) } })
   }
 }

@@ -4,9 +4,10 @@ import type { KeyRange } from '../../common/key-range.js'
 import type { Result } from '../../common/result.js'
 import type { BackupFile, WriteBatches, WrittenRows } from '../../common/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../common/tikv-file.js'
-import type { StagedFile } from '../../engine/api.js'
+import type { Cf, StagedFile } from '../../engine/api.js'
 import type { RpcHandlers } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
+import type { Visit, WalkDone } from './key-walk.js'
 
 export type Done<T> = (result: Result<T, ServerError>) => void
 
@@ -39,13 +40,22 @@ export interface FileUpload {
   discard(): void
 }
 
+export interface ProposeOptions {
+  /** Runs after the keys were examined, in the same event-loop iteration as the proposal. */
+  readonly refusal?: () => ServerError | undefined
+  /** Accepts versions under a Delete at or below the GC safe point. Needs the feature `ingestSafePoint`. */
+  readonly mayUndelete?: boolean
+}
+
 /** An ingest whose files are on a majority of the region's replicas. Call exactly one of its methods. */
 export interface PreparedIngest {
   readonly files: readonly StagedFile[]
   /** The key range from the smallest to the largest row of the files. */
   readonly range: KeyRange
+  /** Visits what CF write or CF lock has for the files' keys (key-walk.ts). An exception in a callback stops the store. */
+  walk(cf: Cf, visit: Visit, done: WalkDone): void
   /** @param onSettled  runs once, when the rows are visible or this leader can no longer apply them; see `WriteOptions` */
-  propose(onSettled: () => void, done: Done<unknown>): void
+  propose(onSettled: () => void, done: Done<unknown>, options?: ProposeOptions): void
   cancel(): void
 }
 

@@ -9,6 +9,7 @@ import type { SnapshotRequests } from '../snapshot/snapshot-requests.js'
 import type { FileFetches } from './file-fetches.js'
 import { decodeIngest, takesIngest } from './ingest-entry.js'
 import type { IngestEntry } from './ingest-entry.js'
+import { settleKeys } from './key-history.js'
 import { ingestLimits } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
@@ -36,7 +37,7 @@ interface Job extends IngestEntry {
 /**
  * Applies ingest entries. Only the entry's own region waits:
  *
- *   commit is durable ─► get the files ─► flush ─► ingest ─► applied ─► flush ─► remove the files
+ *   commit is durable ─► get the files ─► settle their keys ─► flush ─► ingest ─► applied ─► flush ─► remove the files
  *
  * An ingest is durable ahead of the engine's write order. The first flush makes sure that no earlier entry is ever replayed over its rows.
  * Until the second one a crash leaves the rows with the previous applied index, and the entry is applied again. Recovery stops in front of
@@ -106,6 +107,12 @@ export class IngestApply {
     return job !== undefined && job.misses > 0 && isCurrent(job)
   }
 
+  /** Whether the replica is at an ingest entry. GC leaves its rows alone meanwhile. */
+  isIngesting(peer: Peer): boolean {
+    const job = this.#jobs.get(peer)
+    return job !== undefined && isCurrent(job)
+  }
+
   /** Runs `run` when no ingest is in progress. Rows must not be deleted beside one, because it could finish after the delete. */
   whenIdle(run: () => void): void {
     if (this.#afterRunning === undefined) run()
@@ -131,11 +138,48 @@ export class IngestApply {
       if (!isCurrent(job)) return
       if (!hasAll) return this.#onMissing(job)
       job.misses = 0
-      shared.env.failpoint('ingest.before-flush')
-      shared.flushes.now(() => {
-        this.#queue.push(job)
-        this.#next()
-      })
+      this.#settle(job)
+    })
+  }
+
+  /** Removes the differences that GC has left between the replicas' versions of the files' keys (key-history.ts). */
+  #settle(job: Job): void {
+    const { shared } = this.#ports
+    const { applier, safePoint } = shared
+    const { history, state } = job
+    const { versions: rules } = shared.deps
+    if (history === undefined || rules === undefined) return this.#flush(job)
+    const held = isCurrent(job) ? this.#held(job) : undefined
+    if (held === undefined) return this.#obtain(job)
+    shared.learnSafePoint(history.safePoint)
+    applier.flush()
+    if (safePoint.durable < history.safePoint || state.visibleIndex !== state.appliedIndex)
+      return shared.later(ingestLimits.settleMs, () => this.#settle(job))
+    const write = (batch: Uint8Array, done: () => void): void => {
+      if (!isCurrent(job)) return
+      const { startKey: start, endKey: end } = state.region
+      shared.pins.end({ start, end, belowTs: history.safePoint }, { kind: 'BelowSafePoint', safeTs: safePoint.ts })
+      applier.write(batch, done)
+    }
+    const ports = {
+      engine: shared.engine,
+      guarded: shared.guarded.bind(shared),
+      later: shared.later.bind(shared),
+      write,
+    }
+    settleKeys(ports, { files: held.map(({ file }) => file), rules }, history, error => {
+      if (!isCurrent(job)) return
+      if (error === undefined) this.#flush(job)
+      else this.#onFailed(job, held, error)
+    })
+  }
+
+  #flush(job: Job): void {
+    const { shared } = this.#ports
+    shared.env.failpoint('ingest.before-flush')
+    shared.flushes.now(() => {
+      this.#queue.push(job)
+      this.#next()
     })
   }
 

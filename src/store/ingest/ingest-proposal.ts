@@ -1,22 +1,26 @@
 import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import type { PeerId, Term } from '../../common/ids.js'
+import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import { afterKey } from '../../common/key-range.js'
 import type { KeyRange } from '../../common/key-range.js'
 import { haveMajority, sameEpoch } from '../../common/region.js'
 import type { PeerRef, Region } from '../../common/region.js'
 import { err, ok } from '../../common/result.js'
+import { isTxnValueKey } from '../../common/row-kinds.js'
 import { tsZero } from '../../common/ts-codec.js'
-import type { StagedFile } from '../../engine/api.js'
+import type { Cf, StagedFile } from '../../engine/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import type { RegionStore } from '../api.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import { epochNotMatch, leaderFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
-import type { Done, PreparedIngest } from './api.js'
-import { checkDeletedKeys } from './deleted-keys.js'
+import type { Done, PreparedIngest, ProposeOptions } from './api.js'
 import { encodeIngest } from './ingest-entry.js'
+import type { KeyHistory } from './ingest-entry.js'
+import { examineKeys } from './key-history.js'
+import { walkKeys } from './key-walk.js'
+import type { Visit, WalkDone } from './key-walk.js'
 import { busy, ingestLimits } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
@@ -27,7 +31,7 @@ export interface ProposalPorts {
   readonly write: RegionStore['write']
 }
 
-const pollMs = 50
+const { pollMs } = ingestLimits
 
 export function rangeOfFiles(files: readonly StagedFile[]): KeyRange {
   const keys = files.flatMap(({ smallest, largest }) => [smallest, largest]).sort(compareBytes)
@@ -43,6 +47,10 @@ export class IngestProposal implements PreparedIngest {
   readonly #region: Region
   readonly #term: Term
   readonly #deadlineMs: number
+  /** The end of the log when the preparation began. */
+  readonly #afterIndex: LogIndex
+  /** Whether the entry can carry the keys' history. If not, each replica examines its own rows during the preparation. */
+  readonly #hasHistory: boolean
   readonly #ready = new Set<PeerId>()
   /** The replicas whose last attempt to get the files failed. */
   readonly #failed = new Map<PeerId, string>()
@@ -59,6 +67,8 @@ export class IngestProposal implements PreparedIngest {
     this.#held = held
     this.#region = peer.region!
     this.#term = peer.node.term
+    this.#afterIndex = peer.node.lastIndex
+    this.#hasHistory = ports.shared.supports('sstIngest') && ports.shared.supports('ingestSafePoint')
     this.#deadlineMs = this.#nowMs + (context.timeoutMs > 0 ? context.timeoutMs : storeLimits.requestTimeoutMs)
     // Through the log, long values must arrive before the commit records that point to them.
     this.files = held
@@ -81,22 +91,19 @@ export class IngestProposal implements PreparedIngest {
     const request = {
       regionId,
       version,
-      afterIndex: this.#peer.node.lastIndex,
+      afterIndex: this.#afterIndex,
       files: this.#held.map(({ name }) => name),
-      safePoint: shared.safePoint.ts,
+      safePoint: this.#hasHistory ? tsZero : shared.safePoint.ts,
     }
     this.#onPrepared = done
     for (const held of this.#held) {
       held.isInUse = true
       files.promise(held, { regionId, version }, request.afterIndex)
     }
-    checkDeletedKeys(shared, this.files, request.safePoint, refusal => {
-      if (refusal !== undefined) return this.#end(refusal)
-      if (!shared.supports('sstIngest')) return this.#end(undefined)
-      this.#ready.add(this.#peer.peerId)
-      for (const replica of peers) if (replica.peerId !== this.#peer.peerId) this.#ask(replica, request)
-      this.#poll()
-    })
+    if (!shared.supports('sstIngest')) return this.#end(undefined)
+    this.#ready.add(this.#peer.peerId)
+    for (const replica of peers) if (replica.peerId !== this.#peer.peerId) this.#ask(replica, request)
+    this.#poll()
   }
 
   #ask(replica: PeerRef, request: Requests['PrepareIngest']): void {
@@ -173,28 +180,65 @@ export class IngestProposal implements PreparedIngest {
     for (const held of this.#held) held.isInUse = false
   }
 
-  propose(onSettled: () => void, done: Done<unknown>): void {
+  walk(cf: Cf, visit: Visit, done: WalkDone): void {
+    walkKeys(this.#ports.shared, this.files, cf, visit, done)
+  }
+
+  propose(onSettled: () => void, done: Done<unknown>, options: ProposeOptions = {}): void {
+    const { shared } = this.#ports
     const settle = (): void => {
       this.cancel()
       onSettled()
     }
-    this.#ports.shared.guarded(() => {
-      // `#ready` is empty if the cluster lacked the ingest feature during the preparation. The rows then go through the Raft log.
-      const refusal =
-        this.#refusal() ??
-        (this.#ready.size === 0 ? this.#writePages(0, emptyBytes, settle, done) : this.#propose(settle, done))
+    const fail = (refusal: ServerError | undefined): void => {
       if (refusal === undefined) return
       settle()
       done(err(refusal))
+    }
+    const proceed = (history?: KeyHistory): void => {
+      fail(
+        this.#refusal() ??
+          options.refusal?.() ??
+          (history && this.#unconfirmed(history)) ??
+          // `#ready` is empty if the cluster lacked the ingest feature during the preparation. The rows then go through the Raft log.
+          (this.#ready.size === 0
+            ? this.#writePages(0, emptyBytes, settle, done)
+            : this.#propose(history, settle, done)),
+      )
+    }
+    shared.guarded(() => {
+      const { versions: rules } = shared.deps
+      if (rules === undefined) return proceed()
+      const mayUndelete = this.#hasHistory && options.mayUndelete
+      examineKeys(shared, { files: this.files, rules, mayUndelete }, found =>
+        found.ok ? proceed(found.value) : fail(found.error),
+      )
     })
   }
 
-  #propose(settle: () => void, done: Done<unknown>): ServerError | undefined {
+  /** Without the history in the entry, a result that may depend on GC needs every replica to have examined its current rows. */
+  #unconfirmed({ safePoint, deletes }: KeyHistory): ServerError | undefined {
+    const isOld = ({ oldestTs, smallest }: StagedFile): boolean =>
+      oldestTs < safePoint && isTxnValueKey(smallest.length)
+    if (this.#hasHistory || (deletes.length === 0 && !this.files.some(isOld))) return undefined
+    const isCurrent = ({ peerId }: PeerRef): boolean =>
+      this.#ready.has(peerId) && this.#peer.node.matchOf(peerId) >= this.#afterIndex
+    if (this.#region.peers.every(isCurrent)) return undefined
+    return busy(
+      'until every node is upgraded, an ingest of old versions needs all replicas of the region, on release 0.4.0 or later',
+    )
+  }
+
+  #propose(history: KeyHistory | undefined, settle: () => void, done: Done<unknown>): ServerError | undefined {
     const { shared, markDirty } = this.#ports
     const peer = this.#peer
     if (peer.isHandingOver || peer.isStuck) return busy('the leader is not accepting proposals')
     const { epoch, peers } = this.#region
-    const entry = { names: this.#held.map(({ name }) => name), isPartial: this.#ready.size < peers.length }
+    const entry = {
+      names: this.#held.map(({ name }) => name),
+      isPartial: this.#ready.size < peers.length,
+      history: this.#hasHistory && (history?.safePoint !== tsZero || history.deletes.length > 0) ? history : undefined,
+    }
     const index = peer.node.lastIndex + 1
     const awaitOutcome = (): void => {
       const isOpen =

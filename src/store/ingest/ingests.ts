@@ -5,7 +5,7 @@ import { storeId } from '../../common/ids.js'
 import { wholeRegion } from '../../common/key-range.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { laterTs } from '../../common/ts-codec.js'
+import { laterTs, tsZero } from '../../common/ts-codec.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { DiskWatch } from '../health/disk-watch.js'
@@ -13,7 +13,6 @@ import { leaderFor } from '../requests.js'
 import { SnapshotRequests } from '../snapshot/snapshot-requests.js'
 import type { Done, FileTarget, FileUpload, PreparedIngest, StoreIngests } from './api.js'
 import { AppendGate } from './append-gate.js'
-import { checkDeletedKeys } from './deleted-keys.js'
 import { FileFetches } from './file-fetches.js'
 import { IngestApply } from './ingest-apply.js'
 import type { IngestApplyPorts } from './ingest-apply.js'
@@ -21,6 +20,7 @@ import { fileIdBytes, fileNameBytes } from './ingest-entry.js'
 import { IngestPace } from './ingest-pace.js'
 import { IngestProposal, rangeOfFiles } from './ingest-proposal.js'
 import type { ProposalPorts } from './ingest-proposal.js'
+import { examineKeys } from './key-history.js'
 import { busy, ingestLimits, invalid } from './limits.js'
 import { StagedFiles } from './staged-files.js'
 import type { HeldFile } from './staged-files.js'
@@ -153,14 +153,16 @@ export class Ingests implements StoreIngests {
     this.#fetches.run({ names, target, sources: [storeId(nodeId)], isCommitted: false }, hasAll => {
       const held = promise()
       if (!hasAll) return respond(err(busy('it could not fetch the files, or has no space for them')))
-      checkDeletedKeys(
-        shared,
-        held.map(({ file }) => file),
-        laterTs(safePoint, shared.safePoint.ts),
-        refusal => {
-          respond(refusal === undefined ? ok({}) : err(refusal))
-        },
-      )
+      const { versions: rules } = shared.deps
+      // A leader whose entry will carry the keys' history sends no safe point.
+      if (rules === undefined || (safePoint === tsZero && shared.supports('ingestSafePoint'))) return respond(ok({}))
+      const ports = {
+        engine: shared.engine,
+        guarded: shared.guarded.bind(shared),
+        later: shared.later.bind(shared),
+        safePoint: { ts: laterTs(safePoint, shared.safePoint.ts) },
+      }
+      examineKeys(ports, { files: held.map(({ file }) => file), rules }, found => respond(found.ok ? ok({}) : found))
     })
   }
 

@@ -21,8 +21,15 @@ export const ingestLimits = {
   busyShare: 8,
   /** A replica that waits for a requested snapshot accepts no entries for this long after each response of the leader. */
   pauseMs: 1_500,
-  /** The most deleted keys that a replica checks against a file from below the GC safe point. With more, it rejects the file. */
-  deletedKeysMax: 1 << 18,
+  /** The pause between two checks of a condition that an ingest waits for. */
+  pollMs: 50,
+  /** The same, for a disk write that its apply waits for. */
+  settleMs: 2,
+  /** The limits of a page of existing rows. At most one page is read in vain for each key of a file. */
+  walkRows: 256,
+  walkBytes: 128 << 10,
+  /** The size of the Delete records that an entry can carry. An ingest with more versions under later Deletes is refused. */
+  deletesBytesMax: 4 << 20,
 } as const
 
 export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): ServerError => ({

@@ -1,21 +1,20 @@
 import { emptyBytes } from '../../common/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
-import { afterKey } from '../../common/key-range.js'
 import type { KeyRange } from '../../common/key-range.js'
 import { ceilDecoded } from '../../common/memcomparable.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { laterTs, readTs, tsBytes, tsZero } from '../../common/ts-codec.js'
 import { Cf } from '../../engine/api.js'
-import type { Row, ScanPage } from '../../engine/api.js'
+import type { Row } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import { afterVersions, engineKeyOfVersion } from '../../mvcc/keys.js'
 import { unknownChange } from '../../mvcc/last-change.js'
 import { decodeLock, encodeLock } from '../../mvcc/lock.js'
 import { decodeWrite, encodeWrite, lastChangeAt } from '../../mvcc/write.js'
-import { readFailure, readLater } from '../../store/api.js'
-import type { PreparedIngest, StoreApi } from '../../store/api.js'
+import { readFailure } from '../../store/api.js'
+import type { PreparedIngest, RegionView, StoreApi } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { RegionBar } from '../range-deletes.js'
@@ -34,9 +33,14 @@ export interface IngestGuards {
 
 interface IngestFilesPorts extends IngestGuards {
   readonly store: Pick<StoreApi, 'ingests' | 'read' | 'write'>
+  /** See `ProposeOptions`. */
+  readonly mayUndelete?: boolean
 }
 
-const deleting = err<ServerError>({ kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 })
+const deleting = {
+  ok: false,
+  error: { kind: 'ServerIsBusy', reason: 'a range of rows is being deleted', backoffMs: 20 },
+} as const
 
 export function ingestFiles(ports: IngestFilesPorts): RpcHandler<'IngestFiles'> {
   /** The ingests of versions that wait for the one in progress in their region. Each holds a staged file, which bounds them. */
@@ -71,7 +75,7 @@ export function ingestFiles(ports: IngestFilesPorts): RpcHandler<'IngestFiles'> 
 /**
  * Ingests committed versions. Locks, and Lock and Rollback records, send readers straight to the last change that they know of, so a
  * version that arrives below them would stay hidden. The leader therefore stops the region's transactional commands, waits for those in
- * flight, and erases these pointers in the files' range before it proposes.
+ * flight, and erases these pointers of the files' keys before it proposes.
  */
 class VersionIngest {
   readonly #ports: IngestFilesPorts
@@ -116,44 +120,35 @@ class VersionIngest {
         if (this.#bar === undefined) return this.#fail(deleting)
         // Once an empty write is visible, so are all commands that were proposed before it.
         store.write(this.#context, this.#prepared.range, emptyBytes, written => {
-          if (written.ok) this.#erase(Cf.Lock, this.#span.start)
-          else this.#fail(written)
+          if (!written.ok) return this.#fail(written)
+          store.read(this.#context, this.#prepared.range, viewed => {
+            if (!viewed.ok) return this.#fail(viewed)
+            this.#erase(viewed.value, Cf.Lock, () => this.#erase(viewed.value, Cf.Write, () => this.#propose()))
+          })
         })
       },
     )
   }
 
-  #erase(cf: Cf, start: Uint8Array): void {
-    const { store } = this.#ports
-    const { range } = this.#prepared
-    store.read(this.#context, range, viewed => {
-      if (!viewed.ok) return this.#fail(viewed)
-      const view = viewed.value
-      const options = { cf, start, end: this.#span.end, rowsMax: 4_096, bytesMax: 1 << 20, isOnce: true }
-      readLater<ScanPage>(
-        view,
-        done => view.reader.scanLater(options, done),
-        ({ rows, more, resume }) => {
-          const goOn: Done = written => {
-            if (!written.ok) this.#fail(written)
-            else if (more) this.#erase(cf, resume ?? afterKey(rows.at(-1)!.key))
-            else if (cf === Cf.Lock) this.#erase(Cf.Write, this.#span.start)
-            else this.#propose()
-          }
-          let records: Uint8Array
-          try {
-            records = this.#withoutPointers(cf, rows)
-          } catch (error) {
-            return this.#fail(err(readFailure(view, error)))
-          }
-          if (this.#bar!.isDisturbed()) this.#fail(deleting)
-          else if (records.length === 0) goOn(ok(undefined))
-          else store.write(this.#context, range, records, goOn, { term: view.term })
-        },
-        result => {
-          if (!result.ok) this.#fail(result)
-        },
-      )
+  #erase(view: RegionView, cf: Cf, then: () => void): void {
+    const visit = (rows: readonly Row[], next: () => void): void => {
+      let records: Uint8Array
+      try {
+        records = this.#withoutPointers(cf, rows)
+      } catch (error) {
+        return this.#fail(err(readFailure(view, error)))
+      }
+      if (this.#bar!.isDisturbed()) return this.#fail(deleting)
+      if (records.length === 0) return next()
+      const goOn: Done = written => (written.ok ? next() : this.#fail(written))
+      this.#ports.store.write(this.#context, this.#prepared.range, records, goOn, { term: view.term })
+    }
+    this.#prepared.walk(cf, visit, error => {
+      if (error === undefined) then()
+      // The staged file is damaged, and not the replica.
+      else if (error.code === 'invalid')
+        this.#fail(err({ kind: 'InvalidArgument', reason: error.message, code: 'FileNotStaged' }))
+      else this.#fail(err(readFailure(view, error)))
     })
   }
 
@@ -172,13 +167,10 @@ class VersionIngest {
 
   #propose(): void {
     const { start, last } = this.#span
-    const refusal = this.#ports.watchRefusal(this.#context.regionId, [start, last!].map(ceilDecoded))
-    if (refusal !== undefined) this.#fail(err(refusal))
-    else if (this.#bar!.isDisturbed()) this.#fail(deleting)
-    else
-      this.#prepared.propose(() => {
-        this.#end()
-      }, this.#done)
+    const refusal = (): ServerError | undefined =>
+      this.#ports.watchRefusal(this.#context.regionId, [start, last!].map(ceilDecoded)) ??
+      (this.#bar!.isDisturbed() ? deleting.error : undefined)
+    this.#prepared.propose(() => this.#end(), this.#done, { refusal, mayUndelete: this.#ports.mayUndelete === true })
   }
 
   /** Fails the ingest. Nothing was ingested, so `Undetermined` from a preparatory write becomes a retryable ServerIsBusy. */

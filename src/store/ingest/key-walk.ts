@@ -1,0 +1,129 @@
+import { compareBytes, concatBytes, emptyBytes } from '../../common/bytes.js'
+import type { StorageError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
+import { afterKey } from '../../common/key-range.js'
+import { isTxnValueKey } from '../../common/row-kinds.js'
+import { readTs, tsBytes, tsZero } from '../../common/ts-codec.js'
+import { Cf } from '../../engine/api.js'
+import type { Engine, Row, ScanPage, StagedFile } from '../../engine/api.js'
+import { readBatch } from '../../engine/batch-writer.js'
+import { ingestLimits } from './limits.js'
+
+export interface WalkPorts {
+  readonly engine: Pick<Engine, 'scanLater' | 'ingestFiles'>
+  guarded(run: () => void): void
+  later(delayMs: number, run: () => void): void
+}
+
+/** A row that the engine already has for a key of a staged file. */
+export interface ExistingRow extends Row {
+  readonly file: StagedFile
+  /** The key without a timestamp. All rows of one key in one file share this array. */
+  readonly engineKey: Uint8Array
+  /** The key's oldest commit timestamp in the file, or in a file of long values alone its oldest start timestamp. */
+  readonly ingestedTs: Ts
+}
+
+/** Receives the next rows, of which there is at least one. The walk is abandoned unless `next` is called. */
+export type Visit = (rows: readonly ExistingRow[], next: () => void) => void
+export type WalkDone = (error: StorageError | undefined) => void
+
+/**
+ * Visits what CF write or CF lock has for the transactional keys of staged files: file by file, and in key order within a file. It seeks
+ * from key to key, so its cost follows the files and not the rows between their keys. A file whose range is empty is not read at all.
+ */
+export function walkKeys(ports: WalkPorts, files: readonly StagedFile[], cf: Cf, visit: Visit, done: WalkDone): void {
+  const walk = (at: number): void => {
+    const file = files[at]
+    if (file === undefined) return done(undefined)
+    new FileWalk(ports, file, cf, visit, error => (error === undefined ? walk(at + 1) : done(error))).start()
+  }
+  walk(0)
+}
+
+export const tsOf = (version: Uint8Array): Ts => readTs(version, version.length - tsBytes)
+const withoutTs = (key: Uint8Array): Uint8Array => (isTxnValueKey(key.length) ? key.subarray(0, -tsBytes) : key)
+const aboveAllVersions = new Uint8Array(tsBytes + 1).fill(0xff)
+
+/** 0 if `position` is the key or one of its versions. No memcomparable key is a prefix of another. */
+const compareToPosition = (key: Uint8Array, position: Uint8Array): number =>
+  compareBytes(key, position.subarray(0, key.length))
+
+class FileWalk {
+  readonly #end: Uint8Array
+  /** The keys that were read from the file, of which those from `#at` on are still to come. */
+  #keys: { readonly engineKey: Uint8Array; ingestedTs: Ts }[] = []
+  #at = 0
+  /** The file's next page; undefined after its last. */
+  #position: Uint8Array | undefined = emptyBytes
+
+  constructor(
+    readonly ports: WalkPorts,
+    readonly file: StagedFile,
+    readonly cf: Cf,
+    readonly visit: Visit,
+    readonly done: WalkDone,
+  ) {
+    this.#end = concatBytes(withoutTs(file.largest), aboveAllVersions)
+  }
+
+  start(): void {
+    this.#scan(withoutTs(this.file.smallest))
+  }
+
+  #scan(start: Uint8Array): void {
+    const { ports, cf } = this
+    const { walkRows: rowsMax, walkBytes: bytesMax } = ingestLimits
+    const pending = ports.engine.scanLater({ cf, start, end: this.#end, rowsMax, bytesMax, isOnce: true }, page => {
+      ports.guarded(() => (page.ok ? this.#match(page.value, 0, []) : this.done(page.error)))
+    })
+    if (pending === undefined) ports.later(ingestLimits.pollMs, () => this.#scan(start))
+  }
+
+  #match(page: ScanPage, from: number, found: ExistingRow[]): void {
+    const { rows, more, resume } = page
+    for (let at = from; at < rows.length; at++) {
+      const { key, value } = rows[at]!
+      if (!this.#seek(key)) return this.#load(() => this.#match(page, at, found))
+      const ingested = this.#keys[this.#at]
+      if (ingested !== undefined && compareToPosition(ingested.engineKey, key) === 0)
+        found.push({ key, value, file: this.file, ...ingested })
+    }
+    const position = resume ?? (more ? afterKey(rows.at(-1)!.key) : undefined)
+    if (position !== undefined && !this.#seek(position)) return this.#load(() => this.#match(page, rows.length, found))
+    const next = (): void => {
+      const key = this.#keys[this.#at]?.engineKey
+      if (position === undefined || key === undefined) this.done(undefined)
+      else this.#scan(compareBytes(key, position) > 0 ? key : position)
+    }
+    if (found.length === 0) next()
+    else this.visit(found, next)
+  }
+
+  /** Skips the keys before `position`. @returns false if the next page is needed, which may also have older versions of the last key */
+  #seek(position: Uint8Array): boolean {
+    const keys = this.#keys
+    while (this.#at < keys.length && compareToPosition(keys[this.#at]!.engineKey, position) < 0) this.#at++
+    return this.#position === undefined || this.#at < keys.length - 1
+  }
+
+  #load(then: () => void): void {
+    const { ports, file } = this
+    const family = file.newestTs === tsZero ? Cf.Default : Cf.Write
+    ports.engine.ingestFiles.read(file, this.#position!, ingestLimits.pageBytes, page => {
+      ports.guarded(() => {
+        if (!page.ok) return this.done(page.error)
+        const keys = (this.#keys = this.#keys.slice(this.#at))
+        this.#at = 0
+        this.#position = page.value.next
+        for (const { cf, key } of readBatch(page.value.records)) {
+          if (cf !== family || !isTxnValueKey(key.length)) continue
+          const [last, engineKey] = [keys.at(-1), withoutTs(key)]
+          if (last !== undefined && compareBytes(last.engineKey, engineKey) === 0) last.ingestedTs = tsOf(key)
+          else keys.push({ engineKey, ingestedTs: tsOf(key) })
+        }
+        then()
+      })
+    })
+  }
+}
