@@ -7,6 +7,7 @@ import { parse, type BenchOptions } from './harness/options.js'
 import type { RunContext } from './harness/run-context.js'
 import { missingForTikv } from './harness/tools.js'
 import { scaleOutParts } from './scale-out/rows.js'
+import { shapeMibMin, shapeRows } from './shape/rows.js'
 import { targets } from './targets/rows.js'
 import { findTikvRow, tikvRows } from './tikv/rows.js'
 import { families, findWorkload, isOf, workloads, type Workload } from './workloads/workloads.js'
@@ -184,6 +185,10 @@ bulk [PART...] measures backup, restore and import. It defaults to 2,048 --mib o
 It exits with 1 if a part is invalid or misses its ratio.
 ${bulkParts.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
 
+shape [ROW...] measures a store's background work with a tenth of --mib and with all of it. The store is scaled down, so that the default
+of 2,048 has the files, levels and regions of 1 TiB. It exits with 1 if a row is invalid, or if its cost grows with the data.
+${shapeRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
+
 --vs tikv --tikv-dir FOLDER [ROW...] runs karst and TiKV in turn, with 16 regions and 50,000 keys. It exits with 1 if an operation fails.
 A row is put, get, any optimistic transaction workload, or one of the SQL rows. The default is:
 ${tikvRows.map(({ name, about }) => `  ${name.padEnd(13)} ${about}`).join('\n')}
@@ -210,6 +215,7 @@ Examples:
   karst bench geo                               geo-replication, in about six minutes
   karst bench scale-out                         throughput from 3 stores to 12
   karst bench bulk --vs ../karst-0.3.0          backup, restore and IMPORT INTO
+  karst bench shape gc import --mib 400         two rows of background work on a smaller store
   karst bench failover --vs etcd                kill the leader of each system five times`
 
 /** `karst bench` */
@@ -225,7 +231,7 @@ export function register(program: Command): void {
     .option('--rounds <n>', 'runs of each configuration; the table shows medians', parse.rounds, 3)
     .option('--records <n>', 'number of keys to preload', parse.records, 100_000)
     .option('--rows <n>', 'coprocessor, bulk: rows in the table', parse.records, 1_000_000)
-    .option('--mib <n>', 'bulk: size of the rows to back up and restore', parse.mib, 2_048)
+    .option('--mib <n>', 'bulk: size of the rows to back up and restore; shape: of the larger store', parse.mib, 2_048)
     .option('--value-bytes <n>', 'value size', parse.valueBytes, 256)
     .option('--batch-keys <n>', 'keys per request in batch-put and batch-get', parse.batchKeys, 100)
     .option('--scan-rows <n>', 'rows per scan', parse.scanRows, 100)
@@ -297,21 +303,21 @@ export function register(program: Command): void {
     })
 }
 
+/** The benchmarks whose name is followed by their own arguments. */
+const withArguments = new Map<string | undefined, typeof chartOf>([
+  ['chart', chartOf],
+  ['targets', targetsOf],
+  ['scale-out', scaleOutOf],
+  ['bulk', bulkOf],
+  ['geo', geoOf],
+  ['shape', shapeOf],
+])
+
 async function main(names: readonly string[], options: BenchOptions, command: Command): Promise<void> {
   const special =
     options.vs === 'tikv' || options.tikvDir !== undefined
       ? tikvOf(names, options, command)
-      : names[0] === 'chart'
-        ? chartOf(names.slice(1), options, command)
-        : names[0] === 'targets'
-          ? targetsOf(names.slice(1), options, command)
-          : names[0] === 'scale-out'
-            ? scaleOutOf(names.slice(1), options, command)
-            : names[0] === 'bulk'
-              ? bulkOf(names.slice(1), options, command)
-              : names[0] === 'geo'
-                ? geoOf(names.slice(1), options, command)
-                : specialOf(names, options, command)
+      : (withArguments.get(names[0])?.(names.slice(1), options, command) ?? specialOf(names, options, command))
   const chosen = special ? [] : workloadsOf(names, command)
   if (options.vs === 'postgres' && special?.name !== 'coprocessor') {
     command.error('error: --vs postgres needs the workload coprocessor', { exitCode: 2, code: 'karst.usage' })
@@ -452,6 +458,18 @@ function bulkOf(names: readonly string[], options: BenchOptions, command: Comman
     names.length > 0 ? names.includes(name) : name !== 'command' || options.vs !== undefined,
   )
   return { name: 'bulk', run: async (...of) => await (await import('./bulk/run.js')).runBulk(parts, ...of) }
+}
+
+function shapeOf(names: readonly string[], options: BenchOptions, command: Command): Omit<Special, 'about'> {
+  const known = shapeRows.map(row => row.name)
+  const unknown = names.find(name => !known.some(one => one === name))
+  if (unknown !== undefined) command.error(`error: unknown row ${unknown}; choose from ${known.join(' ')}`, usage)
+  if (options.pd || options.vs !== undefined || options.set)
+    command.error('error: shape starts and configures its own clusters; remove --pd, --vs and --set', usage)
+  if (options.mib < shapeMibMin)
+    command.error(`error: shape needs --mib ${shapeMibMin} or more, not ${options.mib}`, usage)
+  const rows = known.filter(name => names.length === 0 || names.includes(name))
+  return { name: 'shape', run: async (...of) => await (await import('./shape/run.js')).runShape(rows, ...of) }
 }
 
 /** Never resolves. After Ctrl-C the work has some seconds to end by itself; then we leave, and our processes and data with us. */

@@ -15,7 +15,7 @@ export interface BenchOptions {
   readonly records: number
   /** Of the coprocessor's table, or of the table that `bulk` imports. */
   readonly rows: number
-  /** The size of the rows that `bulk` backs up and restores. */
+  /** The size of the rows that `bulk` backs up and restores, or of the larger store of `shape`. */
   readonly mib: number
   readonly valueBytes: number
   readonly batchKeys: number

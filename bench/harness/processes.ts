@@ -1,4 +1,4 @@
-import { spawn, type ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process'
 import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { BenchError } from './figures.js'
 
@@ -28,9 +28,11 @@ export function startProcess(
   args: readonly string[],
   logPath: string,
   env?: Readonly<Record<string, string>>,
+  { hasIpc = false } = {},
 ): ChildProcess {
   const log = openSync(logPath, 'a')
-  const child = spawn(command, [...args], { stdio: ['ignore', log, log], env: { ...process.env, ...env } })
+  const stdio: StdioOptions = hasIpc ? ['ignore', log, log, 'ipc'] : ['ignore', log, log]
+  const child = spawn(command, [...args], { stdio, env: { ...process.env, ...env } })
   running.add(child)
   child.on('exit', () => running.delete(child))
   child.on('error', error => {

@@ -149,10 +149,11 @@ export class KarstCluster {
 
   /** Where the region of `first` is led, asked anew: leaders move. */
   route(first: string, last: string): Promise<LeaderRoute> {
-    return this.#routeOf(this.#engineKey(first), this.#engineKey(last))
+    return this.routeOf(this.#engineKey(first), this.#engineKey(last))
   }
 
-  async #routeOf(first: Uint8Array, last: Uint8Array): Promise<LeaderRoute> {
+  /** As route, for engine keys. */
+  async routeOf(first: Uint8Array, last: Uint8Array): Promise<LeaderRoute> {
     const { pd } = this.connection
     let found = await pd.getRegion(first)
     // Clients find a leader before PD has heard of it.
@@ -191,7 +192,7 @@ export class KarstCluster {
     const batch = 100
     for (let at = 0; at < keys.length; at += batch) {
       const some = keys.slice(at, at + batch)
-      const { address, context } = await this.#routeOf(some[0]!, some[0]!)
+      const { address, context } = await this.routeOf(some[0]!, some[0]!)
       const request = { context, keys: some }
       const answer = await this.connection.channel(address).call('SplitRegion', request, { timeoutMs: splitMsMax })
       if (!answer.answered) throw new BenchError(`split: ${answer.failure.kind} ${answer.failure.reason}`)
@@ -231,7 +232,7 @@ export class KarstCluster {
   async moveLeader(key: Uint8Array, choose: (voters: readonly StoreId[]) => StoreId): Promise<boolean> {
     const untilMs = performance.now() + spreadMsMax
     for (let tries = 0; ; tries++, await pause(100)) {
-      const { address, storeId, context, voters } = await this.#routeOf(key, key)
+      const { address, storeId, context, voters } = await this.routeOf(key, key)
       const toStoreId = choose(voters)
       if (storeId === toStoreId) return tries > 0
       if (performance.now() > untilMs)

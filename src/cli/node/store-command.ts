@@ -4,17 +4,8 @@ import type { LiveConfig } from '../../server/config/live.js'
 import type { ConfigValues } from '../../server/config/load.js'
 import { storeSchema, storeSettings } from '../../server/config/store-schema.js'
 import { tlsSettings } from '../../server/config/security-fields.js'
-import { keepHeapContiguous, useHugePagesWhileBusy } from '../../server/process/address-space.js'
-import { measureBusyTime } from '../../server/process/busy-clock.js'
-import { yieldOnSharedCores } from '../../server/process/shared-cores.js'
-import {
-  collectWhileBusy,
-  collectYoungGarbageInline,
-  growHeapAs,
-  inlineMore,
-  keepOptimizedCode,
-  shrinkHeapWhenIdle,
-} from '../../server/process/v8-tuning.js'
+import { keepHeapContiguous } from '../../server/process/address-space.js'
+import { tuneStoreProcess } from '../../server/process/store-tuning.js'
 import type { NodeLink } from '../../server/node/node-link.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
@@ -86,15 +77,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const secret = openClusterSecret(settings.clusterSecretFile)
   const log = createLog(config.log)
   for (const text of values.warnings) log('store', 'warn', 'config.warning', { text })
-  growHeapAs('store')
-  shrinkHeapWhenIdle()
-  collectWhileBusy()
-  collectYoungGarbageInline()
-  keepOptimizedCode()
-  inlineMore()
-  useHugePagesWhileBusy()
-  yieldOnSharedCores()
-  measureBusyTime()
+  tuneStoreProcess()
   return await runNode({
     log,
     config,

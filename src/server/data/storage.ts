@@ -50,6 +50,8 @@ export interface StoreSizes extends LogSizes {
   readonly reserveDiskBytes?: number
   /** `raftstore.capacity`; absent or 0: the whole disk. */
   readonly capacityBytes?: number
+  /** For tests and `karst bench shape`: divides the sizes of memtables, files and levels. No setting has it. */
+  readonly scale?: number
 }
 
 /** Called when a background write fails. No later write is acknowledged, and the process must exit. */
@@ -101,10 +103,11 @@ export async function openStoreOnDisk(
   try {
     const { openRocksEngine } = await import('../../engine/rocks-engine.js')
     const { fastCrc32c } = await import('../../engine/native.js')
-    const { memtableBytes, blockCacheBytes, backgroundJobs } = sizes
+    const { memtableBytes, blockCacheBytes, backgroundJobs, scale = 1 } = sizes
     const engine = openRocksEngine({
       path: ensureFolder(folder, 'db'),
-      memtableBytes,
+      memtableBytes: Math.ceil(memtableBytes / scale),
+      scale,
       blockCacheBytes: cacheBytesOf(blockCacheBytes),
       backgroundJobs,
       onError: onDiskError,

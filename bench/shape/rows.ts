@@ -1,0 +1,15 @@
+/** The rows of `karst bench shape`, in the order in which they run. */
+export const shapeRows = [
+  { name: 'import', about: 'import one region, write a key near each end, and compact 1,000 keys' },
+  { name: 'gc', about: 'a transaction adds and overwrites a key near each end, and GC follows' },
+  { name: 'drop', about: 'drop a table of four regions' },
+  { name: 'move', about: 'move a replica to another store, and back' },
+  { name: 'expire', about: 'import two regions of raw rows with a TTL, which then expire' },
+  { name: 'restart', about: 'kill the store after a transaction, and start it' },
+  { name: 'idle', about: 'an idle minute, with the default timers' },
+] as const
+
+export type RowName = (typeof shapeRows)[number]['name']
+
+/** With less, the ranges that the rows change would overlap in the smaller store. */
+export const shapeMibMin = 120

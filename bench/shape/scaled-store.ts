@@ -1,0 +1,172 @@
+/** Runs the scaled-down store of store-main.ts, waits for its background work, and measures what that costs. */
+import type { ChildProcess } from 'node:child_process'
+import { mkdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import type { NodeProcess, ProcessCluster } from '../../src/verify/process-cluster.js'
+import { BenchError } from '../harness/figures.js'
+import { cpuSeconds, startProcess, stopProcess } from '../harness/processes.js'
+import type { Cost } from './bounds.js'
+import { FolderWatch } from './folder-watch.js'
+import { fastTimers, quietMs, scaledSettings } from './scale.js'
+import type { ProbeCall, Probes } from './store-main.js'
+
+const mainPath = fileURLToPath(new URL('./store-main.js', import.meta.url))
+const pollMs = 200
+/** A wait fails if its condition does not hold although no table has changed for this long. */
+const stuckMs = 45_000
+const waitMsMax = 600_000
+
+/** The store did not do the work that a row expects of it. The other rows can still run. */
+export class InvalidRow extends BenchError {}
+
+/** Totals of one process. */
+type Totals = Pick<Cost, 'readBytes' | 'writtenBytes' | 'compactedBytes' | 'cpuSeconds'>
+
+export class ScaledStore {
+  /** The engine's folder. */
+  readonly path: string
+  readonly #processes: ProcessCluster
+  readonly #node: NodeProcess
+  readonly #signal: AbortSignal
+  #child: ChildProcess | undefined
+  #folder: FolderWatch | undefined
+  /** The calls that wait for the process, which answers in order. */
+  readonly #waiting: { resolve(value: unknown): void; reject(error: Error): void }[] = []
+
+  /** @param node  gives the store its folder, addresses and log; `processes` must not launch it */
+  constructor(processes: ProcessCluster, node: NodeProcess, signal: AbortSignal) {
+    this.path = join(node.dataDir, 'db')
+    this.#processes = processes
+    this.#node = node
+    this.#signal = signal
+  }
+
+  get address(): string {
+    return this.#node.address
+  }
+
+  /** Resolves when the store serves. */
+  async start(): Promise<void> {
+    this.#signal.throwIfAborted()
+    const [processes, node] = [this.#processes, this.#node]
+    const settings = {
+      ...scaledSettings,
+      ...fastTimers,
+      'server.addr': node.address,
+      'server.status-addr': node.statusAddress,
+      'server.standard-grpc-addr': '127.0.0.1:0',
+      'pd.endpoints': processes.pdAddresses,
+      'storage.data-dir': node.dataDir,
+    }
+    const args = ['--enable-source-maps', mainPath, JSON.stringify(settings)]
+    const environment = { HOME: processes.folder }
+    this.#child = startProcess(process.execPath, args, processes.logPath(node), environment, { hasIpc: true })
+      .on('message', ({ value }: { readonly value?: unknown }) => this.#waiting.shift()?.resolve(value))
+      .on('exit', () => {
+        for (const call of this.#waiting.splice(0)) call.reject(this.#exited())
+      })
+    await this.#answer()
+    if (this.#folder !== undefined) return
+    mkdirSync(join(this.path, 'ingest'), { recursive: true })
+    this.#folder = new FolderWatch([this.path, join(this.path, 'ingest'), join(node.dataDir, 'raft')])
+  }
+
+  /** Kills the process. The folder is still watched, so that a measurement can span a restart. */
+  async kill(): Promise<void> {
+    if (this.#child !== undefined) await stopProcess(this.#child, 'SIGKILL')
+  }
+
+  /** Ends the process and the watch of its folder. `start` may follow. */
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    this.#folder?.close()
+    this.#folder = undefined
+    if (this.#child !== undefined) await stopProcess(this.#child, signal, waitMsMax)
+  }
+
+  probe<Name extends keyof Probes>(name: Name, ...args: Parameters<Probes[Name]>): Promise<ReturnType<Probes[Name]>> {
+    if (this.#child?.connected !== true) return Promise.reject(this.#exited())
+    // If the message cannot be sent, the process has exited, and that rejects the call.
+    this.#child.send({ name, args } satisfies ProbeCall, () => {})
+    return this.#answer() as Promise<ReturnType<Probes[Name]>>
+  }
+
+  #answer(): Promise<unknown> {
+    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }))
+  }
+
+  #exited(): BenchError {
+    return new BenchError(`the store exited; last lines of its log:\n${this.#processes.tail(this.#node)}`)
+  }
+
+  /** The size of the engine's tables on disk. */
+  get tableBytes(): number {
+    return this.#folder!.tableBytes
+  }
+
+  /** @throws InvalidRow if the store stops working before the condition holds */
+  async until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
+    for (const sinceMs = performance.now(); !(await isSo()); await sleep(pollMs, undefined, { signal: this.#signal })) {
+      if (this.#child?.connected !== true) throw this.#exited()
+      if (this.#quietSince(sinceMs) > stuckMs || performance.now() - sinceMs > waitMsMax)
+        throw new InvalidRow(`timed out waiting until ${what}`)
+    }
+  }
+
+  #quietSince(sinceMs: number): number {
+    return performance.now() - Math.max(sinceMs, this.#folder!.tableChangedAtMs)
+  }
+
+  /** Waits until no compaction is queued or running, and the store's timers have started none for `quietMs`. */
+  async settle(): Promise<void> {
+    const sinceMs = performance.now()
+    await this.until('its background work has ended', async () => {
+      if (this.#quietSince(sinceMs) < quietMs) return false
+      const { rangeCompactions, diskBytes } = await this.probe('stats')
+      this.#folder!.rescan()
+      // The output of a running compaction is on disk before it is part of the engine.
+      return rangeCompactions!.pending === 0 && diskBytes === this.tableBytes && this.#quietSince(sinceMs) >= quietMs
+    })
+  }
+
+  /** If `work` restarts the store, the cost is that of the new process. */
+  async measure(work: () => Promise<void>): Promise<Cost> {
+    const [child, folder] = [this.#child, this.#folder!]
+    folder.rescan()
+    const { bytes, tablesCreated } = folder
+    folder.peakBytes = bytes
+    await this.probe('takeStallMs')
+    const before = await this.#totals()
+    const startedMs = performance.now()
+    await work()
+    const after = await this.#totals()
+    const grown = (name: keyof Totals): number => after[name] - (child === this.#child ? before[name] : 0)
+    const stallMs = await this.probe('takeStallMs')
+    folder.rescan()
+    return {
+      readBytes: grown('readBytes'),
+      writtenBytes: grown('writtenBytes'),
+      compactedBytes: grown('compactedBytes'),
+      extraDiskBytes: folder.peakBytes - bytes,
+      tablesWritten: folder.tablesCreated - tablesCreated,
+      cpuSeconds: grown('cpuSeconds'),
+      stallMs,
+      seconds: (performance.now() - startedMs) / 1_000,
+    }
+  }
+
+  /** The bytes are those of the process's read and write calls, so they do not depend on the page cache. */
+  async #totals(): Promise<Totals> {
+    const { tableBytes } = await this.probe('stats')
+    const pid = this.#child!.pid!
+    const io = readFileSync(`/proc/${pid}/io`, 'utf8')
+    const counter = (name: string): number => Number(new RegExp(`^${name}: (\\d+)`, 'm').exec(io)![1])
+    return {
+      readBytes: counter('rchar'),
+      writtenBytes: counter('wchar'),
+      compactedBytes: tableBytes!.compactionWritten,
+      cpuSeconds: cpuSeconds(pid),
+    }
+  }
+}

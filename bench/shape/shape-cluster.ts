@@ -1,0 +1,156 @@
+/** PD and the scaled-down store, which holds the only replica of every region. */
+import { errorText } from '../../src/common/error-text.js'
+import type { StoreId } from '../../src/common/ids.js'
+import type { KarstClient } from '../../src/client/client.js'
+import { Cf } from '../../src/engine/api.js'
+import type { PdClient } from '../../src/pd/api.js'
+import { ProcessCluster } from '../../src/verify/process-cluster.js'
+import type { Requests, RpcName } from '../../src/wire/messages.js'
+import { BenchError } from '../harness/figures.js'
+import { temporaryFolder } from '../harness/processes.js'
+import { KarstCluster, untilReady } from '../systems/karst-cluster.js'
+import type { Shape } from './bounds.js'
+import { isInLowestLevel, keyspace, type Data, type Rows } from './data.js'
+import { loadLevels, type Load } from './load.js'
+import { tablesOf } from './manifest.js'
+import { ScaledStore } from './scaled-store.js'
+
+/** The empty regions that the rows `import` and `expire` fill. */
+export const emptyRegions = { txn: 1, raw: 2 } as const
+
+/** PD changes nothing by itself: only the rows move replicas and the safe point. */
+const pdSettings = [
+  'replication.max-replicas=1',
+  'schedule.leader-schedule-limit=0',
+  'schedule.region-schedule-limit=0',
+  'schedule.enable-region-merge=false',
+  'gc.life-time=0',
+]
+const callMsMax = 60_000
+
+export class ShapeCluster {
+  readonly store: ScaledStore
+  /** The loaded transactional rows that a row has overwritten or dropped. */
+  readonly changed = new Set<number>()
+  readonly #processes: ProcessCluster
+  readonly #folder: { remove(): void }
+  #hasUpperLevels = false
+  #cluster: KarstCluster | undefined
+
+  private constructor(
+    processes: ProcessCluster,
+    readonly data: Data,
+    readonly signal: AbortSignal,
+  ) {
+    this.#processes = processes
+    this.#folder = temporaryFolder(processes.folder)
+    this.store = new ScaledStore(processes, processes.stores[0]!, signal)
+  }
+
+  /** Starts nothing yet. The caller must `close` the result. */
+  static async prepare(folder: string, data: Data, signal: AbortSignal): Promise<ShapeCluster> {
+    const pdFlags = pdSettings.flatMap(setting => ['--set', setting])
+    const flags = ['--set', 'storage.reserve-space=0', '--set', 'raftstore.pd-store-heartbeat-tick-interval=500ms']
+    return new ShapeCluster(await ProcessCluster.prepare({ folder, stores: 2, pdFlags, flags }), data, signal)
+  }
+
+  get client(): KarstClient {
+    return this.#cluster!.connection.client
+  }
+  get pd(): PdClient {
+    return this.#cluster!.connection.pd
+  }
+
+  /** Starts PD and the store, and creates the empty regions. */
+  async start(): Promise<void> {
+    const { pd, folder } = this.#processes
+    this.#processes.launch(pd)
+    await this.store.start()
+    const cluster = (this.#cluster = await KarstCluster.open({ pd: [pd.address], folder, keyspace }))
+    await this.store.until('PD has enabled ingests', () => this.store.probe('canIngest'))
+    await cluster.split(this.data.raw.boundaries(emptyRegions.raw))
+    await cluster.splitTxns(this.data.txn.boundaries(emptyRegions.txn))
+  }
+
+  /** Loads these levels, and waits until the store has nothing left to do with them. */
+  async load(...parts: Load['levels'][]): Promise<void> {
+    const { store, data, signal } = this
+    const commitTs = await this.pd.tso(1)
+    await store.stop('SIGTERM')
+    for (const levels of parts) await loadLevels({ path: store.path, data, levels, commitTs, signal })
+    this.#hasUpperLevels ||= parts.includes('upper')
+    await store.start()
+    await this.untilServing()
+    await store.probe('releaseSnapshot')
+    await this.advanceSafePoint()
+    await store.settle()
+  }
+
+  /** Starts an ordinary, empty store. @returns its id */
+  async addStore(): Promise<StoreId> {
+    const node = this.#processes.stores[1]!
+    this.#processes.launch(node)
+    await untilReady(node)
+    return (await this.pd.getStores()).find(({ address }) => address === node.address)!.storeId
+  }
+
+  async untilServing(): Promise<void> {
+    const { store } = this
+    await store.until(
+      'every region has a leader',
+      async () => (await store.probe('metric', 'store_leaders')) === (await store.probe('metric', 'store_regions')),
+    )
+  }
+
+  /** Moves the GC safe point to the present, and waits until the store's compactions may use it. */
+  async advanceSafePoint(): Promise<void> {
+    const now = await this.pd.tso(1)
+    await this.store.until(
+      'PD has moved the safe point',
+      async () => (await this.pd.raiseSafePoint(now)).safePoint >= now,
+    )
+    await this.store.until(
+      'GC has reached the safe point',
+      async () => (await this.store.probe('metric', 'gc_horizon_seconds')) >= Number(now >> 18n) / 1_000,
+    )
+  }
+
+  /** Whether the store must have this row with the value that was loaded. */
+  isAsLoaded({ mode }: Rows, index: number): boolean {
+    return (this.#hasUpperLevels || isInLowestLevel(index)) && (mode === 'raw' || !this.changed.has(index))
+  }
+
+  routeOf(key: Uint8Array): ReturnType<KarstCluster['routeOf']> {
+    return this.#cluster!.routeOf(key, key)
+  }
+
+  /** Sends a request to the scaled-down store. */
+  async call<Name extends RpcName>(name: Name, request: Requests[Name]): Promise<void> {
+    const channel = this.#cluster!.connection.channel(this.store.address)
+    const answer = await channel.call(name, request, { timeoutMs: callMsMax })
+    if (!answer.answered) throw new BenchError(`${name} failed: ${answer.failure.kind} ${answer.failure.reason}`)
+    if (!answer.result.ok) throw new BenchError(`${name} failed: ${errorText(answer.result.error)}`)
+  }
+
+  async shape(): Promise<Shape> {
+    const tables = tablesOf(this.store.path)
+    const filesByLevel = (family: Cf): number[] =>
+      Array.from({ length: 7 }, (_, level) => tables.filter(one => one.family === family && one.level === level).length)
+    const levelFiles = { write: filesByLevel(Cf.Write), default: filesByLevel(Cf.Default) }
+    return {
+      bytes: tables.reduce((sum, { bytes }) => sum + bytes, 0),
+      files: tables.length,
+      levels: levelFiles.write.slice(1).filter(count => count > 0).length,
+      regions: await this.store.probe('metric', 'store_regions'),
+      levelFiles,
+    }
+  }
+
+  /** Kills the processes and deletes their data. */
+  async close(): Promise<void> {
+    await this.#cluster?.stop({ isUnused: true })
+    await this.store.stop('SIGKILL')
+    await this.#processes.close()
+    this.#folder.remove()
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * The process of the measured store: a `karst store` whose engine is scaled down, which no flag or setting can do.
+ * Its argument is a JSON object of settings. It answers its parent's calls to `probes`, and exits with its parent.
+ */
+import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Cf, type Engine, type EngineStats } from '../../src/engine/api.js'
+import { afterVersions } from '../../src/mvcc/keys.js'
+import { LiveConfig } from '../../src/server/config/live.js'
+import { mustLoadConfig } from '../../src/server/config/load.js'
+import { storeSchema, storeSettings } from '../../src/server/config/store-schema.js'
+import { openStoreOnDisk } from '../../src/server/data/storage.js'
+import { openClusterSecret } from '../../src/server/network/cluster-secret.js'
+import { keepHeapContiguous } from '../../src/server/process/address-space.js'
+import { createLog } from '../../src/server/process/logging.js'
+import { runNode } from '../../src/server/process/run-node.js'
+import { tuneStoreProcess } from '../../src/server/process/store-tuning.js'
+import { StoreNode } from '../../src/server/store/store-node.js'
+import { storeLimits } from '../../src/store/config.js'
+import { backlogLimits } from '../../src/store/write/compaction-backlog.js'
+import { scale, type Settings } from './scale.js'
+
+const stallSampleMs = 10
+const stalls = monitorEventLoopDelay({ resolution: stallSampleMs })
+const values = mustLoadConfig(storeSchema, { flags: {}, keys: JSON.parse(process.argv[2]!) as Settings })
+const config = new LiveConfig(values)
+const settings = storeSettings(values)
+let engine: Engine
+let node: StoreNode
+
+const fromHex = (key: string): Uint8Array => Buffer.from(key, 'hex')
+
+/** Keys are engine keys in hex. */
+const probes = {
+  canIngest: (): boolean => node.store!.supports('sstIngest') && node.store!.supports('kilobyteValues'),
+  stats: (): EngineStats => engine.stats(),
+  metric: (name: string): number => node.store!.metrics()[name]!,
+  configure: (changes: Settings): void => config.set(changes, false),
+  /** The longest stall since the last call. */
+  takeStallMs: (): number => {
+    const longestMs = Math.max(0, stalls.max / 1e6 - stallSampleMs)
+    stalls.reset()
+    return longestMs
+  },
+  versions: (key: string): number =>
+    engine.scan({ cf: Cf.Write, start: fromHex(key), end: afterVersions(fromHex(key)), rowsMax: 16, bytesMax: 1 << 20 })
+      .rows.length,
+  /** RocksDB rewrites ingested files of the lowest level once, after it has released a snapshot. */
+  releaseSnapshot: (): void => engine.snapshot().release(),
+}
+
+export type Probes = typeof probes
+
+export interface ProbeCall {
+  readonly name: keyof Probes
+  readonly args: readonly unknown[]
+}
+
+// These thresholds in bytes have no setting.
+Object.assign(storeLimits, { expiredBytesMin: storeLimits.expiredBytesMin / scale })
+Object.assign(backlogLimits.ingestWait, { bytesMin: backlogLimits.ingestWait.bytesMin / scale })
+
+process.on('disconnect', () => process.exit(1))
+process.on('message', ({ name, args }: ProbeCall) => {
+  process.send!({ value: (probes[name] as (...all: readonly unknown[]) => unknown)(...args) })
+})
+keepHeapContiguous()
+tuneStoreProcess()
+stalls.enable()
+// The monitor records nothing before its first sample, and would miss the stall of opening the engine.
+await sleep(2 * stallSampleMs)
+const log = createLog(config.log)
+const exitCode = await runNode({
+  log,
+  config,
+  stopWithStdin: false,
+  create: onFatal =>
+    (node = new StoreNode({
+      name: 'store',
+      settings,
+      log,
+      secret: openClusterSecret(settings.clusterSecretFile),
+      config,
+      onFatal,
+      openStorage: async (_env, onDiskError) => {
+        const storage = await openStoreOnDisk(settings.dataDir, { ...settings, scale }, onDiskError)
+        engine = storage.engine
+        return storage
+      },
+    })),
+  onReady: () => process.send!({}),
+})
+process.exit(exitCode)
