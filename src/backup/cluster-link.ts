@@ -3,7 +3,7 @@ import { InvalidArgumentError, PdUnreachableError } from '../client/errors.js'
 import { addressOf } from '../client/pd-leader.js'
 import { RawClient } from '../client/raw-client.js'
 import { outcomeError } from '../client/raw-scan.js'
-import type { Build, CallKind, Outcome } from '../client/region-call.js'
+import type { Build, CallKind, CallSettings, Outcome } from '../client/region-call.js'
 import { openRouter } from '../client/router.js'
 import type { Router } from '../client/router.js'
 import { Background } from '../client/txn/background.js'
@@ -124,9 +124,9 @@ export class ClusterLink {
     kind: CallKind,
     key: Uint8Array,
     build: Build<N>,
-    silentMs = attemptMs,
+    patience: Pick<CallSettings, 'attemptMs' | 'waitMs'> = { attemptMs },
   ): Promise<Done<N>> {
-    const settings = { kind, timeoutMs: this.#parts.timeoutMs, signal: undefined, attemptMs: silentMs }
+    const settings = { kind, timeoutMs: this.#parts.timeoutMs, signal: undefined, ...patience }
     const outcome = await this.router.call(name, { key, isBefore: false }, build, settings)
     if (outcome.kind !== 'done') throw outcomeError(outcome)
     return outcome
@@ -145,11 +145,12 @@ export class ClusterLink {
     return called.answered ? called.result : undefined
   }
 
-  /** Like `callStore`, over the store's standing connection and with the whole time limit. */
+  /** Like `callStore`, over the store's standing connection and with the whole time limit, or else `waitMs`. */
   async callStoreById<N extends RpcName>(
     storeId: StoreId,
     name: N,
     request: Requests[N],
+    waitMs = this.timeoutMs,
   ): Promise<RpcResult<N> | undefined> {
     const { pool } = this.router
     const channel =
@@ -157,7 +158,7 @@ export class ClusterLink {
       (await new Promise<RpcChannel | undefined>(resolve => {
         pool.connect(storeId, resolve)
       }))
-    const called = await channel?.call(name, request, { timeoutMs: this.timeoutMs })
+    const called = await channel?.call(name, request, { timeoutMs: waitMs })
     return called?.answered === true ? called.result : undefined
   }
 
@@ -188,7 +189,7 @@ export class ClusterLink {
           'read',
           range.start,
           context => ({ target, range: { ...range, context, ts: at, resolvedLocks } }),
-          silentMs,
+          { attemptMs: silentMs, waitMs: target?.waitMs },
         ),
       )
   }

@@ -91,10 +91,15 @@ async function stage(
   const [target, startedMs] = [await access.target(folder), link.router.nowMs]
   const { regionId, epoch, peers } = region
   const calls = peers.map(peer =>
-    link.callStoreById(peer.storeId, 'StageBackup', {
-      target,
-      range: { ...range, context: { regionId, epoch, peerId: peer.peerId, timeoutMs: link.timeoutMs } },
-    }),
+    link.callStoreById(
+      peer.storeId,
+      'StageBackup',
+      {
+        target,
+        range: { ...range, context: { regionId, epoch, peerId: peer.peerId, timeoutMs: link.timeoutMs } },
+      },
+      target?.waitMs,
+    ),
   )
   const staged = await calls[peers.findIndex(peer => peer.storeId === storeId)]
   const timer = new AbortController()

@@ -11,6 +11,9 @@ import type { BackupFolder } from './format.js'
 /** The request that the stores are to serve. For `Export` they must also write a file that the command can read. */
 type Use = 'Export' | 'StageBackup'
 
+/** How long a store may take for one set of files while it makes progress. The connection's pings detect a store that has died. */
+const transferWaitMs = 3_600_000
+
 export const reasonOf = (error: ServerError): string =>
   error.kind === 'Unimplemented' ? 'it runs an older release' : 'reason' in error ? error.reason : error.kind
 
@@ -48,7 +51,8 @@ export class StoreAccess {
    */
   async target({ storage, name }: BackupFolder): Promise<ExportTarget | undefined> {
     const location = await storage.location?.()
-    return location && { ...location, ...this.#token, folder: `${name}/data` }
+    const waitMs = Math.max(transferWaitMs, this.#link.timeoutMs)
+    return location && { ...location, ...this.#token, folder: `${name}/data`, waitMs }
   }
 
   /** @returns the stores that responded, or why they cannot use the location */

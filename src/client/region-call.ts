@@ -52,6 +52,11 @@ export interface CallSettings {
   readonly signal: AbortSignal | undefined
   /** For retryable requests: how long to wait without progress before trying another peer. Default: 2 s for reads, otherwise no limit. */
   readonly attemptMs?: number
+  /**
+   * For a request that the store ends itself when it makes no progress: how long to wait for its response while the store responds to
+   * pings. What an attempt takes beyond `attemptMs` does not count against `timeoutMs`.
+   */
+  readonly waitMs?: number | undefined
   /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
   readonly readFrom?: ReadSource | undefined
   readonly priority?: Priority | undefined
@@ -115,7 +120,7 @@ export class RegionCall<N extends RpcName> {
   readonly #build: Build<N>
   readonly #settings: CallSettings
   readonly #done: (outcome: Outcome<N>) => void
-  readonly #deadlineMs: number
+  #deadlineMs: number
   #backoff: Backoff | undefined
   #hops = 0
   #isFinished = false
@@ -233,26 +238,35 @@ export class RegionCall<N extends RpcName> {
         if (!this.#isFinished) this.#attempt()
       })
     }
-    const { signal } = this.#settings
+    const { signal, waitMs } = this.#settings
     let timeoutMs = this.#settings.timeoutMs
     if (this.#timer !== undefined || this.#hops > 0) {
       timeoutMs = Math.ceil(this.#deadlineMs - this.#parts.env.clock.monotonicMs())
       if (timeoutMs < attemptMsMin) return this.#expire()
     }
     const attemptMs = Math.max(this.#attemptMs, window.inFlight * queuedRequestMs)
-    const limitMs = timeoutMs
+    let limitMs = timeoutMs
     if (timeoutMs > attemptMs) timeoutMs = attemptMs
     const context = route.context(peer, timeoutMs)
     const extras = this.#replica === undefined ? ofPriority[this.#settings.priority ?? 'normal'] : ofReplica
     const request = this.#build(extras === undefined ? context : extend(context, { extras }), route)
     if (request === undefined) return this.#finish({ kind: 'reroute', mayHaveHappened: this.#mayHaveHappened })
     this.#isSent = true
+    const dueAtMs = waitMs === undefined ? undefined : this.#parts.env.clock.monotonicMs() + timeoutMs
+    if (waitMs !== undefined) timeoutMs = limitMs = waitMs
     channel.send(this.#name, request, signal ? { timeoutMs, limitMs, signal } : { timeoutMs, limitMs }, result => {
       this.#isSent = false
+      if (dueAtMs !== undefined && !this.#isFinished) this.#discountSince(dueAtMs)
       if (!this.#isFinished) this.#take(result, route, peer)
       window.leave()
     })
     window.enter()
+  }
+
+  /** Postpones the deadline by the time that has passed since `dueAtMs`. */
+  #discountSince(dueAtMs: number): void {
+    this.#deadlineMs += Math.max(0, this.#parts.env.clock.monotonicMs() - dueAtMs)
+    if (this.#timer !== undefined) this.#watchDeadline()
   }
 
   #take(result: CallResult<N>, route: Route, peer: PeerRef): void {
@@ -362,10 +376,7 @@ export class RegionCall<N extends RpcName> {
   /** From the first wait on, the call watches its deadline and signal itself. While a request is in flight, the channel does. */
   #arm(): void {
     if (this.#timer !== undefined) return
-    const { env } = this.#parts
-    this.#timer = env.setTimer(Math.max(0, this.#deadlineMs - env.clock.monotonicMs()), () => {
-      if (!this.#isSent && !this.#isFinished) this.#expire()
-    })
+    this.#watchDeadline()
     this.#onClose = () => {
       if (!this.#isSent && !this.#isFinished) this.#fail(new ClosedError())
     }
@@ -376,6 +387,14 @@ export class RegionCall<N extends RpcName> {
       if (!this.#isSent && !this.#isFinished) this.#abort()
     }
     this.#parts.aborts.add(signal, this.#onAbort)
+  }
+
+  #watchDeadline(): void {
+    const { env } = this.#parts
+    this.#timer?.cancel()
+    this.#timer = env.setTimer(Math.max(0, this.#deadlineMs - env.clock.monotonicMs()), () => {
+      if (!this.#isSent && !this.#isFinished) this.#expire()
+    })
   }
 
   #abort(): void {

@@ -37,6 +37,8 @@ export class ExternalStorageError extends Error {
   constructor(
     readonly code: ExternalStorageErrorCode,
     message: string,
+    /** S3 has denied access to an object, as it also does for a missing one if the client may not list the bucket. */
+    readonly mayBeMissing = false,
   ) {
     super(message)
   }

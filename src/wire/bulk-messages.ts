@@ -13,6 +13,11 @@ export interface ExportTarget {
   /** A store writes nothing unless the file of this name plus `.token` holds `token`. */
   readonly tokenPath: string
   readonly token: string
+  /**
+   * How long the command waits for the response. The context's timeout then limits only the time without progress. Release 0.4.0 omits
+   * it, and waits for that timeout.
+   */
+  readonly waitMs?: number | undefined
 }
 
 type S3Field = 'bucket' | 'prefix' | 'endpoint' | 'region' | 'accessKey' | 'secretAccessKey' | 'sessionToken'

@@ -1,22 +1,48 @@
-/** An S3 server on loopback with the responses of S3's API reference: PutObject, GetObject, ListObjectsV2 and errors. It checks no signature. */
+/**
+ * An S3 server on loopback with the responses of S3's API reference: objects, listings, permissions and errors. It checks no signature.
+ */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { buffer } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface Reply {
   readonly status: number
   readonly body: string | Buffer
 }
 export interface Seen {
-  readonly action: 'put' | 'get' | 'list'
+  readonly action: 'put' | 'get' | 'list' | 'delete' | 'headBucket' | 'objectLock'
   readonly key: string
   readonly request: IncomingMessage
 }
 /** May replace the usual reply. If it returns undefined, it has to handle `response` itself, or leaves the client waiting. */
 export type Fault = (seen: Seen, usual: Reply, response: ServerResponse) => Reply | void
+
+/** The IAM action that each request needs. */
+const permissionOf: Readonly<Record<Seen['action'], string>> = {
+  put: 's3:PutObject',
+  get: 's3:GetObject',
+  list: 's3:ListBucket',
+  delete: 's3:DeleteObject',
+  headBucket: 's3:ListBucket',
+  objectLock: 's3:GetBucketObjectLockConfiguration',
+}
+
+function actionOf(method: string, key: string, query: URLSearchParams): Seen['action'] {
+  if (key !== '') return method === 'PUT' ? 'put' : method === 'DELETE' ? 'delete' : 'get'
+  return method === 'HEAD' ? 'headBucket' : query.has('object-lock') ? 'objectLock' : 'list'
+}
+
+export const accessKeyOf = ({ headers }: IncomingMessage): string =>
+  /Credential=([^/]+)/.exec(headers.authorization ?? '')?.[1] ?? ''
+
+/** A `pace` for a link of this many bytes a second. */
+export const atRate =
+  (bytesPerSecond: number) =>
+  (bytes: number): Promise<void> =>
+    sleep((1_000 * bytes) / bytesPerSecond)
 
 export const bucket = 'backups'
 
@@ -39,14 +65,18 @@ export class S3Server {
   readonly seen: Seen[] = []
   pageKeys = 1_000
   fault: Fault | undefined
-  readonly #server = createServer((request, response) => {
-    buffer(request).then(
-      body => {
-        this.#serve(request, body, response)
-      },
+  /** The IAM actions of each access key. Default: everything is allowed. */
+  permissions: Readonly<Record<string, readonly string[]>> | undefined
+  /** Awaited for each chunk of a body, in both directions. */
+  pace: ((bytes: number) => Promise<void> | void) | undefined
+  /** Serves a request that another listener has received. */
+  readonly handle = (request: IncomingMessage, response: ServerResponse): void => {
+    void this.#receive(request).then(
+      body => this.#serve(request, body, response),
       () => response.destroy(),
     )
-  })
+  }
+  readonly #server = createServer({ requestTimeout: 0 }, this.handle)
 
   static async start(): Promise<S3Server> {
     const server = new S3Server()
@@ -73,26 +103,56 @@ export class S3Server {
     this.#server.close().closeAllConnections()
   }
 
-  #serve(request: IncomingMessage, body: Buffer, response: ServerResponse): void {
+  async #receive(request: IncomingMessage): Promise<Buffer> {
+    const chunks: Buffer[] = []
+    for await (const chunk of request as AsyncIterable<Buffer>) {
+      chunks.push(chunk)
+      await this.pace?.(chunk.length)
+    }
+    return Buffer.concat(chunks)
+  }
+
+  async #serve(request: IncomingMessage, body: Buffer, response: ServerResponse): Promise<void> {
     const { pathname, searchParams: query } = new URL(request.url!, this.endpoint)
     const [, name, ...path] = pathname.split('/').map(decodeURIComponent)
-    const action = request.method === 'PUT' ? 'put' : query.get('list-type') === '2' ? 'list' : 'get'
+    const action = actionOf(request.method!, path.join('/'), query)
     const seen: Seen = { action, key: action === 'list' ? (query.get('prefix') ?? '') : path.join('/'), request }
     this.seen.push(seen)
     const usual =
-      name !== bucket
-        ? errorReply(404, 'NoSuchBucket', 'The specified bucket does not exist')
-        : action === 'list'
-          ? this.#list(query)
-          : action === 'get'
-            ? this.#get(seen.key)
-            : request.headers['content-md5'] === createHash('md5').update(body).digest('base64')
-              ? { status: 200, body: '' }
-              : errorReply(400, 'BadDigest')
+      name === bucket
+        ? this.#reply(seen, query, body)
+        : errorReply(404, 'NoSuchBucket', 'The specified bucket does not exist')
     const reply = this.fault === undefined ? usual : this.fault(seen, usual, response)
     if (reply === undefined) return
     if (action === 'put' && reply.status === 200) this.objects.set(seen.key, body)
-    response.writeHead(reply.status, { 'content-length': Buffer.byteLength(reply.body) }).end(reply.body)
+    if (action === 'delete' && reply.status === 204) this.objects.delete(seen.key)
+    const bytes = Buffer.from(reply.body)
+    response.writeHead(reply.status, { 'content-length': bytes.length, 'x-amz-bucket-region': 'eu-test-1' })
+    let at = 0
+    for (
+      ;
+      this.pace !== undefined && request.method !== 'HEAD' && at < bytes.length && !response.destroyed;
+      at += 1 << 16
+    ) {
+      const chunk = bytes.subarray(at, at + (1 << 16))
+      await this.pace(chunk.length)
+      response.write(chunk)
+    }
+    response.end(bytes.subarray(at))
+  }
+
+  #reply({ action, key, request }: Seen, query: URLSearchParams, body: Buffer): Reply {
+    const may = (permission: string): boolean =>
+      this.permissions === undefined || this.permissions[accessKeyOf(request)]?.includes(permission) === true
+    // S3 tells only a client that may list the bucket that an object is missing.
+    const isHidden = action === 'get' && !this.objects.has(key) && !may('s3:ListBucket')
+    if (isHidden || !may(permissionOf[action])) return errorReply(403, 'AccessDenied', 'Access Denied')
+    if (action === 'list') return this.#list(query)
+    if (action === 'get') return this.#get(key)
+    if (action === 'objectLock') return errorReply(404, 'ObjectLockConfigurationNotFoundError')
+    if (action === 'put' && request.headers['content-md5'] !== createHash('md5').update(body).digest('base64'))
+      return errorReply(400, 'BadDigest')
+    return { status: action === 'delete' ? 204 : 200, body: '' }
   }
 
   #get(key: string): Reply {
@@ -109,7 +169,9 @@ export class S3Server {
     if (position === undefined)
       return errorReply(400, 'InvalidArgument', 'The continuation token provided is incorrect')
     const rolledUp = (key: string): string =>
-      key.includes('/', prefix.length) ? key.slice(0, key.indexOf('/', prefix.length) + 1) : key
+      query.has('delimiter') && key.includes('/', prefix.length)
+        ? key.slice(0, key.indexOf('/', prefix.length) + 1)
+        : key
     const all = [...new Set([...this.objects.keys()].filter(key => key.startsWith(prefix)).map(rolledUp))].sort()
     const end = Number(position) + this.pageKeys
     const page = all.slice(Number(position), end)
@@ -143,6 +205,6 @@ export const isolation = {
 }
 
 export function isolateProcess(): void {
-  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name]
+  for (const name of Object.keys(process.env)) if (/^AWS_|^(https?|no)_proxy$/i.test(name)) delete process.env[name]
   Object.assign(process.env, isolation)
 }

@@ -350,8 +350,8 @@ t.test('a read index request goes to the leader, which returns an in-memory lock
   t.match(await ask(2_000), { regionError: { message: /at most 1024 ranges/ } })
 })
 
-t.test('stores are preparing, serving, removing or removed, and the removed are left out on request', async t => {
-  const { GetAllStores } = regionQueries(
+t.test('stores have their state and last heartbeat, and the removed are left out on request', async t => {
+  const { GetAllStores, GetStore } = regionQueries(
     {
       clusterId: 5n,
       getStores: async () =>
@@ -363,13 +363,21 @@ t.test('stores are preparing, serving, removing or removed, and the removed are 
         })),
       getScheduling: async () => ({
         stores: [
-          { storeId: 1, state: 'preparing' },
-          { storeId: 2, state: 'serving' },
+          { storeId: 1, state: 'preparing', silentMs: 0 },
+          { storeId: 2, state: 'serving', silentMs: 101_000 },
         ],
       }),
     } as unknown as PdClient,
     'extra',
+    { wallMs: () => 1_800_000_000_000.5 },
   )
+  const heartbeats = [1_800_000_000_000_000_000n, 1_799_999_899_000_000_000n, undefined, undefined]
+  const { stores } = await GetAllStores({ header: undefined, excludeTombstoneStores: false }, caller)
+  t.strictSame(
+    stores?.map(store => store.lastHeartbeat),
+    heartbeats,
+  )
+  t.equal((await GetStore({ header: undefined, storeId: 2n }, caller)).store?.lastHeartbeat, heartbeats[1])
   const states = async (excludeTombstoneStores: boolean): Promise<unknown> =>
     (await GetAllStores({ header: undefined, excludeTombstoneStores }, caller)).stores?.map(store => store.nodeState)
   t.same(await states(false), [NodeState.Preparing, NodeState.Serving, NodeState.Removing, NodeState.Removed])

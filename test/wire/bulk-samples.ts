@@ -22,7 +22,14 @@ const s3 = {
   secretAccessKey: 's',
   sessionToken: '',
 }
-const target = { directory: '/backups', s3, folder: 'name/data', tokenPath: 'name/tokens/id', token: 'token' }
+const target = {
+  directory: '/backups',
+  s3,
+  folder: 'name/data',
+  tokenPath: 'name/tokens/id',
+  token: 'token',
+  waitMs: 3_600_000,
+}
 const range = {
   context,
   isRaw: true,

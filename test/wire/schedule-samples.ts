@@ -17,6 +17,7 @@ const store = {
   limit: 15,
   leaderBar: '',
   progress: { percent: 12.5, secondsLeft: -1 },
+  silentMs: 1_500,
 }
 
 export const load: StoreLoad = {

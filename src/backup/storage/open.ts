@@ -5,7 +5,7 @@ import { DirectoryStorage } from './directory.js'
 export interface StorageOptions {
   readonly s3Endpoint?: string | undefined
   readonly s3Region?: string | undefined
-  /** The time limit of one request with its retries. */
+  /** How long a request is retried without progress. */
   readonly retryMs: number
   /** Holds the AWS variables. Without an access key there, the S3 client searches for credentials in its usual places. */
   readonly environment: Readonly<Record<string, string | undefined>>
@@ -15,7 +15,7 @@ export interface StorageOptions {
 const prefixBytesMax = 1_024 - 92
 
 export function isEndpoint(text: string): boolean {
-  if (!/^https?:\/\//.test(text) || !URL.canParse(text)) return false
+  if (!/^https?:\/\//i.test(text) || !URL.canParse(text)) return false
   const { username, password, search, hash } = new URL(text)
   return username + password + search + hash === ''
 }

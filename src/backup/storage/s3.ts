@@ -1,36 +1,22 @@
 import { createHash, subtle } from 'node:crypto'
 import { once } from 'node:events'
 import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import {
-  GetObjectCommand,
-  ListObjectsV2Command,
-  PutObjectCommand,
-  S3Client,
-  S3ServiceException,
-} from '@aws-sdk/client-s3'
-import type { ListObjectsV2CommandOutput, PutObjectCommandInput, S3ClientConfig } from '@aws-sdk/client-s3'
+import { GetObjectCommand, ListObjectsV2Command, PutObjectCommand, S3ServiceException } from '@aws-sdk/client-s3'
+import type { ListObjectsV2CommandOutput, PutObjectCommandInput, S3Client } from '@aws-sdk/client-s3'
 import { BackupError } from '../errors.js'
 import type { BackupStorage, SharedLocation } from './api.js'
+import { openClient } from './s3-client.js'
+import type { ClientOptions } from './s3-client.js'
+import { TransferLimit } from './transfer-limit.js'
 
-export interface S3Options {
+export interface S3Options extends ClientOptions {
   readonly bucket: string
   /** Empty, or ending in `/`. */
   readonly prefix: string
-  /** The URL of a server other than AWS. */
-  readonly endpoint: string | undefined
-  /** Whether the buckets of a custom endpoint are addressed by path. Default: true. */
-  readonly isPathStyle?: boolean
-  /** The AWS region. Default: us-east-1, unless the credential chain is used and its profile or instance has a region. */
-  readonly region: string | undefined
-  /** The credentials for S3. Default: the AWS credential chain. */
-  readonly credentials: S3ClientConfig['credentials'] | undefined
-  /** The time limit of one request with its retries. For `stream`, it starts again with each new chunk. */
-  readonly retryMs: number
   /** Options for written objects. An empty string leaves the bucket's default. */
   readonly upload?: Readonly<Record<'storageClass' | 'sse' | 'sseKmsKeyId' | 'acl', string>>
-  /** A remote client chose the endpoint. Requests then have a Via header, so that a karst node never trusts them as its own machine's. */
-  readonly isOnBehalf?: boolean
   /** What error messages tell the user to do. */
   readonly advice?: typeof commandAdvice
 }
@@ -40,66 +26,28 @@ const commandAdvice = {
   credentials: 'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE',
 }
 
-const defaultRegion = 'us-east-1'
-const pauseMsMax = 2_000
-/** A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is sent again. */
-const silenceMsMin = 10_000
 /** The size limit of any response but an object. A page of a listing has up to about 1.5 MiB. */
 const documentBytesMax = 8 << 20
 const reasonCharsMax = 500
-/** Allows as many sockets as `--concurrency` can use. */
-const agent = { maxSockets: 64 }
-
-type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
-type RetryToken = Awaited<ReturnType<RetryStrategy['acquireInitialRetryToken']>>
-
-const retryToken = (count: number): RetryToken => ({
-  getRetryCount: () => count,
-  getRetryDelay: () => (Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random())) / 2,
-})
-
-/** The client's own strategies count attempts. This one retries what the client classifies as temporary until the request is aborted. */
-const untilAborted: RetryStrategy = {
-  acquireInitialRetryToken: () => Promise.resolve(retryToken(0)),
-  refreshRetryTokenForRetry: (token, { errorType }) =>
-    errorType === 'CLIENT_ERROR'
-      ? Promise.reject(new Error('not temporary'))
-      : Promise.resolve(retryToken(token.getRetryCount() + 1)),
-  recordSuccess: () => {},
-}
-
-function openClient({ endpoint, region, credentials, retryMs, isPathStyle = true }: S3Options): S3Client {
-  // Silence the SDK's warning about Node versions that its later releases will not support. This release is pinned.
-  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
-  const silenceMs = Math.ceil(Math.max(silenceMsMin, retryMs / 3))
-  let found: Promise<string> | undefined
-  const findRegion = (): Promise<string> => (found ??= new S3Client().config.region().catch(() => defaultRegion))
-  return new S3Client({
-    ...(endpoint !== undefined && { endpoint, forcePathStyle: isPathStyle }),
-    ...(credentials && { credentials }),
-    region: region ?? (credentials === undefined ? findRegion : defaultRegion),
-    retryStrategy: untilAborted,
-    requestHandler: { connectionTimeout: silenceMs, socketTimeout: silenceMs, httpAgent: agent, httpsAgent: agent },
-    // Use the SDK's checksums only where required, because many other servers lack them. Uploads carry Content-MD5, and every file of a
-    // backup has a checksum of its own.
-    requestChecksumCalculation: 'WHEN_REQUIRED',
-    responseChecksumValidation: 'WHEN_REQUIRED',
-    expectContinueHeader: false,
-  })
-}
+/** An upload reports its progress in steps of this size. */
+const uploadStepBytes = 64 << 10
 
 /** The state of one request: its time limit, why its last attempt failed, and the credentials that it has sent. */
 interface Attempts {
   readonly abortSignal: AbortSignal
-  readonly extendLimit: () => void
+  readonly limit: TransferLimit
   readonly secrets: Set<string>
   failure?: unknown
 }
 
+/** @param hasLength  the response has declared its length, so it cannot go on for ever */
+type Consume = (body: Readable, limit: TransferLimit, hasLength: boolean) => Promise<void>
+
 interface AttemptOptions {
   /** Headers that are added to the signed request. */
   readonly headers: Readonly<Record<string, string>>
-  readonly consume?: (body: Readable) => Promise<void>
+  readonly upload?: Uint8Array
+  readonly consume?: Consume
 }
 
 const headersOf = (args: unknown): Record<string, string> =>
@@ -125,6 +73,22 @@ async function* limitedDocument(body: AsyncIterable<Buffer>): AsyncIterable<Buff
   }
 }
 
+async function* downloading(body: Readable, limit: TransferLimit): AsyncIterable<Buffer> {
+  let position = 0
+  for await (const chunk of body as AsyncIterable<Buffer>) {
+    limit.moved((position += chunk.length), 'download')
+    yield chunk
+  }
+}
+
+/** Yields a body as fast as the connection takes it. */
+function* uploading(bytes: Uint8Array, moved: (position: number) => void): Iterable<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += uploadStepBytes) {
+    moved(Math.min(at + uploadStepBytes, bytes.length))
+    yield bytes.subarray(at, at + uploadStepBytes)
+  }
+}
+
 const lastName = (key = ''): string => key.split('/').findLast(part => part !== '') ?? ''
 const statusOf = (error: unknown): number | undefined =>
   (error as Partial<S3ServiceException>).$metadata?.httpStatusCode
@@ -136,22 +100,38 @@ function reasonOf(error: unknown): string {
   return (status === undefined ? text : `HTTP ${status} ${s3Code}${text}`).replace(/[ .]+$/, '')
 }
 
-/** Runs around each attempt, after signing. It reads an object's body there, so that a connection that breaks during it is retried too. */
+/**
+ * Runs around each attempt, after signing. It reads an object's body there, so that a connection that breaks during it is retried too.
+ * An upload becomes a stream only there, because the SDK does not retry a request that it knows to have one.
+ */
 const watch =
-  (attempts: Attempts, { headers, consume }: AttemptOptions) =>
+  (attempts: Attempts, { headers, upload, consume }: AttemptOptions) =>
   <Args, Result extends { readonly output?: object }>(next: (args: Args) => Promise<Result>) =>
   async (args: Args): Promise<Result> => {
     const { authorization = '', 'x-amz-security-token': token } = Object.assign(headersOf(args), headers)
     const signing = /Credential=([^/]+).*Signature=(\w+)/.exec(authorization)?.slice(1) ?? []
     for (const secret of [token, ...signing]) if (secret) attempts.secrets.add(secret)
+    let isOver = false
+    const moved = (position: number): void => {
+      // A server may respond before it has read the whole body.
+      if (!isOver) attempts.limit.moved(position, 'upload')
+    }
     try {
-      const result = await next(args)
+      const { request } = args as { request: object }
+      const body = upload && Readable.from(uploading(upload, moved), { highWaterMark: 1 })
+      const result = await next(
+        body ? { ...args, request: Object.assign(Object.create(request), request, { body }) as object } : args,
+      )
       const { output = {} } = result
-      if ('Body' in output && output.Body instanceof Readable) await consume?.(output.Body)
+      if ('Body' in output && output.Body instanceof Readable)
+        await consume?.(output.Body, attempts.limit, 'ContentLength' in output && output.ContentLength !== undefined)
       return result
     } catch (error) {
       if (!attempts.abortSignal.aborted) attempts.failure = error
+      attempts.limit.failed()
       throw error
+    } finally {
+      isOver = true
     }
   }
 const aroundSending = { step: 'deserialize', priority: 'high' } as const
@@ -231,7 +211,7 @@ export class S3Storage implements BackupStorage {
       'write',
       path,
       attempts => {
-        command.middlewareStack.add(watch(attempts, { headers: this.#headers }), aroundSending)
+        command.middlewareStack.add(watch(attempts, { headers: this.#headers, upload: body }), aroundSending)
         return this.#client.send(command, attempts)
       },
       signal,
@@ -240,8 +220,8 @@ export class S3Storage implements BackupStorage {
 
   async read(path: string): Promise<Buffer | undefined> {
     let bytes: Buffer | undefined
-    await this.#get(path, async body => {
-      bytes = Buffer.concat(await body.toArray())
+    await this.#get(path, async (body, limit, hasLength) => {
+      bytes = await buffer(hasLength ? downloading(body, limit) : body)
     })
     return bytes
   }
@@ -252,37 +232,20 @@ export class S3Storage implements BackupStorage {
     consume: (chunks: AsyncIterable<Buffer>) => Promise<void>,
     signal: AbortSignal,
   ): Promise<boolean> {
-    let furthest = 0
-    async function* extending(body: Readable, { extendLimit }: Attempts): AsyncIterable<Buffer> {
-      let position = 0
-      for await (const chunk of body as AsyncIterable<Buffer>) {
-        position += chunk.length
-        if (position > furthest) extendLimit()
-        furthest = Math.max(furthest, position)
-        yield chunk
-      }
-    }
-    return this.#get(path, (body, attempts) => consume(extending(body, attempts)), signal)
+    return this.#get(path, (body, limit) => consume(downloading(body, limit)), signal)
   }
 
   close(): void {
     this.#client.destroy()
   }
 
-  #get(
-    path: string,
-    consume: (body: Readable, attempts: Attempts) => Promise<void>,
-    signal?: AbortSignal,
-  ): Promise<boolean> {
+  #get(path: string, consume: Consume, signal?: AbortSignal): Promise<boolean> {
     const command = new GetObjectCommand(this.#object(path))
     return this.#request(
       'read',
       path,
       attempts => {
-        command.middlewareStack.add(
-          watch(attempts, { headers: this.#headers, consume: body => consume(body, attempts) }),
-          aroundSending,
-        )
+        command.middlewareStack.add(watch(attempts, { headers: this.#headers, consume }), aroundSending)
         return this.#client.send(command, attempts).then(
           () => true,
           (error: unknown) => {
@@ -365,15 +328,9 @@ export class S3Storage implements BackupStorage {
     const abort = (): void => {
       controller.abort()
     }
-    const timer = setTimeout(abort, Math.min(retryMs, 2 ** 31 - 1))
+    const limit = new TransferLimit(retryMs, abort)
     const secrets = new Set(typeof credentials === 'object' ? [credentials.secretAccessKey] : [])
-    const attempts: Attempts = {
-      abortSignal: controller.signal,
-      extendLimit: () => {
-        timer.refresh()
-      },
-      secrets,
-    }
+    const attempts: Attempts = { abortSignal: controller.signal, limit, secrets }
     signal?.addEventListener('abort', abort)
     try {
       signal?.throwIfAborted()
@@ -386,7 +343,7 @@ export class S3Storage implements BackupStorage {
       if (signal?.aborted !== true) throw this.#failure(action, path, cause, attempts)
       throw new BackupError('StorageUnavailable', `cannot ${action} ${this.describe(path)}: the request was cancelled`)
     } finally {
-      clearTimeout(timer)
+      limit.close()
       signal?.removeEventListener('abort', abort)
     }
   }

@@ -1,8 +1,8 @@
 /** The storage locations in BR's requests, and who may name one. */
 import { ExternalStorageError } from '../../common/external-storage.js'
-import type { StorageLocation } from '../../common/external-storage.js'
+import type { S3Location, StorageLocation } from '../../common/external-storage.js'
 import { isFromLoopback, isProxied } from '../../transport/auth/loopback.js'
-import type { CipherInfo, StorageBackend } from '../generated/backup.js'
+import type { CipherInfo, S3, StorageBackend } from '../generated/backup.js'
 import type { CallContext } from '../grpc/call.js'
 import type { ExternalStorage, ExternalStorages } from './storage.js'
 
@@ -54,14 +54,39 @@ function locationOf(backend: StorageBackend | undefined): StorageLocation {
       `karst does not support ${name}: use a directory (local://) or S3 (s3://)`,
     )
   }
-  const { roleArn, forcePathStyle, ...rest } = s3
-  if (roleArn !== '') {
+  return s3LocationOf(s3)
+}
+
+function s3LocationOf(s3: S3): S3Location {
+  if (s3.roleArn !== '') {
     throw new ExternalStorageError(
       'invalid',
       "karst does not assume S3 roles: leave out role-arn, and send the role's credentials",
     )
   }
-  return { ...rest, kind: 's3', isPathStyle: forcePathStyle }
+  if (s3.profile !== '' && s3.accessKey === '') {
+    throw new ExternalStorageError(
+      'invalid',
+      "a request cannot choose the store's AWS profile: leave out profile, or send the profile's credentials",
+    )
+  }
+  // Name each field. A decoded message inherits the defaults of its omitted fields, so a spread would lose them.
+  const { bucket, prefix, endpoint, region, accessKey, secretAccessKey, sessionToken } = s3
+  const { storageClass, sse, sseKmsKeyId, acl, forcePathStyle: isPathStyle } = s3
+  const credentials = { accessKey, secretAccessKey, sessionToken }
+  return {
+    kind: 's3',
+    bucket,
+    prefix,
+    endpoint,
+    region,
+    isPathStyle,
+    ...credentials,
+    storageClass,
+    sse,
+    sseKmsKeyId,
+    acl,
+  }
 }
 
 /** Checks that the client may name a location, and opens it. Close the result. @throws ExternalStorageError */

@@ -28,6 +28,7 @@ export interface S3 {
   readonly sseKmsKeyId: string
   readonly roleArn: string
   readonly sessionToken: string
+  readonly profile: string
 }
 
 export interface UnsupportedBackend {

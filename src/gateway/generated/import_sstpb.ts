@@ -88,6 +88,8 @@ export interface RewriteRule {
 }
 
 export interface DownloadRequest {
+  readonly ssts: readonly Empty[]
+  readonly resolvedTs: bigint
   readonly sst: SSTMeta | undefined
   readonly name: string
   readonly rewriteRule: RewriteRule | undefined
@@ -95,6 +97,7 @@ export interface DownloadRequest {
   readonly isRawKv: boolean
   readonly cipherInfo: backup.CipherInfo | undefined
   readonly requestType: number
+  readonly context: kvrpcpb.Context | undefined
 }
 
 export interface DownloadResponse {

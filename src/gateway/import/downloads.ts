@@ -14,6 +14,7 @@ import type { Caller } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse, Refused } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
+import { hasSibling } from './backup-files.js'
 import { awaited, exhausted, stagingFailure, stagingOf } from './staging.js'
 import type { ImportPorts, Upload } from './staging.js'
 
@@ -24,17 +25,6 @@ const waitingMax = 4_096
 const fileBytesMax = 4 * 2 ** 30
 /** DownloadRequestType.Keyspace: the rule and the range hold client keys. */
 const keyspaceRequest = 1
-
-/** Whether a file exists. With a size limit of 0, the read fails as `invalid` after one chunk at most. @throws ExternalStorageError */
-const exists = (storage: ExternalStorage, name: string, signal: AbortSignal): Promise<boolean> =>
-  storage.read(name, 0, signal).then(
-    () => true,
-    (error: unknown) => {
-      if (error instanceof ExternalStorageError && ['missing', 'invalid'].includes(error.code))
-        return error.code === 'invalid'
-      throw error
-    },
-  )
 
 export class Downloads {
   readonly #waiting: (() => void)[] = []
@@ -131,7 +121,7 @@ export class Downloads {
     const cf = sst!.cfName
     if (cf !== 'write' && cf !== 'default') refuse(`column family "${cf}" cannot be restored: use default or write`)
     const sibling = name.replace(/default\.sst$/, 'write.sst')
-    if (cf === 'default' && isRawKv && (sibling === name || !(await exists(storage, sibling, signal)))) {
+    if (cf === 'default' && isRawKv && (sibling === name || !(await hasSibling(storage, name, sibling, signal)))) {
       return api === undefined ? 'rawV2' : api === '1' ? 'rawV1' : 'rawV1Ttl'
     }
     if (api === '1ttl') refuse('this cluster has TTL (storage.enable-ttl), so it supports raw keys only')

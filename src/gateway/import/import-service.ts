@@ -14,6 +14,7 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { answerOut } from '../keys/v1-calls.js'
 import { reasonOf, refuse, Refused, regionErrorOut } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
+import { unsupportedIn } from './backup-files.js'
 import { Downloads } from './downloads.js'
 import { duplicates } from './duplicates.js'
 import { StagedStream } from './staged-stream.js'
@@ -38,7 +39,11 @@ export function addImportService(server: GrpcServer, env: Env, calls: StoreCalls
     {
       Ingest: ({ context, sst }, caller) => service.ingest(context, sst === undefined ? [] : [sst], caller),
       MultiIngest: ({ context, ssts }, caller) => service.ingest(context, ssts, caller),
-      Download: (request, caller) => downloads.run(request, caller),
+      Download: async (request, caller) => {
+        calls.checkCluster(request.context)
+        const message = unsupportedIn(request)
+        return message === undefined ? await downloads.run(request, caller) : { error: { message } }
+      },
       SetDownloadSpeedLimit: ({ speedLimit }) => {
         downloads.setSpeedLimit(Number(speedLimit))
         return nothing()

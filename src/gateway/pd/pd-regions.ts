@@ -1,5 +1,6 @@
 import { ignore } from '../../common/assert.js'
 import { compareBytes } from '../../common/bytes.js'
+import type { Clock } from '../../common/env.js'
 import type { RegionId } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionRoute, StoreMeta } from '../../wire/messages.js'
@@ -20,6 +21,8 @@ type Queries = Pick<
   UnaryCalls<PDService>,
   'GetStore' | 'GetAllStores' | 'GetRegion' | 'GetPrevRegion' | 'GetRegionByID' | 'ScanRegions' | 'BatchScanRegions'
 >
+
+type WallClock = Pick<Clock, 'wallMs'>
 
 const states: Readonly<Record<StoreMeta['state'], readonly [state: number, node: number]>> = {
   up: [StoreState.Up, NodeState.Serving],
@@ -45,21 +48,26 @@ function storeOut(store: StoreMeta, port: Port): Sent<metapb.Store> {
   }
 }
 
-/** Converts stores to kvproto. It queries the schedulers, because only they know whether a store is still being filled. */
-async function storesOut(pd: PdClient, port: Port): Promise<readonly Sent<metapb.Store>[]> {
+/** Converts stores to kvproto. It queries the schedulers, which know each store's last heartbeat and whether it is still being filled. */
+async function storesOut(pd: PdClient, port: Port, clock: WallClock): Promise<readonly Sent<metapb.Store>[]> {
   const [stores, scheduling] = await Promise.all([
     pd.getStores(),
     pd.getScheduling().catch((error: unknown) => {
       ignore(error, 'a leader of an older version has no schedulers, and clients need the addresses')
     }),
   ])
-  const preparing = new Set(
-    scheduling?.stores.filter(({ state }) => state === 'preparing').map(({ storeId }) => storeId),
-  )
-  return stores.map(store => ({
-    ...storeOut(store, port),
-    ...(preparing.has(store.storeId) && { nodeState: NodeState.Preparing }),
-  }))
+  const statuses = new Map(scheduling?.stores.map(status => [status.storeId, status]))
+  const nowMs = clock.wallMs()
+  return stores.map(store => {
+    const { state, silentMs } = statuses.get(store.storeId) ?? {}
+    return {
+      ...storeOut(store, port),
+      ...(state === 'preparing' && { nodeState: NodeState.Preparing }),
+      // BR skips a store whose last heartbeat is 100 s old, and never one that has none. So a store that has not reported to this PD
+      // leader gets the time of the election.
+      ...(silentMs !== undefined && { lastHeartbeat: BigInt(Math.floor(nowMs - silentMs)) * 1_000_000n }),
+    }
+  })
 }
 
 export const routeOut = ({ region, leader }: RegionRoute): Sent<pdpb.Region> => ({
@@ -78,16 +86,16 @@ const found = (header: Header, route: RegionRoute | undefined): Sent<pdpb.GetReg
   ...(route && routeOut(route)),
 })
 
-export const regionQueries = (pd: PdClient, port: Port): Queries => ({
+export const regionQueries = (pd: PdClient, port: Port, clock: WallClock): Queries => ({
   GetStore: pdCall(pd, async ({ storeId }, header) => {
-    const store = (await storesOut(pd, port)).find(one => one.id === storeId)
+    const store = (await storesOut(pd, port, clock)).find(one => one.id === storeId)
     // Clients look for these words to learn that a store is gone for good.
     if (store === undefined) throw new CallError(Status.UNKNOWN, `invalid store ID ${storeId}, not found`)
     return { header, store }
   }),
   GetAllStores: pdCall(pd, async ({ excludeTombstoneStores }, header) => ({
     header,
-    stores: (await storesOut(pd, port)).filter(
+    stores: (await storesOut(pd, port, clock)).filter(
       ({ state }) => !excludeTombstoneStores || state !== StoreState.Tombstone,
     ),
   })),

@@ -115,7 +115,7 @@ const splitHeader = ({ client }: PdGrpcOptions, header: Header, refusal: string 
   refusal === undefined ? header : refusedHeader(client.pd.clusterId, 'INVALID_VALUE', refusal)
 
 const regionCalls = (options: PdGrpcOptions, port: Port): ReturnType<typeof regionQueries> & Splits => ({
-  ...regionQueries(options.client.pd, port),
+  ...regionQueries(options.client.pd, port, options.env.clock),
   SplitRegions: pdCall(options.client.pd, async ({ splitKeys }, header) => {
     const { refusal, ...split } = await splitRegions(options, splitKeys)
     return { header: splitHeader(options, header, refusal), ...split }

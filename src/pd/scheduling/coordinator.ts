@@ -121,6 +121,10 @@ export class Coordinator {
   get nowMs(): number {
     return this.#port.env.clock.monotonicMs()
   }
+
+  silentMs(storeId: StoreId): number {
+    return this.#port.liveness.silentMs(storeId, this.nowMs)
+  }
   get wallMs(): number {
     return Math.floor(this.#port.env.clock.wallMs())
   }

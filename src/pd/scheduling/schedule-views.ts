@@ -36,7 +36,8 @@ type Explained = Result<Explanation, ServerError>
 
 const invalid = (reason: string): Explained => err({ kind: 'InvalidArgument', reason })
 
-function storeStatus({ progress }: Coordinator, round: Round, store: StoreSums): StoreStatus {
+function storeStatus(coordinator: Coordinator, round: Round, store: StoreSums): StoreStatus {
+  const { progress } = coordinator
   const { tree, conditions, limits } = round.cluster
   const {
     storeId: id,
@@ -56,6 +57,7 @@ function storeStatus({ progress }: Coordinator, round: Round, store: StoreSums):
     limit: limits.limitOf(id),
     leaderBar: leaderTargetRefusal(round, store) ?? '',
     progress: progress.progressOf(id, state, round.nowMs),
+    silentMs: Math.round(coordinator.silentMs(id)),
   }
 }
 

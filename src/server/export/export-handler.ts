@@ -11,7 +11,8 @@ import type { RpcHandler } from '../../transport/api.js'
 import type { ExportRange, ExportTarget } from '../../wire/bulk-messages.js'
 import type { Requests, Responses, RpcResult } from '../../wire/messages.js'
 import { inMemoryReason } from './exporter.js'
-import { checkMsMax, storageHandler, storageTimeShare, withStorage } from './shared-location.js'
+import { storageHandler, withStorage } from './shared-location.js'
+import type { StartLimits } from './shared-location.js'
 
 export interface ExportHandlerOptions {
   readonly env: Env
@@ -26,18 +27,21 @@ const nothing: Responses['Export'] = { errors: [], files: [], digests: [], resum
 const scanMsMax = 2_000
 
 export const exportHandler = (options: ExportHandlerOptions): RpcHandler<'Export'> =>
-  storageHandler<'Export'>(options.env, nothing, request => serve(options, request))
+  storageHandler<'Export'>(options.env, nothing, (request, startLimits) => serve(options, request, startLimits))
 
 async function serve(
   options: ExportHandlerOptions,
   { target, range }: Requests['Export'],
+  startLimits: StartLimits,
 ): Promise<RpcResult<'Export'>> {
   if (options.isInMemory) return ok({ ...nothing, failure: inMemoryReason })
-  if (range !== undefined) return await exportRange(options, target, range)
+  if (range !== undefined) return await exportRange(options, target, range, startLimits)
   if (target === undefined) return ok(nothing)
-  const signal = AbortSignal.timeout(checkMsMax)
+  const limits = startLimits(target)
   const receipt = `${target.tokenPath}-${options.storeId()}.token`
-  await withStorage(options.external, target, signal, storage => storage.write(receipt, utf8(target.token), signal))
+  await withStorage(options.external, target, limits, storage =>
+    storage.write(receipt, utf8(target.token), limits.signal),
+  )
   return ok(nothing)
 }
 
@@ -45,18 +49,20 @@ async function exportRange(
   options: ExportHandlerOptions,
   target: ExportTarget | undefined,
   range: ExportRange,
+  startLimits: StartLimits,
 ): Promise<RpcResult<'Export'>> {
   const { context, isRaw, ts, sinceTs, resolvedLocks, fileBytes, commitTs } = range
   if (fileBytes === 0 || sinceTs > ts)
     return err({ kind: 'InvalidArgument', reason: 'file_bytes is 0, or since_ts is above ts' })
   const timeoutMs = Math.min(context.timeoutMs || storeLimits.requestTimeoutMs, storeLimits.pinMsMax)
-  const signal = AbortSignal.timeout(Math.ceil(storageTimeShare * timeoutMs))
+  const limits = startLimits(target, timeoutMs)
+  const { signal } = limits
   const save = async (set: ExportedSet): Promise<Responses['Export']> => {
     const writeAll = async (storage: ExternalStorage): Promise<void> => {
       for (const { sha256, bytes } of set.files)
         await storage.write(`${target!.folder}/${toHex(sha256)}.sst`, bytes, signal)
     }
-    if (set.files.length > 0) await withStorage(options.external, target!, signal, writeAll)
+    if (set.files.length > 0) await withStorage(options.external, target!, limits, writeAll)
     return { ...nothing, files: set.files.map(describe), digests: set.digests, resume: set.resume }
   }
   const outcome = await options.exports.exportFiles(

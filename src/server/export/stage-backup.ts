@@ -11,7 +11,8 @@ import type { Done, FileUpload, StoreIngests } from '../../store/ingest/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { BackupRange, ExportTarget } from '../../wire/bulk-messages.js'
 import type { Requests, Responses, RpcResult } from '../../wire/messages.js'
-import { checkMsMax, storageHandler, storageTimeShare, withStorage } from './shared-location.js'
+import { storageHandler, withStorage } from './shared-location.js'
+import type { StartLimits, TimeLimits } from './shared-location.js'
 
 export interface StageBackupOptions {
   readonly env: Env
@@ -24,24 +25,24 @@ export interface StageBackupOptions {
 const nothing: Responses['StageBackup'] = { isEmpty: true, resume: undefined, failure: '' }
 /** The size limit of a downloaded file: twice the largest `backup.sst-max-size`. */
 const fileBytesMax = 2 ** 30
-const downloadMsMax = 3_600_000
 
 const invalid = (reason: string): Result<never, ServerError> => err({ kind: 'InvalidArgument', reason })
 const awaited = <T>(start: (done: Done<T>) => void): Promise<Result<T, ServerError>> => new Promise(start)
 
 /** The store's limit on the files that are being staged also bounds the downloads. */
 export const stageBackupHandler = (options: StageBackupOptions): RpcHandler<'StageBackup'> =>
-  storageHandler<'StageBackup'>(options.env, nothing, request => serve(options, request))
+  storageHandler<'StageBackup'>(options.env, nothing, (request, startLimits) => serve(options, request, startLimits))
 
 async function serve(
   options: StageBackupOptions,
   { target, range }: Requests['StageBackup'],
+  startLimits: StartLimits,
 ): Promise<RpcResult<'StageBackup'>> {
   if (options.isInMemory)
     return ok({ ...nothing, failure: 'this store keeps its data in memory, and cannot read SST files' })
   if (target === undefined) return range === undefined ? ok(nothing) : invalid('a range needs a target')
   if (range === undefined) {
-    await withStorage(options.external, target, AbortSignal.timeout(checkMsMax), () => Promise.resolve())
+    await withStorage(options.external, target, startLimits(target), () => Promise.resolve())
     return ok(nothing)
   }
   const {
@@ -62,7 +63,8 @@ async function serve(
     options.ingests()?.open(range.fileId, { regionId, version }) ??
     err<ServerError>({ kind: 'ServerIsBusy', reason: 'the store is starting', backoffMs: 200 })
   if (!opened.ok) return opened
-  return await stage(options.external, target, range, opened.value).finally(() => {
+  const limits = startLimits(target, range.context.timeoutMs || storeLimits.requestTimeoutMs)
+  return await stage(options.external, target, range, opened.value, limits).finally(() => {
     opened.value.discard()
   })
 }
@@ -72,6 +74,7 @@ async function stage(
   target: ExportTarget,
   range: BackupRange,
   upload: FileUpload,
+  limits: TimeLimits,
 ): Promise<RpcResult<'StageBackup'>> {
   // Copy the request's bytes, which are views of a buffer that is reused.
   const files = range.files.map(file => ({ ...file, sha256: copyBytes(file.sha256) }))
@@ -81,13 +84,12 @@ async function stage(
     start: copyBytes(range.start),
     end: copyBytes(range.end),
   }
-  const timeoutMs = Math.min(range.context.timeoutMs || storeLimits.requestTimeoutMs, downloadMsMax)
-  const signal = AbortSignal.timeout(Math.ceil(storageTimeShare * timeoutMs))
+  const { signal } = limits
   const pace = (): undefined => {
     const refusal = upload.touch()
     if (refusal !== undefined) throw new ExternalStorageError('unavailable', refusal)
   }
-  await withStorage(external, target, signal, async storage => {
+  await withStorage(external, target, limits, async storage => {
     for (const [at, { sha256, storedBytes: bytesMax }] of files.entries()) {
       const path = at === 0 ? upload.scratchPath : upload.valuesScratchPath
       await storage.download(`${target.folder}/${toHex(sha256)}.sst`, path!, { signal, bytesMax, sha256, pace })

@@ -9,6 +9,8 @@ import type { Backend, Consumer } from './backend.js'
 export interface S3Policy {
   /** Rejects if a request may not use this URL. */
   readonly check: (url: string) => void
+  /** Whether `check` rejects any URL. */
+  readonly isRestricted: boolean
   readonly usesNodeCredentials: boolean
   /** How long a request is retried without progress. */
   readonly retryMs: number
@@ -20,24 +22,20 @@ const advice = {
 }
 
 /** Validates the settings. The message quotes no value, because a mistyped URL may have credentials in any part. */
-function mistakeOf({
-  bucket,
-  prefix,
-  endpoint,
-  region,
-  accessKey,
-  secretAccessKey,
-  isPathStyle,
-}: S3Location): string | undefined {
-  if (!/^[a-z0-9][\w.-]{1,254}$/i.test(bucket)) return 'the bucket name is malformed'
+function mistakeOf(
+  { bucket, prefix, endpoint, region, accessKey, secretAccessKey, isPathStyle }: S3Location,
+  isRestricted: boolean,
+): string | undefined {
+  if (!/^\w[\w.-]{0,254}$/.test(bucket)) return 'the bucket name is malformed'
   if (prefix.split('/').some(part => part === '.' || part === '..')) return 'the prefix cannot have a part "." or ".."'
   if (endpoint !== '' && !isEndpoint(endpoint))
     return 'the endpoint must be an http:// or https:// URL without a user name or a query'
   // Refuse an endpoint with a path: the bucket would go into the host name, and the path would pass for a bucket of
   // `backup.allowed-locations`.
-  if (endpoint !== '' && !isPathStyle && new URL(endpoint).pathname !== '/')
-    return 'an endpoint with a path needs path-style addressing'
-  if (!/^[\w-]{0,64}$/.test(region)) return 'the region name is malformed'
+  if (isRestricted && endpoint !== '' && !isPathStyle && new URL(endpoint).pathname !== '/')
+    return 'an endpoint with a path needs path-style addressing while backup.allowed-locations is set'
+  // On AWS, the region becomes part of the host name.
+  if (!(endpoint === '' ? /^[\w-]{0,64}$/ : /^[\w.:-]{0,64}$/).test(region)) return 'the region name is malformed'
   return (accessKey === '') === (secretAccessKey === '')
     ? undefined
     : 'give an access key and its secret together, or neither'
@@ -63,8 +61,11 @@ export class S3Backend implements Backend {
   }
 
   /** Validates the location and creates the backend, without sending a request to S3. */
-  static async open(location: S3Location, { check, usesNodeCredentials, retryMs }: S3Policy): Promise<S3Backend> {
-    const mistake = mistakeOf(location)
+  static async open(
+    location: S3Location,
+    { check, isRestricted, usesNodeCredentials, retryMs }: S3Policy,
+  ): Promise<S3Backend> {
+    const mistake = mistakeOf(location, isRestricted)
     if (mistake !== undefined) throw new ExternalStorageError('invalid', `cannot use the S3 location: ${mistake}`)
     const { bucket, endpoint, region, accessKey, secretAccessKey, sessionToken, isPathStyle } = location
     const { storageClass, sse, sseKmsKeyId, acl } = location
@@ -125,5 +126,9 @@ const translated = <T>(request: Promise<T>): Promise<T> =>
   request.catch((error: BackupError) => {
     throw error.cause instanceof ExternalStorageError
       ? error.cause
-      : new ExternalStorageError(codeOf(error), error.message)
+      : new ExternalStorageError(
+          codeOf(error),
+          error.message,
+          (error.cause as Error | undefined)?.name === 'AccessDenied',
+        )
   })

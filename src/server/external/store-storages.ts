@@ -17,8 +17,7 @@ import { OwnPaths } from './own-paths.js'
 import { S3Backend } from './s3-backend.js'
 
 const nameBytesMax = 512
-/** How long an S3 request is retried without progress. */
-const retryMs = 60_000
+const defaultRetryMs = 300_000
 
 const noop: Backend = {
   describe: name => `noop://${name}`,
@@ -53,7 +52,7 @@ class StoreStorages implements ExternalStorages {
     this.isTidbHost = async address => hostList(await tidbHosts())(address)
   }
 
-  async open(location: StorageLocation): Promise<ExternalStorage> {
+  async open(location: StorageLocation, retryMs = defaultRetryMs): Promise<ExternalStorage> {
     const { usesNodeCredentials } = this.#settings
     if (location.kind === 'noop') return new CheckedStorage(noop)
     if (location.kind === 'directory') {
@@ -64,7 +63,8 @@ class StoreStorages implements ExternalStorages {
     const check = (url: string): void => {
       this.#checkAllowed(url, url, this.#allowed)
     }
-    return new CheckedStorage(await S3Backend.open(location, { check, usesNodeCredentials, retryMs }))
+    const isRestricted = this.#settings.allowedLocations.length > 0
+    return new CheckedStorage(await S3Backend.open(location, { check, isRestricted, usesNodeCredentials, retryMs }))
   }
 
   async #checkPath(path: string, shown: string): Promise<void> {

@@ -438,7 +438,8 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     const handler = this.#parts.handlers[name] as RpcHandler<RpcName> | undefined
     if (handler !== undefined) {
       // An exception from a handler means a broken invariant. It is not caught here, so the process exits.
-      const own = name === 'Query' ? this.#cancelled.stoppable(id, context) : context
+      const isStoppable = name === 'Query' || name === 'Export' || name === 'StageBackup'
+      const own = isStoppable ? this.#cancelled.stoppable(id, context) : context
       handler(request, this.#responder(name, id, frameBytes, reserveBytes), own)
       return
     }

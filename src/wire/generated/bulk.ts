@@ -643,8 +643,13 @@ token(optionalEncoding?:any):string|Uint8Array|null {
   return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
 }
 
+waitMs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startExportTarget(builder:flatbuffers.Builder) {
-  builder.startObject(5);
+  builder.startObject(6);
 }
 
 static addDirectory(builder:flatbuffers.Builder, directoryOffset:flatbuffers.Offset) {
@@ -665,6 +670,10 @@ static addTokenPath(builder:flatbuffers.Builder, tokenPathOffset:flatbuffers.Off
 
 static addToken(builder:flatbuffers.Builder, tokenOffset:flatbuffers.Offset) {
   builder.addFieldOffset(4, tokenOffset, 0);
+}
+
+static addWaitMs(builder:flatbuffers.Builder, waitMs:bigint) {
+  builder.addFieldInt64(5, waitMs, BigInt(0));
 }
 
 static endExportTarget(builder:flatbuffers.Builder):flatbuffers.Offset {

@@ -140,12 +140,14 @@ export function readExportBucket(r: BodyReader, t: number): NonNullable<NonNulla
 
 export function writeExportTarget(w: FrameWriter, v: NonNullable<Requests['Export']['target']>): number {
   const t = w.table(layouts.exportTargetLayout)
-  w.string(t + 4, v.directory)
+  w.string(t + 12, v.directory)
   if (v.s3 === undefined) w.absent(t, 6)
-  else w.link(t + 8, writeExportBucket(w, v.s3))
-  w.string(t + 12, v.folder)
-  w.string(t + 16, v.tokenPath)
-  w.string(t + 20, v.token)
+  else w.link(t + 16, writeExportBucket(w, v.s3))
+  w.string(t + 20, v.folder)
+  w.string(t + 24, v.tokenPath)
+  w.string(t + 28, v.token)
+  if (v.waitMs === undefined) w.absent(t, 14)
+  else w.setU64(t + 4, v.waitMs)
   return t
 }
 
@@ -157,6 +159,7 @@ export function readExportTarget(r: BodyReader, t: number): NonNullable<Requests
     folder: r.string(t, vt, 8),
     tokenPath: r.string(t, vt, 10),
     token: r.string(t, vt, 12),
+    waitMs: r.fieldU64OrNone(t, vt, 14) as never,
   }
 }
 
@@ -2883,17 +2886,19 @@ export function readStoreProgress(r: BodyReader, t: number): StoreProgress {
 export function writeStoreStatus(w: FrameWriter, v: StoreStatus): number {
   const t = w.table(layouts.storeStatusLayout)
   w.setU64(t + 4, v.storeId)
-  w.string(t + 44, v.state)
-  w.string(t + 48, v.liveness)
+  w.string(t + 52, v.state)
+  w.string(t + 56, v.liveness)
   w.setU64(t + 12, v.leaders)
   w.setU64(t + 20, v.regions)
   w.setF64(t + 28, v.regionBytes)
   w.setF64(t + 36, v.requests)
-  w.setU32(t + 52, v.slowScore)
-  w.setU32(t + 56, v.limit)
-  w.string(t + 60, v.leaderBar)
+  w.setU32(t + 60, v.slowScore)
+  w.setU32(t + 64, v.limit)
+  w.string(t + 68, v.leaderBar)
   if (v.progress === undefined) w.absent(t, 24)
-  else w.link(t + 64, writeStoreProgress(w, v.progress))
+  else w.link(t + 72, writeStoreProgress(w, v.progress))
+  if (v.silentMs === undefined) w.absent(t, 26)
+  else w.setU64(t + 44, v.silentMs)
   return t
 }
 
@@ -2911,6 +2916,7 @@ export function readStoreStatus(r: BodyReader, t: number): StoreStatus {
     limit: r.fieldU32(t, vt, 20),
     leaderBar: r.string(t, vt, 22),
     progress: r.tableOrNone(t, vt, 24, readStoreProgress),
+    silentMs: r.fieldU64OrNone(t, vt, 26) as never,
   }
 }
 

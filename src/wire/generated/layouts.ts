@@ -288,13 +288,14 @@ export const exportBucketLayout: Layout = {
 }
 
 export const exportTargetLayout: Layout = {
-  name: 'ExportTarget', isResponse: false, tableBytes: 24, vtable: [14, 24, 4, 8, 12, 16, 20],
+  name: 'ExportTarget', isResponse: false, tableBytes: 32, vtable: [16, 32, 12, 16, 20, 24, 28, 4],
   fields: [
     { path: 'directory', slot: 4, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 's3', slot: 6, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => exportBucketLayout },
     { path: 'folder', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'tokenPath', slot: 10, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'token', slot: 12, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+    { path: 'waitMs', slot: 14, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1623,7 +1624,7 @@ export const storeProgressLayout: Layout = {
 }
 
 export const storeStatusLayout: Layout = {
-  name: 'StoreStatus', isResponse: false, tableBytes: 68, vtable: [26, 68, 4, 44, 48, 12, 20, 28, 36, 52, 56, 60, 64],
+  name: 'StoreStatus', isResponse: false, tableBytes: 76, vtable: [28, 76, 4, 52, 56, 12, 20, 28, 36, 60, 64, 68, 72, 44],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'state', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1636,6 +1637,7 @@ export const storeStatusLayout: Layout = {
     { path: 'limit', slot: 20, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'leaderBar', slot: 22, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'progress', slot: 24, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => storeProgressLayout },
+    { path: 'silentMs', slot: 26, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -231,8 +231,13 @@ progress(obj?:StoreProgress):StoreProgress|null {
   return offset ? (obj || new StoreProgress()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
 }
 
+silentMs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 26);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startStoreStatus(builder:flatbuffers.Builder) {
-  builder.startObject(11);
+  builder.startObject(12);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -277,6 +282,10 @@ static addLeaderBar(builder:flatbuffers.Builder, leaderBarOffset:flatbuffers.Off
 
 static addProgress(builder:flatbuffers.Builder, progressOffset:flatbuffers.Offset) {
   builder.addFieldOffset(10, progressOffset, 0);
+}
+
+static addSilentMs(builder:flatbuffers.Builder, silentMs:bigint) {
+  builder.addFieldInt64(11, silentMs, BigInt(0));
 }
 
 static endStoreStatus(builder:flatbuffers.Builder):flatbuffers.Offset {

@@ -1,0 +1,131 @@
+/** The connections of an S3 client: through the host's proxy, with the host's CAs, and closed when they fall silent. */
+import { once, setMaxListeners } from 'node:events'
+import http from 'node:http'
+import https from 'node:https'
+import { connect, isIP, isIPv6 } from 'node:net'
+import type { Socket } from 'node:net'
+import { unescape } from 'node:querystring'
+import { connect as connectTls } from 'node:tls'
+import type { ConnectionOptions } from 'node:tls'
+import { proxyFor } from './proxies.js'
+import type { Destination } from './proxies.js'
+import { drainMsOf } from './transfer-limit.js'
+import { trustedRoots } from './trusted-roots.js'
+
+export interface AgentLimits {
+  /** A connection that is silent for this long is closed, and its request is sent again. */
+  readonly silenceMs: number
+  readonly retryMs: number
+}
+
+interface Target {
+  readonly host: string
+  readonly port: number | string
+}
+
+/** The methods of an agent that Node calls, and that its type declarations leave out or get wrong. */
+interface AgentHooks {
+  addRequest(request: http.ClientRequest, target: Target): void
+  createConnection(target: Target, done: (error: unknown, socket?: Socket) => void): void
+  destroy(): void
+}
+
+/** Node's default gives each address of a host 250 ms, which is too short for a distant server. */
+const dialing = { autoSelectFamilyAttemptTimeout: 2_500, noDelay: true }
+/** Allows as many sockets as `--concurrency` can use. */
+const pooling = { keepAlive: true, maxSockets: 64 }
+
+const timedOut = (what: string): Error => Object.assign(new Error(what), { code: 'ETIMEDOUT' })
+
+export function s3Agent(isTls: boolean, limits: AgentLimits): object {
+  const agent = new (isTls ? https : http).Agent(pooling) as unknown as AgentHooks
+  const [addRequest, destroy] = [agent.addRequest.bind(agent), agent.destroy.bind(agent)]
+  const destinationOf = ({ host, port }: Target): Destination => ({ isTls, host, port: Number(port) })
+  const closed = new AbortController()
+  setMaxListeners(0, closed.signal)
+
+  agent.addRequest = (request, target) => {
+    const proxy = proxyFor(destinationOf(target), process.env)
+    if (proxy !== undefined && !isTls) {
+      request.path = `http://${String(request.getHeader('host'))}${request.path}`
+      for (const [name, value] of Object.entries(authorizationOf(proxy))) request.setHeader(name, value)
+    }
+    const silenceMs = limits.silenceMs + drainMsOf(Number(request.getHeader('content-length') ?? 0), limits.retryMs)
+    // Destroy the socket, because destroying the request would discard a complete response that is still being read.
+    request.setTimeout(Math.ceil(silenceMs), () => request.socket?.destroy(timedOut('the connection is silent')))
+    addRequest(request, target)
+  }
+  agent.createConnection = (target, done) => {
+    dial(destinationOf(target), { silenceMs: limits.silenceMs, closed: closed.signal }).then(
+      socket => done(null, socket),
+      done,
+    )
+  }
+  agent.destroy = () => {
+    closed.abort()
+    destroy()
+  }
+  return agent
+}
+
+interface Patience {
+  readonly silenceMs: number
+  /** Aborts when the client is closed. */
+  readonly closed: AbortSignal
+}
+
+/** Waits for a step in setting up a connection, and destroys the connection if the step fails. @returns the event's arguments */
+async function step(subject: Socket | http.ClientRequest, event: string, patience: Patience): Promise<unknown[]> {
+  const timer = setTimeout(() => subject.destroy(timedOut('connecting has timed out')), patience.silenceMs)
+  try {
+    return (await once(subject, event, { signal: patience.closed })) as unknown[]
+  } catch (error) {
+    subject.on('error', () => {})
+    subject.destroy()
+    throw error
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+async function open({ isTls, host, port }: Destination, more: ConnectionOptions, patience: Patience): Promise<Socket> {
+  const options = { ...dialing, ...more, host, port }
+  const socket = isTls
+    ? connectTls({
+        ...options,
+        secureContext: await trustedRoots(process.env),
+        ...(isIP(host) === 0 && { servername: host }),
+      })
+    : connect(options)
+  await step(socket, isTls ? 'secureConnect' : 'connect', patience)
+  return socket
+}
+
+/** Connects to the destination. For plain HTTP through a proxy it connects to the proxy, which takes requests with absolute URLs. */
+async function dial(destination: Destination, patience: Patience): Promise<Socket> {
+  const proxy = proxyFor(destination, process.env)
+  if (proxy === undefined) return await open(destination, {}, patience)
+  const isTls = proxy.protocol === 'https:'
+  const address = {
+    isTls,
+    host: proxy.hostname.replace(/^\[|\]$/g, ''),
+    port: Number(proxy.port || (isTls ? 443 : 80)),
+  }
+  const socket = await open(address, {}, patience)
+  if (!destination.isTls) return socket
+  const { host, port } = destination
+  const path = `${isIPv6(host) ? `[${host}]` : host}:${port}`
+  const headers = { host: path, ...authorizationOf(proxy) }
+  const request = http.request({ method: 'CONNECT', path, headers, createConnection: () => socket }).end()
+  const [{ statusCode = 0 }] = (await step(request, 'connect', patience)) as [http.IncomingMessage]
+  if (statusCode === 200) return await open(destination, { socket }, patience)
+  socket.destroy()
+  // The SDK retries an error with this code.
+  const temporary = statusCode >= 500 && { code: 'ECONNREFUSED' }
+  throw Object.assign(new Error(`the proxy ${proxy.host} responds with HTTP ${statusCode}`), temporary)
+}
+
+function authorizationOf({ username, password }: URL): Record<string, string> {
+  if (username + password === '') return {}
+  return { 'proxy-authorization': `Basic ${Buffer.from(unescape(`${username}:${password}`)).toString('base64')}` }
+}

@@ -1,0 +1,93 @@
+/** Configures the AWS SDK's client so that it reaches the servers that BR's client reaches. */
+import { S3Client } from '@aws-sdk/client-s3'
+import type { S3ClientConfig } from '@aws-sdk/client-s3'
+import { s3Agent } from './s3-agents.js'
+
+export interface ClientOptions {
+  /** The URL of a server other than AWS. */
+  readonly endpoint: string | undefined
+  /** Whether buckets are addressed by path. Default: only with `endpoint`. */
+  readonly isPathStyle?: boolean
+  /** The AWS region. Default: us-east-1, unless the credential chain is used and its profile or instance has a region. */
+  readonly region: string | undefined
+  /** The credentials for S3. Default: the AWS credential chain. */
+  readonly credentials: S3ClientConfig['credentials'] | undefined
+  /** How long a request is retried without progress. */
+  readonly retryMs: number
+  /**
+   * A remote client chose the endpoint, so the machine's AWS configuration cannot change it. Requests have a Via header, so that a karst
+   * node never trusts them as its own machine's.
+   */
+  readonly isOnBehalf?: boolean
+}
+
+const defaultRegion = 'us-east-1'
+const pauseMsMax = 2_000
+/** A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is sent again. */
+const silenceMsMin = 10_000
+
+type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
+type RetryToken = Awaited<ReturnType<RetryStrategy['acquireInitialRetryToken']>>
+
+const retryToken = (count: number): RetryToken => ({
+  getRetryCount: () => count,
+  getRetryDelay: () => (Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random())) / 2,
+})
+
+/** The client's own strategies count attempts. This one retries what the client classifies as temporary until the request is aborted. */
+const untilAborted: RetryStrategy = {
+  acquireInitialRetryToken: () => Promise.resolve(retryToken(0)),
+  refreshRetryTokenForRetry: (token, { errorType }) =>
+    errorType === 'CLIENT_ERROR'
+      ? Promise.reject(new Error('not temporary'))
+      : Promise.resolve(retryToken(token.getRetryCount() + 1)),
+  recordSuccess: () => {},
+}
+
+export function openClient(options: ClientOptions): S3Client {
+  const { endpoint, region, credentials, retryMs, isPathStyle = endpoint !== undefined, isOnBehalf = false } = options
+  // Silence the SDK's warning about Node versions that its later releases will not support. This release is pinned.
+  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
+  const limits = { retryMs, silenceMs: Math.ceil(Math.min(Math.max(silenceMsMin, retryMs / 3), 2 ** 30)) }
+  let found: Promise<string> | undefined
+  const findRegion = (): Promise<string> => (found ??= new S3Client().config.region().catch(() => defaultRegion))
+  // The SDK refuses or rewrites region names that AWS does not have. Other servers need the name only in the signature.
+  const isOnlySigned = endpoint !== undefined && region !== undefined
+  const client = new S3Client({
+    ...(endpoint !== undefined && { endpoint, useFipsEndpoint: false, useDualstackEndpoint: false }),
+    ...(isOnBehalf && { ignoreConfiguredEndpointUrls: true }),
+    ...(credentials && { credentials }),
+    forcePathStyle: isPathStyle,
+    region: isOnlySigned ? defaultRegion : (region ?? (credentials === undefined ? findRegion : defaultRegion)),
+    retryStrategy: untilAborted,
+    requestHandler: {
+      // The agents watch for silence.
+      socketTimeout: 0,
+      httpAgent: s3Agent(false, limits),
+      httpsAgent: s3Agent(true, limits),
+    },
+    // Use the SDK's checksums only where required, because many other servers lack them. Uploads carry Content-MD5, and every file of a
+    // backup has a checksum of its own.
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+    expectContinueHeader: false,
+  })
+  if (isOnlySigned) signFor(client, region)
+  // The SDK names the operation in the query. That is not part of S3's API, and BR does not send it.
+  client.middlewareStack.add(
+    next => args => {
+      delete (args.request as { query: Record<string, string> }).query['x-id']
+      return next(args)
+    },
+    { step: 'build' },
+  )
+  return client
+}
+
+function signFor({ config }: S3Client, signingRegion: string): void {
+  const { signer } = config
+  config.signer = async scheme => {
+    const usual = await signer(scheme)
+    return { sign: (request, options) => usual.sign(request, { ...options, signingRegion }) }
+  }
+}

@@ -1,0 +1,132 @@
+/** A store reaches S3 as BR does: through the host's proxy, and with the host's CAs. Only the test's proxy knows the name s3.test. */
+import { once } from 'node:events'
+import { mkdirSync, copyFileSync, readFileSync } from 'node:fs'
+import http from 'node:http'
+import https from 'node:https'
+import { connect } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
+import { join } from 'node:path'
+import t from 'tap'
+import { proxyFor } from '../../src/backup/storage/proxies.js'
+import { storeStorages } from '../../src/server/external/store-storages.js'
+import { TestAuthority } from '../../src/server/network/test-authority.js'
+import { bucket, isolateProcess, S3Server } from './s3-server.js'
+
+isolateProcess()
+const folder = t.testdir()
+const { caPath, certPath, keyPath } = new TestAuthority(folder)
+  .create()
+  .issue('s3', { hosts: 'IP:127.0.0.1,DNS:s3.test' })
+const identity = { cert: readFileSync(certPath), key: readFileSync(keyPath) }
+const s3 = await S3Server.start()
+t.teardown(() => {
+  s3.close()
+})
+
+async function listen(server: http.Server | https.Server): Promise<number> {
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => {
+    server.close().closeAllConnections()
+  })
+  return (server.address() as AddressInfo).port
+}
+const tlsPort = await listen(https.createServer(identity, s3.handle))
+
+/** The method, target and credentials of each request to a proxy. */
+const proxied: string[] = []
+const refusals: number[] = []
+function startProxy(server: http.Server | https.Server): Promise<number> {
+  const record = ({ method, url, headers }: http.IncomingMessage): void => {
+    proxied.push(`${method} ${url} ${atob(headers['proxy-authorization']?.replace('Basic ', '') ?? '')}`.trim())
+  }
+  server.on('request', record).on('request', s3.handle)
+  server.on('connect', (request: http.IncomingMessage, client: Socket) => {
+    record(request)
+    client.on('error', () => {})
+    if (refusals.length > 0) return void client.end(`HTTP/1.1 ${refusals.shift()} No\r\n\r\n`)
+    client.write('HTTP/1.1 200 OK\r\n\r\n')
+    client.pipe(connect(tlsPort, '127.0.0.1').on('error', () => client.destroy())).pipe(client)
+  })
+  return listen(server)
+}
+const [proxyPort, tlsProxyPort] = [
+  await startProxy(http.createServer()),
+  await startProxy(https.createServer(identity)),
+]
+
+const storages = storeStorages({ allowedLocations: [], usesNodeCredentials: false, ownFiles: [] }, undefined, () => [])
+const bytes = Buffer.alloc(300_000, 'abcdefg')
+
+/** Writes and reads a file with these variables set. */
+async function roundTrip(endpoint: string, variables: Readonly<Record<string, string>>): Promise<boolean> {
+  const before = process.env
+  process.env = { ...before, SSL_CERT_FILE: '/dev/null', SSL_CERT_DIR: '/dev/null', ...variables }
+  proxied.length = 0
+  const unset = { prefix: '', region: '', sessionToken: '', storageClass: '', sse: '', sseKmsKeyId: '', acl: '' }
+  const storage = await storages.open({
+    ...unset,
+    kind: 's3',
+    bucket,
+    endpoint,
+    isPathStyle: true,
+    accessKey: 'key-4711',
+    secretAccessKey: 's3cret',
+  })
+  try {
+    const { signal } = new AbortController()
+    await storage.write('a.sst', bytes, signal)
+    return bytes.equals(await storage.read('a.sst', bytes.length, signal))
+  } finally {
+    storage.close()
+    process.env = before
+  }
+}
+
+await t.test('a private CA is trusted where BR or Node would trust it', async t => {
+  const endpoint = `https://127.0.0.1:${tlsPort}`
+  await t.rejects(roundTrip(endpoint, {}), { message: /certificate/ })
+  mkdirSync(join(folder, 'roots'))
+  copyFileSync(caPath, join(folder, 'roots', 'private.crt'))
+  for (const name of ['AWS_CA_BUNDLE', 'SSL_CERT_FILE', 'NODE_EXTRA_CA_CERTS'])
+    t.ok(await roundTrip(endpoint, { [name]: caPath }), name)
+  t.ok(await roundTrip(endpoint, { SSL_CERT_DIR: `${folder}/absent:${folder}/roots` }))
+})
+
+await t.test('requests go through HTTP and HTTPS proxies', async t => {
+  for (const proxy of [`me:p%40ss@127.0.0.1:${proxyPort}`, `https://me:p%40ss@127.0.0.1:${tlsProxyPort}`]) {
+    t.ok(await roundTrip('http://s3.test:9000', { http_proxy: proxy, SSL_CERT_FILE: caPath }))
+    t.same(
+      proxied,
+      ['PUT', 'GET'].map(method => `${method} http://s3.test:9000/backups/a.sst me:p@ss`),
+    )
+    t.ok(await roundTrip('https://s3.test', { HTTPS_PROXY: proxy, SSL_CERT_FILE: caPath }))
+    t.same([...new Set(proxied)], ['CONNECT s3.test:443 me:p@ss'])
+    t.notOk(s3.seen.at(-1)!.request.headers['proxy-authorization'], "S3 does not see the proxy's credentials")
+  }
+  const variables = { HTTPS_PROXY: `http://me:p%40ss@127.0.0.1:${proxyPort}`, SSL_CERT_FILE: caPath }
+  await t.rejects(roundTrip('https://other.test', variables), { message: /does not match/ })
+  refusals.push(503, 407)
+  await t.rejects(roundTrip('https://s3.test', variables), {
+    message: /^(?!.*p%40ss).*the proxy 127\S+ responds with HTTP 407/,
+  })
+  t.ok(await roundTrip(`https://127.0.0.1:${tlsPort}`, variables))
+  t.same(proxied, [], 'loopback is reached directly')
+})
+
+await t.test("NO_PROXY follows Go's rules", async t => {
+  const cases: readonly (readonly [noProxy: string, direct: string, proxied: string])[] = [
+    ['', 'localhost 127.0.0.2 ::1', 'a.test 192.0.2.1'],
+    ['x, *', 'a.test 192.0.2.1', ''],
+    ['A.test', 'a.test b.a.test', 'ba.test'],
+    ['.a.test,*.b.test', 'c.a.test c.b.test', 'a.test b.test'],
+    ['a.test:443,b.test:80', 'a.test', 'b.test'],
+    ['192.0.2.0/28,2001:db8::/64,1.2.3.4/99', '192.0.2.15 2001:db8::1', '192.0.2.16 2001:db8:1::1 a.test'],
+    ['192.0.2.1,[2001:db8::1]:443,2001:db8::2,2.2', '192.0.2.1 2001:db8::1 2001:db8::2', '192.0.2.2'],
+  ]
+  for (const [noProxy, direct, others] of cases) {
+    const isDirect = (host: string): boolean =>
+      proxyFor({ isTls: true, host, port: 443 }, { https_proxy: 'proxy.test', no_proxy: noProxy }) === undefined
+    t.equal(`${direct} ${others}`.trim().split(' ').filter(isDirect).join(' '), direct, noProxy)
+  }
+  t.equal(proxyFor({ isTls: true, host: 'a.test', port: 443 }, { HTTP_PROXY: 'proxy.test' }), undefined)
+})
