@@ -63,7 +63,7 @@ export async function pdLeader(cluster: ProcessCluster): Promise<NodeProcess | u
 }
 
 /** One figure of each store. */
-export async function metricOf({ stores }: ProcessCluster, name: string): Promise<number[]> {
+export async function metricOf({ stores }: Pick<ProcessCluster, 'stores'>, name: string): Promise<number[]> {
   return await Promise.all(
     stores.map(async ({ statusAddress }) => {
       const page = await (await fetch(`http://${statusAddress}/metrics`)).text()

@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { ListObjectsV2Command } from '@aws-sdk/client-s3'
-import { installTidb } from '#scripts/install/tidb.mjs'
 import { encodeBytes } from '../../../../src/common/memcomparable.js'
 import { sharedSpace } from '../../../../src/common/row-kinds.js'
 import { PackedRows } from '../../../../src/common/rows.js'
@@ -13,60 +10,20 @@ import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { checksumOf, onCluster } from '../../../backup/kit.js'
 import { isolateProcess } from '../../../backup/s3-server.js'
 import { Seaweed } from '../../../backup/seaweed.js'
+import { checkDeadStore, checkRestoreAfterGc, checkRestoreWithStoreDown } from '../br/cluster-faults.js'
+import { br, checksums, expectRows, latestLog, localUrl, withSource } from '../br/kit.js'
+import { checkLocations, checkOutage, checkPermissions, checkProxy, checkSlowLink } from '../br/s3-cases.js'
 import { killAndRestart, metricOf, whileStaging } from '../faults.js'
-import { connectSql, rows, scalar, Testbed } from '../kit.js'
-import type { Row, Sql } from '../kit.js'
+import { connectSql, scalar, Testbed } from '../kit.js'
+import type { Sql } from '../kit.js'
 import type { Check } from '../main.js'
-import { runProgram } from '../programs.js'
 
 /** It has all that BR, TiDB and the stores need, so that they look for nothing elsewhere. */
 const s3Url = ({ endpoint, region, credentials }: Seaweed, prefix: string): string =>
   `s3://backups/${prefix}?endpoint=${endpoint}` +
   `&region=${region}&provider=other&access-key=${credentials.accessKeyId}&secret-access-key=${credentials.secretAccessKey}`
 
-const localUrl = ({ folder }: Testbed, name: string): string => `local://${join(folder, name)}`
-
 const slowly = ['--ratelimit', '1', '--ratelimit-unit', '40000']
-
-let runs = 0
-/** @returns its log @throws with the end of that log */
-async function br(testbed: Testbed, ...args: string[]): Promise<string> {
-  const logFile = join(testbed.folder, `br-${++runs}.log`)
-  const flags = ['--pd', testbed.cluster!.pdAddresses.join(), '--log-file', logFile]
-  const startedMs = performance.now()
-  await runProgram(await installTidb('br'), [...args, ...flags], { cwd: testbed.folder, quiet: true }).catch(
-    (error: Error) => {
-      const complaints = readFileSync(logFile, 'utf8')
-        .split('\n')
-        .filter(line => /\[(WARN|ERROR)\]/.test(line))
-      throw new Error(
-        `${error.message}\n${complaints
-          .slice(-12)
-          .map(line => line.substring(0, 600))
-          .join('\n')}`,
-      )
-    },
-  )
-  console.log(`# br ${args.slice(0, 2).join(' ')}: ${Math.round(performance.now() - startedMs)} ms`)
-  return readFileSync(logFile, 'utf8')
-}
-
-const checksums = async (sql: Sql): Promise<Row[]> => [
-  ...(await rows(sql, 'admin checksum table shop.people, shop.parts')).sort(),
-  ...(await rows(sql, 'select count(*), bit_xor(crc32(concat_ws(",", id, name, note))) from shop.people')),
-  ...(await rows(sql, 'select count(*), bit_xor(crc32(concat_ws(",", id, n))) from shop.parts')),
-]
-
-/** BR keeps a table's id, which is part of its CRC, if the target has not used that id. The first table moves the ids far enough. */
-async function load(sql: Sql): Promise<void> {
-  await sql.query(`create table test.ids (id int) partition by hash (id) partitions 20; drop table test.ids; create database shop; use shop;
-    create table people (id int primary key auto_increment, name varchar(40), note mediumblob, unique key (name));
-    create table parts (id int primary key, n int, key (n)) partition by hash (id) partitions 3;
-    create table test.accounts (id int primary key, balance int); insert into test.accounts values (1, 100), (2, 100);
-    insert into people (name, note) with recursive n(i) as (select 1 union all select i + 1 from n where i < 1000)
-      select concat('name', i), repeat(random_bytes(least(i, 1000)), 1 + i % 12) from n;
-    insert into parts select id, id % 7 from people; split table people by (250), (500), (750)`)
-}
 
 /** BR compares the checksums of the files with those that the coprocessor computes, and fails if they differ. */
 async function backUpUnderFaults(source: Testbed, sql: Sql, location: string): Promise<void> {
@@ -84,8 +41,7 @@ async function backUpUnderFaults(source: Testbed, sql: Sql, location: string): P
     isOver = true
   })
   const faults = async (): Promise<void> => {
-    const hasBegun = (): boolean =>
-      isOver || /Backup Ranges Started/.test(readFileSync(join(source.folder, `br-${runs}.log`), 'utf8'))
+    const hasBegun = (): boolean => isOver || /Backup Ranges Started/.test(latestLog(source))
     await waitFor(
       'the backup to start',
       patienceMs,
@@ -134,25 +90,6 @@ async function slowBr(testbed: Testbed, share: number, ...args: string[]): Promi
   )
 }
 
-/** Runs `backUp` on a new cluster with the tables, and stops that cluster. */
-async function withSource<T>(source: Testbed, backUp: (sql: Sql) => Promise<T>): Promise<T> {
-  await source.startCluster({ flags: ['--set', 'backup.sst-max-size=256KiB'] })
-  const sql = await connectSql(await source.startTidb())
-  await load(sql)
-  const result = await backUp(sql)
-  sql.destroy()
-  await Promise.all([source.servers[0]!.kill(), source.cluster!.stopAll()])
-  return result
-}
-
-/** @param hasNewIds  the tables' ids differ from the source's, and so does their CRC. BR compares that itself, with the ids translated. */
-async function expectRows(sql: Sql, expected: readonly Row[], hasNewIds = false): Promise<void> {
-  const comparable = (found: readonly Row[]): Row[] =>
-    found.map(row => (hasNewIds && row.length === 5 ? row.toSpliced(2, 1) : row))
-  assert.deepEqual(comparable(await checksums(sql)), comparable(expected))
-  await sql.query('admin check table shop.people, shop.parts')
-}
-
 type Part = (source: Testbed, target: Testbed | undefined, s3: Seaweed) => Promise<void>
 
 /** A full backup and its restore, both under faults, and an incremental backup. */
@@ -161,7 +98,7 @@ const checkFull: Part = async (source, target, s3) => {
   const [atFull, atEnd] = await withSource(source, async sql => {
     const before = await checksums(sql)
     await backUpUnderFaults(source, sql, full)
-    const lastTs = /BackupTS=(\d+)/.exec(readFileSync(join(source.folder, `br-${runs}.log`), 'utf8'))![1]!
+    const lastTs = /BackupTS=(\d+)/.exec(latestLog(source))![1]!
     await sql.query(`delete from shop.people where id % 10 = 0; update shop.parts set n = n + 1 where id < 300;
       update shop.people set note = random_bytes(400) where id % 50 = 1`)
     await br(source, 'backup', 'db', '--db', 'shop', '-s', changes, '--lastbackupts', lastTs)
@@ -252,25 +189,42 @@ async function checkRaw(source: Testbed, target: Testbed | undefined, s3: Seawee
 
 const parts: Readonly<Record<string, Part>> = { full: checkFull, kinds: checkKinds, raw: checkRaw }
 
+/** These restore into the cluster that they have backed up, and start their own S3 server if they need one. */
+const cases: Readonly<Record<string, (testbed: Testbed) => Promise<void>>> = {
+  locations: checkLocations,
+  permissions: checkPermissions,
+  proxy: checkProxy,
+  slow: checkSlowLink,
+  outage: checkOutage,
+  'dead-store': checkDeadStore,
+  gc: checkRestoreAfterGc,
+  'store-down': checkRestoreWithStoreDown,
+}
+const names = [...Object.keys(parts), ...Object.keys(cases)]
+
+async function runPart(part: Part, isBackupOnly: boolean): Promise<void> {
+  const s3 = await Seaweed.create()
+  try {
+    await s3.start()
+    await Testbed.run(source =>
+      isBackupOnly ? part(source, undefined, s3) : Testbed.run(target => part(source, target, s3)),
+    )
+  } finally {
+    await s3.close()
+  }
+}
+
 export const check: Check = {
-  about: "BR's backups and restores, under a store kill and splits [--only full|kinds|raw] [--backup-only]",
+  about: `BR's backups and restores, under faults of stores and S3 [--only ${names.join('|')}] [--backup-only]`,
   run: async args => {
     const { values } = parseArgs({ args, options: { 'backup-only': { type: 'boolean' }, only: { type: 'string' } } })
-    const chosen = Object.entries(parts).filter(([name]) => name === (values.only ?? name))
-    assert.ok(chosen.length > 0, '--only takes full, kinds or raw')
+    const isBackupOnly = values['backup-only'] === true
+    const chosen = (isBackupOnly ? Object.keys(parts) : names).filter(name => name === (values.only ?? name))
+    assert.ok(chosen.length > 0, `--only takes ${names.join(', ')}; with --backup-only, one of the first three`)
     isolateProcess()
-    const s3 = await Seaweed.create()
-    try {
-      await s3.start()
-      for (const [, part] of chosen) {
-        await Testbed.run(source =>
-          values['backup-only'] === true
-            ? part(source, undefined, s3)
-            : Testbed.run(target => part(source, target, s3)),
-        )
-      }
-    } finally {
-      await s3.close()
+    for (const name of chosen) {
+      console.log(`# ${name}`)
+      await (name in parts ? runPart(parts[name]!, isBackupOnly) : Testbed.run(cases[name]!))
     }
   },
 }

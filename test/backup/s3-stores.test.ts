@@ -1,0 +1,121 @@
+/** Stores that use S3 for a client: with the documented permissions, and over a link that is slower than the command's time limit. */
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import t from 'tap'
+import { createBackup } from '../../src/backup/create.js'
+import { restoreBackup } from '../../src/backup/restore.js'
+import { openStorage } from '../../src/backup/storage/open.js'
+import { withLink } from '../../src/cli/backup/link.js'
+import { hasSibling } from '../../src/gateway/import/backup-files.js'
+import { startCluster } from '../../src/server/cluster.js'
+import { storeStorages } from '../../src/server/external/store-storages.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { useSteadyClock } from '../steady-clock.js'
+import { checksumOf, onCluster } from './kit.js'
+import { documentedPermissions } from './s3-permissions.js'
+import { bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
+import type { Seen } from './s3-server.js'
+
+isolateProcess()
+useSteadyClock()
+const root = t.testdir()
+const s3 = await S3Server.start()
+t.teardown(() => {
+  s3.close()
+})
+const { signal } = new AbortController()
+
+await t.test("s3:GetObject is enough to tell BR's raw files from its transactional ones", async t => {
+  const unset = { prefix: '', region: '', sessionToken: '', storageClass: '', sse: '', sseKmsKeyId: '', acl: '' }
+  const location = {
+    ...unset,
+    bucket,
+    endpoint: s3.endpoint,
+    isPathStyle: true,
+    accessKey: 'store-key',
+    secretAccessKey: 's3cret',
+  }
+  const settings = { allowedLocations: [], usesNodeCredentials: false, ownFiles: [] }
+  const storage = await storeStorages(settings, undefined, () => []).open({ ...location, kind: 's3' })
+  t.teardown(() => {
+    storage.close()
+    Object.assign(s3, { permissions: undefined, fault: undefined })
+  })
+  for (const name of ['raw_default.sst', 'txn_default.sst', 'txn_write.sst']) s3.objects.set(name, randomBytes(9))
+  const isTxn = (stem: string): Promise<boolean> =>
+    hasSibling(storage, `${stem}_default.sst`, `${stem}_write.sst`, signal)
+  const { stores } = documentedPermissions('br.md', 'restore')
+  t.same(stores, ['s3:GetObject'])
+  for (const allowed of [[...stores, 's3:ListBucket'], stores]) {
+    s3.permissions = { 'store-key': allowed }
+    t.same([await isTxn('raw'), await isTxn('txn')], [false, true])
+  }
+  const denials = [errorReply(403, 'AccessDenied')]
+  s3.fault = (_seen, usual) => denials.pop() ?? usual
+  t.equal(await isTxn('txn'), true, 'a passing denial does not make a file raw')
+  denials.push(errorReply(403, 'SignatureDoesNotMatch'))
+  await t.rejects(isTxn('txn'), { code: 'denied' })
+  s3.permissions = {}
+  await t.rejects(isTxn('txn'), { code: 'denied', message: /txn_default.sst/ })
+})
+
+await t.test('karst backup', async t => {
+  const [source, target] = [
+    await startCluster({ stores: 1, dataDir: join(root, 'source') }),
+    await startCluster({ stores: 1, dataDir: join(root, 'target') }),
+  ]
+  t.teardown(() => Promise.all([source.close(), target.close()]))
+  await source.client().transact(txn => {
+    for (let at = 0; at < 100; at++) txn.put(`key${at}`, randomBytes(10_000))
+  })
+  const storage = await openStorage(`s3://${bucket}`, { environment: s3.environment, retryMs: patienceMs })
+  const work = { concurrency: 2, bytesPerSecond: 0 }
+  const options = { ...work, isIncremental: false, holdMs: 60_000, karstVersion: 'test' }
+  const isOfStore = ({ request }: Seen): boolean => request.headers.via !== undefined
+  const enforce = (task: string): void => {
+    const { command, stores } = documentedPermissions('backup.md', task)
+    s3.permissions = { 'test-key': command }
+    s3.fault = (seen, usual) =>
+      isOfStore(seen) && !stores.includes(seen.action === 'put' ? 's3:PutObject' : 's3:GetObject')
+        ? errorReply(403, 'AccessDenied')
+        : usual
+  }
+  // The file of 1 MB takes longer than this limit in each direction.
+  const timeout = 5_000
+  s3.pace = bytes => sleep(Math.floor(bytes / 180))
+
+  enforce('create')
+  t.hasStrict(await withLink({ pd: source.pdAddresses, timeout }, link => createBackup(link, storage, options)), {
+    rows: 100,
+  })
+  enforce('restore')
+  await withLink({ pd: target.pdAddresses, timeout }, link =>
+    restoreBackup(link, storage, { ...work, withMetadata: false }),
+  )
+  t.equal(await checksumOf(target), await checksumOf(source))
+  t.same(
+    s3.seen
+      .filter(({ key }) => (s3.objects.get(key)?.length ?? 0) > 900_000)
+      .map(seen => [seen.action, isOfStore(seen)]),
+    [
+      ['put', true],
+      ['get', true],
+    ],
+    'the stores have transferred the file, once in each direction',
+  )
+
+  // A command that goes away cancels its transfers.
+  s3.pace = undefined
+  s3.permissions = undefined
+  let isClosed = false
+  await onCluster(source, async link => {
+    s3.fault = ({ key }, usual, response) => {
+      if (!key.endsWith('.sst')) return usual
+      response.on('close', () => (isClosed = true))
+      return link.close()
+    }
+    await t.rejects(createBackup(link, storage, options))
+  })
+  await waitFor('the store to cancel its upload', 10_000, () => isClosed)
+})
