@@ -60,7 +60,7 @@ const storage: ExternalStorage = {
   describe: name => name,
   write: recording('write', 1, undefined),
   read: recording('read', 1, bytes('')),
-  download: async (name, _path, { pace }) => {
+  download: async (name, _path, { pace }: { readonly pace?: (bytes: number, offset: number) => unknown }) => {
     calls.push(['download', name])
     await pace?.(100, 0)
     return 100

@@ -45,7 +45,14 @@ async function collectGarbage(testbed: Testbed, stores: readonly NodeProcess[]):
   await sleep(3_000)
   for (const { storeId, address } of await pd.getStores()) {
     if (!stores.some(store => store.address === address)) continue
-    const { code, err } = await karstProcess(['ctl', 'compact', '--store', String(storeId), '--pd', testbed.cluster!.pd.address])
+    const { code, err } = await karstProcess([
+      'ctl',
+      'compact',
+      '--store',
+      String(storeId),
+      '--pd',
+      testbed.cluster!.pd.address,
+    ])
     assert.equal(code, 0, err)
   }
 }
@@ -81,12 +88,18 @@ export async function checkRestoreWithStoreDown(testbed: Testbed): Promise<void>
   const [victim, ...others] = cluster.stores
   await commit(testbed, values)
   await br(testbed, 'backup', 'txn', '-s', location)
-  await commit(testbed, values.map(() => undefined))
+  await commit(
+    testbed,
+    values.map(() => undefined),
+  )
   await expectValues(testbed, [])
   await cluster.stop(victim!)
   await collectGarbage(testbed, others)
   const restore = (): Promise<string> => br(testbed, 'restore', 'txn', '-s', location)
-  const first = restore().then(() => undefined, (error: Error) => error)
+  const first = restore().then(
+    () => undefined,
+    (error: Error) => error,
+  )
   await Promise.race([first, sleep(15_000)])
   cluster.launch(victim!)
   const failure = await first

@@ -69,4 +69,3 @@ export async function expectRows(sql: Sql, expected: readonly Row[], hasNewIds =
   assert.deepEqual(comparable(await checksums(sql)), comparable(expected))
   await sql.query('admin check table shop.people, shop.parts')
 }
-

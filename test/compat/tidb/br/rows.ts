@@ -25,7 +25,10 @@ export const randomValues = (count = 100, longBytes = 3_000): Buffer[] =>
 async function onRegion<Response extends { readonly regionError: unknown }>(
   { cluster }: Testbed,
   call: (kv: GrpcClient<TikvService>, context: Sent<Context>) => Promise<Response>,
-  { replica, regionKey = encodeBytes(range.startKey) }: { readonly replica?: number; readonly regionKey?: Uint8Array } = {},
+  {
+    replica,
+    regionKey = encodeBytes(range.startKey),
+  }: { readonly replica?: number; readonly regionKey?: Uint8Array } = {},
 ): Promise<Response> {
   const pd = new GrpcClient<PDService>(cluster!.pd.address, 'pdpb.PD')
   const attempt = async (): Promise<Response | undefined> => {
@@ -47,13 +50,17 @@ async function onRegion<Response extends { readonly regionError: unknown }>(
 export async function commit(testbed: Testbed, values: Values): Promise<void> {
   const { pd } = testbed.connection!
   for (let from = 0; from < values.length; from += 100) {
-    const mutations = values.slice(from, from + 100).map((value, at) => ({ op: value === undefined ? 1 : 0, key: keyOf(from + at), value }))
+    const mutations = values
+      .slice(from, from + 100)
+      .map((value, at) => ({ op: value === undefined ? 1 : 0, key: keyOf(from + at), value }))
     const [keys, startVersion] = [mutations.map(({ key }) => key), await pd.tso(1)]
     const { errors } = await onRegion(testbed, (kv, context) =>
       kv.call('KvPrewrite', { context, mutations, primaryLock: keys[0], startVersion, lockTtl: 60_000n }),
     )
     const commitVersion = await pd.tso(1)
-    const { error } = await onRegion(testbed, (kv, context) => kv.call('KvCommit', { context, keys, startVersion, commitVersion }))
+    const { error } = await onRegion(testbed, (kv, context) =>
+      kv.call('KvCommit', { context, keys, startVersion, commitVersion }),
+    )
     assert.deepEqual([errors, error], [[], undefined])
   }
 }
@@ -66,9 +73,16 @@ export async function deleteRange(testbed: Testbed): Promise<void> {
 export async function expectValues(testbed: Testbed, expected: readonly Buffer[]): Promise<void> {
   for (const replica of testbed.cluster!.stores.keys()) {
     const version = await testbed.connection!.pd.tso(1)
-    const { pairs } = await onRegion(testbed, (kv, context) => kv.call('KvScan', { context, ...range, limit: 9_999, version }), { replica })
+    const { pairs } = await onRegion(
+      testbed,
+      (kv, context) => kv.call('KvScan', { context, ...range, limit: 9_999, version }),
+      { replica },
+    )
     assert.equal(pairs.length, expected.length, `replica ${replica} has ${pairs.length} rows of ${expected.length}`)
-    assert.ok(pairs.every(({ value }, at) => expected[at]!.equals(value)), `replica ${replica} has other values`)
+    assert.ok(
+      pairs.every(({ value }, at) => expected[at]!.equals(value)),
+      `replica ${replica} has other values`,
+    )
   }
 }
 
@@ -76,11 +90,15 @@ const rawKey = keyOf(0)
 
 export async function putRaw(testbed: Testbed, text: string): Promise<void> {
   const row = { key: rawKey, value: Buffer.from(text) }
-  const { error } = await onRegion(testbed, (kv, context) => kv.call('RawPut', { context, ...row }), { regionKey: rawKey })
+  const { error } = await onRegion(testbed, (kv, context) => kv.call('RawPut', { context, ...row }), {
+    regionKey: rawKey,
+  })
   assert.equal(error, '')
 }
 
 export async function getRaw(testbed: Testbed): Promise<string> {
-  const { value } = await onRegion(testbed, (kv, context) => kv.call('RawGet', { context, key: rawKey }), { regionKey: rawKey })
+  const { value } = await onRegion(testbed, (kv, context) => kv.call('RawGet', { context, key: rawKey }), {
+    regionKey: rawKey,
+  })
   return Buffer.from(value).toString()
 }

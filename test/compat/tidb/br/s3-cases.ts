@@ -38,7 +38,12 @@ const withNodeKeys = {
 const keepsKeys = '--send-credentials-to-tikv=false'
 
 /** Backs up the rows, deletes them, and restores them. @param before  runs before each command */
-async function roundTrip(testbed: Testbed, values: readonly Buffer[], flags: readonly string[], before = (): void => {}): Promise<void> {
+async function roundTrip(
+  testbed: Testbed,
+  values: readonly Buffer[],
+  flags: readonly string[],
+  before = (): void => {},
+): Promise<void> {
   before()
   await br(testbed, 'backup', 'txn', ...flags)
   await deleteRange(testbed)
@@ -58,7 +63,12 @@ async function startWithRows(testbed: Testbed, values = randomValues(), options 
 export const checkLocations = withS3(async (testbed, s3) => {
   const values = await startWithRows(testbed, undefined, withNodeKeys)
   const keysOfFiles = (): string[] => [
-    ...new Set(s3.seen.splice(0).filter(({ key }) => key.endsWith('.sst')).map(({ request }) => accessKeyOf(request))),
+    ...new Set(
+      s3.seen
+        .splice(0)
+        .filter(({ key }) => key.endsWith('.sst'))
+        .map(({ request }) => accessKeyOf(request)),
+    ),
   ]
   await roundTrip(testbed, values, at('', s3))
   assert.ok([...s3.objects.keys()].some(key => /^\d+\/\w+_write\.sst$/.test(key)))
@@ -92,7 +102,11 @@ export const checkPermissions = withS3(async (testbed, s3) => {
   await load(sql)
   const expected = await checksums(sql)
   await run('backup', 'db', '--db', 'shop')
-  assert.deepEqual([...s3.objects.keys()].filter(key => key.includes('checkpoint')), [], 'BR has deleted its checkpoints')
+  assert.deepEqual(
+    [...s3.objects.keys()].filter(key => key.includes('checkpoint')),
+    [],
+    'BR has deleted its checkpoints',
+  )
   await sql.query('drop database shop')
   await run('restore', 'db', '--db', 'shop')
   await expectRows(sql, expected, true)
@@ -114,7 +128,8 @@ export const checkProxy = withS3(async (testbed, s3) => {
   process.env = { ...before, HTTP_PROXY: url, HTTPS_PROXY: url, AWS_CA_BUNDLE: files.caPath }
   try {
     const values = await startWithRows(testbed)
-    for (const scheme of ['http', 'https']) await roundTrip(testbed, values, at(`/${scheme}`, { endpoint: `${scheme}://s3.test` }))
+    for (const scheme of ['http', 'https'])
+      await roundTrip(testbed, values, at(`/${scheme}`, { endpoint: `${scheme}://s3.test` }))
   } finally {
     process.env = before
     for (const server of [tls, proxy]) server.close().closeAllConnections()
@@ -127,7 +142,11 @@ export const checkSlowLink = withS3(async (testbed, s3) => {
   s3.pace = atRate(300_000)
   await roundTrip(testbed, values, at('/slow', s3))
   const large = s3.seen.filter(({ key }) => (s3.objects.get(key)?.length ?? 0) > 24_000_000)
-  assert.deepEqual(large.map(({ action }) => action), ['put', 'get'], 'the file was transferred once in each direction')
+  assert.deepEqual(
+    large.map(({ action }) => action),
+    ['put', 'get'],
+    'the file was transferred once in each direction',
+  )
 })
 
 /** S3 responds to the stores with 503 for 80 s, during a backup and again during a restore. */
@@ -135,7 +154,9 @@ export const checkOutage = withS3(async (testbed, s3) => {
   const values = await startWithRows(testbed)
   let endMs: number | undefined
   s3.fault = ({ key }, usual) =>
-    key.endsWith('.sst') && performance.now() < (endMs ??= performance.now() + 80_000) ? errorReply(503, 'SlowDown') : usual
+    key.endsWith('.sst') && performance.now() < (endMs ??= performance.now() + 80_000)
+      ? errorReply(503, 'SlowDown')
+      : usual
   const startedMs = performance.now()
   await roundTrip(testbed, values, at('/outage', s3), () => {
     endMs = undefined
