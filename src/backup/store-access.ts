@@ -11,7 +11,10 @@ import type { BackupFolder } from './format.js'
 /** The request that the stores are to serve. For `Export` they must also write a file that the command can read. */
 type Use = 'Export' | 'StageBackup'
 
-/** How long a store may take for one set of files while it makes progress. The connection's pings detect a store that has died. */
+/**
+ * How long a store may take for one set of files while it makes progress. The connection's pings detect a store that
+ * has died.
+ */
 const transferWaitMs = 3_600_000
 
 export const reasonOf = (error: ServerError): string =>

@@ -53,8 +53,8 @@ export interface CallSettings {
   /** For retryable requests: how long to wait without progress before trying another peer. Default: 2 s for reads, otherwise no limit. */
   readonly attemptMs?: number
   /**
-   * For a request that the store ends itself when it makes no progress: how long to wait for its response while the store responds to
-   * pings. What an attempt takes beyond `attemptMs` does not count against `timeoutMs`.
+   * For a request that the store ends itself when it makes no progress: how long to wait for its response while the
+   * store responds to pings. What an attempt takes beyond `attemptMs` does not count against `timeoutMs`.
    */
   readonly waitMs?: number | undefined
   /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */

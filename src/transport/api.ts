@@ -74,7 +74,10 @@ export interface RpcHandlerContext {
   readonly isUnpaged?: boolean
   /** The client came through gRPC: TTLs round down, and a woken lock request gets a write conflict unless it uses fair locking. */
   readonly followsTikv?: boolean
-  /** For Query, Export and StageBackup. `stop` runs if the client cancels the request or disconnects before the response, and must lead to one. */
+  /**
+   * For Query, Export and StageBackup. `stop` runs if the client cancels the request or disconnects before the
+   * response, and must lead to one.
+   */
   readonly onAbandoned?: (stop: () => void) => void
 }
 

@@ -72,7 +72,10 @@ export interface StoreStatus {
   /** Why it receives no leaders, or '' if it does. */
   readonly leaderBar: string
   readonly progress: StoreProgress | undefined
-  /** The time since its last heartbeat, or since the PD leader's election if that was later. A leader of release 0.4.0 omits it. */
+  /**
+   * The time since its last heartbeat, or since the PD leader's election if that was later. A leader of release 0.4.0
+   * omits it.
+   */
   readonly silentMs?: number | undefined
 }
 

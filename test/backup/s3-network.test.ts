@@ -1,4 +1,7 @@
-/** A store reaches S3 as BR does: through the host's proxy, and with the host's CAs. Only the test's proxy knows the name s3.test. */
+/**
+ * A store reaches S3 as BR does: through the host's proxy, and with the host's CAs. Only the test's proxy knows the
+ * name s3.test.
+ */
 import { once } from 'node:events'
 import { mkdirSync, copyFileSync, readFileSync } from 'node:fs'
 import http from 'node:http'

@@ -1,5 +1,6 @@
 /**
- * An S3 server on loopback with the responses of S3's API reference: objects, listings, permissions and errors. It checks no signature.
+ * An S3 server on loopback with the responses of S3's API reference: objects, listings, permissions and errors. It
+ * checks no signature.
  */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'

@@ -1,4 +1,7 @@
-/** Stores that use S3 for a client: with the documented permissions, and over a link that is slower than the command's time limit. */
+/**
+ * Stores that use S3 for a client: with the documented permissions, and over a link that is slower than the command's
+ * time limit.
+ */
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

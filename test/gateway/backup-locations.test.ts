@@ -1,4 +1,7 @@
-/** Each field of a request's storage backend, decoded as a store decodes it. The SDK's HTTP handler is replaced, and sends nothing. */
+/**
+ * Each field of a request's storage backend, decoded as a store decodes it. The SDK's HTTP handler is replaced, and
+ * sends nothing.
+ */
 import { Readable } from 'node:stream'
 import { S3Client } from '@aws-sdk/client-s3'
 import t from 'tap'

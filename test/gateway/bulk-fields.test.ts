@@ -1,6 +1,6 @@
 /**
- * The fields of Backup and ImportSST requests, one at a time, against a store that only records what it is asked. backup-locations.test.ts
- * follows the fields of a location further.
+ * The fields of Backup and ImportSST requests, one at a time, against a store that only records what it is asked.
+ * backup-locations.test.ts follows the fields of a location further.
  */
 import { once } from 'node:events'
 import { createServer } from 'node:net'

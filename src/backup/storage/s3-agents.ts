@@ -74,7 +74,10 @@ interface Patience {
   readonly closed: AbortSignal
 }
 
-/** Waits for a step in setting up a connection, and destroys the connection if the step fails. @returns the event's arguments */
+/**
+ * Waits for a step in setting up a connection, and destroys the connection if the step fails.
+ * @returns the event's arguments
+ */
 async function step(subject: Socket | http.ClientRequest, event: string, patience: Patience): Promise<unknown[]> {
   const timer = setTimeout(() => subject.destroy(timedOut('connecting has timed out')), patience.silenceMs)
   try {
@@ -101,7 +104,10 @@ async function open({ isTls, host, port }: Destination, more: ConnectionOptions,
   return socket
 }
 
-/** Connects to the destination. For plain HTTP through a proxy it connects to the proxy, which takes requests with absolute URLs. */
+/**
+ * Connects to the destination. For plain HTTP through a proxy it connects to the proxy, which takes requests with
+ * absolute URLs.
+ */
 async function dial(destination: Destination, patience: Patience): Promise<Socket> {
   const proxy = proxyFor(destination, process.env)
   if (proxy === undefined) return await open(destination, {}, patience)

@@ -8,22 +8,27 @@ export interface ClientOptions {
   readonly endpoint: string | undefined
   /** Whether buckets are addressed by path. Default: only with `endpoint`. */
   readonly isPathStyle?: boolean
-  /** The AWS region. Default: us-east-1, unless the credential chain is used and its profile or instance has a region. */
+  /**
+   * The AWS region. Default: us-east-1, unless the credential chain is used and its profile or instance has a region.
+   */
   readonly region: string | undefined
   /** The credentials for S3. Default: the AWS credential chain. */
   readonly credentials: S3ClientConfig['credentials'] | undefined
   /** How long a request is retried without progress. */
   readonly retryMs: number
   /**
-   * A remote client chose the endpoint, so the machine's AWS configuration cannot change it. Requests have a Via header, so that a karst
-   * node never trusts them as its own machine's.
+   * A remote client chose the endpoint, so the machine's AWS configuration cannot change it. Requests have a Via
+   * header, so that a karst node never trusts them as its own machine's.
    */
   readonly isOnBehalf?: boolean
 }
 
 const defaultRegion = 'us-east-1'
 const pauseMsMax = 2_000
-/** A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is sent again. */
+/**
+ * A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is
+ * sent again.
+ */
 const silenceMsMin = 10_000
 
 type RetryStrategy = Extract<S3ClientConfig['retryStrategy'], { readonly acquireInitialRetryToken: unknown }>
@@ -34,7 +39,10 @@ const retryToken = (count: number): RetryToken => ({
   getRetryDelay: () => (Math.min(pauseMsMax, 50 * 2 ** count) * (1 + Math.random())) / 2,
 })
 
-/** The client's own strategies count attempts. This one retries what the client classifies as temporary until the request is aborted. */
+/**
+ * The client's own strategies count attempts. This one retries what the client classifies as temporary until the
+ * request is aborted.
+ */
 const untilAborted: RetryStrategy = {
   acquireInitialRetryToken: () => Promise.resolve(retryToken(0)),
   refreshRetryTokenForRetry: (token, { errorType }) =>
@@ -66,8 +74,8 @@ export function openClient(options: ClientOptions): S3Client {
       httpAgent: s3Agent(false, limits),
       httpsAgent: s3Agent(true, limits),
     },
-    // Use the SDK's checksums only where required, because many other servers lack them. Uploads carry Content-MD5, and every file of a
-    // backup has a checksum of its own.
+    // Use the SDK's checksums only where required, because many other servers lack them. Uploads carry Content-MD5, and
+    // every file of a backup has a checksum of its own.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     expectContinueHeader: false,

@@ -101,8 +101,9 @@ function reasonOf(error: unknown): string {
 }
 
 /**
- * Runs around each attempt, after signing. It reads an object's body there, so that a connection that breaks during it is retried too.
- * An upload becomes a stream only there, because the SDK does not retry a request that it knows to have one.
+ * Runs around each attempt, after signing. It reads an object's body there, so that a connection that breaks during it
+ * is retried too. An upload becomes a stream only there, because the SDK does not retry a request that it knows to have
+ * one.
  */
 const watch =
   (attempts: Attempts, { headers, upload, consume }: AttemptOptions) =>

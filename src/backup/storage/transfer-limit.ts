@@ -1,5 +1,8 @@
 const timerMsMax = 2 ** 31 - 1
-/** Socket buffers and proxies accept about this much of an upload before the server reads it, and show no progress while they drain. */
+/**
+ * Socket buffers and proxies accept about this much of an upload before the server reads it, and show no progress while
+ * they drain.
+ */
 const bufferedBytesMax = 8 << 20
 const drainBytesPerMs = 64
 
@@ -8,8 +11,8 @@ export const drainMsOf = (bytes: number, limitMs: number): number =>
   Math.min(Math.min(bytes, bufferedBytesMax) / drainBytesPerMs, 2 * limitMs)
 
 /**
- * The time limit of a request with all its attempts. An attempt is never ended while it transfers bytes. Failed attempts are repeated
- * until `limitMs` after the last time that one of them got further than all before it.
+ * The time limit of a request with all its attempts. An attempt is never ended while it transfers bytes. Failed
+ * attempts are repeated until `limitMs` after the last time that one of them got further than all before it.
  */
 export class TransferLimit {
   readonly #limitMs: number

@@ -16,7 +16,10 @@ const systemFiles = [
 ]
 const systemFolders = ['/etc/ssl/certs', '/etc/pki/tls/certs']
 
-/** A store opens a client for each request, and parsing some hundred certificates is slow. So the result is kept for the process. */
+/**
+ * A store opens a client for each request, and parsing some hundred certificates is slow. So the result is kept for the
+ * process.
+ */
 let cached: { readonly key: string; readonly context: Promise<SecureContext> } | undefined
 
 export function trustedRoots(variables: Variables): Promise<SecureContext> {

@@ -26,7 +26,10 @@ export interface ExternalStorage {
 
 /** A store's access to external storage. The caller checks who is asking, and this checks what is asked for. */
 export interface ExternalStorages {
-  /** @param retryMs  how long an S3 request is retried without progress. Default: five minutes. @throws ExternalStorageError */
+  /**
+   * @param retryMs  how long an S3 request is retried without progress. Default: five minutes.
+   * @throws ExternalStorageError
+   */
   open(location: StorageLocation, retryMs?: number): Promise<ExternalStorage>
   /** Whether PD's `security.tidb-hosts` lists an IP address. */
   isTidbHost(address: string): Promise<boolean>

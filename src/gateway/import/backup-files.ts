@@ -13,8 +13,9 @@ export function unsupportedIn({ ssts, resolvedTs, requestType }: DownloadRequest
 /**
  * Whether a backup has the file `sibling` beside the file `name`. It needs no permission but to read objects.
  *
- * S3 denies access to a missing object, instead of reporting it as missing, if the client may not list the bucket. So a denial means
- * that the sibling is missing only if it persists after a successful read of `name` with the same credentials.
+ * S3 denies access to a missing object, instead of reporting it as missing, if the client may not list the bucket. So a
+ * denial means that the sibling is missing only if it persists after a successful read of `name` with the same
+ * credentials.
  * @throws ExternalStorageError
  */
 export async function hasSibling(

@@ -48,7 +48,10 @@ function storeOut(store: StoreMeta, port: Port): Sent<metapb.Store> {
   }
 }
 
-/** Converts stores to kvproto. It queries the schedulers, which know each store's last heartbeat and whether it is still being filled. */
+/**
+ * Converts stores to kvproto. It queries the schedulers, which know each store's last heartbeat and whether it is still
+ * being filled.
+ */
 async function storesOut(pd: PdClient, port: Port, clock: WallClock): Promise<readonly Sent<metapb.Store>[]> {
   const [stores, scheduling] = await Promise.all([
     pd.getStores(),
@@ -63,8 +66,8 @@ async function storesOut(pd: PdClient, port: Port, clock: WallClock): Promise<re
     return {
       ...storeOut(store, port),
       ...(state === 'preparing' && { nodeState: NodeState.Preparing }),
-      // BR skips a store whose last heartbeat is 100 s old, and never one that has none. So a store that has not reported to this PD
-      // leader gets the time of the election.
+      // BR skips a store whose last heartbeat is 100 s old, and never one that has none. So a store that has not
+      // reported to this PD leader gets the time of the election.
       ...(silentMs !== undefined && { lastHeartbeat: BigInt(Math.floor(nowMs - silentMs)) * 1_000_000n }),
     }
   })

@@ -22,7 +22,10 @@ export interface TimeLimits {
   readonly retryMs: number
 }
 
-/** Starts the time limits of a request. @param timeoutMs  that of its context; omitted if it only checks the location */
+/**
+ * Starts the time limits of a request.
+ * @param timeoutMs  that of its context; omitted if it only checks the location
+ */
 export type StartLimits = (target: ExportTarget | undefined, timeoutMs?: number) => TimeLimits
 
 /** @param nothing  an empty response, to which a failure of the storage is added */

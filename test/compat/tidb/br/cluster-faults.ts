@@ -11,7 +11,10 @@ import type { Testbed } from '../kit.js'
 import { br, checksums, expectRows, load, localUrl } from './kit.js'
 import { commit, deleteRange, expectValues, randomValues } from './rows.js'
 
-/** BR skips a store after 100 s without a heartbeat. PD restarts after the store has died, so its leader has never heard of that one. */
+/**
+ * BR skips a store after 100 s without a heartbeat. PD restarts after the store has died, so its leader has never heard
+ * of that one.
+ */
 export async function checkDeadStore(testbed: Testbed): Promise<void> {
   const sql = await connectSql(await testbed.startTidb())
   const cluster = testbed.cluster!
@@ -79,8 +82,8 @@ export async function checkRestoreAfterGc(testbed: Testbed): Promise<void> {
 }
 
 /**
- * One store misses the GC of the rows' deletes, and is down when the restore starts. BR needs every replica for its downloads, so the
- * store comes back while BR retries.
+ * One store misses the GC of the rows' deletes, and is down when the restore starts. BR needs every replica for its
+ * downloads, so the store comes back while BR retries.
  */
 export async function checkRestoreWithStoreDown(testbed: Testbed): Promise<void> {
   const cluster = await testbed.startCluster(eagerGc)

@@ -40,7 +40,10 @@ export const checksums = async (sql: Sql): Promise<Row[]> => [
   ...(await rows(sql, 'select count(*), bit_xor(crc32(concat_ws(",", id, n))) from shop.parts')),
 ]
 
-/** BR keeps a table's id, which is part of its CRC, if the target has not used that id. The first table moves the ids far enough. */
+/**
+ * BR keeps a table's id, which is part of its CRC, if the target has not used that id. The first table moves the ids
+ * far enough.
+ */
 export async function load(sql: Sql): Promise<void> {
   await sql.query(`create table test.ids (id int) partition by hash (id) partitions 20; drop table test.ids; create database shop; use shop;
     create table people (id int primary key auto_increment, name varchar(40), note mediumblob, unique key (name));
@@ -62,7 +65,10 @@ export async function withSource<T>(source: Testbed, backUp: (sql: Sql) => Promi
   return result
 }
 
-/** @param hasNewIds  the tables' ids differ from the source's, and so does their CRC. BR compares that itself, with the ids translated. */
+/**
+ * @param hasNewIds  the tables' ids differ from the source's, and so does their CRC. BR compares that itself, with the
+ * ids translated.
+ */
 export async function expectRows(sql: Sql, expected: readonly Row[], hasNewIds = false): Promise<void> {
   const comparable = (found: readonly Row[]): Row[] =>
     found.map(row => (hasNewIds && row.length === 5 ? row.toSpliced(2, 1) : row))

@@ -1,4 +1,7 @@
-/** Rows of API V1 without TiDB, through TiKV's protocol. Their keys start with `row`, and lie in one region for each kind. */
+/**
+ * Rows of API V1 without TiDB, through TiKV's protocol. Their keys start with `row`, and lie in one region for each
+ * kind.
+ */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { encodeBytes } from '../../../../src/common/memcomparable.js'

@@ -113,7 +113,9 @@ export const checkPermissions = withS3(async (testbed, s3) => {
   sql.destroy()
 })
 
-/** BR and the stores have the same environment, with a proxy and a private CA. Only that proxy knows the name s3.test. */
+/**
+ * BR and the stores have the same environment, with a proxy and a private CA. Only that proxy knows the name s3.test.
+ */
 export const checkProxy = withS3(async (testbed, s3) => {
   const files = new TestAuthority(join(testbed.folder, 'ca')).create().issue('s3', { hosts: 'DNS:s3.test' })
   const tls = createTlsServer({ cert: readFileSync(files.certPath), key: readFileSync(files.keyPath) }, s3.handle)
