@@ -11,7 +11,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
-import { huntNative, isInNativeReader } from './native-plants.mjs'
+import { huntInModel, huntNative, isInNativeReader } from './native-plants.mjs'
 import { buildPlanted, isSimulated, levelsOf, ownPlants, readPlants } from './plants.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
@@ -82,6 +82,10 @@ function say(plant, result, flags) {
 async function huntOne(plant, folder, flags) {
   const { mistakes } = plant
   if (mistakes.length > 0) return { status: 'stale', mistakes }
+  if (plant.isForModel) {
+    const known = flags.from === undefined && plant.known !== undefined ? [plant.known] : []
+    return await huntInModel(plant, mkdtempSync(join(folder, 'model-')), [...known, { from: Number(flags.from ?? 1), seeds: Number(flags.seeds) }])
+  }
   if (isInNativeReader(plant)) return await huntNative(plant, mkdtempSync(join(folder, 'native-')))
   if (!isSimulated(plant)) return { status: 'elsewhere', mistakes: ['it fits, and sits where no simulated code is'] }
   const bundle = join(folder, `${plant.name.replace(/[^\w-]/g, '_')}.js`)

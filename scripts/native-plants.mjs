@@ -1,10 +1,11 @@
 // Bugs on purpose in the native reader of MVCC records. No simulator runs that code: the differential test has to find them.
+// Bugs with `level = "model"`, in the addon or in TypeScript, are for the engine's model test.
 import { execFile } from 'node:child_process'
 import { cpSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { plantedFiles } from './plants.mjs'
+import { buildPlanted, plantedFiles } from './plants.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const run = promisify(execFile)
@@ -15,7 +16,7 @@ export const isInNativeReader = ({ changes }) => changes.every(({ file }) => fil
 async function buildAddon(plant, folder) {
   for (const part of ['native', 'binding.gyp', 'build']) cpSync(join(root, part), join(folder, part), { recursive: true, preserveTimestamps: true })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
-  for (const [file, text] of plantedFiles(plant)) writeFileSync(join(folder, file), text)
+  for (const [file, text] of plantedFiles(plant)) if (file.startsWith('native/')) writeFileSync(join(folder, file), text)
   await run('make', ['-C', join(folder, 'build'), '--assume-old=Makefile', 'BUILDTYPE=Release'])
   return join(folder, 'build/Release/karst.node')
 }
@@ -31,4 +32,33 @@ export async function huntNative(plant, folder) {
   const where = { level: 'native', seconds: ((performance.now() - started) / 1_000).toFixed(1) }
   return seed === undefined ? { status: 'not found', ...where }
     : { status: 'found', seed: Number(seed), rule: 'the native reader answers as the reference', ...where }
+}
+
+/** @returns the first seed that fails in the model test's program `main`, or undefined */
+async function failingSeed(main, addon, { from, seeds }) {
+  const flags = [main, '--from', String(from), '--seeds', String(seeds), '--no-shrink']
+  const { stdout, stderr } = await run(process.execPath, flags, { env: { ...process.env, KARST_ADDON: addon } }).catch(error => error)
+  if (!/seeds passed/.test(stdout)) throw new Error(`the model test did not finish: ${stderr}`)
+  const seed = /^seed (\d+) failed/m.exec(stdout)?.[1]
+  return seed === undefined ? undefined : Number(seed)
+}
+
+/** @param runs  ranges of seeds, as { from, seeds } @returns a row of hunt-plants.mjs */
+export async function huntInModel(plant, folder, runs) {
+  const started = performance.now()
+  const [main, cleanAddon] = [join(folder, 'main.js'), join(root, 'build/Release/karst.node')]
+  let addon = cleanAddon
+  try {
+    await buildPlanted(plant, main, false, 'import "./test/engine/model/main.ts"')
+    if (plant.changes.some(({ file }) => file.startsWith('native/'))) addon = await buildAddon(plant, folder)
+  } catch (error) {
+    return { status: 'stale', mistakes: [`it does not build: ${/error: .*/.exec(error.stderr)?.[0] ?? error.message}`] }
+  }
+  let seed
+  for (const range of runs) seed ??= await failingSeed(main, addon, range)
+  const where = { level: 'model', seconds: ((performance.now() - started) / 1_000).toFixed(1) }
+  if (seed === undefined) return { status: 'not found', ...where }
+  const rule = 'the engine reads as its model'
+  const failsClean = await failingSeed(join(root, 'dist/test/engine/model/main.js'), cleanAddon, { from: seed, seeds: 1 }) !== undefined
+  return { status: 'found', seed, rule, ...(failsClean && { cleanRule: rule }), ...where }
 }

@@ -5,7 +5,7 @@
 //   oracle = "a leader counts replicas only …"      the rule that should break; may be absent
 //   disks = true                                    it shows only where disks fail, too (`karst sim --disks`)
 //   seed = 1697                                     a seed that found it, which is tried first; may be absent
-//   level = "raft"                                  the level of that seed; absent: cluster
+//   level = "raft"                                  the level of that seed; absent: cluster. "model": the engine's model test searches for it
 //   [[change]]                                      one or more, made in this order
 //   file = "src/raft/raft-replication.ts"           from the root; TypeScript of src/ is hunted in the simulator, native/mvcc/* by its differential test
 //   find = '''exact text that is there once'''
@@ -38,9 +38,10 @@ function readPlant(path) {
   for (const key of Object.keys(said)) if (!['name', 'what', 'oracle', 'disks', 'seed', 'level', 'change'].includes(key)) mistake(`nobody knows the key ${key}`)
   for (const key of ['name', 'what', 'oracle']) if (typeof said[key] === 'string') plant[key] = said[key]
   plant.disks = said.disks === true
+  plant.isForModel = said.level === 'model'
   if (Number.isSafeInteger(said.seed) && said.seed >= 0) plant.known = { level: said.level ?? 'cluster', from: said.seed, seeds: 1 }
   else if (said.seed !== undefined) mistake('seed must be a whole number, 0 or greater')
-  if (![undefined, 'raft', 'cluster'].includes(said.level)) mistake('level must be "raft" or "cluster"')
+  if (![undefined, 'raft', 'cluster', 'model'].includes(said.level)) mistake('level must be "raft", "cluster" or "model"')
   if (!Array.isArray(said.change) || said.change.length === 0) mistake('there is no [[change]]')
   else for (const { file, find, put = '' } of said.change) {
     if ([file, find, put].every(text => typeof text === 'string') && find !== '') plant.changes.push({ file, find, put })
@@ -71,15 +72,17 @@ export function levelsOf({ changes }) {
   return changes.some(({ file }) => /^src\/(raft|sim)\//.test(file)) ? ['raft', 'cluster'] : ['cluster']
 }
 
-export const isSimulated = ({ changes }) => changes.some(({ file }) => /^src\/.*\.ts$/.test(file))
+export const isSimulated = ({ changes, isForModel }) => !isForModel && changes.some(({ file }) => /^src\/.*\.ts$/.test(file))
 
-/** The simulator with the plant in it, as one module that exports runSeed, runTwice and report. */
-export async function buildPlanted(plant, outfile, sourcemap = false) {
+const simulator = 'export { runSeed, runTwice } from "./src/sim/run.ts"; export { report } from "./src/sim/outcome.ts"'
+
+/** The simulator with the plant in it, as one module that exports runSeed, runTwice and report. `contents` names another entry point. */
+export async function buildPlanted(plant, outfile, sourcemap = false, contents = simulator) {
   const texts = plantedFiles(plant)
   await build({
     absWorkingDir: root, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node', target: 'node20',
     sourcemap, logLevel: 'silent',
-    stdin: { contents: 'export { runSeed, runTwice } from "./src/sim/run.ts"; export { report } from "./src/sim/outcome.ts"', resolveDir: root },
+    stdin: { contents, resolveDir: root },
     plugins: [{
       name: 'plant',
       setup: ({ onLoad }) => {

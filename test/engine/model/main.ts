@@ -1,0 +1,57 @@
+/** npm run test:model -- [--from N] [--seeds M] [--keep-going] [--no-shrink] [--plan FILE] */
+import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { planOf } from './generate.js'
+import { runPlan } from './run.js'
+import type { Counts } from './run.js'
+import { describeFailure, shrink } from './shrink.js'
+import type { Plan } from './steps.js'
+
+const { values: flags } = parseArgs({
+  options: {
+    from: { type: 'string', default: '1' },
+    seeds: { type: 'string', default: '100' },
+    plan: { type: 'string' },
+    'keep-going': { type: 'boolean' },
+    'no-shrink': { type: 'boolean' },
+  },
+})
+
+const shrinkMsMax = 120_000
+
+async function replay(path: string): Promise<boolean> {
+  const plan = JSON.parse(readFileSync(resolve(process.env['INIT_CWD'] ?? '.', path), 'utf8')) as Plan
+  const failure = await runPlan(plan)
+  console.log(failure === undefined ? 'passed' : `failed after ${failure.steps} steps: ${failure.message}`)
+  return failure === undefined
+}
+
+async function runSeeds(from: number, seeds: number): Promise<boolean> {
+  const counts: Counts = {}
+  let [passed, failed] = [0, 0]
+  for (let seed = from; seed < from + seeds && (failed === 0 || flags['keep-going']); seed++) {
+    const plan = planOf(seed)
+    const failure = await runPlan(plan, counts)
+    if (failure === undefined) {
+      passed++
+      continue
+    }
+    failed++
+    if (flags['no-shrink']) console.log(`seed ${seed} failed: ${failure.message}`)
+    else console.log(describeFailure(seed, await shrink({ plan, failure }, runPlan, shrinkMsMax)))
+  }
+  const { user, system } = process.cpuUsage()
+  const done = Object.entries(counts).map(([name, count]) => `${count} ${name}`)
+  console.log(
+    `${passed} seeds passed and ${failed} failed, in ${Math.round((user + system) / 1e6)} s of CPU: ${done.join(', ')}`,
+  )
+  return failed === 0
+}
+
+const [from, seeds] = [Number(flags.from), Number(flags.seeds)]
+if (!Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || from < 0 || seeds < 1 || from + seeds > 2 ** 32) {
+  console.error('--from and --seeds are whole numbers whose sum is at most 2^32, such as --from 5000 --seeds 200')
+  process.exit(2)
+}
+process.exitCode = (await (flags.plan === undefined ? runSeeds(from, seeds) : replay(flags.plan))) ? 0 : 1

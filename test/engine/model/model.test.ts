@@ -1,0 +1,35 @@
+// Two real engines with different compaction and GC schedules read as a simple model does. `npm run test:model` runs more seeds.
+import t from 'tap'
+import { rounds } from '../../long.js'
+import { seed as firstSeed } from '../../seed.js'
+import { planOf } from './generate.js'
+import { runPlan } from './run.js'
+import type { Failure } from './run.js'
+import { describeFailure, shrink } from './shrink.js'
+import type { Plan } from './steps.js'
+
+t.test('random steps leave both engines equal to the model', async t => {
+  for (let seed = firstSeed; seed < firstSeed + rounds(12, 200); seed++) {
+    const plan = planOf(seed)
+    const failure = await runPlan(plan)
+    if (failure === undefined) t.pass(`seed ${seed}`)
+    else return void t.fail(describeFailure(seed, await shrink({ plan, failure }, runPlan, 30_000)))
+  }
+})
+
+t.test('a failure shrinks to the steps that cause it', async t => {
+  const run = ({ steps }: Plan): Promise<Failure | undefined> => {
+    const commit = steps.findIndex(step => step.op === 'commit' && 0 in step.keys)
+    const compact = steps.findIndex((step, at) => at > commit && step.op === 'compact')
+    return Promise.resolve(commit < 0 || compact < 0 ? undefined : { steps: compact + 1, message: 'lost' })
+  }
+  const plan = planOf(1)
+  const shrunk = await shrink({ plan, failure: (await run(plan))! }, run)
+  t.same(
+    shrunk.plan.steps.map(step => ('keys' in step ? [step.op, ...Object.keys(step.keys)] : [step.op])),
+    [['commit', '0'], ['compact']],
+  )
+  const report = describeFailure(1, shrunk)
+  t.same(JSON.parse(report.slice(report.indexOf('{'), report.lastIndexOf('}') + 1)), shrunk.plan, 'it prints the plan')
+  t.match(report, 'npm run test:model -- --from 1 --seeds 1')
+})

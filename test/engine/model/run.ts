@@ -1,0 +1,225 @@
+/** Runs a plan on two stores and on the model. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { emptyBytes } from '../../../src/common/bytes.js'
+import { PackedRows } from '../../../src/common/rows.js'
+import { Cf } from '../../../src/engine/api.js'
+import { shortValueBytesMax } from '../../../src/mvcc/write.js'
+import { recordsOf } from '../../../src/txn/direct-ingest.js'
+import { seededRandom } from '../../raft/random.js'
+import { flushed } from '../helpers.js'
+import { checkedBackup } from './backups.js'
+import type { Backup } from './backups.js'
+import * as model from './model.js'
+import type { Rows } from './model.js'
+import { checkReads, readTimes } from './reads.js'
+import type { Expected } from './reads.js'
+import { entriesOf, keyOf, rangeOf, regionCount, tsOf, valueOf } from './steps.js'
+import type { Changes, Plan, Proposal, Step } from './steps.js'
+import { deleteRows, Store } from './store.js'
+import type { Entry } from './store.js'
+import { outcomeRecords, prewriteRecords } from './transactions.js'
+import type { Txn } from './transactions.js'
+
+type Ingest = Extract<Proposal, { op: 'import' | 'restore' }>
+
+export interface Failure {
+  /** The number of steps that ran, including the one that failed. */
+  readonly steps: number
+  readonly message: string
+}
+
+/** How often something happened, such as an accepted ingest. It shows that the seeds reach what they are meant to. */
+export type Counts = Record<string, number>
+
+/** A crash here only closes the engine, so syncs prove nothing, and a memory file system saves their time. */
+const parentFolder = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
+
+/** After the last step, it reads every replica at every timestamp that matters. */
+export async function runPlan({ engines, steps }: Plan, counts: Counts = {}): Promise<Failure | undefined> {
+  const folder = mkdtempSync(join(parentFolder, 'karst-model-'))
+  let onError: (error: unknown) => void = () => {}
+  const backgroundError = new Promise<never>((_, reject) => (onError = reject))
+  const stores = engines.map((shape, id) => new Store(join(folder, String(id)), shape, onError))
+  const cluster = new Cluster(stores, counts)
+  let begun = 0
+  try {
+    for (const step of steps) {
+      begun++
+      await Promise.race([backgroundError, cluster.run(step)])
+    }
+    await Promise.race([backgroundError, cluster.readAll()])
+    return undefined
+  } catch (error) {
+    return { steps: begun, message: error instanceof Error ? error.message : String(error) }
+  } finally {
+    for (const store of stores) store.stop()
+    rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
+  }
+}
+
+/** The model's rows for the changes of a transaction or an import. */
+function rowsOf(changes: Changes, startTs: number, commitTs: number): Rows {
+  const found = entriesOf(changes).flatMap(([key, change]): model.Found[] =>
+    change === 'lock'
+      ? []
+      : [{ key, startTs, commitTs, value: change === 'delete' ? 'deleted' : valueOf(startTs, key, change) }],
+  )
+  return model.rowsOf(found, shortValueBytesMax)
+}
+
+class Cluster {
+  readonly #stores: readonly Store[]
+  readonly #counts: Counts
+  /** The committed entries of each region. */
+  readonly #logs = Array.from({ length: regionCount }, (): Entry[] => [])
+  readonly #backups = new Map<number, Backup>()
+
+  constructor(stores: readonly Store[], counts: Counts) {
+    this.#stores = stores
+    this.#counts = counts
+  }
+
+  async run(step: Step): Promise<void> {
+    const [store, other] = [this.#stores[step.store]!, this.#stores[1 - step.store]!]
+    switch (step.op) {
+      case 'safePoint':
+        return store.learnSafePoint(step.ts)
+      case 'collect':
+        return await store.process.collect(step.timers)
+      case 'flush':
+        return await flushed(store.engine)
+      case 'crash':
+        this.#count('crashes')
+        return store.crash()
+      case 'compact':
+        return await store.compact(
+          step.cf === 'write' ? Cf.Write : Cf.Default,
+          rangeOf(0, step.from, step.to),
+          step.waits,
+        )
+      case 'apply':
+        return await store.apply(step.region, this.#logs[step.region]!, step.entries, step.crash)
+      case 'read':
+        return await this.#read(store, step.region, step.seed)
+      case 'leave':
+        if (store.replicas[step.region] && other.replicas[step.region]) await store.leave(step.region)
+        return
+      case 'dropFiles':
+        if (store.replicas[step.region]) return
+        this.#count('file drops')
+        return await store.dropFiles(step.region, step.crash)
+      case 'install':
+        if (!other.replicas[step.region]) return
+        this.#count('snapshots')
+        return await store.install(step.region, await this.#leader(other, step.region))
+      default:
+        return await this.#lead(await this.#leader(store.replicas[step.region] ? store : other, step.region), step)
+    }
+  }
+
+  async readAll(): Promise<void> {
+    for (const store of this.#stores)
+      for (let region = 0; region < regionCount; region++) await this.#read(store, region)
+  }
+
+  /** Compares a replica with the model at its applied index: at three timestamps, or without a seed at all of them. */
+  async #read(store: Store, region: number, seed?: number): Promise<void> {
+    if (!store.servesReads(region)) return
+    const expected = this.#expected(region, store.replicas[region]!.visibleIndex)
+    const random = seededRandom(seed ?? 0)
+    const all = readTimes(expected.rows, store.safePoint)
+    const times = seed === undefined ? all : new Set([all[0]!, all[random.below(all.length)]!, Infinity])
+    const name = `store ${this.#stores.indexOf(store)}`
+    for (const ts of times) {
+      this.#count('reads')
+      await checkReads({ name, region, records: store.engine.records, expected }, ts, random)
+    }
+  }
+
+  async #leader(store: Store, region: number): Promise<Store> {
+    await store.apply(region, this.#logs[region]!)
+    return store
+  }
+
+  async #lead(leader: Store, step: Proposal | Extract<Step, { op: 'backup' }>): Promise<void> {
+    const { region } = step
+    const { rows } = this.#expected(region)
+    switch (step.op) {
+      case 'commit':
+      case 'rollback':
+        return await this.#transact(leader, step, rows)
+      case 'deleteRange': {
+        const records = deleteRows(rangeOf(region, step.from, step.to)).finish()
+        return await this.#write(leader, region, records, { rows: model.deleteRange(rows, step.from, step.to) })
+      }
+      case 'backup': {
+        const [ts, since] = [Math.max(step.ts, leader.safePoint), step.since && Math.max(step.since, leader.safePoint)]
+        const backup = await checkedBackup(leader.engine, rows, { region, ts, since })
+        this.#count('exports')
+        if (backup !== undefined) this.#backups.set(step.id, backup)
+        return
+      }
+      case 'import': {
+        const changes = entriesOf(step.keys)
+        const packed = changes.map(([key, change]) => ({
+          key: keyOf(region, key),
+          value: change === 'delete' ? emptyBytes : valueOf(step.ts, key, change),
+        }))
+        const isDelete = Uint8Array.from(changes, ([, change]) => Number(change === 'delete'))
+        const records = recordsOf(PackedRows.of(packed), tsOf(step.ts), shortValueBytesMax, isDelete)
+        return await this.#ingest(leader, step, [records], rowsOf(step.keys, step.ts, step.ts))
+      }
+      case 'restore': {
+        const backup = this.#backups.get(step.backup)
+        if (backup === undefined) return
+        const { values, records, rows: all } = backup
+        if (step.part === 'values') return await this.#ingest(leader, step, [values], { ...all, versions: [] })
+        if (step.part === 'records') return await this.#ingest(leader, step, [records], { ...all, values: [] })
+        return await this.#ingest(leader, step, [values, records], all)
+      }
+    }
+  }
+
+  async #transact(leader: Store, txn: Txn, rows: Rows): Promise<void> {
+    const { op, region, ts, keys } = txn
+    await this.#write(leader, region, prewriteRecords(leader.engine, txn), { rows, lockTs: ts })
+    const after = op === 'commit' ? model.add(rows, rowsOf(keys, ts, ts + 1)) : rows
+    await this.#write(leader, region, outcomeRecords(leader.engine, txn), { rows: after })
+  }
+
+  async #write(leader: Store, region: number, command: Uint8Array, expected: Expected): Promise<void> {
+    this.#logs[region]!.push({ command, expected })
+    await leader.apply(region, this.#logs[region]!)
+  }
+
+  /** Proposes an ingest. Even the leader applies it only in a later step, so that its GC can advance in between. */
+  async #ingest(leader: Store, step: Ingest, batches: readonly Uint8Array[], added: Rows): Promise<void> {
+    const { region, mayUndelete } = step
+    const files = batches.filter(({ length }) => length > 0)
+    if (files.length === 0) return
+    const { rows } = this.#expected(region)
+    const staged = await leader.stage(files)
+    const outcome = await leader.process.propose(staged, mayUndelete, records =>
+      this.#write(leader, region, records, { rows }),
+    )
+    for (const file of staged) leader.engine.ingestFiles.remove(file)
+    if ('kind' in outcome) {
+      this.#count('refused ingests')
+      if (model.mayRefuse(rows, added, mayUndelete ? 0 : leader.safePoint)) return
+      throw new Error(`the leader refused an ingest without a reason in the model: ${JSON.stringify(outcome)}`)
+    }
+    this.#count('ingests')
+    const expected = { rows: model.ingest(rows, added, leader.safePoint) }
+    this.#logs[region]!.push({ command: { files, history: outcome }, expected })
+  }
+
+  #expected(region: number, index = this.#logs[region]!.length): Expected {
+    return this.#logs[region]![index - 1]?.expected ?? { rows: model.noRows }
+  }
+
+  #count(name: string): void {
+    this.#counts[name] = (this.#counts[name] ?? 0) + 1
+  }
+}
