@@ -1,4 +1,5 @@
-import { utf8 } from '../../src/common/bytes.js'
+import { deepEqual } from 'node:assert/strict'
+import { fromUtf8, utf8 } from '../../src/common/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import type { KeyError } from '../../src/common/key-error.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
@@ -71,4 +72,50 @@ test('a timestamp ahead of PD, unordered keys and raw keys are refused', async t
   t.match(check(utf8('r\0\0\0a')), { reason: /must start with/ })
   t.match(check(new Uint8Array()), { reason: /empty/ })
   t.match(check(key('k'.repeat(9_000))), { limit: 'keyBytesMax' })
+})
+
+async function ingestOne(name: string, commitTs: Ts, value?: string): Promise<void> {
+  const [puts, deletes] = value === undefined ? [[], [key(name)]] : [[{ key: key(name), value: utf8(value) }], []]
+  const route = await client.routeOf(key(name))
+  const request = { context: contextOf(route), commitTs, rows: PackedRows.of(puts), deletes }
+  deepEqual(await client.call('KvIngest', route.leader!.storeId, request), {
+    answered: true,
+    result: { ok: true, value: { errors: [] } },
+  })
+}
+
+async function valueAt(name: string, ts: Ts): Promise<string | undefined> {
+  const at = {
+    ts,
+    isolation: 'SI',
+    resolvedLocks: [],
+    committedLocks: [],
+    isReplicaRead: false,
+    needCommitTs: false,
+  } as const
+  const [row] = (await client.ask('KvGet', key(name), { at, keys: [key(name)] })).rows.unpack()
+  return row && fromUtf8(row.value)
+}
+
+const filesIngested = (): number[] => cluster.world.storeHosts.map(host => host.store!.metrics().ingests_total!)
+
+test('a version under a newer change is ingested as a file, and stays hidden by it', async t => {
+  const [first, second] = [await pd.tso(1), await pd.tso(1)]
+  await ingestOne('hidden', second)
+  t.same(filesIngested(), [0, 0, 0])
+  await ingestOne('hidden', first, 'old')
+  t.same([await valueAt('hidden', first), await valueAt('hidden', second)], ['old', undefined])
+  await cluster.pause(500)
+  t.same(filesIngested(), [1, 1, 1])
+})
+
+test('below the safe point every replica forgets a later Delete, whether or not it had collected it', async t => {
+  const [first, second] = [await pd.tso(1), await pd.tso(1)]
+  await ingestOne('restored', second)
+  const safePoint = await pd.tso(1)
+  for (const host of cluster.world.storeHosts) host.store!.onSafePoint(safePoint)
+  await ingestOne('restored', first, 'old')
+  t.equal(await valueAt('restored', await pd.tso(1)), 'old')
+  await cluster.pause(500)
+  t.same(filesIngested(), [2, 2, 2])
 })

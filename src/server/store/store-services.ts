@@ -10,6 +10,7 @@ import { createRawHandlers } from '../../rawkv/raw-service.js'
 import type { StoreApi, TtlClock } from '../../store/api.js'
 import type { RpcHandlers } from '../../transport/api.js'
 import { ingestFiles } from '../../txn/ingest/ingest-files.js'
+import { ingestRows } from '../../txn/ingest/old-rows.js'
 import { stageRows } from '../../txn/ingest/stage-rows.js'
 import type { Txns } from '../../txn/txn-service.js'
 import { surveyLocks } from '../pd/lock-survey.js'
@@ -22,12 +23,20 @@ const engineKeyBytesMax = Math.ceil((limits.keyBytesMax + 4) / 8 + 1) * 9
 
 /** A store's request handlers: raw keys, transactions, administration, and snapshots from other stores. */
 export function storeHandlers(store: StoreApi, env: Env, txns: Txns, ttlClock?: TtlClock): RpcHandlers {
+  const stage = stageRows(store, checkRawRow)
   return {
     ...createRawHandlers(store, env, ttlClock),
     ...bulkRawHandlers(store),
     ...txns.handlers,
     ...store.ingests.handlers,
-    StageRows: stageRows(store, checkRawRow),
+    StageRows: stage,
+    KvIngest: ingestRows({
+      store,
+      random: env.random,
+      write: txns.handlers.KvIngest!,
+      stage,
+      ingest: ingestFiles({ ...txns.ingestGuards, store, mayUndelete: true }),
+    }),
     IngestFiles: ingestFiles({ ...txns.ingestGuards, store }),
     ...localRoutes(store),
     GetSafeTs: ({ start, end }, respond) => {

@@ -1,11 +1,12 @@
 import type { Ts } from '../../common/ids.js'
-import { ok } from '../../common/result.js'
+import { err, ok } from '../../common/result.js'
 import { tsNext } from '../../common/ts-codec.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { unknownChange } from '../../mvcc/last-change.js'
 import { newWrite, WriteType } from '../../mvcc/write.js'
 import { readVersions } from './decide.js'
 import type { Action } from './decide.js'
+import { writeConflict } from './key-errors.js'
 
 export interface IngestRequest {
   readonly commitTs: Ts
@@ -13,12 +14,20 @@ export interface IngestRequest {
   readonly rows: readonly { readonly key: Uint8Array; readonly value: Uint8Array | undefined }[]
 }
 
-/** Writes committed versions without locks or conflict checks. Their start timestamp is `commitTs` too. */
+/**
+ * Writes committed versions without locks. Their start timestamp is `commitTs` too. It writes nothing if a key has a newer change, because
+ * such rows are ingested as a file (ingest/old-rows.ts).
+ */
 export const ingest: Action<IngestRequest, undefined> = {
   name: 'ingest',
   reads: ({ rows, commitTs }) => rows.map(({ key }) => readVersions(key, commitTs)),
   latestTs: ({ commitTs }) => commitTs,
   run({ rows, commitTs }, views, changes) {
+    for (const view of views) {
+      const { data } = view
+      if (data !== undefined && data.commitTs > commitTs && data.write.startTs !== commitTs)
+        return err([writeConflict({ startTs: commitTs, primary: view.key }, view, data, 'Optimistic')])
+    }
     for (const [at, view] of views.entries()) {
       const { value } = rows[at]!
       const isLong = value !== undefined && value.length > changes.shortValueBytes
@@ -37,13 +46,12 @@ export const ingest: Action<IngestRequest, undefined> = {
 }
 
 /**
- * The commit timestamp at which to store an ingested version. If it is the key's newest change, it goes above any Lock and Rollback
- * records, because their last-change pointers would make readers skip it.
+ * The commit timestamp at which to store an ingested version. It goes above any Lock and Rollback records,
+ * because their last-change pointers would make readers skip it.
  */
 function positionOf(view: KeyView, commitTs: Ts): Ts {
   const { newestTs } = view
   if (newestTs < commitTs) return commitTs
   const { data } = view
-  if (data?.write.startTs === commitTs) return data.commitTs
-  return data !== undefined && data.commitTs > commitTs ? commitTs : tsNext(newestTs)
+  return data?.write.startTs === commitTs ? data.commitTs : tsNext(newestTs)
 }
