@@ -157,6 +157,15 @@ t.test('long values alone are refused under a later Delete, whose GC would remov
   t.match(stores.ingest(values(25n)), { ok: true })
 })
 
+t.test('GC removes long values that came alone on all replicas, although one had collected their records', async t => {
+  const stores = new Collecting()
+  stores.mustIngest(concatBytes(values(10n), commits(10n)), short(20n))
+  stores.collect(30n, [3], '20×100')
+  stores.mustIngest(values(10n), deletes(40n))
+  stores.collect(50n, [1, 2, 3])
+  t.same(stores.heldByAll(Cf.Default), ['', '', ''])
+})
+
 t.test('an ingest under more Deletes than its entry can carry is refused', async t => {
   const stores = new Collecting()
   const many = Array.from({ length: 1_100 }, (_, at) => encodeBytes(utf8(`${10_000 + at}`.padEnd(3_600))))

@@ -35,7 +35,7 @@ export interface IngestEntry {
 export interface KeyHistory {
   /** The leader's GC safe point. */
   readonly safePoint: Ts
-  /** A packed batch: the Delete records above the safe point that hide ingested versions. */
+  /** A packed batch: the Deletes above the safe point that hide ingested versions, and the hidden commit records of ingested values. */
   readonly deletes: Uint8Array
 }
 

@@ -6,6 +6,9 @@
  *
  *   at or below it   the leader has none left, or it refuses the ingest   every replica collects the ingested keys up to that safe point
  *   above it         the leader has them all, and the entry carries them  every replica writes them again
+ *
+ * A long value is likewise removed together with its commit record, and stays if it is ingested afterwards. So an entry of long values
+ * alone also carries their commit records, if a replica with a later safe point may have collected them.
  */
 import { compareBytes, toHex } from '../../common/bytes.js'
 import { isUnreadable } from '../../common/errors.js'
@@ -13,7 +16,7 @@ import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { tsBytes, tsZero } from '../../common/ts-codec.js'
+import { tsBytes, tsMax, tsZero } from '../../common/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { StagedFile } from '../../engine/api.js'
 import { BatchWriter, readBatch } from '../../engine/batch-writer.js'
@@ -50,15 +53,17 @@ export function examineKeys(
   // A file of long values is covered by the walk of its commit records, if they come in the same ingest.
   const walked = files.filter(file => file.newestTs !== tsZero || !commitFiles.some(other => mayShareKeys(file, other)))
   const found = new BatchWriter()
+  const isCollectable = collectableRecords(rules, ports.safePoint.ts)
   let oldest: ExistingRow | undefined
   const refusal = (): ServerError | undefined => {
     if (!mayUndelete && oldest !== undefined && tsOf(oldest.key) <= ports.safePoint.ts)
       return refused(`${versionText(oldest)}, below the GC safe point ${ports.safePoint.ts}`)
     if (found.bytes <= ingestLimits.deletesBytesMax) return undefined
-    return refused(`the records of later deletes of the files' keys have over ${ingestLimits.deletesBytesMax} bytes`)
+    return refused(`the records of later changes of the files' keys have over ${ingestLimits.deletesBytesMax} bytes`)
   }
   const visit = (rows: readonly ExistingRow[], next: () => void): void => {
     for (const row of rows) {
+      if (row.file.newestTs === tsZero && isCollectable(row)) found.put(Cf.Write, row.key, row.value)
       if (!rules.isDelete(row.value) || tsOf(row.key) <= row.ingestedTs) continue
       // GC of the Delete removes the value too, on some replicas before the value's commit record arrives and on others after.
       if (row.file.newestTs === tsZero) return done(err(refused(`the long value of ${versionText(row)}`)))
@@ -73,9 +78,23 @@ export function examineKeys(
     const error = failure === undefined ? refusal() : busy(`cannot read the files' keys: ${failure.message}`)
     if (error !== undefined) return done(err(error))
     const [safePoint, deletes] = [ports.safePoint.ts, new BatchWriter()]
-    for (const { key, value } of readBatch(found.view())) if (tsOf(key) > safePoint) deletes.put(Cf.Write, key, value)
+    for (const { key, value } of readBatch(found.view()))
+      if (tsOf(key) > safePoint || !rules.isDelete(value)) deletes.put(Cf.Write, key, value)
     done(ok({ safePoint, deletes: deletes.finish() }))
   })
+}
+
+/** A filter for the rows of a walk: the records that may point to a value of the file, and that only a later safe point makes garbage. */
+function collectableRecords(rules: VersionedRows, safePoint: Ts): (row: ExistingRow) => boolean {
+  let current: { readonly engineKey: Uint8Array; readonly now: Classify; readonly later: Classify } | undefined
+  return row => {
+    const { engineKey, ingestedTs } = row
+    if (engineKey !== current?.engineKey)
+      current = { engineKey, now: rules.classifierAt(safePoint), later: rules.classifierAt(tsMax) }
+    const [now, later] = [verdictOf(current.now, row), verdictOf(current.later, row)]
+    const valueKey = now === 'keep' && later === 'drop' ? rules.longValueKey(row) : undefined
+    return valueKey !== undefined && tsOf(valueKey) >= ingestedTs
+  }
 }
 
 /** Compares without the timestamps, which differ between a long value and its commit record. */

@@ -5,7 +5,8 @@ import type { KeyRange } from '../../common/key-range.js'
 import { ceilDecoded } from '../../common/memcomparable.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { laterTs, readTs, tsBytes, tsZero } from '../../common/ts-codec.js'
+import { isTxnValueKey } from '../../common/row-kinds.js'
+import { laterTs, readTs, tsBytes, tsMax, tsZero } from '../../common/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { Row } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -56,7 +57,9 @@ export function ingestFiles(ports: IngestFilesPorts): RpcHandler<'IngestFiles'> 
     }
     ports.store.ingests.prepare(context, fileIds, prepared => {
       if (!prepared.ok) return respond(prepared)
-      if (prepared.value.files.every(({ newestTs }) => newestTs === tsZero))
+      if (
+        prepared.value.files.every(({ newestTs, smallest }) => newestTs === tsZero && !isTxnValueKey(smallest.length))
+      )
         return prepared.value.propose(() => {}, done)
       const { regionId } = context
       const start = (): void => {
@@ -107,7 +110,7 @@ class VersionIngest {
     this.#oldestTs = prepared.files
       .map(({ oldestTs }) => oldestTs)
       .filter(ts => ts !== tsZero)
-      .reduce((low, ts) => (ts < low ? ts : low))
+      .reduce((low, ts) => (ts < low ? ts : low), tsMax)
   }
 
   run(): void {
@@ -121,6 +124,7 @@ class VersionIngest {
         // Once an empty write is visible, so are all commands that were proposed before it.
         store.write(this.#context, this.#prepared.range, emptyBytes, written => {
           if (!written.ok) return this.#fail(written)
+          if (this.#oldestTs === tsMax) return this.#proposeValues()
           store.read(this.#context, this.#prepared.range, viewed => {
             if (!viewed.ok) return this.#fail(viewed)
             this.#erase(viewed.value, Cf.Lock, () => this.#erase(viewed.value, Cf.Write, () => this.#propose()))
@@ -128,6 +132,12 @@ class VersionIngest {
         })
       },
     )
+  }
+
+  /** Long values alone add no version. But their entry may carry commit records, which must not outlive a range delete. */
+  #proposeValues(): void {
+    const refusal = (): ServerError | undefined => (this.#bar!.isDisturbed() ? deleting.error : undefined)
+    this.#prepared.propose(() => this.#end(), this.#done, { refusal })
   }
 
   #erase(view: RegionView, cf: Cf, then: () => void): void {
