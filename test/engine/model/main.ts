@@ -30,7 +30,10 @@ async function replay(path: string): Promise<boolean> {
 async function runSeeds(from: number, seeds: number): Promise<boolean> {
   const counts: Counts = {}
   let [passed, failed] = [0, 0]
-  for (let seed = from; seed < from + seeds && (failed === 0 || flags['keep-going']); seed++) {
+  // The first interrupt ends the run after the current seed, with its summary.
+  let end = from + seeds
+  process.once('SIGINT', () => (end = 0))
+  for (let seed = from; seed < end && (failed === 0 || flags['keep-going']); seed++) {
     const plan = planOf(seed)
     const failure = await runPlan(plan, counts)
     if (failure === undefined) {

@@ -69,9 +69,10 @@ export function deleteRange({ versions, values }: Rows, from: number, to: number
   return { versions: versions.filter(isOutside), values: values.filter(isOutside) }
 }
 
-/** An accepted ingest: its keys lose what GC at the entry's safe point may remove, and then get the new rows. */
+/** An accepted ingest. A key that gets a row from below the entry's safe point first loses what GC at that safe point may remove. */
 export function ingest(rows: Rows, added: Rows, safePoint: number): Rows {
-  const keys = new Set([...added.versions, ...added.values].map(({ key }) => key))
+  const old = [...added.versions, ...added.values].filter(({ startTs }) => startTs < safePoint)
+  const keys = new Set(old.map(({ key }) => key))
   const isGarbage = ({ key, commitTs, value }: Version): boolean =>
     keys.has(key) && commitTs <= safePoint && (value === 'deleted' || commitTs < find(rows, key, safePoint)!.commitTs)
   const garbage = rows.versions.filter(isGarbage)
