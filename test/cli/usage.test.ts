@@ -162,3 +162,62 @@ t.test('--config-check: every mistake with its line, nothing is started', async 
   }
   t.ok(info.keys.some(key => key.name === 'replication.max-replicas' && key.description.length > 0))
 })
+
+interface Checked {
+  readonly warnings: string[]
+  readonly config: Record<string, unknown>
+}
+const checked = async (...args: string[]): Promise<Checked> =>
+  JSON.parse((await karst([...args, '--config-check', '--json'])).out) as Checked
+
+t.test('repeated configuration files are merged in order, in both spellings of the flag', async t => {
+  const [first, second] = ['first.toml', 'second.toml'].map(name => join(folder(t), name)) as [string, string]
+  writeFileSync(first, '[server]\naddr = "127.0.0.1:7"\nlabels = { zone = "a" }\n[log]\nlevel = "error"\n')
+  writeFileSync(second, '[server]\naddr = "127.0.0.1:8"\nlabels = { rack = "r" }\n')
+  for (const [command, one, other] of [
+    ['store', '--config', '--config'],
+    ['store', '-C', '--config'],
+    ['node', '--config', '-C'],
+  ] as const) {
+    const { config, warnings } = await checked(command, one, first, other, second)
+    t.has(
+      config,
+      { 'server.addr': '127.0.0.1:8', 'log.level': 'error', 'server.labels': { zone: 'a', rack: 'r' } },
+      `${command} ${one} ${other}`,
+    )
+    t.same(warnings, [])
+  }
+  writeFileSync(first, '[security]\ncert-path = "pd.pem"\n')
+  writeFileSync(second, 'name = "pd-7"\n')
+  const run = await karst(['pd', '--config', first, '--config', second, '--config-check'])
+  t.match(run, { code: 2, err: /TLS and roles need a CA/ }, 'the security settings of the first file count')
+  t.match(await karst(['pd', '--config', `${first}.absent`, '--config', second, '--config-check']), {
+    code: 2,
+    err: /absent/,
+  })
+})
+
+t.test('a flag whose value another replaces gets a warning', async t => {
+  t.match(await checked('store', '--addr', '127.0.0.1:7', '--addr', '127.0.0.1:8'), {
+    config: { 'server.addr': '127.0.0.1:8' },
+    warnings: [/^--addr is given more than once/],
+  })
+  t.match((await checked('store', '--pd', 'a:1', '--pd-endpoints', 'b:2')).warnings, [/both set pd\.endpoints/])
+  t.same((await checked('store', '--addr', '127.0.0.1:7', '--addr', '127.0.0.1:7')).warnings, [])
+  t.same((await checked('node', '--data-dir', folder(t), '--data-dir', folder(t))).warnings, [])
+})
+
+t.test('an https address without TLS gets a warning', async t => {
+  const pd = await checked(
+    'pd',
+    '--client-urls',
+    'https://127.0.0.1:2379',
+    '--initial-cluster',
+    'pd=https://127.0.0.1:2380',
+    '--name',
+    'pd',
+  )
+  t.match(pd.warnings, [/TLS is off, so the https addresses in client-urls, initial-cluster use plaintext/])
+  t.match((await checked('store', '--pd', 'https://127.0.0.1:2379')).warnings, [/pd\.endpoints use plaintext/])
+  t.same((await checked('store', '--pd', 'http://127.0.0.1:2379')).warnings, [])
+})

@@ -115,9 +115,9 @@ function refuseUsedFolder({ dataDir }: PdSettings): void {
 }
 
 /** The systemd unit names a member, its configuration file and its folder alike, and passes that name with --name. */
-function refuseUnclearName({ name, dataDir }: PdSettings, { config, name: flag }: RecoverOptions): void {
+function refuseUnclearName({ name, dataDir }: PdSettings, { config = [], name: flag }: RecoverOptions): void {
   const instance = basename(resolve(dataDir))
-  if (flag !== undefined || instance === name || basename(config ?? '') !== `${instance}.toml`) return
+  if (flag !== undefined || instance === name || !config.some(file => basename(file) === `${instance}.toml`)) return
   throw usageError(
     `this would create a member called ${name}, which the unit karst-pd@${instance} cannot start. Nothing was changed. ` +
       `Add --name ${instance} for that unit, or --name ${name} if you start the member with that name`,

@@ -11,7 +11,9 @@ import { readLines, TextFileError } from '../../server/data/text-file.js'
 import { CommandError, exitCodes, printJson, printLine, printNote } from '../output.js'
 
 export interface NodeOptions {
-  readonly config?: string
+  readonly config?: readonly string[]
+  /** Not a flag; see `watchRepeats`. */
+  readonly repeatedFlags?: readonly string[]
   readonly configCheck?: true
   readonly configInfo?: 'json'
   readonly set?: readonly string[]
@@ -34,16 +36,20 @@ export function addNodeOptions(command: Command, schema: Schema): Command {
       `--${field.flag} <${placeholder(field)}>`,
       `${field.doc} [${field.key}${defaultText(field)}]`,
     )
-    command.addOption(field.isRepeated ? option.argParser(collect) : option)
+    command.addOption(field.isRepeated ? option.argParser(collect) : watchRepeats(command, option))
   }
   for (const flag of Object.keys(schema.upstream.flags)) {
     if (schema.fields.some(field => field.flag === flag)) continue
     const isSwitch = schema.upstream.fixed[flag]?.accepted[0] === false
-    command.addOption(new Option(`${flagText(flag)} ${isSwitch ? '[value]' : '<value>'}`).hideHelp())
+    command.addOption(
+      watchRepeats(command, new Option(`${flagText(flag)} ${isSwitch ? '[value]' : '<value>'}`).hideHelp()),
+    )
   }
+  const addFile = (file: string): Command =>
+    command.setOptionValue('config', collect(file, command.opts<NodeOptions>().config))
   return command
-    .addOption(new Option('-C <file>').argParser(file => command.setOptionValue('config', file) && file).hideHelp())
-    .option('--config <file>', 'TOML configuration file; flags override it')
+    .addOption(new Option('-C <file>').argParser(file => addFile(file) && file).hideHelp())
+    .option('--config <file>', 'TOML configuration file; may be repeated. Later files and flags override it', collect)
     .option('--set <key=value>', 'set any configuration key; may be repeated', collect)
     .option('--config-check', 'validate the file and flags, report all errors, and exit')
     .addOption(
@@ -55,6 +61,15 @@ export function addNodeOptions(command: Command, schema: Schema): Command {
     .addOption(new Option('--in-playground', 'let the parent process inject faults').hideHelp())
     .allowUnknownOption()
     .allowExcessArguments()
+}
+
+/** Records in `repeatedFlags` when a later value of the option replaces a different one. */
+function watchRepeats(command: Command, option: Option): Option {
+  return option.argParser((value, before: string | undefined) => {
+    if (before !== undefined && before !== value)
+      command.setOptionValue('repeatedFlags', collect(option.name(), command.opts<NodeOptions>().repeatedFlags))
+    return value
+  })
 }
 
 function placeholder(field: Field): string {
@@ -111,7 +126,8 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
   }
   const mistakes: ConfigMistake[] = [...unknownWords(command), ...badSets(options.set ?? [])]
   const loaded = loadConfig(schema, {
-    ...(await readConfigFile(options.config, mistakes)),
+    files: await readConfigFiles(options.config ?? [], mistakes),
+    repeatedFlags: [...new Set(options.repeatedFlags)],
     flags: flagsOf(command, schema),
     keys: setsOf(options.set ?? []),
     exists: existsSync,
@@ -123,7 +139,7 @@ export async function readNodeOptions(command: Command, schema: Schema): Promise
   if (options.json) printJson({ ok: true, mistakes: [], warnings, config: loaded.values.all() })
   else {
     for (const warning of warnings) printNote(`warning: ${warning}`)
-    printLine(`${options.config ?? 'flags'}: no errors`)
+    printLine(`${options.config?.join(', ') ?? 'flags'}: no errors`)
   }
   return undefined
 }
@@ -151,20 +167,24 @@ function mistakesError(mistakes: readonly ConfigMistake[]): CommandError {
   })
 }
 
-async function readConfigFile(path: string | undefined, mistakes: ConfigMistake[]): Promise<Pick<ConfigInput, 'file'>> {
-  if (path === undefined) return {}
-  try {
-    const lines = readLines(path)
-    const { readTomlLines } = await import('../../server/config/toml.js')
-    return { file: { path, toml: readTomlLines(lines) } }
-  } catch (error) {
-    const { message } = error as Error
-    mistakes.push({
-      where: '--config',
-      text: `--config ${error instanceof TextFileError ? message : `${path}: ${message}`}`,
-    })
-    return {}
-  }
+async function readConfigFiles(
+  paths: readonly string[],
+  mistakes: ConfigMistake[],
+): Promise<NonNullable<ConfigInput['files']>> {
+  if (paths.length === 0) return []
+  const { readTomlLines } = await import('../../server/config/toml.js')
+  return paths.flatMap(path => {
+    try {
+      return [{ path, toml: readTomlLines(readLines(path)) }]
+    } catch (error) {
+      const { message } = error as Error
+      mistakes.push({
+        where: '--config',
+        text: `--config ${error instanceof TextFileError ? message : `${path}: ${message}`}`,
+      })
+      return []
+    }
+  })
 }
 
 /** The flag values by their command-line name. Commander stores `--data-dir` as `dataDir`. */

@@ -72,5 +72,5 @@ export const backupSettings = (values: ConfigValues): BackupSettings => ({
   usesNodeCredentials: values.boolean('backup.use-node-credentials'),
   bytesPerSecond: values.number('backup.max-bytes-per-sec'),
   fileBytes: values.number('backup.sst-max-size'),
-  ownFiles: [values.file, ...fileKeys.map(key => values.text(key))],
+  ownFiles: [...values.files, ...fileKeys.map(key => values.text(key))],
 })

@@ -27,6 +27,9 @@ export interface Machine {
 const own = <T>(table: Readonly<Record<string, T>>, key: string): T | undefined =>
   Object.hasOwn(table, key) ? table[key] : undefined
 
+const hasAddresses = ({ kind, key }: Field): boolean =>
+  ['address', 'addresses', 'urls'].includes(kind) || key === 'initial-cluster'
+
 /** Collects the values of one configuration, key by key. A later value replaces an earlier one. */
 export class ConfigReader {
   readonly given = new Map<string, Given>()
@@ -39,6 +42,8 @@ export class ConfigReader {
   readonly #machine: Machine
   readonly #unusedNames: readonly string[]
   readonly #unused = new Set<string>()
+  /** The keys whose value has an `https` address. */
+  readonly #httpsKeys = new Set<string>()
   /** The warnings, by key, or by place in the file. */
   readonly #warnings = new Map<string, string>()
 
@@ -75,7 +80,7 @@ export class ConfigReader {
     if (field === undefined) return this.#takeForeign(key, raw, where)
     const memoryBytes = Math.min(this.#machine.memoryBytes, this.#machine.memoryLimitBytes)
     const translated = own(upstream.translations, key)?.(raw, memoryBytes) ?? { raw }
-    for (const earlier of [this.broken, this.#warnings, this.#unused]) earlier.delete(key)
+    for (const earlier of [this.broken, this.#warnings, this.#unused, this.#httpsKeys]) earlier.delete(key)
     if (typeof translated === 'string') {
       this.given.delete(key)
       if (translated === 'unused') this.#unused.add(key)
@@ -87,13 +92,18 @@ export class ConfigReader {
       this.broken.add(key)
       return
     }
+    if (hasAddresses(field) && String(raw).includes('https://')) this.#httpsKeys.add(key)
     if (translated.warning !== undefined) this.#warnings.set(key, `${key}: ${translated.warning}`)
     this.given.set(key, { value: mergeLabels(before, this.#withinMemory(field, parsed.value)), where })
   }
 
   warnings(): string[] {
     const unused = `these ${this.#schema.upstream.name} settings have no effect in karst: ${[...this.#unused].join(', ')}`
-    return [...(this.#unused.size > 0 ? [unused] : []), ...this.#warnings.values()]
+    const isPlaintext = this.#httpsKeys.size > 0 && !this.given.get('security.cert-path')?.value
+    const plaintext =
+      `TLS is off, so the https addresses in ${[...this.#httpsKeys].join(', ')} use plaintext. ` +
+      'Set security.ca-path, security.cert-path and security.key-path, or write http'
+    return [...(this.#unused.size > 0 ? [unused] : []), ...(isPlaintext ? [plaintext] : []), ...this.#warnings.values()]
   }
 
   #withinMemory({ key, memoryShareMax }: Field, value: Value): Value {

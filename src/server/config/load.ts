@@ -8,8 +8,10 @@ import { formatBytes, formatDuration } from './units.js'
 export type { ConfigMistake }
 
 export interface ConfigInput {
-  /** The configuration file, already parsed, so that config/toml is loaded only if there is a file. */
-  readonly file?: { readonly path: string; readonly toml: TomlFile }
+  /** The configuration files, of which a later one overrides an earlier one. Parsed, so that config/toml is loaded only for a file. */
+  readonly files?: readonly { readonly path: string; readonly toml: TomlFile }[]
+  /** The flags that were given more than once, with different values. `flags` has the last value. */
+  readonly repeatedFlags?: readonly string[]
   /** The given flags, by long name without dashes. They override the file. */
   readonly flags: Readonly<Record<string, unknown>>
   /** Values from an embedding program, by key. They override the file and the flags. */
@@ -26,12 +28,12 @@ export class ConfigValues {
   /** What the node should log when it starts. */
   readonly warnings: readonly string[]
 
-  /** @param file  the path of the configuration file; '': there is none */
+  /** @param files  the paths of the configuration files */
   constructor(
     readonly schema: Schema,
     given: ReadonlyMap<string, Given>,
     warnings: readonly string[] = [],
-    readonly file = '',
+    readonly files: readonly string[] = [],
   ) {
     this.warnings = warnings
     this.#fields = new Map(schema.fields.map(field => [field.key, field]))
@@ -68,7 +70,7 @@ export class ConfigValues {
 
   withAll(values: Readonly<Record<string, Value>>): ConfigValues {
     const added = Object.entries(values).map(([key, value]) => [key, { value, where: key }] as const)
-    return new ConfigValues(this.schema, new Map([...this.#given, ...added]), [], this.file)
+    return new ConfigValues(this.schema, new Map([...this.#given, ...added]), [], this.files)
   }
 
   /** These values, with the live keys taken from `next`. Both must have the same schema. */
@@ -79,7 +81,7 @@ export class ConfigValues {
       this.schema,
       new Map([...given, ...[...next.#given].filter(([key]) => isLive(key))]),
       [],
-      this.file,
+      this.files,
     )
   }
 
@@ -93,13 +95,23 @@ export type Loaded =
   | { readonly ok: true; readonly values: ConfigValues }
   | { readonly ok: false; readonly mistakes: readonly ConfigMistake[] }
 
-/** Reads the file and then the flags, validates all keys, values and rules, and reports all mistakes together. */
+/** Reads the files and then the flags, validates all keys, values and rules, and reports all mistakes together. */
 export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   const reader = new ConfigReader(schema, input.machine)
-  if (input.file !== undefined) reader.takeFile(input.file.path, input.file.toml)
+  const { files = [], repeatedFlags = [] } = input
+  for (const { path, toml } of files) reader.takeFile(path, toml)
+  const flagWarnings = repeatedFlags.map(
+    flag => `${flagText(flag)} is given more than once, and only its last value counts`,
+  )
+  const flagOfKey = new Map<string, string>()
   const ownFlags = schema.fields.flatMap(({ flag, key }) => (flag === undefined ? [] : [[flag, key] as const]))
   for (const [flag, key] of new Map([...Object.entries(schema.upstream.flags), ...ownFlags])) {
-    if (input.flags[flag] !== undefined) reader.take(key, input.flags[flag], flagText(flag))
+    if (input.flags[flag] === undefined) continue
+    reader.take(key, input.flags[flag], flagText(flag))
+    const other = flagOfKey.get(key)
+    if (other !== undefined)
+      flagWarnings.push(`${flagText(other)} and ${flagText(flag)} both set ${key}, and only ${flagText(flag)} counts`)
+    flagOfKey.set(key, flag)
   }
   for (const [key, raw] of Object.entries(input.keys ?? {})) reader.take(key, raw, key)
   const { given, mistakes, newDataMistakes } = reader
@@ -112,8 +124,16 @@ export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
   const hasData = input.exists?.(schema.identityFile(values)) ?? true
   if (!hasData) mistakes.push(...newDataMistakes)
   if (mistakes.length > 0) return { ok: false, mistakes: mistakes.sort((left, right) => lineOf(left) - lineOf(right)) }
-  const warnings = [...reader.warnings(), ...newDataMistakes.map(mistakeText)]
-  return { ok: true, values: new ConfigValues(schema, given, warnings, input.file?.path) }
+  const warnings = [...reader.warnings(), ...flagWarnings, ...newDataMistakes.map(mistakeText)]
+  return {
+    ok: true,
+    values: new ConfigValues(
+      schema,
+      given,
+      warnings,
+      files.map(({ path }) => path),
+    ),
+  }
 }
 
 export const flagText = (flag: string): string => (flag.length === 1 ? `-${flag}` : `--${flag}`)

@@ -9,8 +9,8 @@ export interface StartMessage {
   readonly kind: 'start'
   readonly nodePid: number
   readonly values: StoreValues
-  /** The node's configuration file, which backups must not reach; '': none. */
-  readonly file: string
+  /** The node's configuration files, which backups must not reach. */
+  readonly files: readonly string[]
   /** The store that the folder must hold; 0: a new one. */
   readonly storeId: number
   /** The store's share of the machine. `openFiles` 0: no lower limit. */

@@ -13,8 +13,8 @@ import { aliveMs } from './messages.js'
 import type { Pages, StartMessage, StoreValues, ToNode, ToStore } from './messages.js'
 import { checkStoreFolder } from './store-folder.js'
 
-const valuesOf = (values: StoreValues, file: string): ConfigValues =>
-  new ConfigValues(storeSchema, new Map(), [], file).withAll(values)
+const valuesOf = (values: StoreValues, files: readonly string[]): ConfigValues =>
+  new ConfigValues(storeSchema, new Map(), [], files).withAll(values)
 
 function send(message: ToNode): void {
   process.send!(message, (error: Error | null) => {
@@ -35,8 +35,8 @@ export class NodeLink {
     this.start = start
     this.#latest = start.values
     this.#early = early
-    this.config = new LiveConfig(valuesOf(start.values, start.file), () =>
-      Promise.resolve(valuesOf(this.#latest, start.file)),
+    this.config = new LiveConfig(valuesOf(start.values, start.files), () =>
+      Promise.resolve(valuesOf(this.#latest, start.files)),
     )
   }
 

@@ -291,7 +291,7 @@ export class Supervisor implements NodeFace {
               kind: 'start',
               nodePid: process.pid,
               values: this.#valuesOf(current),
-              file: this.config.values.file,
+              files: this.config.values.files,
               storeId: current.storeId,
               cores,
               openFiles,

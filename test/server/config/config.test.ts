@@ -14,7 +14,7 @@ import { defaultBudgets } from '../../../src/transport/limits.js'
 import { fc } from '../../fast-check.js'
 import { rounds } from '../../long.js'
 
-const fileOf = (text: string): ConfigInput => ({ file: { path: 'karst.toml', toml: readToml(text) }, flags: {} })
+const fileOf = (text: string): ConfigInput => ({ files: [{ path: 'karst.toml', toml: readToml(text) }], flags: {} })
 
 function mistakesOf(schema: Schema, input: ConfigInput): readonly ConfigMistake[] {
   const loaded = loadConfig(schema, input)
@@ -159,12 +159,14 @@ t.test('a relation says nothing about a value that is broken by itself', async t
 
 t.test('flags win over the file, programs over both; labels of a table are one value', async t => {
   const loaded = loadConfig(storeSchema, {
-    file: {
-      path: 'a.toml',
-      toml: readToml(
-        'server.addr = "127.0.0.1:1"\n[server.labels]\nzone = "a"\nhost = "h1"\n[pd]\nendpoints = "a:1,b:2"',
-      ),
-    },
+    files: [
+      {
+        path: 'a.toml',
+        toml: readToml(
+          'server.addr = "127.0.0.1:1"\n[server.labels]\nzone = "a"\nhost = "h1"\n[pd]\nendpoints = "a:1,b:2"',
+        ),
+      },
+    ],
     flags: { addr: 'http://127.0.0.1:2' },
     keys: { 'server.status-addr': '' },
   })

@@ -22,7 +22,7 @@ function load(schema: Schema, text: string | Buffer, more: Partial<ConfigInput> 
   const decoder = new LineDecoder('a.toml')
   const toml = readTomlLines([...decoder.push(Buffer.from(text)), ...decoder.push(undefined)])
   const machine = { memoryBytes: 16 * gib, memoryLimitBytes: Infinity }
-  return loadConfig(schema, { file: { path: 'a.toml', toml }, flags: {}, exists: () => false, machine, ...more })
+  return loadConfig(schema, { files: [{ path: 'a.toml', toml }], flags: {}, exists: () => false, machine, ...more })
 }
 
 function valuesOf(...args: Parameters<typeof load>): ConfigValues {
