@@ -15,6 +15,7 @@
 #include "../common/completion.h"
 #include "../common/modules.h"
 #include "backup_file.h"
+#include "part_check.h"
 #include "row_files.h"
 #include "tikv_file.h"
 #include "write_batches.h"
@@ -25,7 +26,7 @@ namespace {
 using rocksdb::Status;
 
 struct Job {
-  enum Kind : uint8_t { kAdd = 0, kConvert = 1, kSeal = 2, kDiscard = 3, kRead = 4, kIngest = 5, kAddBatches = 6, kAddBackup = 7 };
+  enum Kind : uint8_t { kAdd = 0, kConvert = 1, kSeal = 2, kDiscard = 3, kRead = 4, kIngest = 5, kAddBatches = 6, kAddBackup = 7, kCheck = 8 };
   int32_t number = 0;
   int32_t kind = kAdd;
   Fields fields;
@@ -133,6 +134,7 @@ class FileThreads {
       result->resize(2);
       return ReadPart(job.PartAt(0), job.fields.at(1), job.NumberAt(2, 0), &result->front(), &result->back());
     }
+    if (job.kind == Job::kCheck) return CheckPart(engine_, job.PartAt(0), job.NumberAt(1, 0));
     if (job.kind == Job::kIngest) {
       std::vector<Part> parts;
       for (size_t at = 3; at < job.fields.size(); at++) parts.push_back(job.PartAt(at));

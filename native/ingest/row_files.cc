@@ -30,8 +30,6 @@ constexpr uint64_t kPartBytesMax = uint64_t{64} << 20;
 constexpr uint64_t kPartRowBytesMax = uint64_t{256} << 20;
 /** Of a file from elsewhere. A block of TiKV has 32 KiB or one value, and an index a few MiB. */
 constexpr size_t kBlockBytesMax = size_t{64} << 20;
-/** Fewer rows are written as a batch, because thousands of small tables would leave as many files. */
-constexpr uint64_t kSmallIngestBytes = uint64_t{128} << 10;
 
 int FamilyOf(RowKind kind) { return static_cast<int>(kind == kCommits ? kFamilyWrite : kFamilyDefault); }
 

@@ -252,6 +252,11 @@ export interface StagedFileWriter {
   discard(): void
 }
 
+export interface IngestFailure {
+  readonly file: StagedFile
+  readonly error: StorageError
+}
+
 /** The engine's staged files. Each `done` runs in a later event-loop iteration, unless the engine closes. */
 export interface IngestFiles {
   /** The sealed files, oldest first. Call it once, before anything else: it deletes unfinished files, and may block on the disk. */
@@ -264,6 +269,11 @@ export interface IngestFiles {
     bytesMax: number,
     done: FileDone<{ readonly records: Uint8Array; readonly next: Uint8Array | undefined }>,
   ): void
+  /**
+   * Finds out whether `ingest` can take these files, and changes nothing. It reads them once, on a background thread.
+   * The error `invalid` is about the failure's `file`, and `corruption` about the engine's own files.
+   */
+  check(files: readonly StagedFile[], done: (failure: IngestFailure | undefined) => void): void
   /** Adds the rows of non-empty files atomically, and keeps the files. Like `StagedRows.ingest`, **it is outside the write order**. */
   ingest(files: readonly StagedFile[], done: FileDone<undefined>): void
   /** Deletes a staged file. The deletion is not durable: the file may reappear after a crash. */

@@ -85,6 +85,16 @@ export class MemIngestFiles implements IngestFiles {
     })
   }
 
+  check(...[files, done]: Parameters<IngestFiles['check']>): void {
+    const lost = (): StagedFile | undefined => files.find(file => !this.#sealed.has(file))
+    this.#queue(
+      result => {
+        done(result.ok ? undefined : { file: lost()!, error: result.error })
+      },
+      () => (lost() === undefined ? ok(undefined) : invalid('a staged file is missing')),
+    )
+  }
+
   ingest(files: readonly StagedFile[], done: FileDone<undefined>): void {
     this.#queue(done, () => {
       if (!files.every(file => this.#sealed.has(file))) return invalid('a staged file is missing')

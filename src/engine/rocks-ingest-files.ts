@@ -23,7 +23,17 @@ const addon = wholeAddon as unknown as {
 }
 
 /** Mirrors Job::Kind in native/ingest/ingest_binding.cc. */
-const Job = { Add: 0, Convert: 1, Seal: 2, Discard: 3, Read: 4, Ingest: 5, AddBatches: 6, AddBackup: 7 } as const
+const Job = {
+  Add: 0,
+  Convert: 1,
+  Seal: 2,
+  Discard: 3,
+  Read: 4,
+  Ingest: 5,
+  AddBatches: 6,
+  AddBackup: 7,
+  Check: 8,
+} as const
 const Thread = { Ingest: 0, Read: 1, FirstWriter: 2 } as const
 const writerThreads = 2
 /** Matches the names of staged files: the file's number, then a suffix for its description, a part or a download. */
@@ -197,6 +207,21 @@ export class RocksIngestFiles implements IngestFiles {
         }),
       )
     })
+  }
+
+  /** Each part is a job of its own, so that the pages which other stores fetch do not wait for a whole ingest. */
+  check(...[files, done]: Parameters<IngestFiles['check']>): void {
+    const bytes = numbers(files.reduce((sum, file) => sum + file.bytes, 0))
+    const parts = (files as readonly DiskFile[]).flatMap(file => file.parts.map(part => ({ file, part })))
+    const next = (at: number): void => {
+      if (at === parts.length) return done(undefined)
+      const { file, part } = parts[at]!
+      this.#run(Thread.Read, Job.Check, [partField(part), bytes], result => {
+        if (result.ok) next(at + 1)
+        else done({ file, error: result.error })
+      })
+    }
+    next(0)
   }
 
   ingest(files: readonly StagedFile[], done: FileDone<undefined>): void {

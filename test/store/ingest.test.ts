@@ -1,5 +1,6 @@
 import t from 'tap'
 import { utf8 } from '../../src/common/bytes.js'
+import { StorageError } from '../../src/common/errors.js'
 import { logIndex, peerId, regionId, ts } from '../../src/common/ids.js'
 import { singleKey } from '../../src/common/key-range.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
@@ -13,6 +14,50 @@ import type { RpcHandlerContext } from '../../src/transport/api.js'
 import { features, ownFeatures } from '../../src/wire/features.js'
 import { Importing, rowsOf, version } from './ingest-kit.js'
 import type { Outcome } from './ingest-kit.js'
+
+await t.test('a leader proposes no ingest that it could not apply itself', async t => {
+  const stores = new Importing({ reserveDiskBytes: 1e6 })
+  const { store, engine } = stores.elect()
+  const files = engine!.ingestFiles
+  /** Stages a row, breaks something, and ingests the row. */
+  const attempt = (harm: () => void): unknown => {
+    const staged = stores.stage(rowsOf('v', 'a'))
+    harm()
+    const { lastIndex } = stores.infoOn(1, 1)!
+    const outcome = stores.propose(
+      stores.wait(done => {
+        store!.ingests.prepare(stores.context(stores.region()), staged.ok ? [staged.value] : [], done)
+      }),
+    )
+    t.equal(stores.infoOn(1, 1)!.lastIndex, lastIndex, 'nothing is proposed')
+    Reflect.deleteProperty(files, 'check')
+    return outcome
+  }
+  const failWith = (code: StorageError['code']) => (): void => {
+    files.check = ([file], done) => {
+      done({ file: file!, error: new StorageError(code, 'injected') })
+    }
+  }
+  const lose = (): void => {
+    files.remove(files.list()[0]!)
+  }
+  t.match(attempt(lose), { error: { code: 'FileNotStaged', reason: /is missing\): write it again/ } })
+  t.equal(stores.metric(1, 'ingest_staged_files'), 0, 'the lost file is forgotten')
+  t.match(attempt(failWith('io')), { error: { kind: 'ServerIsBusy', reason: /injected/ } })
+  t.match(attempt(failWith('noSpace')), { error: { kind: 'DiskFull' } })
+  const fill = (): void => {
+    stores.availableBytes = 1_000
+    stores.world.runFor(1_500)
+  }
+  t.match(attempt(fill), { error: { kind: 'DiskFull' } })
+  stores.availableBytes = 1e9
+  stores.world.runFor(1_500)
+  t.ok(stores.ingest(rowsOf('v', 'a')).ok)
+  stores.mustHave(t, { a: 'v' })
+  t.equal(stores.figure('store_peers_damaged'), 0)
+  t.match(attempt(failWith('corruption')), { error: { kind: 'ServerIsBusy' } })
+  t.equal(stores.figure('store_peers_damaged'), 1)
+})
 
 await t.test('no replica serves a read while its engine ingests', async t => {
   const stores = new Importing()

@@ -16,6 +16,7 @@ import { AppendGate } from './append-gate.js'
 import { FileFetches } from './file-fetches.js'
 import { IngestApply } from './ingest-apply.js'
 import type { IngestApplyPorts } from './ingest-apply.js'
+import { checkIngest } from './ingest-check.js'
 import { fileIdBytes, fileNameBytes } from './ingest-entry.js'
 import { IngestPace } from './ingest-pace.js'
 import { IngestProposal, rangeOfFiles } from './ingest-proposal.js'
@@ -101,7 +102,12 @@ export class Ingests implements StoreIngests {
     const inRange = leaderFor(shared, context, rangeOfFiles(held.value.map(({ file }) => file)))
     if (!inRange.ok) return done(inRange)
     shared.guarded(() => {
-      new IngestProposal({ ...this.#ports, files: this.#files }, context, peer, held.value).prepare(done)
+      const ports = { ...this.#ports, files: this.#files }
+      const proposal = new IngestProposal(ports, context, peer, held.value)
+      checkIngest(ports, peer, held.value, refusal => {
+        if (refusal === undefined) proposal.prepare(done)
+        else done(err(refusal))
+      })
     })
   }
 
