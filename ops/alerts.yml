@@ -76,6 +76,14 @@ groups:
           summary: 'store {{ $labels.store }} is failing requests for a key with an invalid record or a missing value'
           runbook: 'The log names the key under store.bad-record. If karst ctl region check finds equal replicas, overwrite or delete the key.'
 
+      - alert: KarstApplyStalled
+        expr: max by (store) (karst_store_peers_apply_stalled) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'store {{ $labels.store }} has {{ $value }} replicas that cannot apply their Raft log'
+          runbook: 'karst ctl status names each region, the cause and the repair. A region whose leader is affected completes no writes.'
+
       - alert: KarstRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (store, le) (

@@ -26,6 +26,7 @@ const ownTypes = {
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
   PdPosition: "NonNullable<Requests['PutStore']['position']>",
   Traffic: "NonNullable<StoreStats['traffic']>", PeerLink: "NonNullable<StoreStats['links']>[number]",
+  StalledReplica: "NonNullable<StoreStats['stalledReplicas']>[number]",
   DownPeer: "RegionBeat['downPeers'][number]", Label: '{ readonly name: string; readonly value: string }',
   RaftBatch: '{ readonly envelopes: readonly RaftEnvelope[] }', ProtocolError: '{ readonly reason: string }',
   Proof: '{ readonly proof: Uint8Array }', Cancel: 'Empty', Empty: 'Empty', EmptyResponse: 'Empty', ServerError: 'ServerError', Operator: 'ReceivedOperator',

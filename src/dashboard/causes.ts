@@ -30,6 +30,7 @@ const order = [
   'stores-silent',
   'members-silent',
   'store-disk-full',
+  'region-cannot-apply',
   'regions-under-replicated',
 ]
 

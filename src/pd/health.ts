@@ -16,6 +16,7 @@ import type { StoreView } from './core/store-view.js'
 import type { StoreLiveness } from './core/store-liveness.js'
 import { isLowSpace } from './core/store-space.js'
 import { Lazy } from './scheduling/replica-scheduler.js'
+import { stalledReplicaProblems } from './stalled-replicas.js'
 
 export interface HealthPort {
   readonly config: PdConfig
@@ -138,6 +139,7 @@ export class Health {
   asCounted(): ClusterHealth {
     const stores = this.stores()
     const first = [...this.#restoreProblems(), ...this.#storeProblems(stores), ...this.#port.gcProblems()]
+    first.push(...stores.flatMap(stalledReplicaProblems))
     const { counts, problems } = this.#census
     return {
       ...counts,

@@ -4,6 +4,7 @@ import { tsZero } from '../common/ts-codec.js'
 import type { EngineCalls, RaftLog } from '../engine/api.js'
 import type { PeerInfo, StoreStats } from '../wire/messages.js'
 import type { ApplyPump } from './apply/apply-pump.js'
+import type { ApplyWatch } from './health/apply-watch.js'
 import type { DiskWatch } from './health/disk-watch.js'
 import type { ExpirySweeper } from './gc/expiry-sweeper.js'
 import type { Ingests } from './ingest/ingests.js'
@@ -24,6 +25,7 @@ export interface CountedParts {
   readonly ingests: Ingests
   readonly lifecycle: Lifecycle
   readonly quarantine: Quarantine
+  readonly applyWatch: ApplyWatch
   readonly sweeper: ExpirySweeper | undefined
   readonly versions: VersionCollector | undefined
   readonly disk: DiskWatch
@@ -92,6 +94,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     engine_reads_waiting: stats.readsWaiting,
     engine_range_tombstones: stats.rangeTombstones,
     ...quarantine.metrics(),
+    ...parts.applyWatch.metrics(),
     ...sweeper?.metrics(),
     ...versions?.metrics(),
     ...shared.pins.metrics(),

@@ -75,6 +75,7 @@ export interface IngestHooks {
   onApplied(peer: Peer): void
   lacksFile(peer: Peer): boolean
   isIngesting(peer: Peer): boolean
+  obstacleOf(peer: Peer): string | undefined
   whenIdle(run: () => void): void
 }
 

@@ -17,6 +17,7 @@ import type {
   StoreConfig,
   StoreDependencies,
 } from './api.js'
+import { ApplyWatch } from './health/apply-watch.js'
 import { CheckPoints } from './health/check-points.js'
 import { validateStoreConfig, storeLimits } from './config.js'
 import { ContainedReader, containOptions } from './contained-callbacks.js'
@@ -90,6 +91,7 @@ class Store implements StoreApi {
   readonly #sweeper: ExpirySweeper | undefined
   readonly #versions: VersionCollector | undefined
   readonly #disk: DiskWatch
+  readonly #applyWatch: ApplyWatch
   readonly #context: PeerContext
   readonly #pressure: WritePressure
   readonly #source: ViewSource
@@ -126,6 +128,7 @@ class Store implements StoreApi {
     }
     this.#turn = new Turn(shared, this.#turnEvents())
     this.#disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes)
+    this.#applyWatch = new ApplyWatch(shared)
     this.#splits = new Splits(shared, this.#turn)
     this.#splitChecker = new SplitChecker(shared, this.#splits)
     this.#loads = new LoadSplits(shared, this.#splits)
@@ -395,7 +398,8 @@ class Store implements StoreApi {
     this.#shared.backlog.update(stats)
     const isShort = this.#disk.look(deps.diskSpace?.(), stats.isOutOfSpace) || this.#disk.isUrgent
     const isNews = this.#shared.neighbours.patrol()
-    if (lookAtLatency(this.#shared) || isShort || isNews) deps.pd.storeHeartbeat(this.stats())
+    const isStallNews = this.#applyWatch.patrol(now)
+    if (lookAtLatency(this.#shared) || isShort || isNews || isStallNews) deps.pd.storeHeartbeat(this.stats())
     this.#shared.pins.patrol(now)
     this.#quarantine.patrol()
     this.#sender.patrol(now)
@@ -708,11 +712,8 @@ class Store implements StoreApi {
 
   stats(): StoreStats {
     if (this.#disk.space.capacityBytes === 0) this.#disk.look(this.#shared.deps.diskSpace?.())
-    return storeStats(this.#shared, this.#disk, {
-      isBusy: this.isBusy,
-      receiving: this.#receiver.count,
-      sending: this.#sender.count,
-    })
+    const now = { isBusy: this.isBusy, receiving: this.#receiver.count, sending: this.#sender.count }
+    return { ...storeStats(this.#shared, this.#disk, now), ...this.#applyWatch.stats() }
   }
 
   metrics(): Readonly<Record<string, number>> {
@@ -722,6 +723,7 @@ class Store implements StoreApi {
       pump: this.#turn.pump,
       lifecycle: this.#lifecycle,
       quarantine: this.#quarantine,
+      applyWatch: this.#applyWatch,
       sweeper: this.#sweeper,
       versions: this.#versions,
       disk: this.#disk,

@@ -87,6 +87,20 @@ export interface PeerLink {
   readonly isConnected: boolean
 }
 
+/** A replica that has committed entries to apply, and has applied none for 30 s. */
+export interface StalledReplica {
+  readonly regionId: RegionId
+  readonly appliedIndex: number
+  readonly commitIndex: number
+  readonly stalledMs: number
+  /** The cause, and what an operator can do. Both are for people. */
+  readonly reason: string
+  readonly advice: string
+}
+
+/** The most stalled replicas that a store heartbeat lists. */
+export const stalledReplicasMax = 16
+
 export interface StoreStats {
   readonly storeId: StoreId
   readonly capacityBytes: number
@@ -119,6 +133,9 @@ export interface StoreStats {
   readonly links?: readonly PeerLink[] | undefined
   /** The stores whose connection to this one was interrupted recently. */
   readonly unstableStoreIds?: readonly StoreId[] | undefined
+  /** The first of `stalledReplicaCount` replicas, the longest stall first. */
+  readonly stalledReplicas?: readonly StalledReplica[] | undefined
+  readonly stalledReplicaCount?: number | undefined
 }
 
 export interface RegionBeat {

@@ -227,6 +227,10 @@ const stats = {
   traffic: { sequence: 3, ms: 5_000, rows: [7, 1, 100, 2, 300] },
   links: [{ storeId: storeId(2), rttMs: 70.5, sentBytes: 2 ** 40, receivedBytes: 9, savedBytes: 5, isConnected: true }],
   unstableStoreIds: [storeId(2)],
+  stalledReplicas: [
+    { regionId: regionId(4), appliedIndex: 7, commitIndex: 9, stalledMs: 31_000, reason: 'no file', advice: 'wait' },
+  ],
+  stalledReplicaCount: 1,
 }
 const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
 

@@ -8,6 +8,7 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/^request_errors/, 'NotLeader and EpochNotMatch are normal while regions move; for others run karst ctl status.'],
   [/^(request_|slow_)/, 'If it grows on a store, karst ctl slow shows where the time goes.'],
   [/^memory_budget/, 'If that gauge stays near the limit, lower the load or raise the limit.'],
+  [/apply_stalled/, 'If it is not 0, karst ctl status names the regions, the cause and the repair.'],
   [/bad_record/, 'If it grows, overwrite or delete the key that the log names under store.bad-record.'],
   [
     /damaged$|damaged_files|reads_failed|replicas_checked/,

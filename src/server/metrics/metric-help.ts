@@ -310,6 +310,7 @@ const sentences: Readonly<Record<string, string>> = {
   store_reads_failed_total: 'Reads that failed in the engine.',
   store_bad_record_reads_total: 'Requests that failed on an invalid record or a missing value; the log names the key.',
   store_peers_damaged: 'Replicas on this store with corrupt data; they cannot lead and are waiting to be replaced.',
+  store_peers_apply_stalled: 'Replicas on this store that have committed entries, and have applied none for 30 s.',
   engine_reads_waiting: 'Reads waiting for the disk on a read thread.',
   engine_range_tombstones: 'Range tombstones in the memtable. Many of them slow reads down and trigger a flush.',
   engine_damaged_files: 'Engine files in which corruption was found.',

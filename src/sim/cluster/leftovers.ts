@@ -17,6 +17,7 @@ const endsInQuiet = [
   'engine_reads_waiting',
   'engine_damaged_files',
   'store_peers_damaged',
+  'store_peers_apply_stalled',
   'ingest_staged_files',
 ]
 

@@ -30,7 +30,8 @@ interface Job extends IngestEntry {
   readonly index: LogIndex
   /** The number of fetch rounds in which no replica could supply a file. */
   misses: number
-  hasLoggedFailure: boolean
+  /** Why the engine last failed to ingest the files. */
+  failure: string | undefined
   isDone: boolean
 }
 
@@ -73,7 +74,7 @@ export class IngestApply {
       state,
       index: entry.index,
       misses: 0,
-      hasLoggedFailure: false,
+      failure: undefined,
       isDone: false,
     }
     this.#jobs.set(peer, job)
@@ -111,6 +112,15 @@ export class IngestApply {
   isIngesting(peer: Peer): boolean {
     const job = this.#jobs.get(peer)
     return job !== undefined && isCurrent(job)
+  }
+
+  /** Why the replica's current ingest has not finished; undefined if it has none. */
+  obstacleOf(peer: Peer): string | undefined {
+    const job = this.#jobs.get(peer)
+    if (job === undefined || job.isDone || !isCurrent(job)) return undefined
+    if (job.failure !== undefined) return `the ingest fails (${job.failure})`
+    const hasFiles = job.names.every(name => this.#ports.files.get(name) !== undefined)
+    return hasFiles ? 'an ingest waits for the engine' : 'a file to ingest is still being fetched'
   }
 
   /** Runs `run` when no ingest is in progress. Rows must not be deleted beside one, because it could finish after the delete. */
@@ -256,9 +266,9 @@ export class IngestApply {
   #onFailed(job: Job, held: readonly HeldFile[], { code, message }: StorageError): void {
     const { shared, files } = this.#ports
     const { regionId } = job.peer
-    if (!job.hasLoggedFailure)
+    if (job.failure === undefined)
       shared.env.log('error', 'ingest.failed', { region: regionId, index: job.index, code, reason: message })
-    job.hasLoggedFailure = true
+    job.failure = message
     // A damaged file is fetched again. Damage in the engine makes PD replace the replica.
     if (code === 'invalid') for (const one of held) files.drop(one)
     else if (code === 'corruption') shared.onUnreadable(regionId, message)

@@ -1417,6 +1417,29 @@ export function readPeerLink(r: BodyReader, t: number): NonNullable<StoreStats['
   }
 }
 
+export function writeStalledReplica(w: FrameWriter, v: NonNullable<StoreStats['stalledReplicas']>[number]): number {
+  const t = w.table(layouts.stalledReplicaLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.appliedIndex)
+  w.setU64(t + 20, v.commitIndex)
+  w.setU64(t + 28, v.stalledMs)
+  w.string(t + 36, v.reason)
+  w.string(t + 40, v.advice)
+  return t
+}
+
+export function readStalledReplica(r: BodyReader, t: number): NonNullable<StoreStats['stalledReplicas']>[number] {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    appliedIndex: r.fieldU64(t, vt, 6) as never,
+    commitIndex: r.fieldU64(t, vt, 8) as never,
+    stalledMs: r.fieldU64(t, vt, 10) as never,
+    reason: r.string(t, vt, 12),
+    advice: r.string(t, vt, 14),
+  }
+}
+
 export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   const t = w.table(layouts.storeStatsLayout)
   w.setU64(t + 4, v.storeId)
@@ -1425,10 +1448,10 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 28, v.usedBytes)
   w.setU64(t + 36, v.regionCount)
   w.setU64(t + 44, v.leaderCount)
-  w.setU8(t + 128, v.isBusy ? 1 : 0)
+  w.setU8(t + 136, v.isBusy ? 1 : 0)
   w.setU32(t + 100, v.snapshotsReceiving)
   w.setU32(t + 104, v.snapshotsSending)
-  w.setU8(t + 129, v.isDiskFull ? 1 : 0)
+  w.setU8(t + 137, v.isDiskFull ? 1 : 0)
   w.setU64(t + 52, v.reserveBytes)
   w.setF64(t + 60, v.wallMs)
   w.setU64(t + 68, v.regionHeartbeatMs)
@@ -1441,7 +1464,7 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else w.link(t + 112, writeStoreLoad(w, v.load))
   if (v.traffic === undefined) w.absent(t, 40)
   else w.link(t + 116, writeTraffic(w, v.traffic))
-  w.setU8(t + 130, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 138, v.hasV1Transactions ? 1 : 0)
   if (v.links === undefined) w.absent(t, 44)
   else {
     const list = w.offsetVector(t + 120, v.links.length)
@@ -1449,6 +1472,13 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   }
   if (v.unstableStoreIds === undefined) w.absent(t, 46)
   else w.u64s(t + 124, v.unstableStoreIds)
+  if (v.stalledReplicas === undefined) w.absent(t, 48)
+  else {
+    const list = w.offsetVector(t + 128, v.stalledReplicas.length)
+    for (let i = 0; i < v.stalledReplicas.length; i++) w.link(list + i * 4, writeStalledReplica(w, v.stalledReplicas[i]!))
+  }
+  if (v.stalledReplicaCount === undefined) w.absent(t, 50)
+  else w.setU32(t + 132, v.stalledReplicaCount)
   return t
 }
 
@@ -1477,6 +1507,8 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     hasV1Transactions: r.fieldU8(t, vt, 42) !== 0,
     links: r.tables(t, vt, 44, readPeerLink),
     unstableStoreIds: r.u64sOrNone(t, vt, 46) as never,
+    stalledReplicas: r.tables(t, vt, 48, readStalledReplica),
+    stalledReplicaCount: r.fieldU32OrNone(t, vt, 50),
   }
 }
 

@@ -910,8 +910,20 @@ export const peerLinkLayout: Layout = {
   ],
 }
 
+export const stalledReplicaLayout: Layout = {
+  name: 'StalledReplica', isResponse: false, tableBytes: 44, vtable: [16, 44, 4, 12, 20, 28, 36, 40],
+  fields: [
+    { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'appliedIndex', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'commitIndex', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'stalledMs', slot: 10, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'reason', slot: 12, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'advice', slot: 14, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const storeStatsLayout: Layout = {
-  name: 'StoreStats', isResponse: false, tableBytes: 132, vtable: [48, 132, 4, 12, 20, 28, 36, 44, 128, 100, 104, 129, 52, 60, 68, 76, 108, 84, 92, 112, 116, 130, 120, 124],
+  name: 'StoreStats', isResponse: false, tableBytes: 140, vtable: [52, 140, 4, 12, 20, 28, 36, 44, 136, 100, 104, 137, 52, 60, 68, 76, 108, 84, 92, 112, 116, 138, 120, 124, 128, 132],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'capacityBytes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -935,6 +947,8 @@ export const storeStatsLayout: Layout = {
     { path: 'hasV1Transactions', slot: 42, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'links', slot: 44, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => peerLinkLayout },
     { path: 'unstableStoreIds', slot: 46, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'stalledReplicas', slot: 48, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => stalledReplicaLayout },
+    { path: 'stalledReplicaCount', slot: 50, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

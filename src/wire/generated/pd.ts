@@ -762,6 +762,111 @@ static deserialize(buffer: Uint8Array):PeerLink {
 }
 }
 
+export class StalledReplica {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):StalledReplica {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsStalledReplica(bb:flatbuffers.ByteBuffer, obj?:StalledReplica):StalledReplica {
+  return (obj || new StalledReplica()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsStalledReplica(bb:flatbuffers.ByteBuffer, obj?:StalledReplica):StalledReplica {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new StalledReplica()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+regionId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+appliedIndex():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+commitIndex():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+stalledMs():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 10);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+reason():string|null
+reason(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+reason(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 12);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+advice():string|null
+advice(optionalEncoding:flatbuffers.Encoding):string|Uint8Array|null
+advice(optionalEncoding?:any):string|Uint8Array|null {
+  const offset = this.bb!.__offset(this.bb_pos, 14);
+  return offset ? this.bb!.__string(this.bb_pos + offset, optionalEncoding) : null;
+}
+
+static startStalledReplica(builder:flatbuffers.Builder) {
+  builder.startObject(6);
+}
+
+static addRegionId(builder:flatbuffers.Builder, regionId:bigint) {
+  builder.addFieldInt64(0, regionId, BigInt('0'));
+}
+
+static addAppliedIndex(builder:flatbuffers.Builder, appliedIndex:bigint) {
+  builder.addFieldInt64(1, appliedIndex, BigInt('0'));
+}
+
+static addCommitIndex(builder:flatbuffers.Builder, commitIndex:bigint) {
+  builder.addFieldInt64(2, commitIndex, BigInt('0'));
+}
+
+static addStalledMs(builder:flatbuffers.Builder, stalledMs:bigint) {
+  builder.addFieldInt64(3, stalledMs, BigInt('0'));
+}
+
+static addReason(builder:flatbuffers.Builder, reasonOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(4, reasonOffset, 0);
+}
+
+static addAdvice(builder:flatbuffers.Builder, adviceOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(5, adviceOffset, 0);
+}
+
+static endStalledReplica(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createStalledReplica(builder:flatbuffers.Builder, regionId:bigint, appliedIndex:bigint, commitIndex:bigint, stalledMs:bigint, reasonOffset:flatbuffers.Offset, adviceOffset:flatbuffers.Offset):flatbuffers.Offset {
+  StalledReplica.startStalledReplica(builder);
+  StalledReplica.addRegionId(builder, regionId);
+  StalledReplica.addAppliedIndex(builder, appliedIndex);
+  StalledReplica.addCommitIndex(builder, commitIndex);
+  StalledReplica.addStalledMs(builder, stalledMs);
+  StalledReplica.addReason(builder, reasonOffset);
+  StalledReplica.addAdvice(builder, adviceOffset);
+  return StalledReplica.endStalledReplica(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):StalledReplica {
+  return StalledReplica.getRootAsStalledReplica(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class StoreStats {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -900,8 +1005,23 @@ unstableStoreIdsLength():number {
   return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
 }
 
+stalledReplicas(index: number, obj?:StalledReplica):StalledReplica|null {
+  const offset = this.bb!.__offset(this.bb_pos, 48);
+  return offset ? (obj || new StalledReplica()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+stalledReplicasLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 48);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+stalledReplicaCount():number|null {
+  const offset = this.bb!.__offset(this.bb_pos, 50);
+  return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
+}
+
 static startStoreStats(builder:flatbuffers.Builder) {
-  builder.startObject(22);
+  builder.startObject(24);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -1014,6 +1134,26 @@ static createUnstableStoreIdsVector(builder:flatbuffers.Builder, data:bigint[]):
 
 static startUnstableStoreIdsVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(8, numElems, 8);
+}
+
+static addStalledReplicas(builder:flatbuffers.Builder, stalledReplicasOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(22, stalledReplicasOffset, 0);
+}
+
+static createStalledReplicasVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startStalledReplicasVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
+}
+
+static addStalledReplicaCount(builder:flatbuffers.Builder, stalledReplicaCount:number) {
+  builder.addFieldInt32(23, stalledReplicaCount, 0);
 }
 
 static endStoreStats(builder:flatbuffers.Builder):flatbuffers.Offset {

@@ -15,6 +15,7 @@ import { folder } from '../../cli/kit.js'
 import { isLong } from '../../long.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
+import { stallIngest } from '../../pd/replica-faults.js'
 import { opsFile, testRules } from './promtool.js'
 import { metricsIn, Scraper } from './scraper.js'
 
@@ -273,6 +274,16 @@ t.test('a value is malformed on every replica', t =>
     await c.sleep(10_000)
     expect('BadRecord store-1')
     await c.sleep(5 * minute)
+  }),
+)
+
+t.test('a replica cannot ingest a committed file', t =>
+  watch(t, oneStore, async (c, expect) => {
+    const repair = await stallIngest(c, 'store-1')
+    await c.sleep(minute + 10_000)
+    expect('ApplyStalled store-1')
+    repair()
+    await c.sleep(minute)
   }),
 )
 
