@@ -22,6 +22,7 @@ const char* CodeName(Code code) {
     case Code::closed: return "closed";
     case Code::invalid: return "invalid";
     case Code::tooLarge: return "tooLarge";
+    case Code::badRecord: return "badRecord";
   }
   return "io";
 }

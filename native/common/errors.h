@@ -8,8 +8,8 @@
 
 namespace karst {
 
-/** Which StorageError code. `ok` carries no text. */
-enum class Code { ok, io, corruption, noSpace, closed, invalid, tooLarge };
+/** Which StorageError code. `ok` carries no text. `corruption` is a bad disk; `badRecord` is an invalid row on a good one. */
+enum class Code { ok, io, corruption, noSpace, closed, invalid, tooLarge, badRecord };
 
 const char* CodeName(Code code);
 

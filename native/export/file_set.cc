@@ -19,7 +19,7 @@ uint64_t LoadBig64(const char* at) { return __builtin_bswap64(Load<uint64_t>(at)
 
 std::string Shown(const Slice& key) { return Slice(key.data(), std::min<size_t>(key.size(), 64)).ToString(true); }
 
-/** Fails the export alone. Corruption would also make the store rebuild its replica. */
+/** Fails the export at a valid row that the file format cannot hold. */
 void FailRow(RecordSource& source, const char* what, const Slice& key) { source.Fail(rocksdb::Status::InvalidArgument(what, Shown(key))); }
 
 /** CF default also holds the long values of transactions, whose keys end in a timestamp. */
@@ -81,7 +81,7 @@ bool FileSet::FitsSpace() {
 void FileSet::ReadVersions(Readers& readers) {
   RecordSource& source = readers.source;
   Rows& rows = readers.rows;
-  if (!DecodeKey(engineKey_, &storedKey_)) return FailRow(source, "not a transactional key", engineKey_);
+  if (!DecodeKey(engineKey_, &storedKey_)) return source.FailRecord("not a transactional key", engineKey_);
   const char* sinceTs = spec_.timestamps.data() + kTimestampBytes;
   const bool isIncremental = !IsTsZero(sinceTs);
   const bool exists = readers.now.ReadVersions(rows, engineKey_) == KeyReader::kValue;
@@ -130,7 +130,7 @@ bool FileSet::FindValue(Readers& readers, const char* startTs, Slice* value) {
   } else if (readers.source.Get(kFamilyDefault, scratchKey_, &pinned_)) {
     *value = pinned_;
   } else {
-    readers.source.Fail(rocksdb::Status::Corruption("no value in CF default for", Shown(scratchKey_)));
+    readers.source.FailRecord("no value in CF default for", scratchKey_);
     return false;
   }
   bytesRead_ += value->size();
@@ -148,10 +148,10 @@ void FileSet::AddDelete(RecordSource& source, const char* commitTs, const char* 
 /** @param stored  value ‖ [expiry] ‖ flags, which is also TiKV's format in API V2 */
 void FileSet::AddRaw(RecordSource& source, const Slice& stored) {
   const size_t flags = stored.empty() ? SIZE_MAX : static_cast<uint8_t>(stored[stored.size() - 1]);
-  if (flags > 1 || stored.size() < 1 + flags * kExpiryBytes) return FailRow(source, "not a raw value at", engineKey_);
+  if (flags > 1 || stored.size() < 1 + flags * kExpiryBytes) return source.FailRecord("not a raw value at", engineKey_);
   const Slice value(stored.data(), stored.size() - 1 - flags * kExpiryBytes);
   if (flags == 1 && LoadBig64(value.data() + value.size()) <= spec_.nowSeconds) return;
-  if (!DecodeKey(engineKey_, &storedKey_) || storedKey_.size() < kKeyspacePrefixBytes) return FailRow(source, "not a raw key", engineKey_);
+  if (!DecodeKey(engineKey_, &storedKey_) || storedKey_.size() < kKeyspacePrefixBytes) return source.FailRecord("not a raw key", engineKey_);
   if (spec_.layout == Layout::kRaw || spec_.layout == Layout::kRawV1AsV2) {
     clientKey_ = storedKey_;
     if (spec_.layout == Layout::kRawV1AsV2) clientKey_.replace(0, kKeyspacePrefixBytes, {'r', 0, 0, 0});

@@ -94,7 +94,7 @@ void FindVersions(RecordSource& source, Rows& rows, const KeyRead& read, KeyVers
   rows.Seek(VersionKey(read.engineKey, kTsMax));
   for (; IsVersionOf(rows, read.engineKey); rows.Next()) {
     WriteRecord record;
-    if (!record.Parse(rows.value())) return source.Fail(rocksdb::Status::Corruption("not a write record", rows.key().ToString(true)));
+    if (!record.Parse(rows.value())) return source.FailRecord("not a write record", rows.key());
     const bool isAbove = IsNewer(VersionTs(rows), read.startTs);
     found->Arrive(VersionTs(rows), rows.value());
     found->KeepFirst(KeyVersions::kNewest);
@@ -123,7 +123,7 @@ std::string ValueKey(RecordSource& source, const KeyRead& read, const KeyVersion
   if (read.parts & kValueAt) return VersionKey(read.engineKey, read.valueTs);
   if (!(read.parts & kNewestValue) || !versions.Has(KeyVersions::kData)) return {};
   WriteRecord record;
-  if (!record.Parse(versions.Get(KeyVersions::kData).record)) source.Fail(rocksdb::Status::Corruption("not a write record"));
+  if (!record.Parse(versions.Get(KeyVersions::kData).record)) source.FailRecord("not a write record", read.engineKey);
   else if (record.type() == WriteRecord::kPut && !record.hasShortValue()) return VersionKey(read.engineKey, record.startTs());
   return {};
 }

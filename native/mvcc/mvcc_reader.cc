@@ -11,10 +11,6 @@ constexpr uint32_t kChangeJumpMin = 8;
 /** Newer versions are stepped over, and so many of them are jumped over. */
 constexpr int kStepsBeforeSeek = 8;
 
-rocksdb::Status Damaged(const char* what, const Slice& bytes) {
-  return rocksdb::Status::Corruption(what, Slice(bytes.data(), std::min<size_t>(bytes.size(), 64)).ToString(true));
-}
-
 }  // namespace
 
 bool IsVersionOf(Rows& rows, const Slice& engineKey) {
@@ -28,7 +24,7 @@ bool IsVersionOf(Rows& rows, const Slice& engineKey) {
 KeyReader::Met KeyReader::Meet(const Slice& key, const Slice& record) {
   LockRecord lock;
   if (!lock.Parse(record)) {
-    source_.Fail(Damaged("not a lock record", record));
+    source_.FailRecord("not a lock record", key);
     return Met::kPass;
   }
   const auto has = [&lock](const std::vector<uint64_t>& list) {
@@ -83,7 +79,7 @@ KeyReader::Found KeyReader::ReadVersions(Rows& rows, const Slice& engineKey) {
   while (IsVersionOf(rows, engineKey)) {
     WriteRecord record;
     if (!record.Parse(rows.value())) {
-      source_.Fail(Damaged("not a write record", rows.value()));
+      source_.FailRecord("not a write record", rows.key());
       return kNothing;
     }
     totalVersions++;
@@ -119,7 +115,7 @@ KeyReader::Found KeyReader::Value(const Record& record, const Slice& engineKey) 
   if (record.hasShortValue() || request_.Has(ReadRequest::kKeysOnly)) return kValue;
   const Slice key = VersionKey(engineKey, record.startTs());
   if (!source_.Get(kFamilyDefault, key, &pinned_)) {
-    source_.Fail(Damaged("no value in CF default for", key));
+    source_.FailRecord("no value in CF default for", key);
     return kNothing;
   }
   value_ = pinned_;

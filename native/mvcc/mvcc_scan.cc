@@ -60,7 +60,7 @@ class Scan {
     return true;
   }
   bool Damaged(const Slice& key) {
-    source_.Fail(rocksdb::Status::Corruption("not a key of records", key.ToString(true)));
+    source_.FailRecord("not a key of records", key);
     return true;
   }
   int32_t Finish(uint32_t flags) { return answer_.Finish(flags, 0, reader_.totalVersions, resume_); }

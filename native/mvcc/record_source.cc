@@ -1,5 +1,7 @@
 #include "record_source.h"
 
+#include <algorithm>
+
 #include "../engine/checked_iterator.h"
 
 namespace karst {
@@ -10,6 +12,8 @@ constexpr uint64_t kHotSteps = 4096;
 constexpr uint32_t kCancelPollSteps = 1024;
 /** Deleted rows that one walk passes before it says where it is: some 10 ms of a read thread. */
 constexpr uint64_t kHiddenMax = 64u << 10;
+/** How much of a key or record an error message shows. */
+constexpr size_t kShownBytes = 64;
 
 }  // namespace
 
@@ -48,7 +52,15 @@ bool RecordSource::Spend(uint32_t steps) {
   return !isOver();
 }
 
+void RecordSource::FailRecord(const char* what, const rocksdb::Slice& bytes) {
+  // After an earlier failure every row seems to be missing.
+  if (isOver()) return;
+  badRecord_ = std::string(what) + ": " + rocksdb::Slice(bytes.data(), std::min(bytes.size(), kShownBytes)).ToString(true);
+  status_ = rocksdb::Status::Aborted();
+}
+
 Failure RecordSource::Outcome(int32_t* answer) const {
+  if (!badRecord_.empty()) return Failure::Of(Code::badRecord, badRecord_);
   if (!status_.IsIncomplete()) return Failure::Of(status_);
   *answer = kCold;
   return {};

@@ -35,6 +35,8 @@ class RecordSource {
   void Fail(const rocksdb::Status& status) {
     if (status_.ok()) status_ = status;
   }
+  /** Ends the read at a row that is malformed or missing. Never use Status::Corruption for that: it gets the replica rebuilt. */
+  void FailRecord(const char* what, const rocksdb::Slice& bytes);
   bool isOver() const { return !status_.ok(); }
   /** On the JS thread, where only a bounded amount of work is done. */
   bool isHot() const { return isHot_; }
@@ -49,6 +51,8 @@ class RecordSource {
   const bool isHot_;
   uint64_t steps_ = 0;
   rocksdb::Status status_;
+  /** The message of FailRecord, if that ended the read. */
+  std::string badRecord_;
 };
 
 constexpr uint32_t kSeekSteps = 8;

@@ -103,7 +103,7 @@ export function isRegionError(error: ServerError): error is RegionError {
 export class StorageError extends Error {
   override readonly name = 'StorageError'
   constructor(
-    readonly code: 'io' | 'corruption' | 'noSpace' | 'closed' | 'invalid' | 'tooLarge',
+    readonly code: 'io' | 'corruption' | 'noSpace' | 'closed' | 'invalid' | 'tooLarge' | 'badRecord',
     message: string,
     options?: ErrorOptions,
   ) {
@@ -113,11 +113,12 @@ export class StorageError extends Error {
 
 /**
  * The disk returned what was written, but the record is invalid or refers to a row that is missing. Other replicas probably have the
- * same record, so this is no evidence that this replica is damaged.
+ * same record, so this is no evidence that this replica is damaged. Test for the code `badRecord`, not for this class:
+ * errors from the addon and from worker threads have only the code.
  */
 export class BadRecordError extends StorageError {
   constructor(message: string, options?: ErrorOptions) {
-    super('corruption', message, options)
+    super('badRecord', message, options)
   }
 }
 
@@ -129,6 +130,22 @@ export class OutdatedError extends Error {
   override readonly name = 'OutdatedError'
 }
 
-/** Whether the error indicates damaged or unreadable data, as opposed to a closed engine or a full disk. */
+/**
+ * Whether a row cannot be read, as opposed to a closed engine or a full disk. That includes bad records, so it does not
+ * show that the replica is damaged: pass the error to `Quarantine.readFailed`, which decides that.
+ */
 export const isUnreadable = (error: unknown): error is StorageError =>
-  error instanceof StorageError && (error.code === 'corruption' || error.code === 'io')
+  error instanceof StorageError && (error.code === 'corruption' || error.code === 'io' || error.code === 'badRecord')
+
+export const isBadRecord = (error: unknown): error is StorageError =>
+  error instanceof StorageError && error.code === 'badRecord'
+
+/** For background work that must pass a bad record. @returns undefined if `decode` met one */
+export function unlessBadRecord<T>(decode: () => T): T | undefined {
+  try {
+    return decode()
+  } catch (error) {
+    if (isBadRecord(error)) return undefined
+    throw error
+  }
+}

@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
 import { ByteSlab } from '../common/byte-slab.js'
-import { BadRecordError, StorageError } from '../common/errors.js'
+import { StorageError } from '../common/errors.js'
 import { PackedKeys } from '../common/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import { Cf, wholeValue } from './api.js'
@@ -150,7 +150,7 @@ export class RocksReads {
           Cf.Write,
           [readRecords, request.length, 0, 0, 0, 1, 0, 0, 1],
           (answer, error, blocks) => {
-            done(error === undefined ? ok(answer!) : err(recordsError(error)), blocks)
+            done(error === undefined ? ok(answer!) : err(error), blocks)
           },
         )
       },
@@ -165,7 +165,7 @@ export class RocksReads {
     try {
       length = addon.recordsRead(this.#handle, snapshot, request.length, tier)
     } catch (error) {
-      throw recordsError(storageError(error))
+      throw storageError(error)
     }
     if (length === cold) return 'cold'
     return length === spilled
@@ -294,14 +294,6 @@ export class RocksReads {
     this.#pending.clear()
     for (const settle of settles) settle(undefined, new StorageError('closed', 'engine is closed'))
   }
-}
-
-/** The messages with which native/mvcc rejects a record. RocksDB reports damaged blocks under the same code. */
-const badRecord = /^Corruption: ((?:not a (?:lock record|write record|key of records)|no value in CF default).*)/
-
-function recordsError<Thrown>(error: Thrown): Thrown | BadRecordError {
-  const reason = error instanceof StorageError ? badRecord.exec(error.message)?.[1] : undefined
-  return reason === undefined ? error : new BadRecordError(reason, { cause: error })
 }
 
 const nativeTail = (tailBytes: number | undefined): number =>

@@ -36,7 +36,7 @@ export class GcRule {
     this.#horizon = horizon
   }
 
-  /** Classifies the next row. Rows of CF write must come in key order, and may have gaps. @throws StorageError corruption */
+  /** Classifies the next row. Rows of CF write must come in key order, and may have gaps. @throws BadRecordError */
   classify({ key, value: record }: Row): Verdict {
     const at = key.length - tsBytes
     if (this.#engineKey?.length !== at || !this.#engineKey.every((byte, i) => byte === key[i])) {

@@ -1,4 +1,3 @@
-import { assert } from '../common/assert.js'
 import { toHex } from '../common/bytes.js'
 import { BadRecordError } from '../common/errors.js'
 import { decodeBytes } from '../common/memcomparable.js'
@@ -35,9 +34,9 @@ export function afterVersions(engineKey: Uint8Array): Uint8Array {
   return key
 }
 
-/** Strips the timestamp from a version key. @returns a view */
+/** Strips the timestamp from a version key. @returns a view @throws BadRecordError */
 export function engineKeyOfVersion(key: Uint8Array): Uint8Array {
-  assert(key.length > tsBytes, 'a key with a timestamp')
+  if (key.length <= tsBytes) throw new BadRecordError(`not a version key: ${toHex(key)}`)
   return key.subarray(0, key.length - tsBytes)
 }
 

@@ -1,5 +1,6 @@
 import { ByteSlab } from '../common/byte-slab.js'
 import { copyBytes, textKey, textKeyAt } from '../common/bytes.js'
+import { unlessBadRecord } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { readTs } from '../common/ts-codec.js'
 import { readU32 } from '../common/u32.js'
@@ -165,10 +166,9 @@ export class LockIndex {
   }
 }
 
-export const sampleOf = ({ sampleKey, sampleLock }: OpenTxn): { readonly key: Uint8Array; readonly lock: Lock } => ({
-  key: userKey(sampleKey),
-  lock: decodeLock(sampleLock),
-})
+/** One of the transaction's locks. Undefined if it is malformed: only a request that reads it fails for that. */
+export const sampleOf = (txn: OpenTxn): { readonly key: Uint8Array; readonly lock: Lock } | undefined =>
+  unlessBadRecord(() => ({ key: userKey(txn.sampleKey), lock: decodeLock(txn.sampleLock) }))
 
 const hasData = (lock: Uint8Array): boolean => typeOf(lock) === LockType.Put || typeOf(lock) === LockType.Delete
 

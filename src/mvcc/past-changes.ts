@@ -5,7 +5,9 @@ import { readU64, tsBytes, writeU64 } from '../common/ts-codec.js'
 import { Cf } from '../engine/api.js'
 import { afterAll, changeBytes, changeOf, isAfter } from './changes.js'
 import type { Change, Cursor, Part } from './changes.js'
+import { userKey } from './keys.js'
 import type { RecordSource } from './source.js'
+import { checkWrite } from './write.js'
 
 /** Records read in one event-loop iteration. */
 const pageRows = 4_096
@@ -151,8 +153,12 @@ export class PastChanges {
     const found: Entry[] = []
     for (const { key, value } of page.rows) {
       const change = changeOf(key, value)
-      if (change !== undefined && change.commitTs <= this.#upTo && isAfter(change, this.#cursor))
+      // A malformed record or key may be a change, so it fails the watch.
+      if (change === undefined) checkWrite(value)
+      else if (change.commitTs <= this.#upTo && isAfter(change, this.#cursor)) {
+        userKey(change.engineKey)
         found.push(entryOf(change))
+      }
     }
     return { found, next: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }
   }

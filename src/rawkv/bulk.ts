@@ -1,16 +1,17 @@
 /** RawExport and RawIngest: raw rows in their stored form, so that a backup keeps their expiry times. */
-import { compareBytes, copyBytes } from '../common/bytes.js'
+import { compareBytes, copyBytes, toHex } from '../common/bytes.js'
+import { BadRecordError } from '../common/errors.js'
 import type { RequestError } from '../common/errors.js'
 import { afterKey, rangeOfKeys, singleKey } from '../common/key-range.js'
 import { limits } from '../common/limits.js'
-import { ceilDecoded } from '../common/memcomparable.js'
+import { ceilDecoded, decodeBytes } from '../common/memcomparable.js'
 import { endWithin } from '../common/region.js'
 import { err, ok } from '../common/result.js'
 import { isTxnValueKey } from '../common/row-kinds.js'
 import { PackedRows } from '../common/rows.js'
 import { batchRecordHeaderBytes, BatchOp, Cf } from '../engine/api.js'
 import type { ScanPage } from '../engine/api.js'
-import { allocateRecords, readLater } from '../store/api.js'
+import { allocateRecords, readFailure, readLater } from '../store/api.js'
 import type { RegionStore } from '../store/api.js'
 import type { RpcHandlers } from '../transport/api.js'
 import { engineKeyOf, isExpired, isWellFormed } from './codec.js'
@@ -40,6 +41,10 @@ export const bulkRawHandlers = (store: RegionStore): RpcHandlers => ({
           const live = found.rows.filter(
             ({ key, value }) => !isTxnValueKey(key.length) && !isExpired(value, view.nowMs),
           )
+          // A restore would refuse such a row, so it must not get into a backup.
+          const bad = live.find(({ key, value }) => !isWellFormed(value) || decodeBytes(key)?.taken !== key.length)
+          if (bad !== undefined)
+            return respond(err(readFailure(view, new BadRecordError(`the raw row ${toHex(bad.key)} is malformed`))))
           const resume = !found.more
             ? undefined
             : found.resume === undefined

@@ -18,6 +18,7 @@ import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../mvcc/packed-read.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
 import { oldShortValueBytesMax, shortValueBytesMax } from '../mvcc/write.js'
+import { readFailure } from '../store/api.js'
 import type { RegionStore, RegionView } from '../store/api.js'
 import type { RequestContext, Requests } from '../wire/messages.js'
 import type { Modify } from './actions/changes.js'
@@ -159,7 +160,12 @@ export class Scheduler {
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))
         const memory = locks.overlay(viewed.value, reads, fetched.value)
         const shortValueBytes = store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax
-        const decision = decide(command.action, adapted.value, { reads, memory }, concurrency, shortValueBytes)
+        let decision: ReturnType<typeof decide<Request, Value>>
+        try {
+          decision = decide(command.action, adapted.value, { reads, memory }, concurrency, shortValueBytes)
+        } catch (error) {
+          return this.#end(command, held, err(readFailure(viewed.value, error)))
+        }
         // The view is out of date by now, so the command takes a new one.
         if (decision.kind === 'unread') return this.#begin(command, decision.reads, held)
         held.memoryLocks = decision.memoryLocks

@@ -129,21 +129,21 @@ t.test('writes round-trip through their encoding', async t => {
   )
 })
 
-t.test('bytes that are not a record are reported as corruption', async t => {
+t.test('bytes that are not a record are reported as a bad record', async t => {
   fc.assert(
     fc.property(anyLock, anyWrite, fc.nat(), fc.nat(255), (lock, write, at, byte) => {
       for (const [encoded, decode] of [
         [encodeLock(lock), decodeLock],
         [encodeWrite(write), decodeWrite],
       ] as const) {
-        t.throws(() => decode(encoded.subarray(0, at % encoded.length)), { code: 'corruption' }, 'cut')
-        t.throws(() => decode(Buffer.concat([encoded, new Uint8Array(1)])), { code: 'corruption' }, 'too long')
+        t.throws(() => decode(encoded.subarray(0, at % encoded.length)), { code: 'badRecord' }, 'cut')
+        t.throws(() => decode(Buffer.concat([encoded, new Uint8Array(1)])), { code: 'badRecord' }, 'too long')
         const changed = Uint8Array.from(encoded)
         changed[at % encoded.length] = byte
         try {
           decode(changed)
         } catch (error) {
-          t.match(error, { code: 'corruption' })
+          t.match(error, { code: 'badRecord' })
         }
       }
     }),

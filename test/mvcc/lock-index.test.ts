@@ -45,7 +45,7 @@ t.test('the oldest open transaction counts, in whatever order transactions start
   index.apply(lock('c', three))
   index.apply(lock('a2', one))
   t.equal(index.oldest?.startTs, one)
-  t.same([sampleOf(index.oldest!).key, sampleOf(index.oldest!).lock.primary], [utf8('a'), utf8('primary')])
+  t.same([sampleOf(index.oldest!)!.key, sampleOf(index.oldest!)!.lock.primary], [utf8('a'), utf8('primary')])
   index.apply(unlock('a'))
   t.equal(index.oldest?.startTs, one, 'its other key is still locked')
   index.apply(lock('a2', one))

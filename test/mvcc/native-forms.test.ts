@@ -213,8 +213,8 @@ t.test('damaged records are reported as errors', t =>
       const key = cf === Cf.Write ? versionKey(engineKey, ts(10n)) : engineKey
       engine.write(new BatchWriter().put(cf, key, bytes).finish())
       for (const read of [`get keys=${bytesText(nameOf(0))}`, 'scan', 'scan reverse']) {
-        t.throws(() => now(engine, read), { code: 'corruption' }, `${what}, ${read}`)
-        await t.rejects(later(engine, read), { code: 'corruption' })
+        t.throws(() => now(engine, read), { code: 'badRecord' }, `${what}, ${read}`)
+        await t.rejects(later(engine, read), { code: 'badRecord' })
       }
       engine.write(new BatchWriter().del(cf, key).finish())
     }
@@ -222,7 +222,7 @@ t.test('damaged records are reported as errors', t =>
       const stored = versionKey(Buffer.from(key), ts(10n)).subarray(0, key === 'short' ? 5 : undefined)
       engine.write(new BatchWriter().put(Cf.Write, stored, putRecord).finish())
       for (const read of ['scan', 'scan reverse'])
-        t.throws(() => now(engine, read), { code: 'corruption' }, `${key}, ${read}`)
+        t.throws(() => now(engine, read), { code: 'badRecord' }, `${key}, ${read}`)
       engine.write(new BatchWriter().del(Cf.Write, stored).finish())
     }
   }),

@@ -80,7 +80,7 @@ t.test('laws of the key codec', async t => {
   )
   t.pass('a keyspace holds its own keys and no others')
   t.same(engineKeyOf(emptyBytes), emptyBytes, 'no bound stays no bound')
-  t.throws(() => wireKeyOf(utf8('nonsense')), { code: 'corruption' })
+  t.throws(() => wireKeyOf(utf8('nonsense')), { code: 'badRecord' })
 })
 
 t.test('stored values carry their expiry behind the value', async t => {
@@ -105,9 +105,9 @@ t.test('stored values carry their expiry behind the value', async t => {
     }),
   )
   t.pass('alive for the whole TTL, gone a second later at most, and the TTL reads back')
-  t.throws(() => liveValue(emptyBytes, 0), { code: 'corruption' })
-  t.throws(() => liveValue(Uint8Array.of(1, 2, 9), 0), { code: 'corruption' })
-  t.throws(() => liveValue(Uint8Array.of(1, 2, 1), 0), { code: 'corruption' })
+  t.throws(() => liveValue(emptyBytes, 0), { code: 'badRecord' })
+  t.throws(() => liveValue(Uint8Array.of(1, 2, 9), 0), { code: 'badRecord' })
+  t.throws(() => liveValue(Uint8Array.of(1, 2, 1), 0), { code: 'badRecord' })
 })
 
 t.test('limits have names', async t => {

@@ -1,14 +1,16 @@
 /** The commands behind TiDB's `/mvcc` pages, which show a key's lock and versions as they are stored. */
 import { compareBytes, concatBytes, emptyBytes } from '../../common/bytes.js'
+import { isBadRecord } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyCodec } from '../../common/key-codec.js'
 import { limits } from '../../common/limits.js'
-import { decodeBytes, encodeBytes } from '../../common/memcomparable.js'
+import { encodeBytes } from '../../common/memcomparable.js'
 import { endWithin } from '../../common/region.js'
 import { PackedRows } from '../../common/rows.js'
 import type { Row } from '../../common/rows.js'
 import { laterTs, readTs, tsMax, tsZero } from '../../common/ts-codec.js'
 import type { LastChange } from '../../mvcc/last-change.js'
+import { engineKeyOfVersion, userKey } from '../../mvcc/keys.js'
 import { decodeLock, lockInfo } from '../../mvcc/lock.js'
 import { decodeWrite, WriteType } from '../../mvcc/write.js'
 import type { RequestContext, Responses } from '../../wire/messages.js'
@@ -19,6 +21,7 @@ import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { txnCodecOf } from '../keys/request-codec.js'
 import { lockOut } from './key-errors.js'
+import { Refused } from './region-errors.js'
 import { answered, checkAnswerBytes, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, laterOf } from '../keys/txn-keys.js'
@@ -28,13 +31,13 @@ export const mvccCommands = (
 ): Pick<UnaryCalls<TikvService>, 'MvccGetByKey' | 'MvccGetByStartTs'> => ({
   MvccGetByKey: answered(inText, ({ context, key }, caller) => {
     checkTxnKeys(context, [key])
-    return inspect(calls, calls.contextOf(context), key, caller)
+    return inspect(calls, calls.contextOf(context), key, caller).catch(refuseBadRecord)
   }),
   MvccGetByStartTs: answered(inText, async (request, caller) => {
     const [context, codec] = [calls.contextOf(request.context), txnCodecOf(calls.bareKeys, request.context)]
-    const key = await firstKeyOf(calls, context, codec, request.startTs as Ts, caller)
+    const key = await firstKeyOf(calls, context, codec, request.startTs as Ts, caller).catch(refuseBadRecord)
     if (key === undefined) return {}
-    const { info } = await inspect(calls, context, key, caller)
+    const { info } = await inspect(calls, context, key, caller).catch(refuseBadRecord)
     const lock = info?.lock?.primary && {
       ...info.lock,
       primary: codec.toClient(info.lock.primary),
@@ -43,6 +46,12 @@ export const mvccCommands = (
     return { key: codec.toClient(key), info: { ...info, lock } }
   }),
 })
+
+/** The store sends records as they are stored, so a malformed one is found only here. @throws Refused */
+function refuseBadRecord(error: unknown): never {
+  if (!isBadRecord(error)) throw error
+  throw new Refused({ kind: 'OtherFailure', reason: `a stored record is invalid (${error.message})` })
+}
 
 /** The first key in the region that a transaction has locked, or else the first that it has written. It reads all versions. */
 async function firstKeyOf(
@@ -73,7 +82,7 @@ async function firstKeyOf(
     const rows = page.writes.unpack()
     const keys = rows
       .filter(({ value }) => decodeWrite(value).startTs === startTs)
-      .map(({ key }) => decodeBytes(key)!.plain)
+      .map(({ key }) => userKey(engineKeyOfVersion(key)))
     const found = keys.find(key => codec.contains(key))
     if (found !== undefined || !page.more) return found
     start = concatBytes(rows.at(-1)!.key, Uint8Array.of(0))

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { concatBytes } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
+import { unlessBadRecord } from '../../common/errors.js'
 import { PackedKeys } from '../../common/packed-keys.js'
 import { isTxnValueKey } from '../../common/row-kinds.js'
 import { Cf } from '../../engine/api.js'
@@ -34,6 +35,7 @@ class Part {
 /**
  * Hashes what a reader can see of a replica: live raw rows, all locks, the versions that mvcc/gc.ts keeps at the horizon, and
  * the long values of those locks and versions. The result does not depend on GC progress, files, settings or page size.
+ * A malformed record is hashed as it is, so replicas that all have it are equal.
  * @returns one text for each of `digestParts`
  * @throws StorageError; PinEndedError if the rows were removed meanwhile
  */
@@ -45,13 +47,16 @@ export async function digestOf(env: Env, pin: Pin, { horizon, wallMs }: CheckPoi
   }
   for await (const rows of reader.pages(Cf.Lock)) {
     for (const row of rows) locks.add(row)
-    await reader.addValues(rows.map(lockedValueKey), values)
+    await reader.addValues(
+      rows.map(row => unlessBadRecord(() => lockedValueKey(row))),
+      values,
+    )
   }
   const rule = new GcRule(horizon)
   for await (const rows of reader.pages(Cf.Write)) {
-    const kept = rows.filter(row => rule.classify(row) === 'keep')
-    for (const row of kept) versions.add(row)
-    await reader.addValues(kept.map(longValueKey), values)
+    const verdicts = rows.map(row => unlessBadRecord(() => rule.classify(row)))
+    for (const [at, row] of rows.entries()) if ((verdicts[at] ?? 'keep') === 'keep') versions.add(row)
+    await reader.addValues(rows.filter((_row, at) => verdicts[at] === 'keep').map(longValueKey), values)
   }
   return [raw, locks, versions, values].map(part => part.finish())
 }

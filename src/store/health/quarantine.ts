@@ -1,5 +1,5 @@
 import { compareBytes } from '../../common/bytes.js'
-import { BadRecordError, isUnreadable, StorageError } from '../../common/errors.js'
+import { isUnreadable, StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import { afterKey } from '../../common/key-range.js'
@@ -58,7 +58,7 @@ export class Quarantine {
   /** Records a failed read. @returns the error for the client */
   readFailed(regionId: RegionId, error: StorageError): ServerError {
     this.#failedReads++
-    if (error instanceof BadRecordError) return this.#badRecord(regionId, error.message)
+    if (error.code === 'badRecord') return this.#badRecord(regionId, error.message)
     if (error.code === 'closed') return { kind: 'ServerIsBusy', reason: 'the store is shutting down', backoffMs: 100 }
     this.#shared.env.log('error', 'store.read-failed', { region: regionId, code: error.code, reason: error.message })
     if (isUnreadable(error)) this.take(this.#shared.peers.get(regionId), error.message)

@@ -16,6 +16,7 @@ import { PastChanges } from '../../mvcc/past-changes.js'
 import type { Backlog } from '../../mvcc/past-changes.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
 import type { Responses, RpcResult } from '../../wire/messages.js'
+import { checkLostValues } from '../read/lost-values.js'
 import { readRecords, readValues } from '../read/records.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
 import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
@@ -220,6 +221,7 @@ export class WatchAnswers {
         if (!found.ok) return fail(found)
         const { values } = found.value
         const changes: Change[] = []
+        const lost: Change[] = []
         let [taken, read, bytes] = [0, 0, 0]
         for (const change of part.changes) {
           if (bytes >= answerBytesMax || (isWanted(change) && read === values.length)) break
@@ -229,14 +231,16 @@ export class WatchAnswers {
             const stored = values[read]
             value = stored && cf === Cf.Write ? changeOf(keys[read]!, stored)?.value : stored
             read++
-            // The value is missing because its range was destroyed after the commit. Skip the change instead of sending an empty value.
+            // Skip a change whose range was destroyed after the commit, instead of sending an empty value.
+            if (value === undefined && cf === Cf.Default) lost.push(change)
             if (value === undefined) continue
           }
           changes.push({ ...change, value })
           bytes += changeBytes(changes.at(-1)!)
         }
         const last = part.changes[taken - 1]!
-        done({ changes, next: taken === part.changes.length ? part.next : { ts: last.commitTs, key: last.engineKey } })
+        const next = taken === part.changes.length ? part.next : { ts: last.commitTs, key: last.engineKey }
+        checkLostValues(view, lost, error => (error === undefined ? done({ changes, next }) : fail(err(error))))
       })
     })
   }

@@ -359,7 +359,9 @@ export class WatchHub implements RegionObserver {
     const blockers: LockInfo[] = []
     let bytes = 0
     for (const txn of old.sort((left, right) => Number(left.commitsAbove - right.commitsAbove))) {
-      const { key, lock } = sampleOf(txn)
+      const sample = sampleOf(txn)
+      if (sample === undefined) continue
+      const { key, lock } = sample
       bytes += key.length + lock.primary.length
       if (blockers.length === blockersMax || bytes > blockerBytesMax) break
       blockers.push({ ...lockInfo(key, lock), secondaries: [] })

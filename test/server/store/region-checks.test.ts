@@ -49,7 +49,7 @@ t.test('the replica that differs is named with the kind of row, also when it lea
       ['store-2', Cf.Default, rowsOf(c, 'store-2', Cf.Default).at(-1)!.key, undefined, 'differs', /^long values: 2 /],
       ['store-3', Cf.Write, rowsOf(c, 'store-3', Cf.Write)[0]!.key, undefined, 'differs', /^versions: 2 /],
       ['store-2', Cf.Lock, engineKey('z', 'x'), lock, 'differs', /^locks: 1 /],
-      ['store-3', Cf.Lock, engineKey('z', 'x'), Uint8Array.of(9), 'unreadable', /./],
+      ['store-3', Cf.Lock, engineKey('z', 'x'), Uint8Array.of(9), 'differs', /^locks: 1 /],
     ] as const
     for (const [name, cf, key, value, verdict, detail] of cases) {
       const { engine } = c.machine(name).disk
@@ -62,7 +62,7 @@ t.test('the replica that differs is named with the kind of row, also when it lea
       t.match([odd.length, odd[0]], [1, { storeId: c.storeIds.get(name), verdict, detail }])
       set(before)
     }
-    t.match(c.figures.get('store-1')!(), { 'store_replicas_checked_total{verdict="differs"}': 4, store_pins: 0 })
+    t.match(c.figures.get('store-1')!(), { 'store_replicas_checked_total{verdict="differs"}': 5, store_pins: 0 })
     t.equal(
       (await Promise.all([1, 2, 3, 4, 5].map(() => check(c)))).filter(one => one.length > 0).length,
       2,

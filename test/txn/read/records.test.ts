@@ -94,8 +94,8 @@ t.test('from caches at once, from the disk later, and the same', async t => {
     { ok: true, value: [{ lock: undefined, versions: { versionsToData: 1 } }] },
   ])
   engine.write(put(record.subarray(1)))
-  t.match(await ask(view, get), ['at once', { ok: false, error: { reason: 'corruption' } }])
-  t.match(failures, [{ code: 'corruption' }])
+  t.match(await ask(view, get), ['at once', { ok: false, error: { reason: 'badRecord' } }])
+  t.match(failures, [{ code: 'badRecord' }])
   await engine.close()
   folder.remove()
 })
