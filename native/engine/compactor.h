@@ -11,26 +11,29 @@
 #include <thread>
 
 #include "engine.h"
+#include "garbage_pass.h"
 
 namespace karst {
 
 class Compactor {
  public:
-  explicit Compactor(Engine* engine) : engine_(engine) {}
+  explicit Compactor(Engine* engine) : engine_(engine), passes_{{engine, kFamilyWrite}, {engine, kFamilyDefault}} {}
   ~Compactor() { Stop(); }
 
   /** JS thread. @param end empty: no bound @returns false when enough of them wait */
   bool Add(int32_t cf, std::string start, std::string end);
   /**
-   * JS thread. Looks for files that old versions make worth it, and compacts them, a few at a time.
-   * @param horizonMs, restSeconds  see FindUntidy @returns false: it does so still
+   * JS thread. Both update their part of GarbagePass::Rules, and start a pass.
+   * @returns false: the previous pass is still running
    */
   bool Tidy(uint64_t horizonMs, uint64_t restSeconds);
+  bool Reclaim(uint64_t restSeconds);
   struct Counts {
     /** Added ranges that are queued or running. */
     size_t pending;
     /** Added ranges that were given up. */
     size_t failed;
+    bool isTidying;
   };
   Counts counts();
   /** JS thread. Waits for the current CompactFiles call, and joins. Idempotent. */
@@ -42,14 +45,15 @@ class Compactor {
     std::string start;
     std::string end;
   };
-  struct Progress;
   void Loop();
   /** @returns false: it was stopped, or met damage */
   bool Compact(int32_t cf, const std::string& start, const std::string& end);
-  rocksdb::Status CompactNextFiles(rocksdb::ColumnFamilyHandle* family, const std::string& start, const std::string& end, Progress* progress);
-  void TidyUp();
+  /** With `mutex_` held. */
+  bool StartPass();
+  void TidyUp(const GarbagePass::Rules& rules);
 
   Engine* const engine_;
+  GarbagePass passes_[2];
   std::mutex mutex_;
   std::condition_variable wake_;
   std::deque<Job> jobs_;
@@ -58,8 +62,7 @@ class Compactor {
   bool isTidying_ = false;
   bool isRunningJob_ = false;
   size_t failedJobs_ = 0;
-  uint64_t horizonMs_ = 0;
-  uint64_t restSeconds_ = 0;
+  GarbagePass::Rules rules_;
   std::atomic<bool> stopping_{false};
   std::thread thread_;
 };

@@ -18,11 +18,14 @@
 #include <utility>
 
 #include "checked_iterator.h"
+#include "compaction_step.h"
 #include "discard.h"
 #include "expiry.h"
 #include "memtable.h"
+#include "range_tombstones.h"
 #include "stager.h"
 #include "table_files.h"
+#include "../mvcc/version_notes.h"
 #include "../mvcc/versions.h"
 #include "write_batch.h"
 
@@ -106,7 +109,9 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   cf.arena_block_size = std::max<uint64_t>(4 << 10, (256 << 10) / options.scale);
   cf.memtable_factory = NewTreeMemtables();
   cf.level_compaction_dynamic_level_bytes = true;
-  cf.target_file_size_base = (16 << 20) / options.scale;
+  cf.target_file_size_base = kBaseFileBytes / options.scale;
+  cf.max_compaction_bytes = kCompactionBytesMax / options.scale;
+  cf.sst_partitioner_factory = NewStepPartitionerFactory();
   cf.target_file_size_multiplier = 2;  // every file keeps a reader open, and most are in the lowest level
   cf.max_bytes_for_level_base = (128 << 20) / options.scale;
   if (family == kFamilyDefault || family == kFamilyWrite) {
@@ -138,7 +143,13 @@ rocksdb::ColumnFamilyOptions FamilyOptions(const EngineOptions& options, size_t 
   }
   cf.table_properties_collector_factories = {rocksdb::NewCompactOnDeletionCollectorFactory(kDeletionWindow, kDeletionsInWindow)};
   if (family == kFamilyDefault) cf.table_properties_collector_factories.push_back(NewExpiryCollectorFactory());
-  if (family == kFamilyDefault || family == kFamilyWrite) cf.table_properties_collector_factories.push_back(NewVersionNotesFactory(family));
+  if (family == kFamilyDefault || family == kFamilyWrite) {
+    cf.table_properties_collector_factories.push_back(NewVersionNotesFactory(family));
+    cf.table_properties_collector_factories.push_back(NewRangeTombstoneCollectorFactory());
+    cf.compaction_filter_factory = NewPurgeFilterFactory(cf.compaction_filter_factory);
+  }
+  // With a filter, RocksDB rewrites every file after 30 days. That collects the last old versions, but gains nothing here.
+  if (family == kFamilyDefault) cf.periodic_compaction_seconds = 0;
   cf.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   return cf;
 }
@@ -176,7 +187,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   engine->newestVersions_ = std::make_unique<RowCache>(rowBytes / kNewestVersionsPart);
   rocksdb::DB* db = nullptr;
   rocksdb::DBOptions dbOptions = DbOptions(options);
-  dbOptions.listeners = {engine->damage_, engine->counters_, std::make_shared<CompactionsGiveWay>()};
+  dbOptions.listeners = {engine->damage_, engine->counters_, engine->files_, std::make_shared<CompactionsGiveWay>()};
   engine->healer_ = std::make_unique<Healer>(options);
   engine->damage_->onOutOfSpace = [healer = engine->healer_.get()] { healer->Wake(); };
   rocksdb::Status status = rocksdb::DB::Open(dbOptions, options.path, families, &engine->families_, &db);
@@ -189,6 +200,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
   if (!status.ok()) return Failure::Of(status);
   engine->db_.reset(db);
   engine->versions_->Attach(db, engine->families_[kFamilyWrite]);
+  engine->files_->Attach(db, engine->families_);
   engine->readsFromCache_ = !isDamaged;
   SweepStaged(options.path);
   engine->healer_->Start(db, &engine->families_, engine->damage_.get());
@@ -202,6 +214,7 @@ Failure Engine::OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* 
 Engine::~Engine() {
   if (db_ == nullptr) return;
   healer_->Stop();
+  files_->Detach();
   snapshots_.clear();
   // The compaction filter reads through a family's handle.
   rocksdb::CancelAllBackgroundWork(db_.get(), true);

@@ -18,6 +18,7 @@
 
 #include "../common/completion.h"
 #include "damage.h"
+#include "file_tree.h"
 #include "../common/errors.h"
 #include "../mvcc/live_locks.h"
 #include "row_cache.h"
@@ -35,6 +36,10 @@ constexpr size_t kTimestampBytes = 8;
 constexpr int kRocksVersion = 100 * ROCKSDB_MAJOR + ROCKSDB_MINOR;
 /** With this many unflushed memtables in one family, RocksDB stops writes. */
 constexpr int kMemtablesMax = 4;
+/** The size of files in the first two levels below level 0. */
+constexpr uint64_t kBaseFileBytes = 16 << 20;
+/** The input that one compaction should not exceed. */
+constexpr uint64_t kCompactionBytesMax = 25 * kBaseFileBytes;
 
 struct EngineOptions {
   std::string path;
@@ -110,6 +115,7 @@ class Engine {
   uint64_t NextStagedFile() { return ++stagedFiles_; }
   /** A size that shapes the tree, divided by EngineOptions::scale. */
   uint64_t Scaled(uint64_t bytes) const { return bytes / scale_; }
+  FileTrees& files() const { return *files_; }
   TableCounters& counters() const { return *counters_; }
 
   /** Of CF default. Whoever changes what RocksDB answers for it says so there. */
@@ -147,6 +153,7 @@ class Engine {
   static Failure OpenOnce(const EngineOptions& options, std::unique_ptr<Engine>* engine);
   const std::shared_ptr<DamageListener> damage_ = std::make_shared<DamageListener>();
   const std::shared_ptr<TableCounters> counters_ = std::make_shared<TableCounters>();
+  const std::shared_ptr<FileTrees> files_ = std::make_shared<FileTrees>();
   uint64_t scale_ = 1;
   std::unique_ptr<Healer> healer_;
   std::unique_ptr<RowCache> rows_;

@@ -288,20 +288,19 @@ napi_value Damages(napi_env env, napi_callback_info info) {
 }
 
 /** engineStats(handle): [diskBytes, memtableBytes, pendingCompactionBytes, stalled, references, snapshots, rangeTombstones,
- *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed, level0Files, then the five TableCounters] */
+ *  outOfSpace, rangeCompactionsPending, rangeCompactionsFailed, level0Files, then the five TableCounters, isCompacting, fileListings] */
 napi_value Stats(napi_env env, napi_callback_info info) {
   Args<1> args(env, info);
   EngineSession* session = nullptr;
   if (Failure failure = SessionOf(env, args.Int(0), &session); !failure.ok()) return Throw(env, failure);
   const OnLoop timer(session);
   Engine* engine = session->engine();
-  const char* const properties[] = {"rocksdb.total-sst-files-size", "rocksdb.cur-size-all-mem-tables",
-                                    "rocksdb.estimate-pending-compaction-bytes"};
-  double values[16] = {};
-  for (size_t i = 0; i < 3; i++) {
+  const char* const properties[] = {"rocksdb.cur-size-all-mem-tables", "rocksdb.estimate-pending-compaction-bytes"};
+  double values[18] = {static_cast<double>(engine->files().DiskBytes())};
+  for (size_t i = 0; i < 2; i++) {
     for (auto* family : engine->families()) {
       uint64_t value = 0;
-      if (engine->db()->GetIntProperty(family, properties[i], &value)) values[i] += static_cast<double>(value);
+      if (engine->db()->GetIntProperty(family, properties[i], &value)) values[i + 1] += static_cast<double>(value);
     }
   }
   uint64_t stopped = 0;
@@ -322,9 +321,14 @@ napi_value Stats(napi_env env, napi_callback_info info) {
   for (const auto* bytes : {&tables.flushed, &tables.ingested, &tables.compactionRead, &tables.compactionWritten, &tables.largestCompaction}) {
     values[at++] = static_cast<double>(bytes->load());
   }
+  uint64_t automatic = 0;
+  engine->db()->GetAggregatedIntProperty("rocksdb.compaction-pending", &automatic);
+  if (automatic == 0) engine->db()->GetIntProperty("rocksdb.num-running-compactions", &automatic);
+  values[16] = compactions.isTidying || compactions.pending > 0 || automatic > 0 ? 1 : 0;
+  values[17] = static_cast<double>(engine->files().listings());
   napi_value result = nullptr;
-  napi_create_array_with_length(env, 16, &result);
-  for (uint32_t i = 0; i < 16; i++) napi_set_element(env, result, i, Number(env, values[i]));
+  napi_create_array_with_length(env, 18, &result);
+  for (uint32_t i = 0; i < 18; i++) napi_set_element(env, result, i, Number(env, values[i]));
   return result;
 }
 

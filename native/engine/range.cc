@@ -256,6 +256,14 @@ napi_value Tidy(napi_env env, napi_callback_info info) {
   return Int(env, reader.session->compactor->Tidy(args.U64(1), args.U64(2)) ? 1 : 0);
 }
 
+/** reclaim(handle, restSeconds): 1, or 0 when it is under way. Never waits. */
+napi_value Reclaim(napi_env env, napi_callback_info info) {
+  const Args<2> args(env, info);
+  Reader reader;
+  if (Failure failure = ReaderOf(env, args.Int(0), 0, 0, &reader); !failure.ok()) return Throw(env, failure);
+  return Int(env, reader.session->compactor->Reclaim(args.U64(1)) ? 1 : 0);
+}
+
 /** dropFiles(handle, cf, start, end): deletes the files within [start, end]; throws while a damaged one remains. Writes the manifest. */
 napi_value DropFiles(napi_env env, napi_callback_info info) {
   const Args<4> args(env, info);
@@ -285,6 +293,7 @@ void InitRange(napi_env env, napi_value exports) {
   Export<Horizon>(env, exports, "versionsHorizon");
   Export<TakeGarbage>(env, exports, "versionsGarbage");
   Export<Tidy>(env, exports, "tidy");
+  Export<Reclaim>(env, exports, "reclaim");
   Export<DropFiles>(env, exports, "dropFiles");
 }
 

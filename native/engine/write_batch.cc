@@ -7,6 +7,7 @@
 
 #include "../common/bytes.h"
 #include "checked_iterator.h"
+#include "range_tombstones.h"
 
 namespace karst {
 namespace {
@@ -159,6 +160,11 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
         if (isCached) rowCache->ForgetRange(key, end);
         status = batch->DeleteRange(family, key, end);
         ++*tombstones;
+        if (cf == kFamilyDefault || cf == kFamilyWrite) {
+          for (const std::string& guard : GuardKeys(*engine.files().Recent(cf), cf, key.ToString())) {
+            if (status.ok()) status = batch->Delete(family, guard);
+          }
+        }
       }
     } else {
       return rocksdb::Status::InvalidArgument("batch: unknown op");

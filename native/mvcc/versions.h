@@ -53,20 +53,4 @@ class Versions {
 /** For CF write: leaves out what src/mvcc/gc.ts calls `drop`, as far as the records that meet in a compaction tell. */
 std::shared_ptr<rocksdb::CompactionFilterFactory> NewVersionFilterFactory(std::shared_ptr<Versions> versions);
 
-/** Notes in each new file how many versions are hidden by newer ones, since when, and how much is deleted. */
-std::shared_ptr<rocksdb::TablePropertiesCollectorFactory> NewVersionNotesFactory(size_t family);
-
-struct KeyRange {
-  std::string start;
-  std::string end;
-};
-
-/**
- * Finds a range that is worth a compaction for the sake of old versions. Reads notes of files, no rows; the compactor's thread.
- *
- * @param horizonMs   versions that were hidden by then may go
- * @param bornBefore  seconds since 1970; younger files rest
- */
-bool FindUntidy(const Engine& engine, size_t family, uint64_t horizonMs, uint64_t bornBefore, KeyRange* range);
-
 }  // namespace karst

@@ -149,6 +149,10 @@ export interface EngineStats {
   readonly rangeCompactions?: { readonly pending: number; readonly failed: number }
   /** Absent for the in-memory engine. */
   readonly tableBytes?: TableBytes
+  /** A compaction of any kind is due or running, or the search of `tidy` or `reclaim` is. */
+  readonly isCompacting?: boolean
+  /** How often the engine has listed the files of a column family. That blocks flushes and compactions for a moment. */
+  readonly fileListings?: number
   /** How long engine calls have blocked the event loop. Undefined for the in-memory engine. */
   readonly calls: EngineCalls | undefined
 }
@@ -332,11 +336,16 @@ export interface Engine extends EngineReader {
    */
   takeGarbage(): readonly Uint8Array[]
   /**
-   * Starts background compactions of files with many old versions or tombstones.
+   * Starts a background search for old versions. It compacts files where that pays, and reports other keys to `takeGarbage`.
    * @param restMs  files younger than this are skipped
    * @returns false if the previous run is still in progress
    */
   tidy(restMs: number): boolean
+  /**
+   * Like `tidy`, for the rows under range tombstones and raw tombstones. It needs no horizon, and finds its work in the files.
+   * @param restMs  files younger than this are skipped, unless they are from before the engine was opened
+   */
+  reclaim?(restMs: number): boolean
   stats(): EngineStats
   /** Files found damaged since the last call. Reads of their rows fail with `corruption`; other reads are not affected. */
   damages(): readonly EngineDamage[]

@@ -158,6 +158,7 @@ export interface Addon {
   versionsHorizon(engine: number, ts: Uint8Array): void
   versionsGarbage(engine: number): Uint8Array | undefined
   tidy(engine: number, horizonMs: number, restSeconds: number): number
+  reclaim(engine: number, restSeconds: number): number
 
   logOpen(dir: string, segmentBytes: number, idleMarkMs: number, onDurable: (sequence: number) => void): number
   logClose(log: number): void

@@ -282,6 +282,10 @@ export class RocksEngine implements Engine {
     )
   }
 
+  reclaim(restMs: number): boolean {
+    return addon.reclaim(this.#handle, Math.ceil(restMs / 1_000)) !== 0
+  }
+
   stats(): EngineStats {
     try {
       const [
@@ -301,6 +305,8 @@ export class RocksEngine implements Engine {
         compactionRead,
         compactionWritten,
         largestCompaction,
+        compacting,
+        fileListings,
       ] = addon.engineStats(this.#handle)
       return {
         diskBytes: diskBytes!,
@@ -312,6 +318,8 @@ export class RocksEngine implements Engine {
         rangeTombstones: rangeTombstones!,
         isOutOfSpace: outOfSpace !== 0,
         rangeCompactions: { pending: pending!, failed: failed! },
+        isCompacting: compacting !== 0,
+        fileListings: fileListings!,
         tableBytes: {
           flushed: flushed!,
           ingested: ingested!,

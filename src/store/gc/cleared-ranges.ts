@@ -24,7 +24,7 @@ interface Cleared extends Range {
 
 interface Holder {
   readonly env: Env
-  readonly config: { readonly regionSplitBytes: number }
+  readonly config: { readonly regionSplitBytes: number; readonly regionHeartbeatMs: number }
   readonly engine: Engine
   readonly applier: Applier
   readonly flushes: Flushes
@@ -40,7 +40,8 @@ interface Holder {
  *   tombstone is durable ─► drop the files inside the range ─► write the tombstone again ─► compact what is left
  *
  * A drop rewrites nothing. A compaction also rewrites the neighbouring rows on every level, several times the range's size, so it
- * waits if the drop has freed most of the space. Nothing here survives a restart.
+ * waits if the drop has freed most of the space. These lists do not survive a restart, but the tombstones do: `Engine.reclaim` finds
+ * them in the files, along with those of deleted rows that the Reclaimer had counted.
  */
 export class ClearedRanges {
   readonly #holder: Holder
@@ -70,8 +71,10 @@ export class ClearedRanges {
   }
 
   run(): void {
-    const { engine, flushes } = this.#holder
-    this.#runs++
+    const { engine, flushes, config } = this.#holder
+    // Tombstones that recovery has replayed are in no file yet.
+    if (this.#runs++ === 0 && engine.stats().rangeTombstones > 0) flushes.soon(() => {})
+    engine.reclaim?.(restRuns * config.regionHeartbeatMs)
     this.#compactions = this.#compactions.filter(
       ({ range, dueRun }) =>
         dueRun > this.#runs || !dataFamilies.every(cf => engine.compact(cf, range.startKey, range.endKey)),
@@ -99,7 +102,7 @@ export class ClearedRanges {
   }
 
   #drop(range: Cleared): void {
-    const { engine, applier, env } = this.#holder
+    const { engine, applier, env, flushes } = this.#holder
     if (!this.#flushing.delete(range) || !this.#isFree(range))
       return void this.#compactions.push({ range, dueRun: this.#runs })
     this.#dropping.add(range)
@@ -109,7 +112,9 @@ export class ClearedRanges {
         // The tombstone may have been in a dropped file, and the files at the range's edges still hold rows.
         const writer = new BatchWriter()
         applier.deleteRows(writer, range)
-        applier.write(writer.finish(), () => {})
+        applier.write(writer.finish(), () => {
+          flushes.soon(() => {})
+        })
         this.#dropping.delete(range)
         this.#compactions.push({ range, dueRun: this.#runs + (this.#bytesOf(range) > range.bytes / 2 ? 0 : restRuns) })
       })

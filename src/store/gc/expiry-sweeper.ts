@@ -25,6 +25,9 @@ interface Sweep {
   start: Uint8Array
 }
 
+/** Up to about a thousand files. */
+const estimatedAtOnceBytesMax = 32 * 2 ** 30
+
 const never: ExpiryEstimate = { rows: 0, bytes: 0, deletions: 0, expiredRows: 0, expiredBytes: 0, freshBytes: 0 }
 
 /**
@@ -69,16 +72,24 @@ export class ExpirySweeper {
     if (!this.#shared.ttlClock.isConfirmed) return
     const nowMs = this.#nowMs()
     if (this.#round !== undefined) return
-    const { start, end } = this.#rows
-    const all = this.#shared.engine.estimateExpired(start, end, 0, nowMs)
-    // One estimate for the whole store avoids visiting thousands of regions when nothing has expired.
-    if (all.expiredRows === 0 && all.deletions === 0) {
+    if (this.#isKnownClean(nowMs)) {
       this.#waitingBytes = this.#expiredBytes = 0
       return
     }
     this.#round = this.#shared.peers.values()
     this.#sums = { waiting: 0, expired: 0 }
     this.#slice(nowMs)
+  }
+
+  /**
+   * One estimate for the whole store avoids visiting thousands of small regions when nothing has expired. In a large
+   * store it would block the event loop, because it visits every file.
+   */
+  #isKnownClean(nowMs: number): boolean {
+    const { engine } = this.#shared
+    if (engine.stats().diskBytes > estimatedAtOnceBytesMax) return false
+    const { expiredRows, deletions } = engine.estimateExpired(this.#rows.start, this.#rows.end, 0, nowMs)
+    return expiredRows === 0 && deletions === 0
   }
 
   /**

@@ -51,7 +51,8 @@ class Dead {
 
 /**
  * Compacts a region in which many rows or many bytes are dead. Tombstones are too small to trigger the engine's own compactions, so the
- * dead rows would keep their space and count towards the region's size, and it would never be merged. The counts do not survive a restart.
+ * dead rows would keep their space and count towards the region's size, and it would never be merged. The counts do not survive a restart;
+ * `Engine.reclaim` then finds the tombstones in the files.
  */
 export class Reclaimer {
   readonly #dead = new WeakMap<Peer, Dead>()

@@ -1,0 +1,137 @@
+#include "file_tree.h"
+
+#include <rocksdb/metadata.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace karst {
+namespace {
+
+/** Compactions and ingests renew a listing once they have added one file in this many: a constant cost per file. */
+constexpr size_t kUnlistedShare = 64;
+
+std::shared_ptr<FileTree> ListFiles(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family) {
+  rocksdb::ColumnFamilyMetaData metadata;
+  db->GetColumnFamilyMetaData(family, &metadata);
+  rocksdb::TablePropertiesCollection tables;
+  db->GetPropertiesOfAllTables(family, &tables).PermitUncheckedError();
+  auto tree = std::make_shared<FileTree>();
+  for (rocksdb::LevelMetaData& level : metadata.levels) {
+    std::vector<TableFile>& files = tree->levels.emplace_back();
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      const std::string path = file.db_path + file.name;
+      files.push_back({file.file_number, path, file.smallestkey, file.largestkey, file.size, file.largest_seqno,
+                       file.file_creation_time, tables[path]});
+    }
+  }
+  return tree;
+}
+
+}  // namespace
+
+const std::string* TableFile::Property(const char* name) const {
+  if (properties == nullptr) return nullptr;
+  const auto found = properties->user_collected_properties.find(name);
+  return found == properties->user_collected_properties.end() ? nullptr : &found->second;
+}
+
+uint64_t FileRun::Bytes() const {
+  uint64_t bytes = 0;
+  for (const TableFile& file : *this) bytes += file.bytes;
+  return bytes;
+}
+
+FileRun FileTree::Overlapping(size_t level, const std::string& smallest, const std::string& largest) const {
+  const FileRun all = Level(level);
+  const auto isBefore = [&](const TableFile& file) { return file.largest < smallest; };
+  const auto isNotAfter = [&](const TableFile& file) { return file.smallest <= largest; };
+  const TableFile* first = std::partition_point(all.begin(), all.end(), isBefore);
+  return {first, std::partition_point(first, all.end(), isNotAfter)};
+}
+
+void FileTrees::Attach(rocksdb::DB* db, const std::vector<rocksdb::ColumnFamilyHandle*>& families) {
+  const std::lock_guard<std::mutex> listing(listingMutex_);
+  db_ = db;
+  for (rocksdb::ColumnFamilyHandle* handle : families) {
+    Family& family = families_.emplace_back();
+    family.handle = handle;
+    Refresh(family);
+    for (const auto& level : family.tree->levels) {
+      for (const TableFile& file : level) newestAtOpen_ = std::max(newestAtOpen_, file.number);
+    }
+  }
+}
+
+void FileTrees::Detach() {
+  const std::lock_guard<std::mutex> listing(listingMutex_);
+  families_.clear();
+}
+
+uint64_t FileTrees::NumberOf(const Family& family, const std::string& property) const {
+  uint64_t value = 0;
+  db_->GetIntProperty(family.handle, property, &value);
+  return value;
+}
+
+void FileTrees::Refresh(Family& family) {
+  // Read before the listing, so that a change during the listing causes another one.
+  const uint64_t version = NumberOf(family, rocksdb::DB::Properties::kCurrentSuperVersionNumber);
+  if (family.tree != nullptr && version == family.listedVersion) return;
+  std::shared_ptr<const FileTree> tree = ListFiles(db_, family.handle);
+  family.listedVersion = version;
+  family.files = family.filesAddedSince = 0;
+  for (const auto& level : tree->levels) family.files += level.size();
+  const std::lock_guard<std::mutex> lock(mutex_);
+  family.tree.swap(tree);
+  listings_++;
+}
+
+std::shared_ptr<const FileTree> FileTrees::Current(size_t family) {
+  const std::lock_guard<std::mutex> listing(listingMutex_);
+  Refresh(families_[family]);
+  return families_[family].tree;
+}
+
+std::shared_ptr<const FileTree> FileTrees::Recent(size_t family) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return families_[family].tree;
+}
+
+uint64_t FileTrees::listings() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return listings_;
+}
+
+uint64_t FileTrees::DiskBytes() {
+  using Properties = rocksdb::DB::Properties;
+  const std::lock_guard<std::mutex> lock(mutex_);
+  uint64_t bytes = 0;
+  for (Family& family : families_) {
+    const std::pair<uint64_t, uint64_t> now{NumberOf(family, Properties::kCurrentSuperVersionNumber),
+                                            NumberOf(family, Properties::kNumLiveVersions)};
+    // This property visits every file of every live version, under RocksDB's mutex.
+    if (std::exchange(family.measuredAt, now) != now) family.diskBytes = NumberOf(family, Properties::kTotalSstFilesSize);
+    bytes += family.diskBytes;
+  }
+  return bytes;
+}
+
+void FileTrees::OnCompactionCompleted(rocksdb::DB* /*db*/, const rocksdb::CompactionJobInfo& job) {
+  OnFilesAdded(job.cf_name, job.output_files.size());
+}
+
+void FileTrees::OnExternalFileIngested(rocksdb::DB* /*db*/, const rocksdb::ExternalFileIngestionInfo& file) {
+  OnFilesAdded(file.cf_name, 1);
+}
+
+void FileTrees::OnFilesAdded(const std::string& familyName, size_t count) {
+  const std::lock_guard<std::mutex> listing(listingMutex_);
+  for (Family& family : families_) {
+    if (family.handle->GetName() != familyName) continue;
+    family.filesAddedSince += count;
+    if (family.filesAddedSince * kUnlistedShare > family.files) Refresh(family);
+  }
+}
+
+}  // namespace karst
