@@ -5,7 +5,7 @@
 import { emptyBytes } from '../../src/common/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { PackedRows } from '../../src/common/rows.js'
-import { Cf, type FileDone, type IngestFiles, type StagedFile } from '../../src/engine/api.js'
+import { Cf, type Engine, type StageDone } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { shortValueBytesMax } from '../../src/mvcc/write.js'
@@ -27,15 +27,15 @@ export interface Load {
 }
 
 export async function loadLevels({ path, data, levels, commitTs, signal }: Load): Promise<void> {
-  const engine = openRocksEngine({ path, scale })
+  // Staged rows get the files of a Raft snapshot. Half the scale gives the lowest level the larger ones of an import.
+  const engine = openRocksEngine({ path, scale: levels === 'lowest' ? scale / 2 : scale })
   try {
-    engine.ingestFiles.list()
     for (const rows of [data.raw, data.txn]) {
       const [first, end] = levels === 'lowest' ? [0, 1] : [1, rows.levels]
       for (let height = first; height < end; height++) {
         for (const indexes of chunksOf(rows.rowsOfLevel(height), ingestRows)) {
           signal.throwIfAborted()
-          await ingest(engine.ingestFiles, rows, indexes, commitTs)
+          await ingest(engine, rows, indexes, commitTs)
         }
       }
     }
@@ -44,16 +44,12 @@ export async function loadLevels({ path, data, levels, commitTs, signal }: Load)
   }
 }
 
-async function ingest(files: IngestFiles, rows: Rows, indexes: readonly number[], commitTs: Ts): Promise<void> {
-  const writer = files.create()
-  await Promise.all(
-    [...chunksOf(indexes, batchRows)].map(batch =>
-      finished<undefined>(done => writer.add(recordsFor(rows, batch, commitTs), done)),
-    ),
-  )
-  const file = await finished<StagedFile>(done => writer.seal(emptyBytes, done))
-  await finished<undefined>(done => files.ingest([file], done))
-  files.remove(file)
+async function ingest(engine: Engine, rows: Rows, indexes: readonly number[], commitTs: Ts): Promise<void> {
+  const staged = engine.stage(emptyBytes, emptyBytes)
+  const batches = [...chunksOf(indexes, batchRows)]
+  await Promise.all(batches.map(batch => finished(done => staged.add(recordsFor(rows, batch, commitTs), done))))
+  await finished(done => staged.seal(done))
+  await finished(done => staged.ingest(done))
 }
 
 function recordsFor(rows: Rows, indexes: readonly number[], commitTs: Ts): Uint8Array {
@@ -66,9 +62,9 @@ function recordsFor(rows: Rows, indexes: readonly number[], commitTs: Ts): Uint8
   return writer.finish()
 }
 
-const finished = <T>(start: (done: FileDone<T>) => void): Promise<T> =>
+const finished = (start: (done: StageDone) => void): Promise<void> =>
   new Promise((resolve, reject) => {
-    start(result => (result.ok ? resolve(result.value) : reject(result.error)))
+    start(error => (error === undefined ? resolve() : reject(error)))
   })
 
 function* chunksOf(indexes: Iterable<number>, size: number): Generator<number[]> {

@@ -81,7 +81,6 @@ export class ShapeCluster {
     this.#hasUpperLevels ||= parts.includes('upper')
     await store.start()
     await this.untilServing()
-    await store.probe('releaseSnapshot')
     await this.advanceSafePoint()
     await store.settle()
   }

@@ -45,8 +45,6 @@ const probes = {
   versions: (key: string): number =>
     engine.scan({ cf: Cf.Write, start: fromHex(key), end: afterVersions(fromHex(key)), rowsMax: 16, bytesMax: 1 << 20 })
       .rows.length,
-  /** RocksDB rewrites ingested files of the lowest level once, after it has released a snapshot. */
-  releaseSnapshot: (): void => engine.snapshot().release(),
 }
 
 export type Probes = typeof probes
