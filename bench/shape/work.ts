@@ -6,6 +6,7 @@ import { peerId, type StoreId } from '../../src/common/ids.js'
 import { PackedRows } from '../../src/common/rows.js'
 import { tsZero } from '../../src/common/ts-codec.js'
 import { storedValue } from '../../src/rawkv/codec.js'
+import { inParallel } from '../harness/processes.js'
 import type { Cost } from './bounds.js'
 import { keyAfter, keyOf, regionRows, type Rows } from './data.js'
 import type { RowName } from './rows.js'
@@ -18,6 +19,7 @@ const tableRegions = 4
 const ttlSeconds = 3
 const idleMs = 60_000
 const sampledRows = 200
+const readers = 32
 const timeoutMs = 60_000
 
 /** Keys with the values that a read must return. */
@@ -35,11 +37,12 @@ const measure = ({ store }: ShapeCluster, work: () => Promise<void>): Promise<Co
 
 async function checkRows({ client }: ShapeCluster, { mode }: Rows, expected: Expected): Promise<void> {
   const snapshot = client.snapshot()
-  for (const [key, value] of expected) {
+  await inParallel(expected.length, readers, async at => {
+    const [key, value] = expected[at]!
     const found = await (mode === 'txn' ? snapshot.get(key, { timeoutMs }) : client.raw.get(key, { timeoutMs }))
     if (found === undefined ? value !== undefined : value === undefined || !equalBytes(found, value))
       throw new InvalidRow(`the ${mode} row ${key} ${found === undefined ? 'is missing' : 'has the wrong value'}`)
-  }
+  })
 }
 
 /** The number of versions that the engine has of each transactional key. */

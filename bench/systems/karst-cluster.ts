@@ -254,12 +254,13 @@ export class KarstCluster {
   /** PD hears of new regions with their first heartbeats. */
   async #known(keys: readonly Uint8Array[]): Promise<void> {
     const until = performance.now() + splitMsMax
-    for (const key of keys) {
+    await inParallel(keys.length, 32, async at => {
+      const key = keys[at]!
       while (!equalBytes((await this.connection.pd.getRegion(key))?.region.startKey ?? emptyBytes, key)) {
         if (performance.now() > until) throw new BenchError(`PD has no region for key ${toHex(key)}`)
         await pause(50)
       }
-    }
+    })
   }
 
   #engineKey(key: string): Uint8Array {
