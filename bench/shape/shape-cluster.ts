@@ -26,7 +26,8 @@ const pdSettings = [
   'schedule.enable-region-merge=false',
   'gc.life-time=0',
 ]
-const callMsMax = 60_000
+/** Long enough for PD to scan the locks of all regions on a busy machine. */
+const timeoutMs = 120_000
 
 export class ShapeCluster {
   readonly store: ScaledStore
@@ -66,7 +67,7 @@ export class ShapeCluster {
     const { pd, folder } = this.#processes
     this.#processes.launch(pd)
     await this.store.start()
-    const cluster = (this.#cluster = await KarstCluster.open({ pd: [pd.address], folder, keyspace }))
+    const cluster = (this.#cluster = await KarstCluster.open({ pd: [pd.address], folder, keyspace, timeoutMs }))
     await this.store.until('PD has enabled ingests', () => this.store.probe('canIngest'))
     await cluster.split(this.data.raw.boundaries(emptyRegions.raw))
     await cluster.splitTxns(this.data.txn.boundaries(emptyRegions.txn))
@@ -126,7 +127,7 @@ export class ShapeCluster {
   /** Sends a request to the scaled-down store. */
   async call<Name extends RpcName>(name: Name, request: Requests[Name]): Promise<void> {
     const channel = this.#cluster!.connection.channel(this.store.address)
-    const answer = await channel.call(name, request, { timeoutMs: callMsMax })
+    const answer = await channel.call(name, request, { timeoutMs })
     if (!answer.answered) throw new BenchError(`${name} failed: ${answer.failure.kind} ${answer.failure.reason}`)
     if (!answer.result.ok) throw new BenchError(`${name} failed: ${errorText(answer.result.error)}`)
   }

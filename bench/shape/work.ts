@@ -20,7 +20,6 @@ const ttlSeconds = 3
 const idleMs = 60_000
 const sampledRows = 200
 const readers = 32
-const timeoutMs = 60_000
 
 /** Keys with the values that a read must return. */
 type Expected = readonly (readonly [key: string, value: Uint8Array | undefined])[]
@@ -39,7 +38,7 @@ async function checkRows({ client }: ShapeCluster, { mode }: Rows, expected: Exp
   const snapshot = client.snapshot()
   await inParallel(expected.length, readers, async at => {
     const [key, value] = expected[at]!
-    const found = await (mode === 'txn' ? snapshot.get(key, { timeoutMs }) : client.raw.get(key, { timeoutMs }))
+    const found = await (mode === 'txn' ? snapshot.get(key) : client.raw.get(key))
     if (found === undefined ? value !== undefined : value === undefined || !equalBytes(found, value))
       throw new InvalidRow(`the ${mode} row ${key} ${found === undefined ? 'is missing' : 'has the wrong value'}`)
   })
@@ -140,7 +139,7 @@ async function dropTable(cluster: ShapeCluster): Promise<Cost> {
   for (const index of dropped) changed.add(index)
   const cost = await measure(cluster, async () => {
     const { tableBytes } = store
-    await client.destroyRange({ start: txn.engineKey(keyOf(first)), end: txn.engineKey(keyOf(end)) }, timeoutMs)
+    await client.destroyRange({ start: txn.engineKey(keyOf(first)), end: txn.engineKey(keyOf(end)) })
     await untilFreed(cluster, tableBytes, tableRegions)
   })
   const gone = dropped.map(at => [keyOf(at), undefined] as const)

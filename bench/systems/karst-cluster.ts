@@ -48,6 +48,8 @@ export interface KarstOptions {
   readonly pdFlags?: readonly string[]
   /** The client certificate. Default: the command's. */
   readonly tls?: CertificateFiles
+  /** The time limit of the client's operations and of requests to PD. Default 10 s. */
+  readonly timeoutMs?: number
 }
 
 /** The same cluster with mutual TLS. Its nodes and clients share one certificate, which is kept in its folder. */
@@ -91,6 +93,7 @@ export class KarstCluster {
       pdAddresses: pd,
       keyspace,
       tls: commandTls(options.tls),
+      ...(options.timeoutMs !== undefined && { timeoutMs: options.timeoutMs }),
     })
     const cluster = new KarstCluster(pd, keyspace, processes, connection)
     try {
