@@ -312,9 +312,9 @@ interface UndeterminedError$1 {
 }
 /**
  * The invalid arguments that a program can react to. `FileNotStaged`: the store lacks a file that it was to ingest. `UnderCollectedDelete`:
- * a version to ingest lies under a Delete record that GC may have collected.
+ * a version to ingest lies under a Delete record that GC may have collected. `MissedIngest`: a watch cannot deliver ingested versions.
  */
-type RefusalCode = 'FileNotStaged' | 'UnderCollectedDelete';
+type RefusalCode = 'FileNotStaged' | 'UnderCollectedDelete' | 'MissedIngest';
 /** The request itself is invalid, and a retry will not help. `limit` names the limit that was exceeded. */
 type RequestError = {
     readonly kind: 'LimitExceeded';
@@ -1653,6 +1653,8 @@ interface TxnResponses {
         readonly nextKey: Uint8Array;
         readonly heldBy: LockInfo | undefined;
         readonly alsoHeldBy?: readonly LockInfo[] | undefined;
+        /** The time of the last ingest into the range, if that is after the request's cursor. */
+        readonly ingestedTs?: Ts | undefined;
     };
     /** All of the store's replicas in the range serve stale reads up to this timestamp. 0: some serve none. */
     GetSafeTs: {
@@ -2714,7 +2716,7 @@ declare class LocalStores {
  * - false: the write was not applied and never will be. (PartialWriteError says how much of a batch was applied.)
  * - true: the write may have been applied, or may still be. Read the key to find out.
  */
-type KarstErrorCode = 'Undetermined' | 'Timeout' | 'Aborted' | 'LimitExceeded' | 'InvalidArgument' | 'PartialWrite' | 'PdUnavailable' | 'ClusterMismatch' | 'Unsupported' | 'PermissionDenied' | 'Refused' | 'Closed' | 'TooOld' | 'WriteConflict' | 'Deadlock' | 'LockTimeout' | 'KeyExists' | 'TxnLost' | 'TxnEnded';
+type KarstErrorCode = 'Undetermined' | 'Timeout' | 'Aborted' | 'LimitExceeded' | 'InvalidArgument' | 'PartialWrite' | 'PdUnavailable' | 'ClusterMismatch' | 'Unsupported' | 'PermissionDenied' | 'Refused' | 'Closed' | 'TooOld' | 'MissedIngest' | 'WriteConflict' | 'Deadlock' | 'LockTimeout' | 'KeyExists' | 'TxnLost' | 'TxnEnded';
 /** The base class of the errors that the client throws. */
 declare class KarstError extends Error {
     readonly code: KarstErrorCode;
@@ -2753,6 +2755,14 @@ declare class LimitExceededError extends KarstError {
 declare class InvalidArgumentError extends KarstError {
     readonly name = "InvalidArgumentError";
     constructor(reason: string, options?: ErrorOptions);
+}
+/**
+ * A watch cannot continue, because an import or a restore added versions to its range that it may have missed. Read the range again,
+ * for example with a new watch that has `withState`.
+ */
+declare class MissedIngestError extends KarstError {
+    readonly name = "MissedIngestError";
+    constructor(reason: string);
 }
 /** A write to several regions was applied in some of them, and definitely not in the others. `cause` is the first failure. */
 declare class PartialWriteError extends KarstError {
@@ -3672,6 +3682,8 @@ interface Batch {
  */
 declare class WatchFeed {
     #private;
+    /** Set for a feed whose watches began at different times. It ends at any ingest after its cursor, which some may have passed. */
+    isShared: boolean;
     /** @param range  wire keys */
     constructor(calls: TxnCalls, blockers: WatchBlockers, range: {
         readonly start: Uint8Array;
@@ -3698,6 +3710,8 @@ declare class Listener {
     onNews: (() => void) | undefined;
     constructor(from: Ts, leave: () => void);
     onPoll(heard: Heard): void;
+    /** Leaves the feed. After the queued batches, the watch continues with a feed of its own. */
+    fallBehind(): void;
     /** `poll` returns the error after the batches that are waiting. The first error stays. */
     end(error: Error): void;
     /** Drops the batches that are waiting. */
@@ -3747,7 +3761,7 @@ interface Range {
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
- * point.
+ * point, or with MissedIngestError if an import or a restore adds versions behind its position.
  */
 declare class Watch implements AsyncIterable<Change> {
     #private;
@@ -3841,5 +3855,5 @@ declare class KarstClient {
     close(): void;
 }
 
-export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, InvalidArgumentError, KarstClient, KarstError, KeyExistsError, LargeTransaction, LimitExceededError, LockTimeoutError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError, UnsupportedError, Watch, WriteConflictError };
+export { AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, InvalidArgumentError, KarstClient, KarstError, KeyExistsError, LargeTransaction, LimitExceededError, LockTimeoutError, MissedIngestError, PartialWriteError, PdUnreachableError, PermissionDeniedError, RawClient, RefusedError, RetryableTxnError, Snapshot, TimeoutError, TooOldError, Transaction, TxnEndedError, TxnLostError, TxnScan, UndeterminedError, UnsupportedError, Watch, WriteConflictError };
 export type { Bytes, CasOptions, Change, ClientOptions, DeadlockEdge, Entry, Env, ExplainOption, Explained, HardState, KarstErrorCode, KeyRangeInput, Labels, LargeTxnOptions, LockOptions, LogFields, LogIndex, LogLevel, Network, PdClient, Priority, PutOptions, PutPair, RawKey, RawKeyInput, ReadAccess, ReadFrom, ReadOptions, RegionId, RpcChannel, ScanOptions, SnapshotOptions, Swap, Term, TransactOptions, TxnFate, TxnKey, TxnKeyInput, TxnOptions, TxnScanOptions, TxnTicket, WatchOptions, Waterfall, WriteOptions };

@@ -20,6 +20,7 @@ export type KarstErrorCode =
   | 'Refused'
   | 'Closed'
   | 'TooOld'
+  | 'MissedIngest'
   | 'WriteConflict'
   | 'Deadlock'
   | 'LockTimeout'
@@ -97,6 +98,17 @@ export class InvalidArgumentError extends KarstError {
   override readonly name = 'InvalidArgumentError'
   constructor(reason: string, options?: ErrorOptions) {
     super('InvalidArgument', reason, options)
+  }
+}
+
+/**
+ * A watch cannot continue, because an import or a restore added versions to its range that it may have missed. Read the range again,
+ * for example with a new watch that has `withState`.
+ */
+export class MissedIngestError extends KarstError {
+  override readonly name = 'MissedIngestError'
+  constructor(reason: string) {
+    super('MissedIngest', reason)
   }
 }
 

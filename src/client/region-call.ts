@@ -18,6 +18,7 @@ import {
   ClusterMismatchError,
   InvalidArgumentError,
   LimitExceededError,
+  MissedIngestError,
   PdUnreachableError,
   TimeoutError,
   PermissionDeniedError,
@@ -428,6 +429,7 @@ function errorOf(error: RequestError, timeoutMs: number, obstacle: string): Kars
     case 'LimitExceeded':
       return new LimitExceededError(error.limit, error.actual, error.max)
     case 'InvalidArgument':
+      if (error.code === 'MissedIngest') return new MissedIngestError(error.reason)
       return new InvalidArgumentError(error.reason, error.code && { cause: error.code })
     case 'ClusterIdMismatch':
       return new ClusterMismatchError(error.requested, error.actual)

@@ -50,9 +50,9 @@ export interface UndeterminedError {
 
 /**
  * The invalid arguments that a program can react to. `FileNotStaged`: the store lacks a file that it was to ingest. `UnderCollectedDelete`:
- * a version to ingest lies under a Delete record that GC may have collected.
+ * a version to ingest lies under a Delete record that GC may have collected. `MissedIngest`: a watch cannot deliver ingested versions.
  */
-export type RefusalCode = 'FileNotStaged' | 'UnderCollectedDelete'
+export type RefusalCode = 'FileNotStaged' | 'UnderCollectedDelete' | 'MissedIngest'
 
 /** The request itself is invalid, and a retry will not help. `limit` names the limit that was exceeded. */
 export type RequestError =

@@ -36,6 +36,7 @@ export {
   InvalidArgumentError,
   KarstError,
   LimitExceededError,
+  MissedIngestError,
   PartialWriteError,
   PdUnreachableError,
   PermissionDeniedError,

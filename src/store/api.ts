@@ -2,6 +2,7 @@ import { StorageError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
+import type { IngestHistory } from '../common/ingest-history.js'
 import type { KeyRange } from '../common/key-range.js'
 import type { LedSummary } from '../common/led-regions.js'
 import type { PeerRef, Region } from '../common/region.js'
@@ -27,8 +28,11 @@ import type { Topology } from './topology.js'
 
 export type { FileUpload, PreparedIngest, StoreConfig, StoreIngests, Topology }
 
-/** State machine operations that are evaluated at apply. The numbers follow those of `BatchOp` (engine/api.ts). */
-export const ApplyOp = { Section: 16, CompareAndSwap: 17, PutTtl: 18 } as const
+/**
+ * State machine operations that are evaluated at apply. The numbers follow those of `BatchOp` (engine/api.ts). The value of
+ * `NoteIngest` is an `IngestNote` (common/ingest-history.ts), and it needs the feature `ingestHistory`.
+ */
+export const ApplyOp = { Section: 16, CompareAndSwap: 17, PutTtl: 18, NoteIngest: 19 } as const
 
 /**
  * Space for the entry header in front of packed records. Records from `allocateRecords` have it, which saves the store a copy. That
@@ -43,7 +47,7 @@ export interface ApplyEvaluator {
   /** True if the operation ignores the stored value, which is then not read. */
   isBlind(op: number): boolean
   /**
-   * @param op       one of ApplyOp (not Section)
+   * @param op       one of ApplyOp (not Section or NoteIngest)
    * @param current  the stored value of `key` as of all earlier operations; borrowed
    * @param nowMs    wall time that the proposing leader wrote into the entry
    * @returns        `put`: bytes to store; `delete`; or `keep`. `result` is handed to the proposer, opaque to store/
@@ -145,6 +149,8 @@ export interface RegionStore {
   leaderOf(context: RequestContext, range: KeyRange): Result<PeerRef | undefined, ServerError>
   /** The latest term that the local replica has seen. Undefined if there is no local replica. */
   termOf(regionId: RegionId): Term | undefined
+  /** Where versions were ingested into the local replica, as of its applied index. Undefined if there is no initialized replica. */
+  ingestHistory(regionId: RegionId): IngestHistory | undefined
   /** The region of the local replica that contains the key. */
   regionAt(engineKey: Uint8Array): Region | undefined
   /** Whether every node supports a feature. Check it before proposing anything that needs the feature. Once true, it stays true. */

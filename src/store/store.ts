@@ -1,6 +1,7 @@
 import { contain, failed, undetermined } from '../common/containment.js'
 import type { ServerError, StorageError } from '../common/errors.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../common/ids.js'
+import type { IngestHistory } from '../common/ingest-history.js'
 import type { PeerRef, Region } from '../common/region.js'
 import { Stage } from '../common/request-trace.js'
 import { err, ok } from '../common/result.js'
@@ -266,8 +267,8 @@ class Store implements StoreApi {
         this.#splitChecker.note(peer)
         this.#shared.observers.leading(peer)
       },
-      onSplit: (peer, regions) => {
-        this.#lifecycle.onSplit(peer, regions)
+      onSplit: (peer, { regions, ingests }) => {
+        this.#lifecycle.onSplit(peer, regions, ingests)
         for (const { regionId } of regions) this.#quarantine.inherit(peer, regionId)
         this.#shared.observers.split(regions, peer.state!.appliedIndex)
       },
@@ -579,6 +580,9 @@ class Store implements StoreApi {
 
   termOf(regionId: RegionId): Term | undefined {
     return this.#shared.peers.get(regionId)?.node.term
+  }
+  ingestHistory(regionId: RegionId): IngestHistory | undefined {
+    return this.#shared.peers.get(regionId)?.state?.ingests
   }
   regionAt(engineKey: Uint8Array): Region | undefined {
     return this.#shared.table.at(engineKey)

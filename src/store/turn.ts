@@ -22,7 +22,7 @@ export interface TurnEvents extends Pick<PumpEvents, 'sourceOf' | 'onMerge'> {
   /** A leader has applied an entry of its own term, so its view of the region is now current. */
   onLeading(peer: Peer): void
   /** A split was applied. The regions are in key order, and the current engine batch has their metadata. */
-  onSplit(peer: Peer, regions: readonly NonNullable<Peer['region']>[]): void
+  onSplit(peer: Peer, applied: Extract<Applied, { kind: 'split' }>): void
   onConfChange(peer: Peer, applied: Extract<Applied, { kind: 'conf' }>): void
   /** Raft accepted a snapshot. The handler installs it and then calls `Turn.finish`. */
   onInstall(peer: Peer, work: Message): void
@@ -76,8 +76,8 @@ export class Turn {
     this.#shared = shared
     this.#events = events
     this.pump = new ApplyPump(shared, {
-      onSplit: (peer, regions) => {
-        events.onSplit(peer, regions)
+      onSplit: (peer, applied) => {
+        events.onSplit(peer, applied)
       },
       onConfChange: (peer, applied) => {
         events.onConfChange(peer, applied)

@@ -1,8 +1,8 @@
 /** KvIngest into a range that no client uses: the rows become records in one pass, without latches or reads. */
 import { emptyBytes } from '../common/bytes.js'
 import type { RequestError, ServerError } from '../common/errors.js'
-import type { Ts } from '../common/ids.js'
-import { rangeOfKeys } from '../common/key-range.js'
+import type { Term, Ts } from '../common/ids.js'
+import type { KeyRange } from '../common/key-range.js'
 import { limits } from '../common/limits.js'
 import { encodeBytes, encodedLength } from '../common/memcomparable.js'
 import { err } from '../common/result.js'
@@ -116,19 +116,16 @@ export function recordsOf(
 export function ingestDirectly(
   store: RegionStore,
   { context, commitTs, rows }: Requests['KvIngest'],
-  bounds: readonly Uint8Array[],
+  range: KeyRange,
+  term: Term,
   done: (result: Result<unknown, ServerError>) => void,
 ): void {
-  const range = rangeOfKeys(bounds.map(encodeBytes))
-  store.read(context, range, viewed => {
-    if (!viewed.ok) return done(viewed)
-    const records = recordsOf(
-      rows,
-      commitTs,
-      store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax,
-    )
-    const { entryBytesMax: limitBytes } = limits
-    if (records.length <= limitBytes) store.write(context, range, records, done, { term: viewed.value.term })
-    else done(err({ kind: 'RaftEntryTooLarge', regionId: context.regionId, entryBytes: records.length, limitBytes }))
-  })
+  const records = recordsOf(
+    rows,
+    commitTs,
+    store.supports('kilobyteValues') ? shortValueBytesMax : oldShortValueBytesMax,
+  )
+  const { entryBytesMax: limitBytes } = limits
+  if (records.length <= limitBytes) store.write(context, range, records, done, { term })
+  else done(err({ kind: 'RaftEntryTooLarge', regionId: context.regionId, entryBytes: records.length, limitBytes }))
 }

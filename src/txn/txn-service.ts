@@ -5,7 +5,7 @@ import type { KeyError } from '../common/key-error.js'
 import { storeId, ts } from '../common/ids.js'
 import type { RegionId, StoreId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
-import { afterKey, wholeRegion } from '../common/key-range.js'
+import { afterKey } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { laterTs, tsMax, tsZero } from '../common/ts-codec.js'
@@ -30,22 +30,16 @@ import { resolveLock, resolvedLocks } from './actions/resolve-lock.js'
 import { txnHeartBeat } from './actions/txn-heart-beat.js'
 import type { RangeRead, RangeReadOutcomes, RangeReads } from './api.js'
 import { Commits } from './commit/commits.js'
-import { boundsOf, ingestDirectly } from './direct-ingest.js'
 import type { IngestGuards } from './ingest/ingest-files.js'
+import { IngestRecorder } from './ingest/ingest-recorder.js'
+import { ingestRows } from './ingest/ingest-rows.js'
+import type { RowIngestPorts } from './ingest/ingest-rows.js'
 import { DeadlockDetector } from './lock-wait/deadlock-detector.js'
 import { defaultLeaderLockLimits, LeaderLocks } from './leader-locks.js'
 import type { LeaderLockLimits } from './leader-locks.js'
 import { LeaderQueries } from './read/leader-queries.js'
 import type { ChannelTo, ReplicaRead } from './read/leader-queries.js'
-import {
-  checkBounds,
-  checkIngestKeys,
-  checkKeys,
-  locksPageMax,
-  queuesPageMax,
-  queueWaitersMax,
-  unpagedKeysMax,
-} from './limits.js'
+import { checkBounds, checkKeys, locksPageMax, queuesPageMax, queueWaitersMax, unpagedKeysMax } from './limits.js'
 import { LockRequests } from './lock-wait/lock-requests.js'
 import { LockWaits } from './lock-wait/lock-waits.js'
 import { ObtainedTimestamps } from './obtained-timestamps.js'
@@ -279,6 +273,7 @@ class TxnService {
   readonly #resolved: ResolvedTs
   readonly rounds: SafeTsRounds
   readonly hub: WatchHub
+  readonly #ingests: IngestRecorder
   readonly reads: TxnReads
   readonly obtained: ObtainedTimestamps
   readonly fresh: FreshReads
@@ -300,6 +295,7 @@ class TxnService {
     this.safe = new SafeTs(store)
     this.#resolved = resolved
     this.hub = new WatchHub({ env, store, timestamps: this.#timestamps, resolved, safe: this.safe })
+    this.#ingests = new IngestRecorder({ env, store, timestamps: this.#timestamps, resolved })
     this.rounds = new SafeTsRounds({
       env,
       storeId: own,
@@ -346,7 +342,7 @@ class TxnService {
     store.observe(this.#timestamps)
     store.observe(this.detector)
     // The order matters: the observers that publish resolved timestamps must see an event after the one that computes them.
-    for (const observer of [resolved, this.rounds, this.safe, this.hub]) store.observe(observer)
+    for (const observer of [resolved, this.rounds, this.safe, this.hub, this.#ingests]) store.observe(observer)
     store.observe({
       onFollowing: wakeAll,
       onSplit: regions => {
@@ -620,6 +616,9 @@ class TxnService {
     return {
       bar: (regionId, range) => this.#scheduler.bar(regionId, range),
       watchRefusal: (regionId, bounds) => (this.hub.isWatched(regionId, bounds) ? watchedRange : undefined),
+      record: recorded => {
+        this.#ingests.run(recorded)
+      },
       checkTs: (latest, done) => {
         const reason = `commit timestamp ${latest} is ahead of PD's time: use a timestamp that PD has issued, or wait for PD's clock`
         this.inTime(latest, done, () => {
@@ -630,32 +629,17 @@ class TxnService {
   }
 
   ingest(request: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {
-    const { context, commitTs, rows: puts, deletes } = request
-    if (puts.length + deletes.length === 0) {
-      return this.#store.read(context, wholeRegion, viewed => {
-        respond(viewed.ok ? noErrors : viewed)
-      })
+    const ports: RowIngestPorts = {
+      ...this.ingestGuards(),
+      store: this.#store,
+      keysMax: keysMaxOf(rpc),
+      confirm: (latest, then) => this.inTime(latest, respond, () => then(this.#concurrency.isAhead(latest))),
+      runCommand: (command, keys, term, done) =>
+        this.run(ingest, command, keys, rpc, replyErrors(done), false, (asked, view) =>
+          view.term === term ? ok(asked) : err({ kind: 'StaleCommand' }),
+        ),
     }
-    if (request.isRangeUnused === true && deletes.length === 0) return this.#ingestDirectly(request, respond, rpc)
-    const rows = [...puts.unpack(), ...deletes.map(key => ({ key, value: undefined }))]
-    const keys = rows.map(({ key }) => key)
-    const refusal = checkIngestKeys(keys) ?? (this.hub.isWatched(context.regionId, keys) ? watchedRange : undefined)
-    if (refusal !== undefined) return respond(err(refusal))
-    this.plain(ingest, { context, commitTs, rows }, keys, respond, rpc)
-  }
-
-  #ingestDirectly(request: Requests['KvIngest'], respond: Respond<'KvIngest'>, rpc: RpcHandlerContext): void {
-    const bounds = boundsOf(request.rows)
-    if ('kind' in bounds) return respond(err(bounds))
-    if (this.hub.isWatched(request.context.regionId, bounds)) return respond(err(watchedRange))
-    this.inTime(request.commitTs, respond, () => {
-      // Let the ordinary ingest path report the error for a timestamp that PD has not issued.
-      if (this.#concurrency.isAhead(request.commitTs))
-        return this.ingest({ ...request, isRangeUnused: false }, respond, rpc)
-      ingestDirectly(this.#store, request, bounds, written => {
-        respond(written.ok ? noErrors : written)
-      })
-    })
+    ingestRows(ports, request, respond)
   }
 
   deleteRange(request: Requests['KvDeleteRange'], respond: Respond<'KvDeleteRange'>): void {

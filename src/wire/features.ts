@@ -51,6 +51,8 @@ export const features = {
   sstIngest: 1n << 27n,
   /** An ingest entry carries the leader's GC safe point, at which every replica first collects the ingested keys. */
   ingestSafePoint: 1n << 28n,
+  /** Regions record where versions were ingested, in their log, their engine records and their Raft snapshots. */
+  ingestHistory: 1n << 29n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

@@ -219,6 +219,8 @@ export interface TxnResponses {
     readonly nextKey: Uint8Array
     readonly heldBy: LockInfo | undefined
     readonly alsoHeldBy?: readonly LockInfo[] | undefined
+    /** The time of the last ingest into the range, if that is after the request's cursor. */
+    readonly ingestedTs?: Ts | undefined
   }
   /** All of the store's replicas in the range serve stale reads up to this timestamp. 0: some serve none. */
   GetSafeTs: { readonly safeTs: Ts }

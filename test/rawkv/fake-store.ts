@@ -142,6 +142,9 @@ export class FakeStore implements RegionStore {
   termOf(): undefined {
     return undefined
   }
+  ingestHistory(): undefined {
+    return undefined
+  }
   regionAt(): undefined {
     return undefined
   }

@@ -380,6 +380,11 @@ await t.test('a bad record fails one ingest, and leaves the region open', async 
   const handler = ingestFiles({
     store: store!,
     watchRefusal: () => undefined,
+    record: ({ write }) => {
+      write(store!.termOf(regionId(1))!, respond => {
+        respond()
+      })
+    },
     checkTs: (_ts, done) => {
       done({ ok: true, value: {} })
     },

@@ -305,8 +305,8 @@ export const txnResponses: { readonly [N in keyof TxnResponses]: readonly TxnRes
   KvDeleteRange: [{}],
   SurveyLocks: [{ clean: [utf8('a'), utf8('m'), utf8('x'), emptyBytes] }, { clean: [] }],
   KvWatch: [
-    { changes: rows, next: startTs, nextKey: key, heldBy: lock, alsoHeldBy: [lock] },
-    { changes: noRows, next: commitTs, nextKey: emptyBytes, heldBy: undefined, alsoHeldBy: [] },
+    { changes: rows, next: startTs, nextKey: key, heldBy: lock, alsoHeldBy: [lock], ingestedTs: commitTs },
+    { changes: noRows, next: commitTs, nextKey: emptyBytes, heldBy: undefined, alsoHeldBy: [], ingestedTs: undefined },
   ],
   GetSafeTs: [{ safeTs: commitTs }, { safeTs: tsZero }],
   TellSafeTs: [{ doubted: [7, 8] }, { doubted: [] }],

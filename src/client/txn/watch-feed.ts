@@ -8,7 +8,7 @@ import { readU64, tsPrevious, tsZero } from '../../common/ts-codec.js'
 import { engineKeyOf, wirePrefixBytes } from '../../rawkv/codec.js'
 import type { Responses } from '../../wire/messages.js'
 import type { Backoff } from '../backoff.js'
-import { AbortedError, ClosedError, PdUnreachableError, TimeoutError } from '../errors.js'
+import { AbortedError, ClosedError, MissedIngestError, PdUnreachableError, TimeoutError } from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
 import type { TxnCalls } from './calls.js'
 import type { WatchBlockers } from './watch-blockers.js'
@@ -81,6 +81,8 @@ export class WatchFeed {
   #deliveredTs: Ts
   #failure: Error | undefined
   #isClosed = false
+  /** Set for a feed whose watches began at different times. It ends at any ingest after its cursor, which some may have passed. */
+  isShared = false
   #wake: (() => void) | undefined
 
   /** @param range  wire keys */
@@ -198,8 +200,10 @@ export class WatchFeed {
   #learn(
     stretch: Stretch,
     regionId: RegionId,
-    { changes, next, nextKey, heldBy, alsoHeldBy = [] }: Responses['KvWatch'],
+    { changes, next, nextKey, heldBy, alsoHeldBy = [], ingestedTs }: Responses['KvWatch'],
   ): void {
+    if (this.isShared && ingestedTs !== undefined)
+      return this.#fail(new MissedIngestError(`versions were ingested into the watched range at ${ingestedTs}`))
     stretch.backoff = undefined
     for (const { key, value } of changes.unpack()) {
       const ts = readU64(value, 1) as Ts

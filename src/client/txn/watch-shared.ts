@@ -1,5 +1,6 @@
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/ts-codec.js'
+import { MissedIngestError } from '../errors.js'
 import type { Batch, WatchFeed } from './watch-feed.js'
 
 interface Heard {
@@ -27,6 +28,7 @@ export class SharedFeed {
     readonly onOver: () => void,
   ) {
     this.#deliveredTs = from
+    feed.isShared = true
     void this.#run()
   }
 
@@ -58,7 +60,11 @@ export class SharedFeed {
       }
     } catch (error) {
       this.#end()
-      for (const listener of this.#listeners) listener.end(error as Error)
+      for (const listener of this.#listeners) {
+        // Whether a watch can continue depends on when it began, so each goes on with a feed of its own.
+        if (error instanceof MissedIngestError) listener.fallBehind()
+        else listener.end(error as Error)
+      }
     }
   }
 }
@@ -83,13 +89,16 @@ export class Listener {
   ) {}
 
   onPoll(heard: Heard): void {
-    if (this.#bytes + heard.bytes > waitingBytesMax && this.#waiting.length > 0) {
-      this.#isBehind = true
-      this.leave()
-    } else {
-      this.#waiting.push(heard)
-      this.#bytes += heard.bytes
-    }
+    if (this.#bytes + heard.bytes > waitingBytesMax && this.#waiting.length > 0) return this.fallBehind()
+    this.#waiting.push(heard)
+    this.#bytes += heard.bytes
+    this.onNews?.()
+  }
+
+  /** Leaves the feed. After the queued batches, the watch continues with a feed of its own. */
+  fallBehind(): void {
+    this.#isBehind = true
+    this.leave()
     this.onNews?.()
   }
 

@@ -97,7 +97,7 @@ interface Range {
 /**
  * A stream of committed changes. Each is delivered once, in commit order across all regions. Iterate with `for await`; leaving the loop
  * ends the watch. It continues through leader changes, splits and outages, and rejects with TooOldError if it falls behind the GC safe
- * point.
+ * point, or with MissedIngestError if an import or a restore adds versions behind its position.
  */
 export class Watch implements AsyncIterable<Change> {
   readonly #feeds: WatchFeeds

@@ -3,6 +3,15 @@ import { compareBytes } from '../../common/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import { logIndex, term } from '../../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../../common/ids.js'
+import {
+  decodeIngestNote,
+  encodeIngestHistory,
+  historyWithin,
+  joinedHistory,
+  noIngests,
+  withNote,
+} from '../../common/ingest-history.js'
+import type { IngestHistory } from '../../common/ingest-history.js'
 import type { PeerRef, Region } from '../../common/region.js'
 import { BatchOp, Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
@@ -22,7 +31,7 @@ import { encodeMergeFacts, inheritedFacts, isMergeKind, noMerges } from '../merg
 import type { MergeFacts } from '../merge/merge-records.js'
 import { isAttempt, reshaped, takes } from '../merge/merge-rules.js'
 import { Overlay } from './overlay.js'
-import { applyKey, encodeApplyState, encodeRegion, mergeKey, regionKey } from './state-records.js'
+import { applyKey, encodeApplyState, encodeRegion, ingestKey, mergeKey, regionKey } from './state-records.js'
 
 /**
  * A replica's applied state. Only the applier and Raft snapshots change it. Entries up to the *applied* index have been sent to
@@ -31,6 +40,7 @@ import { applyKey, encodeApplyState, encodeRegion, mergeKey, regionKey } from '.
 export interface ReplicaState {
   region: Region
   merge: MergeFacts
+  ingests: IngestHistory
   appliedIndex: LogIndex
   appliedTerm: Term
   visibleIndex: LogIndex
@@ -38,9 +48,16 @@ export interface ReplicaState {
 }
 
 /** Creates the state of a replica whose entries up to `index` are all in the engine. */
-export const visibleState = (region: Region, index: LogIndex, term: Term, merge = noMerges): ReplicaState => ({
+export const visibleState = (
+  region: Region,
+  index: LogIndex,
+  term: Term,
+  merge = noMerges,
+  ingests = noIngests,
+): ReplicaState => ({
   region,
   merge,
+  ingests,
   appliedIndex: index,
   appliedTerm: term,
   visibleIndex: index,
@@ -62,8 +79,8 @@ export type Applied =
   | { readonly kind: 'data'; readonly results: readonly (readonly Uint8Array[])[] | undefined }
   /** The entry had no effect, because the region's epoch changed after it was proposed. */
   | { readonly kind: 'stale' }
-  /** The regions after a split, in key order. The last keeps the parent's id. */
-  | { readonly kind: 'split'; readonly regions: readonly Region[] }
+  /** The regions after a split, in key order. The last keeps the parent's id. `ingests` is the history before the split. */
+  | { readonly kind: 'split'; readonly regions: readonly Region[]; readonly ingests: IngestHistory }
   /** Merge steps. `frozen`: PrepareMerge. `thawed`: RollbackMerge. `grown`: CommitMerge, which absorbed the region `taken`. */
   | { readonly kind: 'frozen' | 'thawed' }
   | { readonly kind: 'grown'; readonly taken: RegionId }
@@ -189,12 +206,13 @@ export class Applier {
   }
 
   /** Creates the state of a region that a split has just produced. It becomes visible with the current batch. */
-  createRegion(region: Region, parent: MergeFacts): ReplicaState {
+  createRegion(region: Region, parent: MergeFacts, ingests: IngestHistory): ReplicaState {
     const { index, term: inTerm } = initialApplied
     const merge = inheritedFacts(parent)
     const state = {
       region,
       merge,
+      ingests: historyWithin(ingests, region),
       appliedIndex: index,
       appliedTerm: inTerm,
       visibleIndex: logIndex(0),
@@ -329,7 +347,7 @@ export class Applier {
     if (header.kind === EntryKind.Ingest) return { kind: takesIngest(state, entry) ? 'ingest' : 'stale' }
     if (header.kind !== EntryKind.Data) throw new StorageError('corruption', `raft entry of kind ${header.kind}`)
     const records = entry.data.subarray(entryHeaderBytes)
-    if (header.flags & EntryFlag.Conditional) return this.#conditional(records, header.wallMs)
+    if (header.flags & EntryFlag.Conditional) return this.#conditional(state, records, header.wallMs)
     if (records.length <= storeLimits.applyBatchBytesAim || this.#isReplaying) this.#writer.append(records, 0)
     else {
       this.flush()
@@ -338,10 +356,10 @@ export class Applier {
     return { kind: 'data', results: undefined }
   }
 
-  #conditional(records: Uint8Array, wallMs: number): Applied {
+  #conditional(state: ReplicaState, records: Uint8Array, wallMs: number): Applied {
     const { bytes, count } = this.#writer
     try {
-      return { kind: 'data', results: this.#evaluateAll(records, wallMs) }
+      return { kind: 'data', results: this.#evaluateAll(state, records, wallMs) }
     } catch (error) {
       if (!isUnreadable(error)) throw error
       this.#writer.cut(bytes, count)
@@ -350,15 +368,24 @@ export class Applier {
   }
 
   /** Evaluates a conditional entry. Reads see earlier entries in the engine, and this entry's writes in an overlay, so it stays atomic. */
-  #evaluateAll(records: Uint8Array, wallMs: number): readonly (readonly Uint8Array[])[] {
+  #evaluateAll(state: ReplicaState, records: Uint8Array, wallMs: number): readonly (readonly Uint8Array[])[] {
     const overlay = new Overlay()
     const results: Uint8Array[][] = []
+    let { ingests } = state
     for (const { op, cf, key, value } of readBatch(records)) {
       if (op === ApplyOp.Section) results.push([])
       else if (op <= BatchOp.DeleteRange) this.#plain(op, cf, key, value, overlay)
+      else if (op === ApplyOp.NoteIngest) ingests = withNote(ingests, decodeIngestNote(value))
       else results[results.length - 1]!.push(this.#evaluate(op, key, value, wallMs, overlay))
     }
+    this.#setIngests(state, ingests)
     return results
+  }
+
+  #setIngests(state: ReplicaState, ingests: IngestHistory): void {
+    if (ingests === state.ingests) return
+    state.ingests = ingests
+    this.#writer.put(Cf.Raft, ingestKey(state.region.regionId), encodeIngestHistory(ingests))
   }
 
   #plain(op: number, cf: Cf, key: Uint8Array, value: Uint8Array, overlay: Overlay): void {
@@ -397,15 +424,17 @@ export class Applier {
       regions.push({ regionId: ids.regionId, startKey, endKey, epoch, peers })
       startKey = endKey
     }
+    const { ingests } = state
     for (const child of regions) {
       if (this.#ports.childAction(child, this.#isReplaying) === 'create')
-        writeNewRegion(this.#writer, child, inheritedFacts(state.merge))
+        writeNewRegion(this.#writer, child, inheritedFacts(state.merge), historyWithin(ingests, child))
       else this.deleteRows(this.#writer, child)
     }
     state.region = { ...old, startKey, epoch }
     this.#writeRegion(state.region)
+    this.#setIngests(state, historyWithin(ingests, state.region))
     regions.push(state.region)
-    return { kind: 'split', regions }
+    return { kind: 'split', regions, ingests }
   }
 
   /** Applies a merge entry. A commit extends this region and deletes the source's metadata in one batch. No rows move. */
@@ -424,6 +453,7 @@ export class Applier {
     this.#writeRegion(next.region)
     this.#writer.put(Cf.Raft, mergeKey(next.region.regionId), encodeMergeFacts(next.merge))
     if (next.kind !== 'grown') return { kind: next.kind }
+    this.#setIngests(state, joinedHistory(state.ingests, source!.ingests))
     const taken = source!.region.regionId
     this.#touched.delete(source!)
     deleteRecords(this.#writer, taken)
@@ -454,15 +484,16 @@ function readsEngine({ type, data }: Entry): boolean {
 }
 
 /** Writes the metadata of a new region. For a split's child, this goes into the split's own batch. */
-export function writeNewRegion(writer: BatchWriter, region: Region, merge = noMerges): void {
-  writeRecords(writer, region, merge)
+export function writeNewRegion(writer: BatchWriter, region: Region, merge = noMerges, ingests = noIngests): void {
+  writeRecords(writer, region, merge, ingests)
   writer.put(Cf.Raft, applyKey(region.regionId), encodeApplyState(initialApplied))
 }
 
-/** Writes a region's descriptor and merge history. Its apply state is a separate record. */
-export function writeRecords(writer: BatchWriter, region: Region, merge: MergeFacts): void {
+/** Writes a region's descriptor and its merge and ingest histories. Its apply state is a separate record. */
+export function writeRecords(writer: BatchWriter, region: Region, merge: MergeFacts, ingests: IngestHistory): void {
   writer.put(Cf.Raft, regionKey(region.regionId), encodeRegion(region))
   if (merge !== noMerges) writer.put(Cf.Raft, mergeKey(region.regionId), encodeMergeFacts(merge))
+  if (ingests !== noIngests) writer.put(Cf.Raft, ingestKey(region.regionId), encodeIngestHistory(ingests))
 }
 
 export const initialApplied = { index: logIndex(initialLog.index), term: term(initialLog.term) }
@@ -472,4 +503,5 @@ export function deleteRecords(writer: BatchWriter, id: RegionId): void {
   writer.del(Cf.Raft, regionKey(id))
   writer.del(Cf.Raft, applyKey(id))
   writer.del(Cf.Raft, mergeKey(id))
+  writer.del(Cf.Raft, ingestKey(id))
 }

@@ -20,7 +20,7 @@ export interface PumpEvents {
   /** The source state for a CommitMerge. `wait`: the local source replica is still catching up to its PrepareMerge. */
   sourceOf(peer: Peer, entry: Entry): ReplicaState | undefined | 'wait'
   onMerge(peer: Peer, applied: AppliedMerge): void
-  onSplit(peer: Peer, regions: readonly NonNullable<Peer['region']>[]): void
+  onSplit(peer: Peer, applied: Extract<Applied, { kind: 'split' }>): void
   onConfChange(peer: Peer, applied: Extract<Applied, { kind: 'conf' }>): void
   /** Persists the commit index, because the effects of the next entry must not be durable before its commit is. */
   saveCommit(peer: Peer): void
@@ -188,7 +188,7 @@ export class ApplyPump {
   }
 
   #applied(peer: Peer, entry: Entry, applied: Applied): void {
-    if (applied.kind === 'split') this.#events.onSplit(peer, applied.regions)
+    if (applied.kind === 'split') this.#events.onSplit(peer, applied)
     else if (applied.kind === 'conf') this.#events.onConfChange(peer, applied)
     else if (applied.kind === 'data') {
       this.#shared.observers.applied(peer.regionId, entry)

@@ -3,6 +3,8 @@ import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
 import { StorageError } from '../../common/errors.js'
 import { logIndex, peerId, regionId, term, ts } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId, Term, Ts } from '../../common/ids.js'
+import { decodeIngestHistory, encodeIngestHistory, noIngests } from '../../common/ingest-history.js'
+import type { IngestHistory } from '../../common/ingest-history.js'
 import { readRegion, writeRegion } from '../../common/region-codec.js'
 import type { Region } from '../../common/region.js'
 import { tsZero } from '../../common/ts-codec.js'
@@ -16,6 +18,7 @@ import type { MergeFacts } from '../merge/merge-records.js'
  *   engine, CF raft   applyKey  → ApplyState       in the same batch as the data that it covers
  *                     regionKey → Region           in the batch of the entry that changed it
  *                     mergeKey  → MergeFacts       likewise; only for regions with a merge history
+ *                     ingestKey → IngestHistory    likewise; only for regions into which versions were ingested
  *   Raft log          LogStateKind.Region → LogRecord    the peer's lifecycle state
  */
 export interface ApplyState {
@@ -66,13 +69,16 @@ export interface SnapshotData {
   /** The sender's GC safe point: older versions may be missing from the rows. 0 if none are. */
   readonly safePoint: Ts
   readonly merge: MergeFacts
+  readonly ingests: IngestHistory
 }
 
 const recordVersion = 1
 /** Snapshot data that includes a safe point. Requires the feature `gc`. */
 const gcSnapshotVersion = 2
 /** Snapshot data that includes the merge history. Requires the feature `merge`, as do the states `merged` and `swallowing`. */
-const snapshotVersion = 3
+const mergeSnapshotVersion = 3
+/** Snapshot data that includes the ingest history. Requires the feature `ingestHistory`. */
+const snapshotVersion = 4
 const states = ['created', 'initial', 'applying', 'tombstone', 'invited', 'merged', 'swallowing', 'ending'] as const
 
 const applyKind = 1
@@ -80,6 +86,7 @@ const regionKind = 2
 const keyPrefix = 1
 /** Prefix 2 holds the store's identity (server/store/identity.ts). */
 const mergePrefix = 3
+const ingestPrefix = 4
 
 function raftKey(id: RegionId, kind: number, prefix = keyPrefix): Uint8Array {
   const key = new Uint8Array(10)
@@ -93,15 +100,18 @@ function raftKey(id: RegionId, kind: number, prefix = keyPrefix): Uint8Array {
 export const applyKey = (id: RegionId): Uint8Array => raftKey(id, applyKind)
 export const regionKey = (id: RegionId): Uint8Array => raftKey(id, regionKind)
 export const mergeKey = (id: RegionId): Uint8Array => raftKey(id, 1, mergePrefix)
+export const ingestKey = (id: RegionId): Uint8Array => raftKey(id, 1, ingestPrefix)
 /** The range of CF raft that holds every region's apply state and descriptor. */
 export const raftKeysStart: Uint8Array = Uint8Array.of(keyPrefix)
 export const raftKeysEnd: Uint8Array = Uint8Array.of(keyPrefix + 1)
 export const mergeKeysStart: Uint8Array = Uint8Array.of(mergePrefix)
 export const mergeKeysEnd: Uint8Array = Uint8Array.of(mergePrefix + 1)
+export const ingestKeysStart: Uint8Array = Uint8Array.of(ingestPrefix)
+export const ingestKeysEnd: Uint8Array = Uint8Array.of(ingestPrefix + 1)
 
 /** @throws StorageError('corruption') */
 export function decodeRaftKey(key: Uint8Array): { readonly regionId: RegionId; readonly isApply: boolean } {
-  if (key.length !== 10 || (key[0] !== keyPrefix && key[0] !== mergePrefix))
+  if (key.length !== 10 || (key[0] !== keyPrefix && key[0] !== mergePrefix && key[0] !== ingestPrefix))
     throw new StorageError('corruption', 'foreign key in CF raft')
   const view = new DataView(key.buffer, key.byteOffset, key.length)
   return { regionId: regionId(view.getUint32(1) * 2 ** 32 + view.getUint32(5)), isApply: key[9] === applyKind }
@@ -195,11 +205,20 @@ function readAbsorbed(reader: ByteReader): AbsorbedPeer[] {
   return all
 }
 
-export function encodeSnapshotData({ snapshotId, region, safePoint, merge }: SnapshotData): Uint8Array {
-  const version = merge !== noMerges ? snapshotVersion : safePoint !== tsZero ? gcSnapshotVersion : recordVersion
+/** The oldest version that can hold the data, so that stores without the newer features can read it. */
+function snapshotVersionOf({ safePoint, merge, ingests }: SnapshotData): number {
+  if (ingests !== noIngests) return snapshotVersion
+  if (merge !== noMerges) return mergeSnapshotVersion
+  return safePoint !== tsZero ? gcSnapshotVersion : recordVersion
+}
+
+export function encodeSnapshotData(data: SnapshotData): Uint8Array {
+  const { snapshotId, region, safePoint, merge, ingests } = data
+  const version = snapshotVersionOf(data)
   const writer = writeRegion(new ByteWriter('wide').u8(version).text(snapshotId), region)
   if (version >= gcSnapshotVersion) writer.u64(safePoint)
-  if (version >= snapshotVersion) writeMergeFacts(writer, merge)
+  if (version >= mergeSnapshotVersion) writeMergeFacts(writer, merge)
+  if (version >= snapshotVersion) writer.bytes(encodeIngestHistory(ingests))
   return writer.finish()
 }
 
@@ -211,9 +230,10 @@ export function decodeSnapshotData(bytes: Uint8Array): SnapshotData | undefined 
     const snapshotId = reader.text()
     const region = readRegion(reader)
     const safePoint = version < gcSnapshotVersion ? tsZero : ts(reader.u64())
-    const merge = version < snapshotVersion ? noMerges : readMergeFacts(reader)
+    const merge = version < mergeSnapshotVersion ? noMerges : readMergeFacts(reader)
+    const ingests = decodeIngestHistory(version < snapshotVersion ? undefined : reader.bytes())
     reader.end()
-    return { snapshotId, region, safePoint, merge }
+    return { snapshotId, region, safePoint, merge, ingests }
   } catch (error) {
     assert(error instanceof StorageError, 'decoding fails in one way only')
     return undefined

@@ -1,6 +1,7 @@
 import { assert } from '../../common/assert.js'
 import { copyBytes, emptyBytes } from '../../common/bytes.js'
 import type { RegionId } from '../../common/ids.js'
+import type { IngestHistory } from '../../common/ingest-history.js'
 import { isJoint, peerOnStore } from '../../common/region.js'
 import type { PeerRef, Region } from '../../common/region.js'
 import { LogStateKind } from '../../engine/api.js'
@@ -248,7 +249,7 @@ export class Lifecycle {
 
   // --- split --------------------------------------------------------------------------------------------------------
 
-  onSplit(parent: Peer, regions: readonly Region[]): void {
+  onSplit(parent: Peer, regions: readonly Region[], ingests: IngestHistory): void {
     const { table, env, counters } = this.#shared
     counters.splits++
     const shrunk = regions[regions.length - 1]
@@ -257,7 +258,8 @@ export class Lifecycle {
     for (const region of regions.slice(0, -1)) {
       env.log('info', 'region.split', { region: parent.regionId, new: region.regionId, version: region.epoch.version })
       const self = peerOnStore(region, this.#shared.deps.storeId)
-      if (self !== undefined && this.childAction(region, false) === 'create') this.#createRegion(parent, region, self)
+      if (self !== undefined && this.childAction(region, false) === 'create')
+        this.#createRegion(parent, region, self, ingests)
     }
     this.#onChanged(parent)
   }
@@ -275,14 +277,14 @@ export class Lifecycle {
     return self.peerId <= later ? 'gone' : 'create'
   }
 
-  #createRegion(parent: Peer, region: Region, self: PeerRef): void {
+  #createRegion(parent: Peer, region: Region, self: PeerRef, ingests: IngestHistory): void {
     const { log, table } = this.#shared
     const { regionId } = region
     const isGuarded = this.#replaceUninitialized(regionId)
     const batch = log.batch()
     const hardState = initialHardState(log, batch, region, self.peerId)
     const register = this.#turn.createRegion(batch)
-    const state = this.#shared.applier.createRegion(region, parent.state!.merge)
+    const state = this.#shared.applier.createRegion(region, parent.state!.merge, ingests)
     const peer = new Peer(this.#context, { regionId, self, state, hardState, guardVotes: isGuarded })
     register(peer)
     table.set(region)

@@ -4,6 +4,8 @@ import { concatBytes } from '../../common/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import { logIndex, plus, term } from '../../common/ids.js'
 import type { LogIndex, PeerId, RegionId } from '../../common/ids.js'
+import { decodeIngestHistory } from '../../common/ingest-history.js'
+import type { IngestHistory } from '../../common/ingest-history.js'
 import { peerOnStore } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
@@ -27,6 +29,9 @@ import {
   decodeRaftKey,
   decodeRegion,
   encodeLogRecord,
+  ingestKey,
+  ingestKeysEnd,
+  ingestKeysStart,
   mergeKey,
   mergeKeysEnd,
   mergeKeysStart,
@@ -161,6 +166,7 @@ export class Recovery {
     const regions = new Map<RegionId, Region>()
     const applied = new Map<RegionId, ApplyState>()
     const merges = new Map<RegionId, MergeFacts>()
+    const ingests = new Map<RegionId, IngestHistory>()
     this.#walk(raftKeysStart, raftKeysEnd, (key, value) => {
       const { regionId, isApply } = decodeRaftKey(key)
       if (isApply) applied.set(regionId, decodeApplyState(value))
@@ -169,7 +175,10 @@ export class Recovery {
     this.#walk(mergeKeysStart, mergeKeysEnd, (key, value) => {
       merges.set(decodeRaftKey(key).regionId, decodeMergeFacts(value))
     })
-    for (const [id, region] of regions) this.#found(region, applied.get(id), merges.get(id))
+    this.#walk(ingestKeysStart, ingestKeysEnd, (key, value) => {
+      ingests.set(decodeRaftKey(key).regionId, decodeIngestHistory(value))
+    })
+    for (const [id, region] of regions) this.#found(region, applied.get(id), merges.get(id), ingests.get(id))
   }
 
   #walk(from: Uint8Array, end: Uint8Array, visit: (key: Uint8Array, value: Uint8Array) => void): void {
@@ -188,16 +197,22 @@ export class Recovery {
       const region = engine.get(Cf.Raft, regionKey(id))
       const state = engine.get(Cf.Raft, applyKey(id))
       const merge = decodeMergeFacts(engine.get(Cf.Raft, mergeKey(id)))
-      if (region !== undefined) this.#found(decodeRegion(region), state && decodeApplyState(state), merge)
+      const ingests = decodeIngestHistory(engine.get(Cf.Raft, ingestKey(id)))
+      if (region !== undefined) this.#found(decodeRegion(region), state && decodeApplyState(state), merge, ingests)
     } catch (error) {
       if (!isDamage(error)) throw error
       this.#unreadable.add(id)
     }
   }
 
-  #found(region: Region, state: ApplyState | undefined, merge: MergeFacts | undefined): void {
+  #found(
+    region: Region,
+    state: ApplyState | undefined,
+    merge: MergeFacts | undefined,
+    ingests: IngestHistory | undefined,
+  ): void {
     if (state === undefined) throw new StorageError('corruption', `region ${region.regionId} has no apply state`)
-    this.#states.set(region.regionId, visibleState(region, state.index, state.term, merge))
+    this.#states.set(region.regionId, visibleState(region, state.index, state.term, merge, ingests))
   }
 
   /**
@@ -341,7 +356,7 @@ export class Recovery {
       this.#isDamaged = true
       return false
     }
-    if (applied.kind === 'split') this.#createRegion(applied.regions.slice(0, -1), state.merge, open)
+    if (applied.kind === 'split') this.#createRegion(applied.regions.slice(0, -1), state.merge, applied.ingests, open)
     if (applied.kind === 'grown') this.#states.delete(applied.taken)
     return true
   }
@@ -366,7 +381,12 @@ export class Recovery {
     return source
   }
 
-  #createRegion(children: readonly Region[], parent: MergeFacts, open: Set<ReplicaState>): void {
+  #createRegion(
+    children: readonly Region[],
+    parent: MergeFacts,
+    ingests: IngestHistory,
+    open: Set<ReplicaState>,
+  ): void {
     const { deps, log } = this.#shared
     for (const region of children) {
       const self = peerOnStore(region, deps.storeId)
@@ -378,7 +398,7 @@ export class Recovery {
       const hasRun = record?.peerId === self.peerId && hasLogSinceSplit(log, region.regionId)
       if (isGone && record.into === undefined && !hasRun) continue
       if (!isGone) this.#writeInitialState(region, self.peerId)
-      const state = this.#shared.applier.createRegion(region, parent)
+      const state = this.#shared.applier.createRegion(region, parent, ingests)
       this.#states.set(region.regionId, state)
       open.add(state)
     }

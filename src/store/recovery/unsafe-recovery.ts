@@ -2,6 +2,8 @@ import { compareBytes, copyBytes, equalBytes } from '../../common/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { logIndex, peerId, regionId, term } from '../../common/ids.js'
 import type { LogIndex } from '../../common/ids.js'
+import { historyWithin, noIngests } from '../../common/ingest-history.js'
+import type { IngestHistory } from '../../common/ingest-history.js'
 import { limits } from '../../common/limits.js'
 import { regionCovers } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
@@ -17,6 +19,7 @@ import type { ReplicaReport } from '../../wire/maintenance-messages.js'
 import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../apply/applier.js'
 import type { Applier } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
+import { noMerges } from '../merge/merge-records.js'
 import { peerInfo } from '../metrics.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import { Peer } from '../peer/peer.js'
@@ -217,6 +220,7 @@ export class UnsafeRecovery {
   #found(regions: readonly Region[], old: Peer | undefined, done: Done): void {
     const { table, log, engine, applier, env, pins } = this.#shared
     const { lifecycle } = this.#ports
+    const ingests = old?.state?.ingests ?? noIngests
     const after = (point: string, run: () => void) => (): void => {
       this.#shared.guarded(() => {
         env.failpoint(point)
@@ -225,7 +229,7 @@ export class UnsafeRecovery {
     }
     const serve = after('salvage.flushed', () => {
       if (old !== undefined) lifecycle.tombstone({ regionId: old.regionId, peerId: old.peerId, region: undefined })
-      for (const region of regions) this.#createRegion(region)
+      for (const region of regions) this.#createRegion(region, historyWithin(ingests, region))
       this.#founding--
       done(ok({ regions }))
     })
@@ -233,7 +237,7 @@ export class UnsafeRecovery {
       if (old !== undefined) table.delete(old.regionId)
       for (const region of regions) table.set(region)
       applier.write(
-        foundingBatch(applier, regions, old?.region),
+        foundingBatch(applier, regions, old?.region, ingests),
         after('salvage.written', () => {
           engine.flush(serve)
         }),
@@ -254,13 +258,13 @@ export class UnsafeRecovery {
     )
   }
 
-  #createRegion(region: Region): void {
+  #createRegion(region: Region, ingests: IngestHistory): void {
     const { shared, turn, context } = this.#ports
     const self = region.peers[0]!
     const batch = shared.log.batch()
     const hardState = initialHardState(shared.log, batch, region, self.peerId)
     const register = turn.createRegion(batch)
-    const state = visibleState(region, initialApplied.index, initialApplied.term)
+    const state = visibleState(region, initialApplied.index, initialApplied.term, noMerges, ingests)
     const peer = new Peer(context, { regionId: region.regionId, self, state, hardState, guardVotes: false })
     register(peer)
     shared.adopt(peer)
@@ -271,7 +275,12 @@ export class UnsafeRecovery {
 }
 
 /** Keeps the rows of `old` that the new regions cover. Without `old` they start empty, whatever a damaged replica left in their range. */
-function foundingBatch(applier: Applier, regions: readonly Region[], old: Region | undefined): Uint8Array {
+function foundingBatch(
+  applier: Applier,
+  regions: readonly Region[],
+  old: Region | undefined,
+  ingests: IngestHistory,
+): Uint8Array {
   const writer = new BatchWriter()
   if (old === undefined) for (const region of regions) applier.deleteRows(writer, region)
   else {
@@ -281,6 +290,6 @@ function foundingBatch(applier: Applier, regions: readonly Region[], old: Region
       if (!equalBytes(startKey, ends[at]!)) applier.deleteRows(writer, { startKey, endKey: ends[at]! })
     }
   }
-  for (const region of regions) writeNewRegion(writer, region)
+  for (const region of regions) writeNewRegion(writer, region, noMerges, historyWithin(ingests, region))
   return writer.finish()
 }

@@ -1,5 +1,6 @@
 import { assert } from '../../common/assert.js'
 import type { LogIndex } from '../../common/ids.js'
+import type { IngestHistory } from '../../common/ingest-history.js'
 import { regionsOverlap, votes } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
@@ -26,6 +27,7 @@ interface Install {
   readonly snapshot: RaftSnapshot
   readonly rows: ArrivedSnapshot
   readonly merge: MergeFacts
+  readonly ingests: IngestHistory
 }
 
 /**
@@ -84,7 +86,7 @@ export class SnapshotInstaller {
     this.#shared.learnSafePoint(data.safePoint)
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
     const makeRoom = (): void => {
-      this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge })
+      this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge, ingests: data.ingests })
     }
     const install = (): void => {
       this.#shared.ingests.whenIdle(makeRoom)
@@ -223,14 +225,15 @@ export class SnapshotInstaller {
     },
     rows,
     merge,
+    ingests,
   }: Install): void {
     const writer = new BatchWriter()
-    writeRecords(writer, rows.region, merge)
+    writeRecords(writer, rows.region, merge, ingests)
     writer.put(Cf.Raft, applyKey(peer.regionId), encodeApplyState({ index, term }))
     this.#shared.applier.write(writer.finish(), () => {})
   }
 
-  #settle({ peer, work, snapshot, rows, merge }: Install): void {
+  #settle({ peer, work, snapshot, rows, merge, ingests }: Install): void {
     const { log, env } = this.#shared
     const { index, term } = snapshot.meta
     env.failpoint('store.snapshot-flushed')
@@ -245,7 +248,7 @@ export class SnapshotInstaller {
     }
     log.append(batch, true, () => {
       this.#shared.guarded(() => {
-        peer.state = visibleState(rows.region, index, term, merge)
+        peer.state = visibleState(rows.region, index, term, merge, ingests)
         peer.isInstalling = false
         this.#events.onInstalled(peer)
         this.#events.finish(peer, work.responses)

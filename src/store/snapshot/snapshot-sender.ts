@@ -3,6 +3,7 @@ import { concatBytes, emptyBytes } from '../../common/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, PeerId, StoreId } from '../../common/ids.js'
+import { decodeIngestHistory } from '../../common/ingest-history.js'
 import type { PeerRef, Region } from '../../common/region.js'
 import { tsZero } from '../../common/ts-codec.js'
 import { Cf } from '../../engine/api.js'
@@ -17,7 +18,6 @@ import { rowFamilies } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
 import { confStateOf } from '../membership/members.js'
 import { decodeMergeFacts } from '../merge/merge-records.js'
-import type { MergeFacts } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import { sizeOf } from '../split/region-size.js'
 import { readOf } from '../shared.js'
@@ -33,10 +33,11 @@ import {
   decodeRegion,
   decodeSnapshotData,
   encodeSnapshotData,
+  ingestKey,
   mergeKey,
   regionKey,
 } from '../apply/state-records.js'
-import type { ApplyState } from '../apply/state-records.js'
+import type { ApplyState, SnapshotData } from '../apply/state-records.js'
 
 const chunkOptions = { timeoutMs: storeLimits.snapshotStallMs, limitMs: Infinity, isBulk: true }
 
@@ -92,13 +93,13 @@ export class SnapshotSender {
       view.release()
       return 'temporarilyUnavailable'
     }
-    const { region, merge, index, term } = found
+    const { region, merge, ingests, index, term } = found
     const snapshotId = `${deps.storeId}-${region.regionId}-${index}-${++this.#counter}`
     this.#prepared.set(snapshotId, { view, region, peer, to, madeAtMs: env.clock.monotonicMs() })
     const { ts: safePoint } = this.#shared.safePoint
     return {
       meta: { index, term, confState: confStateOf(region) },
-      data: encodeSnapshotData({ snapshotId, region, safePoint, merge }),
+      data: encodeSnapshotData({ snapshotId, region, safePoint, merge, ingests }),
     }
   }
 
@@ -128,13 +129,14 @@ export class SnapshotSender {
   }
 
   /** Reads the region's state from the pinned view, because the engine may be ahead of the visible index. */
-  #stateIn(view: Pin, peer: Peer): ApplyState & { readonly region: Region; readonly merge: MergeFacts } {
+  #stateIn(view: Pin, peer: Peer): ApplyState & Pick<SnapshotData, 'region' | 'merge' | 'ingests'> {
     const record = view.get(Cf.Raft, regionKey(peer.regionId))
     const applied = view.get(Cf.Raft, applyKey(peer.regionId))
     if (record === undefined || applied === undefined)
       throw new StorageError('corruption', `region ${peer.regionId} has no record`)
     const merge = decodeMergeFacts(view.get(Cf.Raft, mergeKey(peer.regionId)))
-    return { region: decodeRegion(record), merge, ...decodeApplyState(applied) }
+    const ingests = decodeIngestHistory(view.get(Cf.Raft, ingestKey(peer.regionId)))
+    return { region: decodeRegion(record), merge, ingests, ...decodeApplyState(applied) }
   }
 
   /** Starts the transfer for a Raft Snapshot message. With `delegation`, this replica sends it on the leader's behalf. */

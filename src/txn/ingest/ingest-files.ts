@@ -19,6 +19,7 @@ import type { PreparedIngest, RegionView, StoreApi } from '../../store/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { RegionBar } from '../range-deletes.js'
+import type { RecordedIngest } from './ingest-recorder.js'
 
 type Done = (result: Result<unknown, ServerError>) => void
 
@@ -28,6 +29,8 @@ export interface IngestGuards {
   readonly bar: (regionId: RegionId, range: KeyRange) => RegionBar | undefined
   /** Returns why versions may not be ingested between these wire keys. */
   readonly watchRefusal: (regionId: RegionId, bounds: readonly Uint8Array[]) => ServerError | undefined
+  /** Runs the ingest once the region's ingest history has its range. */
+  readonly record: (ingest: RecordedIngest) => void
   /** Fails if PD has not issued the timestamp. */
   readonly checkTs: (ts: Ts, done: Done) => void
 }
@@ -177,10 +180,20 @@ class VersionIngest {
 
   #propose(): void {
     const { start, last } = this.#span
-    const refusal = (): ServerError | undefined =>
-      this.#ports.watchRefusal(this.#context.regionId, [start, last!].map(ceilDecoded)) ??
-      (this.#bar!.isDisturbed() ? deleting.error : undefined)
-    this.#prepared.propose(() => this.#end(), this.#done, { refusal, mayUndelete: this.#ports.mayUndelete === true })
+    const watched = this.#ports.watchRefusal(this.#context.regionId, [start, last!].map(ceilDecoded))
+    if (watched !== undefined) return this.#fail(err(watched))
+    const refusal = (): ServerError | undefined => (this.#bar!.isDisturbed() ? deleting.error : undefined)
+    this.#ports.record({
+      context: this.#context,
+      range: this.#span,
+      oldestTs: this.#oldestTs,
+      refuse: refused => this.#fail(refused),
+      // The proposal fails by itself in any term but that of its preparation.
+      write: (_term, ended) => {
+        const done: Done = result => ended(() => this.#done(result))
+        this.#prepared.propose(() => this.#end(), done, { refusal, mayUndelete: this.#ports.mayUndelete === true })
+      },
+    })
   }
 
   /** Fails the ingest. Nothing was ingested, so `Undetermined` from a preparatory write becomes a retryable ServerIsBusy. */

@@ -46,6 +46,8 @@ export interface Watched {
   /** The end key, clipped to the region. */
   readonly end: Uint8Array
   readonly cursor: Cursor
+  /** The time of the last ingest into the range. Responses and backlogs that were read before it are not used. */
+  readonly ingestedTs: Ts
 }
 
 interface Search {
@@ -64,8 +66,8 @@ export const watchAnswer = ({ changes, next }: Part, blockers: readonly LockInfo
     alsoHeldBy: blockers.slice(1),
   })
 
-const rangeOf = ({ led, start, end }: Watched): string =>
-  `${led.region.regionId}/${start.length}/${textKey(start)}${textKey(end)}`
+const rangeOf = ({ led, start, end, ingestedTs }: Watched): string =>
+  `${led.region.regionId}/${ingestedTs}/${start.length}/${textKey(start)}${textKey(end)}`
 const isUnread = ({ value }: Change): boolean => value === undefined
 const isLong = (change: Change): boolean => isUnread(change) && change.shortValueBytes === undefined
 

@@ -3,13 +3,15 @@ import type { Env, Timer } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { peerId } from '../../common/ids.js'
 import type { LogIndex, RegionId, Ts } from '../../common/ids.js'
+import { ingestsIn, lastIngestTs, noIngests } from '../../common/ingest-history.js'
+import type { IngestHistory } from '../../common/ingest-history.js'
 import type { LockInfo } from '../../common/key-error.js'
 import { afterKey as keyAfter, rangeOfKeys, singleKey, wholeRegion } from '../../common/key-range.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import { endWithin } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
-import { err } from '../../common/result.js'
-import { laterTs, tsPrevious } from '../../common/ts-codec.js'
+import { err, ok } from '../../common/result.js'
+import { laterTs, tsMax, tsPrevious, tsZero } from '../../common/ts-codec.js'
 import { afterAll, ChangeLog, firstPart } from '../../mvcc/changes.js'
 import type { Part } from '../../mvcc/changes.js'
 import { sampleOf } from '../../mvcc/lock-index.js'
@@ -22,7 +24,9 @@ import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
 import { answerBytesMax, watchAnswer, WatchAnswers } from './watch-answers.js'
-import type { AnswerWatch } from './watch-answers.js'
+import type { AnswerWatch, WatchAnswer } from './watch-answers.js'
+import { ingestRefusal, positionOf, wireCursorOf } from './watch-ingests.js'
+import type { Position } from './watch-ingests.js'
 import { WatchPolls } from './watch-polls.js'
 import type { Poll } from './watch-polls.js'
 
@@ -80,6 +84,8 @@ interface WatchedRegion {
   log: ChangeLog
   readonly polls: WatchPolls
   usedAtMs: number
+  /** The log was started after the ingests up to this time. */
+  ingestedTs: Ts
 }
 
 /**
@@ -127,7 +133,9 @@ export class WatchHub implements RegionObserver {
     { context, start, end, after, afterKey, wanted, waitMs, bounds = [] }: Requests['KvWatch'],
     respond: AnswerWatch,
   ): void {
-    const refusal = checkBounds(start, end, afterKey)
+    const position = positionOf(after, afterKey)
+    const { cursor } = position
+    const refusal = checkBounds(start, end, cursor.key)
     if (refusal !== undefined) return respond(err(refusal))
     if (start[0] === rawMode) return respond(noVersions)
     const leader = this.#ports.store.leaderOf(context, singleKey(start))
@@ -136,24 +144,32 @@ export class WatchHub implements RegionObserver {
     const led = this.#ports.resolved.get(regionId)
     if (leader.value !== undefined || led === undefined)
       return respond(err({ kind: 'NotLeader', regionId, leader: leader.value }))
-    const cursor = { ts: after, key: afterKey }
     const tooOld = this.#answers.tooOld(cursor)
     if (tooOld !== undefined) return respond(tooOld)
+    const range = { start, end: endWithin(end, led.region) }
+    const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
+    const missed = ingestRefusal(history, range, position)
+    if (missed !== undefined) return respond(err(missed))
     if (this.#open >= openMax) return respond(overloaded)
     this.#open++
+    const ingestedTs = lastIngestTs(ingestsIn(history, range))
+    if (ingestedTs === tsMax) return this.#awaitIngest(position, Math.min(waitMs, againMs), respond)
     const region = this.#regionOf(led)
+    if (ingestedTs > region.ingestedTs) restartLog(region)
+    region.ingestedTs = laterTs(region.ingestedTs, ingestedTs)
     const poll: Poll = {
       led,
       epoch: led.region.epoch,
       start,
-      end: endWithin(end, led.region),
+      end: range.end,
       cursor,
+      ingestedTs,
       wanted,
       untilMs: this.#nowMs + Math.min(waitMs, waitMsMax),
       respond: answer => {
         this.#open--
         this.#recent.add(poll, this.#nowMs)
-        respond(answer)
+        respond(this.#checked(answer, poll, position, history))
       },
     }
     region.usedAtMs = this.#nowMs
@@ -163,11 +179,44 @@ export class WatchHub implements RegionObserver {
     if (!this.#serve(region, poll) && isNeedy(region)) this.#soon()
   }
 
+  /** Makes no progress while versions may still arrive in the range. The client polls again. */
+  #awaitIngest(position: Position, waitMs: number, respond: AnswerWatch): void {
+    this.#ports.env.setTimer(waitMs, () => {
+      this.#open--
+      respond(noProgress(position))
+    })
+  }
+
+  /**
+   * Discards a response if an ingest into its range may have begun since the poll arrived. The next poll then decides whether the
+   * watch can continue.
+   * @param before  the region's ingest history when the poll arrived
+   */
+  #checked(answer: WatchAnswer, poll: Poll, position: Position, before: IngestHistory): WatchAnswer {
+    if (!answer.ok) return answer
+    const { store, resolved } = this.#ports
+    const { led, epoch, ingestedTs } = poll
+    const history = store.ingestHistory(led.region.regionId)
+    if (history !== before) {
+      const isUnaffected =
+        history !== undefined &&
+        resolved.isLed(led) &&
+        led.region.epoch.version === epoch.version &&
+        lastIngestTs(ingestsIn(history, poll)) === ingestedTs &&
+        ingestRefusal(history, poll, position) === undefined
+      if (!isUnaffected) return noProgress(position)
+    }
+    const { next, nextKey } = answer.value
+    if (ingestedTs <= position.cursor.ts) return answer
+    const { ts, key } = wireCursorOf({ cursor: { ts: next, key: nextKey }, seenTs: ingestedTs })
+    return ok({ ...answer.value, next: ts, nextKey: key, ingestedTs })
+  }
+
   #regionOf(led: LedRegion): WatchedRegion {
     const { regionId } = led.region
     const known = this.#regions.get(regionId)
     if (known?.led === led) return known
-    const region = { led, log: new ChangeLog(regionBytesMax), polls: new WatchPolls(), usedAtMs: 0 }
+    const region = { led, log: new ChangeLog(regionBytesMax), polls: new WatchPolls(), usedAtMs: 0, ingestedTs: tsZero }
     this.#regions.set(regionId, region)
     return region
   }
@@ -383,6 +432,8 @@ export class WatchHub implements RegionObserver {
     }
   }
 }
+
+const noProgress = (position: Position): WatchAnswer => watchAnswer({ changes: [], next: wireCursorOf(position) })
 
 /** Drops the region's changes. Its watchers continue from the stored versions. */
 function restartLog(region: WatchedRegion): void {

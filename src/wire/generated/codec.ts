@@ -4586,16 +4586,18 @@ export function readKvWatchRequest(r: BodyReader, t: number): Requests['KvWatch'
 export function writeKvWatchResponse(w: FrameWriter, v: Responses['KvWatch']): number {
   const t = w.table(layouts.kvWatchResponseLayout)
   w.absent(t, 4)
-  blocks.writeRows(w, t + 16, v.changes)
+  blocks.writeRows(w, t + 24, v.changes)
   w.setBig(t + 4, v.next)
-  w.bytes(t + 20, v.nextKey)
+  w.bytes(t + 28, v.nextKey)
   if (v.heldBy === undefined) w.absent(t, 12)
-  else w.link(t + 24, writeLockInfo(w, v.heldBy))
+  else w.link(t + 32, writeLockInfo(w, v.heldBy))
   if (v.alsoHeldBy === undefined) w.absent(t, 14)
   else {
-    const list = w.offsetVector(t + 28, v.alsoHeldBy.length)
+    const list = w.offsetVector(t + 36, v.alsoHeldBy.length)
     for (let i = 0; i < v.alsoHeldBy.length; i++) w.link(list + i * 4, writeLockInfo(w, v.alsoHeldBy[i]!))
   }
+  if (v.ingestedTs === undefined) w.absent(t, 16)
+  else w.setBig(t + 12, v.ingestedTs)
   return t
 }
 
@@ -4607,6 +4609,7 @@ export function readKvWatchResponse(r: BodyReader, t: number): Responses['KvWatc
     nextKey: r.bytes(t, vt, 10),
     heldBy: r.tableOrNone(t, vt, 12, readLockInfo),
     alsoHeldBy: r.tables(t, vt, 14, readLockInfo),
+    ingestedTs: r.fieldBigOrNone(t, vt, 16) as never,
   }
 }
 

@@ -2448,7 +2448,7 @@ export const kvWatchRequestLayout: Layout = {
 }
 
 export const kvWatchResponseLayout: Layout = {
-  name: 'KvWatchResponse', isResponse: true, tableBytes: 32, vtable: [16, 32, 12, 16, 4, 20, 24, 28],
+  name: 'KvWatchResponse', isResponse: true, tableBytes: 40, vtable: [18, 40, 20, 24, 4, 28, 32, 36, 12],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'changes', slot: 6, bytes: 4, kind: FieldKind.Bytes, required: true, names: undefined, struct: undefined, table: undefined },
@@ -2456,6 +2456,7 @@ export const kvWatchResponseLayout: Layout = {
     { path: 'nextKey', slot: 10, bytes: 4, kind: FieldKind.Bytes, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'heldBy', slot: 12, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => lockInfoLayout },
     { path: 'alsoHeldBy', slot: 14, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => lockInfoLayout },
+    { path: 'ingestedTs', slot: 16, bytes: 8, kind: FieldKind.U64Big, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

@@ -6527,8 +6527,13 @@ alsoHeldByLength():number {
   return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
 }
 
+ingestedTs():bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 16);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : null;
+}
+
 static startKvWatchResponse(builder:flatbuffers.Builder) {
-  builder.startObject(6);
+  builder.startObject(7);
 }
 
 static addError(builder:flatbuffers.Builder, errorOffset:flatbuffers.Offset) {
@@ -6589,6 +6594,10 @@ static createAlsoHeldByVector(builder:flatbuffers.Builder, data:flatbuffers.Offs
 
 static startAlsoHeldByVector(builder:flatbuffers.Builder, numElems:number) {
   builder.startVector(4, numElems, 4);
+}
+
+static addIngestedTs(builder:flatbuffers.Builder, ingestedTs:bigint) {
+  builder.addFieldInt64(6, ingestedTs, BigInt(0));
 }
 
 static endKvWatchResponse(builder:flatbuffers.Builder):flatbuffers.Offset {

@@ -148,6 +148,7 @@ export class Process {
         store,
         bar: () => ({ isDisturbed: () => false, lift: () => {} }),
         watchRefusal: () => undefined,
+        record: ingest => ingest.write(1 as never, respond => respond()),
         checkTs: (_, done) => done(ok(undefined)),
       })
       handler(

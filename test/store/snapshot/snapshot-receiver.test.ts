@@ -4,6 +4,7 @@ import { emptyBytes } from '../../../src/common/bytes.js'
 import { StorageError } from '../../../src/common/errors.js'
 import type { ServerError } from '../../../src/common/errors.js'
 import { logIndex, peerId, regionId, storeId, term, ts } from '../../../src/common/ids.js'
+import { noIngests } from '../../../src/common/ingest-history.js'
 import type { Region } from '../../../src/common/region.js'
 import { Cf } from '../../../src/engine/api.js'
 import type { StageDone } from '../../../src/engine/api.js'
@@ -73,7 +74,7 @@ function snapshotOf(id: number, snapshotId: string, inTerm: number): RaftEnvelop
     learnersNext: [],
     autoLeave: false,
   }
-  const data = encodeSnapshotData({ snapshotId, region, safePoint: ts(0n), merge: noMerges })
+  const data = encodeSnapshotData({ snapshotId, region, safePoint: ts(0n), merge: noMerges, ingests: noIngests })
   const snapshot = { meta: { index: logIndex(50), term: term(inTerm), confState }, data }
   return {
     ...region,

@@ -1,0 +1,162 @@
+/**
+ * A region's replicated record of where versions were ingested (docs/design/resolved-ts.md). An ingest adds versions at timestamps
+ * that a change stream may already have passed, and this record lets the stream find out. All functions are pure.
+ */
+import { ByteReader, ByteWriter } from './byte-codec.js'
+import { compareBytes } from './bytes.js'
+import { ts } from './ids.js'
+import type { Ts } from './ids.js'
+import { laterTs, tsMax, tsZero } from './ts-codec.js'
+
+/** A range of engine keys, [start, end). */
+interface Span {
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+}
+
+/** The keys of one ingest, or of several that were coalesced. `end` is never empty. */
+export interface IngestedRange extends Span {
+  /** No ingested version has an earlier commit timestamp. */
+  readonly oldestTs: Ts
+  /** A timestamp that PD issued after the versions became visible. It is `tsMax` while the range is *open*: they may still arrive. */
+  readonly ingestedTs: Ts
+}
+
+/** Immutable: every change makes a new object. */
+export interface IngestHistory {
+  /** Ordered by start key. They may overlap. */
+  readonly ranges: readonly IngestedRange[]
+  /** A GC safe point. Ranges that were ingested up to it may have been dropped, so no stream may continue from below it. */
+  readonly floorTs: Ts
+}
+
+export const noIngests: IngestHistory = { ranges: [], floorTs: tsZero }
+
+/** The limits of one region's history. Beyond them, neighbouring ranges are coalesced. */
+export const ingestedRangesMax = 64
+export const ingestedKeyBytesMax = 64 << 10
+
+// --- queries ---------------------------------------------------------------------------------------------------------
+
+export const isOpen = ({ ingestedTs }: IngestedRange): boolean => ingestedTs === tsMax
+
+/** The ranges that overlap the span, whose `end` may be empty for no bound. */
+export const ingestsIn = ({ ranges }: IngestHistory, { start, end }: Span): IngestedRange[] =>
+  ranges.filter(one => compareBytes(start, one.end) < 0 && (end.length === 0 || compareBytes(one.start, end) < 0))
+
+/** The time of the latest of these ingests: 0 if there is none, and `tsMax` if one is open. */
+export const lastIngestTs = (ranges: readonly IngestedRange[]): Ts =>
+  ranges.reduce((latest, { ingestedTs }) => laterTs(latest, ingestedTs), tsZero)
+
+/**
+ * Whether a stream may have passed versions of this range before they arrived.
+ * @param position  the commit timestamp that the stream has reached
+ * @param seenTs  the stream got there by reading after all ingests up to this time; 0 if that is unknown
+ */
+export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, seenTs: Ts): boolean =>
+  oldestTs <= position && laterTs(position, seenTs) < ingestedTs
+
+// --- changes ---------------------------------------------------------------------------------------------------------
+
+/** A change that a leader proposes. `close` ends all open ranges, and drops those that were ingested up to `safePoint`. */
+export type IngestNote =
+  | (Span & { readonly kind: 'open'; readonly oldestTs: Ts })
+  | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
+
+export function withNote({ ranges, floorTs }: IngestHistory, note: IngestNote): IngestHistory {
+  if (note.kind === 'open') {
+    const { start, end, oldestTs } = note
+    return { ranges: bounded([...ranges, { start, end, oldestTs, ingestedTs: tsMax }]), floorTs }
+  }
+  const { ingestedTs, safePoint } = note
+  const kept = ranges.map(one => (isOpen(one) ? { ...one, ingestedTs } : one)).filter(one => one.ingestedTs > safePoint)
+  return { ranges: kept, floorTs: kept.length < ranges.length ? laterTs(floorTs, safePoint) : floorTs }
+}
+
+/** The history of a part of a region, after a split or an unsafe recovery. */
+export function historyWithin(
+  history: IngestHistory,
+  { startKey, endKey }: { readonly startKey: Uint8Array; readonly endKey: Uint8Array },
+): IngestHistory {
+  if (history === noIngests) return noIngests
+  // The ranges are not clipped: a region's boundary may be longer than their keys, which would break the size limit.
+  return { ranges: ingestsIn(history, { start: startKey, end: endKey }), floorTs: history.floorTs }
+}
+
+/** The history of two merged regions. */
+export function joinedHistory(one: IngestHistory, other: IngestHistory): IngestHistory {
+  if (one === noIngests && other === noIngests) return noIngests
+  return { ranges: bounded([...one.ranges, ...other.ranges]), floorTs: laterTs(one.floorTs, other.floorTs) }
+}
+
+const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
+  ranges.reduce((sum, { start, end }) => sum + start.length + end.length, 0)
+
+/**
+ * Sorts the ranges and coalesces them until they fit the limits. A coalesced range also covers the keys between its parts, and stops
+ * the streams there that are behind its time. So the pair that was ingested longest ago goes first.
+ */
+function bounded(ranges: IngestedRange[]): IngestedRange[] {
+  ranges.sort((left, right) => compareBytes(left.start, right.start))
+  const timeOfPair = (at: number): Ts => laterTs(ranges[at]!.ingestedTs, ranges[at + 1]!.ingestedTs)
+  while (ranges.length > ingestedRangesMax || (ranges.length > 1 && keyBytesOf(ranges) > ingestedKeyBytesMax)) {
+    let best = 0
+    for (let at = 1; at + 1 < ranges.length; at++) if (timeOfPair(at) < timeOfPair(best)) best = at
+    const [left, right] = [ranges[best]!, ranges[best + 1]!]
+    ranges.splice(best, 2, {
+      start: left.start,
+      end: compareBytes(left.end, right.end) > 0 ? left.end : right.end,
+      oldestTs: left.oldestTs < right.oldestTs ? left.oldestTs : right.oldestTs,
+      ingestedTs: timeOfPair(best),
+    })
+  }
+  return ranges
+}
+
+// --- encoding (native/LAYOUT.md) -------------------------------------------------------------------------------------
+
+const recordVersion = 1
+const noteKinds = ['open', 'close'] as const
+
+export function encodeIngestHistory({ ranges, floorTs }: IngestHistory): Uint8Array {
+  const writer = new ByteWriter('wide').u8(recordVersion).u64(floorTs).uint(ranges.length)
+  for (const { start, end, oldestTs, ingestedTs } of ranges)
+    writer.bytes(start).bytes(end).u64(oldestTs).u64(ingestedTs)
+  return writer.finish()
+}
+
+/** @param bytes  undefined for a region without the record @throws StorageError('corruption') */
+export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistory {
+  if (bytes === undefined) return noIngests
+  const reader = new ByteReader(bytes, 'ingest history', 'wide')
+  reader.version(recordVersion)
+  const floorTs = ts(reader.u64())
+  const ranges: IngestedRange[] = []
+  for (let left = reader.uint(); left > 0; left--)
+    ranges.push({
+      start: reader.bytes(),
+      end: reader.bytes(),
+      oldestTs: ts(reader.u64()),
+      ingestedTs: ts(reader.u64()),
+    })
+  reader.end()
+  return { ranges, floorTs }
+}
+
+export function encodeIngestNote(note: IngestNote): Uint8Array {
+  const writer = new ByteWriter('wide').u8(noteKinds.indexOf(note.kind))
+  if (note.kind === 'open') writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
+  else writer.u64(note.ingestedTs).u64(note.safePoint)
+  return writer.finish()
+}
+
+/** @throws StorageError('corruption') */
+export function decodeIngestNote(bytes: Uint8Array): IngestNote {
+  const reader = new ByteReader(bytes, 'ingest note', 'wide')
+  const note: IngestNote =
+    reader.choice(noteKinds) === 'open'
+      ? { kind: 'open', start: reader.bytes(), end: reader.bytes(), oldestTs: ts(reader.u64()) }
+      : { kind: 'close', ingestedTs: ts(reader.u64()), safePoint: ts(reader.u64()) }
+  reader.end()
+  return note
+}

@@ -1,0 +1,177 @@
+import { emptyBytes } from '../../common/bytes.js'
+import type { Env } from '../../common/env.js'
+import type { ServerError } from '../../common/errors.js'
+import { peerId } from '../../common/ids.js'
+import type { RegionId, Term, Ts } from '../../common/ids.js'
+import { encodeIngestNote, isOpen } from '../../common/ingest-history.js'
+import type { IngestNote } from '../../common/ingest-history.js'
+import { afterKey, singleKey } from '../../common/key-range.js'
+import type { KeyRange } from '../../common/key-range.js'
+import type { Region } from '../../common/region.js'
+import type { Result } from '../../common/result.js'
+import { Cf } from '../../engine/api.js'
+import { BatchWriter } from '../../engine/batch-writer.js'
+import { ApplyOp } from '../../store/api.js'
+import type { RegionObserver, RegionStore } from '../../store/api.js'
+import type { RequestContext } from '../../wire/messages.js'
+import type { ResolvedTs } from '../resolved-ts/resolved-ts.js'
+import type { Timestamps } from '../timestamps.js'
+
+/** An ingest of committed versions into one region. Exactly one of its functions is called. */
+export interface RecordedIngest {
+  readonly context: RequestContext
+  /** From the smallest to the largest engine key, without timestamps. */
+  readonly range: KeyRange
+  readonly oldestTs: Ts
+  /**
+   * Writes the versions, in this term or not at all. It calls `ended` once it will propose nothing more, with the function that responds
+   * to the client.
+   */
+  readonly write: (term: Term, ended: (respond: () => void) => void) => void
+  /** Nothing was ingested. */
+  readonly refuse: (refusal: { readonly ok: false; readonly error: ServerError }) => void
+}
+
+interface RecorderPorts {
+  readonly env: Env
+  readonly store: RegionStore
+  readonly timestamps: Timestamps
+  readonly resolved: ResolvedTs
+}
+
+/** The number of a region's ingests that may wait for the next round. */
+const waitingMax = 1_024
+const againMs = 50
+/** How long the responses of a round wait for its ranges to be closed. */
+const closeMsMax = 2_000
+const timeoutMs = 10_000
+
+const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
+
+const recordsOf = (note: IngestNote): Uint8Array =>
+  new BatchWriter().add(ApplyOp.NoteIngest, Cf.Default, emptyBytes, encodeIngestNote(note)).finish()
+
+/**
+ * The only writer of the regions' ingest histories (common/ingest-history.ts). A region's ingests run in rounds:
+ *
+ *   open their ranges ─► write the versions ─► all are visible ─► get a timestamp from PD ─► close the ranges ─► respond
+ *
+ * So the versions are never visible without their range, and a client that takes a timestamp after the response is past the ingest.
+ * Ranges that a leader change, a split or a merge leaves open are closed by the next leader.
+ */
+export class IngestRecorder implements RegionObserver {
+  readonly #ports: RecorderPorts
+  /** For each region with a round in progress, the ingests that wait for the next one. */
+  readonly #waiting = new Map<RegionId, RecordedIngest[]>()
+
+  constructor(ports: RecorderPorts) {
+    this.#ports = ports
+  }
+
+  run(ingest: RecordedIngest): void {
+    const { store } = this.#ports
+    const { context, range, write, refuse } = ingest
+    if (!store.supports('ingestHistory')) {
+      return store.read(context, range, viewed => {
+        if (!viewed.ok) return refuse(viewed)
+        write(viewed.value.term, respond => {
+          respond()
+        })
+      })
+    }
+    const waiting = this.#waiting.get(context.regionId)
+    if (waiting === undefined) this.#round(context.regionId, [ingest])
+    else if (waiting.length < waitingMax) waiting.push(ingest)
+    else refuse({ ok: false, error: busy(`${waitingMax} ingests are waiting in this region`) })
+  }
+
+  onLeading({ regionId }: Region): void {
+    if (this.#hasOpenRange(regionId)) this.#closeLater(regionId, 0)
+  }
+
+  #hasOpenRange(regionId: RegionId): boolean {
+    return this.#ports.store.ingestHistory(regionId)?.ranges.some(isOpen) === true
+  }
+
+  /** Starts a round without ingests. A round in progress closes all ranges itself. */
+  #closeLater(regionId: RegionId, delayMs: number): void {
+    this.#ports.env.setTimer(delayMs, () => {
+      if (!this.#waiting.has(regionId)) this.#round(regionId, [])
+    })
+  }
+
+  #round(regionId: RegionId, ingests: readonly RecordedIngest[]): void {
+    const waiting: RecordedIngest[] = []
+    this.#waiting.set(regionId, waiting)
+    const responses: (() => void)[] = []
+    const close = (): void => {
+      this.#close(regionId, this.#ports.env.clock.monotonicMs() + closeMsMax, isClosed => {
+        this.#waiting.delete(regionId)
+        if (waiting.length > 0) this.#round(regionId, waiting)
+        else if (!isClosed) this.#closeLater(regionId, againMs)
+        for (const respond of responses) respond()
+      })
+    }
+    if (ingests.length === 0) close()
+    for (const ingest of ingests) {
+      let hasEnded = false
+      this.#open(ingest, respond => {
+        if (hasEnded) return
+        hasEnded = true
+        if (responses.push(respond) === ingests.length) close()
+      })
+    }
+  }
+
+  #open({ context, range, oldestTs, write, refuse }: RecordedIngest, ended: (respond: () => void) => void): void {
+    const { store } = this.#ports
+    const fail = (error: ServerError): void => {
+      ended(() => {
+        refuse({ ok: false, error: error.kind === 'Undetermined' ? busy(error.reason) : error })
+      })
+    }
+    store.read(context, range, viewed => {
+      if (!viewed.ok) return fail(viewed.error)
+      const { term } = viewed.value
+      const { start, last = start } = range
+      const opened = (written: Result<unknown, ServerError>): void => {
+        if (written.ok) write(term, ended)
+        else fail(written.error)
+      }
+      store.write(context, range, recordsOf({ kind: 'open', start, end: afterKey(last), oldestTs }), opened, { term })
+    })
+  }
+
+  /** @param done  gets false if this store still leads the region, and could not close its ranges in time */
+  #close(regionId: RegionId, untilMs: number, done: (isClosed: boolean) => void): void {
+    const { env, store, timestamps, resolved } = this.#ports
+    const led = resolved.get(regionId)
+    if (led === undefined) return done(true)
+    const { term, region } = led
+    const context = { regionId, epoch: region.epoch, peerId: peerId(0), timeoutMs }
+    const again = (): void => {
+      if (env.clock.monotonicMs() >= untilMs) return done(false)
+      env.setTimer(againMs, () => {
+        this.#close(regionId, untilMs, done)
+      })
+    }
+    const write = (records: Uint8Array, then: () => void): void => {
+      const written = ({ ok }: Result<unknown, ServerError>): void => {
+        if (ok) then()
+        else again()
+      }
+      store.write(context, singleKey(region.startKey), records, written, { term, mayUseReserve: true })
+    }
+    // Once an empty write is visible, so is every earlier proposal, including those that ended with `Undetermined`.
+    write(emptyBytes, () => {
+      if (!this.#hasOpenRange(regionId)) return done(true)
+      timestamps.fresh(ingestedTs => {
+        if (ingestedTs === undefined) return again()
+        write(recordsOf({ kind: 'close', ingestedTs, safePoint: store.safePoint }), () => {
+          // A merge may have added open ranges since.
+          done(!this.#hasOpenRange(regionId))
+        })
+      })
+    })
+  }
+}

@@ -1,0 +1,63 @@
+/** KvIngest: writes committed versions through the Raft log. */
+import type { Term, Ts } from '../../common/ids.js'
+import { rangeOfKeys, wholeRegion } from '../../common/key-range.js'
+import type { KeyRange } from '../../common/key-range.js'
+import { encodeBytes } from '../../common/memcomparable.js'
+import { err, ok } from '../../common/result.js'
+import type { RegionStore } from '../../store/api.js'
+import type { RequestContext, Requests, RpcResult } from '../../wire/messages.js'
+import type { IngestRequest } from '../actions/ingest.js'
+import { isAhead } from '../actions/key-errors.js'
+import { boundsOf, ingestDirectly } from '../direct-ingest.js'
+import { checkIngestKeys, checkKeys } from '../limits.js'
+import type { IngestGuards } from './ingest-files.js'
+
+type Respond = (result: RpcResult<'KvIngest'>) => void
+type Keys = readonly Uint8Array[]
+type Command = IngestRequest & { readonly context: RequestContext }
+
+export interface RowIngestPorts extends Pick<IngestGuards, 'watchRefusal' | 'record'> {
+  readonly store: RegionStore
+  readonly keysMax: number | undefined
+  /** Compares a timestamp with PD's time. If that is unknown, it fails the request instead. */
+  readonly confirm: (ts: Ts, then: (isInFuture: boolean) => void) => void
+  /** Runs the ingest as a transactional command, with latches and reads, in this term only. */
+  readonly runCommand: (command: Command, keys: Keys, term: Term, done: Respond) => void
+}
+
+const noErrors = ok({ errors: [] })
+
+export function ingestRows(ports: RowIngestPorts, request: Requests['KvIngest'], respond: Respond): void {
+  const { store } = ports
+  const { context, commitTs, rows: puts, deletes } = request
+  /** Runs `write` once the region's ingest history has the range of these wire keys. */
+  const recorded = (keys: Keys, write: (range: KeyRange, term: Term, done: Respond) => void): void => {
+    const watched = ports.watchRefusal(context.regionId, keys)
+    if (watched !== undefined) return respond(err(watched))
+    ports.confirm(commitTs, isInFuture => {
+      if (isInFuture) return respond(ok({ errors: [isAhead(commitTs, keys[0]!)] }))
+      const range = rangeOfKeys(keys.map(encodeBytes))
+      ports.record({
+        context,
+        range,
+        oldestTs: commitTs,
+        refuse: respond,
+        write: (term, ended) => write(range, term, result => ended(() => respond(result))),
+      })
+    })
+  }
+  if (puts.length + deletes.length === 0)
+    return store.read(context, wholeRegion, viewed => respond(viewed.ok ? noErrors : viewed))
+  if (request.isRangeUnused === true && deletes.length === 0) {
+    const bounds = boundsOf(puts)
+    if ('kind' in bounds) return respond(err(bounds))
+    return recorded(bounds, (range, term, done) =>
+      ingestDirectly(store, request, range, term, written => done(written.ok ? noErrors : written)),
+    )
+  }
+  const rows = [...puts.unpack(), ...deletes.map(key => ({ key, value: undefined }))]
+  const keys = rows.map(({ key }) => key)
+  const refusal = checkIngestKeys(keys) ?? checkKeys(keys, ports.keysMax)
+  if (refusal !== undefined) return respond(err(refusal))
+  recorded(keys, (_range, term, done) => ports.runCommand({ context, commitTs, rows }, keys, term, done))
+}

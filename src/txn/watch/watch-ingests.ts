@@ -1,0 +1,58 @@
+/** Checks a watch's cursor against the region's ingest history. All functions are pure. */
+import { concatBytes } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
+import { ingestsIn, isMissed, isOpen } from '../../common/ingest-history.js'
+import type { IngestHistory } from '../../common/ingest-history.js'
+import { readTs, tsBytes, tsNext, tsPrevious, tsZero, writeTs } from '../../common/ts-codec.js'
+import { afterAll, neededTs } from '../../mvcc/changes.js'
+import type { Cursor } from '../../mvcc/changes.js'
+import type { WatchedRange } from './recent-ranges.js'
+
+/**
+ * A cursor, and the time up to which the watch has seen all ingests. A watch that reads ingested versions after their arrival moves
+ * through the same cursors as one that passed them earlier, and only `seenTs` tells the two apart.
+ */
+export interface Position {
+  readonly cursor: Cursor
+  readonly seenTs: Ts
+}
+
+/**
+ * `seenTs` travels at the end of the cursor's key, which clients of every release return unchanged. It has the size of one group of an
+ * encoded key, and a marker byte that no such group has.
+ */
+const groupBytes = tsBytes + 1
+const marker = 1
+
+export function positionOf(ts: Ts, key: Uint8Array): Position {
+  if (key.length % groupBytes !== 0 || key.at(-1) !== marker || ts === tsZero)
+    return { cursor: { ts, key }, seenTs: tsZero }
+  const keyBytes = key.length - groupBytes
+  const cursor = keyBytes === 0 ? afterAll(tsPrevious(ts)) : { ts, key: key.subarray(0, keyBytes) }
+  return { cursor, seenTs: readTs(key, keyBytes) }
+}
+
+/** The cursor for the client. With a key it means "within this timestamp", so the end of one timestamp becomes the start of the next. */
+export function wireCursorOf({ cursor, seenTs }: Position): Cursor {
+  if (seenTs <= cursor.ts) return cursor
+  const group = new Uint8Array(groupBytes).fill(marker)
+  writeTs(group, 0, seenTs)
+  return { ts: cursor.key.length === 0 ? tsNext(cursor.ts) : cursor.ts, key: concatBytes(cursor.key, group) }
+}
+
+/** The error for a watch that cannot continue from this position. An open range decides nothing yet. */
+export function ingestRefusal(
+  history: IngestHistory,
+  range: WatchedRange,
+  { cursor, seenTs }: Position,
+): ServerError | undefined {
+  if (neededTs(cursor) < history.floorTs) return { kind: 'BelowSafePoint', safeTs: history.floorTs }
+  const missed = ingestsIn(history, range).find(one => !isOpen(one) && isMissed(one, cursor.ts, seenTs))
+  if (missed === undefined) return undefined
+  const { oldestTs, ingestedTs } = missed
+  const reason =
+    `an import or restore at ${ingestedTs} added versions to the watched range with commit timestamps from ${oldestTs} on, and the ` +
+    `watch at ${cursor.ts} may have missed them: read the range again, and start a new watch from that read's timestamp`
+  return { kind: 'InvalidArgument', code: 'MissedIngest', reason }
+}

@@ -1,0 +1,66 @@
+import t from 'tap'
+import { utf8 } from '../../src/common/bytes.js'
+import { ts } from '../../src/common/ids.js'
+import {
+  decodeIngestHistory,
+  encodeIngestHistory,
+  historyWithin,
+  ingestedKeyBytesMax,
+  ingestedRangesMax,
+  ingestsIn,
+  isMissed,
+  joinedHistory,
+  noIngests,
+  withNote,
+} from '../../src/common/ingest-history.js'
+import type { IngestHistory } from '../../src/common/ingest-history.js'
+import { tsZero } from '../../src/common/ts-codec.js'
+import { fc } from '../fast-check.js'
+
+const spanOf = (name: string): { readonly start: Uint8Array; readonly end: Uint8Array } => ({
+  start: utf8(name),
+  end: utf8(`${name}\0`),
+})
+const ingested = (history: IngestHistory, name: string, oldestTs: number, at: number): IngestHistory =>
+  withNote(withNote(history, { kind: 'open', ...spanOf(name), oldestTs: ts(BigInt(oldestTs)) }), {
+    kind: 'close',
+    ingestedTs: ts(BigInt(at)),
+    safePoint: tsZero,
+  })
+const stops = (history: IngestHistory, name: string, position: number): boolean =>
+  ingestsIn(history, spanOf(name)).some(one => isMissed(one, ts(BigInt(position)), tsZero))
+
+t.test('coalescing, splits and merges keep the limits and forget no ingest', t => {
+  const ingest = fc.record({ key: fc.nat(999), oldestTs: fc.integer({ min: 1, max: 99 }), isLong: fc.nat(9) })
+  const property = fc.property(fc.array(ingest, { minLength: 70, maxLength: 150 }), fc.nat(999), (drawn, cut) => {
+    const all = drawn.map(one => ({ ...one, name: `${one.key}`.padEnd(one.isLong === 0 ? 4_000 : 0, '-') }))
+    const whole = all.reduce(
+      (history, { name, oldestTs }, at) => ingested(history, name, oldestTs, 100 + at),
+      noIngests,
+    )
+    const left = historyWithin(whole, { startKey: utf8(''), endKey: utf8(`${cut}`) })
+    const right = historyWithin(whole, { startKey: utf8(`${cut}`), endKey: utf8('') })
+    return [whole, decodeIngestHistory(encodeIngestHistory(joinedHistory(right, left)))].every(
+      history =>
+        history.ranges.length <= ingestedRangesMax &&
+        history.ranges.reduce((sum, { start, end }) => sum + start.length + end.length, 0) <= ingestedKeyBytesMax &&
+        all.every(({ name, oldestTs }, at) => stops(history, name, oldestTs) && stops(history, name, 99 + at)),
+    )
+  })
+  t.doesNotThrow(() => {
+    fc.assert(property, { numRuns: 20 })
+  })
+  t.end()
+})
+
+t.test('the oldest ranges are coalesced first, so a recent watch between them continues', t => {
+  let history = noIngests
+  for (let at = 0; at < 200; at++) history = ingested(history, `${1_000 + 2 * at}`, 1, 100 + at)
+  const between = Array.from({ length: 200 }, (_, at) => `${1_001 + 2 * at}`)
+  t.same(
+    between.filter(name => stops(history, name, 250)),
+    [],
+  )
+  t.ok(stops(history, '1001', 150), 'an older one fails')
+  t.end()
+})
