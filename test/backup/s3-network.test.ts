@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { mkdirSync, copyFileSync, readFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
-import { connect } from 'node:net'
+import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
@@ -61,7 +61,11 @@ const storages = storeStorages({ allowedLocations: [], usesNodeCredentials: fals
 const bytes = Buffer.alloc(300_000, 'abcdefg')
 
 /** Writes and reads a file with these variables set. */
-async function roundTrip(endpoint: string, variables: Readonly<Record<string, string>>): Promise<boolean> {
+async function roundTrip(
+  endpoint: string,
+  variables: Readonly<Record<string, string>>,
+  signal = new AbortController().signal,
+): Promise<boolean> {
   const before = process.env
   process.env = { ...before, SSL_CERT_FILE: '/dev/null', SSL_CERT_DIR: '/dev/null', ...variables }
   proxied.length = 0
@@ -76,7 +80,6 @@ async function roundTrip(endpoint: string, variables: Readonly<Record<string, st
     secretAccessKey: 's3cret',
   })
   try {
-    const { signal } = new AbortController()
     await storage.write('a.sst', bytes, signal)
     return bytes.equals(await storage.read('a.sst', bytes.length, signal))
   } finally {
@@ -114,6 +117,49 @@ await t.test('requests go through HTTP and HTTPS proxies', async t => {
   })
   t.ok(await roundTrip(`https://127.0.0.1:${tlsPort}`, variables))
   t.same(proxied, [], 'loopback is reached directly')
+})
+
+await t.test('requests go through a SOCKS5 proxy', async t => {
+  const received = new Set<string>()
+  /** The responses to the greeting, the login and the CONNECT. */
+  let script = ['\x05\x02', '\x01\x00', '\x05\x00\x00\x03\x05proxy\x00\x01']
+  const proxy = createServer(client => {
+    const responses = [...script]
+    const respond = (data: Buffer): void => {
+      received.add(data.toString('latin1'))
+      client.write(responses.shift()!, 'latin1')
+      if (responses.length > 0) return
+      if (script.length < 3) return void client.end()
+      const port = data.readUInt16BE(data.length - 2) === 443 ? tlsPort : Number(new URL(s3.endpoint).port)
+      client
+        .off('data', respond)
+        .pipe(connect(port, '127.0.0.1').on('error', () => client.destroy()))
+        .pipe(client)
+    }
+    client.on('data', respond).on('error', () => {})
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => proxy.close())
+  const url = `socks5://me:p%40ss@127.0.0.1:${(proxy.address() as AddressInfo).port}`
+  const variables = { HTTP_PROXY: url, HTTPS_PROXY: url, SSL_CERT_FILE: caPath }
+  t.ok(await roundTrip('https://s3.test', variables))
+  t.ok(await roundTrip('http://s3.test', variables))
+  t.equal(s3.seen.at(-1)!.request.url, '/backups/a.sst')
+  const toPort = (port: string): string => `\x05\x01\x00\x03\x07s3.test${port}`
+  t.same([...received], ['\x05\x02\x00\x02', '\x01\x02me\x04p@ss', toPort('\x01\xbb'), toPort('\x00\x50')])
+  script = ['\x05\x02', '\x01\x01']
+  await t.rejects(roundTrip('http://s3.test', variables), { message: /refuses the user name/ })
+  script = ['\x05\x00']
+  const controller = new AbortController()
+  let connections = 0
+  proxy.on('connection', () => {
+    if (++connections === 3) controller.abort()
+  })
+  await t.rejects(
+    roundTrip('http://s3.test', variables, controller.signal),
+    { message: /cancelled/ },
+    'a lost connection is retried',
+  )
 })
 
 await t.test("NO_PROXY follows Go's rules", async t => {

@@ -10,15 +10,17 @@ export interface Destination {
   readonly port: number
 }
 
+export const isSocks = ({ protocol }: URL): boolean => protocol.startsWith('socks')
+
 const loopback = ['127.0.0.0/8', '::1']
 
-/** @returns undefined for a direct connection. Only HTTP and HTTPS proxies are used. */
+/** @returns undefined for a direct connection. */
 export function proxyFor(destination: Destination, variables: Variables): URL | undefined {
   const variable = (name: string): string =>
     [variables[name], variables[name.toLowerCase()]].find(value => value !== undefined && value !== '') ?? ''
   const given = variable(destination.isTls ? 'HTTPS_PROXY' : 'HTTP_PROXY')
   const url = given.includes('://') ? given : `http://${given}`
-  if (!/^https?:/i.test(url) || !URL.canParse(url) || destination.host === 'localhost') return undefined
+  if (!/^(https?|socks5h?):/i.test(url) || !URL.canParse(url) || destination.host === 'localhost') return undefined
   const exceptions = [...loopback, ...variable('NO_PROXY').toLowerCase().split(',')]
   return exceptions.some(entry => covers(entry.trim(), destination)) ? undefined : new URL(url)
 }

@@ -7,8 +7,10 @@ import type { Socket } from 'node:net'
 import { unescape } from 'node:querystring'
 import { connect as connectTls } from 'node:tls'
 import type { ConnectionOptions } from 'node:tls'
-import { proxyFor } from './proxies.js'
+import { isSocks, proxyFor } from './proxies.js'
 import type { Destination } from './proxies.js'
+import { connectBySocks } from './socks.js'
+import type { Exchange } from './socks.js'
 import { drainMsOf } from './transfer-limit.js'
 import { trustedRoots } from './trusted-roots.js'
 
@@ -46,7 +48,7 @@ export function s3Agent(isTls: boolean, limits: AgentLimits): object {
 
   agent.addRequest = (request, target) => {
     const proxy = proxyFor(destinationOf(target), process.env)
-    if (proxy !== undefined && !isTls) {
+    if (proxy !== undefined && !isSocks(proxy) && !isTls) {
       request.path = `http://${String(request.getHeader('host'))}${request.path}`
       for (const [name, value] of Object.entries(authorizationOf(proxy))) request.setHeader(name, value)
     }
@@ -105,7 +107,7 @@ async function open({ isTls, host, port }: Destination, more: ConnectionOptions,
 }
 
 /**
- * Connects to the destination. For plain HTTP through a proxy it connects to the proxy, which takes requests with
+ * Connects to the destination. For plain HTTP through an HTTP proxy it connects to the proxy, which takes requests with
  * absolute URLs.
  */
 async function dial(destination: Destination, patience: Patience): Promise<Socket> {
@@ -115,17 +117,56 @@ async function dial(destination: Destination, patience: Patience): Promise<Socke
   const address = {
     isTls,
     host: proxy.hostname.replace(/^\[|\]$/g, ''),
-    port: Number(proxy.port || (isTls ? 443 : 80)),
+    port: Number(proxy.port || (isSocks(proxy) ? 1080 : isTls ? 443 : 80)),
   }
   const socket = await open(address, {}, patience)
-  if (!destination.isTls) return socket
-  const { host, port } = destination
+  try {
+    if (isSocks(proxy))
+      await connectBySocks(
+        exchangeOn(socket, patience),
+        destination,
+        unescape(proxy.username),
+        unescape(proxy.password),
+      )
+    else if (destination.isTls) await connectByHttp(socket, proxy, destination, patience)
+  } catch (error) {
+    socket.on('error', () => {}).destroy()
+    throw error
+  }
+  return destination.isTls ? await open(destination, { socket }, patience) : socket
+}
+
+const exchangeOn =
+  (socket: Socket, patience: Patience): Exchange =>
+  async (bytes, count) => {
+    const lost = (): Error =>
+      Object.assign(new Error('the SOCKS5 proxy has closed the connection'), { code: 'ECONNRESET' })
+    const onEnd = (): void => {
+      socket.destroy(lost())
+    }
+    if (!socket.readable) throw lost()
+    socket.once('end', onEnd).write(Buffer.from(bytes))
+    let response = Buffer.alloc(0)
+    while (response.length < count) {
+      const part = socket.read(Math.min(count - response.length, socket.readableLength)) as Buffer | null
+      if (part === null) await step(socket, 'readable', patience)
+      else response = Buffer.concat([response, part])
+    }
+    socket.off('end', onEnd)
+    return response
+  }
+
+async function connectByHttp(
+  socket: Socket,
+  proxy: URL,
+  { host, port }: Destination,
+  patience: Patience,
+): Promise<void> {
   const path = `${isIPv6(host) ? `[${host}]` : host}:${port}`
   const headers = { host: path, ...authorizationOf(proxy) }
   const request = http.request({ method: 'CONNECT', path, headers, createConnection: () => socket }).end()
   const [{ statusCode = 0 }] = (await step(request, 'connect', patience)) as [http.IncomingMessage]
-  if (statusCode === 200) return await open(destination, { socket }, patience)
-  socket.destroy()
+  if (statusCode === 200) return
   // The SDK retries an error with this code.
   const temporary = statusCode >= 500 && { code: 'ECONNREFUSED' }
   throw Object.assign(new Error(`the proxy ${proxy.host} responds with HTTP ${statusCode}`), temporary)

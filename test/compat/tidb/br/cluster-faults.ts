@@ -82,8 +82,8 @@ export async function checkRestoreAfterGc(testbed: Testbed): Promise<void> {
 }
 
 /**
- * One store misses the GC of the rows' deletes, and is down when the restore starts. BR needs every replica for its
- * downloads, so the store comes back while BR retries.
+ * One store misses the GC of the rows' deletes. BR cannot restore while that store is down, so it restores again when the
+ * store is back and still has the deletes.
  */
 export async function checkRestoreWithStoreDown(testbed: Testbed): Promise<void> {
   const cluster = await testbed.startCluster(eagerGc)
@@ -99,20 +99,14 @@ export async function checkRestoreWithStoreDown(testbed: Testbed): Promise<void>
   await cluster.stop(victim!)
   await collectGarbage(testbed, others)
   const restore = (): Promise<string> => br(testbed, 'restore', 'txn', '-s', location)
-  const first = restore().then(
-    () => undefined,
-    (error: Error) => error,
-  )
-  await Promise.race([first, sleep(15_000)])
-  cluster.launch(victim!)
-  const failure = await first
+  await assert.rejects(restore(), /connection refused/)
+  cluster.launch(victim!, { flags: ['--set', 'gc.check-interval=24h'] })
   await untilWhole(cluster, testbed.connection!)
-  if (failure !== undefined) {
-    console.log(`# the restore failed, and is repeated: ${failure.message.split('\n').at(-1)}`)
-    await collectGarbage(testbed, cluster.stores)
-    await restore()
-  }
+  await restore()
   await expectValues(testbed, values)
+  await cluster.stop(victim!)
+  cluster.launch(victim!)
+  await untilWhole(cluster, testbed.connection!)
   await collectGarbage(testbed, cluster.stores)
   await expectValues(testbed, values)
 }

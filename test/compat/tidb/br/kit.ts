@@ -9,6 +9,9 @@ import { runProgram } from '../programs.js'
 
 export const localUrl = ({ folder }: Testbed, name: string): string => `local://${join(folder, name)}`
 
+/** BR retries some failures for ever. */
+const runMsMax = 600_000
+
 let runs = 0
 export const latestLog = ({ folder }: Testbed): string => readFileSync(join(folder, `br-${runs}.log`), 'utf8')
 
@@ -17,19 +20,21 @@ export async function br(testbed: Testbed, ...args: string[]): Promise<string> {
   const logFile = join(testbed.folder, `br-${++runs}.log`)
   const flags = ['--pd', testbed.cluster!.pdAddresses.join(), '--log-file', logFile]
   const startedMs = performance.now()
-  await runProgram(await installTidb('br'), [...args, ...flags], { cwd: testbed.folder, quiet: true }).catch(
-    (error: Error) => {
-      const complaints = readFileSync(logFile, 'utf8')
-        .split('\n')
-        .filter(line => /\[(WARN|ERROR)\]/.test(line))
-      throw new Error(
-        `${error.message}\n${complaints
-          .slice(-12)
-          .map(line => line.substring(0, 600))
-          .join('\n')}`,
-      )
-    },
-  )
+  await runProgram(await installTidb('br'), [...args, ...flags], {
+    cwd: testbed.folder,
+    quiet: true,
+    signal: AbortSignal.timeout(runMsMax),
+  }).catch((error: Error) => {
+    const complaints = readFileSync(logFile, 'utf8')
+      .split('\n')
+      .filter(line => /\[(WARN|ERROR)\]/.test(line))
+    throw new Error(
+      `${error.message}\n${complaints
+        .slice(-12)
+        .map(line => line.substring(0, 600))
+        .join('\n')}`,
+    )
+  })
   console.log(`# br ${args.slice(0, 2).join(' ')}: ${Math.round(performance.now() - startedMs)} ms`)
   return readFileSync(logFile, 'utf8')
 }

@@ -10,8 +10,7 @@ import { join } from 'node:path'
 import { TestAuthority } from '../../../../src/server/network/test-authority.js'
 import { documentedPermissions } from '../../../backup/s3-permissions.js'
 import { accessKeyOf, atRate, bucket, errorReply, S3Server } from '../../../backup/s3-server.js'
-import { connectSql } from '../kit.js'
-import type { Testbed } from '../kit.js'
+import { connectSql, Testbed } from '../kit.js'
 import { br, checksums, expectRows, load } from './kit.js'
 import { commit, deleteRange, expectValues, getRaw, putRaw, randomValues } from './rows.js'
 
@@ -80,10 +79,11 @@ export const checkLocations = withS3(async (testbed, s3) => {
 /** BR and the stores each have only the permissions that docs/br.md lists for them. */
 export const checkPermissions = withS3(async (testbed, s3) => {
   await testbed.startCluster({ stores: 1, ...withNodeKeys })
-  const run = (task: string, kind: string, ...flags: string[]): Promise<string> => {
+  const runOn = (on: Testbed, task: string, kind: string, ...flags: string[]): Promise<string> => {
     s3.permissions = documentedPermissions('br.md', task)
-    return br(testbed, task, kind, ...flags, ...at(`/${kind}`, s3), keepsKeys)
+    return br(on, task, kind, ...flags, ...at(`/${kind}`, s3), keepsKeys)
   }
+  const run = runOn.bind(undefined, testbed)
   const values = randomValues()
   await commit(testbed, values)
   await run('backup', 'txn')
@@ -91,12 +91,16 @@ export const checkPermissions = withS3(async (testbed, s3) => {
   await run('restore', 'txn')
   await expectValues(testbed, values)
 
-  const range = ['--format', 'raw', '--start', 'row', '--end', 'rox']
-  await putRaw(testbed, 'backed up')
-  await run('backup', 'raw', ...range)
-  await putRaw(testbed, 'changed')
-  await run('restore', 'raw', ...range)
-  assert.equal(await getRaw(testbed), 'backed up')
+  // API V1 cannot split at raw keys in a cluster that has transactional rows.
+  await Testbed.run(async raw => {
+    await raw.startCluster({ stores: 1, ...withNodeKeys })
+    const range = ['--format', 'raw', '--start', 'row', '--end', 'rox']
+    await putRaw(raw, 'backed up')
+    await runOn(raw, 'backup', 'raw', ...range)
+    await putRaw(raw, 'changed')
+    await runOn(raw, 'restore', 'raw', ...range)
+    assert.equal(await getRaw(raw), 'backed up')
+  })
 
   const sql = await connectSql(await testbed.startTidb())
   await load(sql)
