@@ -129,7 +129,7 @@ await t.test('requests go through a SOCKS5 proxy', async t => {
       received.add(data.toString('latin1'))
       client.write(responses.shift()!, 'latin1')
       if (responses.length > 0) return
-      if (script.length < 3) return void client.end()
+      if (script.length < 3) return void client.off('data', respond).end()
       const port = data.readUInt16BE(data.length - 2) === 443 ? tlsPort : Number(new URL(s3.endpoint).port)
       client
         .off('data', respond)

@@ -102,6 +102,8 @@ async function open({ isTls, host, port }: Destination, more: ConnectionOptions,
         ...(isIP(host) === 0 && { servername: host }),
       })
     : connect(options)
+  // An error between two steps must not be uncaught. The next step finds the socket closed.
+  socket.on('error', () => {})
   await step(socket, isTls ? 'secureConnect' : 'connect', patience)
   return socket
 }
@@ -130,7 +132,7 @@ async function dial(destination: Destination, patience: Patience): Promise<Socke
       )
     else if (destination.isTls) await connectByHttp(socket, proxy, destination, patience)
   } catch (error) {
-    socket.on('error', () => {}).destroy()
+    socket.destroy()
     throw error
   }
   return destination.isTls ? await open(destination, { socket }, patience) : socket
@@ -144,10 +146,10 @@ const exchangeOn =
     const onEnd = (): void => {
       socket.destroy(lost())
     }
-    if (!socket.readable) throw lost()
     socket.once('end', onEnd).write(Buffer.from(bytes))
     let response = Buffer.alloc(0)
     while (response.length < count) {
+      if (!socket.readable) throw lost()
       const part = socket.read(Math.min(count - response.length, socket.readableLength)) as Buffer | null
       if (part === null) await step(socket, 'readable', patience)
       else response = Buffer.concat([response, part])

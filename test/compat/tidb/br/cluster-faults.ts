@@ -82,8 +82,8 @@ export async function checkRestoreAfterGc(testbed: Testbed): Promise<void> {
 }
 
 /**
- * One store misses the GC of the rows' deletes. BR cannot restore while that store is down, so it restores again when the
- * store is back and still has the deletes.
+ * One store misses the GC of the rows' deletes. BR cannot restore while that store is down, so it restores again when
+ * the store is back and still has the deletes.
  */
 export async function checkRestoreWithStoreDown(testbed: Testbed): Promise<void> {
   const cluster = await testbed.startCluster(eagerGc)
