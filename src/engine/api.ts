@@ -274,7 +274,7 @@ export interface IngestFiles {
     done: FileDone<{ readonly records: Uint8Array; readonly next: Uint8Array | undefined }>,
   ): void
   /**
-   * Finds out whether `ingest` can take these files, and changes nothing. It reads them once, on a background thread.
+   * Finds out whether `ingest` can take these non-empty files, and changes nothing. It reads them once, on a background thread.
    * The error `invalid` is about the failure's `file`, and `corruption` about the engine's own files.
    */
   check(files: readonly StagedFile[], done: (failure: IngestFailure | undefined) => void): void

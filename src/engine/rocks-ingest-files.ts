@@ -11,7 +11,7 @@ import { afterKey } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { StagedRowRules } from '../common/staged-rows.js'
 import { tikvFormats } from '../common/tikv-file.js'
-import type { FileDone, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
+import type { FileDone, IngestFailure, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
 import { addon as wholeAddon, storageError } from './native.js'
 
 /** The functions of native/ingest/ingest_binding.cc. */
@@ -36,6 +36,9 @@ const Job = {
 } as const
 const Thread = { Ingest: 0, Read: 1, FirstWriter: 2 } as const
 const writerThreads = 2
+/** A check queues parts of about this size in all, and at most this many. */
+const checkedBytes = 16 << 20
+const checkedPartsMax = 128
 /** Matches the names of staged files: the file's number, then a suffix for its description, a part or a download. */
 const ownName = /^(\d+)(\.json|-\d-\d+|(\.values)?\.download)$/
 
@@ -209,19 +212,24 @@ export class RocksIngestFiles implements IngestFiles {
     })
   }
 
-  /** Each part is a job of its own, so that the pages which other stores fetch do not wait for a whole ingest. */
+  /** Only a few parts are queued at a time, so that the pages which other stores fetch do not wait for a whole ingest. */
   check(...[files, done]: Parameters<IngestFiles['check']>): void {
-    const bytes = numbers(files.reduce((sum, file) => sum + file.bytes, 0))
+    const bytes = files.reduce((sum, file) => sum + file.bytes, 0)
     const parts = (files as readonly DiskFile[]).flatMap(file => file.parts.map(part => ({ file, part })))
-    const next = (at: number): void => {
-      if (at === parts.length) return done(undefined)
-      const { file, part } = parts[at]!
-      this.#run(Thread.Read, Job.Check, [partField(part), bytes], result => {
-        if (result.ok) next(at + 1)
-        else done({ file, error: result.error })
+    let [started, pending] = [0, 0]
+    let failure: IngestFailure | undefined
+    const next = (): void => {
+      const { file, part } = parts[started++]!
+      pending++
+      this.#run(Thread.Read, Job.Check, [partField(part), numbers(bytes)], result => {
+        pending--
+        if (!result.ok) failure ??= { file, error: result.error }
+        if (failure === undefined && started < parts.length) next()
+        else if (pending === 0) done(failure)
       })
     }
-    next(0)
+    const queued = Math.min(parts.length, checkedPartsMax, Math.ceil((checkedBytes * parts.length) / bytes))
+    while (started < queued) next()
   }
 
   ingest(files: readonly StagedFile[], done: FileDone<undefined>): void {
