@@ -46,8 +46,7 @@ async function failingSeed(main, addon, { from, seeds }) {
 /** @param runs  ranges of seeds, as { from, seeds } @returns a row of hunt-plants.mjs */
 export async function huntInModel(plant, folder, runs) {
   const started = performance.now()
-  // The bundle finds package.json three folders up, like the simulator's.
-  const [main, cleanAddon] = [`${folder}.js`, join(root, 'build/Release/karst.node')]
+  const [main, cleanAddon] = [join(folder, 'main.js'), join(root, 'build/Release/karst.node')]
   let addon = cleanAddon
   try {
     await buildPlanted(plant, main, false, 'import "./test/engine/model/main.ts"')

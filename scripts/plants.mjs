@@ -81,7 +81,7 @@ export async function buildPlanted(plant, outfile, sourcemap = false, contents =
   const texts = plantedFiles(plant)
   await build({
     absWorkingDir: root, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node', target: 'node20',
-    sourcemap, logLevel: 'silent',
+    sourcemap, logLevel: 'silent', external: ['#first-use'],
     stdin: { contents, resolveDir: root },
     plugins: [{
       name: 'plant',

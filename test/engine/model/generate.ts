@@ -45,7 +45,7 @@ class Generator {
     const choices = [...this.#clientChoices(), ...stores.flatMap(store => this.#storeChoices(store))]
     const total = choices.reduce((sum, [weight]) => sum + weight, 0)
     const steps: Step[] = []
-    for (const length = this.#pick([50, 100, 150]); steps.length < length; this.#now += 10) {
+    for (const length = this.#pick([40, 80, 120]); steps.length < length; this.#now += 10) {
       let rest = this.#random.below(total)
       const [, draw] = choices.find(([weight]) => (rest -= weight) < 0)!
       steps.push(...draw())

@@ -166,6 +166,8 @@ export class Store {
 
   async compact(cf: Cf, range: { start: Uint8Array; end: Uint8Array }, waits: boolean): Promise<void> {
     this.engine.compact(cf, range.start, range.end)
-    while (waits && this.engine.stats().rangeCompactions!.pending > 0) await sleep(1)
+    // Compactions have a low priority, so on a busy machine frequent polls would cost more than they do.
+    for (let ms = 2; waits && this.engine.stats().rangeCompactions!.pending > 0; ms = Math.min(2 * ms, 32))
+      await sleep(ms)
   }
 }
