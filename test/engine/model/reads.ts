@@ -1,7 +1,7 @@
 /** Compares the addon's point reads and scans with the model. */
 import { crc32 } from 'node:zlib'
 import type { Random } from '../../../src/common/env.js'
-import { StorageError } from '../../../src/common/errors.js'
+import { isBadRecord } from '../../../src/common/errors.js'
 import { physicalOf } from '../../../src/common/ids.js'
 import { tsMax } from '../../../src/common/ts-codec.js'
 import type { RecordReader } from '../../../src/engine/api.js'
@@ -28,7 +28,7 @@ export interface ReplicaReader {
   readonly expected: Expected
 }
 
-/** The outcome of a read that meets a commit record without its long value. */
+/** The outcome of a read that meets a commit record without its long value: a bad record, and not damage. */
 export const missingValue = 'a missing value'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
@@ -48,7 +48,7 @@ export async function compare(what: string, expected: string, read: () => Promis
   const actual = await read().then(
     rows => `[${rows.join(' ')}]`,
     (error: unknown) => {
-      if (error instanceof StorageError && error.message.includes('no value in CF default')) return missingValue
+      if (isBadRecord(error) && error.message.includes('no value in CF default')) return missingValue
       throw error
     },
   )
