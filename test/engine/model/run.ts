@@ -89,7 +89,8 @@ class Cluster {
       case 'collect':
         return await store.process.collect(step.timers)
       case 'flush':
-        return await flushed(store.engine)
+        await flushed(store.engine)
+        return void store.engine.reclaim(0)
       case 'crash':
         this.#count('crashes')
         return store.crash()

@@ -62,7 +62,9 @@ export type Step =
       readonly to: number
       readonly waits: boolean
     }
-  | { readonly op: 'flush' | 'crash'; readonly store: StoreId }
+  /** Flushes, and starts the engine's background pass that purges the files under range tombstones. */
+  | { readonly op: 'flush'; readonly store: StoreId }
+  | { readonly op: 'crash'; readonly store: StoreId }
   /** Compares reads with the model. `seed` chooses their timestamps, ranges and page sizes. */
   | (OnReplica & { readonly op: 'read'; readonly seed: number })
 
