@@ -22,7 +22,7 @@ class BackupReader {
   BackupReader(const BackupFile& file, const RowRules& rules, RowFileWriter* writer)
       : file_(file), rules_(rules), writer_(writer), versions_(writer, rules, file.commitTs) {}
 
-  Status Run(const std::atomic<bool>& isStopping, std::string* resume) {
+  Status Run(const std::atomic<bool>& isStopping, ConversionStep* step, std::string* resume) {
     // The download has checked the SHA-256 of both files, and some builds of RocksDB compute their CRC-32C slowly.
     const std::string first = kDataPrefix + file_.start;
     if (Status status = keys_.Open(file_.keysPath, false); !status.ok()) return status;
@@ -38,11 +38,11 @@ class BackupReader {
         break;
       }
       if (storedKey_.size() > rules_.keyBytesMax) return BadRow("is too long", storedKey_);
+      const size_t longBytes = HasLongValue(key) ? values_->value().size() : 0;
+      const size_t valueBytes = file_.commitTs == 0 ? keys_->value().size() : longBytes;
+      if (valueBytes > rules_.valueBytesMax) return ValueTooLarge(storedKey_, valueBytes, rules_.valueBytesMax);
+      if (!step->Admits(*writer_, key, (2 * key.size()) + keys_->value().size() + longBytes)) break;
       if (Status status = file_.commitTs == 0 ? AddRaw(key, keys_->value()) : AddVersion(key, keys_->value()); !status.ok()) return status;
-      if (writer_->bytes() > file_.bytesMax) {
-        return Status::InvalidArgument("its rows take more than " + std::to_string(file_.bytesMax) +
-                                       " bytes, which is the limit: add disk space, or raise import.max-staged-size");
-      }
     }
     return isStopping ? Status::ShutdownInProgress() : keys_->status();
   }
@@ -53,7 +53,7 @@ class BackupReader {
     const size_t flags = stored.empty() ? SIZE_MAX : static_cast<uint8_t>(stored[stored.size() - 1]);
     const bool isRawKey = storedKey_[0] == 'r' || storedKey_[0] == 'x';
     if (!isRawKey || flags > 1 || stored.size() < 1 + flags * kExpiryBytes) return BadRow("is not a raw row", storedKey_);
-    return stored.size() > rules_.valueBytesMax ? BadRow("has a value that is too large", storedKey_) : writer_->Add(kValues, key, stored);
+    return writer_->Add(kValues, key, stored);
   }
 
   /** @param record  its type, the start timestamp as a varint, and perhaps `v`, a length and the value */
@@ -73,9 +73,10 @@ class BackupReader {
   }
 
   /** A backup has one version of each key, so the long values are in the order of their records. */
+  bool HasLongValue(const Slice& key) const { return !file_.valuesPath.empty() && values_->Valid() && EngineKeyOf(values_->key()) == key; }
+
   Status AddLongValue(const Slice& key) {
-    if (file_.valuesPath.empty() || !values_->Valid() || EngineKeyOf(values_->key()) != key) return BadRow("lacks its value", storedKey_);
-    if (values_->value().size() > rules_.valueBytesMax) return BadRow("has a value that is too large", storedKey_);
+    if (!HasLongValue(key)) return BadRow("lacks its value", storedKey_);
     Status status = versions_.Put(key, values_->value());
     values_->Next();
     return status.ok() ? values_->status() : status;
@@ -93,8 +94,8 @@ class BackupReader {
 }  // namespace
 
 Status AddBackupFile(const BackupFile& file, const RowRules& rules, const std::atomic<bool>& isStopping, RowFileWriter* writer,
-                     std::string* resume) {
-  return BackupReader(file, rules, writer).Run(isStopping, resume);
+                     ConversionStep* step, std::string* resume) {
+  return BackupReader(file, rules, writer).Run(isStopping, step, resume);
 }
 
 }  // namespace karst::ingest

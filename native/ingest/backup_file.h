@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 
+#include "conversion_step.h"
 #include "version_writer.h"
 
 namespace karst::ingest {
@@ -16,11 +17,10 @@ struct BackupFile {
   std::string start;
   std::string end;
   uint64_t commitTs = 0;
-  uint64_t bytesMax = 0;
 };
 
 /** @param resume  gets the first engine key at or above `file.end`, and stays empty if there is none */
 rocksdb::Status AddBackupFile(const BackupFile& file, const RowRules& rules, const std::atomic<bool>& isStopping, RowFileWriter* writer,
-                              std::string* resume);
+                              ConversionStep* step, std::string* resume);
 
 }  // namespace karst::ingest

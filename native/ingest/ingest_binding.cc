@@ -42,8 +42,10 @@ struct Job {
   }
 };
 
-/** Thread 0 ingests, which a region's writes wait for. The others give way to everything that a client waits for. */
-constexpr size_t kThreads = 4;
+/** `Thread` in src/engine/rocks-ingest-files.ts assigns the threads. */
+constexpr size_t kThreads = 7;
+/** A region's writes wait for the first threads. The others give way to everything that a client waits for. */
+constexpr size_t kForegroundThreads = 2;
 constexpr int kBackgroundNice = 10;
 
 /** Each thread runs its jobs in order. All jobs of one file must go to the same thread. */
@@ -104,7 +106,7 @@ class FileThreads {
   }
 
   void Loop(size_t thread) {
-    if (thread > 0) setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kBackgroundNice);
+    if (thread >= kForegroundThreads) setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), kBackgroundNice);
     Worker& worker = workers_[thread];
     for (;;) {
       std::unique_lock<std::mutex> lock(mutex_);
@@ -155,27 +157,47 @@ class FileThreads {
   Status AddRows(const Job& job, RowFileWriter* writer, Fields* result) const {
     const Fields& fields = job.fields;
     if (job.kind == Job::kAdd) return writer->AddBatch(fields.at(1));
-    if (job.kind == Job::kConvert) return ConvertTikvFile(TikvFileOf(job), isStopping_, writer, result);
-    const RowRules rules{job.NumberAt(1, 0), job.NumberAt(1, 1), job.NumberAt(1, 2) != 0};
-    if (job.kind == Job::kAddBackup) {
-      const BackupFile file{fields.at(2), fields.at(3), fields.at(4), fields.at(5), job.NumberAt(1, 3), job.NumberAt(1, 4)};
-      return AddBackupFile(file, rules, isStopping_, writer, &result->emplace_back());
-    }
+    if (job.kind == Job::kConvert || job.kind == Job::kAddBackup) return Convert(job, writer, result);
+    const RowRules rules = RulesOf(job);
     const KeyLayout layout{fields.at(2), job.NumberAt(1, 3) != 0};
     WrittenRows written;
-    for (size_t at = 3; at < fields.size(); at++) {
+    uint64_t neededBytes = writer->bytes();
+    for (size_t at = 3; at < fields.size(); at++) neededBytes += RecordBytesMax(fields[at], layout);
+    const bool fits = neededBytes <= job.NumberAt(1, 4);
+    for (size_t at = 3; fits && at < fields.size(); at++) {
       if (Status status = AddWriteBatch(fields[at], layout, rules, writer, &written); !status.ok()) return status;
     }
-    const std::array<uint64_t, 3> numbers{written.rows, written.bytes, writer->bytes()};
+    const std::array<uint64_t, 4> numbers{written.rows, written.bytes, writer->bytes(), fits ? 0 : neededBytes};
     result->emplace_back(reinterpret_cast<const char*>(numbers.data()), sizeof numbers);
     return Status::OK();
   }
 
+  /** Runs one step of a conversion. */
+  Status Convert(const Job& job, RowFileWriter* writer, Fields* result) const {
+    const Fields& fields = job.fields;
+    ConversionStep step;
+    Status status;
+    if (job.kind == Job::kConvert) {
+      step.bytesMax = job.NumberAt(10, 6);
+      status = ConvertTikvFile(TikvFileOf(job), isStopping_, writer, &step, result);
+    } else {
+      step.bytesMax = job.NumberAt(1, 4);
+      const BackupFile file{fields.at(2), fields.at(3), fields.at(4), fields.at(5), job.NumberAt(1, 3)};
+      status = AddBackupFile(file, RulesOf(job), isStopping_, writer, &step, &result->emplace_back());
+    }
+    const std::array<uint64_t, 2> numbers{writer->bytes(), step.neededBytes};
+    result->push_back(step.nextKey);
+    result->emplace_back(reinterpret_cast<const char*>(numbers.data()), sizeof numbers);
+    return status;
+  }
+
+  static RowRules RulesOf(const Job& job) { return {job.NumberAt(1, 0), job.NumberAt(1, 1), job.NumberAt(1, 2) != 0}; }
+
   static TikvFile TikvFileOf(const Job& job) {
     const Fields& fields = job.fields;
-    const auto number = [&job](size_t index) { return job.NumberAt(9, index); };
-    return {fields.at(1), fields.at(2), fields.at(3), fields.at(4), fields.at(5), fields.at(6), fields.at(7), fields.at(8),
-            static_cast<TikvFile::Format>(number(0)), number(1) != 0, number(2) != 0, number(3), number(4), number(5), number(6)};
+    const auto number = [&job](size_t index) { return job.NumberAt(10, index); };
+    return {fields.at(1), fields.at(2), fields.at(3), fields.at(4), fields.at(5), fields.at(6), fields.at(7), fields.at(8), fields.at(9),
+            static_cast<TikvFile::Format>(number(0)), number(1) != 0, number(2) != 0, number(3), number(4), number(5)};
   }
 
   /** Calls back with a flat list: the number of each job, then its error or the list of its results. */

@@ -1,5 +1,7 @@
 #include "tikv_file.h"
 
+#include <algorithm>
+
 #include "../common/bytes.h"
 #include "../common/varint.h"
 #include "../mvcc/mvcc_record.h"
@@ -26,27 +28,28 @@ void AppendTs(uint64_t ts, std::string* to) {
 
 class Converter {
  public:
-  Converter(const TikvFile& file, RowFileWriter* writer)
-      : file_(file), writer_(writer), hasTs_(file.format != TikvFile::kRawV1 && file.format != TikvFile::kRawV1Ttl),
-        isPlain_(file.hasPlainKeys && hasTs_), start_(Bound(file.start)), end_(Bound(file.end)) {}
+  Converter(const TikvFile& file, RowFileWriter* writer, ConversionStep* step)
+      : file_(file), writer_(writer), step_(step), hasTs_(file.format != TikvFile::kRawV1 && file.format != TikvFile::kRawV1Ttl),
+        isPlain_(file.hasPlainKeys && hasTs_), start_(Bound(file.start)), end_(Bound(file.end)),
+        previous_(std::max(writer->lastKey(kValues), writer->lastKey(kDeletes))) {}
 
   Status Run(const std::atomic<bool>& isStopping, Fields* range) {
     SstRows rows;
     if (Status status = rows.Open(file_.path); !status.ok()) return status;
     *range = {"", ""};
-    if (const std::string first = FirstKey(); first.empty()) rows->SeekToFirst();
+    if (!file_.resumeKey.empty()) rows->Seek(file_.resumeKey);
+    else if (const std::string first = FirstKey(); first.empty()) rows->SeekToFirst();
     else rows->Seek(kDataPrefix + first);
     for (; rows->Valid() && !isStopping; rows->Next()) {
       Place place = kInside;
       if (Status status = Rewrite(rows->key(), &place); !status.ok()) return status;
       if (place == kAfter) break;
       if (place == kBefore) continue;
+      if (Status status = Translate(); !status.ok()) return status;
+      if (rows->value().size() > file_.valueBytesMax) return ValueTooLarge(key_, rows->value().size(), file_.valueBytesMax);
+      if (!step_->Admits(*writer_, rows->key(), engineKey_.size() + rows->value().size())) break;
       const uint64_t before = writer_->bytes();
       if (Status status = AddRow(rows->value()); !status.ok()) return status;
-      if (writer_->bytes() > file_.bytesMax) {
-        return Status::InvalidArgument("its rows take more than " + std::to_string(file_.bytesMax) +
-                                       " bytes, which is the limit: add disk space, or raise import.max-staged-size");
-      }
       if (writer_->bytes() == before) continue;
       if ((*range)[0].empty()) (*range)[0] = key_;
       (*range)[1] = key_;
@@ -110,8 +113,6 @@ class Converter {
   }
 
   Status AddRow(const Slice& value) {
-    if (Status status = Translate(); !status.ok()) return status;
-    if (value.size() > file_.valueBytesMax) return BadRow("has a value that is too large for karst", key_);
     if (file_.format != TikvFile::kWrite && file_.format != TikvFile::kLongValues) return AddRaw(value);
     if (file_.newTs != 0) {
       key_.resize(key_.size() - kTimestampBytes);
@@ -168,6 +169,7 @@ class Converter {
 
   const TikvFile& file_;
   RowFileWriter* const writer_;
+  ConversionStep* const step_;
   /** Keys are memcomparable, and end with a timestamp. */
   const bool hasTs_;
   /** The rule and the range apply to decoded keys. */
@@ -183,8 +185,9 @@ class Converter {
 
 }  // namespace
 
-Status ConvertTikvFile(const TikvFile& file, const std::atomic<bool>& isStopping, RowFileWriter* writer, Fields* range) {
-  return Converter(file, writer).Run(isStopping, range);
+Status ConvertTikvFile(const TikvFile& file, const std::atomic<bool>& isStopping, RowFileWriter* writer, ConversionStep* step,
+                       Fields* range) {
+  return Converter(file, writer, step).Run(isStopping, range);
 }
 
 }  // namespace karst::ingest

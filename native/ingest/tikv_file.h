@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 
+#include "conversion_step.h"
 #include "row_files.h"
 
 namespace karst::ingest {
@@ -19,16 +20,18 @@ struct TikvFile {
   std::string storedPrefix;
   std::string reservedPrefix;
   std::string regionEnd;
+  /** `nextKey` of the previous step; empty for the first. */
+  std::string resumeKey;
   Format format = kWrite;
   bool hasPlainKeys = false;
   bool isEndExclusive = false;
   uint64_t newTs = 0;
   uint64_t keyBytesMax = 0;
   uint64_t valueBytesMax = 0;
-  uint64_t bytesMax = 0;
 };
 
-/** @param range  gets the first and the last key after the rewrite, in TiKV's form; both are empty if no row is in the range */
-rocksdb::Status ConvertTikvFile(const TikvFile& file, const std::atomic<bool>& isStopping, RowFileWriter* writer, Fields* range);
+/** @param range  gets the step's first and last key after the rewrite, in TiKV's form; both are empty if it added no row */
+rocksdb::Status ConvertTikvFile(const TikvFile& file, const std::atomic<bool>& isStopping, RowFileWriter* writer,
+                                ConversionStep* step, Fields* range);
 
 }  // namespace karst::ingest

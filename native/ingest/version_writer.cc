@@ -44,4 +44,10 @@ rocksdb::Status BadRow(const std::string& problem, const Slice& key) {
   return rocksdb::Status::InvalidArgument("key " + Slice(key.data(), std::min(key.size(), kShownBytes)).ToString(true) + " " + problem);
 }
 
+rocksdb::Status ValueTooLarge(const Slice& key, uint64_t bytes, uint64_t bytesMax) {
+  return BadRow("has a value that is too large: a value has " + std::to_string(bytes) + " bytes, at most " + std::to_string(bytesMax) +
+                    "; shorten or delete the row at the source (docs/migration.md has a query that finds such rows)",
+                key);
+}
+
 }  // namespace karst::ingest

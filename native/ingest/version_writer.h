@@ -35,5 +35,6 @@ class VersionWriter {
 
 /** An InvalidArgument that names the key. */
 rocksdb::Status BadRow(const std::string& problem, const rocksdb::Slice& key);
+rocksdb::Status ValueTooLarge(const rocksdb::Slice& key, uint64_t bytes, uint64_t bytesMax);
 
 }  // namespace karst::ingest

@@ -39,8 +39,8 @@ bool TakeField(Slice* message, Field* field) {
 
 Status Malformed() { return Status::InvalidArgument("a batch is not a valid WriteBatch message"); }
 
-Status TooLarge(const char* what, uint64_t bytes, const char* unit, uint64_t limit) {
-  return Status::InvalidArgument(what + std::to_string(bytes) + unit + ", at most " + std::to_string(limit));
+Status KeyTooLong(uint64_t bytes, uint64_t limit) {
+  return Status::InvalidArgument("a key takes " + std::to_string(bytes) + " bytes when stored, at most " + std::to_string(limit));
 }
 
 class PairWriter {
@@ -61,8 +61,8 @@ class PairWriter {
     const Slice stored = StoredKey(key);
     if (!IsInLayout(stored)) return BadRow("is not in the keyspace of the stream's first key", key);
     if (op > 1) return Status::InvalidArgument("op " + std::to_string(op) + " is not supported: use Put or Delete");
-    if (value.size() > rules_.valueBytesMax) return TooLarge("a value has ", value.size(), " bytes", rules_.valueBytesMax);
-    if (stored.size() > rules_.keyBytesMax) return TooLarge("a key takes ", stored.size(), " bytes when stored", rules_.keyBytesMax);
+    if (value.size() > rules_.valueBytesMax) return ValueTooLarge(key, value.size(), rules_.valueBytesMax);
+    if (stored.size() > rules_.keyBytesMax) return KeyTooLong(stored.size(), rules_.keyBytesMax);
     EncodeKey(stored, &engineKey_);
     // No engine key is a prefix of another, so the timestamp behind the last one only makes an equal key compare as smaller.
     if (engineKey_ <= file_->lastKey(kCommits)) return BadRow("is not above the key before it: sort the keys", key);
@@ -91,6 +91,27 @@ class PairWriter {
 };
 
 }  // namespace
+
+uint64_t RecordBytesMax(Slice batch, const KeyLayout& layout) {
+  // A record's header, its key's timestamp, and the fixed part of a commit record.
+  constexpr uint64_t kRecordOverheadBytes = 32;
+  // A longer value may get a record of its own.
+  constexpr uint64_t kInlineValueBytesMax = 255;
+  const auto encoded = [](uint64_t bytes) { return ((bytes / 8) + 1) * 9; };
+  uint64_t total = 0;
+  for (Field pair; TakeField(&batch, &pair);) {
+    if (pair.tag != kPairTag) continue;
+    uint64_t keyBytes = 0;
+    uint64_t valueBytes = 0;
+    for (Field field; TakeField(&pair.bytes, &field);) {
+      if (field.tag == kKeyTag) keyBytes = field.bytes.size();
+      else if (field.tag == kValueTag) valueBytes = field.bytes.size();
+    }
+    const uint64_t storedBytes = layout.isEncoded ? layout.prefix.size() + encoded(keyBytes) : keyBytes;
+    total += ((valueBytes > kInlineValueBytesMax ? 2 : 1) * (encoded(storedBytes) + kRecordOverheadBytes)) + valueBytes;
+  }
+  return total;
+}
 
 Status AddWriteBatch(const Slice& batch, const KeyLayout& layout, const RowRules& rules, RowFileWriter* file, WrittenRows* written) {
   Field field;

@@ -19,6 +19,9 @@ struct WrittenRows {
   uint64_t bytes = 0;
 };
 
+/** An upper bound on what `AddWriteBatch` adds to a file, as packed records. */
+uint64_t RecordBytesMax(rocksdb::Slice batch, const KeyLayout& layout);
+
 /** Makes the checks of src/gateway/import/staged-stream.ts. @param batch  an `import_sstpb.WriteBatch` */
 rocksdb::Status AddWriteBatch(const rocksdb::Slice& batch, const KeyLayout& layout, const RowRules& rules, RowFileWriter* file,
                               WrittenRows* written);

@@ -10,6 +10,9 @@ export const stagedRowLimits = {
   valueBytesMax: limits.entryBytesMax - (32 << 10),
 } as const
 
+/** The value limit for the files of a backup. It covers every value that one Raft entry can write, in karst or in a default TiKV. */
+export const restoredValueBytesMax = limits.entryBytesMax
+
 export interface StagedRowRules {
   /** Limits on a stored key and on a value. */
   readonly keyBytesMax: number

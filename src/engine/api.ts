@@ -233,6 +233,12 @@ export interface StagedFile {
   readonly newestTs: Ts
 }
 
+/** The result of one step of a conversion. Sizes are those of the whole staged file, as packed records. */
+export type ConversionStep<T> =
+  | { readonly isComplete: true; readonly fileBytes: number; readonly value: T }
+  /** The next row needs a limit of `neededBytes`. Repeat the call to continue with it. */
+  | { readonly isComplete: false; readonly fileBytes: number; readonly neededBytes: number }
+
 /** Writes a staged file on a background thread. After a failure all later calls fail. End it with `seal` or `discard`. */
 export interface StagedFileWriter {
   /** A path for the input of `convert`, which the engine deletes. Undefined for the in-memory engine, which only has `add`. */
@@ -241,19 +247,26 @@ export interface StagedFileWriter {
   readonly valuesScratchPath: string | undefined
   /** @param batch  copied and validated: puts in CF default, deletes in CF default and puts in CF write, each kind ascending */
   add(batch: Uint8Array, done: FileDone<undefined>): void
-  /** Adds the rows of the SST file at `scratchPath`. */
-  convert(file: TikvFile, bytesMax: number, done: FileDone<TikvRange>): void
-  /** Adds the rows of ImportSST write batches. `fileBytes` is the size of the file so far, as packed records. */
+  /** Adds the rows of the SST file at `scratchPath`, while the file stays within `bytesMax`. The last step deletes it. */
+  convert(file: TikvFile, bytesMax: number, done: FileDone<ConversionStep<TikvRange>>): void
+  /** Adds the rows of ImportSST write batches: all of them, or none if the file might exceed `bytesMax`. */
   addBatches(
     input: WriteBatches,
     rules: StagedRowRules,
-    done: FileDone<WrittenRows & { readonly fileBytes: number }>,
+    bytesMax: number,
+    done: FileDone<ConversionStep<WrittenRows>>,
   ): void
-  /** Adds rows of the SST files at the scratch paths. The result is their first engine key beyond the range, if there is one. */
-  addBackup(file: BackupFile, rules: StagedRowRules, bytesMax: number, done: FileDone<Uint8Array | undefined>): void
+  /** Like `convert`, for both scratch paths. The result is their first engine key beyond the range, if there is one. */
+  addBackup(
+    file: BackupFile,
+    rules: StagedRowRules,
+    bytesMax: number,
+    done: FileDone<ConversionStep<Uint8Array | undefined>>,
+  ): void
   /** The file is durable when `done` runs. */
   seal(label: Uint8Array, done: FileDone<StagedFile>): void
-  discard(): void
+  /** @param onDeleted  runs when its files are gone */
+  discard(onDeleted?: () => void): void
 }
 
 export interface IngestFailure {
@@ -265,7 +278,8 @@ export interface IngestFailure {
 export interface IngestFiles {
   /** The sealed files, oldest first. Call it once, before anything else: it deletes unfinished files, and may block on the disk. */
   list(): readonly StagedFile[]
-  create(): StagedFileWriter
+  /** @param priority  0 (default) to 2. Each priority has its own threads. */
+  create(priority?: 0 | 1 | 2): StagedFileWriter
   /** A page of packed records, with at least one. CF default comes before CF write. @param position  empty, or the last page's `next` */
   read(
     file: StagedFile,

@@ -52,7 +52,7 @@ export class MemIngestFiles implements IngestFiles {
       convert: (_file, _bytesMax, done) => {
         refuse(done)
       },
-      addBatches: (_input, _rules, done) => {
+      addBatches: (_input, _rules, _bytesMax, done) => {
         refuse(done)
       },
       addBackup: (_file, _rules, _bytesMax, done) => {
@@ -66,7 +66,9 @@ export class MemIngestFiles implements IngestFiles {
           return ok(file)
         })
       },
-      discard: () => {},
+      discard: (onDeleted = () => {}) => {
+        this.#queue(onDeleted, () => ok(undefined))
+      },
     }
   }
 

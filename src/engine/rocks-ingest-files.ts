@@ -11,7 +11,7 @@ import { afterKey } from '../common/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { StagedRowRules } from '../common/staged-rows.js'
 import { tikvFormats } from '../common/tikv-file.js'
-import type { FileDone, IngestFailure, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
+import type { ConversionStep, FileDone, IngestFailure, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
 import { addon as wholeAddon, storageError } from './native.js'
 
 /** The functions of native/ingest/ingest_binding.cc. */
@@ -34,8 +34,8 @@ const Job = {
   AddBackup: 7,
   Check: 8,
 } as const
-const Thread = { Ingest: 0, Read: 1, FirstWriter: 2 } as const
-const writerThreads = 2
+/** `writers` has the threads for each priority of a staged file. Threads 0 and 1 have the process's scheduling priority. */
+const Thread = { Ingest: 0, Read: 2, writers: [[3, 4], [5, 6], [1]] } as const
 /** A check queues parts of about this size in all, and at most this many. */
 const checkedBytes = 16 << 20
 const checkedPartsMax = 128
@@ -62,6 +62,7 @@ interface DiskFile extends StagedFile {
 
 const numbers = (...values: readonly (number | bigint | boolean)[]): Uint8Array =>
   new Uint8Array(BigUint64Array.from(values, value => BigInt(value)).buffer)
+const numbersOf = (field: Uint8Array): number[] => Array.from(new BigUint64Array(field.buffer), Number)
 const withRules = (rules: StagedRowRules, ...more: readonly (number | bigint | boolean)[]): Uint8Array =>
   numbers(rules.keyBytesMax, rules.valueBytesMax, rules.hasKilobyteValues, ...more)
 const partField = ({ kind, path }: DiskFile['parts'][number]): Uint8Array =>
@@ -99,13 +100,29 @@ export class RocksIngestFiles implements IngestFiles {
     return [...files].sort(([left], [right]) => left - right).map(([, file]) => file)
   }
 
-  create(): StagedFileWriter {
+  create(priority: 0 | 1 | 2 = 0): StagedFileWriter {
     const stem = join(this.#folder, String(++this.#lastFile))
-    const thread = Thread.FirstWriter + (this.#lastFile % writerThreads)
+    const threads = Thread.writers[priority]
+    const thread = threads[this.#lastFile % threads.length]!
     const [scratchPath, valuesScratchPath] = [`${stem}.download`, `${stem}.values.download`]
     const run = (kind: number, fields: readonly Uint8Array[], done: FileDone<Uint8Array[]>): void => {
       this.#run(thread, kind, [utf8(stem), ...fields], done)
     }
+    // The state of a conversion between its steps.
+    let nextKey: Uint8Array | undefined
+    let range = { start: emptyBytes, end: emptyBytes }
+    const afterStep =
+      <T>(done: FileDone<ConversionStep<T>>, valueOf: (fields: readonly Uint8Array[]) => T): FileDone<Uint8Array[]> =>
+      result => {
+        if (!result.ok) return done(result)
+        const [fileBytes = 0, neededBytes = 0] = numbersOf(result.value.at(-1)!)
+        const value = valueOf(result.value)
+        nextKey = result.value.at(-2)
+        if (neededBytes > 0) return done(ok({ isComplete: false, fileBytes, neededBytes }))
+        this.#removeThen([scratchPath, valuesScratchPath], () => {
+          done(ok({ isComplete: true, fileBytes, value }))
+        })
+      }
     return {
       scratchPath,
       valuesScratchPath,
@@ -127,6 +144,7 @@ export class RocksIngestFiles implements IngestFiles {
             file.storedPrefix,
             file.reservedPrefix,
             file.regionEnd,
+            nextKey ?? emptyBytes,
             numbers(
               tikvFormats.indexOf(format),
               hasPlainKeys,
@@ -137,25 +155,32 @@ export class RocksIngestFiles implements IngestFiles {
               bytesMax,
             ),
           ],
-          result => {
-            removeAll([scratchPath])
-            done(result.ok ? ok({ start: result.value[0]!, end: result.value[1]! }) : result)
-          },
+          afterStep(done, ([first, last]) => {
+            if (last!.length > 0) range = { start: range.start.length > 0 ? range.start : first!, end: last! }
+            return range
+          }),
         )
       },
-      addBatches: ({ batches, layout }, rules, done) => {
-        run(Job.AddBatches, [withRules(rules, layout.isEncoded), layout.prefix, ...batches], result => {
+      addBatches: ({ batches, layout }, rules, bytesMax, done) => {
+        run(Job.AddBatches, [withRules(rules, layout.isEncoded, bytesMax), layout.prefix, ...batches], result => {
           if (!result.ok) return done(result)
-          const [rows, bytes, fileBytes] = new BigUint64Array(result.value[0]!.buffer)
-          done(ok({ rows: Number(rows), bytes: Number(bytes), fileBytes: Number(fileBytes) }))
+          const [rows = 0, bytes = 0, fileBytes = 0, neededBytes = 0] = numbersOf(result.value[0]!)
+          done(
+            ok(
+              neededBytes > 0
+                ? { isComplete: false, fileBytes, neededBytes }
+                : { isComplete: true, fileBytes, value: { rows, bytes } },
+            ),
+          )
         })
       },
       addBackup: ({ hasValues, commitTs, start, end }, rules, bytesMax, done) => {
         const paths = [scratchPath, hasValues ? valuesScratchPath : '']
-        run(Job.AddBackup, [withRules(rules, commitTs, bytesMax), ...paths.map(utf8), start, end], result => {
-          removeAll([scratchPath, valuesScratchPath])
-          done(result.ok ? ok(result.value.find(key => key.length > 0)) : result)
-        })
+        run(
+          Job.AddBackup,
+          [withRules(rules, commitTs, bytesMax), ...paths.map(utf8), nextKey ?? start, end],
+          afterStep(done, ([beyond]) => (beyond!.length > 0 ? beyond : undefined)),
+        )
       },
       seal: (label, done) => {
         run(Job.Seal, [], result => {
@@ -163,12 +188,21 @@ export class RocksIngestFiles implements IngestFiles {
           else done(result)
         })
       },
-      discard: () => {
+      discard: (onDeleted = () => {}) => {
         run(Job.Discard, [], () => {
-          removeAll([scratchPath, valuesScratchPath])
+          this.#removeThen([scratchPath, valuesScratchPath], onDeleted)
         })
       },
     }
+  }
+
+  #removeThen(paths: readonly string[], done: () => void): void {
+    void removeAll(paths).then(() => {
+      // Call `done` outside the promise chain, so that an exception in it is not swallowed.
+      setImmediate(() => {
+        if (!this.#isClosed) done()
+      })
+    })
   }
 
   #describe(stem: string, description: Description, done: FileDone<StagedFile>): void {
@@ -248,7 +282,7 @@ export class RocksIngestFiles implements IngestFiles {
 
   remove(file: StagedFile): void {
     const { stem, parts } = file as DiskFile
-    removeAll([`${stem}.json`, ...parts.map(({ path }) => path)])
+    void removeAll([`${stem}.json`, ...parts.map(({ path }) => path)])
   }
 
   /** Call it before the engine closes. Pending callbacks never run. */
@@ -338,8 +372,8 @@ async function writeDurably(path: string, text: string): Promise<void> {
 }
 
 /** Removes the files in order, so that a description is deleted before its parts. */
-function removeAll(paths: readonly string[]): void {
-  paths
+function removeAll(paths: readonly string[]): Promise<void> {
+  return paths
     .reduce((before, path) => before.then(() => rm(path, { force: true })), Promise.resolve())
     .catch((error: unknown) => {
       ignore(error, 'the next start finds the file again')

@@ -408,11 +408,16 @@ export interface StoreDependencies {
   readonly onFatal: (error: Error) => void
   /** Records disk latencies. If omitted, they are not measured. */
   readonly diskTimes?: DiskTimes | undefined
-  /** The space on the store's disk, polled about once a second. If omitted, the disk is never considered full. */
-  readonly diskSpace?: () => {
+  /**
+   * The space on the store's disk, polled about once a second. If omitted, the disk is never considered full.
+   * @param isFresh  a cached sample will not do
+   */
+  readonly diskSpace?: (isFresh?: boolean) => {
     readonly capacityBytes: number
     readonly availableBytes: number
     readonly heldBackBytes?: number
+    /** With `raftstore.capacity`: what the engine and the Raft log leave of it. */
+    readonly quotaBytes?: number
     readonly raftLog?: { readonly capacityBytes: number; readonly availableBytes: number }
     /** This store's part of a disk that several stores use. It is reported instead of the whole. */
     readonly share?: { readonly capacityBytes: number; readonly availableBytes: number }

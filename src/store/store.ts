@@ -128,7 +128,7 @@ class Store implements StoreApi {
       makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
     }
     this.#turn = new Turn(shared, this.#turnEvents())
-    this.#disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes)
+    this.#disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes, () => deps.diskSpace?.(true))
     this.#applyWatch = new ApplyWatch(shared)
     this.#splits = new Splits(shared, this.#turn)
     this.#splitChecker = new SplitChecker(shared, this.#splits)
@@ -179,6 +179,7 @@ class Store implements StoreApi {
       whole => {
         arrivals.arrived(whole)
       },
+      () => this.#disk.claim(),
     )
     this.#installer = new SnapshotInstaller(shared, this.#receiver, {
       finish: (peer, responses) => {

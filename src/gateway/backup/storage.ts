@@ -7,8 +7,8 @@ export interface DownloadOptions {
   readonly bytesMax: number
   /** A file with another SHA-256 fails the download. */
   readonly sha256?: Uint8Array
-  /** Awaited for each chunk, to limit the rate. */
-  readonly pace?: (bytes: number) => Promise<void> | undefined
+  /** Awaited before each chunk is written, to limit the rate and reserve space. @param offset  the chunk's position in the file */
+  readonly pace?: (bytes: number, offset: number) => Promise<void> | undefined
 }
 
 /** Names are relative, have no part `.` or `..`, and end in `.sst` or `.token`. Methods reject with ExternalStorageError. */

@@ -2,11 +2,11 @@
 import { emptyBytes } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import { ExternalStorageError } from '../../common/external-storage.js'
-import { stagedRowLimits } from '../../common/staged-rows.js'
+import { restoredValueBytesMax, stagedRowLimits } from '../../common/staged-rows.js'
 import type { TikvFile } from '../../common/tikv-file.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { openBackend, refuseCipher } from '../backup/locations.js'
-import type { ExternalStorage } from '../backup/storage.js'
+import type { DownloadOptions, ExternalStorage } from '../backup/storage.js'
 import type * as pb from '../generated/import_sstpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import { CallError, Status } from '../grpc/call.js'
@@ -88,12 +88,17 @@ export class Downloads {
     const opened = stagingOf(this.ports).open(sst.uuid, { regionId: context.regionId, version: context.epoch.version })
     if (!opened.ok) throw new Refused(opened.error)
     const upload = opened.value
+    const discard = (): void => {
+      upload.discard()
+    }
+    signal.addEventListener('abort', discard)
     try {
       const path =
         upload.scratchPath ??
         refuse('this store keeps its data in memory, and cannot read SST files: give it a data folder')
-      const pace = (bytes: number): Promise<void> => this.#pace(bytes, upload, signal)
-      const length = await storage.download(name, path, { signal, bytesMax: fileBytesMax, pace })
+      const length = await this.#download(upload, sst.length, signal, pace =>
+        storage.download(name, path, { signal, bytesMax: fileBytesMax, pace }),
+      )
       if (sst.length > 0n && BigInt(length) !== sst.length)
         refuse(`it has ${length} bytes, and the backup lists ${sst.length}`)
       const range = await awaited<pb.Range>(done => {
@@ -107,8 +112,38 @@ export class Downloads {
       if (!(error instanceof Refused && error.refusal.kind === 'InvalidArgument')) throw error
       return refuse(`cannot restore ${storage.describe(name)}: ${error.refusal.reason}`)
     } finally {
-      upload.discard()
+      signal.removeEventListener('abort', discard)
+      discard()
     }
+  }
+
+  /**
+   * Runs a download within reserved space and the speed limit.
+   * @param listedBytes  0 if the request omits the length. The reservation then grows with the file.
+   */
+  async #download(
+    upload: Upload,
+    listedBytes: bigint,
+    signal: AbortSignal,
+    run: (pace: NonNullable<DownloadOptions['pace']>) => Promise<number>,
+  ): Promise<number> {
+    const reserve = (bytes: number, offset: number): Promise<undefined> =>
+      awaited(done => {
+        upload.reserveScratch(Math.max(Math.min(Number(listedBytes), fileBytesMax), offset + bytes), offset, done)
+      })
+    await reserve(0, 0)
+    // A storage backend passes on only its own kind of error.
+    let refusal: unknown
+    const pace = async (bytes: number, offset: number): Promise<void> => {
+      await reserve(bytes, offset).catch((error: unknown) => {
+        refusal = error
+        throw new ExternalStorageError('failed', 'the store has no space for the file')
+      })
+      await this.#pace(bytes, upload, signal)
+    }
+    return await run(pace).catch((error: unknown) => {
+      throw refusal instanceof Refused ? refusal : error
+    })
   }
 
   /** Detects a backup file's format. `br restore txn` also marks its files as raw, but only its default-CF files have write-CF siblings. */
@@ -152,7 +187,8 @@ export class Downloads {
     return {
       format,
       regionEnd,
-      ...stagedRowLimits,
+      keyBytesMax: stagedRowLimits.keyBytesMax,
+      valueBytesMax: restoredValueBytesMax,
       hasPlainKeys: requestType === keyspaceRequest,
       oldPrefix: rule?.oldKeyPrefix ?? emptyBytes,
       newPrefix: rule?.newKeyPrefix ?? emptyBytes,

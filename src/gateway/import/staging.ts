@@ -14,6 +14,7 @@ export type Done<T> = (result: Result<T, ServerError>) => void
 /** A file that is being staged. FileUpload in store/ingest/api.ts documents the methods. */
 export interface Upload {
   readonly scratchPath: string | undefined
+  reserveScratch(bytes: number, writtenBytes: number, done: Done<undefined>): void
   addBatches(input: WriteBatches, done: Done<WrittenRows>): void
   convert(file: TikvFile, done: Done<TikvRange>): void
   seal(done: Done<{ readonly bytes: number }>): void

@@ -407,7 +407,7 @@ const heartbeatFields: readonly Field[] = [
     default: initial.stagedBytesMax,
     min: 64 * kib,
     max: 1_024 * gib,
-    doc: 'Limit on the uncompressed size of the files that wait to be ingested.',
+    doc: 'Limit on the uncompressed size of the files that wait to be ingested, together with downloads in progress.',
   },
   {
     key: 'import.staged-file-timeout',

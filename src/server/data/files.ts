@@ -65,6 +65,8 @@ export interface DiskSpace {
   readonly availableBytes: number
   /** The part of the available bytes that came from releasing the placeholder file. It is not for new writes. */
   readonly heldBackBytes?: number
+  /** With `raftstore.capacity`: what the engine and the Raft log leave of it, even if the disk has less. */
+  readonly quotaBytes?: number
   /** The Raft log's volume, if it has one of its own. */
   readonly raftLog?: DiskSpace
   /** This store's part of a disk that several stores use. */

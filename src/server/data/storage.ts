@@ -119,11 +119,10 @@ export async function openStoreOnDisk(
       checksum: fastCrc32c,
       diskSpace: (stores = 1) => {
         const disk = space()
-        const own = withinCapacity(
-          disk,
-          sizes.capacityBytes ?? 0,
-          () => engine.stats().diskBytes + raftLog.space.diskBytes,
-        )
+        const { capacityBytes = 0 } = sizes
+        if (capacityBytes === 0) return withShare(disk, disk, stores)
+        const usedBytes = engine.stats().diskBytes + raftLog.space.diskBytes
+        const own = { ...withinCapacity(disk, capacityBytes, () => usedBytes), quotaBytes: capacityBytes - usedBytes }
         return withShare(own, disk, stores)
       },
       close: async () => {

@@ -85,14 +85,28 @@ async function stage(
     end: copyBytes(range.end),
   }
   const { signal } = limits
-  const pace = (): undefined => {
+  const totalBytes = files.reduce((sum, { storedBytes }) => sum + storedBytes, 0)
+  const reserve = (writtenBytes: number): Promise<Result<undefined, ServerError>> =>
+    awaited(done => {
+      upload.reserveScratch(totalBytes, writtenBytes, done)
+    })
+  const reserved = await reserve(0)
+  if (!reserved.ok) return reserved
+  let writtenBytes = 0
+  const pace = async (_bytes: number, offset: number): Promise<void> => {
+    await reserve(writtenBytes + offset)
     const refusal = upload.touch()
     if (refusal !== undefined) throw new ExternalStorageError('unavailable', refusal)
   }
   await withStorage(external, target, limits, async storage => {
     for (const [at, { sha256, storedBytes: bytesMax }] of files.entries()) {
       const path = at === 0 ? upload.scratchPath : upload.valuesScratchPath
-      await storage.download(`${target.folder}/${toHex(sha256)}.sst`, path!, { signal, bytesMax, sha256, pace })
+      writtenBytes += await storage.download(`${target.folder}/${toHex(sha256)}.sst`, path!, {
+        signal,
+        bytesMax,
+        sha256,
+        pace,
+      })
     }
   })
   const added = await awaited<Uint8Array | undefined>(done => {

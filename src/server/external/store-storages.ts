@@ -181,7 +181,7 @@ class CheckedStorage implements ExternalStorage {
       bytes += chunk.length
       if (bytes > bytesMax)
         throw new ExternalStorageError('invalid', `${this.describe(name)} has more than the limit of ${bytesMax} bytes`)
-      await pace?.(chunk.length)
+      await pace?.(chunk.length, bytes - chunk.length)
       if (signal.aborted)
         throw new ExternalStorageError('failed', `cannot read ${this.describe(name)}: the request was cancelled`)
       yield chunk

@@ -312,7 +312,7 @@ export class StoreNode implements StorePageSource {
             }),
           )
       },
-      ...(diskSpace !== undefined && { diskSpace: () => this.#diskSpace(diskSpace) }),
+      ...(diskSpace !== undefined && { diskSpace: (isFresh?: boolean) => this.#diskSpace(diskSpace, isFresh) }),
     })
     assembly.latencies.isOn = settings.isTimed
     return assembly
@@ -434,9 +434,9 @@ export class StoreNode implements StorePageSource {
   }
 
   /** The disk's space. It is cached, because querying the file system can be slow. */
-  #diskSpace(ask: NonNullable<StoreStorage['diskSpace']>): ReturnType<typeof ask> {
+  #diskSpace(ask: NonNullable<StoreStorage['diskSpace']>, isFresh = false): ReturnType<typeof ask> {
     const nowMs = this.env.clock.monotonicMs()
-    if (nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...ask(this.#storesOnDisk()) }
+    if (isFresh || nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...ask(this.#storesOnDisk()) }
     return this.#space
   }
 

@@ -10,6 +10,8 @@ export interface DiskSpace {
   readonly availableBytes: number
   /** The part of `availableBytes` that writes may not use. */
   readonly heldBackBytes?: number
+  /** With `raftstore.capacity`: what the engine and the Raft log leave of it, even if the disk has less. */
+  readonly quotaBytes?: number
   /** The Raft log's volume, if it has one of its own. */
   readonly raftLog?: DiskSpace
   /** This store's part of a disk that several stores use. */
@@ -24,13 +26,46 @@ const criticalBytesOf = (reserveBytes: number): number => Math.min(reserveBytes 
 /** With less than this multiple of the reserve free, a store sends PD a heartbeat every second, and learns of other stores' space. */
 const nearReserves = 8
 
+interface ClaimTotals {
+  bytes: number
+  unwrittenBytes: number
+}
+
+/** Disk space for files outside the engine, reserved before they are written: an upload, or an incoming Raft snapshot. */
+export class SpaceClaim {
+  readonly #totals: ClaimTotals
+  #bytes = 0
+  #writtenBytes = 0
+
+  constructor(totals: ClaimTotals) {
+    this.#totals = totals
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+  get writtenBytes(): number {
+    return this.#writtenBytes
+  }
+
+  /** `set(0, 0)` releases the claim. @param writtenBytes  the part that the file system already counts as used */
+  set(bytes: number, writtenBytes: number): void {
+    this.#totals.bytes += bytes - this.#bytes
+    this.#totals.unwrittenBytes += bytes - writtenBytes - (this.#bytes - this.#writtenBytes)
+    this.#bytes = bytes
+    this.#writtenBytes = writtenBytes
+  }
+}
+
 /**
  * Admission control for disk space. A leader rejects writes when its own disk is full or a majority of the region would lack
- * space. A store that is nearly out of space also refuses entries from other leaders.
+ * space. A store that is nearly out of space also refuses entries from other leaders. Claims and staged files count as used space.
  */
 export class DiskWatch {
   readonly #storeId: StoreId
   readonly #reserveBytes: number
+  readonly #measure: (() => DiskSpace | undefined) | undefined
+  readonly #claims: ClaimTotals = { bytes: 0, unwrittenBytes: 0 }
   #own: DiskSpace | undefined
   #full: ReadonlySet<StoreId> = new Set()
   #isAnyLow = false
@@ -38,16 +73,21 @@ export class DiskWatch {
   #isEngineFull = false
   /** No store is known to be full, so writes need no check. */
   isAmple = true
+  /** The sealed staged files. `Uploads` sets it. */
+  sealed: { readonly bytes: number; readonly spentBytes: number } = { bytes: 0, spentBytes: 0 }
 
-  constructor(storeId: StoreId, reserveBytes: number) {
+  /** @param measure  returns the space at this moment */
+  constructor(storeId: StoreId, reserveBytes: number, measure?: () => DiskSpace | undefined) {
+    this.#measure = measure
     this.#storeId = storeId
     this.#reserveBytes = reserveBytes
   }
 
   /** The space of the data volume, or of the Raft log's volume if only that is full, because it then explains why writes are refused. */
   get space(): { readonly capacityBytes: number; readonly availableBytes: number } {
-    const shown = this.#isOnlyLogFull ? this.#own?.raftLog : this.#own
-    return { capacityBytes: shown?.capacityBytes ?? 0, availableBytes: shown?.availableBytes ?? 0 }
+    if (this.#own === undefined) return { capacityBytes: 0, availableBytes: 0 }
+    const { capacityBytes, availableBytes } = (this.#isOnlyLogFull && this.#own.raftLog) || this.#own
+    return { capacityBytes, availableBytes: this.#isOnlyLogFull ? availableBytes : this.#freeBytes }
   }
   /**
    * The disk space reported to PD and in metrics. The reserve is scaled with the store's share of the disk, so that PD's thresholds are
@@ -57,17 +97,25 @@ export class DiskWatch {
     const { space } = this
     const share = this.#isOnlyLogFull ? undefined : this.#own?.share
     if (share === undefined) return { ...space, reserveBytes: this.#reserveBytes }
+    const availableBytes = Math.min(share.availableBytes, space.availableBytes)
     return {
-      ...share,
-      reserveBytes: Math.round((this.#reserveBytes * share.availableBytes) / Math.max(1, space.availableBytes)),
+      capacityBytes: share.capacityBytes,
+      availableBytes,
+      reserveBytes: Math.round((this.#reserveBytes * availableBytes) / Math.max(1, space.availableBytes)),
     }
   }
   get isFull(): boolean {
     return this.#isDataFull || this.#isLogBelow(this.#logReserveBytes)
   }
+  /** The free space below which the store refuses entries. */
+  get criticalBytes(): number {
+    return criticalBytesOf(this.#reserveBytes)
+  }
+  /** Claims and staged files do not count here, because it may take further entries to release them. */
   get isCritical(): boolean {
     return (
-      this.#isBelow(criticalBytesOf(this.#reserveBytes)) || this.#isLogBelow(criticalBytesOf(this.#logReserveBytes))
+      (this.#own?.availableBytes ?? Infinity) < this.criticalBytes ||
+      this.#isLogBelow(criticalBytesOf(this.#logReserveBytes))
     )
   }
   /** Whether some store is so short of space that its status may change within seconds. */
@@ -90,7 +138,29 @@ export class DiskWatch {
     return (this.#own?.raftLog?.availableBytes ?? Infinity) < bytes
   }
   #isBelow(bytes: number): boolean {
-    return this.#own !== undefined && this.#own.availableBytes < bytes
+    return this.#freeBytes < bytes
+  }
+  /** An ingested file is a hard link to a file of the engine, so it must not make the store look full. */
+  get #freeBytes(): number {
+    return this.#freeOf(this.#own, this.sealed.bytes - this.sealed.spentBytes)
+  }
+
+  /** The file system counts what is written. `raftstore.capacity` counts only the engine and the log by itself. */
+  #freeOf(space: DiskSpace | undefined, sealedBytes: number): number {
+    if (space === undefined) return Infinity
+    const { availableBytes, quotaBytes = Infinity } = space
+    const { bytes, unwrittenBytes } = this.#claims
+    return Math.max(0, Math.min(availableBytes - unwrittenBytes, quotaBytes - bytes - sealedBytes))
+  }
+
+  /** Starts an empty claim. Enlarge it only within `unclaimedBytes`, and in the same event-loop iteration. */
+  claim(): SpaceClaim {
+    return new SpaceClaim(this.#claims)
+  }
+
+  /** The space that a claim can take. It is measured anew, because the last sample lacks what was written or ingested since. */
+  unclaimedBytes(): number {
+    return this.#freeOf(this.#measure?.() ?? this.#own, this.sealed.bytes)
   }
 
   /** Records the local disk's space. @returns whether `isFull` changed */
@@ -136,8 +206,8 @@ export class DiskWatch {
 
   /** The error for a snapshot that does not fit beside the reserve, or undefined. */
   snapshotRefusal(bytes: number): ServerError | undefined {
-    if (this.#own === undefined || this.#own.availableBytes >= bytes + this.#reserveBytes) return undefined
-    const { availableBytes } = this.#own
+    const availableBytes = this.unclaimedBytes()
+    if (availableBytes >= bytes + this.#reserveBytes) return undefined
     const reason = `a snapshot of ${bytes} bytes does not fit: ${availableBytes} are free, ${this.#reserveBytes} are kept in reserve`
     return { kind: 'DiskFull', storeIds: [this.#storeId], reason }
   }

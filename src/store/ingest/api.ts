@@ -25,7 +25,13 @@ export interface FileUpload {
   readonly scratchPath: string | undefined
   /** Like `scratchPath`, for the long values of `addBackup`. */
   readonly valuesScratchPath: string | undefined
-  /** Adds packed records (`StagedFileWriter.add`). `done` waits for the store's rate limit. */
+  /**
+   * Reserves space for the scratch files. Call it before they grow, and as they do.
+   * @param bytes  the total size that they will reach
+   * @param writtenBytes  how much of that is on the disk already
+   */
+  reserveScratch(bytes: number, writtenBytes: number, done: Done<undefined>): void
+  /** Adds packed records (`StagedFileWriter.add`). They must stay unchanged until `done`, which waits for the rate limit. */
   add(records: Uint8Array, done: Done<undefined>): void
   /** Adds the rows of ImportSST write batches. `done` waits for the store's rate limit. */
   addBatches(input: WriteBatches, done: Done<WrittenRows>): void

@@ -1,12 +1,28 @@
 import type { RefusalCode, ServerError } from '../../common/errors.js'
 
+/** Who waits for a file that is being staged. A higher priority gets space, rate and threads first. */
+export const Priority = {
+  Client: 0,
+  /** A leader that is preparing an ingest. */
+  Prepare: 1,
+  /** An entry of the Raft log, and with it all later writes of its region. */
+  Committed: 2,
+} as const
+export type Priority = (typeof Priority)[keyof typeof Priority]
+
 export const ingestLimits = {
-  /** The most concurrent uploads. Each has up to three open SST files. */
+  /** The most concurrent uploads of one priority. Each has up to three open SST files. */
   uploadsMax: 128,
   filesMax: 65_536,
   filesPerIngestMax: 8_192,
   /** Staging stops when less than this is free beyond the disk reserve, unless the disk is so small that this is over a tenth of it. */
   freeBytesMin: 2 ** 30,
+  /** How long an upload waits for space that other uploads may free. */
+  spaceWaitMs: 5_000,
+  /** The most rows that a conversion writes without checking its space, its rate and its cancellation. */
+  conversionStepBytes: 32 << 20,
+  /** The pages that a store requests from another at a time to prepare ingests. A committed entry's page waits behind them. */
+  preparePagesMax: 8,
   /** The size of a page that is copied between stores, or written through the Raft log. */
   pageBytes: 512 << 10,
   pageTimeoutMs: 30_000,
@@ -37,6 +53,8 @@ export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): 
   reason,
   backoffMs,
 })
+/** A ServerIsBusy error whose backoff is too long for the gateway to retry by itself, because the client has to restart the file. */
+export const startAgain = (reason: string): ServerError => busy(reason, 3_000)
 export const invalid = (reason: string, code?: RefusalCode): ServerError => ({
   kind: 'InvalidArgument',
   reason,

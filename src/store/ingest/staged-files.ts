@@ -43,6 +43,8 @@ export class StagedFiles {
   /** The files with each id, the latest last. */
   readonly #byId = new Map<string, readonly HeldFile[]>()
   #bytes = 0
+  #spentBytes = 0
+  onDropped: () => void = () => {}
 
   constructor(shared: StoreShared) {
     this.#shared = shared
@@ -53,6 +55,11 @@ export class StagedFiles {
   }
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** The part of `bytes` that the engine has ingested, and so counts as its own. */
+  get spentBytes(): number {
+    return this.#spentBytes
   }
 
   load(): void {
@@ -84,7 +91,7 @@ export class StagedFiles {
       this.#bytes += file.bytes
     } else {
       this.#shared.engine.ingestFiles.remove(file)
-      held.isSpent = false
+      this.#setSpent(held, false)
       if (held.promisedAfter === undefined) held.target = target
     }
     this.#byId.set(toHex(id), [...this.#namesakes(held), held])
@@ -112,20 +119,35 @@ export class StagedFiles {
   promise(held: HeldFile, target: FileTarget, index: number): void {
     held.promisedAfter = Math.max(index, held.target.regionId === target.regionId ? (held.promisedAfter ?? 0) : 0)
     held.target = target
-    held.isSpent = false
+    this.#setSpent(held, false)
     this.touch(held)
   }
 
   /** The entry at `index` has been applied. @param isKept  another replica may want to fetch the file */
   spend(held: HeldFile, index: LogIndex, isKept: boolean): void {
     if (index <= (held.promisedAfter ?? 0)) return
-    held.isSpent = true
+    this.#setSpent(held, true)
     held.promisedAfter = undefined
     if (!isKept && !held.isRecovered) this.#release(held)
     // Release other files with the same id. The client's upload to this replica may differ from the leader's, as in expiry times.
     for (const other of this.#namesakes(held)) {
       if (other.promisedAfter === undefined && !other.isSpent && !other.isRecovered) this.#release(other)
     }
+  }
+
+  #setSpent(held: HeldFile, isSpent: boolean): void {
+    this.#spentBytes += (Number(isSpent) - Number(held.isSpent)) * held.file.bytes
+    held.isSpent = isSpent
+  }
+
+  /** Gives up the files that are kept only for lagging replicas. @returns the size of all files that are about to be removed */
+  releaseSpent(): number {
+    let bytes = 0
+    for (const held of this.#byName.values()) {
+      if (held.removal === undefined && held.isSpent && !held.isRecovered && !held.isInUse) this.#release(held)
+      if (held.removal !== undefined) bytes += held.file.bytes
+    }
+    return bytes
   }
 
   patrol(nowMs: number): void {
@@ -163,6 +185,8 @@ export class StagedFiles {
     if (others.length === 0) this.#byId.delete(toHex(held.id))
     else this.#byId.set(toHex(held.id), others)
     this.#bytes -= held.file.bytes
+    if (held.isSpent) this.#spentBytes -= held.file.bytes
     this.#shared.engine.ingestFiles.remove(held.file)
+    this.onDropped()
   }
 }

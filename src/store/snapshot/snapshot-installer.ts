@@ -208,6 +208,7 @@ export class SnapshotInstaller {
             this.#ingest(install)
           })
         if (error !== undefined) throw error
+        install.rows.claim.set(0, 0)
         env.failpoint('store.snapshot-ingested')
         this.#writeState(install)
         env.failpoint('store.snapshot-written')

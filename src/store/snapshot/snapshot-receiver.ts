@@ -6,6 +6,7 @@ import { MessageType } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import type { StoreApi } from '../api.js'
 import { storeLimits } from '../config.js'
+import type { SpaceClaim } from '../health/disk-watch.js'
 import type { StoreShared } from '../shared.js'
 import { decodeSnapshotData } from '../apply/state-records.js'
 
@@ -17,12 +18,12 @@ export interface ArrivedSnapshot {
   readonly region: Region
   readonly staged: StagedRows
   readonly bytes: number
+  /** The disk space of the staged rows. Release it once they are ingested. */
+  readonly claim: SpaceClaim
 }
 
 interface Incoming extends ArrivedSnapshot {
   readonly envelope: RaftEnvelope
-  /** The snapshot's size, as estimated by the sender. */
-  readonly totalBytes: number
   bytes: number
   chunks: number
   crc: number
@@ -41,11 +42,18 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   readonly #shared: StoreShared
   readonly #refusal: Refusal
   readonly #onComplete: (envelope: RaftEnvelope) => void
+  readonly #newClaim: () => SpaceClaim
   readonly #incoming = new Map<string, Incoming>()
   /** Chunks that are waiting for the disk, including those of abandoned snapshots. */
   #unwritten = 0
 
-  constructor(shared: StoreShared, refusal: Refusal, onComplete: (envelope: RaftEnvelope) => void) {
+  constructor(
+    shared: StoreShared,
+    refusal: Refusal,
+    onComplete: (envelope: RaftEnvelope) => void,
+    newClaim: () => SpaceClaim,
+  ) {
+    this.#newClaim = newClaim
     this.#shared = shared
     this.#refusal = refusal
     this.#onComplete = onComplete
@@ -78,15 +86,16 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     if (this.#incoming.size >= config.snapshotConcurrencyMax) {
       return done({ kind: 'ServerIsBusy', reason: 'too many snapshots are in progress', backoffMs: 500 })
     }
-    // Count the remaining bytes of the other incoming snapshots as used.
-    const refusal = this.#refusal(totalBytes + this.#bytesToCome(), envelope)
+    const refusal = this.#refusal(totalBytes, envelope)
     if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
     const { region } = data
+    const claim = this.#newClaim()
+    claim.set(totalBytes, 0)
     this.#incoming.set(snapshotId, {
       envelope,
       region,
       staged: deps.engine.stage(region.startKey, region.endKey),
-      totalBytes,
+      claim,
       bytes: 0,
       chunks: 0,
       crc: 0,
@@ -108,12 +117,6 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     )?.region
   }
 
-  #bytesToCome(): number {
-    let bytes = 0
-    for (const one of this.#incoming.values()) bytes += Math.max(0, one.totalBytes - one.bytes)
-    return bytes
-  }
-
   /** Stages a chunk and responds when it is written, so that the disk paces the sender. */
   chunk(snapshotId: string, sequence: number, rows: Uint8Array, crc: number, done: Done): void {
     const incoming = this.#incoming.get(snapshotId)
@@ -131,21 +134,24 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
     if (refusal !== undefined) return this.#refuse(snapshotId, refusal, done)
     incoming.chunks++
     incoming.bytes += rows.length
+    const { claim, bytes } = incoming
+    claim.set(Math.max(claim.bytes, bytes), claim.writtenBytes)
     incoming.crc = checksum(rows, incoming.crc)
     incoming.staged.add(
       rows,
       this.#whenWritten(snapshotId, done, () => {
+        claim.set(claim.bytes, bytes)
         done(undefined)
       }),
     )
   }
 
   /** Guards against a sender that does not wait for responses, or sends more than it announced. */
-  #lacksSpaceFor({ bytes, totalBytes }: Incoming, moreBytes: number): ServerError | undefined {
+  #lacksSpaceFor({ bytes, claim }: Incoming, moreBytes: number): ServerError | undefined {
     if (this.#unwritten >= storeLimits.snapshotUnwrittenMax * this.#shared.config.snapshotConcurrencyMax) {
       return { kind: 'ServerIsBusy', reason: 'too many snapshot chunks are waiting for the disk', backoffMs: 500 }
     }
-    return bytes + moreBytes > totalBytes ? this.#refusal(moreBytes + this.#bytesToCome()) : undefined
+    return bytes + moreBytes > claim.bytes ? this.#refusal(bytes + moreBytes - claim.bytes) : undefined
   }
 
   end(snapshotId: string, chunks: number, crc: number, done: Done): void {
@@ -233,7 +239,9 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   }
 
   #drop(snapshotId: string): void {
-    this.#incoming.get(snapshotId)?.staged.discard()
+    const incoming = this.#incoming.get(snapshotId)
+    incoming?.staged.discard()
+    incoming?.claim.set(0, 0)
     this.#incoming.delete(snapshotId)
   }
 }

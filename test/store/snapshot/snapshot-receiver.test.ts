@@ -13,6 +13,7 @@ import { MemEngine } from '../../../src/engine/mem-engine.js'
 import { message } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { noMerges } from '../../../src/store/merge/merge-records.js'
+import { DiskWatch } from '../../../src/store/health/disk-watch.js'
 import type { StoreShared } from '../../../src/store/shared.js'
 import { SnapshotReceiver } from '../../../src/store/snapshot/snapshot-receiver.js'
 import { encodeSnapshotData } from '../../../src/store/apply/state-records.js'
@@ -40,6 +41,11 @@ function receiver(
     }),
   }
   const engine = failure === undefined ? new MemEngine({ defer: run => runs.push(run) }) : failing
+  const disk = new DiskWatch(self, 0, () => ({
+    capacityBytes: freeBytes,
+    availableBytes: freeBytes,
+    quotaBytes: freeBytes,
+  }))
   return new SnapshotReceiver(
     {
       deps: { storeId: self, engine },
@@ -51,8 +57,9 @@ function receiver(
       },
       checksum: (bytes: Uint8Array, before: number) => crc32c(bytes, 0, bytes.length, before),
     } as unknown as StoreShared,
-    bytes => (bytes > freeBytes ? { kind: 'DiskFull', storeIds: [self], reason: 'full' } : undefined),
+    bytes => disk.snapshotRefusal(bytes),
     () => {},
+    () => disk.claim(),
   )
 }
 
