@@ -69,6 +69,13 @@ groups:
           summary: 'store {{ $labels.store }} found a corrupt replica, either its own or in a region that it leads'
           runbook: 'karst ctl region check identifies the replica. Remove it with karst ctl region remove-peer, and check its disk and memory.'
 
+      - alert: KarstRegionInconsistent
+        expr: max(karst_store_regions_inconsistent) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'The replicas of a region hold different data'
+          runbook: 'karst ctl status names the region and the stores. Decide which data is right, and remove the other replicas with karst ctl region remove-peer.'
+
       - alert: KarstBadRecord
         expr: max by (store) (increase(karst_store_bad_record_reads_total[5m])) > 0
         labels: {severity: critical}

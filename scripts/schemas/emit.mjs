@@ -24,6 +24,7 @@ const ownTypes = {
   KeyDigest: "Responses['Export']['digests'][number]", BackupRange: "NonNullable<Requests['StageBackup']['range']>",
   StoredFile: "NonNullable<Requests['StageBackup']['range']>['files'][number]",
   Waterfall: 'Waterfall', StageTime: "Waterfall['stages'][number]",
+  CheckOutcome: "NonNullable<Requests['GetDigest']['outcome']>", InconsistentReplica: "NonNullable<StoreStats['inconsistentReplicas']>[number]",
   PdPosition: "NonNullable<Requests['PutStore']['position']>",
   Traffic: "NonNullable<StoreStats['traffic']>", PeerLink: "NonNullable<StoreStats['links']>[number]",
   StalledReplica: "NonNullable<StoreStats['stalledReplicas']>[number]",

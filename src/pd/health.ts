@@ -15,6 +15,7 @@ import type { RegionTree } from './core/region-tree.js'
 import type { StoreView } from './core/store-view.js'
 import type { StoreLiveness } from './core/store-liveness.js'
 import { isLowSpace } from './core/store-space.js'
+import { inconsistentRegions } from './inconsistent-regions.js'
 import { Lazy } from './scheduling/replica-scheduler.js'
 import { stalledReplicaProblems } from './stalled-replicas.js'
 
@@ -138,7 +139,12 @@ export class Health {
   /** Uses the last region census without counting again, for frequent callers. */
   asCounted(): ClusterHealth {
     const stores = this.stores()
-    const first = [...this.#restoreProblems(), ...this.#storeProblems(stores), ...this.#port.gcProblems()]
+    const first = [
+      ...this.#restoreProblems(),
+      ...inconsistentRegions(stores),
+      ...this.#storeProblems(stores),
+      ...this.#port.gcProblems(),
+    ]
     first.push(...stores.flatMap(stalledReplicaProblems))
     const { counts, problems } = this.#census
     return {

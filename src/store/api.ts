@@ -22,6 +22,7 @@ import type {
   SplitIds,
   StoreStats,
 } from '../wire/messages.js'
+import type { CheckOutcome } from '../wire/maintenance-messages.js'
 import type { FileUpload, PreparedIngest, StoreIngests } from './ingest/api.js'
 import type { StoreConfig } from './settings.js'
 import type { Topology } from './topology.js'
@@ -450,7 +451,19 @@ export interface SuspectReplica {
   readonly reason: string
 }
 
+/** A region whose automatic consistency check is due. */
+export interface DueCheck {
+  readonly region: Region
+  readonly leader: StoreId
+}
+
 export interface StoreChecks {
+  /** Registers the function that starts automatic checks. It is called about once a second while any is pending. */
+  onPending(listener: () => void): void
+  /** The check that has been due for longest. It comes due again unless `conclude` reports it as complete. */
+  takeDue(): DueCheck | undefined
+  /** Records the outcome of the check at an entry. */
+  conclude(regionId: RegionId, index: LogIndex, outcome: CheckOutcome): void
   /** Proposes a consistency check on the leader. `done` runs after the local listener has received the check point. */
   propose(
     context: RequestContext,

@@ -5,6 +5,7 @@ import type { EngineCalls, RaftLog } from '../engine/api.js'
 import type { PeerInfo, StoreStats } from '../wire/messages.js'
 import type { ApplyPump } from './apply/apply-pump.js'
 import type { ApplyWatch } from './health/apply-watch.js'
+import type { CheckSchedule } from './health/check-schedule.js'
 import type { DiskWatch } from './health/disk-watch.js'
 import type { ExpirySweeper } from './gc/expiry-sweeper.js'
 import type { Ingests } from './ingest/ingests.js'
@@ -29,6 +30,7 @@ export interface CountedParts {
   readonly sweeper: ExpirySweeper | undefined
   readonly versions: VersionCollector | undefined
   readonly disk: DiskWatch
+  readonly checks: CheckSchedule
   readonly sender: SnapshotSender
   readonly receiver: SnapshotReceiver
   readonly pressure: WritePressure
@@ -114,6 +116,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     snapshots_refused_disk_full_total: counters.snapshotsRefused,
     snapshots_sending: sender.count,
     ...parts.ingests.metrics(),
+    ...parts.checks.metrics(),
     snapshots_receiving: receiver.count,
     store_writes_refused_engine_behind: pressure.refusal === undefined ? 0 : 1,
   }

@@ -207,6 +207,7 @@ class Store implements StoreApi {
       markDirty,
       takerOf: source => this.#merges.takerOf(source),
       onIngested: peer => {
+        this.checks.schedule.add(peer)
         if (peer.isLeader) this.#splitChecker.note(peer)
       },
       write: (...call) => {
@@ -270,7 +271,10 @@ class Store implements StoreApi {
       },
       onSplit: (peer, { regions, ingests }) => {
         this.#lifecycle.onSplit(peer, regions, ingests)
-        for (const { regionId } of regions) this.#quarantine.inherit(peer, regionId)
+        for (const { regionId } of regions) {
+          this.#quarantine.inherit(peer, regionId)
+          this.checks.schedule.inherit(peer.regionId, regionId)
+        }
         this.#shared.observers.split(regions, peer.state!.appliedIndex)
       },
       onConfChange: (peer, applied) => {
@@ -283,6 +287,7 @@ class Store implements StoreApi {
         const source = applied.kind === 'grown' ? this.#shared.peers.get(applied.taken) : undefined
         this.#merges.onApplied(peer, applied)
         this.#quarantine.inherit(source, peer.regionId)
+        if (source !== undefined) this.checks.schedule.inherit(source.regionId, peer.regionId)
       },
       onInstall: (peer, work) => {
         this.#installer.begin(peer, work)
@@ -407,6 +412,7 @@ class Store implements StoreApi {
     this.#sender.patrol(now)
     this.#receiver.patrol(now)
     this.ingests.patrol(now)
+    this.checks.patrol(now)
     this.#lifecycle.patrol(now)
     this.#turn.schedule()
   }
@@ -717,12 +723,14 @@ class Store implements StoreApi {
 
   stats(): StoreStats {
     if (this.#disk.space.capacityBytes === 0) this.#disk.look(this.#shared.deps.diskSpace?.())
+    const { inconsistentReplicas } = this.checks.schedule
     const now = { isBusy: this.isBusy, receiving: this.#receiver.count, sending: this.#sender.count }
-    return { ...storeStats(this.#shared, this.#disk, now), ...this.#applyWatch.stats() }
+    return { ...storeStats(this.#shared, this.#disk, now), ...this.#applyWatch.stats(), inconsistentReplicas }
   }
 
   metrics(): Readonly<Record<string, number>> {
     return storeMetrics({
+      checks: this.checks.schedule,
       ingests: this.ingests,
       shared: this.#shared,
       pump: this.#turn.pump,

@@ -10,6 +10,18 @@ export interface ReplicaVerdict {
   readonly detail: string
 }
 
+export interface CheckOutcome {
+  /** Every replica was compared. */
+  readonly isComplete: boolean
+  readonly differingStoreIds: readonly StoreId[]
+}
+
+/** A replica that differed in a consistency check. */
+export interface InconsistentReplica {
+  readonly regionId: RegionId
+  readonly storeId: StoreId
+}
+
 export interface ReplicaReport {
   /** A region without peers means that the replica has no data yet. */
   readonly region: Region
@@ -36,7 +48,7 @@ export interface MaintenanceRequests {
   CheckRegion: { readonly context: RequestContext; readonly safePoint: Ts }
   CompactRange: { readonly start: Uint8Array; readonly end: Uint8Array; readonly isPoll: boolean }
   Configure: { readonly changes: string }
-  GetDigest: { readonly regionId: RegionId; readonly index: LogIndex }
+  GetDigest: { readonly regionId: RegionId; readonly index: LogIndex; readonly outcome?: CheckOutcome | undefined }
 }
 
 export interface MaintenanceResponses {

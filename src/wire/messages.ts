@@ -18,7 +18,7 @@ import type { RaftEnvelope, SnapshotRequests, SnapshotResponses } from './raft-m
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from './schedule-messages.js'
 import type { BulkRequests, BulkResponses } from './bulk-messages.js'
 import type { LockQueue, TxnRequests, TxnResponses } from './txn-messages.js'
-import type { MaintenanceRequests, MaintenanceResponses } from './maintenance-messages.js'
+import type { InconsistentReplica, MaintenanceRequests, MaintenanceResponses } from './maintenance-messages.js'
 import type { StoreVitals } from './latency-messages.js'
 
 export type { GcBarrier, GcStatus, LockQueue, Member, PdPosition, RequestContext, RequestExtras }
@@ -136,6 +136,8 @@ export interface StoreStats {
   /** The first of `stalledReplicaCount` replicas, the longest stall first. */
   readonly stalledReplicas?: readonly StalledReplica[] | undefined
   readonly stalledReplicaCount?: number | undefined
+  /** The replicas that differed in the last consistency check of a region on this store. */
+  readonly inconsistentReplicas?: readonly InconsistentReplica[] | undefined
 }
 
 export interface RegionBeat {

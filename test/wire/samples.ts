@@ -231,6 +231,7 @@ const stats = {
     { regionId: regionId(4), appliedIndex: 7, commitIndex: 9, stalledMs: 31_000, reason: 'no file', advice: 'wait' },
   ],
   stalledReplicaCount: 1,
+  inconsistentReplicas: [{ regionId: regionId(9), storeId: storeId(2) }],
 }
 const waterfall = { totalMs: 120.5, stages: [{ name: 'append', ms: 120.5 }], blocksRead: 2, versionsSkipped: 3 }
 
@@ -347,7 +348,9 @@ export const requests: { readonly [N in RpcName]: readonly Requests[N][] } = {
   CheckRegion: [{ context, safePoint: ts(2n ** 60n) }],
   Configure: [{ changes: '{"split.qps-threshold":1}' }],
   CompactRange: [{ start: Uint8Array.of(1), end: Uint8Array.of(2), isPoll: true }],
-  GetDigest: [{ regionId: regionId(9), index: logIndex(77) }],
+  GetDigest: [
+    { regionId: regionId(9), index: logIndex(77), outcome: { isComplete: true, differingStoreIds: [storeId(2)] } },
+  ],
   StoreVitals: [{ slowMax: 10, slowWithinMs: 60_000 }],
   SurveyReplicas: [{ afterRegionId: 0 }],
   Salvage: [

@@ -11,7 +11,7 @@ const advice: readonly (readonly [RegExp, string])[] = [
   [/apply_stalled/, 'If it is not 0, karst ctl status names the regions, the cause and the repair.'],
   [/bad_record/, 'If it grows, overwrite or delete the key that the log names under store.bad-record.'],
   [
-    /damaged$|damaged_files|reads_failed|replicas_checked/,
+    /damaged$|damaged_files|reads_failed|replicas_checked|regions_inconsistent/,
     'If data is corrupt, run karst ctl region check and replace the disk.',
   ],
   [

@@ -188,7 +188,8 @@ const sentences: Readonly<Record<string, string>> = {
   snapshots_delayed_total: 'Raft snapshots that this store postponed because compaction was behind.',
   snapshots_refused_disk_full_total: 'Raft snapshots that were refused because they would not fit on the disk.',
   ingest_staged_files: 'Files that are being written for an ingest, wait for one, or are kept until it is flushed.',
-  ingest_staged_bytes: 'Uncompressed size of the staged files.',
+  ingest_staged_bytes:
+    'Uncompressed size of the staged files, with the space that uploads and downloads have reserved.',
   ingests_total: 'Ingests that replicas on this store have applied.',
   ingest_bytes_total: 'Uncompressed size of the files that replicas on this store have ingested.',
   ingest_files_fetched_total: 'Staged files that this store copied from another store.',
@@ -227,6 +228,8 @@ const sentences: Readonly<Record<string, string>> = {
   store_pins_expired_total: 'Pinned readers cancelled because they ran too long.',
   store_pins_refused_total: 'Readers rejected because too many snapshots were pinned.',
   store_regions: 'Replicas of regions on this store.',
+  store_checks_pending: 'Regions on this store that wait for an automatic consistency check.',
+  store_regions_inconsistent: 'Regions on this store whose replicas differed in their last consistency check.',
   store_regions_asleep: 'Replicas that are hibernating.',
   store_region_ticks_total: 'Raft ticks processed, summed over regions; hibernating regions are not ticked.',
   store_replicas_checked_total:

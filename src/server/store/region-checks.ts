@@ -1,7 +1,7 @@
 import { reportException } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
-import type { StoreId } from '../../common/ids.js'
+import type { LogIndex, RegionId, StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { CheckPoint, Pin, StoreChecks } from '../../store/api.js'
 import type { RpcChannel, RpcHandlers } from '../../transport/api.js'
@@ -25,6 +25,9 @@ const checkMsMax = 600_000
 /** How long a replica may take to reach the check's entry. */
 const lagMsMax = 3_000
 const pollMs = 20
+/** After a digest, a store starts no automatic check for this multiple of the time that it took, up to a limit. */
+const restFactor = 9
+const restMsMax = restFactor * checkMsMax
 
 const without = (state: string, reason = ''): Digest => ({ state, reason, parts: [] })
 const keyOf = ({ regionId, index }: Requests['GetDigest']): string => `${regionId}/${index}`
@@ -39,6 +42,7 @@ export class RegionChecks {
   readonly #reading = new Set<Pin>()
   readonly #verdicts = new Map(['equal', 'differs', 'unreadable', 'skipped'].map(verdict => [verdict, 0]))
   #comparing = 0
+  #restedAtMs = -Infinity
 
   constructor(place: ChecksPlace) {
     this.#place = place
@@ -47,8 +51,14 @@ export class RegionChecks {
     })
   }
 
+  /** The time from which the store may start an automatic check. Digests for any leader's checks postpone it. */
+  get restedAtMs(): number {
+    return this.#reading.size > 0 ? Infinity : this.#restedAtMs
+  }
+
   readonly handlers: RpcHandlers = {
     GetDigest: (asked, respond) => {
+      if (asked.outcome !== undefined) this.#place.checks.conclude(asked.regionId, asked.index, asked.outcome)
       respond(ok(this.#own(asked)))
     },
     CheckRegion: ({ context, safePoint }, respond, { arrivedAtMs }) => {
@@ -89,6 +99,8 @@ export class RegionChecks {
     }
     keep(without('running'))
     this.#reading.add(pin)
+    const { clock } = this.#place.env
+    const startedMs = clock.monotonicMs()
     void digestOf(this.#place.env, pin, point)
       .then(
         parts => ({ state: 'done', reason: '', parts }),
@@ -99,6 +111,9 @@ export class RegionChecks {
         },
       )
       .then(digest => {
+        const nowMs = clock.monotonicMs()
+        const restedAtMs = Math.max(this.#restedAtMs, nowMs) + restFactor * (nowMs - startedMs)
+        this.#restedAtMs = Math.min(restedAtMs, nowMs + restMsMax)
         this.#reading.delete(pin)
         pin.release()
         keep(digest)
@@ -123,7 +138,21 @@ export class RegionChecks {
       if (verdict === 'equal' || verdict === 'skipped') continue
       this.#place.env.log('error', 'region.inconsistent', { region: regionId, index, store, verdict, detail })
     }
+    this.#announce(regionId, index, replicas)
     return replicas
+  }
+
+  /** Every replica records the outcome, so that a leader change loses neither a difference nor the need for another check. */
+  #announce(regionId: RegionId, index: LogIndex, replicas: readonly ReplicaVerdict[]): void {
+    const { checks, channelTo, storeId: own } = this.#place
+    const outcome = {
+      isComplete: replicas.every(({ verdict }) => verdict === 'equal' || verdict === 'differs'),
+      differingStoreIds: replicas.filter(({ verdict }) => verdict === 'differs').map(({ storeId }) => storeId),
+    }
+    for (const { storeId } of replicas) {
+      if (storeId === own) checks.conclude(regionId, index, outcome)
+      else channelTo(storeId)?.send('GetDigest', { regionId, index, outcome }, { timeoutMs: lagMsMax }, () => {})
+    }
   }
 
   async #await(store: StoreId, asked: Requests['GetDigest'], deadlineMs: number): Promise<Digest> {

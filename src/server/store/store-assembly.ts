@@ -28,6 +28,7 @@ import type { Txns } from '../../txn/txn-service.js'
 import type { FindDetector } from '../../txn/lock-wait/wait-reports.js'
 import { spoken } from '../../wire/features.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
+import { automaticChecks } from './automatic-checks.js'
 import { BadRecords } from './bad-records.js'
 import { ClockSources } from './clock-sources.js'
 import { Closers } from '../process/closers.js'
@@ -236,6 +237,9 @@ export class StoreAssembly {
       store,
       channelTo: to => directory.requestChannel(to),
     })
+    store.checks.onPending(
+      automaticChecks({ env, store, digests: checks, channelTo: to => directory.requestChannel(to) }),
+    )
     store.checks.onBadRecord(suspect => {
       badRecords.examine(suspect)
     })

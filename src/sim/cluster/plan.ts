@@ -180,6 +180,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
   const isSpoilt = diskFaults.rot + diskFaults.log > 0
   const mean = (probability: number, low: number, high: number): number =>
     random.chance(probability) ? Math.round(random.between(low, high)) : 0
+  const checksMs = random.fork('checks').pick([0, 0, 0, 400])!
   const pds = random.chance(0.3) ? 3 : 1
   const stores = random.pick([3, 3, 4, 4, 5])!
   return {
@@ -189,6 +190,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
     faults,
     store: {
       ...drawStoreConfig(random),
+      ...(checksMs > 0 && { consistencyCheckMs: 20_000 }),
       ttlCheckMs: expiry.pick([200, 1_500])!,
       gcCheckMs: gc.pick([50, 600])!,
       hibernateAfterMs: random.fork('sleep').pick([100, 100, 700, 5_000])!,
@@ -251,7 +253,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
     placement: drawPlacement(placement, stores),
     schedulersMs,
     pdMembersMs: random.fork('pd-members').pick([0, 0, 0, 0, 700, 2_500])!,
-    checksMs: random.fork('checks').pick([0, 0, 0, 400])!,
+    checksMs,
   }
 }
 

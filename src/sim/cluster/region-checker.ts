@@ -1,3 +1,4 @@
+import type { RegionId, StoreId } from '../../common/ids.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { OracleFailure } from '../failure.js'
 import type { SimRandom } from '../random.js'
@@ -8,7 +9,7 @@ import type { VersionBook } from './version-book.js'
 
 const timeoutMs = 3_000
 
-/** Runs consistency checks during the faults. RegionAudit verifies that replicas are equal, so any reported difference is false. */
+/** Runs consistency checks during the faults, beside the automatic ones. RegionAudit verifies that replicas are equal, so any reported difference is false. */
 export class RegionChecker {
   readonly #random: SimRandom
   readonly #channel: (address: string) => RpcChannel
@@ -33,6 +34,11 @@ export class RegionChecker {
   }
 
   #check(): void {
+    for (const store of new Set(this.world.infos().map(({ host }) => host.store))) {
+      if (store === undefined || store.metrics()['store_regions_inconsistent'] === 0) continue
+      for (const { regionId, storeId } of store.stats().inconsistentReplicas ?? [])
+        this.#fail(regionId, storeId, 'reported in a store heartbeat')
+    }
     const leader = this.#random.pick(this.world.infos().filter(({ info }) => info.role === 'leader'))
     if (leader === undefined) return
     const {
@@ -44,18 +50,21 @@ export class RegionChecker {
       if (!answer.answered || !answer.result.ok) return
       for (const { storeId, verdict, detail } of answer.result.value.replicas) {
         this.env.log('info', `check.${verdict}`, { region: regionId, store: storeId })
-        if (verdict !== 'differs') continue
-        const facts = `region ${regionId} on store ${storeId}: ${detail}`
-        const failure = new OracleFailure(
-          'a consistency check finds replicas equal',
-          'sim/cluster/region-checker.ts',
-          facts,
-          [regionId],
-        )
-        this.world.guarded(() => {
-          throw failure
-        })
+        if (verdict === 'differs') this.#fail(regionId, storeId, detail)
       }
+    })
+  }
+
+  #fail(regionId: RegionId, storeId: StoreId, detail: string): void {
+    const facts = `region ${regionId} on store ${storeId}: ${detail}`
+    const failure = new OracleFailure(
+      'a consistency check finds replicas equal',
+      'sim/cluster/region-checker.ts',
+      facts,
+      [regionId],
+    )
+    this.world.guarded(() => {
+      throw failure
     })
   }
 }

@@ -3,8 +3,9 @@ import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, readTs, tsBytes, writeTs } from '../../common/ts-codec.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { CheckPoint, StoreChecks, SuspectReplica } from '../api.js'
+import type { CheckPoint, DueCheck, StoreChecks, SuspectReplica } from '../api.js'
 import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from '../apply/entry.js'
+import { CheckSchedule } from './check-schedule.js'
 import type { Quarantine } from './quarantine.js'
 import { leaderFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
@@ -15,11 +16,31 @@ export class CheckPoints implements StoreChecks {
   readonly #shared: StoreShared
   readonly #turn: Turn
   readonly #quarantine: Quarantine
+  #onPending: () => void = () => {}
+  readonly schedule: CheckSchedule
 
   constructor(shared: StoreShared, turn: Turn, quarantine: Quarantine) {
     this.#shared = shared
     this.#turn = turn
     this.#quarantine = quarantine
+    this.schedule = new CheckSchedule(shared)
+  }
+
+  patrol(nowMs: number): void {
+    this.schedule.patrol(nowMs)
+    if (this.schedule.hasPending && !this.#shared.isStopping) this.#onPending()
+  }
+
+  onPending(listener: () => void): void {
+    this.#onPending = listener
+  }
+
+  takeDue(): DueCheck | undefined {
+    return this.#shared.supports('consistencyCheck') ? this.schedule.takeDue() : undefined
+  }
+
+  conclude(...outcome: Parameters<StoreChecks['conclude']>): void {
+    this.schedule.conclude(...outcome)
   }
 
   onBadRecord(listener: (suspect: SuspectReplica) => void): void {

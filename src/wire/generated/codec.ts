@@ -1440,6 +1440,21 @@ export function readStalledReplica(r: BodyReader, t: number): NonNullable<StoreS
   }
 }
 
+export function writeInconsistentReplica(w: FrameWriter, v: NonNullable<StoreStats['inconsistentReplicas']>[number]): number {
+  const t = w.table(layouts.inconsistentReplicaLayout)
+  w.setU64(t + 4, v.regionId)
+  w.setU64(t + 12, v.storeId)
+  return t
+}
+
+export function readInconsistentReplica(r: BodyReader, t: number): NonNullable<StoreStats['inconsistentReplicas']>[number] {
+  const vt = r.vtable(t)
+  return {
+    regionId: r.fieldU64(t, vt, 4) as never,
+    storeId: r.fieldU64(t, vt, 6) as never,
+  }
+}
+
 export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   const t = w.table(layouts.storeStatsLayout)
   w.setU64(t + 4, v.storeId)
@@ -1448,10 +1463,10 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   w.setU64(t + 28, v.usedBytes)
   w.setU64(t + 36, v.regionCount)
   w.setU64(t + 44, v.leaderCount)
-  w.setU8(t + 136, v.isBusy ? 1 : 0)
+  w.setU8(t + 140, v.isBusy ? 1 : 0)
   w.setU32(t + 100, v.snapshotsReceiving)
   w.setU32(t + 104, v.snapshotsSending)
-  w.setU8(t + 137, v.isDiskFull ? 1 : 0)
+  w.setU8(t + 141, v.isDiskFull ? 1 : 0)
   w.setU64(t + 52, v.reserveBytes)
   w.setF64(t + 60, v.wallMs)
   w.setU64(t + 68, v.regionHeartbeatMs)
@@ -1464,7 +1479,7 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   else w.link(t + 112, writeStoreLoad(w, v.load))
   if (v.traffic === undefined) w.absent(t, 40)
   else w.link(t + 116, writeTraffic(w, v.traffic))
-  w.setU8(t + 138, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 142, v.hasV1Transactions ? 1 : 0)
   if (v.links === undefined) w.absent(t, 44)
   else {
     const list = w.offsetVector(t + 120, v.links.length)
@@ -1479,6 +1494,11 @@ export function writeStoreStats(w: FrameWriter, v: StoreStats): number {
   }
   if (v.stalledReplicaCount === undefined) w.absent(t, 50)
   else w.setU32(t + 132, v.stalledReplicaCount)
+  if (v.inconsistentReplicas === undefined) w.absent(t, 52)
+  else {
+    const list = w.offsetVector(t + 136, v.inconsistentReplicas.length)
+    for (let i = 0; i < v.inconsistentReplicas.length; i++) w.link(list + i * 4, writeInconsistentReplica(w, v.inconsistentReplicas[i]!))
+  }
   return t
 }
 
@@ -1509,6 +1529,7 @@ export function readStoreStats(r: BodyReader, t: number): StoreStats {
     unstableStoreIds: r.u64sOrNone(t, vt, 46) as never,
     stalledReplicas: r.tables(t, vt, 48, readStalledReplica),
     stalledReplicaCount: r.fieldU32OrNone(t, vt, 50),
+    inconsistentReplicas: r.tables(t, vt, 52, readInconsistentReplica),
   }
 }
 
@@ -4666,10 +4687,27 @@ export function readCheckRegionResponse(r: BodyReader, t: number): Responses['Ch
   }
 }
 
+export function writeCheckOutcome(w: FrameWriter, v: NonNullable<Requests['GetDigest']['outcome']>): number {
+  const t = w.table(layouts.checkOutcomeLayout)
+  w.setU8(t + 8, v.isComplete ? 1 : 0)
+  w.u64s(t + 4, v.differingStoreIds)
+  return t
+}
+
+export function readCheckOutcome(r: BodyReader, t: number): NonNullable<Requests['GetDigest']['outcome']> {
+  const vt = r.vtable(t)
+  return {
+    isComplete: r.fieldU8(t, vt, 4) !== 0,
+    differingStoreIds: r.u64s(t, vt, 6) as never,
+  }
+}
+
 export function writeGetDigestRequest(w: FrameWriter, v: Requests['GetDigest']): number {
   const t = w.table(layouts.getDigestRequestLayout)
   w.setU64(t + 4, v.regionId)
   w.setU64(t + 12, v.index)
+  if (v.outcome === undefined) w.absent(t, 8)
+  else w.link(t + 20, writeCheckOutcome(w, v.outcome))
   return t
 }
 
@@ -4678,6 +4716,7 @@ export function readGetDigestRequest(r: BodyReader, t: number): Requests['GetDig
   return {
     regionId: r.fieldU64(t, vt, 4) as never,
     index: r.fieldU64(t, vt, 6) as never,
+    outcome: r.tableOrNone(t, vt, 8, readCheckOutcome),
   }
 }
 

@@ -922,8 +922,16 @@ export const stalledReplicaLayout: Layout = {
   ],
 }
 
+export const inconsistentReplicaLayout: Layout = {
+  name: 'InconsistentReplica', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
+  fields: [
+    { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'storeId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const storeStatsLayout: Layout = {
-  name: 'StoreStats', isResponse: false, tableBytes: 140, vtable: [52, 140, 4, 12, 20, 28, 36, 44, 136, 100, 104, 137, 52, 60, 68, 76, 108, 84, 92, 112, 116, 138, 120, 124, 128, 132],
+  name: 'StoreStats', isResponse: false, tableBytes: 144, vtable: [54, 144, 4, 12, 20, 28, 36, 44, 140, 100, 104, 141, 52, 60, 68, 76, 108, 84, 92, 112, 116, 142, 120, 124, 128, 132, 136],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'capacityBytes', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -949,6 +957,7 @@ export const storeStatsLayout: Layout = {
     { path: 'unstableStoreIds', slot: 46, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'stalledReplicas', slot: 48, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => stalledReplicaLayout },
     { path: 'stalledReplicaCount', slot: 50, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'inconsistentReplicas', slot: 52, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => inconsistentReplicaLayout },
   ],
 }
 
@@ -2487,11 +2496,20 @@ export const checkRegionResponseLayout: Layout = {
   ],
 }
 
+export const checkOutcomeLayout: Layout = {
+  name: 'CheckOutcome', isResponse: false, tableBytes: 12, vtable: [8, 12, 8, 4],
+  fields: [
+    { path: 'isComplete', slot: 4, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'differingStoreIds', slot: 6, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const getDigestRequestLayout: Layout = {
-  name: 'GetDigestRequest', isResponse: false, tableBytes: 20, vtable: [8, 20, 4, 12],
+  name: 'GetDigestRequest', isResponse: false, tableBytes: 24, vtable: [10, 24, 4, 12, 20],
   fields: [
     { path: 'regionId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'index', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'outcome', slot: 8, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => checkOutcomeLayout },
   ],
 }
 

@@ -867,6 +867,67 @@ static deserialize(buffer: Uint8Array):StalledReplica {
 }
 }
 
+export class InconsistentReplica {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):InconsistentReplica {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsInconsistentReplica(bb:flatbuffers.ByteBuffer, obj?:InconsistentReplica):InconsistentReplica {
+  return (obj || new InconsistentReplica()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsInconsistentReplica(bb:flatbuffers.ByteBuffer, obj?:InconsistentReplica):InconsistentReplica {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new InconsistentReplica()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+regionId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+storeId():bigint {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
+}
+
+static startInconsistentReplica(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addRegionId(builder:flatbuffers.Builder, regionId:bigint) {
+  builder.addFieldInt64(0, regionId, BigInt('0'));
+}
+
+static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
+  builder.addFieldInt64(1, storeId, BigInt('0'));
+}
+
+static endInconsistentReplica(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createInconsistentReplica(builder:flatbuffers.Builder, regionId:bigint, storeId:bigint):flatbuffers.Offset {
+  InconsistentReplica.startInconsistentReplica(builder);
+  InconsistentReplica.addRegionId(builder, regionId);
+  InconsistentReplica.addStoreId(builder, storeId);
+  return InconsistentReplica.endInconsistentReplica(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):InconsistentReplica {
+  return InconsistentReplica.getRootAsInconsistentReplica(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class StoreStats {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -1020,8 +1081,18 @@ stalledReplicaCount():number|null {
   return offset ? this.bb!.readUint32(this.bb_pos + offset) : null;
 }
 
+inconsistentReplicas(index: number, obj?:InconsistentReplica):InconsistentReplica|null {
+  const offset = this.bb!.__offset(this.bb_pos, 52);
+  return offset ? (obj || new InconsistentReplica()).__init(this.bb!.__indirect(this.bb!.__vector(this.bb_pos + offset) + index * 4), this.bb!) : null;
+}
+
+inconsistentReplicasLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 52);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
 static startStoreStats(builder:flatbuffers.Builder) {
-  builder.startObject(24);
+  builder.startObject(25);
 }
 
 static addStoreId(builder:flatbuffers.Builder, storeId:bigint) {
@@ -1154,6 +1225,22 @@ static startStalledReplicasVector(builder:flatbuffers.Builder, numElems:number) 
 
 static addStalledReplicaCount(builder:flatbuffers.Builder, stalledReplicaCount:number) {
   builder.addFieldInt32(23, stalledReplicaCount, 0);
+}
+
+static addInconsistentReplicas(builder:flatbuffers.Builder, inconsistentReplicasOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(24, inconsistentReplicasOffset, 0);
+}
+
+static createInconsistentReplicasVector(builder:flatbuffers.Builder, data:flatbuffers.Offset[]):flatbuffers.Offset {
+  builder.startVector(4, data.length, 4);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addOffset(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startInconsistentReplicasVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(4, numElems, 4);
 }
 
 static endStoreStats(builder:flatbuffers.Builder):flatbuffers.Offset {

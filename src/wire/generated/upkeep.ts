@@ -264,6 +264,84 @@ static deserialize(buffer: Uint8Array):CheckRegionResponse {
 }
 }
 
+export class CheckOutcome {
+  bb: flatbuffers.ByteBuffer|null = null;
+  bb_pos = 0;
+  __init(i:number, bb:flatbuffers.ByteBuffer):CheckOutcome {
+  this.bb_pos = i;
+  this.bb = bb;
+  return this;
+}
+
+static getRootAsCheckOutcome(bb:flatbuffers.ByteBuffer, obj?:CheckOutcome):CheckOutcome {
+  return (obj || new CheckOutcome()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+static getSizePrefixedRootAsCheckOutcome(bb:flatbuffers.ByteBuffer, obj?:CheckOutcome):CheckOutcome {
+  bb.setPosition(bb.position() + flatbuffers.SIZE_PREFIX_LENGTH);
+  return (obj || new CheckOutcome()).__init(bb.readInt32(bb.position()) + bb.position(), bb);
+}
+
+isComplete():boolean {
+  const offset = this.bb!.__offset(this.bb_pos, 4);
+  return offset ? !!this.bb!.readInt8(this.bb_pos + offset) : false;
+}
+
+differingStoreIds(index: number):bigint|null {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.readUint64(this.bb!.__vector(this.bb_pos + offset) + index * 8) : BigInt(0);
+}
+
+differingStoreIdsLength():number {
+  const offset = this.bb!.__offset(this.bb_pos, 6);
+  return offset ? this.bb!.__vector_len(this.bb_pos + offset) : 0;
+}
+
+static startCheckOutcome(builder:flatbuffers.Builder) {
+  builder.startObject(2);
+}
+
+static addIsComplete(builder:flatbuffers.Builder, isComplete:boolean) {
+  builder.addFieldInt8(0, +isComplete, +false);
+}
+
+static addDifferingStoreIds(builder:flatbuffers.Builder, differingStoreIdsOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(1, differingStoreIdsOffset, 0);
+}
+
+static createDifferingStoreIdsVector(builder:flatbuffers.Builder, data:bigint[]):flatbuffers.Offset {
+  builder.startVector(8, data.length, 8);
+  for (let i = data.length - 1; i >= 0; i--) {
+    builder.addInt64(data[i]!);
+  }
+  return builder.endVector();
+}
+
+static startDifferingStoreIdsVector(builder:flatbuffers.Builder, numElems:number) {
+  builder.startVector(8, numElems, 8);
+}
+
+static endCheckOutcome(builder:flatbuffers.Builder):flatbuffers.Offset {
+  const offset = builder.endObject();
+  return offset;
+}
+
+static createCheckOutcome(builder:flatbuffers.Builder, isComplete:boolean, differingStoreIdsOffset:flatbuffers.Offset):flatbuffers.Offset {
+  CheckOutcome.startCheckOutcome(builder);
+  CheckOutcome.addIsComplete(builder, isComplete);
+  CheckOutcome.addDifferingStoreIds(builder, differingStoreIdsOffset);
+  return CheckOutcome.endCheckOutcome(builder);
+}
+
+serialize():Uint8Array {
+  return this.bb!.bytes();
+}
+
+static deserialize(buffer: Uint8Array):CheckOutcome {
+  return CheckOutcome.getRootAsCheckOutcome(new flatbuffers.ByteBuffer(buffer))
+}
+}
+
 export class GetDigestRequest {
   bb: flatbuffers.ByteBuffer|null = null;
   bb_pos = 0;
@@ -292,8 +370,13 @@ index():bigint {
   return offset ? this.bb!.readUint64(this.bb_pos + offset) : BigInt('0');
 }
 
+outcome(obj?:CheckOutcome):CheckOutcome|null {
+  const offset = this.bb!.__offset(this.bb_pos, 8);
+  return offset ? (obj || new CheckOutcome()).__init(this.bb!.__indirect(this.bb_pos + offset), this.bb!) : null;
+}
+
 static startGetDigestRequest(builder:flatbuffers.Builder) {
-  builder.startObject(2);
+  builder.startObject(3);
 }
 
 static addRegionId(builder:flatbuffers.Builder, regionId:bigint) {
@@ -304,16 +387,13 @@ static addIndex(builder:flatbuffers.Builder, index:bigint) {
   builder.addFieldInt64(1, index, BigInt('0'));
 }
 
+static addOutcome(builder:flatbuffers.Builder, outcomeOffset:flatbuffers.Offset) {
+  builder.addFieldOffset(2, outcomeOffset, 0);
+}
+
 static endGetDigestRequest(builder:flatbuffers.Builder):flatbuffers.Offset {
   const offset = builder.endObject();
   return offset;
-}
-
-static createGetDigestRequest(builder:flatbuffers.Builder, regionId:bigint, index:bigint):flatbuffers.Offset {
-  GetDigestRequest.startGetDigestRequest(builder);
-  GetDigestRequest.addRegionId(builder, regionId);
-  GetDigestRequest.addIndex(builder, index);
-  return GetDigestRequest.endGetDigestRequest(builder);
 }
 
 serialize():Uint8Array {
