@@ -10,7 +10,10 @@ export const stagedRowLimits = {
   valueBytesMax: limits.entryBytesMax - (32 << 10),
 } as const
 
-/** The value limit for the files of a backup. It covers every value that one Raft entry can write, in karst or in a default TiKV. */
+/**
+ * The value limit for the files of a backup. It covers every value that one Raft entry can write, in karst or in a
+ * default TiKV.
+ */
 export const restoredValueBytesMax = limits.entryBytesMax
 
 export interface StagedRowRules {

@@ -247,7 +247,9 @@ export interface StagedFileWriter {
   readonly valuesScratchPath: string | undefined
   /** @param batch  copied and validated: puts in CF default, deletes in CF default and puts in CF write, each kind ascending */
   add(batch: Uint8Array, done: FileDone<undefined>): void
-  /** Adds the rows of the SST file at `scratchPath`, while the file stays within `bytesMax`. The last step deletes it. */
+  /**
+   * Adds the rows of the SST file at `scratchPath`, while the file stays within `bytesMax`. The last step deletes it.
+   */
   convert(file: TikvFile, bytesMax: number, done: FileDone<ConversionStep<TikvRange>>): void
   /** Adds the rows of ImportSST write batches: all of them, or none if the file might exceed `bytesMax`. */
   addBatches(

@@ -34,7 +34,7 @@ const Job = {
   AddBackup: 7,
   Check: 8,
 } as const
-/** `writers` has the threads for each priority of a staged file. Threads 0 and 1 have the process's scheduling priority. */
+/** `writers` has the threads for each priority of a staged file. Threads 0 and 1 are not niced. */
 const Thread = { Ingest: 0, Read: 2, writers: [[3, 4], [5, 6], [1]] } as const
 /** A check queues parts of about this size in all, and at most this many. */
 const checkedBytes = 16 << 20

@@ -1,7 +1,10 @@
 import type { RegionId, StoreId } from '../common/ids.js'
 import type { HealthProblem, StoreHealth } from '../wire/messages.js'
 
-/** One problem for each region whose replicas differ. All its replicas report that, and a store that is away may be out of date. */
+/**
+ * One problem for each region whose replicas differ. All its replicas report that, and a store that is away may be out
+ * of date.
+ */
 export function inconsistentRegions(stores: readonly StoreHealth[]): readonly HealthProblem[] {
   const regions = new Map<RegionId, Set<StoreId>>()
   for (const { stats } of stores.filter(({ liveness }) => liveness === 'up')) {

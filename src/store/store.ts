@@ -206,10 +206,7 @@ class Store implements StoreApi {
       disk: this.#disk,
       markDirty,
       takerOf: source => this.#merges.takerOf(source),
-      onIngested: peer => {
-        this.checks.schedule.add(peer)
-        if (peer.isLeader) this.#splitChecker.note(peer)
-      },
+      onIngested: peer => this.#onIngested(peer),
       write: (...call) => {
         this.write(...call)
       },
@@ -655,6 +652,11 @@ class Store implements StoreApi {
     this.#hibernation.heard(peer, envelope)
     this.#turn.lazyFollowers.onMessage(peer, envelope.message)
     if (peer.damaged.size > damaged) this.#heartbeats.changed(peer)
+  }
+
+  #onIngested(peer: Peer): void {
+    this.checks.schedule.add(peer)
+    if (peer.isLeader) this.#splitChecker.note(peer)
   }
 
   #onInstalled(peer: Peer): void {

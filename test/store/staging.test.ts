@@ -60,7 +60,9 @@ class Staging extends Stores {
     return prepared.value
   }
 
-  /** Ingests a row while a follower is down, and restarts that follower. It then needs the file for a committed entry. */
+  /**
+   * Ingests a row while a follower is down, and restarts that follower. It then needs the file for a committed entry.
+   */
   ingestWithout(store: number, records: Uint8Array): void {
     this.kill(this.on(store))
     const prepared = this.prepare(records)

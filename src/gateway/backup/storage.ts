@@ -7,7 +7,10 @@ export interface DownloadOptions {
   readonly bytesMax: number
   /** A file with another SHA-256 fails the download. */
   readonly sha256?: Uint8Array
-  /** Awaited before each chunk is written, to limit the rate and reserve space. @param offset  the chunk's position in the file */
+  /**
+   * Awaited before each chunk is written, to limit the rate and reserve space.
+   * @param offset  the chunk's position in the file
+   */
   readonly pace?: (bytes: number, offset: number) => Promise<void> | undefined
 }
 

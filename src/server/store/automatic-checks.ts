@@ -15,8 +15,9 @@ export interface AutomaticChecksPorts {
 const checkMsMax = 600_000
 
 /**
- * Requests the consistency checks that are due (store/health/check-schedule.ts), one at a time, and only while the store has rested from
- * its digests. @returns the function to call about once a second
+ * Requests the consistency checks that are due (store/health/check-schedule.ts), one at a time, and only while the
+ * store has rested from its digests.
+ * @returns the function to call about once a second
  */
 export function automaticChecks({ env, store, digests, channelTo }: AutomaticChecksPorts): () => void {
   let isRunning = false

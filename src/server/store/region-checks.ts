@@ -142,7 +142,10 @@ export class RegionChecks {
     return replicas
   }
 
-  /** Every replica records the outcome, so that a leader change loses neither a difference nor the need for another check. */
+  /**
+   * Every replica records the outcome, so that a leader change loses neither a difference nor the need for another
+   * check.
+   */
   #announce(regionId: RegionId, index: LogIndex, replicas: readonly ReplicaVerdict[]): void {
     const { checks, channelTo, storeId: own } = this.#place
     const outcome = {

@@ -9,7 +9,10 @@ import type { VersionBook } from './version-book.js'
 
 const timeoutMs = 3_000
 
-/** Runs consistency checks during the faults, beside the automatic ones. RegionAudit verifies that replicas are equal, so any reported difference is false. */
+/**
+ * Runs consistency checks during the faults, beside the automatic ones. RegionAudit verifies that replicas are equal, so
+ * any reported difference is false.
+ */
 export class RegionChecker {
   readonly #random: SimRandom
   readonly #channel: (address: string) => RpcChannel

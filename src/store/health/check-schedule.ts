@@ -38,8 +38,9 @@ const epochSumOf = ({ epoch }: Region): number => epoch.confVer + epoch.version
 const phaseOf = (id: RegionId): number => (id * 0.618_033_988_749_895) % 1
 
 /**
- * Remembers which regions need a consistency check, and which have replicas that differ. Every replica keeps this, in one record of its
- * store's Raft log, so it survives leader changes and restarts. A region stays pending until a complete check is reported.
+ * Remembers which regions need a consistency check, and which have replicas that differ. Every replica keeps this, in
+ * one record of its store's Raft log, so it survives leader changes and restarts. A region stays pending until a
+ * complete check is reported.
  */
 export class CheckSchedule {
   readonly #shared: StoreShared
@@ -95,8 +96,8 @@ export class CheckSchedule {
   }
 
   /**
-   * Takes the check that has been due for longest. A follower waits longer than a leader, so it requests a check only if its leader does
-   * not know of the need, as after a Raft snapshot.
+   * Takes the check that has been due for longest. A follower waits longer than a leader, so it requests a check only
+   * if its leader does not know of the need, as after a Raft snapshot.
    */
   takeDue(): DueCheck | undefined {
     const { env, peers, config, deps } = this.#shared
@@ -128,12 +129,15 @@ export class CheckSchedule {
     if (this.#isChanged && nowMs >= this.#nextSaveMs) this.#save(nowMs)
   }
 
-  /** Adds the regions whose turn has come. It depends only on the id and the wall clock, so all replicas agree on it. */
+  /**
+   * Adds the regions whose turn has come. It depends only on the id and the wall clock, so all replicas agree on it.
+   */
   #noteTurns(): void {
     const { env, peers, config } = this.#shared
     const [periodMs, wallMs] = [config.consistencyCheckMs, Math.floor(env.clock.wallMs())]
     const sinceMs = this.#scannedWallMs
-    // All stores search at the same wall times. A replica that marked a region long after the others would have it checked twice.
+    // All stores search at the same wall times. A replica that marked a region long after the others would have it
+    // checked twice.
     const stepMs = Math.max(1, periodMs / scansPerPeriod)
     if (Math.floor(wallMs / stepMs) === Math.floor(sinceMs / stepMs)) return
     this.#scannedWallMs = wallMs
@@ -145,7 +149,10 @@ export class CheckSchedule {
     }
   }
 
-  /** After a change of the region's members or range, forgets the replicas that were removed, and checks the region again. */
+  /**
+   * After a change of the region's members or range, forgets the replicas that were removed, and checks the region
+   * again.
+   */
   #follow(id: RegionId, difference: Difference): void {
     const peer = this.#shared.peers.get(id)
     const region = peer?.region

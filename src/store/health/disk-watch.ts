@@ -31,7 +31,9 @@ interface ClaimTotals {
   unwrittenBytes: number
 }
 
-/** Disk space for files outside the engine, reserved before they are written: an upload, or an incoming Raft snapshot. */
+/**
+ * Disk space for files outside the engine, reserved before they are written: an upload, or an incoming Raft snapshot.
+ */
 export class SpaceClaim {
   readonly #totals: ClaimTotals
   #bytes = 0
@@ -59,7 +61,8 @@ export class SpaceClaim {
 
 /**
  * Admission control for disk space. A leader rejects writes when its own disk is full or a majority of the region would lack
- * space. A store that is nearly out of space also refuses entries from other leaders. Claims and staged files count as used space.
+ * space. A store that is nearly out of space also refuses entries from other leaders. Claims and staged files count as
+ * used space.
  */
 export class DiskWatch {
   readonly #storeId: StoreId
@@ -158,7 +161,10 @@ export class DiskWatch {
     return new SpaceClaim(this.#claims)
   }
 
-  /** The space that a claim can take. It is measured anew, because the last sample lacks what was written or ingested since. */
+  /**
+   * The space that a claim can take. It is measured anew, because the last sample lacks what was written or ingested
+   * since.
+   */
   unclaimedBytes(): number {
     return this.#freeOf(this.#measure?.() ?? this.#own, this.sealed.bytes)
   }

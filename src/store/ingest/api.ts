@@ -31,7 +31,10 @@ export interface FileUpload {
    * @param writtenBytes  how much of that is on the disk already
    */
   reserveScratch(bytes: number, writtenBytes: number, done: Done<undefined>): void
-  /** Adds packed records (`StagedFileWriter.add`). They must stay unchanged until `done`, which waits for the rate limit. */
+  /**
+   * Adds packed records (`StagedFileWriter.add`). They must stay unchanged until `done`, which waits for the rate
+   * limit.
+   */
   add(records: Uint8Array, done: Done<undefined>): void
   /** Adds the rows of ImportSST write batches. `done` waits for the store's rate limit. */
   addBatches(input: WriteBatches, done: Done<WrittenRows>): void

@@ -134,7 +134,10 @@ export class FileFetches {
     copy(emptyBytes)
   }
 
-  /** Requests a page. Preparations share a few slots, so that they cannot fill the connection or the source's read queue. */
+  /**
+   * Requests a page. Preparations share a few slots, so that they cannot fill the connection or the source's read
+   * queue.
+   */
   #read(
     transfer: Transfer,
     source: StoreId,

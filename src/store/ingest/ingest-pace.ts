@@ -14,8 +14,8 @@ interface Debt {
 }
 
 /**
- * Rate-limits the rows that a store stages (`import.max-bytes-per-sec`), with a token bucket that serves the highest priority first.
- * Foreground requests and a compaction backlog lower the rate.
+ * Rate-limits the rows that a store stages (`import.max-bytes-per-sec`), with a token bucket that serves the highest
+ * priority first. Foreground requests and a compaction backlog lower the rate.
  */
 export class IngestPace {
   readonly #shared: StoreShared

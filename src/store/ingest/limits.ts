@@ -21,7 +21,10 @@ export const ingestLimits = {
   spaceWaitMs: 5_000,
   /** The most rows that a conversion writes without checking its space, its rate and its cancellation. */
   conversionStepBytes: 32 << 20,
-  /** The pages that a store requests from another at a time to prepare ingests. A committed entry's page waits behind them. */
+  /**
+   * The pages that a store requests from another at a time to prepare ingests. A committed entry's page waits behind
+   * them.
+   */
   preparePagesMax: 8,
   /** The size of a page that is copied between stores, or written through the Raft log. */
   pageBytes: 512 << 10,
@@ -53,7 +56,10 @@ export const busy = (reason: string, backoffMs: number = ingestLimits.retryMs): 
   reason,
   backoffMs,
 })
-/** A ServerIsBusy error whose backoff is too long for the gateway to retry by itself, because the client has to restart the file. */
+/**
+ * A ServerIsBusy error whose backoff is too long for the gateway to retry by itself, because the client has to restart
+ * the file.
+ */
 export const startAgain = (reason: string): ServerError => busy(reason, 3_000)
 export const invalid = (reason: string, code?: RefusalCode): ServerError => ({
   kind: 'InvalidArgument',

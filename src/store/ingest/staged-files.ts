@@ -140,7 +140,10 @@ export class StagedFiles {
     held.isSpent = isSpent
   }
 
-  /** Gives up the files that are kept only for lagging replicas. @returns the size of all files that are about to be removed */
+  /**
+   * Gives up the files that are kept only for lagging replicas.
+   * @returns the size of all files that are about to be removed
+   */
   releaseSpent(): number {
     let bytes = 0
     for (const held of this.#byName.values()) {

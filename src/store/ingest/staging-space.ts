@@ -28,9 +28,10 @@ interface Request extends SpaceNeed {
 const claimed = (holders: readonly SpaceHolder[]): number => holders.reduce((sum, { claim }) => sum + claim.bytes, 0)
 
 /**
- * Grants disk space to uploads, within the free space and `import.max-staged-size`. Requests are served by priority, and then by the age
- * of their upload. The first one waits if other uploads may free enough. Those that rank below it get nothing meanwhile, and are aborted
- * if it needs their space. Uploads that would each fit alone therefore never all fail.
+ * Grants disk space to uploads, within the free space and `import.max-staged-size`. Requests are served by priority,
+ * and then by the age of their upload. The first one waits if other uploads may free enough. Those that rank below it
+ * get nothing meanwhile, and are aborted if it needs their space. Uploads that would each fit alone therefore never all
+ * fail.
  */
 export class StagingSpace {
   readonly #shared: StoreShared
@@ -82,8 +83,8 @@ export class StagingSpace {
   }
 
   /**
-   * The error for an upload when other writers have taken the space that it relies on: clients, compactions, or another process.
-   * They may take half of the margin, so that a claim of all the spare space survives a few writes.
+   * The error for an upload when other writers have taken the space that it relies on: clients, compactions, or another
+   * process. They may take half of the margin, so that a claim of all the spare space survives a few writes.
    */
   lowSpaceRefusal(): Extract<ServerError, { kind: 'DiskFull' }> | undefined {
     const { capacityBytes, availableBytes } = this.#disk.space

@@ -160,7 +160,8 @@ export class Upload implements FileUpload, SpaceHolder {
   }
 
   /**
-   * Writes rows whose size is not known in advance, such as those of a compressed file. Each step stays within the claim.
+   * Writes rows whose size is not known in advance, such as those of a compressed file. Each step stays within the
+   * claim.
    * @param neededBytes  the least size that the rows must be allowed to reach
    * @param stepBytes  how much a step should add
    */

@@ -71,8 +71,11 @@ await t.test(
         epoch: region.epoch,
         peer: region.peers.find(peer => peer.storeId === storeId)!,
       })
-      await c.sleep(delayMs + 60_000)
-      t.same([await problems(c), total(c, 'store_regions_inconsistent'), total(c, 'store_checks_pending')], [[], 0, 0])
+      await c.until('the end of the problem', async () => (await problems(c)).length === 0, 30_000)
+      t.ok(total(c, 'store_checks_pending') > 0, 'the new replica is checked')
+      await c.sleep(delayMs)
+      await c.until('the check', () => total(c, 'store_checks_pending') === 0, 2 * delayMs)
+      t.same([await problems(c), total(c, 'store_regions_inconsistent')], [[], 0])
     }),
 )
 
