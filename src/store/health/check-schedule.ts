@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
-import { regionId, storeId } from '../../common/ids.js'
-import type { RegionId, StoreId } from '../../common/ids.js'
+import { peerId, regionId } from '../../common/ids.js'
+import type { PeerId, RegionId } from '../../common/ids.js'
 import type { Region } from '../../common/region.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { CheckOutcome, InconsistentReplica } from '../../wire/maintenance-messages.js'
@@ -27,7 +27,8 @@ interface Pending {
 }
 
 interface Difference {
-  storeIds: readonly StoreId[]
+  /** By peer id, because a rebuilt replica may be on the same store. */
+  peerIds: readonly PeerId[]
   /** The sum of the epoch's two numbers when the region was last seen, which grows with any change. */
   epochSum: number
 }
@@ -86,8 +87,8 @@ export class CheckSchedule {
     if (region === undefined) return
     const pending = this.#pending.get(id)
     this.#isChanged ||= pending !== undefined || differingStoreIds.length > 0 || this.#differences.has(id)
-    if (differingStoreIds.length > 0)
-      this.#differences.set(id, { storeIds: [...differingStoreIds], epochSum: epochSumOf(region) })
+    const peerIds = region.peers.filter(({ storeId }) => differingStoreIds.includes(storeId)).map(one => one.peerId)
+    if (peerIds.length > 0) this.#differences.set(id, { peerIds, epochSum: epochSumOf(region) })
     else if (isComplete) this.#differences.delete(id)
     if (pending === undefined) return
     if (isComplete && index > pending.index) this.#pending.delete(id)
@@ -159,14 +160,18 @@ export class CheckSchedule {
     if (region !== undefined && epochSumOf(region) === difference.epochSum) return
     this.#isChanged = true
     this.add(peer)
-    difference.storeIds = difference.storeIds.filter(store => region?.peers.some(one => one.storeId === store))
-    if (region === undefined || difference.storeIds.length === 0) this.#differences.delete(id)
+    difference.peerIds = difference.peerIds.filter(known => region?.peers.some(one => one.peerId === known))
+    if (region === undefined || difference.peerIds.length === 0) this.#differences.delete(id)
     else difference.epochSum = epochSumOf(region)
   }
 
   get inconsistentReplicas(): readonly InconsistentReplica[] {
     return [...this.#differences]
-      .flatMap(([id, { storeIds }]) => storeIds.map(store => ({ regionId: id, storeId: store })))
+      .flatMap(([id, { peerIds }]) =>
+        (this.#shared.peers.get(id)?.region?.peers ?? [])
+          .filter(one => peerIds.includes(one.peerId))
+          .map(({ storeId }) => ({ regionId: id, storeId })),
+      )
       .slice(0, reportedMax)
   }
 
@@ -179,9 +184,9 @@ export class CheckSchedule {
     const writer = new ByteWriter('wide').u8(recordVersion).uint(Math.max(0, this.#scannedWallMs))
     writer.uint(this.#pending.size)
     for (const [id, { index }] of this.#pending) writer.uint(id).uint(index)
-    for (const [id, { epochSum, storeIds }] of this.#differences) {
-      writer.uint(id).uint(epochSum).uint(storeIds.length)
-      for (const store of storeIds) writer.uint(store)
+    for (const [id, { epochSum, peerIds }] of this.#differences) {
+      writer.uint(id).uint(epochSum).uint(peerIds.length)
+      for (const peer of peerIds) writer.uint(peer)
     }
     const [batch, record] = [log.batch(), writer.finish()]
     batch.state(storeRecord, LogStateKind.Checks, record)
@@ -200,8 +205,8 @@ export class CheckSchedule {
       this.#pending.set(regionId(reader.uint()), { index: reader.uint(), sinceMs, attempts: 0 })
     while (!reader.isAtEnd) {
       const [id, epochSum] = [regionId(reader.uint()), reader.uint()]
-      const storeIds = Array.from({ length: reader.uint() }, () => storeId(reader.uint()))
-      this.#differences.set(id, { epochSum, storeIds })
+      const peerIds = Array.from({ length: reader.uint() }, () => peerId(reader.uint()))
+      this.#differences.set(id, { epochSum, peerIds })
     }
   }
 }
