@@ -255,7 +255,7 @@ export class RocksIngestFiles implements IngestFiles {
     const next = (): void => {
       const { file, part } = parts[started++]!
       pending++
-      this.#run(Thread.Read, Job.Check, [partField(part), numbers(bytes)], result => {
+      this.#run(Thread.writers[1][0], Job.Check, [partField(part), numbers(bytes)], result => {
         pending--
         if (!result.ok) failure ??= { file, error: result.error }
         if (failure === undefined && started < parts.length) next()
