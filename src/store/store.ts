@@ -185,9 +185,7 @@ class Store implements StoreApi {
       finish: (peer, responses) => {
         this.#turn.finish(peer, responses)
       },
-      onInstalled: peer => {
-        this.#onInstalled(peer)
-      },
+      onInstalled: peer => this.#onInstalled(peer),
     })
     const arrivals: SnapshotArrivals = new SnapshotArrivals({
       shared,
