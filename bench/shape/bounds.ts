@@ -15,8 +15,9 @@ export interface Shape {
 
 /** What a row cost the store's process. */
 export interface Cost {
-  /** Through files and sockets. */
+  /** By all read calls: from tables, the Raft log, the program's own files and some sockets. */
   readonly readBytes: number
+  /** To the store's folder: tables, the Raft log and the engine's metadata. */
   readonly writtenBytes: number
   /** The part of `writtenBytes` that is the output of compactions. */
   readonly compactedBytes: number

@@ -16,6 +16,8 @@ export class FolderWatch {
   /** The size of the engine's tables, with those that a compaction is still writing. */
   tableBytes = 0
   tablesCreated = 0
+  /** The bytes added to the engine's MANIFEST, OPTIONS and LOG files. */
+  metadataWrittenBytes = 0
   tableChangedAtMs = performance.now()
   readonly #folders: readonly string[]
   readonly #watchers: readonly FSWatcher[]
@@ -49,16 +51,21 @@ export class FolderWatch {
     const before = this.#names.get(path)
     const now = stat?.isFile() === true ? { inode: stat.ino, bytes: stat.size } : undefined
     if (before?.inode === now?.inode && before?.bytes === now?.bytes) return
+    this.#count(path, (now?.bytes ?? 0) - (before?.bytes ?? 0), before === undefined)
     if (before !== undefined) this.#unlink(before.inode)
     if (now === undefined) this.#names.delete(path)
     else {
       this.#names.set(path, now)
       this.#link(now.inode, now.bytes)
     }
+  }
+
+  #count(path: string, addedBytes: number, isNew: boolean): void {
+    if (/\/db\/(MANIFEST-\d+|OPTIONS-\d+|LOG)$/.test(path)) this.metadataWrittenBytes += Math.max(0, addedBytes)
     if (!/\/db\/\d+\.sst$/.test(path)) return
-    this.tableBytes += (now?.bytes ?? 0) - (before?.bytes ?? 0)
+    this.tableBytes += addedBytes
     this.tableChangedAtMs = performance.now()
-    if (before === undefined) this.tablesCreated++
+    if (isNew) this.tablesCreated++
   }
 
   #link(inode: number, bytes: number): void {

@@ -45,4 +45,4 @@ export const defaultTimers: Settings = {
  * The store has no work left once no table has changed for this long. That is above the longest delay under
  * `fastTimers`: 60 region heartbeats before a cleared range is compacted.
  */
-export const quietMs = 8_000
+export const quietMs = 10_000

@@ -134,7 +134,7 @@ export class ScaledStore {
   async measure(work: () => Promise<void>): Promise<Cost> {
     const [child, folder] = [this.#child, this.#folder!]
     folder.rescan()
-    const { bytes, tablesCreated } = folder
+    const { bytes, tablesCreated, metadataWrittenBytes } = folder
     folder.peakBytes = bytes
     await this.probe('takeStallMs')
     const before = await this.#totals()
@@ -146,7 +146,7 @@ export class ScaledStore {
     folder.rescan()
     return {
       readBytes: grown('readBytes'),
-      writtenBytes: grown('writtenBytes'),
+      writtenBytes: grown('writtenBytes') + folder.metadataWrittenBytes - metadataWrittenBytes,
       compactedBytes: grown('compactedBytes'),
       extraDiskBytes: folder.peakBytes - bytes,
       tablesWritten: folder.tablesCreated - tablesCreated,
@@ -156,16 +156,14 @@ export class ScaledStore {
     }
   }
 
-  /** The bytes are those of the process's read and write calls, so they do not depend on the page cache. */
+  /** No figure depends on the page cache. `writtenBytes` lacks the engine's metadata, which the folder watch counts. */
   async #totals(): Promise<Totals> {
-    const { tableBytes } = await this.probe('stats')
+    const { flushed, ingested, compactionWritten } = (await this.probe('stats')).tableBytes!
     const pid = this.#child!.pid!
-    const io = readFileSync(`/proc/${pid}/io`, 'utf8')
-    const counter = (name: string): number => Number(new RegExp(`^${name}: (\\d+)`, 'm').exec(io)![1])
     return {
-      readBytes: counter('rchar'),
-      writtenBytes: counter('wchar'),
-      compactedBytes: tableBytes!.compactionWritten,
+      readBytes: Number(/^rchar: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1]),
+      writtenBytes: flushed + ingested + compactionWritten + (await this.probe('logAppendedBytes')),
+      compactedBytes: compactionWritten,
       cpuSeconds: cpuSeconds(pid),
     }
   }

@@ -4,7 +4,7 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Cf, type Engine, type EngineStats } from '../../src/engine/api.js'
+import { Cf, type Engine, type EngineStats, type RaftLog } from '../../src/engine/api.js'
 import { afterVersions } from '../../src/mvcc/keys.js'
 import { LiveConfig } from '../../src/server/config/live.js'
 import { mustLoadConfig } from '../../src/server/config/load.js'
@@ -26,6 +26,7 @@ const values = mustLoadConfig(storeSchema, { flags: {}, keys: JSON.parse(process
 const config = new LiveConfig(values)
 const settings = storeSettings(values)
 let engine: Engine
+let raftLog: RaftLog
 let node: StoreNode
 
 const fromHex = (key: string): Uint8Array => Buffer.from(key, 'hex')
@@ -34,6 +35,7 @@ const fromHex = (key: string): Uint8Array => Buffer.from(key, 'hex')
 const probes = {
   canIngest: (): boolean => node.store!.supports('sstIngest') && node.store!.supports('kilobyteValues'),
   stats: (): EngineStats => engine.stats(),
+  logAppendedBytes: (): number => raftLog.space.appendedBytes,
   metric: (name: string): number => node.store!.metrics()[name]!,
   configure: (changes: Settings): void => config.set(changes, false),
   /** The longest stall since the last call. */
@@ -83,6 +85,7 @@ const exitCode = await runNode({
       openStorage: async (_env, onDiskError) => {
         const storage = await openStoreOnDisk(settings.dataDir, { ...settings, scale }, onDiskError)
         engine = storage.engine
+        raftLog = storage.raftLog
         return storage
       },
     })),
