@@ -104,7 +104,9 @@ class PurgeFilterFactory : public rocksdb::CompactionFilterFactory {
   const std::shared_ptr<rocksdb::CompactionFilterFactory> others_;
 };
 
-/** The size that automatic compactions give the files of a level this large. It grows from the third level in use on. */
+/**
+ * The size that automatic compactions give the files of a level this large. It grows from the third level in use on.
+ */
 uint64_t FileBytesFor(const rocksdb::Options& options, uint64_t levelBytes) {
   uint64_t fileBytes = options.target_file_size_base;
   const auto growth = static_cast<uint64_t>(options.max_bytes_for_level_multiplier);
@@ -194,7 +196,8 @@ rocksdb::Status StepPlanner::Run(const CompactionStep& step, std::vector<uint64_
   rocksdb::DB* db = engine_->db();
   rocksdb::ColumnFamilyHandle* family = engine_->families()[family_];
   const rocksdb::Options familyOptions = db->GetOptions(family);
-  // An automatic compaction of level 0 is due, and goes first. If it found its output level busy, it would compact within level 0.
+  // An automatic compaction of level 0 is due, and goes first. If it found its output level busy, it would compact
+  // within level 0.
   if (step.level > 0 && tree_->levels[0].size() >= static_cast<size_t>(familyOptions.level0_file_num_compaction_trigger)) {
     return rocksdb::Status::Aborted();
   }
@@ -214,7 +217,8 @@ rocksdb::Status StepPlanner::Run(const CompactionStep& step, std::vector<uint64_
   options.max_subcompactions = 1;
   rocksdb::Status status;
   rocksdb::CompactionJobInfo job;
-  // A compaction lowers the priority of its thread for good. The caller keeps its own, because its flushes hold up writers.
+  // A compaction lowers the priority of its thread for good. The caller keeps its own, because its flushes hold up
+  // writers.
   std::thread([&] {
     runningStep = &running;
     status = db->CompactFiles(options, family, inputs, static_cast<int>(step.outputLevel), -1, nullptr, &job);

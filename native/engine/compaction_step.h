@@ -80,7 +80,9 @@ class StepPlanner {
 /** Whether a step failed only because other work had its files. It may succeed on a new listing. */
 bool IsBusy(const rocksdb::Status& status);
 
-/** Cuts the outputs of steps. RocksDB cuts those of its own compactions in a similar way, but not those of CompactFiles. */
+/**
+ * Cuts the outputs of steps. RocksDB cuts those of its own compactions in a similar way, but not those of CompactFiles.
+ */
 std::shared_ptr<rocksdb::SstPartitionerFactory> NewStepPartitionerFactory();
 
 /** Filters purges. @param others  filters all other compactions; may be null */

@@ -49,6 +49,7 @@ void GarbagePass::Run(const Rules& rules, const std::function<bool()>& mustYield
   now_ = static_cast<uint64_t>(std::time(nullptr));
   lookupsLeft_ = kLookupsPerPass;
   values_ = nullptr;
+  hasFailed_ = false;
   while (!mustYield() && StepPlanner(engine_, family_).PurgeSome().ok()) {
   }
   std::optional<StepPlanner> planner(std::in_place, engine_, family_);
@@ -60,7 +61,7 @@ void GarbagePass::Run(const Rules& rules, const std::function<bool()>& mustYield
     bool hasChanged = false;
     for (const TableFile& file : planner->tree().levels[level]) {
       if (file.largest < from || file.properties == nullptr) continue;
-      if (mustYield()) return;
+      if (hasFailed_ || mustYield()) return;
       hasChanged = Visit(*planner, level, file, &from);
       if (hasChanged) break;
     }
@@ -79,27 +80,22 @@ void GarbagePass::ForgetReplacedFiles(const FileTree& tree) {
   states_ = std::move(kept);
 }
 
-/** @param from  set to where the pass goes on in this level @returns whether it tried a step, which outdates the listing */
+/**
+ * @param from  set to where the pass goes on in this level @returns whether it tried a step, which outdates the listing
+ */
 bool GarbagePass::Visit(const StepPlanner& planner, size_t level, const TableFile& file, std::string* from) {
   std::optional<CompactionStep> step = level < planner.tree().bottom() ? PlanMove(planner, level, file) : std::nullopt;
   const bool isMoving = step.has_value();
   if (!isMoving && level > 0 && IsWorthRewriting(file)) step = planner.Rewrite(level, {&file, &file + 1});
-  if (!step.has_value()) {
-    if (lookupsLeft_ == 0 || !IsWorthSweeping(planner.tree(), level, file)) return false;
-    FileState& state = states_[file.number];
-    if (state.sweepFrom.empty()) state.sweepBeganAtMs = rules_.horizonMs;
-    // Other failures are damage, which reads and compactions report.
-    if (SweepObsoleteKeys(engine_, file, &state.sweepFrom, &lookupsLeft_).IsIncomplete()) {
-      lookupsLeft_ = 0;
-    } else {
-      state.sweepFrom.clear();
-      state.sweptAtMs = state.sweepBeganAtMs;
-    }
+  if (!step.has_value() || states_[file.number].isStuck) {
+    if (lookupsLeft_ > 0 && IsWorthSweeping(planner.tree(), level, file)) Sweep(file);
     return false;
   }
   std::vector<uint64_t> outputs;
   const bool isCut = isMoving && step->kind == CompactionStep::kRewrite;
-  const bool isOk = planner.Run(*step, &outputs).ok();
+  const rocksdb::Status status = planner.Run(*step, &outputs);
+  states_[file.number].isStuck = status.IsCorruption();
+  hasFailed_ = status.IsIOError();
   for (const uint64_t number : outputs) {
     FileState& state = states_[number];
     state.isMoving = isMoving;
@@ -107,17 +103,35 @@ bool GarbagePass::Visit(const StepPlanner& planner, size_t level, const TableFil
     state.filteredAtMs = rules_.horizonMs;
   }
   // The pieces of a cut are visited next. After a failure, the next pass tries again.
-  if (!isCut || !isOk) *from = step->largest + '\0';
+  if (!isCut || !status.ok()) *from = step->largest + '\0';
   return true;
+}
+
+void GarbagePass::Sweep(const TableFile& file) {
+  FileState& state = states_[file.number];
+  if (!state.sweep.has_value()) {
+    state.sweep.emplace();
+    state.sweepBeganAtMs = rules_.horizonMs;
+  }
+  // Other failures are damage, which reads and compactions report.
+  if (SweepObsoleteKeys(engine_, file, &*state.sweep, &lookupsLeft_).IsIncomplete()) {
+    lookupsLeft_ = 0;
+    return;
+  }
+  state.sweptAtMs = state.sweepBeganAtMs;
+  state.sweepPauseSeconds = std::clamp<uint64_t>(2 * state.sweepPauseSeconds, rules_.versionRestSeconds + 1, uint64_t{1} << 33);
+  state.sweepAgainAt = state.sweep->hasReported ? now_ + state.sweepPauseSeconds : UINT64_MAX;
+  state.sweep.reset();
 }
 
 std::optional<CompactionStep> GarbagePass::PlanMove(const StepPlanner& planner, size_t level, const TableFile& file) {
   if (DeadOf(planner.tree(), level, file).IsNothing()) return std::nullopt;
-  CompactionStep move = planner.Move(level, {&file, &file + 1});
-  // Files that are tied together are judged once, at the first of them that has dead rows.
-  for (const TableFile* earlier = &file; earlier-- > move.upper.begin();) {
-    if (!DeadOf(planner.tree(), level, *earlier).IsNothing()) return std::nullopt;
+  // Files that share keys move together. They are judged once, at the first of them that has dead rows.
+  const TableFile* const first = planner.tree().Level(level).begin();
+  for (const TableFile* one = &file; level > 0 && one != first && one[-1].largest >= one->smallest; --one) {
+    if (!DeadOf(planner.tree(), level, one[-1]).IsNothing()) return std::nullopt;
   }
+  CompactionStep move = planner.Move(level, {&file, &file + 1});
   // Neighbours above the same lower files share the cost of rewriting those.
   while (!move.lower.empty() && move.upper.end() != planner.tree().Level(level).end()) {
     const TableFile& next = *move.upper.end();
@@ -223,7 +237,9 @@ bool GarbagePass::IsWorthSweeping(const FileTree& tree, size_t level, const Tabl
   if (family_ != kFamilyWrite || !HasRested(file, rules_.versionRestSeconds)) return false;
   const VersionNotes notes = VersionNotesOf(file);
   if (notes.counts.rows == 0 || (level == tree.bottom() && notes.counts.hidden == 0)) return false;
-  const uint64_t sweptAtMs = states_[file.number].sweptAtMs;
+  const FileState& state = states_[file.number];
+  if (state.sweep.has_value() || now_ >= state.sweepAgainAt) return true;
+  const uint64_t sweptAtMs = state.sweptAtMs;
   if (sweptAtMs > notes.counts.newestMs || sweptAtMs == rules_.horizonMs) return false;
   const auto rows = static_cast<double>(notes.counts.rows);
   const double due = notes.ShareHiddenBetween(sweptAtMs, rules_.horizonMs);
@@ -240,7 +256,10 @@ bool GarbagePass::IsWorthSweeping(const FileTree& tree, size_t level, const Tabl
   return level == 0 || (isQuiet_ && !engine_->files().ExistedAtOpen(file)) || MayFreeManyLongValues(file, rows);
 }
 
-/** A commit record does not have the size of its long value. Dead ones are assumed to be the largest of the file's range. */
+/**
+ * A commit record does not have the size of its long value. Dead ones are assumed to be the largest of the file's
+ * range.
+ */
 bool GarbagePass::MayFreeManyLongValues(const TableFile& file, double deadRows) {
   if (deadRows == 0) return false;
   if (values_ == nullptr) values_ = engine_->files().Current(kFamilyDefault);

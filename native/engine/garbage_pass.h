@@ -13,6 +13,7 @@
 #include <string>
 #include <unordered_map>
 
+#include "../mvcc/version_sweep.h"
 #include "compaction_step.h"
 
 namespace karst {
@@ -45,14 +46,20 @@ class GarbagePass {
     std::optional<uint64_t> rangeDeletedBytes;
     /** Its keys that have obsolete versions in any file, from a sample. */
     std::optional<uint64_t> obsoleteKeys;
-    std::string sweepFrom;
+    /** A step of it has met a damaged block. */
+    bool isStuck = false;
+    std::optional<SweepProgress> sweep;
     /** The horizons at which its current sweep and its last complete one began. */
     uint64_t sweepBeganAtMs = 0;
     uint64_t sweptAtMs = 0;
+    /** The store skips keys whose region is changing. So sweeps repeat, ever more rarely, until one reports nothing. */
+    uint64_t sweepAgainAt = UINT64_MAX;
+    uint64_t sweepPauseSeconds = 0;
   };
   struct Dead;
 
   bool Visit(const StepPlanner& planner, size_t level, const TableFile& file, std::string* from);
+  void Sweep(const TableFile& file);
   std::optional<CompactionStep> PlanMove(const StepPlanner& planner, size_t level, const TableFile& file);
   bool IsWorthMoving(const StepPlanner& planner, const CompactionStep& step);
   Dead DeadOf(const FileTree& tree, size_t level, const TableFile& file);
@@ -71,6 +78,8 @@ class GarbagePass {
   /** The listing at the start of the previous pass, and whether it is still current. */
   std::weak_ptr<const FileTree> lastTree_;
   bool isQuiet_ = false;
+  /** A step has failed to write, as further ones would. */
+  bool hasFailed_ = false;
   uint64_t lookupsLeft_ = 0;
   /** The files of CF default, listed when a pass over CF write first needs them. */
   std::shared_ptr<const FileTree> values_;

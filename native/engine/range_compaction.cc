@@ -54,7 +54,12 @@ rocksdb::Status RangeCompaction::MoveDown(const StepPlanner& planner, const Tabl
   }
   const auto isCut = [this](const TableFile& file) { return cutFiles_.count(file.number) > 0; };
   const bool needsCut = planner.IsTooWide(step) && !std::all_of(step.upper.begin(), step.upper.end(), isCut);
-  if (!needsCut && level_ > 0 && planner.BytesOutside(step) > planner.bytesMax()) return AddGuards(planner, step);
+  if (!needsCut && level_ > 0 && step.lower.Bytes() > planner.bytesMax()) {
+    // A long range tombstone cannot be cut. Wait for the snapshots that keep the files beneath it from being purged.
+    isPurged_ = CoveredFiles(planner.tree(), step.outputLevel, UINT64_MAX).empty();
+    if (!isPurged_) return rocksdb::Status::Aborted();
+    if (planner.BytesOutside(step) > planner.bytesMax()) return AddGuards(planner, step);
+  }
   std::vector<uint64_t> outputs;
   rocksdb::Status status = planner.Run(needsCut ? planner.Cut(step) : step, &outputs);
   if (!status.ok()) return status;
@@ -63,7 +68,10 @@ rocksdb::Status RangeCompaction::MoveDown(const StepPlanner& planner, const Tabl
   return status;
 }
 
-/** A cut left the files wide, so their range tombstones have no guards. Writes some, and starts again to bring them down. */
+/**
+ * A cut left the files wide, so their range tombstones have no guards. Writes some, and starts again to bring them
+ * down.
+ */
 rocksdb::Status RangeCompaction::AddGuards(const StepPlanner& planner, const CompactionStep& move) {
   if (level_ <= guardedLevel_) {
     isComplete_ = false;

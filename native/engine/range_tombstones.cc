@@ -12,7 +12,9 @@ namespace karst {
 namespace {
 
 const char* const kRangeTombstonesProperty = "karst.range-tombstones";
-/** RocksDB keeps properties in memory. Tombstones beyond this size are not listed, and wait for ordinary compactions. */
+/**
+ * RocksDB keeps properties in memory. Tombstones beyond this size are not listed, and wait for ordinary compactions.
+ */
 constexpr size_t kTombstoneListBytesMax = size_t{256} << 10;
 /** The sequence number, and the lengths of both keys. */
 constexpr size_t kTombstoneHeaderBytes = 16;

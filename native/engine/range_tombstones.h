@@ -1,4 +1,5 @@
-// Range tombstones in table files: which ranges they delete, which files they cover, and how to keep their files narrow.
+// Range tombstones in table files: which ranges they delete, which files they cover, and how to keep their files
+// narrow.
 #pragma once
 #include <rocksdb/table_properties.h>
 

@@ -69,18 +69,20 @@ rocksdb::Status SampleObsoleteKeys(Engine* engine, const TableFile& file, uint64
   });
 }
 
-rocksdb::Status SweepObsoleteKeys(Engine* engine, const TableFile& file, std::string* from, uint64_t* budget) {
+rocksdb::Status SweepObsoleteKeys(Engine* engine, const TableFile& file, SweepProgress* progress, uint64_t* budget) {
   VersionProbe probe(engine);
   Garbage found;
   const auto report = [&] {
-    if (!found.empty() && !engine->versions().Add(found)) return false;
+    if (found.empty()) return true;
+    if (!engine->versions().Add(found)) return false;
+    progress->hasReported = true;
     found.clear();
     return true;
   };
-  rocksdb::Status status = ForEachEngineKey(file, *from, [&](const std::string& engineKey) {
+  rocksdb::Status status = ForEachEngineKey(file, progress->from, [&](const std::string& engineKey) {
     if (*budget == 0 || found.size() >= kSweepReportBytes) {
       if (!report()) return false;
-      *from = engineKey;
+      progress->from = engineKey;
       if (*budget == 0) return false;
     }
     --*budget;

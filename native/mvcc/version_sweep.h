@@ -11,12 +11,17 @@ namespace karst {
 /** Estimates from a sample how many keys of a file of CF write have versions that are obsolete at the horizon. */
 rocksdb::Status SampleObsoleteKeys(Engine* engine, const TableFile& file, uint64_t* keys);
 
+struct SweepProgress {
+  /** The keys before this one are done. */
+  std::string from;
+  bool hasReported = false;
+};
+
 /**
  * Reports the file's keys that have obsolete versions to `Engine::versions()`, for the store to delete these.
- * @param from    the key to start at; advanced past the reported keys
  * @param budget  the number of keys that may be looked up; decreased
  * @returns Incomplete if the budget is spent or the store is behind
  */
-rocksdb::Status SweepObsoleteKeys(Engine* engine, const TableFile& file, std::string* from, uint64_t* budget);
+rocksdb::Status SweepObsoleteKeys(Engine* engine, const TableFile& file, SweepProgress* progress, uint64_t* budget);
 
 }  // namespace karst

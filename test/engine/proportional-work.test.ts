@@ -5,6 +5,7 @@ import { emptyBytes } from '../../src/common/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { WriteType } from '../../src/mvcc/write.js'
+import { waitFor } from '../../src/verify/waiting.js'
 import { ingested } from './helpers.js'
 import {
   at,
@@ -71,6 +72,20 @@ t.test('version GC', async t => {
       },
     )
   }
+
+  await t.test('reports a key again if the store has skipped it', async t => {
+    const shaped = withVersions(t)
+    const { engine } = shaped
+    await shaped.store(commits([5], 10))
+    engine.setHorizon(at(1_000))
+    for (const report of ['first', 'second']) {
+      const key = await waitFor(`the ${report} report`, 60_000, () => {
+        engine.tidy(0)
+        return engine.takeGarbage()[0]
+      })
+      t.same([...key], [...rowKey(5)])
+    }
+  })
 
   await t.test('neither lists files nor writes while nothing changes', async t => {
     const shaped = withVersions(t)
@@ -141,13 +156,17 @@ t.test('a range compaction', async t => {
     atMost(t, shaped.bytes.compactionWritten, before / 10, 'written')
   })
 
-  await t.test('of a large deleted range does not read its rows', async t => {
+  await t.test('of a large deleted range does not read its rows, even if it has to wait for a snapshot', async t => {
     const shaped = withRawRows(t)
     const before = shaped.diskBytes
     const batch = new BatchWriter()
     for (let from = 1_000; from < 19_000; from += 100) deleteRaw(batch, from, from + 100)
+    const snapshot = shaped.engine.snapshot()
     await shaped.store(batch)
-    await shaped.compact(Cf.Default, rawKey(1_000), rawKey(19_000))
+    const compacted = shaped.compact(Cf.Default, rawKey(1_000), rawKey(19_000))
+    await waitFor('the first step', 60_000, () => shaped.bytes.compactionWritten > 0 || undefined)
+    snapshot.release()
+    await compacted
     t.equal(shaped.count(Cf.Default), 2_000)
     atMost(t, shaped.diskBytes, before * 0.11, 'on disk')
     atMost(t, shaped.bytes.compactionRead, 8 * fileBytes, 'read')

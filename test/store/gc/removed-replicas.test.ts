@@ -92,6 +92,20 @@ t.test('the range of a replica that a snapshot replaces is compacted, and never 
   t.end()
 })
 
+t.test('after a start, replayed range tombstones are flushed once, and the engine looks for them in its files', t => {
+  const rests: number[] = []
+  let flushes = 0
+  const ranges = new ClearedRanges({
+    engine: { stats: () => ({ rangeTombstones: 1 }), reclaim: (restMs: number) => rests.push(restMs) },
+    config: { regionHeartbeatMs: 10_000 },
+    flushes: { soon: () => flushes++ },
+  } as unknown as ConstructorParameters<typeof ClearedRanges>[0])
+  ranges.run()
+  ranges.run()
+  t.same([flushes, rests], [1, [600_000, 600_000]])
+  t.end()
+})
+
 t.test('a range that is cleared again during the flush is dropped only after the next one', t => {
   const { stores } = twoRegions()
   const engine = stores.on(3).engine!
