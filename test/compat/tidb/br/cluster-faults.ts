@@ -11,6 +11,22 @@ import type { Testbed } from '../kit.js'
 import { br, checksums, expectRows, load, localUrl } from './kit.js'
 import { commit, deleteRange, expectValues, randomValues } from './rows.js'
 
+/** Starts a store again, and waits until it serves. The cluster serves without it, so that alone proves nothing. */
+async function bringBack(
+  { cluster, connection }: Testbed,
+  store: NodeProcess,
+  flags: readonly string[] = [],
+): Promise<void> {
+  cluster!.launch(store, { flags })
+  const serves = (): Promise<boolean> =>
+    metricOf({ stores: [store] }, 'gc_horizon_seconds').then(
+      ([seconds]) => Number.isFinite(seconds),
+      () => false,
+    )
+  await waitFor('the store to serve', 3 * patienceMs, serves, 200)
+  await untilWhole(cluster!, connection!)
+}
+
 /**
  * BR skips a store after 100 s without a heartbeat. PD restarts after the store has died, so its leader has never heard
  * of that one.
@@ -24,8 +40,7 @@ export async function checkDeadStore(testbed: Testbed): Promise<void> {
   await killAndRestart(cluster, cluster.pd)
   const log = await br(testbed, 'backup', 'db', '--db', 'shop', '-s', location, '--checksum=true')
   assert.match(log, /the store last heartbeat is too far/)
-  cluster.launch(victim)
-  await untilWhole(cluster, testbed.connection!)
+  await bringBack(testbed, victim)
   await sql.query('drop database shop')
   await br(testbed, 'restore', 'db', '--db', 'shop', '-s', location, '--checksum=true')
   await expectRows(sql, expected, true)
@@ -70,8 +85,7 @@ export async function checkRestoreAfterGc(testbed: Testbed): Promise<void> {
   // A store flushes its memtables when it stops.
   for (const store of cluster.stores) {
     await cluster.stop(store)
-    cluster.launch(store)
-    await untilWhole(cluster, testbed.connection!)
+    await bringBack(testbed, store)
   }
   await deleteRange(testbed)
   await expectValues(testbed, [])
@@ -100,13 +114,11 @@ export async function checkRestoreWithStoreDown(testbed: Testbed): Promise<void>
   await collectGarbage(testbed, others)
   const restore = (): Promise<string> => br(testbed, 'restore', 'txn', '-s', location)
   await assert.rejects(restore(), /connection refused/)
-  cluster.launch(victim!, { flags: ['--set', 'gc.check-interval=24h'] })
-  await untilWhole(cluster, testbed.connection!)
+  await bringBack(testbed, victim!, ['--set', 'gc.check-interval=24h'])
   await restore()
   await expectValues(testbed, values)
   await cluster.stop(victim!)
-  cluster.launch(victim!)
-  await untilWhole(cluster, testbed.connection!)
+  await bringBack(testbed, victim!)
   await collectGarbage(testbed, cluster.stores)
   await expectValues(testbed, values)
 }
