@@ -120,5 +120,5 @@ await t.test('karst backup', async t => {
     }
     await t.rejects(createBackup(link, storage, options))
   })
-  await waitFor('the store to cancel its upload', 10_000, () => isClosed)
+  await waitFor('the store to cancel its upload', 10_000, () => isClosed || undefined)
 })

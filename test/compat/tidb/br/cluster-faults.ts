@@ -23,7 +23,7 @@ async function bringBack(
       ([seconds]) => Number.isFinite(seconds),
       () => false,
     )
-  await waitFor('the store to serve', 3 * patienceMs, serves, 200)
+  await waitFor('the store to serve', 3 * patienceMs, async () => (await serves()) || undefined, 200)
   await untilWhole(cluster!, connection!)
 }
 
@@ -58,7 +58,7 @@ async function collectGarbage(testbed: Testbed, stores: readonly NodeProcess[]):
     const horizons = await metricOf({ stores }, 'gc_horizon_seconds')
     return horizons.every(seconds => Math.round(1_000 * seconds) >= Number(safePoint >> 18n))
   }
-  await waitFor('GC', 3 * patienceMs, hasPassed, 500)
+  await waitFor('GC', 3 * patienceMs, async () => (await hasPassed()) || undefined, 500)
   // A store rewrites a file after six check intervals.
   await sleep(3_000)
   for (const { storeId, address } of await pd.getStores()) {
