@@ -1,6 +1,13 @@
 import { compareBytes } from '../../common/bytes.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
-import { decodeLogRecord, decodeRaftKey, raftKeysEnd, raftKeysStart } from '../../store/apply/state-records.js'
+import {
+  decodeLogRecord,
+  decodeRaftKey,
+  ingestKeysEnd,
+  ingestKeysStart,
+  raftKeysEnd,
+  raftKeysStart,
+} from '../../store/apply/state-records.js'
 import { userCfs } from './region-audit.js'
 import type { StoreHost } from './store-host.js'
 import { leakedValue } from './version-book.js'
@@ -40,13 +47,10 @@ export function leftoversOf({ node, disk, store }: StoreHost): string | undefine
     if (hardState !== undefined || lastIndex > 0)
       return `${node.name}: the log of region ${regionId}, which is a tombstone`
   }
-  const { rows: records } = engine.scan({
-    cf: Cf.Raft,
-    start: raftKeysStart,
-    end: raftKeysEnd,
-    rowsMax: 100_000,
-    bytesMax: Infinity,
-  })
+  const records = [
+    { start: raftKeysStart, end: raftKeysEnd },
+    { start: ingestKeysStart, end: ingestKeysEnd },
+  ].flatMap(range => engine.scan({ cf: Cf.Raft, ...range, rowsMax: 100_000, bytesMax: Infinity }).rows)
   const orphan = records.map(row => decodeRaftKey(row.key).regionId).find(id => !living.has(id))
   if (orphan !== undefined) return `${node.name}: engine records of region ${orphan}, which has no peer here`
   for (const cf of userCfs) {

@@ -1,4 +1,4 @@
-import { compareBytes, toHex } from '../../common/bytes.js'
+import { compareBytes, emptyBytes, toHex } from '../../common/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { epochIsStale, regionsOverlap } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
@@ -10,6 +10,7 @@ import {
   decodeApplyState,
   decodeRaftKey,
   decodeRegion,
+  ingestKey,
   raftKeysEnd,
   raftKeysStart,
 } from '../../store/apply/state-records.js'
@@ -102,6 +103,8 @@ export class RegionAudit {
       const { index } = decodeApplyState(state)
       const hash = this.#hash(engine, region)
       this.#onContents(node, region, `${index}`, hash)
+      const ingests = engine.get(Cf.Raft, ingestKey(region.regionId))
+      this.#onContents(node, region, `${index}:ingests`, hashBytes(ingests ?? emptyBytes))
       const { startKey: start, endKey: end } = region
       this.#onContents(node, region, `${index}:${safePoint}`, visibleHash(engine, { start, end }, safePoint))
       replicas.push({ region, appliedIndex: index, hash })

@@ -160,6 +160,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
   } while (unwritten.size > 0 || missing !== undefined)
   const pass = (): Promise<void> => runUntil(world.scheduler.now + stepMs)
   await world.transactions.settle(() => world.ledRanges(), pass)
+  await world.watchedIngests?.settle(() => versionsIn(world.book), pass)
   await world.watcher?.settle(() => versionsIn(world.book), pass)
   for (const key of world.keys) void writer.read(key)
   void writer.scan(false)

@@ -17,6 +17,8 @@ import type { Scene } from './scene.js'
 const file = 'sim/cluster/watcher.ts'
 /** How far the watch may lag once the cluster is healed. */
 const behindMsMax = 15_000
+/** The transactions' keys. Others are ingested, and have their own watch (watched-ingests.ts). */
+const prefix = 't'
 const againMs = 200
 
 /**
@@ -105,7 +107,7 @@ export class Watcher {
     const last = this.#delivered.at(-1)
     // Resume from the last change or the resolved timestamp, whichever is later.
     const from: WatchOptions['from'] = last !== undefined && last.commitTs > this.#mark ? last : this.#mark
-    const watch = (this.#watch = this.#client.watch({ prefix: 't', from }))
+    const watch = (this.#watch = this.#client.watch({ prefix, from }))
     let left = this.#random.below(60)
     for await (const change of watch) {
       this.#onChange(change, watch)
@@ -157,7 +159,8 @@ export class Watcher {
     this.#client.close()
   }
 
-  check(versions: readonly StoredVersion[], regions: readonly number[]): void {
+  check(all: readonly StoredVersion[], regions: readonly number[]): void {
+    const versions = all.filter(({ key }) => key.startsWith(prefix))
     const [finding] = [
       ...this.#earlier.flatMap(({ delivered, fromTs, mark }) =>
         checkWatch(

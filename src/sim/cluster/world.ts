@@ -59,6 +59,7 @@ import { Times } from './times.js'
 import { Transactions } from './transactions.js'
 import { VersionBook } from './version-book.js'
 import type { LedRange } from './version-book.js'
+import { WatchedIngests } from './watched-ingests.js'
 import { Watcher } from './watcher.js'
 import { ZoneActivity } from './zones.js'
 
@@ -109,6 +110,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly transactions: Transactions
   /** The client that watches all commits. Present only in runs with transactions. */
   readonly watcher: Watcher | undefined
+  readonly watchedIngests: WatchedIngests | undefined
   readonly zoneActivity: ZoneActivity | undefined
   readonly hosts: Hosts | undefined
   readonly letters: DelayedMessages
@@ -192,6 +194,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.schedulers = new Schedulers(this, this.#operatorPd, () => this.leaders())
     this.transactions = new Transactions(this, name => this.#machine(name))
     this.watcher = this.transactions.hasAny ? new Watcher(this, this.#machine('watcher')) : undefined
+    this.watchedIngests = WatchedIngests.draw(this, () => this.#machine('importer'))
     this.nemesis = new Nemesis(plan.faults, this, this.scheduler, random.fork('nemesis'), (kind, detail) => {
       this.trace.event({ time: this.scheduler.now, node: 'nemesis', region: 0, kind, detail })
     })
@@ -305,6 +308,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
       one.start()
     for (const client of this.clients) client.start()
     if (this.clients.length > 0) this.replicaProber.start()
+    this.watchedIngests?.start()
     this.watcher?.start(() => {
       this.scheduler.after(0, () => {
         if (!this.isHealed) this.transactions.start()
