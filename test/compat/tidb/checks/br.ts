@@ -42,15 +42,7 @@ async function backUpUnderFaults(source: Testbed, sql: Sql, location: string): P
   })
   const faults = async (): Promise<void> => {
     const hasBegun = (): boolean => isOver || /Backup Ranges Started/.test(latestLog(source))
-    await waitFor(
-      'the backup to start',
-      patienceMs,
-      () =>
-        Promise.resolve()
-          .then(hasBegun)
-          .catch(() => false),
-      100,
-    )
+    await waitFor('the backup to start', patienceMs, () => hasBegun() || undefined, 100)
     await sql.query('split table shop.people by (100), (600), (900)')
     const leaderId = await scalar(
       sql,
