@@ -211,3 +211,27 @@ await t.test('the command takes credentials from a profile, and exits at its tim
   server.fault = stalls['in a body that trickles']
   t.match(await karst([...args, '--timeout', '500ms'], { env }), { code: 1, err: /no response within 500 ms/ })
 })
+
+await t.test('the stores get the region that was given with an endpoint', async t => {
+  for (const region of ['eu-test-1', 'dc_1', 'fips-1']) {
+    const storage = await openStorage('s3://backups', { environment, s3Region: region, retryMs: 1_000 })
+    t.equal((await storage.location!())?.s3?.region, region)
+  }
+})
+
+await t.test("a profile's role is assumed in the region that was given with an endpoint", async t => {
+  const file = join(t.testdir(), 'config')
+  writeFileSync(
+    file,
+    '[profile base]\naws_access_key_id = base-key\naws_secret_access_key = secret\n' +
+      '[profile role]\nrole_arn = arn:aws-cn:iam::123456789012:role/backup\nsource_profile = base\n',
+  )
+  // The test's server also stands in for STS, and refuses the role.
+  const env = { ...process.env, AWS_CONFIG_FILE: file, AWS_PROFILE: 'role', AWS_ENDPOINT_URL_STS: server.endpoint }
+  const args = ['backup', 'list', 's3://backups/karst', '--s3-endpoint', server.endpoint, '--s3-region', 'cn-north-1']
+  t.hasStrict(await karst(args, { env }), { code: 1 })
+  t.match(
+    server.seen.map(({ request }) => request.headers.authorization).join(),
+    /Credential=base-key\/\d+\/cn-north-1\/sts\//,
+  )
+})

@@ -24,6 +24,7 @@ export interface ClientOptions {
 }
 
 const defaultRegion = 'us-east-1'
+const awsRegion = /^(?!.*fips)[a-z]+(-[a-z]+)+-\d+$/
 const pauseMsMax = 2_000
 /**
  * A connection that is silent for a third of the time limit, and at least for this long, is closed and its request is
@@ -60,7 +61,8 @@ export function openClient(options: ClientOptions): S3Client {
   let found: Promise<string> | undefined
   const findRegion = (): Promise<string> => (found ??= new S3Client().config.region().catch(() => defaultRegion))
   // The SDK refuses or rewrites region names that AWS does not have. Other servers need the name only in the signature.
-  const isOnlySigned = endpoint !== undefined && region !== undefined
+  // A name like AWS's stays the client's region, because the credential chain assumes roles there.
+  const isOnlySigned = endpoint !== undefined && region !== undefined && !awsRegion.test(region)
   const client = new S3Client({
     ...(endpoint !== undefined && { endpoint, useFipsEndpoint: false, useDualstackEndpoint: false }),
     ...(isOnBehalf && { ignoreConfiguredEndpointUrls: true }),

@@ -178,7 +178,7 @@ export class S3Storage implements BackupStorage {
     if (this.endpoint === '' && !/\.amazonaws\.com(\.cn)?$/.test(this.#host)) return undefined
     const { config } = this.#client
     const { accessKeyId: accessKey, secretAccessKey, sessionToken = '' } = await config.credentials()
-    const region = await config.region()
+    const region = this.#options.region ?? (await config.region())
     return {
       directory: '',
       s3: { bucket, prefix, endpoint: this.endpoint, region, accessKey, secretAccessKey, sessionToken },
