@@ -2,6 +2,7 @@
 import t from 'tap'
 import { concatBytes, emptyBytes, utf8 } from '../../src/common/bytes.js'
 import { ts } from '../../src/common/ids.js'
+import { wholeRegion } from '../../src/common/key-range.js'
 import { encodeBytes } from '../../src/common/memcomparable.js'
 import { readTs, tsBytes } from '../../src/common/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
@@ -9,6 +10,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { noChange, unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
+import type { Pin } from '../../src/store/api.js'
 import { ingestLimits } from '../../src/store/ingest/limits.js'
 import { features, ownFeatures } from '../../src/wire/features.js'
 import { Importing } from './ingest-kit.js'
@@ -243,4 +245,42 @@ t.test('GC does not act on rows that it read before a range delete and a restore
   deliver!()
   stores.world.runFor(2_000)
   t.same([stores.held(1), stores.held(1, Cf.Default)], ['10×1', '10×1'])
+})
+
+/** Lets GC start, and pins the leader's rows as a backup, a push-down query and a consistency check do. */
+function pinned(stores: Collecting, safePoint: bigint, readTs: bigint): Pin {
+  stores.on(1).store!.onSafePoint(ts(safePoint))
+  stores.world.runFor(1_000)
+  const pin = stores.wait<Pin>(done => {
+    stores.on(1).store!.read(stores.context(stores.region()), wholeRegion, viewed => {
+      done(viewed.ok ? viewed.value.pin({ readTs: ts(readTs), forMs: 60_000 }) : viewed)
+    })
+  })
+  if (!pin.ok) throw new Error(pin.error.kind)
+  return pin.value
+}
+const rowCount = (pin: Pin): number =>
+  pin.scan({ cf: Cf.Write, start: emptyBytes, end: emptyBytes, rowsMax: 1e6, bytesMax: 1e9 }).rows.length
+
+t.test('a read in progress fails, and does not lose its rows, if GC may drop them for an ingested version', async t => {
+  const stores = new Collecting()
+  stores.mustIngest(short(10n))
+  const pin = pinned(stores, 30n, 100n)
+  stores.mustIngest(short(40n))
+  t.equal(rowCount(pin), 100, 'a version above the safe point lets it continue')
+  stores.mustIngest(short(20n))
+  stores.collect(30n, [1], '40×100 20×100')
+  t.throws(() => rowCount(pin), { refusal: { kind: 'ServerIsBusy' } })
+})
+
+t.test('a read in progress keeps its rows when the safe point passes a version that was ingested later', async t => {
+  const stores = new Collecting()
+  stores.mustIngest(short(10n))
+  const pin = pinned(stores, 5n, 100n)
+  stores.mustIngest(short(20n))
+  stores.on(1).store!.onSafePoint(ts(30n))
+  stores.world.runFor(5_000)
+  t.equal(rowCount(pin), 100)
+  pin.release()
+  stores.collect(30n, [1], '20×100')
 })

@@ -1,6 +1,7 @@
 import type { StorageError } from '../../common/errors.js'
 import type { LogIndex } from '../../common/ids.js'
 import { keepsVote } from '../../common/region.js'
+import { tsZero } from '../../common/ts-codec.js'
 import type { Entry } from '../../raft/types.js'
 import type { ReplicaState } from '../apply/applier.js'
 import type { Peer } from '../peer/peer.js'
@@ -10,7 +11,8 @@ import type { FileFetches } from './file-fetches.js'
 import { decodeIngest, takesIngest } from './ingest-entry.js'
 import type { IngestEntry } from './ingest-entry.js'
 import { settleKeys } from './key-history.js'
-import { ingestLimits } from './limits.js'
+import { spanOf } from './key-walk.js'
+import { busy, ingestLimits } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
 export interface IngestApplyPorts {
@@ -239,6 +241,7 @@ export class IngestApply {
       // Rows without a sequence number would appear in an engine snapshot that is taken meanwhile, so the region's reads wait.
       const { grownIndex } = job.peer
       job.peer.grownIndex = job.index
+      this.#endReads(held)
       shared.env.failpoint('ingest.flushed')
       shared.engine.ingestFiles.ingest(
         held.map(({ file }) => file),
@@ -261,6 +264,14 @@ export class IngestApply {
         },
       )
     }
+  }
+
+  /** A compaction may at once drop what an old version hides, even from the engine snapshots that lack that version. */
+  #endReads(held: readonly HeldFile[]): void {
+    const { pins, safePoint } = this.#ports.shared
+    for (const { file } of held)
+      if (file.newestTs !== tsZero && file.oldestTs <= safePoint.ts)
+        pins.end({ ...spanOf(file), fromTs: file.oldestTs }, busy('old versions were ingested during the read', 20))
   }
 
   #onFailed(job: Job, held: readonly HeldFile[], { code, message }: StorageError): void {

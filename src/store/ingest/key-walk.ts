@@ -45,6 +45,15 @@ export const tsOf = (version: Uint8Array): Ts => readTs(version, version.length 
 const withoutTs = (key: Uint8Array): Uint8Array => (isTxnValueKey(key.length) ? key.subarray(0, -tsBytes) : key)
 const aboveAllVersions = new Uint8Array(tsBytes + 1).fill(0xff)
 
+/** The range of engine keys that has all versions of the file's keys. */
+export const spanOf = ({
+  smallest,
+  largest,
+}: StagedFile): { readonly start: Uint8Array; readonly end: Uint8Array } => ({
+  start: withoutTs(smallest),
+  end: concatBytes(withoutTs(largest), aboveAllVersions),
+})
+
 /** 0 if `position` is the key or one of its versions. No memcomparable key is a prefix of another. */
 const compareToPosition = (key: Uint8Array, position: Uint8Array): number =>
   compareBytes(key, position.subarray(0, key.length))
@@ -64,7 +73,7 @@ class FileWalk {
     readonly visit: Visit,
     readonly done: WalkDone,
   ) {
-    this.#end = concatBytes(withoutTs(file.largest), aboveAllVersions)
+    this.#end = spanOf(file).end
   }
 
   start(): void {

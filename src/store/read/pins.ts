@@ -34,6 +34,8 @@ interface Range {
 export interface Going extends Range {
   /** If set, only versions that no read at or above this timestamp needs are removed. Otherwise all rows are. */
   readonly belowTs?: Ts
+  /** If set, only versions that a new version at this timestamp hides are removed. Reads below it keep theirs. */
+  readonly fromTs?: Ts
 }
 
 interface Gone {
@@ -45,6 +47,7 @@ interface Gone {
 interface Holder {
   readonly env: Env
   readonly engine: Pick<Engine, 'snapshot'>
+  readonly safePoint?: { readonly ts: Ts }
 }
 
 const overloaded: ServerError = {
@@ -63,7 +66,9 @@ const overlap = (left: Range, right: Range): boolean =>
   (left.end.length === 0 || compareBytes(right.start, left.end) < 0)
 
 const concerns = (going: Going, range: Range, readTs: Ts | undefined): boolean =>
-  (going.belowTs === undefined || (readTs !== undefined && readTs < going.belowTs)) && overlap(going, range)
+  (going.belowTs === undefined || (readTs !== undefined && readTs < going.belowTs)) &&
+  (going.fromTs === undefined || (readTs !== undefined && readTs >= going.fromTs)) &&
+  overlap(going, range)
 
 /**
  * Tracks the reads that use an engine snapshot across turns. A snapshot protects against writes, but not against deleted files
@@ -95,7 +100,7 @@ export class Pins {
       this.#refused++
       return err(overloaded)
     }
-    const { env, engine } = this.#holder
+    const { env, engine, safePoint } = this.#holder
     // Copy the keys, which would otherwise keep the whole request buffer alive.
     const own =
       range === undefined
@@ -106,6 +111,7 @@ export class Pins {
       visibleIndex,
       range: own,
       readTs,
+      heldTs: readTs !== undefined && safePoint !== undefined && safePoint.ts < readTs ? safePoint.ts : readTs,
       onReleased: () => {
         this.#pins.delete(pin)
       },
@@ -139,11 +145,14 @@ export class Pins {
     return false
   }
 
-  /** The lowest read timestamp of all pins, which GC must not pass; undefined if no pin has one. */
+  /**
+   * The timestamp that GC must not pass; undefined if no pin reads versions. A pin holds GC at the safe point of its
+   * start, even if it reads later: a version that is ingested meanwhile hides older ones, and the pin does not see it.
+   */
   get oldestReadTs(): Ts | undefined {
     let oldest: Ts | undefined
-    for (const { readTs } of this.#pins)
-      if (readTs !== undefined && (oldest === undefined || readTs < oldest)) oldest = readTs
+    for (const { heldTs } of this.#pins)
+      if (heldTs !== undefined && (oldest === undefined || heldTs < oldest)) oldest = heldTs
     return oldest
   }
 
@@ -174,6 +183,7 @@ interface PinFacts {
   readonly visibleIndex: LogIndex
   readonly range: Range
   readonly readTs: Ts | undefined
+  readonly heldTs: Ts | undefined
   readonly onReleased: () => void
 }
 
@@ -207,6 +217,9 @@ class PinnedState implements Pin {
   }
   get readTs(): Ts | undefined {
     return this.#facts.readTs
+  }
+  get heldTs(): Ts | undefined {
+    return this.#facts.heldTs
   }
 
   renew(forMs: number = storeLimits.requestTimeoutMs): void {
