@@ -68,7 +68,7 @@ export interface BulkRequests extends IngestRequests {
     readonly commitTs: Ts
     readonly rows: PackedRows
     readonly deletes: readonly Uint8Array[]
-    /** The rows are ascending, and no client uses their range, so the store takes no latches and reads nothing. */
+    /** The rows are ascending, and no client uses their range, so the store takes no latches if it is empty. */
     readonly isRangeUnused?: boolean
   }
   /** Writes rows as RawExport returns them. */

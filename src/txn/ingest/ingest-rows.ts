@@ -1,9 +1,15 @@
 /** KvIngest: writes committed versions through the Raft log. */
+import type { ServerError } from '../../common/errors.js'
 import type { Term, Ts } from '../../common/ids.js'
 import { rangeOfKeys, wholeRegion } from '../../common/key-range.js'
 import type { KeyRange } from '../../common/key-range.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import { err, ok } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { Cf } from '../../engine/api.js'
+import type { ScanPage } from '../../engine/api.js'
+import { afterVersions } from '../../mvcc/keys.js'
+import { readLater } from '../../store/api.js'
 import type { RegionStore } from '../../store/api.js'
 import type { RequestContext, Requests, RpcResult } from '../../wire/messages.js'
 import type { IngestRequest } from '../actions/ingest.js'
@@ -52,7 +58,19 @@ export function ingestRows(ports: RowIngestPorts, request: Requests['KvIngest'],
     const bounds = boundsOf(puts)
     if ('kind' in bounds) return respond(err(bounds))
     return recorded(bounds, (range, term, done) =>
-      ingestDirectly(store, request, range, term, written => done(written.ok ? noErrors : written)),
+      hasVersions(store, context, range, found => {
+        if (!found.ok) return done(found)
+        if (!found.value)
+          return ingestDirectly(store, request, range, term, written => done(written.ok ? noErrors : written))
+        // A resumed restore may have deleted these keys since, which only the command finds out.
+        const rows = puts.unpack()
+        ports.runCommand(
+          { context, commitTs, rows },
+          rows.map(({ key }) => key),
+          term,
+          done,
+        )
+      }),
     )
   }
   const rows = [...puts.unpack(), ...deletes.map(key => ({ key, value: undefined }))]
@@ -60,4 +78,24 @@ export function ingestRows(ports: RowIngestPorts, request: Requests['KvIngest'],
   const refusal = checkIngestKeys(keys) ?? checkKeys(keys, ports.keysMax)
   if (refusal !== undefined) return respond(err(refusal))
   recorded(keys, (_range, term, done) => ports.runCommand({ context, commitTs, rows }, keys, term, done))
+}
+
+/** Whether the range may have commit records. */
+function hasVersions(
+  store: RegionStore,
+  context: RequestContext,
+  range: KeyRange,
+  done: (result: Result<boolean, ServerError>) => void,
+): void {
+  const { start, last = start } = range
+  const scan = { cf: Cf.Write, start, end: afterVersions(last), rowsMax: 1, bytesMax: 1 }
+  store.read(context, range, viewed => {
+    if (!viewed.ok) return done(viewed)
+    readLater<ScanPage>(
+      viewed.value,
+      take => viewed.value.reader.scanLater(scan, take),
+      ({ rows, more }) => done(ok(rows.length > 0 || more)),
+      done,
+    )
+  })
 }

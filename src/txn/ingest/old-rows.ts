@@ -36,7 +36,7 @@ export function ingestRows({ store, random, write, stage, ingest }: OldRowsPorts
       )
     }
     const isOld = commitTs !== tsZero && commitTs <= store.safePoint && rows.length + deletes.length > 0
-    if (isOld && store.supports('ingestSafePoint')) return asFile()
+    if (isOld && store.supports('sstIngest')) return asFile()
     write(
       request,
       result => (result.ok && result.value.errors[0]?.kind === 'WriteConflict' ? asFile() : respond(result)),
