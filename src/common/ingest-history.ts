@@ -9,7 +9,7 @@ import type { Ts } from './ids.js'
 import { laterTs, tsMax, tsZero } from './ts-codec.js'
 
 /** A range of engine keys, [start, end). */
-interface Span {
+export interface Span {
   readonly start: Uint8Array
   readonly end: Uint8Array
 }
@@ -41,8 +41,11 @@ export const ingestedKeyBytesMax = 64 << 10
 export const isOpen = ({ ingestedTs }: IngestedRange): boolean => ingestedTs === tsMax
 
 /** The ranges that overlap the span, whose `end` may be empty for no bound. */
-export const ingestsIn = ({ ranges }: IngestHistory, { start, end }: Span): IngestedRange[] =>
-  ranges.filter(one => compareBytes(start, one.end) < 0 && (end.length === 0 || compareBytes(one.start, end) < 0))
+export const ingestsIn = ({ ranges }: IngestHistory, span: Span): IngestedRange[] =>
+  ranges.filter(one => overlaps(one, span))
+
+const overlaps = (ingested: Span, { start, end }: Span): boolean =>
+  compareBytes(start, ingested.end) < 0 && (end.length === 0 || compareBytes(ingested.start, end) < 0)
 
 /** The time of the latest of these ingests: 0 if there is none, and `tsMax` if one is open. */
 export const lastIngestTs = (ranges: readonly IngestedRange[]): Ts =>
@@ -58,15 +61,18 @@ export const isMissed = ({ oldestTs, ingestedTs }: IngestedRange, position: Ts, 
 
 // --- changes ---------------------------------------------------------------------------------------------------------
 
-/** A change that a leader proposes. `close` ends all open ranges, and drops those that were ingested up to `safePoint`. */
+/**
+ * A change that a leader proposes. `open` names the ranges of running watches, which coalescing avoids. `close` ends
+ * all open ranges, and drops those that were ingested up to `safePoint`.
+ */
 export type IngestNote =
-  | (Span & { readonly kind: 'open'; readonly oldestTs: Ts })
+  | (Span & { readonly kind: 'open'; readonly oldestTs: Ts; readonly watched?: readonly Span[] })
   | { readonly kind: 'close'; readonly ingestedTs: Ts; readonly safePoint: Ts }
 
 export function withNote({ ranges, floorTs }: IngestHistory, note: IngestNote): IngestHistory {
   if (note.kind === 'open') {
-    const { start, end, oldestTs } = note
-    return { ranges: bounded([...ranges, { start, end, oldestTs, ingestedTs: tsMax }]), floorTs }
+    const { start, end, oldestTs, watched } = note
+    return { ranges: bounded([...ranges, { start, end, oldestTs, ingestedTs: tsMax }], watched), floorTs }
   }
   const { ingestedTs, safePoint } = note
   const kept = ranges.map(one => (isOpen(one) ? { ...one, ingestedTs } : one)).filter(one => one.ingestedTs > safePoint)
@@ -94,24 +100,28 @@ const keyBytesOf = (ranges: readonly IngestedRange[]): number =>
 
 /**
  * Sorts the ranges and coalesces them until they fit the limits. A coalesced range also covers the keys between its parts, and stops
- * the streams there that are behind its time. So the pair that was ingested longest ago goes first.
+ * the streams there that are behind its time. So the pair that was ingested longest ago goes first,
+ * and a pair that touches a watched range goes last.
  */
-function bounded(ranges: IngestedRange[]): IngestedRange[] {
+function bounded(ranges: IngestedRange[], watched: readonly Span[] = []): IngestedRange[] {
   ranges.sort((left, right) => compareBytes(left.start, right.start))
-  const timeOfPair = (at: number): Ts => laterTs(ranges[at]!.ingestedTs, ranges[at + 1]!.ingestedTs)
   while (ranges.length > ingestedRangesMax || (ranges.length > 1 && keyBytesOf(ranges) > ingestedKeyBytesMax)) {
-    let best = 0
-    for (let at = 1; at + 1 < ranges.length; at++) if (timeOfPair(at) < timeOfPair(best)) best = at
-    const [left, right] = [ranges[best]!, ranges[best + 1]!]
-    ranges.splice(best, 2, {
-      start: left.start,
-      end: compareBytes(left.end, right.end) > 0 ? left.end : right.end,
-      oldestTs: left.oldestTs < right.oldestTs ? left.oldestTs : right.oldestTs,
-      ingestedTs: timeOfPair(best),
-    })
+    const pairs = ranges.slice(1).map((right, at) => coalesced(ranges[at]!, right))
+    const unwatched = pairs.filter(pair => !watched.some(span => overlaps(pair, span)))
+    const best = (unwatched.length > 0 ? unwatched : pairs).reduce((oldest, pair) =>
+      pair.ingestedTs < oldest.ingestedTs ? pair : oldest,
+    )
+    ranges.splice(pairs.indexOf(best), 2, best)
   }
   return ranges
 }
+
+const coalesced = (left: IngestedRange, right: IngestedRange): IngestedRange => ({
+  start: left.start,
+  end: compareBytes(left.end, right.end) > 0 ? left.end : right.end,
+  oldestTs: left.oldestTs < right.oldestTs ? left.oldestTs : right.oldestTs,
+  ingestedTs: laterTs(left.ingestedTs, right.ingestedTs),
+})
 
 // --- encoding (native/LAYOUT.md) -------------------------------------------------------------------------------------
 
@@ -145,18 +155,21 @@ export function decodeIngestHistory(bytes: Uint8Array | undefined): IngestHistor
 
 export function encodeIngestNote(note: IngestNote): Uint8Array {
   const writer = new ByteWriter('wide').u8(noteKinds.indexOf(note.kind))
-  if (note.kind === 'open') writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
-  else writer.u64(note.ingestedTs).u64(note.safePoint)
+  if (note.kind === 'close') return writer.u64(note.ingestedTs).u64(note.safePoint).finish()
+  writer.bytes(note.start).bytes(note.end).u64(note.oldestTs)
+  for (const { start, end } of note.watched ?? []) writer.bytes(start).bytes(end)
   return writer.finish()
 }
 
 /** @throws StorageError('corruption') */
 export function decodeIngestNote(bytes: Uint8Array): IngestNote {
   const reader = new ByteReader(bytes, 'ingest note', 'wide')
+  const watched: Span[] = []
   const note: IngestNote =
     reader.choice(noteKinds) === 'open'
-      ? { kind: 'open', start: reader.bytes(), end: reader.bytes(), oldestTs: ts(reader.u64()) }
+      ? { kind: 'open', start: reader.bytes(), end: reader.bytes(), oldestTs: ts(reader.u64()), watched }
       : { kind: 'close', ingestedTs: ts(reader.u64()), safePoint: ts(reader.u64()) }
+  while (note.kind === 'open' && !reader.isAtEnd) watched.push({ start: reader.bytes(), end: reader.bytes() })
   reader.end()
   return note
 }

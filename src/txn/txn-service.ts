@@ -295,7 +295,7 @@ class TxnService {
     this.safe = new SafeTs(store)
     this.#resolved = resolved
     this.hub = new WatchHub({ env, store, timestamps: this.#timestamps, resolved, safe: this.safe })
-    this.#ingests = new IngestRecorder({ env, store, timestamps: this.#timestamps, resolved })
+    this.#ingests = new IngestRecorder({ env, store, timestamps: this.#timestamps, resolved, hub: this.hub })
     this.rounds = new SafeTsRounds({
       env,
       storeId: own,

@@ -1,12 +1,13 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes, textKey } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { peerId } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
 import { encodeIngestNote, isOpen } from '../../common/ingest-history.js'
-import type { IngestNote } from '../../common/ingest-history.js'
+import type { IngestNote, Span } from '../../common/ingest-history.js'
 import { afterKey, singleKey } from '../../common/key-range.js'
 import type { KeyRange } from '../../common/key-range.js'
+import { regionContains } from '../../common/region.js'
 import type { Region } from '../../common/region.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
@@ -16,6 +17,7 @@ import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { Timestamps } from '../timestamps.js'
+import type { WatchHub } from '../watch/watch-hub.js'
 
 /** An ingest of committed versions into one region. Exactly one of its functions is called. */
 export interface RecordedIngest {
@@ -37,10 +39,14 @@ interface RecorderPorts {
   readonly store: RegionStore
   readonly timestamps: Timestamps
   readonly resolved: ResolvedTs
+  readonly hub: Pick<WatchHub, 'watchedRanges'>
 }
 
 /** The number of a region's ingests that may wait for the next round. */
 const waitingMax = 1_024
+/** The limits of the watched ranges that an entry names. */
+const watchedMax = 64
+const watchedKeyBytesMax = 16 << 10
 const againMs = 50
 /** How long the responses of a round wait for its ranges to be closed. */
 const closeMsMax = 2_000
@@ -132,14 +138,29 @@ export class IngestRecorder implements RegionObserver {
     }
     store.read(context, range, viewed => {
       if (!viewed.ok) return fail(viewed.error)
-      const { term } = viewed.value
+      const { term, region } = viewed.value
       const { start, last = start } = range
       const opened = (written: Result<unknown, ServerError>): void => {
         if (written.ok) write(term, ended)
         else fail(written.error)
       }
-      store.write(context, range, recordsOf({ kind: 'open', start, end: afterKey(last), oldestTs }), opened, { term })
+      const note = { kind: 'open', start, end: afterKey(last), oldestTs, watched: this.#watchedIn(region) } as const
+      store.write(context, range, recordsOf(note), opened, { term })
     })
+  }
+
+  #watchedIn(region: Region): Span[] {
+    const found = new Map<string, Span>()
+    let bytes = 0
+    for (const { start, end } of this.#ports.hub.watchedRanges(region.regionId)) {
+      if (!regionContains(region, start)) continue
+      const name = `${start.length}:${textKey(start)}${textKey(end)}`
+      if (found.has(name)) continue
+      bytes += start.length + end.length
+      if (found.size === watchedMax || bytes > watchedKeyBytesMax) break
+      found.set(name, { start, end })
+    }
+    return [...found.values()]
   }
 
   /** @param done  gets false if this store still leads the region, and could not close its ranges in time */

@@ -23,6 +23,7 @@ import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
+import type { WatchedRange } from './recent-ranges.js'
 import { answerBytesMax, watchAnswer, WatchAnswers } from './watch-answers.js'
 import type { AnswerWatch, WatchAnswer } from './watch-answers.js'
 import { ingestRefusal, positionOf, wireCursorOf } from './watch-ingests.js'
@@ -118,9 +119,14 @@ export class WatchHub implements RegionObserver {
     return this.#ports.env.clock.monotonicMs()
   }
 
+  /** The ranges of a region's open polls, and of this store's recently answered ones. */
+  watchedRanges(regionId: RegionId): WatchedRange[] {
+    return [...(this.#regions.get(regionId)?.polls.all ?? []), ...this.#recent.all(this.#nowMs)]
+  }
+
   /** Whether an open or recently answered poll overlaps the span of these wire keys. */
   isWatched(regionId: RegionId, keys: readonly Uint8Array[]): boolean {
-    const polls = [...(this.#regions.get(regionId)?.polls.all ?? []), ...this.#recent.all(this.#nowMs)]
+    const polls = this.watchedRanges(regionId)
     if (polls.length === 0) return false
     const span = rangeOfKeys(keys.map(encodeBytes))
     const end = span.single ? keyAfter(span.start) : span.end

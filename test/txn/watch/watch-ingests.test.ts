@@ -377,3 +377,19 @@ scenario(
   },
   { storeFeatures: ownFeatures & ~features.ingestHistory },
 )
+
+scenario('a running watch continues between many ingests on both sides of its key', async (t, one) => {
+  const changes = one.client.watch({ key: 'k101x' })[Symbol.asyncIterator]()
+  const next = changes.next().then(
+    ({ value }) => fromUtf8(value.key),
+    (error: KarstError) => error.code,
+  )
+  const commitTs = await one.now()
+  await one.c.sleep(1_500)
+  await Promise.all(Array.from({ length: 100 }, (_, at) => one.ingest([`k${100 + at}`], commitTs, 'KvIngest')))
+  await one.client.transact(txn => {
+    txn.put('k101x', 'written')
+  })
+  t.equal(await next, 'k101x')
+  await changes.return?.()
+})
