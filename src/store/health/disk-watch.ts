@@ -143,9 +143,12 @@ export class DiskWatch {
   #isBelow(bytes: number): boolean {
     return this.#freeBytes < bytes
   }
-  /** An ingested file is a hard link to a file of the engine, so it must not make the store look full. */
   get #freeBytes(): number {
-    return this.#freeOf(this.#own, this.sealed.bytes - this.sealed.spentBytes)
+    return this.#freeOf(this.#own, this.#unspentBytes)
+  }
+  /** An ingested file is a hard link to a file of the engine, so it must not make the store look full. */
+  get #unspentBytes(): number {
+    return this.sealed.bytes - this.sealed.spentBytes
   }
 
   /** The file system counts what is written. `raftstore.capacity` counts only the engine and the log by itself. */
@@ -156,7 +159,7 @@ export class DiskWatch {
     return Math.max(0, Math.min(availableBytes - unwrittenBytes, quotaBytes - bytes - sealedBytes))
   }
 
-  /** Starts an empty claim. Enlarge it only within `unclaimedBytes`, and in the same event-loop iteration. */
+  /** Starts an empty claim. Enlarge it only after `unclaimedBytes` or `snapshotRefusal`, in the same iteration. */
   claim(): SpaceClaim {
     return new SpaceClaim(this.#claims)
   }
@@ -212,7 +215,7 @@ export class DiskWatch {
 
   /** The error for a snapshot that does not fit beside the reserve, or undefined. */
   snapshotRefusal(bytes: number): ServerError | undefined {
-    const availableBytes = this.unclaimedBytes()
+    const availableBytes = this.#freeOf(this.#measure?.() ?? this.#own, this.#unspentBytes)
     if (availableBytes >= bytes + this.#reserveBytes) return undefined
     const reason = `a snapshot of ${bytes} bytes does not fit: ${availableBytes} are free, ${this.#reserveBytes} are kept in reserve`
     return { kind: 'DiskFull', storeIds: [this.#storeId], reason }

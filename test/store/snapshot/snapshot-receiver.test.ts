@@ -153,3 +153,12 @@ t.test('a failed write makes the sender back off, and only a full disk is report
   }
   t.end()
 })
+
+t.test('an ingested file that is kept for a lagging replica takes no space from a snapshot', t => {
+  const disk = new DiskWatch(self, 10, () => ({ capacityBytes: 200, availableBytes: 100, quotaBytes: 100 }))
+  // The quota already lacks the 60 bytes that the engine has ingested.
+  disk.sealed = { bytes: 80, spentBytes: 60 }
+  t.equal(disk.snapshotRefusal(70), undefined)
+  t.match(disk.snapshotRefusal(71), { kind: 'DiskFull' })
+  t.end()
+})
