@@ -6,7 +6,7 @@ import { err, ok } from '../../common/result.js'
 import type { CheckPoint, Pin, StoreChecks } from '../../store/api.js'
 import type { RpcChannel, RpcHandlers } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
-import type { ReplicaVerdict } from '../../wire/maintenance-messages.js'
+import type { CheckOutcome, ReplicaVerdict } from '../../wire/maintenance-messages.js'
 import { digestOf, digestParts } from './region-digest.js'
 
 export interface ChecksPlace {
@@ -31,6 +31,11 @@ const restMsMax = restFactor * checkMsMax
 
 const without = (state: string, reason = ''): Digest => ({ state, reason, parts: [] })
 const keyOf = ({ regionId, index }: Requests['GetDigest']): string => `${regionId}/${index}`
+
+export const outcomeOf = (replicas: readonly ReplicaVerdict[]): CheckOutcome => ({
+  isComplete: replicas.every(({ verdict }) => verdict === 'equal' || verdict === 'differs'),
+  differingStoreIds: replicas.filter(({ verdict }) => verdict === 'differs').map(({ storeId }) => storeId),
+})
 
 /**
  * Consistency checks: each replica computes a digest of its rows at the same log entry, and the leader compares them. It repairs nothing.
@@ -148,10 +153,7 @@ export class RegionChecks {
    */
   #announce(regionId: RegionId, index: LogIndex, replicas: readonly ReplicaVerdict[]): void {
     const { checks, channelTo, storeId: own } = this.#place
-    const outcome = {
-      isComplete: replicas.every(({ verdict }) => verdict === 'equal' || verdict === 'differs'),
-      differingStoreIds: replicas.filter(({ verdict }) => verdict === 'differs').map(({ storeId }) => storeId),
-    }
+    const outcome = outcomeOf(replicas)
     for (const { storeId } of replicas) {
       if (storeId === own) checks.conclude(regionId, index, outcome)
       else channelTo(storeId)?.send('GetDigest', { regionId, index, outcome }, { timeoutMs: lagMsMax }, () => {})
