@@ -270,7 +270,7 @@ t.test('a read in progress fails, and does not lose its rows, if GC may drop the
   t.equal(rowCount(pin), 100, 'a version above the safe point lets it continue')
   stores.mustIngest(short(20n))
   stores.collect(30n, [1], '40×100 20×100')
-  t.throws(() => rowCount(pin), { refusal: { kind: 'ServerIsBusy' } })
+  t.throws(() => rowCount(pin), { message: /was released: ServerIsBusy/ })
 })
 
 t.test('a read in progress keeps its rows when the safe point passes a version that was ingested later', async t => {
