@@ -78,4 +78,19 @@ for (const [name, changes] of Object.entries({ KvIngest: put, 'direct KvIngest':
       )
     }),
   )
+
+  t.test(`beside release 0.3.0, whose stores cannot check their rows, an old ${name} is refused`, t =>
+    play(
+      t,
+      {
+        ...shape,
+        storeFeatures: ownFeatures & ~features.sstIngest & ~features.ingestSafePoint & ~features.ingestHistory,
+      },
+      async c => {
+        const { putTs } = await deletedRow(c)
+        await collect(c, [...c.stores.keys()])
+        t.equal(await ingest(c, putTs, changes), 'ServerIsBusy')
+      },
+    ),
+  )
 }

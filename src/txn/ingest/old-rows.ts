@@ -8,7 +8,7 @@ import type { RpcHandler } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
 
 interface OldRowsPorts {
-  readonly store: Pick<StoreApi, 'safePoint' | 'supports'>
+  readonly store: Pick<StoreApi, 'safePoint'>
   readonly random: Random
   /** Writes the rows through the Raft log. It returns a WriteConflict instead of writing under a newer change. */
   readonly write: RpcHandler<'KvIngest'>
@@ -36,7 +36,7 @@ export function ingestRows({ store, random, write, stage, ingest }: OldRowsPorts
       )
     }
     const isOld = commitTs !== tsZero && commitTs <= store.safePoint && rows.length + deletes.length > 0
-    if (isOld && store.supports('sstIngest')) return asFile()
+    if (isOld) return asFile()
     write(
       request,
       result => (result.ok && result.value.errors[0]?.kind === 'WriteConflict' ? asFile() : respond(result)),
