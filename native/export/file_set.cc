@@ -85,8 +85,15 @@ void FileSet::ReadVersions(Readers& readers) {
   const char* sinceTs = spec_.timestamps.data() + kTimestampBytes;
   const bool isIncremental = !IsTsZero(sinceTs);
   const bool exists = readers.now.ReadVersions(rows, engineKey_) == KeyReader::kValue;
-  // The iterator is on the record that decided the read, if there is one.
   WriteRecord record;
+  // A leader that had collected a Delete wrote Lock records that point to no change, and the read stopped there. This replica's safe
+  // point may be lower, so that the export needs the Delete.
+  while (isIncremental && IsVersionOf(rows, engineKey_) && IsNewer(VersionTs(rows), sinceTs) && record.Parse(rows.value()) &&
+         !record.isData()) {
+    bytesRead_ += rows.value().size();
+    rows.Next();
+  }
+  // The iterator is on the record that decided the read, if there is one.
   const bool isChanged = IsVersionOf(rows, engineKey_) && record.Parse(rows.value()) && IsNewer(VersionTs(rows), sinceTs);
   const bool isDeleted = isChanged && isIncremental && record.type() == WriteRecord::kDelete;
   std::array<char, 2 * kTimestampBytes> deletedAt{};
