@@ -205,9 +205,13 @@ export class ResolvedTs implements RegionObserver {
     )
   }
 
+  /** A cached scan ends during its call. Starting the next one from there would overflow the stack in a large store. */
   #readOther(): void {
-    this.#reading--
-    this.#readNext()
+    if (this.#unread.length === 0) return void this.#reading--
+    this.#env.defer(() => {
+      this.#reading--
+      this.#readNext()
+    })
   }
 
   /** Runs a read on the engine once the entries up to `led.index` are visible. */
