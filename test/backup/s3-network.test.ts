@@ -148,7 +148,7 @@ await t.test('requests go through a SOCKS5 proxy', async t => {
   const toPort = (port: string): string => `\x05\x01\x00\x03\x07s3.test${port}`
   t.same([...received], ['\x05\x02\x00\x02', '\x01\x02me\x04p@ss', toPort('\x01\xbb'), toPort('\x00\x50')])
   script = ['\x05\x02', '\x01\x01']
-  await t.rejects(roundTrip('http://s3.test', variables), { message: /refuses the user name/ })
+  await t.rejects(roundTrip('http://s3.test', variables), { message: /Authentication failed/ })
   script = ['\x05\x00']
   const controller = new AbortController()
   let connections = 0

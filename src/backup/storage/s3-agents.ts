@@ -10,7 +10,6 @@ import type { ConnectionOptions } from 'node:tls'
 import { isSocks, proxyFor } from './proxies.js'
 import type { Destination } from './proxies.js'
 import { connectBySocks } from './socks.js'
-import type { Exchange } from './socks.js'
 import { drainMsOf } from './transfer-limit.js'
 import { trustedRoots } from './trusted-roots.js'
 
@@ -123,13 +122,7 @@ async function dial(destination: Destination, patience: Patience): Promise<Socke
   }
   const socket = await open(address, {}, patience)
   try {
-    if (isSocks(proxy))
-      await connectBySocks(
-        exchangeOn(socket, patience),
-        destination,
-        unescape(proxy.username),
-        unescape(proxy.password),
-      )
+    if (isSocks(proxy)) await connectBySocks(socket, proxy, destination, patience)
     else if (destination.isTls) await connectByHttp(socket, proxy, destination, patience)
   } catch (error) {
     socket.destroy()
@@ -137,26 +130,6 @@ async function dial(destination: Destination, patience: Patience): Promise<Socke
   }
   return destination.isTls ? await open(destination, { socket }, patience) : socket
 }
-
-const exchangeOn =
-  (socket: Socket, patience: Patience): Exchange =>
-  async (bytes, count) => {
-    const lost = (): Error =>
-      Object.assign(new Error('the SOCKS5 proxy has closed the connection'), { code: 'ECONNRESET' })
-    const onEnd = (): void => {
-      socket.destroy(lost())
-    }
-    socket.once('end', onEnd).write(Buffer.from(bytes))
-    let response = Buffer.alloc(0)
-    while (response.length < count) {
-      if (!socket.readable) throw lost()
-      const part = socket.read(Math.min(count - response.length, socket.readableLength)) as Buffer | null
-      if (part === null) await step(socket, 'readable', patience)
-      else response = Buffer.concat([response, part])
-    }
-    socket.off('end', onEnd)
-    return response
-  }
 
 async function connectByHttp(
   socket: Socket,

@@ -1,42 +1,36 @@
-/** The client's side of a SOCKS5 CONNECT (RFC 1928), with the user name and password of RFC 1929. */
-import { isIPv4 } from 'node:net'
+/** Opens a tunnel through a SOCKS5 proxy. */
+import type { Socket } from 'node:net'
+import { unescape } from 'node:querystring'
+import { SocksClient } from 'socks'
 import type { Destination } from './proxies.js'
 
-/** Sends bytes to the proxy, and reads exactly `count` bytes of its response. */
-export type Exchange = (bytes: readonly number[], count: number) => Promise<Buffer>
-
-const [version, passwordVersion, connectCommand] = [5, 1, 1]
-const method = { none: 0, password: 2 } as const
-const addressType = { ipv4: 1, name: 3, ipv6: 4 } as const
-
-function counted(text: string): number[] {
-  const bytes = Buffer.from(text)
-  if (bytes.length > 255) throw new Error('SOCKS5 allows 255 bytes for a host name, a user name or a password')
-  return [bytes.length, ...bytes]
-}
-
-/** The proxy resolves the host's name, as it does for BR. */
+/** The proxy resolves the host's name, as it does for BR. @param socket  connected to the proxy */
 export async function connectBySocks(
-  exchange: Exchange,
+  socket: Socket,
+  proxy: URL,
   { host, port }: Destination,
-  user: string,
-  password: string,
+  { silenceMs, closed }: { readonly silenceMs: number; readonly closed: AbortSignal },
 ): Promise<void> {
-  const methods: number[] = user === '' ? [method.none] : [method.none, method.password]
-  const [theirs, chosen] = await exchange([version, methods.length, ...methods], 2)
-  if (theirs !== version || !methods.includes(chosen!))
-    throw new Error('the SOCKS5 proxy accepts none of the offered kinds of login')
-  if (chosen === method.password) {
-    const [, status] = await exchange([passwordVersion, ...counted(user), ...counted(password)], 2)
-    if (status !== 0) throw new Error('the SOCKS5 proxy refuses the user name or the password')
+  const cancel = (): void => {
+    socket.destroy()
   }
-  const address = isIPv4(host)
-    ? [addressType.ipv4, ...host.split('.').map(Number)]
-    : [addressType.name, ...counted(host)]
-  const [, reply, , type, first] = await exchange([version, connectCommand, 0, ...address, port >> 8, port & 255], 5)
-  // The SDK retries an error with this code. Reply 2 means that the proxy's rules forbid the connection.
-  const temporary = reply !== 2 && { code: 'ECONNREFUSED' }
-  if (reply !== 0) throw Object.assign(new Error(`the SOCKS5 proxy cannot connect (reply ${reply})`), temporary)
-  // Skip the rest of the proxy's own address, and its port.
-  await exchange([], (type === addressType.ipv4 ? 3 : type === addressType.ipv6 ? 15 : first!) + 2)
+  closed.throwIfAborted()
+  closed.addEventListener('abort', cancel)
+  const login = proxy.username !== '' && { userId: unescape(proxy.username), password: unescape(proxy.password) }
+  const failure = await SocksClient.createConnection({
+    command: 'connect',
+    proxy: { type: 5, host: proxy.hostname, port: socket.remotePort ?? 0, ...login },
+    destination: { host, port },
+    existing_socket: socket,
+    timeout: silenceMs,
+  }).then(
+    () => undefined,
+    // Keep only the message, because the library's error holds the password.
+    ({ message }: Error) => message,
+  )
+  closed.removeEventListener('abort', cancel)
+  if (failure === undefined) return
+  // The SDK retries an error with this code.
+  const temporary = !/authentication|handshake|NotAllowed/i.test(failure) && { code: 'ECONNREFUSED' }
+  throw Object.assign(new Error(`the proxy ${proxy.host} cannot connect: ${failure}`), temporary)
 }
