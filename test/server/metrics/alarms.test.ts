@@ -253,15 +253,20 @@ t.test('a replica has lost a row', t =>
   watch(t, {}, async (c, expect) => {
     await c.client().raw.put('k', 'v')
     await c.sleep(1_000)
-    c.machine('store-2').disk.engine.write(new BatchWriter().del(Cf.Default, engineKey('k')).finish())
+    const { engine } = c.machine('store-2').disk
+    const lost = engine.get(Cf.Default, engineKey('k'))!
+    engine.write(new BatchWriter().del(Cf.Default, engineKey('k')).finish())
     const {
       region: { regionId, epoch },
       leader,
     } = (await c.routes())[0]!
     const context = { regionId, epoch, peerId: leader!.peerId, timeoutMs: 10_000 }
-    await c.channel('store-1:20160').call('CheckRegion', { context, safePoint: tsZero }, context)
+    const check = () => c.channel('store-1:20160').call('CheckRegion', { context, safePoint: tsZero }, context)
+    await check()
     await c.sleep(10_000)
-    expect('ReplicaDamaged store-1')
+    expect('ReplicaDamaged store-1', 'RegionInconsistent')
+    engine.write(new BatchWriter().put(Cf.Default, engineKey('k'), lost).finish())
+    await check()
     await c.sleep(5 * minute)
   }),
 )
@@ -335,6 +340,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 17)
+  t.equal(named.length, 18)
   t.same(named.sort(), [...fired].sort())
 })

@@ -282,7 +282,8 @@ const paths: Readonly<Record<Place['mode'], Readonly<Record<string, Path>>>> = {
     'preparation of an ingest': async place => {
       const fileId = new Uint8Array(16).fill(places.indexOf(place))
       const rows = PackedRows.of([place.start, place.end].map(key => ({ key, value: row })))
-      const file = { fileId, sequence: 0, commitTs: startTs, rows, isDelete: emptyBytes, isLast: true }
+      // Above the position of the watch below, which would otherwise fail because it has missed these rows.
+      const file = { fileId, sequence: 0, commitTs, rows, isDelete: emptyBytes, isLast: true }
       await ask(place, 'StageRows', context => ({ context, ...file }))
       return await ask(place, 'IngestFiles', context => ({ context, fileIds: [fileId] }))
     },
