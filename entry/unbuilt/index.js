@@ -2,8 +2,8 @@ import { requireEntry } from '../../scripts/install/first-use.mjs'
 
 export const {
   AbortedError, ClosedError, ClusterMismatchError, CommitUndeterminedError, DeadlockError, DuplicateRowError, InvalidArgumentError,
-  KarstError, KeyExistsError, LimitExceededError, LockTimeoutError, PartialWriteError, PdUnreachableError, PermissionDeniedError,
-  RefusedError, RetryableTxnError, StartupError, TimeoutError, TooOldError, TxnEndedError, TxnLostError, UndeterminedError,
-  UnsupportedError, WriteConflictError, bigInteger, boolean, bytes, clientMetrics, connect, count, double, integer, limits, openTable,
-  rawKeys, startCluster, tableLimits, text, txnKeys,
+  KarstError, KeyExistsError, LimitExceededError, LockTimeoutError, MissedIngestError, PartialWriteError, PdUnreachableError,
+  PermissionDeniedError, RefusedError, RetryableTxnError, StartupError, TimeoutError, TooOldError, TxnEndedError, TxnLostError,
+  UndeterminedError, UnsupportedError, WriteConflictError, bigInteger, boolean, bytes, clientMetrics, connect, count, double, integer, limits,
+  openTable, rawKeys, startCluster, tableLimits, text, txnKeys,
 } = requireEntry('index')

@@ -85,14 +85,15 @@ t.test("the package's cluster of one PD member and three stores", async t => {
   await row(t, cluster, 'a replica differs from the others', async (t, next) => {
     await corrupt(cluster, 'store-2')
     await cluster.untilHealthy()
-    const [check, [store]] = [next(), idsOf('store-2')]
+    const [right, wrong] = idsOf('store-1', 'store-2')
+    const region = /^(\d+) /m.exec(await cluster.mustRun('ctl region'))![1]!
+    const check = next().replace(/4$/, region)
     const found = await waitFor('a complete check', patienceMs, () =>
       cluster.run(check).then(run => (run.code === 3 ? undefined : run)),
     )
-    t.match(found, { code: 1, out: new RegExp(`store ${store}\\b`) })
-    await cluster.mustRun(
-      next().replace('--region 4 --store 2', `--region ${/region (\d+)/.exec(found.out)![1]} --store ${store}`),
-    )
+    t.match(found, { code: 1, out: new RegExp(`store ${wrong}\\b`) })
+    await cluster.until(next().replace('--region 4 --to-store 1', `--region ${region} --to-store ${right}`))
+    await cluster.mustRun(next().replace('--region 4 --store 2', `--region ${region} --store ${wrong}`))
     t.match(await cluster.until(check), /1 equal, 0 inconsistent/)
   })
 
