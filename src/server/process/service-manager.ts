@@ -120,7 +120,13 @@ export class ServiceManager {
   }
 }
 
-const oneLine = (text: string): string => text.replace(/\s+/g, ' ')
+/** systemd drops a message of over 4,096 bytes, with its READY and WATCHDOG. A UTF-16 unit has up to three bytes. */
+const statusLengthMax = 1_200
+
+function oneLine(text: string): string {
+  const line = text.replace(/\s+/g, ' ')
+  return line.length <= statusLengthMax ? line : `${line.slice(0, statusLengthMax).replace(/[\ud800-\udbff]$/, '')}…`
+}
 
 /** Returns undefined unless NOTIFY_SOCKET is set. */
 export async function openServiceManager(log: LogSink, environment = process.env): Promise<ServiceManager | undefined> {

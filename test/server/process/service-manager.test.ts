@@ -129,3 +129,19 @@ t.test('a log that has nothing to write waits for nothing', async t => {
   await log.close()
   t.equal(logWaitsMs(), 0)
 })
+
+t.test('a long status is cut, so that systemd takes the READY and WATCHDOG beside it', async t => {
+  stayAwake(t)
+  for (const text of ['x', '€', 'a😀']) {
+    const { manager, node, heard } = painted(4 * beatMs)
+    Object.assign(node, { isServing: true, statusLine: text.repeat(5_000) })
+    manager.watch(node)
+    await manager.started()
+    manager.failed(node.statusLine)
+    t.match(heard.at(-2), /^READY=1\nSTATUS=.+…\nWATCHDOG=1$/)
+    t.same(
+      heard.filter(message => Buffer.byteLength(message) > 4_096 || Buffer.from(message).toString() !== message),
+      [],
+    )
+  }
+})
