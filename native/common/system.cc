@@ -1,12 +1,10 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <csignal>
 
@@ -56,15 +54,6 @@ napi_value EndWithParent(napi_env env, napi_callback_info) {
   return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 ? nullptr : Throw(env, Failure::OfErrno(errno, "prctl"));
 }
 
-/** limitOpenFiles(count): lowers the soft limit of open files. */
-napi_value LimitOpenFiles(napi_env env, napi_callback_info info) {
-  const Args<1> args(env, info);
-  rlimit limit{};
-  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return Throw(env, Failure::OfErrno(errno, "getrlimit"));
-  limit.rlim_cur = std::min(limit.rlim_cur, static_cast<rlim_t>(args.Number(0)));
-  return setrlimit(RLIMIT_NOFILE, &limit) == 0 ? nullptr : Throw(env, Failure::OfErrno(errno, "setrlimit"));
-}
-
 }  // namespace
 
 void InitSystem(napi_env env, napi_value exports) {
@@ -72,7 +61,6 @@ void InitSystem(napi_env env, napi_value exports) {
   Export<LockFile>(env, exports, "lockFile");
   Export<DiskFreeBytes>(env, exports, "diskFreeBytes");
   Export<EndWithParent>(env, exports, "endWithParent");
-  Export<LimitOpenFiles>(env, exports, "limitOpenFiles");
 }
 
 }  // namespace karst

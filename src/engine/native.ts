@@ -13,7 +13,6 @@ export interface Addon {
   lockFile(path: string): number
   diskFreeBytes(path: string): number
   endWithParent(): void
-  limitOpenFiles(count: number): void
   turnCpu(): number[]
   threadCpuMs(): number
   setBatchScheduling(isOn: 0 | 1): void

@@ -51,7 +51,7 @@ t.test('a node reports for its stores, restarts one, and takes them along when i
   t.has(await (await fetch(`http://${first.statusAddress}/config`)).json(), { 'storage.block-cache.capacity': '32MiB' })
   const filesOf = (pid: number | null): number =>
     Number(/open files\s+(\d+)/.exec(readFileSync(`/proc/${pid}/limits`, 'utf8'))?.[1])
-  t.equal(filesOf(first.pid), Math.max(Math.floor(filesOf(node.pid) / 2), Math.min(filesOf(node.pid), 1_024)))
+  t.equal(filesOf(first.pid), filesOf(node.pid))
 
   process.kill(second.pid!, 'SIGKILL')
   const stores = await node.until('a restart', ([, again]) => again?.state === 'serving' && again.pid !== second.pid)

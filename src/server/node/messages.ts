@@ -13,9 +13,8 @@ export interface StartMessage {
   readonly files: readonly string[]
   /** The store that the folder must hold; 0: a new one. */
   readonly storeId: number
-  /** The store's share of the machine. `openFiles` 0: no lower limit. */
+  /** The store's share of the machine. */
   readonly cores: number
-  readonly openFiles: number
   readonly failpoints: readonly string[]
 }
 

@@ -57,10 +57,9 @@ export class NodeLink {
         else link.#receive(message, link.#controls)
       })
     })
-    const { nodePid, openFiles } = opened.start
+    const { nodePid } = opened.start
     // The node may have exited before the parent-death signal was set.
     if (process.ppid !== nodePid) process.kill(process.pid, 'SIGKILL')
-    if (openFiles > 0) addon.limitOpenFiles(openFiles)
     setInterval(() => {
       if (logWaitsMs() < aliveMs) send({ kind: 'alive' })
     }, aliveMs).unref()

@@ -3,14 +3,12 @@ import type { Value } from '../config/fields.js'
 import type { ConfigValues } from '../config/load.js'
 import { usableCores } from '../process/cpu-limit.js'
 import { usableMemoryBytes } from '../process/memory-limit.js'
-import { openFilesMax } from '../process/open-files.js'
 import { cacheBytesOf } from '../store/cache-size.js'
 
 export interface Resources {
   /** The number of usable cores, which may be fractional under a CPU quota. */
   readonly cores: number
   readonly memoryBytes: number
-  readonly openFiles: number | undefined
 }
 
 const mib = 1 << 20
@@ -19,14 +17,11 @@ const coresPerStore = 2
 /** The memory that a busy store needs for its heap, caches, memtables and request budgets. */
 const memoryPerStore = 1_536 * mib
 const automaticMax = 16
-/** With fewer open files, a store would serve only a few dozen clients. The limit is per process, so the stores can exceed it together. */
-const openFilesMin = 1_024
 const workersMax = 8
 
 export const ownResources = (): Resources => ({
   cores: usableCores(),
   memoryBytes: usableMemoryBytes(),
-  openFiles: openFilesMax(),
 })
 
 /** @param disks  each gets a store, as far as the memory allows */
@@ -35,12 +30,8 @@ export function automaticCount({ cores, memoryBytes }: Resources, disks: number)
   return Math.max(1, Math.min(wanted, Math.floor(memoryBytes / memoryPerStore), automaticMax))
 }
 
-export function shareOf({ cores, memoryBytes, openFiles }: Resources, count: number): Resources {
-  const files =
-    openFiles === undefined || openFiles === Infinity
-      ? undefined
-      : Math.max(Math.floor(openFiles / count), Math.min(openFiles, openFilesMin))
-  return { cores: cores / count, memoryBytes: memoryBytes / count, openFiles: files }
+export function shareOf({ cores, memoryBytes }: Resources, count: number): Resources {
+  return { cores: cores / count, memoryBytes: memoryBytes / count }
 }
 
 const upTo =

@@ -283,18 +283,14 @@ export class Supervisor implements NodeFace {
           folder: layout.folderOf(store),
           log: this.#log,
           startMessage: () => {
-            const [current, { cores, openFiles = 0 }] = [
-              this.#recordOf(number)!,
-              shareOf(this.#resources, this.#sharers),
-            ]
+            const current = this.#recordOf(number)!
             return {
               kind: 'start',
               nodePid: process.pid,
               values: this.#valuesOf(current),
               files: this.config.values.files,
               storeId: current.storeId,
-              cores,
-              openFiles,
+              cores: shareOf(this.#resources, this.#sharers).cores,
               failpoints: this.#options.failpoints,
             }
           },

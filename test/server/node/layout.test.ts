@@ -103,7 +103,7 @@ class Host {
 
 t.test('the count follows cores, memory and cgroup limits', async t => {
   const count = (cores: number, gibs: number, disks = 1): number =>
-    automaticCount({ cores, memoryBytes: gibs * gib, openFiles: 1 }, disks)
+    automaticCount({ cores, memoryBytes: gibs * gib }, disks)
   t.same(
     [
       count(0.5, 1),
@@ -137,7 +137,7 @@ t.test('the count follows cores, memory and cgroup limits', async t => {
 })
 
 t.test("configured sizes are divided, and defaults follow a store's share", async t => {
-  const machine = { cores: 16, memoryBytes: 32 * gib, openFiles: 65_536 }
+  const machine = { cores: 16, memoryBytes: 32 * gib }
   t.has(
     dividedValues(
       valuesOf({
@@ -169,10 +169,6 @@ t.test("configured sizes are divided, and defaults follow a store's share", asyn
     'backup.max-bytes-per-sec': 16 * mib,
     'import.max-bytes-per-sec': 64 * mib,
   })
-  t.same(
-    [65_536, 4_096, 512].map(openFiles => shareOf({ ...machine, openFiles }, 8).openFiles),
-    [8_192, 1_024, 512],
-  )
   for (const keys of [
     { 'node.stores': 65 },
     { 'storage.data-dir': '' },
@@ -460,7 +456,6 @@ t.test('a silent store is killed after a minute, and restarted with a backoff', 
       files: [],
       storeId: 0,
       cores: 1,
-      openFiles: 0,
       failpoints: [],
     }),
   })
