@@ -105,6 +105,7 @@ void Compactor::TidyUp(const GarbagePass::Rules& rules) {
     return stopping_ || !jobs_.empty();
   };
   for (GarbagePass& pass : passes_) pass.Run(rules, mustYield);
+  engine_->files().DeleteObsoleteFiles();
 }
 
 void Compactor::Stop() {

@@ -1,6 +1,7 @@
 #include "file_tree.h"
 
 #include <rocksdb/metadata.h>
+#include <rocksdb/version.h>
 
 #include <algorithm>
 #include <utility>
@@ -115,6 +116,24 @@ uint64_t FileTrees::DiskBytes() {
     bytes += family.diskBytes;
   }
   return bytes;
+}
+
+void FileTrees::DeleteObsoleteFiles() {
+  using Properties = rocksdb::DB::Properties;
+  uint64_t versions = 0;
+  bool isInUse = false;
+  for (const Family& family : families_) {
+    versions += NumberOf(family, Properties::kCurrentSuperVersionNumber);
+    isInUse = isInUse || NumberOf(family, Properties::kNumLiveVersions) > 1;
+  }
+  if (std::exchange(versionsSeen_, versions) != versions || isInUse || std::exchange(versionsCleaned_, versions) == versions) return;
+  // Enabling deletions runs them. It must not be forced, because RocksDB disables them itself after a MANIFEST error.
+  db_->DisableFileDeletions().PermitUncheckedError();
+#if ROCKSDB_MAJOR < 9
+  db_->EnableFileDeletions(false).PermitUncheckedError();
+#else
+  db_->EnableFileDeletions().PermitUncheckedError();
+#endif
 }
 
 void FileTrees::OnCompactionCompleted(rocksdb::DB* /*db*/, const rocksdb::CompactionJobInfo& job) {

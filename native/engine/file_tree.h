@@ -73,6 +73,12 @@ class FileTrees : public rocksdb::EventListener {
   std::shared_ptr<const FileTree> Recent(size_t family);
   /** The size of all table files, including replaced ones that readers still hold. */
   uint64_t DiskBytes();
+  /**
+   * RocksDB deletes a compaction's inputs when a background job ends. Those that a read still used then wait for the next
+   * job, which an idle store never runs. This deletes them once the files are unchanged since the last call. Only the
+   * compactor's thread may call it.
+   */
+  void DeleteObsoleteFiles();
   bool ExistedAtOpen(const TableFile& file) const { return file.number <= newestAtOpen_; }
   /** How often the files of a column family have been listed. */
   uint64_t listings();
@@ -102,6 +108,9 @@ class FileTrees : public rocksdb::EventListener {
   std::vector<Family> families_;
   uint64_t newestAtOpen_ = 0;
   uint64_t listings_ = 0;
+  /** Sums of the families' version numbers, for DeleteObsoleteFiles. */
+  uint64_t versionsSeen_ = 0;
+  uint64_t versionsCleaned_ = 0;
 };
 
 }  // namespace karst
