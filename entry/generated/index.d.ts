@@ -11,6 +11,7 @@ declare const LogStateKind: {
     readonly Store: 2;
     readonly SafePoint: 3;
     readonly PdPosition: 4;
+    readonly Checks: 5;
 };
 type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind];
 /** The log's state for one region. It has the entries (truncatedIndex, lastIndex]. */

@@ -982,6 +982,11 @@ interface StoreStatus {
     /** Why it receives no leaders, or '' if it does. */
     readonly leaderBar: string;
     readonly progress: StoreProgress | undefined;
+    /**
+     * The time since its last heartbeat, or since the PD leader's election if that was later. A leader of release 0.4.0
+     * omits it.
+     */
+    readonly silentMs?: number | undefined;
 }
 interface SchedulingStatus {
     readonly isPaused: boolean;
@@ -1140,6 +1145,11 @@ interface ExportTarget {
     /** A store writes nothing unless the file of this name plus `.token` holds `token`. */
     readonly tokenPath: string;
     readonly token: string;
+    /**
+     * How long the command waits for the response. The context's timeout then limits only the time without progress.
+     * Release 0.4.0 omits it, and waits for that timeout.
+     */
+    readonly waitMs?: number | undefined;
 }
 type S3Field = 'bucket' | 'prefix' | 'endpoint' | 'region' | 'accessKey' | 'secretAccessKey' | 'sessionToken';
 interface ExportRange {
@@ -1188,7 +1198,7 @@ interface BulkRequests extends IngestRequests {
         readonly commitTs: Ts;
         readonly rows: PackedRows;
         readonly deletes: readonly Uint8Array[];
-        /** The rows are ascending, and no client uses their range, so the store takes no latches and reads nothing. */
+        /** The rows are ascending, and no client uses their range, so the store takes no latches if it is empty. */
         readonly isRangeUnused?: boolean;
     };
     /** Writes rows as RawExport returns them. */
@@ -1681,6 +1691,16 @@ interface ReplicaVerdict {
     readonly verdict: string;
     readonly detail: string;
 }
+interface CheckOutcome {
+    /** Every replica was compared. */
+    readonly isComplete: boolean;
+    readonly differingStoreIds: readonly StoreId[];
+}
+/** A replica that differed in a consistency check. */
+interface InconsistentReplica {
+    readonly regionId: RegionId;
+    readonly storeId: StoreId;
+}
 interface ReplicaReport {
     /** A region without peers means that the replica has no data yet. */
     readonly region: Region;
@@ -1720,6 +1740,7 @@ interface MaintenanceRequests {
     GetDigest: {
         readonly regionId: RegionId;
         readonly index: LogIndex;
+        readonly outcome?: CheckOutcome | undefined;
     };
 }
 interface MaintenanceResponses {
@@ -1870,6 +1891,16 @@ interface PeerLink {
     readonly savedBytes: number;
     readonly isConnected: boolean;
 }
+/** A replica that has committed entries to apply, and has applied none for 30 s. */
+interface StalledReplica {
+    readonly regionId: RegionId;
+    readonly appliedIndex: number;
+    readonly commitIndex: number;
+    readonly stalledMs: number;
+    /** The cause, and what an operator can do. Both are for people. */
+    readonly reason: string;
+    readonly advice: string;
+}
 interface StoreStats {
     readonly storeId: StoreId;
     readonly capacityBytes: number;
@@ -1902,6 +1933,11 @@ interface StoreStats {
     readonly links?: readonly PeerLink[] | undefined;
     /** The stores whose connection to this one was interrupted recently. */
     readonly unstableStoreIds?: readonly StoreId[] | undefined;
+    /** The first of `stalledReplicaCount` replicas, the longest stall first. */
+    readonly stalledReplicas?: readonly StalledReplica[] | undefined;
+    readonly stalledReplicaCount?: number | undefined;
+    /** The replicas that differed in the last consistency check of a region on this store. */
+    readonly inconsistentReplicas?: readonly InconsistentReplica[] | undefined;
 }
 interface RegionBeat {
     readonly region: Region;
@@ -2832,6 +2868,11 @@ interface CallSettings {
     readonly signal: AbortSignal | undefined;
     /** For retryable requests: how long to wait without progress before trying another peer. Default: 2 s for reads, otherwise no limit. */
     readonly attemptMs?: number;
+    /**
+     * For a request that the store ends itself when it makes no progress: how long to wait for its response while the
+     * store responds to pings. What an attempt takes beyond `attemptMs` does not count against `timeoutMs`.
+     */
+    readonly waitMs?: number | undefined;
     /** For transactional reads. If a follower cannot serve the read, it goes to the leader. Default `leader`. */
     readonly readFrom?: ReadSource | undefined;
     readonly priority?: Priority | undefined;
