@@ -72,7 +72,7 @@ t.test('cluster level: those of ingest', { skip: !isLong }, async t => {
   const seeds = {
     'ingest-no-flush': [183, 9],
     'ingest-missing-file': [183, 9, 365, 46],
-    'ingest-skipped': [365, 9, 46, 183],
+    'ingest-skipped': [12, 365, 9, 46, 183],
   }
   for (const [name, candidates] of Object.entries(seeds)) {
     let found: Hunted | undefined
