@@ -80,7 +80,7 @@ export interface IngestHooks {
 }
 
 /** Runs a read for background work, and reports a failure like that of a client's read. @returns undefined if it failed */
-export function readOf<T>(shared: StoreShared, regionId: RegionId, read: () => T): T | undefined {
+export function readOf<T>(shared: Pick<StoreShared, 'onReadFailed'>, regionId: RegionId, read: () => T): T | undefined {
   try {
     return read()
   } catch (error) {

@@ -1,5 +1,4 @@
 import { emptyBytes } from '../../common/bytes.js'
-import { isUnreadable } from '../../common/errors.js'
 import type { StorageError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/key-range.js'
@@ -11,6 +10,7 @@ import type { VersionedRows } from '../api.js'
 import type { Applier, ReplicaState } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
 import type { Pins } from '../read/pins.js'
+import { readOf } from '../shared.js'
 
 export interface CollectorPorts {
   readonly engine: Engine
@@ -152,7 +152,7 @@ export class VersionCollector {
       if (replica === undefined) continue
       if (replica.visibleIndex !== replica.appliedIndex) this.#postpone(task)
       else
-        this.#reading(replica, () => {
+        readOf(this.#shared, replica.region.regionId, () => {
           const page = this.#shared.engine.tryScan(this.#olderThanHorizon(task))
           if (page === 'cold') cold.push(task)
           else this.#add(writer, task, page)
@@ -174,7 +174,7 @@ export class VersionCollector {
         // After a change the rows are out of date, but they are now in the cache for the next try.
         if (this.#shared.stableReplicaAt(task.key) !== replica || replica.appliedIndex !== visibleIndex)
           this.#postpone(task)
-        else if (result.ok) this.#reading(replica, () => this.#add(writer, task, result.value))
+        else if (result.ok) readOf(this.#shared, replica.region.regionId, () => this.#add(writer, task, result.value))
         this.#delete(writer, () => this.#fetch(others))
       })
     })
@@ -183,15 +183,6 @@ export class VersionCollector {
 
   #postpone(task: Task): void {
     if (task.tries < storeLimits.gcTriesMax) this.#postponed.push({ ...task, tries: task.tries + 1 })
-  }
-
-  #reading({ region }: Replica, read: () => void): void {
-    try {
-      read()
-    } catch (error) {
-      if (!isUnreadable(error)) throw error
-      this.#shared.onReadFailed(region.regionId, error)
-    }
   }
 
   #olderThanHorizon({ key, rest }: Task): ScanOptions {

@@ -81,7 +81,7 @@ export class CheckSchedule {
     if (this.#pending.has(from) || this.#differences.has(from)) this.add(this.#shared.peers.get(to))
   }
 
-  /** Records the outcome of a check, whoever requested it. */
+  /** Records the outcome of an automatic or manual check. */
   conclude(id: RegionId, index: number, { isComplete, differingStoreIds }: CheckOutcome): void {
     const region = this.#shared.peers.get(id)?.region
     if (region === undefined) return
