@@ -9,37 +9,25 @@ import type { Result } from '../common/result.js'
 import { MessageType } from '../raft/types.js'
 import type { Feature } from '../wire/features.js'
 import type { PeerInfo, RaftEnvelope, RequestContext, StoreStats } from '../wire/messages.js'
-import type {
-  KeyRange,
-  RegionObserver,
-  RegionView,
-  RowDeletes,
-  StoreApi,
-  StoreConfig,
-  StoreDependencies,
-} from './api.js'
+import type { KeyRange, RegionObserver, RegionView, RowDeletes, StoreApi, StoreDependencies } from './api.js'
 import { ApplyWatch } from './health/apply-watch.js'
 import { CheckPoints } from './health/check-points.js'
-import { validateStoreConfig, storeLimits } from './config.js'
+import { validateStoreConfig } from './config.js'
 import { ContainedReader, containOptions } from './contained-callbacks.js'
 import { DiskWatch } from './health/disk-watch.js'
 import { ExpirySweeper } from './gc/expiry-sweeper.js'
 import { peerInfo, storeMetrics, storeStats } from './metrics.js'
 import { HandOver } from './peer/hand-over.js'
 import { Hibernation } from './peer/hibernation.js'
-import { watchForHungDisk } from './health/hung-disk.js'
 import { JointExit } from './membership/joint-exit.js'
 import { Ingests } from './ingest/ingests.js'
 import { leave } from './leave.js'
 import { Lifecycle } from './membership/lifecycle.js'
-import { lookAtLatency } from './heartbeat/load-report.js'
 import { LoadSplits } from './split/load-splits.js'
-import { LogGc } from './gc/log-gc.js'
 import { Merges } from './merge/merges.js'
 import { Operators } from './heartbeat/operators.js'
 import { Peer } from './peer/peer.js'
 import type { PeerContext } from './peer/peer.js'
-import { PeerTicks } from './peer/peer-ticks.js'
 import { countRefused } from './peer/refused-messages.js'
 import { onRoleChange } from './peer/role-change.js'
 import { Quarantine } from './health/quarantine.js'
@@ -58,6 +46,7 @@ import { SnapshotReceiver } from './snapshot/snapshot-receiver.js'
 import { SnapshotSender } from './snapshot/snapshot-sender.js'
 import { SplitChecker } from './split/split-checker.js'
 import { Splits } from './split/splits.js'
+import { StoreTimers } from './timers.js'
 import { Turn } from './turn.js'
 import type { TurnEvents } from './turn.js'
 import { VersionCollector } from './gc/version-collector.js'
@@ -87,8 +76,7 @@ class Store implements StoreApi {
   readonly #sender: SnapshotSender
   readonly #receiver: SnapshotReceiver
   readonly #installer: SnapshotInstaller
-  readonly #ticks: PeerTicks
-  readonly #logGc: LogGc
+  readonly #timers: StoreTimers
   readonly #sweeper: ExpirySweeper | undefined
   readonly #versions: VersionCollector | undefined
   readonly #disk: DiskWatch
@@ -217,18 +205,10 @@ class Store implements StoreApi {
       context: this.#context,
       installer: this.#installer,
     })
-    this.#ticks = new PeerTicks({
-      shared,
-      turn: this.#turn,
-      hibernation: this.#hibernation,
-      quarantine: this.#quarantine,
-      heartbeats: this.#heartbeats,
-      lifecycle: this.#lifecycle,
-    })
-    this.#logGc = new LogGc(shared)
     const ofSweeper = { markDirty, isBusy: () => this.isBusy }
     this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)
     this.#versions = deps.versions && new VersionCollector(shared, deps.versions, () => this.isBusy)
+    this.#timers = this.#newTimers()
     this.snapshots = {
       begin: (id, envelope, bytes, done) => {
         shared.guarded(() => {
@@ -251,6 +231,27 @@ class Store implements StoreApi {
         })
       },
     }
+  }
+
+  #newTimers(): StoreTimers {
+    return new StoreTimers({
+      shared: this.#shared,
+      turn: this.#turn,
+      hibernation: this.#hibernation,
+      quarantine: this.#quarantine,
+      heartbeats: this.#heartbeats,
+      lifecycle: this.#lifecycle,
+      handOver: this.#handOver,
+      pressure: this.#pressure,
+      disk: this.#disk,
+      applyWatch: this.#applyWatch,
+      splitChecker: this.#splitChecker,
+      loads: this.#loads,
+      sweeper: this.#sweeper,
+      versions: this.#versions,
+      patrolled: [this.#sender, this.#receiver, this.ingests, this.checks, this.#lifecycle],
+      stats: () => this.stats(),
+    })
   }
 
   #turnEvents(): TurnEvents {
@@ -337,79 +338,7 @@ class Store implements StoreApi {
       entries: recovered.entriesReplayed,
       ms: Math.round(env.clock.monotonicMs() - startedMs),
     })
-    this.#shared.tickWhileNeeded(() => this.#tick())
-    this.#every('logGcTickMs', () => {
-      this.#logGc.run()
-    })
-    this.#every('ttlCheckMs', () => {
-      this.#sweeper?.run()
-    })
-    this.#every('gcCheckMs', () => {
-      this.#versions?.run()
-    })
-    this.#every(storeLimits.patrolMs, () => {
-      this.#patrol()
-    })
-    this.#every(storeLimits.patrolMs, watchForHungDisk(this.#shared, this.#turn, this.#handOver))
-    this.#every('splitCheckMs', () => {
-      this.#splitChecker.run()
-    })
-    this.#every(1_000, () => {
-      this.#loads.run()
-    })
-    this.#every('regionHeartbeatMs', () => {
-      this.#shared.reclaimer.run()
-      this.#shared.clearedRanges.run()
-      this.#heartbeats.report()
-    })
-    this.#every('storeHeartbeatMs', () => {
-      deps.pd.storeHeartbeat(this.stats())
-    })
-    this.#shared.guarded(() => {
-      deps.pd.storeHeartbeat(this.stats())
-    })
-  }
-
-  /** @param interval  in ms, or the name of a setting, which may change while the store runs */
-  #every(interval: number | Exclude<keyof StoreConfig, 'stableMs'>, run: () => void): void {
-    this.#shared.later(
-      typeof interval === 'number' ? interval : this.#shared.config[interval],
-      () => {
-        run()
-        this.#every(interval, run)
-      },
-      true,
-    )
-  }
-
-  /** @returns whether another tick is needed even if no replica is due */
-  #tick(): boolean {
-    if (this.#shared.ledger.count > 0 || this.#pressure.refusal !== undefined || this.#turn.pump.pendingBytes > 0) {
-      const stats = this.#shared.engine.stats()
-      this.#pressure.look(this.#turn.pump.pendingBytes, stats)
-      this.#shared.backlog.update(stats)
-    }
-    this.#ticks.next()
-    return this.#pressure.refusal !== undefined
-  }
-
-  #patrol(): void {
-    const { env, deps, engine } = this.#shared
-    const now = env.clock.monotonicMs()
-    const stats = engine.stats()
-    this.#shared.backlog.update(stats)
-    const isShort = this.#disk.look(deps.diskSpace?.(), stats.isOutOfSpace) || this.#disk.isUrgent
-    const isNews = this.#shared.neighbours.patrol()
-    const isStallNews = this.#applyWatch.patrol(now)
-    if (lookAtLatency(this.#shared) || isShort || isNews || isStallNews) deps.pd.storeHeartbeat(this.stats())
-    this.#shared.pins.patrol(now)
-    this.#quarantine.patrol()
-    this.#sender.patrol(now)
-    this.#receiver.patrol(now)
-    this.ingests.patrol(now)
-    this.checks.patrol(now)
-    this.#lifecycle.patrol(now)
-    this.#turn.schedule()
+    this.#timers.start()
   }
 
   /** Pending proposals fail with `Undetermined`: they may be committed, and the next leader would then apply them. */

@@ -8,7 +8,7 @@ import type { RegionHeartbeats } from '../heartbeat/region-heartbeats.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
-interface TickPorts {
+export interface TickPorts {
   readonly shared: StoreShared
   readonly turn: Turn
   readonly hibernation: Hibernation

@@ -1,0 +1,125 @@
+import type { StoreStats } from '../wire/messages.js'
+import type { StoreConfig } from './api.js'
+import { storeLimits } from './config.js'
+import type { ExpirySweeper } from './gc/expiry-sweeper.js'
+import { LogGc } from './gc/log-gc.js'
+import type { VersionCollector } from './gc/version-collector.js'
+import type { ApplyWatch } from './health/apply-watch.js'
+import type { DiskWatch } from './health/disk-watch.js'
+import { watchForHungDisk } from './health/hung-disk.js'
+import { lookAtLatency } from './heartbeat/load-report.js'
+import type { HandOver } from './peer/hand-over.js'
+import { PeerTicks } from './peer/peer-ticks.js'
+import type { TickPorts } from './peer/peer-ticks.js'
+import type { LoadSplits } from './split/load-splits.js'
+import type { SplitChecker } from './split/split-checker.js'
+import type { WritePressure } from './write/write-pressure.js'
+
+/** The components of a store that have periodic work. */
+export interface TimerPorts extends TickPorts {
+  readonly handOver: HandOver
+  readonly pressure: WritePressure
+  readonly disk: DiskWatch
+  readonly applyWatch: ApplyWatch
+  readonly splitChecker: SplitChecker
+  readonly loads: LoadSplits
+  readonly sweeper: ExpirySweeper | undefined
+  readonly versions: VersionCollector | undefined
+  /** Components that only need a call every `patrolMs`. They are called in this order. */
+  readonly patrolled: readonly { patrol(nowMs: number): void }[]
+  readonly stats: () => StoreStats
+}
+
+/** Runs a store's periodic work: Raft ticks, health checks, heartbeats to PD, and the background jobs. */
+export class StoreTimers {
+  readonly #ports: TimerPorts
+  readonly #ticks: PeerTicks
+  readonly #logGc: LogGc
+
+  constructor(ports: TimerPorts) {
+    this.#ports = ports
+    this.#ticks = new PeerTicks(ports)
+    this.#logGc = new LogGc(ports.shared)
+  }
+
+  /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
+  start(): void {
+    const { shared, turn, handOver, sweeper, versions, splitChecker, loads, heartbeats } = this.#ports
+    shared.tickWhileNeeded(() => this.#tick())
+    this.#every('logGcTickMs', () => {
+      this.#logGc.run()
+    })
+    this.#every('ttlCheckMs', () => {
+      sweeper?.run()
+    })
+    this.#every('gcCheckMs', () => {
+      versions?.run()
+    })
+    this.#every(storeLimits.patrolMs, () => {
+      this.#patrol()
+    })
+    this.#every(storeLimits.patrolMs, watchForHungDisk(shared, turn, handOver))
+    this.#every('splitCheckMs', () => {
+      splitChecker.run()
+    })
+    this.#every(1_000, () => {
+      loads.run()
+    })
+    this.#every('regionHeartbeatMs', () => {
+      shared.reclaimer.run()
+      shared.clearedRanges.run()
+      heartbeats.report()
+    })
+    this.#every('storeHeartbeatMs', () => {
+      this.#sendStoreHeartbeat()
+    })
+    shared.guarded(() => {
+      this.#sendStoreHeartbeat()
+    })
+  }
+
+  /** @param interval  in ms, or the name of a setting, which may change while the store runs */
+  #every(interval: number | Exclude<keyof StoreConfig, 'stableMs'>, run: () => void): void {
+    const { shared } = this.#ports
+    shared.later(
+      typeof interval === 'number' ? interval : shared.config[interval],
+      () => {
+        run()
+        this.#every(interval, run)
+      },
+      true,
+    )
+  }
+
+  #sendStoreHeartbeat(): void {
+    this.#ports.shared.deps.pd.storeHeartbeat(this.#ports.stats())
+  }
+
+  /** @returns whether another tick is needed even if no replica is due */
+  #tick(): boolean {
+    const { shared, turn, pressure } = this.#ports
+    if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
+      const stats = shared.engine.stats()
+      pressure.look(turn.pump.pendingBytes, stats)
+      shared.backlog.update(stats)
+    }
+    this.#ticks.next()
+    return pressure.refusal !== undefined
+  }
+
+  #patrol(): void {
+    const { shared, turn, disk, applyWatch, quarantine, patrolled } = this.#ports
+    const { env, deps, engine } = shared
+    const now = env.clock.monotonicMs()
+    const stats = engine.stats()
+    shared.backlog.update(stats)
+    const isShort = disk.look(deps.diskSpace?.(), stats.isOutOfSpace) || disk.isUrgent
+    const isNews = shared.neighbours.patrol()
+    const isStallNews = applyWatch.patrol(now)
+    if (lookAtLatency(shared) || isShort || isNews || isStallNews) this.#sendStoreHeartbeat()
+    shared.pins.patrol(now)
+    quarantine.patrol()
+    for (const part of patrolled) part.patrol(now)
+    turn.schedule()
+  }
+}
