@@ -127,7 +127,7 @@ class RawService {
     if (this.#isLate(request.context, rpc)) return respond(late)
     const key = engineKeyOf(request.key)
     this.#store.read(request.context, singleKey(key), result => {
-      if (result.ok) readTtl(result.value, key, respond, rpc.followsTikv === true ? Math.ceil : Math.floor)
+      if (result.ok) readTtl(result.value, key, respond, rpc.protocol === 'kvproto' ? Math.ceil : Math.floor)
       else respond(result)
     })
   }
@@ -196,10 +196,10 @@ class RawService {
   }
 
   /** The TTL to write into the Raft entry. It is padded, because the clock that stamps the entry may be behind. */
-  #entryTtl(ttlSeconds: number, { followsTikv }: RpcHandlerContext): number {
+  #entryTtl(ttlSeconds: number, { protocol }: RpcHandlerContext): number {
     if (ttlSeconds === 0) return 0
     const padded = Math.min(ttlSeconds + this.#ttlClock.paddingSeconds(), entryTtlMax)
-    return followsTikv === true && this.#store.supports('ttlRoundsDown') ? roundedDown(padded) : padded
+    return protocol === 'kvproto' && this.#store.supports('ttlRoundsDown') ? roundedDown(padded) : padded
   }
 
   /** Responds with an error if the write must not start. @returns false if it has responded */

@@ -66,14 +66,16 @@ export interface RpcHandlerContext {
   readonly arrivedAtMs: number
   /** `respond` encodes the response before it returns, so the handler may reuse the response's memory afterwards. */
   readonly isWrittenAtOnce?: boolean
-  /** While max_ts is not synced, async commit and 1PC fail with MaxTimestampNotSynced instead of falling back to two-phase commit. */
-  readonly takesNoFallback?: boolean
-  /** For KvGet: the read waits briefly for an async commit in progress instead of returning its lock. */
-  readonly waitsForCommits?: boolean
-  /** The sender is a TiKV client, which cannot split a commit or page a list of lock waits. */
-  readonly isUnpaged?: boolean
-  /** The client came through gRPC: TTLs round down, and a woken lock request gets a write conflict unless it uses fair locking. */
-  readonly followsTikv?: boolean
+  /**
+   * The protocol that the client speaks. Absent: karst's own. A kvproto client expects TiKV's behaviour:
+   * - While max_ts is not synced, async commit and 1PC fail with MaxTimestampNotSynced. They do not fall back to
+   *   two-phase commit, because not every client checks whether that happened.
+   * - KvGet waits briefly for an async commit in progress instead of returning its lock.
+   * - Commands that the client cannot split, such as a commit, may have more keys. The list of lock waits is not paged.
+   * - A lock request that is woken gets a write conflict, unless it uses fair locking.
+   * - A key expires at a whole second, rounded down, and the TTL that is left is rounded up.
+   */
+  readonly protocol?: 'kvproto' | undefined
   /**
    * For Query, Export and StageBackup. `stop` runs if the client cancels the request or disconnects before the
    * response, and must lead to one.

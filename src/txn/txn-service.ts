@@ -143,8 +143,8 @@ function handlersOf(service: TxnService): RpcHandlers {
     ReportWaits: (request, respond, rpc) => {
       respond(service.detector.report(request, storeId(rpc.nodeId)))
     },
-    ListLockWaits: ({ queuesMax, waitersMax }, respond, { isUnpaged }) => {
-      if (isUnpaged === true) return respond(ok({ queues: service.waits.queues(queuesMax, waitersMax) }))
+    ListLockWaits: ({ queuesMax, waitersMax }, respond, { protocol }) => {
+      if (protocol === 'kvproto') return respond(ok({ queues: service.waits.queues(queuesMax, waitersMax) }))
       respond(
         ok({ queues: service.waits.queues(Math.min(queuesMax, queuesPageMax), Math.min(waitersMax, queueWaitersMax)) }),
       )
@@ -380,7 +380,7 @@ class TxnService {
     const reads = this.readsOf(request)
     if (request.obtainsTs === true) return (reads === this.reads ? this.fresh : reads).get(request, respond)
     this.read(request.at, respond, () => {
-      if (rpc.waitsForCommits !== true || reads !== this.reads) return reads.get(request, respond)
+      if (rpc.protocol !== 'kvproto' || reads !== this.reads) return reads.get(request, respond)
       const waitMs = Math.min(readWaitMsMax, (deadlineOf(request.context, rpc) - rpc.arrivedAtMs) / 2)
       this.#readWaits.run(
         done => {
@@ -517,7 +517,7 @@ class TxnService {
     const adapt: Adapt<typeof request> = (asked, { region, term }) => {
       if (!this.#concurrency.isAhead(asked.minCommitTs)) this.commits.prewritten.observe(asked)
       if (this.#timestamps.isInStep(region.regionId, term)) return ok(asked)
-      return rpc.takesNoFallback === true ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
+      return rpc.protocol === 'kvproto' ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
     }
     this.commits.delayed.onPrewrite(request.context.regionId)
     this.write(
@@ -562,7 +562,7 @@ class TxnService {
     this.#locks.run(
       request,
       (done, waitedFor) => {
-        const mustRetry = waitedFor !== undefined && rpc.followsTikv === true && !request.allowLockWithConflict
+        const mustRetry = waitedFor !== undefined && rpc.protocol === 'kvproto' && !request.allowLockWithConflict
         const action = mustRetry ? conflictAfterWait(waitedFor) : acquirePessimisticLock
         this.run(action, request, keys, rpc, done, false, undefined, waitedFor !== undefined)
       },
@@ -693,8 +693,8 @@ const latestOf = ({ isolation, ts }: ReadAt): Ts => (isolation === 'RC' || ts ==
 const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, request: Request): Ts =>
   laterTs(latestTs(request), readTs?.(request) ?? tsZero)
 
-const keysMaxOf = ({ isUnpaged }: RpcHandlerContext): number | undefined =>
-  isUnpaged === true ? unpagedKeysMax : undefined
+const keysMaxOf = ({ protocol }: RpcHandlerContext): number | undefined =>
+  protocol === 'kvproto' ? unpagedKeysMax : undefined
 
 const deadlineOf = ({ timeoutMs }: RequestContext, { arrivedAtMs }: RpcHandlerContext): number =>
   arrivedAtMs + (timeoutMs > 0 ? timeoutMs : timeoutMsDefault)

@@ -232,7 +232,7 @@ t.test('a commit is not delayed while a request waits for its lock', async t => 
   const a = stores.secondary('a')
   const lock = stores.ask('KvPessimisticLock', stores.lockOf(stores.now(), 'a', 5_000, { allowLockWithConflict: true }))
   t.equal(stores.after(roundMs, stores.ask('KvCommit', a), lock), 'ok,ok')
-  stores.waitsForCommits = true
+  stores.protocol = 'kvproto'
   const b = stores.secondary('b', { secondaries: [] })
   const read = stores.get('b')
   t.equal(stores.after(roundMs, stores.ask('KvCommit', b), read), 'ok,b')

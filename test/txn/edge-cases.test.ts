@@ -65,9 +65,9 @@ t.test('so does a 1PC, whose lock is in memory: a reader meets it until its valu
 })
 
 t.test('a leader without a timestamp from PD falls back from 1PC to two phases, or asks the client to retry', t => {
-  for (const takesNoFallback of [false, true]) {
+  for (const protocol of [undefined, 'kvproto'] as const) {
     const stores = new TxnStores()
-    stores.takesNoFallback = takesNoFallback
+    stores.protocol = protocol
     const first = stores.cluster.leader()!
     stores.transfer()
     stores.cluster.world.runFor(100)
@@ -80,14 +80,14 @@ t.test('a leader without a timestamp from PD falls back from 1PC to two phases, 
     t.ok(stores.cluster.world.until(() => prewritten.result !== undefined))
     t.match(
       prewritten.result,
-      takesNoFallback
+      protocol === 'kvproto'
         ? { ok: false, error: { kind: 'MaxTimestampNotSynced' } }
         : { ok: true, value: { onePcCommitTs: tsZero } },
     )
     t.equal(
       stores.must('KvScanLock', { start: new Uint8Array(0), end: new Uint8Array(0), maxTs: startTs, locksMax: 10 })
         .locks.length,
-      takesNoFallback ? 0 : 1,
+      protocol === 'kvproto' ? 0 : 1,
     )
   }
   t.end()

@@ -84,7 +84,7 @@ t.test('the safe timestamp of the target says nothing of the keys that it takes'
 t.test('no commit timestamp is calculated below what the source has served', t => {
   for (const how of [{ tryOnePc: true }, { secondaries: [] }]) {
     const stores = new Halves()
-    stores.takesNoFallback = true
+    stores.protocol = 'kvproto'
     stores.timestampMs = 3_000
     const startTs = stores.now()
     stores.cluster.world.runFor(10)

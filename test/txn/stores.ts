@@ -59,9 +59,8 @@ export class TxnStores {
     for (const machine of this.cluster.machines) this.#handlersOf(machine)
   }
 
-  /** As clients of TiKV, which take what they asked for as done. */
-  takesNoFallback = false
-  waitsForCommits = false
+  /** The protocol that requests arrive in. */
+  protocol: 'kvproto' | undefined
   /** So long PD takes to tell the time. */
   timestampMs = 1
   /** And so long what it said is on its way. */
@@ -169,13 +168,12 @@ export class TxnStores {
     const asked: Asked<N> = {}
     const handler = this.#handlersOf(machine)[name] as RpcHandler<N>
     const arrivedAtMs = machine.env.clock.monotonicMs()
-    const { takesNoFallback, waitsForCommits } = this
     handler(
       request,
       result => {
         asked.result = result
       },
-      { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs, takesNoFallback, waitsForCommits },
+      { remote: 'test', role: 'client', nodeId: 0, features: 0n, arrivedAtMs, protocol: this.protocol },
     )
     return asked
   }

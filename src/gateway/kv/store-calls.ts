@@ -58,10 +58,7 @@ export interface StoreCallsOptions {
 export const timeoutMsOf = (askedMs: number): number =>
   askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax)
 
-/**
- * The handler context of a gRPC request. It forbids the fallback to two-phase commit, because not every client checks whether it
- * happened.
- */
+/** The handler context of a gRPC request. */
 export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext => ({
   remote,
   identity: call?.identity,
@@ -69,10 +66,7 @@ export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext 
   nodeId: 0,
   features: 0n,
   arrivedAtMs,
-  takesNoFallback: true,
-  waitsForCommits: true,
-  isUnpaged: true,
-  followsTikv: true,
+  protocol: 'kvproto',
 })
 
 /** Nanoseconds since the request arrived. */

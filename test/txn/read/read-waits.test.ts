@@ -10,7 +10,7 @@ import type { Asked } from '../stores.js'
 class Readers extends TxnStores {
   constructor() {
     super()
-    this.waitsForCommits = true
+    this.protocol = 'kvproto'
     this.cluster.world.runFor(100)
   }
 
@@ -88,7 +88,7 @@ t.test('it does not wait for a lock that the client can push, nor for other clie
   stores.lock('a')
   stores.lock('b', {})
   t.equal(stores.after(1, stores.get(['a', 'b'])), 'Locked,Locked')
-  stores.waitsForCommits = false
+  stores.protocol = undefined
   t.equal(stores.after(1, stores.get(['a'])), 'Locked')
 })
 
