@@ -44,7 +44,7 @@ const tsoBatchMax = 10_000
 type Attempt<N extends RpcName> =
   | { readonly kind: 'answer'; readonly value: Responses[N] }
   | { readonly kind: 'refused'; readonly error: ServerError }
-  | { readonly kind: 'retry'; readonly reason: string; readonly lostLeader: boolean }
+  | { readonly kind: 'retry'; readonly reason: string; readonly lostLeader: boolean; readonly isLate?: boolean }
 
 interface TsoWaiter {
   readonly count: number
@@ -100,15 +100,18 @@ class RemotePdClient implements PdClient {
   async #call<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
     const deadlineMs = this.#nowMs + this.#deadlineMs
     let reason: string | undefined
+    // A leader that is far from its quorum needs one round trip to it for a read, and two for a write.
+    let attemptMs = this.#attemptMs + this.#leader.lastResponseMs
     for (let failures = 0; !this.#isClosed; ) {
       const leader = this.#leader.address
       const attempt: Attempt<N> =
         leader === undefined
           ? { kind: 'retry', reason: '', lostLeader: false }
-          : await this.#attempt(leader, name, request, deadlineMs)
+          : await this.#attempt(leader, name, request, attemptMs, deadlineMs)
       if (attempt.kind === 'answer') return attempt.value
       if (attempt.kind === 'refused') throw new PdRefusedError(name, attempt.error)
       if (leader !== undefined) reason = attempt.reason
+      if (attempt.isLate === true) attemptMs *= 2
       if (attempt.lostLeader) this.#leader.forget(leader)
       if (this.#isClosed || this.#nowMs >= deadlineMs) break
       if (this.#leader.address === undefined && (await this.#findLeader(deadlineMs)) && failures === 0) {
@@ -142,16 +145,18 @@ class RemotePdClient implements PdClient {
     address: string,
     name: N,
     request: Requests[N],
+    attemptMs: number,
     deadlineMs: number,
   ): Promise<Attempt<N>> {
-    const timeoutMs = Math.max(1, Math.min(this.#attemptMs, deadlineMs - this.#nowMs))
+    const timeoutMs = Math.max(1, Math.min(attemptMs, deadlineMs - this.#nowMs))
     const sentAtMs = this.#nowMs
     const answer = await this.#leader
       .begin(address)
       .call(name, request, { timeoutMs, limitMs: deadlineMs - this.#nowMs })
     this.#leader.end(answer.answered, sentAtMs)
     if (!answer.answered) {
-      return { kind: 'retry', reason: `${address}: ${answer.failure.kind} ${answer.failure.reason}`, lostLeader: true }
+      const { kind, reason } = answer.failure
+      return { kind: 'retry', reason: `${address}: ${kind} ${reason}`, lostLeader: true, isLate: kind === 'Timeout' }
     }
     const { result } = answer
     if (result.ok) return { kind: 'answer', value: result.value as Responses[N] }

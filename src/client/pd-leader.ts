@@ -22,7 +22,7 @@ export interface PdLeaderOptions {
   readonly openTunnel?: OpenTunnel | undefined
   /** The channels prove the cluster secret, so all requests may go through a tunnel. */
   readonly isNode?: boolean
-  /** The timeout of one attempt. Default 3 s. */
+  /** The timeout of a first attempt, beyond the time that the last response took. It doubles on expiry. Default 3 s. */
   readonly attemptMs?: number
   /**
    * Called whenever a leader is found, even the same one as before: it may have restarted and lost its region and liveness
@@ -66,6 +66,8 @@ export class PdLeader {
   readonly #roundTrip = new RoundTrip()
   #samples = 0
   forwardedRequests = 0
+  /** How long the latest response of the leader took. */
+  lastResponseMs = 0
   #addresses: readonly string[]
   #leader: string | undefined
   /** The leader that last failed. It is followed again only if it names itself: other members name a dead leader until an election. */
@@ -163,6 +165,7 @@ export class PdLeader {
     this.#requestsOpen--
     if (!isAnswered) return
     this.#requestsAnswered++
+    this.lastResponseMs = this.#nowMs - sentAtMs
     this.#sample(sentAtMs)
   }
 
@@ -288,7 +291,7 @@ export class PdLeader {
   #follow(address: string): void {
     if (this.#leader !== undefined || this.#isClosed) return
     this.#leader = address
-    this.#samples = 0
+    this.#samples = this.lastResponseMs = 0
     this.#roundTrip.reset()
     if (this.#refreshTimer === undefined) this.#refreshLater()
     if (this.#reconnectTimer === undefined) this.#reconnectLater()

@@ -49,7 +49,8 @@ export interface LeadershipPort {
   readonly config: PdConfig
   readonly state: () => ClusterState
   readonly heatHistory: HeatHistory
-  readonly hasLease: () => boolean
+  /** The time that requests may wait longer for a command to commit, because the other members are far away. */
+  readonly slackMs: () => number
   /** Monotonic time since this member last heard a leader or led, as of the election; undefined if not since the process started. */
   readonly sinceHeardMs: number | undefined
   readonly notLeader: () => ServerError
@@ -200,8 +201,9 @@ export class Leadership {
       ...port.config,
       env,
       notLeader,
+      waitMsMax: () => port.config.waitMsMax + port.slackMs(),
       issue: count => this.#issue(count),
-      waitsForClock: () => port.hasLease() && this.#tso.hasWindow,
+      waitsForClock: () => this.#tso.hasWindow,
     })
     this.#waitingIds = new WaitQueue('pd.ids', port.config.waitingMax)
     this.#patrolAtMs = nowMs + port.config.patrolMs
@@ -302,19 +304,17 @@ export class Leadership {
     })
   }
 
-  onLease(): void {
-    this.#waitingTso.serve()
-  }
-
   // --- timestamps --------------------------------------------------------------------------------------------------
 
-  /** Calls `done` synchronously if the TSO window and the lease allow it. */
+  /**
+   * Calls `done` synchronously if the TSO window allows it. The caller must have confirmed this leadership since the request arrived.
+   * The timestamps are then above all that were returned before that, and below those of any later leader, however long they wait.
+   */
   tsoBatch(count: number, client: Client, done: (result: Result<TsoBatch, ServerError>) => void): void {
     if (!this.#waitingTso.add(count, client, done)) this.#saveTsoWindow()
   }
 
   #issue(count: number): TsoBatch | undefined {
-    if (!this.#port.hasLease()) return undefined
     const batch = this.#tso.issue(count, this.#now())
     this.#warnOfJump()
     return batch
@@ -356,9 +356,10 @@ export class Leadership {
 
   allocIds(count: number, done: (result: Result<number, ServerError>) => void): void {
     const first = this.#waitingIds.length === 0 ? this.#ids.take(count) : undefined
+    const deadlineMs = this.#nowMs + this.config.waitMsMax + this.#port.slackMs()
     if (first !== undefined) {
       done(ok(first))
-    } else if (!this.#waitingIds.push({ count, deadlineMs: this.#nowMs + this.config.waitMsMax, done })) {
+    } else if (!this.#waitingIds.push({ count, deadlineMs, done })) {
       done(err({ kind: 'ServerIsBusy', reason: 'too many requests wait for ids', backoffMs: 50 }))
     }
     this.#askIds(count)

@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
+import type { Result } from '../common/result.js'
 import type { Member } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
@@ -27,6 +28,7 @@ export interface MemberNode {
     | 'answers'
     | 'isInStep'
     | 'handOver'
+    | 'resign'
     | 'areMembersSettled'
     | 'stalledMs'
     | 'isStalled'
@@ -42,7 +44,7 @@ export interface MemberNode {
   featuresOf(memberId: number): bigint | undefined
   members(): readonly Member[]
   notLeader(): ServerError
-  awaitLease(sinceMs: number, retry: () => void): boolean
+  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void): void
   propose(command: PdCommand, done: (result: Proposed) => void): void
   isOutdated(storeId: number, missing: string): void
 }

@@ -2,6 +2,8 @@ import type { Env } from '../common/env.js'
 import { OutdatedError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { StoreId } from '../common/ids.js'
+import { err, ok } from '../common/result.js'
+import type { Result } from '../common/result.js'
 import type { RaftLog } from '../engine/api.js'
 import type { RaftLinks, RpcChannel } from '../transport/api.js'
 import { describeFeatures, ownFeatures } from '../wire/features.js'
@@ -13,6 +15,7 @@ import { ClusterState } from './core/cluster-state.js'
 import { decodeProposal, encodeProposal, tooOld } from './core/commands.js'
 import type { EtcdProposal, PdCommand } from './core/commands.js'
 import { EtcdReplica } from './etcd/etcd-replica.js'
+import { Confirmations } from './group/confirmations.js'
 import { Greetings } from './group/greetings.js'
 import { HeatFollower } from './regions/heat-follower.js'
 import { LeaderPreference } from './group/leader-preference.js'
@@ -68,6 +71,12 @@ const announceMs = 1_000
 /** A removed member keeps serving the member list for this long, because an idle client may not know another address yet. */
 const lingerMs = memberRefreshMs + 2_000
 
+const tooManyWaiting: ServerError = {
+  kind: 'ServerIsBusy',
+  reason: 'too many requests wait for a quorum of PD to confirm its leader',
+  backoffMs: 50,
+}
+
 /** @throws Error if the configuration is invalid, StorageError if the log is unreadable, OutdatedError if it needs a newer build */
 export function createPdNode(deps: PdDependencies): PdNode {
   return new PdNode(deps)
@@ -85,9 +94,7 @@ export class PdNode implements MemberNode {
   readonly directory: MemberDirectory
   readonly #greetings: Greetings
   readonly preference: LeaderPreference
-  /** Requests that wait for the renewal of the lease. */
-  #awaitingLease: (() => void)[] = []
-  leaseWaits = 0
+  readonly #confirmations: Confirmations
   readonly regions: RegionFollower
   readonly heat: HeatFollower
   readonly etcd: EtcdReplica
@@ -124,11 +131,16 @@ export class PdNode implements MemberNode {
       isReplicating: () => deps.peerLinks.isReplicating?.() === true,
     })
     this.preference = new LeaderPreference({
-      clock: deps.env.clock,
+      env: deps.env,
       config: this.config,
       memberId: deps.memberId,
       group: () => this.#group,
       priorityOf: id => this.#state.leaderPriorityOf(id),
+    })
+    this.#confirmations = new Confirmations({
+      env: deps.env,
+      group: () => this.#group,
+      waitingMax: this.config.waitingMax,
     })
     this.#group = new RaftGroup({
       env: deps.env,
@@ -146,9 +158,8 @@ export class PdNode implements MemberNode {
       onTick: () => {
         this.#onTick()
       },
-      onLease: () => {
-        this.#leadership?.onLease()
-        this.#retryAwaiting()
+      onConfirmed: () => {
+        this.#confirmations.check()
       },
       onFatal: error => {
         this.#close()
@@ -178,17 +189,20 @@ export class PdNode implements MemberNode {
     return this.#state.clusterId
   }
   /**
-   * The leader's state, available only while this member leads, has applied every acknowledged write and holds the lease.
-   * A partitioned leader must not serve, although it keeps its role until it steps down.
+   * The leader's state, available only while this member leads, has applied every acknowledged write and is in contact with
+   * a quorum. Another member may have been elected a moment ago, so serve requests through `confirmLeadership`.
    */
   get leadership(): Leadership | undefined {
-    return this.hasLease ? this.#leadership : undefined
+    return this.#group.isServing ? this.#leadership : undefined
   }
   get isLeader(): boolean {
     return this.leadership !== undefined
   }
   get hasLease(): boolean {
     return this.#group.hasLease
+  }
+  get leaseWaits(): number {
+    return this.#confirmations.waits
   }
   describe(): ReturnType<RaftGroup['describe']> {
     return this.#group.describe()
@@ -214,24 +228,16 @@ export class PdNode implements MemberNode {
   }
 
   /**
-   * Holds a request while a distant leader renews its lease. NotLeader would cost the client two more long round trips.
-   * @returns false if the request must be refused now
+   * Calls `done` with the leader's state once it is certain that no other member led at the time of this call. That is at once
+   * under the lease, and otherwise after a round trip to a quorum.
    */
-  awaitLease(sinceMs: number, retry: () => void): boolean {
-    const { waitMsMax, waitingMax } = this.config
-    if (this.#isStopped || !this.#group.isRenewingLease) return false
-    if (this.#env.clock.monotonicMs() - sinceMs >= waitMsMax || this.#awaitingLease.length >= waitingMax) return false
-    if (this.#awaitingLease.push(retry) === 1) this.leaseWaits++
-    return true
-  }
-
-  #retryAwaiting(): void {
-    if (this.#awaitingLease.length === 0) return
-    const waiting = this.#awaitingLease
-    this.#awaitingLease = []
-    // Retry outside the group's turn, in which an exception would stop the member.
-    this.#env.defer(() => {
-      for (const retry of waiting) retry()
+  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void): void {
+    const leadership = this.#leadership
+    if (leadership === undefined) return done(err(this.notLeader()))
+    if (this.hasLease) return done(ok(leadership))
+    this.#confirmations.add(outcome => {
+      if (outcome === 'confirmed' && leadership === this.#leadership) done(ok(leadership))
+      else done(err(outcome === 'overloaded' ? tooManyWaiting : this.notLeader()))
     })
   }
 
@@ -281,13 +287,13 @@ export class PdNode implements MemberNode {
     this.#greetings.close()
     this.#endLeadership()
     this.#failPending()
-    this.#retryAwaiting()
+    this.#confirmations.check()
     this.etcd.close()
   }
 
   members(): readonly Member[] {
     const { leaderId } = this.#group
-    const leader = leaderId === this.#deps.memberId && !this.hasLease && !this.#group.isRenewingLease ? 0 : leaderId
+    const leader = leaderId === this.#deps.memberId && !this.#group.isServing ? 0 : leaderId
     return [...new Set([...this.#group.memberIds, ...this.#state.awaitedMembers.keys()])].map(id => {
       const leaderPriority = this.#state.leaderPriorityOf(id)
       const member = { ...this.directory.describe(id), isLeader: id === leader, role: this.#roleOf(id) }
@@ -388,7 +394,7 @@ export class PdNode implements MemberNode {
         config: this.config,
         state: () => this.#state,
         heatHistory: this.heat.history,
-        hasLease: () => this.#group.hasLease,
+        slackMs: () => this.#group.slackMs,
         sinceHeardMs: this.#group.sinceHeardMs,
         notLeader: () => this.notLeader(),
         ownFeatures: this.#features,
@@ -437,7 +443,7 @@ export class PdNode implements MemberNode {
     this.#announce()
     this.#greetings.onTick()
     this.server.changes.onTick()
-    if (!this.#group.isRenewingLease) this.#retryAwaiting()
+    this.#confirmations.check()
     this.etcd.onTick()
     const toLeader = this.channelToLeader()
     this.regions.onTick(toLeader)

@@ -64,7 +64,7 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
 
 /**
  * PD's RPC handlers. Every member serves GetMembers, JoinMember, GreetMember and Ping. All other requests are served by the
- * leader while it holds its lease; other members return NotLeader, with region 1 standing for PD's own group.
+ * leader, under its lease or after a quorum round. Other members return NotLeader, with region 1 standing for PD's own group.
  */
 export class PdServer {
   readonly #node: MemberNode
@@ -91,23 +91,17 @@ export class PdServer {
 
   /** Wraps a handler that only the leader may run. */
   #asLeader<N extends RpcName>(handle: LeaderHandler<N>): RpcHandler<N> {
-    const handler: RpcHandler<N> = (request, respond, context) => {
-      const { leadership } = this.#node
+    return (request, respond, context) => {
+      const node = this.#node
       // Nothing is served before the cluster has an id, because a caller could not tell which cluster had responded.
-      if (leadership === undefined || !this.#node.hasLease || this.#node.clusterId === 0n) {
-        if (
-          !this.#node.awaitLease(context.arrivedAtMs, () => {
-            handler(request, respond, context)
-          })
-        )
-          respond(err(this.#node.notLeader()))
-      } else {
-        if (context.role === 'store')
-          leadership.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs, context.isForwarded)
-        handle(leadership, request, respond, context)
-      }
+      if (node.clusterId === 0n) return respond(err(node.notLeader()))
+      if (context.role === 'store')
+        node.leadership?.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs, context.isForwarded)
+      node.confirmLeadership(result => {
+        if (result.ok) handle(result.value, request, respond, context)
+        else respond(result)
+      })
     }
-    return handler
   }
 
   /** Wraps a handler that hands out ids, timestamps or operators. It runs only once the stores have confirmed that PD is no old copy. */

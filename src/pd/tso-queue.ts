@@ -11,10 +11,10 @@ type Done = (result: Result<TsoBatch, ServerError>) => void
 export interface TsoQueuePorts {
   readonly env: Env
   readonly waitingMax: number
-  readonly waitMsMax: number
+  readonly waitMsMax: () => number
   /** Issues timestamps; returns undefined if none can be issued now. */
   readonly issue: (count: number) => TsoBatch | undefined
-  /** Whether requests wait only for time to pass, and not for the lease or the durable bound. */
+  /** Whether requests wait only for time to pass, and not for the durable bound. */
   readonly waitsForClock: () => boolean
   readonly notLeader: () => ServerError
 }
@@ -59,7 +59,7 @@ export class TsoQueue {
     if (share === undefined) done(err(busy(overQuota(client, 'requests wait for timestamps', waitingMax))))
     else {
       const line = this.#lines.get(holderOf(client)) ?? []
-      if (line.push({ count, deadlineMs: env.clock.monotonicMs() + waitMsMax, share, done }) === 1) {
+      if (line.push({ count, deadlineMs: env.clock.monotonicMs() + waitMsMax(), share, done }) === 1) {
         this.#lines.set(holderOf(client), line)
         this.#leastCount = Math.min(this.#leastCount, count)
       }

@@ -282,6 +282,11 @@ export class RawNode {
     return step(this.#raft, message({ type: MessageType.TransferLeader, from: to }))
   }
 
+  /** Makes a leader a follower in the same term. It needs no other node: they elect a leader once its heartbeats have stopped. */
+  stepDown(): void {
+    if (this.#raft.role === 'leader') this.#raft.becomeFollower(this.#raft.term, noNode)
+  }
+
   /** Makes a follower forget its leader without changing its term. */
   forgetLeader(): void {
     step(this.#raft, message({ type: MessageType.ForgetLeader }))

@@ -70,6 +70,8 @@ export interface MemberResponses {
     readonly isRemoved: boolean
     readonly majorityRttMs?: number | undefined
     readonly isUnfit?: boolean | undefined
+    /** How the responder is degraded, for an operator. */
+    readonly degradation?: string | undefined
   }
   SyncHeat: { readonly column: Uint8Array | undefined }
 }

@@ -609,7 +609,7 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   ],
   Salvage: [{ regions: [region] }],
   ForwardHttp: [{ code: 200, contentType: 'text/plain', body: Uint8Array.of(1), cursor: 'c' }],
-  GreetMember: [{ memberId: 7, members: [], isRemoved: true, majorityRttMs: 2.5, isUnfit: true }],
+  GreetMember: [{ memberId: 7, members: [], isRemoved: true, majorityRttMs: 2.5, isUnfit: true, degradation: 'slow' }],
   GetGcStatus: [gcStatus],
   SetGcBarrier: [{ ...gcStatus, barriers: [], heldBy: '' }],
   RaiseSafePoint: [gcStatus, { ...gcStatus, requestedAgeMs: 2 ** 40 }],

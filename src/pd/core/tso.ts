@@ -41,7 +41,8 @@ export const logicalMax = (1 << 18) - 1
  *                  │  at most saveIntervalMs  │
  *
  * The bound is raised through Raft *before* a timestamp at or above the old bound is issued. The next leader starts at the bound, so its
- * timestamps are above all of this leader's. The caller must hold the Raft lease, so that two leaders never issue at once.
+ * timestamps are above all of this leader's. The caller confirms its leadership after each request arrives, so that no
+ * later leader has issued any before that.
  *
  * The physical part follows the oracle's own clock, which never goes back:
  * - If it is behind the wall clock, it jumps to it, unless the gap exceeds `forwardJumpMsMax`.
@@ -60,6 +61,8 @@ export class TsoOracle {
   #logical = 0
   #boundMs = 0
   #savingMs = 0
+  /** The window that is being saved was released, and must not be used. */
+  #isSavingReleased = false
   /** The oracle's own clock, and the monotonic time of that reading. */
   #clockMs = 0
   #clockAtMs = 0
@@ -128,6 +131,7 @@ export class TsoOracle {
     if (!this.#isLeading || this.#savingMs !== 0) return undefined
     const ahead = Math.max(this.#physicalMs, this.#advance(now))
     if (this.#boundMs - ahead > this.config.saveIntervalMs / 2) return undefined
+    this.#isSavingReleased = false
     this.#savingMs = ahead + this.config.saveIntervalMs
     return this.#savingMs
   }
@@ -135,7 +139,7 @@ export class TsoOracle {
   saved(boundMs: number): void {
     if (!this.#isLeading || boundMs !== this.#savingMs) return
     this.#savingMs = 0
-    this.#boundMs = Math.max(this.#boundMs, boundMs)
+    if (!this.#isSavingReleased) this.#boundMs = Math.max(this.#boundMs, boundMs)
   }
 
   saveFailed(): void {
@@ -143,11 +147,11 @@ export class TsoOracle {
   }
 
   /**
-   * Gives up the rest of the window. Nothing is issued until a new one is saved.
-   * @returns a physical part above all issued ones; undefined while a window is being saved
+   * Gives up the rest of the window, and one that is being saved. Nothing is issued until a later one is saved.
+   * @returns a physical part above all issued ones
    */
-  release(): number | undefined {
-    if (this.#savingMs !== 0) return undefined
+  release(): number {
+    this.#isSavingReleased = true
     this.#boundMs = 0
     return Math.max(this.#physicalMs, Math.floor(this.#clockMs)) + 1
   }

@@ -17,7 +17,7 @@ export interface EtcdPorts {
   readonly env: Env
   readonly memberId: number
   readonly state: () => ClusterState
-  readonly group: () => Pick<RaftGroup, 'term' | 'leaderId' | 'applied' | 'appliedTerm' | 'isCurrent' | 'hasLease'>
+  readonly group: () => Pick<RaftGroup, 'term' | 'leaderId' | 'applied' | 'appliedTerm' | 'isCurrent' | 'isServing'>
   /** @returns the proposal's sequence number, or undefined if it was dropped */
   readonly append: (command: PdCommand | EtcdProposal) => number | undefined
   /** Has the same meaning as `RaftLinks.isReplicating`. */
@@ -179,12 +179,12 @@ export class EtcdReplica {
   }
 
   onTick(): void {
-    const { appliedTerm, hasLease } = this.#ports.group()
+    const { appliedTerm, isServing } = this.#ports.group()
     this.#proposals.onTick(appliedTerm, this.#ports.isReplicating?.())
     this.#notify()
     const nowMs = this.#ports.env.clock.monotonicMs()
     this.#recent.trim(nowMs)
-    if (!hasLease || nowMs < this.#expiryCheckAtMs) return
+    if (!isServing || nowMs < this.#expiryCheckAtMs) return
     this.#expiryCheckAtMs = nowMs + expiryCheckMs
     for (const [id, lease] of this.state.leases) {
       if (this.#expiring.size >= expiringMax) break

@@ -4,6 +4,7 @@ import { ok } from '../../common/result.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
 import type { MemberNode } from '../member-node.js'
+import { roundTripMsMax } from './raft-group.js'
 
 const greetMs = 1_000
 /** How long a member counts as reachable after a store's search. A store stops searching once it has a tunnel to the leader. */
@@ -68,7 +69,8 @@ export class Greetings {
   onTick(): void {
     if (this.#nowMs < this.#dueMs) return
     this.#dueMs = this.#nowMs + greetMs
-    const { memberId, directory } = this.#node
+    const { memberId, directory, preference } = this.#node
+    preference.sampleEventLoop()
     const others = new Set([...this.#node.members().map(member => member.memberId), ...directory.listedIds])
     others.delete(memberId)
     for (const id of this.#channels.keys()) if (!others.has(id)) this.#hangUp(id)
@@ -78,11 +80,16 @@ export class Greetings {
   }
 
   #greet(id: number, request: Requests['GreetMember']): void {
-    const { directory, preference, group } = this.#node
-    const url = directory.urlOf(id)
-    if (url === undefined) return
+    const { directory, preference, group, env } = this.#node
+    const [url, channel] = [directory.urlOf(id), this.channelTo(id)]
+    if (url === undefined || channel === undefined) return
     const sentAtMs = this.#nowMs
-    this.channelTo(id)?.send('GreetMember', request, { timeoutMs: greetMs + group.slackMs }, answer => {
+    // A late response counts as an interruption, but is still awaited: it shows that the distance has grown.
+    const late = env.setTimer(greetMs + group.slackMs, () => {
+      preference.onLost(id)
+    })
+    channel.send('GreetMember', request, { timeoutMs: roundTripMsMax }, answer => {
+      late.cancel()
       const value = answer.answered && answer.result.ok ? answer.result.value : undefined
       if (value?.memberId === id) preference.onResponse(id, this.#nowMs - sentAtMs, value)
       else preference.onLost(id)

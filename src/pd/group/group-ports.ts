@@ -28,8 +28,8 @@ export interface RaftGroupDependencies {
   /** The leader, the term or the leader's readiness has changed. The state machine has applied everything up to that point. */
   readonly onChange: () => void
   readonly onTick: () => void
-  /** The lease was confirmed, so waiting requests can be retried. */
-  readonly onLease: () => void
+  /** A quorum has confirmed a round, so waiting requests may continue. */
+  readonly onConfirmed: () => void
   readonly onFatal: (error: Error) => void
 }
 

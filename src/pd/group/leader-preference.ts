@@ -1,39 +1,50 @@
 import { compareDistances } from '../../common/distance.js'
-import type { Clock } from '../../common/env.js'
+import type { Env } from '../../common/env.js'
 import { Stability } from '../../common/stability.js'
 import type { Locality } from '../../raft/driver.js'
 import type { Responses } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import type { RaftGroup } from './raft-group.js'
+import { recentMedian, RecentSamples } from './recent-samples.js'
 
 export interface PreferencePorts {
-  readonly clock: Clock
-  readonly config: Pick<PdConfig, 'tickMs' | 'stableMs'>
+  readonly env: Env
+  readonly config: Pick<PdConfig, 'tickMs' | 'leaseMs' | 'stableMs'>
   readonly memberId: number
-  readonly group: () => Pick<RaftGroup, 'voterIds' | 'leaderId' | 'isStalled' | 'isInStep'>
+  readonly group: () => Pick<
+    RaftGroup,
+    'voterIds' | 'leaderId' | 'isLeader' | 'transferee' | 'isStalled' | 'syncMs' | 'isInStep'
+  >
   readonly priorityOf: (memberId: number) => number
 }
 
-type Report = Pick<Responses['GreetMember'], 'majorityRttMs' | 'isUnfit'>
+type Report = Pick<Responses['GreetMember'], 'majorityRttMs' | 'isUnfit' | 'degradation'>
 
 interface Other {
   /** The latest round-trip times, oldest first. They are kept while the member is down, so an outage changes no ranking. */
   readonly rtts: number[]
   readonly stability: Stability
   report: Report
+  respondedAtMs: number
 }
 
 /** Timeouts follow the lowest of the latest samples. Ranking needs more of them, so that a busy member does not look distant. */
-const samples = { timeouts: 8, rankingMin: 6, rankingMax: 30 } as const
+const samples = { timeouts: 4, rankingMin: 6, rankingMax: 30 } as const
 /** A new leader serves at least this long, so that the client of a transfer sees its result. */
 const tenureMs = 3_000
 /** How long a leader that an administrator chose stays, and how long one that the stores could not reach is avoided at first. */
 const chosenMs = 60_000
 const lockedOutMs = 60_000
+/** A member is degraded if its log syncs or its event-loop iterations usually take this long. */
+const slow = { syncMs: 500, iterationMs: 100 } as const
+/** A member that has not responded for this long is no part of a majority, and no alternative as the leader. */
+const absentMs = 5_000
+/** A degraded leader waits this long, plus a round trip, for the others' reports: the same condition may affect all of them. */
+const reliefMs = 2_500
 
 /**
- * Ranks PD's members as leaders: by their priority, and then by their round-trip time to a majority. Each member computes the ranking
- * from the greetings. It decides every planned transfer, and only delays the campaigns of the other members.
+ * Ranks PD's members as leaders: degraded members last, then by their priority, and then by their round-trip time to a majority. Each
+ * member computes the ranking from the greetings. It decides every planned transfer, and only delays the campaigns of the other members.
  */
 export class LeaderPreference implements Locality {
   readonly #ports: PreferencePorts
@@ -42,13 +53,16 @@ export class LeaderPreference implements Locality {
   #staysUntilMs = -Infinity
   #chosenUntilMs = -Infinity
   #handOvers = 0
+  readonly #iterations = new RecentSamples()
+  /** Since when this member has been a degraded leader while another member could take over. */
+  #relievableSinceMs: number | undefined
 
   constructor(ports: PreferencePorts) {
     this.#ports = ports
   }
 
   get #nowMs(): number {
-    return this.#ports.clock.monotonicMs()
+    return this.#ports.env.clock.monotonicMs()
   }
   get #otherVoters(): readonly number[] {
     return this.#ports.group().voterIds.filter(id => id !== this.#ports.memberId)
@@ -56,13 +70,20 @@ export class LeaderPreference implements Locality {
 
   // --- measurements ------------------------------------------------------------------------------------------------
 
-  onResponse(id: number, rttMs: number, { majorityRttMs = 0, isUnfit }: Report): void {
+  onResponse(id: number, rttMs: number, { majorityRttMs = 0, isUnfit, degradation }: Report): void {
     let other = this.#others.get(id)
-    if (other === undefined)
-      this.#others.set(id, (other = { rtts: [], stability: new Stability(this.#ports.config.stableMs), report: {} }))
+    if (other === undefined) {
+      other = { rtts: [], stability: new Stability(this.#ports.config.stableMs), report: {}, respondedAtMs: 0 }
+      this.#others.set(id, other)
+    }
+    other.respondedAtMs = this.#nowMs
     if (other.rtts.push(rttMs) > samples.rankingMax) other.rtts.shift()
     // Keep the previous distance while a restarted member has not measured its own again.
-    other.report = { majorityRttMs: majorityRttMs > 0 ? majorityRttMs : other.report.majorityRttMs, isUnfit }
+    other.report = {
+      majorityRttMs: majorityRttMs > 0 ? majorityRttMs : other.report.majorityRttMs,
+      isUnfit,
+      degradation,
+    }
     if (isUnfit === true) other.stability.failed(this.#nowMs)
     else other.stability.responded(this.#nowMs)
   }
@@ -72,20 +93,83 @@ export class LeaderPreference implements Locality {
     this.#others.get(id)?.stability.failed(this.#nowMs)
   }
 
-  /** This member's distance and priority, for its greetings to the other members. */
+  /** Measures one event-loop iteration. A timer alone may fire before the sockets are polled. */
+  sampleEventLoop(): void {
+    const { env } = this.#ports
+    const sinceMs = this.#nowMs
+    env.setTimer(1, () => {
+      env.defer(() => {
+        this.#iterations.add(this.#nowMs - sinceMs)
+      })
+    })
+  }
+
+  /** This member's distance and condition, for its greetings to the other members. */
   report(): Report {
-    const voters = this.#otherVoters
-    const rtts = voters
-      .map(id => this.#others.get(id)?.rtts ?? [])
-      .filter(({ length }) => length >= samples.rankingMin)
-      .map(all => Math.min(...all))
-      .sort((left, right) => left - right)
-    // Report no round-trip time until all voters are measured, because an unmeasured one may be the nearest.
-    const isComplete = voters.every(id => (this.#others.get(id)?.rtts.length ?? Infinity) >= samples.rankingMin)
+    const [recentMs = 0, degradation] = [this.#recentRttMs(), this.#degradation()]
     return {
-      majorityRttMs: isComplete ? rtts[((voters.length + 1) >> 1) - 1] : undefined,
-      isUnfit: this.#ports.group().isStalled || !this.#lockout.isStable(this.#nowMs),
+      majorityRttMs: recentMs >= this.#leaseRttMs ? recentMs : this.#lowestRttMs(),
+      isUnfit: degradation !== undefined || !this.#lockout.isStable(this.#nowMs),
+      degradation,
     }
+  }
+
+  /** The round-trip time to a majority from which the lease has gaps. */
+  get #leaseRttMs(): number {
+    const { leaseMs, tickMs } = this.#ports.config
+    return Math.max(leaseMs - tickMs, tickMs)
+  }
+
+  /** @param rtts  the round-trip times to some of the other voters @returns undefined if they make no majority */
+  #toMajority(rtts: number[]): number | undefined {
+    return rtts.sort((left, right) => left - right)[((this.#otherVoters.length + 1) >> 1) - 1]
+  }
+
+  /** The round-trip time to a majority without queueing. Undefined until all voters are measured, because any may be the nearest. */
+  #lowestRttMs(): number | undefined {
+    const all = this.#otherVoters.flatMap(id => this.#others.get(id) ?? [])
+    if (all.some(({ rtts }) => rtts.length < samples.rankingMin)) return undefined
+    return this.#toMajority(all.map(({ rtts }) => Math.min(...rtts)))
+  }
+
+  /** The round-trip time to a majority in the last seconds. */
+  #recentRttMs(): number | undefined {
+    return this.#toMajority(this.#presentVoters().map(id => recentMedian(this.#others.get(id)!.rtts)))
+  }
+
+  #presentVoters(): readonly number[] {
+    return this.#otherVoters.filter(id => this.#nowMs - (this.#others.get(id)?.respondedAtMs ?? -Infinity) < absentMs)
+  }
+  #fitVoters(): readonly number[] {
+    return this.#presentVoters().filter(id => this.#reportOf(id).isUnfit !== true)
+  }
+
+  /** Why this member would serve badly as the leader, if it would. */
+  #degradation(): string | undefined {
+    const { isStalled, syncMs } = this.#ports.group()
+    if (isStalled) return 'its disk stalls'
+    const iterationMs = this.#iterations.median
+    if (iterationMs >= slow.iterationMs) return `an iteration of its event loop takes ${Math.round(iterationMs)} ms`
+    if (syncMs >= slow.syncMs) return `a sync of its disk takes ${Math.round(syncMs)} ms`
+    const rttMs = this.#recentRttMs() ?? 0
+    return this.#isTooFar(rttMs) ? `its round trip to a majority takes ${Math.round(rttMs)} ms` : undefined
+  }
+
+  /** Distance counts only if it costs the lease, and another member would keep the lease or is clearly nearer. */
+  #isTooFar(rttMs: number): boolean {
+    if (rttMs < this.#leaseRttMs) return false
+    return this.#fitVoters().some(id => {
+      const { majorityRttMs: otherMs = 0 } = this.#reportOf(id)
+      const keepsLease = otherMs > 0 && otherMs < this.#leaseRttMs
+      return (
+        (keepsLease && rttMs >= this.#leaseRttMs + this.#ports.config.tickMs) || compareDistances(rttMs, otherMs) > 0
+      )
+    })
+  }
+
+  /** Why the member would serve badly as the leader, by its own report. */
+  degradationOf(id: number): string | undefined {
+    return this.#reportOf(id).degradation
   }
 
   roundTripTicks(): number {
@@ -137,6 +221,21 @@ export class LeaderPreference implements Locality {
       .sort(this.compare)[0]
   }
 
+  /**
+   * Call it in every tick. Unlike `successor`, it ignores priorities and an administrator's choice. It waits for a stable member only
+   * up to `stableMs`, which also limits how often an overload that follows the leader can move it.
+   * @returns on a degraded leader, the member to hand over to now, if any
+   */
+  relief(isEligible: (memberId: number) => boolean): number | undefined {
+    const group = this.#ports.group()
+    const isDegraded = group.isLeader && group.transferee === 0 && this.#degradation() !== undefined
+    const fit = isDegraded ? this.#fitVoters().filter(id => isEligible(id) && group.isInStep(id)) : []
+    if (fit.length === 0) return (this.#relievableSinceMs = undefined)
+    const waitedMs = this.#nowMs - (this.#relievableSinceMs ??= this.#nowMs)
+    if (waitedMs < reliefMs + (this.#recentRttMs() ?? 0)) return undefined
+    return fit.filter(id => this.#isStable(id) || waitedMs >= this.#ports.config.stableMs).sort(this.compare)[0]
+  }
+
   // --- events on the leader ----------------------------------------------------------------------------------------
 
   onElected(): void {
@@ -169,6 +268,7 @@ export class LeaderPreference implements Locality {
     return {
       pd_raft_leader_priority: priorityOf(memberId),
       pd_raft_majority_round_trip_seconds: (this.report().majorityRttMs ?? 0) / 1_000,
+      pd_raft_member_degraded: Number(this.#degradation() !== undefined),
       pd_raft_members_unstable: this.#otherVoters.filter(id => !this.#isStable(id)).length,
       pd_raft_preferred_transfers_total: this.#handOvers,
     }

@@ -84,6 +84,9 @@ export class MemberChanges {
     if (member === undefined) return this.#unknown(memberId)
     if (member.role !== 'voter')
       return invalid(`only a voter can lead PD; the role of ${member.name} is: ${member.role}`)
+    const degradation = node.preference.degradationOf(memberId)
+    if (degradation !== undefined && node.preference.degradationOf(node.memberId) === undefined)
+      return busy(`${member.name} cannot lead PD now: ${degradation}`)
     return node.group.answers(memberId)
       ? this.#handOver(id => id === memberId)
       : busy(`${member.name} does not respond to the leader`)
@@ -106,14 +109,22 @@ export class MemberChanges {
     })
   }
 
-  /** Hands over to a more suitable member, once that is stable. */
+  /** Hands over if this member is degraded and another is not, or to a more suitable member once that is stable. */
   onTick(): void {
-    const node = this.#node
-    const transferee = node.isLeader && !this.#isProposing ? node.preference.successor() : undefined
-    if (transferee === undefined || node.state.retiredMembers.has(transferee)) return
-    if (this.#handOver(id => id === transferee).kind !== 'NotLeader') return
-    node.preference.onHandOver()
-    node.env.log('info', 'pd.leader-preferred', { member: node.directory.describe(transferee).name })
+    const { group, preference, memberId, state, env, directory } = this.#node
+    const isEligible = (id: number): boolean => !state.retiredMembers.has(id)
+    const relief = preference.relief(isEligible)
+    if (relief !== undefined) {
+      const reason = preference.degradationOf(memberId)
+      env.log('warn', 'pd.leader-degraded', { reason, handsOverTo: directory.describe(relief).name })
+      this.#handOver(id => id === relief)
+      return group.resign()
+    }
+    const transferee = this.#node.isLeader && !this.#isProposing ? preference.successor() : undefined
+    if (transferee === undefined || !isEligible(transferee)) return
+    this.#handOver(id => id === transferee)
+    preference.onHandOver()
+    env.log('info', 'pd.leader-preferred', { member: directory.describe(transferee).name })
   }
 
   /**
@@ -122,11 +133,9 @@ export class MemberChanges {
    */
   #handOver(isWanted: (memberId: number) => boolean): ServerError {
     const node = this.#node
-    if (this.#isKnownTo(node.members())) {
-      const fromMs = node.leadership?.tso.release()
-      if (fromMs === undefined) return busy('the timestamp bound is being saved')
-      node.propose({ kind: 'tsoRelease', fromMs }, () => {})
-    }
+    const { leadership } = node
+    if (leadership !== undefined && this.#isKnownTo(node.members()))
+      node.propose({ kind: 'tsoRelease', fromMs: leadership.tso.release() }, () => {})
     node.group.handOver(isWanted)
     return node.notLeader()
   }

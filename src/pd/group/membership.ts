@@ -55,17 +55,22 @@ export class Membership {
       respond(ok(this.#verdict('founder')))
       return
     }
-    if (!node.isLeader || !node.hasLease) {
-      respond(ok(this.#verdict('unsure', { members: this.#reachable() })))
-      return
-    }
+    node.confirmLeadership(result => {
+      if (result.ok) this.#admit(asked, respond, from)
+      else respond(ok(this.#verdict('unsure', { members: this.#reachable() })))
+    })
+  }
+
+  /** Decides on the leader whether the member may join. */
+  #admit(...[asked, respond, from]: Parameters<Membership['join']>): void {
+    const node = this.#node
     const tooOld = node.leadership?.features.refusal(`member ${asked.name}`, from.features, node.state)
     if (tooOld !== undefined) return respond(ok(this.#verdict('refused', { reason: tooOld })))
     const awaited = [...node.state.awaitedMembers.keys()].find(id => node.state.members.get(id)?.name === asked.name)
     const member = awaited === undefined ? undefined : node.state.members.get(awaited)
     if (asked.isJoining && !node.members().some(one => one.name === asked.name)) {
       this.changes.add(asked.name, added => {
-        if (added.ok) return this.join(asked, respond, from)
+        if (added.ok) return this.#admit(asked, respond, from)
         const { error } = added
         const reason = 'reason' in error ? error.reason : ''
         respond(ok(this.#verdict(error.kind === 'InvalidArgument' ? 'refused' : 'unsure', { reason })))

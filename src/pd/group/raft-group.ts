@@ -9,13 +9,14 @@ import { decodeConfChange } from '../../raft/confchange/conf-change.js'
 import type { ConfChangeSingle } from '../../raft/confchange/conf-change.js'
 import { localAppendThread, localApplyThread } from '../../raft/message.js'
 import { Driver } from '../../raft/driver.js'
-import type { RawNode } from '../../raft/raw-node.js'
+import type { RawNode, ReadState } from '../../raft/raw-node.js'
 import { EntryType, MessageType } from '../../raft/types.js'
 import type { Entry, Message, RaftSnapshot } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import type { RaftGroupDependencies, RaftGroupStatus } from './group-ports.js'
 import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from './raft-storage.js'
 import type { StateRecord } from './raft-storage.js'
+import { RecentSamples } from './recent-samples.js'
 import { SnapshotAssembly, SnapshotSender } from './snapshot-pieces.js'
 
 const noEpoch = { confVer: 0, version: 0 }
@@ -31,6 +32,10 @@ const stall = { handOverMs: 1_000, leaseMs: 3_000 } as const
 const lateTicks = 4
 /** A member that is further behind would block proposals for too long during a transfer. */
 const lagEntriesMax = 64
+/** Responses that take longer than this are of no use: a leader that gets no others steps down. */
+export const roundTripMsMax = 10_000
+/** A late tick counts as at most this many intervals, so that a paused process does not blame its disk or its peers. */
+const tickIntervalsMax = 5
 
 export const memberRef = (id: number): PeerRef => ({ peerId: peerId(id), storeId: storeId(id), role: 'voter' })
 
@@ -39,7 +44,8 @@ export const memberRef = (id: number): PeerRef => ({ peerId: peerId(id), storeId
  *
  * The lease counts from just before a ReadIndex round is sent, and takes effect once a quorum has responded. Followers that
  * responded refuse votes for at least leaseTicks - 1 full ticks, which outlasts it. TimeoutNow bypasses that guard, so a leader
- * transfer voids the lease for the rest of the term.
+ * transfer voids the lease for the rest of the term. A leader starts a round in every tick. If rounds take longer than the lease
+ * lasts, it still serves, but each request waits for one (confirmations.ts).
  */
 export class RaftGroup {
   readonly #deps: RaftGroupDependencies
@@ -77,10 +83,15 @@ export class RaftGroup {
   /** The last term in which a leader was known. */
   #ledTerm = 0
   #syncsPending = 0
-  /**
-   * Ticks with a sync pending and no append completed. It counts ticks, not time, so a paused process does not look like a stalled disk.
-   */
-  #stalledTicks = 0
+  #stalledMs = 0
+  readonly #syncs = new RecentSamples()
+  #tickedAtMs = 0
+  /** The latest round that a quorum confirmed: when it began, and when it was confirmed. */
+  #confirmed = { term: term(0), sinceMs: -Infinity, atMs: -Infinity }
+  /** How long this member has led without a confirmed round. */
+  #unconfirmedMs = 0
+  /** The term that this member gives up even if its leader transfer fails. */
+  #resignedTerm: Term | undefined
 
   constructor(deps: RaftGroupDependencies) {
     this.#deps = deps
@@ -139,16 +150,24 @@ export class RaftGroup {
   }
   /** No other member can become the leader before the lease ends. */
   get hasLease(): boolean {
-    return (
-      this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole) && this.#driver.leadsAlone(this.#isSole)
-    )
+    return this.#mayServe && this.#driver.leadsAlone(this.#isSole)
   }
-  /** True on a distant leader whose lease has just lapsed. A lost packet explains that, and the next response will renew it. */
-  get isRenewingLease(): boolean {
-    if (!this.isReadyLeader || this.hasLease || this.transferee !== 0 || this.#node.timeoutNowSent || this.isStalled)
-      return false
-    const { slackMs } = this
-    return slackMs > 0 && (this.sinceHeardMs ?? Infinity) < this.#deps.config.leaseMs + slackMs
+  /**
+   * True on a leader that holds its lease, or whose rounds a quorum keeps confirming. Without the lease another member may lead
+   * already, so a response must wait until `confirmedSinceMs` has passed the arrival of its request.
+   */
+  get isServing(): boolean {
+    if (this.hasLease) return true
+    if (!this.#mayServe || this.transferee !== 0 || this.#node.timeoutNowSent) return false
+    const { term: at, atMs } = this.#confirmed
+    return at === this.term && this.#driver.now() - atMs < this.#deps.config.leaseMs + this.slackMs
+  }
+  get #mayServe(): boolean {
+    return !this.#isStopped && this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole)
+  }
+  /** When the latest round began that a quorum has confirmed. No member had been elected in a later term by then. */
+  get confirmedSinceMs(): number {
+    return this.#confirmed.sinceMs
   }
   /** The target of a leader transfer in progress, or 0. */
   get transferee(): number {
@@ -166,7 +185,11 @@ export class RaftGroup {
   }
   /** How long a sync has been pending without any progress of the log. */
   get stalledMs(): number {
-    return this.#stalledTicks * this.#deps.config.tickMs
+    return this.#stalledMs
+  }
+  /** How long the log's recent syncs took. */
+  get syncMs(): number {
+    return this.#syncs.median
   }
   /**
    * On the leader: true once an entry that was sent after the last membership change committed has been applied. A majority
@@ -254,6 +277,7 @@ export class RaftGroup {
   start(): void {
     if (this.#isSole) this.#node.campaign()
     else this.#campaignSoon(5)
+    this.#tickedAtMs = this.#driver.now()
     this.#armTick()
     this.#schedule()
   }
@@ -262,11 +286,15 @@ export class RaftGroup {
     this.#timer = this.#env.setTimer(this.#deps.config.tickMs, () => {
       // The next tick is a full interval away however late this one is, so ticks are never closer together than that.
       this.#armTick()
+      const nowMs = this.#driver.now()
+      const passedMs = Math.min(nowMs - this.#tickedAtMs, tickIntervalsMax * this.#deps.config.tickMs)
+      this.#tickedAtMs = nowMs
       this.#guarded(() => {
         this.#retryCampaign(this.#driver.tick())
         this.#outgoing.onTick(this.#node.term, this.#deps.links.isReplicating?.() === true)
         this.#deps.links.flush()
-        this.#watchDisk()
+        this.#watchDisk(passedMs)
+        this.#watchQuorum(passedMs)
         if (this.isLeader) this.#confirmLease()
         this.#deps.onTick()
       })
@@ -294,8 +322,8 @@ export class RaftGroup {
   /**
    * Transfers leadership off a stalled disk. Heartbeats need no disk, so no follower would campaign. If all disks stall, the leader stays.
    */
-  #watchDisk(): void {
-    if (this.#syncsPending > 0) this.#stalledTicks++
+  #watchDisk(passedMs: number): void {
+    if (this.#syncsPending > 0) this.#stalledMs += passedMs
     if (!this.isStalled || !this.isLeader || this.#node.leadTransferee !== 0) return
     const { progress } = this.#node.status()
     const durable = progress.get(this.#node.id)?.match ?? 0
@@ -303,10 +331,24 @@ export class RaftGroup {
       this.#env.log('warn', 'pd.disk-stalled', { ms: this.stalledMs })
   }
 
+  /**
+   * Steps down if this leader cannot serve or hand over, although its heartbeats may still keep the others from campaigning.
+   * Raft's own quorum check misses that: it accepts responses of any age, and it counts ticks, which a slow event loop delays.
+   */
+  #watchQuorum(passedMs: number): void {
+    const { electionTicks, tickMs } = this.#deps.config
+    this.#unconfirmedMs = this.isReadyLeader && !this.#isSole ? this.#unconfirmedMs + passedMs : 0
+    const isCutOff = this.#unconfirmedMs > 2 * (electionTicks * tickMs + this.slackMs)
+    const hasTransferFailed = this.isLeader && this.#resignedTerm === this.term && this.transferee === 0
+    if (!isCutOff && !hasTransferFailed) return
+    const reason = isCutOff ? 'no quorum responds in time' : 'the leader transfer failed'
+    this.#env.log('warn', 'pd.leader-steps-down', { reason })
+    this.#node.stepDown()
+  }
+
   #confirmLease(): void {
     if (this.#isSole) return
-    // A round older than the lease duration can no longer grant a lease.
-    this.#driver.rounds.drop(this.#driver.now() - this.#deps.config.leaseMs)
+    this.#driver.rounds.drop(Math.max(this.#confirmed.sinceMs, this.#driver.now() - roundTripMsMax))
     this.#driver.askQuorum()
   }
 
@@ -366,6 +408,11 @@ export class RaftGroup {
     return true
   }
 
+  /** Steps down if the leader transfer in progress fails. */
+  resign(): void {
+    this.#resignedTerm = this.term
+  }
+
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -400,14 +447,22 @@ export class RaftGroup {
       const ready = this.#node.ready()
       for (const message of ready.messages) this.#carryOut(message, ready.mustSync)
       if (ready.readStates.length === 0) continue
-      this.#driver.confirm(ready.readStates)
-      if (this.isLeader) this.#heardAtMs = this.#driver.now()
+      this.#onConfirmed(ready.readStates)
       isConfirmed = true
     }
     this.#deps.links.flush()
     this.#cutLog()
     this.#reportChange()
-    if (isConfirmed) this.#deps.onLease()
+    if (isConfirmed) this.#deps.onConfirmed()
+  }
+
+  #onConfirmed(states: readonly ReadState[]): void {
+    this.#driver.confirm(states)
+    const round = this.#driver.rounds.confirmed(states.at(-1)!)
+    if (!this.isLeader || round?.term !== this.term) return
+    this.#heardAtMs = this.#driver.now()
+    this.#confirmed = { term: round.term, sinceMs: round.askedAtMs, atMs: this.#heardAtMs }
+    this.#unconfirmedMs = 0
   }
 
   #reportChange(): void {
@@ -463,9 +518,13 @@ export class RaftGroup {
     if (work.term !== 0) batch.hardState(pdRegionId, { term: work.term, vote: work.vote, commit: work.commit })
     const sync = mustSync || snapshot !== undefined || work.responses.length > 0
     if (sync) this.#syncsPending++
+    const sinceMs = this.#driver.now()
     raftLog.append(batch, sync, () => {
-      if (sync) this.#syncsPending--
-      this.#stalledTicks = 0
+      if (sync) {
+        this.#syncsPending--
+        this.#syncs.add(this.#driver.now() - sinceMs)
+      }
+      this.#stalledMs = 0
       this.#guarded(() => {
         if (snapshot !== undefined) this.#restore(snapshot)
         this.#deliver(work.responses)

@@ -64,7 +64,8 @@ function pdReady({ node, state }: PdPageSource): readonly ReadyCheck[] {
     { name: 'state', ok: state === 'serving', detail: state },
     { name: 'leader', ok: leader !== undefined, detail: leader?.name ?? 'none' },
   ]
-  if (node.isLeader) checks.push({ name: 'lease', ok: node.hasLease, detail: node.hasLease ? 'held' : 'not confirmed' })
+  if (node.isLeader)
+    checks.push({ name: 'lease', ok: true, detail: node.hasLease ? 'held' : 'not held: requests wait for a quorum' })
   return checks
 }
 

@@ -2,8 +2,10 @@ import type { LockCleaner } from '../../client/txn/lock-cleaner.js'
 import type { Ts } from '../../common/ids.js'
 import { err } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/ts-codec.js'
+import type { Leadership } from '../../pd/leadership.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcHandler } from '../../transport/api.js'
+import type { Requests } from '../../wire/messages.js'
 import { clearLocks } from './gc-worker.js'
 
 interface Waiting {
@@ -33,9 +35,20 @@ export class GcRequests {
     this.#openCleaner = openCleaner
   }
 
-  readonly raise: RpcHandler<'RaiseSafePoint'> = ({ safePoint, resetsAge }, respond) => {
-    const { leadership, state, clusterId } = this.#node
-    if (leadership === undefined || clusterId === 0n) return respond(err(this.#node.notLeader()))
+  readonly raise: RpcHandler<'RaiseSafePoint'> = (request, respond) => {
+    this.#node.confirmLeadership(result => {
+      if (result.ok) this.#raise(result.value, request, respond)
+      else respond(result)
+    })
+  }
+
+  #raise(
+    leadership: Leadership,
+    { safePoint, resetsAge }: Requests['RaiseSafePoint'],
+    respond: Parameters<RpcHandler<'RaiseSafePoint'>>[1],
+  ): void {
+    const { state, clusterId } = this.#node
+    if (clusterId === 0n) return respond(err(this.#node.notLeader()))
     const refusal = leadership.gc.refusal(safePoint)
     if (refusal !== undefined) return respond(err(refusal))
     if (resetsAge === true) return leadership.gc.resetRequestedAge(respond)

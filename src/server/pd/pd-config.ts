@@ -18,7 +18,11 @@ export const configureHandler =
       const online = Object.keys(runtimeValues(node.state.scheduling.tuning.settings)).join(',')
       respond(ok({ values: JSON.stringify(values()), online }))
     }
-    if (changes === '{}') return report()
+    if (changes === '{}')
+      return node.confirmLeadership(result => {
+        if (result.ok) report()
+        else respond(result)
+      })
     const request = { method: 'POST', path: '/pd/api/v1/config', search: '', query: new URLSearchParams(), headers: {} }
     page({ ...request, body: changes, trust: 'loopback' })
       .then(result => {

@@ -72,7 +72,7 @@ export class ModelPd {
         env: this.env,
         config: this.config,
         state: () => this.state,
-        hasLease: () => true,
+        slackMs: () => 0,
         sinceHeardMs: 0,
         ownFeatures,
         heatHistory: this.#heatHistory,

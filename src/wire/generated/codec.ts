@@ -2528,11 +2528,13 @@ export function writeGreetMemberResponse(w: FrameWriter, v: Responses['GreetMemb
     const list = w.offsetVector(t + 24, v.members.length)
     for (let i = 0; i < v.members.length; i++) w.link(list + i * 4, writeMember(w, v.members[i]!))
   }
-  w.setU8(t + 28, v.isRemoved ? 1 : 0)
+  w.setU8(t + 32, v.isRemoved ? 1 : 0)
   if (v.majorityRttMs === undefined) w.absent(t, 12)
   else w.setF64(t + 12, v.majorityRttMs)
   if (v.isUnfit === undefined) w.absent(t, 14)
-  else w.setU8(t + 29, v.isUnfit ? 1 : 0)
+  else w.setU8(t + 33, v.isUnfit ? 1 : 0)
+  if (v.degradation === undefined) w.absent(t, 16)
+  else w.string(t + 28, v.degradation)
   return t
 }
 
@@ -2544,6 +2546,7 @@ export function readGreetMemberResponse(r: BodyReader, t: number): Responses['Gr
     isRemoved: r.fieldU8(t, vt, 10) !== 0,
     majorityRttMs: r.fieldF64(t, vt, 12),
     isUnfit: r.fieldU8(t, vt, 14) !== 0,
+    degradation: r.stringOrNone(t, vt, 16),
   }
 }
 

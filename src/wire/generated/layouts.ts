@@ -1449,7 +1449,7 @@ export const greetMemberRequestLayout: Layout = {
 }
 
 export const greetMemberResponseLayout: Layout = {
-  name: 'GreetMemberResponse', isResponse: true, tableBytes: 32, vtable: [16, 32, 20, 4, 24, 28, 12, 29],
+  name: 'GreetMemberResponse', isResponse: true, tableBytes: 36, vtable: [18, 36, 20, 4, 24, 32, 12, 33, 28],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1457,6 +1457,7 @@ export const greetMemberResponseLayout: Layout = {
     { path: 'isRemoved', slot: 10, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'majorityRttMs', slot: 12, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isUnfit', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'degradation', slot: 16, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

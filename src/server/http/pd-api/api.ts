@@ -36,6 +36,14 @@ export class PdApi {
     ))
   }
 
+  #isLeader(): Promise<boolean> {
+    return new Promise(resolve => {
+      this.#host.node.confirmLeadership(({ ok }) => {
+        resolve(ok)
+      })
+    })
+  }
+
   async answer(request: StatusRequest): Promise<StatusPage> {
     const { method, path, search, body } = request
     try {
@@ -43,7 +51,7 @@ export class PdApi {
       refuseFlashback(request, route)
       if (route.role === 'admin') checkChange(request, route)
       await this.#turn()
-      if (route.isLocal !== true && !this.#host.node.isLeader) return askLeader
+      if (route.isLocal !== true && !(await this.#isLeader())) return askLeader
       const answer = await route.handler(new Call(this.#host, request, params, this.#turn))
       if (route.role === 'admin') {
         this.#host.env.log('info', 'pd.http-change', {

@@ -1,0 +1,49 @@
+// Round trips between PD's members that are too long for the lease.
+import { connectFrom } from '../../src/sim/cluster/connect-from.js'
+import { isLong, rounds } from '../long.js'
+import { putKey, readKeys } from '../../src/pd/etcd/operations.js'
+import { DegradedPd, nearMs } from './degraded-kit.js'
+import { ask } from './kit.js'
+
+const kit = await DegradedPd.start()
+const { cluster, pd, pdLeader } = kit.zones
+
+for (const rttMs of [510, 2_000])
+  kit.test(`a leader whose zone is ${rttMs} ms away hands over for as long as that lasts`, async t => {
+    await pd.transferPdLeader(kit.zones.memberId('a'))
+    kit.setDistance('a', rttMs)
+    await kit.expectMove(t, 8_000 + 3 * rttMs, rounds(25_000, 150_000))
+    const { term } = kit
+    await t.rejects(pd.transferPdLeader(kit.zones.memberId('a')), /cannot lead PD now: its round trip to a majority/)
+    t.equal(kit.term, term)
+    kit.setDistance('a', nearMs)
+  })
+
+for (const rttMs of isLong ? [510, 1_000, 2_000] : [510, 2_000])
+  kit.test(`PD serves everything when all members are ${rttMs} ms apart`, async t => {
+    kit.setDistance('abc', rttMs)
+    await cluster.pause(10 * rttMs + 5_000)
+    const { term } = kit
+    const waitMs = await kit.timestamps(10_000)
+    t.ok(waitMs < 2 * rttMs + 300, `a timestamp takes at most ${waitMs} ms`)
+    t.equal(kit.term, term, 'no election')
+    t.notOk(cluster.world.pdHosts.some(host => host.pd!.hasLease))
+
+    const near = cluster.connection(cluster.machine(pdLeader())).client
+    for (const client of [pd, near.pd]) await client.setLeaderPriority(kit.zones.memberId('a'), 5)
+    near.close()
+    const ids = ask(kit.host(pdLeader()).pd!.server.handlers, 'AllocId', { count: 5_000 })
+    await kit.zones.until('more ids than are reserved', () => ids.result !== undefined)
+    t.ok(ids.result!.ok)
+    const key = Uint8Array.of(1, rttMs % 256)
+    await putKey(kit.host('b').pd!.etcd, { key, value: key })
+    for (const zone of 'ac') t.equal((await readKeys(kit.host(zone).pd!.etcd, { key })).kvs.length, 1)
+    // Each of these takes about ten round trips.
+    const admin = connectFrom(cluster.machine('b'), cluster.world.pdAddresses, { pdTimeoutMs: 20 * rttMs })
+    await admin.pd.removeMember(await admin.pd.addMember(`spare-${rttMs}`))
+    await admin.pd.transferPdLeader(kit.zones.memberId('c'))
+    admin.close()
+    t.equal(pdLeader(), 'c')
+    await kit.timestamps(1_000)
+    kit.setDistance('abc', nearMs)
+  })
