@@ -187,8 +187,11 @@ export class PdLeader {
         if (silent === undefined || answered !== this.#requestsAnswered) return
         for (const address of this.#addresses) {
           this.#ask(address, named => {
-            if (named === address && named !== silent && this.#leader === silent)
+            if (named === address && named !== silent && this.#leader === silent) {
+              this.forget(silent)
+              this.#follow(named)
               this.#channel(silent).breakOff?.('another member leads')
+            }
             if (named === silent && address !== silent && answered === this.#requestsAnswered) this.#goAround(silent)
           })
         }

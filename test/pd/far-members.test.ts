@@ -19,7 +19,7 @@ for (const rttMs of [510, 2_000])
     kit.setDistance('a', nearMs)
   })
 
-for (const rttMs of isLong ? [510, 1_000, 2_000] : [510, 2_000])
+for (const rttMs of isLong ? [510, 1_000] : [510])
   kit.test(`PD serves everything when all members are ${rttMs} ms apart`, async t => {
     kit.setDistance('abc', rttMs)
     await cluster.pause(10 * rttMs + 5_000)

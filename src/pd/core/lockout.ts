@@ -5,28 +5,39 @@ const searchMs = 1_500
 /** A store's requests and its searches for the leader are ignored once they are this old. */
 const recentMs = 10_000
 
+interface Search {
+  readonly firstMs: number
+  readonly lastMs: number
+  /** The store has reached this leader through another member, which it does only if the direct path fails. */
+  readonly isForwarded: boolean
+}
+
 /** Detects stores that look for this leader at other members but cannot reach it. It covers one leadership; times are monotonic ms. */
 export class Lockout {
   readonly #heardAtMs = new Map<StoreId, number>()
-  readonly #searches = new Map<StoreId, { readonly firstMs: number; readonly lastMs: number }>()
+  readonly #searches = new Map<StoreId, Search>()
 
   /** Records that a request from the store reached the leader. One that came through another member counts as a search. */
   heard(store: StoreId, nowMs: number, isForwarded = false): void {
-    if (isForwarded) return this.searches(store, nowMs)
+    if (isForwarded) return this.searches(store, nowMs, true)
     this.#heardAtMs.set(store, nowMs)
     this.#searches.delete(store)
   }
 
   /** Records another member's report that the store asked it for the leader. */
-  searches(store: StoreId, nowMs: number): void {
+  searches(store: StoreId, nowMs: number, isForwarded = false): void {
     if (nowMs - (this.#heardAtMs.get(store) ?? -Infinity) < searchMs) return
-    this.#searches.set(store, { firstMs: this.#searches.get(store)?.firstMs ?? nowMs, lastMs: nowMs })
+    const known = this.#searches.get(store)
+    isForwarded ||= known?.isForwarded === true
+    this.#searches.set(store, { firstMs: known?.firstMs ?? nowMs, lastMs: nowMs, isForwarded })
   }
 
-  /** The number of stores that have been searching without success for a while. */
+  /** The number of stores that have been searching without success for a while. One search proves nothing: it may predate the election. */
   count(nowMs: number): number {
     for (const [store, { lastMs }] of this.#searches) if (nowMs - lastMs > recentMs) this.#searches.delete(store)
-    return [...this.#searches.values()].filter(({ firstMs }) => nowMs - firstMs >= searchMs).length
+    return [...this.#searches.values()].filter(
+      ({ firstMs, lastMs, isForwarded }) => (isForwarded ? nowMs : lastMs) - firstMs >= searchMs,
+    ).length
   }
 
   /** Whether more stores are locked out than served. A minority does not justify a transfer, which would only lock others out. */
