@@ -449,7 +449,7 @@ export class Leadership {
     this.flows.heard(stats.storeId, traffic)
     if (traffic !== undefined) this.heat.heard(stats.storeId, incarnation, traffic)
     this.liveness.heard({ ...rest, load: load && { ...load, busiest: [] } }, monotonicMs, wallMs)
-    this.coordinator.onStoreHeartbeat(stats.storeId, load)
+    this.coordinator.onStoreHeartbeat(stats.storeId, load, stats.isDiskFull)
     return undefined
   }
 

@@ -20,6 +20,7 @@ import { LeaderChoice } from './peer/leader-choice.js'
 import { Neighbours } from './peer/neighbours.js'
 import type { Peer } from './peer/peer.js'
 import { BusyWatch } from './health/busy-watch.js'
+import { DiskStates } from './health/disk-states.js'
 import { LatencyWatch } from './health/latency-watch.js'
 import { Observers } from './observers.js'
 import { Pins } from './read/pins.js'
@@ -105,7 +106,9 @@ export class StoreShared {
   readonly grown = new Set<Peer>()
   /** Destroyed peers whose data is still being deleted. Their ranges stay reserved until the rows are deleted. */
   readonly leaving = new Set<RegionId>()
-  readonly elections = new Elections()
+  readonly elections: Elections = new Elections(peer =>
+    this.leaderChoice.isHeldBack(peer, this.timetable.ticks.now - peer.heardTick),
+  )
   readonly neighbours: Neighbours = new Neighbours(this)
   readonly leaderChoice: LeaderChoice = new LeaderChoice(this)
   readonly table = new RegionTable()
@@ -156,6 +159,7 @@ export class StoreShared {
   readonly warmedLogs = new Set<RegionId>()
   readonly traffic: TrafficMeter
   readonly busy = new BusyWatch()
+  readonly disks: DiskStates
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
   readonly snapshotTimes = new Histogram()
@@ -190,6 +194,7 @@ export class StoreShared {
     this.checksum = deps.checksum ?? ((bytes, before) => crc32c(bytes, 0, bytes.length, before))
     const { engine, evaluator, diskTimes } = deps
     this.traffic = new TrafficMeter(deps.env.clock.monotonicMs())
+    this.disks = new DiskStates(deps.storeId)
     this.syncLatency = new LatencyWatch(deps.env.clock)
     this.applyLatency = new LatencyWatch(deps.env.clock)
     this.pins = new Pins(this)

@@ -116,7 +116,7 @@ class Store implements StoreApi {
       makeSnapshot: (peer, requestIndex, to) => this.#sender.make(peer, requestIndex, to),
     }
     this.#turn = new Turn(shared, this.#turnEvents())
-    this.#disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes, () => deps.diskSpace?.(true))
+    this.#disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes, () => deps.diskSpace?.(true), shared.disks)
     this.#applyWatch = new ApplyWatch(shared)
     this.#splits = new Splits(shared, this.#turn)
     this.#splitChecker = new SplitChecker(shared, this.#splits)
@@ -434,7 +434,7 @@ class Store implements StoreApi {
     const reason = this.#tooMuchUnderWay(records.length, share)
     if (reason !== undefined) return { kind: 'ServerIsBusy', reason, backoffMs: 20 }
     return (
-      (this.#disk.isAmple || mayUseReserve ? undefined : this.#disk.refusal(peer.region!, records)) ??
+      (this.#disk.isAmple ? undefined : this.#disk.refusal(peer.region!, records, mayUseReserve)) ??
       this.#pressure.refusal
     )
   }
@@ -553,11 +553,7 @@ class Store implements StoreApi {
       // Snapshot messages arrive only through the snapshot RPCs, together with their rows.
       if (envelope.message.type === MessageType.Snapshot) return
       // Drop the append as if it were lost. Heartbeats continue, and the leader resends it until there is space.
-      if (
-        this.#disk.isCritical &&
-        envelope.message.type === MessageType.Append &&
-        envelope.message.entries.length > 0
-      ) {
+      if (this.#disk.refusesAppend(envelope.message)) {
         this.#shared.counters.appendsRefused++
         return
       }
@@ -577,6 +573,7 @@ class Store implements StoreApi {
     const mistake = peer.step(envelope)
     if (mistake !== undefined) return countRefused(this.#shared, envelope, mistake)
     this.#hibernation.heard(peer, envelope)
+    this.#shared.disks.onMessage(envelope.from.storeId, envelope.message)
     this.#turn.lazyFollowers.onMessage(peer, envelope.message)
     if (peer.damaged.size > damaged) this.#heartbeats.changed(peer)
   }

@@ -5,8 +5,8 @@ import type { ExpirySweeper } from './gc/expiry-sweeper.js'
 import { LogGc } from './gc/log-gc.js'
 import type { VersionCollector } from './gc/version-collector.js'
 import type { ApplyWatch } from './health/apply-watch.js'
+import { DiskPatrol } from './health/disk-patrol.js'
 import type { DiskWatch } from './health/disk-watch.js'
-import { watchForHungDisk } from './health/hung-disk.js'
 import { lookAtLatency } from './heartbeat/load-report.js'
 import type { HandOver } from './peer/hand-over.js'
 import { PeerTicks } from './peer/peer-ticks.js'
@@ -35,16 +35,18 @@ export class StoreTimers {
   readonly #ports: TimerPorts
   readonly #ticks: PeerTicks
   readonly #logGc: LogGc
+  readonly #diskPatrol: DiskPatrol
 
   constructor(ports: TimerPorts) {
     this.#ports = ports
     this.#ticks = new PeerTicks(ports)
     this.#logGc = new LogGc(ports.shared)
+    this.#diskPatrol = new DiskPatrol(ports)
   }
 
   /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
   start(): void {
-    const { shared, turn, handOver, sweeper, versions, splitChecker, loads, heartbeats } = this.#ports
+    const { shared, sweeper, versions, splitChecker, loads, heartbeats } = this.#ports
     shared.tickWhileNeeded(() => this.#tick())
     this.#every('logGcTickMs', () => {
       this.#logGc.run()
@@ -58,7 +60,6 @@ export class StoreTimers {
     this.#every(storeLimits.patrolMs, () => {
       this.#patrol()
     })
-    this.#every(storeLimits.patrolMs, watchForHungDisk(shared, turn, handOver))
     this.#every('splitCheckMs', () => {
       splitChecker.run()
     })
@@ -108,12 +109,12 @@ export class StoreTimers {
   }
 
   #patrol(): void {
-    const { shared, turn, disk, applyWatch, quarantine, patrolled } = this.#ports
-    const { env, deps, engine } = shared
+    const { shared, turn, applyWatch, quarantine, patrolled } = this.#ports
+    const { env, engine } = shared
     const now = env.clock.monotonicMs()
     const stats = engine.stats()
     shared.backlog.update(stats)
-    const isShort = disk.look(deps.diskSpace?.(), stats.isOutOfSpace) || disk.isUrgent
+    const isShort = this.#diskPatrol.run(stats)
     const isNews = shared.neighbours.patrol()
     const isStallNews = applyWatch.patrol(now)
     if (lookAtLatency(shared) || isShort || isNews || isStallNews) this.#sendStoreHeartbeat()

@@ -389,7 +389,7 @@ export class Turn {
     if (to === undefined) return
     this.#shared.counters.messagesOut++
     const isSteady = isSteadyMessage(peer, message)
-    const sent = peer.removals.withheld(peer, isSteady ? message : peer.worded(message))
+    const sent = peer.removals.withheld(peer, isSteady ? message : this.#shared.disks.marked(peer.worded(message)))
     this.#shared.deps.links.send(to.storeId, peer.envelope(sent, to, isSteady))
   }
 

@@ -27,6 +27,8 @@ export interface SimClusterOptions {
   readonly pd?: ClusterPlan['pd']
   /** Puts the machines into zones. There is one store for each entry of `geo.stores`, and one PD member for each of `geo.members`. */
   readonly geo?: GeoPlan
+  /** Stores see how much of their disks is free. */
+  readonly hasDiskSpace?: boolean
 }
 
 /** A store and a PD member in each of the zones a, b and c. `near` is the path between a and b, and `far` that from both to c. */
@@ -59,12 +61,14 @@ export class SimCluster {
   readonly #env: SimEnv
   #machines = 0
 
-  private constructor({ geo, members = geo?.members.length ?? 1, store, pd = {} }: SimClusterOptions) {
+  private constructor({ geo, members = geo?.members.length ?? 1, store, pd = {}, hasDiskSpace }: SimClusterOptions) {
     const random = new SimRandom(seed, 'test')
     const stores = geo?.stores.length ?? 3
     const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores, pd: members }, undefined))
+    // A plan with full disks makes the stores measure theirs. No fault is injected, because the nemesis is not started.
+    const diskFaults = { ...calm.diskFaults, full: Number(hasDiskSpace === true) }
     this.#world = new ClusterWorld(
-      { ...calm, store: { ...defaultStoreConfig, ...store }, pd, geo },
+      { ...calm, diskFaults, store: { ...defaultStoreConfig, ...store }, pd, geo },
       random,
       new Trace(undefined),
     )

@@ -274,9 +274,9 @@ export class Coordinator {
 
   // --- heartbeats --------------------------------------------------------------------------------------------------
 
-  onStoreHeartbeat(store: StoreId, load: StoreLoad | undefined): void {
+  onStoreHeartbeat(store: StoreId, load: StoreLoad | undefined, isDiskFull: boolean): void {
     if (this.#knowsAll) this.#reportedWeights.set(store, this.#port.tree.byStore.weightOn(store))
-    this.cluster.conditions.heard(store, load, this.nowMs)
+    this.cluster.conditions.heard(store, load, this.nowMs, isDiskFull)
     if (load !== undefined) this.cluster.heat.heard(store, load, this.nowMs)
   }
 

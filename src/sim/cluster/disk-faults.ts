@@ -137,6 +137,8 @@ export class DiskFaults {
     const host = storeHosts.find(one => one.disk === disk)
     for (const op of ops) {
       if (op.kind !== 'entries' || ops.some(one => one.kind === 'reset' && one.regionId === op.regionId)) continue
+      // A new leader's empty entry is accepted.
+      if (op.entries.every(entry => entry.data.length === 0)) continue
       const info = host?.store?.peers(op.regionId)[0]
       if (info === undefined || info.role === 'leader') continue
       throw new OracleFailure(

@@ -1,9 +1,12 @@
 import type { ServerError } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
-import { votes } from '../../common/region.js'
-import type { Region } from '../../common/region.js'
+import { haveMajority, votes } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/region.js'
 import { BatchOp, Cf } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
+import { MessageType } from '../../raft/types.js'
+import type { Message } from '../../raft/types.js'
+import { DiskState, DiskStates } from './disk-states.js'
 
 export interface DiskSpace {
   readonly capacityBytes: number
@@ -70,17 +73,23 @@ export class DiskWatch {
   readonly #measure: (() => DiskSpace | undefined) | undefined
   readonly #claims: ClaimTotals = { bytes: 0, unwrittenBytes: 0 }
   #own: DiskSpace | undefined
-  #full: ReadonlySet<StoreId> = new Set()
+  readonly #states: DiskStates
   #isAnyLow = false
   /** The engine could not flush its memtables for lack of space. */
   #isEngineFull = false
-  /** No store is known to be full, so writes need no check. */
-  isAmple = true
+  /** `isFull` at the last sample. */
+  #wasFull = false
   /** The sealed staged files. `Uploads` sets it. */
   sealed: { readonly bytes: number; readonly spentBytes: number } = { bytes: 0, spentBytes: 0 }
 
   /** @param measure  returns the space at this moment */
-  constructor(storeId: StoreId, reserveBytes: number, measure?: () => DiskSpace | undefined) {
+  constructor(
+    storeId: StoreId,
+    reserveBytes: number,
+    measure?: () => DiskSpace | undefined,
+    states = new DiskStates(storeId),
+  ) {
+    this.#states = states
     this.#measure = measure
     this.#storeId = storeId
     this.#reserveBytes = reserveBytes
@@ -106,6 +115,10 @@ export class DiskWatch {
       availableBytes,
       reserveBytes: Math.round((this.#reserveBytes * availableBytes) / Math.max(1, space.availableBytes)),
     }
+  }
+  /** No store is known to be full, so writes need no check. */
+  get isAmple(): boolean {
+    return !this.#wasFull && !this.#states.isAnyOtherFull
   }
   get isFull(): boolean {
     return this.#isDataFull || this.#isLogBelow(this.#logReserveBytes)
@@ -177,40 +190,49 @@ export class DiskWatch {
     const before = this.isFull
     this.#isEngineFull = isEngineFull
     this.#own = space
-    this.#update()
+    this.#wasFull = this.isFull
     return this.isFull !== before
   }
 
   /** Records PD's lists of the stores that are full or low on space. */
   learn(full: readonly StoreId[], low: readonly StoreId[]): void {
-    this.#full = new Set(full)
+    this.#states.setListedFull(full)
     this.#isAnyLow = low.length > 0
-    this.#update()
   }
 
-  #update(): void {
-    this.isAmple = !this.isFull && (this.#full.size === 0 || (this.#full.size === 1 && this.#full.has(this.#storeId)))
+  /** Why the local disk counts as full. */
+  get shortage(): string {
+    if (this.#isEngineFull) return 'the disk is full; free some space, and writes resume automatically'
+    return this.#isOnlyLogFull
+      ? `the Raft log's volume has ${this.space.availableBytes} bytes free, ${this.#logReserveBytes} are reserved`
+      : `${this.space.availableBytes} bytes are free, ${this.#reserveBytes} are kept in reserve`
   }
 
-  /** The error for a write that lacks space, or undefined. Deletes are allowed, because they free space. */
-  refusal(region: Region, records: Uint8Array): ServerError | undefined {
-    const full = this.#fullAmong(region)
-    const voters = region.peers.filter(votes).length
-    const isOwn = this.isFull
-    if ((!isOwn && voters - full.length > voters / 2) || isAllDeletes(records)) return undefined
-    const reason = this.#isEngineFull
-      ? 'the disk is full; free some space, and writes resume automatically'
-      : this.#isOnlyLogFull
-        ? `the Raft log's volume has ${this.space.availableBytes} bytes free, ${this.#logReserveBytes} are reserved`
-        : isOwn
-          ? `${this.space.availableBytes} bytes are free, ${this.#reserveBytes} are kept in reserve`
-          : `${full.length} of the ${voters} stores with a voter of this region are down to their disk reserve`
-    return { kind: 'DiskFull', storeIds: full, reason }
+  /**
+   * The error for a write that lacks space, or undefined. Deletes are allowed, because they free space, unless so many
+   * followers refuse entries that nothing can commit.
+   */
+  refusal({ peers }: Region, records: Uint8Array, mayUseReserve = false): ServerError | undefined {
+    const isOwn = ({ storeId }: PeerRef): boolean => storeId === this.#storeId
+    const isFull = (peer: PeerRef): boolean => (isOwn(peer) ? this.isFull : this.#states.isFull(peer.storeId))
+    const accepts = (peer: PeerRef): boolean => isOwn(peer) || this.#states.of(peer.storeId) < DiskState.Exhausted
+    const voters = peers.filter(votes)
+    const storeIds = voters.filter(isFull).map(peer => peer.storeId)
+    const ofVoters = `${storeIds.length} of the ${voters.length} stores with a voter of this region`
+    if (storeIds.length > 0 && !haveMajority(peers, accepts)) {
+      const reason = `${ofVoters} have used up their disk reserve, so even deletes fail; free some space there`
+      return { kind: 'DiskFull', storeIds, reason }
+    }
+    const hasSpace = !this.isFull && haveMajority(peers, peer => !isFull(peer))
+    if (hasSpace || mayUseReserve || isAllDeletes(records)) return undefined
+    const reason = this.isFull ? this.shortage : `${ofVoters} are down to their disk reserve`
+    return { kind: 'DiskFull', storeIds, reason }
   }
 
-  #fullAmong(region: Region): readonly StoreId[] {
-    const isFull = (store: StoreId): boolean => (store === this.#storeId ? this.isFull : this.#full.has(store))
-    return region.peers.filter(peer => votes(peer) && isFull(peer.storeId)).map(peer => peer.storeId)
+  /** Whether to drop an append for lack of space. A new leader's empty entry is accepted, because reads wait for it. */
+  refusesAppend({ type, entries, logTerm }: Message): boolean {
+    if (type !== MessageType.Append || entries.length === 0 || !this.isCritical) return false
+    return entries.some(({ data, term }, at) => data.length > 0 || term === (entries[at - 1]?.term ?? logTerm))
   }
 
   /** The error for a snapshot that does not fit beside the reserve, or undefined. */

@@ -7,7 +7,8 @@ import type { StoreShared } from '../shared.js'
 /** On a busy store, a latency below this may be the event loop's and not the disk's, so it counts as unmeasured. */
 const busyLatencyMsMin = 2_000
 
-const diskMsOf = ({ ms }: LatencyWatch, { wasBusy }: BusyWatch): number => (wasBusy && ms < busyLatencyMsMin ? 0 : ms)
+export const diskMsOf = ({ ms }: LatencyWatch, { wasBusy }: BusyWatch): number =>
+  wasBusy && ms < busyLatencyMsMin ? 0 : ms
 
 /** Call it once a second. @returns whether the store is so busy, or its disk so slow, that PD should be informed at once */
 export function lookAtLatency({ syncLatency, applyLatency, applier, busy, env }: StoreShared): boolean {

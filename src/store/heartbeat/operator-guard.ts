@@ -3,6 +3,8 @@ import type { PeerId } from '../../common/ids.js'
 import { isJoint, keepsVote, votes } from '../../common/region.js'
 import type { PeerRef } from '../../common/region.js'
 import { storeLimits } from '../config.js'
+import { DiskState, diskStateText } from '../health/disk-states.js'
+import type { DiskStates } from '../health/disk-states.js'
 import type { Peer } from '../peer/peer.js'
 
 const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1
@@ -119,6 +121,33 @@ export function validateTransfer(peer: Peer, to: PeerId, nowMs: number, silentMs
   const target = peer.region?.peers.find(one => one.peerId === to)
   if (target === undefined || !keepsVote(target)) return 'the target is not a voter, or is being demoted'
   return peer.answers(to, nowMs, silentMsMax) ? undefined : 'the target is not responding'
+}
+
+/** An operator, or a leader transfer that a client has requested. */
+type Step = Operator | { readonly kind: 'transferLeader'; readonly peer: PeerRef }
+
+/**
+ * Rejects a leader transfer to a worse disk, which would transfer it straight back, and a change of voters that would
+ * leave the majority on full or hung disks.
+ */
+export function validateDisks({ region }: Peer, step: Step, disks: DiskStates): string | undefined {
+  if (step.kind === 'transferLeader') {
+    const state = disks.of(step.peer.storeId)
+    return state > disks.own ? `the disk of store ${step.peer.storeId} ${diskStateText[state]}` : undefined
+  }
+  const voters = region!.peers.filter(votes)
+  const without = (changed: readonly PeerRef[]): PeerRef[] =>
+    voters.filter(one => changed.every(({ peerId }) => peerId !== one.peerId))
+  let next: readonly PeerRef[]
+  if (step.kind === 'promoteLearner') next = [...voters, step.peer]
+  else if (step.kind === 'removePeer') next = without([step.peer])
+  else if (step.kind === 'changePeers') next = [...without(step.peers), ...step.peers.filter(votes)]
+  else return undefined
+  const canWrite = (set: readonly PeerRef[]): boolean =>
+    set.filter(one => disks.of(one.storeId) < DiskState.Full).length >= majorityOf(set.length)
+  return step.isForced === true || canWrite(next) || !canWrite(voters)
+    ? undefined
+    : 'too many of the voters would have a full or hung disk'
 }
 
 function isCaughtUp(peer: Peer, id: PeerId): boolean {

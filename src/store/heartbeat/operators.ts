@@ -4,7 +4,7 @@ import type { Operator, ReceivedOperator } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
 import type { HandOver } from '../peer/hand-over.js'
 import type { MemberChange } from '../membership/members.js'
-import { changesVoters, validateMembers, validateOperator } from './operator-guard.js'
+import { changesVoters, validateDisks, validateMembers, validateOperator } from './operator-guard.js'
 import type { Merges } from '../merge/merges.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
@@ -128,7 +128,10 @@ export class Operators {
     // Changing the target's epoch would abort the merge, for which the source's writes have already been blocked.
     if (operator.kind !== 'transferLeader' && this.#tools.merges.isAwaited(peer))
       return 'the region is the target of a merge in progress'
-    return validateOperator(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax)
+    return (
+      validateOperator(peer, operator, this.#shared.env.clock.monotonicMs(), this.#tools.handOver.silentMsMax) ??
+      validateDisks(peer, operator, this.#shared.disks)
+    )
   }
 
   /**

@@ -18,12 +18,20 @@ export class Elections {
   readonly #running = new Map<Peer, number>()
   readonly #waiting = new Map<Peer, { rank: number; isAskedFor: boolean }>()
 
+  readonly #isHeldBack: (peer: Peer) => boolean
+
+  /** @param isHeldBack  whether a replica must leave the election to the others for now */
+  constructor(isHeldBack: (peer: Peer) => boolean) {
+    this.#isHeldBack = isHeldBack
+  }
+
   get waiting(): number {
     return this.#waiting.size
   }
 
   mayTick(peer: Peer, tick: number): boolean {
     if (!mayCampaign(peer) || this.#running.has(peer)) return true
+    if (this.#isHeldBack(peer)) return false
     if (this.#waiting.size === 0 && this.#running.size < placesMax) {
       this.#running.set(peer, tick)
       return true

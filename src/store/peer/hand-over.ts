@@ -5,9 +5,10 @@ import { keepsVote, peerOnStore } from '../../common/region.js'
 import type { PeerRef } from '../../common/region.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
+import { DiskState } from '../health/disk-states.js'
 import type { PeerOrder } from './leader-choice.js'
 import { LogWarming } from './log-warming.js'
-import { validateTransfer } from '../heartbeat/operator-guard.js'
+import { validateDisks, validateTransfer } from '../heartbeat/operator-guard.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
@@ -44,7 +45,9 @@ export class HandOver {
     if (target === undefined || !keepsVote(target))
       return done(invalid(`region ${context.regionId} has no voter on store ${to}`))
     if (target.peerId === peer.peerId) return done(undefined)
-    const mistake = validateTransfer(peer, target.peerId, this.#shared.env.clock.monotonicMs(), this.silentMsMax)
+    const mistake =
+      validateTransfer(peer, target.peerId, this.#shared.env.clock.monotonicMs(), this.silentMsMax) ??
+      validateDisks(peer, { kind: 'transferLeader', peer: target }, this.#shared.disks)
     if (mistake !== undefined) return done({ kind: 'ServerIsBusy', reason: mistake, backoffMs: 1_000 })
     if (!this.handOver(peer, target))
       return done({ kind: 'ServerIsBusy', reason: 'the target lags too far behind', backoffMs: 100 })
@@ -72,7 +75,9 @@ export class HandOver {
     peer.node.sendWithheld()
     if (peer.hasWork) this.#turn.markDirty(peer)
     const progress = peer.node.status().progress.get(to.peerId)
-    const isBusy = !peer.isStuck && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
+    // A leader that is stuck, or whose disk is degraded, may never apply the pending change.
+    const canApply = !peer.isStuck && this.#shared.disks.own === DiskState.Healthy
+    const isBusy = canApply && peer.node.pendingConfIndex > (peer.state?.visibleIndex ?? logIndex(0))
     if (progress === undefined || isBusy || progress.match + storeLimits.transferLagEntriesMax < peer.node.lastIndex)
       return false
     // Even a few entries can be many bytes, in which case flow control has kept them from being sent.

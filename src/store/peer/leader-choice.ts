@@ -2,11 +2,14 @@ import { compareDistances } from '../../common/distance.js'
 import { keepsVote } from '../../common/region.js'
 import type { PeerRef, Region } from '../../common/region.js'
 import type { RawNode } from '../../raft/raw-node.js'
+import { DiskState } from '../health/disk-states.js'
+import type { DiskStates } from '../health/disk-states.js'
 import type { Neighbours, NeighboursHolder } from './neighbours.js'
 
 /** The parts of StoreShared and of a Peer that this file needs. */
 interface Holder extends NeighboursHolder {
   readonly neighbours: Neighbours
+  readonly disks: DiskStates
 }
 interface Replica {
   readonly region: Region | undefined
@@ -27,7 +30,8 @@ export class LeaderChoice {
   }
 
   /**
-   * Orders replicas as leader candidates by the placement rules. Stores that PD bars from leading come last.
+   * Orders replicas as leader candidates by the placement rules. Stores with a degraded disk come last, after those that
+   * PD bars from leading.
    * @param peers  the region's replicas, as they will be after any membership change that is under way
    */
   byPlacement({ region }: Replica, peers: readonly PeerRef[] = region?.peers ?? []): PeerOrder {
@@ -35,7 +39,8 @@ export class LeaderChoice {
     const penalties = region && topology?.leaderPenalties(region.startKey, peers)
     const bar = ({ storeId }: PeerRef): number => Number(topology?.isBarred(storeId) === true)
     const penalty = ({ storeId }: PeerRef): number => penalties?.get(storeId) ?? 0
-    return (left, right) => bar(left) - bar(right) || penalty(left) - penalty(right)
+    const disk = ({ storeId }: PeerRef): number => this.#shared.disks.of(storeId)
+    return (left, right) => disk(left) - disk(right) || bar(left) - bar(right) || penalty(left) - penalty(right)
   }
 
   /**
@@ -70,6 +75,15 @@ export class LeaderChoice {
           !this.#shared.neighbours.isFailing(one.storeId),
       ) === true
     )
+  }
+
+  /**
+   * Whether a replica on a degraded disk must not campaign yet. It waits until the others have had time for two elections,
+   * and then campaigns too, because it may have the only complete log.
+   */
+  isHeldBack(peer: Replica, leaderlessTicks: number): boolean {
+    const { disks, config } = this.#shared
+    return disks.own !== DiskState.Healthy && leaderlessTicks < 4 * config.electionTicksMin && this.yields(peer)
   }
 
   /** Implements `Locality.roundTripTicks`. Within one data center it returns 0 without examining the region. */

@@ -45,10 +45,9 @@ export function absenceRefusal({ storeId, view: { meta, liveness } }: StoreSums)
 
 export function leaderTargetRefusal(round: Round, store: StoreSums): string | undefined {
   const { conditions } = round.cluster
-  const { storeId, view } = store
+  const { storeId } = store
   const refusal = absenceRefusal(store) ?? conditions.leaderBar(storeId)
   if (refusal !== undefined) return refusal
-  if (view.space.isDiskFull) return `store ${storeId} has a full disk`
   const share = conditions.slow.shareOf(storeId, round.nowMs)
   const hasEnough = share < 1 && store.leaders >= share * meanOf(round.serving, one => one.leaders)
   return hasEnough ? `store ${storeId} was slow, and gets its leaders back gradually` : undefined

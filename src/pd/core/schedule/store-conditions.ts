@@ -10,6 +10,7 @@ export class StoreConditions {
   readonly #settings: () => SchedulingState
   readonly #nodes: () => Nodes
   readonly #stopping = new Set<StoreId>()
+  readonly #full = new Set<StoreId>()
   readonly #doubts = new Map<StoreId, string>()
 
   constructor(settings: () => SchedulingState, nodes: () => Nodes, slowRecoveryMs: number) {
@@ -28,8 +29,10 @@ export class StoreConditions {
     return slowStore === undefined ? [] : this.#nodes().storesWith(slowStore)
   }
 
-  heard(store: StoreId, load: StoreLoad | undefined, nowMs: number): void {
+  heard(store: StoreId, load: StoreLoad | undefined, nowMs: number, isDiskFull: boolean): void {
     this.#doubts.delete(store)
+    if (isDiskFull) this.#full.add(store)
+    else this.#full.delete(store)
     if (load?.isStopping === true) this.#stopping.add(store)
     else this.#stopping.delete(store)
     if (load !== undefined) this.slow.heard(store, load, nowMs)
@@ -56,9 +59,8 @@ export class StoreConditions {
 
   /** Why the store should receive no leaders. */
   leaderBar(store: StoreId): string | undefined {
-    return this.#settings().isOn(`evict-leader-${store}`)
-      ? `the leaders of store ${store} are evicted`
-      : this.unhealthyReason(store)
+    if (this.#settings().isOn(`evict-leader-${store}`)) return `the leaders of store ${store} are evicted`
+    return this.unhealthyReason(store) ?? (this.#full.has(store) ? `store ${store} has a full disk` : undefined)
   }
 
   isGranted(store: StoreId): boolean {
@@ -67,6 +69,7 @@ export class StoreConditions {
 
   forget(store: StoreId): void {
     this.#stopping.delete(store)
+    this.#full.delete(store)
     this.#doubts.delete(store)
     this.slow.forget(store)
   }

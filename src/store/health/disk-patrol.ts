@@ -1,0 +1,114 @@
+import { HungDiskError } from '../../common/errors.js'
+import type { EngineStats } from '../../engine/api.js'
+import { storeLimits } from '../config.js'
+import { diskMsOf } from '../heartbeat/load-report.js'
+import type { HandOver } from '../peer/hand-over.js'
+import type { StoreShared } from '../shared.js'
+import type { Turn } from '../turn.js'
+import { DiskState } from './disk-states.js'
+import type { DiskWatch } from './disk-watch.js'
+import { LeaderEviction } from './leader-eviction.js'
+
+/** A log sync that takes this long means a hung disk. The store exits after `exitMs`. */
+const hungMs = 3_000
+const exitMs = 45_000
+/** Latencies at which a disk is slow whatever the other stores have. PD detects smaller differences by comparing stores. */
+const slowSyncMs = 500
+const slowApplyMs = 3_000
+/** The engine's disk is slow if flushes leave the memtables above their limit for this long. */
+const slowFlushMs = 10_000
+/** A disk counts as slow for this long after the last sign of it, because a store without leaders may have little to measure. */
+const slowHoldMs = 30_000
+
+interface DiskPatrolPorts {
+  readonly shared: StoreShared
+  readonly turn: Turn
+  readonly handOver: HandOver
+  readonly disk: DiskWatch
+}
+
+/**
+ * Determines the state of the store's own disk, logs its changes, and evicts the store's leaders while it is degraded. Raft
+ * heartbeats need no disk, so such leaders would otherwise keep their regions forever. Durations are counted in patrols, not by
+ * the clock, so that a paused process is not mistaken for a hung disk.
+ */
+export class DiskPatrol {
+  readonly #ports: DiskPatrolPorts
+  readonly #eviction: LeaderEviction
+  /** The number of completed syncs at the last patrol, if one was in progress then. */
+  #syncsWhileWaiting: number | undefined
+  #unflushedMs = 0
+  #slowMsLeft = 0
+  #wasFull = false
+
+  constructor(ports: DiskPatrolPorts) {
+    this.#ports = ports
+    this.#eviction = new LeaderEviction(ports.shared, ports.handOver)
+  }
+
+  /**
+   * @returns whether PD should get a heartbeat now, because some store is short of space
+   * @throws HungDiskError when the store must exit
+   */
+  run(stats: EngineStats): boolean {
+    const { shared, disk, handOver } = this.#ports
+    const hasChanged = disk.look(shared.deps.diskSpace?.(), stats.isOutOfSpace)
+    this.#logSpace()
+    const isHung = this.#checkHung()
+    const isSlow = this.#checkSlow(stats, isHung)
+    if (isHung) shared.disks.own = DiskState.Hung
+    else if (disk.isCritical) shared.disks.own = DiskState.Exhausted
+    else if (disk.isFull) shared.disks.own = DiskState.Full
+    else shared.disks.own = isSlow ? DiskState.Slow : DiskState.Healthy
+    shared.disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.patrolMs))
+    this.#eviction.patrol()
+    if (shared.disks.own !== DiskState.Healthy) this.#failOrphanedWrites()
+    return hasChanged || disk.isUrgent
+  }
+
+  /** A former leader may never apply its last proposals. Their clients learn that now, and not only after a timeout. */
+  #failOrphanedWrites(): void {
+    const { shared, turn } = this.#ports
+    const beforeMs = shared.env.clock.monotonicMs() - storeLimits.patrolMs
+    for (const { isLeader, pending } of shared.peers.values())
+      if (!isLeader) pending.timeOut("the store's disk is degraded, and it no longer leads", turn.answers, beforeMs)
+  }
+
+  #logSpace(): void {
+    const { shared, disk } = this.#ports
+    if (disk.isFull === this.#wasFull) return
+    this.#wasFull = disk.isFull
+    const advice = 'the store transfers its leaders and rejects writes; free some space, or add stores'
+    if (disk.isFull) shared.env.log('warn', 'store.disk-full', { reason: disk.shortage, advice })
+    else shared.env.log('info', 'store.disk-has-space', { availableBytes: disk.space.availableBytes })
+  }
+
+  #checkHung(): boolean {
+    const { counters, env } = this.#ports.shared
+    const ms = this.#syncsWhileWaiting === counters.syncs ? counters.diskHungMs + storeLimits.patrolMs : 0
+    counters.diskHungMs = ms
+    this.#syncsWhileWaiting = this.#ports.turn.isSyncing ? counters.syncs : undefined
+    if (ms < hungMs) return false
+    if (ms >= exitMs) throw new HungDiskError('io', `a sync of the raft log has not returned for ${ms / 1_000} s`)
+    if (ms % hungMs === 0)
+      env.log('warn', 'store.disk-hangs', { seconds: ms / 1_000, endsAfterSeconds: exitMs / 1_000 })
+    return true
+  }
+
+  #checkSlow({ memtableBytes }: EngineStats, isHung: boolean): boolean {
+    const { config, env, busy, syncLatency, applyLatency } = this.#ports.shared
+    this.#unflushedMs = memtableBytes >= config.memtableBytesMax ? this.#unflushedMs + storeLimits.patrolMs : 0
+    const syncMs = Math.round(diskMsOf(syncLatency, busy))
+    const applyMs = Math.round(diskMsOf(applyLatency, busy))
+    const unflushedMs = this.#unflushedMs
+    if (isHung || syncMs >= slowSyncMs || applyMs >= slowApplyMs || unflushedMs >= slowFlushMs) {
+      const advice = 'the store transfers its leaders to stores with faster disks; check the disk'
+      if (this.#slowMsLeft === 0) env.log('warn', 'store.disk-slow', { syncMs, applyMs, unflushedMs, advice })
+      this.#slowMsLeft = slowHoldMs
+    } else if (this.#slowMsLeft > 0) {
+      this.#slowMsLeft -= storeLimits.patrolMs
+      if (this.#slowMsLeft === 0) env.log('info', 'store.disk-recovered', {})
+    }
+    return this.#slowMsLeft > 0
+  }
+}

@@ -1,0 +1,96 @@
+import { logIndex } from '../../common/ids.js'
+import type { StoreId } from '../../common/ids.js'
+import { MessageType } from '../../raft/types.js'
+import type { Message } from '../../raft/types.js'
+
+/** The condition of a store's disk, from best to worst. The numbers are part of the protocol between stores. */
+export const DiskState = {
+  Healthy: 0,
+  /** Log syncs or engine writes take far too long. */
+  Slow: 1,
+  /** The free space is below the reserve, so the store rejects client writes that store a value. */
+  Full: 2,
+  /** The free space is so low that the store also refuses entries from other leaders. */
+  Exhausted: 3,
+  /** A log sync does not return. */
+  Hung: 4,
+} as const
+export type DiskState = (typeof DiskState)[keyof typeof DiskState]
+
+/** Completes "its disk …" for each state. */
+export const diskStateText = ['is healthy', 'is slow', 'is full', 'is full', 'hangs'] as const
+
+/**
+ * What this store knows about its own disk and those of other stores.
+ *
+ * A follower puts its disk's state into the `rejectHint` of each heartbeat response, which Raft does not use there. Leaders
+ * therefore learn it without PD and without any write. An older release always sends 0; PD's list of full stores covers it.
+ */
+export class DiskStates {
+  readonly #storeId: StoreId
+  /** The last report of each store, and its age in patrols. */
+  readonly #reports = new Map<StoreId, { state: DiskState; age: number }>()
+  #listedFull: ReadonlySet<StoreId> = new Set()
+  own: DiskState = DiskState.Healthy
+  /** Whether another store is known to lack space. */
+  isAnyOtherFull = false
+
+  constructor(storeId: StoreId) {
+    this.#storeId = storeId
+  }
+
+  /** A store about which nothing is known counts as healthy. */
+  of(storeId: StoreId): DiskState {
+    if (storeId === this.#storeId) return this.own
+    const reported = this.#reports.get(storeId)?.state ?? DiskState.Healthy
+    return reported < DiskState.Full && this.#listedFull.has(storeId) ? DiskState.Full : reported
+  }
+
+  /** Whether another store has reported that it is below its reserve, or PD has. */
+  isFull(storeId: StoreId): boolean {
+    const state = this.of(storeId)
+    return state === DiskState.Full || state === DiskState.Exhausted || this.#listedFull.has(storeId)
+  }
+
+  /** The number of patrols since the store's last report; Infinity if that has expired. */
+  ageOf(storeId: StoreId): number {
+    return this.#reports.get(storeId)?.age ?? Infinity
+  }
+
+  /** Adds this store's state to an outgoing heartbeat response. */
+  marked(message: Message): Message {
+    return this.own === DiskState.Healthy || message.type !== MessageType.HeartbeatResponse
+      ? message
+      : { ...message, rejectHint: logIndex(this.own) }
+  }
+
+  onMessage(from: StoreId, { type, rejectHint }: Message): void {
+    if (type !== MessageType.HeartbeatResponse) return
+    const state = Math.min(rejectHint, DiskState.Hung) as DiskState
+    const report = this.#reports.get(from)
+    if (report?.state === state) {
+      report.age = 0
+      return
+    }
+    this.#reports.set(from, { state, age: 0 })
+    this.#update()
+  }
+
+  /** Records PD's list of full stores. */
+  setListedFull(storeIds: readonly StoreId[]): void {
+    this.#listedFull = new Set(storeIds)
+    this.#update()
+  }
+
+  /** Call it once per patrol. Reports expire, because hibernating regions bring no new ones. */
+  expire(ageMax: number): void {
+    for (const [storeId, report] of this.#reports) if (++report.age > ageMax) this.#reports.delete(storeId)
+    this.#update()
+  }
+
+  #update(): void {
+    this.isAnyOtherFull = [...this.#listedFull, ...this.#reports.keys()].some(
+      storeId => storeId !== this.#storeId && this.isFull(storeId),
+    )
+  }
+}
