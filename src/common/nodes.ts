@@ -20,7 +20,7 @@ interface Labelled {
 
 /** The stores that fail together. */
 export interface StoreGroup<Store> {
-  /** The node's name: its `host` label, or else its node id, or else `store-ID`. */
+  /** The node's name: its `host` label, or else its node id, or else `store-ID`. A repeated host is qualified: `h1@z1.r1`. */
   readonly name: string
   /** The node's stores, in the order given. */
   readonly stores: readonly Store[]
@@ -29,36 +29,96 @@ export interface StoreGroup<Store> {
 export const hasNodeIds = (stores: readonly Labelled[]): boolean =>
   stores.some(store => labelOf(store.labels, nodeLabel) !== '')
 
+/** The labels above `host` in the default `location-labels`. PD's replicated state starts with them, so they never change. */
+export const defaultHostParents: readonly string[] = ['zone', 'rack']
+
 /**
- * Groups stores by node. Two stores are on one node if they share a node id or a `host` label, directly or through other stores. In a
- * cluster without any node id, each store is a node of its own. PD's members derive replicated state from this, so a different grouping
- * needs a new feature.
+ * Groups stores by node. Two stores are on one node if they share a node id or a host, directly or through other stores. In a
+ * cluster without any node id, each store is a node of its own. PD's members derive replicated state from this, so a
+ * different grouping needs a new feature.
+ *
+ * @param hostParents  the labels above `host`. As in TiKV, `h1` in one zone is not the `h1` of another. Empty until the feature
+ *   `nodeState` is enabled.
  */
-export function groupByNode<Store extends Labelled>(stores: readonly Store[]): readonly StoreGroup<Store>[] {
+export function groupByNode<Store extends Labelled>(
+  stores: readonly Store[],
+  hostParents: readonly string[] = [],
+): readonly StoreGroup<Store>[] {
   if (!hasNodeIds(stores)) return stores.map(store => ({ name: `store-${store.storeId}`, stores: [store] }))
-  const parents = stores.map((_store, at) => at)
-  const rootOf = (at: number): number => (parents[at] === at ? at : (parents[at] = rootOf(parents[at]!)))
-  for (const label of [nodeLabel, 'host']) {
-    const firsts = new Map<string, number>()
-    for (const [at, { labels }] of stores.entries()) {
-      const value = labelOf(labels, label)
-      const first = firsts.get(value)
-      if (first !== undefined) parents[rootOf(at)] = rootOf(first)
-      else if (value !== '') firsts.set(value, at)
-    }
+  const parents = new Map<Store, Store>()
+  const rootOf = (store: Store): Store => {
+    const parent = parents.get(store)
+    if (parent === undefined) return store
+    const root = rootOf(parent)
+    parents.set(store, root)
+    return root
   }
-  const groups = new Map<number, Store[]>()
-  for (const [at, store] of stores.entries()) {
-    if (groups.get(rootOf(at))?.push(store) === undefined) groups.set(rootOf(at), [store])
+  const hosts = withEqual(stores, 'host').flatMap(sameName => splitByParents(sameName, hostParents))
+  for (const together of [...withEqual(stores, nodeLabel), ...hosts]) {
+    const root = rootOf(together[0]!)
+    for (const store of together) if (rootOf(store) !== root) parents.set(rootOf(store), root)
   }
-  return [...groups.values()].map(members => ({ name: nameOf(members), stores: members }))
+  const groups = groupBy(stores, rootOf).map(members => ({ name: nameOf(members), stores: members }))
+  const located = qualified(groups, group => `${group.name}@${locationOf(group.stores, hostParents)}`)
+  return qualified(located, group => `${group.name}@${group.stores[0]!.storeId}`)
 }
 
-function nameOf(stores: readonly Labelled[]): string {
-  const least = (label: string): string | undefined =>
-    stores
-      .map(store => labelOf(store.labels, label))
-      .filter(Boolean)
-      .sort()[0]
-  return least('host') ?? least(nodeLabel) ?? `store-${stores[0]!.storeId}`
+function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => unknown): Item[][] {
+  const groups = new Map<unknown, Item[]>()
+  for (const item of items) if (groups.get(keyOf(item))?.push(item) === undefined) groups.set(keyOf(item), [item])
+  return [...groups.values()]
 }
+
+const withEqual = <Store extends Labelled>(stores: readonly Store[], label: string): Store[][] =>
+  groupBy(
+    stores.filter(store => labelOf(store.labels, label) !== ''),
+    store => labelOf(store.labels, label),
+  )
+
+/**
+ * Divides the stores with one `host` label into hosts. A label that a store lacks matches any value, as in TiKV. A store that
+ * would match two different hosts joins neither.
+ */
+function splitByParents<Store extends Labelled>(stores: readonly Store[], hostParents: readonly string[]): Store[][] {
+  const places = groupBy(stores, ({ labels }) => JSON.stringify(hostParents.map(name => labelOf(labels, name))))
+  const agree = ([left]: readonly Store[], [right]: readonly Store[]): boolean =>
+    hostParents.every(name => {
+      const [one, other] = [labelOf(left!.labels, name), labelOf(right!.labels, name)]
+      return one === '' || other === '' || one === other
+    })
+  const matchesOf = new Map(places.map(place => [place, places.filter(other => agree(place, other))]))
+  const isClear = (place: Store[]): boolean => {
+    const matches = matchesOf.get(place)!
+    return matches.every(one => matches.every(other => agree(one, other)))
+  }
+  const clear = new Set(places.filter(isClear))
+  return places.map(place =>
+    clear.has(place)
+      ? matchesOf
+          .get(place)!
+          .filter(one => clear.has(one))
+          .flat()
+      : place,
+  )
+}
+
+/** Renames the groups whose name is not unique. */
+function qualified<Store>(
+  groups: readonly StoreGroup<Store>[],
+  rename: (group: StoreGroup<Store>) => string,
+): readonly StoreGroup<Store>[] {
+  const repeated = new Set(groupBy(groups, group => group.name).flatMap(same => (same.length > 1 ? same : [])))
+  return groups.map(group => (repeated.has(group) ? { ...group, name: rename(group) } : group))
+}
+
+const leastValue = (stores: readonly Labelled[], label: string): string | undefined =>
+  stores
+    .map(store => labelOf(store.labels, label))
+    .filter(Boolean)
+    .sort()[0]
+
+const nameOf = (stores: readonly Labelled[]): string =>
+  leastValue(stores, 'host') ?? leastValue(stores, nodeLabel) ?? `store-${stores[0]!.storeId}`
+
+const locationOf = (stores: readonly Labelled[], hostParents: readonly string[]): string =>
+  hostParents.flatMap(label => leastValue(stores, label) ?? []).join('.') || `${stores[0]!.storeId}`

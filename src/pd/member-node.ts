@@ -5,6 +5,7 @@ import type { Member } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
+import type { PdVoter } from './core/member-hosts.js'
 import type { EtcdMember } from './etcd/etcd-replica.js'
 import type { Leadership, Proposed } from './leadership.js'
 import type { LeaderPreference } from './group/leader-preference.js'
@@ -48,3 +49,13 @@ export interface MemberNode {
   propose(command: PdCommand, done: (result: Proposed) => void): void
   isOutdated(storeId: number, missing: string): void
 }
+
+/** PD's voters as its leader sees them. Learners have no vote, and a member that is being removed is about to lose its own. */
+export const votersOf = ({ group, directory, state }: MemberNode): readonly PdVoter[] =>
+  group.voterIds
+    .filter(id => !state.retiredMembers.has(id))
+    .map(id => {
+      const { name, peerUrls, clientUrls } = directory.describe(id)
+      const machineNames = directory.machineNames.get(id) ?? []
+      return { name, urls: [...peerUrls, ...clientUrls], machineNames, isResponding: group.answers(id) }
+    })

@@ -41,6 +41,8 @@ export interface PdDependencies {
   /** The founding members, which must be the same on every member. Default: all of `members`. */
   readonly founderIds?: readonly number[]
   readonly origin?: PdOrigin
+  /** The boot id, host name and interface addresses of this machine, by which the leader finds the node that shares it. */
+  readonly machineNames?: readonly string[]
   /** Carries Raft messages to other members. Member ids take the place of store ids. */
   readonly peerLinks: RaftLinks
   /** Opens a channel to a member's peer URL, for requests outside Raft. If absent, no such requests are sent. */
@@ -168,6 +170,7 @@ export class PdNode implements MemberNode {
     })
     this.directory = new MemberDirectory(deps.members, () => this.#state.members)
     this.directory.setPeerUrls(deps.memberId, deps.members.find(member => member.memberId === deps.memberId)!.peerUrls)
+    this.directory.machineNames.set(deps.memberId, deps.machineNames ?? [])
     this.#greetings = new Greetings(this, deps.openChannel)
     this.regions = new RegionFollower(deps.env.clock)
     this.heat = new HeatFollower(deps.env)

@@ -13,6 +13,7 @@ import type { Greetings } from './group/greetings.js'
 import type { Leadership } from './leadership.js'
 import type { MemberChanges } from './group/member-changes.js'
 import { Membership } from './group/membership.js'
+import { votersOf } from './member-node.js'
 import type { MemberNode } from './member-node.js'
 import { scheduleHandlers } from './scheduling/schedule-handlers.js'
 
@@ -81,7 +82,10 @@ export class PdServer {
       ...this.#regionHandlers(),
       ...this.#gcHandlers(),
       ...this.#placementHandlers(),
-      ...scheduleHandlers(handle => this.#asLeader(handle)),
+      ...scheduleHandlers(
+        handle => this.#asLeader(handle),
+        () => votersOf(node),
+      ),
     }
   }
 
@@ -407,7 +411,7 @@ export class PdServer {
 
   #storeAnswer({ liveness, dispatch, gc, placement, coordinator }: Leadership): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
-    const { features, tsoBoundMs, position } = this.#node.state
+    const { features, tsoBoundMs, position, hostParents } = this.#node.state
     return {
       stores: this.liveStores(),
       fullStoreIds: full,
@@ -419,6 +423,7 @@ export class PdServer {
       pollMs: dispatch.pollMs,
       hasV1Transactions: liveness.hasV1Transactions,
       placementDigest: placement.digest,
+      hostParents,
       barredStoreIds: this.liveStores()
         .map(store => store.storeId)
         .filter(id => coordinator.leaderBar(id) !== undefined),

@@ -53,6 +53,8 @@ export const features = {
   ingestSafePoint: 1n << 28n,
   /** Regions record where versions were ingested, in their log, their engine records and their Raft snapshots. */
   ingestHistory: 1n << 29n,
+  /** PD stores the labels above `host`, which stores showed that it had three nodes, and nodes in maintenance or removal. */
+  nodeState: 1n << 30n,
 } as const satisfies Readonly<Record<string, bigint>>
 export type Feature = keyof typeof features
 

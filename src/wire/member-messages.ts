@@ -72,6 +72,7 @@ export interface MemberResponses {
     readonly isUnfit?: boolean | undefined
     /** How the responder is degraded, for an operator. */
     readonly degradation?: string | undefined
+    readonly machineNames?: readonly string[] | undefined
   }
   SyncHeat: { readonly column: Uint8Array | undefined }
 }

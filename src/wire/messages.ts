@@ -441,6 +441,8 @@ export interface Responses
     readonly placementDigest?: number | undefined
     /** Stores that should receive no leaders. */
     readonly barredStoreIds?: readonly StoreId[] | undefined
+    /** The labels above `host` by which PD groups stores into nodes. */
+    readonly hostParents?: readonly string[] | undefined
     readonly position?: PdPosition | undefined
     /** Some store has reported transactional data in the V1 key view. */
     readonly hasV1Transactions?: boolean

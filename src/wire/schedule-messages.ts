@@ -77,6 +77,8 @@ export interface StoreStatus {
    * omits it.
    */
   readonly silentMs?: number | undefined
+  /** True if PD has recorded that the store's node is in maintenance. */
+  readonly isInMaintenance?: boolean | undefined
 }
 
 export interface SchedulingStatus {
@@ -85,10 +87,16 @@ export interface SchedulingStatus {
   readonly unknown: string
   readonly schedulers: readonly SchedulerStatus[]
   readonly stores: readonly StoreStatus[]
+  /** The labels above `host` by which PD groups stores into nodes. A leader of release 0.4.0 omits them. */
+  readonly hostParents?: readonly string[] | undefined
 }
 
+/** The actions that take a node's name in `scheduler`, or for `remove-store` a `storeId`. Release 0.4.0 has none of them. */
+export type NodeAction =
+  'begin-maintenance' | 'force-maintenance' | 'end-maintenance' | 'remove-node' | 'force-remove-node' | 'remove-store'
+
 export interface SchedulingRequest {
-  /** The action to take: add, remove, pause, resume or limit. */
+  /** The action to take: add, remove, pause, resume, limit, or a `NodeAction`. */
   readonly action: string
   /** The scheduler's name, such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
   readonly scheduler: string

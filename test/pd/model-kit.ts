@@ -1,6 +1,7 @@
 /** The model of sim/pd-model, asked as people ask PD. */
 import { emptyBytes } from '../../src/common/bytes.js'
 import type { PdConfig } from '../../src/pd/config.js'
+import type { PdVoter } from '../../src/pd/core/member-hosts.js'
 import { scheduleHandlers } from '../../src/pd/scheduling/schedule-handlers.js'
 import type { ModelMove } from '../../src/sim/pd-model/model-groups.js'
 import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
@@ -17,6 +18,7 @@ type Stores = readonly [ModelStore, ModelStore, ModelStore, ModelStore, ...Model
 export class Model extends PdModel {
   /** Those of the start; the type spares tests their checks. */
   readonly first: Stores
+  voters: readonly PdVoter[] = []
 
   /** @param stores  how many, or the zone of each */
   constructor(stores: number | readonly string[], config: Partial<PdConfig> = {}) {
@@ -35,9 +37,13 @@ export class Model extends PdModel {
 
   ask<N extends RpcName>(name: N, request: Requests[N]): RpcResult<N> {
     const asked = ask(
-      scheduleHandlers(handle => (...given) => {
-        handle(this.pd.leadership, ...given)
-      }),
+      scheduleHandlers(
+        handle =>
+          (...given) => {
+            handle(this.pd.leadership, ...given)
+          },
+        () => this.voters,
+      ),
       name,
       request,
     )

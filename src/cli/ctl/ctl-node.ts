@@ -2,16 +2,18 @@
 import type { Command } from 'commander'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
+import { pdQuorumText } from '../../pd/core/member-hosts.js'
 import { nodeStatuses } from '../../pd/core/node-status.js'
 import type { NodeStatus } from '../../pd/core/node-status.js'
 import { Nodes, noNodeText } from '../../pd/core/nodes.js'
 import type { NodeView } from '../../pd/core/nodes.js'
+import { evictionOf } from '../../pd/core/schedule/scheduler-names.js'
 import type { Connection } from '../../server/connection.js'
 import { CommandError, exitCodes, printAdvice, printJson, printLine, printTable } from '../output.js'
 import { pause } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
 import { silentStores } from './ctl-status.js'
-import { untilKnown, untilRemoved } from './ctl-store-lifecycle.js'
+import { checkedChange, untilKnown, untilRemoved } from './ctl-store-lifecycle.js'
 
 const pollMs = 250
 /** `maintenance` gives up after this many consecutive polls in which no leader has left the node. */
@@ -39,7 +41,7 @@ export function addNodes(ctl: Command): void {
     .description('move all leaders off a node, and wait until it is safe to stop')
     .argument('<name>', nameHelp)
     .option('--end', 'let the node lead regions again')
-    .option('--force', 'move the leaders even if stopping the node would cost regions their quorum')
+    .option('--force', 'move the leaders even if stopping the node would cost regions or PD their quorum')
     .action(maintenance)
   node
     .command('remove')
@@ -51,7 +53,8 @@ export function addNodes(ctl: Command): void {
 }
 
 async function mustNode(pd: PdClient, name: string): Promise<NodeView> {
-  const nodes = new Nodes(await pd.getStores())
+  const [stores, { hostParents }] = await Promise.all([pd.getStores(), pd.getScheduling()])
+  const nodes = new Nodes(stores, { hostParents })
   const node = nodes.named(name)
   if (node === undefined) throw new CommandError('NotFound', noNodeText(name, nodes))
   return node
@@ -85,7 +88,7 @@ function printNodes(nodes: readonly NodeStatus[]): void {
 async function list(_given: unknown, command: Command): Promise<void> {
   await onCluster(command, async ({ pd }, options) => {
     const [stores, scheduling, health] = await Promise.all([pd.getStores(), pd.getScheduling(), pd.getHealth()])
-    const nodes = new Nodes(stores)
+    const nodes = new Nodes(stores, { hostParents: scheduling.hostParents })
     const statuses = nodeStatuses(nodes.all, scheduling, health.stores)
     if (options.json)
       return printJson({ nodes: statuses, warning: nodes.warning ?? null, unknown: scheduling.unknown || null })
@@ -162,23 +165,20 @@ async function maintenance(
   await onCluster(command, async (connection, options) => {
     const { pd } = connection
     const node = await mustNode(pd, name)
-    const evictions = node.stores.map(({ storeId }) => `evict-leader-${storeId}`)
-    if (end) {
-      const { schedulers } = await pd.getScheduling()
-      await Promise.all(
-        schedulers
-          .filter(one => evictions.includes(one.name))
-          .map(one => pd.changeScheduling({ action: 'remove', scheduler: one.name })),
-      )
-      return options.json
-        ? printJson({ ok: true, name: node.name })
-        : printLine(`node ${node.name} can lead regions again`)
-    }
+    if (end) return await endMaintenance(pd, node, options.json)
     await untilKnown(pd)
-    const before = force ? [] : await lastingObstacles(connection, node, checksMax.before)
-    if (before.length > 0)
-      throw infeasible(node, 'is not safe to stop', before, 'Nothing was changed; --force moves its leaders anyway')
-    await Promise.all(evictions.map(scheduler => pd.changeScheduling({ action: 'add', scheduler })))
+    let before = force ? [] : await lastingObstacles(connection, node, checksMax.before)
+    if (before.length === 0) {
+      const action = force ? 'force-maintenance' : 'begin-maintenance'
+      before = await checkedChange(pd, { action, scheduler: node.name }, () =>
+        Promise.all(evictionsOf(node).map(scheduler => pd.changeScheduling({ action: 'add', scheduler }))),
+      )
+    }
+    if (before.length > 0) {
+      throw force
+        ? infeasible(node, 'cannot enter maintenance', before, 'Nothing was changed')
+        : infeasible(node, 'is not safe to stop', before, 'Nothing was changed; --force moves its leaders anyway')
+    }
     const leaders = await leadersLeft(pd, node)
     // Check again, because another node may have failed or entered maintenance meanwhile.
     const after = await lastingObstacles(connection, node, force ? 1 : checksMax.after)
@@ -192,6 +192,21 @@ async function maintenance(
     )
     for (const obstacle of obstacles) printAdvice(`! not safe to stop: ${obstacle}`)
   })
+}
+
+const evictionsOf = ({ stores }: NodeView): readonly string[] => stores.map(store => evictionOf(store.storeId))
+
+async function endMaintenance(pd: PdClient, node: NodeView, isJson: boolean | undefined): Promise<void> {
+  const evictions = async (): Promise<readonly string[]> =>
+    (await pd.getScheduling()).schedulers.map(one => one.name).filter(name => evictionsOf(node).includes(name))
+  const obstacles = await checkedChange(pd, { action: 'end-maintenance', scheduler: node.name }, async () =>
+    Promise.all((await evictions()).map(scheduler => pd.changeScheduling({ action: 'remove', scheduler }))),
+  )
+  if (obstacles.length > 0) throw infeasible(node, 'stays in maintenance', obstacles, 'Nothing was changed')
+  const left = await evictions()
+  if (isJson) return printJson({ ok: true, name: node.name, ...(left.length > 0 && { evictions: left }) })
+  printLine(`node ${node.name} can lead regions again`)
+  for (const name of left) printAdvice(`! ${name} was added separately and stays: karst ctl scheduler remove ${name}`)
 }
 
 async function lastingObstacles(connection: Connection, node: NodeView, checks: number): Promise<readonly string[]> {
@@ -215,11 +230,17 @@ async function remove(name: string, { wait }: { readonly wait?: true }, command:
   await onCluster(command, async ({ pd }, options) => {
     const node = await mustNode(pd, name)
     await untilKnown(pd)
-    const { obstacles } = await pd.explain('node', node.name)
+    let { obstacles } = await pd.explain('node', node.name)
+    // PD forgets a node that is removed, so ask now what stopping its host would mean for PD.
+    const ofPd = (await pd.explain('node-stop', node.name)).obstacles.filter(text => text.startsWith(pdQuorumText))
+    if (obstacles.length === 0) {
+      obstacles = await checkedChange(pd, { action: 'remove-node', scheduler: node.name }, () =>
+        Promise.all(
+          node.stores.filter(store => store.state === 'up').map(store => pd.putStore({ ...store, state: 'offline' })),
+        ),
+      )
+    }
     if (obstacles.length > 0) throw infeasible(node, 'cannot be emptied', obstacles, 'Nothing was changed')
-    await Promise.all(
-      node.stores.filter(store => store.state === 'up').map(store => pd.putStore({ ...store, state: 'offline' })),
-    )
     const storeIds = node.stores.map(store => store.storeId)
     for (const id of wait ? storeIds : [])
       await untilRemoved(pd, id, line => {
@@ -228,18 +249,11 @@ async function remove(name: string, { wait }: { readonly wait?: true }, command:
     const isRemoved = (await pd.getStores()).every(
       store => store.state === 'tombstone' || !storeIds.includes(store.storeId),
     )
-    if (options.json)
-      printJson({
-        ok: true,
-        name: node.name,
-        storeIds,
-        state: isRemoved ? 'removed' : 'removing',
-        isSafeToStop: isRemoved,
-      })
-    else
-      printLine(
-        `node ${node.name} is ${isRemoved ? 'removed, and safe to stop' : 'being emptied; keep it running meanwhile'}`,
-      )
+    const [state, isSafeToStop] = [isRemoved ? 'removed' : 'removing', isRemoved && ofPd.length === 0]
+    if (options.json) return printJson({ ok: true, name: node.name, storeIds, state, isSafeToStop })
+    const removed = isSafeToStop ? 'removed, and safe to stop' : 'removed'
+    printLine(`node ${node.name} is ${isRemoved ? removed : 'being emptied; keep it running meanwhile'}`)
+    for (const obstacle of ofPd) printAdvice(`! keep its host running: ${obstacle}`)
   })
 }
 

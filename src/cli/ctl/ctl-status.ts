@@ -48,7 +48,7 @@ export function addStatus(ctl: Command): void {
           )),
           ...(known?.health.problems ?? []),
         ]
-        const nodes = new Nodes(stores)
+        const nodes = new Nodes(stores, { hostParents: known?.scheduling?.hostParents })
         const view = {
           isWell: problems.length === 0,
           clusterId: connection.pd.clusterId.toString(),

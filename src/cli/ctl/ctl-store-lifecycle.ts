@@ -3,7 +3,7 @@ import { storeId } from '../../common/ids.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { storeLimitMax } from '../../pd/core/schedule/config.js'
-import type { StoreStatus } from '../../wire/schedule-messages.js'
+import type { NodeAction, SchedulingRequest, StoreStatus } from '../../wire/schedule-messages.js'
 import { integerOption } from '../arguments.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
 import { CommandError, exitCodes, printJson, printLine, printTable } from '../output.js'
@@ -96,6 +96,28 @@ export async function obstaclesOf(pd: PdClient, id: number): Promise<readonly st
   }
 }
 
+/**
+ * Has PD check and perform an action in one step, so that two administrators cannot both pass the check.
+ * @param unchecked  performs the action on a PD of release 0.4.0, which lacks it
+ * @returns the obstacles that PD found; empty on success
+ */
+export async function checkedChange(
+  pd: PdClient,
+  request: { readonly action: NodeAction } & Partial<SchedulingRequest>,
+  unchecked: () => Promise<unknown>,
+): Promise<readonly string[]> {
+  try {
+    await pd.changeScheduling(request)
+  } catch (error) {
+    if (!(error instanceof PdRefusedError)) throw error
+    const reason = error.error.kind === 'InvalidArgument' ? error.error.reason : undefined
+    if (error.error.kind === 'Unimplemented' || reason?.startsWith('unknown action')) await unchecked()
+    else if (reason === undefined) throw error
+    else return [reason]
+  }
+  return []
+}
+
 const infeasible = (id: number, obstacles: readonly string[], advice: string): CommandError =>
   new CommandError(
     'Infeasible',
@@ -108,10 +130,14 @@ async function remove(id: number, { wait }: { readonly wait?: true }, command: C
   await onCluster(command, async ({ pd }, options) => {
     const known = mustStore(await pd.getStores(), id)
     await untilKnown(pd)
-    const obstacles = await obstaclesOf(pd, id)
+    let obstacles = await obstaclesOf(pd, id)
+    if (obstacles.length === 0 && known.state === 'up') {
+      obstacles = await checkedChange(pd, { action: 'remove-store', storeId: known.storeId }, () =>
+        pd.putStore({ ...known, state: 'offline' }),
+      )
+    }
     if (obstacles.length > 0)
       throw infeasible(id, obstacles, `Nothing was changed; "store offline ${id}" moves what can be moved`)
-    if (known.state === 'up') await pd.putStore({ ...known, state: 'offline' })
     if (wait) await untilRemoved(pd, id, options.json ? () => {} : printLine)
     const { state } = await statusOf(pd, id)
     if (options.json) printJson({ ok: true, id, state, isSafeToStop: state === 'removed' })

@@ -30,7 +30,10 @@ export function Topology() {
   } = usePage()
   const nodes = new Map(nodeRows(overview).flatMap(node => node.stores.map(store => [store, node])))
   const hostOf = (store: StoreRow): string =>
-    nodes.get(store)?.name ?? store.labels.host ?? store.address.replace(/:\d+$/, '')
+    nodes.get(store)?.name ??
+    (store.labels.host === undefined
+      ? store.address.replace(/:\d+$/, '')
+      : [store.labels.rack, store.labels.host].filter(Boolean).join('/'))
   return (
     <Panel id="topology" title="Topology" help={help} width="wide">
       <ul class="members">

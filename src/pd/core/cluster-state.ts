@@ -14,7 +14,8 @@ import type { EtcdProposal, PdCommand } from './commands.js'
 import { EpochHistory } from './epoch-history.js'
 import { EtcdState } from './etcd/etcd-state.js'
 import { GcState } from './gc-state.js'
-import { Nodes } from './nodes.js'
+import { NodeState } from './node-state.js'
+import type { Nodes } from './nodes.js'
 import { priorityMin, readMember, readStore, writeMember, writeStore } from './records.js'
 import type { PdMember } from './records.js'
 import { PlacementState } from './rules/placement-state.js'
@@ -41,6 +42,7 @@ const stateVersions = {
   etcd: 10,
   priorities: 11,
   threeNodes: 12,
+  nodeState: 13,
 } as const
 /** One command takes at most this many ids. */
 export const idsPerCommandMax = 1 << 20
@@ -108,9 +110,7 @@ export class ClusterState {
   readonly scheduling = new SchedulingState()
   #placement = PlacementState.empty
   readonly #labels = new StoreLabels()
-  /** Whether the cluster has ever had three nodes. It needs the feature `nodes`, so that all members derive it at the same entry. */
-  #hadThreeNodes = false
-  #nodes: Nodes | undefined
+  readonly #nodeState = new NodeState(this.#stores, this.scheduling)
 
   /**
    * Creates the state of a rebuilt PD.
@@ -129,7 +129,6 @@ export class ClusterState {
     state.#tsoBoundMs = parts.tsoBoundMs
     if (parts.safePoint > 0n) state.gc.raise(parts.safePoint, physicalOf(parts.safePoint) + 1, 0)
     state.#bootstrap = parts.bootstrap
-    state.#features = parts.features
     for (const store of parts.stores) state.#stores.set(store.storeId, store)
     for (const [id, incarnation] of parts.incarnations) state.#incarnations.set(id, incarnation)
     for (const [member, token] of members) {
@@ -141,7 +140,7 @@ export class ClusterState {
     if (hasFeature(parts.features, 'etcd')) state.etcd.history.compact(composeTs(parts.tsoBoundMs, 0))
     // The placement rules are lost. Pause scheduling, so that the default rule moves no replica before an operator has restored them.
     state.scheduling.apply({ kind: 'pause', name: everything }, state.#stores)
-    state.#regroup()
+    state.#enableFeatures(parts.features)
     return state
   }
 
@@ -176,7 +175,11 @@ export class ClusterState {
     return this.#stores
   }
   get nodes(): Nodes {
-    return (this.#nodes ??= new Nodes(this.#stores.values(), this.#hadThreeNodes))
+    return this.#nodeState.nodes
+  }
+  /** The labels above `host`, with which `groupByNode` gives the same nodes as PD has. */
+  get hostParents(): readonly string[] {
+    return this.#nodeState.hostParents
   }
   get members(): ReadonlyMap<number, PdMember> {
     return this.#members
@@ -263,8 +266,7 @@ export class ClusterState {
       case 'claimMember':
         return this.#applyClaimMember(command.token, command.member)
       case 'enableFeatures':
-        this.#features |= command.features
-        this.#regroup()
+        this.#enableFeatures(command.features)
         return ok(0)
       case 'gcBarrier':
         return this.gc.setBarrier(command.barrier, command.nowMs)
@@ -276,8 +278,15 @@ export class ClusterState {
         this.#placement = changed.value
         return ok(0)
       }
-      case 'changeScheduling':
-        return this.scheduling.apply(command.change, this.#stores)
+      case 'changeScheduling': {
+        const result = this.scheduling.apply(command.change, this.#stores)
+        if (result.ok) this.#nodeState.onSchedulingChange(command.change)
+        return result
+      }
+      case 'changeNodes': {
+        const refusal = this.#nodeState.apply(command.change)
+        return refusal === undefined ? ok(0) : invalid(refusal)
+      }
       case 'labelStore':
         return this.#applyLabels(command.storeId, command.labels)
       case 'etcd':
@@ -315,15 +324,22 @@ export class ClusterState {
     if (refused !== undefined) return invalid(refused)
     // A starting store always reports `up`, which must not override an administrator's decision.
     const known = this.#stores.get(store.storeId)
-    this.#stores.set(store.storeId, { ...this.#labels.registered(store, known?.labels), state: known?.state ?? 'up' })
-    this.#regroup()
+    const state = known?.state ?? (this.#nodeState.isOnLeavingNode(store) ? 'offline' : 'up')
+    this.#setStore({ ...this.#labels.registered(store, known?.labels), state })
     return ok(0)
   }
 
-  /** Groups the stores into nodes again. Call it after any change of a store or of the features. */
-  #regroup(): void {
-    this.#nodes = undefined
-    if (hasFeature(this.#features, 'nodes')) this.#hadThreeNodes = this.nodes.keepsVotersApart
+  #setStore(store: StoreMeta): void {
+    this.#nodeState.regroup(hasFeature(this.#features, 'nodes'), () => {
+      this.#stores.set(store.storeId, store)
+    })
+  }
+
+  #enableFeatures(features: bigint): void {
+    this.#features |= features
+    this.#nodeState.regroup(hasFeature(this.#features, 'nodes'), () => {
+      if (hasFeature(this.#features, 'nodeState')) this.#nodeState.enable()
+    })
   }
 
   /** Gives the store id to a new incarnation if it descends from the recorded one. An older copy of the data directory is rejected. */
@@ -369,8 +385,7 @@ export class ClusterState {
       )
       if (twin !== undefined) return invalid(`address ${known.address} belongs to store ${twin.storeId} now`)
     }
-    this.#stores.set(id, { ...known, state })
-    this.#regroup()
+    this.#setStore({ ...known, state })
     if (state === 'tombstone') {
       this.#labels.forget(id)
       this.scheduling.forget(id)
@@ -382,8 +397,7 @@ export class ClusterState {
     const known = this.#stores.get(id)
     if (known === undefined) return invalid(noStoreText(id, this.#stores.values()))
     if (known.state === 'tombstone') return invalid(`store ${id} is a tombstone`)
-    this.#stores.set(id, this.#labels.changed(known, labels))
-    this.#regroup()
+    this.#setStore(this.#labels.changed(known, labels))
     return ok(0)
   }
 
@@ -428,32 +442,30 @@ export class ClusterState {
     return ok(1)
   }
 
+  /** The lowest format version that can hold this state. */
+  get #version(): number {
+    const isNeeded: Record<keyof typeof stateVersions, boolean> = {
+      first: true,
+      incarnations: this.#retired.size + this.#awaited.size + this.#incarnations.size > 0,
+      features: this.#features !== 0n,
+      rebuilt: this.#generation > 0,
+      gc: !this.gc.isEmpty,
+      placement: !this.#placement.isEmpty || !this.#labels.isEmpty,
+      scheduling: !this.scheduling.isUntouched,
+      tuning: !this.scheduling.tuning.isEmpty,
+      epochs: this.epochs.count > 0,
+      etcd: !this.etcd.isUntouched,
+      priorities: this.#priorities.size > 0,
+      threeNodes: this.#nodeState.legacyHadThree,
+      nodeState: !this.#nodeState.isEmpty,
+    }
+    const names = Object.keys(stateVersions) as (keyof typeof stateVersions)[]
+    return Math.max(...names.filter(name => isNeeded[name]).map(name => stateVersions[name]))
+  }
+
   /** @returns owned bytes; equal states give equal bytes */
   encode(): Uint8Array {
-    const hasPlacement = !this.#placement.isEmpty || !this.#labels.isEmpty
-    const version = this.#hadThreeNodes
-      ? stateVersions.threeNodes
-      : this.#priorities.size > 0
-        ? stateVersions.priorities
-        : !this.etcd.isUntouched
-          ? stateVersions.etcd
-          : this.epochs.count > 0
-            ? stateVersions.epochs
-            : !this.scheduling.tuning.isEmpty
-              ? stateVersions.tuning
-              : !this.scheduling.isUntouched
-                ? stateVersions.scheduling
-                : hasPlacement
-                  ? stateVersions.placement
-                  : !this.gc.isEmpty
-                    ? stateVersions.gc
-                    : this.#generation > 0
-                      ? stateVersions.rebuilt
-                      : this.#features !== 0n
-                        ? stateVersions.features
-                        : this.#retired.size + this.#awaited.size + this.#incarnations.size === 0
-                          ? stateVersions.first
-                          : stateVersions.incarnations
+    const version = this.#version
     const writer = new ByteWriter('varint').u8(version).u64(this.#clusterId).uint(this.#idBound).uint(this.#tsoBoundMs)
     writer.u8(this.#bootstrap === undefined ? 0 : 1)
     if (this.#bootstrap !== undefined) {
@@ -493,7 +505,8 @@ export class ClusterState {
       writer.uint(priorities.length)
       for (const [id, priority] of priorities) writer.uint(id).uint(priority - priorityMin)
     }
-    if (version >= stateVersions.threeNodes) writer.u8(Number(this.#hadThreeNodes))
+    if (version >= stateVersions.threeNodes) writer.u8(Number(this.#nodeState.legacyHadThree))
+    if (version >= stateVersions.nodeState) this.#nodeState.write(writer)
     return writer.finish()
   }
 
@@ -501,7 +514,7 @@ export class ClusterState {
   static decode(bytes: Uint8Array): ClusterState {
     const reader = new ByteReader(bytes, 'PD state', 'varint')
     const state = new ClusterState()
-    const version = reader.version(stateVersions.threeNodes)
+    const version = reader.version(stateVersions.nodeState)
     state.#clusterId = reader.u64()
     state.#idBound = reader.uint()
     state.#tsoBoundMs = reader.uint()
@@ -542,7 +555,9 @@ export class ClusterState {
     for (let left = version >= stateVersions.priorities ? reader.uint() : 0; left > 0; left--) {
       state.#priorities.set(reader.uint(), reader.uint() + priorityMin)
     }
-    if (version >= stateVersions.threeNodes) state.#hadThreeNodes = reader.u8() === 1
+    if (version >= stateVersions.threeNodes) state.#nodeState.legacyHadThree = reader.u8() === 1
+    if (version >= stateVersions.nodeState) state.#nodeState.read(reader)
+    if (hasFeature(state.#features, 'nodeState')) state.#nodeState.enable()
     reader.end()
     return state
   }

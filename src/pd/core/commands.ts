@@ -9,6 +9,8 @@ import type { StoreMeta } from '../../wire/messages.js'
 import { readEtcdCommand, writeEtcdCommand } from './etcd/command-codec.js'
 import type { EtcdCommand } from './etcd/types.js'
 import type { BarrierUpdate } from './gc-state.js'
+import { readNodeChange, writeNodeChange } from './node-state.js'
+import type { NodeChange } from './node-state.js'
 import {
   priorityMin,
   readLabels,
@@ -77,6 +79,8 @@ export type PdCommand =
   | { readonly kind: 'recordEpoch'; readonly token: number; readonly isVerified: boolean }
   /** Sets a member's leader priority, a signed 32-bit integer. Requires the feature `leaderPriority`. */
   | { readonly kind: 'leaderPriority'; readonly memberId: number; readonly priority: number }
+  /** Changes what PD records about nodes (core/node-state.ts). Requires the feature `nodeState`. */
+  | { readonly kind: 'changeNodes'; readonly change: NodeChange }
 
 /**
  * A command of the etcd store, which requires the feature `etcd`. It is not safe to repeat, so it takes effect only in an entry
@@ -113,6 +117,7 @@ const kinds: readonly LoggedCommand['kind'][] = [
   'recordEpoch',
   'etcd',
   'leaderPriority',
+  'changeNodes',
 ]
 
 export const tooOld = 'the other nodes of this cluster run a newer version of karst; upgrade this member'
@@ -194,6 +199,9 @@ export function encodeProposal(id: ProposalId, command: LoggedCommand): Uint8Arr
     case 'changeScheduling':
       writeSchedulingChange(writer, command.change)
       break
+    case 'changeNodes':
+      writeNodeChange(writer, command.change)
+      break
     case 'labelStore':
       writeLabels(writer.uint(command.storeId), command.labels)
       break
@@ -270,6 +278,8 @@ function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCom
       return { kind, changes: Array.from({ length: reader.uint() }, () => readChange(reader)) }
     case 'changeScheduling':
       return { kind, change: readSchedulingChange(reader) }
+    case 'changeNodes':
+      return { kind, change: readNodeChange(reader) }
     case 'labelStore':
       return { kind, storeId: storeId(reader.uint()), labels: readLabels(reader) }
     case 'etcd':

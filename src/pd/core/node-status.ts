@@ -45,7 +45,7 @@ export function nodeStatuses(
       nodeIds: [...new Set(node.stores.map(store => labelOf(store.labels, nodeLabel)))].filter(Boolean),
       state: node.stores.every(store => store.state === 'offline')
         ? 'removing'
-        : isInMaintenance(name => running.has(name), node)
+        : storeIds.some(id => statuses.get(id)?.isInMaintenance) || isInMaintenance(name => running.has(name), node)
           ? 'maintenance'
           : 'serving',
       liveness: storesUp === storeIds.length ? 'up' : storesUp === 0 ? 'down' : 'degraded',

@@ -17,6 +17,17 @@ export interface NodeView {
   readonly stores: readonly StoreMeta[]
   /** Whether PD refuses to add a second voter of a region to this node. The value is the same for all nodes of a cluster. */
   readonly takesOneVoter: boolean
+  /** Whether the replicated state records the node as in maintenance. `isInMaintenance` also counts plain evictions. */
+  readonly hasMaintenanceRecord: boolean
+}
+
+/** What the replicated state knows of the nodes, beyond their stores' labels (node-state.ts). */
+export interface NodeFacts {
+  /** The labels above `host`. */
+  readonly hostParents?: readonly string[] | undefined
+  /** The cluster has had `safeNodesMin` nodes before. */
+  readonly hadThree?: boolean
+  readonly isMaintained?: (store: StoreId) => boolean
 }
 
 /** The grouping of one set of stores. Immutable. */
@@ -31,12 +42,14 @@ export class Nodes {
   /** For each store on a shared disk, the number of stores there. */
   readonly #onDisk = new Map<StoreId, number>()
 
-  /** @param hadThree  the cluster has had `safeNodesMin` nodes before */
-  constructor(stores: Iterable<StoreMeta>, hadThree = false) {
+  constructor(stores: Iterable<StoreMeta>, { hostParents, hadThree = false, isMaintained }: NodeFacts = {}) {
     const live = [...stores]
       .filter(store => store.state !== 'tombstone')
       .sort((left, right) => left.storeId - right.storeId)
-    const groups = groupByNode(live)
+    const groups = groupByNode(live, hostParents).map(group => ({
+      ...group,
+      hasMaintenanceRecord: group.stores.some(store => isMaintained?.(store.storeId) === true),
+    }))
     this.hasIds = hasNodeIds(live)
     this.inService = groups.filter(group => group.stores.some(store => store.state === 'up')).length
     this.keepsVotersApart = hadThree || (this.hasIds && this.inService >= safeNodesMin)
@@ -68,14 +81,17 @@ export class Nodes {
       : { capacityBytes, availableBytes, reserveBytes, isDiskFull, storesOnDisk }
   }
 
-  /** Finds a node by its name, or by the node id or `host` label of one of its stores. */
+  /** Finds a node by its name, or by the node id or `host` label of one of its stores if no other node has that. */
   named(name: string): NodeView | undefined {
+    const matches = this.matching(name)
+    return matches.length === 1 ? matches[0] : undefined
+  }
+
+  matching(name: string): readonly NodeView[] {
     const isNamed = ({ labels }: StoreMeta): boolean =>
       name !== '' && [nodeLabel, 'host'].some(label => labelOf(labels, label) === name)
-    return (
-      this.all.find(node => node.name === name) ??
-      (this.hasIds ? this.all.find(node => node.stores.some(isNamed)) : undefined)
-    )
+    const exact = this.all.filter(node => node.name === name)
+    return exact.length > 0 || !this.hasIds ? exact : this.all.filter(node => node.stores.some(isNamed))
   }
 
   /** A warning if the cluster has too few nodes to survive the loss of one. */
@@ -85,8 +101,12 @@ export class Nodes {
   }
 }
 
-export const noNodeText = (name: string, { all }: Nodes): string =>
-  `there is no node ${JSON.stringify(name.substring(0, 100))}; there are ${listText(all.map(node => node.name))}`
+export function noNodeText(name: string, nodes: Nodes): string {
+  const [shown, matches] = [JSON.stringify(name.substring(0, 100)), nodes.matching(name)]
+  return matches.length > 1
+    ? `${matches.length} nodes have the host label ${shown}: use one of ${listText(matches.map(node => node.name))}`
+    : `there is no node ${shown}; there are ${listText(nodes.all.map(node => node.name))}`
+}
 
 export type NodeOf = (store: StoreId) => NodeView | undefined
 

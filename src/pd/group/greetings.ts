@@ -50,7 +50,16 @@ export class Greetings {
     const isRetired = state.retiredMembers.has(nodeId)
     const isOut = isRetired && !members.some(member => member.memberId === nodeId)
     if (!isOut && nodeId !== memberId) directory.setPeerUrls(nodeId, peerUrls)
-    respond(ok({ memberId, members, isRemoved: isOut && isLeader && group.areMembersSettled, ...preference.report() }))
+    const machineNames = directory.machineNames.get(memberId)
+    respond(
+      ok({
+        memberId,
+        members,
+        machineNames,
+        isRemoved: isOut && isLeader && group.areMembersSettled,
+        ...preference.report(),
+      }),
+    )
     if (!isRetired) this.#onSearches(nodeId, searchingStoreIds)
   }
 
@@ -99,6 +108,7 @@ export class Greetings {
       const { memberId, members, isRemoved } = answer.result.value
       // A later member may have taken the address. Its list still counts: it may be our only way to find the current members.
       if (memberId !== id) directory.failed(id, url)
+      else directory.machineNames.set(id, answer.result.value.machineNames ?? [])
       if (members.some(member => member.isLeader)) directory.listed(members)
       else directory.mentioned(members)
       if (isRemoved) this.removedAtMs ??= this.#nowMs

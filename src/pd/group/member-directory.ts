@@ -13,6 +13,8 @@ export class MemberDirectory {
   #listed: readonly PdMember[] = []
   /** Members reported by a member that knows no leader. The list may be outdated, so it only adds members to contact. */
   #mentioned: readonly PdMember[] = []
+  /** What each member has reported about its machine (core/member-hosts.ts). */
+  readonly machineNames = new Map<number, readonly string[]>()
   readonly #inUse = new Map<number, string>()
 
   constructor(configured: readonly PdMember[], recorded: () => ReadonlyMap<number, PdMember>) {

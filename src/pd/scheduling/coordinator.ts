@@ -30,6 +30,7 @@ import { StoreProgresses } from '../core/schedule/store-progress.js'
 import { isTuning } from '../core/schedule/tuning.js'
 import { withdrawalReason } from '../core/schedule/withdrawal.js'
 import type { StoreLiveness } from '../core/store-liveness.js'
+import { NodeKeeper } from './node-keeper.js'
 import { pollIntervalMs } from './operator-dispatch.js'
 import type { RegionMerger } from './region-merger.js'
 import type { ReplicaScheduler } from './replica-scheduler.js'
@@ -74,6 +75,7 @@ export class Coordinator {
   readonly operatorTimes = new Histogram()
   readonly #port: CoordinatorPort
   #running = new Map<string, Running>()
+  readonly nodeKeeper: NodeKeeper
   readonly #firstDigestAtMs = new Map<StoreId, number>()
   /** Stores that have reported all the regions they lead. */
   readonly #fullyReported = new Set<StoreId>()
@@ -112,6 +114,12 @@ export class Coordinator {
         checker.addScheduled(plan, reason)
       },
     }
+    this.nodeKeeper = new NodeKeeper({
+      ...port,
+      onChanged: () => {
+        this.#isBusy = true
+      },
+    })
     operators.onEnd(this.#onEnd)
     operators.onEnd(({ startedAtMs }, outcome) => {
       if (outcome === 'done') this.operatorTimes.observe(this.nowMs - startedAtMs)
@@ -127,6 +135,9 @@ export class Coordinator {
   }
   get wallMs(): number {
     return Math.floor(this.#port.env.clock.wallMs())
+  }
+  get hostParents(): readonly string[] {
+    return this.#port.state().hostParents
   }
   get isPossible(): boolean {
     const { features } = this.#port.state()
@@ -192,6 +203,7 @@ export class Coordinator {
     cooldowns.expire(nowMs)
     this.#evaluateSlowStores()
     this.#endPauses()
+    this.nodeKeeper.onTick()
     const first = this.round()
     const round = this.#withdraw(first) ? this.round() : first
     this.scatterer.run(round)

@@ -6,9 +6,11 @@ import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import type { Rejection } from '../../wire/schedule-messages.js'
 import { schedulingOff } from './coordinator.js'
+import type { PdVoter } from '../core/member-hosts.js'
 import { scatterQueueMax } from '../core/schedule/scatterer.js'
 import { changeOf } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
+import { isNodeAction, nodeCommands } from './node-requests.js'
 import { explain, hotRegions, operatorRecords, schedulingStatus } from './schedule-views.js'
 
 type AsLeader = <N extends RpcName>(
@@ -21,7 +23,7 @@ const beyond = (limit: string, actual: number, max: number): ServerError | undef
   actual > max ? { kind: 'LimitExceeded', limit, actual, max } : undefined
 
 /** PD's handlers for the scheduling RPCs. */
-export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
+export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVoter[]): RpcHandlers => ({
   PollOperators: asLeader<'PollOperators'>(({ dispatch }, _asked, respond, { nodeId }) => {
     respond(ok(dispatch.poll(storeId(nodeId))))
   }),
@@ -32,7 +34,7 @@ export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
     respond(ok({ regions: hotRegions(leadership) }))
   }),
   Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => {
-    respond(explain(leadership, subject, name))
+    respond(explain(leadership, subject, name, voters()))
   }),
   ScatterRegions: asLeader<'ScatterRegions'>((leadership, asked, respond, client) => {
     respond(scatter(leadership, { ...asked, holder: isLimited(client) ? holderOf(client) : asked.holder }))
@@ -41,12 +43,15 @@ export const scheduleHandlers = (asLeader: AsLeader): RpcHandlers => ({
     const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax)
     respond(refusal === undefined ? ok({ operators: operatorRecords(leadership, regionIds) }) : err(refusal))
   }),
-  ChangeScheduling: asLeader<'ChangeScheduling'>(({ coordinator }, request, respond) => {
+  ChangeScheduling: asLeader<'ChangeScheduling'>((leadership, request, respond) => {
+    const [{ coordinator }, { action }] = [leadership, request]
+    const done = (error: ServerError | undefined): void => {
+      respond(error === undefined ? ok({}) : err(error))
+    }
+    if (isNodeAction(action))
+      return coordinator.nodeKeeper.propose(() => nodeCommands(leadership, action, request, voters()), done)
     const change = changeOf(request, coordinator.cluster.settings())
-    if (change.ok)
-      coordinator.change(change.value, error => {
-        respond(error === undefined ? ok({}) : err(error))
-      })
+    if (change.ok) coordinator.change(change.value, done)
     else respond(err({ kind: 'InvalidArgument', reason: change.error }))
   }),
 })

@@ -14,6 +14,8 @@ import type {
   StoreStatus,
 } from '../../wire/schedule-messages.js'
 import type { Coordinator } from './coordinator.js'
+import { pdQuorumObstacles } from '../core/member-hosts.js'
+import type { PdVoter } from '../core/member-hosts.js'
 import { nodeStatuses } from '../core/node-status.js'
 import { noNodeText } from '../core/nodes.js'
 import { historyMax, noteOf, recordOf } from '../core/operator-history.js'
@@ -22,7 +24,7 @@ import { leaderTargetRefusal, moveDelay, replicaTargetRefusal } from '../core/sc
 import { removalObstacles } from '../core/schedule/removal.js'
 import type { Round } from '../core/schedule/round.js'
 import { validateStore } from '../core/schedule/scheduling-state.js'
-import { stopObstacles } from '../core/schedule/stopping.js'
+import { plannedAbsence, stopObstacles } from '../core/schedule/stopping.js'
 import type { StoreSums } from '../core/schedule/store-sums.js'
 import { absentText, quoted } from '../core/schedule/scheduler-requests.js'
 import type { Leadership } from '../leadership.js'
@@ -41,7 +43,7 @@ function storeStatus(coordinator: Coordinator, round: Round, store: StoreSums): 
   const { tree, conditions, limits } = round.cluster
   const {
     storeId: id,
-    view: { meta, liveness, regions },
+    view: { meta, liveness, regions, node },
     requests,
   } = store
   const state = progress.stateOf(meta)
@@ -58,6 +60,7 @@ function storeStatus(coordinator: Coordinator, round: Round, store: StoreSums): 
     leaderBar: leaderTargetRefusal(round, store) ?? '',
     progress: progress.progressOf(id, state, round.nowMs),
     silentMs: Math.round(coordinator.silentMs(id)),
+    ...(node?.hasMaintenanceRecord === true && { isInMaintenance: true }),
   }
 }
 
@@ -75,6 +78,7 @@ export function schedulingStatus({ coordinator, operators }: Leadership): Schedu
       verdict: coordinator.blockedReason(entry) ?? decisions.verdict,
     })),
     stores: [...round.stores.values()].map(store => storeStatus(coordinator, round, store)),
+    hostParents: coordinator.hostParents,
   }
 }
 
@@ -113,9 +117,15 @@ export function hotRegions({ coordinator, flows, routes }: Leadership): readonly
   return [...hot.values()].sort((left, right) => requestsOf(right) - requestsOf(left)).slice(0, hotRegionsMax)
 }
 
-export function explain(leadership: Leadership, subject: string, name: string): Explained {
+/** @param voters  PD's own voters, which only the subject `node-stop` needs */
+export function explain(
+  leadership: Leadership,
+  subject: string,
+  name: string,
+  voters: readonly PdVoter[] = [],
+): Explained {
   if (subject === 'scheduler') return explainScheduler(leadership, name)
-  if (subject === 'node' || subject === 'node-stop') return explainNode(leadership, name, subject)
+  if (subject === 'node' || subject === 'node-stop') return explainNode(leadership, name, subject, voters)
   if (subject !== 'region' && subject !== 'store') {
     return invalid(`cannot explain ${quoted(subject)}: use region, store, node, node-stop or scheduler`)
   }
@@ -212,7 +222,12 @@ function explainStore({ coordinator, tree, scheduler: checker }: Leadership, id:
 }
 
 /** Explains a node's state and what blocks its removal or, with `node-stop`, what blocks stopping it for a while. */
-function explainNode({ coordinator, nodes, tree }: Leadership, name: string, subject: 'node' | 'node-stop'): Explained {
+function explainNode(
+  { coordinator, nodes, tree }: Leadership,
+  name: string,
+  subject: 'node' | 'node-stop',
+  voters: readonly PdVoter[],
+): Explained {
   const node = nodes.named(name)
   if (node === undefined) return invalid(noNodeText(name, nodes))
   const round = coordinator.round()
@@ -225,7 +240,12 @@ function explainNode({ coordinator, nodes, tree }: Leadership, name: string, sub
   const obstacles = [
     ...(unknown === undefined ? [] : [`PD does not know all regions yet: ${unknown}`]),
     ...(coordinator.cluster.settings().isPaused ? ['all scheduling is paused: resume it'] : []),
-    ...(subject === 'node' ? removalObstacles(round, stores) : stopObstacles(round, node)),
+    ...(subject === 'node'
+      ? removalObstacles(round, stores)
+      : [
+          ...stopObstacles(round, node),
+          ...pdQuorumObstacles(node, nodes.all, voters, other => plannedAbsence(round, other)),
+        ]),
   ]
   const decisions = decisionsOf(coordinator, one => stores.some(store => one.storeIds.includes(store.storeId)))
   return ok({ facts, obstacles, decisions })

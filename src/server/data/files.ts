@@ -88,12 +88,16 @@ export function deviceOf(path: string): number | undefined {
  * @param machine  stands for the machine if the kernel's boot id cannot be read
  */
 export function diskIdOf(path: string, machine: string): string {
-  const device = deviceOf(path) ?? 0
+  return `${bootId() ?? machine}.${deviceOf(path) ?? 0}`
+}
+
+/** Identifies the running kernel, and so the machine until it reboots. */
+export function bootId(): string | undefined {
   try {
-    return `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()}.${device}`
+    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
   } catch (error) {
     ignore(error, 'only Linux has a boot id')
-    return `${machine}.${device}`
+    return undefined
   }
 }
 

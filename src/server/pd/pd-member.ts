@@ -32,6 +32,7 @@ import { NodeMetrics } from '../metrics/metrics.js'
 import { openNodeEnv } from '../process/node-env.js'
 import { checkOpenFiles, connectionLimits, openFilesMax } from '../process/open-files.js'
 import { nextIncarnation } from '../store/identity.js'
+import { machineNames } from './machine-names.js'
 import { PdAssembly } from './pd-assembly.js'
 import { MemberBootstrap } from './member-bootstrap.js'
 import { configureHandler } from './pd-config.js'
@@ -292,6 +293,7 @@ export class PdProcess implements PdPageSource {
       memberId: this.memberId,
       raftLog: storage.raftLog,
       members,
+      machineNames: machineNames(),
       config: settings.config,
       onFatal: error => {
         const isRefused = error instanceof OutdatedPdError || error instanceof RemovedMemberError

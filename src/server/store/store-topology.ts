@@ -23,6 +23,8 @@ export class StoreTopology implements Topology {
   readonly #paths: PeerPaths
   #stores: ReadonlyMap<StoreId, StoreView> = new Map()
   #nodes: ReadonlyMap<StoreId, object> = new Map()
+  /** The location labels above `zone`, such as `region`. */
+  #zoneParents: readonly string[] = []
   #barred: readonly StoreId[] = []
   #rules: { readonly digest: number; readonly layout: Layout | undefined } | undefined
   #isFetching = false
@@ -37,11 +39,19 @@ export class StoreTopology implements Topology {
     this.#paths = paths
   }
 
-  learn({ stores, barredStoreIds = [], placementDigest: digest = 0 }: Responses['StoreHeartbeat']): void {
+  learn({
+    stores,
+    hostParents = [],
+    barredStoreIds = [],
+    placementDigest: digest = 0,
+  }: Responses['StoreHeartbeat']): void {
     this.#stores = new Map(
       stores.map(meta => [meta.storeId, { meta, liveness: 'up', isBusy: false, regions: 0, space: noSpaceKnown }]),
     )
-    this.#nodes = new Map(groupByNode(stores).flatMap(node => node.stores.map(({ storeId }) => [storeId, node])))
+    this.#nodes = new Map(
+      groupByNode(stores, hostParents).flatMap(node => node.stores.map(({ storeId }) => [storeId, node])),
+    )
+    this.#zoneParents = hostParents.slice(0, Math.max(0, hostParents.indexOf('zone'))).filter(name => name !== 'rack')
     this.#barred = barredStoreIds
     this.#penalties.clear()
     if (digest === 0) this.#rules = undefined
@@ -67,7 +77,9 @@ export class StoreTopology implements Topology {
   }
 
   zoneOf(id: StoreId): string {
-    return labelOf(this.#stores.get(id)?.meta.labels ?? {}, 'zone')
+    const labels = this.#stores.get(id)?.meta.labels ?? {}
+    const zone = labelOf(labels, 'zone')
+    return zone && [...this.#zoneParents.map(name => labelOf(labels, name)), zone].filter(Boolean).join('/')
   }
   pathTo(id: StoreId): ReturnType<Topology['pathTo']> {
     return this.#paths.to(id)

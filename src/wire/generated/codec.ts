@@ -1845,11 +1845,13 @@ export function writeStoreHeartbeatResponse(w: FrameWriter, v: Responses['StoreH
   w.setU32(t + 44, v.pollMs)
   if (v.position === undefined) w.absent(t, 20)
   else w.link(t + 48, writePdPosition(w, v.position))
-  w.setU8(t + 60, v.hasV1Transactions ? 1 : 0)
+  w.setU8(t + 64, v.hasV1Transactions ? 1 : 0)
   if (v.placementDigest === undefined) w.absent(t, 24)
   else w.setU32(t + 52, v.placementDigest)
   if (v.barredStoreIds === undefined) w.absent(t, 26)
   else w.u64s(t + 56, v.barredStoreIds)
+  if (v.hostParents === undefined) w.absent(t, 28)
+  else w.strings(t + 60, v.hostParents)
   return t
 }
 
@@ -1867,6 +1869,7 @@ export function readStoreHeartbeatResponse(r: BodyReader, t: number): Responses[
     hasV1Transactions: r.fieldU8(t, vt, 22) !== 0,
     placementDigest: r.fieldU32OrNone(t, vt, 24),
     barredStoreIds: r.u64sOrNone(t, vt, 26) as never,
+    hostParents: r.strings(t, vt, 28),
   }
 }
 
@@ -2528,13 +2531,15 @@ export function writeGreetMemberResponse(w: FrameWriter, v: Responses['GreetMemb
     const list = w.offsetVector(t + 24, v.members.length)
     for (let i = 0; i < v.members.length; i++) w.link(list + i * 4, writeMember(w, v.members[i]!))
   }
-  w.setU8(t + 32, v.isRemoved ? 1 : 0)
+  w.setU8(t + 36, v.isRemoved ? 1 : 0)
   if (v.majorityRttMs === undefined) w.absent(t, 12)
   else w.setF64(t + 12, v.majorityRttMs)
   if (v.isUnfit === undefined) w.absent(t, 14)
-  else w.setU8(t + 33, v.isUnfit ? 1 : 0)
+  else w.setU8(t + 37, v.isUnfit ? 1 : 0)
   if (v.degradation === undefined) w.absent(t, 16)
   else w.string(t + 28, v.degradation)
+  if (v.machineNames === undefined) w.absent(t, 18)
+  else w.strings(t + 32, v.machineNames)
   return t
 }
 
@@ -2547,6 +2552,7 @@ export function readGreetMemberResponse(r: BodyReader, t: number): Responses['Gr
     majorityRttMs: r.fieldF64(t, vt, 12),
     isUnfit: r.fieldU8(t, vt, 14) !== 0,
     degradation: r.stringOrNone(t, vt, 16),
+    machineNames: r.strings(t, vt, 18),
   }
 }
 
@@ -2955,6 +2961,8 @@ export function writeStoreStatus(w: FrameWriter, v: StoreStatus): number {
   else w.link(t + 72, writeStoreProgress(w, v.progress))
   if (v.silentMs === undefined) w.absent(t, 26)
   else w.setU64(t + 44, v.silentMs)
+  if (v.isInMaintenance === undefined) w.absent(t, 28)
+  else w.setU8(t + 76, v.isInMaintenance ? 1 : 0)
   return t
 }
 
@@ -2973,13 +2981,14 @@ export function readStoreStatus(r: BodyReader, t: number): StoreStatus {
     leaderBar: r.string(t, vt, 22),
     progress: r.tableOrNone(t, vt, 24, readStoreProgress),
     silentMs: r.fieldU64OrNone(t, vt, 26) as never,
+    isInMaintenance: r.fieldU8(t, vt, 28) !== 0,
   }
 }
 
 export function writeSchedulingResponse(w: FrameWriter, v: Responses['GetScheduling']): number {
   const t = w.table(layouts.schedulingResponseLayout)
   w.absent(t, 4)
-  w.setU8(t + 20, v.isPaused ? 1 : 0)
+  w.setU8(t + 24, v.isPaused ? 1 : 0)
   w.string(t + 8, v.unknown)
   {
     const list = w.offsetVector(t + 12, v.schedulers.length)
@@ -2989,6 +2998,8 @@ export function writeSchedulingResponse(w: FrameWriter, v: Responses['GetSchedul
     const list = w.offsetVector(t + 16, v.stores.length)
     for (let i = 0; i < v.stores.length; i++) w.link(list + i * 4, writeStoreStatus(w, v.stores[i]!))
   }
+  if (v.hostParents === undefined) w.absent(t, 14)
+  else w.strings(t + 20, v.hostParents)
   return t
 }
 
@@ -2999,6 +3010,7 @@ export function readSchedulingResponse(r: BodyReader, t: number): Responses['Get
     unknown: r.string(t, vt, 8),
     schedulers: r.tables(t, vt, 10, readSchedulerStatus),
     stores: r.tables(t, vt, 12, readStoreStatus),
+    hostParents: r.strings(t, vt, 14),
   }
 }
 

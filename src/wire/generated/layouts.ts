@@ -1100,7 +1100,7 @@ export const storesResponseLayout: Layout = {
 }
 
 export const storeHeartbeatResponseLayout: Layout = {
-  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 64, vtable: [28, 64, 28, 32, 36, 40, 4, 12, 20, 44, 48, 60, 52, 56],
+  name: 'StoreHeartbeatResponse', isResponse: true, tableBytes: 68, vtable: [30, 68, 28, 32, 36, 40, 4, 12, 20, 44, 48, 64, 52, 56, 60],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'stores', slot: 6, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeMetaLayout },
@@ -1114,6 +1114,7 @@ export const storeHeartbeatResponseLayout: Layout = {
     { path: 'hasV1Transactions', slot: 22, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'placementDigest', slot: 24, bytes: 4, kind: FieldKind.U32, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'barredStoreIds', slot: 26, bytes: 4, kind: FieldKind.U64s, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'hostParents', slot: 28, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1449,7 +1450,7 @@ export const greetMemberRequestLayout: Layout = {
 }
 
 export const greetMemberResponseLayout: Layout = {
-  name: 'GreetMemberResponse', isResponse: true, tableBytes: 36, vtable: [18, 36, 20, 4, 24, 32, 12, 33, 28],
+  name: 'GreetMemberResponse', isResponse: true, tableBytes: 40, vtable: [20, 40, 20, 4, 24, 36, 12, 37, 28, 32],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'memberId', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
@@ -1458,6 +1459,7 @@ export const greetMemberResponseLayout: Layout = {
     { path: 'majorityRttMs', slot: 12, bytes: 8, kind: FieldKind.F64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'isUnfit', slot: 14, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'degradation', slot: 16, bytes: 4, kind: FieldKind.String, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'machineNames', slot: 18, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
@@ -1648,7 +1650,7 @@ export const storeProgressLayout: Layout = {
 }
 
 export const storeStatusLayout: Layout = {
-  name: 'StoreStatus', isResponse: false, tableBytes: 76, vtable: [28, 76, 4, 52, 56, 12, 20, 28, 36, 60, 64, 68, 72, 44],
+  name: 'StoreStatus', isResponse: false, tableBytes: 80, vtable: [30, 80, 4, 52, 56, 12, 20, 28, 36, 60, 64, 68, 72, 44, 76],
   fields: [
     { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'state', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
@@ -1662,17 +1664,19 @@ export const storeStatusLayout: Layout = {
     { path: 'leaderBar', slot: 22, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'progress', slot: 24, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => storeProgressLayout },
     { path: 'silentMs', slot: 26, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'isInMaintenance', slot: 28, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 
 export const schedulingResponseLayout: Layout = {
-  name: 'SchedulingResponse', isResponse: true, tableBytes: 24, vtable: [14, 24, 4, 20, 8, 12, 16],
+  name: 'SchedulingResponse', isResponse: true, tableBytes: 28, vtable: [16, 28, 4, 24, 8, 12, 16, 20],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'isPaused', slot: 6, bytes: 1, kind: FieldKind.Bool, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'unknown', slot: 8, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
     { path: 'schedulers', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => schedulerStatusLayout },
     { path: 'stores', slot: 12, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => storeStatusLayout },
+    { path: 'hostParents', slot: 14, bytes: 4, kind: FieldKind.Strings, required: false, names: undefined, struct: undefined, table: undefined },
   ],
 }
 

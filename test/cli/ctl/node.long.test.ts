@@ -151,3 +151,48 @@ t.test('a node is removed only if the others can take its replicas, and two node
   )
   t.equal(Buffer.from((await client.raw.get('key'))!).toString(), 'value')
 })
+
+t.test("a node whose host runs PD's only member is not safe to stop", async t => {
+  const [ids, hosts] = [
+    ['a', 'b', 'c', 'd'],
+    [1, 2, 3, 4],
+  ]
+  const spread = await startCluster({
+    dataDir: folder(t),
+    stores: ids.length,
+    onFatal: (_store, error) => {
+      if (!error.message.includes('taken out of the cluster')) t.error(error)
+    },
+    storeConfig: {
+      get 'server.node-id'() {
+        return ids.shift()
+      },
+      get 'server.addr'() {
+        return `127.0.0.${hosts.shift()}:0`
+      },
+      'storage.reserve-space': 0,
+      'raftstore.pd-heartbeat-tick-interval': '300ms',
+      'raftstore.pd-store-heartbeat-tick-interval': '500ms',
+    },
+  })
+  t.teardown(() => spread.close())
+  const node = (...args: string[]): string[] => [
+    'ctl',
+    'node',
+    ...args,
+    '--pd',
+    spread.pdAddresses.join(),
+    '--timeout',
+    '60s',
+  ]
+  for (const name of ['b', 'c', 'd']) await karstUntil(node(name), run => run.out.includes('it is safe to stop'))
+  const refusal = /PD would lose its quorum, with 0 of 1 voters left: this host runs /
+  t.match(JSON.parse((await karst(node('a', '--json'))).out), { isSafeToStop: false, obstacles: [refusal] })
+  t.match(await karst(node('maintenance', 'a')), { code: 1, err: refusal })
+  const response = await fetch(`http://${spread.pdStatusAddresses[0]}/pd/api/v1/node/a/maintenance`, { method: 'POST' })
+  t.match([response.status, await response.text()], [400, refusal])
+  t.match(JSON.parse((await karst(node('remove', 'a', '--wait', '--json'))).out), {
+    state: 'removed',
+    isSafeToStop: false,
+  })
+})

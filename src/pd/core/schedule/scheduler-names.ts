@@ -37,6 +37,8 @@ export const schedulerNamesText = schedulerKinds
   .map(kind => (kind in suffixes ? `${kind}-${suffixes[kind]}` : kind))
   .join(', ')
 
+export const evictionOf = (store: StoreId): string => `evict-leader-${store}`
+
 export interface SchedulerName {
   readonly name: string
   readonly kind: SchedulerKind

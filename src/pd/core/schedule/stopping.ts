@@ -3,12 +3,21 @@ import { haveMajority, votes } from '../../../common/region.js'
 import type { PeerRef } from '../../../common/region.js'
 import type { NodeView } from '../nodes.js'
 import type { Round } from './round.js'
+import { evictionOf } from './scheduler-names.js'
 
 const namedMax = 5
 
-/** Whether the leaders of all of a node's stores are evicted, as `karst ctl node maintenance` does. */
-export const isInMaintenance = (isOn: (scheduler: string) => boolean, { stores }: NodeView): boolean =>
-  stores.every(({ storeId }) => isOn(`evict-leader-${storeId}`))
+/** Whether a node is recorded as in maintenance, or the leaders of all its stores are evicted, as older tools do it. */
+export const isInMaintenance = (isOn: (scheduler: string) => boolean, node: NodeView): boolean =>
+  node.hasMaintenanceRecord || node.stores.every(({ storeId }) => isOn(evictionOf(storeId)))
+
+/** Why a node's host may stop at any moment, although it still responds. */
+export function plannedAbsence({ cluster: { conditions, settings } }: Round, node: NodeView): string | undefined {
+  if (isInMaintenance(name => settings().isOn(name), node)) return `node ${node.name} is in maintenance`
+  return node.stores.every(({ storeId }) => conditions.stopping.includes(storeId))
+    ? `node ${node.name} is stopping`
+    : undefined
+}
 
 /**
  * Why stopping all stores of a node would cost a region its quorum; empty if it would not. Another node that is stopping or in

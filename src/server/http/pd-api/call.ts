@@ -1,3 +1,4 @@
+import { emptyBytes } from '../../../common/bytes.js'
 import { noRegionText, noStoreText } from '../../../common/error-text.js'
 import type { Env, LogLevel } from '../../../common/env.js'
 import type { ServerError } from '../../../common/errors.js'
@@ -13,6 +14,7 @@ import type { PdNode } from '../../../pd/pd-node.js'
 import type { RpcHandler } from '../../../transport/api.js'
 import { ownFeatures } from '../../../wire/features.js'
 import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../../../wire/messages.js'
+import type { NodeAction, SchedulingRequest } from '../../../wire/schedule-messages.js'
 import type { StatusRequest } from '../status-http.js'
 import { ApiError, apiErrorOf, invalid, notFound } from '../../../common/http/api-error.js'
 import { Input, unescaped } from '../../../common/http/input.js'
@@ -199,6 +201,17 @@ export class Call {
     const result = await this.attempt(name, request)
     if (!result.ok) throw apiErrorOf(result.error)
     return result.value
+  }
+
+  /** @param refusalText  the error message if PD finds obstacles */
+  async changeNode(
+    request: { readonly action: NodeAction } & Partial<SchedulingRequest>,
+    refusalText: (reason: string) => string,
+  ): Promise<void> {
+    const unused = { scheduler: '', start: emptyBytes, end: emptyBytes, storeId: 0, limit: 0 } as const
+    const result = await this.attempt('ChangeScheduling', { ...unused, ...request })
+    if (result.ok) return
+    throw result.error.kind === 'InvalidArgument' ? invalid(refusalText(result.error.reason)) : apiErrorOf(result.error)
   }
 
   /** Resolves when all changes are durable and applied. */

@@ -1,5 +1,5 @@
 /** The handlers of PD's HTTP routes for nodes. */
-import { invalid, notFound } from '../../../common/http/api-error.js'
+import { notFound } from '../../../common/http/api-error.js'
 import { nodeStatuses } from '../../../pd/core/node-status.js'
 import type { NodeStatus } from '../../../pd/core/node-status.js'
 import { noNodeText } from '../../../pd/core/nodes.js'
@@ -32,9 +32,6 @@ const nodeJson = (node: NodeStatus): object => ({
   available_bytes: node.availableBytes,
 })
 
-const obstaclesOf = async (call: Call, subject: 'node' | 'node-stop', { name }: NodeView): Promise<readonly string[]> =>
-  (await call.ask('Explain', { subject, name })).obstacles
-
 export const list: Handler = call => {
   const { all, keepsVotersApart, warning } = call.leader.nodes
   return { count: all.length, one_voter_per_node: keepsVotersApart, warning, nodes: statuses(call, all).map(nodeJson) }
@@ -43,41 +40,28 @@ export const list: Handler = call => {
 export const one: Handler = async call => {
   const node = named(call)
   const status = statuses(call, [node])[0]!
-  const obstacles = await obstaclesOf(call, 'node-stop', node)
+  const { obstacles } = await call.ask('Explain', { subject: 'node-stop', name: node.name })
   return { ...nodeJson(status), is_safe_to_stop: obstacles.length === 0, stop_obstacles: obstacles }
 }
 
 export const remove: Handler = async call => {
-  const node = named(call)
-  const obstacles = call.flag('force') ? [] : await obstaclesOf(call, 'node', node)
-  if (obstacles.length > 0)
-    throw invalid(`the node cannot be drained: ${obstacles.join('; ')}. With ?force=true PD moves what it can`)
-  await Promise.all(
-    node.stores
-      .filter(store => store.state === 'up')
-      .map(store =>
-        call.ask('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] }),
-      ),
+  const action = call.flag('force') ? 'force-remove-node' : 'remove-node'
+  await call.changeNode(
+    { action, scheduler: named(call).name },
+    reason => `the node cannot be drained: ${reason}. With ?force=true PD moves what it can`,
   )
   return 'The stores of the node are offline and are being drained.'
 }
 
 export const beginMaintenance: Handler = async call => {
-  const node = named(call)
-  const obstacles = call.flag('force') ? [] : await obstaclesOf(call, 'node-stop', node)
-  if (obstacles.length > 0)
-    throw invalid(`the node is not safe to stop: ${obstacles.join('; ')}. With ?force=true PD moves its leaders`)
-  await call.change(
-    ...node.stores.map(
-      ({ storeId }) => ({ kind: 'add', name: `evict-leader-${storeId}`, start: '', end: '' }) as const,
-    ),
+  const action = call.flag('force') ? 'force-maintenance' : 'begin-maintenance'
+  await call.changeNode({ action, scheduler: named(call).name }, reason =>
+    call.flag('force') ? reason : `the node is not safe to stop: ${reason}. With ?force=true PD moves its leaders`,
   )
   return 'The node is in maintenance, and its leaders are being moved.'
 }
 
 export const endMaintenance: Handler = async call => {
-  await call.change(
-    ...named(call).stores.map(({ storeId }) => ({ kind: 'remove', name: `evict-leader-${storeId}` }) as const),
-  )
+  await call.changeNode({ action: 'end-maintenance', scheduler: named(call).name }, reason => reason)
   return 'The node can lead regions again.'
 }

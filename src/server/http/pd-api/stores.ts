@@ -151,11 +151,13 @@ export const remove: Handler = async call => {
   const store = call.store()
   if (store.state === 'up' && !call.flag('force')) {
     call.informedLeader()
-    const { obstacles } = await call.ask('Explain', { subject: 'store', name: String(store.storeId) })
-    if (obstacles.length > 0)
-      throw invalid(`the store cannot be drained: ${obstacles.join('; ')}. With ?force=true PD moves what it can`)
+    await call.changeNode(
+      { action: 'remove-store', storeId: store.storeId },
+      reason => `the store cannot be drained: ${reason}. With ?force=true PD moves what it can`,
+    )
+  } else {
+    await call.ask('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] })
   }
-  await call.ask('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] })
   return 'The store is offline and is being drained.'
 }
 

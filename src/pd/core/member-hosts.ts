@@ -1,0 +1,80 @@
+/** Which of PD's members run on the hosts of which nodes, and whether PD keeps its quorum when such a host stops. */
+import { listText } from '../../common/error-text.js'
+import { labelOf } from '../../common/labels.js'
+import { diskLabel } from '../../common/nodes.js'
+import type { NodeView } from './nodes.js'
+
+/** A voter of PD's Raft group, as the leader sees it. */
+export interface PdVoter {
+  readonly name: string
+  /** Its peer and client URLs. */
+  readonly urls: readonly string[]
+  /** The boot id, host name and interface addresses of its machine. Empty if it has not reported them. */
+  readonly machineNames: readonly string[]
+  readonly isResponding: boolean
+}
+
+/** How every obstacle that concerns PD's quorum begins. */
+export const pdQuorumText = 'PD would lose its quorum'
+
+/** The host of an address or URL, spelled so that equal hosts compare equal. */
+export function hostNameOf(address: string): string {
+  const authority = address.replace(/^\w+:\/\//, '')
+  const isBareIpv6 = !authority.includes('[') && authority.split(':').length > 2
+  const url = `http://${isBareIpv6 ? `[${authority}]` : authority}`
+  if (!URL.canParse(url)) return authority
+  const host = new URL(url).hostname.replace(/\.$/, '')
+  const mapped = /^\[::ffff:(\w{1,4}):(\w{1,4})\]$/
+    .exec(host)
+    ?.slice(1)
+    .map(half => Number.parseInt(half, 16))
+  if (mapped !== undefined) return mapped.flatMap(half => [half >> 8, half & 0xff]).join('.')
+  return host === 'localhost' || host === '[::1]' ? '127.0.0.1' : host
+}
+
+/** The hosts in a node's addresses, and the boot id with which its disk labels begin. */
+const machineNamesOf = ({ stores }: NodeView): readonly (readonly string[])[] => [
+  stores.map(store => hostNameOf(store.address)),
+  stores.flatMap(store => /^(.+)\.\d+$/.exec(labelOf(store.labels, diskLabel))?.[1] ?? []),
+]
+
+/**
+ * The nodes on whose hosts each voter runs. A name that all nodes share says nothing: such a cluster runs on one machine, as
+ * the playground does, and there a node stops without its host.
+ */
+function nodesOfVoters(nodes: readonly NodeView[], voters: readonly PdVoter[]): readonly (readonly NodeView[])[] {
+  const names = nodes.map(machineNamesOf)
+  const isCommon = (kind: number): boolean => {
+    const known = names.map(ofNode => ofNode[kind]!).filter(ofKind => ofKind.length > 0)
+    return known.length > 1 && new Set(known.flat()).size === 1
+  }
+  const kinds = isCommon(0) ? [] : isCommon(1) ? [0] : [0, 1]
+  return voters.map(({ urls, machineNames }) => {
+    const own = new Set([...machineNames, ...[...urls, ...machineNames].map(hostNameOf)])
+    return nodes.filter((_node, at) => kinds.some(kind => names[at]![kind]!.some(name => own.has(name))))
+  })
+}
+
+/**
+ * Why stopping a node's host would cost PD its quorum; empty if it would not.
+ * @param absenceOf  why another node counts as stopped
+ */
+export function pdQuorumObstacles(
+  node: NodeView,
+  nodes: readonly NodeView[],
+  voters: readonly PdVoter[],
+  absenceOf: (node: NodeView) => string | undefined,
+): readonly string[] {
+  const hosts = nodesOfVoters(nodes, voters)
+  const here = voters.filter((_voter, at) => hosts[at]!.includes(node))
+  const absences = voters.flatMap((voter, at) => {
+    if (here.includes(voter)) return []
+    if (!voter.isResponding) return `${voter.name} does not respond`
+    const [absence] = hosts[at]!.flatMap(host => absenceOf(host) ?? [])
+    return absence === undefined ? [] : `${voter.name} counts as stopped because ${absence}`
+  })
+  const left = voters.length - here.length - absences.length
+  if (here.length === 0 || 2 * left > voters.length) return []
+  const causes = [`this host runs ${listText(here.map(voter => voter.name))}`, ...absences].join(', and ')
+  return [`${pdQuorumText}, with ${left} of ${voters.length} voters left: ${causes}`]
+}

@@ -1,0 +1,43 @@
+/** The actions of ChangeScheduling that PD checks and performs in one step: maintenance, and the removal of a node or store. */
+import type { ServerError } from '../../common/errors.js'
+import type { NodeAction, SchedulingRequest } from '../../wire/schedule-messages.js'
+import type { PdCommand } from '../core/commands.js'
+import type { PdVoter } from '../core/member-hosts.js'
+import { noNodeText } from '../core/nodes.js'
+import type { Leadership } from '../leadership.js'
+import { schedulingOff } from './coordinator.js'
+import { explain } from './schedule-views.js'
+
+const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
+
+/** Each action's change, and the subject of `explain` that must report no obstacle. */
+const actions = {
+  'begin-maintenance': ['beginMaintenance', 'node-stop'],
+  'force-maintenance': ['beginMaintenance'],
+  'end-maintenance': ['endMaintenance'],
+  'remove-node': ['remove', 'node'],
+  'force-remove-node': ['remove'],
+  'remove-store': ['remove', 'store'],
+} as const satisfies Record<NodeAction, unknown>
+
+export const isNodeAction = (action: string): action is NodeAction => Object.hasOwn(actions, action)
+
+/** @returns the commands to propose, or an InvalidArgument error that lists the obstacles */
+export function nodeCommands(
+  leadership: Leadership,
+  action: NodeAction,
+  { scheduler: name, storeId }: SchedulingRequest,
+  voters: readonly PdVoter[],
+): readonly PdCommand[] | ServerError {
+  const { coordinator, nodes } = leadership
+  const [kind, subject] = actions[action]
+  if (kind !== 'remove' && !coordinator.isPossible) return schedulingOff
+  if (subject !== undefined) {
+    const explained = explain(leadership, subject, subject === 'store' ? String(storeId) : name, voters)
+    if (!explained.ok) return explained.error
+    if (explained.value.obstacles.length > 0) return invalid(explained.value.obstacles.join('; '))
+  }
+  if (subject === 'store' && storeId !== 0) return [{ kind: 'setStoreState', storeId, state: 'offline' }]
+  const node = nodes.named(name)
+  return node === undefined ? invalid(noNodeText(name, nodes)) : coordinator.nodeKeeper.commandsOf(kind, node)
+}
