@@ -572,6 +572,9 @@ interface MemberResponses {
         readonly isRemoved: boolean;
         readonly majorityRttMs?: number | undefined;
         readonly isUnfit?: boolean | undefined;
+        /** How the responder is degraded, for an operator. */
+        readonly degradation?: string | undefined;
+        readonly machineNames?: readonly string[] | undefined;
     };
     SyncHeat: {
         readonly column: Uint8Array | undefined;
@@ -987,6 +990,8 @@ interface StoreStatus {
      * omits it.
      */
     readonly silentMs?: number | undefined;
+    /** True if PD has recorded that the store's node is in maintenance. */
+    readonly isInMaintenance?: boolean | undefined;
 }
 interface SchedulingStatus {
     readonly isPaused: boolean;
@@ -994,9 +999,11 @@ interface SchedulingStatus {
     readonly unknown: string;
     readonly schedulers: readonly SchedulerStatus[];
     readonly stores: readonly StoreStatus[];
+    /** The labels above `host` by which PD groups stores into nodes. A leader of release 0.4.0 omits them. */
+    readonly hostParents?: readonly string[] | undefined;
 }
 interface SchedulingRequest {
-    /** The action to take: add, remove, pause, resume or limit. */
+    /** The action to take: add, remove, pause, resume, limit, or a `NodeAction`. */
     readonly action: string;
     /** The scheduler's name, such as `balance-leader`, `evict-leader-4` or `scatter-range-orders`. pause and resume also accept `all`. */
     readonly scheduler: string;
@@ -2331,6 +2338,8 @@ interface Responses extends TxnResponses, BulkResponses, MemberResponses, Mainte
         readonly placementDigest?: number | undefined;
         /** Stores that should receive no leaders. */
         readonly barredStoreIds?: readonly StoreId[] | undefined;
+        /** The labels above `host` by which PD groups stores into nodes. */
+        readonly hostParents?: readonly string[] | undefined;
         readonly position?: PdPosition | undefined;
         /** Some store has reported transactional data in the V1 key view. */
         readonly hasV1Transactions?: boolean;
