@@ -26,6 +26,7 @@ export class Links {
   quality: LinkQuality = calmLinks
   readonly #cut = new Set<string>()
   readonly #clogged = new Map<string, number>()
+  readonly #slowMs = new Map<string, number>()
   readonly #random: SimRandom
   /** Called when partitions heal, so that buffered data can be delivered. */
   onOpened: (() => void) | undefined
@@ -57,6 +58,15 @@ export class Links {
     return this.#clogged.get(`${from}>${to}`) ?? 0
   }
 
+  /** Adds a constant delay to this link, until `heal`. */
+  slowDown(from: string, to: string, ms: number): void {
+    this.#slowMs.set(`${from}>${to}`, ms)
+  }
+
+  slowMs(from: string, to: string): number {
+    return this.#slowMs.size === 0 ? 0 : (this.#slowMs.get(`${from}>${to}`) ?? 0)
+  }
+
   healPartitions(): void {
     this.#cut.clear()
     this.onOpened?.()
@@ -65,6 +75,7 @@ export class Links {
   heal(): void {
     this.quality = calmLinks
     this.#clogged.clear()
+    this.#slowMs.clear()
     this.healPartitions()
   }
 

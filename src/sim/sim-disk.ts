@@ -69,10 +69,14 @@ export class SimDisk {
   syncDelayMs = 0
   /** The engine applies nothing before this simulated time. */
   stalledUntil = 0
+  /** A stall of the engine that a restart does not end. */
+  engineHangsUntil = 0
   /** Reads that start before this time miss the cache, and take seconds. */
   slowReadsUntil = 0
   /** The next sync fails. */
   failNextSync = false
+  /** Every sync fails, also after a restart. */
+  isReadOnly = false
   /** Set when a sync has failed, after which the process must exit. */
   syncFailedAt: number | undefined
   /** The durable part of the log is corrupt, so it can be neither read nor reopened. */
@@ -286,7 +290,7 @@ export class SimDisk {
   }
 
   #endSync(env: SimEnv, run: (error?: StorageError) => void): void {
-    if (!this.failNextSync) {
+    if (!this.failNextSync && !this.isReadOnly) {
       run()
       return
     }
@@ -333,7 +337,7 @@ export class SimDisk {
     this.#hasHole = false
     this.syncFailedAt = undefined
     this.failNextSync = false
-    this.stalledUntil = this.#engineFullUntil
+    this.stalledUntil = Math.max(this.#engineFullUntil, this.engineHangsUntil)
     this.reportedSpace = undefined
     this.#lastSyncAt = 0
     this.#memLog.crash(kept, this.#durable)

@@ -20,6 +20,9 @@ export interface SimWorld {
   networkOf(env: SimEnv): Network
 }
 
+/** The part of a slow iteration in which new events still run. As in Node, it covers the first deferred calls. */
+const burstMs = 0.15
+
 /**
  * A simulated machine. Its process can be killed, restarted (`boot`), paused and resumed. Its clocks survive restarts.
  * Callbacks that an earlier process scheduled never run.
@@ -30,6 +33,10 @@ export class SimNode {
   #env: SimEnv | undefined
   #boots = 0
   #paused: (() => void)[] | undefined
+  /** If above 0, each iteration of the event loop takes this long: events wait, and then run in one burst. */
+  iterationMs = 0
+  #waiting: (() => void)[] = []
+  #burstEndsAt = 0
 
   constructor(
     readonly world: SimWorld,
@@ -76,6 +83,7 @@ export class SimNode {
     this.note('kill', reason)
     this.#env = undefined
     this.#paused = undefined
+    this.#waiting = []
     this.endedAt = this.world.scheduler.now
     env.end()
   }
@@ -102,6 +110,28 @@ export class SimNode {
       this.#paused.push(() => this.enter(env, run))
       return
     }
+    const isBusy = this.iterationMs > 0 && this.world.scheduler.now >= this.#burstEndsAt
+    if (isBusy || this.#waiting.length > 0) this.#wait(env, run)
+    else this.#run(run)
+  }
+
+  #wait(env: SimEnv, run: () => void): void {
+    const { scheduler } = this.world
+    if (this.#waiting.push(run) > 1) return
+    // Each event is one of the scheduler, so that its promises settle before the next.
+    const next = (): void => {
+      if (env !== this.#env) return
+      const first = this.#waiting.shift()!
+      if (this.#waiting.length > 0) scheduler.after(0.0001, next)
+      this.#run(first)
+    }
+    scheduler.after(this.iterationMs - (scheduler.now % this.iterationMs), () => {
+      this.#burstEndsAt = scheduler.now + burstMs
+      next()
+    })
+  }
+
+  #run(run: () => void): void {
     try {
       run()
     } catch (error) {

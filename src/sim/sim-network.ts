@@ -121,22 +121,24 @@ export class SimNetwork {
         })
         return
       }
-      listening.env.node.enter(listening.env, () => {
-        stream.accept(listening.env, listening.accept)
-      })
+      stream.accept(listening.env, listening.accept)
       this.#back(host, env, () => {
         timeout.run = undefined
         stream.opened()
       })
     }
-    scheduler.after(this.links.delayMs() + this.distanceMs(env.node.name, host), there)
+    scheduler.after(this.#packetMs(env.node.name, host), there)
     return stream.left
   }
 
   #back(from: string, env: SimEnv, run: () => void): void {
-    env.node.world.scheduler.after(this.links.delayMs() + this.distanceMs(from, env.node.name), () => {
+    env.node.world.scheduler.after(this.#packetMs(from, env.node.name), () => {
       if (!this.links.isCut(from, env.node.name)) run()
     })
+  }
+
+  #packetMs(from: string, to: string): number {
+    return this.links.delayMs() + this.links.slowMs(from, to) + this.distanceMs(from, to)
   }
 
   /** What the path between two machines' zones adds to the delay of one packet. */
@@ -151,7 +153,7 @@ export class SimNetwork {
     while (loss > 0 && this.random.chance(loss) && delay < 4 * retransmitMs) delay += retransmitMs
     // On an ordered stream, a reordered packet delays everything behind it.
     if (reorder > 0 && this.random.chance(reorder * 0.1)) delay += this.random.float() * reorderMs
-    return Math.max(now + delay, this.links.cloggedUntil(from, to))
+    return Math.max(now + delay + this.links.slowMs(from, to), this.links.cloggedUntil(from, to))
   }
 }
 
@@ -250,11 +252,15 @@ class Stream {
     this.left.handler = handler
   }
 
+  /** The kernel accepts the connection at once. What arrives for a paused or slow process waits behind its accept. */
   accept(env: SimEnv, accept: (connection: Connection) => ConnectionHandler): void {
     if (this.isBroken) return
     const { name } = this.left.env.node
-    this.right = new End(this, env, `${name}:40000`, this.network.links.geography?.pipeBetween(this.host, name))
-    this.right.handler = accept(this.right)
+    const right = new End(this, env, `${name}:40000`, this.network.links.geography?.pipeBetween(this.host, name))
+    this.right = right
+    env.node.enter(env, () => {
+      if (!right.isClosed) right.handler = accept(right)
+    })
   }
 
   opened(): void {

@@ -240,7 +240,7 @@ t.test('promises', async t => {
 
 t.test('a lease lasts no longer than the last response allows, on the slowest clock', async t => {
   for (const type of [MessageType.HeartbeatResponse, MessageType.AppendResponse]) {
-    const leases = new LeaseWatch(500)
+    const leases = new LeaseWatch(() => 500)
     leases.onSent('b', region, message({ type, from: 2, to: 1, term: 4 }), 1_000)
     leases.onSent('b', region, message({ type, from: 2, to: 3, term: 5 }), 1_400)
     t.doesNotThrow(() => {
@@ -253,7 +253,7 @@ t.test('a lease lasts no longer than the last response allows, on the slowest cl
 })
 
 t.test('leases', async t => {
-  const watch = (): LeaseWatch => new LeaseWatch(500)
+  const watch = (): LeaseWatch => new LeaseWatch(() => 500)
   const answer = message({ type: MessageType.HeartbeatResponse, from: 2, to: 1, term: 4 })
   const vote = (inTerm: number): Parameters<LeaseWatch['onSent']>[2] =>
     message({ type: MessageType.VoteResponse, from: 2, to: 3, term: inTerm })

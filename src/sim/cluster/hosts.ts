@@ -10,7 +10,7 @@ import type { StoreHost } from './store-host.js'
 /** The share of the seeds with more than three stores that puts them on shared hosts. */
 const hostsShare = 0.5
 /** The two sets of voters of a joint configuration, which are the same outside one. */
-const voterSets: readonly (readonly PeerRole[])[] = [
+export const voterSets: readonly (readonly PeerRole[])[] = [
   ['voter', 'incomingVoter'],
   ['voter', 'demotingVoter'],
 ]
@@ -18,8 +18,8 @@ const voterSets: readonly (readonly PeerRole[])[] = [
 /** Puts the plan's stores on fewer hosts. It adds no store, so the run costs the same. */
 export function withHosts(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   if (plan.stores <= 3 || !random.chance(hostsShare)) return plan
-  // With placement rules, stores are assigned to three zones round-robin, and all stores of a host must be in one zone.
-  const count = plan.placement === undefined ? random.pick([3, plan.stores - 1])! : 3
+  // With placement rules or zones, stores are assigned to three zones round-robin, and all stores of a host must be in one zone.
+  const count = plan.placement === undefined && plan.geo === undefined ? random.pick([3, plan.stores - 1])! : 3
   return { ...plan, hosts: { count, failMs: random.pick([3_000, 10_000])! } }
 }
 

@@ -36,8 +36,10 @@ export interface StoreMachine {
 }
 
 export interface ClusterView {
-  readonly leaseMs: number
-  readonly pdLeaseMs: number
+  /** The lease that the current process of a store or PD member is configured with. */
+  readonly leaseMsOf: (node: string) => number
+  /** What a store's longer election timeout adds to the time for which it regards a follower as active. */
+  readonly slackMs: number
   readonly nowMs: () => number
   /** The highest safe point that any node knows. */
   readonly safePoint: () => Ts
@@ -90,8 +92,8 @@ export class ClusterOracles {
   #newLeaders: { readonly host: StoreMachine; readonly regionId: RegionId; readonly message: Message }[] = []
 
   constructor(readonly view: ClusterView) {
-    this.leases = new LeaseWatch(view.leaseMs)
-    this.pdLeases = new LeaseWatch(view.pdLeaseMs)
+    this.leases = new LeaseWatch(view.leaseMsOf)
+    this.pdLeases = new LeaseWatch(view.leaseMsOf)
   }
 
   beforeLog(disk: SimDisk, ops: readonly LogOp[], isPd: boolean): void {
@@ -240,7 +242,7 @@ export class ClusterOracles {
     const voters = votersOf(info, 'voter', 'incomingVoter')
     const nowMs = this.view.nowMs()
     const tookMs = nowMs - (this.#changes.begunMs(region.regionId, confVerBefore) ?? nowMs)
-    const silent = voters.filter(peer => this.view.silentMs(peer.storeId) > knownSilentMs + tookMs)
+    const silent = voters.filter(peer => this.view.silentMs(peer.storeId) > knownSilentMs + this.view.slackMs + tookMs)
     if (silent.length * 2 < voters.length) return
     throw new OracleFailure(
       'a change of members leaves a majority that answers',

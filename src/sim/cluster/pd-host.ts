@@ -1,6 +1,7 @@
 import { createPdClient } from '../../client/pd-client.js'
 import { LockCleaner } from '../../client/txn/lock-cleaner.js'
 import type { RaftLog } from '../../engine/api.js'
+import { defaultPdConfig } from '../../pd/config.js'
 import type { PdMember } from '../../pd/config.js'
 import { RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
@@ -16,6 +17,7 @@ import type { SimDisk } from '../sim-disk.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import { NoisyLinks } from './noisy-links.js'
 import type { Scene } from './scene.js'
+import { describeSettings, drawPdSettings } from './timings.js'
 
 export const pdClientPort = 2379
 const pdPeerPort = 2380
@@ -28,6 +30,8 @@ export class PdHost {
   memberId: number
   /** True if no PD process runs on this machine. */
   isSpare: boolean
+  /** The lease in the settings of the current process. */
+  leaseMs = 0
   readonly #founders: readonly PdMember[]
 
   /** @param own  this member, with the id it has if it is a founder */
@@ -69,6 +73,9 @@ export class PdHost {
   async #start(env: SimEnv): Promise<void> {
     const { world, disk, node } = this
     const { secret } = world
+    const config = drawPdSettings(world.plan, env.random.fork('settings'))
+    this.leaseMs = config.leaseMs ?? defaultPdConfig.leaseMs
+    if (config !== world.plan.pd) node.note('timings', describeSettings(config))
     const assembly = new PdAssembly({
       env,
       secret,
@@ -99,7 +106,7 @@ export class PdHost {
       raftLog,
       members,
       founderIds,
-      config: world.plan.pd,
+      config,
       onFatal,
     })
     await assembly.listen(`${node.name}:${pdClientPort}`)

@@ -59,7 +59,22 @@ export interface ClusterPlan {
   readonly zoneEvents?: ZoneEvents
   /** How stores share hosts. If undefined, each is a plain store on a host of its own. */
   readonly hosts?: HostPlan
+  /** The ticks from which each process draws its own. If undefined, all processes have the same timings. */
+  readonly ticksMs?: readonly number[]
+  /** What happens to each group of machines that stays degraded after the random faults. If undefined, all heal. */
+  readonly degraded?: readonly Degradation[]
 }
+
+export const degradations = [
+  'slowLinks',
+  'oneWayLinks',
+  'slowLoop',
+  'fullDisk',
+  'readOnlyDisk',
+  'stallingDisk',
+  'slowDisk',
+] as const
+export type Degradation = (typeof degradations)[number]
 
 /** Stores that share hosts, as under `karst node`. */
 export interface HostPlan {

@@ -10,9 +10,12 @@ import type { RunOptions } from '../raft-level/run.js'
 import { Trace } from '../trace.js'
 import { describeHosts, withHosts } from './hosts.js'
 import { leftoversOf } from './leftovers.js'
+import { demandProgress, describeDegradation, withDegradation } from './liveness.js'
 import { checkRoutes } from './pd-audit.js'
 import { describeCluster, drawClusterPlan } from './plan.js'
+import type { ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './region-audit.js'
+import { describeTimings, longestElectionMs, withTimings } from './timings.js'
 import { versionsIn } from './transactions.js'
 import { ClusterWorld } from './world.js'
 import { describeZones, withZones } from './zones.js'
@@ -33,18 +36,11 @@ const stepMs = 250
 /** The share of seeds that spread over distant zones. */
 const zonesShare = 0.3
 
-/** Runs one seed at cluster level: bootstrap, faults, healing, an idle period, and the history check. */
+/** Runs one seed at cluster level: bootstrap, faults, degraded machines, healing, an idle period, and the history check. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
   const random = new SimRandom(options.seed, 'cluster')
-  const inOneZone = drawClusterPlan(random.fork('plan'), options.disksFail === true)
-  const zones = random.fork('zone-plan')
-  const plan =
-    options.isOneZone !== true && zones.chance(zonesShare)
-      ? withZones(inOneZone, zones)
-      : options.isOneZone === true
-        ? inOneZone
-        : withHosts(inOneZone, random.fork('host-plan'))
+  const plan = drawPlan(random, options)
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace)
   const state = { phase: 'safety' as Outcome['phase'], failure: undefined as OracleFailure | undefined }
@@ -71,6 +67,7 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     world.startFaults()
     await runUntil(world.scheduler.now + plan.safetyMs)
     state.phase = 'liveness'
+    await runUnlessCut(runUntil, isCut, run => demandProgress(world, run, () => describeState(world)))
     await runUnlessCut(runUntil, isCut, run => converge(world, run))
     state.phase = 'verdict'
     world.history.check(world.oracles.safety.regionIds)
@@ -98,11 +95,24 @@ export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
     operations: operationsOf(world),
     faults: Object.fromEntries(world.nemesis.counts),
     logged: Object.fromEntries(world.logged),
-    plan: `${describeCluster(plan)}; ${describeZones(plan)}${describeHosts(plan)}`,
+    plan: `${describeCluster(plan)}; ${describeZones(plan)}${describeHosts(plan)}${describeTimings(plan)}${describeDegradation(plan)}`,
     ...(options.disksFail === true && { disksFail: true }),
     ...(options.isOneZone === true && { isOneZone: true }),
     lastEvents: state.failure === undefined ? [] : lastEventsOf(trace, state.failure.regions, 40),
   }
+}
+
+export function drawPlan(
+  random: SimRandom,
+  { disksFail, isOneZone }: Pick<RunOptions, 'disksFail' | 'isOneZone'>,
+): ClusterPlan {
+  let plan = drawClusterPlan(random.fork('plan'), disksFail === true)
+  if (isOneZone === true) return plan
+  const zones = random.fork('zone-plan')
+  if (zones.chance(zonesShare)) plan = withZones(plan, zones)
+  plan = withHosts(plan, random.fork('host-plan'))
+  plan = withTimings(plan, random.fork('timing-plan'))
+  return withDegradation(plan, random.fork('degradation-plan'))
 }
 
 function operationsOf({ history, transactions }: ClusterWorld): Outcome['operations'] {
@@ -124,7 +134,8 @@ export async function form(world: ClusterWorld, runUntil: RunUntil, isCut: () =>
     const [leader] = world.leaders()
     const hasVoters = leader?.region.peers.filter(peer => peer.role === 'voter').length === 3
     if (isCut() || (hasVoters && world.hosts?.areVotersApart !== false)) return
-    if (upMs > formMsMax) throw new OracleFailure('a fresh cluster forms', file, describeState(world))
+    if (upMs > formMsMax + 2 * longestElectionMs(world.plan))
+      throw new OracleFailure('a fresh cluster forms', file, describeState(world))
   }
 }
 
@@ -132,6 +143,7 @@ export async function form(world: ClusterWorld, runUntil: RunUntil, isCut: () =>
 async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> {
   world.heal()
   const started = world.scheduler.now
+  const slackMs = 2 * longestElectionMs(world.plan)
   const writer = world.clients[0]!
   const unwritten = new Set(world.keys)
   let missing: string | undefined
@@ -142,7 +154,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
       })
     await runUntil(world.scheduler.now + stepMs)
     const tookMs = world.scheduler.now - started
-    if (unwritten.size > 0 && tookMs > liveMsMax) {
+    if (unwritten.size > 0 && tookMs > liveMsMax + slackMs) {
       throw new OracleFailure(
         'a healed cluster takes writes',
         file,
@@ -150,7 +162,7 @@ async function converge(world: ClusterWorld, runUntil: RunUntil): Promise<void> 
       )
     }
     missing = unconverged(world)
-    if (missing !== undefined && tookMs > convergeMsMax) {
+    if (missing !== undefined && tookMs > convergeMsMax + slackMs) {
       throw new OracleFailure(
         'a healed cluster converges',
         file,

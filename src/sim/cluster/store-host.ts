@@ -16,6 +16,7 @@ import type { SimDisk } from '../sim-disk.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import { NoisyLinks } from './noisy-links.js'
 import type { Scene } from './scene.js'
+import { describeSettings, drawStoreSettings } from './timings.js'
 
 const firstPort = 20_160
 
@@ -29,6 +30,8 @@ export class StoreHost {
   links: RaftLinks | undefined
   /** Gives each new store a new port, because PD does not let two stores share an address. */
   #generation = 0
+  /** The lease in the settings of the current process. */
+  leaseMs = 0
 
   /**
    * @param zone  the machine's zone label
@@ -86,13 +89,16 @@ export class StoreHost {
       diskFaults: { rot, full },
       disk: { persistChance },
     } = world.plan
-    const hasDiskFaults = rot + full > 0
+    const hasDiskFaults = rot + full > 0 || world.plan.degraded?.includes('fullDisk') === true
+    const config = drawStoreSettings(world.plan, env.random.fork('settings'))
+    this.leaseMs = config.leaseMs
+    if (config !== world.plan.store) node.note('timings', describeSettings(config))
     const keeper = new IdentityKeeper({ raftLog, engine: disk.openEngine(env), folder: undefined })
     const assembly = (this.#assembly = new StoreAssembly({
       env,
       secret: world.secret,
       pdAddresses: world.pdAddresses,
-      config: world.plan.store,
+      config,
       features: ownFeatures,
       keeper,
       raftLog,

@@ -4,7 +4,6 @@ import { sameEpoch } from '../../common/region.js'
 import { laterTs } from '../../common/ts-codec.js'
 import { StorageError } from '../../common/errors.js'
 import { createPdClient } from '../../client/pd-client.js'
-import { defaultPdConfig } from '../../pd/config.js'
 import type { PdMember } from '../../pd/config.js'
 import type { PdClient } from '../../pd/api.js'
 import type { StoreApi } from '../../store/api.js'
@@ -56,6 +55,7 @@ import type { Scene } from './scene.js'
 import { SplitFaults } from './split-faults.js'
 import { StoreHost } from './store-host.js'
 import { Times } from './times.js'
+import { longestElectionMs } from './timings.js'
 import { Transactions } from './transactions.js'
 import { VersionBook } from './version-book.js'
 import type { LedRange } from './version-book.js'
@@ -146,8 +146,10 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.links = new Links(random.fork('links'), this.geography)
     this.network = new SimNetwork(this.links, random.fork('network'))
     this.oracles = new ClusterOracles({
-      leaseMs: plan.store.leaseMs,
-      pdLeaseMs: defaultPdConfig.leaseMs,
+      leaseMsOf: name =>
+        (this.storeHosts.find(({ node }) => node.name === name) ?? this.pdHosts.find(({ node }) => node.name === name)!)
+          .leaseMs,
+      slackMs: longestElectionMs(plan),
       nowMs: () => this.scheduler.now,
       infosOf: id => this.infos(id),
       safePoint: () => this.#latestSafePoint(),

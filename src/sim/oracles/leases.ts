@@ -17,7 +17,10 @@ export interface LeaseClaim {
 
 interface RegionVoices {
   /** peer → the last leader it responded to. Heartbeat responses are sent at once, so the time is accurate. */
-  readonly heard: Map<number, { readonly term: number; readonly leader: number; readonly atMs: number }>
+  readonly heard: Map<
+    number,
+    { readonly term: number; readonly leader: number; readonly atMs: number; readonly leaseMs: number }
+  >
   /** `peer:term` of transfer targets. They bypass the vote guard, and their leader has given up its lease. */
   readonly chosen: Set<string>
   /** leader → the latest time at which its lease can have started */
@@ -35,7 +38,8 @@ interface RegionVoices {
 export class LeaseWatch {
   readonly #regions = new Map<number, RegionVoices>()
 
-  constructor(readonly leaseMs: number) {}
+  /** @param leaseMsOf  the lease of a node's current process. Its vote guard is longer, so its responses support that lease. */
+  constructor(readonly leaseMsOf: (node: string) => number) {}
 
   #of(regionId: number): RegionVoices {
     let region = this.#regions.get(regionId)
@@ -48,7 +52,7 @@ export class LeaseWatch {
     const { type, from, to, term } = message
     if (type === MessageType.HeartbeatResponse || type === MessageType.AppendResponse) this.onGrant(regionId, to, nowMs)
     if (type === MessageType.HeartbeatResponse) {
-      this.#of(regionId).heard.set(from, { term, leader: to, atMs: nowMs })
+      this.#of(regionId).heard.set(from, { term, leader: to, atMs: nowMs, leaseMs: this.leaseMsOf(node) })
     } else if (type === MessageType.Vote) {
       if (isTransferCampaign(message)) this.#of(regionId).chosen.add(`${from}:${term}`)
       this.#onVote(node, regionId, from, from, term, nowMs)
@@ -60,7 +64,7 @@ export class LeaseWatch {
   #onVote(node: string, regionId: number, voter: number, candidate: number, term: number, nowMs: number): void {
     const { heard, chosen } = this.#of(regionId)
     const last = heard.get(voter)
-    if (last === undefined || last.term >= term || nowMs - last.atMs >= this.leaseMs) return
+    if (last === undefined || last.term >= term || nowMs - last.atMs >= last.leaseMs) return
     if (chosen.has(`${candidate}:${term}`)) return
     throw new OracleFailure(
       'nobody votes while a leader may read by its answer',
@@ -79,12 +83,12 @@ export class LeaseWatch {
   /** Checks a leader that would serve a read from its lease now. */
   checkExpiry(node: string, regionId: number, leader: number, nowMs: number): void {
     const ageMs = nowMs - (this.#of(regionId).grantedAtMs.get(leader) ?? -Infinity)
-    if (ageMs * clockRateMin < this.leaseMs) return
+    if (ageMs * clockRateMin < this.leaseMsOf(node)) return
     throw new OracleFailure(
       'a lease expires on time',
       file,
       `region ${regionId}: peer ${leader} (${node}) may read by its lease ` +
-        `of ${this.leaseMs} ms, ${Math.round(ageMs)} ms after the last response was sent to it`,
+        `of ${this.leaseMsOf(node)} ms, ${Math.round(ageMs)} ms after the last response was sent to it`,
       [regionId],
     )
   }

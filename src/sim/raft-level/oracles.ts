@@ -39,7 +39,7 @@ export class RaftLevelOracles {
   #checks = 0
 
   constructor(readonly view: RaftLevelView) {
-    this.leases = new LeaseWatch(view.leaseMs)
+    this.leases = new LeaseWatch(() => view.leaseMs)
   }
 
   beforeLog(disk: SimDisk, ops: readonly LogOp[]): void {

@@ -1,0 +1,105 @@
+import type { KarstClient } from '../../client/client.js'
+import { KarstError, TooOldError } from '../../client/errors.js'
+import { fromUtf8 } from '../../common/bytes.js'
+import { PdUnavailableError } from '../../pd/api.js'
+import { OracleFailure } from '../failure.js'
+import type { SimRandom } from '../random.js'
+import type { SimEnv, SimNode } from '../sim-env.js'
+import { connectFrom } from './connect-from.js'
+import type { ClusterWorld } from './world.js'
+
+const file = 'sim/cluster/steady-client.ts'
+/** The time limit of each call. */
+const timeoutMs = 10_000
+const thinkMs = 400
+/** In some seeds the cluster is idle until this long before the settling time ends, so that its regions hibernate. */
+const lateStartMs = 10_000
+
+/** The client of the liveness phase: a light load of writes, reads, timestamps and transactions, which records the first failure. */
+export class SteadyClient {
+  /** The first call that began after the settling time and failed. */
+  failure: string | undefined
+  settledAt = Infinity
+  readonly #world: ClusterWorld
+  readonly #random: SimRandom
+  readonly #env: SimEnv
+  readonly #client: KarstClient
+  #isStopped = false
+
+  constructor(world: ClusterWorld, random: SimRandom, node: SimNode) {
+    this.#world = world
+    this.#random = random
+    this.#env = node.boot()
+    this.#client = connectFrom(this.#env, world.pdAddresses, { timeoutMs, pdTimeoutMs: timeoutMs })
+  }
+
+  start(settledAt: number): void {
+    const { keys, scheduler } = this.#world
+    this.settledAt = settledAt
+    const afterMs = this.#random.chance(0.3) ? settledAt - lateStartMs - scheduler.now : 0
+    for (const key of keys) this.#repeat(afterMs, `a put and get of ${key}`, () => this.#putAndGet(key))
+    // These keys lie on both sides of the transaction workload's, and stay out of its history.
+    this.#repeat(afterMs, 'a transaction', () => this.#transact(['s', 'u']))
+    this.#repeat(afterMs, 'a timestamp', () => this.#timestamp())
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  #repeat(afterMs: number, what: string, call: () => Promise<void>): void {
+    const { scheduler } = this.#world
+    const attempt = async (): Promise<void> => {
+      const startedAt = scheduler.now
+      try {
+        await call()
+      } catch (error) {
+        if (!(error instanceof KarstError || error instanceof PdUnavailableError)) throw error
+        const text = `${what}, begun at ${startedAt.toFixed(0)}, failed: ${error.message}`
+        this.#env.node.note('failed', text)
+        // Some seeds have a GC life time of a few round trips.
+        const isExpected = error instanceof TooOldError && (this.#world.plan.pd.gcLifeTimeMs ?? 0) < scheduler.now - startedAt
+        if (startedAt >= this.settledAt && !isExpected) this.failure ??= text
+      }
+      this.#repeat(0, what, call)
+    }
+    this.#env.post(afterMs + this.#random.exponential(thinkMs), () => {
+      if (!this.#isStopped) this.#world.watch(this.#env.node, this.#env, attempt())
+    })
+  }
+
+  /** Both calls enter the history, which is checked for linearizability. */
+  async #putAndGet(key: string): Promise<void> {
+    const { history } = this.#world
+    const name = `v${this.#world.nextValue()}`
+    let end = history.invoke('write', key, name)
+    try {
+      await this.#client.raw.put(key, `${name};`)
+      end('ok')
+      end = history.invoke('read', key)
+      const found = await this.#client.raw.get(key)
+      end('ok', found === undefined ? null : fromUtf8(found).split(';')[0])
+    } catch (error) {
+      end('info')
+      throw error
+    }
+  }
+
+  async #transact(keys: readonly string[]): Promise<void> {
+    const value = `v${this.#world.nextValue()}`
+    await this.#client.transact(async txn => {
+      const values = []
+      for (const key of keys) values.push(await txn.get(key))
+      const texts = values.map(one => one && fromUtf8(one))
+      if (texts.some(text => text !== texts[0]))
+        throw new OracleFailure('a transaction is atomic', file, `${keys.join(' and ')} are ${texts.join(' and ')}`)
+      for (const key of keys) txn.put(key, value)
+    })
+  }
+
+  async #timestamp(): Promise<void> {
+    const { times } = this.#world
+    const above = times.highest
+    times.granted(await this.#client.pd.tso(1), 1, above)
+  }
+}
