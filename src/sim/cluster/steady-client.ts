@@ -58,7 +58,8 @@ export class SteadyClient {
         const text = `${what}, begun at ${startedAt.toFixed(0)}, failed: ${error.message}`
         this.#env.node.note('failed', text)
         // Some seeds have a GC life time of a few round trips.
-        const isExpected = error instanceof TooOldError && (this.#world.plan.pd.gcLifeTimeMs ?? 0) < scheduler.now - startedAt
+        const isExpected =
+          error instanceof TooOldError && (this.#world.plan.pd.gcLifeTimeMs ?? 0) < scheduler.now - startedAt
         if (startedAt >= this.settledAt && !isExpected) this.failure ??= text
       }
       this.#repeat(0, what, call)
