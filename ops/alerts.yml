@@ -20,6 +20,14 @@ groups:
           summary: '{{ $value }} PD members are not responding to the leader'
           runbook: 'karst ctl status lists them. Restart them; if a disk is lost, use karst ctl member replace.'
 
+      - alert: KarstPdMemberWithoutLeader
+        expr: karst_pd_has_leader == 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: 'PD member {{ $labels.node }} is running, but has had no leader for minutes'
+          runbook: 'karst ctl status shows whether the others have one. If so, check its links to their peer URLs, its certificate and its log.'
+
       - alert: KarstStoreDown
         expr: max by (store) (karst_pd_store_silent_seconds) > 60
         labels: {severity: critical}
@@ -34,6 +42,15 @@ groups:
         annotations:
           summary: 'store {{ $labels.store }} has a slow disk'
           runbook: 'PD moves its leaders away. See karst ctl slow, check the disk with iostat and dmesg, and replace it if it stays slow.'
+
+      - alert: KarstEvictionForgotten
+        # A new PD leader may miss a scrape, which must not restart the hour.
+        expr: max by (store) (max_over_time(karst_pd_store_leaders_evicted[1m])) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: 'store {{ $labels.store }} has been in maintenance, or had its leaders evicted, for over an hour'
+          runbook: 'If the work is done, run karst ctl node maintenance NAME --end, or karst ctl scheduler remove evict-leader-{{ $labels.store }}.'
 
       - alert: KarstDiskFull
         expr: max by (store) (karst_store_disk_full == 1 or karst_store_disk_available_bytes / karst_store_disk_capacity_bytes < 0.1)

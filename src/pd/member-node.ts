@@ -36,6 +36,7 @@ export interface MemberNode {
     | 'slackMs'
     | 'voterIds'
     | 'leaderId'
+    | 'sinceHeardMs'
     | 'transferee'
   >
   readonly preference: LeaderPreference

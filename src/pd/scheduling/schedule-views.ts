@@ -23,6 +23,7 @@ import type { Decision } from '../core/schedule/decisions.js'
 import { leaderTargetRefusal, moveDelay, replicaTargetRefusal } from '../core/schedule/filters.js'
 import { removalObstacles } from '../core/schedule/removal.js'
 import type { Round } from '../core/schedule/round.js'
+import { evictionOf } from '../core/schedule/scheduler-names.js'
 import { validateStore } from '../core/schedule/scheduling-state.js'
 import { plannedAbsence, stopObstacles } from '../core/schedule/stopping.js'
 import type { StoreSums } from '../core/schedule/store-sums.js'
@@ -286,6 +287,7 @@ export function scheduleMetrics(leadership: Leadership): Record<string, number> 
     metrics[`pd_scheduler_paused{name="${one.name}"}`] = Number(one.isPaused)
     metrics[`pd_scheduler_operators{name="${one.name}"}`] = one.operators
   }
+  const evictions = new Set(schedulers.filter(one => !one.isPaused).map(one => one.name))
   for (const {
     storeId: id,
     state,
@@ -296,11 +298,13 @@ export function scheduleMetrics(leadership: Leadership): Record<string, number> 
     slowScore,
     leaderBar,
     progress,
+    isInMaintenance,
   } of stores) {
     if (state === 'removed') continue
     const ofStore = {
       pd_store_requests_per_second: requests,
       pd_store_leaders_barred: Number(leaderBar !== ''),
+      pd_store_leaders_evicted: Number(evictions.has(evictionOf(id)) || isInMaintenance === true),
       ...(unknown === '' && {
         pd_store_leaders: leaders,
         pd_store_regions: regions,

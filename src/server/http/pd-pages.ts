@@ -69,12 +69,16 @@ function pdReady({ node, state }: PdPageSource): readonly ReadyCheck[] {
   return checks
 }
 
+/** A learner never campaigns, and so remembers a leader that it no longer hears. */
+const leaderSilenceMsMax = 10_000
+
 export function pdMetrics(node: PdNode): Record<string, number> {
   const raft = node.describe()
   const { leadership } = node
   return {
     pd_is_leader: node.isLeader ? 1 : 0,
     pd_has_lease: node.hasLease ? 1 : 0,
+    pd_has_leader: Number(node.hasLease || (node.group.sinceHeardMs ?? Infinity) < leaderSilenceMsMax),
     pd_raft_term: raft.term,
     pd_raft_committed_index: raft.committed,
     pd_raft_applied_index: raft.applied,

@@ -97,6 +97,7 @@ const sentences: Readonly<Record<string, string>> = {
   pd_raft_members_unstable: 'Other voters whose connection to this member was interrupted recently.',
   pd_raft_preferred_transfers_total:
     "Leader transfers that this member started because of another's priority or distance.",
+  pd_has_leader: '1 if this member leads, or has received a message from a leader in the last 10 s.',
   pd_has_lease: '1 while this member holds the leader lease and can serve requests without contacting a quorum.',
   pd_ids_given: 'Highest id allocated to a region, peer or store.',
   pd_is_leader: '1 on the PD leader, 0 on other members.',
@@ -139,6 +140,8 @@ const sentences: Readonly<Record<string, string>> = {
     '1 once the stores have confirmed their regions to this leader; balancing waits until then.',
   pd_scheduling_paused: '1 while all schedulers and checkers are paused, which also stops replica repair.',
   pd_store_leaders: 'Regions that a store leads.',
+  pd_store_leaders_evicted:
+    '1 while an evict-leader scheduler, or the maintenance of its node, keeps leaders off this store.',
   pd_store_leaders_barred:
     '1 while a store cannot receive leaders: it is evicted, slow, stopping, full or unreachable.',
   pd_store_node: 'Always 1; the host label names the node of a store.',

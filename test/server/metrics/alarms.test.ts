@@ -7,6 +7,7 @@ import { composeTs, physicalOf } from '../../../src/common/ids.js'
 import { tsZero } from '../../../src/common/ts-codec.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
+import type { PdNode } from '../../../src/pd/pd-node.js'
 import { NodeTls } from '../../../src/server/network/node-tls.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import { GcWorker } from '../../../src/server/pd/gc-worker.js'
@@ -25,6 +26,14 @@ const fired = new Set<string>()
 /** For alerts that replication has no part in. */
 const oneStore: Partial<Shape> = { stores: 1, pd: { maxReplicas: 1 } }
 
+function startGc(c: Cluster, node: PdNode): void {
+  void new GcWorker({
+    env: node.env,
+    node,
+    openCleaner: () => new LockCleaner({ env: c.env, openChannel: c.channel, pd: c.pdClient() }),
+  })
+}
+
 /** With default settings. When the script has ended, so has every alarm. */
 async function watch(
   t: Test,
@@ -34,13 +43,7 @@ async function watch(
   let scraper!: Scraper
   await play(t, { members: 1, stores: 3, hasDiskSpace: true, msMax: 120 * minute, ...shape }, async c => {
     for (const name of c.stores.keys()) c.machine(name).disk.availableBytes = 5e11
-    for (const node of c.members.values()) {
-      void new GcWorker({
-        env: node.env,
-        node,
-        openCleaner: () => new LockCleaner({ env: c.env, openChannel: c.channel, pd: c.pdClient() }),
-      })
-    }
+    for (const node of c.members.values()) startGc(c, node)
     scraper = new Scraper(c, metricsIn(rules))
     await c.sleep(11_000)
     await script(c, (...alarms) => {
@@ -118,6 +121,35 @@ t.test('PD changes its leader, and then loses a member', t =>
     expect('PdMemberDown')
     await c.startMember(leader)
     await c.sleep(15_000)
+  }),
+)
+
+t.test('a PD member is cut off from the others', t =>
+  watch(t, { members: 3, stores: 0 }, async (c, expect) => {
+    c.cut(c.followers[0]!, c.members.keys())
+    await c.sleep(2 * minute)
+    expect('PdMemberDown')
+    await c.sleep(90_000)
+    expect('PdMemberDown', 'PdMemberWithoutLeader')
+    c.links.healPartitions()
+    await c.sleep(30_000)
+  }),
+)
+
+t.test('maintenance is forgotten for an hour, during which PD restarts', t =>
+  watch(t, oneStore, async (c, expect) => {
+    const scheduler = `store-${c.storeIds.get('store-1')}`
+    await c.pd.changeScheduling({ action: 'force-maintenance', scheduler })
+    await c.sleep(5 * minute)
+    c.kill('pd-1')
+    await c.sleep(10_000)
+    startGc(c, await c.startMember('pd-1'))
+    await c.sleep(54 * minute)
+    expect()
+    await c.sleep(2 * minute)
+    expect('EvictionForgotten store-1')
+    await c.pd.changeScheduling({ action: 'end-maintenance', scheduler })
+    await c.sleep(70_000)
   }),
 )
 
@@ -235,12 +267,7 @@ t.test('an unlimited GC hold has not moved for a day', t =>
     const names = ['pd-1', ...c.stores.keys()]
     for (const name of names) c.kill(name)
     for (const name of names) c.machine(name).node.clock.jumpWall(25 * 60 * minute)
-    const node = await c.startMember('pd-1')
-    void new GcWorker({
-      env: node.env,
-      node,
-      openCleaner: () => new LockCleaner({ env: c.env, openChannel: c.channel, pd: c.pdClient() }),
-    })
+    startGc(c, await c.startMember('pd-1'))
     for (const name of names.slice(1)) await c.startStore(name)
     await c.sleep(2 * minute)
     expect('GcHoldStale')
@@ -340,6 +367,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 18)
+  t.equal(named.length, 20)
   t.same(named.sort(), [...fired].sort())
 })
