@@ -5,7 +5,7 @@ import type { Result } from '../common/result.js'
 import type { PackedRows, Row } from '../common/rows.js'
 import type { BackupFile, StagedRowRules, WriteBatches, WrittenRows } from '../common/staged-rows.js'
 import type { TikvFile, TikvRange } from '../common/tikv-file.js'
-import type { Entry, HardState } from '../raft/types.js'
+import type { Entry, GuardRecord, HardState } from '../raft/types.js'
 
 /** Column families. `raft` holds each region's metadata and applied index, written in the same batch as its data. */
 export const Cf = { Default: 0, Lock: 1, Write: 2, Raft: 3 } as const
@@ -377,7 +377,7 @@ export interface Engine extends EngineReader {
 }
 
 /** Kinds of small state records, which are written in the same group commit as entries. */
-export const LogStateKind = { Region: 1, Store: 2, SafePoint: 3, PdPosition: 4, Checks: 5 } as const
+export const LogStateKind = { Region: 1, Store: 2, SafePoint: 3, PdPosition: 4, Checks: 5, VoteGuard: 9 } as const
 export type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind]
 
 /** The log's state for one region. It has the entries (truncatedIndex, lastIndex]. */
@@ -448,3 +448,13 @@ export interface RaftLog {
   readonly space: LogSpace
   close(): Promise<void>
 }
+
+/** The record in which a store or PD member keeps its vote guard (raft/vote-guard.ts). */
+export const guardRecordIn = (log: RaftLog): GuardRecord => ({
+  stored: log.state(0 as RegionId, LogStateKind.VoteGuard),
+  write: (bytes, onDurable) => {
+    const batch = log.batch()
+    batch.state(0 as RegionId, LogStateKind.VoteGuard, bytes)
+    log.append(batch, true, onDurable)
+  },
+})

@@ -5,6 +5,7 @@ import { isLocalTarget } from './message.js'
 import type { Ticks } from './ticks.js'
 import type { RaftTrace } from './trace.js'
 import type { NodeId, RaftStorage } from './types.js'
+import type { VoteGuard } from './vote-guard.js'
 
 /** `safe`: a quorum confirms the leader for each round of reads (Ongaro §6.4). `leaseBased`: relies on ticks; needs checkQuorum. */
 export type ReadOnlyOption = 'safe' | 'leaseBased'
@@ -50,6 +51,8 @@ export interface RaftConfig {
   readonly leaseTicks?: number
   /** Also refuse votes for leaseTicks after startup, to honour a lease that was granted before a restart. */
   readonly guardVotesAtStart?: boolean
+  /** With leaseTicks: the guard to report to leaders. If set, the group's members may have different timing settings. */
+  readonly voteGuard?: VoteGuard
   /**
    * Ticks to add to an election timeout of this length, or to a leader's quorum check and transfer. It is called only once the timeout
    * has expired. It never changes the vote guard.

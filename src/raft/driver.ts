@@ -4,6 +4,8 @@ import type { RaftConfig } from './config.js'
 import { RawNode } from './raw-node.js'
 import type { ReadState } from './raw-node.js'
 import { Lease, ReadRounds } from './read-rounds.js'
+import type { RaftTiming } from './timing.js'
+import type { VoteGuard } from './vote-guard.js'
 
 /** The Raft settings that all of karst's groups share. */
 const rules = {
@@ -17,20 +19,16 @@ const rules = {
 
 /** Where a node is relative to the rest of its group. It affects only when the node campaigns, never whom it votes for. */
 export interface Locality {
-  /** The round-trip time in ticks, with fractions: to the leader if that is another node, or else to the farthest voter. */
+  /** The round-trip time in configured ticks, with fractions: to the leader if that is another node, or else to the farthest voter. */
   roundTripTicks(): number
   /** Whether another available voter should rather lead. */
   yields(): boolean
 }
 
-export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules | 'extraTicks'> {
+export interface DriverConfig extends Omit<RaftConfig, keyof typeof rules | keyof RaftTiming | 'extraTicks'> {
   readonly locality?: Locality
-  readonly leaseTicks: number
-  /**
-   * Duration of the leader lease, from when the leader sent a message that a quorum acknowledged. Must be shorter than
-   * (leaseTicks - 1) ticks by the possible drift between two clocks.
-   */
-  readonly leaseMs: number
+  /** It also supplies the timing settings. */
+  readonly voteGuard: VoteGuard
 }
 
 /** For this many ticks after a connection broke, messages that were sent before the break may still arrive. */
@@ -53,9 +51,7 @@ export class Driver {
   readonly #lease = new Lease()
   readonly #clock: Clock
   readonly #random: Random
-  readonly #leaseTicks: number
-  readonly #leaseMs: number
-  readonly #electionTicks: number
+  readonly #timing: RaftTiming
   readonly #locality: Locality
   #askedAtMs = -Infinity
   /** Ticks until an early campaign, which does not wait for the election timeout; undefined if none is scheduled. */
@@ -69,13 +65,17 @@ export class Driver {
   constructor(clock: Clock, config: DriverConfig) {
     this.#clock = clock
     this.#random = config.random
-    this.#leaseTicks = config.leaseTicks
-    this.#leaseMs = config.leaseMs
-    this.#electionTicks = config.electionTicks
+    this.#timing = config.voteGuard.timing
+    const { heartbeatTicks, electionTicks, leaseTicks } = this.#timing
     this.#locality = config.locality ?? nearby
     // Not a spread: one that adds fields gives each copy its own hidden class, which costs 600 bytes per group and slows look-ups.
     this.node = new RawNode(
-      Object.assign({}, config, rules, { extraTicks: (ticks: number) => this.#extraTicks(ticks) }),
+      Object.assign({}, config, rules, {
+        heartbeatTicks,
+        electionTicks,
+        leaseTicks,
+        extraTicks: (ticks: number) => this.#extraTicks(ticks),
+      }),
     )
   }
 
@@ -90,7 +90,11 @@ export class Driver {
    * a data center.
    */
   get slackTicks(): number {
-    return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#locality.roundTripTicks()))
+    return Math.min(slackTicksMax, Math.floor(slackRoundTrips * this.#roundTripTicks))
+  }
+
+  get #roundTripTicks(): number {
+    return this.#locality.roundTripTicks() * this.#timing.ticksPerConfigured
   }
 
   /**
@@ -98,7 +102,8 @@ export class Driver {
    */
   #extraTicks(drawn: number): number {
     if (this.node.role !== 'follower' || !this.#locality.yields()) return this.slackTicks
-    const afterOthers = 2 * this.#electionTicks + Math.max(0, Math.ceil((drawn - this.#electionTicks) / 3))
+    const { electionTicks } = this.#timing
+    const afterOthers = 2 * electionTicks + Math.max(0, Math.ceil((drawn - electionTicks) / 3))
     return afterOthers - drawn + Math.ceil(1.5 * this.slackTicks)
   }
 
@@ -127,7 +132,7 @@ export class Driver {
     this.node.tick()
     if (this.#hurryTicks === undefined || this.isLeader) return false
     // Messages from a dead leader can arrive for a short time. A later one proves that the leader is alive, even if it is slow.
-    const isSettled = isPatient || (++this.#hurrySince > lastWordsTicks && this.#hasHeardLeader)
+    const isSettled = isPatient || (++this.#hurrySince > lastWordsTicks && this.node.hasHeardLeader)
     if (isSettled || this.#hurryTries === 0 || !this.node.promotable) {
       this.#hurryTicks = undefined
       return false
@@ -152,12 +157,12 @@ export class Driver {
     return Math.min(3, this.#hurryElections) * (2 + 2 * this.node.confState.voters.indexOf(id)) - 1 + this.slackTicks
   }
 
-  /** Whether a message from a leader has restarted the vote guard since the previous tick. Valid only right after a tick. */
-  get #hasHeardLeader(): boolean {
-    return this.node.lead !== 0 && this.node.guardTicksLeft >= this.#leaseTicks - 1
-  }
-
   // Reads
+
+  /** The duration of this leader's lease: the configured one, unless a voter has reported a shorter vote guard. */
+  get leaseMs(): number {
+    return Math.min(this.#timing.leaseMs, this.node.shortestGuardMs)
+  }
 
   /** The monotonic clock that the lease uses. */
   now(): number {
@@ -173,11 +178,12 @@ export class Driver {
   /**
    * Starts a ReadIndex round if the lease would otherwise expire before the next tick can renew it. Over a long distance several rounds
    * are in flight, because each round trip uses up part of the lease that it grants.
+   * @param lagTicks  how late the next tick will probably be
    */
-  keepLease(tickMs: number): void {
+  keepLease(lagTicks: number): void {
     const isFar = this.slackTicks > 0
-    const marginMs = tickMs * (2 + (isFar ? this.#locality.roundTripTicks() : 0))
-    const isAsked = isFar ? this.now() - this.#askedAtMs < this.#leaseMs - marginMs : !this.rounds.isEmpty
+    const marginMs = this.#timing.tickMs * (2 + lagTicks + (isFar ? this.#roundTripTicks : 0))
+    const isAsked = isFar ? this.now() - this.#askedAtMs < this.leaseMs - marginMs : !this.rounds.isEmpty
     if (!isAsked && !this.hasLease(marginMs)) this.askQuorum()
   }
 
@@ -199,7 +205,7 @@ export class Driver {
 
   /** Whether the lease lasts for more than `marginMs`. */
   hasLease(marginMs = 0): boolean {
-    return this.#lease.isValid(this.node.term, this.now(), this.#leaseMs - marginMs)
+    return this.#lease.isValid(this.node.term, this.now(), this.leaseMs - marginMs)
   }
 
   /** True if no other leader can have been elected. False once a transfer starts: its target bypasses the vote guard, however late. */

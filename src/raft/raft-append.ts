@@ -12,7 +12,8 @@ import type { ConfState, Message, NodeId, RaftSnapshot } from './types.js'
 export function followLeader(raft: Raft, asked: Message): void {
   raft.electionSince = raft.ticks.now
   raft.lead = asked.from
-  if (raft.strictGuard) raft.guardUntil = raft.ticks.now + raft.leaseTicks
+  raft.timing?.onLeader(asked)
+  raft.restartGuard()
 }
 
 export function handleAppend(raft: Raft, asked: Message): StepResult {
@@ -45,7 +46,7 @@ export function handleHeartbeat(raft: Raft, asked: Message): StepResult {
   raft.log.commitTo(asked.commit)
   const answer = draft(MessageType.HeartbeatResponse, raft.id, asked.from, raft.term)
   answer.context = asked.context
-  raft.post(answer)
+  if (raft.timing?.report(answer) !== false) raft.post(answer)
   return 'ok'
 }
 

@@ -15,10 +15,11 @@ import { appendEntries, broadcastAppend } from './raft-replication.js'
  * - Strict rule: for leaseTicks after a message from any leader, or after startup. Neither a campaign nor forgetting the leader ends it.
  */
 export function guardsVotes(raft: Raft): boolean {
-  if (raft.role === 'leader' || !raft.strictGuard) {
+  if (!raft.strictGuard) {
     return raft.config.checkQuorum && raft.lead !== noNode && raft.electionElapsed < raft.config.electionTicks
   }
-  return raft.guardTicksLeft > 0
+  // A leader refuses until its quorum check fails, however far the extensions of its timer postpone that.
+  return raft.role === 'leader' ? raft.config.checkQuorum : raft.guardTicksLeft > 0
 }
 
 /**

@@ -26,8 +26,8 @@ export function tickLeader(raft: Raft): void {
     raft.leadTransferee = noNode
     if (raft.role === 'leader' && raft.timeoutNowSent && raft.strictGuard) renewTerm(raft)
   }
-  if (raft.role !== 'leader' || raft.ticks.now < raft.heartbeatSince + raft.heartbeatTicks) return
-  raft.heartbeatSince = raft.ticks.now
+  if (raft.role !== 'leader' || raft.ticks.now < raft.heartbeatTick) return
+  raft.heartbeatSince = raft.clockTick
   broadcastHeartbeat(raft)
 }
 
@@ -83,12 +83,17 @@ function withProgress(handle: (raft: Raft, answer: Message, from: Progress) => v
   }
 }
 
+function recordGuard(raft: Raft, answer: Message, from: Progress): void {
+  if (raft.timing?.onResponse(from, answer) === true) raft.reviewTiming()
+}
+
 function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
   from.recentActive = true
   if (answer.reject) {
     onAppendRejected(raft, answer, from)
     return
   }
+  recordGuard(raft, answer, from)
   // A probed follower may acknowledge an index that is already matched. That still shows that it is reachable again.
   const confirmsProbe = from.state === 'probe' && from.match === answer.index
   if (!from.maybeUpdate(answer.index) && !confirmsProbe) return
@@ -132,6 +137,7 @@ function onAppendRejected(raft: Raft, answer: Message, from: Progress): void {
 function onHeartbeatResponse(raft: Raft, answer: Message, from: Progress): void {
   from.recentActive = true
   from.flowPaused = false
+  recordGuard(raft, answer, from)
   // This append also detects lost appends, and returns a probed follower that has caught up to the replicate state.
   if (from.match < raft.log.lastIndex() || from.state === 'probe') sendAppend(raft, from)
   // Writes wait during a transfer. The target may have missed TimeoutNow, or ignored it until it had applied a configuration change.

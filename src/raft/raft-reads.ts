@@ -32,7 +32,7 @@ export function answerRead(raft: Raft, asked: Message): void {
   }
   raft.readOnly.add(asked, raft.log.committed)
   raft.readOnly.acknowledgeOwn(raft.id)
-  if (raft.countsReadRounds) raft.heartbeatSince = raft.ticks.now
+  if (raft.countsReadRounds) raft.heartbeatSince = raft.clockTick
   broadcastHeartbeat(raft)
 }
 

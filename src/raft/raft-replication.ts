@@ -31,6 +31,7 @@ export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean):
   append.logTerm = asTerm(previousTerm)
   append.entries = entries
   append.commit = asIndex(raft.log.committed)
+  if (to.match === 0 || to.awaitsTiming) raft.timing?.announce(append, to)
   raft.post(append)
   to.sentEntries(entries.length, payloadBytes(entries))
   to.sentCommit = raft.log.committed
@@ -91,6 +92,7 @@ export function broadcastHeartbeat(raft: Raft): void {
     const heartbeat = draft(MessageType.Heartbeat, raft.id, progress.id, raft.term)
     heartbeat.commit = asIndex(commit)
     heartbeat.context = context
+    raft.timing?.announce(heartbeat, progress)
     raft.post(heartbeat)
     progress.sentCommit = commit
   }

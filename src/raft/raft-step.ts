@@ -27,18 +27,16 @@ export function tick(raft: Raft): void {
 
 /** The next tick at which tick() has work to do, unless a message arrives first; Infinity if there is none. */
 export function dueTick(raft: Raft): number {
-  if (raft.role === 'leader') {
-    return Math.min(raft.heartbeatSince + raft.heartbeatTicks, raft.electionSince + raft.config.electionTicks)
-  }
-  return raft.promotable() ? raft.electionSince + raft.randomizedElectionTicks : Infinity
+  const since = raft.electionSince + raft.extraTicks
+  if (raft.role === 'leader') return Math.min(raft.heartbeatTick, since + raft.config.electionTicks)
+  return raft.promotable() ? since + raft.randomizedElectionTicks : Infinity
 }
 
 /** Restarts the timers after hibernation, as if no time had passed for the group. */
 export function resume(raft: Raft): void {
-  const { now } = raft.ticks
-  raft.electionSince = now
-  if (raft.role === 'leader') raft.heartbeatSince = now - raft.heartbeatTicks
-  else if (raft.strictGuard && raft.lead !== noNode) raft.guardUntil = now + raft.leaseTicks
+  raft.electionSince = raft.ticks.now
+  if (raft.role === 'leader') raft.heartbeatSince = raft.clockTick - raft.heartbeatTicks
+  else if (raft.lead !== noNode) raft.restartGuard()
 }
 
 /** Handles any message. One from an older term is not processed, and one from a newer term makes this node a follower. */

@@ -4,6 +4,7 @@ import { checkConfig } from './config.js'
 import type { RaftConfig } from './config.js'
 import type { Membership } from './confchange/changer.js'
 import { restoreMembership, sameConfState } from './confchange/restore.js'
+import { GroupTiming } from './group-timing.js'
 import { draft, noNode, promisesDurability, stamped } from './message.js'
 import type { MessageFields } from './message.js'
 import { asIndex } from './numbers.js'
@@ -51,6 +52,7 @@ export class Raft {
   /** Whether the strict vote guard (RaftConfig.leaseTicks) replaces etcd's rule. */
   readonly strictGuard: boolean
   readonly leaseTicks: number
+  readonly timing: GroupTiming | undefined
   readonly maxUncommittedBytes: number
 
   term = 0
@@ -79,6 +81,7 @@ export class Raft {
   readonly #ownTicks: TickCount | undefined
   /** The tick at which the election timer started. On a leader, the timer triggers the next quorum check. */
   electionSince: number
+  /** The `clockTick` of the last heartbeat. */
   heartbeatSince: number
   /** The configured heartbeat interval, unless the caller has lengthened it for an idle leader. */
   heartbeatTicks: number
@@ -89,6 +92,8 @@ export class Raft {
   randomizedElectionTicks = 0
   /** Strict guard only: (pre-)votes are refused before this tick. */
   guardUntil = 0
+  /** The tick of the last message from a leader. */
+  heardLeaderAt = -1
 
   constructor(config: RaftConfig) {
     checkConfig(config)
@@ -97,7 +102,9 @@ export class Raft {
     this.trace = config.trace
     this.#ownTicks = config.ticks === undefined ? new TickCount() : undefined
     this.ticks = config.ticks ?? this.#ownTicks!
-    this.electionSince = this.heartbeatSince = this.ticks.now
+    this.electionSince = this.ticks.now
+    this.heartbeatSince = this.clockTick
+    this.timing = config.voteGuard && new GroupTiming(config.voteGuard)
     this.heartbeatTicks = config.heartbeatTicks
     this.leaseTicks = config.leaseTicks ?? config.electionTicks
     this.strictGuard = config.leaseTicks !== undefined || config.guardVotesAtStart === true
@@ -113,7 +120,8 @@ export class Raft {
     this.#load(hardState)
     if (config.applied > 0) this.log.appliedTo(config.applied, 0)
     this.becomeFollower(this.term, noNode)
-    if (config.guardVotesAtStart === true) this.guardUntil = this.ticks.now + this.leaseTicks
+    const ownTicks = config.guardVotesAtStart === true ? this.leaseTicks : 0
+    this.guardUntil = this.ticks.now + Math.max(ownTicks, config.voteGuard?.earlierTicksLeft ?? 0)
   }
 
   get electionElapsed(): number {
@@ -124,9 +132,33 @@ export class Raft {
     return Math.max(0, this.guardUntil - this.ticks.now)
   }
 
-  /** Whether an election timer of this length has expired, including the caller's extension. */
+  /** The number of ticks by the clock, including those that a late timer missed. */
+  get clockTick(): number {
+    return this.ticks.now + this.ticks.missed
+  }
+  /** On a leader: the tick of the next heartbeat. It comes earlier if the timer after this one would be too late. */
+  get heartbeatTick(): number {
+    const interval = Math.min(this.heartbeatTicks, this.timing?.heartbeatTicksMax ?? this.heartbeatTicks)
+    return this.heartbeatSince + interval - this.ticks.missed - this.ticks.lag
+  }
+  /** The ticks that other members' slower timing adds to the election timer. */
+  get extraTicks(): number {
+    return this.timing?.extraTicks(this.role) ?? 0
+  }
+
+  /** Restarts the vote guard. That never shortens one that is running, which may stem from an earlier process. */
+  restartGuard(): void {
+    if (!this.strictGuard) return
+    this.heardLeaderAt = this.ticks.now
+    this.guardUntil = Math.max(this.guardUntil, this.ticks.now + (this.timing?.guardTicks ?? this.leaseTicks))
+  }
+
+  /**
+   * Whether an election timer of this length has expired, including its extensions. It does not expire with a late tick:
+   * timers run before the input that arrived during a pause is read.
+   */
   hasTimedOut(ticks: number): boolean {
-    const elapsed = this.electionElapsed
+    const elapsed = this.electionElapsed - this.extraTicks - Math.min(1, this.ticks.lag)
     return elapsed >= ticks && elapsed >= ticks + (this.config.extraTicks?.(ticks) ?? 0)
   }
 
@@ -163,7 +195,7 @@ export class Raft {
   acknowledge(leader: NodeId, index: number): void {
     const answer = draft(MessageType.AppendResponse, this.id, leader, this.term)
     answer.index = asIndex(index)
-    this.post(answer)
+    if (leader === this.id || this.timing?.report(answer) !== false) this.post(answer)
   }
 
   /** Queues a complete message for sending. */
@@ -186,6 +218,7 @@ export class Raft {
     assert(this.role !== 'leader', 'a leader does not become candidate')
     this.#reset(this.term + 1)
     this.vote = this.id
+    this.timing?.onCandidate()
     this.#become('candidate')
   }
 
@@ -207,6 +240,7 @@ export class Raft {
     assert(own !== undefined, 'a leader is a member')
     own.becomeReplicate()
     own.recentActive = true
+    this.reviewTiming()
     // The log may hold an unapplied configuration change. Waiting until all of it is applied is cheaper than searching.
     this.pendingConfIndex = this.log.lastIndex()
   }
@@ -222,7 +256,9 @@ export class Raft {
       this.vote = noNode
     }
     this.lead = noNode
-    this.electionSince = this.heartbeatSince = this.ticks.now
+    this.electionSince = this.ticks.now
+    this.heartbeatSince = this.clockTick
+    this.timing?.reset()
     const { electionTicks, random } = this.config
     this.randomizedElectionTicks = electionTicks + random.below(electionTicks)
     this.leadTransferee = noNode
@@ -243,7 +279,12 @@ export class Raft {
     this.readOnly.retain(id => tracker.get(id as NodeId) !== undefined)
     this.trace?.({ kind: 'configuration', configuration: describeTrackerConfig(membership.config) })
     this.isLearner = tracker.get(this.id)?.isLearner === true
+    this.reviewTiming()
     return tracker.confState()
+  }
+
+  reviewTiming(): void {
+    if (this.role === 'leader') this.timing?.review(this.id, this.tracker.members)
   }
 
   /** Whether this node may become leader: it is a voter and is not installing a snapshot. */

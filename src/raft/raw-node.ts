@@ -173,6 +173,14 @@ export class RawNode {
   get guardTicksLeft(): number {
     return this.#raft.guardTicksLeft
   }
+  /** Whether a message from a leader arrived since the previous tick. Valid only right after a tick, and with leaseTicks. */
+  get hasHeardLeader(): boolean {
+    return this.#raft.lead !== noNode && this.#raft.ticks.now - this.#raft.heardLeaderAt <= 1
+  }
+  /** On a leader: the longest lease that all vote guards reported in this term protect; Infinity if there are none. */
+  get shortestGuardMs(): number {
+    return this.#raft.timing?.shortestGuardMs ?? Infinity
+  }
   /** The index of an accepted snapshot that is not durable yet, or 0. */
   get pendingSnapshotIndex(): LogIndex {
     return asIndex(this.#raft.log.unstable.snapshot?.meta.index ?? 0)

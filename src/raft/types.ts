@@ -106,3 +106,10 @@ export interface RaftStorage {
   /** A snapshot for the follower `to`, or 'temporarilyUnavailable' while one is being prepared. */
   snapshot(requestIndex: LogIndex, to: NodeId): RaftSnapshot | 'temporarilyUnavailable'
 }
+
+/** The durable record of a VoteGuard. */
+export interface GuardRecord {
+  /** The record as an earlier process left it; undefined if there is none. */
+  readonly stored: Uint8Array | undefined
+  write(bytes: Uint8Array, onDurable: () => void): void
+}

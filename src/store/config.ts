@@ -1,3 +1,4 @@
+import { driftShare } from '../raft/timing.js'
 import type { StoreConfig } from './api.js'
 
 const mebibyte = 1 << 20
@@ -48,9 +49,6 @@ export const defaultStoreConfig: StoreConfig = {
 }
 
 const mayBeZero = ['reserveDiskBytes', 'lazyAppendMs', 'groupCommitMs', 'groupCommitMargin', 'consistencyCheckMs']
-
-/** The margin for clock drift between two stores, assumed below 5 %. The lease also omits one tick, because the first may be short. */
-const driftShare = 0.95
 
 /** @returns a message for each invalid setting, naming the fields; empty if the configuration is valid */
 export function validateStoreConfig(config: StoreConfig): readonly string[] {

@@ -5,8 +5,12 @@ import { Histogram } from '../common/histogram.js'
 import type { PeerId, RegionId, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
 import { TrafficMeter } from '../common/traffic.js'
+import { guardRecordIn } from '../engine/api.js'
 import type { Engine, RaftLog } from '../engine/api.js'
+import { raftTiming } from '../raft/timing.js'
+import type { RaftTiming } from '../raft/timing.js'
 import type { Entry } from '../raft/types.js'
+import { VoteGuard } from '../raft/vote-guard.js'
 import { crc32c } from '../wire/crc32c.js'
 import { hasFeature } from '../wire/features.js'
 import type { Feature } from '../wire/features.js'
@@ -29,9 +33,13 @@ import { Reclaimer } from './gc/reclaimer.js'
 import { RegionTable } from './region-table.js'
 import { SafePoint } from './gc/safe-point.js'
 import { Timetable } from './peer/timetable.js'
+import type { Lateness } from './peer/timetable.js'
 import { CompactionBacklog } from './write/compaction-backlog.js'
 import { GroupCommit } from './write/group-commit.js'
 import { WriteLedger } from './write/write-ledger.js'
+
+/** A timer that is late by 0.4 ticks counts as one tick late. */
+const lagRounding = 0.6
 
 /** Counters since the process started, for /metrics. */
 export interface StoreCounters {
@@ -95,6 +103,9 @@ export function readOf<T>(shared: Pick<StoreShared, 'onReadFailed'>, regionId: R
 export class StoreShared {
   readonly env: Env
   readonly config: StoreConfig
+  /** Use it, not `config`, to convert the timetable's ticks. */
+  readonly timing: RaftTiming
+  readonly voteGuard: VoteGuard
   readonly engine: Engine
   readonly log: RaftLog
   /** The store's peers, by region id. Add them with `adopt`. */
@@ -191,6 +202,8 @@ export class StoreShared {
     this.ttlClock = deps.ttlClock ?? localTtlClock(deps.env)
     this.engine = deps.engine
     this.log = deps.raftLog
+    this.timing = raftTiming({ ...deps.config, electionTicks: deps.config.electionTicksMin })
+    this.voteGuard = new VoteGuard(deps.env, this.timing, guardRecordIn(this.log))
     this.checksum = deps.checksum ?? ((bytes, before) => crc32c(bytes, 0, bytes.length, before))
     const { engine, evaluator, diskTimes } = deps
     this.traffic = new TrafficMeter(deps.env.clock.monotonicMs())
@@ -267,17 +280,27 @@ export class StoreShared {
    * Runs ticks while any replica has a timer running.
    * @param tick  returns true to request another tick regardless
    */
-  tickWhileNeeded(tick: () => boolean): void {
+  tickWhileNeeded(tick: (lateness: Lateness) => boolean): void {
+    const { clock } = this.env
+    const { tickMs } = this.timing
     let isTicking = false
+    /** The time up to which ticks have been counted or reported as missed. */
+    let countedMs = 0
     const next = (): void => {
-      this.later(this.config.tickMs, () => {
-        isTicking = tick() || !this.timetable.isEmpty
+      const dueMs = clock.monotonicMs() + tickMs
+      this.later(tickMs, () => {
+        const nowMs = clock.monotonicMs()
+        const missed = Math.max(0, Math.floor((nowMs - countedMs) / tickMs) - 1)
+        const lag = Math.floor((nowMs - dueMs) / tickMs + lagRounding)
+        countedMs += (1 + missed) * tickMs
+        isTicking = tick({ missed, lag }) || !this.timetable.isEmpty
         if (isTicking) next()
       })
     }
     this.#onTicksNeeded = () => {
       if (isTicking) return
       isTicking = true
+      countedMs = clock.monotonicMs()
       next()
     }
     this.#onTicksNeeded()

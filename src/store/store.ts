@@ -106,6 +106,7 @@ class Store implements StoreApi {
       config: deps.config,
       ledger: shared.ledger,
       ticks: shared.timetable.ticks,
+      voteGuard: shared.voteGuard,
       busy: shared.busy,
       leaderChoice: shared.leaderChoice,
       ttlClock: shared.ttlClock,

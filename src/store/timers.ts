@@ -11,6 +11,7 @@ import { lookAtLatency } from './heartbeat/load-report.js'
 import type { HandOver } from './peer/hand-over.js'
 import { PeerTicks } from './peer/peer-ticks.js'
 import type { TickPorts } from './peer/peer-ticks.js'
+import type { Lateness } from './peer/timetable.js'
 import type { LoadSplits } from './split/load-splits.js'
 import type { SplitChecker } from './split/split-checker.js'
 import type { WritePressure } from './write/write-pressure.js'
@@ -47,7 +48,10 @@ export class StoreTimers {
   /** Starts the timers, and sends the first store heartbeat. They run until the store stops. */
   start(): void {
     const { shared, sweeper, versions, splitChecker, loads, heartbeats } = this.#ports
-    shared.tickWhileNeeded(() => this.#tick())
+    shared.voteGuard.start(run => {
+      shared.guarded(run)
+    })
+    shared.tickWhileNeeded(lateness => this.#tick(lateness))
     this.#every('logGcTickMs', () => {
       this.#logGc.run()
     })
@@ -97,14 +101,14 @@ export class StoreTimers {
   }
 
   /** @returns whether another tick is needed even if no replica is due */
-  #tick(): boolean {
+  #tick(lateness: Lateness): boolean {
     const { shared, turn, pressure } = this.#ports
     if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
       const stats = shared.engine.stats()
       pressure.look(turn.pump.pendingBytes, stats)
       shared.backlog.update(stats)
     }
-    this.#ticks.next()
+    this.#ticks.next(lateness)
     return pressure.refusal !== undefined
   }
 

@@ -421,6 +421,8 @@ t.test(
     const leaveIndex = stores.infoOn(2, 1)!.lastIndex + 3
     stores.keeps = ({ message }) => message.type === MessageType.AppendResponse && message.index >= leaveIndex
     stores.runOperator(stores.change(1, [3], [1]), () => stores.infoOn(1, 1)!.lastIndex === leaveIndex)
+    // Let the entry become durable on store 2, so that it survives the restart.
+    stores.world.runFor(10)
     // Store 1 leads next, commits that, and tells nobody; nor does anybody get its last write.
     stores.keeps = ({ from, message: { type, commit, entries } }) =>
       from.storeId !== 1

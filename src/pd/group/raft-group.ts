@@ -4,14 +4,16 @@ import type { Env, Timer } from '../../common/env.js'
 import { logIndex, peerId, storeId, term } from '../../common/ids.js'
 import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import type { PeerRef } from '../../common/region.js'
-import { LogStateKind } from '../../engine/api.js'
+import { guardRecordIn, LogStateKind } from '../../engine/api.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
 import type { ConfChangeSingle } from '../../raft/confchange/conf-change.js'
 import { localAppendThread, localApplyThread } from '../../raft/message.js'
 import { Driver } from '../../raft/driver.js'
 import type { RawNode, ReadState } from '../../raft/raw-node.js'
+import { raftTiming } from '../../raft/timing.js'
 import { EntryType, MessageType } from '../../raft/types.js'
 import type { Entry, Message, RaftSnapshot } from '../../raft/types.js'
+import { VoteGuard } from '../../raft/vote-guard.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import type { RaftGroupDependencies, RaftGroupStatus } from './group-ports.js'
 import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from './raft-storage.js'
@@ -51,6 +53,7 @@ export class RaftGroup {
   readonly #deps: RaftGroupDependencies
   readonly #env: Env
   readonly #storage: PdRaftStorage
+  readonly #voteGuard: VoteGuard
   readonly #driver: Driver
   readonly #node: RawNode
   #applied: LogIndex = logIndex(0)
@@ -94,9 +97,11 @@ export class RaftGroup {
   #resignedTerm: Term | undefined
 
   constructor(deps: RaftGroupDependencies) {
-    this.#deps = deps
+    const timing = raftTiming(deps.config)
+    this.#deps = { ...deps, config: { ...deps.config, ...timing } }
+    this.#voteGuard = new VoteGuard(deps.env, timing, guardRecordIn(deps.raftLog))
     this.#env = deps.env
-    const { config, memberId } = deps
+    const { memberId } = deps
     this.#storage = new PdRaftStorage(deps.raftLog, deps.founderIds.map(peerId), () => this.#record())
     const record = this.#storage.loadRecord()
     if (record !== undefined) {
@@ -106,8 +111,6 @@ export class RaftGroup {
     }
     this.#driver = new Driver(this.#env.clock, {
       id: peerId(memberId),
-      electionTicks: config.electionTicks,
-      heartbeatTicks: config.heartbeatTicks,
       storage: this.#storage,
       applied: this.#applied,
       maxSizePerMessage: mebibyte,
@@ -117,8 +120,7 @@ export class RaftGroup {
       maxInflightBytes: 0,
       random: this.#env.random,
       forwardProposals: true,
-      leaseTicks: config.leaseTicks,
-      leaseMs: config.leaseMs,
+      voteGuard: this.#voteGuard,
       guardVotesAtStart: true,
       locality: deps.locality,
     })
@@ -275,6 +277,9 @@ export class RaftGroup {
   }
 
   start(): void {
+    this.#voteGuard.start(run => {
+      this.#guarded(run)
+    })
     if (this.#isSole) this.#node.campaign()
     else this.#campaignSoon(5)
     this.#tickedAtMs = this.#driver.now()

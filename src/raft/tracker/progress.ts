@@ -37,6 +37,10 @@ export class Progress {
   isLearner = false
   /** The highest commit index sent. It decreases when an append is lost or rejected. */
   sentCommit = 0
+  /** The shortest vote guard that the follower has reported in this term; 0 if it has reported none. */
+  guardMs = 0
+  /** Whether the follower waits for the leader to confirm its report. */
+  awaitsTiming = false
   inflights: Inflights
 
   constructor(id: NodeId, next: number, limits: ProgressLimits) {
@@ -55,6 +59,7 @@ export class Progress {
     copy.flowPaused = this.flowPaused
     copy.isLearner = this.isLearner
     copy.sentCommit = this.sentCommit
+    copy.guardMs = this.guardMs
     copy.inflights = this.inflights
     return copy
   }
@@ -67,7 +72,7 @@ export class Progress {
     this.pendingSnapshot = 0
     this.recentActive = false
     this.flowPaused = this.isWithheld = false
-    this.sentCommit = 0
+    this.sentCommit = this.guardMs = 0
     this.inflights.reset()
   }
 

@@ -190,10 +190,10 @@ export class Lifecycle {
     if (peer === undefined || peer.isLeader || peer.isAsleep) return
     const {
       timetable: { ticks },
-      config,
+      timing,
     } = this.#shared
     const sinceTick = Math.max(peer.heardTick, this.#checkedTicks.get(peer) ?? -Infinity)
-    if ((ticks.now - sinceTick) * config.tickMs < storeLimits.obstacleMs) return
+    if ((ticks.now - sinceTick) * timing.tickMs < storeLimits.obstacleMs) return
     this.#checkedTicks.set(peer, ticks.now)
     this.checkMembership(peer)
   }

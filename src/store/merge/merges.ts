@@ -100,7 +100,7 @@ export class Merges {
   /** Blocks proposals until all replicas have the whole log. A replica can then lack only PrepareMerge, which CommitMerge includes. */
   #freeze(source: Peer, target: RegionId, epoch: Epoch, done: Begun): void {
     const { shared } = this.#ports
-    const deadlineMs = this.#nowMs + storeLimits.mergeFreezeMsMax + source.driver.slackTicks * shared.config.tickMs
+    const deadlineMs = this.#nowMs + storeLimits.mergeFreezeMsMax + source.driver.slackTicks * shared.timing.tickMs
     source.isFreezing = true
     const look = (): void => {
       const mistake = this.#mistake(source, target, epoch)

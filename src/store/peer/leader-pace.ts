@@ -1,11 +1,13 @@
 import type { Driver } from '../../raft/driver.js'
+import type { Ticks } from '../../raft/ticks.js'
+import type { VoteGuard } from '../../raft/vote-guard.js'
 import { busyPercentMin } from '../../wire/schedule-messages.js'
-import type { StoreConfig } from '../api.js'
 import { storeLimits } from '../config.js'
 import type { BusyWatch } from '../health/busy-watch.js'
 
 export interface PaceContext {
-  readonly config: StoreConfig
+  readonly voteGuard: VoteGuard
+  readonly ticks: Ticks
   readonly busy: Pick<BusyWatch, 'percent'>
 }
 
@@ -53,10 +55,9 @@ export class LeaderPace {
     const isStreaming = node.defersCommits && node.committed > this.#seenCommit
     this.#seenIndex = node.lastIndex
     this.#seenCommit = node.committed
-    const { heartbeatTicks, leaseTicks, tickMs } = this.#context.config
-    // The longer heartbeat interval is still short enough to keep the voters' vote guards active.
+    const { heartbeatTicks, idleHeartbeatTicks } = this.#context.voteGuard.timing
     const isSlow = this.#isQuiet || isStreaming || isRenewing
-    node.setHeartbeatTicks(isSlow ? Math.max(heartbeatTicks, leaseTicks - 2) : heartbeatTicks, isRenewing)
-    if (isRead && node.leadTransferee === 0) driver.keepLease(tickMs)
+    node.setHeartbeatTicks(isSlow ? idleHeartbeatTicks : heartbeatTicks, isRenewing)
+    if (isRead && node.leadTransferee === 0) driver.keepLease(this.#context.ticks.lag)
   }
 }

@@ -6,6 +6,7 @@ import type { Peer } from './peer.js'
 import type { Quarantine } from '../health/quarantine.js'
 import type { RegionHeartbeats } from '../heartbeat/region-heartbeats.js'
 import type { StoreShared } from '../shared.js'
+import type { Lateness } from './timetable.js'
 import type { Turn } from '../turn.js'
 
 export interface TickPorts {
@@ -25,13 +26,13 @@ export class PeerTicks {
     this.#ports = ports
   }
 
-  next(): void {
+  next(lateness: Lateness): void {
     const { env, timetable, elections } = this.#ports.shared
     const now = env.clock.monotonicMs()
     elections.admit(timetable.ticks.now)
     timetable.next(peer => {
       this.#look(peer, now)
-    })
+    }, lateness)
   }
 
   #look(peer: Peer, now: number): void {

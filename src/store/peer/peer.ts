@@ -9,11 +9,10 @@ import type { RaftLog } from '../../engine/api.js'
 import { Driver } from '../../raft/driver.js'
 import type { Locality } from '../../raft/driver.js'
 import type { RawNode } from '../../raft/raw-node.js'
-import type { Ticks } from '../../raft/ticks.js'
 import { MessageType } from '../../raft/types.js'
 import type { Entry, HardState, Message, NodeId, RaftSnapshot } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
-import type { TtlClock } from '../api.js'
+import type { StoreConfig, TtlClock } from '../api.js'
 import type { ApplyWork, ReplicaState } from '../apply/applier.js'
 import { ApplyDeferral } from '../apply/apply-deferral.js'
 import { AwaitingReads } from '../read/awaiting-reads.js'
@@ -52,7 +51,7 @@ export interface PeerContext extends PaceContext {
   readonly log: RaftLog
   readonly ledger: WriteLedger
   readonly backlog: CompactionBacklog<Peer>
-  readonly ticks: Ticks
+  readonly config: StoreConfig
   readonly ttlClock: TtlClock
   readonly leaderChoice: LeaderChoice
   /** Called when enough was written to the region that its size should be checked. */
@@ -171,8 +170,6 @@ export class Peer implements Locality {
     )
     this.driver = new Driver(env.clock, {
       id: start.self.peerId,
-      electionTicks: config.electionTicksMin,
-      heartbeatTicks: config.heartbeatTicks,
       storage,
       applied: start.state?.appliedIndex ?? logIndex(0),
       maxSizePerMessage: config.raftMessageBytesMax,
@@ -183,8 +180,7 @@ export class Peer implements Locality {
       random: env.random,
       ticks: context.ticks,
       forwardProposals: false,
-      leaseTicks: config.leaseTicks,
-      leaseMs: config.leaseMs,
+      voteGuard: context.voteGuard,
       guardVotesAtStart: start.guardVotes,
       locality: this,
     })
@@ -297,7 +293,7 @@ export class Peer implements Locality {
   }
 
   get #staleTick(): number {
-    return this.heardTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.config.tickMs)
+    return this.heardTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.voteGuard.timing.tickMs)
   }
   /** Whether the peer has had no leader for so long that it may have been removed without noticing. */
   get isStale(): boolean {

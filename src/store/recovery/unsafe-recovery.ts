@@ -92,7 +92,7 @@ export class UnsafeRecovery {
   }
 
   #hasLeader({ isLeader, isAsleep, heardTick }: Peer): boolean {
-    return isLeader || isAsleep || this.#shared.timetable.ticks.now - heardTick < this.#shared.config.electionTicksMin
+    return isLeader || isAsleep || this.#shared.timetable.ticks.now - heardTick < this.#shared.timing.electionTicks
   }
 
   readonly carryOut: RpcHandler<'Salvage'> = (step, respond) => {

@@ -27,7 +27,11 @@ function sleeping(t: Test, regions = keys): StoreCluster {
   return cluster
 }
 
-const terms = (cluster: StoreCluster): number[] => cluster.machines[0]!.store!.peers(0).map(({ term }) => term)
+const terms = ({ machines }: StoreCluster): number[] =>
+  machines
+    .find(({ store }) => store !== undefined)!
+    .store!.peers(0)
+    .map(({ term }) => term)
 
 t.test('an idle region costs nothing, sends nothing, and serves the next request', t => {
   const cluster = sleeping(t)
@@ -77,9 +81,9 @@ t.test('a dead store wakes the regions that it led, and they have other leaders 
   )
   cluster.world.runFor(20_000)
   t.equal(asleep(cluster), 0, 'who misses a member does not sleep')
+  const before = terms(cluster)
   cluster.start(dead)
   cluster.link()
-  const before = terms(cluster)
   t.ok(fallAsleep(cluster, 33, 30_000), 'all sleep again when it is back')
   t.same(terms(cluster), before, 'its return costs no election')
   t.same(cluster.fatal, [])

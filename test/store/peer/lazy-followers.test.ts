@@ -156,6 +156,13 @@ t.test('entries leave the log cache when they are applied, and on the leader whe
 
 t.test('a healthy follower is not demoted for being last with an entry that both were sent at once', async t => {
   const stores = new Stores(3)
+  // Deliver in order, as a connection does. Otherwise a reordered append delays the eager follower by chance.
+  stores.keeps = envelope => {
+    stores.world.at(stores.world.nowMs + 0.7, () => {
+      stores.on(envelope.to.storeId).store!.onRaft(envelope)
+    })
+    return true
+  }
   // Every thirteenth write reaches the limit of withheld bytes.
   for (let at = 0; at < 2_000; at++) stores.mustPut('k', 'v'.repeat(20 << 10))
   t.equal(stores.on(1).store!.metrics()['raft_followers_demoted_total'], 0)
