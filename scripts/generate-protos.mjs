@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// src/gateway/protos/*.proto → src/gateway/generated/: a type for each message, and the definitions that the codec works by.
+// src/gateway/protos/*.proto → src/gateway/generated/: a type for each message, the definitions that the codec works by, and
+// the field numbers that the fast path reads and writes.
 //   node scripts/generate-protos.mjs            writes them
 //   node scripts/generate-protos.mjs --check    fails when they are not what the texts give
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -72,6 +73,11 @@ const lined = ({ nested }, depth = 1) => Object.entries(nested).map(([name, item
   return `${' '.repeat(depth)}${JSON.stringify(name)}: ${isPackage ? `{ "nested": {\n${lined(item, depth + 1)}\n${' '.repeat(depth)}} }` : JSON.stringify(item)}`
 }).join(',\n')
 files.set('definitions.ts', `// Written by scripts/generate-protos.mjs.\nexport const definitions: object = { "nested": {\n${lined(root.toJSON())}\n} }\n`)
+
+const numbered = packages.filter(one => ['kvrpcpb', 'metapb', 'tikvpb'].includes(one.name)).flatMap(one => one.items)
+  .filter(item => item instanceof protobuf.Type && item.fieldsArray.length > 0)
+  .map(type => `export const ${flatNameOf(type)} = { ${type.fieldsArray.map(({ name, id }) => `${name}: ${id}`).join(', ')} } as const\n`)
+files.set('field-numbers.ts', `// Written by scripts/generate-protos.mjs: the field numbers of kvrpcpb, metapb and tikvpb.\n${numbered.join('')}`)
 
 if (process.argv.includes('--check')) {
   const wrong = [...files].filter(([name, text]) => !existsSync(join(target, name)) || readFileSync(join(target, name), 'utf8') !== text)

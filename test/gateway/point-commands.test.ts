@@ -1,4 +1,4 @@
-/** The fast path of a batch must ask the store the same, and respond the same, as the general path of a unary call. */
+/** The fast path of a batch must send the store the same requests, and respond the same, as the general path of a unary call. */
 import t from 'tap'
 import type { ServerError } from '../../src/common/errors.js'
 import { storeId } from '../../src/common/ids.js'
@@ -8,11 +8,11 @@ import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
 import type { BatchCommandsResponse, BatchedRequest } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
-import { pointRequestOf } from '../../src/gateway/kv/point-requests.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
+import { isFast } from './fast-path.js'
 import { fieldsOf, text } from './message-text.js'
 import { framed, listen, RawGrpc, testEnv } from './raw-grpc.js'
 
@@ -24,7 +24,6 @@ const value = Buffer.from('value')
 const statistics = { processedVersions: 1, processedVersionsSize: 2, totalVersions: 3 }
 const found = { value, rows: PackedRows.of([{ key: value, value }]), errors: [], commitTs: [], statistics }
 const missing = { ...found, value: undefined, rows: PackedRows.of([]) }
-const undetermined = err<ServerError>({ kind: 'Undetermined', reason: 'test' })
 const results = [
   ok(found),
   ok(found),
@@ -32,7 +31,7 @@ const results = [
   ok({ ...missing, errors: [{ kind: 'Abort', reason: 'test', startTs: 1n, detail: '' }] }),
   err<ServerError>({ kind: 'StaleCommand' }),
   err<ServerError>({ kind: 'InvalidArgument', reason: 'test' }),
-  undetermined,
+  err<ServerError>({ kind: 'Undetermined', reason: 'test' }),
 ]
 const oddContexts = [
   { priority: 1 },
@@ -70,9 +69,9 @@ const oddContexts = [
 for (const api of [undefined, '1', '1ttl'] as const) {
   await t.test(`key view ${api ?? '2'}`, async t => {
     let result: unknown
-    let asked: string[] = []
+    let received: string[] = []
     const handler = (request: unknown, respond: (result: never) => void, rpc: unknown): void => {
-      asked.push(text([request, rpc]))
+      received.push(text([request, rpc]))
       respond(result as never)
     }
     const handlers: RpcHandlers = { RawGet: handler, RawPut: handler, KvGet: handler }
@@ -111,26 +110,25 @@ for (const api of [undefined, '1', '1ttl'] as const) {
         ...mostly<object>({}, { cf: 'write' }, { ttl: 5n }, { needCommitTs: true }),
       }
       result = pick(results)
-      asked = []
+      received = []
       const [unary] = (await client.call(method.path, framed(method.request.encode(request as Sent<unknown>)))).messages
-      const expected = [unary && method.response.decode(unary), asked[0], asked.length]
-      asked = []
+      const expected = [unary && method.response.decode(unary), received[0], received.length]
+      received = []
       const command = codecOf<BatchedRequest>('tikvpb.BatchedRequest').encode({ [cmd]: request })
-      if (pointRequestOf(command) !== undefined) recognized++
+      if (isFast(command, api)) recognized++
       const batch = codecOf('tikvpb.BatchCommandsRequest').encode({
         requests: [{ [cmd]: request }],
         requestIds: [1n],
       } as Sent<unknown>)
       const [message] = (await client.call('/tikvpb.Tikv/BatchCommands', framed(batch))).messages
       const [response] = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse').decode(message!).responses
-      // Only a write that may have happened must not be repeated.
-      const mayRepeat = cmd !== 'RawPut' || !((result as { ok: boolean }).ok || result === undetermined)
       // Another cluster's id fails a unary call with a status, and a command of a batch with a final error.
       const isForeign = response![cmd]?.regionError?.message.includes('this is cluster') === true
-      const actual = [isForeign ? undefined : response![cmd], asked[0], mayRepeat ? new Set(asked).size : asked.length]
+      const actual = [isForeign ? undefined : response![cmd], received[0], received.length]
       if (text(fieldsOf(actual)) !== text(fieldsOf(expected))) differences.push({ request, expected, actual })
     }
     t.same(differences.slice(0, 2), [])
-    t.ok(recognized > 125, `the fast path parsed ${recognized} commands`)
+    // With TTL every command takes the general path.
+    t.ok(api === '1ttl' ? recognized === 0 : recognized > 125, `the fast path ran ${recognized} commands`)
   })
 }

@@ -1,4 +1,4 @@
-/** The transactional fast path of a batch must ask the store the same, and respond the same, as the general path of a unary call. */
+/** The transactional fast path of a batch must send the store the same requests, and respond the same, as the general path of a unary call. */
 import t from 'tap'
 import type { ServerError } from '../../src/common/errors.js'
 import { storeId } from '../../src/common/ids.js'
@@ -8,11 +8,13 @@ import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
 import type { BatchCommandsResponse, BatchedRequest } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
-import { storeServices } from '../../src/gateway/kv/store-services.js'
+import { FastReader, unusual } from '../../src/gateway/kv/fast-reader.js'
 import { TxnRequest } from '../../src/gateway/kv/txn-requests.js'
+import { storeServices } from '../../src/gateway/kv/store-services.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
+import { isFast } from './fast-path.js'
 import { fieldsOf, text } from './message-text.js'
 import { framed, listen, RawGrpc, testEnv } from './raw-grpc.js'
 
@@ -73,7 +75,7 @@ const requests = {
     lockTtl: wide(),
     forUpdateTs: wide(),
     isFirstLock: flag(),
-    waitTimeout: pick([-1n, 0n, 50n]),
+    waitTimeout: pick([-1n, 0n, 50n, 5_000n]),
     returnValues: flag(),
     minCommitTs: wide(),
     checkExistence: flag(),
@@ -95,6 +97,8 @@ const oddContexts = [
   { apiVersion: 2 },
   { peer: { id: 8n, storeId: 2n } },
   { maxExecutionDurationMs: 20n },
+  { resourceGroupTag: Buffer.from('tag') },
+  { resourceGroupTag: Buffer.alloc(513) },
 ]
 const failures = [
   err<ServerError>({ kind: 'StaleCommand' }),
@@ -135,11 +139,11 @@ function respond({ keys = [] }: { keys?: readonly Uint8Array[] }, seed: number, 
 
 for (const api of [undefined, '1'] as const) {
   await t.test(`key view ${api ?? '2'}`, async t => {
-    const { env, clock } = testEnv()
+    const { env, clock, errors } = testEnv()
     let seed = 0
-    let asked: { waitMs?: number }[] = []
+    let received: object[] = []
     const handler = (request: object, done: (result: never) => void): void => {
-      asked.push(request)
+      received.push(request)
       done(respond(request, seed, 'waitMs' in request) as never)
     }
     const handlers: RpcHandlers = {
@@ -164,7 +168,8 @@ for (const api of [undefined, '1'] as const) {
       ),
     )
     const differences: string[] = []
-    let askedOnce = 0
+    const fast: string[] = []
+    let ranOnce = 0
     for (; seed < rounds(120, 10_000); seed++, clock.nowMs++) {
       const cmd = pick(['BatchGet', 'Commit', 'BatchRollback', 'Prewrite', 'PessimisticLock'] as const)
       const method = methodsOf('tikvpb.Tikv').find(({ name }) => name === `Kv${cmd}`)!
@@ -175,25 +180,19 @@ for (const api of [undefined, '1'] as const) {
         apiVersion: api ? 0 : 2,
       }
       const request = { context: { ...context, ...pick([{}, {}, pick(oddContexts)]) }, ...requests[cmd]() }
-      asked = []
+      received = []
       const [unary] = (await client.call(method.path, framed(method.request.encode(request as Sent<unknown>)))).messages
-      const general = asked
-      asked = []
+      const general = received
+      received = []
       const batch = codecOf('tikvpb.BatchCommandsRequest').encode({
         requests: [{ [cmd]: request }],
         requestIds: [1n],
       } as Sent<unknown>)
       const [message] = (await client.call('/tikvpb.Tikv/BatchCommands', framed(batch))).messages
       const [response] = codecOf<BatchCommandsResponse>('tikvpb.BatchCommandsResponse').decode(message!).responses
-      // The fast path asks once, without waiting for locks. If that fails, the general path's requests follow.
-      const isFast =
-        asked.length === 1 &&
-        text(asked[0]) === text({ ...general[0], ...(cmd === 'PessimisticLock' && { waitMs: 0 }) })
-      const isGeneral =
-        text(asked.slice(asked.length - general.length)) === text(general) &&
-        asked.length <= Math.min(1, general.length) + general.length
-      if (isFast && general.length === 1) askedOnce++
-      else if (!isGeneral) differences.push(`${cmd} asked ${text(asked)}, not ${text(general)}`)
+      if (general.length === 1 && received.length === 1) ranOnce++
+      if (text(received) !== text(general)) differences.push(`${cmd} sent ${text(received)}, not ${text(general)}`)
+      if (isFast(codecOf<BatchedRequest>('tikvpb.BatchedRequest').encode({ [cmd]: request }), api)) fast.push(cmd)
       const [actual, expected] = [
         text(fieldsOf(response![cmd])),
         text(fieldsOf(unary && method.response.decode(unary))),
@@ -201,7 +200,10 @@ for (const api of [undefined, '1'] as const) {
       if (actual !== expected) differences.push(`${cmd} ${text(request)} responded ${actual}, not ${expected}`)
     }
     t.same(differences.slice(0, 2), [])
-    t.ok(askedOnce > 75, `${askedOnce} commands took one request`)
+    t.same(errors, [])
+    t.ok(ranOnce > 75, `${ranOnce} commands took one request`)
+    t.ok(fast.length > 60, `the fast path ran ${fast.length} commands`)
+    t.same(new Set(fast.sort()), new Set(Object.keys(requests).sort()))
   })
 }
 
@@ -215,8 +217,11 @@ t.test('usual commands are parsed, and truncated ones are not', async t => {
   const encode = (command: object): Buffer => codecOf<BatchedRequest>('tikvpb.BatchedRequest').encode(command)
   const isParsed = (bytes: Uint8Array): boolean => {
     try {
-      return TxnRequest.parse(bytes, one => one) !== undefined
-    } catch {
+      const reader = new FastReader(bytes)
+      const command = reader.small() >>> 3
+      return reader.end() === bytes.length && TxnRequest.parse(command, reader, one => one) !== undefined
+    } catch (error) {
+      if (error !== unusual) throw error
       return false
     }
   }

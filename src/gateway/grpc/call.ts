@@ -171,12 +171,16 @@ export function decoded<Message>(codec: { decode(bytes: Uint8Array): Message }, 
   }
 }
 
-/** Any exception but a CallError is a bug: it is logged, and fails only this call. */
-export function statusOf(env: Env, call: string, error: unknown): CallError {
-  if (error instanceof CallError) return error
+export function logBug(env: Env, call: string, error: unknown): void {
   env.log('error', 'gateway.call-failed', {
     call,
     reason: error instanceof Error ? (error.stack ?? error.message) : String(error),
   })
+}
+
+/** Any exception but a CallError is a bug: it is logged, and fails only this call. */
+export function statusOf(env: Env, call: string, error: unknown): CallError {
+  if (error instanceof CallError) return error
+  logBug(env, call, error)
   return new CallError(Status.INTERNAL, `a bug: ${error instanceof Error ? error.message : String(error)}`)
 }

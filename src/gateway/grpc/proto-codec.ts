@@ -16,22 +16,35 @@ const signedOf = (bits: Wide): bigint => BigInt.asIntN(64, unsignedOf(bits))
 const word = new BigUint64Array(1)
 const halves = new Uint32Array(word.buffer)
 
+/**
+ * Reads a 64-bit varint and moves `pos` behind it. It allocates one bigint, where the library's method needs four.
+ * @returns undefined if the varint is cut off, or longer than 10 bytes
+ */
+export function readUint64(reader: {
+  readonly buf: Uint8Array
+  readonly len: number
+  pos: number
+}): bigint | undefined {
+  const { buf, len } = reader
+  let [low, high] = [0, 0]
+  for (let at = reader.pos, shift = 0; at < len && shift < 64; shift += 7) {
+    const byte = buf[at++]!
+    if (shift < 32) low |= (byte & 0x7f) << shift
+    if (shift >= 28) high |= shift === 28 ? (byte & 0x7f) >> 4 : (byte & 0x7f) << (shift - 32)
+    if (byte >= 0x80) continue
+    reader.pos = at
+    halves[0] = low
+    halves[1] = high
+    return word[0]
+  }
+  return undefined
+}
+
 export class WideReader extends protobuf.Reader {
-  /** Allocates one bigint, where the library's method needs four. */
   override uint64(): Wide {
-    const { buf, len } = this
-    let [low, high] = [0, 0]
-    for (let at = this.pos, shift = 0; at < len && shift < 64; shift += 7) {
-      const byte = buf[at++]!
-      if (shift < 32) low |= (byte & 0x7f) << shift
-      if (shift >= 28) high |= shift === 28 ? (byte & 0x7f) >> 4 : (byte & 0x7f) << (shift - 32)
-      if (byte >= 0x80) continue
-      this.pos = at
-      halves[0] = low
-      halves[1] = high
-      return word[0] as unknown as Wide
-    }
-    throw new RangeError(`the varint at byte ${this.pos} is cut off, or longer than 10 bytes`)
+    const value = readUint64(this)
+    if (value === undefined) throw new RangeError(`the varint at byte ${this.pos} is cut off, or longer than 10 bytes`)
+    return value as unknown as Wide
   }
 
   override int64(): Wide {

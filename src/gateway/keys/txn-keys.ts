@@ -63,6 +63,10 @@ export function deleteEndOf(start: Uint8Array, end: Uint8Array): Uint8Array {
 export const inBatches = (keys: readonly Uint8Array[], run: RunBatch<Uint8Array>): Promise<readonly KeyError[]> =>
   inSizedBatches(keys, key => key.length, run)
 
+/** Whether `inBatches` would run these keys as one batch. */
+export const fitsOneBatch = (keys: readonly Uint8Array[]): boolean =>
+  keys.length <= limits.batchKeysMax && keys.reduce((bytes, key) => bytes + key.length, 0) <= batchBytesMax
+
 type RunBatch<Item> = (items: readonly Item[]) => Promise<{ readonly errors: readonly KeyError[] }>
 
 /** Runs items in batches that are limited by count and by size. An item above the size limit gets a batch of its own. */

@@ -1,4 +1,4 @@
-import { compareBytes, concatBytes, emptyBytes } from '../../common/bytes.js'
+import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import { decodeBytes, encodeBytes } from '../../common/memcomparable.js'
 import { ceilWireKey, keyspaceMax, sharedSpace, spaceEnd, wireKey } from '../../rawkv/codec.js'
 import type * as metapb from '../generated/metapb.js'
@@ -38,7 +38,14 @@ export class BareKeys {
     return key.length === 0 ? this.#behind : encode(key)
   }
 
-  readonly raw = (key: Uint8Array): Uint8Array => concatBytes(this.#prefix, key)
+  // Hot path: measure changes with client-go raw get. For a prefix this short, a loop is faster than concatBytes.
+  readonly raw = (key: Uint8Array): Uint8Array => {
+    const prefix = this.#prefix
+    const stored = new Uint8Array(prefix.length + key.length)
+    for (let at = 0; at < prefix.length; at++) stored[at] = prefix[at]!
+    stored.set(key, prefix.length)
+    return stored
+  }
   readonly rawOut = (key: Uint8Array): Uint8Array => key.subarray(this.#prefix.length)
   readonly txn = (key: Uint8Array): Uint8Array => this.raw(encodeBytes(key))
   readonly txnOut = (key: Uint8Array): Uint8Array => decodeBytes(this.rawOut(key))?.plain ?? this.rawOut(key)

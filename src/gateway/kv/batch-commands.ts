@@ -9,7 +9,7 @@ import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls
 import { codecOf, firstFieldOf } from '../grpc/proto-codec.js'
 import { counting } from '../grpc/value-count.js'
 import { largeRequests } from './large-requests.js'
-import type { PointCommands } from './point-commands.js'
+import type { FastPath } from './fast-path.js'
 import { inRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
@@ -68,10 +68,10 @@ const requestBytesMax = 32 << 20
 /** The size of the buffer in which the addon delivers input. */
 const chunkBytesMax = 128 << 10
 
-export const batchCommands = (env: Env, commands: Commands, points?: PointCommands): EncodedHandler => ({
+export const batchCommands = (env: Env, commands: Commands, fastPath?: FastPath): EncodedHandler => ({
   messageBytesMax: batchBytesMax,
   serve: stream => {
-    stream.receive(new BatchStream(env, commands, points, stream))
+    stream.receive(new BatchStream(env, commands, fastPath, stream))
   },
 })
 
@@ -88,7 +88,7 @@ interface Answer {
 class BatchStream implements MessageReceiver {
   readonly #env: Env
   readonly #commands: Commands
-  readonly #points: PointCommands | undefined
+  readonly #fastPath: FastPath | undefined
   readonly #stream: MessageStream
   /** Commands whose response has not been sent. */
   #running = 0
@@ -101,10 +101,10 @@ class BatchStream implements MessageReceiver {
   #isFlushDue = false
   #isHalfClosed = false
 
-  constructor(env: Env, commands: Commands, points: PointCommands | undefined, stream: MessageStream) {
+  constructor(env: Env, commands: Commands, fastPath: FastPath | undefined, stream: MessageStream) {
     this.#env = env
     this.#commands = commands
-    this.#points = points
+    this.#fastPath = fastPath
     this.#stream = stream
   }
 
@@ -169,8 +169,8 @@ class BatchStream implements MessageReceiver {
     }
     // The fast path serves RawPut without a role check, so read-only clients must not use it.
     const mayWrite = call.identity?.role !== 'read-only'
-    if (this.#points === undefined || bytes.length > limits.frameBytesMax || !mayWrite) done(undefined)
-    else this.#points.run(bytes, caller, done)
+    if (this.#fastPath === undefined || bytes.length > limits.frameBytesMax || !mayWrite) done(undefined)
+    else this.#fastPath.run(bytes, caller, done)
   }
 
   /** An invalid command gets a final error. Otherwise the response is empty, which clients treat as a failed RPC of unknown outcome. */

@@ -1,8 +1,10 @@
+import * as fields from '../generated/field-numbers.js'
 import type { BatchCommandsResponse, BatchedResponse, UnsupportedResponse } from '../generated/tikvpb.js'
 import { BackwardWriter } from '../grpc/backward-writer.js'
 import { CallError, decoded, Status } from '../grpc/call.js'
 import { codecOf, WideReader } from '../grpc/proto-codec.js'
 import type { Sent } from '../grpc/proto-codec.js'
+import { delimited, varint } from './fast-reader.js'
 import { inRegionError } from './store-calls.js'
 
 /** Commands in one BatchCommands message. client-go sends at most `max-batch-size`, 128 by default. */
@@ -17,8 +19,12 @@ export interface UnparsedCommand {
   readonly bytes: Uint8Array
 }
 
-/** Field number and wire type of a message's `requests` or `responses`, and of `request_ids` packed and unpacked. */
-const tags = { request: (1 << 3) | 2, response: (1 << 3) | 2, ids: (2 << 3) | 2, id: 2 << 3 }
+/** The tags of a message's `requests`, and of its `request_ids` packed and unpacked. */
+const tags = {
+  request: delimited(fields.BatchCommandsRequest.requests),
+  ids: delimited(fields.BatchCommandsRequest.requestIds),
+  id: varint(fields.BatchCommandsRequest.requestIds),
+}
 
 /**
  * Splits a BatchCommandsRequest into its commands without parsing them. A message can be far larger than any command, and parsing
@@ -96,7 +102,7 @@ export function encodeAnswers(
   const parts = all.map(response => (isDeclared(response) ? encodeDeclared([response]) : response))
   const writer = new BackwardWriter(parts.reduce((sum, part) => sum + part.length + varintBytes, varintBytes))
   for (let at = answers.length - 1; at >= 0; at--) writer.varint(answers[at]!.id)
-  writer.wrap(tags.ids >>> 3, writer.bytesMax)
+  writer.wrap(fields.BatchCommandsResponse.requestIds, writer.bytesMax)
   for (let at = parts.length - 1; at >= 0; at--) writer.encoded(parts[at]!)
   return writer.written
 }
@@ -118,6 +124,6 @@ export function undeclaredResponse(command: Uint8Array): CommandResponse {
   )
   const writer = new BackwardWriter(refusal.length + 2 * varintBytes)
   writer.item(tag >>> 3, refusal)
-  writer.wrap(tags.response >>> 3, writer.bytesMax)
+  writer.wrap(fields.BatchCommandsResponse.responses, writer.bytesMax)
   return writer.written
 }

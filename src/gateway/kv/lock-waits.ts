@@ -13,10 +13,8 @@ import type { StoreCalls } from './store-calls.js'
 const tagBytesMax = 512
 
 /** The tag that a lock wait is reported with. A longer one is dropped, because a part of it could not be decoded. */
-export const waitTagOf = (context: kvrpcpb.Context | undefined): Uint8Array | undefined => {
-  const tag = context?.resourceGroupTag
-  return tag !== undefined && tag.length > 0 && tag.length <= tagBytesMax ? Uint8Array.from(tag) : undefined
-}
+export const waitTagOf = (resourceGroupTag: Uint8Array): Uint8Array | undefined =>
+  resourceGroupTag.length > 0 && resourceGroupTag.length <= tagBytesMax ? resourceGroupTag : undefined
 
 /** A ListLockWaits request for all waits. The store applies its own limits. */
 const everything = { queuesMax: 2 ** 31, waitersMax: 2 ** 31 }

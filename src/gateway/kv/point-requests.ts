@@ -1,116 +1,185 @@
 /**
- * Parses the most frequent batch commands straight into the store's requests. Only the common shape is recognized: any field that
- * could change the meaning of a request, and anything unknown or malformed, leaves the command to the general path.
+ * Parses the most frequent batch commands straight into the store's requests. Only the common shape is recognized: any
+ * field that could change the meaning of a request, and anything unknown or malformed, leaves the command to the general
+ * path. The functions then return undefined or false, or throw `unusual`.
  */
 import { emptyBytes } from '../../common/bytes.js'
 import type { PeerId, RegionId, Ts } from '../../common/ids.js'
+import type { ReadAt } from '../../mvcc/read.js'
 import type { RequestContext } from '../../wire/messages.js'
+import {
+  BatchedRequest,
+  Context,
+  GetRequest,
+  Peer,
+  RawGetRequest,
+  RawPutRequest,
+  RegionEpoch,
+} from '../generated/field-numbers.js'
 import { CommandPri } from '../generated/kvrpcpb.js'
-import { WideReader } from '../grpc/proto-codec.js'
+import { delimited, giveUp, varint } from './fast-reader.js'
+import type { FastReader } from './fast-reader.js'
 import { timeoutMsOf } from './store-calls.js'
 
-/** The fields of a kvrpcpb.Context that address a request to a store and a region. */
-export interface Addressee {
+/** The fields of a kvrpcpb.Context that the fast path uses. */
+export interface ParsedContext {
   context: RequestContext | undefined
   storeId: number
   clusterId: bigint
   apiVersion: number
   isRetry: boolean
+  /** The position of the value of `resource_group_tag`, or 0. Only a lock request reads it. */
+  resourceGroupTagAt: number
 }
 
-export interface PointRequest extends Addressee {
+export interface PointRequest extends ParsedContext {
   cmd: 'RawGet' | 'RawPut' | 'Get'
   key: Uint8Array
   value: Uint8Array
   version: Ts
 }
 
-const varint = (field: number): number => field << 3
-const delimited = (field: number): number => (field << 3) | 2
-
-const commands = new Map<number, PointRequest['cmd']>([
-  [delimited(1), 'Get'],
-  [delimited(13), 'RawGet'],
-  [delimited(15), 'RawPut'],
-])
-/** Fields of kvrpcpb.Context on which no command of the fast path depends: hints, diagnostics and the name of the keyspace. */
-const hints = new Set([
-  ...[8, 9, 10, 11, 16, 19, 27, 29, 32, 33, 37].map(varint),
-  ...[18, 23, 24, 28, 31, 34, 36].map(delimited),
-])
-
-/** @param bytes  a tikvpb.BatchedRequest */
-// Hot path: measure changes with client-go raw get.
-export function pointRequestOf(bytes: Uint8Array): PointRequest | undefined {
-  const reader = new WideReader(bytes)
-  try {
-    const cmd = commands.get(reader.uint32())
-    if (cmd === undefined || endOf(reader) !== reader.len) return undefined
-    const request: PointRequest = {
-      cmd,
-      context: undefined,
-      storeId: 0,
-      clusterId: 0n,
-      apiVersion: 0,
-      isRetry: false,
-      key: emptyBytes,
-      value: emptyBytes,
-      version: 0n as Ts,
-    }
-    while (reader.pos < reader.len) {
-      const tag = reader.uint32()
-      if (tag === delimited(1) && request.context === undefined) {
-        if (!readContext(reader, request)) return undefined
-      } else if (tag === delimited(2)) request.key = reader.bytes()
-      else if (tag === delimited(3) && cmd === 'RawPut') request.value = reader.bytes()
-      else if (tag === varint(3) && cmd === 'Get') request.version = reader.uint64() as unknown as Ts
-      else return undefined
-    }
-    return reader.pos === reader.len ? request : undefined
-  } catch {
-    return undefined
-  }
+/** Computed once: V8 does not fold imported constants. */
+const tags = {
+  value: delimited(RawPutRequest.value),
+  version: varint(GetRequest.version),
+  regionId: varint(Context.regionId),
+  regionEpoch: delimited(Context.regionEpoch),
+  peer: delimited(Context.peer),
+  maxExecutionDurationMs: varint(Context.maxExecutionDurationMs),
+  isRetryRequest: varint(Context.isRetryRequest),
+  apiVersion: varint(Context.apiVersion),
+  clusterId: varint(Context.clusterId),
+  resourceGroupTag: delimited(Context.resourceGroupTag),
+  priority: varint(Context.priority),
+  confVer: varint(RegionEpoch.confVer),
+  epochVersion: varint(RegionEpoch.version),
+  peerId: varint(Peer.id),
+  storeId: varint(Peer.storeId),
 }
 
-const endOf = (reader: WideReader): number => reader.uint32() + reader.pos
+/** The point commands by their field numbers in a batch, with the tags of their common fields. */
+const commands: Readonly<
+  Record<number, { readonly cmd: PointRequest['cmd']; readonly context: number; readonly key: number }>
+> = {
+  [BatchedRequest.Get]: { cmd: 'Get', context: delimited(GetRequest.context), key: delimited(GetRequest.key) },
+  [BatchedRequest.RawGet]: {
+    cmd: 'RawGet',
+    context: delimited(RawGetRequest.context),
+    key: delimited(RawGetRequest.key),
+  },
+  [BatchedRequest.RawPut]: {
+    cmd: 'RawPut',
+    context: delimited(RawPutRequest.context),
+    key: delimited(RawPutRequest.key),
+  },
+}
+
+/** Fields of kvrpcpb.Context on which no command of the fast path depends: hints, diagnostics and the keyspace. */
+const hints = [
+  varint(Context.notFillCache),
+  varint(Context.syncLog),
+  varint(Context.recordTimeStat),
+  varint(Context.recordScanStat),
+  varint(Context.taskId),
+  varint(Context.diskFullOpt),
+  varint(Context.busyThresholdMs),
+  varint(Context.requestOrigin),
+  varint(Context.keyspaceId),
+  varint(Context.bucketsVersion),
+  varint(Context.traceControlFlags),
+  delimited(Context.traceContext),
+  delimited(Context.requestSource),
+  delimited(Context.resourceControlContext),
+  delimited(Context.keyspaceName),
+  delimited(Context.sourceStmt),
+  delimited(Context.traceId),
+]
+/** Indexed by tag, which is faster than a Set. */
+const isHint = Array.from({ length: Math.max(...hints) + 1 }, (_, tag) => hints.includes(tag))
+
+const noLocks: readonly Ts[] = []
+
+/** The only kind of read that the fast path makes: snapshot isolation, on the leader. */
+export const snapshotAt = (ts: Ts): ReadAt => ({
+  ts,
+  isolation: 'SI',
+  resolvedLocks: noLocks,
+  committedLocks: noLocks,
+  isReplicaRead: false,
+  needCommitTs: false,
+})
+
+/** @param command  a field number of tikvpb.BatchedRequest */
+export const isPointCommand = (command: number): boolean => commands[command] !== undefined
+
+/** @param command  a point command @param reader  at the start of its message */
+// Hot path: measure changes with client-go raw get.
+export function pointRequestOf(command: number, reader: FastReader): PointRequest | undefined {
+  const fields = commands[command]!
+  const { cmd } = fields
+  const request: PointRequest = {
+    cmd,
+    context: undefined,
+    storeId: 0,
+    clusterId: 0n,
+    apiVersion: 0,
+    isRetry: false,
+    resourceGroupTagAt: 0,
+    key: emptyBytes,
+    value: emptyBytes,
+    version: 0n as Ts,
+  }
+  while (reader.pos < reader.len) {
+    const tag = reader.small()
+    if (tag === fields.context && request.context === undefined) {
+      if (!readContext(reader, request)) return undefined
+    } else if (tag === fields.key) request.key = reader.bytes()
+    else if (tag === tags.value && cmd === 'RawPut') request.value = reader.bytes()
+    else if (tag === tags.version && cmd === 'Get') request.version = reader.uint64() as Ts
+    else return undefined
+  }
+  return request
+}
 
 /** Reads a 64-bit id. One that is not a safe integer becomes 0, as in StoreCalls. */
-function idOf(reader: WideReader): number {
-  const id = Number(reader.wide())
+function idOf(reader: FastReader): number {
+  const id = reader.number()
   return Number.isSafeInteger(id) ? id : 0
 }
 
-/** The two ids of a metapb.RegionEpoch or metapb.Peer. */
-function readPair(reader: WideReader): readonly [number, number] | undefined {
+/** Reads a message that has only the ids with these two tags. */
+function readPair(reader: FastReader, first: number, second: number): readonly [number, number] {
   const pair: [number, number] = [0, 0]
-  const end = endOf(reader)
+  const end = reader.end()
   while (reader.pos < end) {
-    const tag = reader.uint32()
-    if (tag !== varint(1) && tag !== varint(2)) return undefined
-    pair[(tag >>> 3) - 1] = idOf(reader)
+    const tag = reader.small()
+    pair[tag === first ? 0 : tag === second ? 1 : giveUp()] = idOf(reader)
   }
-  return reader.pos === end ? pair : undefined
+  return reader.pos === end ? pair : giveUp()
 }
 
 /** @returns false: the context is unusual */
-export function readContext(reader: WideReader, request: Addressee): boolean {
+export function readContext(reader: FastReader, request: ParsedContext): boolean {
   let regionId = 0
-  let askedMs = 0
+  let requestedMs = 0
   let epoch: readonly [number, number] | undefined
   let peer: readonly [number, number] | undefined
-  const end = endOf(reader)
+  const end = reader.end()
   while (reader.pos < end) {
-    const tag = reader.uint32()
-    if (tag === varint(1)) regionId = idOf(reader)
-    else if (tag === delimited(2)) epoch = readPair(reader)
-    else if (tag === delimited(3)) peer = readPair(reader)
-    else if (tag === varint(14)) askedMs = Number(reader.wide())
-    else if (tag === varint(20)) request.isRetry = reader.bool()
-    else if (tag === varint(21)) request.apiVersion = reader.int32()
-    else if (tag === varint(35)) request.clusterId = reader.uint64() as unknown as bigint
-    else if (hints.has(tag)) reader.skipType(tag & 7)
-    else if (tag !== varint(6) || reader.int32() !== CommandPri.High) return false
-    if ((tag === delimited(2) && epoch === undefined) || (tag === delimited(3) && peer === undefined)) return false
+    const tag = reader.small()
+    if (tag === tags.regionId) regionId = idOf(reader)
+    else if (tag === tags.regionEpoch) epoch = readPair(reader, tags.confVer, tags.epochVersion)
+    else if (tag === tags.peer) peer = readPair(reader, tags.peerId, tags.storeId)
+    else if (tag === tags.maxExecutionDurationMs) requestedMs = reader.number()
+    else if (tag === tags.isRetryRequest) request.isRetry = reader.small() !== 0
+    else if (tag === tags.apiVersion) request.apiVersion = reader.small()
+    else if (tag === tags.clusterId) request.clusterId = reader.uint64()
+    else if (tag === tags.resourceGroupTag) {
+      request.resourceGroupTagAt = reader.pos
+      reader.skip(tag)
+    } else if (isHint[tag] === true) reader.skip(tag)
+    else if (tag !== tags.priority || reader.small() !== CommandPri.High) return false
   }
   if (reader.pos !== end || epoch === undefined || peer === undefined) return false
   request.storeId = peer[1]
@@ -118,7 +187,7 @@ export function readContext(reader: WideReader, request: Addressee): boolean {
     regionId: regionId as RegionId,
     peerId: peer[0] as PeerId,
     epoch: { confVer: epoch[0], version: epoch[1] },
-    timeoutMs: timeoutMsOf(askedMs),
+    timeoutMs: timeoutMsOf(requestedMs),
     extras: undefined,
   }
   return true

@@ -86,6 +86,7 @@ function extrasOf(context: kvrpcpb.Context | undefined): RequestExtras | undefin
 /** Calls this store's request handlers in process. A rejected request throws Refused, which ends the command. */
 export class StoreCalls {
   readonly #options: StoreCallsOptions
+  readonly #handedOver = new WeakMap<Caller, { readonly name: RpcName; readonly result: RpcResult<RpcName> }>()
 
   constructor(options: StoreCallsOptions) {
     this.#options = options
@@ -148,7 +149,7 @@ export class StoreCalls {
     const rpc = rpcOf(caller)
     const busyUntilMs = this.#nowMs + busyMsMax
     for (;;) {
-      const result = await this.#once(name, request, rpc)
+      const result = this.#takeHandedOver(name, caller) ?? (await this.#once(name, request, rpc))
       if (result.ok) {
         checkTimestamp((result.value as { readonly errors?: readonly KeyError[] }).errors?.[0])
         return result.value
@@ -163,6 +164,20 @@ export class StoreCalls {
       if (this.#nowMs + waitMs > busyUntilMs) throw new Refused(error)
       await this.pause(waitMs)
     }
+  }
+
+  /** Keeps the result of a request that the fast path has run. The command's first request gets it instead of running. */
+  handOver<N extends RpcName>(caller: Caller, name: N, result: RpcResult<N>): void {
+    this.#handedOver.set(caller, { name, result })
+  }
+
+  #takeHandedOver<N extends RpcName>(name: N, caller: Caller): RpcResult<N> | undefined {
+    const first = this.#handedOver.get(caller)
+    if (first === undefined) return undefined
+    this.#handedOver.delete(caller)
+    if (first.name !== name)
+      throw new Error(`the fast path ran ${first.name}, but the general path starts with ${name}`)
+    return first.result as RpcResult<N>
   }
 
   pause(ms: number): Promise<void> {

@@ -17,7 +17,7 @@ import { withLargeBatches } from './large-batches.js'
 import { largeRequests } from './large-requests.js'
 import { lockWaitCommands } from './lock-waits.js'
 import { mvccCommands } from './mvcc-commands.js'
-import { PointCommands } from './point-commands.js'
+import { FastPath } from './fast-path.js'
 import type { DestroyRange } from './range-deletes.js'
 import { rangeDeletes } from './range-deletes.js'
 import { refuse, Refused, regionErrorOut } from './region-errors.js'
@@ -53,7 +53,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
   const running = new RunningRequests(requestBytesMax)
   const commands = bounded(checkedCommands(mapped, calls), running)
-  const points = new PointCommands(options, running)
+  const fastPath = new FastPath(options, calls, running)
   const server = new GrpcServer(env, {
     oversizedBytesMax: (batchBytesMax * 4) / 3,
     forwardTo: storeAddresses,
@@ -62,7 +62,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   server.add<TikvService>(
     'tikvpb.Tikv',
     commands,
-    { BatchCommands: batchCommands(env, commands, points) },
+    { BatchCommands: batchCommands(env, commands, fastPath) },
     largeRequests,
   )
   if (options.imports !== undefined) addImportService(server, env, calls, options.imports)

@@ -7,40 +7,111 @@ import type { Ts } from '../../common/ids.js'
 import { limits } from '../../common/limits.js'
 import type { Mutation } from '../../mvcc/commands.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
+import {
+  BatchedRequest,
+  BatchGetRequest as BatchGet,
+  BatchRollbackRequest as Rollback,
+  CommitRequest as Commit,
+  ForUpdateTSConstraint as Constraint,
+  Mutation as MutationFields,
+  PessimisticLockRequest as Lock,
+  PrewriteRequest as Prewrite,
+} from '../generated/field-numbers.js'
 import { Op } from '../generated/kvrpcpb.js'
-import { WideReader } from '../grpc/proto-codec.js'
-import { readContext } from './point-requests.js'
-import type { Addressee } from './point-requests.js'
-import { assertionLevels, assertions, ops, pessimisticActions } from './txn-writing.js'
-
-/** The transactional commands of the fast path, by their field numbers in tikvpb.BatchedRequest and BatchedResponse. */
-export const TxnCommand = { Prewrite: 3, Commit: 4, BatchGet: 7, BatchRollback: 8, PessimisticLock: 23 } as const
-export type TxnCommand = (typeof TxnCommand)[keyof typeof TxnCommand]
+import { fitsOneBatch } from '../keys/txn-keys.js'
+import { delimited, giveUp, varint } from './fast-reader.js'
+import type { FastReader } from './fast-reader.js'
+import { waitTagOf } from './lock-waits.js'
+import { readContext, snapshotAt } from './point-requests.js'
+import type { ParsedContext } from './point-requests.js'
+import { assertionLevels, assertions, ops, pessimisticActions, waitMsOf } from './txn-writing.js'
 
 /** The stored form of a client's key, or undefined if the fast path does not serve that key. */
 export type StoredKey = (key: Uint8Array, apiVersion: number) => Uint8Array | undefined
 
-/** As bit sets of field numbers: the 64-bit numbers of each command, and its booleans and enums. */
-const bits = (...fields: readonly number[]): number => fields.reduce((set, field) => set | (1 << field), 0)
-const shapes = new Map<
-  number,
-  { readonly wide: number; readonly small: number; readonly keys: number; readonly primary: number }
->([
-  [TxnCommand.Prewrite, { wide: bits(4, 5, 8, 9, 10, 14), small: bits(6, 11, 13, 15), keys: 12, primary: 3 }],
-  [TxnCommand.Commit, { wide: bits(2, 4), small: bits(6, 8), keys: 3, primary: 7 }],
-  [TxnCommand.BatchGet, { wide: bits(3), small: 0, keys: 2, primary: -1 }],
-  [TxnCommand.BatchRollback, { wide: bits(2), small: 0, keys: 3, primary: -1 }],
-  [TxnCommand.PessimisticLock, { wide: bits(4, 5, 6, 8, 11), small: bits(7, 10, 12, 13, 14), keys: -1, primary: 3 }],
-])
-
-const [varint, delimited] = [0, 2]
-const noLocks: readonly Ts[] = []
-
-/** Thrown to leave a command to the general path. */
-const unusual = new Error('not a command for the fast path')
-const giveUp = (): never => {
-  throw unusual
+/** Computed once: V8 does not fold imported constants. */
+const tags = {
+  op: varint(MutationFields.op),
+  key: delimited(MutationFields.key),
+  value: delimited(MutationFields.value),
+  assertion: varint(MutationFields.assertion),
+  pessimisticActions: varint(Prewrite.pessimisticActions),
+  packedActions: delimited(Prewrite.pessimisticActions),
+  forUpdateTsConstraints: delimited(Prewrite.forUpdateTsConstraints),
+  index: varint(Constraint.index),
+  expectedForUpdateTs: varint(Constraint.expectedForUpdateTs),
 }
+
+/** Scalar fields are kept in an array of this length, by field number. One with a higher number is unusual. */
+const scalarsMax = 16
+/** A template to copy. Its first item is a bigint, so that V8 need not convert the copy when one is stored. */
+const noScalars = Array.from({ length: scalarsMax }, (_, field): bigint | number => (field === 0 ? 0n : 0))
+const int64Max = (1n << 63n) - 1n
+
+/** The fields of a command. */
+interface Shape {
+  /** The 64-bit numbers, as a bit set of field numbers. */
+  readonly wide: number
+  /** The booleans and enums, likewise. */
+  readonly small: number
+  /** The tags of the other fields. -1: the command has no such field. */
+  readonly context: number
+  readonly keys: number
+  readonly primary: number
+  readonly mutations: number
+}
+
+const bits = (...fields: readonly number[]): number => fields.reduce((set, field) => set | (1 << field), 0)
+
+/** The transactional commands of the fast path, by their field numbers in a batch. */
+const shapes = new Map<number, Shape>()
+shapes.set(BatchedRequest.Prewrite, {
+  wide: bits(
+    Prewrite.startVersion,
+    Prewrite.lockTtl,
+    Prewrite.txnSize,
+    Prewrite.forUpdateTs,
+    Prewrite.minCommitTs,
+    Prewrite.maxCommitTs,
+  ),
+  small: bits(Prewrite.skipConstraintCheck, Prewrite.useAsyncCommit, Prewrite.tryOnePc, Prewrite.assertionLevel),
+  context: delimited(Prewrite.context),
+  keys: delimited(Prewrite.secondaries),
+  primary: delimited(Prewrite.primaryLock),
+  mutations: delimited(Prewrite.mutations),
+})
+shapes.set(BatchedRequest.Commit, {
+  wide: bits(Commit.startVersion, Commit.commitVersion),
+  small: bits(Commit.commitRole, Commit.useAsyncCommit),
+  context: delimited(Commit.context),
+  keys: delimited(Commit.keys),
+  primary: delimited(Commit.primaryKey),
+  mutations: -1,
+})
+shapes.set(BatchedRequest.BatchGet, {
+  wide: bits(BatchGet.version),
+  small: 0,
+  context: delimited(BatchGet.context),
+  keys: delimited(BatchGet.keys),
+  primary: -1,
+  mutations: -1,
+})
+shapes.set(BatchedRequest.BatchRollback, {
+  wide: bits(Rollback.startVersion),
+  small: 0,
+  context: delimited(Rollback.context),
+  keys: delimited(Rollback.keys),
+  primary: -1,
+  mutations: -1,
+})
+shapes.set(BatchedRequest.PessimisticLock, {
+  wide: bits(Lock.startVersion, Lock.lockTtl, Lock.forUpdateTs, Lock.waitTimeout, Lock.minCommitTs),
+  small: bits(Lock.isFirstLock, Lock.returnValues, Lock.checkExistence, Lock.lockOnlyIfExists, Lock.wakeUpMode),
+  context: delimited(Lock.context),
+  keys: -1,
+  primary: delimited(Lock.primaryLock),
+  mutations: delimited(Lock.mutations),
+})
 
 interface ParsedMutation {
   op: number
@@ -49,80 +120,83 @@ interface ParsedMutation {
   assertion: number
 }
 
-/** A parsed command. Its methods build the request of that command, and throw if the general path has to handle it. */
+/** A parsed command. Its methods build the request of that command, and throw `unusual` if the general path has to handle it. */
 // Hot path: measure changes with client-go transactions.
-export class TxnRequest implements Addressee {
+export class TxnRequest implements ParsedContext {
   context: RequestContext | undefined
   storeId = 0
   clusterId = 0n
   apiVersion = 0
   isRetry = false
+  resourceGroupTagAt = 0
   /** The keys of a BatchGet, Commit or BatchRollback, or the secondaries of a Prewrite, as the client sent them. */
   readonly keys: Uint8Array[] = []
   readonly #mutations: ParsedMutation[] = []
   readonly #actions: number[] = []
-  readonly #scalars = new Array<bigint | number>(16).fill(0)
+  readonly #scalars = noScalars.slice()
   #expected: Map<number, Ts> | undefined
   #primary = emptyBytes
-  readonly #reader: WideReader
-  readonly #buffer: ArrayBufferLike
+  readonly #reader: FastReader
   readonly #storedKey: StoredKey
 
   private constructor(
-    readonly command: TxnCommand,
-    reader: WideReader,
+    readonly command: number,
+    reader: FastReader,
     storedKey: StoredKey,
   ) {
     this.#reader = reader
-    this.#buffer = reader.buf.buffer
     this.#storedKey = storedKey
   }
 
-  /** @param bytes  a tikvpb.BatchedRequest @throws if it is malformed or unusual */
-  static parse(bytes: Uint8Array, storedKey: StoredKey): TxnRequest | undefined {
-    const reader = new WideReader(bytes)
-    const tag = reader.uint32()
-    const shape = shapes.get(tag >>> 3)
-    if (shape === undefined || (tag & 7) !== delimited || reader.uint32() + reader.pos !== reader.len) return undefined
-    const request = new TxnRequest((tag >>> 3) as TxnCommand, reader, storedKey)
+  /**
+   * @param command  a field number of tikvpb.BatchedRequest
+   * @param reader  at the start of that field's message
+   * @throws `unusual`
+   */
+  static parse(command: number, reader: FastReader, storedKey: StoredKey): TxnRequest | undefined {
+    const shape = shapes.get(command)
+    if (shape === undefined) return undefined
+    const request = new TxnRequest(command, reader, storedKey)
     while (reader.pos < reader.len) {
-      const next = reader.uint32()
-      const field = next >>> 3
-      if ((next & 7) === varint && field < 16 && (shape.wide & (1 << field)) !== 0)
-        request.#scalars[field] = request.#wide()
-      else if ((next & 7) === varint && field < 16 && (shape.small & (1 << field)) !== 0)
-        request.#scalars[field] = reader.uint32()
-      else if ((next & 7) !== delimited) request.#readAction(next)
-      else if (field === shape.keys) request.keys.push(request.#bytes())
-      else if (field === shape.primary) request.#primary = request.#bytes()
-      else request.#readMessage(field)
-      if (request.keys.length + request.#mutations.length > limits.batchKeysMax) giveUp()
+      const tag = reader.small()
+      const field = tag >>> 3
+      const scalarBit = (tag & 7) === 0 && field < scalarsMax ? 1 << field : 0
+      if ((shape.wide & scalarBit) !== 0) request.#scalars[field] = reader.uint64()
+      else if ((shape.small & scalarBit) !== 0) request.#scalars[field] = reader.small()
+      else if (tag === shape.keys) request.keys.push(reader.bytes())
+      else if (tag === shape.primary) request.#primary = reader.bytes()
+      else if (tag === shape.mutations) request.#readMutation()
+      else if (tag === shape.context && request.context === undefined) {
+        if (!readContext(reader, request)) return undefined
+      } else if (command === BatchedRequest.Prewrite) request.#readPessimisticCheck(tag)
+      else return undefined
+      if (request.keys.length + request.#mutations.length > limits.batchKeysMax) return undefined
     }
-    return reader.pos === reader.len ? request : undefined
+    return request
   }
 
   batchGet(): Requests['KvGet'] {
-    const at = {
-      ts: this.#ts(3),
-      isolation: 'SI',
-      resolvedLocks: noLocks,
-      committedLocks: noLocks,
-      isReplicaRead: false,
-      needCommitTs: false,
-    } as const
-    return { context: this.context!, at, keys: this.#storedKeys() }
+    return { context: this.context!, at: snapshotAt(this.#ts(BatchGet.version)), keys: this.#storedKeys() }
   }
 
   commit(): Requests['KvCommit'] {
-    return { context: this.context!, keys: this.#storedKeys(), startTs: this.#ts(2), commitTs: this.#ts(4) }
+    return {
+      context: this.context!,
+      keys: this.#storedKeys(),
+      startTs: this.#ts(Commit.startVersion),
+      commitTs: this.#ts(Commit.commitVersion),
+    }
   }
 
   rollback(): Requests['KvBatchRollback'] {
-    return { context: this.context!, startTs: this.#ts(2), keys: this.#storedKeys() }
+    const keys = this.#storedKeys()
+    // The general path sends a larger rollback in several requests.
+    if (!fitsOneBatch(keys)) giveUp()
+    return { context: this.context!, startTs: this.#ts(Rollback.startVersion), keys }
   }
 
   prewrite(): Requests['KvPrewrite'] {
-    const forUpdateTs = this.#ts(9)
+    const forUpdateTs = this.#ts(Prewrite.forUpdateTs)
     const hasActions = forUpdateTs !== 0n && this.#actions.length > 0
     const expected = forUpdateTs === 0n ? undefined : this.#expected
     if (expected !== undefined) for (const index of expected.keys()) if (index >= this.#mutations.length) giveUp()
@@ -140,28 +214,25 @@ export class TxnRequest implements Addressee {
       context: this.context!,
       primary: this.#stored(this.#primary),
       mutations,
-      startTs: this.#ts(4),
+      startTs: this.#ts(Prewrite.startVersion),
       forUpdateTs,
-      minCommitTs: this.#ts(10),
-      maxCommitTs: this.#ts(14),
-      lockTtl: this.#ts(5),
-      txnSize: this.#ts(8),
-      tryOnePc: this.#isSet(13),
-      skipConstraintCheck: this.#isSet(6),
-      secondaries: this.#isSet(11) ? this.#storedKeys() : undefined,
+      minCommitTs: this.#ts(Prewrite.minCommitTs),
+      maxCommitTs: this.#ts(Prewrite.maxCommitTs),
+      lockTtl: this.#ts(Prewrite.lockTtl),
+      txnSize: this.#ts(Prewrite.txnSize),
+      tryOnePc: this.#isSet(Prewrite.tryOnePc),
+      skipConstraintCheck: this.#isSet(Prewrite.skipConstraintCheck),
+      secondaries: this.#isSet(Prewrite.useAsyncCommit) ? this.#storedKeys() : undefined,
       isRetryRequest: this.isRetry,
-      assertionLevel: assertionLevels[this.#scalars[15] as number] ?? giveUp(),
+      assertionLevel: assertionLevels[this.#scalars[Prewrite.assertionLevel] as number] ?? giveUp(),
       generation: 0n,
       txnSource: 0n,
     }
   }
 
-  /**
-   * Builds a pessimistic lock request that does not wait. If a key is locked, the general path runs the command again with the client's
-   * wait.
-   */
   lock(): Requests['KvPessimisticLock'] {
-    if (this.#scalars[14]! > 1) giveUp()
+    if (this.#scalars[Lock.wakeUpMode]! > 1) giveUp()
+    const waitTimeout = this.#ts(Lock.waitTimeout)
     const keys = this.#mutations.map(({ op, key, assertion }) => ({
       key: op < Op.SharedLock ? this.#stored(key) : giveUp(),
       shouldNotExist: (assertions[assertion] ?? giveUp()) === 'NotExist',
@@ -169,16 +240,18 @@ export class TxnRequest implements Addressee {
     return {
       context: this.context!,
       primary: this.#stored(this.#primary),
-      startTs: this.#ts(4),
+      startTs: this.#ts(Lock.startVersion),
       keys,
-      forUpdateTs: this.#ts(6),
-      minCommitTs: this.#ts(11),
-      lockTtl: this.#ts(5),
-      returnValues: this.#isSet(10),
-      checkExistence: this.#isSet(12),
-      lockOnlyIfExists: this.#isSet(13),
-      allowLockWithConflict: this.#isSet(14),
-      waitMs: 0,
+      forUpdateTs: this.#ts(Lock.forUpdateTs),
+      minCommitTs: this.#ts(Lock.minCommitTs),
+      lockTtl: this.#ts(Lock.lockTtl),
+      returnValues: this.#isSet(Lock.returnValues),
+      checkExistence: this.#isSet(Lock.checkExistence),
+      lockOnlyIfExists: this.#isSet(Lock.lockOnlyIfExists),
+      allowLockWithConflict: this.#isSet(Lock.wakeUpMode),
+      // The field is signed, and was read as unsigned. Any negative value means the same.
+      waitMs: waitMsOf(waitTimeout > int64Max ? -1n : waitTimeout),
+      tag: this.#waitTag(),
     }
   }
 
@@ -197,39 +270,35 @@ export class TxnRequest implements Addressee {
     return this.keys.map(key => this.#stored(key))
   }
 
-  #readMessage(field: number): void {
+  #readMutation(): void {
     const reader = this.#reader
-    if (field === 1 && this.context === undefined) return readContext(reader, this) ? undefined : giveUp()
-    const isPrewrite = this.command === TxnCommand.Prewrite
-    const end = reader.uint32() + reader.pos
-    if (field === 2 && (isPrewrite || this.command === TxnCommand.PessimisticLock)) this.#readMutation(end)
-    else if (field === 7 && isPrewrite) while (reader.pos < end) this.#readAction(7 << 3)
-    else if (field === 16 && isPrewrite) this.#readConstraint(end)
+    const mutation: ParsedMutation = { op: 0, key: emptyBytes, value: emptyBytes, assertion: 0 }
+    const end = reader.end()
+    while (reader.pos < end) {
+      const tag = reader.small()
+      if (tag === tags.op) mutation.op = reader.small()
+      else if (tag === tags.key) mutation.key = reader.bytes()
+      else if (tag === tags.value) mutation.value = reader.bytes()
+      else if (tag === tags.assertion) mutation.assertion = reader.small()
+      else giveUp()
+    }
+    if (reader.pos !== end) giveUp()
+    this.#mutations.push(mutation)
+  }
+
+  /** Reads a prewrite's `pessimistic_actions`, packed or not, or one of its `for_update_ts_constraints`. */
+  #readPessimisticCheck(tag: number): void {
+    if (tag === tags.pessimisticActions) return this.#readAction()
+    const reader = this.#reader
+    const end = reader.end()
+    if (tag === tags.packedActions) while (reader.pos < end) this.#readAction()
+    else if (tag === tags.forUpdateTsConstraints) this.#readConstraint(end)
     else giveUp()
     if (reader.pos !== end) giveUp()
   }
 
-  #readAction(tag: number): void {
-    if (
-      tag !== 7 << 3 ||
-      this.command !== TxnCommand.Prewrite ||
-      this.#actions.push(this.#reader.uint32()) > limits.batchKeysMax
-    )
-      giveUp()
-  }
-
-  #readMutation(end: number): void {
-    const reader = this.#reader
-    const mutation: ParsedMutation = { op: 0, key: emptyBytes, value: emptyBytes, assertion: 0 }
-    while (reader.pos < end) {
-      const tag = reader.uint32()
-      if (tag === 1 << 3) mutation.op = reader.uint32()
-      else if (tag === ((2 << 3) | delimited)) mutation.key = this.#bytes()
-      else if (tag === ((3 << 3) | delimited)) mutation.value = this.#bytes()
-      else if (tag === 4 << 3) mutation.assertion = reader.uint32()
-      else giveUp()
-    }
-    this.#mutations.push(mutation)
+  #readAction(): void {
+    if (this.#actions.push(this.#reader.small()) > limits.batchKeysMax) giveUp()
   }
 
   #readConstraint(end: number): void {
@@ -237,24 +306,17 @@ export class TxnRequest implements Addressee {
     let index = 0
     let expected = 0n
     while (reader.pos < end) {
-      const tag = reader.uint32()
-      if (tag === 1 << 3) index = reader.uint32()
-      else expected = tag === 2 << 3 ? this.#wide() : giveUp()
+      const tag = reader.small()
+      if (tag === tags.index) index = reader.small()
+      else expected = tag === tags.expectedForUpdateTs ? reader.uint64() : giveUp()
     }
     if (index >= limits.batchKeysMax) giveUp()
     this.#expected = (this.#expected ?? new Map<number, Ts>()).set(index, expected as Ts)
   }
 
-  /** A plain Uint8Array, as the rest of the store has them. The library's view of a Buffer is slower to make and to use. */
-  #bytes(): Uint8Array {
-    const reader = this.#reader
-    const length = reader.uint32()
-    const start = reader.pos
-    if ((reader.pos += length) > reader.len) giveUp()
-    return new Uint8Array(this.#buffer, reader.buf.byteOffset + start, length)
-  }
-
-  #wide(): bigint {
-    return this.#reader.uint64() as unknown as bigint
+  #waitTag(): Uint8Array | undefined {
+    if (this.resourceGroupTagAt === 0) return undefined
+    this.#reader.pos = this.resourceGroupTagAt
+    return waitTagOf(this.#reader.bytes())
   }
 }

@@ -135,8 +135,8 @@ async function flush(
 
 /** Lock waits are cut short, so that the client can check the lock's status between them. */
 const waitMsMax = 1_000
-const waitMsOf = (asked: bigint): number =>
-  asked < 0n ? 0 : asked === 0n || asked > waitMsMax ? waitMsMax : Number(asked)
+export const waitMsOf = (waitTimeout: bigint): number =>
+  waitTimeout < 0n ? 0 : waitTimeout === 0n || waitTimeout > waitMsMax ? waitMsMax : Number(waitTimeout)
 
 /** A codec for removing the prefix, which has the same length in all keyspaces. */
 const anyKeyspace = KeyCodec.keyspace(0)
@@ -152,7 +152,7 @@ async function lock(
   const other = mutations.find(({ op }) => op < Op.Put || op >= Op.SharedLock)
   if (other !== undefined)
     refuse(`a pessimistic lock of op ${other.op} is not supported: use PessimisticLock (karst has no shared locks)`)
-  const tag = waitTagOf(context)
+  const tag = context && waitTagOf(context.resourceGroupTag)
   const { errors, locked } = await lockInParts(
     calls,
     {
@@ -171,7 +171,7 @@ async function lock(
       lockOnlyIfExists,
       allowLockWithConflict,
       waitMs: waitMsOf(request.waitTimeout),
-      ...(tag && { tag }),
+      tag,
     },
     caller,
   )

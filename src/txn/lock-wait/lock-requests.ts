@@ -144,7 +144,7 @@ export class LockRequests {
   /** Makes a request wait for a lock. @returns true if this method takes care of the response, now or later */
   #wait(open: Open, error: Locked, attempt: (waitedFor: LockInfo) => void, answer: Done): boolean {
     const {
-      request: { startTs, context, tag },
+      request: { startTs, context },
       untilMs,
     } = open
     const { lock } = error
@@ -153,6 +153,8 @@ export class LockRequests {
       answer(overloaded)
       return true
     }
+    // The tag is copied, because it is a view of the request's input buffer, and the deadlock detector keeps it.
+    const tag = open.request.tag && new Uint8Array(open.request.tag)
     const wait: WaitForEntry = { txn: startTs, waitForTxn: lock.lockVersion, key: lock.key, ...(tag && { tag }) }
     const report: Report = {
       wait,

@@ -1,0 +1,34 @@
+import type { Env } from '../../src/common/env.js'
+import { storeId } from '../../src/common/ids.js'
+import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
+import type { BareApi } from '../../src/gateway/keys/v1-keys.js'
+import { FastPath } from '../../src/gateway/kv/fast-path.js'
+import { RunningRequests } from '../../src/gateway/kv/running-requests.js'
+import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
+import { testEnv } from './raw-grpc.js'
+
+/** Whether the fast path of store 1 in cluster 5 sends a request for this tikvpb.BatchedRequest. */
+export function isFast(command: Uint8Array, api?: BareApi, env: Env = testEnv().env): boolean {
+  let isSent = false
+  const handler = (): void => {
+    isSent = true
+  }
+  const options = {
+    env,
+    handlers: {
+      RawGet: handler,
+      RawPut: handler,
+      KvGet: handler,
+      KvPrewrite: handler,
+      KvCommit: handler,
+      KvBatchRollback: handler,
+      KvPessimisticLock: handler,
+    },
+    bareKeys: api && new BareKeys(api),
+    storeId: () => storeId(1),
+    clusterId: () => 5n,
+  }
+  const caller = { remote: 'test', arrivedAtMs: 0, bytes: command.length }
+  new FastPath(options, new StoreCalls(options), new RunningRequests(1 << 30)).run(command, caller, () => {})
+  return isSent
+}
