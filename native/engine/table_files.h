@@ -1,4 +1,5 @@
-// The file system that RocksDB sees. It checks table files and bounds their descriptors, and protects the live MANIFEST.
+// The file system that RocksDB sees. It checks table files and bounds their descriptors, protects the live MANIFEST, and hides
+// failures of the info log.
 //
 // RocksDB's own bound, max_open_files, closes table readers. Before 9.1 a cache-only Get of a key in a closed table returns an empty
 // value, and before 8.7 a cache-only scan skips the rest of the level. So every reader stays open, and only descriptors are closed.
@@ -14,6 +15,7 @@
 #include <string>
 #include <thread>
 
+#include "info_log_file.h"
 #include "table_check.h"
 
 namespace karst {
@@ -45,7 +47,17 @@ class TableFiles final : public rocksdb::FileSystemWrapper {
 
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* file, rocksdb::IODebugContext* debug) override {
+    if (path.substr(path.rfind('/') + 1) == "LOG") {
+      *file = std::make_unique<InfoLogFile>(path);
+      return rocksdb::IOStatus::OK();
+    }
     return WithDescriptor([&] { return target()->NewWritableFile(path, options, file, debug); });
+  }
+
+  /** The base class creates the logger's file with NewWritableFile above. The wrapper would leave that to the default file system. */
+  rocksdb::IOStatus NewLogger(const std::string& path, const rocksdb::IOOptions& options, std::shared_ptr<rocksdb::Logger>* logger,
+                              rocksdb::IODebugContext* debug) override {
+    return FileSystem::NewLogger(path, options, logger, debug);  // NOLINT(bugprone-parent-virtual-call)
   }
 
   /** Before 9.5, RocksDB takes the live MANIFEST for obsolete after it has failed to write a new one. */

@@ -44,6 +44,7 @@ class RaftLog {
   /** Frees segments that nothing needs, rewrites stragglers. Cheap when there is nothing to do. */
   void Collect();
 
+  Failure FatalFailure() { return writer_.FatalFailure(); }
   uint64_t DurableSequence() { return writer_.DurableSequence(); }
   LogStats Stats();
   uint64_t WaitsMs() { return writer_.WaitsMs(); }

@@ -32,8 +32,13 @@ void LogSession::Appended(uint64_t sequence, bool sync) {
   completion_.Hold(true);
 }
 
-/** JS thread: onDurable(sequence). */
+/** JS thread: onDurable(sequence, error?). */
 void LogSession::Tell(napi_env env, napi_value callback) {
+  if (const Failure failure = log_->FatalFailure(); !failure.ok()) {
+    napi_value arguments[] = {Number(env, 0), MakeError(env, failure)};
+    Completion::CallBack(env, callback, 2, arguments);
+    return;
+  }
   const uint64_t durable = log_->DurableSequence();
   if (durable >= waitsFor_) completion_.Hold(false);
   log_->Collect();
@@ -53,15 +58,16 @@ Failure LogOf(napi_env env, int32_t handle, LogSession** session) {
   return *session == nullptr ? Failure::Of(Code::closed, "raft log is closed") : Failure{};
 }
 
-/** logOpen(dir, segmentBytes, idleMarkMs, onDurable(sequence)): handle. Reads the whole log. */
+/** logOpen(dir, segmentBytes, idleMarkMs, onDurable(sequence, error?), reportsFailure): handle. Reads the whole log. */
 napi_value LogOpen(napi_env env, napi_callback_info info) {
-  const Args<4> args(env, info);
+  const Args<5> args(env, info);
   EnvState* state = EnvState::Of(env);
   if (state == nullptr) return nullptr;
   LogOptions options;
   options.dir = args.Text(0);
   options.segmentBytes = AlignUp(args.U64(1), kAlign);
   options.idleMarkMs = static_cast<uint32_t>(args.Int(2));
+  options.reportsFailure = args.Int(4) != 0;
   if (options.dir.empty() || options.segmentBytes < 4096 || options.segmentBytes > kSegmentBytesMax) {
     return Throw(env, Failure::Of(Code::invalid, "raft log needs a folder and segments of 4 KiB to 1 GiB"));
   }

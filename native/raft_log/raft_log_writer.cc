@@ -16,6 +16,7 @@ namespace {
 constexpr uint64_t kStepBytesMin = 64 << 10;
 constexpr uint64_t kStepBytesMax = 4 << 20;
 constexpr int kExitCode = 70;
+constexpr std::chrono::seconds kReportTime{2};
 
 constexpr uint64_t kSpareStepBytes = 1 << 20;
 constexpr uint64_t kPageBytes = 4096;
@@ -34,17 +35,32 @@ bool WriteZeros(int fd, uint64_t from, uint64_t to) {
   return true;
 }
 
+}  // namespace
+
 /**
  * A log that could not be written or synced is over: after a failed fsync the kernel may have dropped the dirty pages,
  * so trying again can report success for bytes that are gone. Whoever was not told "durable" learns the truth at restart.
+ * With `reportsFailure`, the JS thread first gets a moment to log the error and exit. It may be waiting for this thread.
  */
-[[noreturn]] void Die(const std::string& what, int error) {
-  std::fprintf(stderr, "raft-log.fatal what=\"%s\" errno=%d exit=%d\n", what.c_str(), error, kExitCode);
+void LogWriter::Die(const std::string& what, int error) {
+  const Failure failure = Failure::OfErrno(error, what);
+  if (options_.reportsFailure) {
+    {
+      const std::lock_guard<std::mutex> lock(failureMutex_);
+      failure_ = failure;
+    }
+    onDurable_();
+    std::this_thread::sleep_for(kReportTime);
+  }
+  std::fprintf(stderr, "raft-log.fatal what=\"%s\" errno=%d exit=%d\n", failure.text.c_str(), error, kExitCode);
   std::fflush(stderr);
   _exit(kExitCode);
 }
 
-}  // namespace
+Failure LogWriter::FatalFailure() {
+  const std::lock_guard<std::mutex> lock(failureMutex_);
+  return failure_;
+}
 
 bool WriteFully(int fd, const uint8_t* from, uint64_t bytes, uint64_t offset) {
   while (bytes > 0) {

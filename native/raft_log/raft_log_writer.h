@@ -23,6 +23,8 @@ struct LogOptions {
   uint64_t segmentBytes = 64u << 20;
   /** After this long without writes the durable end is marked in the log; 0 = never. */
   uint32_t idleMarkMs = 50;
+  /** A failed write or sync is passed to the JS thread before the process exits. */
+  bool reportsFailure = false;
 };
 
 class SegmentFile {
@@ -88,7 +90,14 @@ class LogWriter {
   /** Writes and syncs what is queued, with a closing mark; joins both threads. Idempotent. */
   void Stop();
 
+  /** The write or sync that has failed, if any. */
+  Failure FatalFailure();
+
  private:
+  [[noreturn]] void Die(const std::string& what, int error);
+  std::mutex failureMutex_;
+  Failure failure_;
+
   struct Chunk {
     Position start;
     std::vector<uint8_t> bytes;

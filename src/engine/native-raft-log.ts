@@ -23,11 +23,13 @@ export interface NativeRaftLogOptions {
    * from a torn tail. 0 disables it; default 50.
    */
   readonly idleMarkMs?: number
+  /** Called when a write or sync has failed. It should report the error and exit; two seconds later the addon exits by itself. */
+  readonly onError?: ((error: Error) => void) | undefined
 }
 
 /**
  * Opens or creates a Raft log, reading all of it (about a second per GiB). A later write or sync error exits the process with
- * code 70 and one line on stderr.
+ * code 70 and one line on stderr, unless `onError` exits first.
  * @throws LogCorruptionError  data before the durable end is damaged
  * @throws StorageError        io, also if the folder is already in use
  */
@@ -73,8 +75,15 @@ export class NativeRaftLog implements RaftLog {
   constructor(options: NativeRaftLogOptions) {
     this.#index = new RegionIndex(options.cacheBytesMax ?? 32 << 20)
     try {
-      this.#handle = addon.logOpen(options.dir, options.segmentBytes ?? 64 << 20, options.idleMarkMs ?? 50, sequence =>
-        this.#onDurable(sequence),
+      this.#handle = addon.logOpen(
+        options.dir,
+        options.segmentBytes ?? 64 << 20,
+        options.idleMarkMs ?? 50,
+        (sequence, error) => {
+          if (error === undefined) this.#onDurable(sequence)
+          else options.onError?.(storageError(error) as Error)
+        },
+        Number(options.onError !== undefined),
       )
       this.#index.load(decodeDump(addon.logDump(this.#handle)))
     } catch (error) {

@@ -159,7 +159,13 @@ export interface Addon {
   tidy(engine: number, horizonMs: number, restSeconds: number): number
   reclaim(engine: number, restSeconds: number): number
 
-  logOpen(dir: string, segmentBytes: number, idleMarkMs: number, onDurable: (sequence: number) => void): number
+  logOpen(
+    dir: string,
+    segmentBytes: number,
+    idleMarkMs: number,
+    onDurable: (sequence: number, error?: Error) => void,
+    reportsFailure?: number,
+  ): number
   logClose(log: number): void
   logAppend(log: number, records: Uint8Array, length: number, sync: number, gap?: Uint8Array, gapAt?: number): number
   logRead(log: number, region: number, low: number, high: number, bytesMax: number): Uint8Array

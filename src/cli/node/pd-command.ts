@@ -53,6 +53,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const settings = pdSettings(values)
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
+  await (await import('../../server/data/space-wait.js')).waitForSpace(settings.name, settings.dataDir)
   const log = createLog(config.log)
   for (const text of values.warnings) log(settings.name, 'warn', 'config.warning', { text })
   growHeapAs('pd')
@@ -71,7 +72,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
         failpoints: options.failpoint ?? [],
         config,
         playground: options.inPlayground && playgroundOfParent(),
-        openStorage: () => openLogOnDisk('pd', settings.dataDir, {}),
+        openStorage: () => openLogOnDisk('pd', settings.dataDir, {}, { onDiskError: onFatal }),
       }),
     onReloaded: member => {
       member.applyClusterLogLevel()

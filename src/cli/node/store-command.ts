@@ -75,6 +75,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
   const settings = storeSettings(values)
   const tls = tlsSettings(values)
   const secret = openClusterSecret(settings.clusterSecretFile)
+  await (await import('../../server/data/space-wait.js')).waitForSpace('store', settings.dataDir)
   const log = createLog(config.log)
   for (const text of values.warnings) log('store', 'warn', 'config.warning', { text })
   tuneStoreProcess()

@@ -1,6 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, realpathSync } from 'node:fs'
 import { join, relative, resolve, sep } from 'node:path'
 import { refuseNewerFolder } from './data-version.js'
+import { isNoSpace } from './files.js'
+import { startupErrorOf } from './folder-errors.js'
 import { LockFile } from './lock-file.js'
 import { ownLogFiles } from '../process/log-output.js'
 import { StartupError } from '../process/startup-error.js'
@@ -34,6 +36,7 @@ export function claimFolder(kind: FolderKind, path: string): LockFile {
 /** Explains why a data folder cannot be created, read or locked. */
 export function unusableFolder(folder: string, error: unknown): StartupError {
   if (error instanceof StartupError) return error
+  if (isNoSpace(error)) return startupErrorOf(error, folder) as StartupError
   const { code, message } = error as NodeJS.ErrnoException
   const why =
     code === 'EACCES' || code === 'EPERM'

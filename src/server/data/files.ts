@@ -8,7 +8,7 @@ import {
   rmSync,
   statfsSync,
   statSync,
-  writeSync,
+  writeFileSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
@@ -20,7 +20,8 @@ export function writeFileDurably(path: string, text: string): void {
   removeFile(temporary)
   const fd = openSync(temporary, 'wx', 0o644)
   try {
-    writeSync(fd, text)
+    // On a nearly full disk a single write may be short. writeFileSync continues, and so gets the error.
+    writeFileSync(fd, text)
     fsyncSync(fd)
   } finally {
     closeSync(fd)
@@ -63,6 +64,8 @@ export const removeFile = (path: string): void => {
 export interface DiskSpace {
   readonly capacityBytes: number
   readonly availableBytes: number
+  /** The file system can create almost no more files. `availableBytes` is then 0. */
+  readonly isOutOfInodes?: boolean
   /** The part of the available bytes that came from releasing the placeholder file. It is not for new writes. */
   readonly heldBackBytes?: number
   /** With `raftstore.capacity`: what the engine and the Raft log leave of it, even if the disk has less. */
@@ -101,7 +104,39 @@ export function bootId(): string | undefined {
   }
 }
 
+/** Whether an error means that the disk, its inodes or the user's quota are used up. */
+export const isNoSpace = (error: unknown): boolean => isCode(error, 'ENOSPC') || isCode(error, 'EDQUOT')
+
+/**
+ * Writes a temporary file. Unlike statfs, this respects quotas and the blocks that are reserved for root.
+ * @throws the error of the system call that failed
+ */
+export function probeSpace(folder: string, bytes: number): void {
+  const path = join(folder, 'space-probe.new')
+  removeFile(path)
+  try {
+    writeFileSync(path, new Uint8Array(bytes), { flag: 'wx' })
+  } finally {
+    removeFile(path)
+  }
+}
+
+/** A flush or a compaction needs several new files. With fewer free inodes than this, a disk counts as full. */
+const freeInodesMin = 32
+
+/** Some file systems have no inode limit and report 0 free inodes, so that figure needs confirmation. */
+function canCreateFile(folder: string): boolean {
+  try {
+    probeSpace(folder, 0)
+    return true
+  } catch (error) {
+    return !isNoSpace(error)
+  }
+}
+
 export function diskSpace(path: string): DiskSpace {
-  const { blocks, bavail, bsize } = statfsSync(path)
+  const { blocks, bavail, bsize, files, ffree } = statfsSync(path)
+  if (files > 0 && ffree < freeInodesMin && (ffree > 0 || !canCreateFile(path)))
+    return { capacityBytes: blocks * bsize, availableBytes: 0, isOutOfInodes: true }
   return { capacityBytes: blocks * bsize, availableBytes: bavail * bsize }
 }

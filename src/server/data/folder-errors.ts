@@ -2,6 +2,7 @@ import { NewerFormatError } from '../../common/byte-codec.js'
 import { StorageError } from '../../common/errors.js'
 import { StartupError } from '../process/startup-error.js'
 import { tooNewError } from './data-version.js'
+import { isNoSpace } from './files.js'
 
 /** How the Raft log and RocksDB report a lock that is held. Anchored, because the paths in a message can contain any word. */
 const lockHeld = /^raft log is in use by another opener|^(IO error: )?(While lock file: |lock hold by current process)/
@@ -24,8 +25,7 @@ export function startupErrorOf(error: unknown, folder: string): unknown {
   if (!(error instanceof StorageError)) {
     if (!(error instanceof Error) || !('syscall' in error)) return error
     const { code = '', path = folder, message } = error as NodeJS.ErrnoException
-    if (code === 'ENOSPC' || code === 'EDQUOT')
-      return startupErrorOf(new StorageError('noSpace', message, options), folder)
+    if (isNoSpace(error)) return startupErrorOf(new StorageError('noSpace', message, options), folder)
     const problem = fileProblems[code]
     return problem === undefined
       ? error

@@ -1,6 +1,7 @@
 import { join, resolve } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
+import { StorageError } from '../../common/errors.js'
 import type { Engine, RaftLog } from '../../engine/api.js'
 import { MemEngine } from '../../engine/mem-engine.js'
 import { MemRaftLog } from '../../engine/mem-raft-log.js'
@@ -12,7 +13,7 @@ import { withinCapacity, withShare } from '../store/capacity.js'
 import { Closers } from '../process/closers.js'
 import { claimFolder, folderNames } from './data-folder.js'
 import type { FolderKind } from './data-folder.js'
-import { deviceOf, diskSpace, ensureFolder } from './files.js'
+import { deviceOf, diskSpace, ensureFolder, probeSpace } from './files.js'
 import type { DiskSpace } from './files.js'
 import { startupErrorOf } from './folder-errors.js'
 import { refuseForeignFiles } from './foreign-files.js'
@@ -57,12 +58,21 @@ export interface StoreSizes extends LogSizes {
 /** Called when a background write fails. No later write is acknowledged, and the process must exit. */
 export type OnDiskError = (error: Error) => void
 
-/** @param onClaimed  runs once the folder is locked, before anything is opened @throws StartupError */
+interface OpenHooks {
+  /** Runs once the folder is locked, before anything is opened. */
+  readonly onClaimed?: () => void
+  readonly onDiskError?: OnDiskError
+}
+
+/** The Raft log writes this much in the background when it opens, where a failure could not be a start-up error. */
+const openingBytes = 256 << 10
+
+/** @throws StartupError */
 export async function openLogOnDisk(
   kind: FolderKind,
   path: string,
   sizes: LogSizes,
-  onClaimed?: () => void,
+  { onClaimed, onDiskError }: OpenHooks = {},
 ): Promise<LogStorage> {
   const folder = resolve(path)
   const closers = new Closers()
@@ -75,8 +85,11 @@ export async function openLogOnDisk(
     onClaimed?.()
     // Imported lazily, so that clients and in-memory clusters do not need the addon.
     const { openNativeRaftLog } = await import('../../engine/native-raft-log.js')
+    const dir = ensureFolder(folder, 'raft')
+    probeSpace(dir, openingBytes)
     const raftLog = openNativeRaftLog({
-      dir: ensureFolder(folder, 'raft'),
+      dir,
+      onError: onDiskError,
       ...(sizes.logSegmentBytes !== undefined && { segmentBytes: sizes.logSegmentBytes }),
       ...(sizes.logCacheBytes !== undefined && { cacheBytesMax: sizes.logCacheBytes }),
     })
@@ -99,7 +112,7 @@ export async function openStoreOnDisk(
   const placeholder = new Placeholder(resolve(path), sizes.reserveDiskBytes ?? 0)
   const space = (): DiskSpace => storeSpace(resolve(path), placeholder)
   // Measuring the space first releases the placeholder on a full disk, before anything is written.
-  const { raftLog, folder = path, close } = await openLogOnDisk('store', path, sizes, space)
+  const { raftLog, folder = path, close } = await openLogOnDisk('store', path, sizes, { onClaimed: space, onDiskError })
   try {
     const { openRocksEngine } = await import('../../engine/rocks-engine.js')
     const { fastCrc32c } = await import('../../engine/native.js')
@@ -118,7 +131,7 @@ export async function openStoreOnDisk(
       folder,
       checksum: fastCrc32c,
       diskSpace: (stores = 1) => {
-        const disk = space()
+        const disk = orStorageError(space)
         const { capacityBytes = 0 } = sizes
         if (capacityBytes === 0) return withShare(disk, disk, stores)
         const usedBytes = engine.stats().diskBytes + raftLog.space.diskBytes
@@ -135,6 +148,15 @@ export async function openStoreOnDisk(
       ignore(after, 'the opening failed before')
     })
     throw startupErrorOf(error, folder)
+  }
+}
+
+/** A disk that can no longer be measured has failed, or was unmounted. That is a disk failure and not a bug. */
+function orStorageError(measure: () => DiskSpace): DiskSpace {
+  try {
+    return measure()
+  } catch (error) {
+    throw error instanceof Error && 'syscall' in error ? new StorageError('io', error.message, { cause: error }) : error
   }
 }
 

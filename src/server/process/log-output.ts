@@ -3,7 +3,7 @@ import { closeSync, constants, fstatSync, mkdirSync, openSync, realpathSync, sta
 import { dirname } from 'node:path'
 import { isatty } from 'node:tty'
 import { ignore } from '../../common/assert.js'
-import { isCode } from '../data/files.js'
+import { isCode, isNoSpace } from '../data/files.js'
 import { StartupError } from './startup-error.js'
 
 /** Lines that wait for a slow reader, in addition to the kernel's buffer. */
@@ -33,9 +33,14 @@ export function openLogOutput(file: string): LogOutput {
     if (fstatSync(fd).isFile()) filePaths.add(realpathSync(file))
     return new LogOutput(fd, true)
   } catch (error) {
-    throw new StartupError('config', `log.file.filename ${file} cannot be opened: ${(error as Error).message}`, {
-      cause: error,
-    })
+    // A full disk is no mistake in the configuration: the exit code must let a service manager try again.
+    throw new StartupError(
+      isNoSpace(error) ? 'dataDirFull' : 'config',
+      `log.file.filename ${file} cannot be opened: ${(error as Error).message}`,
+      {
+        cause: error,
+      },
+    )
   }
 }
 

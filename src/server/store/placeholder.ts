@@ -1,12 +1,13 @@
 import { execFile } from 'node:child_process'
 import { lstatSync } from 'node:fs'
 import { join } from 'node:path'
+import { ignore } from '../../common/assert.js'
 import { isCode, removeFile } from '../data/files.js'
 import type { DiskSpace } from '../data/files.js'
 
 /** The file is created only if the free space is this many times its size. It is released when less than half its size is free. */
 const fitsTimes = 8
-const fileName = 'space_placeholder_file'
+export const placeholderName = 'space_placeholder_file'
 
 /**
  * Reserves disk space, like TiKV's `space_placeholder_file`. The file is deleted when the disk is full, so that deletes,
@@ -23,7 +24,7 @@ export class Placeholder {
   #isGivenBack = false
 
   constructor(folder: string, bytes: number) {
-    this.#path = join(folder, fileName)
+    this.#path = join(folder, placeholderName)
     this.#bytes = bytes
     this.#heldBytes = bytesOf(this.#path)
   }
@@ -39,7 +40,7 @@ export class Placeholder {
   watch(space: DiskSpace): DiskSpace & { readonly heldBackBytes: number } {
     const { availableBytes } = space
     if (this.#heldBytes > 0 && availableBytes < this.#bytes / 2) {
-      removeFile(this.#path)
+      this.#remove()
       this.#isGivenBack = true
       this.#heldBytes = 0
     } else if (this.#heldBytes === 0 && availableBytes >= this.#bytes * fitsTimes) {
@@ -56,10 +57,18 @@ export class Placeholder {
     this.#isMaking = true
     execFile('fallocate', ['-l', String(this.#bytes), this.#path], error => {
       this.#isMaking = false
-      this.#heldBytes = bytesOf(this.#path)
+      this.#heldBytes = error === null ? this.#bytes : 0
       this.#isImpossible = error !== null
-      if (error !== null) removeFile(this.#path)
+      if (error !== null) this.#remove()
     })
+  }
+
+  #remove(): void {
+    try {
+      removeFile(this.#path)
+    } catch (error) {
+      ignore(error, 'the next write of the Raft log or the engine reports a disk that is read-only or broken')
+    }
   }
 }
 

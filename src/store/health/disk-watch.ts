@@ -11,6 +11,8 @@ import { DiskState, DiskStates } from './disk-states.js'
 export interface DiskSpace {
   readonly capacityBytes: number
   readonly availableBytes: number
+  /** The file system can create almost no more files. `availableBytes` is then 0. */
+  readonly isOutOfInodes?: boolean
   /** The part of `availableBytes` that writes may not use. */
   readonly heldBackBytes?: number
   /** With `raftstore.capacity`: what the engine and the Raft log leave of it, even if the disk has less. */
@@ -202,6 +204,8 @@ export class DiskWatch {
 
   /** Why the local disk counts as full. */
   get shortage(): string {
+    if (this.#own?.isOutOfInodes === true || this.#own?.raftLog?.isOutOfInodes === true)
+      return 'the file system has run out of inodes; delete some files, and writes resume automatically'
     if (this.#isEngineFull) return 'the disk is full; free some space, and writes resume automatically'
     return this.#isOnlyLogFull
       ? `the Raft log's volume has ${this.space.availableBytes} bytes free, ${this.#logReserveBytes} are reserved`
