@@ -1,4 +1,4 @@
-import { logIndex } from '../../common/ids.js'
+import { term } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
@@ -23,7 +23,7 @@ export const diskStateText = ['is healthy', 'is slow', 'is full', 'is full', 'ha
 /**
  * What this store knows about its own disk and those of other stores.
  *
- * A follower puts its disk's state into the `rejectHint` of each heartbeat response, which Raft does not use there. Leaders
+ * A follower puts its disk's state into the `logTerm` of each heartbeat response, which Raft does not use there. Leaders
  * therefore learn it without PD and without any write. An older release always sends 0; PD's list of full stores covers it.
  */
 export class DiskStates {
@@ -61,12 +61,12 @@ export class DiskStates {
   marked(message: Message): Message {
     return this.own === DiskState.Healthy || message.type !== MessageType.HeartbeatResponse
       ? message
-      : { ...message, rejectHint: logIndex(this.own) }
+      : { ...message, logTerm: term(this.own) }
   }
 
-  onMessage(from: StoreId, { type, rejectHint }: Message): void {
+  onMessage(from: StoreId, { type, logTerm }: Message): void {
     if (type !== MessageType.HeartbeatResponse) return
-    const state = Math.min(rejectHint, DiskState.Hung) as DiskState
+    const state = Math.min(logTerm, DiskState.Hung) as DiskState
     const report = this.#reports.get(from)
     if (report?.state === state) {
       report.age = 0
