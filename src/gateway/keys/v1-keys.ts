@@ -38,7 +38,8 @@ export class BareKeys {
     return key.length === 0 ? this.#behind : encode(key)
   }
 
-  // Hot path: measure changes with client-go raw get. For a prefix this short, a loop is faster than concatBytes.
+  /** For a prefix this short, a loop is faster than concatBytes. */
+  // Hot path: measure changes with client-go raw get.
   readonly raw = (key: Uint8Array): Uint8Array => {
     const prefix = this.#prefix
     const stored = new Uint8Array(prefix.length + key.length)
