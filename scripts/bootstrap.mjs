@@ -3,6 +3,7 @@
 // Each step keeps a stamp: the hash of what it was made from. Contents count, not times.
 //   (no flag)     everything, including the development packages
 //   --browser     also the browser that tests the dashboard
+//   --flatc       also the FlatBuffers compiler, whose code the wire codec is tested against
 //   --runtime     only what running karst needs (`npm start`)
 //   --dist        dist/ alone, without the addon; a failure is reported on standard output
 import { spawnSync } from 'node:child_process'
@@ -28,8 +29,9 @@ function stampIs(path, value) {
   return existsSync(join(root, path)) && readFileSync(join(root, path), 'utf8') === value
 }
 
-/** Debian packages the addon is compiled against; with --browser, also the one that tests the dashboard. Other systems: by hand. */
-const missingPackages = () => [...missingBuildPackages(), ...(has('--browser') && !hasCommand('chromium') ? ['chromium'] : [])]
+/** Debian packages the addon is compiled against; with --browser or --flatc, also that tool of the tests. Other systems: by hand. */
+const missingPackages = () => [...missingBuildPackages(), ...(has('--browser') && !hasCommand('chromium') ? ['chromium'] : []),
+  ...(has('--flatc') && !hasCommand('flatc') ? ['flatbuffers-compiler'] : [])]
 
 async function systemPackages() {
   const missing = missingPackages()

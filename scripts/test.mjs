@@ -107,9 +107,9 @@ if (files.length === 0) {
   console.error(`no test file matches ${words.join(' ')}`)
   process.exit(1)
 }
-// Before any test runs, which an installation would stall. If it fails it says why, and only the browser's tests fail.
-if (files.some(file => file.endsWith('.browser.test.js'))) {
-  spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), '--browser'], { stdio: 'inherit' })
+// Before any test runs, which an installation would stall. If it fails it says why, and only the tests that need the tool fail.
+for (const [ending, flag] of [['.browser.test.js', '--browser'], ['/flatbuffers.test.js', '--flatc']]) {
+  if (files.some(file => file.endsWith(ending))) spawnSync(process.execPath, [join(root, 'scripts/bootstrap.mjs'), flag], { stdio: 'inherit' })
 }
 const total = { passed: 0, failed: 0 }
 const groups = flags.includes('--alone') ? files.map(file => [file]) : groupTests(join(root, 'dist/test'), files)

@@ -40,8 +40,12 @@ function checkout(t: { teardown(run: () => unknown): unknown }, { isSetUp }: { i
   return folder
 }
 
-function bootstrap(folder: string, path = process.env['PATH'] ?? ''): { code: number | null; says: string } {
-  const run = spawnSync(process.execPath, [join(folder, 'scripts/bootstrap.mjs')], {
+function bootstrap(
+  folder: string,
+  path = process.env['PATH'] ?? '',
+  ...flags: string[]
+): { code: number | null; says: string } {
+  const run = spawnSync(process.execPath, [join(folder, 'scripts/bootstrap.mjs'), ...flags], {
     cwd: folder,
     encoding: 'utf8',
     env: { PATH: path },
@@ -86,6 +90,14 @@ t.test('a missing package and no way to install it: the command to give as root'
   const withoutApt = bootstrap(folder, commands(t))
   t.match(withoutApt.says, /this system has no apt-get, please install them/)
   for (const { says } of [withoutSudo, withPassword, withoutApt]) t.notMatch(says, /^\s+at |ENOENT/m)
+})
+
+t.test('flatc is needed only when a test asks for it', async t => {
+  const folder = checkout(t, { isSetUp: true })
+  chmodSync(folder, 0o777)
+  const path = commands(t, 'apt-get', 'g++', 'make', 'python3')
+  t.same(bootstrap(folder, path, '--runtime'), { code: 0, says: '' })
+  t.match(bootstrap(folder, path, '--flatc').says, /apt-get install -y flatbuffers-compiler$/m)
 })
 
 t.test('another RocksDB library makes the addon be built again', async t => {
