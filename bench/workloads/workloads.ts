@@ -296,8 +296,6 @@ export const workloads: readonly Workload[] = [
   ...txnWorkloads,
 ]
 
-export const workloadNames = workloads.map(workload => workload.name)
-
 /** These stand for all whose names begin so. */
 export const families: readonly string[] = ['txn', 'commit']
 export const isOf = (family: string, { name }: Workload): boolean => name.startsWith(`${family}-`)

@@ -97,7 +97,6 @@ export function toWireKey(keyspace: number, input: Bytes, what = 'a key'): Uint8
 }
 
 /** Writes all keys directly into one buffer. @throws like `toWireKey` */
-// Hot path: measure changes with bench client-batch-get.
 export function toWireKeys(keyspace: number, inputs: readonly Bytes[]): PackedKeys {
   let size = 0
   for (const input of inputs) {

@@ -21,7 +21,6 @@ export async function getBatch(router: Router, keys: PackedKeys, settings: CallS
  * The fast path for a batch in one cached region. It neither sorts nor allocates an object per key.
  * @returns the values of the first keys: all that fit in one response, or none if the fast path does not apply
  */
-// Hot path: measure changes with bench client-batch-get.
 function getTogether(router: Router, keys: PackedKeys, settings: CallSettings): Promise<Values> {
   return new Promise((resolve, reject) => {
     if (keys.length === 0 || keys.length > requestKeysMax || keys.bytes.length > requestBytesMax) return resolve([])

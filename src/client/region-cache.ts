@@ -145,7 +145,6 @@ export class RegionCache {
   }
 
   /** The route whose region contains `key`. */
-  // Hot path: measure changes with bench client-put.
   find(key: Uint8Array): Route | undefined {
     const at = this.#upperBound(key) - 1
     const route = this.#routes[at]

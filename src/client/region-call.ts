@@ -166,7 +166,6 @@ export class RegionCall<N extends RpcName> {
     else this.#attempt()
   }
 
-  // Hot path: measure changes with bench client-put.
   #attempt(): void {
     const route = this.#parts.finder.find(this.#place)
     if (route === undefined) return this.#load()

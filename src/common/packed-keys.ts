@@ -4,7 +4,6 @@ import { copyBytes, emptyBytes } from './bytes.js'
 export const keyHeaderBytes = 4
 
 /** Keys packed into one buffer, in the format of the wire protocol and the addon, so that a batch needs no object per key. */
-// Hot path: measure changes with bench client-batch-get.
 export class PackedKeys {
   /** @param bytes  exactly `length` keys; the caller must have validated them */
   constructor(

@@ -33,7 +33,6 @@ export class PackedRows {
   }
 
   /** @param prefixBytes  how many bytes to strip from the start of each key @returns views of `bytes` */
-  // Hot path: measure changes with bench client-scan.
   unpack(prefixBytes = 0): Row[] {
     const { buffer, byteOffset, byteLength } = this.bytes
     const view = new DataView(buffer, byteOffset, byteLength)

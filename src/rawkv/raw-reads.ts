@@ -21,7 +21,6 @@ import { answerTooLarge, turnKeysMax } from './limits.js'
 type Stored = Uint8Array | undefined
 type Respond<T> = (result: Result<T, ServerError>) => void
 
-// Hot path: measure changes with bench raw-service.
 export function readValue(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGet'>) => void): void {
   const stored = tryStored(view, key, wholeValue, respond)
   if (stored === 'failed') return

@@ -64,7 +64,6 @@ class RawService {
     this.#ttlClock = ttlClock
   }
 
-  // Hot path: measure changes with bench raw-service.
   get(request: Requests['RawGet'], respond: Respond<'RawGet'>, rpc: RpcHandlerContext): void {
     const refusal = checkKey(request.key)
     if (refusal) return respond(err(refusal))
@@ -76,7 +75,6 @@ class RawService {
     })
   }
 
-  // Hot path: measure changes with bench raw-service.
   put(request: Requests['RawPut'], respond: Respond<'RawPut'>, rpc: RpcHandlerContext): void {
     const { key, value, ttlSeconds } = request
     const bytes = putBytes(key, value, ttlSeconds)

@@ -142,7 +142,6 @@ export class RawScanJob {
 }
 
 /** Drops expired and transactional rows and decodes the rest in place: no row gets longer. @throws BadRecordError */
-// Hot path: measure changes with bench raw-service.
 function liveRows({ bytes, length }: PackedRows, nowMs: number, keysOnly: boolean): PackedRows {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let from = 0

@@ -61,8 +61,6 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'raftstore.capacity': same,
 }
 
-export const dividedKeys: readonly string[] = Object.keys(defaults)
-
 /** One store's part of each divided key. */
 export function dividedValues(values: ConfigValues, resources: Resources, count: number): Record<string, Value> {
   const share = shareOf(resources, count)
