@@ -1,5 +1,5 @@
 /** One `karst node` with real stores. node.long.test.ts changes the count, adopts stores and stops nodes in a cluster. */
-import { readFileSync, renameSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { waitFor } from '../../src/verify/waiting.js'
 import { promtool } from '../server/metrics/promtool.js'
@@ -79,4 +79,51 @@ t.test('a node reports for its stores, restarts one, and takes them along when i
   process.kill(first.pid!, 'SIGSTOP')
   node.signal('SIGKILL')
   await untilGone([first])
+})
+
+t.test('a node serves without one disk, takes it back, and reloads only on SIGHUP', async t => {
+  const cluster = await NodeCluster.start(t, ['--set', 'replication.max-replicas=1'])
+  const [config, logFile] = [cluster.path('node.toml'), cluster.path('node.log')]
+  const logged = (pattern: RegExp): Promise<true> =>
+    waitFor(
+      String(pattern),
+      readyMsMax,
+      () => (existsSync(logFile) && pattern.test(readFileSync(logFile, 'utf8'))) || undefined,
+    )
+  const flags = ['--data-dir', 'a', '--data-dir', 'b', '--config', config, '--log-file', logFile]
+  writeFileSync(config, 'node.stores = 2\nstorage.reserve-space = "0"\n')
+  const first = await cluster.node([...flags, '--addr', '127.0.0.1:0'])
+  await cluster.connection.client.raw.put('key', 'value')
+  first.signal('SIGKILL')
+  await untilGone(first.stores)
+
+  renameSync(cluster.path('a'), cluster.path('away'))
+  mkdirSync(cluster.path('a'))
+  const manager = await listenNotify(t, cluster.path('notify'))
+  const node = await cluster.node(flags, { NOTIFY_SOCKET: manager.address })
+  t.has(node.stores, [{ state: 'failed' }, { state: 'serving' }])
+  await manager.heard(/^READY=1\nSTATUS=1 of 2 stores serve; \S+\/a has no NODE.json: mount its disk/)
+  await logged(/ERROR node node.disk-failed dataDir=\S+\/a /)
+  t.equal((await node.get('/ready')).status, 503)
+  t.match(await (await node.get('/metrics')).text(), /^karst_node_disk_up\{dir=".*\/a"\} 0\n.*\/b"\} 1$/m)
+
+  writeFileSync(config, 'node.stores = 1\nstorage.reserve-space = "0"\n')
+  renameSync(logFile, `${logFile}.1`)
+  node.signal('SIGURG')
+  await logged(/node node.log-reopened[^]*store-\d+ node.log-reopened/)
+  t.has(await (await node.get('/config')).json(), { 'node.stores': 2 }, 'log rotation reloads nothing')
+  node.signal('SIGHUP')
+  await logged(/node.resize-postponed stores=1/)
+  t.same(readdirSync(cluster.path('a')), [], 'nothing is written to the mount point')
+
+  renameSync(cluster.path('away'), cluster.path('a'))
+  await logged(/node.disk-recovered[^]*node.resized stores=1[^]*node.store-deleted/)
+  await node.until('the drain', stores => stores.length === 1)
+  await waitFor('/ready', readyMsMax, async () => (await node.get('/ready')).ok || undefined, 100)
+  t.notMatch(
+    readFileSync(logFile, 'utf8') + node.text.err,
+    /node.fatal|empty --data-dir/,
+    'a planned drain is no error',
+  )
+  t.equal(Buffer.from((await cluster.connection.client.raw.get('key')) ?? []).toString(), 'value')
 })

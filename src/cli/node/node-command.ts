@@ -5,6 +5,7 @@ import { nodeSchema } from '../../server/config/node-schema.js'
 import type { Supervisor } from '../../server/node/supervisor.js'
 import { addNodeOptions, liveConfig, readNodeOptions } from './node-options.js'
 import type { NodeOptions } from './node-options.js'
+import { reportFailure } from '../failures.js'
 import { printJson, printLine, printTable } from '../output.js'
 
 const help = `
@@ -19,6 +20,7 @@ Caches, worker threads, rate limits and --capacity are totals for the node, whic
 
 SIGTERM or Ctrl-C transfers the stores' leaders to other hosts and then exits. A second signal exits immediately.
 SIGHUP reopens the log file and reloads --config, including node.stores. Changed keys that need a restart are logged.
+SIGURG only reopens the log file.
 Exit codes: 0 clean stop, 1 failed to start or was removed, 2 invalid configuration, 70 bug (see the last log line).`
 
 export function register(program: Command): void {
@@ -44,15 +46,28 @@ async function run(config: LiveConfig, options: NodeOptions): Promise<number> {
   const secret = openClusterSecret(config.values.text('security.cluster-secret-file'))
   const log = createLog(config.log)
   for (const text of config.values.warnings) log('node', 'warn', 'config.warning', { text })
+  let supervisor: Supervisor | undefined
+  // A normal exit would wait for the thread that waits for the disk.
+  const endIfHung = (): void => {
+    if (supervisor?.hasHungDisk === true) process.kill(process.pid, 'SIGKILL')
+  }
+  process.on('exit', endIfHung)
   return await runNode({
     log,
     config,
     stopWithStdin: options.stopWithStdin === true,
-    create: onFatal => new Supervisor({ config, log, secret, failpoints: options.failpoint ?? [], onFatal }),
+    create: onFatal =>
+      (supervisor = new Supervisor({ config, log, secret, failpoints: options.failpoint ?? [], onFatal })),
+    onLogReopened: node => {
+      node.reopenLogs()
+    },
     onReloaded: node => {
       node.reloaded()
     },
     onReady: options.json ? printReadyLine : printStores,
+  }).catch((error: unknown) => {
+    if (supervisor?.hasHungDisk !== true) throw error
+    return reportFailure(error, options.json === true)
   })
 }
 

@@ -23,6 +23,7 @@ Examples:
 
 SIGTERM or Ctrl-C transfers leadership and then exits. A second signal exits immediately.
 SIGHUP reopens the log file and reloads [log] from --config. Other changed keys are logged and need a restart.
+SIGURG only reopens the log file.
 Exit codes: 0 clean stop, 1 failed to start or was removed, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
 
 export function register(program: Command): void {

@@ -31,6 +31,7 @@ Example configuration file:
 
 SIGTERM or Ctrl-C transfers the store's leaders and then exits. A second signal exits immediately.
 SIGHUP reopens the log file and reloads --config. Changed keys that need a restart are logged. See also: karst ctl config.
+SIGURG only reopens the log file.
 Exit codes: 0 clean stop, 1 failed to start, 2 invalid configuration, 70 disk failure or bug (see the last log line).`
 
 export function register(program: Command): void {
@@ -86,6 +87,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
     onControls: controls => {
       link?.attach(controls)
     },
+    ...(link && { onFailed: (error: unknown) => link.failed(error) }),
     create: onFatal =>
       new StoreNode({
         name: 'store',
@@ -96,10 +98,7 @@ async function run(values: ConfigValues, config: LiveConfig, options: NodeOption
         failpoints: options.failpoint ?? [],
         config,
         cores: link?.start.cores,
-        onFatal: error => {
-          link?.failed(error)
-          onFatal(error)
-        },
+        onFatal,
         faults: options.inPlayground && faultsOfParent(),
         openStorage: (_env, onDiskError) =>
           openStoreOnDisk(

@@ -121,7 +121,8 @@ export function loadConfig(schema: Schema, input: ConfigInput): Loaded {
     const where = rule.keys.flatMap(key => given.get(key)?.where ?? [])[0] ?? rule.keys[0] ?? ''
     if (text !== undefined) (rule.isForNewData ? newDataMistakes : mistakes).push({ where, text })
   }
-  const hasData = input.exists?.(schema.identityFile(values)) ?? true
+  // Look only if it matters, because the disk may hang.
+  const hasData = newDataMistakes.length === 0 || (input.exists?.(schema.identityFile(values)) ?? true)
   if (!hasData) mistakes.push(...newDataMistakes)
   if (mistakes.length > 0) return { ok: false, mistakes: mistakes.sort((left, right) => lineOf(left) - lineOf(right)) }
   const warnings = [...reader.warnings(), ...flagWarnings, ...newDataMistakes.map(mistakeText)]

@@ -20,6 +20,7 @@ const sentences: Readonly<Record<string, string>> = {
   request_errors_total: 'Requests that returned an error, by error kind.',
   slow_requests_total: 'Reads and writes that took server.slow-log-threshold or longer.',
   node_stores: 'Stores of this node, including those that are draining.',
+  node_disk_up: '1 while a data directory of the node is mounted, writable and not full, and has a valid NODE.json.',
   node_store_up: '1 while the store serves and responds to its node.',
   node_store_draining: '1 while the node is giving up this store after its count was lowered.',
   node_store_restarts_total: 'Restarts of the store by its node. The event node.store-exited has the reason for each.',

@@ -96,9 +96,52 @@ function kept(listener: string, before: string, first: string, count: number): s
   return keepsPort ? `${hostOf(first)}:${portOf(listener)}` : ''
 }
 
+/** With port 0 the node keeps its recorded port, for as long as that is free. */
+async function nodeStatusAddress(status: string, recorded: string, finder: PortFinder): Promise<string> {
+  if (status === '' || portOf(status) !== 0) return status
+  const earlier = `${hostOf(status)}:${portOf(recorded)}`
+  return recorded === '' || (await finder.isTaken(earlier)) ? `${hostOf(status)}:${await finder.anyFree()}` : earlier
+}
+
+/**
+ * Clears those of a store's listeners that are taken and whose port the node has chosen: its status port, which no flag sets, and any
+ * with port 0 in the configuration.
+ * @returns undefined if there is none, or if a port that the operator has chosen is taken too
+ */
+export async function withoutTakenPorts(
+  { listeners }: StoreRecord,
+  bases: Bases,
+  finder: PortFinder,
+): Promise<Listeners | undefined> {
+  const firsts = firstsOf(bases)
+  let cleared: Listeners | undefined
+  for (const series of allSeries) {
+    if (listeners[series] === '' || !(await finder.isTaken(listeners[series]))) continue
+    if (series !== 'status' && portOf(firsts[series]) !== 0) return undefined
+    cleared = { ...(cleared ?? listeners), [series]: '' }
+  }
+  return cleared
+}
+
+/** Fails the first start before any store has registered. @throws StartupError('addressInUse') */
+export async function refuseTakenPorts(stores: readonly StoreRecord[], finder: PortFinder): Promise<void> {
+  const flags = { address: '--addr', grpc: '--grpc-addr', standardGrpc: '--standard-grpc-addr' }
+  for (const [series, flag] of Object.entries(flags) as [Series, string][]) {
+    for (const { listeners } of stores) {
+      if (listeners[series] === '' || !(await finder.isTaken(listeners[series]))) continue
+      throw new StartupError(
+        'addressInUse',
+        `${listeners[series]} is in use. This node needs a free port for each of its ${stores.length} stores, from that of ` +
+          `${flag} on: choose another ${flag} (port 0: any free ones)`,
+      )
+    }
+  }
+}
+
 /**
  * Gives the node and each store the addresses that they lack under `bases`.
  * @param isGrowing  new stores skip ports that are taken. Otherwise a taken store port is the operator's mistake, and is reported later.
+ * @param isListening  the node has opened its status port, which therefore stays
  * @throws StartupError('config')
  */
 export async function assignAddresses(
@@ -106,13 +149,12 @@ export async function assignAddresses(
   bases: Bases,
   finder: PortFinder,
   isGrowing = false,
+  isListening = isGrowing,
 ): Promise<NodeRecord> {
   const [before, firsts] = [firstsOf(record.bases), firstsOf(bases)]
-  const status = bases[statusAddr]!
-  const statusAddress =
-    status === '' || portOf(status) !== 0
-      ? status
-      : `${hostOf(status)}:${record.statusAddress === '' ? await finder.anyFree() : portOf(record.statusAddress)}`
+  const statusAddress = isListening
+    ? record.statusAddress
+    : await nodeStatusAddress(bases[statusAddr]!, record.statusAddress, finder)
   if (portOf(statusAddress) === portOf(firsts.address) && statusAddress !== '') {
     throw new StartupError('config', `${statusAddr} and ${addr} both have port ${portOf(statusAddress)}`)
   }

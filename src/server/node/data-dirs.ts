@@ -1,25 +1,16 @@
-/** The data directories of a node: their locks, and their copies of the record. */
+/** The data directories of a node: which disk each one is, and which copy of the record is the newest. */
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { dirname, join, resolve, sep } from 'node:path'
+import { ignore } from '../../common/assert.js'
 import { foreignNames, unusableFolder } from '../data/data-folder.js'
-import { syncFolder, writeFileDurably } from '../data/files.js'
-import { startupErrorOf } from '../data/folder-errors.js'
+import { syncFolder } from '../data/files.js'
 import { LockFile } from '../data/lock-file.js'
 import { StartupError } from '../process/startup-error.js'
-import { parseRecord, recordFile, recordText, slotPattern } from './record.js'
+import { DataDir, newDiskFile } from './data-dir.js'
+import { compareCopies, recordFile, recordText, slotPattern } from './record.js'
 import type { NodeRecord, RecordCopy, StoreRecord } from './record.js'
-import { hasStoreData } from './store-folder.js'
-
-/** The name of a node's lock file. It differs from `LOCK`, which belongs to a store that was adopted in place. */
-const lockName = 'NODE.lock'
-
-interface DataDir {
-  readonly path: string
-  readonly disk: string
-  /** The revision of the node's record in this directory; undefined if it has no record yet. */
-  revision: number | undefined
-}
+import { hasStoreData, identityIn } from './store-folder.js'
 
 export type Place = Pick<StoreRecord, 'disk' | 'folder'>
 
@@ -27,132 +18,214 @@ export const randomId = (): string => randomBytes(8).toString('hex')
 const hasRecord = (path: string): boolean => existsSync(join(path, recordFile))
 const refusal = (text: string): StartupError => new StartupError('dataDirForeign', text)
 
+/** Calls of the asynchronous methods must not overlap. */
 export class DataDirs {
-  readonly #paths: readonly string[]
-  readonly #dirs: DataDir[] = []
-  readonly #locks: LockFile[] = []
+  readonly all: readonly DataDir[]
+  /** The newest copy that was read or saved. */
+  #newest: RecordCopy | undefined
 
-  /** @throws StartupError('config') */
-  constructor(paths: readonly string[]) {
-    this.#paths = paths.map(path => resolve(path))
-    const real = this.#paths.map(path => join(existsSync(path) ? realpathSync(path) : path, sep))
-    for (const [at, path] of real.entries()) {
-      const outer = real.findIndex((other, otherAt) => otherAt !== at && path.startsWith(other))
-      if (outer < 0) continue
-      const relation = real[outer] === path ? 'is the same directory as' : 'is inside'
-      throw new StartupError(
-        'config',
-        `--data-dir ${paths[at]} ${relation} --data-dir ${paths[outer]}: give each disk once`,
-      )
-    }
+  constructor(paths: readonly string[], responseMsMax?: number) {
+    this.all = paths.map(path => new DataDir(resolve(path), responseMsMax))
   }
 
   /** The paths of the claimed directories, by id. */
   get disks(): Readonly<Record<string, string>> {
-    return Object.fromEntries(this.#dirs.map(({ disk, path }) => [disk, path]))
+    return Object.fromEntries(this.all.flatMap(({ disk, path }) => (disk === undefined ? [] : [[disk, path]])))
   }
 
-  /** The path of a store's folder; undefined if its data directory was not given, or is not mounted. */
+  /** The directory of a disk; undefined unless it is claimed and works. */
+  working(disk: string): DataDir | undefined {
+    return this.all.find(dir => dir.disk === disk && dir.failure === undefined)
+  }
+
+  /** The path of a store's folder; undefined if its data directory was not given, is not mounted or has failed. */
   pathOf({ disk, folder }: Place): string | undefined {
-    const dir = this.#dirs.find(one => one.disk === disk)
+    const dir = this.working(disk)
     return dir && join(dir.path, folder)
   }
 
-  /**
-   * Locks the directories that have a record, and leaves the others alone.
-   * @returns the newest record; undefined at the first start @throws StartupError
-   */
-  claimRecorded(): NodeRecord | undefined {
-    let newest: (RecordCopy & { readonly path: string }) | undefined
-    for (const path of this.#paths.filter(hasRecord)) {
-      const copy = this.#using(path, () => {
-        this.#locks.push(LockFile.take(path, lockName))
-        return parseRecord(readFileSync(join(path, recordFile), 'utf8'), join(path, recordFile))
-      })
-      if (newest !== undefined && newest.record.nodeId !== copy.record.nodeId) {
-        throw refusal(
-          `${newest.path} belongs to node ${newest.record.nodeId}, and ${path} to node ${copy.record.nodeId}: ` +
-            'pass the directories of one node',
-        )
-      }
-      const twin = this.#dirs.find(dir => dir.disk === copy.disk)
-      if (twin !== undefined)
-        throw refusal(`${path} and ${twin.path} are copies of one data directory: pass only the current one`)
-      this.#dirs.push({ path, disk: copy.disk, revision: copy.revision })
-      if (newest === undefined || copy.revision > newest.revision) newest = { ...copy, path }
-    }
-    return newest?.record
+  /** The directories that respond, have no record and are not claimed. */
+  get #blank(): readonly DataDir[] {
+    return this.all.filter(dir => dir.failure === undefined && dir.copy === undefined && dir.disk === undefined)
   }
 
-  /** Creates and locks the directories without a record. @returns the existing stores in them @throws StartupError */
-  claimNew(): readonly Place[] {
-    return this.#paths
-      .filter(path => !this.#dirs.some(dir => dir.path === path))
-      .flatMap(path =>
-        this.#using(path, () => {
-          if (hasRecord(dirname(path)))
-            throw refusal(`${path} is inside the folder of a node: pass --data-dir ${dirname(path)}`)
-          mkdirSync(path, { recursive: true })
-          const folders = storesIn(path)
-          this.#locks.push(LockFile.take(path, lockName))
-          if (hasRecord(path)) throw new StartupError('dataDirInUse', `another node has just started in ${path}`)
-          // Take each store's lock briefly, which fails if `karst store` still runs there.
-          for (const folder of folders) LockFile.take(join(path, folder)).release()
-          const disk = randomId()
-          this.#dirs.push({ path, disk, revision: undefined })
-          return folders.map(folder => ({ disk, folder }))
-        }),
+  /**
+   * Checks every directory, and locks those that have a record.
+   * @param isStart  an operator's mistake is thrown. Later it only fails the directory.
+   * @returns the newest record, if it is newer than any that was known @throws StartupError
+   */
+  async claimRecorded(isStart: boolean): Promise<NodeRecord | undefined> {
+    await Promise.all(this.all.map(dir => dir.inspect()))
+    if (isStart) this.#refuseNested()
+    const known = this.#newest
+    for (const dir of this.all) {
+      if (isStart && dir.failure?.code === 'dataDirTooNew') throw dir.failure
+      const { copy } = dir
+      if (copy === undefined || dir.disk !== undefined) continue
+      this.#trying(dir, isStart, () => {
+        this.#refuseMixed(dir, copy)
+        if (dir.failure === undefined) dir.claim(copy.disk)
+        // The copy on a read-only disk counts too.
+        if (this.#newest === undefined || compareCopies(copy, this.#newest) > 0) this.#newest = copy
+      })
+    }
+    const failure = this.all.find(dir => dir.failure !== undefined)?.failure
+    const hasStores = (this.#newest?.record.nextNumber ?? 1) > 1 && this.all.some(dir => dir.disk !== undefined)
+    if (isStart && failure !== undefined && !hasStores) throw failure
+    return this.#newest === known ? undefined : this.#newest?.record
+  }
+
+  #refuseNested(): void {
+    for (const dir of this.all) {
+      const outer = this.all.find(
+        other => other !== dir && join(dir.realPath, sep).startsWith(join(other.realPath, sep)),
       )
+      if (outer === undefined) continue
+      const relation = outer.realPath === dir.realPath ? 'is the same directory as' : 'is inside'
+      throw new StartupError(
+        'config',
+        `--data-dir ${dir.path} ${relation} --data-dir ${outer.path}: give each disk once`,
+      )
+    }
+  }
+
+  #refuseMixed(dir: DataDir, { disk, record: { nodeId } }: RecordCopy): void {
+    const own = this.#newest?.record.nodeId ?? nodeId
+    if (own !== nodeId) {
+      const other = this.all.find(one => one.copy?.record.nodeId === own)?.path ?? 'this process'
+      throw refusal(
+        `${other} belongs to node ${own}, and ${dir.path} to node ${nodeId}: pass the directories of one node`,
+      )
+    }
+    const twin = this.all.find(other => other.disk === disk)
+    if (twin !== undefined)
+      throw refusal(`${dir.path} and ${twin.path} are copies of one data directory: pass only the current one`)
+  }
+
+  /** Claims the directories that have lost their record, and recognises them by their stores. */
+  claimByStores({ stores, clusterId }: NodeRecord): void {
+    for (const dir of this.#blank) {
+      const holds = ({ folder, storeId }: StoreRecord): boolean => {
+        try {
+          const found = identityIn(join(dir.path, folder))
+          return found?.storeId === storeId && found.clusterId === clusterId
+        } catch (error) {
+          ignore(error, 'another store may identify the directory')
+          return false
+        }
+      }
+      const own = stores.find(store => !(store.disk in this.disks) && holds(store))
+      if (own === undefined) continue
+      this.#trying(dir, false, () => {
+        dir.claim(own.disk)
+      })
+    }
+  }
+
+  /**
+   * Creates and locks the directories without a record, except those that may be the mount point of a missing disk.
+   * @param lost  the stores that are still needed, and whose disk was not found
+   * @returns the existing stores in them @throws StartupError, if `isStart`
+   */
+  claimNew(record: NodeRecord, lost: readonly StoreRecord[], isStart: boolean): readonly Place[] {
+    const absent = Object.entries(record.disks).filter(([disk]) => record.nextNumber > 1 && !(disk in this.disks))
+    const places: Place[] = []
+    for (const dir of this.#blank) {
+      const { path } = dir
+      if (lost.length > 0 || (absent.some(([, known]) => known === path) && !existsSync(join(path, newDiskFile)))) {
+        const first = lost.length > 0 ? 'take the missing stores offline and ' : ''
+        dir.failure = new StartupError(
+          'dataDirMissing',
+          `${path} has no ${recordFile}: mount its disk. If that is a new disk, ${first}create the file ${join(path, newDiskFile)}`,
+        )
+        continue
+      }
+      this.#trying(dir, isStart, () => {
+        if (hasRecord(dirname(path)))
+          throw refusal(`${path} is inside the folder of a node: pass --data-dir ${dirname(path)}`)
+        mkdirSync(path, { recursive: true })
+        const folders = storesIn(path)
+        if (!isStart && folders.length > 0) throw refusal(`${path} holds other stores: restart the node to adopt them`)
+        const disk = randomId()
+        dir.claim(disk)
+        if (hasRecord(path)) throw new StartupError('dataDirInUse', `another node has just started in ${path}`)
+        // Take each store's lock briefly, which fails if `karst store` still runs there.
+        for (const folder of folders) LockFile.take(join(path, folder)).release()
+        places.push(...folders.map(folder => ({ disk, folder })))
+      })
+    }
+    return places
   }
 
   /** True if a new store could not use this folder, because something is in it. */
   isOccupied(place: Place): boolean {
-    const path = this.pathOf(place)!
+    const path = this.#pathOrThrow(place)
     return existsSync(path) && readdirSync(path).some(name => name !== 'lost+found')
   }
 
   /** @throws StartupError */
   createFolder(place: Place): void {
-    const path = this.pathOf(place)!
+    const path = this.#pathOrThrow(place)
     if (!hasRecord(dirname(path)))
-      throw new StartupError('dataDirMissing', `${dirname(path)} has lost its ${recordFile}: is it mounted?`)
-    this.#using(dirname(path), () => {
+      throw new StartupError(
+        'dataDirMissing',
+        `${dirname(path)} has no ${recordFile}: is its disk full, or not mounted?`,
+      )
+    try {
       mkdirSync(path, { recursive: true })
       syncFolder(dirname(path))
-    })
+    } catch (error) {
+      throw unusableFolder(dirname(path), error)
+    }
+  }
+
+  #pathOrThrow(place: Place): string {
+    const path = this.pathOf(place)
+    if (path !== undefined) return path
+    throw new StartupError('dataDirMissing', this.#problems || 'a data directory has just been replaced')
+  }
+
+  get #problems(): string {
+    return this.all.flatMap(dir => dir.problem || []).join('; ')
   }
 
   /**
-   * Writes the record to every directory. One failed disk must not stop the stores of the others, and the newest copy counts.
-   * @returns why some copies were not written @throws StartupError if none was, or if a directory is left without any
+   * Writes the record to every working directory whose copy differs. One failed disk must not stop the stores of the others.
+   * @param isAmendment  a disk that may have a newer copy is away
+   * @throws StartupError if no directory has the record
    */
-  save(record: NodeRecord): readonly string[] {
-    const revision = 1 + Math.max(...this.#dirs.map(dir => dir.revision ?? 0))
-    const failures: Error[] = []
-    for (const dir of this.#dirs) {
-      try {
-        // If the record has vanished, the disk is not mounted. Do not write into the empty mount point.
-        if (dir.revision !== undefined && !hasRecord(dir.path))
-          throw new StartupError('dataDirMissing', `${dir.path} is not mounted`)
-        writeFileDurably(join(dir.path, recordFile), recordText({ disk: dir.disk, revision, record }))
-        dir.revision = revision
-      } catch (error) {
-        const failure = startupErrorOf(error, dir.path) as Error
-        if (dir.revision === undefined || failures.push(failure) === this.#dirs.length) throw failure
-      }
+  async save(record: NodeRecord, isAmendment: boolean): Promise<void> {
+    const { revision = 0, amendment = 0, record: before } = this.#newest ?? {}
+    const highest = Math.max(revision, ...this.all.map(dir => dir.copy?.revision ?? 0))
+    const version =
+      JSON.stringify(record) === JSON.stringify(before)
+        ? { revision, amendment }
+        : isAmendment
+          ? { revision, amendment: amendment + 1 }
+          : { revision: highest + 1, amendment: 0 }
+    let isSaved = false
+    // New directories come first, so that no copy lists a directory that has never had one.
+    for (const dir of this.all.toSorted((left, right) => Number(right.isUnwritten) - Number(left.isUnwritten))) {
+      if (dir.disk === undefined || dir.failure !== undefined) continue
+      const copy = { disk: dir.disk, ...version, record }
+      if ((dir.copy === undefined || recordText(dir.copy) !== recordText(copy)) && !(await dir.write(copy))) continue
+      this.#newest = copy
+      isSaved = true
     }
-    return failures.map(failure => failure.message)
+    if (!isSaved) throw new StartupError('dataDirDamaged', `${recordFile} cannot be written: ${this.#problems}`)
   }
 
   close(): void {
-    for (const lock of this.#locks.splice(0)) lock.release()
+    for (const dir of this.all) dir.release()
   }
 
-  #using<T>(path: string, run: () => T): T {
+  #trying(dir: DataDir, isThrown: boolean, run: () => void): void {
     try {
-      return run()
+      run()
     } catch (error) {
-      throw unusableFolder(path, error)
+      dir.release()
+      dir.failure = unusableFolder(dir.path, error)
+      if (isThrown) throw dir.failure
     }
   }
 }

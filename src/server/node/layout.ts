@@ -1,27 +1,51 @@
 /** A node's stores as recorded: opening the record, adopting stores, and changing their number. It starts no process. */
 import { hostname } from 'node:os'
 import { join } from 'node:path'
+import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import { defaultHostLabel } from '../../common/nodes.js'
 import { grpcAddressLabel, standardAddressLabel } from '../../gateway/store-labels.js'
 import type { ConfigValues } from '../config/load.js'
 import { dataDirsKey } from '../config/node-schema.js'
 import { StartupError } from '../process/startup-error.js'
-import { advertisedAddress, assignAddresses, basesOf, portFinder } from './addresses.js'
+import {
+  advertisedAddress,
+  assignAddresses,
+  basesOf,
+  portFinder,
+  refuseTakenPorts,
+  withoutTakenPorts,
+} from './addresses.js'
 import { adopt } from './adoption.js'
 import { DataDirs, randomId } from './data-dirs.js'
 import type { Place } from './data-dirs.js'
 import type { Cluster, NodePd } from './node-pd.js'
 import { noListeners, slotName, withoutStore, withStore } from './record.js'
 import type { NodeRecord, StoreRecord } from './record.js'
-import { planResize } from './resize.js'
-import { checkStoreFolder, deleteStoreFolder, identityIn, isMissing, missingText } from './store-folder.js'
+import { isCounted, planResize } from './resize.js'
+import {
+  clearStoreFolder,
+  deleteStoreFolder,
+  identityIn,
+  isMissing,
+  mayHaveRegistered,
+  missingText,
+} from './store-folder.js'
 
 export interface LayoutOptions {
   readonly values: ConfigValues
   readonly pd: Pick<NodePd, 'cluster' | 'peek' | 'addresses'>
   readonly log: Env['log']
   readonly failpoint?: ((name: string) => void) | undefined
+  /** How long a disk may take to respond. Default: 15 s. */
+  readonly diskMsMax?: number
+}
+
+/** A data directory in `/status`. */
+export interface DiskSummary {
+  readonly dataDir: string
+  /** What is wrong with it; '' if nothing is. */
+  readonly problem: string
 }
 
 function newRecord(): NodeRecord {
@@ -40,14 +64,21 @@ export const removedError = (): StartupError =>
 export class Layout {
   readonly #options: LayoutOptions
   readonly #dirs: DataDirs
-  /** Recorded stores that cannot run: offline ones without a folder, and tombstones whose folder is still needed. */
+  /** Recorded stores that must not run: offline ones without usable data, and tombstones whose folder is still needed. */
   readonly #unusable = new Set<number>()
-  #saved = ''
+  /** Orders the accesses to the directories. */
+  #queue: Promise<unknown> = Promise.resolve()
+  /** Until `confirm`: the record that the next start should find if this one fails. */
+  #beforeStart: NodeRecord | undefined
+  #hasWritten = false
+  /** The given directories after the latest access. While a check runs, their own state is incomplete. */
+  #given: readonly DiskSummary[] = []
+  readonly #deleting = new Set<number>()
   record = newRecord()
 
   constructor(options: LayoutOptions) {
     this.#options = options
-    this.#dirs = new DataDirs(options.values.list(dataDirsKey))
+    this.#dirs = new DataDirs(options.values.list(dataDirsKey), options.diskMsMax)
   }
 
   /** True until the node has its first store. */
@@ -55,81 +86,174 @@ export class Layout {
     return this.record.nextNumber === 1
   }
   get diskCount(): number {
-    return Object.keys(this.#dirs.disks).length
+    return this.#dirs.all.length
+  }
+  get hasHungDisk(): boolean {
+    return this.#dirs.all.some(dir => dir.isHung)
   }
   /** The stores that should run. */
   get usable(): readonly StoreRecord[] {
     return this.record.stores.filter(({ number, state }) => !this.#unusable.has(number) && state !== 'released')
   }
+  /** The stores that should run, but whose disk is missing or has failed. */
+  get lost(): readonly StoreRecord[] {
+    return this.usable.filter(store => this.#dirs.working(store.disk) === undefined)
+  }
+
+  /** The directories that were given, followed by those that stores need and that were not. */
+  get disks(): readonly DiskSummary[] {
+    const given = this.#given
+    const absent = this.lost.filter(({ disk }) => !(disk in this.#dirs.disks))
+    const omitted = [...new Set(absent.map(({ disk }) => this.record.disks[disk] ?? '?'))].filter(
+      path => !given.some(({ dataDir, problem }) => dataDir === path && problem !== ''),
+    )
+    return [
+      ...given.filter(({ dataDir }) => !omitted.includes(dataDir)),
+      ...omitted.map(dataDir => ({ dataDir, problem: `the disk that was at ${dataDir} is not in any --data-dir` })),
+    ]
+  }
+
+  /** True while a disk is missing or has failed. It may hold a newer record, so the count must not change. */
+  get isDegraded(): boolean {
+    return this.lost.length > 0 || this.#dirs.all.some(dir => dir.failure !== undefined)
+  }
 
   folderOf(store: StoreRecord): string {
-    return this.#dirs.pathOf(store) ?? join(this.record.disks[store.disk] ?? '?', store.folder)
+    return join(this.#diskPathOf(store), store.folder)
   }
 
-  /** Locks and checks the directories, and assigns addresses. It writes no record; `save` does. @throws StartupError */
+  #diskPathOf({ disk }: StoreRecord): string {
+    return this.#dirs.disks[disk] ?? this.record.disks[disk] ?? '?'
+  }
+
+  /** What is wrong with a store's disk; '' if nothing is known to be. */
+  diskProblemOf(store: StoreRecord): string {
+    return this.disks.find(({ dataDir }) => dataDir === this.#diskPathOf(store))?.problem ?? ''
+  }
+
+  /** Locks and checks the directories, and assigns addresses. It writes no record; `confirm` does. @throws StartupError */
   async open(): Promise<void> {
-    const { values } = this.#options
-    const recorded = this.#dirs.claimRecorded()
-    this.record = recorded ?? this.record
-    this.#saved = JSON.stringify(recorded)
-    await this.#checkFolders()
+    const recorded = (await this.#dirs.claimRecorded(true)) ?? this.record
+    // A node that has never had a store keeps only its identity.
+    this.record = recorded.nextNumber === 1 ? { ...recorded, clusterId: '', bases: {}, statusAddress: '' } : recorded
+    this.#dirs.claimByStores(this.record)
+    await this.dropRemoved(this.usable.filter(store => !this.#isPresent(store)))
     if (!this.isNew && this.usable.length === 0) throw removedError()
-    const existing = this.#dirs.claimNew()
+    const existing = this.#dirs.claimNew(this.record, this.lost, true)
+    this.#summarise()
+    if (!this.isNew && this.lost.length === this.usable.length) {
+      const problems = this.disks.flatMap(({ problem }) => problem || [])
+      const stores = this.lost.map(store => missingText(this.folderOf(store), store.storeId))
+      throw new StartupError('dataDirMissing', [...problems, ...stores].join('\n'))
+    }
     if (existing.length > 0) await this.#adopt(existing)
-    this.record = await assignAddresses(this.record, basesOf(values, this.record.bases), portFinder())
+    this.#beforeStart = this.record
+    this.record = await assignAddresses(this.record, basesOf(this.#options.values, this.record.bases), portFinder())
   }
 
-  close(): void {
+  /** Records the settings of this start, now that its stores serve. */
+  confirm(): Promise<void> {
+    this.#beforeStart = undefined
+    return this.note(this.record)
+  }
+
+  /** Takes back what a failed start has recorded, unless one of its new stores has registered. The stores must have exited. */
+  async undoStart(): Promise<void> {
+    const before = this.#beforeStart
+    if (before === undefined || !this.#hasWritten) return
+    const added = this.record.stores.filter(store => store.number >= before.nextNumber)
+    const folders = added.flatMap(store => this.#dirs.pathOf(store) ?? [])
+    if (folders.length < added.length || folders.some(mayHaveRegistered)) return
+    await this.#save(() => before)
+    for (const folder of folders) await clearStoreFolder(folder)
+  }
+
+  /** Waits for the writes that are under way, and releases the directories. */
+  async close(): Promise<void> {
+    await this.#queue
     this.#dirs.close()
   }
 
-  async #checkFolders(): Promise<void> {
-    const missing: StoreRecord[] = []
-    for (const store of this.usable) {
-      const folder = this.#dirs.pathOf(store)
-      if (folder === undefined || isMissing(folder, store.storeId)) missing.push(store)
-      else this.#identify(store, folder)
-    }
-    // A store whose folder is missing may be skipped only if PD has it offline, because only an operator takes a store offline.
-    const cluster = missing.length > 0 ? await this.#options.pd.peek() : undefined
-    const stateOf = ({ storeId }: StoreRecord): string | undefined =>
-      cluster?.clusterId === this.record.clusterId
-        ? cluster.stores.find(store => store.storeId === storeId)?.state
-        : undefined
-    const needed = missing.filter(store => stateOf(store) !== 'offline' && stateOf(store) !== 'tombstone')
-    if (needed.length > 0) {
-      throw new StartupError(
-        'dataDirMissing',
-        needed.map(store => missingText(this.folderOf(store), store.storeId)).join('\n'),
-      )
-    }
-    for (const store of missing) {
-      this.#options.log('warn', 'node.store-missing', {
-        store: store.storeId,
-        folder: this.folderOf(store),
-        stateInPd: stateOf(store),
+  /** Checks the disks. It takes back those that have returned, and brings their copies of the record up to date. */
+  async check(): Promise<void> {
+    await this.#inTurn(async () => {
+      const claimed = this.#dirs.disks
+      const newer = await this.#dirs.claimRecorded(false)
+      if (newer !== undefined) {
+        const { bases, statusAddress } = this.record
+        this.#beforeStart &&= newer
+        this.record = await assignAddresses({ ...newer, statusAddress }, bases, portFinder(), false, true)
+      }
+      this.#dirs.claimByStores(this.record)
+      // An offline store whose disk is back runs again, because it may hold replicas that PD needs.
+      for (const { number, disk } of this.record.stores)
+        if (!(disk in claimed) && disk in this.#dirs.disks) this.#unusable.delete(number)
+      this.#dirs.claimNew(this.record, this.lost, false)
+      if (this.#beforeStart !== undefined) return
+      await this.#write(record => record).catch((error: unknown) => {
+        ignore(error, 'each disk reports its problem')
       })
-      if (stateOf(store) === 'tombstone') this.record = withoutStore(this.record, store.number)
-      else this.#unusable.add(store.number)
-    }
+    })
   }
 
   /**
-   * Reads missing store ids from the folders, because the node may have crashed after a store got its id. A damaged STORE.json fails only
-   * that store, when it starts.
+   * Whether a store's folder exists. It also reads a missing store id, because the node may have crashed after the store got it. The store
+   * itself checks the rest, so that a damaged or hung folder fails only that store.
    */
-  #identify(store: StoreRecord, folder: string): void {
+  #isPresent(store: StoreRecord): boolean {
+    const folder = this.#dirs.pathOf(store)
     try {
-      checkStoreFolder(folder, store.storeId)
-      const identity = identityIn(folder)
-      if (store.storeId !== 0 || identity === undefined) return
-      this.record = {
-        ...withStore(this.record, store.number, { storeId: identity.storeId }),
-        clusterId: identity.clusterId,
-      }
+      if (folder === undefined || isMissing(folder, store.storeId)) return false
+      const identity = store.storeId === 0 ? identityIn(folder) : undefined
+      if (identity === undefined) return true
+      const { storeId, clusterId } = identity
+      this.record = { ...withStore(this.record, store.number, { storeId }), clusterId }
     } catch (error) {
-      if (!(error instanceof StartupError) || error.code !== 'dataDirDamaged') throw error
+      ignore(error, 'the store reports it when it starts')
     }
+    return true
+  }
+
+  /** Gives up those of some stores without usable data that PD has offline or removed, because only an operator does that. */
+  async dropRemoved(failed: readonly StoreRecord[]): Promise<void> {
+    const cluster = failed.length > 0 ? await this.#options.pd.peek() : undefined
+    if (cluster?.clusterId !== this.record.clusterId) return
+    for (const store of failed) {
+      const address = advertisedAddress(store, this.record.bases)
+      const stateInPd = cluster.stores.find(one =>
+        store.storeId === 0 ? one.address === address && one.state === 'up' : one.storeId === store.storeId,
+      )?.state
+      // A new store whose disk failed before it registered has no id that the operator could take offline.
+      const isUnregistered = store.storeId === 0 && stateInPd === undefined && this.#dirs.pathOf(store) === undefined
+      if (stateInPd !== 'offline' && stateInPd !== 'tombstone' && !isUnregistered) {
+        this.#unusable.delete(store.number)
+        continue
+      }
+      if (!this.#unusable.has(store.number))
+        this.#options.log('warn', 'node.store-missing', {
+          store: store.storeId,
+          folder: this.folderOf(store),
+          stateInPd,
+        })
+      this.#unusable.add(store.number)
+      // A drain deletes the folder first.
+      if (stateInPd === 'tombstone' && store.state === 'active') this.record = withoutStore(this.record, store.number)
+    }
+  }
+
+  /** Gives a store other ports in place of taken ones that the node has chosen. @returns false if that cannot help */
+  movePorts(number: number): Promise<boolean> {
+    return this.#inTurn(async () => {
+      const store = this.record.stores.find(one => one.number === number)
+      const cleared = store && (await withoutTakenPorts(store, this.record.bases, portFinder()))
+      if (cleared === undefined) return false
+      const next = withStore(this.record, number, { listeners: cleared })
+      const { stores } = await assignAddresses(next, next.bases, portFinder(), true)
+      void this.note(
+        withStore(this.record, number, { listeners: stores.find(one => one.number === number)!.listeners }),
+      )
+      return true
+    })
   }
 
   async #adopt(places: readonly Place[]): Promise<void> {
@@ -181,50 +305,83 @@ export class Layout {
     )
   }
 
-  /** Makes a record durable, and then current. @throws StartupError */
-  save(record = this.record): void {
-    const used = Object.entries(record.disks).filter(([disk]) => record.stores.some(store => store.disk === disk))
-    const next = { ...record, disks: { ...Object.fromEntries(used), ...this.#dirs.disks } }
-    const failures = JSON.stringify(next) === this.#saved ? [] : this.#dirs.save(next)
-    for (const reason of failures) this.#options.log('warn', 'node.record-not-saved', { reason })
-    this.#saved = JSON.stringify((this.record = next))
+  #summarise(): void {
+    this.#given = this.#dirs.all.map(({ path, problem }) => ({ dataDir: path, problem }))
   }
 
-  /** Updates the record with facts that the next start could find out again. They take effect even if no disk can be written. */
-  note(record: NodeRecord): void {
-    try {
-      this.save((this.record = record))
-    } catch (error) {
+  #inTurn<T>(run: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(run).finally(() => {
+      this.#summarise()
+    })
+    this.#queue = result.catch((error: unknown) => {
+      ignore(error, 'the caller gets it')
+    })
+    return result
+  }
+
+  /** Makes a change durable, and then current. @throws StartupError */
+  #save(change = (record: NodeRecord): NodeRecord => record): Promise<void> {
+    return this.#inTurn(() => this.#write(change))
+  }
+
+  async #write(change: (record: NodeRecord) => NodeRecord): Promise<void> {
+    const next = change(this.record)
+    // The path of a missing disk is remembered while it is given, so that its mount point is not taken for a new disk.
+    const kept = Object.entries(this.record.disks).filter(
+      ([disk, path]) =>
+        disk in this.#dirs.disks ||
+        next.stores.some(store => store.disk === disk) ||
+        this.#dirs.all.some(dir => dir.path === path && dir.disk === undefined),
+    )
+    const disks = { ...Object.fromEntries(kept), ...this.#dirs.disks }
+    await this.#dirs.save({ ...next, disks }, this.isDegraded)
+    this.record = { ...change(this.record), disks }
+    this.#hasWritten = true
+  }
+
+  /** Updates the record with facts that the next start could find out again. They take effect at once, even if no disk can be written. */
+  async note(record: NodeRecord): Promise<void> {
+    this.record = record
+    if (this.#beforeStart !== undefined) return
+    await this.#save().catch((error: unknown) => {
       this.#options.log('warn', 'node.record-not-saved', { reason: (error as Error).message })
-    }
+    })
   }
 
   /** Takes a tombstone out of service. It stays in the record until `delete`. */
   retire(number: number): void {
     this.#unusable.add(number)
-    this.note(withStore(this.record, number, { state: 'draining' }))
+    void this.note(withStore(this.record, number, { state: 'draining' }))
   }
 
   /**
    * Records a new count. Call it only after the existing stores have registered, which shows that the directories are no copy of a
    * running node's. Calls must not overlap.
-   * @throws StartupError, in which case the count is unchanged
+   * @returns false if the change must wait for a disk @throws StartupError. In both cases the count is unchanged.
    */
-  async resize(count: number): Promise<void> {
-    const plan = (): ReturnType<typeof planResize> => planResize(this.usable, count, Object.keys(this.#dirs.disks))
-    const cluster = plan().added.length > 0 ? await this.#cluster() : undefined
+  async resize(count: number): Promise<boolean> {
+    if (this.usable.filter(isCounted).length === count) return true
+    const plan = (): ReturnType<typeof planResize> => {
+      const disks = Object.keys(this.#dirs.disks)
+      const withSpace = disks.filter(disk => this.#dirs.working(disk)?.isFull === false)
+      return planResize(this.usable, count, withSpace.length > 0 ? withSpace : disks)
+    }
+    const cluster = !this.isDegraded && plan().added.length > 0 ? await this.#cluster() : undefined
+    if (!this.isNew) await this.check()
+    if (this.isDegraded) return false
     const { states, added } = plan()
-    const stores = cluster === undefined ? [] : await this.#create(added, cluster)
-    let { record } = this
-    for (const [number, state] of states) record = withStore(record, number, { state })
-    const nextNumber = Math.max(record.nextNumber, ...stores.map(store => store.number + 1))
-    this.save({
+    const stores = added.length === 0 ? [] : await this.#create(added, cluster ?? (await this.#cluster()))
+    await this.#save(record => ({
       ...record,
-      nextNumber,
-      stores: [...record.stores, ...stores],
+      nextNumber: Math.max(record.nextNumber, ...stores.map(store => store.number + 1)),
+      stores: [
+        ...record.stores.map(store => ({ ...store, state: states.get(store.number) ?? store.state })),
+        ...stores,
+      ],
       clusterId: cluster?.clusterId ?? record.clusterId,
-    })
+    }))
     this.#options.failpoint?.('node.after-record')
+    return true
   }
 
   /**
@@ -251,6 +408,7 @@ export class Layout {
       bases,
       portFinder(reserved),
       !this.isNew,
+      true,
     )
     const stores = all.stores.slice(existing.length)
     const owner = others.find(
@@ -264,7 +422,8 @@ export class Layout {
           `\`karst ctl store offline ${owner.storeId}\` first.`,
       )
     }
-    this.save()
+    if (this.isNew) await refuseTakenPorts(stores, portFinder())
+    await this.#save()
     this.#options.failpoint?.('node.before-folders')
     for (const store of stores) this.#dirs.createFolder(store)
     this.#options.failpoint?.('node.before-record')
@@ -272,18 +431,26 @@ export class Layout {
   }
 
   /** Deletes the folder of a store that PD has released, and forgets the store. Its process must have exited. */
-  delete(store: StoreRecord): void {
+  async delete(store: StoreRecord): Promise<void> {
+    if (this.#deleting.has(store.number)) return
+    this.#deleting.add(store.number)
+    await this.#delete(store).finally(() => this.#deleting.delete(store.number))
+  }
+
+  async #delete(store: StoreRecord): Promise<void> {
     const { log, failpoint } = this.#options
     const [folder, { storeId, number }] = [this.#dirs.pathOf(store), store]
-    this.note(withStore(this.record, number, { state: 'released' }))
+    await this.note(withStore(this.record, number, { state: 'released' }))
+    // The folder is deleted when its disk is back.
+    if (folder === undefined && this.diskProblemOf(store) !== '') return
     failpoint?.('node.before-delete')
     try {
       if (folder !== undefined)
-        deleteStoreFolder(folder, { storeId, clusterId: this.record.clusterId }, store.folder === '.')
+        await deleteStoreFolder(folder, { storeId, clusterId: this.record.clusterId }, store.folder === '.')
       log('info', 'node.store-deleted', { store: storeId, folder })
     } catch (error) {
       log('warn', 'node.folder-not-deleted', { store: storeId, folder, reason: (error as Error).message })
     }
-    this.note(withoutStore(this.record, number))
+    await this.note(withoutStore(this.record, number))
   }
 }

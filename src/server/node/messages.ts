@@ -26,6 +26,7 @@ export interface Pages {
 export type ToStore =
   | StartMessage
   | { readonly kind: 'reload'; readonly values: StoreValues }
+  | { readonly kind: 'reopenLog' }
   | { readonly kind: 'stop'; readonly handOverMs?: number | undefined }
   | { readonly kind: 'get'; readonly page: keyof Pages }
 
@@ -40,7 +41,7 @@ export interface ServingStore {
 }
 
 export interface StoreFailure {
-  /** A StartupCode, or `crashed`. */
+  /** A StartupCode, `crashed`, or `portsMoved`. */
   readonly code: string
   readonly message: string
 }

@@ -5,12 +5,12 @@ import { LiveConfig } from '../config/live.js'
 import { ConfigValues } from '../config/load.js'
 import { storeSchema } from '../config/store-schema.js'
 import type { StatusPages } from '../http/status-http.js'
-import { reasonOf } from '../process/run-node.js'
 import type { NodeControls } from '../process/run-node.js'
 import { StartupError } from '../process/startup-error.js'
 import type { StoreNode } from '../store/store-node.js'
 import { aliveMs } from './messages.js'
 import type { Pages, StartMessage, StoreValues, ToNode, ToStore } from './messages.js'
+import { storeFailureOf } from './store-failure.js'
 import { checkStoreFolder } from './store-folder.js'
 
 const valuesOf = (values: StoreValues, files: readonly string[]): ConfigValues =>
@@ -30,6 +30,7 @@ export class NodeLink {
   readonly #early: ToStore[]
   #controls: NodeControls | undefined
   #pages: StatusPages | undefined
+  #storeId = 0
 
   private constructor(start: StartMessage, early: ToStore[]) {
     this.start = start
@@ -78,19 +79,27 @@ export class NodeLink {
 
   serving({ storeId, clusterId, address, statusAddress, grpcAddress, standardGrpcAddress, pages }: StoreNode): void {
     this.#pages = pages
+    this.#storeId = storeId
     send({
       kind: 'serving',
       store: { storeId, clusterId: String(clusterId), address, statusAddress, grpcAddress, standardGrpcAddress },
     })
   }
 
-  failed(error: unknown): void {
-    const message = reasonOf(error)
-    send({ kind: 'failed', failure: { code: error instanceof StartupError ? error.code : 'crashed', message } })
+  /** Reports why the store exits. @returns the reason for the store's own log; undefined for a removal, which is no error */
+  failed(error: unknown): string | undefined {
+    const failure = storeFailureOf(
+      error,
+      this.config.values.text('storage.data-dir'),
+      this.#storeId || this.start.storeId,
+    )
+    send({ kind: 'failed', failure })
+    return failure.code === 'storeTombstone' ? undefined : failure.message
   }
 
   #receive(message: ToStore, controls: NodeControls): void {
     if (message.kind === 'stop') controls.stop('its node', message.handOverMs)
+    if (message.kind === 'reopenLog') controls.reopenLog()
     if (message.kind === 'get') void this.#sendPage(message.page)
     if (message.kind !== 'reload') return
     this.#latest = message.values

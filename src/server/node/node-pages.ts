@@ -5,6 +5,7 @@ import { withSections } from '../http/config-page.js'
 import type { LiveConfig } from '../config/live.js'
 import { exposition } from '../metrics/exposition.js'
 import { karstVersion } from '../version.js'
+import type { DiskSummary } from './layout.js'
 import { slotName } from './record.js'
 import type { StoreProcess } from './store-process.js'
 
@@ -13,7 +14,7 @@ export interface StoreSummary {
   readonly number: number
   /** The store's id; 0 until it has registered. */
   readonly storeId: number
-  /** The state of the store's process, or `draining`, or `removed`. */
+  /** The state of the store's process, or `draining`, `removed`, or `failed` if its disk is not usable. */
   readonly state: string
   /** The reason for the store's state; '' while it serves normally. */
   readonly detail: string
@@ -34,6 +35,7 @@ export interface NodeFace {
   readonly statusLine: string
   readonly config: LiveConfig
   readonly stores: readonly StoreSummary[]
+  readonly disks: readonly DiskSummary[]
   /** A store's process; undefined if the store is no longer meant to run. */
   processOf(number: number): Pick<StoreProcess, 'page' | 'state'> | undefined
 }
@@ -55,6 +57,7 @@ export function nodePages(face: NodeFace): StatusPages {
       pd,
       uptimeSeconds: Math.round(process.uptime()),
       stores: face.stores,
+      disks: face.disks,
     }),
     ready: () => nodeReady(face),
     live: () => [{ name: 'state', ok: face.state !== 'stopping', detail: face.state }],
@@ -69,14 +72,14 @@ export function nodePages(face: NodeFace): StatusPages {
   }
 }
 
-/** A node is ready when all its stores are. */
+/** A node is ready when all its stores are, and all its disks work. */
 async function nodeReady(face: NodeFace): Promise<readonly ReadyCheck[]> {
   const ofStores = await Promise.all(
     face.stores.map(async (store): Promise<readonly ReadyCheck[]> => {
       const [name, running] = [storeName(store), face.processOf(store.number)]
       const own = {
         name,
-        ok: running === undefined || running.state === 'serving',
+        ok: running === undefined ? store.state !== 'failed' : running.state === 'serving',
         detail: store.detail || store.state,
       }
       if (running?.state !== 'serving') return [own]
@@ -88,7 +91,12 @@ async function nodeReady(face: NodeFace): Promise<readonly ReadyCheck[]> {
       ]
     }),
   )
-  return [{ name: 'state', ok: face.state === 'serving', detail: face.statusLine }, ...ofStores.flat()]
+  const ofDisks = face.disks.map(({ dataDir, problem }, at) => ({
+    name: `disk-${at + 1}`,
+    ok: problem === '',
+    detail: problem || dataDir,
+  }))
+  return [{ name: 'state', ok: face.state === 'serving', detail: face.statusLine }, ...ofDisks, ...ofStores.flat()]
 }
 
 async function nodeMetrics(face: NodeFace): Promise<string> {
@@ -104,6 +112,8 @@ async function nodeMetrics(face: NodeFace): Promise<string> {
     gauges[`node_store_draining${labels}`] = Number(state === 'draining' || state === 'removed')
     gauges[`node_store_restarts_total${labels}`] = restarts
   }
+  for (const { dataDir, problem } of face.disks)
+    gauges[`node_disk_up{dir="${dataDir.replace(/["\p{Cc}\u2028\u2029]/gu, '?')}"}`] = Number(problem === '')
   return mergeExpositions([await exposition(gauges, {}), ...texts.filter(text => text !== undefined)])
 }
 

@@ -59,16 +59,25 @@ export interface RecordCopy {
   readonly disk: string
   /** The record's revision. After a crash between the writes of two copies, the copy with the higher revision wins. */
   readonly revision: number
+  /**
+   * Counts the changes since `revision` that were made while a disk was away. They do not raise the revision, so that they cannot
+   * overrule a newer copy on that disk. Release 0.4.0 ignores this field.
+   */
+  readonly amendment: number
   readonly record: NodeRecord
 }
+
+/** Positive if `left` is newer. Store numbers are never reused, so a copy that knows more stores is never the older one. */
+export const compareCopies = (left: RecordCopy, right: RecordCopy): number =>
+  left.record.nextNumber - right.record.nextNumber || left.revision - right.revision || left.amendment - right.amendment
 
 export const noListeners: Listeners = { address: '', status: '', grpc: '', standardGrpc: '' }
 /** The name of a store's folder. It avoids `store-N`, which would suggest a store id. */
 export const slotName = (number: number): string => `slot-${number}`
 export const slotPattern = /^slot-\d+$/
 
-export const recordText = ({ disk, revision, record }: RecordCopy): string =>
-  `${JSON.stringify({ format: 1, disk, revision, ...record }, undefined, 2)}\n`
+export const recordText = ({ disk, revision, amendment, record }: RecordCopy): string =>
+  `${JSON.stringify({ format: 1, disk, revision, ...(amendment > 0 && { amendment }), ...record }, undefined, 2)}\n`
 
 const isTexts = (value: unknown): boolean =>
   isObject(value) && Object.values(value).every(one => typeof one === 'string')
@@ -95,21 +104,32 @@ function isStore(value: unknown): boolean {
 export function parseRecord(text: string, path: string): RecordCopy {
   refuseNewerIdentity(text, path)
   const parsed = parseJson(text)
-  const { format, disk, revision, ...record } =
-    parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
+  const {
+    format,
+    disk,
+    revision,
+    amendment = 0,
+    ...record
+  } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
   const { nodeId, clusterId, nextNumber, disks, labels, bases, statusAddress, stores } = record
   const isValid =
     format === 1 &&
     [disk, nodeId, clusterId, statusAddress].every(one => typeof one === 'string') &&
-    [revision, nextNumber].every(isCount) &&
+    [revision, amendment, nextNumber].every(isCount) &&
     [disks, labels, bases].every(isTexts) &&
     Array.isArray(stores) &&
     stores.every(isStore)
-  if (isValid) return { disk: disk as string, revision: revision as number, record: record as unknown as NodeRecord }
+  if (isValid)
+    return {
+      disk: disk as string,
+      revision: revision as number,
+      amendment: amendment as number,
+      record: record as unknown as NodeRecord,
+    }
   throw new StartupError(
     'dataDirDamaged',
-    `${path} is damaged. Delete ${recordFile} in every data directory of this node and start it ` +
-      'again: it then adopts the stores that it finds there.',
+    `${path} is damaged. Check its disk, and delete the file. The node then restores it from another data ` +
+      'directory, or else adopts the stores that it finds',
   )
 }
 

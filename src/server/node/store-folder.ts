@@ -1,5 +1,6 @@
 /** The folder of one store, as its node sees it. */
-import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
+import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../../common/json.js'
 import { folderNames } from '../data/data-folder.js'
@@ -26,7 +27,10 @@ export function identityIn(folder: string): FolderIdentity | undefined {
   const parsed = parseJson(text)
   const { clusterId, storeId } = parsed.ok && isObject(parsed.value) ? parsed.value : ({} as Record<string, unknown>)
   if (typeof clusterId === 'string' && typeof storeId === 'number') return { clusterId, storeId }
-  throw new StartupError('dataDirDamaged', `${path} is damaged: it lacks a valid id`)
+  throw new StartupError(
+    'dataDirDamaged',
+    `${path} is damaged: it lacks a valid id. Delete it: the store restores it from its Raft log`,
+  )
 }
 
 /** Whether a folder holds a store's data. STORE.json may be missing, because a store restores it from its Raft log. */
@@ -45,9 +49,13 @@ export function missingText(folder: string, storeId: number): string {
     return `the folder ${folder} of a new store is missing. Mount its disk, or create the folder if it never held data`
   return (
     `the data of store ${storeId} is missing from ${folder}. Mount its disk, and pass every --data-dir of this node. If the data is ` +
-    `lost, run \`karst ctl store offline ${storeId}\`: the node then starts without that store`
+    `lost, run \`karst ctl store offline ${storeId}\`: the node then continues without that store`
   )
 }
+
+/** For a store whose disk is missing or has failed. */
+export const lostText = (storeId: number): string =>
+  `the store starts when its disk is back. If its data is lost, run \`karst ctl store offline ${storeId}\``
 
 /** Keeps a recorded store from starting as a new one, or on another's data. @throws StartupError */
 export function checkStoreFolder(folder: string, storeId: number): void {
@@ -65,7 +73,7 @@ export function checkStoreFolder(folder: string, storeId: number): void {
  * Deletes a store's own files, and its folder unless that is the data directory. It can be repeated after a crash.
  * @throws if the folder is in use, or holds another store
  */
-export function deleteStoreFolder(folder: string, expected: FolderIdentity, isDataDir: boolean): void {
+export async function deleteStoreFolder(folder: string, expected: FolderIdentity, isDataDir: boolean): Promise<void> {
   if (!existsSync(folder)) return
   const lock = LockFile.take(folder)
   try {
@@ -79,9 +87,19 @@ export function deleteStoreFolder(folder: string, expected: FolderIdentity, isDa
     const entries = isDataDir
       ? [...dataEntries, ...otherEntries]
       : readdirSync(folder).filter(name => ![identityFile, 'LOCK', 'lost+found'].includes(name))
-    for (const name of [...entries, identityFile, 'LOCK']) rmSync(join(folder, name), { recursive: true, force: true })
+    for (const name of [...entries, identityFile, 'LOCK'])
+      await rm(join(folder, name), { recursive: true, force: true })
   } finally {
     lock.release()
   }
-  if (!isDataDir) rmdirSync(folder)
+  if (!isDataDir) await rmdir(folder)
+}
+
+/** A store writes STORE.json before it registers with PD. */
+export const mayHaveRegistered = (folder: string): boolean => existsSync(join(folder, identityFile))
+
+/** Empties the folder of a new store that never registered. */
+export async function clearStoreFolder(folder: string): Promise<void> {
+  for (const name of [...dataEntries, ...otherEntries, 'LOCK'])
+    await rm(join(folder, name), { recursive: true, force: true })
 }

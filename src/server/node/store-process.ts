@@ -6,6 +6,7 @@ import { programPath } from '#package'
 import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import { openLogOutput } from '../process/log-output.js'
+import { IoProgress } from '../process/io-progress.js'
 import { aliveMs } from './messages.js'
 import type { Pages, ServingStore, StartMessage, StoreFailure, ToNode, ToStore } from './messages.js'
 
@@ -15,6 +16,8 @@ export interface StoreProcessOptions {
   /** Builds the message that configures the store. Called each time that its process starts. */
   readonly startMessage: () => StartMessage
   readonly onServing: (store: ServingStore) => void
+  /** Adds what the node can find out about a failure. The store is restarted only afterwards. */
+  readonly diagnose?: (failure: StoreFailure) => Promise<StoreFailure>
   /** Called when the process has exited by itself. It is restarted, unless this calls `stop`. */
   readonly onFailure: (failure: StoreFailure) => void
   /** The arguments of the Node executable. Default: `karst store`. */
@@ -24,10 +27,15 @@ export interface StoreProcessOptions {
 const restartMs = { min: 250, max: 30_000 }
 /** A store that has served for this long starts again with the shortest delay. */
 const healthyMs = 60_000
-/** How long a store may be silent. Recovery and closing do not yield to the event loop. */
+/** How long a store may be silent. Recovery and closing do not yield to the event loop, so their disk I/O counts as a sign of life. */
 const silentMsMax = { starting: 300_000, serving: 60_000, stopping: 120_000 }
 /** The timeout for a store's page. It is below the scrape timeout of ops/prometheus.yml, so a stuck store hides no other's metrics. */
 const pageMsMax = 3_000
+
+/** The lines in which C++, V8, the C library and Node name the cause of a crash. */
+const causePattern = /what\(\):|FATAL|[Ff]atal|Assertion|[Cc]heck failed|karst: |^\w*Error\b|terminate called|\(\): /
+const logLinePattern = /^(\d{4}-\d\d-\d\dT|\{")/
+const causeLengthMax = 300
 
 /** @param failures  in a row, from 1 */
 export const restartDelayMs = (failures: number): number => Math.min(restartMs.max, restartMs.min * 2 ** (failures - 1))
@@ -45,6 +53,12 @@ export class StoreProcess {
   #exited = Promise.resolve()
   #restart: NodeJS.Timeout | undefined
   #reported: StoreFailure | undefined
+  /** The last line of standard error that looks like the cause of a crash. */
+  #cause = ''
+  #progress: IoProgress | undefined
+  /** Ends the wait for a process that was killed. One that waits for a hung disk cannot exit. */
+  #abandon: () => void = () => {}
+  #isKilled = false
   #silentMs = 0
   #servedMs = 0
   /** At most one request for each page is outstanding, however many clients wait for it. */
@@ -101,10 +115,13 @@ export class StoreProcess {
     const { state } = this
     if (state === 'restarting' || state === 'stopped') return
     if (state === 'serving' && (this.#servedMs += aliveMs) >= healthyMs) this.failures = 0
+    if (this.#isKilled) return this.#abandon()
+    if (state !== 'serving' && this.#progress?.hasAdvanced() === true) this.#silentMs = 0
     if ((this.#silentMs += aliveMs) <= silentMsMax[state]) return
+    this.#isKilled = true
     this.#reported = {
       code: 'crashed',
-      message: `its event loop or its disk was stuck for ${silentMsMax[state] / 1_000} s`,
+      message: `its event loop or the disk of ${this.#options.folder} was stuck for ${silentMsMax[state] / 1_000} s`,
     }
     this.#child?.kill('SIGKILL')
   }
@@ -131,26 +148,31 @@ export class StoreProcess {
     ))
     this.state = 'starting'
     this.#reported = undefined
+    this.#cause = ''
+    this.#isKilled = false
+    this.#progress = child.pid === undefined ? undefined : new IoProgress(child.pid)
     this.#silentMs = this.#servedMs = 0
     this.#exited = new Promise<string | undefined>(resolve => {
+      this.#abandon = () => {
+        resolve('it does not exit')
+      }
       child.on('error', error => {
         if (child.pid === undefined) resolve(`it cannot be started: ${error.message}`)
       })
       child.once('close', (code, signal) => {
         resolve(code === 0 ? undefined : signal ? `killed by ${signal}` : `exit code ${code}`)
       })
-    }).then(end => {
-      this.#onExit(end)
-    })
+    }).then(end => this.#onExit(end && [end, this.#cause].filter(Boolean).join(': ')))
     if (child.pid === undefined) {
       this.#child = undefined
       return
     }
     createInterface({ input: child.stderr! }).on('line', line => {
       openLogOutput('').write(`${line}\n`)
+      if (!logLinePattern.test(line) && causePattern.test(line)) this.#cause = line.trim().slice(0, causeLengthMax)
     })
     child.on('message', (message: ToNode) => {
-      this.#receive(message)
+      if (child === this.#child) this.#receive(message)
     })
     this.send(startMessage())
   }
@@ -177,7 +199,7 @@ export class StoreProcess {
   }
 
   /** @param end  undefined: exit code 0 */
-  #onExit(end: string | undefined): void {
+  async #onExit(end: string | undefined): Promise<void> {
     this.#child = undefined
     for (const { settle } of this.#requests.values()) settle()
     this.#requests.clear()
@@ -186,15 +208,18 @@ export class StoreProcess {
       this.state = 'stopped'
       return
     }
-    const failure = (this.failure = this.#reported ?? { code: 'crashed', message: end ?? 'it was stopped by a signal' })
-    const delayMs = restartDelayMs(++this.failures)
+    const seen = this.#reported ?? { code: 'crashed', message: end ?? 'it was stopped by a signal' }
+    const isRestarting = (): boolean => this.state === 'restarting'
     this.state = 'restarting'
+    const failure = (this.failure = (await this.#options.diagnose?.(seen).catch(() => seen)) ?? seen)
+    if (!isRestarting()) return
+    const delayMs = restartDelayMs(++this.failures)
     this.#restart = setTimeout(() => {
       this.restarts++
       this.#launch()
     }, delayMs)
     this.#options.onFailure(failure)
-    if (this.state !== 'restarting') return
+    if (!isRestarting()) return
     const { log, folder } = this.#options
     log('error', 'node.store-exited', {
       store: this.serving?.storeId,

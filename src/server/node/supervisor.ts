@@ -15,18 +15,20 @@ import type { LogSink } from '../process/logging.js'
 import { StartupError } from '../process/startup-error.js'
 import type { StartupCode } from '../process/startup-error.js'
 import { addressValues, advertisedAddress } from './addresses.js'
-import { drainStep, drainText } from './drain.js'
-import type { DrainStep } from './drain.js'
+import { drainText } from './drain.js'
+import { Drainer } from './drainer.js'
 import { Layout, removedError } from './layout.js'
+import type { DiskSummary } from './layout.js'
 import { aliveMs } from './messages.js'
 import type { StoreFailure, StoreValues } from './messages.js'
 import { nodePages, storeName } from './node-pages.js'
 import type { NodeFace, StoreSummary } from './node-pages.js'
 import { NodePd } from './node-pd.js'
-import { withoutStore, withStore } from './record.js'
+import { slotName, withoutStore, withStore } from './record.js'
 import type { StoreRecord } from './record.js'
 import { isCounted } from './resize.js'
 import { automaticCount, dividedValues, ownResources, shareOf } from './resources.js'
+import { lostText } from './store-folder.js'
 import { StoreProcess } from './store-process.js'
 
 export interface SupervisorOptions {
@@ -40,12 +42,11 @@ export interface SupervisorOptions {
 }
 
 /** Failures of one store or its disk. Any other failure at the node's start is a mistake of the operator's, which stops the node. */
-const localFailures: readonly string[] = ['crashed', 'dataDirDamaged', 'dataDirFull']
+const localFailures: readonly string[] = ['crashed', 'dataDirDamaged', 'dataDirFull', 'dataDirMissing']
+/** Failures that show that a store's data is of no use. A store that only crashed is restarted even if it is offline. */
+const dataFailures: readonly string[] = ['dataDirDamaged', 'dataDirMissing', 'dataDirForeign', 'storeRefused']
 /** The stores of a node that was just killed hold their folders until the kernel has freed their memory. */
 const inUseTries = 4
-const drainMs = { moving: 500, blocked: 2_000 }
-/** When a blocked drain is first logged, and then again. An obstacle is often brief, as after a start or a change of PD's leader. */
-const blockedLog = { afterMs: 4_000, againMs: 60_000 }
 
 export class Supervisor implements NodeFace {
   readonly name = 'node'
@@ -58,11 +59,14 @@ export class Supervisor implements NodeFace {
   readonly #closers = new Closers()
   readonly #abort = new AbortController()
   readonly #processes = new Map<number, StoreProcess>()
-  readonly #drains = new Map<number, { readonly step: DrainStep; readonly logAtMs: number }>()
+  readonly #drainer: Drainer
+  /** The problem that was last logged for each data directory. */
+  #loggedDisks = new Map<string, string>()
+  #checking: Promise<void> | undefined
   /** The configured count when it was last applied; 0: none. */
   #count = 0
   #resizing = Promise.resolve()
-  #isDraining = false
+  #isResizePostponed = false
   #onChange: () => void = () => {}
   #stopping: Promise<void> | undefined
   state: NodeState = 'starting'
@@ -87,6 +91,17 @@ export class Supervisor implements NodeFace {
       this.#abort.signal,
     )
     this.#layout = new Layout({ values, pd: this.#pd, log: this.#log, failpoint: createFailpoints(failpoints) })
+    this.#drainer = new Drainer({
+      layout: this.#layout,
+      pd: this.#pd,
+      log: this.#log,
+      isServing: () => this.isServing,
+      onTombstone: number => this.#onTombstone(number),
+      onDeleted: () => {
+        this.#reloadStores()
+      },
+      onFatal: options.onFatal,
+    })
   }
 
   get config(): LiveConfig {
@@ -117,17 +132,38 @@ export class Supervisor implements NodeFace {
     if (this.state === 'stopping') return 'stopping: transferring leaders to other hosts'
     if (this.#processes.size === 0) return `waiting for PD at ${this.#pd.addresses}`
     const serving = [...this.#processes.values()].filter(({ state }) => state === 'serving').length
+    // Disks come first, because systemd gets only the beginning of a long line.
     const details = this.stores
       .filter(({ detail }) => detail !== '')
-      .map(store => `; ${storeName(store)}: ${store.detail}`)
-    return `${serving} of ${this.#processes.size} stores serve${details.join('')}`
+      .map(store => `${storeName(store)}: ${store.detail}`)
+    return [`${serving} of ${this.#layout.usable.length} stores serve`, ...this.#diskProblems, ...details].join('; ')
+  }
+
+  get disks(): readonly DiskSummary[] {
+    return this.#layout.disks
+  }
+  get #diskProblems(): readonly string[] {
+    return this.disks.flatMap(({ problem }) => problem || [])
+  }
+  /** True if a thread waits for a disk. The process can then end only by a signal. */
+  get hasHungDisk(): boolean {
+    return this.#layout.hasHungDisk
+  }
+
+  /** Why a store is down, with what is known about its disk. */
+  #reasonOf(store: StoreRecord, { message }: Pick<StoreFailure, 'message'>): string {
+    const problem = this.#layout.diskProblemOf(store)
+    return message.includes(problem) ? message : `${problem}; ${message}`
   }
 
   #summaryOf(store: StoreRecord): StoreSummary {
     const { number, storeId, listeners } = store
     const running = this.#processes.get(number)
     const isLeaving = !isCounted(store) && running?.state === 'serving'
-    const drain = this.#drains.get(number)?.step
+    const drain = this.#drainer.stepOf(number)
+    const isLost = running === undefined && this.#layout.lost.includes(store)
+    const failure = isLost ? { message: lostText(storeId) } : running?.failure
+    const idleState = isLost ? 'failed' : this.state === 'starting' ? 'starting' : 'removed'
     const {
       statusAddress = listeners.status,
       grpcAddress = listeners.grpc,
@@ -136,8 +172,8 @@ export class Supervisor implements NodeFace {
     return {
       number,
       storeId,
-      state: isLeaving ? 'draining' : (running?.state ?? (this.state === 'starting' ? 'starting' : 'removed')),
-      detail: running?.failure?.message ?? (isLeaving || drain !== undefined ? drainText(drain) : ''),
+      state: isLeaving ? 'draining' : (running?.state ?? idleState),
+      detail: failure ? this.#reasonOf(store, failure) : isLeaving || drain !== undefined ? drainText(drain) : '',
       pid: running?.pid ?? null,
       restarts: running?.restarts ?? 0,
       address: advertisedAddress(store, this.#layout.record.bases),
@@ -164,10 +200,10 @@ export class Supervisor implements NodeFace {
     const watchdog = setInterval(() => {
       for (const running of this.#processes.values()) running.watch()
     }, aliveMs)
-    this.#closers.add(() => {
+    this.#closers.add(async () => {
       clearInterval(watchdog)
       this.#tls?.close()
-      layout.close()
+      await layout.undoStart().finally(() => layout.close())
     })
     await this.#tls?.start()
     await layout.open()
@@ -187,15 +223,17 @@ export class Supervisor implements NodeFace {
     }
     const suited = automaticCount(this.#resources, layout.diskCount)
     this.#count = values.number(storesKey)
+    this.#logDisks()
     if (!layout.isNew) {
-      layout.save()
-      for (const store of layout.record.stores.filter(({ state }) => state === 'released')) layout.delete(store)
+      await this.#deleteReleased()
       this.#launchNew()
       await this.#untilSettled()
     }
-    if (layout.isNew || this.#count > 0) await layout.resize(this.#count || suited)
+    if (layout.isNew || this.#count > 0) await this.#resizeOrPostpone(this.#count || suited)
     this.#launchNew()
     await this.#untilSettled()
+    await layout.confirm()
+    this.#refuseIfStopped()
     this.state = 'serving'
     const { cores, memoryBytes } = this.#resources
     this.#log('info', 'node.ready', {
@@ -207,8 +245,13 @@ export class Supervisor implements NodeFace {
       cores,
       memoryMiB: Math.round(memoryBytes / 2 ** 20),
     })
-    this.#drain()
+    this.#drainer.run()
     this.#applyCount()
+    this.#maintain().catch(this.#options.onFatal)
+  }
+
+  #refuseIfStopped(): void {
+    if (this.#abort.signal.aborted) throw new StartupError('stopped', 'the node was stopped while it started')
   }
 
   async #untilSettled(): Promise<void> {
@@ -219,8 +262,11 @@ export class Supervisor implements NodeFace {
         this.#onChange = resolve
       })
     ) {
-      if (this.#abort.signal.aborted) throw new StartupError('stopped', 'the node was stopped while it started')
-      if (this.#processes.size === 0) throw removedError()
+      this.#refuseIfStopped()
+      if (this.#processes.size === 0)
+        throw this.#layout.isDegraded
+          ? new StartupError('dataDirMissing', this.#diskProblems.join('\n'))
+          : removedError()
       const all = [...this.#processes].map(([number, running]) => ({
         number,
         running,
@@ -228,7 +274,8 @@ export class Supervisor implements NodeFace {
       }))
       const pending = all.filter(
         ({ running, code }) =>
-          running.state !== 'serving' && (code === '' || (code === 'dataDirInUse' && running.failures < inUseTries)),
+          running.state !== 'serving' &&
+          (code === '' || (['dataDirInUse', 'portsMoved'].includes(code) && running.failures < inUseTries)),
       )
       const failed = all.filter(one => one.running.state !== 'serving' && !pending.includes(one))
       const fatal =
@@ -242,9 +289,10 @@ export class Supervisor implements NodeFace {
   }
 
   #errorOf(number: number, { code, message }: StoreFailure): StartupError {
-    const folder = this.#layout.folderOf(this.#recordOf(number)!)
+    const store = this.#recordOf(number)
+    const folder = store === undefined ? slotName(number) : this.#layout.folderOf(store)
     return new StartupError(
-      code === 'crashed' ? 'storeFailed' : (code as StartupCode),
+      code === 'crashed' || code === 'portsMoved' ? 'storeFailed' : (code as StartupCode),
       `the store in ${folder} failed: ${message}`,
     )
   }
@@ -274,7 +322,7 @@ export class Supervisor implements NodeFace {
   #launchNew(): void {
     const layout = this.#layout
     for (const store of layout.usable.filter(
-      ({ number }) => !this.#processes.has(number) && !this.#abort.signal.aborted,
+      one => !this.#processes.has(one.number) && !layout.lost.includes(one) && !this.#abort.signal.aborted,
     )) {
       const { number } = store
       this.#processes.set(
@@ -283,7 +331,7 @@ export class Supervisor implements NodeFace {
           folder: layout.folderOf(store),
           log: this.#log,
           startMessage: () => {
-            const current = this.#recordOf(number)!
+            const current = this.#recordOf(number) ?? store
             return {
               kind: 'start',
               nodePid: process.pid,
@@ -295,9 +343,10 @@ export class Supervisor implements NodeFace {
             }
           },
           onServing: ({ storeId, clusterId }) => {
-            layout.note({ ...withStore(layout.record, number, { storeId }), clusterId })
+            void layout.note({ ...withStore(layout.record, number, { storeId }), clusterId })
             this.#onChange()
           },
+          diagnose: failure => this.#diagnose(store, failure),
           onFailure: ({ code }) => {
             if (code === 'storeTombstone') void this.#onTombstone(number)
             this.#onChange()
@@ -307,6 +356,15 @@ export class Supervisor implements NodeFace {
     }
   }
 
+  /** Adds the state of a store's disk to its failure, and replaces a taken port that the node has chosen. */
+  async #diagnose(store: StoreRecord, failure: StoreFailure): Promise<StoreFailure> {
+    if (failure.code === 'addressInUse' && (await this.#layout.movePorts(store.number)))
+      return { code: 'portsMoved', message: 'one of its ports is taken by another program, so it gets another one' }
+    if (!localFailures.includes(failure.code)) return failure
+    await this.#checkDisks()
+    return { ...failure, message: this.#reasonOf(store, failure) }
+  }
+
   /** A store that the operator removed is not replaced, and its folder is kept: only a drain of this node's deletes data. */
   async #onTombstone(number: number): Promise<void> {
     const [layout, store, running] = [this.#layout, this.#recordOf(number), this.#processes.get(number)]
@@ -314,7 +372,7 @@ export class Supervisor implements NodeFace {
     this.#processes.delete(number)
     if (store.state === 'active') {
       this.#log('warn', 'node.store-removed', { store: store.storeId, folder: layout.folderOf(store) })
-      layout.note(withoutStore(layout.record, number))
+      void layout.note(withoutStore(layout.record, number))
     } else {
       layout.retire(number)
     }
@@ -329,6 +387,10 @@ export class Supervisor implements NodeFace {
   reloaded(): void {
     this.#applyCount()
     this.#reloadStores()
+  }
+
+  reopenLogs(): void {
+    for (const running of this.#processes.values()) running.send({ kind: 'reopenLog' })
   }
 
   #reloadStores(): void {
@@ -346,8 +408,7 @@ export class Supervisor implements NodeFace {
   #resize(count: number): void {
     this.#resizing = this.#resizing.then(async () => {
       try {
-        await this.#layout.resize(count)
-        this.#log('info', 'node.resized', { stores: count })
+        if (await this.#resizeOrPostpone(count)) this.#log('info', 'node.resized', { stores: count })
       } catch (error) {
         // Forget the applied count, so that the next reload tries again.
         this.#count = 0
@@ -355,59 +416,72 @@ export class Supervisor implements NodeFace {
           this.#log('error', 'node.not-resized', { stores: count, reason: (error as Error).message })
       }
       this.#launchNew()
-      this.#drain()
+      this.#drainer.run()
     })
   }
 
-  /** Runs until no store is draining or returning. */
-  #drain(): void {
-    const changing = (): readonly StoreRecord[] =>
-      this.state !== 'serving'
-        ? []
-        : this.#layout.record.stores.filter(({ state }) => state === 'draining' || state === 'returning')
-    if (this.#isDraining || changing().length === 0) return
-    this.#isDraining = true
-    this.#pd
-      .use(async pd => {
-        while (changing().length > 0) {
-          // One store at a time, so that PD checks each removal without counting the stores that are already offline.
-          for (const store of changing()) {
-            const step = await drainStep(pd, this.#layout.record.clusterId, store).catch(
-              (error: unknown): DrainStep => ({ kind: 'blocked', reason: `PD failed: ${(error as Error).message}` }),
-            )
-            if (this.state === 'serving') await this.#onStep(store, step)
-          }
-          await sleep(
-            [...this.#drains.values()].some(({ step }) => step.kind === 'moving') ? drainMs.moving : drainMs.blocked,
-          )
-        }
-        this.#isDraining = false
+  /** @returns false if the change waits for a disk */
+  async #resizeOrPostpone(count: number): Promise<boolean> {
+    const isDone = await this.#layout.resize(count)
+    this.#isResizePostponed = !isDone
+    if (!isDone) this.#log('warn', 'node.resize-postponed', { stores: count, reason: this.#diskProblems.join('; ') })
+    return isDone
+  }
+
+  /** Checks the disks, and starts or gives up the stores that depend on them. Concurrent calls share one check. */
+  #checkDisks(): Promise<void> {
+    return (this.#checking ??= this.#layout
+      .check()
+      .then(() => {
+        this.#logDisks()
+        this.#launchNew()
       })
       .catch(this.#options.onFatal)
+      .finally(() => {
+        this.#checking = undefined
+      }))
   }
 
-  async #onStep(store: StoreRecord, step: DrainStep): Promise<void> {
-    const { number, storeId } = store
-    const [layout, before, nowMs] = [this.#layout, this.#drains.get(number), performance.now()]
-    if (step.kind === 'released' || step.kind === 'removed') await this.#onTombstone(number)
-    if (step.kind === 'released' || step.kind === 'returned') this.#drains.delete(number)
-    if (step.kind === 'released') {
-      layout.delete(store)
-      return this.#reloadStores()
+  #logDisks(): void {
+    const { disks } = this.#layout
+    for (const { dataDir, problem } of disks) {
+      if (problem === (this.#loggedDisks.get(dataDir) ?? '')) continue
+      if (problem === '') this.#log('info', 'node.disk-recovered', { dataDir })
+      else this.#log('error', 'node.disk-failed', { dataDir, reason: problem })
     }
-    if (step.kind === 'returned') {
-      if (this.#recordOf(number)?.state === 'returning')
-        layout.note(withStore(layout.record, number, { state: 'active' }))
-      return this.#log('info', 'node.drain-cancelled', { store: storeId })
+    this.#loggedDisks = new Map(disks.map(({ dataDir, problem }) => [dataDir, problem]))
+  }
+
+  /** Follows the disks and the operator's repairs, for as long as the node serves. */
+  async #maintain(): Promise<void> {
+    const layout = this.#layout
+    for (; this.isServing; await sleep(aliveMs, undefined, { ref: false })) {
+      await this.#checkDisks()
+      const hasFailed = (store: StoreRecord): boolean => {
+        const running = this.#processes.get(store.number)
+        return running === undefined ? store.state !== 'released' : dataFailures.includes(running.failure?.code ?? '')
+      }
+      await layout.dropRemoved(layout.record.stores.filter(hasFailed)).catch((error: unknown) => {
+        ignore(error, 'PD is asked again')
+      })
+      for (const [number, running] of this.#processes) {
+        if (layout.usable.some(store => store.number === number)) continue
+        this.#processes.delete(number)
+        await running.stop(0)
+      }
+      if (this.#abort.signal.aborted) return
+      if (layout.record.stores.length === 0) this.#options.onFatal(removedError())
+      this.#deleteReleased().catch(this.#options.onFatal)
+      this.#drainer.run()
+      if (!this.#isResizePostponed || layout.isDegraded) continue
+      this.#isResizePostponed = false
+      if (this.#count > 0) this.#resize(this.#count)
     }
-    const isMoving = step.kind === 'moving'
-    const logAtMs = before?.step.kind === step.kind ? before.logAtMs : nowMs + (isMoving ? 0 : blockedLog.afterMs)
-    this.#drains.set(number, { step, logAtMs: logAtMs > nowMs ? logAtMs : nowMs + blockedLog.againMs })
-    if (logAtMs > nowMs) return
-    this.#log(isMoving ? 'info' : 'warn', isMoving ? 'node.draining' : 'node.drain-blocked', {
-      store: storeId,
-      state: drainText(step),
-    })
+  }
+
+  /** Finishes the deletions that a crash or a failed disk has interrupted. */
+  async #deleteReleased(): Promise<void> {
+    for (const store of this.#layout.record.stores) if (store.state === 'released') await this.#layout.delete(store)
   }
 
   /** Stops all stores together. Each transfers its leaders to other nodes. @throws StartupError if one did not stop cleanly */
@@ -427,6 +501,7 @@ export class Supervisor implements NodeFace {
       ({ failure }) => failure !== undefined && failure.code !== 'storeTombstone',
     )
     await this.#resizing
+    await this.#checking
     await this.#closers.run()
     if (failed !== undefined) throw this.#errorOf(failed.number, failed.failure!)
   }

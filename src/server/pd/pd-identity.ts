@@ -58,7 +58,7 @@ export class PdIdentityKeeper {
         ? undefined
         : parse(fromUtf8(bytes), 'the identity record of the raft log')
     const text = this.#path === undefined ? undefined : readFileIfThere(this.#path)
-    const file = text === undefined ? undefined : parse(text, this.#path ?? '')
+    const file = text === undefined ? undefined : parse(text, this.#path ?? '', restoreFile)
     if (record === undefined && file !== undefined) {
       throw new StartupError(
         'dataDirDamaged',
@@ -78,8 +78,7 @@ export class PdIdentityKeeper {
       throw new StartupError(
         'config',
         `${folder} was made for the members ${known.members.join(', ')}, but initial-cluster names ` +
-          `${own.members.join(', ')}. Members cannot be changed this way: start with the same initial-cluster; \`karst ctl member ` +
-          'replace NAME\` replaces a lost member, `karst pd --join` adds one.',
+          `${own.members.join(', ')}. ${known.memberId === 0 ? neverJoined : howToChangeMembers}`,
       )
     }
     if (file === undefined && known.memberId !== 0) this.#write(known)
@@ -114,6 +113,12 @@ function refuseNewerPdState(raftLog: RaftLog): void {
   }
 }
 
+const neverJoined = 'This member never joined them, so the folder holds no data: empty it, and start again.'
+const howToChangeMembers =
+  'Members cannot be changed this way: start with the same initial-cluster; `karst ctl member replace NAME` replaces a lost ' +
+  'member, `karst pd --join` adds one.'
+const restoreFile = '. Delete PD.json: the member restores it from its Raft log.'
+
 const howToGoOn = ({ name, members }: PdIdentity): string =>
   members.length > 1
     ? `, or replace it: run \`karst ctl member replace ${name} --pd ADDRESSES\` against the other members, then start this one ` +
@@ -122,14 +127,16 @@ const howToGoOn = ({ name, members }: PdIdentity): string =>
       '`karst ctl recover-pd` rebuilds PD ' +
       'from the stores, into an empty --data-dir.'
 
-function parse(text: string, what: string): PdIdentity {
+function parse(text: string, what: string, advice = ''): PdIdentity {
   refuseNewerIdentity(text, what)
   try {
     const identity = JSON.parse(text) as PdIdentity
     if (identity.format === 1 && Number.isSafeInteger(identity.memberId) && Array.isArray(identity.members))
       return identity
   } catch (error) {
-    throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}`, { cause: error })
+    throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}${advice}`, {
+      cause: error,
+    })
   }
-  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id`)
+  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id${advice}`)
 }

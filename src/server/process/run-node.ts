@@ -13,11 +13,12 @@ export interface Runnable extends Reported {
   stop(handOverMs?: number): Promise<void>
 }
 
-/** What SIGTERM and SIGHUP do, for a parent process that sends messages instead. */
+/** What the signals do, for a parent process that sends messages instead. */
 export interface NodeControls {
   /** Stops the node, unless it is already stopping. */
   stop(reason: string, handOverMs?: number): void
   reload(): void
+  reopenLog(): void
 }
 
 export interface RunOptions<T extends Runnable> {
@@ -28,6 +29,10 @@ export interface RunOptions<T extends Runnable> {
   readonly onReady: (node: T) => void
   /** Called after `config` has been reloaded. */
   readonly onReloaded?: (node: T) => void
+  /** Called after SIGURG has reopened the log. */
+  readonly onLogReopened?: (node: T) => void
+  /** Called with the error that ends the node. @returns the reason to log; undefined: nothing is logged */
+  readonly onFailed?: (error: unknown) => string | undefined
   /** Called once, when the node has begun to start. */
   readonly onControls?: (controls: NodeControls) => void
   /** Stop without transferring leaders when standard input ends. For a parent process that runs a whole cluster. */
@@ -48,11 +53,12 @@ const handOverMsMax = 10 * 60_000
  * @throws StartupError if it does not start
  */
 export async function runNode<T extends Runnable>(options: RunOptions<T>): Promise<number> {
-  const { log } = options
+  const { log, onFailed = reasonOf } = options
   const manager = await openServiceManager(log)
   const die = (error: unknown): never => {
     const isWanted = error instanceof StartupError
-    sayFatal(log, node.name, error)
+    const reason = onFailed(error)
+    if (reason !== undefined) sayFatal(log, node.name, reason)
     manager?.failed(reasonOf(error))
     // Use SIGKILL, because a normal exit would wait for the hung thread.
     if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
@@ -95,7 +101,13 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
       reloading = reloading.then(() => (manager === undefined ? run() : manager.reloading(run)))
     }
     process.on('SIGHUP', onHangUp)
-    controls = { stop, reload: onHangUp }
+    const onRotate = (): void => {
+      reopenLog(options, node.name)
+      options.onLogReopened?.(node)
+    }
+    // For log rotation. Node reserves SIGUSR1, and SIGUSR2 would kill a process of an earlier release, which ignores SIGURG.
+    process.on('SIGURG', onRotate)
+    controls = { stop, reload: onHangUp, reopenLog: onRotate }
     if (options.stopWithStdin)
       onStdinEnd(() => {
         stop('end of input', 0)
@@ -105,6 +117,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
   ended.catch(() => {})
   try {
     manager?.watch(node)
+    manager?.coverRecovery()
     const starting = node.start()
     options.onControls?.(controls!)
     await starting
@@ -114,7 +127,8 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     if (stopping.reason === undefined) {
       manager?.failed(reasonOf(error))
       // The caller prints the error, so it is logged only if the log is a file.
-      if (log.isFile()) log(node.name, 'error', 'node.fatal', { reason: reasonOf(error) })
+      const reason = onFailed(error)
+      if (log.isFile() && reason !== undefined) log(node.name, 'error', 'node.fatal', { reason })
       throw error
     }
   }
@@ -125,21 +139,27 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
 }
 
 /** Logs the error, and also writes it to standard error if the log is a file. */
-function sayFatal(log: NodeLog, name: string, error: unknown): void {
-  const fields = { reason: reasonOf(error) }
+function sayFatal(log: NodeLog, name: string, reason: string): void {
+  const fields = { reason }
   log(name, 'error', 'node.fatal', fields)
   if (log.isFile())
     process.stderr.write(`${formatLine(new Date().toISOString(), name, 'error', 'node.fatal', fields)}\n`)
 }
 
-/** Log rotation signals with SIGHUP, so the file is reopened first, even if the new configuration turns out to be invalid. */
-async function reload({ log, config }: Pick<RunOptions<Runnable>, 'log' | 'config'>, name: string): Promise<void> {
+type Reloaded = Pick<RunOptions<Runnable>, 'log' | 'config'>
+
+function reopenLog({ log, config }: Reloaded, name: string): void {
   try {
     log.reopen(config.log)
     log(name, 'info', 'node.log-reopened', {})
   } catch (error) {
     log(name, 'error', 'node.log-not-reopened', { reason: reasonOf(error) })
   }
+}
+
+/** Log rotation may signal with SIGHUP, so the file is reopened first, even if the new configuration turns out to be invalid. */
+async function reload({ log, config }: Reloaded, name: string): Promise<void> {
+  reopenLog({ log, config }, name)
   try {
     const { changed, waiting } = await config.reload()
     const [first, second] = [changed, waiting].map(keys => (keys.length === 0 ? 'none' : keys.join(',')))

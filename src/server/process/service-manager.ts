@@ -1,4 +1,6 @@
+import { Worker } from 'node:worker_threads'
 import type { LogSink } from './logging.js'
+import type { RecoveryReporterData } from './recovery-reporter.js'
 
 /** What `systemctl status` shows of a node, and when it counts as started. */
 export interface Reported {
@@ -40,6 +42,7 @@ export class ServiceManager {
   /** The last notification that could not be sent. It is retried with the next ping. */
   #owed: readonly string[] = []
   #isUnheard = false
+  #recoveryReporter: Worker | undefined
 
   /** @param watchMs  the watchdog timeout; 0 if there is no watchdog */
   constructor(address: string, watchMs: number, native: NativeCalls, log: LogSink) {
@@ -59,6 +62,20 @@ export class ServiceManager {
     }, this.#reportMs).unref()
   }
 
+  /** Keeps a start alive that blocks the event loop, for as long as it reads or writes. Call it before `start`. */
+  coverRecovery(): void {
+    const workerData: RecoveryReporterData = {
+      address: this.#address,
+      message: `EXTEND_TIMEOUT_USEC=${patienceMs * 1_000}${this.#isWatching ? '\nWATCHDOG=1' : ''}`,
+      intervalMs: this.#reportMs,
+    }
+    this.#recoveryReporter = new Worker(new URL('./recovery-reporter.js', import.meta.url), { workerData })
+    this.#recoveryReporter.on('error', error => {
+      this.#log(this.#node?.name ?? 'node', 'warn', 'node.recovery-not-reported', { reason: error.message })
+    })
+    this.#recoveryReporter.unref()
+  }
+
   /** Call it after `start`. It sends READY once the node serves, which releases the units that wait for this one. */
   async started(): Promise<void> {
     while (this.#phase === 'starting' && this.#node?.isServing !== true) {
@@ -66,6 +83,7 @@ export class ServiceManager {
         setTimeout(resolve, servingPollMs)
       })
     }
+    void this.#recoveryReporter?.terminate()
     if (this.#phase !== 'starting') return
     this.#phase = 'serving'
     this.#report('READY=1')
@@ -124,7 +142,8 @@ export class ServiceManager {
 const statusLengthMax = 1_200
 
 function oneLine(text: string): string {
-  const line = text.replace(/\s+/g, ' ')
+  // systemd also drops a message that contains a NUL.
+  const line = text.replace(/[\s\p{Cc}]+/gu, ' ')
   return line.length <= statusLengthMax ? line : `${line.slice(0, statusLengthMax).replace(/[\ud800-\udbff]$/, '')}…`
 }
 

@@ -103,14 +103,14 @@ export class IdentityKeeper {
       throw new StartupError(
         'dataDirDamaged',
         `the raft log says store ${record.storeId} of cluster ${record.clusterId}, the data ` +
-          `says store ${mark.storeId} of cluster ${mark.clusterId}: parts of two stores are mixed in this folder.`,
+          `says store ${mark.storeId} of cluster ${mark.clusterId}: parts of two stores are mixed in this folder. Put each \`raft\` and \`db\` back where it was.`,
       )
     }
     if (file !== undefined && (file.clusterId !== record.clusterId || file.storeId !== record.storeId)) {
       throw new StartupError(
         'dataDirDamaged',
         `${this.#path} says store ${file.storeId} of cluster ${file.clusterId}, the raft log ` +
-          `says store ${record.storeId} of cluster ${record.clusterId}: parts of two stores are mixed in this folder.`,
+          `says store ${record.storeId} of cluster ${record.clusterId}: parts of two stores are mixed in this folder. ${restoreFile}`,
       )
     }
     if (file === undefined) {
@@ -244,21 +244,25 @@ export class IdentityKeeper {
 
   #readFile(): IdentityFile | undefined {
     const text = this.#path === undefined ? undefined : readFileIfThere(this.#path)
-    return text === undefined ? undefined : parse(text, this.#path ?? '')
+    return text === undefined ? undefined : parse(text, this.#path ?? '', `. ${restoreFile}`)
   }
 }
 
-const howToReplace = (id: number): string =>
-  `Take store ${id} offline (\`karst ctl store offline ${id}\`) and start this node on an ` +
+const restoreFile = 'Delete STORE.json: the store restores it from its Raft log.'
+
+export const howToReplace = (id: number): string =>
+  `If the data cannot be restored, take store ${id} offline (\`karst ctl store offline ${id}\`) and start this node on an ` +
   'empty --data-dir; it then joins under a new id.'
 
-function parse(text: string, what: string): IdentityFile {
+function parse(text: string, what: string, advice = ''): IdentityFile {
   refuseNewerIdentity(text, what)
   try {
     const file = JSON.parse(text) as IdentityFile
     if (file.format === 1 && /^\d+$/.test(file.clusterId) && Number.isSafeInteger(file.storeId)) return file
   } catch (error) {
-    throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}`, { cause: error })
+    throw new StartupError('dataDirDamaged', `${what} cannot be read: ${(error as Error).message}${advice}`, {
+      cause: error,
+    })
   }
-  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id`)
+  throw new StartupError('dataDirDamaged', `${what} is damaged: it lacks a valid format version or id${advice}`)
 }

@@ -10,6 +10,7 @@ import type { PdClient } from '../../pd/api.js'
 import { isSecretMismatch, wrongSecretHint } from '../../transport/auth/handshake.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
 import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from './identity.js'
+import { howToReplace } from './identity.js'
 import { loadPdPosition } from './pd-position.js'
 import { StartupError } from '../process/startup-error.js'
 
@@ -38,6 +39,15 @@ export interface Joined {
   readonly firstRegion: Region | undefined
   /** This start's incarnation, which PD has accepted. */
   readonly incarnation: number
+}
+
+/** The store has run from another copy of this folder since the copy was made. */
+export class OutdatedCopyError extends StartupError {
+  constructor(id: StoreId, cause: Error) {
+    super('storeRefused', `PD rejected store ${id}: ${cause.message}. Use the newer copy. ${howToReplace(id)}`, {
+      cause,
+    })
+  }
 }
 
 const logAgainMs = 10_000
@@ -180,6 +190,8 @@ class Join {
       if (!(error instanceof PdRefusedError)) throw error
       const stores = await this.#ask(() => pd.getStores())
       const own = stores.find(store => store.storeId === identity.storeId)
+      if (own?.state !== 'tombstone' && error.message.includes('this copy is outdated'))
+        throw new OutdatedCopyError(identity.storeId, error)
       throw own?.state === 'tombstone'
         ? tombstoneError(identity.storeId, error)
         : new StartupError('storeRefused', `PD rejected store ${identity.storeId}: ${error.message}`, { cause: error })

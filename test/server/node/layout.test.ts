@@ -1,105 +1,24 @@
 /** What a node decides and records, on real folders and with a stand-in for PD. No store is started. */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import t from 'tap'
-import type { Test } from 'tap'
-import { storeId } from '../../../src/common/ids.js'
-import { loadConfig, mustLoadConfig } from '../../../src/server/config/load.js'
-import type { ConfigValues } from '../../../src/server/config/load.js'
+import { loadConfig } from '../../../src/server/config/load.js'
 import { nodeSchema } from '../../../src/server/config/node-schema.js'
 import { claimFolder } from '../../../src/server/data/data-folder.js'
-import { addressValues, assignAddresses, basesOf } from '../../../src/server/node/addresses.js'
+import { addressValues, assignAddresses, basesOf, withoutTakenPorts } from '../../../src/server/node/addresses.js'
 import { drainStep } from '../../../src/server/node/drain.js'
 import type { DrainPd } from '../../../src/server/node/drain.js'
-import { Layout } from '../../../src/server/node/layout.js'
 import { mergeExpositions } from '../../../src/server/node/node-pages.js'
 import { noListeners } from '../../../src/server/node/record.js'
 import type { NodeRecord, StoreRecord } from '../../../src/server/node/record.js'
 import { automaticCount, dividedValues } from '../../../src/server/node/resources.js'
-import { restartDelayMs, StoreProcess } from '../../../src/server/node/store-process.js'
+import { checkStoreFolder } from '../../../src/server/node/store-folder.js'
 import { usableCores } from '../../../src/server/process/cpu-limit.js'
 import { cgroupMemoryLimit } from '../../../src/server/process/memory-limit.js'
-import { waitFor } from '../../../src/verify/waiting.js'
 import type { StoreMeta } from '../../../src/wire/messages.js'
 import { folder } from '../../cli/kit.js'
-
-const [mib, gib] = [2 ** 20, 2 ** 30]
-type Keys = Record<string, unknown>
-const valuesOf = (keys: Keys): ConfigValues =>
-  mustLoadConfig(nodeSchema, { flags: {}, keys, machine: { memoryBytes: 64 * gib, memoryLimitBytes: Infinity } })
-
-function write(path: string, text: string): void {
-  mkdirSync(dirname(path), { recursive: true })
-  writeFileSync(path, text)
-}
-
-function fillStore(path: string, id: number, clusterId = '7'): void {
-  write(join(path, 'STORE.json'), JSON.stringify({ format: 1, clusterId, storeId: id }))
-  for (const part of ['raft/1.seg', 'db/CURRENT']) write(join(path, part), 'data')
-}
-
-const metaOf = (id: number, address: string, more: Partial<StoreMeta> = {}): StoreMeta => ({
-  storeId: storeId(id),
-  address,
-  statusAddress: '',
-  labels: {},
-  version: '',
-  state: 'up',
-  startedAtWallMs: 0,
-  ...more,
-})
-
-/** Opens one node after another in a folder. Each `open` closes the previous one. */
-class Host {
-  readonly root: string
-  stores: StoreMeta[] = []
-  #layout: Layout | undefined
-
-  constructor(t: Test) {
-    this.root = folder(t)
-    t.teardown(() => {
-      this.#layout?.close()
-    })
-  }
-
-  path(...names: string[]): string {
-    return join(this.root, ...names)
-  }
-
-  layout(dirs: readonly string[], keys: Keys = { 'server.addr': '127.0.0.1:0' }, crashAt = ''): Layout {
-    const cluster = () => Promise.resolve({ clusterId: '7', stores: this.stores })
-    return new Layout({
-      values: valuesOf({ 'storage.data-dir': dirs.map(dir => this.path(dir)), ...keys }),
-      log: () => {},
-      pd: { cluster, peek: cluster, addresses: 'pd' },
-      failpoint: name => {
-        if (name === crashAt) throw new Error('crash')
-      },
-    })
-  }
-
-  async open(...args: Parameters<Host['layout']>): Promise<Layout> {
-    this.#layout?.close()
-    this.#layout = this.layout(...args)
-    await this.#layout.open()
-    return this.#layout
-  }
-
-  /** A node whose stores have the ids 101, 102, … */
-  async running(dirs: readonly string[], count: number): Promise<Layout> {
-    const first = await this.open(dirs)
-    await first.resize(count)
-    for (const store of first.usable) fillStore(first.folderOf(store), 100 + store.number)
-    this.stores = first.usable.map(store => metaOf(100 + store.number, store.listeners.address))
-    const layout = await this.open(dirs)
-    layout.save()
-    return layout
-  }
-
-  folders(layout: Layout): string[] {
-    return layout.usable.map(store => layout.folderOf(store).substring(this.root.length + 1))
-  }
-}
+import { fillStore, gib, Host, metaOf, mib, valuesOf, write } from './kit.js'
+import type { Keys } from './kit.js'
 
 t.test('the count follows cores, memory and cgroup limits', async t => {
   const count = (cores: number, gibs: number, disks = 1): number =>
@@ -247,12 +166,11 @@ t.test('stores are spread over the disks, and found again when those move', asyn
   t.equal(states(), 'active active returning draining', 'a draining store returns before a new one is added')
 })
 
-t.test('a missing folder is an error, until the store is offline in PD', async t => {
+t.test('a missing folder never becomes a new store, and is given up when the store is offline in PD', async t => {
   const host = new Host(t)
   await host.running(['a', 'b'], 2)
-  await t.rejects(host.open(['a']), { code: 'dataDirMissing', message: /store 102 is missing from .*b\/slot-2/ })
   renameSync(host.path('a'), host.path('away'))
-  await t.rejects(host.open(['a', 'b']), { code: 'dataDirMissing', message: /store 101.*karst ctl store offline 101/ })
+  t.has((await host.open(['a', 'b'])).lost, [{ storeId: 101 }])
   t.notOk(existsSync(host.path('a')), 'nothing was created')
   const alone = await host.open(['a'], { 'server.addr': host.stores[0]!.address })
   await t.rejects(
@@ -264,10 +182,10 @@ t.test('a missing folder is an error, until the store is offline in PD', async t
   rmSync(host.path('a'), { recursive: true })
   renameSync(host.path('away'), host.path('a'))
   fillStore(host.path('b/slot-2'), 101)
-  await t.rejects(host.open(['a', 'b']), /holds store 101, but this node has store 102 there/)
+  t.throws(() => checkStoreFolder(host.path('b/slot-2'), 102), /holds store 101, but this node has store 102 there/)
   rmSync(host.path('b/slot-2'), { recursive: true })
   mkdirSync(host.path('b/slot-2/lost+found'), { recursive: true })
-  await t.rejects(host.open(['a', 'b']), { code: 'dataDirMissing' }, 'an empty mount point')
+  t.throws(() => checkStoreFolder(host.path('b/slot-2'), 102), { code: 'dataDirMissing' }, 'an empty mount point')
   host.stores[1] = { ...host.stores[1]!, state: 'offline' }
   t.same(host.folders(await host.open(['a', 'b'])), ['a/slot-1'])
 })
@@ -339,7 +257,7 @@ t.test("an adopted store keeps its addresses and labels, and its folder stays a 
   await t.rejects(host.open(['old'], {}), { code: 'dataDirInUse' })
   running.release()
   const layout = await host.open(['old'], {})
-  layout.save()
+  await layout.confirm()
   t.has(layout.record, { statusAddress: '127.0.0.1:7100', labels: { zone: 'z', host: 'h' } })
   t.has(layout.usable, [
     { storeId: 4, folder: '.', listeners: { address: '127.0.0.1:7000', grpc: '127.0.0.1:7500', standardGrpc: '' } },
@@ -365,16 +283,17 @@ t.test("an adopted store keeps its addresses and labels, and its folder stays a 
   await t.rejects(host.open(['old', 'four'], {}), /both hold store 4/)
 
   const last = await host.open(['old'], {})
+  await last.confirm()
   await last.resize(2)
   write(host.path('old/notes.txt'), '')
-  last.delete(last.usable[0]!)
+  await last.delete(last.usable[0]!)
   t.same(
     readdirSync(host.path('old')).sort(),
     ['NODE.json', 'NODE.lock', 'notes.txt', 'slot-2'],
     'only its own files are deleted',
   )
   fillStore(host.path('old/slot-2'), 9)
-  last.delete({ ...last.usable[0]!, storeId: 8 })
+  await last.delete({ ...last.usable[0]!, storeId: 8 })
   t.ok(existsSync(host.path('old/slot-2/db/CURRENT')), "another store's data is never deleted")
 })
 
@@ -436,33 +355,11 @@ t.test('merged metrics have each family once', async t => {
   )
 })
 
-t.test('a silent store is killed after a minute, and restarted with a backoff', async t => {
-  t.same([1, 2, 3, 8, 2_000].map(restartDelayMs), [250, 500, 1_000, 30_000, 30_000])
-  const failures: string[] = []
-  const script =
-    'process.on("message", ({ kind }) => kind === "stop" ? process.exit() : process.send({ kind: "serving", store: {} }))'
-  const store = new StoreProcess({
-    folder: '',
-    log: () => {},
-    args: ['-e', script],
-    onServing: () => {},
-    onFailure: ({ message }) => {
-      failures.push(message)
-    },
-    startMessage: () => ({
-      kind: 'start',
-      nodePid: 0,
-      values: {},
-      files: [],
-      storeId: 0,
-      cores: 1,
-      failpoints: [],
-    }),
-  })
-  t.teardown(() => store.stop())
-  await waitFor('the store', 60_000, () => store.state === 'serving' || undefined)
-  for (let ticks = 0; ticks <= 12; ticks++) store.watch()
-  await waitFor('its restart', 60_000, () => (store.restarts === 1 && store.state === 'serving') || undefined)
-  t.same(failures, ['its event loop or its disk was stuck for 60 s'])
-  t.equal(await store.stop(), undefined)
+t.test("a store's taken status port is replaced, but a port that the operator chose is not", async t => {
+  const store = { ...storeOf(1), listeners: { ...noListeners, address: 'h:3000', status: 'h:5000' } }
+  const bases = basesOf(valuesOf({ 'server.addr': 'h:3000' }), {})
+  const without = (...taken: string[]) =>
+    withoutTakenPorts(store, bases, { anyFree: async () => 1, isTaken: async address => taken.includes(address) })
+  t.same(await without('h:5000'), { ...store.listeners, status: '' })
+  t.same([await without(), await without('h:3000', 'h:5000')], [undefined, undefined])
 })

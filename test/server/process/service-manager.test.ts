@@ -1,4 +1,5 @@
 /** What a service manager hears of a node, and when it hears nothing. The nodes here are painted; real ones: test/e2e/systemd.test.ts. */
+import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -132,7 +133,7 @@ t.test('a log that has nothing to write waits for nothing', async t => {
 
 t.test('a long status is cut, so that systemd takes the READY and WATCHDOG beside it', async t => {
   stayAwake(t)
-  for (const text of ['x', '€', 'a😀']) {
+  for (const text of ['x', '€', 'a😀', 'a\0']) {
     const { manager, node, heard } = painted(4 * beatMs)
     Object.assign(node, { isServing: true, statusLine: text.repeat(5_000) })
     manager.watch(node)
@@ -140,8 +141,34 @@ t.test('a long status is cut, so that systemd takes the READY and WATCHDOG besid
     manager.failed(node.statusLine)
     t.match(heard.at(-2), /^READY=1\nSTATUS=.+…\nWATCHDOG=1$/)
     t.same(
-      heard.filter(message => Buffer.byteLength(message) > 4_096 || Buffer.from(message).toString() !== message),
+      heard.filter(
+        message =>
+          Buffer.byteLength(message) > 4_096 || Buffer.from(message).toString() !== message || message.includes('\0'),
+      ),
       [],
     )
   }
+})
+
+t.test('a start that blocks the event loop gets more time while it reads, and none when it hangs', async t => {
+  const socket = await listenNotify(t, join(folder(t), 'notify'))
+  const module = new URL('../../../src/server/process/service-manager.js', import.meta.url).href
+  // The main thread never reports. It blocks on standard input, and reads whatever the test sends.
+  const script = `import(${JSON.stringify(module)}).then(async ({ openServiceManager }) => {
+    (await openServiceManager(console.error)).coverRecovery()
+    while (require('fs').readSync(0, Buffer.alloc(1 << 20)) > 0);
+  })`
+  const env = { ...process.env, NOTIFY_SOCKET: socket.address, WATCHDOG_USEC: `${4_000 * beatMs}` }
+  const child = spawn(process.execPath, ['-e', script], { env, stdio: ['pipe', 'ignore', 'inherit'] })
+  t.teardown(() => child.stdin.end())
+  const extended = /^EXTEND_TIMEOUT_USEC=\d+\nWATCHDOG=1$/
+  await socket.heard(extended)
+  for (let round = 0; round < 3; round++) {
+    const from = socket.messages.length
+    child.stdin.write(Buffer.alloc(1 << 20))
+    await socket.heard(extended, 1, from)
+  }
+  let before = -1
+  await waitFor('silence', manyMs, () => before === (before = socket.messages.length) || undefined, 30 * beatMs)
+  t.equal(child.exitCode, null)
 })
