@@ -103,7 +103,8 @@ export class IdentityKeeper {
       throw new StartupError(
         'dataDirDamaged',
         `the raft log says store ${record.storeId} of cluster ${record.clusterId}, the data ` +
-          `says store ${mark.storeId} of cluster ${mark.clusterId}: parts of two stores are mixed in this folder. Put each \`raft\` and \`db\` back where it was.`,
+          `says store ${mark.storeId} of cluster ${mark.clusterId}: parts of two stores are mixed in this folder. ` +
+          'Put each `raft` and `db` back where it was.',
       )
     }
     if (file !== undefined && (file.clusterId !== record.clusterId || file.storeId !== record.storeId)) {

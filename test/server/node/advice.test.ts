@@ -194,14 +194,20 @@ t.test('PD: taken ports, and damaged or foreign folders', async t => {
   const taken = await occupy(t, await freeAddress())
   await site.refusal(site.pd('a', { 'client-urls': `http://${taken}` }), /its own --client-urls/)
   await (await site.pd('a')).stop(0)
-  await site.refusal(site.pd('b', { 'grpc-addr': taken }), /another --grpc-addr/)
-  await (await site.pd('b', { 'grpc-addr': anyPort })).stop(0)
-  const flags = ['--client-urls', `http://${anyPort}`, '--peer-urls', `http://${taken}`, '--data-dir', site.path('c')]
-  t.match(await karstProcess(['pd', ...flags, '--cluster-secret-file', site.path('secret')]), {
-    code: 1,
-    err: 'another --status-addr',
-  })
-  await (await site.pd('c', { 'peer-urls': `http://${taken}`, 'status-addr': anyPort })).stop(0)
+  for (const [flag, given] of [
+    ['grpc-addr', { 'peer-urls': `http://${anyPort}`, 'grpc-addr': taken }],
+    ['status-addr', { 'peer-urls': `http://${taken}` }],
+  ] as const) {
+    const flags = {
+      ...given,
+      'client-urls': `http://${anyPort}`,
+      'data-dir': site.path(flag),
+      'cluster-secret-file': site.path('secret'),
+    }
+    const words = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
+    t.match(await karstProcess(['pd', ...words]), { code: 1, err: `another --${flag}` })
+    await (await site.pd(flag, { ...given, [flag]: anyPort })).stop(0)
+  }
 
   const draft = await openLogOnDisk('pd', site.path('d'), {})
   await new PdIdentityKeeper(draft).save({ format: 1, name: 'pd', memberId: 0, members: ['pd', 'typo'] })
