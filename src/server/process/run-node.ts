@@ -67,7 +67,11 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
   options.config.onLogChange = next => {
     log.reopen(next)
   }
-  const node = options.create(die)
+  let hasStarted = false
+  const node = options.create(error => {
+    // A start that fails closes the storage under the parts that already run. The start's own error is the one to report.
+    if (hasStarted || !(error instanceof StorageError && error.code === 'closed')) die(error)
+  })
   process.on('uncaughtException', die)
   process.on('unhandledRejection', die)
   const stopping: { reason?: string } = {}
@@ -121,6 +125,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
     const starting = node.start()
     options.onControls?.(controls!)
     await starting
+    hasStarted = true
     if (stopping.reason === undefined) options.onReady(node)
     void manager?.started()
   } catch (error) {

@@ -48,13 +48,14 @@ class Site {
   readonly #servers: Server[] = []
   readonly #root: string
   readonly #keys: Record<string, string>
-  cluster!: Cluster
+  #cluster: Cluster | undefined
 
   constructor(readonly t: Test) {
+    this.#root = folder(t)
     t.teardown(async () => {
       for (const server of this.#servers) await server.stop(0)
+      await this.#cluster?.close()
     })
-    this.#root = folder(t)
     this.#keys = { 'security.cluster-secret-file': this.path('secret') }
     createClusterSecretFile(this.path('secret'))
   }
@@ -62,8 +63,7 @@ class Site {
   static async withCluster(t: Test): Promise<Site> {
     const site = new Site(t)
     const pdConfig = { ...site.#keys, 'replication.max-replicas': 1 }
-    site.cluster = await startCluster({ stores: 1, storeConfig: site.#keys, pdConfig, timeoutMs: patienceMs })
-    t.teardown(() => site.cluster.close())
+    site.#cluster = await startCluster({ stores: 1, storeConfig: site.#keys, pdConfig, timeoutMs: patienceMs })
     return site
   }
 
@@ -85,7 +85,7 @@ class Site {
   }
 
   get #storeKeys(): Record<string, unknown> {
-    return { ...this.#keys, 'pd.endpoints': this.cluster.pdAddresses, 'storage.reserve-space': '0' }
+    return { ...this.#keys, 'pd.endpoints': this.#cluster!.pdAddresses, 'storage.reserve-space': '0' }
   }
 
   store(dir: string, more: Flags = {}): Promise<StoreNode> {
@@ -116,7 +116,7 @@ class Site {
   /** Runs the `karst ctl store offline` that a message advises. */
   async follow(message: string): Promise<void> {
     const words = /`karst (ctl store offline \d+)`/.exec(message)?.[1]?.split(' ') ?? [message]
-    this.t.has(await karst([...words, '--pd', this.cluster.pdAddresses.join()]), { code: 0 })
+    this.t.has(await karst([...words, '--pd', this.#cluster!.pdAddresses.join()]), { code: 0 })
   }
 
   /** @returns the message of a start that must fail */
