@@ -32,6 +32,14 @@ export const hasNodeIds = (stores: readonly Labelled[]): boolean =>
 /** The labels above `host` in the default `location-labels`. PD's replicated state starts with them, so they never change. */
 export const defaultHostParents: readonly string[] = ['zone', 'rack']
 
+/** A store's zone with the labels above it, such as `eu/z1` if `region` comes before `zone`; '' if it has no zone. */
+export function zoneNameOf(labels: Labels, hostParents: readonly string[]): string {
+  const zone = labelOf(labels, 'zone')
+  // `rack` comes first only if the location labels have it and lack `zone`.
+  const above = hostParents.slice(0, Math.max(0, hostParents.indexOf('zone'))).filter(name => name !== 'rack')
+  return zone && [...above.map(name => labelOf(labels, name)), zone].filter(Boolean).join('/')
+}
+
 /**
  * Groups stores by node. Two stores are on one node if they share a node id or a host, directly or through other stores. In a
  * cluster without any node id, each store is a node of its own. PD's members derive replicated state from this, so a

@@ -22,6 +22,8 @@ export interface RangeLabel {
 export interface StoreRow extends StoreStatus {
   readonly address: string
   readonly labels: Readonly<Record<string, string>>
+  /** The zone with the labels above it, such as `eu/z1`. Absent if that is just the `zone` label. */
+  readonly zone?: string
   /** The most severe condition that applies: `up`, `slow`, `low space`, `disk full`, `no answer`, or its liveness. */
   readonly condition: string
   readonly capacityBytes: number

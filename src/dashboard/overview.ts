@@ -1,3 +1,4 @@
+import { zoneNameOf } from '../common/nodes.js'
 import { nodeStatuses } from '../pd/core/node-status.js'
 import { noteOf, recordOf } from '../pd/core/operator-history.js'
 import type { Leadership } from '../pd/leadership.js'
@@ -70,6 +71,7 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
 
 function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, status: StoreStatus): StoreRow {
   const { address, labels } = pd.state.stores.get(status.storeId)!
+  const zone = zoneNameOf(labels, pd.state.hostParents)
   const { capacityBytes, availableBytes, snapshotsReceiving, snapshotsSending } = health.stats
   const condition = conditionOf(survey, health)
   const rates = survey.probes.get(status.storeId)?.rates
@@ -81,6 +83,7 @@ function storeRow({ pd }: DashboardPort, survey: Survey, health: StoreHealth, st
     ...status,
     address,
     labels,
+    ...(zone !== (labels['zone'] ?? '') && { zone }),
     condition,
     capacityBytes,
     availableBytes,

@@ -1,6 +1,7 @@
 import type { Env } from '../common/env.js'
 import { bucketsSince, mergeBuckets } from '../common/histogram.js'
 import type { StoreId } from '../common/ids.js'
+import { zoneNameOf } from '../common/nodes.js'
 import type { ClusterState } from '../pd/core/cluster-state.js'
 import type { Leadership } from '../pd/leadership.js'
 import { quantile, sum } from './activity.js'
@@ -107,9 +108,9 @@ export class Survey {
     } = this.#port
     const [{ liveness }, silent, nowMs] = [this.leadership, this.silentStores(), env.clock.monotonicMs()]
     return [...this.probes.keys()].flatMap(storeId => {
-      const zone = state.stores.get(storeId)?.labels['zone']
+      const zone = zoneNameOf(state.stores.get(storeId)?.labels ?? {}, state.hostParents)
       const links = silent.has(storeId) ? undefined : liveness.statsOf(storeId)?.links
-      return zone === undefined ? [] : { storeId, zone, links, reportedAtMs: nowMs - liveness.silentMs(storeId, nowMs) }
+      return zone === '' ? [] : { storeId, zone, links, reportedAtMs: nowMs - liveness.silentMs(storeId, nowMs) }
     })
   }
 

@@ -47,7 +47,7 @@ export function Topology() {
         ))}
       </ul>
       <div class={stores.length > cardsMax ? 'zones many' : 'zones'}>
-        {grouped(stores, store => store.labels.zone ?? '').map(([zone, inZone]) => (
+        {grouped(stores, store => store.zone ?? store.labels.zone ?? '').map(([zone, inZone]) => (
           <div class="zone" key={zone}>
             <h3>{zone === '' ? 'no zone' : `zone ${printable(zone)}`}</h3>
             {grouped(inZone, hostOf).map(([host, onHost]) => (

@@ -12,7 +12,7 @@ const zonesShownMax = 12
 const playgroundRefreshMs = 2_000
 
 export const zonesOf = ({ stores }: Overview): string[] =>
-  [...new Set(stores.flatMap(store => store.labels.zone ?? []))].sort((left, right) =>
+  [...new Set(stores.flatMap(store => store.zone ?? store.labels.zone ?? []))].sort((left, right) =>
     left.localeCompare(right, 'en', { numeric: true }),
   )
 
@@ -56,7 +56,7 @@ export function Zones() {
 
 function ZoneCard({ zone }: { readonly zone: string }) {
   const { overview, playground } = usePage()
-  const stores = overview.stores.filter(store => store.labels.zone === zone)
+  const stores = overview.stores.filter(store => (store.zone ?? store.labels.zone) === zone)
   const serving = stores.filter(store => !isSilent(store))
   const leaders = serving.reduce((sum, store) => sum + leadersOf(overview, store), 0)
   const own = playground?.zones?.find(one => one.name === zone)

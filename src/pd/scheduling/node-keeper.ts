@@ -50,7 +50,7 @@ export class NodeKeeper {
   /** Replicates the labels above `host` when this leader's settings or the placement rules give others. */
   onTick(): void {
     const { config, state } = this.#port
-    if (!this.#hasNodeState || config.rules === this.#checkedRules || !state().nodes.hasIds) return
+    if (!this.#hasNodeState || config.rules === this.#checkedRules) return
     const ofRules = [...state().placement.rules.values()].map(rule => rule.locationLabels)
     const labels = hostParentsOf([config.locationLabels, ...ofRules])
     if (labels.join() === state().hostParents.join()) this.#checkedRules = config.rules

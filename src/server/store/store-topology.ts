@@ -1,7 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { StoreId } from '../../common/ids.js'
 import { labelOf } from '../../common/labels.js'
-import { groupByNode, nodeLabel } from '../../common/nodes.js'
+import { groupByNode, nodeLabel, zoneNameOf } from '../../common/nodes.js'
 import type { PeerRef } from '../../common/region.js'
 import type { PdClient } from '../../pd/api.js'
 import { keyText } from '../../pd/core/key-text.js'
@@ -23,8 +23,7 @@ export class StoreTopology implements Topology {
   readonly #paths: PeerPaths
   #stores: ReadonlyMap<StoreId, StoreView> = new Map()
   #nodes: ReadonlyMap<StoreId, object> = new Map()
-  /** The location labels above `zone`, such as `region`. */
-  #zoneParents: readonly string[] = []
+  #hostParents: readonly string[] = []
   #barred: readonly StoreId[] = []
   #rules: { readonly digest: number; readonly layout: Layout | undefined } | undefined
   #isFetching = false
@@ -51,7 +50,7 @@ export class StoreTopology implements Topology {
     this.#nodes = new Map(
       groupByNode(stores, hostParents).flatMap(node => node.stores.map(({ storeId }) => [storeId, node])),
     )
-    this.#zoneParents = hostParents.slice(0, Math.max(0, hostParents.indexOf('zone'))).filter(name => name !== 'rack')
+    this.#hostParents = hostParents
     this.#barred = barredStoreIds
     this.#penalties.clear()
     if (digest === 0) this.#rules = undefined
@@ -77,9 +76,7 @@ export class StoreTopology implements Topology {
   }
 
   zoneOf(id: StoreId): string {
-    const labels = this.#stores.get(id)?.meta.labels ?? {}
-    const zone = labelOf(labels, 'zone')
-    return zone && [...this.#zoneParents.map(name => labelOf(labels, name)), zone].filter(Boolean).join('/')
+    return zoneNameOf(this.#stores.get(id)?.meta.labels ?? {}, this.#hostParents)
   }
   pathTo(id: StoreId): ReturnType<Topology['pathTo']> {
     return this.#paths.to(id)

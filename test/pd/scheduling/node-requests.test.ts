@@ -1,5 +1,6 @@
 /** PD's leader and nodes: repairs with repeated host labels, PD's own quorum, and two administrators at once. */
 import t from 'tap'
+import { ModelBoard } from '../../../bench/dashboard/model-board.js'
 import type { Labels } from '../../../src/common/labels.js'
 import { diskLabel, nodeLabel } from '../../../src/common/nodes.js'
 import { hostNameOf, pdQuorumObstacles } from '../../../src/pd/core/member-hosts.js'
@@ -46,6 +47,19 @@ t.test("a dead node's replicas are rebuilt when every zone has the same host lab
     const { hostParents } = model.must('GetScheduling', {})
     t.equal(new Nodes(model.pd.state.stores.values(), { hostParents }).all.length, 7, 'karst ctl groups them alike')
   }
+})
+
+t.test('the dashboard tells zones of one name in different regions apart', async t => {
+  const model = new Model(0, { tickMs: 1_000, locationLabels: ['region', 'zone'] })
+  const stores = [{ region: 'eu' }, { region: 'us' }, {}].map(labels => model.addStore({ ...labels, zone: 'z1' }))
+  model.fill(1, () => stores, mib)
+  model.run(11_000)
+  const board = new ModelBoard(model)
+  await board.run(2)
+  t.same(
+    (await board.ask('overview')).stores.map(store => store.zone ?? store.labels['zone']),
+    ['eu/z1', 'us/z1', 'z1'],
+  )
 })
 
 t.test('a node that has adopted four stores rebuilds the replicas of one', async t => {
