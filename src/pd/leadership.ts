@@ -108,7 +108,6 @@ export class Leadership {
   ) {
     this.routes = new Routes(port.env, term, { confirmed: this.tree, inherited })
     this.#port = port
-    const nowMs = this.#nowMs
     const { env, state, notLeader, propose } = port
     this.guard = new RestoreGuard({ env, state, propose }, port.sinceHeardMs === undefined)
     this.placement = new PlacementKeeper({
@@ -120,7 +119,7 @@ export class Leadership {
       validateKey: this.validateKey,
     })
     const config = (this.config = this.placement.config)
-    this.liveness = new StoreLiveness(config, nowMs)
+    this.liveness = new StoreLiveness(config, this.#nowMs)
     const { tree, liveness } = this
     this.scheduler = new ReplicaScheduler({
       env,
@@ -198,15 +197,15 @@ export class Leadership {
     this.#ids = new IdAllocator(port.config.idWindowIds)
     this.#tso = new TsoOracle(port.config)
     this.#waitingTso = new TsoQueue({
-      ...port.config,
       env,
       notLeader,
-      waitMsMax: () => port.config.waitMsMax + port.slackMs(),
+      waitingMax: port.config.waitingMax,
+      waitMsMax: () => this.#waitMsMax,
       issue: count => this.#issue(count),
       waitsForClock: () => this.#tso.hasWindow,
     })
     this.#waitingIds = new WaitQueue('pd.ids', port.config.waitingMax)
-    this.#patrolAtMs = nowMs + port.config.patrolMs
+    this.#patrolAtMs = this.#nowMs + port.config.patrolMs
     this.#tso.begin(port.state().tsoBoundMs, this.#now(), port.sinceHeardMs, port.state().tsoResumeMs)
     this.gc = new GcKeeper({
       config,
@@ -229,6 +228,9 @@ export class Leadership {
 
   get #nowMs(): number {
     return this.#port.env.clock.monotonicMs()
+  }
+  get #waitMsMax(): number {
+    return this.#port.config.waitMsMax + this.#port.slackMs()
   }
   #now(): TsoNow {
     const { clock } = this.#port.env
@@ -356,7 +358,7 @@ export class Leadership {
 
   allocIds(count: number, done: (result: Result<number, ServerError>) => void): void {
     const first = this.#waitingIds.length === 0 ? this.#ids.take(count) : undefined
-    const deadlineMs = this.#nowMs + this.config.waitMsMax + this.#port.slackMs()
+    const deadlineMs = this.#nowMs + this.#waitMsMax
     if (first !== undefined) {
       done(ok(first))
     } else if (!this.#waitingIds.push({ count, deadlineMs, done })) {

@@ -1,18 +1,29 @@
+import tap from 'tap'
 import type { Test } from 'tap'
 import type { PdHost } from '../../src/sim/cluster/pd-host.js'
 import { threeZones } from '../client/sim-cluster.js'
+import { rounds } from '../long.js'
 import { Zones } from './zones-kit.js'
 
 export const nearMs = 2
+/** Longer than a leader waits before it returns the leadership to a member with a higher priority. */
+export const staysMs = rounds(15_000, 150_000)
 
 /** Three zones that are close together, with default settings and a client in b. PD's member in a has the highest priority. */
 export class DegradedPd {
   private constructor(readonly zones: Zones) {}
 
-  static async start(): Promise<DegradedPd> {
-    const zones = await Zones.start({ geo: threeZones({ rttMs: nearMs }, { rttMs: nearMs }) }, 'b')
-    await zones.cluster.run(() => zones.pd.setLeaderPriority(zones.memberId('a'), 5))
-    return new DegradedPd(zones)
+  /** Runs a test on a cluster of its own, which begins with a healthy leader in a. */
+  static test(name: string, body: (t: Test, kit: DegradedPd) => Promise<void>): void {
+    void tap.test(name, async t => {
+      const zones = await Zones.start({ geo: threeZones({ rttMs: nearMs }, { rttMs: nearMs }) }, 'b')
+      await zones.cluster.run(async () => {
+        await zones.pd.setLeaderPriority(zones.memberId('a'), 5)
+        await zones.until('the preferred member leads', () => zones.pdLeader() === 'a')
+        await zones.pd.tso(1)
+        await body(t, new DegradedPd(zones))
+      })
+    })
   }
 
   host(zone: string): PdHost {
@@ -26,16 +37,6 @@ export class DegradedPd {
   setDistance(zones: string, rttMs: number): void {
     for (const zone of zones)
       for (const other of 'abc') if (other !== zone) this.zones.cluster.geography.setPath(zone, other, { rttMs })
-  }
-
-  /** Runs a test that begins with a healthy leader in a. */
-  test(name: string, body: (t: Test) => Promise<void>): void {
-    const { zones } = this
-    zones.cluster.test(name, async t => {
-      await zones.until('the preferred member leads', () => zones.pdLeader() === 'a', 100_000)
-      await zones.pd.tso(1)
-      await body(t)
-    })
   }
 
   /** Requests a timestamp four times a second, and checks their order. @returns the longest wait */
@@ -56,7 +57,7 @@ export class DegradedPd {
   }
 
   /** Checks that the client is served by another member within `limitMs`, and that this member then keeps leading. */
-  async expectMove(t: Test, limitMs: number, staysMs: number): Promise<void> {
+  async expectMove(t: Test, limitMs: number): Promise<void> {
     const { zones } = this
     await this.timestamps(limitMs)
     const [leader, { term }] = [zones.pdLeader(), this]

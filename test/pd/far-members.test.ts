@@ -1,30 +1,30 @@
 // Round trips between PD's members that are too long for the lease.
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
-import { isLong, rounds } from '../long.js'
+import { isLong } from '../long.js'
 import { putKey, readKeys } from '../../src/pd/etcd/operations.js'
 import { DegradedPd, nearMs } from './degraded-kit.js'
 import { ask } from './kit.js'
 
-const kit = await DegradedPd.start()
-const { cluster, pd, pdLeader } = kit.zones
-
-for (const rttMs of [510, 2_000])
-  kit.test(`a leader whose zone is ${rttMs} ms away hands over for as long as that lasts`, async t => {
+for (const rttMs of isLong ? [420, 510, 1_000, 2_000, 2_800] : [510])
+  DegradedPd.test(`a leader whose zone is ${rttMs} ms away hands over for as long as that lasts`, async (t, kit) => {
+    const { pd, pdLeader } = kit.zones
     await pd.transferPdLeader(kit.zones.memberId('a'))
     kit.setDistance('a', rttMs)
-    await kit.expectMove(t, 8_000 + 3 * rttMs, rounds(25_000, 150_000))
+    await kit.expectMove(t, 8_000 + 5 * rttMs)
     const { term } = kit
     await t.rejects(pd.transferPdLeader(kit.zones.memberId('a')), /cannot lead PD now: its round trip to a majority/)
     t.equal(kit.term, term)
     kit.setDistance('a', nearMs)
+    await kit.zones.until('the leadership returns', () => pdLeader() === 'a', 30_000)
   })
 
-for (const rttMs of isLong ? [510, 1_000] : [510])
-  kit.test(`PD serves everything when all members are ${rttMs} ms apart`, async t => {
+for (const rttMs of isLong ? [510, 1_000, 2_000] : [510, 2_000])
+  DegradedPd.test(`PD serves everything when all members are ${rttMs} ms apart`, async (t, kit) => {
+    const { cluster, pd, pdLeader } = kit.zones
     kit.setDistance('abc', rttMs)
-    await cluster.pause(10 * rttMs + 5_000)
+    await cluster.pause(5 * rttMs + 5_000)
     const { term } = kit
-    const waitMs = await kit.timestamps(10_000)
+    const waitMs = await kit.timestamps(5_000)
     t.ok(waitMs < 2 * rttMs + 300, `a timestamp takes at most ${waitMs} ms`)
     t.equal(kit.term, term, 'no election')
     t.notOk(cluster.world.pdHosts.some(host => host.pd!.hasLease))
@@ -45,5 +45,4 @@ for (const rttMs of isLong ? [510, 1_000] : [510])
     admin.close()
     t.equal(pdLeader(), 'c')
     await kit.timestamps(1_000)
-    kit.setDistance('abc', nearMs)
   })

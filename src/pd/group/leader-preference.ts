@@ -30,8 +30,9 @@ interface Other {
 
 /** Timeouts follow the lowest of the latest samples. Ranking needs more of them, so that a busy member does not look distant. */
 const samples = { timeouts: 4, rankingMin: 6, rankingMax: 30 } as const
-/** A new leader serves at least this long, so that the client of a transfer sees its result. */
+/** A new leader serves at least this long, plus `tenureRoundTrips`, so that the client of a transfer sees its result. */
 const tenureMs = 3_000
+const tenureRoundTrips = 4
 /** How long a leader that an administrator chose stays, and how long one that the stores could not reach is avoided at first. */
 const chosenMs = 60_000
 const lockedOutMs = 60_000
@@ -239,7 +240,8 @@ export class LeaderPreference implements Locality {
   // --- events on the leader ----------------------------------------------------------------------------------------
 
   onElected(): void {
-    this.#staysUntilMs = Math.max(this.#staysUntilMs, this.#nowMs + tenureMs)
+    const staysMs = tenureMs + tenureRoundTrips * (this.#recentRttMs() ?? 0)
+    this.#staysUntilMs = Math.max(this.#staysUntilMs, this.#nowMs + staysMs)
     this.#chosenUntilMs = -Infinity
   }
 
