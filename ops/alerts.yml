@@ -5,7 +5,7 @@ groups:
     interval: 5s
     rules:
       - alert: KarstPdWithoutLeader
-        expr: absent(karst_pd_has_lease == 1)
+        expr: absent(karst_pd_is_leader == 1)
         for: 30s
         labels: {severity: critical}
         annotations:

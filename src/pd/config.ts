@@ -42,7 +42,7 @@ export interface PdConfig
   readonly compactKeepEntries: number
   /** The number of ids that one command reserves. */
   readonly idWindowIds: number
-  /** Limits on requests that wait for a timestamp window or a lease. Beyond them, clients are told to try another member. */
+  /** Limits on requests that wait for a timestamp window, ids or a quorum. Beyond them, clients are told to retry. */
   readonly waitMsMax: number
   readonly waitingMax: number
   /** `patrol-region-interval`: how often the leader checks for lost stores and stale operators. */

@@ -31,13 +31,13 @@ const slowDisk =
 
 /** The fault, the time within which clients are served by another leader, and whether `npm test` tries it. */
 const faults: readonly (readonly [what: string, degrade: Degrade, limitMs: number, isShort?: boolean])[] = [
-  ['outgoing links take 600 ms', eachLink('outgoing', 600), 10_000, true],
+  ['outgoing links take 600 ms', eachLink('outgoing', 600), 10_000],
   ['incoming links take 600 ms', eachLink('incoming', 600), 10_000],
   ['outgoing links take 6 s', eachLink('outgoing', 6_000), 10_000],
   ['incoming links take 2 s', eachLink('incoming', 2_000), 18_000],
   ['incoming links take 6 s', eachLink('incoming', 6_000), 10_000],
   ['outgoing links are dead', eachLink('outgoing', 'dead'), 8_000],
-  ['incoming links are dead', eachLink('incoming', 'dead'), 8_000, true],
+  ['incoming links are dead', eachLink('incoming', 'dead'), 8_000],
   ['event-loop iterations take 150 ms', slowLoop(150), 10_000, true],
   ['event-loop iterations take 400 ms', slowLoop(400), 15_000],
   ['event-loop iterations take 1 s', slowLoop(1_000), 20_000],

@@ -18,7 +18,7 @@ for (const rttMs of isLong ? [420, 510, 1_000, 2_000, 2_800] : [510])
     await kit.zones.until('the leadership returns', () => pdLeader() === 'a', 30_000)
   })
 
-for (const rttMs of isLong ? [510, 1_000, 2_000] : [510, 2_000])
+for (const rttMs of isLong ? [510, 1_000, 2_000] : [2_000])
   DegradedPd.test(`PD serves everything when all members are ${rttMs} ms apart`, async (t, kit) => {
     const { cluster, pd, pdLeader } = kit.zones
     kit.setDistance('abc', rttMs)

@@ -24,6 +24,8 @@ interface Other {
   /** The latest round-trip times, oldest first. They are kept while the member is down, so an outage changes no ranking. */
   readonly rtts: number[]
   readonly stability: Stability
+  /** Like `stability`, but only by the member's own reports: an interruption may be this member's fault. */
+  readonly fitness: Stability
   report: Report
   respondedAtMs: number
 }
@@ -74,7 +76,14 @@ export class LeaderPreference implements Locality {
   onResponse(id: number, rttMs: number, { majorityRttMs = 0, isUnfit, degradation }: Report): void {
     let other = this.#others.get(id)
     if (other === undefined) {
-      other = { rtts: [], stability: new Stability(this.#ports.config.stableMs), report: {}, respondedAtMs: 0 }
+      const { stableMs } = this.#ports.config
+      other = {
+        rtts: [],
+        stability: new Stability(stableMs),
+        fitness: new Stability(stableMs),
+        report: {},
+        respondedAtMs: 0,
+      }
       this.#others.set(id, other)
     }
     other.respondedAtMs = this.#nowMs
@@ -85,8 +94,10 @@ export class LeaderPreference implements Locality {
       isUnfit,
       degradation,
     }
-    if (isUnfit === true) other.stability.failed(this.#nowMs)
-    else other.stability.responded(this.#nowMs)
+    for (const one of [other.stability, other.fitness]) {
+      if (isUnfit === true) one.failed(this.#nowMs)
+      else one.responded(this.#nowMs)
+    }
   }
 
   /** A greeting has failed, or the Raft connection has broken. */
@@ -213,9 +224,9 @@ export class LeaderPreference implements Locality {
     return this.#betters().some(id => id !== leaderId && this.#others.get(id)?.stability.isFailing === false)
   }
 
-  /** On the leader: the member to hand over to now, if any. */
+  /** On a healthy leader: the member to hand over to now, if any. */
   successor(): number | undefined {
-    if (this.#nowMs < Math.max(this.#staysUntilMs, this.#chosenUntilMs) || this.#ports.group().isStalled)
+    if (this.#nowMs < Math.max(this.#staysUntilMs, this.#chosenUntilMs) || this.#degradation() !== undefined)
       return undefined
     return this.#betters()
       .filter(id => this.#isStable(id) && this.#ports.group().isInStep(id))
@@ -223,8 +234,8 @@ export class LeaderPreference implements Locality {
   }
 
   /**
-   * Call it in every tick. Unlike `successor`, it ignores priorities and an administrator's choice. It waits for a stable member only
-   * up to `stableMs`, which also limits how often an overload that follows the leader can move it.
+   * Call it in every tick. Unlike `successor`, it ignores priorities and an administrator's choice. If the others have only just
+   * recovered, it waits `stableMs`, which limits how often an overload that follows the leader can move it.
    * @returns on a degraded leader, the member to hand over to now, if any
    */
   relief(isEligible: (memberId: number) => boolean): number | undefined {
@@ -234,7 +245,8 @@ export class LeaderPreference implements Locality {
     if (fit.length === 0) return (this.#relievableSinceMs = undefined)
     const waitedMs = this.#nowMs - (this.#relievableSinceMs ??= this.#nowMs)
     if (waitedMs < reliefMs + (this.#recentRttMs() ?? 0)) return undefined
-    return fit.filter(id => this.#isStable(id) || waitedMs >= this.#ports.config.stableMs).sort(this.compare)[0]
+    const isOverdue = waitedMs >= this.#ports.config.stableMs
+    return fit.filter(id => isOverdue || this.#others.get(id)!.fitness.isStable(this.#nowMs)).sort(this.compare)[0]
   }
 
   // --- events on the leader ----------------------------------------------------------------------------------------

@@ -93,7 +93,8 @@ const sentences: Readonly<Record<string, string>> = {
   pd_disk_stalled_seconds: 'How long this member has been waiting for a log sync.',
   pd_raft_election_slack_seconds: "What the distance to the other members adds to this member's election timeout.",
   pd_raft_leader_priority: "This member's leader priority.",
-  pd_raft_lease_waits_total: 'Times that requests waited for this distant leader to renew its lease.',
+  pd_raft_lease_waits_total: 'Times that requests began to wait for a quorum, because this leader had no lease.',
+  pd_raft_member_degraded: '1 while this member avoids leading because of its disk, its event loop or its distance.',
   pd_raft_majority_round_trip_seconds: "This member's round-trip time to a majority of PD; 0 until it is measured.",
   pd_raft_members_unstable: 'Other voters whose connection to this member was interrupted recently.',
   pd_raft_preferred_transfers_total:

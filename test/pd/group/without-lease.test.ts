@@ -1,0 +1,52 @@
+// A leader whose rounds take longer than its lease lasts.
+import t from 'tap'
+import { TsoOracle } from '../../../src/pd/core/tso.js'
+import type { PdNode } from '../../../src/pd/pd-node.js'
+import { ask, Group, World } from '../kit.js'
+
+function startFarGroup(): { world: World; group: Group; node: PdNode } {
+  const world = new World(3)
+  const group = new Group(world, 3, { waitingMax: 8 })
+  group.startAll()
+  const node = group.awaitLeader().node!
+  // A message takes at least a fifth of this.
+  group.delayMs = 1_300
+  world.runFor(5_000)
+  world.until(() => node.isLeader)
+  return { world, group, node }
+}
+
+void t.test('a request waits for a round of its own, and the queue has a limit', async t => {
+  const { world, node } = startFarGroup()
+  t.same([node.isLeader, node.hasLease], [true, false])
+  const sinceMs = world.nowMs
+  const requests = Array.from({ length: 9 }, () => ask(node.server.handlers, 'Tso', { count: 1 }))
+  t.match(requests.pop()!.result, { ok: false, error: { kind: 'ServerIsBusy' } })
+  world.until(() => requests.some(({ result }) => result !== undefined))
+  t.ok(world.nowMs - sinceMs >= 520, 'a round trip has passed')
+  t.ok(world.until(() => requests.every(({ result }) => result?.ok === true)))
+})
+
+void t.test('responses to rounds that began before a request do not confirm it', async t => {
+  const { world, group, node } = startFarGroup()
+  for (const { memberId } of group.members) group.cut.add(`${node.memberId}>${memberId}`)
+  const { handlers } = node.server
+  const requests = [ask(handlers, 'Tso', { count: 1 }), ask(handlers, 'AllocId', { count: 1 })]
+  const stores = ask(handlers, 'GetStores', {})
+  t.equal(stores.result, undefined, 'the requests wait')
+  world.runFor(5_000)
+  for (const { result } of [...requests, stores]) t.match(result, { ok: false, error: { kind: 'NotLeader' } })
+})
+
+void t.test('a timestamp window that is released while it is being saved is never used', async t => {
+  const oracle = new TsoOracle({ saveIntervalMs: 3_000, forwardJumpMsMax: 1_000 })
+  const now = { wallMs: 1_000_000, monotonicMs: 0 }
+  oracle.begin(0, now)
+  const released = oracle.windowToSave(now)!
+  oracle.release()
+  t.equal(oracle.windowToSave(now), undefined)
+  oracle.saved(released)
+  t.equal(oracle.issue(1, now), undefined)
+  oracle.saved(oracle.windowToSave(now)!)
+  t.ok(oracle.issue(1, now), 'a later window is')
+})
