@@ -2,6 +2,7 @@ import { compareDistances } from '../../common/distance.js'
 import type { Env } from '../../common/env.js'
 import { Stability } from '../../common/stability.js'
 import type { Locality } from '../../raft/driver.js'
+import { raftTiming } from '../../raft/timing.js'
 import type { Responses } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import type { RaftGroup } from './raft-group.js'
@@ -9,7 +10,7 @@ import { recentMedian, RecentSamples } from './recent-samples.js'
 
 export interface PreferencePorts {
   readonly env: Env
-  readonly config: Pick<PdConfig, 'tickMs' | 'leaseMs' | 'stableMs'>
+  readonly config: PdConfig
   readonly memberId: number
   readonly group: () => Pick<
     RaftGroup,
@@ -128,7 +129,7 @@ export class LeaderPreference implements Locality {
 
   /** The round-trip time to a majority from which the lease has gaps. */
   get #leaseRttMs(): number {
-    const { leaseMs, tickMs } = this.#ports.config
+    const { leaseMs, tickMs } = raftTiming(this.#ports.config)
     return Math.max(leaseMs - tickMs, tickMs)
   }
 
@@ -174,7 +175,8 @@ export class LeaderPreference implements Locality {
       const { majorityRttMs: otherMs = 0 } = this.#reportOf(id)
       const keepsLease = otherMs > 0 && otherMs < this.#leaseRttMs
       return (
-        (keepsLease && rttMs >= this.#leaseRttMs + this.#ports.config.tickMs) || compareDistances(rttMs, otherMs) > 0
+        (keepsLease && rttMs >= this.#leaseRttMs + raftTiming(this.#ports.config).tickMs) ||
+        compareDistances(rttMs, otherMs) > 0
       )
     })
   }

@@ -161,8 +161,11 @@ export class RaftGroup {
   get isServing(): boolean {
     if (this.hasLease) return true
     if (!this.#mayServe || this.transferee !== 0 || this.#node.timeoutNowSent) return false
-    const { term: at, atMs } = this.#confirmed
-    return at === this.term && this.#driver.now() - atMs < this.#deps.config.leaseMs + this.slackMs
+    const { term: at, sinceMs, atMs } = this.#confirmed
+    const { leaseMs, tickMs } = this.#deps.config
+    // A leader whose quorum responded promptly until now is cut off when its lease ends. A distant one allows for the delay.
+    const fromMs = atMs - sinceMs < tickMs ? sinceMs : atMs
+    return at === this.term && this.#driver.now() - fromMs < Math.max(leaseMs, lateTicks * tickMs) + this.slackMs
   }
   get #mayServe(): boolean {
     return !this.#isStopped && this.isReadyLeader && (this.stalledMs < stall.leaseMs || this.#isSole)
