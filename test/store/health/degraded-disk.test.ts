@@ -43,6 +43,15 @@ const faults: Record<string, { event: string; msMax: number; strike: (c: Cluster
       c.machine(name).disk.syncDelayMs = 800
     },
   },
+  'completes no flush': {
+    event: 'store.disk-slow',
+    msMax: 12_000,
+    strike: (c, name) => {
+      const { engine } = c.machine(name).disk
+      const stats = engine.stats.bind(engine)
+      engine.stats = () => ({ ...stats(), memtableBytes: defaultStoreConfig.memtableBytesMax })
+    },
+  },
   'stalls only the engine': {
     event: 'store.disk-slow',
     msMax: 9_000,
@@ -59,7 +68,7 @@ for (const [what, { event, msMax, strike }] of Object.entries(faults)) {
         await c.split('h', 'p', 't')
         const client = c.client()
         const put = (round: number): Promise<unknown> =>
-          client.raw.put('a', `${round}`, { retryUndetermined: true, timeoutMs: 10_000 })
+          client.raw.put('a', `${round}`, { retryUndetermined: true, timeoutMs: 20_000 })
         const endDuring = c.load(put, 250)
         await c.sleep(8_000)
         const name = await leaderOf(c)
@@ -175,5 +184,18 @@ t.test('with all disks at 0 bytes, deletes get DiskFull, and reads survive an el
     t.match(await refusalOf(raw.delete('a', { timeoutMs: 3_000 })), /DiskFull.*even deletes fail/)
     c.kill(await leaderOf(c))
     t.ok(await raw.get('a', { timeoutMs: 10_000 }))
+  }),
+)
+
+t.test('a leader removes no voter if the majority would then need a full disk', t =>
+  play(t, shape, async c => {
+    const { region, leader } = (await c.routes())[0]!
+    const [full, healthy] = region.peers.filter(one => one.peerId !== leader!.peerId)
+    c.machine(c.nameOf(full!.storeId)).disk.fill(belowReserve, 0)
+    await c.sleep(2_000)
+    await c.pd.addOperator({ kind: 'removePeer', regionId: region.regionId, epoch: region.epoch, peer: healthy! })
+    await c.until('a refusal', () => c.logged.has(`${c.nameOf(leader!.storeId)} operator.refused`))
+    t.same((await c.routes())[0]!.region, region)
+    await c.client().raw.put('a', '1')
   }),
 )
