@@ -35,6 +35,41 @@ groups:
           summary: 'store {{ $labels.store }} has not sent a heartbeat to PD for {{ $value | humanizeDuration }}'
           runbook: 'Restart it or check its network. If it is permanently lost, run karst ctl store remove {{ $labels.store }} to rebuild its replicas.'
 
+      - alert: KarstNodeDiskFailed
+        expr: karst_node_disk_up == 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.dir }} of node {{ $labels.instance }} is missing, read-only, full, hung or damaged'
+          runbook: 'The log names the cause under node.disk-failed. Repair or mount the disk. If it is lost, run karst ctl store offline for its stores.'
+
+      - alert: KarstStoreCrashLoop
+        # increase() extrapolates, so the limit lies between two restarts and three.
+        expr: max by (store) (increase(karst_node_store_restarts_total[10m])) > 2.5
+        labels: {severity: critical}
+        annotations:
+          summary: 'store {{ $labels.store }} was restarted by its node at least three times in ten minutes'
+          runbook: 'The log of its node names the cause under node.store-exited. If its data is lost, run karst ctl store offline {{ $labels.store }}.'
+
+      - alert: KarstServiceCrashLoop
+        expr: |
+          max by (instance) (
+            resets(karst_process_uptime_seconds[10m]) >= 3
+            unless on (instance, store) increase(karst_node_store_restarts_total[15m]) > 0)
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has restarted at least three times in ten minutes'
+          runbook: 'systemctl status and the log event node.fatal name the cause. karst ctl status shows whether the cluster is affected.'
+
+      - alert: KarstServiceDown
+        # Covers a service that exits before it is scraped, and one that systemd has given up.
+        expr: up{job=~"karst-.+"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has not responded to a scrape for five minutes'
+          runbook: 'systemctl status names the cause. Fix it, run systemctl reset-failed, start the unit, and check with karst ctl status.'
+
       - alert: KarstStoreSlow
         expr: max by (store) (karst_pd_store_slow) == 1
         for: 5s

@@ -17,6 +17,7 @@ import { isLong } from '../../long.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'
 import type { Cluster, Shape } from '../../pd/cluster-kit.js'
 import { stallIngest } from '../../pd/replica-faults.js'
+import { nodeMetricsPage } from '../node/kit.js'
 import { opsFile, testRules } from './promtool.js'
 import { metricsIn, Scraper } from './scraper.js'
 
@@ -352,6 +353,43 @@ t.test('a certificate is about to expire, and its replacement is incomplete', as
   expect(expiring, 'KarstCertificateExpiring', 'KarstCertificateReloadFailing')
 })
 
+t.test("a node's disk fails, and a store or a whole service keeps crashing", async t => {
+  /** Scrapes a node for half an hour. The fault begins after 12 minutes and lasts for 6. */
+  const expect = async (
+    fault: { problem?: string; crashes?: number; of?: 'store'; isDown?: true },
+    ...alarms: string[]
+  ) => {
+    const series = new Map<string, number[]>()
+    for (let at = 0; at <= 30; at++) {
+      const isFaulty = at >= 12 && at < 18
+      const crashes = Math.min(Math.max(0, at - 11), fault.crashes ?? 0)
+      const page = await nodeMetricsPage(isFaulty ? fault.problem : '', fault.of === 'store' ? crashes : 0)
+      const uptime = crashes === 0 ? 60 * at : 60 * (at - 11 - crashes) + 30 - crashes
+      const more = `karst_process_uptime_seconds{store="4"} ${uptime}\nup{job="karst-store"} ${Number(!(isFaulty && fault.isDown))}`
+      for (const [, name, value] of `${page}\n${more}`.matchAll(/^(\w+\{.*\}) (\S+)$/gm))
+        series.set(name!, [...(series.get(name!) ?? []), Number(value)])
+    }
+    const firing = 'ALERTS{alertstate="firing",alertname!="KarstPdWithoutLeader"}'
+    const samples = alarms.map(name => ({ labels: `{alertname="${name}"}`, value: 1 }))
+    const checks = [
+      { expr: `group by (alertname) (count_over_time(${firing}[30m]))`, eval_time: '30m', exp_samples: samples },
+      { expr: firing, eval_time: '30m', exp_samples: [] },
+    ]
+    for (const alarm of alarms) fired.add(alarm)
+    const input = [...series].map(([name, values]) => ({ series: name, values: values.join(' ') }))
+    return { interval: '1m', input_series: input, promql_expr_test: checks }
+  }
+  const tests = [
+    await expect({ problem: 'read-only' }, 'KarstNodeDiskFailed'),
+    await expect({ crashes: 2, of: 'store' }),
+    await expect({ crashes: 3, of: 'store' }, 'KarstStoreCrashLoop'),
+    await expect({ crashes: 2 }),
+    await expect({ crashes: 3 }, 'KarstServiceCrashLoop'),
+    await expect({ isDown: true }, 'KarstServiceDown'),
+  ]
+  t.equal(testRules({ rule_files: [opsFile('alerts.yml')], tests }), '')
+})
+
 t.test('an alarm that was not expected is found, also when it is over', async t => {
   let scraper!: Scraper
   await play(t, { members: 1, stores: 0 }, async c => {
@@ -367,6 +405,6 @@ t.test('an alarm that was not expected is found, also when it is over', async t 
 
 t.test('every alert has fired above, and each says what to do', async t => {
   const named = [...rules.matchAll(/- alert: (\w+)[^]*?summary: .+\n +runbook: .*karst ctl/g)].map(([, name]) => name)
-  t.equal(named.length, 20)
+  t.equal(named.length, 24)
   t.same(named.sort(), [...fired].sort())
 })

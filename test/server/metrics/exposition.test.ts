@@ -12,6 +12,7 @@ import { folder } from '../../cli/kit.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'
 import { http } from '../security/kit.js'
+import { nodeMetricsPage } from '../node/kit.js'
 import { opsFile, promtool, testRules } from './promtool.js'
 import { metricsIn } from './scraper.js'
 
@@ -40,6 +41,7 @@ const boundedLabels = [
   'verdict',
   'reason',
   'certificate',
+  'dir',
   'lane',
   'peer',
   'from',
@@ -80,6 +82,7 @@ async function pagesUnderLoad(dataDir: string): Promise<string[]> {
       )
       const pages = await Promise.all([
         clientMetrics(client),
+        nodeMetricsPage(),
         ...addresses.map(async address => (await http(tls, address, '/metrics')).body),
       ])
       if (missingIn(pages).length === 0 || Date.now() > untilMs) return pages

@@ -6,6 +6,9 @@ import { storeId } from '../../../src/common/ids.js'
 import { mustLoadConfig } from '../../../src/server/config/load.js'
 import type { ConfigValues } from '../../../src/server/config/load.js'
 import { nodeSchema } from '../../../src/server/config/node-schema.js'
+import { LiveConfig } from '../../../src/server/config/live.js'
+import { nodePages } from '../../../src/server/node/node-pages.js'
+import type { NodeFace } from '../../../src/server/node/node-pages.js'
 import { Layout } from '../../../src/server/node/layout.js'
 import type { StoreMeta } from '../../../src/wire/messages.js'
 import { folder } from '../../cli/kit.js'
@@ -86,4 +89,15 @@ export class Host {
   folders(layout: Layout): string[] {
     return layout.usable.map(store => layout.folderOf(store).substring(this.root.length + 1))
   }
+}
+
+/** The `/metrics` page of a node with one disk and one store, without the store's own series. */
+export async function nodeMetricsPage(problem = '', restarts = 0): Promise<string> {
+  const face = {
+    config: new LiveConfig(valuesOf({})),
+    disks: [{ dataDir: '/mnt/a', problem }],
+    stores: [{ number: 1, storeId: 4, address: 'h:1', state: 'serving', restarts }],
+    processOf: () => undefined,
+  } as unknown as NodeFace
+  return await nodePages(face).metrics.text()
 }
