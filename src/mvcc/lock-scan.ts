@@ -39,7 +39,7 @@ export interface LockPage {
 const pageRows = 256
 const pageBytes = 1 << 20
 /** Maximum locks examined for one page, matching or not. A selective scan may get an empty page and continue. */
-const lookedMax = 4_096
+const scannedMax = 4_096
 /** Maximum bytes of lock records in one page. One async commit lock may list thousands of secondary keys. */
 const lockBytesMax = limits.responseBytesMax
 
@@ -48,11 +48,11 @@ export function scanLocks(source: RecordSource, scan: LockScan): LockPage {
   assert(scan.locksMax >= 1, 'a scan asks for at least one lock')
   const isWanted = lockFilter(scan)
   const locks: FoundLock[] = []
-  let [looked, bytes] = [0, 0]
+  let [scanned, bytes] = [0, 0]
   for (let start = scan.start; ; ) {
     const page = source.scan({ cf: Cf.Lock, start, end: scan.end, rowsMax: pageRows, bytesMax: pageBytes })
     for (const row of page.rows) {
-      if (looked++ === lookedMax) return { locks, resume: row.key }
+      if (scanned++ === scannedMax) return { locks, resume: row.key }
       const lock = decodeLock(row.value)
       if (!isWanted(lock)) continue
       bytes += row.value.length

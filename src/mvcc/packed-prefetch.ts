@@ -24,38 +24,38 @@ export function writeReadEntry(request: Uint8Array, at: number, read: KeyRead): 
 const headerBytes = 16
 const noRow = 0xff
 
-/** Decodes the addon's prefetch response. @param answer  owned bytes */
+/** Decodes the addon's prefetch response. @param packed  owned bytes */
 // Hot path: measure changes with bench/micro/records.
-export function decodeMemories(answer: Uint8Array, reads: readonly KeyRead[]): KeyMemory[] {
+export function decodeMemories(packed: Uint8Array, reads: readonly KeyRead[]): KeyMemory[] {
   let at = 0
   const takeRow = (): Row => {
-    const keyEnd = at + rowHeaderBytes + readU32(answer, at)
-    const end = keyEnd + readU32(answer, at + 4)
-    const row = { key: answer.subarray(at + rowHeaderBytes, keyEnd), value: answer.subarray(keyEnd, end) }
+    const keyEnd = at + rowHeaderBytes + readU32(packed, at)
+    const end = keyEnd + readU32(packed, at + 4)
+    const row = { key: packed.subarray(at + rowHeaderBytes, keyEnd), value: packed.subarray(keyEnd, end) }
     at = end
     return row
   }
   return reads.map(read => {
     const head = at
-    const lockBytes = readU32(answer, head) | 0
+    const lockBytes = readU32(packed, head) | 0
     at += headerBytes
-    const lock = lockBytes < 0 ? undefined : answer.subarray(at, at + lockBytes)
+    const lock = lockBytes < 0 ? undefined : packed.subarray(at, at + lockBytes)
     at += Math.max(0, lockBytes)
     const rows: Row[] = []
-    for (let left = answer[head + 14]!; left > 0; left--) rows.push(takeRow())
+    for (let left = packed[head + 14]!; left > 0; left--) rows.push(takeRow())
     const rowOf = (role: number): Row | undefined =>
-      answer[head + 8 + role] === noRow ? undefined : rows[answer[head + 8 + role]!]
+      packed[head + 8 + role] === noRow ? undefined : rows[packed[head + 8 + role]!]
     const versions: KeyVersions | undefined = read.withVersions
       ? {
           newest: rowOf(0),
           newestCommit: rowOf(1),
           data: rowOf(2),
-          versionsToData: readU32(answer, head + 4),
+          versionsToData: readU32(packed, head + 4),
           own: rowOf(3),
           atStart: rowOf(4),
           dataAfterStart: rowOf(5),
         }
       : undefined
-    return { lock, versions, value: answer[head + 15] === 0 ? undefined : takeRow() }
+    return { lock, versions, value: packed[head + 15] === 0 ? undefined : takeRow() }
   })
 }

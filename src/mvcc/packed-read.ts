@@ -9,7 +9,7 @@ import { decodeLock } from './lock.js'
 import { prefetch } from './prefetch.js'
 import type { KeyMemory, KeyRead } from './prefetch.js'
 import { decodeMemories, readEntryBytes, writeReadEntry } from './packed-prefetch.js'
-import type { GetAnswer, GetRead, ReadAt, ReadStatistics, ScanAnswer, ScanRead } from './read.js'
+import type { GetResult, GetRead, ReadAt, ReadStatistics, ScanResult, ScanRead } from './read.js'
 import { readKeys, scanKeys } from './reader.js'
 import { recordBytes } from './record-bytes.js'
 import type { RecordSource } from './source.js'
@@ -19,17 +19,17 @@ import { newerThanRead, Reader } from './visibility.js'
  * A read with two implementations: the reference, which works on any RecordSource, and the addon, which takes one request
  * buffer and returns one response buffer (LAYOUT.md).
  */
-export interface PackedRead<Answer> {
+export interface PackedRead<Output> {
   readonly request: () => Uint8Array
-  /** Decodes the addon's response. @param answer  owned bytes */
-  readonly decode: (answer: Uint8Array) => Answer
-  readonly reference: (source: RecordSource) => Answer
+  /** Decodes the addon's response. @param output  owned bytes */
+  readonly decode: (output: Uint8Array) => Output
+  readonly reference: (source: RecordSource) => Output
   /** The read timestamp. Absent for a read of the newest records. */
   readonly readTs?: Ts
 }
 
 /** The result of a get or scan, ready to send: the packed rows, and separately the errors of keys that could not be read. */
-export interface RowsAnswer {
+export interface RowsResult {
   readonly rows: PackedRows
   /** The commit timestamp of each row, if requested. */
   readonly commitTs: readonly Ts[]
@@ -41,31 +41,31 @@ export interface RowsAnswer {
   readonly statistics: ReadStatistics
 }
 
-export const packedRows = (read: GetRead | ScanRead): PackedRead<RowsAnswer> => ({
+export const packedRows = (read: GetRead | ScanRead): PackedRead<RowsResult> => ({
   readTs: read.ts,
   request: () => encodeRead(read),
-  decode: answer => decodeRows(answer, read),
+  decode: output => decodeRows(output, read),
   reference: source =>
     read.kind === 'get' ? packRows(readKeys(source, read), read) : packRows(scanKeys(source, read), read),
 })
 
 export const packedPrefetch = (reads: readonly KeyRead[]): PackedRead<readonly KeyMemory[]> => ({
   request: () => encodePrefetch(reads),
-  decode: answer => decodeMemories(answer, reads),
+  decode: output => decodeMemories(output, reads),
   reference: source => prefetch(source, reads),
 })
 
-function packRows(answer: GetAnswer | ScanAnswer, at: ReadAt): RowsAnswer {
-  const { statistics } = answer
+function packRows(output: GetResult | ScanResult, at: ReadAt): RowsResult {
+  const { statistics } = output
   const [keysRead, resume, error] =
-    'keysRead' in answer ? [answer.keysRead, undefined, undefined] : [0, answer.resume, answer.error]
+    'keysRead' in output ? [output.keysRead, undefined, undefined] : [0, output.resume, output.error]
   if (error !== undefined)
     return { rows: PackedRows.of([]), commitTs: [], errors: [error], keysRead, resume, statistics }
-  const found = answer.rows.filter(row => row.error === undefined)
+  const found = output.rows.filter(row => row.error === undefined)
   return {
     rows: PackedRows.of(found),
     commitTs: at.needCommitTs ? found.map(row => row.commitTs ?? tsZero) : [],
-    errors: answer.rows.flatMap(row => row.error ?? []),
+    errors: output.rows.flatMap(row => row.error ?? []),
     keysRead,
     resume,
     statistics,
@@ -167,37 +167,37 @@ function encodePrefetch(reads: readonly KeyRead[]): Uint8Array {
   return request
 }
 
-const answerHeaderBytes = 24
-const answerFlag = { resume: 1, conflict: 2 } as const
+const outputHeaderBytes = 24
+const outputFlag = { resume: 1, conflict: 2 } as const
 
 // Hot path: measure changes with bench/micro/records.
-function decodeRows(answer: Uint8Array, at: ReadAt): RowsAnswer {
-  const rows = readU32(answer, 0)
-  const rowsEnd = answerHeaderBytes + readU32(answer, 4)
-  const flags = readU32(answer, 20)
-  const isConflict = (flags & answerFlag.conflict) !== 0
+function decodeRows(output: Uint8Array, at: ReadAt): RowsResult {
+  const rows = readU32(output, 0)
+  const rowsEnd = outputHeaderBytes + readU32(output, 4)
+  const flags = readU32(output, 20)
+  const isConflict = (flags & outputFlag.conflict) !== 0
   const commitTs = at.needCommitTs
-    ? Array.from({ length: rows }, (_, row) => readTs(answer, rowsEnd + row * tsBytes))
+    ? Array.from({ length: rows }, (_, row) => readTs(output, rowsEnd + row * tsBytes))
     : noTs
   const errors: KeyError[] = []
   let position = rowsEnd + commitTs.length * tsBytes
-  for (let left = readU32(answer, 8); left > 0; left--) {
-    const keyEnd = position + 8 + readU32(answer, position)
-    const end = keyEnd + readU32(answer, position + 4)
-    errors.push(blockedRead(at, answer.subarray(position + 8, keyEnd), answer.subarray(keyEnd, end)))
+  for (let left = readU32(output, 8); left > 0; left--) {
+    const keyEnd = position + 8 + readU32(output, position)
+    const end = keyEnd + readU32(output, position + 4)
+    errors.push(blockedRead(at, output.subarray(position + 8, keyEnd), output.subarray(keyEnd, end)))
     position = end
   }
   return {
     // A conflict discards the rows read before it. They count only in the statistics.
-    rows: isConflict ? PackedRows.of([]) : new PackedRows(answer.subarray(answerHeaderBytes, rowsEnd), rows),
+    rows: isConflict ? PackedRows.of([]) : new PackedRows(output.subarray(outputHeaderBytes, rowsEnd), rows),
     commitTs: isConflict ? noTs : commitTs,
     errors,
-    keysRead: readU32(answer, 12),
-    resume: flags & answerFlag.resume ? answer.subarray(position) : undefined,
+    keysRead: readU32(output, 12),
+    resume: flags & outputFlag.resume ? output.subarray(position) : undefined,
     statistics: {
       processedVersions: rows,
-      processedVersionsSize: rowsEnd - answerHeaderBytes - rows * rowHeaderBytes,
-      totalVersions: readU32(answer, 16),
+      processedVersionsSize: rowsEnd - outputHeaderBytes - rows * rowHeaderBytes,
+      totalVersions: readU32(output, 16),
     },
   }
 }

@@ -147,7 +147,7 @@ export class PastChanges {
   }
 
   /** Reads the next page of versions. It has no side effects, so it may run again on the same source. Pass the result to `take`. */
-  look(source: RecordSource): { readonly found: readonly Entry[]; readonly next: Uint8Array | undefined } {
+  readPage(source: RecordSource): { readonly found: readonly Entry[]; readonly next: Uint8Array | undefined } {
     const start = this.#start!
     const page = source.scan({ cf: Cf.Write, start, end: this.#end, rowsMax: pageRows, bytesMax: pageBytes })
     const found: Entry[] = []
@@ -163,7 +163,7 @@ export class PastChanges {
     return { found, next: page.more ? afterKey(page.rows.at(-1)!.key) : undefined }
   }
 
-  take({ found, next }: ReturnType<PastChanges['look']>): void {
+  take({ found, next }: ReturnType<PastChanges['readPage']>): void {
     this.#start = next
     let run = this.#bounded(found.toSorted())
     while (this.#runs.length > 0 && (this.isDone || this.#runs.at(-1)!.length < 2 * run.length)) {

@@ -1,6 +1,6 @@
 import { StorageError } from '../common/errors.js'
 import { tsText, bytesText, describeKeyError, parseBytes, parseTs } from './text.js'
-import type { GetAnswer, GetRead, Isolation, ReadAt, ReadRow, ScanAnswer, ScanRead } from './read.js'
+import type { GetResult, GetRead, Isolation, ReadAt, ReadRow, ScanResult, ScanRead } from './read.js'
 
 /**
  * Formats a read as one line. Tests compare two readers by the text of their results, and use this line to replay a read on
@@ -79,11 +79,11 @@ const describeRow = (row: ReadRow): string =>
     : `${bytesText(row.key)} = ${bytesText(row.value)}${row.commitTs === undefined ? '' : ` @${row.commitTs}`}`
 
 /** Formats a result: one line per row, then the resume position and the statistics. */
-export function describeAnswer(answer: GetAnswer | ScanAnswer): string {
-  const lines = answer.rows.map(describeRow)
-  if ('keysRead' in answer) lines.push(`keys ${answer.keysRead}`)
-  else if (answer.error !== undefined) lines.push(`! ${describeKeyError(answer.error)}`)
-  else lines.push(answer.resume === undefined ? 'done' : `resume ${bytesText(answer.resume)}`)
-  const { processedVersions, processedVersionsSize, totalVersions } = answer.statistics
+export function describeResult(result: GetResult | ScanResult): string {
+  const lines = result.rows.map(describeRow)
+  if ('keysRead' in result) lines.push(`keys ${result.keysRead}`)
+  else if (result.error !== undefined) lines.push(`! ${describeKeyError(result.error)}`)
+  else lines.push(result.resume === undefined ? 'done' : `resume ${bytesText(result.resume)}`)
+  const { processedVersions, processedVersionsSize, totalVersions } = result.statistics
   return `${lines.join('\n')}\nprocessed ${processedVersions} (${processedVersionsSize} bytes) of ${totalVersions} versions`
 }

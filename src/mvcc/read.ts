@@ -84,7 +84,7 @@ export interface ReadStatistics {
   readonly totalVersions: number
 }
 
-export interface GetAnswer {
+export interface GetResult {
   /** The rows, in the order of the requested keys. Keys that do not exist are omitted. */
   readonly rows: readonly ReadRow[]
   /** How many of the requested keys were read before bytesMax was reached; at least one if any was requested. */
@@ -92,7 +92,7 @@ export interface GetAnswer {
   readonly statistics: ReadStatistics
 }
 
-export interface ScanAnswer {
+export interface ScanResult {
   readonly rows: readonly ReadRow[]
   /** Set if a limit ended the page: the next page's `start`, or its `end` in reverse. undefined at the end of the range. */
   readonly resume: Uint8Array | undefined

@@ -11,7 +11,7 @@ import type { Row } from '../engine/api.js'
 import { KeyWalk } from './key-walk.js'
 import { afterVersions, userKey, versionKey, versionKeyOfBytes } from './keys.js'
 import { decodeLock, LockType, lockStartTsAt } from './lock.js'
-import type { GetAnswer, GetRead, ReadAt, ReadRow, ReadStatistics, ScanAnswer, ScanRead } from './read.js'
+import type { GetResult, GetRead, ReadAt, ReadRow, ReadStatistics, ScanResult, ScanRead } from './read.js'
 import type { RecordSource } from './source.js'
 import { newerThanRead, Reader } from './visibility.js'
 import { checkWrite, gcFenceAt, lastChangeAt, shortValueOf, writeStartTsAt, WriteType } from './write.js'
@@ -27,7 +27,7 @@ const versionsBytesMax = 1 << 20
  *
  * It does not see memory locks. The caller must check ConcurrencyManager first.
  */
-export function readKeys(source: RecordSource, read: GetRead): GetAnswer {
+export function readKeys(source: RecordSource, read: GetRead): GetResult {
   const reader = new KeyReader(source, read, false)
   const rows: ReadRow[] = []
   let bytes = 0
@@ -43,7 +43,7 @@ export function readKeys(source: RecordSource, read: GetRead): GetAnswer {
   return { rows, keysRead, statistics: reader.statistics }
 }
 
-export function scanKeys(source: RecordSource, read: ScanRead): ScanAnswer {
+export function scanKeys(source: RecordSource, read: ScanRead): ScanResult {
   assert(read.rowsMax >= 1, 'a scan asks for at least one row')
   const reader = new KeyReader(source, read, read.keysOnly)
   const walk = new KeyWalk(source, read, read.isolation !== 'RC')

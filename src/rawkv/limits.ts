@@ -88,5 +88,5 @@ export function checkRows(rowsMax: number): RequestError | undefined {
 }
 
 /** The error for a batch whose values do not fit into one response. The client should request fewer keys. */
-export const answerTooLarge = (bytes: number): RequestError =>
+export const responseTooLarge = (bytes: number): RequestError =>
   exceeded('responseBytesMax', bytes, limits.responseBytesMax)

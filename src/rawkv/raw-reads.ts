@@ -11,7 +11,7 @@ import { readFailure, readLater } from '../store/api.js'
 import type { RegionView } from '../store/api.js'
 import type { RpcResult } from '../wire/messages.js'
 import { isWellFormed, liveValue, storedTailBytes, ttlLeft, wireKeyOf } from './codec.js'
-import { answerTooLarge, turnKeysMax } from './limits.js'
+import { responseTooLarge, turnKeysMax } from './limits.js'
 
 /*
  * Raw reads of a region view. Cached data is read at once. The rest is read on a read thread, from the engine's state when the view was
@@ -24,12 +24,12 @@ type Respond<T> = (result: Result<T, ServerError>) => void
 export function readValue(view: RegionView, key: Uint8Array, respond: (result: RpcResult<'RawGet'>) => void): void {
   const stored = tryStored(view, key, wholeValue, respond)
   if (stored === 'failed') return
-  if (stored !== 'cold') return respond(valueAnswer(view, key, stored))
+  if (stored !== 'cold') return respond(valueResponse(view, key, stored))
   readLater<Stored>(
     view,
     done => view.reader.getLater(Cf.Default, key, wholeValue, done),
     found => {
-      respond(valueAnswer(view, key, found))
+      respond(valueResponse(view, key, found))
     },
     respond,
   )
@@ -37,7 +37,7 @@ export function readValue(view: RegionView, key: Uint8Array, respond: (result: R
 
 const isMalformed = (stored: Stored): boolean => stored !== undefined && !isWellFormed(stored)
 
-function valueAnswer(view: RegionView, key: Uint8Array, stored: Stored): RpcResult<'RawGet'> {
+function valueResponse(view: RegionView, key: Uint8Array, stored: Stored): RpcResult<'RawGet'> {
   if (isMalformed(stored)) return err(malformedValue(view, key))
   const value = stored && liveValue(stored, view.nowMs)
   view.countRead(value?.length ?? 0)
@@ -73,7 +73,7 @@ export function readBatch(
   // Allow one flags byte per value. Values with an expiry take more, so the prefix may be slightly shorter than necessary.
   const bytesMax = limits.responseBytesMax + keys.length
   const take = ({ values, more }: ValuesPage): void => {
-    if (more && !isPrefixWelcome) return respond(err(answerTooLarge(limits.responseBytesMax + 1)))
+    if (more && !isPrefixWelcome) return respond(err(responseTooLarge(limits.responseBytesMax + 1)))
     const malformed = values.findIndex(isMalformed)
     if (malformed >= 0) return respond(err(malformedValue(view, keys.unpack()[malformed]!)))
     const live = values.map(stored => stored && liveValue(stored, view.nowMs))

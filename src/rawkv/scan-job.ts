@@ -156,12 +156,12 @@ function liveRows({ bytes, length }: PackedRows, nowMs: number, keysOnly: boolea
     const valueBytes = liveLength(bytes, valueAt, end, nowMs)
     if (valueBytes < 0) continue
     const keyBytes = wireKeyLength(bytes, keyAt, valueAt)
-    const answered = keysOnly ? 0 : valueBytes
+    const returnedBytes = keysOnly ? 0 : valueBytes
     view.setUint32(to, keyBytes, true)
-    view.setUint32(to + 4, answered, true)
+    view.setUint32(to + 4, returnedBytes, true)
     to = writeWireKey(bytes, to + rowHeaderBytes, bytes, keyBytes, keyAt)
-    bytes.copyWithin(to, valueAt, valueAt + answered)
-    to += answered
+    bytes.copyWithin(to, valueAt, valueAt + returnedBytes)
+    to += returnedBytes
     live++
   }
   return new PackedRows(bytes.subarray(0, to), live)

@@ -5,7 +5,7 @@ interface Waiting {
   readonly goOn: (hasCapacity: boolean) => void
 }
 
-const lookAgainMs = 10
+const recheckMs = 10
 /** How long a command waits out an overload before it fails. Failing at once would make TiKV's clients back off for seconds. */
 const waitMsMax = 1_000
 
@@ -15,7 +15,7 @@ export class OverloadQueue {
   readonly #isBusy: () => boolean
   /** The waiting commands, in arrival order. */
   readonly #waiting = new Set<Waiting>()
-  #isLooking = false
+  #isCheckScheduled = false
 
   constructor(env: Env, isBusy: () => boolean) {
     this.#env = env
@@ -34,20 +34,20 @@ export class OverloadQueue {
   /** @param goOn  called once, later: with true if the store seems to have capacity, or with false at `untilMs` */
   wait(untilMs: number, goOn: (hasCapacity: boolean) => void): void {
     this.#waiting.add({ untilMs, goOn })
-    this.#lookSoon()
+    this.#scheduleCheck()
   }
 
-  #lookSoon(): void {
-    if (this.#isLooking) return
-    this.#isLooking = true
-    this.#env.setTimer(lookAgainMs, () => {
-      this.#isLooking = false
-      this.#look()
-      if (this.#waiting.size > 0) this.#lookSoon()
+  #scheduleCheck(): void {
+    if (this.#isCheckScheduled) return
+    this.#isCheckScheduled = true
+    this.#env.setTimer(recheckMs, () => {
+      this.#isCheckScheduled = false
+      this.#check()
+      if (this.#waiting.size > 0) this.#scheduleCheck()
     })
   }
 
-  #look(): void {
+  #check(): void {
     const nowMs = this.#env.clock.monotonicMs()
     // Visit only the current waiters. One that is rejected again joins the end of the queue.
     let left = this.#waiting.size

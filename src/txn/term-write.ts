@@ -85,10 +85,10 @@ export class TermWrite {
     const mayUseReserve = this.#write.mayUseReserve || !modifies.some(storesValue)
     if (isVoid?.() === true) return this.#finish(err({ kind: 'StaleCommand' }))
     this.#isSettled = false
-    this.#store.write(context, range, records, this.#answered, { onSettled: this.#settled, term, mayUseReserve })
+    this.#store.write(context, range, records, this.#onWritten, { onSettled: this.#settled, term, mayUseReserve })
   }
 
-  readonly #answered = (written: Written): void => {
+  readonly #onWritten = (written: Written): void => {
     if (written.ok || written.error.kind !== 'ServerIsBusy') return this.#finish(written)
     // The write was not admitted and the latches are still held, so it is still valid and can be retried.
     this.#patientUntilMs ??= this.#patience.end()

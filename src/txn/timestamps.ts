@@ -8,7 +8,7 @@ import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
 import type { RegionObserver } from '../store/api.js'
 
 /** Requests a fresh timestamp from PD. The result is undefined if PD is unreachable. */
-export type AskTimestamp = (done: (ts: Ts | undefined) => void) => void
+export type RequestTimestamp = (done: (ts: Ts | undefined) => void) => void
 
 /** A timestamp drops the fraction of its millisecond, so PD's clock may be this far ahead of the estimate. */
 const roundingMs = 1
@@ -16,7 +16,7 @@ const roundingMs = 1
 const sampleKeptMs = 1_000
 /** A timestamp that is at most this far ahead is also accepted when the estimate reaches it, in case PD does not respond. */
 const driftMsMax = 2_000
-const askAgainMs = 10_000
+const refreshMs = 10_000
 const moveAgainMs = 1_000
 const physicalBits = 18n
 
@@ -40,26 +40,26 @@ type Waiter = (isKnown: boolean) => void
  */
 export class Timestamps implements RegionObserver {
   readonly #env: Env
-  readonly #ask: AskTimestamp
+  readonly #requestTimestamp: RequestTimestamp
   readonly #concurrency: ConcurrencyManager
   readonly #roundTrip = new RoundTrip()
   readonly #led = new Map<RegionId, Leadership>()
   /** The waiters that arrived after the request in flight was sent. They need the next one. */
   #due: Waiter[] = []
   #isFetching = false
-  #isAsking = false
-  #askedAtMs = Number.NEGATIVE_INFINITY
+  #isRequesting = false
+  #requestedAtMs = Number.NEGATIVE_INFINITY
   /** The sample that PD's time is estimated from, and when it arrived. */
   #known: { readonly ts: Ts; readonly atMs: number } | undefined
   /** The latest timestamp that was accepted. The limit never drops below it, because its request is checked again after its reads. */
   #accepted = tsZero
   #movedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(env: Env, ask: AskTimestamp, concurrency: ConcurrencyManager) {
+  constructor(env: Env, requestTimestamp: RequestTimestamp, concurrency: ConcurrencyManager) {
     this.#env = env
-    this.#ask = done => {
+    this.#requestTimestamp = done => {
       const sentAtMs = env.clock.monotonicMs()
-      ask(now => {
+      requestTimestamp(now => {
         if (now === undefined) this.#roundTrip.reset()
         else this.#roundTrip.observe(sentAtMs, env.clock.monotonicMs())
         done(now)
@@ -154,7 +154,7 @@ export class Timestamps implements RegionObserver {
 
   /** Requests a new timestamp from PD and raises max_ts to it, so all later calculated commit timestamps are above it. */
   fresh(done: (now: Ts | undefined) => void): void {
-    this.#ask(now => {
+    this.#requestTimestamp(now => {
       if (now !== undefined) this.#learn(now)
       done(now)
     })
@@ -171,7 +171,7 @@ export class Timestamps implements RegionObserver {
     this.#isFetching = true
     const due = this.#due
     this.#due = []
-    this.#ask(now => {
+    this.#requestTimestamp(now => {
       this.#isFetching = false
       if (now !== undefined) this.#learn(now)
       for (const then of due) then(now !== undefined)
@@ -183,11 +183,11 @@ export class Timestamps implements RegionObserver {
   #keepUp(): void {
     const nowMs = this.#env.clock.monotonicMs()
     if (nowMs - this.#movedAtMs >= moveAgainMs) this.#move(nowMs)
-    if (this.#isAsking || nowMs - this.#askedAtMs < askAgainMs) return
-    this.#isAsking = true
-    this.#askedAtMs = nowMs
-    this.#ask(now => {
-      this.#isAsking = false
+    if (this.#isRequesting || nowMs - this.#requestedAtMs < refreshMs) return
+    this.#isRequesting = true
+    this.#requestedAtMs = nowMs
+    this.#requestTimestamp(now => {
+      this.#isRequesting = false
       if (now !== undefined) this.#learn(now)
     })
   }

@@ -51,7 +51,7 @@ import { SafeTs } from './resolved-ts/safe-ts.js'
 import { advanceMsDefault, SafeTsRounds } from './resolved-ts/safe-ts-rounds.js'
 import { Scheduler } from './scheduler.js'
 import { Timestamps } from './timestamps.js'
-import type { AskTimestamp } from './timestamps.js'
+import type { RequestTimestamp } from './timestamps.js'
 import { TxnReads } from './read/txn-reads.js'
 import { WaitReports } from './lock-wait/wait-reports.js'
 import type { FindDetector } from './lock-wait/wait-reports.js'
@@ -76,7 +76,7 @@ export interface TxnPorts {
   readonly env: Env
   readonly store: RegionStore
   readonly storeId: StoreId
-  readonly askTimestamp: AskTimestamp
+  readonly requestTimestamp: RequestTimestamp
   readonly findDetector: FindDetector
   readonly channelTo: ChannelTo
   readonly leaderLocks?: LeaderLockLimits
@@ -279,13 +279,13 @@ class TxnService {
   readonly fresh: FreshReads
 
   constructor(ports: TxnPorts) {
-    const { env, store, storeId: own, askTimestamp, findDetector, channelTo, leaderLocks } = ports
+    const { env, store, storeId: own, requestTimestamp, findDetector, channelTo, leaderLocks } = ports
     const { advanceMs = () => advanceMsDefault } = ports
     this.#env = env
     this.#store = store
     const waits = (this.waits = new LockWaits(env))
     const locks = new LeaderLocks(env.clock, leaderLocks ?? defaultLeaderLockLimits)
-    this.#timestamps = new Timestamps(env, askTimestamp, this.#concurrency)
+    this.#timestamps = new Timestamps(env, requestTimestamp, this.#concurrency)
     this.detector = new DeadlockDetector(env.clock)
     this.#locks = new LockRequests(env, waits, new WaitReports(env, this.detector, findDetector))
     this.reads = new TxnReads(store, this.#concurrency)
@@ -514,10 +514,10 @@ class TxnService {
     if (request.obtainsTs === true) return this.#prewriteFresh({ ...request, obtainsTs: false }, respond, rpc)
     const nothing = { minCommitTs: tsZero, onePcCommitTs: tsZero }
     const isCalculated = request.tryOnePc || request.secondaries !== undefined
-    const adapt: Adapt<typeof request> = (asked, { region, term }) => {
-      if (!this.#concurrency.isAhead(asked.minCommitTs)) this.commits.prewritten.observe(asked)
-      if (this.#timestamps.isInStep(region.regionId, term)) return ok(asked)
-      return rpc.protocol === 'kvproto' ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(asked))
+    const adapt: Adapt<typeof request> = (current, { region, term }) => {
+      if (!this.#concurrency.isAhead(current.minCommitTs)) this.commits.prewritten.observe(current)
+      if (this.#timestamps.isInStep(region.regionId, term)) return ok(current)
+      return rpc.protocol === 'kvproto' ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(current))
     }
     this.commits.delayed.onPrewrite(request.context.regionId)
     this.write(
@@ -553,7 +553,7 @@ class TxnService {
   }
 
   lock(request: Requests['KvPessimisticLock'], respond: Respond<'KvPessimisticLock'>, rpc: RpcHandlerContext): void {
-    const answer = reply<readonly LockedKey[], { readonly locked: readonly ReturnType<typeof lockedKey>[] }>(
+    const onLocked = reply<readonly LockedKey[], { readonly locked: readonly ReturnType<typeof lockedKey>[] }>(
       respond,
       { locked: [] },
       locked => ({ locked: locked.map(lockedKey) }),
@@ -566,7 +566,7 @@ class TxnService {
         const action = mustRetry ? conflictAfterWait(waitedFor) : acquirePessimisticLock
         this.run(action, request, keys, rpc, done, false, undefined, waitedFor !== undefined)
       },
-      answer,
+      onLocked,
     )
   }
 
@@ -635,8 +635,8 @@ class TxnService {
       keysMax: keysMaxOf(rpc),
       confirm: (latest, then) => this.inTime(latest, respond, () => then(this.#concurrency.isAhead(latest))),
       runCommand: (command, keys, term, done) =>
-        this.run(ingest, command, keys, rpc, replyErrors(done), false, (asked, view) =>
-          view.term === term ? ok(asked) : err({ kind: 'StaleCommand' }),
+        this.run(ingest, command, keys, rpc, replyErrors(done), false, (current, view) =>
+          view.term === term ? ok(current) : err({ kind: 'StaleCommand' }),
         ),
     }
     ingestRows(ports, request, respond)

@@ -6,7 +6,7 @@ import { Histogram } from '../../src/common/histogram.js'
 import { labelText, movingText, troubledFirst } from '../../src/dashboard/format.js'
 import { borderLabel, keyLabel } from '../../src/dashboard/key-label.js'
 import { Readings } from '../../src/dashboard/readings.js'
-import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
+import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import { keyText } from '../../src/pd/core/key-text.js'
 import { wireKeyOfText } from '../../src/rawkv/codec.js'
 import { evenly } from '../../src/sim/pd-model/model.js'
@@ -25,7 +25,7 @@ async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
 
 t.test("keys are decoded: raw, transactional, TiDB's rows and indexes, in both versions of the API", async t => {
   const hex = (text: string): Uint8Array => fromHex(text.replaceAll(' ', ''))!
-  const [bare, table] = [new BareKeys('1'), '74 800000000000002d']
+  const [bare, table] = [new V1Keys('1'), '74 800000000000002d']
   const cases: readonly (readonly [Uint8Array, string])[] = [
     [wireKeyOfText(0, 'user/ü'), 'raw user/ü'],
     [wireKeyOfText(7, 'a\n'), 'raw:7 a\\x0a'],

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf } from '../../src/gateway/grpc/proto-codec.js'
-import { commandsOf, encodeAnswers } from '../../src/gateway/kv/batch-message.js'
+import { commandsOf, encodeResponses } from '../../src/gateway/kv/batch-message.js'
 import { rawRead, rawWritten } from '../../src/gateway/kv/fast-responses.js'
 
 const requests = codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest')
@@ -11,7 +11,7 @@ t.test('an id of any width comes back with its response, also at the end of a me
   const ids = [0n, ...Array.from({ length: 64 }, (_, bit) => [1n << BigInt(bit), (2n << BigInt(bit)) - 1n]).flat()]
   const returned = ids.map(id => {
     const [command] = commandsOf(requests.encode({ requests: [{ Empty: {} }], requestIds: [id] }), 0)
-    return responses.decode(encodeAnswers([{ id: command!.id, response: rawWritten }])).requestIds
+    return responses.decode(encodeResponses([{ id: command!.id, response: rawWritten }])).requestIds
   })
   t.same(
     returned,
@@ -28,7 +28,9 @@ t.test('encoded and declared responses share a message in order', async t => {
     rawRead(new Uint8Array()),
     rawWritten,
   ]
-  const { responses: got, requestIds } = responses.decode(encodeAnswers(all.map((response, id) => ({ id, response }))))
+  const { responses: got, requestIds } = responses.decode(
+    encodeResponses(all.map((response, id) => ({ id, response }))),
+  )
   t.same(requestIds, [0n, 1n, 2n, 3n, 4n])
   t.same(
     got.map(({ cmd }) => cmd),

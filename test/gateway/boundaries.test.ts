@@ -3,7 +3,7 @@ import t from 'tap'
 import { validateBoundary, validateTxnBoundary, txnBoundaryOf } from '../../src/common/boundary.js'
 import { compareBytes, emptyBytes } from '../../src/common/bytes.js'
 import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
-import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
+import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import type { PDService, QueryRegionRequest, QueryRegionResponse } from '../../src/gateway/generated/pdpb.js'
 import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
@@ -39,7 +39,7 @@ t.teardown(async () => {
   await cluster.close()
 })
 
-const view = new BareKeys('1')
+const view = new V1Keys('1')
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
 const encoded = (text: string): Uint8Array => encodeBytes(bytes(text))
 const hex = (key: Uint8Array): string => Buffer.from(key).toString('hex').toUpperCase()

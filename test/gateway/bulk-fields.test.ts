@@ -17,7 +17,7 @@ import type { ExternalStorage, ExternalStorages } from '../../src/gateway/backup
 import { definitions } from '../../src/gateway/generated/definitions.js'
 import { methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Staging } from '../../src/gateway/import/staging.js'
-import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
+import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { GrpcClient } from './grpc-client.js'
@@ -79,7 +79,7 @@ const staging: Staging = {
   expiryAfter: seconds => seconds,
 }
 const external: ExternalStorages = { open: recording('open', 1, storage), isTidbHost: () => Promise.resolve(false) }
-const row = PackedRows.of([{ key: new BareKeys('1').raw(bytes('a')), value: none }])
+const row = PackedRows.of([{ key: new V1Keys('1').raw(bytes('a')), value: none }])
 const server = storeServices({
   env: {
     clock: { monotonicMs: () => nowMs, wallMs: () => 0 },
@@ -102,7 +102,7 @@ const server = storeServices({
     commitTs: [6n],
     keysRead: 1,
   })),
-  bareKeys: new BareKeys('1'),
+  v1Keys: new V1Keys('1'),
   storeId: () => storeId(1),
   clusterId: () => 5n,
   destroyRange: () => Promise.resolve(undefined),

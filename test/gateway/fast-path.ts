@@ -1,14 +1,14 @@
 import type { Env } from '../../src/common/env.js'
 import { storeId } from '../../src/common/ids.js'
-import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
-import type { BareApi } from '../../src/gateway/keys/v1-keys.js'
+import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
+import type { V1Api } from '../../src/gateway/keys/v1-keys.js'
 import { FastPath } from '../../src/gateway/kv/fast-path.js'
 import { RunningRequests } from '../../src/gateway/kv/running-requests.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import { testEnv } from './raw-grpc.js'
 
 /** Whether the fast path of store 1 in cluster 5 sends a request for this tikvpb.BatchedRequest. */
-export function isFast(command: Uint8Array, api?: BareApi, env: Env = testEnv().env): boolean {
+export function isFast(command: Uint8Array, api?: V1Api, env: Env = testEnv().env): boolean {
   let isSent = false
   const handler = (): void => {
     isSent = true
@@ -24,7 +24,7 @@ export function isFast(command: Uint8Array, api?: BareApi, env: Env = testEnv().
       KvBatchRollback: handler,
       KvPessimisticLock: handler,
     },
-    bareKeys: api && new BareKeys(api),
+    v1Keys: api && new V1Keys(api),
     storeId: () => storeId(1),
     clusterId: () => 5n,
   }

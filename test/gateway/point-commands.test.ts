@@ -4,7 +4,7 @@ import type { ServerError } from '../../src/common/errors.js'
 import { storeId } from '../../src/common/ids.js'
 import { err, ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/rows.js'
-import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
+import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import type { BatchCommandsResponse, BatchedRequest } from '../../src/gateway/generated/tikvpb.js'
 import { codecOf, methodsOf } from '../../src/gateway/grpc/proto-codec.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'
@@ -82,7 +82,7 @@ for (const api of [undefined, '1', '1ttl'] as const) {
         storeServices({
           env: testEnv().env,
           handlers,
-          bareKeys: api && new BareKeys(api),
+          v1Keys: api && new V1Keys(api),
           storeId: () => storeId(1),
           clusterId: () => 5n,
           destroyRange: () => Promise.resolve(),

@@ -14,7 +14,7 @@ import type { Env } from '../../src/common/env.js'
 import { storeId } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/rows.js'
-import { BareKeys } from '../../src/gateway/keys/v1-keys.js'
+import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import { definitions } from '../../src/gateway/generated/definitions.js'
 import { Op } from '../../src/gateway/generated/kvrpcpb.js'
 import type { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
@@ -206,18 +206,18 @@ async function listen(server: GrpcServer): Promise<string> {
   return `127.0.0.1:${(listener.address() as AddressInfo).port}`
 }
 
-const storeWith = (bareKeys: BareKeys | undefined): Promise<string> =>
+const storeWith = (v1Keys: V1Keys | undefined): Promise<string> =>
   listen(
     storeServices({
       env,
       handlers,
-      bareKeys,
+      v1Keys,
       storeId: () => storeId(1),
       clusterId: () => 5n,
       destroyRange: (...range) => Promise.resolve(void calls.push(range)),
     }),
   )
-const [storeV2, storeV1] = [await storeWith(undefined), await storeWith(new BareKeys('1'))]
+const [storeV2, storeV1] = [await storeWith(undefined), await storeWith(new V1Keys('1'))]
 const pd = await listen(
   pdServices({
     env,

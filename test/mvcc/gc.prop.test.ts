@@ -12,7 +12,7 @@ import { garbageOf, GcRule, longValueKey } from '../../src/mvcc/gc.js'
 import type { Garbage } from '../../src/mvcc/gc.js'
 import { afterVersions, versionKey } from '../../src/mvcc/keys.js'
 import { changeAt, unknownChange } from '../../src/mvcc/last-change.js'
-import { describeAnswer } from '../../src/mvcc/read-text.js'
+import { describeResult } from '../../src/mvcc/read-text.js'
 import { readKeys, scanKeys } from '../../src/mvcc/reader.js'
 import { encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
 import type { Write } from '../../src/mvcc/write.js'
@@ -73,7 +73,7 @@ t.test('GC in any order does not change reads at or above the horizon', async t 
           scanKeys(one, { ...scan, ts: at, bytesMax: Infinity, keysMax: Infinity, rowsMax: 1e6 }),
         ]
           .map(answer =>
-            describeAnswer({
+            describeResult({
               ...answer,
               statistics: { processedVersions: 0, processedVersionsSize: 0, totalVersions: 0 },
             }),
@@ -180,5 +180,5 @@ t.test('a prewrite that was delayed while its key was collected commits on the s
     isReplicaRead: false,
     needCommitTs: false,
   } as const
-  t.match(describeAnswer(readKeys(engine, { ...read, kind: 'get', keys: [Buffer.from('k')], bytesMax: 1 })), /kept/)
+  t.match(describeResult(readKeys(engine, { ...read, kind: 'get', keys: [Buffer.from('k')], bytesMax: 1 })), /kept/)
 })

@@ -13,7 +13,7 @@ import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
 import { packedRows } from '../../src/mvcc/packed-read.js'
-import type { PackedRead, RowsAnswer } from '../../src/mvcc/packed-read.js'
+import type { PackedRead, RowsResult } from '../../src/mvcc/packed-read.js'
 import { describeKeyError } from '../../src/mvcc/text.js'
 import { ingested, submitted, temporaryFolder } from '../engine/helpers.js'
 import { rounds } from '../long.js'
@@ -23,7 +23,7 @@ const keyCount = 300
 const keyOf = (at: number, more = ''): Uint8Array => encodeBytes(utf8(`row${String(at).padStart(4, '0')}${more}`))
 const lock = encodeLock(newLock({ type: LockType.Put, primary: utf8('row'), startTs: ts(50n), ttl: 1n }))
 
-function scan(from: number, to: number, isReverse = false): PackedRead<RowsAnswer> {
+function scan(from: number, to: number, isReverse = false): PackedRead<RowsResult> {
   return packedRows({
     kind: 'scan',
     ts: ts(1_000n),
@@ -43,7 +43,7 @@ function scan(from: number, to: number, isReverse = false): PackedRead<RowsAnswe
   })
 }
 
-const describe = ({ errors, resume }: RowsAnswer): string =>
+const describe = ({ errors, resume }: RowsResult): string =>
   [...errors.map(describeKeyError), resume === undefined ? 'done' : 'more'].join('\n')
 
 function isSame(t: Test, reader: EngineReader, random: Random, what: string): void {

@@ -14,7 +14,7 @@ import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
 import { packedRows } from '../../src/mvcc/packed-read.js'
-import type { RowsAnswer } from '../../src/mvcc/packed-read.js'
+import type { RowsResult } from '../../src/mvcc/packed-read.js'
 import { parseRead } from '../../src/mvcc/read-text.js'
 import type { ScanRead } from '../../src/mvcc/read.js'
 import { bytesText } from '../../src/mvcc/text.js'
@@ -54,13 +54,13 @@ const recordsOf = (reader: EngineReader): RecordReader => {
 
 type Asked = string | ScanRead
 const readOf = (asked: Asked) => packedRows(typeof asked === 'string' ? parseRead(asked) : asked)
-const now = (reader: EngineReader, asked: Asked): RowsAnswer =>
+const now = (reader: EngineReader, asked: Asked): RowsResult =>
   readOf(asked).decode(recordsOf(reader).read(readOf(asked).request()))
-const hot = (reader: EngineReader, asked: Asked): RowsAnswer | 'cold' => {
+const hot = (reader: EngineReader, asked: Asked): RowsResult | 'cold' => {
   const answer = recordsOf(reader).tryRead(readOf(asked).request())
   return answer === 'cold' ? answer : readOf(asked).decode(answer)
 }
-const later = (reader: EngineReader, asked: Asked): Promise<RowsAnswer> =>
+const later = (reader: EngineReader, asked: Asked): Promise<RowsResult> =>
   new Promise((resolve, reject) => {
     const pending = recordsOf(reader).readLater(readOf(asked).request(), result => {
       if (result.ok) resolve(readOf(asked).decode(result.value))

@@ -10,7 +10,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { RocksEngine } from '../../src/engine/rocks-engine.js'
 import { packedPrefetch, packedRows } from '../../src/mvcc/packed-read.js'
-import type { PackedRead, RowsAnswer } from '../../src/mvcc/packed-read.js'
+import type { PackedRead, RowsResult } from '../../src/mvcc/packed-read.js'
 import type { KeyMemory, KeyRead } from '../../src/mvcc/prefetch.js'
 import type { GetRead, ScanRead } from '../../src/mvcc/read.js'
 import { describeRead } from '../../src/mvcc/read-text.js'
@@ -36,7 +36,7 @@ let historiesDrawn = 0
 const rowText = (row: Row | undefined): string =>
   row === undefined ? '-' : `${bytesText(row.key)}=${bytesText(row.value)}`
 
-function describeRows({ rows, commitTs, errors, keysRead, resume, statistics }: RowsAnswer): string {
+function describeRows({ rows, commitTs, errors, keysRead, resume, statistics }: RowsResult): string {
   return [
     ...rows.unpack().map((row, at) => `${rowText(row)}${commitTs[at] === undefined ? '' : ` @${commitTs[at]}`}`),
     ...errors.map(describeKeyError),

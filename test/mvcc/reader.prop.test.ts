@@ -6,7 +6,7 @@ import { tsMax, tsZero } from '../../src/common/ts-codec.js'
 import type { MemEngine } from '../../src/engine/mem-engine.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { LockType } from '../../src/mvcc/lock.js'
-import { describeAnswer, describeRead, parseRead } from '../../src/mvcc/read-text.js'
+import { describeResult, describeRead, parseRead } from '../../src/mvcc/read-text.js'
 import type { ReadAt, ScanRead } from '../../src/mvcc/read.js'
 import { readKeys, scanKeys } from '../../src/mvcc/reader.js'
 import { bytesText } from '../../src/mvcc/text.js'
@@ -61,7 +61,7 @@ t.test('a get agrees with the full history of its key', async t => {
     const at = randomReadAt(random, histories)
     for (const history of histories) {
       const answer = readKeys(engine, { ...at, kind: 'get', keys: [history.key], bytesMax: 1 })
-      const found = answer.rows.length === 0 ? undefined : outcome(describeAnswer(answer).split('\n')[0]!)
+      const found = answer.rows.length === 0 ? undefined : outcome(describeResult(answer).split('\n')[0]!)
       if (found !== modelOf(history, at))
         t.fail(`seed ${seed}, ${bytesText(history.key)}: ${found} instead of ${modelOf(history, at)}`)
     }
@@ -72,7 +72,7 @@ t.test('a get agrees with the full history of its key', async t => {
 const whole = { rowsMax: Infinity, bytesMax: Infinity, keysMax: Infinity }
 const wholeScan = (read: ScanRead): ScanRead => ({ ...read, ...whole })
 const rowsText = (answer: ReturnType<typeof scanKeys>): string[] =>
-  describeAnswer(answer).split('\n').slice(0, answer.rows.length)
+  describeResult(answer).split('\n').slice(0, answer.rows.length)
 
 t.test('a scan equals the gets of its keys, in both directions and in pages', async t => {
   for (let seed = 1; seed <= seeds; seed++) {
@@ -96,7 +96,7 @@ t.test('a scan equals the gets of its keys, in both directions and in pages', as
       keys: read.isReverse ? inRange.reverse() : inRange,
       bytesMax: Infinity,
     })
-    const getRows = describeAnswer(gets).split('\n').slice(0, gets.rows.length)
+    const getRows = describeResult(gets).split('\n').slice(0, gets.rows.length)
     const expected = read.keysOnly ? getRows.map(row => row.replace(/ = \S+/, ' = 0x')) : getRows
     if (getRows.some(row => row.includes('! WriteConflict'))) t.ok(all.error, `seed ${seed}`)
     else if (rowsText(all).join('\n') !== expected.join('\n')) t.fail(`seed ${seed}: scan and gets differ`)

@@ -7,7 +7,7 @@ import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { ConcurrencyManager } from '../../src/mvcc/concurrency-manager.js'
 import { prefetch } from '../../src/mvcc/prefetch.js'
-import type { GetAnswer, GetRead, ScanAnswer, ScanRead } from '../../src/mvcc/read.js'
+import type { GetResult, GetRead, ScanResult, ScanRead } from '../../src/mvcc/read.js'
 import { readKeys, scanKeys } from '../../src/mvcc/reader.js'
 import { Reader } from '../../src/mvcc/visibility.js'
 import { decide } from '../../src/txn/actions/decide.js'
@@ -48,7 +48,7 @@ export class ActionStore {
   }
 
   /** As a server does: max_ts first, then locks in memory, then the engine. */
-  read(read: GetRead | ScanRead): GetAnswer | ScanAnswer | KeyError {
+  read(read: GetRead | ScanRead): GetResult | ScanResult | KeyError {
     if (!this.concurrency.raiseMaxTs(read.ts)) {
       return { kind: 'Abort', reason: 'InvalidMaxTsUpdate', startTs: read.ts, key: emptyBytes, detail: 'far ahead' }
     }

@@ -13,7 +13,7 @@ import { KeyWalk } from '../../src/mvcc/key-walk.js'
 import { userKey, versionKey } from '../../src/mvcc/keys.js'
 import { scanLocks } from '../../src/mvcc/lock-scan.js'
 import type { FoundLock, LockScan } from '../../src/mvcc/lock-scan.js'
-import { describeAnswer, parseRead } from '../../src/mvcc/read-text.js'
+import { describeResult, parseRead } from '../../src/mvcc/read-text.js'
 import { bytesText, describeKeyError, describeLock, describeLockInfo, parseBytes } from '../../src/mvcc/text.js'
 import { acquirePessimisticLock } from '../../src/txn/actions/acquire-pessimistic-lock.js'
 import type { LockedKey } from '../../src/txn/actions/acquire-pessimistic-lock.js'
@@ -363,7 +363,7 @@ export class TxnScript {
     const answer = this.#store.read(parseRead([command, ...words].join(' ')))
     if ('kind' in answer) return describeKeyError(answer)
     if ('error' in answer && answer.error !== undefined) return describeKeyError(answer.error)
-    return describeAnswer(answer).split('\n').slice(0, -2).join('\n') || 'nothing'
+    return describeResult(answer).split('\n').slice(0, -2).join('\n') || 'nothing'
   }
 
   #buffered(startTs: Ts, keys: readonly Uint8Array[]): string {

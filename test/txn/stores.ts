@@ -86,7 +86,7 @@ export class TxnStores {
       env,
       store: this.between(machine.store!),
       storeId: machine.id,
-      askTimestamp: done => {
+      requestTimestamp: done => {
         env.setTimer(this.timestampMs, () => {
           const now = this.now()
           if (this.timestampWayMs === 0) done(now)

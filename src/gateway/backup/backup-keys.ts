@@ -8,7 +8,7 @@ import type { FileLayout } from '../../engine/sst-export.js'
 import { engineKeyOf, rawMode, wireKey } from '../../rawkv/codec.js'
 import type { BackupRequest } from '../generated/backup.js'
 import { APIVersion } from '../generated/kvrpcpb.js'
-import type { BareKeys } from '../keys/v1-keys.js'
+import type { V1Keys } from '../keys/v1-keys.js'
 import { refuse } from '../kv/region-errors.js'
 
 /** A key range as BR sees it. An empty bound is open. */
@@ -58,7 +58,7 @@ const rawV2: BackupKeys = {
   },
 }
 
-function rawV1(keys: BareKeys, layout: FileLayout): BackupKeys {
+function rawV1(keys: V1Keys, layout: FileLayout): BackupKeys {
   const inKeyspace0 = ({ startKey, endKey }: ClientRange): ClientRange => ({
     startKey: wireKey(0, startKey),
     endKey: wireKey(endKey.length === 0 ? 1 : 0, endKey),
@@ -73,7 +73,7 @@ function rawV1(keys: BareKeys, layout: FileLayout): BackupKeys {
 }
 
 /** @param v1  the port's V1 view; undefined on a port with the V2 view @throws Refused */
-export function backupKeysOf(v1: BareKeys | undefined, { isRawKv, cf, dstApiVersion }: BackupRequest): BackupKeys {
+export function backupKeysOf(v1: V1Keys | undefined, { isRawKv, cf, dstApiVersion }: BackupRequest): BackupKeys {
   if (!isRawKv) {
     if (v1?.api === '1ttl')
       refuse('this cluster has TTL (storage.enable-ttl), so it supports raw keys only: use a raw backup')

@@ -17,7 +17,7 @@ import type * as pb from '../generated/backup.js'
 import type { ResponseStream } from '../grpc/call.js'
 import type { GrpcServer } from '../grpc/grpc-server.js'
 import type { Sent } from '../grpc/proto-codec.js'
-import type { BareKeys } from '../keys/v1-keys.js'
+import type { V1Keys } from '../keys/v1-keys.js'
 import { lockOut } from '../kv/key-errors.js'
 import { reasonOf, refuse, Refused, regionErrorOut } from '../kv/region-errors.js'
 import type { ExportedSet, Exports } from './api.js'
@@ -30,9 +30,9 @@ export interface BackupServiceOptions {
   readonly env: Env
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
-  readonly bareKeys?: BareKeys | undefined
+  readonly v1Keys?: V1Keys | undefined
   /** On a port with the V2 view: the V1 view, if this port must not reach its keys. */
-  readonly hiddenKeys?: () => BareKeys | undefined
+  readonly hiddenKeys?: () => V1Keys | undefined
   /** The store's exporter. Without it, every backup is refused. */
   readonly exports?: Exports | undefined
   /** The store's external storage. Without it, calls that name a storage location are refused. */
@@ -45,8 +45,8 @@ type Stream = ResponseStream<pb.BackupResponse>
 interface Piece {
   readonly peer: PeerInfo
   readonly range: EngineRange
-  readonly asked: ClientRange
-  readonly askedRange: EngineRange
+  readonly requested: ClientRange
+  readonly requestedRange: EngineRange
   /** The piece lies in a hidden key view, and is reported as empty. */
   readonly isHidden: boolean
 }
@@ -147,7 +147,7 @@ class BackupCall {
     readonly stream: Stream,
     readonly storage: ExternalStorage,
   ) {
-    this.#keys = backupKeysOf(options.bareKeys, request)
+    this.#keys = backupKeysOf(options.v1Keys, request)
     this.#format = formatOf(request, this.#keys)
   }
 
@@ -182,17 +182,18 @@ class BackupCall {
       .sort((left, right) => compareBytes(left.region.startKey, right.region.startKey))
     const v1 = this.options.hiddenKeys?.()
     const hidden = v1 === undefined ? [] : [v1.boundary(emptyBytes), v1.endBoundary(emptyBytes)]
-    for (const asked of subRanges.length > 0 ? subRanges : [this.request]) {
-      const askedRange = this.#keys.engineRange(asked)
-      for (let at = firstEndingAfter(peers, askedRange.start); at < peers.length; at++) {
+    for (const requested of subRanges.length > 0 ? subRanges : [this.request]) {
+      const requestedRange = this.#keys.engineRange(requested)
+      for (let at = firstEndingAfter(peers, requestedRange.start); at < peers.length; at++) {
         const peer = peers[at]!
-        const start = compareBytes(peer.region.startKey, askedRange.start) > 0 ? peer.region.startKey : askedRange.start
-        const end = endWithin(askedRange.end, peer.region)
+        const start =
+          compareBytes(peer.region.startKey, requestedRange.start) > 0 ? peer.region.startKey : requestedRange.start
+        const end = endWithin(requestedRange.end, peer.region)
         if (!isBefore(start, end)) break
         const starts = [start, ...hidden.filter(cut => compareBytes(start, cut) < 0 && isBefore(cut, end))]
         for (const [index, from] of starts.entries()) {
           const isHidden = hidden.filter(cut => compareBytes(cut, from) <= 0).length === 1
-          yield { peer, range: { start: from, end: starts[index + 1] ?? end }, asked, askedRange, isHidden }
+          yield { peer, range: { start: from, end: starts[index + 1] ?? end }, requested, requestedRange, isHidden }
         }
       }
     }
@@ -205,14 +206,14 @@ class BackupCall {
       isHidden,
     } = piece
     if (isHidden) return await this.#respond(this.#clientRange(piece, piece.range), [])
-    const { endVersion, startVersion, context: asked } = this.request
+    const { endVersion, startVersion, context: requested } = this.request
     const extras = { ...noExtras, priority: 'low', readMode: peerId === leaderId ? 'leader' : 'replica' } as const
     const common = {
       context: { regionId: region.regionId, epoch: region.epoch, peerId, timeoutMs: 0, extras },
       format: this.#format,
       ts: endVersion as Ts,
       sinceTs: startVersion as Ts,
-      resolvedLocks: (asked?.resolvedLocks ?? []) as readonly Ts[],
+      resolvedLocks: (requested?.resolvedLocks ?? []) as readonly Ts[],
       signal: this.stream.call.signal,
     }
     for (let from: Uint8Array | undefined = start; from !== undefined && !this.#isOver; ) {
@@ -228,10 +229,10 @@ class BackupCall {
   }
 
   /** Converts an engine range to the client's keys. @returns undefined if no client key lies in the range */
-  #clientRange({ asked, askedRange }: Piece, { start, end }: EngineRange): ClientRange | undefined {
-    const startKey = equalBytes(start, askedRange.start) ? asked.startKey : this.#keys.clientBound(start)
-    const isLast = equalBytes(end, askedRange.end)
-    const endKey = isLast ? asked.endKey : this.#keys.clientBound(end)
+  #clientRange({ requested, requestedRange }: Piece, { start, end }: EngineRange): ClientRange | undefined {
+    const startKey = equalBytes(start, requestedRange.start) ? requested.startKey : this.#keys.clientBound(start)
+    const isLast = equalBytes(end, requestedRange.end)
+    const endKey = isLast ? requested.endKey : this.#keys.clientBound(end)
     return (isLast && endKey.length === 0) || compareBytes(startKey, endKey) < 0 ? { startKey, endKey } : undefined
   }
 

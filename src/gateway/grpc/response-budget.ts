@@ -11,7 +11,7 @@ const smallResponseBytes = 1 << 10
 /** When memory runs out, a client whose reading is this far behind the minimum rate is disconnected. */
 const stalledMsMax = 10_000
 /** How often the bytes that a socket has taken are counted, while responses are unread. */
-const lookMs = 1_000
+const checkIntervalMs = 1_000
 /** A client may pause while it decodes, so the oversized response gets more time: that of a link of this speed. */
 const slowBytesPerMs = 8 << 10
 
@@ -90,7 +90,7 @@ export class ResponseAccount {
   /** When the client last finished a message, had nothing to read, or was reading at the minimum rate. */
   movedAtMs = 0
   readonly #bytesWritten: (() => number) | undefined
-  #look: Timer | undefined
+  #checkTimer: Timer | undefined
   /** The part of the unread bytes that belongs to the oversized response. */
   #oversizedBytes = 0
   readonly #budget: ResponseBudget
@@ -139,7 +139,7 @@ export class ResponseAccount {
     const budget = this.#budget
     if (this.unreadBytes === 0) this.movedAtMs = budget.env.clock.monotonicMs()
     this.unreadBytes += bytes
-    if (this.#look === undefined) this.#lookLater()
+    if (this.#checkTimer === undefined) this.#scheduleCheck()
     if (!this.#isClosed && budget.holdOversized(this, bytes)) this.#oversizedBytes = bytes
     else this.change(bytes)
     // Enforce the certificate's quota. Only responses without a claim can exceed it.
@@ -148,15 +148,15 @@ export class ResponseAccount {
     if (budget.memory.isFull) budget.evictLargest()
   }
 
-  #lookLater(): void {
+  #scheduleCheck(): void {
     const [{ env }, bytesWritten] = [this.#budget, this.#bytesWritten]
     if (bytesWritten === undefined || this.#isClosed) return
     const before = bytesWritten()
-    this.#look = env.setTimer(lookMs, () => {
-      this.#look = undefined
+    this.#checkTimer = env.setTimer(checkIntervalMs, () => {
+      this.#checkTimer = undefined
       if (this.unreadBytes === 0) return
       this.movedAtMs = keptRateUntil(this.movedAtMs, bytesWritten() - before, env.clock.monotonicMs())
-      this.#lookLater()
+      this.#scheduleCheck()
     })
   }
 
@@ -183,7 +183,7 @@ export class ResponseAccount {
     this.change(-this.#heldBytes)
     this.#dropOversized()
     this.#isClosed = true
-    this.#look?.cancel()
+    this.#checkTimer?.cancel()
     this.#budget.accounts.delete(this)
   }
 }

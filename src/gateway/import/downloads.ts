@@ -152,7 +152,7 @@ export class Downloads {
     storage: ExternalStorage,
     signal: AbortSignal,
   ): Promise<TikvFile['format']> {
-    const api = this.calls.bareKeys?.api
+    const api = this.calls.v1Keys?.api
     const cf = sst!.cfName
     if (cf !== 'write' && cf !== 'default') refuse(`column family "${cf}" cannot be restored: use default or write`)
     const sibling = name.replace(/default\.sst$/, 'write.sst')
@@ -168,7 +168,7 @@ export class Downloads {
    * it fetches instead.
    */
   async #regionEnd(context: RequestContext, caller: Caller): Promise<Uint8Array> {
-    const { peers } = await this.calls.ask('ListPeers', { regionId: context.regionId }, caller)
+    const { peers } = await this.calls.send('ListPeers', { regionId: context.regionId }, caller)
     return (
       peers.find(({ region }) => region.regionId === context.regionId && region.epoch.version === context.epoch.version)
         ?.region.endKey ?? emptyBytes
@@ -196,7 +196,7 @@ export class Downloads {
       start: range?.start ?? emptyBytes,
       end: range?.end ?? emptyBytes,
       isEndExclusive: endKeyExclusive,
-      storedPrefix: this.calls.bareKeys?.raw(emptyBytes) ?? emptyBytes,
+      storedPrefix: this.calls.v1Keys?.raw(emptyBytes) ?? emptyBytes,
       reservedPrefix: this.ports.reservedPrefix(),
     }
   }

@@ -42,7 +42,7 @@ export async function* duplicates(
   caller: () => Caller,
 ): AsyncGenerator<KvPair[]> {
   const { startKey, endKey, keyOnly, minCommitTs } = request
-  const codec = importCodecOf(calls.bareKeys, startKey)
+  const codec = importCodecOf(calls.v1Keys, startKey)
   const context = calls.contextOf(request.context)
   const { start: first, end } = codec.engineRange(startKey, endKey)
   for (let start: Uint8Array | undefined = first; start !== undefined && caller().call?.isEnded !== true; ) {
@@ -56,7 +56,7 @@ export async function* duplicates(
       keysOnly: keyOnly,
       sampleStep: 0,
     } as const
-    const page = await calls.ask('KvScan', scan, caller())
+    const page = await calls.send('KvScan', scan, caller())
     const newest = withTimestamps(page.rows.unpack(), page.commitTs).filter(({ commitTs }) => commitTs > minCommitTs)
     const replacing = await withOlderValue(calls, context, newest, caller)
     const pairOf = ({ key, value, commitTs }: Version): KvPair => ({
@@ -85,7 +85,7 @@ async function readOlder(
   caller: Caller,
 ): Promise<OlderValues> {
   const at = readAt(tsPrevious(versions[0]!.commitTs))
-  const { rows, commitTs, keysRead } = await calls.ask(
+  const { rows, commitTs, keysRead } = await calls.send(
     'KvGet',
     { context, at, keys: versions.map(({ key }) => key) },
     caller,

@@ -11,7 +11,7 @@ import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { CallContext, Caller, RequestStream, ResponseStream } from '../grpc/call.js'
 import type { GrpcServer } from '../grpc/grpc-server.js'
 import type { Sent } from '../grpc/proto-codec.js'
-import { answerOut } from '../keys/v1-calls.js'
+import { responseOut } from '../keys/v1-calls.js'
 import { reasonOf, refuse, Refused, regionErrorOut } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
 import { unsupportedIn } from './backup-files.js'
@@ -86,7 +86,7 @@ class ImportService {
   ) {}
 
   get #apiVersion(): number {
-    const api = this.calls.bareKeys?.api
+    const api = this.calls.v1Keys?.api
     return api === undefined ? APIVersion.V2 : api === '1' ? APIVersion.V1 : APIVersion.V1TTL
   }
 
@@ -126,7 +126,7 @@ class ImportService {
 
   /** Ingests staged files. Clients send a request without files to probe for the service. */
   async ingest(
-    asked: kvrpcpb.Context | undefined,
+    clientContext: kvrpcpb.Context | undefined,
     metas: readonly pb.SSTMeta[],
     { call }: Caller,
   ): Promise<Sent<pb.IngestResponse>> {
@@ -136,7 +136,11 @@ class ImportService {
       try {
         for (const meta of metas) this.#checkFormat(meta)
         const fileIds = metas.map(({ uuid }) => uuid)
-        await this.calls.ask('IngestFiles', { context: this.calls.contextOf(asked), fileIds }, this.caller(call))
+        await this.calls.send(
+          'IngestFiles',
+          { context: this.calls.contextOf(clientContext), fileIds },
+          this.caller(call),
+        )
         return {}
       } catch (error) {
         const isBusy = error instanceof Refused && error.refusal.kind === 'ServerIsBusy'
@@ -187,10 +191,10 @@ class ImportService {
     if (refusal.kind === 'Undetermined')
       return { message: `the outcome is not known (${refusal.reason}): write the file again` }
     if (!isRegionError(refusal)) return { message: reasonOf(refusal) }
-    const { bareKeys } = this.calls
+    const { v1Keys } = this.calls
     const regionError = regionErrorOut(refusal)
-    return bareKeys === undefined
+    return v1Keys === undefined
       ? regionError
-      : (answerOut({ regionError }, bareKeys)['regionError'] as Sent<errorpb.Error>)
+      : (responseOut({ regionError }, v1Keys)['regionError'] as Sent<errorpb.Error>)
   }
 }

@@ -55,7 +55,7 @@ export class StagedStream {
     if (commitTs === 0n) refuse('commit_ts is 0: get a timestamp from PD')
     if (commitTs !== this.#commitTs && this.#rows.length > 0) await this.#send(false)
     this.#commitTs = commitTs as Ts
-    const codec = (this.#codec ??= importCodecOf(this.#calls.bareKeys, pairs[0]!.key))
+    const codec = (this.#codec ??= importCodecOf(this.#calls.v1Keys, pairs[0]!.key))
     for (const pair of pairs) {
       const key = codec.toStored(pair.key)
       if (!codec.contains(key)) refuse(`key ${shown(pair.key)} is not in the keyspace of the stream's first key`)
@@ -65,10 +65,10 @@ export class StagedStream {
 
   /** @param expirySeconds  0: none @throws Refused */
   async addRaw(pairs: readonly pb.Pair[], expirySeconds: number): Promise<void> {
-    const { bareKeys } = this.#calls
+    const { v1Keys } = this.#calls
     for (const pair of pairs) {
-      const key = bareKeys?.raw(pair.key) ?? pair.key
-      if (bareKeys === undefined && keyspaceOf(key) === undefined)
+      const key = v1Keys?.raw(pair.key) ?? pair.key
+      if (v1Keys === undefined && keyspaceOf(key) === undefined)
         refuse('in API V2 a raw key starts with `r` and a keyspace of 3 bytes')
       if (!startsWith(key, (this.#rawKeyspace ??= key.slice(0, wirePrefixBytes)))) {
         refuse(`key ${shown(pair.key)} is not in the keyspace of the stream's first key`)
@@ -111,7 +111,7 @@ export class StagedStream {
     this.#rows = []
     this.#isDelete = []
     this.#pendingBytes = 0
-    await this.#calls.ask('StageRows', request, this.#caller())
+    await this.#calls.send('StageRows', request, this.#caller())
   }
 
   /** Frees what the store has staged of a stream that failed: an empty file replaces it. */

@@ -56,7 +56,7 @@ export class VersionStream {
     if (this.#codec === undefined) {
       const [first] = decodeBatch(batch).pairs
       if (first === undefined) return
-      this.#codec = importCodecOf(this.#calls.bareKeys, first.key)
+      this.#codec = importCodecOf(this.#calls.v1Keys, first.key)
     }
     this.#pendingBytes += batch.length
     if (this.#batches.push(batch) >= batchesMax || this.#pendingBytes >= bytesMax) await this.#send()

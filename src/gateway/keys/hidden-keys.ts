@@ -4,7 +4,7 @@ import type { EngineRange } from '../../common/key-codec.js'
 import { err } from '../../common/result.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
-import type { BareKeys } from './v1-keys.js'
+import type { V1Keys } from './v1-keys.js'
 
 type Keys = readonly Uint8Array[]
 const keysOf = (items: readonly { readonly key: Uint8Array }[]): Keys => items.map(({ key }) => key)
@@ -36,7 +36,7 @@ const refusal = err<ServerError>({
 })
 
 /** Ends a range of engine keys before the V1 view. One that starts inside it becomes empty. */
-function outside(hidden: BareKeys, { start, end }: EngineRange): EngineRange {
+function outside(hidden: V1Keys, { start, end }: EngineRange): EngineRange {
   const first = hidden.boundary(emptyBytes)
   if (compareBytes(start, hidden.endBoundary(emptyBytes)) >= 0) return { start, end }
   if (compareBytes(start, first) >= 0) return { start, end: start }
@@ -44,7 +44,7 @@ function outside(hidden: BareKeys, { start, end }: EngineRange): EngineRange {
 }
 
 /** The parts of a closed range that lie before and behind the V1 view. */
-export function around(hidden: BareKeys, range: EngineRange): readonly EngineRange[] {
+export function around(hidden: V1Keys, range: EngineRange): readonly EngineRange[] {
   const behind = hidden.endBoundary(emptyBytes)
   const parts =
     compareBytes(range.start, behind) >= 0 ? [range] : [outside(hidden, range), { start: behind, end: range.end }]
@@ -52,7 +52,7 @@ export function around(hidden: BareKeys, range: EngineRange): readonly EngineRan
 }
 
 /** The store's handlers for a port with the V2 view: while `isHiding`, they cannot reach the keys of the V1 view. */
-export function hiding(handlers: RpcHandlers, hidden: BareKeys, isHiding: () => boolean): RpcHandlers {
+export function hiding(handlers: RpcHandlers, hidden: V1Keys, isHiding: () => boolean): RpcHandlers {
   const prefix = hidden.raw(emptyBytes)
   const isHidden = (key: Uint8Array): boolean => startsWith(key, prefix)
   const guarded = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {

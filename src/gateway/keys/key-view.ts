@@ -1,12 +1,12 @@
 /** Which keys a port serves. See docs/design/key-views.md. */
 import type { StoreMeta } from '../../wire/messages.js'
-import { BareKeys } from './v1-keys.js'
-import type { BareApi } from './v1-keys.js'
+import { V1Keys } from './v1-keys.js'
+import type { V1Api } from './v1-keys.js'
 import { apiLabel, grpcAddressLabel, standardAddressLabel, standardApiLabel } from '../store-labels.js'
 
 /** standard: PD's client port and the stores' default gRPC listeners. extra: `--grpc-addr`, and PD's status port. */
 export type Port = 'standard' | 'extra'
-export type KeyView = BareApi | '2'
+export type KeyView = V1Api | '2'
 
 /** The version of TiKV and PD whose behaviour clients find. TiDB's tools refuse to work with karst's own version number. */
 export const tikvVersion = '8.5.0'
@@ -18,12 +18,12 @@ export const recordedView = (stores: readonly Labelled[]): KeyView | undefined =
   stores.map(({ labels }) => labels[standardApiLabel]).find(view => view !== undefined) as KeyView | undefined
 
 export function viewOf(port: Port, stores: readonly Labelled[]): KeyView {
-  const api = stores[0]?.labels[apiLabel] as BareApi | undefined
+  const api = stores[0]?.labels[apiLabel] as V1Api | undefined
   return api ?? (port === 'extra' ? '2' : (recordedView(stores) ?? '1'))
 }
 
 /** The key translation of a view; undefined for API V2, which needs none. */
-export const bareKeysOf = (view: KeyView): BareKeys | undefined => (view === '2' ? undefined : new BareKeys(view))
+export const v1KeysOf = (view: KeyView): V1Keys | undefined => (view === '2' ? undefined : new V1Keys(view))
 
 /** A store without a listener for the port keeps its native address, so that no client is sent to another view. */
 export const addressOn = (port: Port, { labels, address }: StoreMeta): string =>

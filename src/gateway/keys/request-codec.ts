@@ -1,18 +1,18 @@
 import { KeyCodec } from '../../common/key-codec.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
-import type { BareKeys } from './v1-keys.js'
+import type { V1Keys } from './v1-keys.js'
 import { APIVersion } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import { refuse } from '../kv/region-errors.js'
 
 /**
  * The codec of a transactional request. It follows from the port's key view and, in the V2 view, from the request's context.
- * @param bareKeys  the port's V1 view; undefined on a port with the V2 view
+ * @param v1Keys  the port's V1 view; undefined on a port with the V2 view
  * @throws Refused
  */
-export function txnCodecOf(bareKeys: BareKeys | undefined, context: kvrpcpb.Context | undefined): KeyCodec {
-  if (bareKeys?.api === '1ttl') refuse('this cluster has TTL (storage.enable-ttl), so it supports raw keys only')
-  if (bareKeys !== undefined) return KeyCodec.v1
+export function txnCodecOf(v1Keys: V1Keys | undefined, context: kvrpcpb.Context | undefined): KeyCodec {
+  if (v1Keys?.api === '1ttl') refuse('this cluster has TTL (storage.enable-ttl), so it supports raw keys only')
+  if (v1Keys !== undefined) return KeyCodec.v1
   if (context?.apiVersion !== APIVersion.V2) return KeyCodec.unprefixed
   const codec = context.keyspaceId <= keyspaceMax ? KeyCodec.keyspace(context.keyspaceId) : undefined
   if (codec === undefined || KeyCodec.v1.contains(codec.layout.prefix)) {

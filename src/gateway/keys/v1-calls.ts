@@ -1,7 +1,7 @@
 import { APIVersion } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
-import type { BareApi, BareKeys } from './v1-keys.js'
+import type { V1Api, V1Keys } from './v1-keys.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { useV2Advice } from './key-view.js'
@@ -68,8 +68,8 @@ function setBounds(copy: Record<string, unknown>, isReverse: boolean, start: Enc
 
 // --- store calls -------------------------------------------------------------------------------------------------
 
-export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys): UnaryCalls<TikvService> {
-  const bare =
+export function v1Commands(commands: UnaryCalls<TikvService>, keys: V1Keys): UnaryCalls<TikvService> {
+  const translating =
     (name: string, run: Call): Call =>
     async (request, caller) => {
       const isRaw = name.startsWith('Raw') || request['isRawKv'] === true
@@ -85,7 +85,7 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
         name !== 'RawBatchScan'
           ? request
           : Object.assign(copyOf(request), { ranges: closedRanges(request['ranges'] as readonly kvrpcpb.KeyRange[]) })
-      const asked = withKeys(closed, encode, copy => {
+      const translated = withKeys(closed, encode, copy => {
         setBounds(
           copy,
           request['reverse'] === true,
@@ -95,11 +95,11 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
       })
       const { context, splitKey } = request
       // Here an empty key means that the field is not used.
-      if (splitKey instanceof Uint8Array && splitKey.length > 0) asked['splitKey'] = encode(splitKey)
-      if (isMessage(context)) asked['context'] = Object.assign(copyOf(context), { apiVersion: APIVersion.V2 })
-      return answerOut(withKeys(await run(asked, caller), isRaw ? keys.rawOut : keys.txnOut), keys)
+      if (splitKey instanceof Uint8Array && splitKey.length > 0) translated['splitKey'] = encode(splitKey)
+      if (isMessage(context)) translated['context'] = Object.assign(copyOf(context), { apiVersion: APIVersion.V2 })
+      return responseOut(withKeys(await run(translated, caller), isRaw ? keys.rawOut : keys.txnOut), keys)
     }
-  const all = Object.entries(commands).map(([name, run]) => [name, bare(name, run as unknown as Call)])
+  const all = Object.entries(commands).map(([name, run]) => [name, translating(name, run as unknown as Call)])
   return Object.fromEntries(all) as unknown as UnaryCalls<TikvService>
 }
 
@@ -107,12 +107,12 @@ export function bareCommands(commands: UnaryCalls<TikvService>, keys: BareKeys):
 const takesCodec = (name: string): boolean =>
   name.includes('Coprocessor') || name === 'GetLockWaitInfo' || name === 'MvccGetByStartTs'
 
-function regionErrorOnly(answer: Message, keys: BareKeys): Message {
-  const { regionError, batchResponses } = answer as { regionError?: unknown; batchResponses?: readonly Message[] }
-  if (regionError === undefined && batchResponses === undefined) return answer
+function regionErrorOnly(response: Message, keys: V1Keys): Message {
+  const { regionError, batchResponses } = response as { regionError?: unknown; batchResponses?: readonly Message[] }
+  if (regionError === undefined && batchResponses === undefined) return response
   return {
-    ...answer,
-    ...answerOut({ regionError }, keys),
+    ...response,
+    ...responseOut({ regionError }, keys),
     batchResponses: batchResponses?.map(one => regionErrorOnly(one, keys)),
   }
 }
@@ -121,7 +121,7 @@ const isOpen = ({ startKey, endKey }: kvrpcpb.KeyRange): boolean => startKey.len
 
 const timed: ReadonlySet<string> = new Set(['RawPut', 'RawBatchPut', 'RawCompareAndSwap'])
 
-function refusalOf(name: string, request: Message, api: BareApi): string | undefined {
+function refusalOf(name: string, request: Message, api: V1Api): string | undefined {
   const { context, ttl, ttls } = request as { context?: kvrpcpb.Context; ttl?: bigint; ttls?: readonly bigint[] }
   if (context?.apiVersion === APIVersion.V2) return `this port serves API version 1: ${useV2Advice}`
   if (api === '1ttl')
@@ -137,17 +137,17 @@ interface WithRegions {
   readonly right?: Sent<metapb.Region>
 }
 
-export function answerOut(answer: Message, keys: BareKeys): Message {
-  const { regionError: error, regions, left, right } = answer as WithRegions
+export function responseOut(response: Message, keys: V1Keys): Message {
+  const { regionError: error, regions, left, right } = response as WithRegions
   const seen = (region: Sent<metapb.Region> | undefined): Sent<metapb.Region> | undefined =>
     region && keys.region(region)
   if (regions !== undefined) {
-    return { ...answer, regions: regions.flatMap(region => seen(region) ?? []), left: seen(left), right: seen(right) }
+    return { ...response, regions: regions.flatMap(region => seen(region) ?? []), left: seen(left), right: seen(right) }
   }
-  if (error === undefined) return answer
+  if (error === undefined) return response
   const { epochNotMatch, keyNotInRegion } = error
   return {
-    ...answer,
+    ...response,
     regionError: {
       ...error,
       ...(epochNotMatch && {
@@ -166,18 +166,18 @@ export function answerOut(answer: Message, keys: BareKeys): Message {
 // --- PD calls ----------------------------------------------------------------------------------------------------
 
 /** @param keysOf  resolves to undefined if the cluster uses API V2, whose keys need no translation */
-export function barePdCalls<Calls extends object>(calls: Calls, keysOf: () => Promise<BareKeys | undefined>): Calls {
-  const bare =
+export function v1PdCalls<Calls extends object>(calls: Calls, keysOf: () => Promise<V1Keys | undefined>): Calls {
+  const translating =
     (run: Call): Call =>
     async (request, caller) => {
       const keys = await keysOf()
       if (keys === undefined) return await run(request, caller)
-      const asked = withKeys(request, keys.boundary, copy => {
+      const translated = withKeys(request, keys.boundary, copy => {
         setBounds(copy, false, keys.boundary, keys.endBoundary)
       })
-      return regionsOut(await run(asked, caller), keys)
+      return regionsOut(await run(translated, caller), keys)
     }
-  return Object.fromEntries(Object.entries(calls).map(([name, run]) => [name, bare(run as Call)])) as Calls
+  return Object.fromEntries(Object.entries(calls).map(([name, run]) => [name, translating(run as Call)])) as Calls
 }
 
 interface PdRegion {
@@ -185,22 +185,22 @@ interface PdRegion {
   readonly leader?: Sent<metapb.Peer>
 }
 
-function regionsOut(answer: Message, keys: BareKeys): Message {
+function regionsOut(response: Message, keys: V1Keys): Message {
   type Regions = PdRegion & { regions?: readonly PdRegion[]; regionMetas?: readonly Sent<metapb.Region>[] }
-  const { region, regions, regionMetas } = answer as Regions
+  const { region, regions, regionMetas } = response as Regions
   const seen = (one: PdRegion): readonly PdRegion[] => {
     const found = keys.region(one.region ?? {})
     return found === undefined ? [] : [{ ...one, region: found }]
   }
   if (region !== undefined) {
     const found = keys.region(region)
-    return found === undefined ? { header: answer['header'] } : { ...answer, region: found }
+    return found === undefined ? { header: response['header'] } : { ...response, region: found }
   }
-  if (regions === undefined) return answer
+  if (regions === undefined) return response
   const shown = regions.flatMap(seen)
   const forOldClients = regionMetas && {
     regionMetas: shown.map(one => one.region),
     leaders: shown.map(one => one.leader),
   }
-  return { ...answer, regions: shown, ...forOldClients }
+  return { ...response, regions: shown, ...forOldClients }
 }

@@ -5,7 +5,7 @@ import type * as metapb from '../generated/metapb.js'
 import type { Sent } from '../grpc/proto-codec.js'
 
 /** The store label value of a cluster that uses API V1. V2 has no label. With TTL, the cluster has only raw keys. */
-export type BareApi = '1' | '1ttl'
+export type V1Api = '1' | '1ttl'
 
 /**
  * Translates the keys of API V1. They have no prefix, and the client decides how region boundaries are encoded: raw keys as they
@@ -15,14 +15,14 @@ export type BareApi = '1' | '1ttl'
  *   client's transactional key k    P ‖ memcomparable(k)
  *   client's boundary b             memcomparable(P ‖ b), an engine key like every boundary
  */
-export class BareKeys {
+export class V1Keys {
   readonly #prefix: Uint8Array
   readonly #behind: Uint8Array
   /** The start and the end of the space, as region boundaries. */
   readonly #first: Uint8Array
   readonly #end: Uint8Array
 
-  constructor(readonly api: BareApi) {
+  constructor(readonly api: V1Api) {
     // With TTL, use a raw keyspace, because only raw keyspaces are searched for expired rows.
     this.#prefix = api === '1' ? sharedSpace : wireKey(keyspaceMax - 1, emptyBytes)
     this.#behind = spaceEnd(this.#prefix)!

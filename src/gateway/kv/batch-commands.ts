@@ -1,6 +1,6 @@
 import type { Env } from '../../common/env.js'
 import { limits } from '../../common/limits.js'
-import { commandsOf, encodeAnswers, undeclaredResponse } from './batch-message.js'
+import { commandsOf, encodeResponses, undeclaredResponse } from './batch-message.js'
 import type { CommandId, CommandResponse, UnparsedCommand } from './batch-message.js'
 import type { BatchedRequest, TikvService } from '../generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
@@ -75,7 +75,7 @@ export const batchCommands = (env: Env, commands: Commands, fastPath?: FastPath)
   },
 })
 
-interface Answer {
+interface Completed {
   readonly id: CommandId
   readonly response: CommandResponse
   readonly claim: ResponseClaim
@@ -96,7 +96,7 @@ class BatchStream implements MessageReceiver {
   /** Received commands, of which the first `#started` have been started. */
   #waiting: UnparsedCommand[] = []
   #started = 0
-  #answers: Answer[] = []
+  #completed: Completed[] = []
   #isWriting = false
   #isFlushDue = false
   #isHalfClosed = false
@@ -119,7 +119,7 @@ class BatchStream implements MessageReceiver {
   }
 
   onClose(): void {
-    for (const { claim } of this.#answers.splice(0)) claim.end()
+    for (const { claim } of this.#completed.splice(0)) claim.end()
   }
 
   get #isOver(): boolean {
@@ -131,7 +131,7 @@ class BatchStream implements MessageReceiver {
 
   /** The memory of waiting commands, including the input chunk that they are views of, and of responses queued behind an unread one. */
   get #waitingBytes(): number {
-    const unread = this.#isWriting ? this.#answers.length : 0
+    const unread = this.#isWriting ? this.#completed.length : 0
     return (this.#waiting.length + unread) * messageOverheadBytes + (this.#waiting.length > 0 ? chunkBytesMax : 0)
   }
 
@@ -165,7 +165,7 @@ class BatchStream implements MessageReceiver {
         })
       }
       this.#requestBytes -= counted
-      this.#answer({ id, response, claim })
+      this.#complete({ id, response, claim })
     }
     // The fast path serves RawPut without a role check, so read-only clients must not use it.
     const mayWrite = call.identity?.role !== 'read-only'
@@ -200,9 +200,9 @@ class BatchStream implements MessageReceiver {
     return { [cmd]: await command(request[cmd], caller) }
   }
 
-  #answer(answer: Answer): void {
-    if (this.#isOver) return answer.claim.end()
-    this.#answers.push(answer)
+  #complete(completed: Completed): void {
+    if (this.#isOver) return completed.claim.end()
+    this.#completed.push(completed)
     // Writing at once would cost more system calls than it saves: a client's messages often arrive together.
     if (this.#isFlushDue) return
     this.#isFlushDue = true
@@ -220,25 +220,25 @@ class BatchStream implements MessageReceiver {
   }
 
   #flush(): void {
-    while (!this.#isOver && !this.#isWriting && this.#answers.length > 0) {
-      const answers = this.#takeAnswers()
-      const bytes = encodeAnswers(answers)
-      for (const { claim } of answers) claim.end()
-      this.#running -= answers.length
+    while (!this.#isOver && !this.#isWriting && this.#completed.length > 0) {
+      const completed = this.#takeCompleted()
+      const bytes = encodeResponses(completed)
+      for (const { claim } of completed) claim.end()
+      this.#running -= completed.length
       this.#isWriting = !this.#stream.writeNow(bytes, this.#onWritten)
     }
     this.#goOn()
   }
 
   /** Removes and returns the responses that go into the next message. */
-  #takeAnswers(): Answer[] {
-    const answers = this.#answers
+  #takeCompleted(): Completed[] {
+    const completed = this.#completed
     let count = 1
-    for (let total = answers[0]!.claim.bytes; count < answers.length; count++) {
-      total += answers[count]!.claim.bytes
+    for (let total = completed[0]!.claim.bytes; count < completed.length; count++) {
+      total += completed[count]!.claim.bytes
       if (total > responseBytesMax) break
     }
-    this.#answers = count === answers.length ? [] : answers.splice(count)
-    return answers
+    this.#completed = count === completed.length ? [] : completed.splice(count)
+    return completed
   }
 }

@@ -89,19 +89,19 @@ const varintBytes = 10
 
 /** Concatenated protobuf messages parse as one, with their repeated fields joined. */
 // Hot path: measure changes with client-go raw get.
-export function encodeAnswers(
-  answers: readonly { readonly id: CommandId; readonly response: CommandResponse }[],
+export function encodeResponses(
+  completed: readonly { readonly id: CommandId; readonly response: CommandResponse }[],
 ): Uint8Array {
-  const all = answers.map(({ response }) => response)
+  const all = completed.map(({ response }) => response)
   // Large responses come from the general path, and are encoded without another copy.
   if (all.every(isDeclared))
     return encodeDeclared(
       all,
-      answers.map(({ id }) => BigInt(id)),
+      completed.map(({ id }) => BigInt(id)),
     )
   const parts = all.map(response => (isDeclared(response) ? encodeDeclared([response]) : response))
   const writer = new BackwardWriter(parts.reduce((sum, part) => sum + part.length + varintBytes, varintBytes))
-  for (let at = answers.length - 1; at >= 0; at--) writer.varint(answers[at]!.id)
+  for (let at = completed.length - 1; at >= 0; at--) writer.varint(completed[at]!.id)
   writer.wrap(fields.BatchCommandsResponse.requestIds, writer.bytesMax)
   for (let at = parts.length - 1; at >= 0; at--) writer.encoded(parts[at]!)
   return writer.written

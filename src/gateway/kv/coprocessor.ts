@@ -19,7 +19,7 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { txnCodecOf } from '../keys/request-codec.js'
 import { lockOut } from './key-errors.js'
 import { checkTimestamp, refuse, Refused } from './region-errors.js'
-import { answerBytesMax, answered } from './store-calls.js'
+import { responseBytesMax, withRefusals } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { readTsOf } from '../keys/txn-keys.js'
 import { readAt } from './txn-reading.js'
@@ -51,7 +51,7 @@ export function coprocessorCommands(
       })
     })
 
-  const runTask = answered(
+  const runTask = withRefusals(
     (otherError): Response => ({ otherError }),
     async (request: coprocessor.Request, caller): Promise<Response> => {
       const task = requestIn(calls, request, caller)
@@ -120,7 +120,7 @@ function batched(
 /** @throws Refused */
 function requestIn(calls: StoreCalls, request: coprocessor.Request, { arrivedAtMs, call }: Caller): CoprocessorRequest {
   const { tp, data, ranges, startTs, pagingSize, isCacheEnabled, cacheIfMatchVersion } = request
-  const codec = txnCodecOf(calls.bareKeys, request.context)
+  const codec = txnCodecOf(calls.v1Keys, request.context)
   const context = calls.contextOf(request.context)
   if (startTs === 0n) refuse('the coprocessor request has no start_ts: set it in the request, not in the plan')
   if (ranges.length > rangesMax)
@@ -156,8 +156,8 @@ function responseOut(
   }
   // Batched tasks share one response, so their sizes add up.
   const bytes = (claim?.bytes ?? 0) + response.data.length
-  if (bytes > answerBytesMax)
-    refuse(`the response has ${bytes} bytes; the limit is ${answerBytesMax}: enable paging (tidb_enable_paging)`)
+  if (bytes > responseBytesMax)
+    refuse(`the response has ${bytes} bytes; the limit is ${responseBytesMax}: enable paging (tidb_enable_paging)`)
   if (claim?.reach(bytes) === false) {
     throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: 1_000 })
   }

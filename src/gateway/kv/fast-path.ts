@@ -196,10 +196,10 @@ export class FastPath {
    * @returns undefined if it is empty, outside the DEFAULT keyspace, or not valid in this port's key view
    */
   #storedKey(isTxn: boolean, key: Uint8Array, apiVersion: number): Uint8Array | undefined {
-    const { bareKeys } = this.#options
-    if (bareKeys !== undefined) {
-      if (apiVersion !== APIVersion.V1 || key.length === 0 || bareKeys.api !== '1') return undefined
-      return isTxn ? bareKeys.txn(key) : bareKeys.raw(key)
+    const { v1Keys } = this.#options
+    if (v1Keys !== undefined) {
+      if (apiVersion !== APIVersion.V1 || key.length === 0 || v1Keys.api !== '1') return undefined
+      return isTxn ? v1Keys.txn(key) : v1Keys.raw(key)
     }
     if (apiVersion === APIVersion.V1) return isTxn && (key[0] === tidbMeta || key[0] === tidbTable) ? key : undefined
     const isInDefault = key.length > 4 && key[0] === (isTxn ? txnMode : rawMode) && (key[1]! | key[2]! | key[3]!) === 0

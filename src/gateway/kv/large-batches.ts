@@ -3,7 +3,7 @@ import { limits } from '../../common/limits.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/call.js'
 import { refuse } from './region-errors.js'
-import { answered, inText } from './store-calls.js'
+import { withRefusals, inText } from './store-calls.js'
 import type { WithRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
@@ -35,7 +35,7 @@ const hasError = ({ error }: WithRegionError & { readonly error?: string | undef
 export function withLargeBatches(commands: Split): Split {
   const { RawBatchPut, RawBatchDelete, KvCheckSecondaryLocks } = commands
   const parted: Split = {
-    RawBatchPut: answered(inText, async (request, caller) => {
+    RawBatchPut: withRefusals(inText, async (request, caller) => {
       const { pairs, ttls } = request
       if (ttls.length > 1 && ttls.length !== pairs.length) refuse(`${ttls.length} TTLs for ${pairs.length} pairs`)
       const part = (from: number, to: number): typeof request =>

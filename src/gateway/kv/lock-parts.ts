@@ -4,7 +4,7 @@ import { limits } from '../../common/limits.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { Caller } from '../grpc/call.js'
 import { Refused } from './region-errors.js'
-import { checkAnswerBytes } from './store-calls.js'
+import { checkResponseBytes } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 
 type Response = Responses['KvPessimisticLock']
@@ -28,7 +28,7 @@ export async function lockInParts(
     const keys = request.keys.slice(locked.length, locked.length + count)
     let part: Response
     try {
-      part = await calls.ask('KvPessimisticLock', { ...request, keys }, caller)
+      part = await calls.send('KvPessimisticLock', { ...request, keys }, caller)
     } catch (error) {
       if (keys.length <= 1 || !(error instanceof Refused && isTooLarge(error.refusal))) throw error
       count = Math.ceil(keys.length / 4)
@@ -37,7 +37,7 @@ export async function lockInParts(
     if (part.errors.length > 0) return part
     locked.push(...part.locked)
     const valueBytes = part.locked.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
-    checkAnswerBytes((bytes += valueBytes), caller, locked.length)
+    checkResponseBytes((bytes += valueBytes), caller, locked.length)
     if (valueBytes < limits.responseBytesMax) count = Math.min(2 * count, limits.batchKeysMax)
   } while (locked.length < request.keys.length)
   return { errors: [], locked }

@@ -6,7 +6,7 @@ import type { UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { txnCodecOf } from '../keys/request-codec.js'
 import { deadlockOut, keyErrorOut } from './key-errors.js'
-import { answered, checkAnswerBytes, inText } from './store-calls.js'
+import { withRefusals, checkResponseBytes, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 
 /** The longest tag that is kept for a lock wait. TiDB's tags have about 100 bytes. */
@@ -50,10 +50,10 @@ export async function lockErrorsOut(
 }
 
 export const lockWaitCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService>, 'GetLockWaitInfo'> => ({
-  GetLockWaitInfo: answered(inText, async ({ context }, caller) => {
-    const codec = txnCodecOf(calls.bareKeys, context)
+  GetLockWaitInfo: withRefusals(inText, async ({ context }, caller) => {
+    const codec = txnCodecOf(calls.v1Keys, context)
     const hashOf = await keyHasher(codec)
-    const { queues } = await calls.ask('ListLockWaits', everything, caller)
+    const { queues } = await calls.send('ListLockWaits', everything, caller)
     const entries = queues
       .filter(({ key }) => codec.contains(key))
       .flatMap(({ key: stored, waiters }) => {
@@ -67,7 +67,7 @@ export const lockWaitCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService
           waitTime: BigInt(Math.round(waitedMs)),
         }))
       })
-    checkAnswerBytes(
+    checkResponseBytes(
       entries.reduce((bytes, one) => bytes + one.key.length + (one.resourceGroupTag?.length ?? 0), 0),
       caller,
     )

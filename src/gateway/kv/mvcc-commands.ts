@@ -22,19 +22,19 @@ import type { Sent } from '../grpc/proto-codec.js'
 import { txnCodecOf } from '../keys/request-codec.js'
 import { lockOut } from './key-errors.js'
 import { Refused } from './region-errors.js'
-import { answered, checkAnswerBytes, inText } from './store-calls.js'
+import { withRefusals, checkResponseBytes, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 
 export const mvccCommands = (
   calls: StoreCalls,
 ): Pick<UnaryCalls<TikvService>, 'MvccGetByKey' | 'MvccGetByStartTs'> => ({
-  MvccGetByKey: answered(inText, ({ context, key }, caller) => {
+  MvccGetByKey: withRefusals(inText, ({ context, key }, caller) => {
     checkTxnKeys(context, [key])
     return inspect(calls, calls.contextOf(context), key, caller).catch(refuseBadRecord)
   }),
-  MvccGetByStartTs: answered(inText, async (request, caller) => {
-    const [context, codec] = [calls.contextOf(request.context), txnCodecOf(calls.bareKeys, request.context)]
+  MvccGetByStartTs: withRefusals(inText, async (request, caller) => {
+    const [context, codec] = [calls.contextOf(request.context), txnCodecOf(calls.v1Keys, request.context)]
     const key = await firstKeyOf(calls, context, codec, request.startTs as Ts, caller).catch(refuseBadRecord)
     if (key === undefined) return {}
     const { info } = await inspect(calls, context, key, caller).catch(refuseBadRecord)
@@ -67,7 +67,7 @@ async function firstKeyOf(
   if (end.length > 0 && compareBytes(first, end) >= 0) return undefined
   for (let start: Uint8Array | undefined = first; start !== undefined; ) {
     calls.checkTime(context, caller)
-    const page: Responses['KvScanLock'] = await calls.ask(
+    const page: Responses['KvScanLock'] = await calls.send(
       'KvScanLock',
       { context, start, end, maxTs: startTs, locksMax: limits.scanRowsMax },
       caller,
@@ -78,7 +78,7 @@ async function firstKeyOf(
   }
   for (let start = first; ; ) {
     calls.checkTime(context, caller)
-    const page = await calls.ask('KvInspect', { context, key: emptyBytes, versionsMax, span: { start, end } }, caller)
+    const page = await calls.send('KvInspect', { context, key: emptyBytes, versionsMax, span: { start, end } }, caller)
     const rows = page.writes.unpack()
     const keys = rows
       .filter(({ value }) => decodeWrite(value).startTs === startTs)
@@ -124,7 +124,7 @@ async function recordsOf(
   let lock: Uint8Array | undefined
   for (let [latestTs, bytes] = [tsMax, 0]; ; ) {
     calls.checkTime(context, caller)
-    const page = await calls.ask('KvInspect', { context, key, versionsMax, latestTs }, caller)
+    const page = await calls.send('KvInspect', { context, key, versionsMax, latestTs }, caller)
     if (latestTs === tsMax) lock = page.lock
     const families = [page.writes.unpack(), page.values.unpack()] as const
     const lastTimes = families.flatMap(rows => rows.slice(-1).map(row => readTs(row.key, tsAt)))
@@ -135,7 +135,7 @@ async function recordsOf(
       list.push(...kept.unpack())
       bytes += kept.bytes.length
     }
-    checkAnswerBytes(bytes, caller, writes.length + values.length)
+    checkResponseBytes(bytes, caller, writes.length + values.length)
     if (oldestTs === tsZero) return { lock, writes, values }
     latestTs = (oldestTs - 1n) as Ts
   }

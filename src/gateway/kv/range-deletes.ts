@@ -3,7 +3,7 @@ import { compareBytes } from '../../common/bytes.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { refuse } from './region-errors.js'
-import { answered, inText } from './store-calls.js'
+import { withRefusals, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { boundOf, checkTxnKeys, deleteEndOf } from '../keys/txn-keys.js'
 
@@ -14,18 +14,18 @@ type Deletes = Pick<UnaryCalls<TikvService>, 'KvDeleteRange' | 'UnsafeDestroyRan
 
 /** The commands that delete every version of every key in a range, without reading them. */
 export const rangeDeletes = (calls: StoreCalls, destroyRange: DestroyRange): Deletes => ({
-  KvDeleteRange: answered(inText, async ({ context: asked, startKey, endKey, notifyOnly }, caller) => {
-    checkTxnKeys(asked, [startKey])
-    const context = calls.contextOf(asked)
+  KvDeleteRange: withRefusals(inText, async ({ context: clientContext, startKey, endKey, notifyOnly }, caller) => {
+    checkTxnKeys(clientContext, [startKey])
+    const context = calls.contextOf(clientContext)
     const end = boundOf(deleteEndOf(startKey, endKey))
-    if (!notifyOnly) await calls.ask('KvDeleteRange', { context, start: boundOf(startKey), end }, caller)
+    if (!notifyOnly) await calls.send('KvDeleteRange', { context, start: boundOf(startKey), end }, caller)
     return {}
   }),
   /**
    * A TiKV store destroys only its own data, so clients ask every store. In karst, a region's replicas must stay identical: any
    * store that is asked deletes the range everywhere, and each region's leader writes one entry for the requests of all stores.
    */
-  UnsafeDestroyRange: answered(inText, async ({ startKey, endKey }) => {
+  UnsafeDestroyRange: withRefusals(inText, async ({ startKey, endKey }) => {
     if (startKey.length === 0 || endKey.length === 0) refuse('both bounds are needed')
     if (compareBytes(startKey, endKey) > 0) refuse('start_key is above end_key: swap them')
     try {

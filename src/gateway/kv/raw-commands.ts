@@ -12,7 +12,7 @@ import type { TikvService } from '../generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse, Refused } from './region-errors.js'
-import { answered, checkAnswerBytes, inRegionError, inText } from './store-calls.js'
+import { withRefusals, checkResponseBytes, inRegionError, inText } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 
 type Raw = Pick<UnaryCalls<TikvService>, Exclude<Extract<keyof TikvService, `Raw${string}`>, 'RawCoprocessor'>>
@@ -48,7 +48,7 @@ async function batchGet(
   for (let from = 0; from < all.length; ) {
     calls.checkTime(context, caller)
     const keys = all.slice(from, from + limits.batchKeysMax)
-    const { values } = await calls.ask(
+    const { values } = await calls.send(
       'RawBatchGet',
       { context, keys: PackedKeys.of(keys), prefixWelcome: true },
       caller,
@@ -58,7 +58,7 @@ async function batchGet(
       pairs.push({ key: keys[at]!, value })
       bytes += keys[at]!.length + value.length
     })
-    checkAnswerBytes(bytes, caller, pairs.length)
+    checkResponseBytes(bytes, caller, pairs.length)
     from += Math.max(1, values.length)
   }
   return { pairs }
@@ -88,7 +88,7 @@ async function* pagesOf(
   for (let left = limit; left > 0; ) {
     calls.checkTime(context, caller)
     const rowsMax = Math.min(left, limits.scanRowsMax)
-    const { rows, more } = await calls.ask('RawScan', { context, start, end, rowsMax, keysOnly, reverse }, caller)
+    const { rows, more } = await calls.send('RawScan', { context, start, end, rowsMax, keysOnly, reverse }, caller)
     yield rows
     const last = more ? rows.unpack().at(-1) : undefined
     if (last === undefined) return
@@ -106,7 +106,7 @@ async function scan(calls: StoreCalls, request: Scan, caller: Caller, bytes = 0)
   const pairs: Pair[] = []
   for await (const rows of pagesOf(calls, request, caller)) {
     pairs.push(...rows.unpack())
-    checkAnswerBytes((bytes += rows.bytes.length), caller, pairs.length)
+    checkResponseBytes((bytes += rows.bytes.length), caller, pairs.length)
   }
   return pairs
 }
@@ -125,7 +125,7 @@ async function checksum(
       caller,
     )) {
       for (const { key: whole, value } of rows.unpack()) {
-        const key = calls.bareKeys?.rawOut(whole) ?? whole
+        const key = calls.v1Keys?.rawOut(whole) ?? whole
         sum.checksum ^= crc64(key, value)
         sum.totalBytes += BigInt(key.length + value.length)
       }
@@ -174,7 +174,7 @@ async function batchScan(
       bytes += pair.key.length + (pair.value?.length ?? 0)
       kvs.push(pair)
     }
-    checkAnswerBytes(bytes, caller, kvs.length)
+    checkResponseBytes(bytes, caller, kvs.length)
   }
   return { kvs }
 }
@@ -186,7 +186,7 @@ async function compareAndSwap(
 ): Promise<Sent<kvrpcpb.RawCASResponse>> {
   const { key, value, previousNotExist, previousValue } = request
   checkCf(request.cf)
-  const { swapped, previous } = await calls.ask(
+  const { swapped, previous } = await calls.send(
     'RawCas',
     {
       context: calls.contextOf(request.context),
@@ -207,55 +207,55 @@ async function compareAndSwap(
 }
 
 export const rawCommands = (calls: StoreCalls): Raw => ({
-  RawGet: answered(inText, async ({ context, key, cf }, caller) => {
+  RawGet: withRefusals(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
     if (isUnstorableEmptyKey(key)) return { notFound: true }
-    const { value } = await calls.ask('RawGet', { context: calls.contextOf(context), key }, caller)
+    const { value } = await calls.send('RawGet', { context: calls.contextOf(context), key }, caller)
     if (value === undefined) return { notFound: true }
-    checkAnswerBytes(value.length, caller)
+    checkResponseBytes(value.length, caller)
     return { value }
   }),
-  RawGetKeyTTL: answered(inText, async ({ context, key, cf }, caller) => {
+  RawGetKeyTTL: withRefusals(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
     if (isUnstorableEmptyKey(key)) return { notFound: true }
-    const { ttlSeconds } = await calls.ask('RawGetTtl', { context: calls.contextOf(context), key }, caller)
+    const { ttlSeconds } = await calls.send('RawGetTtl', { context: calls.contextOf(context), key }, caller)
     return ttlSeconds === undefined ? { notFound: true } : { ttl: BigInt(ttlSeconds) }
   }),
-  RawPut: answered(inText, async ({ context, key, value, cf, ttl }, caller) => {
+  RawPut: withRefusals(inText, async ({ context, key, value, cf, ttl }, caller) => {
     checkCf(cf)
-    await calls.ask('RawPut', { context: calls.contextOf(context), key, value, ttlSeconds: secondsOf(ttl) }, caller)
+    await calls.send('RawPut', { context: calls.contextOf(context), key, value, ttlSeconds: secondsOf(ttl) }, caller)
     return {}
   }),
-  RawDelete: answered(inText, async ({ context, key, cf }, caller) => {
+  RawDelete: withRefusals(inText, async ({ context, key, cf }, caller) => {
     checkCf(cf)
-    if (!isUnstorableEmptyKey(key)) await calls.ask('RawDelete', { context: calls.contextOf(context), key }, caller)
+    if (!isUnstorableEmptyKey(key)) await calls.send('RawDelete', { context: calls.contextOf(context), key }, caller)
     return {}
   }),
-  RawBatchGet: answered(inRegionError, (request, caller) => batchGet(calls, request, caller)),
-  RawBatchPut: answered(inText, async (request, caller) => {
+  RawBatchGet: withRefusals(inRegionError, (request, caller) => batchGet(calls, request, caller)),
+  RawBatchPut: withRefusals(inText, async (request, caller) => {
     checkCf(request.cf)
     const pairs = pairsOf(request)
-    if (pairs.length > 0) await calls.ask('RawBatchPut', { context: calls.contextOf(request.context), pairs }, caller)
+    if (pairs.length > 0) await calls.send('RawBatchPut', { context: calls.contextOf(request.context), pairs }, caller)
     return {}
   }),
-  RawBatchDelete: answered(inText, async ({ context, keys: all, cf }, caller) => {
+  RawBatchDelete: withRefusals(inText, async ({ context, keys: all, cf }, caller) => {
     checkCf(cf)
     const keys = all.filter(key => !isUnstorableEmptyKey(key))
-    if (keys.length > 0) await calls.ask('RawBatchDelete', { context: calls.contextOf(context), keys }, caller)
+    if (keys.length > 0) await calls.send('RawBatchDelete', { context: calls.contextOf(context), keys }, caller)
     return {}
   }),
-  RawScan: answered(inRegionError, async ({ context, limit, keyOnly, reverse, cf, startKey, endKey }, caller) => {
+  RawScan: withRefusals(inRegionError, async ({ context, limit, keyOnly, reverse, cf, startKey, endKey }, caller) => {
     checkCf(cf)
     return {
       kvs: await scan(calls, { context, limit, keysOnly: keyOnly, reverse, bounds: { startKey, endKey } }, caller),
     }
   }),
-  RawBatchScan: answered(inRegionError, (request, caller) => batchScan(calls, request, caller)),
-  RawDeleteRange: answered(inText, async ({ context, startKey, endKey, cf }, caller) => {
+  RawBatchScan: withRefusals(inRegionError, (request, caller) => batchScan(calls, request, caller)),
+  RawDeleteRange: withRefusals(inText, async ({ context, startKey, endKey, cf }, caller) => {
     checkCf(cf)
-    await calls.ask('RawDeleteRange', { context: calls.contextOf(context), start: startKey, end: endKey }, caller)
+    await calls.send('RawDeleteRange', { context: calls.contextOf(context), start: startKey, end: endKey }, caller)
     return {}
   }),
-  RawChecksum: answered(inText, (request, caller) => checksum(calls, request, caller)),
-  RawCompareAndSwap: answered(inText, (request, caller) => compareAndSwap(calls, request, caller)),
+  RawChecksum: withRefusals(inText, (request, caller) => checksum(calls, request, caller)),
+  RawCompareAndSwap: withRefusals(inText, (request, caller) => compareAndSwap(calls, request, caller)),
 })

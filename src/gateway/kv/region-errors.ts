@@ -5,7 +5,7 @@ import type * as errorpb from '../generated/errorpb.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { peerOut, regionOut } from '../regions.js'
 
-/** Ends a command with an error. `answered` in store-calls.ts turns it into the response. */
+/** Ends a command with an error. `withRefusals` in store-calls.ts turns it into the response. */
 export class Refused extends Error {
   override readonly name = 'Refused'
   constructor(readonly refusal: ServerError) {

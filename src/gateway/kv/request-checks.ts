@@ -3,7 +3,7 @@ import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { Caller } from '../grpc/grpc-server.js'
 import { refuse, Refused } from './region-errors.js'
 import { wrongApiVersion } from '../keys/txn-keys.js'
-import { answered, inRegionError } from './store-calls.js'
+import { withRefusals, inRegionError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 
 /** The fields that are checked here, of whichever request has them. */
@@ -25,11 +25,11 @@ type Command = (request: Checked, caller: Caller) => Promise<object>
  */
 export function checkedCommands<Commands extends object>(commands: Commands, calls: StoreCalls): Commands {
   const checked = (name: string, run: Command): Command =>
-    answered(inRegionError, async (request: Checked, caller) => {
+    withRefusals(inRegionError, async (request: Checked, caller) => {
       const { context } = request
       calls.checkCluster(context)
       const isRaw = name.startsWith('Raw') && name !== 'RawCoprocessor'
-      checkApiVersion(context, isRaw && calls.bareKeys === undefined && !hasOwnPrefix(request))
+      checkApiVersion(context, isRaw && calls.v1Keys === undefined && !hasOwnPrefix(request))
       checkFeatures(request)
       if (context !== undefined && context.term !== 0n) await checkTerm(calls, context, caller)
       return await run(request, caller)

@@ -19,7 +19,7 @@ export async function splitInParts(
     const rest = regions.pop()
     const context = rest === undefined ? first : { ...first, epoch: rest.epoch }
     regions.push(
-      ...(await calls.ask('SplitRegion', { context, keys: keys.slice(from, from + partKeysMax) }, caller)).regions,
+      ...(await calls.send('SplitRegion', { context, keys: keys.slice(from, from + partKeysMax) }, caller)).regions,
     )
   }
   return regions

@@ -17,7 +17,7 @@ import type {
   RpcName,
   RpcResult,
 } from '../../wire/messages.js'
-import type { BareKeys } from '../keys/v1-keys.js'
+import type { V1Keys } from '../keys/v1-keys.js'
 import { CommandPri } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import { CallError, Status } from '../grpc/call.js'
@@ -35,7 +35,7 @@ import {
 import type * as errorpb from '../generated/errorpb.js'
 
 /** The limit on one response, which clients cannot page. It covers one region, and by default a region splits at 384 MiB. */
-export const answerBytesMax = 1 << 30
+export const responseBytesMax = 1 << 30
 /** The heap that one pair of a response takes beside its bytes. */
 const pairOverheadBytes = 192
 /** A client that gets ServerIsBusy sleeps for seconds, so short waits happen here instead. */
@@ -52,11 +52,11 @@ export interface StoreCallsOptions {
   readonly storeId: () => StoreId | 0
   readonly clusterId: () => bigint
   /** Set if the port serves API V1. */
-  readonly bareKeys?: BareKeys | undefined
+  readonly v1Keys?: V1Keys | undefined
 }
 
-export const timeoutMsOf = (askedMs: number): number =>
-  askedMs === 0 ? timeoutMsDefault : Math.min(askedMs, timeoutMsMax)
+export const timeoutMsOf = (requestedMs: number): number =>
+  requestedMs === 0 ? timeoutMsDefault : Math.min(requestedMs, timeoutMsMax)
 
 /** The handler context of a gRPC request. */
 export const rpcOf = ({ remote, arrivedAtMs, call }: Caller): RpcHandlerContext => ({
@@ -92,8 +92,8 @@ export class StoreCalls {
     this.#options = options
   }
 
-  get bareKeys(): BareKeys | undefined {
-    return this.#options.bareKeys
+  get v1Keys(): V1Keys | undefined {
+    return this.#options.v1Keys
   }
   get #nowMs(): number {
     return this.#options.env.clock.monotonicMs()
@@ -113,23 +113,23 @@ export class StoreCalls {
     const { regionId, regionEpoch, peer } = context ?? {}
     this.checkCluster(context)
     // Check the store id here, because a command's first request may not be addressed to a region.
-    const [asked, own] = [idOf(peer?.storeId), this.#options.storeId()]
-    if (asked !== 0 && asked !== own) {
-      throw new Refused({ kind: 'StoreNotMatch', requestStoreId: asked as StoreId, actualStoreId: own as StoreId })
+    const [requested, own] = [idOf(peer?.storeId), this.#options.storeId()]
+    if (requested !== 0 && requested !== own) {
+      throw new Refused({ kind: 'StoreNotMatch', requestStoreId: requested as StoreId, actualStoreId: own as StoreId })
     }
-    const askedMs = Number(context?.maxExecutionDurationMs ?? 0n)
+    const requestedMs = Number(context?.maxExecutionDurationMs ?? 0n)
     return {
       regionId: idOf(regionId) as RegionId,
       peerId: idOf(peer?.id) as PeerId,
       epoch: { confVer: idOf(regionEpoch?.confVer), version: idOf(regionEpoch?.version) },
-      timeoutMs: timeoutMsOf(askedMs),
+      timeoutMs: timeoutMsOf(requestedMs),
       extras: extrasOf(context),
     }
   }
 
   /** This store's replica of the region. @throws Refused */
   async peer({ regionId }: RequestContext, caller: Caller): Promise<PeerInfo> {
-    const { peers } = await this.ask('ListPeers', { regionId }, caller)
+    const { peers } = await this.send('ListPeers', { regionId }, caller)
     const peer = peers.find(({ region }) => region.regionId === regionId)
     if (peer === undefined) throw new Refused({ kind: 'RegionNotFound', regionId })
     return peer
@@ -145,7 +145,7 @@ export class StoreCalls {
   }
 
   /** Sends a request, retrying while the store is briefly unable to serve it. @throws Refused */
-  async ask<N extends RpcName>(name: N, request: Requests[N], caller: Caller): Promise<Responses[N]> {
+  async send<N extends RpcName>(name: N, request: Requests[N], caller: Caller): Promise<Responses[N]> {
     const rpc = rpcOf(caller)
     const busyUntilMs = this.#nowMs + busyMsMax
     for (;;) {
@@ -216,10 +216,10 @@ export class StoreCalls {
 const overloadBackoffMs = 1_000
 
 /** Reserves memory for a response that has grown to `bytes` in `pairs`. @throws Refused */
-export function checkAnswerBytes(bytes: number, { claim }: Caller, pairs = 0): void {
+export function checkResponseBytes(bytes: number, { claim }: Caller, pairs = 0): void {
   const actual = bytes + pairs * pairOverheadBytes
-  if (actual > answerBytesMax)
-    throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual, max: answerBytesMax })
+  if (actual > responseBytesMax)
+    throw new Refused({ kind: 'LimitExceeded', limit: 'answerBytesMax', actual, max: responseBytesMax })
   if (claim?.reach(bytes) === false) {
     throw new Refused({ kind: 'ServerIsBusy', reason: 'responses are not being read', backoffMs: overloadBackoffMs })
   }
@@ -239,7 +239,7 @@ export const inText = (reason: string): { readonly error: string } => ({ error: 
 export const inRegionError = (reason: string): WithRegionError => ({ regionError: finalOut(reason) })
 
 /** Wraps a command so that a refusal becomes part of its response. An undetermined outcome fails the call instead. */
-export function answered<Request, Response, Refusal>(
+export function withRefusals<Request, Response, Refusal>(
   refuse: (reason: string) => Refusal,
   run: (request: Request, caller: Caller) => Promise<Response>,
 ): (request: Request, caller: Caller) => Promise<Response | Refusal | WithRegionError> {

@@ -2,7 +2,7 @@ import { compareBytes, emptyBytes } from '../../common/bytes.js'
 import { extend } from '../../common/extend.js'
 import { encodeBytes } from '../../common/memcomparable.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
-import { bareCommands } from '../keys/v1-calls.js'
+import { v1Commands } from '../keys/v1-calls.js'
 import { addBackupService } from '../backup/backup-service.js'
 import type { BackupServiceOptions } from '../backup/backup-service.js'
 import { batchBytesMax, batchCommands } from './batch-commands.js'
@@ -26,7 +26,7 @@ import { regionOut } from '../regions.js'
 import { checkedCommands } from './request-checks.js'
 import { RunningRequests } from './running-requests.js'
 import { splitInParts } from './split-region.js'
-import { answered, inRegionError, StoreCalls } from './store-calls.js'
+import { withRefusals, inRegionError, StoreCalls } from './store-calls.js'
 import type { StoreCallsOptions, WithRegionError } from './store-calls.js'
 import { boundOf } from '../keys/txn-keys.js'
 import { readCommands } from './txn-reading.js'
@@ -50,7 +50,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const calls = new StoreCalls(options)
   const whole = storeCommands(calls, options)
   const all = withDetails({ ...whole, ...withLargeBatches(whole) }, calls)
-  const mapped = options.bareKeys === undefined ? all : bareCommands(all, options.bareKeys)
+  const mapped = options.v1Keys === undefined ? all : v1Commands(all, options.v1Keys)
   const running = new RunningRequests(requestBytesMax)
   const commands = bounded(checkedCommands(mapped, calls), running)
   const fastPath = new FastPath(options, calls, running)
@@ -131,7 +131,7 @@ const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls
   ...lockWaitCommands(calls),
   ...mvccCommands(calls),
   ...unsupportedCommands,
-  SplitRegion: answered(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
+  SplitRegion: withRefusals(inRegionError, async ({ context, splitKey, splitKeys }, caller) => {
     const keys = (splitKey.length > 0 ? [splitKey] : splitKeys).map(encodeBytes).sort(compareBytes)
     if (keys.length === 0) refuse('there is no key to split at: set split_keys')
     const regions = (await splitInParts(calls, calls.contextOf(context), keys, caller)).map(regionOut)
@@ -149,7 +149,7 @@ const storeCommands = (calls: StoreCalls, options: StoreGrpcOptions): UnaryCalls
   GetStoreSafeTS: async ({ keyRange }, caller) => {
     const [start, end] = [boundOf(keyRange?.startKey ?? emptyBytes), boundOf(keyRange?.endKey ?? emptyBytes)]
     try {
-      return await calls.ask('GetSafeTs', { start, end }, caller)
+      return await calls.send('GetSafeTs', { start, end }, caller)
     } catch (error) {
       if (error instanceof Refused) return { safeTs: 0n }
       throw error

@@ -14,7 +14,7 @@ import { keyErrorOut, lockOut } from './key-errors.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { checkTimestamp } from './region-errors.js'
 import { knownValue } from './request-checks.js'
-import { answered, checkAnswerBytes, inKeyError, inRegionError } from './store-calls.js'
+import { withRefusals, checkResponseBytes, inKeyError, inRegionError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { boundOf, checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 
@@ -44,7 +44,7 @@ const keyOf = (error: KeyError): Uint8Array =>
  * key as absent. So all pages are read here before responding.
  */
 export const readCommands = (calls: StoreCalls): Reads => ({
-  KvGet: answered(inKeyError, async ({ context, key, version, needCommitTs }, caller) => {
+  KvGet: withRefusals(inKeyError, async ({ context, key, version, needCommitTs }, caller) => {
     checkTxnKeys(context, [key])
     const request = { context: calls.contextOf(context), at: readAt(context, version, needCommitTs), keys: [key] }
     const {
@@ -52,20 +52,20 @@ export const readCommands = (calls: StoreCalls): Reads => ({
       commitTs,
       errors: [error],
       statistics,
-    } = await calls.ask('KvGet', request, caller)
+    } = await calls.send('KvGet', request, caller)
     if (error !== undefined) return { error: keyErrorOut(error) }
-    checkAnswerBytes(rows.bytes.length, caller)
+    checkResponseBytes(rows.bytes.length, caller)
     const [row] = rows.unpack()
     const execDetailsV2 = calls.execDetails(caller, statistics)
     return row === undefined
       ? { notFound: true, execDetailsV2 }
       : { value: row.value, commitTs: commitTs[0], execDetailsV2 }
   }),
-  KvBatchGet: answered(inPairs, (request, caller) => batchGet(calls, request, caller)),
-  KvScan: answered(inPairs, (request, caller) => scan(calls, request, caller)),
-  KvScanLock: answered(inKeyError, (request, caller) => scanLock(calls, request, caller)),
-  KvBufferBatchGet: answered(inKeyError, (request, caller) => bufferGet(calls, request, caller)),
-  ReadIndex: answered(inRegionError, (request, caller) => readIndex(calls, request, caller)),
+  KvBatchGet: withRefusals(inPairs, (request, caller) => batchGet(calls, request, caller)),
+  KvScan: withRefusals(inPairs, (request, caller) => scan(calls, request, caller)),
+  KvScanLock: withRefusals(inKeyError, (request, caller) => scanLock(calls, request, caller)),
+  KvBufferBatchGet: withRefusals(inKeyError, (request, caller) => bufferGet(calls, request, caller)),
+  ReadIndex: withRefusals(inRegionError, (request, caller) => readIndex(calls, request, caller)),
 })
 
 /** The most ranges in a ReadIndex request. All are checked against the in-memory locks in one event-loop iteration. */
@@ -87,7 +87,7 @@ async function readIndex(
   }))
   // Add a read without keys, so that the timestamp raises max_ts even if the request has no ranges.
   const reads = startTs === 0n ? [] : [{ at, keys: [], isRange: false }, ...inRanges]
-  const { index, blocked } = await calls.ask(
+  const { index, blocked } = await calls.send(
     'KvReadIndex',
     { context: { ...calls.contextOf(context), extras: undefined }, reads },
     caller,
@@ -100,19 +100,19 @@ async function readIndex(
 
 async function bufferGet(
   calls: StoreCalls,
-  { context: asked, keys, version }: kvrpcpb.BufferBatchGetRequest,
+  { context: clientContext, keys, version }: kvrpcpb.BufferBatchGetRequest,
   caller: Caller,
 ): Promise<Sent<kvrpcpb.BufferBatchGetResponse>> {
-  checkTxnKeys(asked, keys)
-  const context = calls.contextOf(asked)
+  checkTxnKeys(clientContext, keys)
+  const context = calls.contextOf(clientContext)
   const pairs: Pair[] = []
   let bytes = 0
   for (let from = 0; from < keys.length; ) {
     calls.checkTime(context, caller)
     const some = keys.slice(from, from + limits.batchKeysMax)
-    const { rows, keysRead } = await calls.ask('KvBufferGet', { context, keys: some, startTs: version as Ts }, caller)
+    const { rows, keysRead } = await calls.send('KvBufferGet', { context, keys: some, startTs: version as Ts }, caller)
     pairs.push(...rows.unpack())
-    checkAnswerBytes((bytes += rows.bytes.length), caller, pairs.length)
+    checkResponseBytes((bytes += rows.bytes.length), caller, pairs.length)
     from += Math.max(1, keysRead)
   }
   return { pairs }
@@ -141,7 +141,7 @@ async function batchGet(
   for (let from = 0; from < request.keys.length; ) {
     calls.checkTime(context, caller)
     const keys = request.keys.slice(from, from + limits.batchKeysMax)
-    const { rows, commitTs, errors, keysRead, statistics } = await calls.ask('KvGet', { context, at, keys }, caller)
+    const { rows, commitTs, errors, keysRead, statistics } = await calls.send('KvGet', { context, at, keys }, caller)
     read.processedVersions += statistics.processedVersions
     read.processedVersionsSize += statistics.processedVersionsSize
     read.totalVersions += statistics.totalVersions
@@ -154,7 +154,7 @@ async function batchGet(
     }
     // An error that belongs to none of the keys that were read has stopped the read.
     if (error < errors.length) return failed(keyErrorOut(errors[error]!))
-    checkAnswerBytes((bytes += rows.bytes.length + errorBytes(errors)), caller, pairs.length)
+    checkResponseBytes((bytes += rows.bytes.length + errorBytes(errors)), caller, pairs.length)
     from += Math.max(1, keysRead)
   }
   return { pairs, execDetailsV2: calls.execDetails(caller, read) }
@@ -183,7 +183,7 @@ async function scan(
     calls.checkTime(context, caller)
     const rowsMax = Math.min((limit - pairs.length) * step, limits.scanRowsMax)
     const page = { context, at, start, end, isReverse, rowsMax, keysOnly, sampleStep: 0 }
-    const { rows, errors, resume } = await calls.ask('KvScan', page, caller)
+    const { rows, errors, resume } = await calls.send('KvScan', page, caller)
     const [error] = errors
     if (error !== undefined && error.kind !== 'Locked') return failed(keyErrorOut(error))
     if (error !== undefined && resume !== undefined && isAhead(encodeBytes(error.lock.key), resume, isReverse)) {
@@ -196,7 +196,7 @@ async function scan(
     seen += rows.length
     pairs.push(...merged(taken, errors, isReverse).slice(0, limit - pairs.length))
     for (const { key, value } of taken) bytes += key.length + value.length + rowHeaderBytes
-    checkAnswerBytes((bytes += errorBytes(errors)), caller, pairs.length)
+    checkResponseBytes((bytes += errorBytes(errors)), caller, pairs.length)
     if (resume === undefined) break
     if (isReverse) end = resume
     else start = resume
@@ -234,7 +234,7 @@ async function scanLock(
   let bytes = 0
   while (start !== undefined && locks.length < locksMax) {
     calls.checkTime(context, caller)
-    const page: Responses['KvScanLock'] = await calls.ask(
+    const page: Responses['KvScanLock'] = await calls.send(
       'KvScanLock',
       {
         context,
@@ -249,7 +249,7 @@ async function scanLock(
     if (error !== undefined) return { error: keyErrorOut(error) }
     locks.push(...page.locks.map(lockOut))
     for (const lock of page.locks) bytes += lockBytes(lock)
-    checkAnswerBytes(bytes, caller, locks.length)
+    checkResponseBytes(bytes, caller, locks.length)
     start = page.resume
   }
   return { locks }

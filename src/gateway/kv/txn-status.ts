@@ -6,7 +6,7 @@ import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { keyErrorOut, lockOut } from './key-errors.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
-import { answered, inKeyError } from './store-calls.js'
+import { withRefusals, inKeyError } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, inBatches, readTsOf } from '../keys/txn-keys.js'
 
@@ -17,14 +17,14 @@ type Status = Pick<
 
 /** The commands that extend a transaction's TTL, check its status and resolve its locks. */
 export const statusCommands = (calls: StoreCalls): Status => ({
-  KvTxnHeartBeat: answered(
+  KvTxnHeartBeat: withRefusals(
     inKeyError,
     async ({ context, primaryLock, startVersion, adviseLockTtl, minCommitTs }, caller) => {
       checkTxnKeys(context, [primaryLock])
       const {
         errors: [error],
         lockTtl,
-      } = await calls.ask(
+      } = await calls.send(
         'KvTxnHeartBeat',
         {
           context: calls.contextOf(context),
@@ -38,18 +38,18 @@ export const statusCommands = (calls: StoreCalls): Status => ({
       return error === undefined ? { lockTtl } : { error: keyErrorOut(error) }
     },
   ),
-  KvCheckTxnStatus: answered(inKeyError, (request, caller) => checkTxnStatus(calls, request, caller)),
-  KvCheckSecondaryLocks: answered(inKeyError, async ({ context, keys, startVersion }, caller) => {
+  KvCheckTxnStatus: withRefusals(inKeyError, (request, caller) => checkTxnStatus(calls, request, caller)),
+  KvCheckSecondaryLocks: withRefusals(inKeyError, async ({ context, keys, startVersion }, caller) => {
     checkTxnKeys(context, keys)
     const request = { context: calls.contextOf(context), keys, startTs: startVersion as Ts }
     const {
       errors: [error],
       locks,
       commitTs,
-    } = await calls.ask('KvCheckSecondaryLocks', request, caller)
+    } = await calls.send('KvCheckSecondaryLocks', request, caller)
     return error === undefined ? { locks: locks.map(lockOut), commitTs } : { error: keyErrorOut(error) }
   }),
-  KvResolveLock: answered(inKeyError, async ({ context, startVersion, commitVersion, txnInfos, keys }, caller) => {
+  KvResolveLock: withRefusals(inKeyError, async ({ context, startVersion, commitVersion, txnInfos, keys }, caller) => {
     checkTxnKeys(context, keys)
     if (keys.length > 0 && startVersion === 0n) refuse('a ResolveLock with keys needs a start_version')
     // As in TiKV, txn_infos count only without a start_version.
@@ -58,7 +58,7 @@ export const statusCommands = (calls: StoreCalls): Status => ({
         ? [{ startTs: startVersion as Ts, commitTs: commitVersion as Ts }]
         : txnInfos.map(({ txn, status }) => ({ startTs: txn as Ts, commitTs: status as Ts }))
     const request = { context: calls.contextOf(context), fates }
-    const [error] = await inBatches(keys, some => calls.ask('KvResolveLock', { ...request, keys: some }, caller))
+    const [error] = await inBatches(keys, some => calls.send('KvResolveLock', { ...request, keys: some }, caller))
     return error === undefined ? {} : { error: keyErrorOut(error) }
   }),
   /** Does nothing: the request is a hint for transaction status caches, which karst's stores do not have. */
@@ -79,7 +79,7 @@ async function checkTxnStatus(
     commitTs,
     action,
     lock,
-  } = await calls.ask(
+  } = await calls.send(
     'KvCheckTxnStatus',
     {
       context: calls.contextOf(context),

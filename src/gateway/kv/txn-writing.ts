@@ -13,7 +13,7 @@ import { lockErrorsOut, waitTagOf } from './lock-waits.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { refuse } from './region-errors.js'
 import { knownValue } from './request-checks.js'
-import { answered, inKeyError, inKeyErrors } from './store-calls.js'
+import { withRefusals, inKeyError, inKeyErrors } from './store-calls.js'
 import type { StoreCalls } from './store-calls.js'
 import { checkTxnKeys, inBatches, inSizedBatches } from '../keys/txn-keys.js'
 
@@ -75,7 +75,7 @@ async function prewrite(
 ): Promise<Sent<kvrpcpb.PrewriteResponse>> {
   const { context, lockTtl, txnSize, tryOnePc, skipConstraintCheck } = request
   checkTxnKeys(context, [request.primaryLock, ...keysOf(request.mutations)])
-  const { errors, minCommitTs, onePcCommitTs } = await calls.ask(
+  const { errors, minCommitTs, onePcCommitTs } = await calls.send(
     'KvPrewrite',
     {
       context: calls.contextOf(context),
@@ -128,7 +128,7 @@ async function flush(
   const errors = await inSizedBatches(
     all,
     ({ key, value }) => key.length + primary.length + (value?.length ?? 0),
-    mutations => calls.ask('KvFlush', { ...rest, mutations }, caller),
+    mutations => calls.send('KvFlush', { ...rest, mutations }, caller),
   )
   return { errors: errors.map(keyErrorOut) }
 }
@@ -178,7 +178,7 @@ async function lock(
   if (errors.length > 0) {
     const isFailed = allowLockWithConflict && errors[0]?.kind === 'Locked'
     const codec =
-      calls.bareKeys !== undefined
+      calls.v1Keys !== undefined
         ? KeyCodec.v1
         : context?.apiVersion === APIVersion.V2
           ? anyKeyspace
@@ -205,9 +205,9 @@ async function lock(
 }
 
 export const writeCommands = (calls: StoreCalls): Writes => ({
-  KvPrewrite: answered(inKeyErrors, (request, caller) => prewrite(calls, request, caller)),
-  KvFlush: answered(inKeyErrors, (request, caller) => flush(calls, request, caller)),
-  KvCommit: answered(inKeyError, async ({ context, keys, startVersion, commitVersion }, caller) => {
+  KvPrewrite: withRefusals(inKeyErrors, (request, caller) => prewrite(calls, request, caller)),
+  KvFlush: withRefusals(inKeyErrors, (request, caller) => flush(calls, request, caller)),
+  KvCommit: withRefusals(inKeyError, async ({ context, keys, startVersion, commitVersion }, caller) => {
     checkTxnKeys(context, keys)
     const request = {
       context: calls.contextOf(context),
@@ -217,29 +217,31 @@ export const writeCommands = (calls: StoreCalls): Writes => ({
     }
     const {
       errors: [error],
-    } = await calls.ask('KvCommit', request, caller)
+    } = await calls.send('KvCommit', request, caller)
     return error === undefined ? { commitVersion } : { error: keyErrorOut(error) }
   }),
-  KvBatchRollback: answered(inKeyError, async ({ context, keys, startVersion }, caller) => {
+  KvBatchRollback: withRefusals(inKeyError, async ({ context, keys, startVersion }, caller) => {
     checkTxnKeys(context, keys)
     const request = { context: calls.contextOf(context), startTs: startVersion as Ts }
-    const [error] = await inBatches(keys, some => calls.ask('KvBatchRollback', { ...request, keys: some }, caller))
+    const [error] = await inBatches(keys, some => calls.send('KvBatchRollback', { ...request, keys: some }, caller))
     return error === undefined ? {} : { error: keyErrorOut(error) }
   }),
-  KvCleanup: answered(inKeyError, async ({ context, key, startVersion, currentTs }, caller) => {
+  KvCleanup: withRefusals(inKeyError, async ({ context, key, startVersion, currentTs }, caller) => {
     checkTxnKeys(context, [key])
     const request = { context: calls.contextOf(context), key, startTs: startVersion as Ts, currentTs: currentTs as Ts }
     const {
       errors: [error],
-    } = await calls.ask('KvCleanup', request, caller)
+    } = await calls.send('KvCleanup', request, caller)
     if (error?.kind === 'Committed') return { commitVersion: error.commitTs }
     return error === undefined ? {} : { error: keyErrorOut(error) }
   }),
-  KvPessimisticLock: answered(inKeyErrors, (request, caller) => lock(calls, request, caller)),
-  KVPessimisticRollback: answered(inKeyErrors, async ({ context, keys, startVersion, forUpdateTs }, caller) => {
+  KvPessimisticLock: withRefusals(inKeyErrors, (request, caller) => lock(calls, request, caller)),
+  KVPessimisticRollback: withRefusals(inKeyErrors, async ({ context, keys, startVersion, forUpdateTs }, caller) => {
     checkTxnKeys(context, keys)
     const request = { context: calls.contextOf(context), startTs: startVersion as Ts, forUpdateTs: forUpdateTs as Ts }
-    const errors = await inBatches(keys, some => calls.ask('KvPessimisticRollback', { ...request, keys: some }, caller))
+    const errors = await inBatches(keys, some =>
+      calls.send('KvPessimisticRollback', { ...request, keys: some }, caller),
+    )
     return { errors: errors.map(keyErrorOut) }
   }),
 })

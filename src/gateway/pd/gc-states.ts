@@ -136,12 +136,16 @@ export function gcStateCalls(
   pd: PdClient,
   savedSafePoint: () => Promise<bigint>,
 ): Pick<UnaryCalls<PDService>, GcStateCalls> {
-  const call = <Asked extends Request, Response>(
-    run: (request: Asked, identity: Identity | undefined) => Promise<Response>,
+  const call = <CallRequest extends Request, Response>(
+    run: (request: CallRequest, identity: Identity | undefined) => Promise<Response>,
   ) =>
     pdCall(
       pd,
-      async (request: Asked, header, caller): Promise<{ readonly header: Header } & (Partial<Response> | object)> => {
+      async (
+        request: CallRequest,
+        header,
+        caller,
+      ): Promise<{ readonly header: Header } & (Partial<Response> | object)> => {
         try {
           if (request.keyspaceScope?.keyspaceIdentity.length)
             throw new Refusal('keyspace_identity (API V3) is not supported')

@@ -4,7 +4,7 @@ import { regionId } from '../../common/ids.js'
 import type { RegionId } from '../../common/ids.js'
 import { holderOf, isLimited } from '../../common/quota.js'
 import type { PdClient } from '../../pd/api.js'
-import type { BareKeys } from '../keys/v1-keys.js'
+import type { V1Keys } from '../keys/v1-keys.js'
 import { OperatorStatus } from '../generated/pdpb.js'
 import type { PDService } from '../generated/pdpb.js'
 import { CallError, Status } from '../grpc/call.js'
@@ -31,11 +31,7 @@ const isId = (id: bigint): boolean => id <= BigInt(Number.MAX_SAFE_INTEGER)
 const regionIdsMax = 4_096
 
 /** The ids of known regions that lie outside the port's key view. */
-async function hiddenIds(
-  pd: PdClient,
-  keys: BareKeys | undefined,
-  ids: readonly bigint[],
-): Promise<ReadonlySet<bigint>> {
+async function hiddenIds(pd: PdClient, keys: V1Keys | undefined, ids: readonly bigint[]): Promise<ReadonlySet<bigint>> {
   if (keys === undefined) return new Set()
   const routes = await lookUpAll(ids.filter(isId), id => pd.getRegionById(regionId(Number(id))))
   return new Set(
@@ -80,7 +76,7 @@ export async function scatterRegions(
 export const scatterCalls = (
   env: Env,
   pd: PdClient,
-  keysOf: () => Promise<BareKeys | undefined>,
+  keysOf: () => Promise<V1Keys | undefined>,
 ): Pick<UnaryCalls<PDService>, 'ScatterRegion' | 'GetOperator'> => ({
   ScatterRegion: pdCall(pd, async ({ regionId: id, regionsId, group }, header, caller) => {
     const ids = regionsId.length > 0 ? regionsId : [id]

@@ -7,9 +7,9 @@ import type { KeyspaceService } from '../generated/keyspacepb.js'
 import { ServiceMode } from '../generated/pdpb.js'
 import type * as pdpb from '../generated/pdpb.js'
 import type { PDService } from '../generated/pdpb.js'
-import { barePdCalls } from '../keys/v1-calls.js'
-import type { BareKeys } from '../keys/v1-keys.js'
-import { bareKeysOf, useV2Advice, viewOf } from '../keys/key-view.js'
+import { v1PdCalls } from '../keys/v1-calls.js'
+import type { V1Keys } from '../keys/v1-keys.js'
+import { v1KeysOf, useV2Advice, viewOf } from '../keys/key-view.js'
 import type { Port } from '../keys/key-view.js'
 import { EtcdAccess } from '../etcd/etcd-access.js'
 import { addEtcdServices } from '../etcd/etcd-services.js'
@@ -73,7 +73,7 @@ export function pdServices(options: PdGrpcOptions): { readonly server: GrpcServe
       ...safePointCalls(pd),
       ...externalTsCalls(pd, kept),
       ...scatterCalls(env, pd, () => api.keys()),
-      ...barePdCalls(regionCalls(options, port), () => api.keys()),
+      ...v1PdCalls(regionCalls(options, port), () => api.keys()),
       ...gcStateCalls(pd, () => readSavedSafePoint(access, etcdOptions)),
       ...globalConfigCalls(access),
     },
@@ -136,7 +136,7 @@ const regionCalls = (options: PdGrpcOptions, port: Port): ReturnType<typeof regi
 class PortKeys {
   readonly #pd: PdClient
   readonly #port: Port
-  #final: { readonly keys: BareKeys | undefined } | undefined
+  #final: { readonly keys: V1Keys | undefined } | undefined
 
   constructor(pd: PdClient, port: Port) {
     this.#pd = pd
@@ -144,12 +144,12 @@ class PortKeys {
   }
 
   /** The key translation of this port; undefined for the V2 view. */
-  async keys(): Promise<BareKeys | undefined> {
+  async keys(): Promise<V1Keys | undefined> {
     if (this.#final !== undefined) return this.#final.keys
     const stores = await this.#pd.getStores()
     // A cluster without stores has no regions, so there is nothing to translate yet.
     if (stores.length === 0) return undefined
-    this.#final = { keys: bareKeysOf(viewOf(this.#port, stores)) }
+    this.#final = { keys: v1KeysOf(viewOf(this.#port, stores)) }
     return this.#final.keys
   }
 }

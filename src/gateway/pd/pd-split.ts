@@ -27,13 +27,13 @@ const splitKeysMax = 1_024
  * Sends splits to the leaders, and retries while those move. Keys are engine keys, in any order.
  * @returns the regions that start at the keys, as far as it got in time or until a store refused a key
  */
-export async function splitRegions(place: SplitPlace, asked: readonly Uint8Array[]): Promise<Split> {
+export async function splitRegions(place: SplitPlace, splitKeys: readonly Uint8Array[]): Promise<Split> {
   const {
     env,
     client: { pd },
   } = place
   const untilMs = env.clock.monotonicMs() + waitMsMax
-  const keys = [...asked].sort(compareBytes).filter((key, at, all) => at === 0 || !equalBytes(key, all[at - 1]!))
+  const keys = [...splitKeys].sort(compareBytes).filter((key, at, all) => at === 0 || !equalBytes(key, all[at - 1]!))
   /** The regions that start at the keys handled so far, in key order. */
   const regionsId: bigint[] = []
   const take = (regions: readonly Region[]): void => {
@@ -81,12 +81,12 @@ async function splitAt(
   if (leader === undefined || store === undefined || timeoutMs <= 0) return []
   const { regionId, epoch } = region
   const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: Math.ceil(timeoutMs) }
-  const answer = await channel(store.address).call(
+  const outcome = await channel(store.address).call(
     'SplitRegion',
     { context, keys },
     { timeoutMs: Math.ceil(timeoutMs) },
   )
-  if (!answer.answered) return []
-  const { result } = answer
+  if (!outcome.answered) return []
+  const { result } = outcome
   return result.ok ? result.value.regions : result.error.kind === 'InvalidArgument' ? result.error.reason : []
 }

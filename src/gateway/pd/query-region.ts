@@ -4,7 +4,7 @@ import type { RegionId } from '../../common/ids.js'
 import { regionContains } from '../../common/region.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionRoute } from '../../wire/messages.js'
-import type { BareKeys } from '../keys/v1-keys.js'
+import type { V1Keys } from '../keys/v1-keys.js'
 import type * as pdpb from '../generated/pdpb.js'
 import { CallError, Status } from '../grpc/call.js'
 import type { BidiStream } from '../grpc/call.js'
@@ -43,7 +43,7 @@ async function byKeys(pd: PdClient, keys: readonly Uint8Array[]): Promise<readon
 
 async function query(
   pd: PdClient,
-  view: BareKeys | undefined,
+  view: V1Keys | undefined,
   request: pdpb.QueryRegionRequest,
 ): Promise<Sent<pdpb.QueryRegionResponse>> {
   const count = request.keys.length + request.prevKeys.length + request.ids.length
@@ -90,7 +90,7 @@ type Stream = BidiStream<pdpb.QueryRegionRequest, pdpb.QueryRegionResponse>
 
 /** Serves a QueryRegion stream. @param viewOf  resolves to the port's key translation, or to undefined for API V2 */
 export const queryRegionStream =
-  (pd: PdClient, viewOf: () => Promise<BareKeys | undefined>) =>
+  (pd: PdClient, viewOf: () => Promise<V1Keys | undefined>) =>
   async (stream: Stream): Promise<void> => {
     try {
       for await (const request of stream) {

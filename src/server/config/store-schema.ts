@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import type { CoprocessorSettings } from '../../coprocessor/api.js'
-import type { BareApi } from '../../gateway/keys/v1-keys.js'
+import type { V1Api } from '../../gateway/keys/v1-keys.js'
 import type { KeyView } from '../../gateway/keys/key-view.js'
 import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
@@ -557,7 +557,7 @@ export interface StoreSettings {
   /** The id of the `karst node` that the store belongs to; '' for none. */
   readonly nodeId: string
   /** The API V1 mode; undefined for API V2. */
-  readonly bareApi: BareApi | undefined
+  readonly bareApi: V1Api | undefined
   readonly pdAddresses: readonly string[]
   readonly registerAfter: number
   readonly serveAfter: number

@@ -7,7 +7,7 @@ import type { Exports } from '../../gateway/backup/api.js'
 import type { ExternalStorages } from '../../gateway/backup/storage.js'
 import { around, hiding } from '../../gateway/keys/hidden-keys.js'
 import type { Staging } from '../../gateway/import/staging.js'
-import { addressOn, bareKeysOf, recordedView, viewOf } from '../../gateway/keys/key-view.js'
+import { addressOn, v1KeysOf, recordedView, viewOf } from '../../gateway/keys/key-view.js'
 import type { KeyView, Port } from '../../gateway/keys/key-view.js'
 import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
 import { apiLabel, grpcAddressLabel, standardAddressLabel, standardApiLabel } from '../../gateway/store-labels.js'
@@ -154,8 +154,8 @@ export class StoreGrpc {
     const server = this.#opened.keep(
       new LazyGrpc(env, async () => {
         const { storeServices } = await import('../../gateway/kv/store-services.js')
-        const bareKeys = bareKeysOf(this.view(port))
-        const hidden = bareKeys === undefined ? bareKeysOf(this.view('standard')) : undefined
+        const v1Keys = v1KeysOf(this.view(port))
+        const hidden = v1Keys === undefined ? v1KeysOf(this.view('standard')) : undefined
         // Hide the V1 view's keys only if the cluster has recorded a view. Clients of an earlier release may have data in that keyspace.
         const isHiding = (): boolean => this.recordedView !== undefined
         const destroyRange: StoreGrpcOptions['destroyRange'] = async (from, to) => {
@@ -185,7 +185,7 @@ export class StoreGrpc {
             clusterId,
             destroyRange,
             storeAddresses,
-            bareKeys,
+            v1Keys,
             ...(tls && {
               tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem },
             }),

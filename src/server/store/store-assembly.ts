@@ -212,7 +212,7 @@ export class StoreAssembly {
       store,
       env: serviceEnv,
       storeId: identity.storeId,
-      askTimestamp: done => {
+      requestTimestamp: done => {
         this.adapter!.timestamp(logging(env, done))
       },
       findDetector: done => {

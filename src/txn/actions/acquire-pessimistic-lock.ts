@@ -126,7 +126,7 @@ function lockFree(
       }),
     )
   }
-  return answer(request, view, put, conflict?.commitTs)
+  return lockedKeyOf(request, view, put, conflict?.commitTs)
 }
 
 /** Handles a key that the transaction has already locked: a retry after a lost response, or a later statement. */
@@ -159,13 +159,13 @@ function lockAgain(
       minCommitTs: laterTs(lock.minCommitTs, request.minCommitTs),
     })
   }
-  return answer(request, view, put, conflictTs)
+  return lockedKeyOf(request, view, put, conflictTs)
 }
 
 const readAgain = (request: AcquirePessimisticLockRequest, view: KeyView, conflict: Version): KeyError =>
   writeConflict(request, view, conflict, 'PessimisticRetry')
 
-function answer(
+function lockedKeyOf(
   request: AcquirePessimisticLockRequest,
   view: KeyView,
   put: Version | undefined,

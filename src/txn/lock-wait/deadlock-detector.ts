@@ -22,7 +22,7 @@ export class DeadlockDetector implements RegionObserver {
   #graph = new WaitGraph()
   #firstRegion: RegionId | undefined
   /** The stores that have sent a full report, with the time of their last report. */
-  readonly #heardAtMs = new Map<StoreId, number>()
+  readonly #reportedAtMs = new Map<StoreId, number>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -47,7 +47,7 @@ export class DeadlockDetector implements RegionObserver {
   #begin(firstRegion: RegionId | undefined): void {
     this.#firstRegion = firstRegion
     this.#graph = new WaitGraph()
-    this.#heardAtMs.clear()
+    this.#reportedAtMs.clear()
   }
 
   report(
@@ -58,8 +58,8 @@ export class DeadlockDetector implements RegionObserver {
       return err({ kind: 'NotLeader', regionId, leader: undefined })
     this.#forgetSilent()
     if (isAll) this.#graph.forget(storeId)
-    else if (!this.#heardAtMs.has(storeId)) return err({ kind: 'StaleCommand' })
-    this.#heardAtMs.set(storeId, this.#clock.monotonicMs())
+    else if (!this.#reportedAtMs.has(storeId)) return err({ kind: 'StaleCommand' })
+    this.#reportedAtMs.set(storeId, this.#clock.monotonicMs())
     for (const wait of ended) this.#graph.remove(wait, storeId)
     const deadlocks: Responses['ReportWaits']['deadlocks'][number][] = []
     for (let at = 0; at < began.length && this.#graph.size < waitsMax; at++) {
@@ -71,9 +71,9 @@ export class DeadlockDetector implements RegionObserver {
 
   #forgetSilent(): void {
     const sinceMs = this.#clock.monotonicMs() - silentMsMax
-    for (const [storeId, heardAtMs] of this.#heardAtMs) {
-      if (heardAtMs >= sinceMs) continue
-      this.#heardAtMs.delete(storeId)
+    for (const [storeId, reportedAtMs] of this.#reportedAtMs) {
+      if (reportedAtMs >= sinceMs) continue
+      this.#reportedAtMs.delete(storeId)
       this.#graph.forget(storeId)
     }
   }

@@ -60,7 +60,7 @@ export class LockRequests {
     }
     const names = request.keys.map(({ key }) => nameOf(request.startTs, key))
     for (const name of names) this.#open.set(name, (this.#open.get(name) ?? new Set<Open>()).add(open))
-    const answer: Done = result => {
+    const respond: Done = result => {
       for (const name of names) {
         const others = this.#open.get(name)
         if (others?.delete(open) === true && others.size === 0) this.#open.delete(name)
@@ -71,7 +71,7 @@ export class LockRequests {
       const wokenFor = waitedFor?.key
       acquire(result => {
         const [error] = result.ok && !result.value.ok ? result.value.error : []
-        const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(open, error, attempt, answer)
+        const isWaiting = error?.kind === 'Locked' && request.waitMs > 0 && this.#wait(open, error, attempt, respond)
         // If this request was woken for a key and did not take it, wake the next waiter.
         const isTaken = result.ok && result.value.ok
         const isSame = error?.kind === 'Locked' && wokenFor !== undefined && equalBytes(error.lock.key, wokenFor)
@@ -79,7 +79,7 @@ export class LockRequests {
           this.#env.defer(() => {
             this.#waits.next(wokenFor)
           })
-        if (!isWaiting) answer(result)
+        if (!isWaiting) respond(result)
       }, waitedFor)
     }
     attempt(undefined)
@@ -142,7 +142,7 @@ export class LockRequests {
   }
 
   /** Makes a request wait for a lock. @returns true if this method takes care of the response, now or later */
-  #wait(open: Open, error: Locked, attempt: (waitedFor: LockInfo) => void, answer: Done): boolean {
+  #wait(open: Open, error: Locked, attempt: (waitedFor: LockInfo) => void, respond: Done): boolean {
     const {
       request: { startTs, context },
       untilMs,
@@ -150,7 +150,7 @@ export class LockRequests {
     const { lock } = error
     if (this.#env.clock.monotonicMs() >= untilMs) return false
     if (this.#waits.count >= waitersMax) {
-      answer(overloaded)
+      respond(overloaded)
       return true
     }
     // The tag is copied, because it is a view of the request's input buffer, and the deadlock detector keeps it.
@@ -159,7 +159,7 @@ export class LockRequests {
     const report: Report = {
       wait,
       onDeadlock: waitChain => {
-        if (this.#waits.cancel(waiter)) answer(ok(err([{ kind: 'Deadlock', startTs, lock, waitChain }])))
+        if (this.#waits.cancel(waiter)) respond(ok(err([{ kind: 'Deadlock', startTs, lock, waitChain }])))
       },
     }
     const waiter: Waiter = {
@@ -170,7 +170,7 @@ export class LockRequests {
       untilMs,
       resume: why => {
         this.#reports.end(report)
-        if (why === 'late') answer(ok(err([error])))
+        if (why === 'late') respond(ok(err([error])))
         else attempt(lock)
       },
     }

@@ -22,7 +22,7 @@ interface Place {
 }
 
 /** A waiter retries after this time, in case a lock was released without a notification. */
-const lookAgainMs = 1_000
+const recheckMs = 1_000
 /**
  * After a release, the deadlock detector still has the remaining waiters down as waiting for the old holder. They retry once the lock has
  * stayed with a new one for this long. The part for each waiter bounds the rate of retries on a crowded key.
@@ -71,8 +71,8 @@ export class LockWaits {
   add(waiter: Waiter): void {
     const nowMs = this.#env.clock.monotonicMs()
     const leftMs = waiter.untilMs - nowMs
-    const timer = this.#env.setTimer(Math.min(leftMs, lookAgainMs), () => {
-      this.#resume(waiter, leftMs <= lookAgainMs ? 'late' : 'released')
+    const timer = this.#env.setTimer(Math.min(leftMs, recheckMs), () => {
+      this.#resume(waiter, leftMs <= recheckMs ? 'late' : 'released')
     })
     this.#count++
     const place: Place = { timer, sinceMs: this.#takeEnded(waiter, nowMs) ?? nowMs }

@@ -27,16 +27,16 @@ export interface Report {
 
 type Say = (
   request: Omit<Requests['ReportWaits'], 'regionId'>,
-  done: (answer: Responses['ReportWaits'] | undefined) => void,
+  done: (response: Responses['ReportWaits'] | undefined) => void,
 ) => void
 
 /** The store id for reports to the local detector. No real store has it. */
 const ourselves = storeId(0)
 /** The report interval while any request waits. The detector keeps the waits for several intervals, and a new one is noticed quickly. */
 const reportIntervalMs = 200
-const lookAgainMs = 50
+const retryMs = 50
 /** A detector that does not respond within this time may be down, and about to be replaced. */
-const answerMsMax = 250
+const responseMsMax = 250
 const waitsPerReport = 4_096
 
 /**
@@ -96,8 +96,8 @@ export class WaitReports {
     this.#env.defer(this.#report)
   }
 
-  #lookAgain(): void {
-    this.#env.setTimer(lookAgainMs, this.#report)
+  #retryLater(): void {
+    this.#env.setTimer(retryMs, this.#report)
   }
 
   readonly #report = (): void => {
@@ -109,7 +109,7 @@ export class WaitReports {
       this.#sendReport(this.#say)
     } else {
       this.#find(found => {
-        if (found === undefined) return this.#lookAgain()
+        if (found === undefined) return this.#retryLater()
         this.#say = sayTo(found)
         this.#report()
       })
@@ -117,8 +117,8 @@ export class WaitReports {
   }
 
   readonly #sayHere: Say = (request, done) => {
-    const answer = this.#own.report({ ...request, regionId: this.#own.firstRegion! }, ourselves)
-    done(answer.ok ? answer.value : undefined)
+    const response = this.#own.report({ ...request, regionId: this.#own.firstRegion! }, ourselves)
+    done(response.ok ? response.value : undefined)
   }
 
   #sendReport(say: Say): void {
@@ -128,13 +128,13 @@ export class WaitReports {
     const [isAll, ended] = [this.#isAll, this.#ended.splice(0, waitsPerReport)]
     this.#isAll = false
     for (const report of reports) this.#known.add(report)
-    say({ isAll, began: reports.map(({ wait }) => wait), ended }, answer => {
-      if (answer === undefined) {
+    say({ isAll, began: reports.map(({ wait }) => wait), ended }, response => {
+      if (response === undefined) {
         this.#say = this.#lastDetector = undefined
-        return this.#lookAgain()
+        return this.#retryLater()
       }
       this.#isBusy = false
-      for (const { at, chain } of answer.deadlocks) this.#refuse(reports[at], chain)
+      for (const { at, chain } of response.deadlocks) this.#refuse(reports[at], chain)
       if (this.#began.length + this.#ended.length > 0) this.#soon()
       else
         this.#timer = this.#env.setTimer(reportIntervalMs, () => {
@@ -154,7 +154,7 @@ export class WaitReports {
 const sayTo =
   ({ regionId, channel }: { readonly regionId: RegionId; readonly channel: RpcChannel }): Say =>
   (request, done) => {
-    channel.send('ReportWaits', { ...request, regionId }, attemptOf(answerMsMax), result => {
+    channel.send('ReportWaits', { ...request, regionId }, attemptOf(responseMsMax), result => {
       done(result.answered && result.result.ok ? result.result.value : undefined)
     })
   }

@@ -25,7 +25,7 @@ export interface ReadEnds {
   readonly obtained?: ((ts: Ts | undefined) => void) | undefined
 }
 
-interface Asking {
+interface QueuedRead {
   readonly context: RequestContext
   readonly range: KeyRange
   readonly leader: PeerRef
@@ -34,7 +34,7 @@ interface Asking {
 }
 
 /** The timeout of a query to the leader. The client can retry on another replica or with the next leader. */
-const askMsMax = 1_000
+const requestMsMax = 1_000
 const readsPerQuestion = 1_024
 
 /**
@@ -46,7 +46,7 @@ export class LeaderQueries {
   readonly #env: Env
   readonly #store: RegionStore
   readonly #channelTo: ChannelTo
-  #asking: Asking[] = []
+  #queued: QueuedRead[] = []
 
   constructor(env: Env, store: RegionStore, channelTo: ChannelTo) {
     this.#env = env
@@ -55,19 +55,19 @@ export class LeaderQueries {
   }
 
   /** @returns false if this store is the leader, and the caller should serve an ordinary read */
-  ask(context: RequestContext, range: KeyRange, read: ReplicaRead, ends: ReadEnds): boolean {
+  query(context: RequestContext, range: KeyRange, read: ReplicaRead, ends: ReadEnds): boolean {
     const leader = this.#store.leaderOf(context, range)
     if (!leader.ok) ends.refused(leader)
     else if (leader.value === undefined) return false
     else if (ends.obtained !== undefined) this.#send([{ context, range, leader: leader.value, read, ends }])
-    else if (this.#asking.push({ context, range, leader: leader.value, read, ends }) === 1)
-      this.#env.defer(this.#askAll)
+    else if (this.#queued.push({ context, range, leader: leader.value, read, ends }) === 1)
+      this.#env.defer(this.#sendQueued)
     return true
   }
 
-  readonly #askAll = (): void => {
-    const questions = new Map<RegionId, Asking[]>()
-    for (const one of this.#asking) {
+  readonly #sendQueued = (): void => {
+    const questions = new Map<RegionId, QueuedRead[]>()
+    for (const one of this.#queued) {
       const { regionId } = one.context
       const together = questions.get(regionId)
       if (together !== undefined && together.length < readsPerQuestion) together.push(one)
@@ -76,12 +76,12 @@ export class LeaderQueries {
         questions.set(regionId, [one])
       }
     }
-    this.#asking = []
+    this.#queued = []
     for (const together of questions.values()) this.#send(together)
   }
 
   /** Sends one query. The reads passed the local checks in the same turn, so they have the same epoch and leader. */
-  #send(together: readonly Asking[]): void {
+  #send(together: readonly QueuedRead[]): void {
     const {
       context: { regionId, epoch },
       leader,
@@ -92,22 +92,22 @@ export class LeaderQueries {
     }
     const channel = this.#channelTo(leader.storeId)
     if (channel === undefined) return refuse(`the address of the leader's store ${leader.storeId} is unknown`)
-    const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: askMsMax }
+    const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: requestMsMax }
     const reads = together.map(({ read }) => read)
     const obtainsTs = obtained !== undefined
     channel.send(
       'KvReadIndex',
       { context, reads, obtainsTs },
-      { timeoutMs: askMsMax },
-      (answer: CallResult<'KvReadIndex'>) => {
-        if (!answer.answered) return refuse(`the leader on store ${leader.storeId} is not responding`)
-        if (!answer.result.ok) {
-          const { error } = answer.result
+      { timeoutMs: requestMsMax },
+      (outcome: CallResult<'KvReadIndex'>) => {
+        if (!outcome.answered) return refuse(`the leader on store ${leader.storeId} is not responding`)
+        if (!outcome.result.ok) {
+          const { error } = outcome.result
           for (const { ends } of together)
             ends.refused(isForClient(error) ? err(error) : notReady(regionId, `the leader sent ${error.kind}`))
           return
         }
-        const { index, blocked, readTs } = answer.result.value
+        const { index, blocked, readTs } = outcome.result.value
         obtained?.(readTs)
         if (obtained !== undefined && readTs === undefined) return
         const errors = new Map(blocked.map(one => [one.at, one.errors]))
@@ -120,7 +120,7 @@ export class LeaderQueries {
     )
   }
 
-  #read({ context, range, ends }: Asking, index: number): void {
+  #read({ context, range, ends }: QueuedRead, index: number): void {
     this.#store.readReplica(context, range, logIndex(index), viewed => {
       if (viewed.ok) ends.seen(viewed.value)
       else ends.refused(viewed)

@@ -24,7 +24,7 @@ const tooLarge: ServerError = {
   max: frameBytesMax,
 }
 
-type Answer = Uint8Array | undefined | ScanPage
+type FetchResult = Uint8Array | undefined | ScanPage
 const overloaded = {
   kind: 'ServerIsBusy',
   reason: 'too many reads are waiting for the disk',
@@ -38,7 +38,7 @@ type Fetched<T> = (result: Result<T, StorageError> | typeof overloaded, blocksRe
 class Cold {
   constructor(
     readonly question: string,
-    readonly fetch: (done: Fetched<Answer>) => PendingRead | undefined,
+    readonly fetch: (done: Fetched<FetchResult>) => PendingRead | undefined,
   ) {}
 }
 
@@ -49,7 +49,7 @@ class Cold {
 class HotRecords implements RecordSource {
   constructor(
     readonly reader: EngineReader,
-    readonly fetched: ReadonlyMap<string, Answer>,
+    readonly fetched: ReadonlyMap<string, FetchResult>,
   ) {}
 
   get(cf: Cf, key: Uint8Array): Uint8Array | undefined {
@@ -94,7 +94,7 @@ function scanOn(
 }
 
 type Read<T> = (source: RecordSource) => T
-const nothingFetched: ReadonlyMap<string, Answer> = new Map()
+const nothingFetched: ReadonlyMap<string, FetchResult> = new Map()
 
 /**
  * Runs a pure read of MVCC records on the region's current state without blocking the event loop. Data that misses the caches
@@ -136,11 +136,11 @@ export function readPacked<T>(
   const request = read.request()
   const found = decoded(() => records.tryRead(request), read)
   if (found !== 'cold') return done(settle(view, found))
-  const pending = records.readLater(request, (answer, blocks) => {
+  const pending = records.readLater(request, (output, blocks) => {
     view.trace?.addBlocks(blocks)
     const ended = view.ended(read.readTs)
     if (ended !== undefined) return done(err(ended))
-    done(settle(view, answer.ok ? (decoded(() => answer.value, read) as Found<T>) : { thrown: answer.error }))
+    done(settle(view, output.ok ? (decoded(() => output.value, read) as Found<T>) : { thrown: output.error }))
   })
   if (pending === undefined) done(err(overloaded))
 }
@@ -153,10 +153,10 @@ export function readValues(
   bytesMax: number,
   done: (result: Result<ValuesPage, ServerError>) => void,
 ): void {
-  const pending = view.reader.multiGetLater(cf, PackedKeys.of(keys), bytesMax, (answer, blocks) => {
+  const pending = view.reader.multiGetLater(cf, PackedKeys.of(keys), bytesMax, (output, blocks) => {
     view.trace?.addBlocks(blocks)
     const ended = view.ended()
-    done(ended !== undefined ? err(ended) : settle(view, answer.ok ? answer : { thrown: answer.error }))
+    done(ended !== undefined ? err(ended) : settle(view, output.ok ? output : { thrown: output.error }))
   })
   if (pending === undefined) done(err(overloaded))
 }
@@ -173,9 +173,9 @@ export function serveRows<T extends { readonly rows: PackedRows }>(
   })
 }
 
-function decoded<T>(answer: () => Hot<Uint8Array>, read: PackedRead<T>): Found<T> | 'cold' {
+function decoded<T>(output: () => Hot<Uint8Array>, read: PackedRead<T>): Found<T> | 'cold' {
   try {
-    const bytes = answer()
+    const bytes = output()
     return bytes === 'cold' ? bytes : { value: read.decode(bytes) }
   } catch (thrown) {
     return { thrown }
@@ -184,7 +184,7 @@ function decoded<T>(answer: () => Hot<Uint8Array>, read: PackedRead<T>): Found<T
 
 type Found<T> = { readonly value: T } | { readonly thrown: unknown }
 
-function attempt<T>(reader: EngineReader, fetched: ReadonlyMap<string, Answer>, read: Read<T>): Found<T> | Cold {
+function attempt<T>(reader: EngineReader, fetched: ReadonlyMap<string, FetchResult>, read: Read<T>): Found<T> | Cold {
   try {
     return { value: read(new HotRecords(reader, fetched)) }
   } catch (thrown) {
@@ -201,17 +201,17 @@ function settle<T>(view: RegionView, found: Found<T>): Result<T, ServerError> {
 function readOn<T>(
   pin: EngineReader,
   trace: RequestTrace | undefined,
-  fetched: Map<string, Answer>,
+  fetched: Map<string, FetchResult>,
   read: Read<T>,
   done: (found: Found<T> | typeof overloaded) => void,
 ): void {
   const found = attempt(pin, fetched, read)
   if (!(found instanceof Cold)) return done(found)
-  const pending = found.fetch((answer, blocks) => {
+  const pending = found.fetch((output, blocks) => {
     trace?.addBlocks(blocks)
-    if ('reason' in answer) return done(answer)
-    if (!answer.ok) return done({ thrown: answer.error })
-    fetched.set(found.question, answer.value)
+    if ('reason' in output) return done(output)
+    if (!output.ok) return done({ thrown: output.error })
+    fetched.set(found.question, output.value)
     readOn(pin, trace, fetched, read, done)
   })
   if (pending === undefined) done(overloaded)

@@ -46,12 +46,12 @@ function stamping<Value extends object>(
   return { respond: withReadTs(reply, () => readTs), obtained }
 }
 
-interface Asked {
+interface ReadRequest {
   readonly range: KeyRange
   readonly read: ReplicaRead
   readonly refused: ReadEnds['refused']
   readonly blocked: ReadEnds['blocked']
-  readonly answer: (view: RegionView, at: ReadAt) => void
+  readonly serve: (view: RegionView, at: ReadAt) => void
   readonly obtained?: ReadEnds['obtained']
 }
 
@@ -75,12 +75,12 @@ export class ReplicaReads {
   }
 
   /** @returns false if this store is the leader, and the caller should serve an ordinary read */
-  #serve(context: RequestContext, { range, read, refused, blocked, answer, obtained }: Asked): boolean {
-    if (obtained !== undefined) return this.#serveFresh(context, { range, read, refused, blocked, answer }, obtained)
+  #serve(context: RequestContext, { range, read, refused, blocked, serve, obtained }: ReadRequest): boolean {
+    if (obtained !== undefined) return this.#serveFresh(context, { range, read, refused, blocked, serve }, obtained)
     const { regionId, peerId, extras } = context
     const seen = (view: RegionView, at: ReadAt): void => {
       const tooOld = this.#reads.tooOld(read.at)
-      if (tooOld === undefined) answer(view, at)
+      if (tooOld === undefined) serve(view, at)
       else refused(tooOld)
     }
     const index = this.#safe.indexFor(context, read.at.ts)
@@ -96,7 +96,7 @@ export class ReplicaReads {
       return true
     }
     context.trace?.enter(Stage.confirm)
-    return this.#leader.ask(context, range, read, {
+    return this.#leader.query(context, range, read, {
       refused,
       blocked,
       seen: view => {
@@ -108,12 +108,12 @@ export class ReplicaReads {
   /** The leader obtains the timestamp together with the read index, so the read takes one round trip to it. */
   #serveFresh(
     context: RequestContext,
-    { range, read, refused, blocked, answer }: Asked,
+    { range, read, refused, blocked, serve }: ReadRequest,
     obtained: (ts: Ts | undefined) => void,
   ): boolean {
     let { at } = read
     context.trace?.enter(Stage.confirm)
-    return this.#leader.ask(context, range, read, {
+    return this.#leader.query(context, range, read, {
       refused,
       blocked,
       obtained: ts => {
@@ -122,7 +122,7 @@ export class ReplicaReads {
       },
       seen: view => {
         const tooOld = this.#reads.tooOld(at)
-        if (tooOld === undefined) answer(view, at)
+        if (tooOld === undefined) serve(view, at)
         else refused(tooOld)
       },
     })
@@ -147,7 +147,7 @@ export class ReplicaReads {
         if (free > 0) this.get({ ...request, keys: keys.slice(0, free) }, reply)
         else respond(ok(extend(nothingRead, { errors, keysRead: 1 })))
       },
-      answer: (view, seenAt) => {
+      serve: (view, seenAt) => {
         serveRows(view, packedRows(getRead(seenAt, keys, limits.responseBytesMax)), respond)
       },
     })
@@ -167,7 +167,7 @@ export class ReplicaReads {
       blocked: errors => {
         respond(ok(extend(nothingRead, { errors, resume: isReverse ? end : start })))
       },
-      answer: (view, seenAt) => {
+      serve: (view, seenAt) => {
         serveRows(view, packedRows(scanRead(request, seenAt, endWithin(end, view.region))), respond)
       },
     })
@@ -182,8 +182,8 @@ export class ReplicaReads {
       keys: ranges.length === 0 ? [] : [ranges[0]!.start, ranges.at(-1)!.end],
       isRange: ranges.length > 0,
     }
-    const { refused, blocked, seen: answer } = outcomes
-    if (!this.#serve(context, { range: wholeRegion, read, refused, blocked, answer }))
+    const { refused, blocked, seen: serve } = outcomes
+    if (!this.#serve(context, { range: wholeRegion, read, refused, blocked, serve }))
       this.#reads.openRanges(request, outcomes)
   }
 }

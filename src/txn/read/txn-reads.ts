@@ -63,19 +63,19 @@ export class TxnReads {
   }
 
   // Hot path: measure changes with bench txn.
-  get({ context, at, keys: asked }: Requests['KvGet'], respond: Respond<'KvGet'>): void {
-    const refusal = checkKeys(asked)
+  get({ context, at, keys: requested }: Requests['KvGet'], respond: Respond<'KvGet'>): void {
+    const refusal = checkKeys(requested)
     if (refusal !== undefined) return respond(err(refusal))
-    this.#store.read(context, engineRangeOf(asked), viewed => {
+    this.#store.read(context, engineRangeOf(requested), viewed => {
       if (!viewed.ok) return respond(viewed)
       const tooOld = this.tooOld(at)
       if (tooOld !== undefined) return respond(tooOld)
-      let keys = asked
+      let keys = requested
       const blocked = this.#arrive(at, reader => {
-        const engineKeys = asked.map(encodeBytes)
+        const engineKeys = requested.map(encodeBytes)
         // Return only the keys before the first memory lock, because a key without a row or an error counts as absent.
         const free = engineKeys.findIndex(key => this.#concurrency.blocking(reader, key) !== undefined)
-        if (free > 0) keys = asked.slice(0, free)
+        if (free > 0) keys = requested.slice(0, free)
         return free === 0 ? this.#concurrency.blocking(reader, engineKeys[0]!)! : []
       })
       if (blocked.length > 0) {
@@ -219,14 +219,14 @@ export class TxnReads {
   }
 
   /** Returns a key's records undecoded. The client decodes them. */
-  inspect({ context, key, ...asked }: Requests['KvInspect'], respond: Respond<'KvInspect'>): void {
-    if (asked.span !== undefined) return this.#commitRecords(context, asked.span, respond)
+  inspect({ context, key, ...requested }: Requests['KvInspect'], respond: Respond<'KvInspect'>): void {
+    if (requested.span !== undefined) return this.#commitRecords(context, requested.span, respond)
     const refusal = checkKeys([key])
     if (refusal !== undefined) return respond(err(refusal))
     const engineKey = encodeBytes(key)
-    const rowsMax = Math.max(1, Math.min(asked.versionsMax, versionsMax))
+    const rowsMax = Math.max(1, Math.min(requested.versionsMax, versionsMax))
     const range = {
-      start: versionKey(engineKey, asked.latestTs ?? tsMax),
+      start: versionKey(engineKey, requested.latestTs ?? tsMax),
       end: afterVersions(engineKey),
       rowsMax,
       bytesMax: scanBytesMax,

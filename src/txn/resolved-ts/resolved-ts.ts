@@ -254,10 +254,10 @@ export class ResolvedTs implements RegionObserver {
 
   /** Scans for the locks of large transactions, to find those that have finished. Call it periodically. */
   checkLarge(): void {
-    for (const led of this.moving) for (const txn of led.locks.large) this.#look(led, txn, led.region.startKey)
+    for (const led of this.moving) for (const txn of led.locks.large) this.#scanLocks(led, txn, led.region.startKey)
   }
 
-  #look(led: LedRegion, txn: OpenTxn, start: Uint8Array, more = txn.more): void {
+  #scanLocks(led: LedRegion, txn: OpenTxn, start: Uint8Array, more = txn.more): void {
     const scan = {
       start,
       end: led.region.endKey,
@@ -272,7 +272,7 @@ export class ResolvedTs implements RegionObserver {
       found => {
         if (!found.ok || found.value.locks.length > 0 || txn.more !== more || !this.isLed(led)) return
         if (found.value.resume === undefined) led.locks.isOver(txn)
-        else this.#look(led, txn, found.value.resume, more)
+        else this.#scanLocks(led, txn, found.value.resume, more)
       },
     )
   }

@@ -14,7 +14,7 @@ import type { Timestamps } from '../timestamps.js'
 
 /** The interval between rounds. A round's result is sent with the next one, so followers lag by less than two intervals. */
 export const advanceMsDefault = 900
-const answerMsMax = 500
+const responseMsMax = 500
 /** The most changes in one message. While more are queued, the store-wide timestamp does not advance. */
 const changesMax = 8_192
 
@@ -35,7 +35,7 @@ interface Stream {
   /** The next message must be a full one, because the store has no state yet or may have missed a message. */
   isNew: boolean
   /** Whether the store responded to the last message. */
-  isHeard: boolean
+  hasResponded: boolean
   readonly changes: Map<RegionId, SafeTsChange>
 }
 
@@ -134,7 +134,7 @@ export class SafeTsRounds implements RegionObserver {
     for (const { storeId } of peers) {
       let stream = this.#streams.get(storeId)
       if (stream === undefined)
-        this.#streams.set(storeId, (stream = { sequence: 0, isNew: true, isHeard: true, changes: new Map() }))
+        this.#streams.set(storeId, (stream = { sequence: 0, isNew: true, hasResponded: true, changes: new Map() }))
       stream.changes.set(change.regionId, change)
     }
   }
@@ -172,20 +172,20 @@ export class SafeTsRounds implements RegionObserver {
       ))
       // Later changes are handled in the next round.
       resolved.moving.clear()
-      this.#ask(answered => {
-        this.#conclude(now, measured, answered)
+      this.#broadcast(responded => {
+        this.#conclude(now, measured, responded)
         this.#measured = []
         this.#isBusy = false
       })
     })
   }
 
-  #ask(done: (answered: ReadonlySet<StoreId>) => void): void {
+  #broadcast(done: (responded: ReadonlySet<StoreId>) => void): void {
     const { storeId: own, channelTo } = this.#ports
-    const answered = new Set<StoreId>([own])
+    const responded = new Set<StoreId>([own])
     const waiting = new Set<StoreId>([own])
     const end = (storeId: StoreId): void => {
-      if (waiting.delete(storeId) && waiting.size === 0) done(answered)
+      if (waiting.delete(storeId) && waiting.size === 0) done(responded)
     }
     for (const [storeId, stream] of this.#streams) {
       const channel = storeId === own ? undefined : channelTo(storeId)
@@ -194,13 +194,13 @@ export class SafeTsRounds implements RegionObserver {
         continue
       }
       // Do not wait for a store that did not respond last time.
-      if (stream.isHeard) waiting.add(storeId)
-      stream.isHeard = false
-      channel.send('TellSafeTs', this.#next(storeId, stream), attemptOf(answerMsMax), result => {
+      if (stream.hasResponded) waiting.add(storeId)
+      stream.hasResponded = false
+      channel.send('TellSafeTs', this.#next(storeId, stream), attemptOf(responseMsMax), result => {
         if (!result.answered || !result.result.ok) stream.isNew = true
         else {
-          stream.isHeard = true
-          answered.add(storeId)
+          stream.hasResponded = true
+          responded.add(storeId)
           for (const regionId of result.result.value.doubted) this.#doubt(storeId, regionId as RegionId)
         }
         end(storeId)
@@ -244,7 +244,7 @@ export class SafeTsRounds implements RegionObserver {
     this.#ports.resolved.moving.add(announced.led)
   }
 
-  #conclude(now: Ts, measured: readonly Measured[], answered: ReadonlySet<StoreId>): void {
+  #conclude(now: Ts, measured: readonly Measured[], responded: ReadonlySet<StoreId>): void {
     const { resolved, safe, storeId: own } = this.#ports
     // A store that has not yet been sent this region's leader and term could not have disputed them, so its response does not count.
     const isUnsent = (storeId: StoreId, id: RegionId): boolean =>
@@ -257,18 +257,18 @@ export class SafeTsRounds implements RegionObserver {
     }: Announced): boolean =>
       haveMajority(
         peers,
-        ({ storeId }) => answered.has(storeId) && doubts?.has(storeId) !== true && !isUnsent(storeId, regionId),
+        ({ storeId }) => responded.has(storeId) && doubts?.has(storeId) !== true && !isUnsent(storeId, regionId),
       )
     const silent = [...this.#streams.keys()]
-      .filter(storeId => !answered.has(storeId))
+      .filter(storeId => !responded.has(storeId))
       .sort((left, right) => left - right)
       .join()
     const isSame = silent === this.#silent
     this.#silent = silent
-    const looked = new Set(measured.map(({ led }) => led))
+    const measuredRegions = new Set(measured.map(({ led }) => led))
     // Unchanged regions stay confirmed, unless the set of silent stores has changed or a store disputes them.
     for (const led of isSame ? resolved.moving : resolved.all) {
-      const announced = looked.has(led) ? undefined : this.#announced.get(led.region.regionId)
+      const announced = measuredRegions.has(led) ? undefined : this.#announced.get(led.region.regionId)
       if (announced?.change.isOpen !== true || isAgreed(announced)) continue
       this.#hold(announced)
       resolved.moving.add(led)

@@ -24,8 +24,8 @@ import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
 import type { WatchedRange } from './recent-ranges.js'
-import { answerBytesMax, watchAnswer, WatchAnswers } from './watch-answers.js'
-import type { AnswerWatch, WatchAnswer } from './watch-answers.js'
+import { responseBytesMax, watchResponse, WatchResponses } from './watch-responses.js'
+import type { RespondToWatch, WatchResponse } from './watch-responses.js'
 import { ingestRefusal, positionOf, wireCursorOf } from './watch-ingests.js'
 import type { Position } from './watch-ingests.js'
 import { WatchPolls } from './watch-polls.js'
@@ -42,7 +42,7 @@ const gapMsMax = 80
  * the number of rounds.
  */
 const streamGapMs = 15
-const gapMsPerAnswer = 0.06
+const gapMsPerResponse = 0.06
 const againMs = 50
 /** Each sweep sends expired polls the current resolved timestamp, and drops the change logs of regions that are no longer watched. */
 const sweepMs = 100
@@ -96,7 +96,7 @@ interface WatchedRegion {
  */
 export class WatchHub implements RegionObserver {
   readonly #ports: WatchPorts
-  readonly #answers: WatchAnswers
+  readonly #responses: WatchResponses
   readonly #regions = new Map<RegionId, WatchedRegion>()
   readonly #recent = new RecentRanges()
   #isDue = false
@@ -106,13 +106,13 @@ export class WatchHub implements RegionObserver {
   /** The number of polls that have not been answered. */
   #open = 0
   #isSweeping = false
-  #answered = 0
-  #answeredAtMs = Number.NEGATIVE_INFINITY
+  #responded = 0
+  #respondedAtMs = Number.NEGATIVE_INFINITY
   #changesSent = 0
 
   constructor(ports: WatchPorts) {
     this.#ports = ports
-    this.#answers = new WatchAnswers(ports.env, ports.store)
+    this.#responses = new WatchResponses(ports.env, ports.store)
   }
 
   get #nowMs(): number {
@@ -137,7 +137,7 @@ export class WatchHub implements RegionObserver {
 
   watch(
     { context, start, end, after, afterKey, wanted, waitMs, bounds = [] }: Requests['KvWatch'],
-    respond: AnswerWatch,
+    respond: RespondToWatch,
   ): void {
     const position = positionOf(after, afterKey)
     const { cursor } = position
@@ -150,7 +150,7 @@ export class WatchHub implements RegionObserver {
     const led = this.#ports.resolved.get(regionId)
     if (leader.value !== undefined || led === undefined)
       return respond(err({ kind: 'NotLeader', regionId, leader: leader.value }))
-    const tooOld = this.#answers.tooOld(cursor)
+    const tooOld = this.#responses.tooOld(cursor)
     if (tooOld !== undefined) return respond(tooOld)
     const range = { start, end: endWithin(end, led.region) }
     const history = this.#ports.store.ingestHistory(regionId) ?? noIngests
@@ -172,10 +172,10 @@ export class WatchHub implements RegionObserver {
       ingestedTs,
       wanted,
       untilMs: this.#nowMs + Math.min(waitMs, waitMsMax),
-      respond: answer => {
+      respond: response => {
         this.#open--
         this.#recent.add(poll, this.#nowMs)
-        respond(this.#checked(answer, poll, position, history))
+        respond(this.#checked(response, poll, position, history))
       },
     }
     region.usedAtMs = this.#nowMs
@@ -186,7 +186,7 @@ export class WatchHub implements RegionObserver {
   }
 
   /** Makes no progress while versions may still arrive in the range. The client polls again. */
-  #awaitIngest(position: Position, waitMs: number, respond: AnswerWatch): void {
+  #awaitIngest(position: Position, waitMs: number, respond: RespondToWatch): void {
     this.#ports.env.setTimer(waitMs, () => {
       this.#open--
       respond(noProgress(position))
@@ -198,8 +198,8 @@ export class WatchHub implements RegionObserver {
    * watch can continue.
    * @param before  the region's ingest history when the poll arrived
    */
-  #checked(answer: WatchAnswer, poll: Poll, position: Position, before: IngestHistory): WatchAnswer {
-    if (!answer.ok) return answer
+  #checked(response: WatchResponse, poll: Poll, position: Position, before: IngestHistory): WatchResponse {
+    if (!response.ok) return response
     const { store, resolved } = this.#ports
     const { led, epoch, ingestedTs } = poll
     const history = store.ingestHistory(led.region.regionId)
@@ -212,10 +212,10 @@ export class WatchHub implements RegionObserver {
         ingestRefusal(history, poll, position) === undefined
       if (!isUnaffected) return noProgress(position)
     }
-    const { next, nextKey } = answer.value
-    if (ingestedTs <= position.cursor.ts) return answer
+    const { next, nextKey } = response.value
+    if (ingestedTs <= position.cursor.ts) return response
     const { ts, key } = wireCursorOf({ cursor: { ts: next, key: nextKey }, seenTs: ingestedTs })
-    return ok({ ...answer.value, next: ts, nextKey: key, ingestedTs })
+    return ok({ ...response.value, next: ts, nextKey: key, ingestedTs })
   }
 
   #regionOf(led: LedRegion): WatchedRegion {
@@ -234,10 +234,10 @@ export class WatchHub implements RegionObserver {
     if (!log.reaches(cursor)) {
       if (cursor.ts > log.mark || (cursor.ts === log.mark && cursor.key.length === 0)) return false
       polls.delete(poll, log.mark)
-      this.#answers.search(poll, log.mark, respond)
+      this.#responses.search(poll, log.mark, respond)
       return true
     }
-    const part = log.after(cursor, start, end, answerBytesMax)
+    const part = log.after(cursor, start, end, responseBytesMax)
     if (part.changes.length === 0 && (wanted === 0n || part.next.ts < wanted)) {
       poll.cursor = part.next
       if (wanted === 0n && part.next.ts === log.mark && part.next.key.length === 0) polls.park(poll)
@@ -250,7 +250,7 @@ export class WatchHub implements RegionObserver {
 
   #send(poll: Poll, part: Part): void {
     this.#changesSent += part.changes.length
-    this.#answers.tell(poll, part, poll.respond)
+    this.#responses.send(poll, part, poll.respond)
   }
 
   // ---- region events
@@ -296,9 +296,9 @@ export class WatchHub implements RegionObserver {
     this.#isStirred = true
     if (this.#isDue) return
     this.#isDue = true
-    const leastMs = this.#nowMs - this.#answeredAtMs < streamGapMs ? streamGapMs : 0
-    const gapMs = Math.min(gapMsMax, Math.max(leastMs, gapMsMin + this.#answered * gapMsPerAnswer))
-    this.#answered = 0
+    const leastMs = this.#nowMs - this.#respondedAtMs < streamGapMs ? streamGapMs : 0
+    const gapMs = Math.min(gapMsMax, Math.max(leastMs, gapMsMin + this.#responded * gapMsPerResponse))
+    this.#responded = 0
     this.#ports.env.setTimer(gapMs, this.#advance)
   }
 
@@ -319,13 +319,14 @@ export class WatchHub implements RegionObserver {
     timestamps.fresh(now => {
       this.#isDue = false
       if (now === undefined) return this.#again()
-      for (const { region, log } of needy) if (resolved.isLed(region.led) && region.log === log) this.#ask(region, now)
+      for (const { region, log } of needy)
+        if (resolved.isLed(region.led) && region.log === log) this.#advanceRegion(region, now)
       if (this.#isStirred) this.#soon()
     })
   }
 
   /** Advances a region to `now` after a leader read, which confirms that no other store led it when `now` was issued. */
-  #ask(region: WatchedRegion, now: Ts): void {
+  #advanceRegion(region: WatchedRegion, now: Ts): void {
     const { led, log } = region
     const { store, resolved } = this.#ports
     store.read(contextOf(led), wholeRegion, viewed => {
@@ -344,15 +345,15 @@ export class WatchHub implements RegionObserver {
     const before = log.mark
     if (ts <= before) return
     for (const [{ items }, changes] of polls.affectedBy(log.resolve(ts))) {
-      const part = firstPart(changes, afterAll(ts), answerBytesMax)
+      const part = firstPart(changes, afterAll(ts), responseBytesMax)
       for (const poll of [...items]) {
         polls.delete(poll, before)
         this.#send(poll, part)
-        this.#answered++
+        this.#responded++
       }
     }
-    for (const poll of [...polls.active]) if (this.#serve(region, poll)) this.#answered++
-    if (this.#answered > 0) this.#answeredAtMs = this.#nowMs
+    for (const poll of [...polls.active]) if (this.#serve(region, poll)) this.#responded++
+    if (this.#responded > 0) this.#respondedAtMs = this.#nowMs
   }
 
   #sweepSoon(): void {
@@ -404,7 +405,7 @@ export class WatchHub implements RegionObserver {
       polls.delete(poll, log.mark)
       // Choose the latest polls, because the client of an earlier one may have left.
       const isResolver = at >= expired.length - resolversMax
-      poll.respond(watchAnswer({ changes: [], next: poll.cursor }, isResolver ? blockers : blockers.slice(0, 1)))
+      poll.respond(watchResponse({ changes: [], next: poll.cursor }, isResolver ? blockers : blockers.slice(0, 1)))
     }
   }
 
@@ -425,7 +426,7 @@ export class WatchHub implements RegionObserver {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    let [watchers, bytes] = [0, this.#answers.backlogs.bytes]
+    let [watchers, bytes] = [0, this.#responses.backlogs.bytes]
     for (const { polls, log } of this.#regions.values()) {
       watchers += polls.size
       bytes += log.bytes
@@ -439,7 +440,7 @@ export class WatchHub implements RegionObserver {
   }
 }
 
-const noProgress = (position: Position): WatchAnswer => watchAnswer({ changes: [], next: wireCursorOf(position) })
+const noProgress = (position: Position): WatchResponse => watchResponse({ changes: [], next: wireCursorOf(position) })
 
 /** Drops the region's changes. Its watchers continue from the stored versions. */
 function restartLog(region: WatchedRegion): void {

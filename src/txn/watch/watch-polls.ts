@@ -3,14 +3,14 @@ import { afterAll } from '../../mvcc/changes.js'
 import type { Change, Cursor } from '../../mvcc/changes.js'
 import { RangeIndex } from '../../mvcc/range-index.js'
 import type { RangeGroup } from '../../mvcc/range-index.js'
-import type { AnswerWatch, Watched } from './watch-answers.js'
+import type { RespondToWatch, Watched } from './watch-responses.js'
 
 /** A KvWatch request that waits for its response. */
 export interface Poll extends Watched {
   cursor: Cursor
   readonly wanted: Ts
   readonly untilMs: number
-  readonly respond: AnswerWatch
+  readonly respond: RespondToWatch
 }
 
 /**

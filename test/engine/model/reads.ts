@@ -6,7 +6,7 @@ import { physicalOf } from '../../../src/common/ids.js'
 import { tsMax } from '../../../src/common/ts-codec.js'
 import type { RecordReader } from '../../../src/engine/api.js'
 import { packedRows } from '../../../src/mvcc/packed-read.js'
-import type { RowsAnswer } from '../../../src/mvcc/packed-read.js'
+import type { RowsResult } from '../../../src/mvcc/packed-read.js'
 import { getRead } from '../../../src/mvcc/read.js'
 import type { GetRead, ReadAt, ScanRead } from '../../../src/mvcc/read.js'
 import { awaited } from '../helpers.js'
@@ -115,13 +115,13 @@ async function scanAll(records: RecordReader, scan: ScanRead, random: Random): P
   return [...rowsIn(page), ...(await scanAll(records, rest, random))]
 }
 
-const rowsIn = ({ rows, commitTs, errors }: RowsAnswer): string[] => [
+const rowsIn = ({ rows, commitTs, errors }: RowsResult): string[] => [
   ...rows.unpack().map(({ key, value }, at) => describeRow(key, physicalOf(commitTs[at]!), value)),
   ...errors.map(({ kind }) => kind),
 ]
 
 /** Sends a read as a store does, to the caches first, or in one of the two forms that may use the disk. */
-async function send(records: RecordReader, read: GetRead | ScanRead, random: Random): Promise<RowsAnswer> {
+async function send(records: RecordReader, read: GetRead | ScanRead, random: Random): Promise<RowsResult> {
   const { request, decode } = packedRows(read)
   const hot = random.below(4) === 0 ? 'cold' : records.tryRead(request())
   if (hot !== 'cold') return decode(hot)

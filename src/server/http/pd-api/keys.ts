@@ -1,7 +1,7 @@
 import { emptyBytes } from '../../../common/bytes.js'
 import type { StoreId } from '../../../common/ids.js'
-import type { BareKeys } from '../../../gateway/keys/v1-keys.js'
-import { bareKeysOf, viewOf } from '../../../gateway/keys/key-view.js'
+import type { V1Keys } from '../../../gateway/keys/v1-keys.js'
+import { v1KeysOf, viewOf } from '../../../gateway/keys/key-view.js'
 import type { Port } from '../../../gateway/keys/key-view.js'
 import { keyBytes, keyText } from '../../../pd/core/key-text.js'
 import type { StoreMeta } from '../../../wire/messages.js'
@@ -21,12 +21,12 @@ export const hexOf = (text: string): string => Buffer.from(text, 'latin1').toStr
 
 /** Region boundaries as TiKV's clients see them over gRPC: engine keys, except with API version 1 (gateway/keys/v1-keys.ts). */
 export class ClientKeys {
-  readonly #bare: BareKeys | undefined
+  readonly #bare: V1Keys | undefined
   /** All keys of the view. */
   readonly view: KeyRange
 
   constructor(stores: ReadonlyMap<StoreId, StoreMeta>, port: Port = 'extra') {
-    this.#bare = bareKeysOf(viewOf(port, [...stores.values()]))
+    this.#bare = v1KeysOf(viewOf(port, [...stores.values()]))
     this.view = this.range(emptyBytes, emptyBytes)
   }
 

@@ -22,7 +22,7 @@ import type { LedRegion } from '../resolved-ts/resolved-ts.js'
 import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
 
 /** The size limit of one response. Its last value may exceed it. */
-export const answerBytesMax = 1 << 20
+export const responseBytesMax = 1 << 20
 /** The size and lifetime of the cache of recent responses, which other watchers are likely to request too. */
 const recentBytesMax = 16 << 20
 const recentMs = 100
@@ -34,8 +34,8 @@ const searchesMax = 4
 const valuesMax = 4_096
 const timeoutMs = 10_000
 
-export type WatchAnswer = RpcResult<'KvWatch'>
-export type AnswerWatch = (answer: WatchAnswer) => void
+export type WatchResponse = RpcResult<'KvWatch'>
+export type RespondToWatch = (response: WatchResponse) => void
 
 /** A watched range and its cursor. */
 export interface Watched {
@@ -53,11 +53,11 @@ export interface Watched {
 interface Search {
   readonly watched: Watched
   readonly upTo: Ts
-  readonly done: AnswerWatch
+  readonly done: RespondToWatch
 }
 
 /** @param blockers  a lock of each transaction that holds the watch back */
-export const watchAnswer = ({ changes, next }: Part, blockers: readonly LockInfo[] = []): WatchAnswer =>
+export const watchResponse = ({ changes, next }: Part, blockers: readonly LockInfo[] = []): WatchResponse =>
   ok<Responses['KvWatch']>({
     changes: packChanges(changes),
     next: next.ts,
@@ -75,11 +75,11 @@ const isLong = (change: Change): boolean => isUnread(change) && change.shortValu
  * Builds each watch response once. Watchers with the same range and cursor share its bytes, including those that poll while it
  * is being read or shortly after.
  */
-export class WatchAnswers {
+export class WatchResponses {
   readonly #env: Env
   readonly #store: RegionStore
-  readonly #reading = new Map<string, AnswerWatch[]>()
-  readonly #recent = new Map<string, WatchAnswer>()
+  readonly #reading = new Map<string, RespondToWatch[]>()
+  readonly #recent = new Map<string, WatchResponse>()
   #recentBytes = 0
   readonly #searches: Search[] = []
   #searching = 0
@@ -92,15 +92,15 @@ export class WatchAnswers {
   }
 
   /** Responds with changes from the region's change log, after reading any long values. */
-  tell(watched: Watched, part: Part, done: AnswerWatch): void {
-    if (part.changes.length < fewChanges && !part.changes.some(isUnread)) return done(watchAnswer(part))
+  send(watched: Watched, part: Part, done: RespondToWatch): void {
+    if (part.changes.length < fewChanges && !part.changes.some(isUnread)) return done(watchResponse(part))
     this.#once(watched, done, all => {
       this.#withValues(watched, part, all)
     })
   }
 
   /** Responds with changes that are older than the region's change log. @param upTo  the resolved timestamp */
-  search(watched: Watched, upTo: Ts, done: AnswerWatch): void {
+  search(watched: Watched, upTo: Ts, done: RespondToWatch): void {
     this.#once(watched, done, all => {
       if (this.#fromBacklog(watched, all)) return
       this.#searches.push({ watched, upTo, done: all })
@@ -108,13 +108,13 @@ export class WatchAnswers {
     })
   }
 
-  #fromBacklog(watched: Watched, done: AnswerWatch): boolean {
+  #fromBacklog(watched: Watched, done: RespondToWatch): boolean {
     const backlog = this.backlogs.find(rangeOf(watched), watched.cursor)
-    if (backlog !== undefined) this.#withValues(watched, backlog.after(watched.cursor, answerBytesMax), done)
+    if (backlog !== undefined) this.#withValues(watched, backlog.after(watched.cursor, responseBytesMax), done)
     return backlog !== undefined
   }
 
-  #once(watched: Watched, done: AnswerWatch, read: (done: AnswerWatch) => void): void {
+  #once(watched: Watched, done: RespondToWatch, read: (done: RespondToWatch) => void): void {
     const { ts, key } = watched.cursor
     const name = `${ts}/${key.length}/${textKey(key)}${rangeOf(watched)}`
     const recent = this.#recent.get(name)
@@ -126,20 +126,20 @@ export class WatchAnswers {
     }
     const all = [done]
     this.#reading.set(name, all)
-    read(answer => {
+    read(response => {
       this.#reading.delete(name)
-      this.#remember(name, answer)
-      for (const one of all) one(answer)
+      this.#remember(name, response)
+      for (const one of all) one(response)
     })
   }
 
   /** Caches a response. It stays valid for its cursor even if newer changes exist, because the watcher continues from its end. */
-  #remember(name: string, answer: WatchAnswer): void {
-    if (!answer.ok || answer.value.changes.length === 0) return
-    const { length: bytes } = answer.value.changes.bytes
+  #remember(name: string, response: WatchResponse): void {
+    if (!response.ok || response.value.changes.length === 0) return
+    const { length: bytes } = response.value.changes.bytes
     if (this.#recentBytes + bytes > recentBytesMax) this.#forget()
     if (this.#recent.size === 0) this.#env.setTimer(recentMs, this.#forget)
-    this.#recent.set(name, answer)
+    this.#recent.set(name, response)
     this.#recentBytes += bytes
   }
 
@@ -168,7 +168,7 @@ export class WatchAnswers {
       finish()
       if (!found.ok) return done(found)
       const backlog = found.value
-      const part = backlog.after(cursor, answerBytesMax)
+      const part = backlog.after(cursor, responseBytesMax)
       const mayTakeMorePolls = backlog.covers(part.next) || part.changes.length > valuesMax || part.changes.some(isLong)
       if (mayTakeMorePolls) this.backlogs.add(rangeOf(watched), backlog)
       this.#withValues(watched, part, done)
@@ -186,7 +186,7 @@ export class WatchAnswers {
       readRecords(
         view,
         true,
-        source => past.look(source),
+        source => past.readPage(source),
         found => {
           if (!found.ok) return done(found)
           past.take(found.value)
@@ -201,9 +201,9 @@ export class WatchAnswers {
   }
 
   /** Responds with as many of the changes as fit once their values are read. */
-  #withValues(watched: Watched, part: Part, done: AnswerWatch): void {
+  #withValues(watched: Watched, part: Part, done: RespondToWatch): void {
     const respond = (read: Part): void => {
-      done(this.tooOld(watched.cursor) ?? watchAnswer(read))
+      done(this.tooOld(watched.cursor) ?? watchResponse(read))
     }
     this.#fill(watched, part, Cf.Write, done, withShort => {
       this.#fill(watched, withShort, Cf.Default, done, respond)
@@ -211,7 +211,7 @@ export class WatchAnswers {
   }
 
   /** Reads the changes' values from one column family. The result ends before the first change whose value was not read. */
-  #fill(watched: Watched, part: Part, cf: Cf, fail: AnswerWatch, done: (part: Part) => void): void {
+  #fill(watched: Watched, part: Part, cf: Cf, fail: RespondToWatch, done: (part: Part) => void): void {
     const isWanted = (change: Change): boolean => isUnread(change) && isLong(change) === (cf === Cf.Default)
     const keys = part.changes
       .filter(isWanted)
@@ -219,14 +219,14 @@ export class WatchAnswers {
       .map(({ engineKey, startTs, commitTs }) => versionKey(engineKey, cf === Cf.Default ? startTs : commitTs))
     if (keys.length === 0) return done(part)
     this.#view(watched, fail, view => {
-      readValues(view, cf, keys, answerBytesMax, found => {
+      readValues(view, cf, keys, responseBytesMax, found => {
         if (!found.ok) return fail(found)
         const { values } = found.value
         const changes: Change[] = []
         const lost: Change[] = []
         let [taken, read, bytes] = [0, 0, 0]
         for (const change of part.changes) {
-          if (bytes >= answerBytesMax || (isWanted(change) && read === values.length)) break
+          if (bytes >= responseBytesMax || (isWanted(change) && read === values.length)) break
           taken++
           let { value } = change
           if (isWanted(change)) {
