@@ -45,7 +45,7 @@ export class Share {
   /** Whether this holder may take `amount` more. What clients hold never counts against a store or PD member. */
   allows(amount: number): boolean {
     const { quota, held, kind } = this
-    return held + amount <= (kind === 'node' ? quota.max : quotaOf(quota.max, quota, held, kind === 'limited'))
+    return held + amount <= (kind === 'node' ? quota.nodeMax : quotaOf(quota.max, quota, held, kind === 'limited'))
   }
 
   /** Changes the held amount without checking the quota. A negative amount releases. */
@@ -70,7 +70,11 @@ export class Quota implements Usage {
   readonly #byConnection = new Map<string, Share>()
   #sweepSize = sweepSizeMin
 
-  constructor(readonly max: number) {}
+  /** @param nodeMax  the limit for each store or PD member */
+  constructor(
+    readonly max: number,
+    readonly nodeMax = max,
+  ) {}
 
   /** Takes a part of the quota. @returns the share to release it on; undefined if the client's quota is used up or the table is full */
   // Hot path: measure changes with client-go raw get.

@@ -6,7 +6,7 @@ import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { RaftLog } from '../engine/api.js'
 import type { RaftLinks, RpcChannel } from '../transport/api.js'
-import { describeFeatures, ownFeatures } from '../wire/features.js'
+import { describeFeatures, hasFeature, ownFeatures } from '../wire/features.js'
 import type { Member, RaftEnvelope } from '../wire/messages.js'
 import { memberRefreshMs } from './api.js'
 import { checkPdConfig, defaultPdConfig } from './config.js'
@@ -23,6 +23,7 @@ import { Leadership } from './leadership.js'
 import type { Proposed } from './leadership.js'
 import { MemberDirectory } from './group/member-directory.js'
 import type { MemberNode } from './member-node.js'
+import { recordChanges } from './member-settings.js'
 import { PdServer } from './pd-server.js'
 import type { PdOrigin } from './pd-server.js'
 import { memberRef, RaftGroup } from './group/raft-group.js'
@@ -107,6 +108,7 @@ export class PdNode implements MemberNode {
   #leadership: Leadership | undefined
   #seen = { term: 0, leader: 0 }
   #announcedAtMs = Number.NEGATIVE_INFINITY
+  #recordedAtMs = Number.NEGATIVE_INFINITY
   readonly #features: bigint
   /** The features from each member's Hello. */
   readonly #memberFeatures = new Map<number, bigint>()
@@ -444,6 +446,7 @@ export class PdNode implements MemberNode {
     const { retiredMembers, awaitedMembers } = this.#state
     if (retiredMembers.size + awaitedMembers.size > 0) this.#group.reconcile(retiredMembers, awaitedMembers)
     this.#announce()
+    this.#recordSettings()
     this.#greetings.onTick()
     this.server.changes.onTick()
     this.#confirmations.check()
@@ -455,6 +458,17 @@ export class PdNode implements MemberNode {
     throw new RemovedMemberError(
       `${this.#deps.name} was removed from PD. To add it again, start it with --join and an empty --data-dir`,
     )
+  }
+
+  /** Proposes this member's values of the settings in member-settings.ts. Raft forwards the proposal to the leader. */
+  #recordSettings(): void {
+    const nowMs = this.#env.clock.monotonicMs()
+    const { leaderId, isReadyLeader: isLeader } = this.#group
+    if (nowMs - this.#recordedAtMs < announceMs || leaderId === 0 || !hasFeature(this.#state.features, 'tuning')) return
+    this.#recordedAtMs = nowMs
+    const member = { memberId: this.memberId, config: this.config, memberIds: this.#group.memberIds, isLeader }
+    const settings = recordChanges(member, this.#state.scheduling.tuning.settings)
+    if (settings !== undefined) this.#append({ kind: 'changeScheduling', change: { kind: 'configure', settings } })
   }
 
   /** Proposes this member's URLs, so that every member can direct clients to the leader. Raft forwards the proposal to the leader. */

@@ -4,7 +4,8 @@ import type { PdNode } from './pd-node.js'
 export function viewCluster(node: PdNode): object {
   return {
     id: node.clusterId.toString(),
-    max_peer_count: node.state.scheduling.tuning.settings['maxReplicas'] ?? node.config.maxReplicas,
+    max_peer_count:
+      node.state.scheduling.tuning.settings['maxReplicas'] ?? (node.leadership ?? node).config.maxReplicas,
     is_bootstrapped: node.state.isBootstrapped,
     region_count: node.leadership?.tree.size ?? 0,
     store_count: node.state.stores.size,

@@ -185,6 +185,8 @@ export const storeLimits = {
   splitBackoffMs: [500, 120_000],
   /** A region's size is checked whenever 1/n of the split size has been written to it. */
   splitCheckShare: 16,
+  /** A store sends heartbeats at least this often, whatever is configured: PD counts it as disconnected after 20 s. */
+  storeHeartbeatMsMax: 10_000,
   /** Region heartbeats built per turn. */
   heartbeatsPerTurn: 128,
   /** The interval of periodic checks that have no timer of their own: disk space, request timeouts, stale peers. */

@@ -75,7 +75,8 @@ export class StoreTimers {
       shared.clearedRanges.run()
       heartbeats.report()
     })
-    this.#every('storeHeartbeatMs', () => {
+    const heartbeatMs = (): number => Math.min(shared.config.storeHeartbeatMs, storeLimits.storeHeartbeatMsMax)
+    this.#every(heartbeatMs, () => {
       this.#sendStoreHeartbeat()
     })
     shared.guarded(() => {
@@ -83,11 +84,12 @@ export class StoreTimers {
     })
   }
 
-  /** @param interval  in ms, or the name of a setting, which may change while the store runs */
-  #every(interval: number | Exclude<keyof StoreConfig, 'stableMs'>, run: () => void): void {
+  /** @param interval  in ms; or a function or the name of a setting, if it may change while the store runs */
+  #every(interval: number | (() => number) | Exclude<keyof StoreConfig, 'stableMs'>, run: () => void): void {
     const { shared } = this.#ports
+    const given = typeof interval === 'string' ? shared.config[interval] : interval
     shared.later(
-      typeof interval === 'number' ? interval : shared.config[interval],
+      typeof given === 'number' ? given : given(),
       () => {
         run()
         this.#every(interval, run)

@@ -95,6 +95,16 @@ t.test('requests in flight', async t => {
   )
 })
 
+t.test('the smallest request budget still admits a window of the largest snapshot chunks', async t => {
+  const { connect, metric } = await serve({ SnapshotChunk: () => {} }, { ...defaultBudgets, requestBytesMax: mib })
+  const send = connect(undefined, { as: hello('store', 2) })
+  for (let sequence = 0; sequence < 4; sequence++) {
+    const chunk = { snapshotId: '2-1', sequence, rows: new Uint8Array(4 * mib), crc32c: 0 }
+    t.same(send(requestFrame('SnapshotChunk', sequence + 1, chunk)), [])
+  }
+  t.ok(metric('transport_request_bytes') > 16 * mib)
+})
+
 t.test('unread pages, and the reads that wait behind them', async t => {
   const rows = PackedRows.of([{ key: utf8('k'), value: new Uint8Array(4 * mib - 1_000) }])
   const { world, connect, metric } = await serve({

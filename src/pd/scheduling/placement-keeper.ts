@@ -17,6 +17,7 @@ import type { PlacementChange, PlacementState } from '../core/rules/placement-st
 import { defaultRule, ruleName } from '../core/rules/rule.js'
 import { settingsAt } from '../core/schedule/temporary-settings.js'
 import { changedLabels, validateLabels, validateStrictLabels } from '../core/store-labels.js'
+import { safestValues } from '../member-settings.js'
 
 export interface PlacementPorts {
   readonly env: Env
@@ -71,7 +72,7 @@ export class PlacementKeeper {
     this.#settings = settings
     this.#settingsUntilMs = untilMs
     const before = JSON.stringify(defaultRule(this.config))
-    Object.assign(this.config, this.#ports.config, values)
+    Object.assign(this.config, this.#ports.config, safestValues(this.#ports.config, settings), values)
     if (JSON.stringify(defaultRule(this.config)) !== before) this.#known = undefined
   }
 

@@ -101,7 +101,9 @@ export const connectionFields = (table: string): readonly Field[] => [
     default: initial.requestBytesMax,
     min: mib,
     max: 64 * gib,
-    doc: 'Memory limit for running requests of all connections. Above it, requests get ServerIsBusy.',
+    doc:
+      'Memory limit for running requests of all connections. Above it, requests get ServerIsBusy. ' +
+      'Each other node may use at least 64MiB, for snapshots.',
   },
   {
     key: `${table}answer-memory`,

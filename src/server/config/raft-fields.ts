@@ -46,7 +46,9 @@ export const raftFields: readonly Field[] = [
     default: initial.leaseMs,
     min: 1,
     max: 60 * second,
-    doc: 'Leader lease: how long a leader serves reads without contacting a quorum. With 1ms, every read contacts a quorum.',
+    doc:
+      'Leader lease: how long a leader serves reads without contacting a quorum. With 1ms, every read contacts a quorum. ' +
+      'The shortest vote guard of the voters caps it.',
   },
   {
     key: 'raftstore.raft-max-size-per-msg',

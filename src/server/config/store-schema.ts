@@ -360,7 +360,7 @@ const heartbeatFields: readonly Field[] = [
     default: initial.storeHeartbeatMs,
     min: 100,
     max: minute,
-    doc: 'How often the store sends a heartbeat to PD.',
+    doc: 'How often the store sends a heartbeat to PD. A value above 10s counts as 10s, because PD expects one within 20s.',
   },
   {
     key: 'raftstore.peer-stale-state-check-interval',

@@ -25,6 +25,7 @@ export class LoadSplits {
   readonly #dividers = new Map<Peer, { readonly region: Region; readonly divider: LoadDivider }>()
   /** Writes to the store in the current second. */
   #writes = 0
+  #ranAtMs: number | undefined
   #regionWritesMin = streamWritesMin.region
 
   constructor(shared: StoreShared, splits: Splits) {
@@ -73,13 +74,16 @@ export class LoadSplits {
   run(): void {
     const { splitRequestsMin, splitDetectSeconds } = this.#shared.config
     const nowMs = this.#shared.env.clock.monotonicMs()
+    // Round down to tenths, so that the usual delay of a timer changes no rate.
+    const seconds = Math.max(1, Math.floor((nowMs - (this.#ranAtMs ?? nowMs)) / 100) / 10)
+    this.#ranAtMs = nowMs
     this.#regionWritesMin = this.#writes >= streamWritesMin.store ? 1 : streamWritesMin.region
     this.#writes = 0
     this.#runDividers()
     const detectSeconds = splitDetectSeconds * ((this.#shared.busy.percent ?? 0) >= busyPercentMin ? busyPatience : 1)
     for (const peer of this.#shared.asked) {
       peer.load?.average(nowMs, peer.region?.epoch.version ?? 0)
-      const key = peer.load?.endSecond(splitRequestsMin, detectSeconds)
+      const key = peer.load?.endSecond(splitRequestsMin, detectSeconds, seconds)
       this.#paceCommits(peer)
       if (key !== undefined && !this.#dividers.has(peer)) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLeader || peer.isRemoved) {

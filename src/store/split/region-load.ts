@@ -51,10 +51,11 @@ export class RegionLoad {
    * Ends a second of sampling.
    * @param hotMin  the requests per second at which a region is hot
    * @param secondsMin  how long it must stay hot
+   * @param seconds  the real length of this second, which a slow event loop stretches
    * @returns the split key, or undefined if a split is unnecessary or would not help
    */
-  endSecond(hotMin: number, secondsMin: number): Uint8Array | undefined {
-    this.perSecond = this.#requests
+  endSecond(hotMin: number, secondsMin: number, seconds = 1): Uint8Array | undefined {
+    this.perSecond = Math.ceil(this.#requests / seconds)
     this.#writesBefore = this.#writes
     this.#requests = this.#writes = 0
     if (this.#replicaReadSeconds > 0) this.#replicaReadSeconds--

@@ -1,5 +1,6 @@
 import { ByteSlab } from '../../common/byte-slab.js'
 import type { Env, Listener, LogFields, Network, Timer } from '../../common/env.js'
+import { limits } from '../../common/limits.js'
 import { Quota } from '../../common/quota.js'
 import { FrameDecoder } from '../../wire/codec.js'
 import { features } from '../../wire/features.js'
@@ -142,7 +143,8 @@ class Server implements RpcServer {
       held: this.#held,
       tunnels: new Tunnels(options.env, options.forwardsTo ?? (() => false)),
       unfinished: this.#unfinished,
-      requests: new Quota(budgets.requestBytesMax),
+      // A snapshot's sender chooses the size of its chunks, so a window of the largest ones must fit whatever is configured here.
+      requests: new Quota(budgets.requestBytesMax, Math.max(budgets.requestBytesMax, 4 * limits.frameBytesMax)),
       slab: new ByteSlab(),
       decoder: new FrameDecoder(),
       writers: new WriterPool(),
