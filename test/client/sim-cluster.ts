@@ -29,6 +29,8 @@ export interface SimClusterOptions {
   readonly geo?: GeoPlan
   /** Stores see how much of their disks is free. */
   readonly hasDiskSpace?: boolean
+  /** The number of nodes, which get the stores in turn. Default: each store is on a host of its own. */
+  readonly nodes?: number
 }
 
 /** A store and a PD member in each of the zones a, b and c. `near` is the path between a and b, and `far` that from both to c. */
@@ -61,14 +63,24 @@ export class SimCluster {
   readonly #env: SimEnv
   #machines = 0
 
-  private constructor({ geo, members = geo?.members.length ?? 1, store, pd = {}, hasDiskSpace }: SimClusterOptions) {
+  private constructor({
+    geo,
+    members = geo?.members.length ?? 1,
+    store,
+    pd = {},
+    hasDiskSpace,
+    nodes,
+  }: SimClusterOptions) {
     const random = new SimRandom(seed, 'test')
     const stores = geo?.stores.length ?? 3
-    const calm = drawProgramPlan(random.fork('plan'), toSettings({ faults: false, stores, pd: members }, undefined))
+    // The simulator's own options allow at most seven stores.
+    const settings = toSettings({ faults: false, stores: Math.min(stores, 7), pd: members }, undefined)
+    const calm = drawProgramPlan(random.fork('plan'), settings)
+    const hosts = nodes === undefined ? {} : { hosts: { count: nodes, failMs: Infinity } }
     // A plan with full disks makes the stores measure theirs. No fault is injected, because the nemesis is not started.
     const diskFaults = { ...calm.diskFaults, full: Number(hasDiskSpace === true) }
     this.#world = new ClusterWorld(
-      { ...calm, diskFaults, store: { ...defaultStoreConfig, ...store }, pd, geo },
+      { ...calm, ...hosts, stores, diskFaults, store: { ...defaultStoreConfig, ...store }, pd, geo },
       random,
       new Trace(undefined),
     )

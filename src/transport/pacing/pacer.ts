@@ -6,7 +6,8 @@ import { SendWindow } from './send-window.js'
 const turnBytesMax = 256 << 10
 /** A segment is an eighth of the window, so that an urgent message waits for little on a slow path. */
 const segmentsPerWindow = 8
-const segmentBytesMin = 2 << 10
+const segmentBytesMin = 1 << 10
+const timerSlackMs = 10
 
 export interface PacedStream {
   readonly isUrgent: boolean
@@ -21,6 +22,7 @@ export class Pacer {
   readonly #env: Env
   readonly #ready = new Set<PacedStream>()
   #timer: Timer | undefined
+  #timerAtMs = 0
   #isResting = false
 
   constructor(env: Env) {
@@ -44,23 +46,36 @@ export class Pacer {
     if (this.#isResting || this.#ready.size === 0) return
     const { window } = this
     const nowMs = this.#env.clock.monotonicMs()
-    const bytesMax = Math.min(Math.max(Math.floor(window.bytes / segmentsPerWindow), segmentBytesMin), segmentBytesMax)
+    let waitMs = Infinity
     let leftBytes = turnBytesMax
     // A stream that is added again moves to the end, where this loop finds it once more.
     for (const stream of this.#ready) {
       if (leftBytes <= 0) return this.#rest()
-      if (stream.hasSegment && window.waitMs(stream.isUrgent, nowMs) > 0) continue
-      if (stream.hasSegment) leftBytes -= stream.sendSegment(bytesMax)
+      if (stream.hasSegment) {
+        const streamWaitMs = window.waitMs(stream.isUrgent, nowMs)
+        if (streamWaitMs > 0) {
+          waitMs = Math.min(waitMs, streamWaitMs)
+          continue
+        }
+        const bytes = stream.sendSegment(this.#segmentBytes)
+        if (stream.isUrgent) window.spendUrgent(bytes)
+        leftBytes -= bytes
+      }
       this.#ready.delete(stream)
       if (stream.hasSegment) this.#ready.add(stream)
     }
-    if (this.#ready.size === 0 || this.#timer !== undefined) return
-    const waitMs = window.waitMs(false, nowMs)
-    if (waitMs === Infinity) return
+    // A small window waits for long, so its timer is replaced when the window has grown.
+    if (waitMs === Infinity || (this.#timer !== undefined && this.#timerAtMs < nowMs + waitMs + timerSlackMs)) return
+    this.#timer?.cancel()
+    this.#timerAtMs = nowMs + waitMs
     this.#timer = this.#env.setTimer(waitMs, () => {
       this.#timer = undefined
       this.pump()
     })
+  }
+
+  get #segmentBytes(): number {
+    return Math.min(Math.max(Math.floor(this.window.bytes / segmentsPerWindow), segmentBytesMin), segmentBytesMax)
   }
 
   #rest(): void {

@@ -1,25 +1,49 @@
+import { BaseRtt } from './base-rtt.js'
+
 /** Sizes are in bytes and times in ms. */
 const windowLimits = {
-  bytesMin: 8 << 10,
-  /** The bytes sent at once on a path whose rate is unknown. */
+  /** The smallest window of a sender that has the link to itself. */
+  loneBytesMin: 8 << 10,
+  /** The most bytes sent at once on a path whose rate is unknown. */
   initialBytes: 32 << 10,
   bytesMax: 32 << 20,
-  /** The queueing delay that bulk data may cause is a quarter of the round-trip time, within these bounds. */
-  targetMsMin: 15,
-  targetMsMax: 50,
   /** A delay above this always shrinks the window. */
   ceilingMs: 100,
   /** While there is no queue, the window is this multiple of the measured rate times the round-trip time. */
   probeGain: 1.4,
   paceGain: 1.25,
-  /**
-   * After this many rounds at the smallest window, the remaining delay is not caused by this sender, and counts as the path's round-trip
-   * time.
-   */
-  floorRoundsMax: 3,
   /** A window that has not been needed for this long is measured again, because the path may have changed. */
   validMs: 2_000,
 } as const
+
+/** The rules for a link that other senders may use too. */
+const sharing = {
+  /** The senders divide `loneBytesMin`, down to `bytesMin`. If their number is not known, the smallest window is `floorBytes`. */
+  bytesMin: 128,
+  floorBytes: 512,
+  /** The queue that the senders may cause if they all start at once, and the link's rate until a higher one is measured. */
+  startQueueMs: 256,
+  assumedBytesPerMs: 1_024,
+  /** The link is congested when the delay exceeds the target by this much. */
+  extraMs: 25,
+  /** A sender then backs off to this share of the window that would leave no queue, but keeps at least `keptMin` of it. */
+  drainGain: 0.9,
+  keptMin: 1 / 3,
+  /** While a queue remains, it shrinks to this share in further rounds, so that the senders empty the queue together. */
+  drainRounds: 2,
+  drainShare: 0.8,
+  /** The window then grows by `stepBytes` and `stepShare` of itself in each round, until this many rounds have had no queue. */
+  calmRounds: 8,
+  stepBytes: 256,
+  stepShare: 1 / 32,
+  /** The same after the base round-trip time fell. It is shorter, because a slow handshake has that effect too. */
+  calmRoundsAfterFall: 3,
+  /** The urgent bytes that may be sent at once on a congested link. */
+  urgentBurstBytes: 4 << 10,
+} as const
+
+/** One receipt for this many bytes shows a stalled event loop: for a window of up to `loneBytesMin`, and for any window. */
+const stall = { smallBatchBytes: 3 << 10, batchBytes: 32 << 10, decayPerRound: 0.9 } as const
 
 /** Bytes that were sent and are not confirmed yet. */
 export interface Flight {
@@ -52,14 +76,22 @@ const roundFrom = (startMs: number): Round => ({
  * Decides how much may be in flight on a path: its measured rate times its round-trip time, plus a short queue. TCP alone would fill
  * the socket buffers and the bottleneck's queue, where a heartbeat can no longer overtake anything. Like TCP Vegas and BBR, this
  * reads the queue from the delay of receipts, and spreads a window over the round trip instead of sending it as a burst.
+ *
+ * Other processes may send over the same link. They all see the same queue, and need no other coordination: once it is too long, each
+ * changes to additive increase and multiplicative decrease, which converges to equal shares. The decrease aims below an empty queue,
+ * so that a sender that started behind a queue learns the real round-trip time. A window below one segment acts through the pace.
  */
 export class SendWindow {
+  /** How many senders may share the link; undefined if that is not known, as in a client. */
+  senders: number | undefined
+  /** The round-trip time of similar paths, while this one is so new that all its samples may include a queue. */
+  expectedRttMs = Infinity
   #bytes: number = windowLimits.initialBytes
-  /** The round-trip time without queues. */
-  #baseMs = Infinity
-  #latestRttMs = Infinity
+  readonly #base = new BaseRtt()
+  /** A lower bound for the link's bandwidth, in bytes per ms. */
+  #linkRate: number = sharing.assumedBytesPerMs
   /** When the window was last needed. `#peakBytes` is the largest window wanted more than `validMs / 2` after that. */
-  #neededAtMs = 0
+  #neededAtMs = -Infinity
   #peakBytes = 0
   #inFlight = 0
   #urgentInFlight = 0
@@ -68,43 +100,63 @@ export class SendWindow {
   #busySinceMs = 0
   #deliveredWhenIdle = 0
   #credit: number = windowLimits.initialBytes
+  #urgentCredit = 0
   #creditAtMs = 0
   #round = roundFrom(0)
-  #floorRounds = 0
+  /** The rounds without a queue that are still needed to end additive increase. */
+  #sharedRounds = 0
+  #drainRounds = 0
+  /** The recent delay that was caused by stalled event loops, which backing off does not shorten. */
+  #stallMs = 0
 
   get bytes(): number {
     return this.#bytes
   }
 
-  get #targetMs(): number {
-    return Math.min(Math.max(this.#baseMs / 4, windowLimits.targetMsMin), windowLimits.targetMsMax)
+  get #isLone(): boolean {
+    return this.senders === 1
+  }
+  get #isShared(): boolean {
+    return this.#sharedRounds > 0 && !this.#isLone
+  }
+  get #bytesMin(): number {
+    if (this.senders === undefined) return sharing.floorBytes
+    return Math.max(sharing.bytesMin, Math.floor(windowLimits.loneBytesMin / this.senders))
   }
   get #bytesPerMs(): number {
-    return (windowLimits.paceGain * this.#bytes) / (this.#baseMs + this.#targetMs)
+    return (windowLimits.paceGain * this.#bytes) / (this.#base.ms + this.#base.targetMs)
   }
 
   /** Records a measured round-trip time. Call it at least once before anything is sent. */
   observeRtt(ms: number): void {
-    this.#latestRttMs = ms
-    this.#baseMs = Math.min(this.#baseMs, ms)
+    this.#base.observe(ms)
   }
 
   /**
-   * Urgent data is not paced, and may use half a window even when bulk data has filled all of it.
+   * Urgent data may use half a window even when bulk data has filled all of it. It is paced only on a congested link, and separately.
    * @returns the time until more may be sent; Infinity: not before a receipt
    */
   waitMs(isUrgent: boolean, nowMs: number): number {
     if (nowMs - this.#neededAtMs > windowLimits.validMs && this.#inFlight < this.#bytes / 2) this.#restart(nowMs)
     const isFull = this.#inFlight >= this.#bytes
-    if (isUrgent && (!isFull || this.#urgentInFlight < this.#bytes / 2)) return 0
+    const hasSpace = !isFull || (isUrgent && this.#urgentInFlight < this.#bytes / 2)
+    if (isUrgent && hasSpace && !this.#isShared) return 0
     const perMs = this.#bytesPerMs
-    const burstBytes = Math.max(Math.min(this.#bytes, windowLimits.initialBytes), (perMs * this.#targetMs) / 2)
-    this.#credit = Math.min(burstBytes, this.#credit + (nowMs - this.#creditAtMs) * perMs)
+    const burstBytes = Math.max(Math.min(this.#bytes, windowLimits.initialBytes), (perMs * this.#base.targetMs) / 2)
+    const earnedBytes = (nowMs - this.#creditAtMs) * perMs
+    this.#credit = Math.min(burstBytes, this.#credit + earnedBytes)
+    this.#urgentCredit = Math.min(Math.max(burstBytes, sharing.urgentBurstBytes), this.#urgentCredit + earnedBytes)
     this.#creditAtMs = nowMs
-    if (!isFull && this.#credit > 0) return 0
+    const credit = isUrgent ? this.#urgentCredit : this.#credit
+    if (hasSpace && credit > 0) return 0
     this.#round.isLimited = true
     this.#needed(nowMs)
-    return isFull ? Infinity : Math.max(1, -this.#credit / perMs)
+    return hasSpace ? Math.max(1, -credit / perMs) : Infinity
+  }
+
+  /** Counts bytes of an urgent stream against its pace. Control messages cannot wait, so they do not count. */
+  spendUrgent(bytes: number): void {
+    if (this.#isShared) this.#urgentCredit -= bytes
   }
 
   sent(bytes: number, isUrgent: boolean, nowMs: number): Flight {
@@ -141,15 +193,17 @@ export class SendWindow {
     round.batchBytes = Math.max(round.batchBytes, bytes - newest.bytes)
     if (nowMs - this.#neededAtMs > windowLimits.validMs / 2) this.#peakBytes = Math.max(this.#peakBytes, wantedBytes)
     if (wantedBytes >= this.#bytes / 2) this.#needed(nowMs)
-    if (wantedBytes > this.#bytes) this.#resize(wantedBytes)
+    this.#measureLink(newest, nowMs)
+    this.#noticeStall(bytes, rttMs)
+    if (wantedBytes > this.#bytes && !this.#isShared) this.#resize(wantedBytes)
     if (newest.sentAtMs < round.startMs) return
-    this.#endRound(round)
+    this.#endRound(round, nowMs)
     this.#round = roundFrom(nowMs)
   }
 
   /** The window for the rate at which bytes were delivered while `flight` was under way. */
   #wantedBytes(flight: Flight, nowMs: number): number {
-    const [baseMs, targetMs, rttMs] = [this.#baseMs, this.#targetMs, nowMs - flight.sentAtMs]
+    const [baseMs, targetMs, rttMs] = [this.#base.ms, this.#base.targetMs, nowMs - flight.sentAtMs]
     const steadyRate = (this.#delivered - flight.deliveredBefore) / Math.max(rttMs, 1)
     // A short burst shows a higher rate than its size per round trip. A traffic shaper may let it pass faster than its limit, so the
     // interval has a lower bound.
@@ -164,15 +218,54 @@ export class SendWindow {
     )
   }
 
-  #endRound({ rttMsMin, wantedBytes, batchBytes, isLimited }: Round): void {
-    const queueMs = rttMsMin - this.#baseMs
-    const isQueued = queueMs > this.#targetMs
-    this.#floorRounds = isQueued && this.#bytes === windowLimits.bytesMin ? this.#floorRounds + 1 : 0
-    if (this.#floorRounds >= windowLimits.floorRoundsMax) this.#baseMs = rttMsMin
-    if (!isQueued || (!isLimited && queueMs < windowLimits.ceilingMs)) return
+  /** The first bytes after a pause are sent at once, so their delay shows the link's bandwidth. */
+  #measureLink({ isUrgent, deliveredBefore }: Flight, nowMs: number): void {
+    if (isUrgent || deliveredBefore > this.#deliveredWhenIdle) return
+    const burstMs = Math.max(nowMs - this.#busySinceMs - this.#base.ms, 1)
+    this.#linkRate = Math.max(this.#linkRate, (this.#delivered - this.#deliveredWhenIdle) / burstMs)
+  }
+
+  #noticeStall(batchBytes: number, rttMs: number): void {
+    const bytesMin = this.#bytes <= windowLimits.loneBytesMin ? stall.smallBatchBytes : stall.batchBytes
+    if (batchBytes >= Math.max(bytesMin, this.#bytes / 4))
+      this.#stallMs = Math.max(this.#stallMs, rttMs - this.#base.ms)
+  }
+
+  #endRound({ rttMsMin, wantedBytes, batchBytes, isLimited }: Round, nowMs: number): void {
+    const [base, isLone] = [this.#base, this.#isLone]
+    const queueMs = rttMsMin - base.ms
+    const isQueued = queueMs > base.targetMs
+    // A large window has more samples, so its lowest one would let it overlook congestion that makes small windows back off.
+    const delayMs = this.#isShared ? base.latestMs - base.ms : queueMs
+    const isCongested = isQueued && (isLone || delayMs > base.targetMs + sharing.extraMs + this.#stallMs)
+    const isStalling = !isLone && this.#stallMs > base.targetMs
+    const hasFallen = base.takeFall()
+    this.#stallMs *= stall.decayPerRound
+    if (!isCongested || this.#bytes > Math.max(this.#bytesMin, sharing.floorBytes)) base.leaveFloor()
+    else this.#stallMs = Math.max(this.#stallMs, base.stayAtFloor(rttMsMin, isLone, nowMs))
+
     // A bottleneck delivers evenly. Receipts for much of the window at once mean that a busy event loop caused the delay.
     const isBatched = batchBytes >= this.#bytes / 4 && queueMs < windowLimits.ceilingMs
-    this.#resize(isBatched ? this.#bytes * windowLimits.paceGain : Math.max(this.#bytes / 2, wantedBytes))
+    const mustReact = isQueued && (isLimited || queueMs >= windowLimits.ceilingMs)
+    if (isLone || isStalling) this.#sharedRounds = 0
+    else if (hasFallen && isLimited) return this.#backOff(1 / 2, sharing.calmRoundsAfterFall)
+    else if (isCongested && mustReact && !isBatched)
+      return this.#backOff((sharing.drainGain * base.ms) / rttMsMin, sharing.calmRounds)
+
+    if (this.#isShared) {
+      this.#sharedRounds = isQueued ? sharing.calmRounds : this.#sharedRounds - 1
+      if (!isQueued) this.#drainRounds = 0
+      if (this.#drainRounds-- > 0) this.#resize(this.#bytes * sharing.drainShare)
+      else if (isLimited) this.#resize(this.#bytes * (1 + sharing.stepShare) + sharing.stepBytes)
+    } else if (mustReact && isBatched) this.#resize(this.#bytes * windowLimits.paceGain)
+    else if (mustReact && (isCongested || !isStalling)) this.#resize(Math.max(this.#bytes / 2, wantedBytes))
+  }
+
+  #backOff(share: number, calmRounds: number): void {
+    this.#sharedRounds = Math.max(this.#sharedRounds, calmRounds)
+    this.#drainRounds = sharing.drainRounds
+    this.#linkRate = sharing.assumedBytesPerMs
+    this.#resize(this.#bytes * Math.max(sharing.keptMin, share))
   }
 
   #needed(nowMs: number): void {
@@ -181,12 +274,19 @@ export class SendWindow {
   }
 
   #restart(nowMs: number): void {
-    this.#resize(Math.min(this.#bytes, Math.max(windowLimits.initialBytes, this.#peakBytes)))
-    this.#baseMs = this.#latestRttMs
+    const base = this.#base
+    const startBytes = Math.min(
+      windowLimits.initialBytes,
+      (this.#linkRate * sharing.startQueueMs) / (this.senders ?? 1),
+    )
+    this.#resize(Math.min(this.#bytes, Math.max(startBytes, this.#peakBytes)))
+    base.restart(this.#isLone)
+    if (!this.#isLone) base.ms = Math.min(base.ms, this.expectedRttMs)
+    this.#sharedRounds = base.latestMs - base.ms > base.targetMs ? sharing.calmRounds : 0
     this.#needed(nowMs)
   }
 
   #resize(bytes: number): void {
-    this.#bytes = Math.min(Math.max(Math.round(bytes), windowLimits.bytesMin), windowLimits.bytesMax)
+    this.#bytes = Math.min(Math.max(Math.round(bytes), this.#bytesMin), windowLimits.bytesMax)
   }
 }

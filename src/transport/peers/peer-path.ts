@@ -3,6 +3,8 @@ import { Pacer } from '../pacing/pacer.js'
 
 /** The round-trip time is the lowest of this many samples, so that a queue or a busy event loop does not count as distance. */
 const rttSamples = 8
+/** A path with no more samples than this is new. */
+const newSamplesMax = 2
 /** A path is local if its round-trip time was ever below `lowestMax` and is now below `recentMax`, which allows for load. */
 const localRttMs = { lowestMax: 3, recentMax: 50 } as const
 /** The round-trip time from which a client's path counts as far. It is high because the only sample may be a handshake on cold code. */
@@ -29,15 +31,31 @@ export class PeerPath {
   #rttMs = 0
   #lowestRttMs = Infinity
   #slowUntilMs = -Infinity
+  #senders: number | undefined
   #pacer: Pacer | undefined
+  readonly #similarRttMs: () => number
+
+  /** @param similarRttMs  returns the lowest round-trip time of the paths that probably take the same route */
+  constructor(similarRttMs = (): number => Infinity) {
+    this.#similarRttMs = similarRttMs
+  }
 
   /** The path's round-trip time; 0 until it has been measured. */
   get rttMs(): number {
     return this.#rttMs
   }
+  get lowestRttMs(): number {
+    return this.#lowestRttMs
+  }
   /** The size of the send window; 0 until something has been paced. */
   get windowBytes(): number {
     return this.#pacer?.window.bytes ?? 0
+  }
+
+  /** Sets how many pairs of nodes may send over the same link as this one. */
+  shareAmong(senders: number): void {
+    this.#senders = senders
+    this.#updateWindow()
   }
 
   addRtt(ms: number): void {
@@ -45,6 +63,7 @@ export class PeerPath {
     this.#rttMs = Math.min(...this.#rtts)
     this.#lowestRttMs = Math.min(this.#lowestRttMs, ms)
     this.#pacer?.window.observeRtt(ms)
+    this.#updateWindow()
   }
 
   markSlow(nowMs: number): void {
@@ -68,7 +87,17 @@ export class PeerPath {
   pacer(env: Env): Pacer {
     if (this.#pacer !== undefined) return this.#pacer
     this.#pacer = new Pacer(env)
+    this.#updateWindow()
     this.#pacer.window.observeRtt(this.rttMs)
     return this.#pacer
+  }
+
+  /** Within a zone, the delay of a short path comes from busy event loops, so its sender need not make way for others. */
+  #updateWindow(): void {
+    const window = this.#pacer?.window
+    if (window === undefined) return
+    const isLocal = !this.isInOtherZone && this.#lowestRttMs < localRttMs.lowestMax && this.#slowUntilMs === -Infinity
+    window.senders = isLocal ? 1 : this.#senders
+    window.expectedRttMs = this.#rtts.length <= newSamplesMax ? this.#similarRttMs() : Infinity
   }
 }

@@ -6,6 +6,8 @@ import { PeerPath } from './peer-path.js'
 
 /** A store heartbeat describes the paths to at most this many stores. */
 const reportedMax = 256
+/** Stores without a zone label are assumed to be spread evenly over this many sites. */
+const assumedSites = 3
 
 interface Known {
   readonly path: PeerPath
@@ -25,12 +27,17 @@ export class PeerPaths {
   readonly #known = new Map<StoreId, Known>()
   readonly #zoneBytes = new Counters()
   #zones = new Map<StoreId, string>()
+  /** The number of stores in each zone. */
+  #zoneSizes = new Map<string, number>()
   #ownZone = ''
 
   to(id: StoreId): PeerPath {
     let known = this.#known.get(id)
     if (known !== undefined) return known.path
-    this.#known.set(id, (known = { path: new PeerPath(), zone: '', sentBytes: 0, receivedBytes: 0 }))
+    this.#known.set(
+      id,
+      (known = { path: new PeerPath(() => this.#zoneRttMs(id)), zone: '', sentBytes: 0, receivedBytes: 0 }),
+    )
     this.#place(id, known)
     return known.path
   }
@@ -39,6 +46,11 @@ export class PeerPaths {
   learn(ownId: StoreId, stores: readonly StoreMeta[]): void {
     this.#countByZone()
     this.#zones = new Map(stores.map(({ storeId, labels }) => [storeId, labelOf(labels, 'zone')]))
+    this.#zoneSizes = new Map()
+    for (const { storeId, state } of stores) {
+      const zone = this.#zones.get(storeId)!
+      if (state !== 'tombstone') this.#zoneSizes.set(zone, (this.#zoneSizes.get(zone) ?? 0) + 1)
+    }
     this.#ownZone = this.#zones.get(ownId) ?? ''
     for (const [id, known] of this.#known) this.#place(id, known)
   }
@@ -80,6 +92,22 @@ export class PeerPaths {
   #place(id: StoreId, known: Known): void {
     known.zone = this.#zones.get(id) ?? ''
     known.path.isInOtherZone = known.zone !== '' && this.#ownZone !== '' && known.zone !== this.#ownZone
+    known.path.shareAmong(this.#siteSize(this.#ownZone, known) * this.#siteSize(known.zone, known))
+  }
+
+  /** The lowest round-trip time to the zone of a store, if that is another zone. */
+  #zoneRttMs(id: StoreId): number {
+    const zone = this.#zones.get(id)
+    let lowestMs = Infinity
+    for (const known of this.#known.values())
+      if (known.zone === zone && known.path.isInOtherZone) lowestMs = Math.min(lowestMs, known.path.lowestRttMs)
+    return lowestMs
+  }
+
+  /** The number of stores at one end of a path. Labels do not show where a slow link is unless they differ. */
+  #siteSize(zone: string, { path }: Known): number {
+    const stores = this.#zoneSizes.get(zone) ?? 1
+    return path.isInOtherZone ? stores : Math.ceil(stores / assumedSites)
   }
 
   #countByZone(): void {
