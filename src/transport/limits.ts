@@ -58,6 +58,8 @@ export const transportLimits = {
 
   /** Raft bytes queued for one store, including those in its socket. Entries and snapshots may use half, and small ones more. */
   raftQueueBytesMax: 64 << 20,
+  /** The default budget of the queues to all stores together (peers/queue-budget.ts). */
+  raftQueuesBytesMax: 128 << 20,
   /** Raft batches are split into frames of this size, so that the receiver can start before all has arrived. */
   raftFrameBytesSoft: 512 << 10,
   raftFrameEnvelopesMax: 4_096,

@@ -5,6 +5,7 @@ import type { KeyView } from '../../gateway/keys/key-view.js'
 import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
 import type { ListenerLimits } from '../../transport/incoming/admission.js'
+import { transportLimits } from '../../transport/limits.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { defaultLeaderLockLimits } from '../../txn/leader-locks.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
@@ -447,6 +448,16 @@ const heartbeatFields: readonly Field[] = [
 
 const timingFields: readonly Field[] = [
   {
+    key: 'server.raft-queue-memory',
+    kind: 'size',
+    default: transportLimits.raftQueuesBytesMax,
+    min: 32 * mib,
+    max: 64 * gib,
+    doc:
+      'Memory limit for Raft messages that wait to be sent, to all other stores together. A quarter is reserved for them in equal ' +
+      'parts. Above it, messages are dropped, and Raft sends them again.',
+  },
+  {
     key: 'server.zone-compression',
     kind: 'boolean',
     default: true,
@@ -575,6 +586,7 @@ export interface StoreSettings {
   readonly backgroundJobs: number
   readonly logSegmentBytes: number
   readonly logCacheBytes: number
+  readonly raftQueueBytes: number
   readonly raft: StoreConfig
   readonly coprocessor: CoprocessorSettings
   readonly backup: BackupSettings
@@ -613,6 +625,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     backgroundJobs: values.number('rocksdb.max-background-jobs'),
     logSegmentBytes: values.number('raft-engine.target-file-size'),
     logCacheBytes: values.number('raft-engine.cache-size'),
+    raftQueueBytes: values.number('server.raft-queue-memory'),
     raft: raftConfig(values),
     coprocessor: coprocessorSettings(values),
     advanceMs: values.number('resolved-ts.advance-ts-interval'),

@@ -4,6 +4,7 @@ import type { ConfigValues } from '../config/load.js'
 import { usableCores } from '../process/cpu-limit.js'
 import { usableMemoryBytes } from '../process/memory-limit.js'
 import { cacheBytesOf } from '../store/cache-size.js'
+import { fittedLimits } from './memory-budgets.js'
 
 export interface Resources {
   /** The number of usable cores, which may be fractional under a CPU quota. */
@@ -58,13 +59,14 @@ const defaults: Readonly<Record<string, (initial: number, share: Resources, coun
   'server.waiting-request-memory': same,
   'server.answer-memory': same,
   'server.unfinished-frame-memory': same,
+  'server.raft-queue-memory': same,
   'raftstore.capacity': same,
 }
 
-/** One store's part of each divided key. */
+/** One store's part of each divided key, and the default memory limits that are lowered to fit its share. */
 export function dividedValues(values: ConfigValues, resources: Resources, count: number): Record<string, Value> {
   const share = shareOf(resources, count)
-  return Object.fromEntries(
+  const divided: Record<string, number> = Object.fromEntries(
     values.schema.fields
       .filter(({ key }) => key in defaults)
       .map(({ key, min = 0 }) => {
@@ -73,4 +75,9 @@ export function dividedValues(values: ConfigValues, resources: Resources, count:
         return [key, part === 0 ? 0 : Math.max(1, min, Math.floor(part))]
       }),
   )
+  const limits = {
+    get: (key: string) => divided[key] ?? values.number(key),
+    isGiven: (key: string) => values.isGiven(key),
+  }
+  return { ...divided, ...fittedLimits(limits, share.memoryBytes) }
 }

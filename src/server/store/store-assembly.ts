@@ -68,6 +68,8 @@ export interface StorePlace
   readonly checksum?: StoreDependencies['checksum']
   /** The compression for connections between zones. Absent: nothing is compressed. */
   readonly compression?: Compression | undefined
+  /** The memory for Raft messages that wait to be sent. Absent: the default. */
+  readonly raftQueueBytes?: number
   readonly diskSpace?: StoreDependencies['diskSpace']
   readonly onFatal: (error: Error) => void
   /** Called when PD rejects this store. */
@@ -367,6 +369,7 @@ export class StoreAssembly {
       secret,
       incarnations: this.#incarnations,
       paths: this.#paths,
+      queueBytesMax: this.#place.raftQueueBytes,
       addressOf: to => directory.addressOf(to),
       compression: this.#place.compression,
       onSuperseded: () => {

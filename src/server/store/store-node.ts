@@ -285,6 +285,7 @@ export class StoreNode implements StorePageSource {
       registerAfter: settings.registerAfter,
       serveAfter: settings.serveAfter,
       slowLog: settings.slowLog,
+      raftQueueBytes: settings.raftQueueBytes,
       compression: settings.compressesZones ? zstd : undefined,
       metaOf: storeId => this.#meta(storeId),
       onJoined: () => {

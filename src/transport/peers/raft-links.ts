@@ -7,7 +7,9 @@ import type { RaftLinks } from '../api.js'
 import type { Incarnations } from '../auth/incarnations.js'
 import { Counters } from '../counters.js'
 import type { ClusterSecret } from '../auth/handshake.js'
+import { transportLimits } from '../limits.js'
 import { PeerPaths } from './peer-paths.js'
+import { QueueBudget } from './queue-budget.js'
 import { RaftTarget, raftCounterNames } from './raft-target.js'
 import type { RaftTargetParts } from './raft-target.js'
 import type { Compression } from '../segments/compression.js'
@@ -20,6 +22,8 @@ export interface RaftLinksOptions {
   readonly incarnations?: Incarnations | undefined
   /** The path states, shared with the node's channels to the same nodes. Default: new ones. */
   readonly paths?: PeerPaths | undefined
+  /** The memory for the queues to all nodes together. */
+  readonly queueBytesMax?: number | undefined
   /** Compresses messages to nodes in other zones. */
   readonly compression?: Compression | undefined
   /** Called when an authenticated node reports a newer incarnation of this one. This process must then exit. */
@@ -74,6 +78,7 @@ class Links implements RaftLinksHandle {
       counters: this.#counters,
       paths: options.paths ?? new PeerPaths(),
       compression: options.compression,
+      budget: new QueueBudget(options.queueBytesMax ?? transportLimits.raftQueuesBytesMax),
       ends: new StaggeredEnds(),
       // Shared by all targets, and large enough that a turn's messages to one of them need no allocation.
       writer: new FrameWriter(limits.frameBytesMax, keptBytes),

@@ -20,6 +20,7 @@ import type { LinkOwner } from '../outgoing/link.js'
 import { LinkLog } from '../link-log.js'
 import type { PeerPath } from './peer-path.js'
 import type { PeerPaths } from './peer-paths.js'
+import type { QueueBudget } from './queue-budget.js'
 import { AppendQueues } from '../segments/append-queues.js'
 import type { Compression } from '../segments/compression.js'
 import { mediumBytesMax, smallBytesMax } from '../segments/segment-sender.js'
@@ -38,6 +39,7 @@ export interface RaftTargetParts {
   /** The buffer for encoding frames. All targets share it, for one frame at a time. */
   readonly writer: FrameWriter
   readonly ends: StaggeredEnds
+  readonly budget: QueueBudget
   readonly onUp: (to: StoreId, theirs: Hello) => void
   readonly onDown: (to: StoreId) => void
   readonly onSuperseded: () => void
@@ -72,7 +74,7 @@ const envelopeBytesMax = limits.frameBytesMax - frameOverheadBytes
 /**
  * The connection and queue for Raft messages to one store. On a fast local path all messages are sent in order. On any other, appends
  * wait in AppendQueues, and votes, heartbeats and responses overtake them. Large entries and snapshots are dropped when the queue is
- * half full, small ones at three quarters, and other messages when it is full.
+ * half full, small ones at three quarters, and other messages when it is full. The budget of all queues may refuse them earlier.
  */
 export class RaftTarget implements LinkOwner {
   /** Whether this target is in RaftLinks' list of targets to flush. */
@@ -105,6 +107,7 @@ export class RaftTarget implements LinkOwner {
     this.#env = parts.env
     this.#backoff = new Backoff(parts.env)
     this.#path = parts.paths.to(to)
+    parts.budget.add(this)
   }
 
   get isUp(): boolean {
@@ -257,11 +260,15 @@ export class RaftTarget implements LinkOwner {
   #hasCapacity(envelope: RaftEnvelope, bytes: number): boolean {
     const { message } = envelope
     const isBulk = message.entries.length > 0 || message.snapshot !== undefined
+    const { budget } = this.#parts
+    const waitingBytes = this.#queueBytes + (this.#appends?.bytes ?? 0)
     const share = !isBulk ? 1 : bytes <= smallBytesMax && this.#appends?.isEmpty === false ? 3 / 4 : 1 / 2
-    const max = share * transportLimits.raftQueueBytesMax - (this.#appends?.bytes ?? 0)
-    if (this.#queueBytes + this.#bufferedBytes + bytes <= max) return true
+    const max = share * transportLimits.raftQueueBytesMax
+    if (waitingBytes + this.#bufferedBytes + bytes <= Math.min(max, budget.reservedBytes)) return true
     this.#bufferedBytes = this.#link?.bufferedBytes() ?? 0
-    return this.#queueBytes + this.#bufferedBytes + bytes <= max
+    const heldBytes = waitingBytes + this.#bufferedBytes
+    const kind = !isBulk ? 'control' : bytes <= smallBytesMax ? 'small' : 'large'
+    return heldBytes + bytes <= max && budget.allows(heldBytes, bytes, kind)
   }
 
   #push(envelope: RaftEnvelope, bytes: number): void {
