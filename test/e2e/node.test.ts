@@ -76,6 +76,9 @@ t.test('a node reports for its stores, restarts one, and takes them along when i
   const ready = await node.get('/ready')
   t.same([ready.status, (await pd.getStores()).length], [503, 2], 'no new store takes its place')
 
+  writeFileSync(cluster.path('b/NODE.json'), '')
+  await node.until('no more restarts on the bad disk', ([, lost]) => lost?.state === 'failed')
+
   process.kill(first.pid!, 'SIGSTOP')
   node.signal('SIGKILL')
   await untilGone([first])

@@ -465,7 +465,9 @@ export class Supervisor implements NodeFace {
         ignore(error, 'PD is asked again')
       })
       for (const [number, running] of this.#processes) {
-        if (layout.usable.some(store => store.number === number)) continue
+        const store = layout.usable.find(one => one.number === number)
+        // A store is not restarted on a failed disk, where each attempt could leave a process that cannot exit.
+        if (store !== undefined && !(running.state === 'restarting' && layout.lost.includes(store))) continue
         this.#processes.delete(number)
         await running.stop(0)
       }

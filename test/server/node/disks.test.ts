@@ -10,7 +10,8 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
+import files, { writeFile } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Layout } from '../../../src/server/node/layout.js'
@@ -65,14 +66,14 @@ for (const [name, fail, problem, repair] of faults) {
       [host.path('b'), 102, false],
     ] as const) {
       fail(dir)
-      const files = existsSync(dir) && readdirSync(dir)
+      const names = existsSync(dir) && readdirSync(dir)
       if (isRestart) await (layout = await host.open(both)).confirm()
       else await layout.check()
       t.same([lost(layout), problems(layout).length], [[storeId], 1])
       t.match(problems(layout)[0], problem)
       t.match(problems(layout)[0], dir)
       t.same([await layout.resize(3), await layout.resize(1), await layout.resize(2)], [false, false, true])
-      t.same(existsSync(dir) && readdirSync(dir), files, 'nothing is created')
+      t.same(existsSync(dir) && readdirSync(dir), names, 'nothing is created')
       repair(dir)
       await layout.check()
       t.same([lost(layout), problems(layout), layout.record.stores], [[], [], stores])
@@ -99,6 +100,27 @@ t.test('a disk that hangs does not block the node', async t => {
   await waitFor('the disk', patienceMs, () => !layout.hasHungDisk || undefined)
   await layout.check()
   t.same([lost(layout), problems(layout)], [[], []])
+})
+
+t.test('a full disk is reported and gets no new store, but its stores may run', async t => {
+  const host = new Host(t)
+  const layout = await host.running(both, 2)
+  const { statfs } = files
+  const replace = (by: unknown): void => {
+    Object.assign(files, { statfs: by })
+    syncBuiltinESMExports()
+  }
+  t.teardown(() => {
+    replace(statfs)
+  })
+  replace(async (path: string) => Object.assign(await statfs(path), path === host.path('a') && { bavail: 0 }))
+  await layout.check()
+  t.same([lost(layout), problems(layout)], [[], [`the disk of ${host.path('a')} is full`]])
+  await layout.resize(3)
+  t.same(host.folders(layout), ['a/slot-1', 'b/slot-2', 'b/slot-3'])
+  replace(statfs)
+  await layout.check()
+  t.same(problems(layout), [])
 })
 
 t.test('a disk that is left out is reported, and a node without any working disk does not start', async t => {
