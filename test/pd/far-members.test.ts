@@ -10,7 +10,11 @@ for (const rttMs of isLong ? [420, 510, 1_000, 2_000, 2_800] : [510])
     const { pd, pdLeader } = kit.zones
     await pd.transferPdLeader(kit.zones.memberId('a'))
     kit.setDistance('a', rttMs)
-    await kit.expectMove(t, 8_000 + 5 * rttMs)
+    const limitMs = 8_000 + 5 * rttMs
+    // Beyond 2 s, requests to the old leader can outlast the client's timeout of 10 s, so only the outcome is checked.
+    const idleMs = rttMs > 2_000 ? limitMs - 1_000 : 0
+    await kit.zones.cluster.pause(idleMs)
+    await kit.expectMove(t, limitMs - idleMs)
     const { term } = kit
     await t.rejects(pd.transferPdLeader(kit.zones.memberId('a')), /cannot lead PD now: its round trip to a majority/)
     t.equal(kit.term, term)
