@@ -1,0 +1,57 @@
+// The parts of the liveness phase: the choice of the healthy machines, and the slow event loop.
+import t from 'tap'
+import type { PeerRole } from '../../src/common/region.js'
+import type { Machine } from '../../src/sim/cluster/degradations.js'
+import { holdsQuorums } from '../../src/sim/cluster/healthy-part.js'
+import { drawPlan } from '../../src/sim/cluster/run.js'
+import { degradations } from '../../src/sim/cluster/plan.js'
+import type { ClusterWorld } from '../../src/sim/cluster/world.js'
+import { SimRandom } from '../../src/sim/random.js'
+import { Scheduler } from '../../src/sim/scheduler.js'
+import { SimNode } from '../../src/sim/sim-env.js'
+import type { SimWorld } from '../../src/sim/sim-env.js'
+import { Trace } from '../../src/sim/trace.js'
+
+/** Whether the other stores hold a quorum of a region that has a peer with each role, on stores 1, 2, and so on. */
+function isHeld(roles: readonly PeerRole[], degradedIds: readonly number[]): boolean {
+  const peers = roles.map((role, at) => ({ peerId: at + 11, storeId: at + 1, role }))
+  const region = { regionId: 1, epoch: { confVer: 1, version: 1 }, peers }
+  const storeHosts = peers.map(({ storeId }) => ({ identity: { storeId } }))
+  const world = { storeHosts, pdHosts: [], infos: () => peers.map(({ peerId }) => ({ info: { region, peerId } })) }
+  const degraded = storeHosts.filter(({ identity }) => degradedIds.includes(identity.storeId))
+  return holdsQuorums(world as unknown as ClusterWorld, degraded as unknown as Machine[])
+}
+
+t.test('the healthy machines hold a quorum in both halves of a joint configuration', async t => {
+  t.ok(isHeld(['voter', 'voter', 'voter', 'learner'], [1, 4]))
+  t.notOk(isHeld(['voter', 'voter', 'voter', 'learner'], [1, 2]))
+  const joint = ['voter', 'voter', 'demotingVoter', 'incomingVoter'] as const
+  t.ok(isHeld(joint, [3, 4]))
+  t.notOk(isHeld(joint, [1, 3]), 'the outgoing half')
+  t.notOk(isHeld(joint, [1, 4]), 'the incoming half')
+})
+
+t.test('seeds draw every degradation, mixed timings, and shared hosts in distant zones', async t => {
+  const plans = Array.from({ length: 200 }, (_, seed) => drawPlan(new SimRandom(seed, 'cluster'), {}))
+  t.same(new Set(plans.flatMap(plan => plan.degraded ?? [])), new Set(degradations))
+  t.ok(plans.some(plan => plan.degraded && plan.ticksMs && plan.geo && plan.hosts))
+})
+
+t.test('a slow event loop runs events in order, once in each iteration', async t => {
+  const random = new SimRandom(1, 'loop')
+  const scheduler = new Scheduler(random.fork('scheduler'))
+  const world = { scheduler, random, trace: new Trace(undefined), networkOf: () => ({}) } as unknown as SimWorld
+  const node = new SimNode(world, 'slow')
+  const env = node.boot()
+  node.iterationMs = 150
+  const seen: string[] = []
+  const note = (what: string): number => seen.push(`${what} at ${Math.floor(scheduler.now)}`)
+  const tick = (): void => {
+    note('tick')
+    env.setTimer(100, tick)
+  }
+  env.setTimer(100, tick)
+  for (const ms of [10, 20, 160]) env.post(ms, () => note(`message ${ms}`))
+  while (scheduler.step(400));
+  t.same(seen, ['message 10 at 150', 'message 20 at 150', 'tick at 150', 'message 160 at 300', 'tick at 300'])
+})
