@@ -1,6 +1,6 @@
 /** Nodes: the hosts that stores run on. A node is the unit of failure and of capacity (docs/design/pd.md). */
 import type { StoreId } from './ids.js'
-import { labelOf } from './labels.js'
+import { labelOf, placeOf } from './labels.js'
 import type { Labels } from './labels.js'
 
 /** Reserved labels that a store of `karst node` sets: its node's id, and a name that all stores on its file system share. */
@@ -41,12 +41,30 @@ export function zoneNameOf(labels: Labels, hostParents: readonly string[]): stri
 }
 
 /**
+ * A name for each store's zone, equal for the stores of one zone. It is the `zone` label as the first of them spells it, with the
+ * labels above it only where zones of that name differ in them.
+ */
+export function zoneNames(stores: readonly Labelled[], hostParents: readonly string[]): ReadonlyMap<StoreId, string> {
+  const fullName = ({ labels }: Labelled): string => zoneNameOf(labels, hostParents)
+  const names = new Map<StoreId, string>()
+  for (const sameName of withEqual(stores, 'zone', placeOf)) {
+    const zones = groupBy(sameName, store => fullName(store).toLowerCase())
+    const isRepeated = zones.filter(([first]) => fullName(first!) !== labelOf(first!.labels, 'zone')).length > 1
+    for (const zone of zones) {
+      const name = isRepeated ? fullName(zone[0]!) : labelOf(sameName[0]!.labels, 'zone')
+      for (const { storeId } of zone) names.set(storeId, name)
+    }
+  }
+  return names
+}
+
+/**
  * Groups stores by node. Two stores are on one node if they share a node id or a host, directly or through other stores. In a
  * cluster without any node id, each store is a node of its own. PD's members derive replicated state from this, so a
  * different grouping needs a new feature.
  *
  * @param hostParents  the labels above `host`. As in TiKV, `h1` in one zone is not the `h1` of another. Empty until the feature
- *   `nodeState` is enabled.
+ *   `nodeState` is enabled; until then, hosts also differ by case.
  */
 export function groupByNode<Store extends Labelled>(
   stores: readonly Store[],
@@ -61,7 +79,9 @@ export function groupByNode<Store extends Labelled>(
     parents.set(store, root)
     return root
   }
-  const hosts = withEqual(stores, 'host').flatMap(sameName => splitByParents(sameName, hostParents))
+  const hosts = withEqual(stores, 'host', hostParents.length > 0 ? placeOf : labelOf).flatMap(sameName =>
+    splitByParents(sameName, hostParents),
+  )
   for (const together of [...withEqual(stores, nodeLabel), ...hosts]) {
     const root = rootOf(together[0]!)
     for (const store of together) if (rootOf(store) !== root) parents.set(rootOf(store), root)
@@ -77,10 +97,10 @@ function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => unknown): 
   return [...groups.values()]
 }
 
-const withEqual = <Store extends Labelled>(stores: readonly Store[], label: string): Store[][] =>
+const withEqual = <Store extends Labelled>(stores: readonly Store[], label: string, valueOf = labelOf): Store[][] =>
   groupBy(
     stores.filter(store => labelOf(store.labels, label) !== ''),
-    store => labelOf(store.labels, label),
+    store => valueOf(store.labels, label),
   )
 
 /**
@@ -88,10 +108,10 @@ const withEqual = <Store extends Labelled>(stores: readonly Store[], label: stri
  * would match two different hosts joins neither.
  */
 function splitByParents<Store extends Labelled>(stores: readonly Store[], hostParents: readonly string[]): Store[][] {
-  const places = groupBy(stores, ({ labels }) => JSON.stringify(hostParents.map(name => labelOf(labels, name))))
+  const places = groupBy(stores, ({ labels }) => JSON.stringify(hostParents.map(name => placeOf(labels, name))))
   const agree = ([left]: readonly Store[], [right]: readonly Store[]): boolean =>
     hostParents.every(name => {
-      const [one, other] = [labelOf(left!.labels, name), labelOf(right!.labels, name)]
+      const [one, other] = [placeOf(left!.labels, name), placeOf(right!.labels, name)]
       return one === '' || other === '' || one === other
     })
   const matchesOf = new Map(places.map(place => [place, places.filter(other => agree(place, other))]))

@@ -8,6 +8,7 @@ import type { PdCommand } from './core/commands.js'
 import type { PdVoter } from './core/member-hosts.js'
 import type { EtcdMember } from './etcd/etcd-replica.js'
 import type { Leadership, Proposed } from './leadership.js'
+import { diskStalls } from './group/leader-preference.js'
 import type { LeaderPreference } from './group/leader-preference.js'
 import type { MemberDirectory } from './group/member-directory.js'
 import type { RaftGroup } from './group/raft-group.js'
@@ -52,11 +53,12 @@ export interface MemberNode {
 }
 
 /** PD's voters as its leader sees them. Learners have no vote, and a member that is being removed is about to lose its own. */
-export const votersOf = ({ group, directory, state }: MemberNode): readonly PdVoter[] =>
+export const votersOf = ({ group, directory, state, preference }: MemberNode): readonly PdVoter[] =>
   group.voterIds
     .filter(id => !state.retiredMembers.has(id))
     .map(id => {
       const { name, peerUrls, clientUrls } = directory.describe(id)
       const machineNames = directory.machineNames.get(id) ?? []
-      return { name, urls: [...peerUrls, ...clientUrls], machineNames, isResponding: group.answers(id) }
+      const isResponding = group.answers(id) && preference.degradationOf(id) !== diskStalls
+      return { name, urls: [...peerUrls, ...clientUrls], machineNames, isResponding }
     })

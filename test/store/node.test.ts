@@ -61,3 +61,28 @@ t.test('a store reports its share of a disk, and is full only when the disk is',
     'a quota is not divided again',
   )
 })
+
+t.test('a store tells zones of one name apart by the labels above them, and ignores case', async t => {
+  const paths = new PeerPaths()
+  const topology = new StoreTopology({ getPlacement: () => Promise.resolve('') }, paths)
+  const stores = [
+    { region: 'eu', zone: 'z1' },
+    { region: 'us', zone: 'z1' },
+    { region: 'EU', zone: 'Z1' },
+    { region: 'eu', zone: 'z2' },
+    { zone: 'z2' },
+  ].map((labels, at) => ({ storeId: storeId(at + 1), state: 'up', labels }))
+  const response = { stores, hostParents: ['region', 'zone'] } as unknown as Responses['StoreHeartbeat']
+  topology.learn(response)
+  topology.locatePaths(storeId(1))
+  t.same(
+    stores.map(store => [topology.zoneOf(store.storeId), paths.to(store.storeId).isInOtherZone]),
+    [
+      ['eu/z1', false],
+      ['us/z1', true],
+      ['eu/z1', false],
+      ['z2', true],
+      ['z2', true],
+    ],
+  )
+})

@@ -2,7 +2,6 @@
 import type { Command } from 'commander'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
-import { pdQuorumText } from '../../pd/core/member-hosts.js'
 import { nodeStatuses } from '../../pd/core/node-status.js'
 import type { NodeStatus } from '../../pd/core/node-status.js'
 import { Nodes, noNodeText } from '../../pd/core/nodes.js'
@@ -14,6 +13,7 @@ import { pause } from '../time-limit.js'
 import { onCluster } from './ctl-cluster.js'
 import { silentStores } from './ctl-status.js'
 import { checkedChange, untilKnown, untilRemoved } from './ctl-store-lifecycle.js'
+import { quorumObstacles } from './pd-quorum.js'
 
 const pollMs = 250
 /** `maintenance` gives up after this many consecutive polls in which no leader has left the node. */
@@ -98,7 +98,7 @@ async function list(_given: unknown, command: Command): Promise<void> {
   })
 }
 
-/** PD's reasons against stopping the node, and the stores of other nodes that have failed too recently for PD to know. */
+/** PD's reasons against stopping the node, and the stores and PD members that have failed too recently for PD to know. */
 async function stopObstacles(connection: Connection, node: NodeView): Promise<readonly string[]> {
   const { pd } = connection
   const [{ obstacles }, stores, { stores: statuses }] = await Promise.all([
@@ -112,9 +112,12 @@ async function stopObstacles(connection: Connection, node: NodeView): Promise<re
   const others = stores.filter(
     ({ storeId }) => trusted.has(storeId) && node.stores.every(own => own.storeId !== storeId),
   )
-  const silent = await silentStores(connection, others)
+  const [silent, ofQuorum] = await Promise.all([
+    silentStores(connection, others),
+    quorumObstacles(connection, node, obstacles),
+  ])
   return [
-    ...obstacles,
+    ...new Set([...obstacles, ...ofQuorum]),
     ...silent.map(({ storeId, address }) => `store ${storeId} of another node does not respond at ${address}`),
   ]
 }
@@ -227,12 +230,13 @@ async function leadersLeft(pd: PdClient, node: NodeView): Promise<number> {
 }
 
 async function remove(name: string, { wait }: { readonly wait?: true }, command: Command): Promise<void> {
-  await onCluster(command, async ({ pd }, options) => {
+  await onCluster(command, async (connection, options) => {
+    const { pd } = connection
     const node = await mustNode(pd, name)
     await untilKnown(pd)
     let { obstacles } = await pd.explain('node', node.name)
     // PD forgets a node that is removed, so ask now what stopping its host would mean for PD.
-    const ofPd = (await pd.explain('node-stop', node.name)).obstacles.filter(text => text.startsWith(pdQuorumText))
+    const ofPd = await quorumObstacles(connection, node, (await pd.explain('node-stop', node.name)).obstacles)
     if (obstacles.length === 0) {
       obstacles = await checkedChange(pd, { action: 'remove-node', scheduler: node.name }, () =>
         Promise.all(

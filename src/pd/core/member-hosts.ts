@@ -11,6 +11,7 @@ export interface PdVoter {
   readonly urls: readonly string[]
   /** The boot id, host name and interface addresses of its machine. Empty if it has not reported them. */
   readonly machineNames: readonly string[]
+  /** False also if its disk stalls, because it then acknowledges no entry. */
   readonly isResponding: boolean
 }
 

@@ -46,6 +46,9 @@ const absentMs = 5_000
 /** A degraded leader waits this long, plus a round trip, for the others' reports: the same condition may affect all of them. */
 const reliefMs = 2_500
 
+/** The degradation of a member that responds to the leader, but cannot acknowledge entries. */
+export const diskStalls = 'its disk stalls'
+
 /**
  * Ranks PD's members as leaders: degraded members last, then by their priority, and then by their round-trip time to a majority. Each
  * member computes the ranking from the greetings. It decides every planned transfer, and only delays the campaigns of the other members.
@@ -160,7 +163,7 @@ export class LeaderPreference implements Locality {
   /** Why this member would serve badly as the leader, if it would. */
   #degradation(): string | undefined {
     const { isStalled, syncMs } = this.#ports.group()
-    if (isStalled) return 'its disk stalls'
+    if (isStalled) return diskStalls
     const iterationMs = this.#iterations.median
     if (iterationMs >= slow.iterationMs) return `an iteration of its event loop takes ${Math.round(iterationMs)} ms`
     if (syncMs >= slow.syncMs) return `a sync of its disk takes ${Math.round(syncMs)} ms`

@@ -338,12 +338,12 @@ export class StoreAssembly {
       onStores: stores => {
         this.pdHeardAtMs = env.clock.monotonicMs()
         directory.learn(stores)
-        this.#paths.learn(storeId, stores)
         if (stores.length !== this.knownStores.length) clock.refresh()
         this.knownStores = stores
       },
       onResponse: response => {
         topology.learn(response)
+        topology.locatePaths(storeId)
       },
       resolved: () => this.txns?.resolved(),
       takeQueueMs: () => this.latencies.takeQueueMs(),

@@ -1,7 +1,7 @@
 import { ignore } from '../../common/assert.js'
 import type { StoreId } from '../../common/ids.js'
 import { labelOf } from '../../common/labels.js'
-import { groupByNode, nodeLabel, zoneNameOf } from '../../common/nodes.js'
+import { groupByNode, nodeLabel, zoneNames } from '../../common/nodes.js'
 import type { PeerRef } from '../../common/region.js'
 import type { PdClient } from '../../pd/api.js'
 import { keyText } from '../../pd/core/key-text.js'
@@ -23,7 +23,7 @@ export class StoreTopology implements Topology {
   readonly #paths: PeerPaths
   #stores: ReadonlyMap<StoreId, StoreView> = new Map()
   #nodes: ReadonlyMap<StoreId, object> = new Map()
-  #hostParents: readonly string[] = []
+  #zones: ReadonlyMap<StoreId, string> = new Map()
   #barred: readonly StoreId[] = []
   #rules: { readonly digest: number; readonly layout: Layout | undefined } | undefined
   #isFetching = false
@@ -50,11 +50,20 @@ export class StoreTopology implements Topology {
     this.#nodes = new Map(
       groupByNode(stores, hostParents).flatMap(node => node.stores.map(({ storeId }) => [storeId, node])),
     )
-    this.#hostParents = hostParents
+    this.#zones = zoneNames(stores, hostParents)
     this.#barred = barredStoreIds
     this.#penalties.clear()
     if (digest === 0) this.#rules = undefined
     else if (digest !== this.#rules?.digest && !this.#isFetching) this.#fetch()
+  }
+
+  /** Gives the transport the zones of the last heartbeat, so that it treats the same links as distant. */
+  locatePaths(ownId: StoreId): void {
+    const located = ({ meta }: StoreView): StoreView['meta'] => ({
+      ...meta,
+      labels: { ...meta.labels, zone: this.zoneOf(meta.storeId) },
+    })
+    this.#paths.learn(ownId, [...this.#stores.values()].map(located))
   }
 
   #fetch(): void {
@@ -76,7 +85,7 @@ export class StoreTopology implements Topology {
   }
 
   zoneOf(id: StoreId): string {
-    return zoneNameOf(this.#stores.get(id)?.meta.labels ?? {}, this.#hostParents)
+    return this.#zones.get(id) ?? ''
   }
   pathTo(id: StoreId): ReturnType<Topology['pathTo']> {
     return this.#paths.to(id)

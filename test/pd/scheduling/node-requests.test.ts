@@ -49,6 +49,17 @@ t.test("a dead node's replicas are rebuilt when every zone has the same host lab
   }
 })
 
+t.test('zones whose names differ only in case are one zone', async t => {
+  for (const isolationLevel of ['', 'zone']) {
+    const model = new Model(['a', 'A', 'b', 'c'], { tickMs: 1_000, isolationLevel })
+    model.steer('remove', 'balance-region')
+    model.fill(2, () => model.first.slice(0, 3), mib)
+    model.run(minute)
+    t.same(model.replicas.slice(2), [2, 2], `isolation-level "${isolationLevel}"`)
+    t.equal(model.explain('store', model.first[3].storeId).obstacles.length, isolationLevel === '' ? 0 : 1)
+  }
+})
+
 t.test('the dashboard tells zones of one name in different regions apart', async t => {
   const model = new Model(0, { tickMs: 1_000, locationLabels: ['region', 'zone'] })
   const stores = [{ region: 'eu' }, { region: 'us' }, {}].map(labels => model.addStore({ ...labels, zone: 'z1' }))
@@ -133,6 +144,19 @@ t.test("the leader counts PD's voters, and sees which are down", t =>
       ]),
       ['pd-1', 'pd-2', 'pd-3'].map(name => [name, name, name !== down]),
     )
+  }),
+)
+
+t.test('a PD member whose disk stalls is no part of the quorum', t =>
+  play(t, { members: 3, stores: 0 }, async c => {
+    const [stalled] = c.followers
+    const absent = (): readonly string[] =>
+      votersOf(c.members.get(c.leader)!).flatMap(voter => (voter.isResponding ? [] : voter.name))
+    c.machine(stalled!).disk.stuckUntil = c.scheduler.now + 15_000
+    await c.sleep(10_000)
+    t.same(absent(), [stalled])
+    await c.sleep(10_000)
+    t.same(absent(), [])
   }),
 )
 

@@ -113,6 +113,15 @@ t.test('the grouping of an existing cluster is corrected when the feature is ena
   t.equal(noNodeText('h1', nodes), '3 nodes have the host label "h1": use one of h1@x, h1@y, h1@z')
 })
 
+t.test('hosts whose labels differ only in case are one node once the feature is enabled', async t => {
+  const members = new Members(released)
+    .put(1, on('a', { zone: 'x', host: 'db1' }))
+    .put(2, on('b', { zone: 'X', host: 'db1' }))
+    .put(3, on('c', { zone: 'x', host: 'DB1' }))
+  t.same(members.names, ['db1', 'DB1'], 'as 0.4.0 groups them')
+  t.same(members.upgrade().names, ['DB1'])
+})
+
 t.test('plain stores that one or two nodes adopt were not three nodes', async t => {
   for (const bits of [ownFeatures, released]) {
     const plain = (): Members => new Members(bits).putAll([1, 2, 3, 4])

@@ -1,4 +1,4 @@
-import { labelOf } from '../../../common/labels.js'
+import { labelOf, placeOf } from '../../../common/labels.js'
 import type { Labels } from '../../../common/labels.js'
 import type { LabelConstraint, PlacementRule } from './rule.js'
 
@@ -34,5 +34,5 @@ export const constraintsText = (constraints: readonly LabelConstraint[]): string
 /** Whether two stores share their location down to the rule's isolation level. Stores without those labels count as sharing it. */
 export function isTogether(left: Labels, right: Labels, { locationLabels, isolationLevel }: PlacementRule): boolean {
   const depth = locationLabels.indexOf(isolationLevel) + 1
-  return depth > 0 && locationLabels.slice(0, depth).every(label => labelOf(left, label) === labelOf(right, label))
+  return depth > 0 && locationLabels.slice(0, depth).every(label => placeOf(left, label) === placeOf(right, label))
 }

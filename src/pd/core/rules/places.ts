@@ -1,4 +1,5 @@
 import type { StoreId } from '../../../common/ids.js'
+import { placeOf } from '../../../common/labels.js'
 import type { Labels } from '../../../common/labels.js'
 import type { StoreView } from '../store-view.js'
 import { matches } from './constraints.js'
@@ -41,7 +42,7 @@ export class Places {
   }
 
   #pathOf(labels: Labels): string[] {
-    return this.#labels.map(label => labels[label] ?? '')
+    return this.#labels.map(label => placeOf(labels, label))
   }
 
   /**

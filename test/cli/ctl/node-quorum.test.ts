@@ -1,0 +1,52 @@
+/** `karst ctl node` checks PD's quorum itself, because PD's leader may not know yet that a member is down. */
+import t from 'tap'
+import { quorumObstacles } from '../../../src/cli/ctl/pd-quorum.js'
+import { Nodes } from '../../../src/pd/core/nodes.js'
+import type { Connection } from '../../../src/server/connection.js'
+import type { StoreMeta } from '../../../src/wire/messages.js'
+
+const stores = ['a', 'b', 'c'].map(
+  (host, at) => ({ storeId: at + 1, address: `${host}:20160`, labels: {}, state: 'up' }) as StoreMeta,
+)
+
+interface Case {
+  /** The host of each member. The first one leads, and a fourth is a learner. */
+  readonly hosts: string
+  readonly silent?: string
+  readonly evicted?: number
+  readonly ofPd?: readonly string[]
+}
+
+/** @returns why host `a` is not safe to stop */
+async function obstacles({ hosts, silent, evicted, ofPd = [] }: Case): Promise<string> {
+  const members = hosts.split('').map((host, at) => ({
+    name: `p${at + 1}`,
+    clientUrls: [`http://${host}:${at + 1}`],
+    peerUrls: [],
+    isLeader: at === 0,
+    role: at < 3 ? 'voter' : 'learner',
+  }))
+  const schedulers = evicted === undefined ? [] : [{ name: `evict-leader-${evicted}`, isPaused: false }]
+  const connection = {
+    pd: {
+      getMembers: () => Promise.resolve(members),
+      getStores: () => Promise.resolve(stores),
+      getScheduling: () => Promise.resolve({ schedulers, stores: [] }),
+    },
+    channel: (address: string) => ({ call: () => Promise.resolve({ answered: address !== silent }) }),
+  } as unknown as Connection
+  return (await quorumObstacles(connection, new Nodes(stores).all[0]!, ofPd)).join()
+}
+
+t.test('a leader that reports no obstacle, as release 0.4.0 never does', async t => {
+  t.equal(await obstacles({ hosts: 'abc' }), '')
+  t.match(await obstacles({ hosts: 'aabc' }), /1 of 3 voters left: this host runs p1, p2$/)
+  t.match(await obstacles({ hosts: 'abc', silent: 'c:3' }), /p3 does not respond/)
+  t.match(await obstacles({ hosts: 'abc', evicted: 2 }), /p2 counts as stopped because node store-2 is in maintenance/)
+  t.equal(await obstacles({ hosts: 'bac', silent: 'b:1' }), '', 'the leader has just responded')
+})
+
+t.test("PD's own obstacle is not repeated", async t => {
+  const own = 'PD would lose its quorum, by its own count'
+  t.equal(await obstacles({ hosts: 'aab', ofPd: ['regions 1 would lose their quorum', own] }), own)
+})
