@@ -11,6 +11,7 @@ import type { ClusterWorld } from './world.js'
 const file = 'sim/cluster/steady-client.ts'
 /** The time limit of each call. */
 const timeoutMs = 10_000
+/** The mean pause between calls of one kind. The load stays below the rate at which some seeds split a region. */
 const thinkMs = 400
 /** In some seeds the cluster is idle until this long before the settling time ends, so that its regions hibernate. */
 const lateStartMs = 10_000
@@ -37,7 +38,8 @@ export class SteadyClient {
     const { keys, scheduler } = this.#world
     this.settledAt = settledAt
     const afterMs = this.#random.chance(0.3) ? settledAt - lateStartMs - scheduler.now : 0
-    for (const key of keys) this.#repeat(afterMs, `a put and get of ${key}`, () => this.#putAndGet(key))
+    for (const key of keys)
+      this.#repeat(afterMs, `a put and get of ${key}`, () => this.#putAndGet(key), thinkMs * keys.length)
     // These keys lie on both sides of the transaction workload's, and stay out of its history.
     this.#repeat(afterMs, 'a transaction', () => this.#transact(['s', 'u']))
     this.#repeat(afterMs, 'a timestamp', () => this.#timestamp())
@@ -47,7 +49,7 @@ export class SteadyClient {
     this.#isStopped = true
   }
 
-  #repeat(afterMs: number, what: string, call: () => Promise<void>): void {
+  #repeat(afterMs: number, what: string, call: () => Promise<void>, meanMs = thinkMs): void {
     const { scheduler } = this.#world
     const attempt = async (): Promise<void> => {
       const startedAt = scheduler.now
@@ -62,9 +64,9 @@ export class SteadyClient {
           error instanceof TooOldError && (this.#world.plan.pd.gcLifeTimeMs ?? 0) < scheduler.now - startedAt
         if (startedAt >= this.settledAt && !isExpected) this.failure ??= text
       }
-      this.#repeat(0, what, call)
+      this.#repeat(0, what, call, meanMs)
     }
-    this.#env.post(afterMs + this.#random.exponential(thinkMs), () => {
+    this.#env.post(afterMs + this.#random.exponential(meanMs), () => {
       if (!this.#isStopped) this.#world.watch(this.#env.node, this.#env, attempt())
     })
   }
