@@ -81,7 +81,7 @@ class RawService {
     const refusal = checkKey(key) ?? checkTtl(ttlSeconds) ?? checkEntry(bytes)
     if (refusal) return respond(err(refusal))
     if (this.#isLate(request.context, rpc, request.context.trace?.sinceMs)) return respond(late)
-    if (this.#store.isBusy) return respond(busy)
+    if (this.#isBusyFor(request.context)) return respond(busy)
     if (ttlSeconds > 0 && !this.#ttlClock.isConfirmed) return respond(unconfirmed)
     // Small records are copied again into the turn's Raft entry. Large ones get headroom, which avoids that copy.
     const records = bytes <= slabPieceBytesMax ? this.#slab.take(bytes) : allocateRecords(bytes)
@@ -209,9 +209,13 @@ class RawService {
   ): boolean {
     if (refusal) respond(err(refusal))
     else if (this.#isLate(context, rpc)) respond(late)
-    else if (this.#store.isBusy) respond(busy)
+    else if (this.#isBusyFor(context)) respond(busy)
     else return true
     return false
+  }
+
+  #isBusyFor({ regionId }: RequestContext): boolean {
+    return this.#store.isBusy && this.#store.leads(regionId)
   }
 
   /** @param nowMs  the current time, if the caller has just read the clock */

@@ -161,8 +161,9 @@ export interface RegionStore {
    * deleted.
    */
   readonly safePoint: Ts
-  /** A rough overload signal, for rejecting requests early. */
+  /** A rough overload signal, for rejecting requests early. Reject only where the store `leads`, or clients never learn of the leader. */
   readonly isBusy: boolean
+  leads(regionId: RegionId): boolean
   /** Registers an observer, and immediately calls its `onLeading` for the regions that this store leads. */
   observe(observer: RegionObserver): void
 }

@@ -378,6 +378,10 @@ class Store implements StoreApi {
     return this.#tooMuchUnderWay(0, 1) !== undefined || this.#pressure.refusal !== undefined
   }
 
+  leads(id: RegionId): boolean {
+    return this.#shared.peers.get(id)?.isLeader === true
+  }
+
   /** @param share  the fraction of the limits that this write may use */
   #tooMuchUnderWay(bytes: number, share: number): string | undefined {
     const { ledger, config } = this.#shared

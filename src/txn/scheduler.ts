@@ -116,7 +116,8 @@ export class Scheduler {
   run<Request, Value>(command: Command<Request, Value>): void {
     if (this.#running >= commandsMax) return command.done(overloaded)
     this.#running++
-    if (!this.#ports.store.isBusy) return this.#start(command)
+    const { store } = this.#ports
+    if (!store.isBusy || !store.leads(command.context.regionId)) return this.#start(command)
     command.context.trace?.enter(Stage.queue)
     this.#patience.wait(Math.min(this.#patience.end(), command.untilMs), hasCapacity => {
       if (hasCapacity) return this.#start(command)

@@ -1,6 +1,7 @@
 /** Stores and PD members on a file system that another program fills: they name the folder and the cause, and recover. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
@@ -13,8 +14,8 @@ const anyPort = '127.0.0.1:0'
 const pdWords = ['pd', '--client-urls', `http://${anyPort}`, '--peer-urls', `http://${anyPort}`]
 
 /** A server whose data folder is on `disk`. */
-function launch(t: Test, disk: SmallDisk, words: readonly string[], env = {}) {
-  const all = [process.execPath, program, ...words, '--json', '--data-dir', join(disk.path, 'data')]
+function launch(t: Test, disk: SmallDisk, words: readonly string[], env = {}, data = join(disk.path, 'data')) {
+  const all = [process.execPath, program, ...words, '--json', '--data-dir', data]
   const child = spawn(...disk.command(...all), { env: { ...process.env, ...env } })
   t.teardown(() => {
     child.kill('SIGKILL')
@@ -32,13 +33,17 @@ function launch(t: Test, disk: SmallDisk, words: readonly string[], env = {}) {
   }
 }
 
+async function pdAddress(t: Test): Promise<string> {
+  const pd = serve(t, [...pdWords, '--json', '--data-dir', join(folder(t), 'pd')])
+  return ((await pd.line).addresses as [string])[0]
+}
+
 const ready = /"ready":\s*true/
 const isFull = (disk: SmallDisk): RegExp => new RegExp(`the disk of ${disk.path}/data is full: ENOSPC`)
 
 t.test('a store', needsMounts, async t => {
   const disk = await SmallDisk.mount(t, 16)
-  const pd = serve(t, [...pdWords, '--json', '--data-dir', join(folder(t), 'pd')])
-  const [address] = (await pd.line).addresses as [string]
+  const address = await pdAddress(t)
   const words = ['store', '--pd', address, '--addr', anyPort, '--status-addr', anyPort]
   // With no reserve, nothing keeps the Raft log from meeting the full disk.
   const start = () => launch(t, disk, [...words, '--set', 'storage.reserve-space=0'])
@@ -85,4 +90,15 @@ t.test('a PD member', needsMounts, async t => {
   await underSystemd.prints(/node\.waits-for-space .*the disk of \S+ is full/)
   freeDisk(disk.outside)
   await underSystemd.prints(ready)
+})
+
+t.test("a placeholder does not help the Raft log's own volume, so the store waits", needsMounts, async t => {
+  const disk = await SmallDisk.mount(t, 16)
+  fillDisk(disk.outside, 'bytes')
+  const data = folder(t)
+  writeFileSync(join(data, 'space_placeholder_file'), 'x')
+  symlinkSync(disk.path, join(data, 'raft'))
+  const words = ['store', '--pd', await pdAddress(t), '--addr', anyPort, '--status-addr', anyPort]
+  const store = launch(t, disk, words, { NOTIFY_SOCKET: join(data, 'notify') }, data)
+  t.ok(await store.prints(/node\.waits-for-space .*the disk of \S+\/raft is full/))
 })

@@ -139,6 +139,9 @@ export class FakeStore implements RegionStore {
   supports(): boolean {
     return true
   }
+  leads(): boolean {
+    return true
+  }
   termOf(): undefined {
     return undefined
   }

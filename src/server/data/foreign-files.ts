@@ -6,7 +6,7 @@ import { StartupError } from '../process/startup-error.js'
 /** Raft log files. The log is opened before the engine, so a folder that holds karst's data has such a file in `raft`. */
 const raftLogFile = /^(SECRET-KEY|\d{10})\.seg$/
 /** What `raft` and `db` may hold before the first start has finished. */
-const harmlessFile = /^(LOCK|SECRET-KEY\.tmp|lost\+found)$/
+const harmlessFile = /^(LOCK|SECRET-KEY\.tmp|space-probe\.new|lost\+found)$/
 /** The contents of karst's own LOCK file: a pid, or zeros after a crash. */
 const lockText = /^[\d\s\0]*$/
 const lockBytesMax = 4_096

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatLine } from '../process/logging.js'
 import { placeholderName } from '../store/placeholder.js'
-import { isNoSpace, probeSpace } from './files.js'
+import { deviceOf, isNoSpace, probeSpace } from './files.js'
 
 /** Enough for the first writes of the Raft log, and for RocksDB's MANIFEST and OPTIONS files. */
 const neededBytes = 1 << 20
@@ -15,8 +15,7 @@ const logEveryPolls = 60
  * row, so a node that exited would stay down after space has returned. Elsewhere the start fails at once with the same cause.
  */
 export async function waitForSpace(name: string, folder: string): Promise<void> {
-  // A store's start deletes its placeholder, which frees space.
-  if ((process.env['NOTIFY_SOCKET'] ?? '') === '' || existsSync(join(folder, placeholderName))) return
+  if ((process.env['NOTIFY_SOCKET'] ?? '') === '') return
   for (let polls = 0; ; polls++) {
     const reason = shortageOf(folder)
     if (reason === undefined) return
@@ -30,7 +29,10 @@ export async function waitForSpace(name: string, folder: string): Promise<void> 
 
 /** `raft` and `db` may be on other volumes. Other errors are left to the start, which explains them. */
 function shortageOf(folder: string): string | undefined {
+  const hasPlaceholder = existsSync(join(folder, placeholderName))
   for (const path of [folder, join(folder, 'raft'), join(folder, 'db')]) {
+    // A store's start deletes its placeholder, which frees space on that volume.
+    if (hasPlaceholder && deviceOf(path) === deviceOf(folder)) continue
     try {
       probeSpace(path, neededBytes)
     } catch (error) {

@@ -1,4 +1,5 @@
 import type { LogOp } from '../../engine/log-records.js'
+import type { Entry } from '../../raft/types.js'
 import type { PeerInfo } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
 import type { Nemesis } from '../faults.js'
@@ -45,6 +46,8 @@ const compactionMeanMs = 2_000
  * corrupt row costs its replica, a corrupt log costs its store, and a full disk only refuses writes.
  */
 export class DiskFaults {
+  /** The index of the empty entry that a full disk has accepted, by replica and term. */
+  readonly #emptyEntries = new Map<string, number>()
   #isStopped = false
 
   constructor(
@@ -122,6 +125,14 @@ export class DiskFaults {
     return `${disk.availableBytes} bytes are free for ${ms.toFixed(0)} ms${isEngineFull ? ', the engine finds no room' : ''}`
   }
 
+  /** A full follower accepts a new leader's empty entry, so at most one for each term. */
+  #isOnlyEmptyEntry(replica: string, { data, term, index }: Entry): boolean {
+    if (data.length > 0) return false
+    const key = `${replica} ${term}`
+    if (!this.#emptyEntries.has(key)) this.#emptyEntries.set(key, index)
+    return this.#emptyEntries.get(key) === index
+  }
+
   /** Checks that a store that knows its disk is nearly full appends no entries as a follower. */
   onLog(disk: SimDisk, ops: readonly LogOp[]): void {
     const {
@@ -137,8 +148,7 @@ export class DiskFaults {
     const host = storeHosts.find(one => one.disk === disk)
     for (const op of ops) {
       if (op.kind !== 'entries' || ops.some(one => one.kind === 'reset' && one.regionId === op.regionId)) continue
-      // A new leader's empty entry is accepted.
-      if (op.entries.every(entry => entry.data.length === 0)) continue
+      if (op.entries.every(entry => this.#isOnlyEmptyEntry(`${disk.name} ${op.regionId}`, entry))) continue
       const info = host?.store?.peers(op.regionId)[0]
       if (info === undefined || info.role === 'leader') continue
       throw new OracleFailure(

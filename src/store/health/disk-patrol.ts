@@ -19,6 +19,10 @@ const slowApplyMs = 3_000
 const slowFlushMs = 10_000
 /** A disk counts as slow for this long after the last sign of it, because a store without leaders may have little to measure. */
 const slowHoldMs = 30_000
+/** Leaders leave a slow disk only after this long, so that other stores that became slow at the same time can report it. */
+const evictAfterMs = 2_000
+/** Until a sync has hung for this long, the disk may be no worse than another store's slow one. */
+const longHungMs = 10_000
 
 interface DiskPatrolPorts {
   readonly shared: StoreShared
@@ -39,6 +43,8 @@ export class DiskPatrol {
   #syncsWhileWaiting: number | undefined
   #unflushedMs = 0
   #slowMsLeft = 0
+  /** How long the disk has been slow, in whole patrols. */
+  #slowForMs = 0
   #wasFull = false
 
   constructor(ports: DiskPatrolPorts) {
@@ -55,23 +61,41 @@ export class DiskPatrol {
     const hasChanged = disk.look(shared.deps.diskSpace?.(), stats.isOutOfSpace)
     this.#logSpace()
     const isHung = this.#checkHung()
-    const isSlow = this.#checkSlow(stats, isHung)
+    // A sync that is overdue counts only while it lasts. It warns leaders whose own syncs are about to count as hung.
+    const isSlow = this.#checkSlow(stats, isHung) || shared.counters.diskHungMs > 0
+    this.#slowForMs = isSlow ? this.#slowForMs + storeLimits.patrolMs : 0
     if (isHung) shared.disks.own = DiskState.Hung
     else if (disk.isCritical) shared.disks.own = DiskState.Exhausted
     else if (disk.isFull) shared.disks.own = DiskState.Full
     else shared.disks.own = isSlow ? DiskState.Slow : DiskState.Healthy
     shared.disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.patrolMs))
-    this.#eviction.patrol()
+    this.#eviction.patrol(this.#evictionState)
     if (shared.disks.own !== DiskState.Healthy) this.#failOrphanedWrites()
     return hasChanged || disk.isUrgent
+  }
+
+  /**
+   * The state that another store's disk must beat to get this store's leaders. Stores notice the beginning and the end of a
+   * common slowdown at different times, and an election on slow disks may not complete, so those differences do not count.
+   */
+  get #evictionState(): DiskState {
+    const { shared, disk } = this.#ports
+    if (shared.counters.diskHungMs >= longHungMs) return DiskState.Hung
+    if (disk.isCritical) return DiskState.Exhausted
+    if (disk.isFull) return DiskState.Full
+    return this.#slowForMs > evictAfterMs && this.#slowMsLeft > slowHoldMs / 2 ? DiskState.Slow : DiskState.Healthy
   }
 
   /** A former leader may never apply its last proposals. Their clients learn that now, and not only after a timeout. */
   #failOrphanedWrites(): void {
     const { shared, turn } = this.#ports
     const beforeMs = shared.env.clock.monotonicMs() - storeLimits.patrolMs
-    for (const { isLeader, pending } of shared.peers.values())
-      if (!isLeader) pending.timeOut("the store's disk is degraded, and it no longer leads", turn.answers, beforeMs)
+    const reason = "the store's disk is degraded, and it no longer leads"
+    for (const { isLeader, pending } of shared.peers.values()) {
+      if (isLeader) continue
+      pending.giveUpInvisible(reason, turn.answers, beforeMs)
+      pending.timeOut(reason, turn.answers, beforeMs)
+    }
   }
 
   #logSpace(): void {

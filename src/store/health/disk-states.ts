@@ -42,8 +42,17 @@ export class DiskStates {
   /** A store about which nothing is known counts as healthy. */
   of(storeId: StoreId): DiskState {
     if (storeId === this.#storeId) return this.own
-    const reported = this.#reports.get(storeId)?.state ?? DiskState.Healthy
+    const reported = this.reportOf(storeId)
     return reported < DiskState.Full && this.#listedFull.has(storeId) ? DiskState.Full : reported
+  }
+
+  /** What another store itself has reported, without PD's list. */
+  reportOf(storeId: StoreId): DiskState {
+    return this.#reports.get(storeId)?.state ?? DiskState.Healthy
+  }
+
+  get isAnyReportedDegraded(): boolean {
+    return [...this.#reports.values()].some(({ state }) => state !== DiskState.Healthy)
   }
 
   /** Whether another store has reported that it is below its reserve, or PD has. */

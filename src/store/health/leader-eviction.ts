@@ -26,30 +26,36 @@ export class LeaderEviction {
   readonly #handOver: HandOver
   readonly #queue = new Set<Peer>()
   #isRoundScheduled = false
+  #state: DiskState = DiskState.Healthy
 
   constructor(shared: StoreShared, handOver: HandOver) {
     this.#shared = shared
     this.#handOver = handOver
   }
 
-  /** Call it once per patrol, after the disk's state has been updated. */
-  patrol(): void {
+  /** Call it once per patrol. @param state  leaders move to stores whose disks are better than this */
+  patrol(state: DiskState): void {
     const { disks, asked, peers } = this.#shared
-    if (disks.own === DiskState.Healthy) return this.#queue.clear()
+    this.#state = state
+    if (disks.own !== DiskState.Healthy || disks.isAnyReportedDegraded) this.#probe()
+    if (state === DiskState.Healthy) return this.#queue.clear()
     // Regions with recent requests go first.
     for (const peer of [...asked, ...peers.values()]) if (peer.isLeader) this.#queue.add(peer)
-    this.#probe()
     if (!this.#isRoundScheduled) this.#round()
   }
 
-  /** Wakes one hibernating leader for each store that has not reported lately. Its heartbeat brings a report. */
+  /**
+   * Wakes one hibernating leader for each store that has not reported lately. Its heartbeat brings a report. A healthy store
+   * asks only the degraded ones: if their reports expired, it would accept PD's transfers to them.
+   */
   #probe(): void {
-    const { disks, timetable } = this.#shared
+    const { disks, peers, timetable } = this.#shared
     const probed = new Set<StoreId>()
-    for (const peer of this.#queue) {
-      if (!peer.isAsleep) continue
+    for (const peer of peers.values()) {
+      if (!peer.isLeader || !peer.isAsleep) continue
       for (const { storeId } of otherVoters(peer)) {
         if (disks.ageOf(storeId) < probeAge || probed.has(storeId)) continue
+        if (disks.own === DiskState.Healthy && disks.reportOf(storeId) === DiskState.Healthy) continue
         probed.add(storeId)
         peer.wake()
         timetable.plan(peer)
@@ -77,7 +83,7 @@ export class LeaderEviction {
     if (!peer.isLeader || peer.isRemoved || peer.isTaken || peer.isPreparing || peer.node.leadTransferee !== 0)
       return 'done'
     const voters = otherVoters(peer)
-    const better = voters.filter(one => disks.of(one.storeId) < disks.own && this.#couldCommit(peer, one))
+    const better = voters.filter(one => disks.of(one.storeId) < this.#state && this.#couldCommit(peer, one))
     if (better.length === 0) return 'done'
     const excluded = voters.filter(one => !better.includes(one) || disks.ageOf(one.storeId) === Infinity)
     if (excluded.length === voters.length) return 'retry'

@@ -92,10 +92,8 @@ export class Hibernation {
     if (message.type !== MessageType.PreVote || isLeader || leader === undefined) return
     // Perhaps only the candidate has lost its connection to the leader. Wake the leader, whose heartbeats then renew the vote guard.
     const { links } = this.#shared.deps
-    links.send(
-      leader.storeId,
-      peer.envelope(draft(MessageType.HeartbeatResponse, peerId, leader.peerId, node.term), leader),
-    )
+    const response = draft(MessageType.HeartbeatResponse, peerId, leader.peerId, node.term)
+    links.send(leader.storeId, peer.envelope(this.#shared.disks.marked(response), leader))
     links.flush()
   }
 

@@ -136,6 +136,8 @@ export function takeEntry(queue: QueuedWrite[]): TakenEntry {
  */
 export class PendingProposals {
   #list: Pending[] = []
+  /** The proposals of each entry that is applied, until the engine has written it. Oldest first. */
+  readonly #invisible: Pending[][] = []
   #isWatched = false
   readonly #ledger: WriteLedger
 
@@ -214,7 +216,9 @@ export class PendingProposals {
         for (const one of done) if (one.index === index && one.term === term) notifyCommitted(one)
       this.#isWatched = this.#list.length > 0
     }
+    this.#invisible.push(done)
     return () => {
+      this.#invisible.shift()
       for (const pending of done) {
         this.#answer(pending, pending.index === index && pending.term === term ? applied : undefined, refusal)
       }
@@ -242,8 +246,12 @@ export class PendingProposals {
 
   /** Fails all proposals with `Undetermined` when their outcome will never be known: after a Raft snapshot, removal or shutdown. */
   giveUp(reason: string, answers: (() => void)[]): void {
+    this.#giveUp(this.#list, reason, answers)
+  }
+
+  #giveUp(list: Pending[], reason: string, answers: (() => void)[]): void {
     const error: ServerError = { kind: 'Undetermined', reason }
-    for (const pending of this.#list.splice(0)) {
+    for (const pending of list.splice(0)) {
       answers.push(() => {
         if (!pending.isAnswered) notifyUndetermined(pending, error)
         this.#settle(pending)
@@ -261,6 +269,15 @@ export class PendingProposals {
         notifyUndetermined(pending, error)
       })
     }
+  }
+
+  /**
+   * Like `giveUp`, for old proposals that are applied but wait for a stalled engine. Only a former leader may call it, because it
+   * releases their latches. If that peer leads again, it serves nothing until all earlier entries are visible.
+   */
+  giveUpInvisible(reason: string, answers: (() => void)[], proposedBeforeMs: number): void {
+    for (const list of this.#invisible)
+      if (list.every(pending => pending.proposedAtMs < proposedBeforeMs)) this.#giveUp(list, reason, answers)
   }
 
   /** Settles the timed-out proposals of terms that this peer no longer leads. Their outcome is up to the current leader. */

@@ -76,9 +76,7 @@ for (const [what, { event, msMax, strike }] of Object.entries(faults)) {
         strike(c, name)
         t.ok((await c.until('it leads nothing', () => leaderCount(c, name) === 0)) <= msMax)
         const endAfter = c.load(put, 250)
-        // A write that was handed to a stalled engine gets no response.
-        const isEngineStalled = c.machine(name).disk.stalledUntil > c.now
-        t.equal((await endDuring()).errors.length, isEngineStalled ? 1 : 0)
+        t.same((await endDuring()).errors, [])
         await c.sleep(5_000)
         // PD may have moved the leaders off a slow store first, but the store notices it too.
         t.ok(c.logged.has(`${name} ${event}`))
@@ -108,6 +106,65 @@ t.test('hibernating leaders move without PD, and without a write to the full dis
     const led = (): number => others(c, name).reduce((sum, other) => sum + leaderCount(c, other), 0)
     const ms = await c.until('the others lead everything', () => led() === 600)
     t.ok(ms <= 2_000, `${ms} ms`)
+  }),
+)
+
+for (const syncDelayMs of [600, 3_600]) {
+  t.test(`leaders stay if every disk takes ${syncDelayMs} ms for a sync, and when all recover`, t =>
+    play(t, shape, async c => {
+      const { raw } = c.client()
+      const end = c.load(() => raw.put('a', '1', { retryUndetermined: true, timeoutMs: 30_000 }), 250)
+      const before = elections(c)
+      for (const delayMs of [syncDelayMs, 0]) {
+        for (const name of c.stores.keys()) c.machine(name).disk.syncDelayMs = delayMs
+        await c.sleep(45_000)
+      }
+      t.equal(elections(c) - before, 0, 'no leader changes')
+      t.same((await end()).errors, [])
+    }),
+  )
+}
+
+for (const what of ['completes no flush', 'stalls only the engine']) {
+  t.test(`a store whose disk ${what} redirects raw and transactional writes to the new leader`, t =>
+    play(t, shape, async c => {
+      const [busy, { raw }, idle] = [c.client(), c.client(), c.client()]
+      const commit = (client: typeof busy): Promise<void> =>
+        client.transact(txn => {
+          txn.put('a', '1')
+        })
+      await raw.put('a', '1')
+      await commit(idle)
+      const name = await leaderOf(c)
+      faults[what]!.strike(c, name)
+      // With a stalled engine, this write holds the key's latch.
+      const end = c.load(() => commit(busy), 250)
+      // The store samples its engine at a tick, and only while a write is in progress.
+      for (const other of c.stores.keys()) c.machine(other).disk.syncDelayMs = 120
+      await c.sleep(1_000)
+      for (const other of c.stores.keys()) c.machine(other).disk.syncDelayMs = 0
+      t.equal(c.stores.get(name)!.isBusy, what === 'completes no flush')
+      await c.until('it leads nothing', () => leaderCount(c, name) === 0)
+      await end()
+      // These clients still have the old leader in their caches.
+      const fromMs = c.now
+      await Promise.all([raw.delete('a'), commit(idle)])
+      t.ok(c.now - fromMs < 500, `${c.now - fromMs} ms`)
+    }),
+  )
+}
+
+t.test('PD does not balance hibernating leaders back to a slow disk', t =>
+  play(t, { ...shape, pd: { tolerantRegions: 1 } }, async c => {
+    await c.split(...'bcdefghijkl')
+    await c.sleep(20_000)
+    const name = await leaderOf(c)
+    faults['completes no flush']!.strike(c, name)
+    await c.until('it leads nothing', () => leaderCount(c, name) === 0)
+    const own = (): number => c.figures.get(name)!()['raft_elections_total']!
+    const before = own()
+    await c.until('a refusal', () => others(c, name).some(other => c.logged.has(`${other} operator.refused`)), 90_000)
+    t.equal(own(), before)
   }),
 )
 
