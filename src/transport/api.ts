@@ -100,6 +100,8 @@ export interface RaftLinks {
   flush(): void
   /** Whether entries are queued for a slow link and moving, or were a moment ago. A write may then take any time, and still succeed. */
   isReplicating?(): boolean
+  /** Keeps redialling a store whose connection is down, as a message to it would. */
+  redial?(to: StoreId): void
 }
 
 export type { RequestContext }

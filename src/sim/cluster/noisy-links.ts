@@ -37,6 +37,10 @@ export class NoisyLinks implements RaftLinks {
     return this.inner.isReplicating?.() === true
   }
 
+  redial(to: StoreId): void {
+    this.inner.redial?.(to)
+  }
+
   #again(to: StoreId, envelope: RaftEnvelope): void {
     const { random } = this.#env
     const late = -Math.log(1 - random.float()) * this.#noise.lateMs * (random.float() < 0.1 ? 10 : 1)

@@ -8,10 +8,12 @@ import { storeLimits } from '../config.js'
 const silentPatrolsMax = 2
 /** A store that has been disconnected for this many patrols is forgotten, unless it shares a region with this one. */
 const forgottenPatrols = 60
+/** Followers send each other nothing, so only a redial at this interval shows that a store with a common region is back. */
+const redialPatrols = 20
 
 /** The parts of StoreShared that `Neighbours` needs. */
 export interface NeighboursHolder extends Pick<StoreDependencies, 'env' | 'config'> {
-  readonly deps: Pick<StoreDependencies, 'storeId' | 'topology'>
+  readonly deps: Pick<StoreDependencies, 'storeId' | 'topology' | 'links'>
   readonly peers: ReadonlyMap<RegionId, { readonly region: Region | undefined }>
 }
 
@@ -82,6 +84,8 @@ export class Neighbours {
     for (const [id, one] of this.#known) {
       this.#measure(id, one)
       if (one.silentPatrols === silentPatrolsMax) this.onLinkDown(id)
+      if (one.silentPatrols % redialPatrols === redialPatrols - 1 && this.#sharesRegion(id))
+        this.#shared.deps.links.redial?.(id)
       if (one.silentPatrols % forgottenPatrols === forgottenPatrols - 1 && !this.#sharesRegion(id))
         this.#known.delete(id)
       else this.farthestMs = Math.max(this.farthestMs, one.rttMs)

@@ -94,6 +94,10 @@ class Links implements RaftLinksHandle {
     }
   }
 
+  redial(to: StoreId): void {
+    this.#targets.get(to)?.redial()
+  }
+
   send(to: StoreId, envelope: RaftEnvelope): boolean {
     if (this.#isClosed) return false
     let target = this.#targets.get(to)

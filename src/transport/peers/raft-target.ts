@@ -132,12 +132,17 @@ export class RaftTarget implements LinkOwner {
       this.#push(envelope, bytes)
       return true
     }
-    this.#wantedUntilMs = this.#env.clock.monotonicMs() + transportLimits.raftWantedMs
-    this.#dialWhenDue()
+    this.redial()
     if (this.#link === undefined) return this.#drop(droppedDown)
     this.#push(envelope, bytes)
     this.#keepNewest()
     return true
+  }
+
+  /** Dials until the connection is up, or for `raftWantedMs`. */
+  redial(): void {
+    this.#wantedUntilMs = this.#env.clock.monotonicMs() + transportLimits.raftWantedMs
+    this.#dialWhenDue()
   }
 
   flush(): void {

@@ -1,0 +1,32 @@
+import t from 'tap'
+import { Neighbours } from '../../src/store/peer/neighbours.js'
+import type { NeighboursHolder } from '../../src/store/peer/neighbours.js'
+
+t.test('a follower notices that another follower is back, although it sends it nothing', async t => {
+  let nowMs = 0
+  const path = { rttMs: 1, receivedBytes: 0, connections: 1 }
+  const redialled: number[] = []
+  const redial = (id: number): void => {
+    redialled.push(id)
+    if (nowMs > 100_000) path.connections = 1
+  }
+  const neighbours = new Neighbours({
+    env: { clock: { monotonicMs: () => nowMs } },
+    config: { stableMs: 1_000 },
+    deps: { storeId: 1, links: { redial }, topology: { zoneOf: () => '', pathTo: () => path } },
+    peers: new Map([[1, { region: { peers: [{ storeId: 1 }, { storeId: 2 }] } }]]),
+  } as unknown as NeighboursHolder)
+  const patrolUntil = (ms: number): void => {
+    for (; nowMs < ms; nowMs += 1_000) {
+      path.receivedBytes += path.connections
+      neighbours.patrol()
+    }
+  }
+  for (const id of [2, 3]) neighbours.onLinkUp(id)
+  path.connections = 0
+  patrolUntil(100_000)
+  t.same(neighbours.unstable, [2])
+  patrolUntil(130_000)
+  t.same(neighbours.unstable, [])
+  t.same([...new Set(redialled)], [2], 'a store without a common region is left alone')
+})
