@@ -105,7 +105,7 @@ const hardening = {
 /** HTTP for people, Prometheus and health checks. Without TLS anybody may send GET, and other methods need trust (http-trust.ts). */
 export class StatusServer {
   readonly #server: Server
-  readonly #pages: StatusPages
+  #pages: StatusPages | undefined
   readonly #token: string | undefined
   /** The host in the configured address, which may be a name. */
   readonly #host: string
@@ -118,7 +118,7 @@ export class StatusServer {
 
   private constructor(
     host: string,
-    pages: StatusPages,
+    pages: StatusPages | undefined,
     token: string | undefined,
     tidbHosts: readonly string[],
     adminHosts: readonly string[],
@@ -143,10 +143,10 @@ export class StatusServer {
     })
   }
 
-  /** @throws StartupError('addressInUse') */
+  /** @param pages  undefined: requests get 503 until `serve` @throws StartupError('addressInUse') */
   static async listen(
     address: string,
-    pages: StatusPages,
+    pages: StatusPages | undefined,
     token?: string,
     tidbHosts: readonly string[] = [],
     tls?: TlsAcceptor,
@@ -179,6 +179,10 @@ export class StatusServer {
   get address(): string {
     const { address, port, family } = this.#server.address() as AddressInfo
     return family === 'IPv6' ? `[${address}]:${port}` : `${address}:${port}`
+  }
+
+  serve(pages: StatusPages): void {
+    this.#pages = pages
   }
 
   /** Serves pages on a connection that another listener has accepted. */
@@ -264,17 +268,19 @@ export class StatusServer {
 
   async #route(request: StatusRequest, response: ServerResponse): Promise<void> {
     const { path, query } = request
+    const pages = this.#pages
+    if (pages === undefined) return sendJson(response, 503, { error: 'the server is starting' })
     switch (request.method === 'GET' ? path : '') {
       case '/status':
-        return sendJson(response, 200, this.#pages.status())
+        return sendJson(response, 200, pages.status())
       case '/config':
-        return sendJson(response, 200, this.#pages.config(request.headers))
+        return sendJson(response, 200, pages.config(request.headers))
       case '/ready':
-        return sendChecks(response, 'ready', await this.#pages.ready(), query.has('verbose'))
+        return sendChecks(response, 'ready', await pages.ready(), query.has('verbose'))
       case '/live':
-        return sendChecks(response, 'live', this.#pages.live?.() ?? [], query.has('verbose'))
+        return sendChecks(response, 'live', pages.live?.() ?? [], query.has('verbose'))
       case '/metrics':
-        return this.#sendMetrics(response)
+        return this.#sendMetrics(pages, response)
       default:
         return this.#sendPage(request, response)
     }
@@ -307,7 +313,7 @@ export class StatusServer {
   }
 
   async #page(request: StatusRequest): Promise<BytesPage | undefined> {
-    const page = await this.#pages.page?.(request)
+    const page = await this.#pages?.page?.(request)
     return page && bytesPage(page)
   }
 
@@ -320,8 +326,7 @@ export class StatusServer {
     }
   }
 
-  #sendMetrics(response: ServerResponse): void {
-    const { metrics } = this.#pages
+  #sendMetrics({ metrics }: StatusPages, response: ServerResponse): void {
     metrics.text().then(
       text => {
         response.writeHead(200, { 'content-type': metricsContentType }).end(text)

@@ -18,6 +18,7 @@ import type { DiagnosedNode } from '../diagnostics/service.js'
 import { refusalLog } from './counted-log.js'
 import type { CountedLog } from './counted-log.js'
 import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
+import type { Protocols } from './grpc-listener.js'
 import type { StatusServer } from '../http/status-http.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
 import type { NodeTls } from './node-tls.js'
@@ -36,8 +37,6 @@ export interface ServingMember {
   readonly handlers: RpcHandlers
   /** The client addresses, as advertised. */
   readonly clientAddresses: readonly string[]
-  /** The address of the extra gRPC listener (`--grpc-addr`); '' for none. */
-  readonly grpcAddress: string
 }
 
 /**
@@ -53,7 +52,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
   readonly #refusals: CountedLog
   readonly #webSockets = new Set<WsListener>()
   readonly #opened = new OpenSet()
-  #serving: { readonly status: StatusServer; readonly grpc: LazyGrpc } | undefined
+  #serving: ({ readonly status: StatusServer } & Record<Port, LazyGrpc>) | undefined
   /** The connections, keyed by `forwardedFor`. The configuration lists the certificates below admin, which bounds their number. */
   readonly #connections = new Map<string | undefined, Connection>()
   /** The advertised `--grpc-addr`; '': none. */
@@ -80,12 +79,7 @@ export class PdPorts implements Pick<Network, 'listen'> {
       this.#webSockets.delete(ws)
     })
     const listener = await listenGrpc(`${hostOf(address)}:${place.port}`, {
-      slots: this.#slots,
-      tls: this.#tls?.acceptor,
-      refusals: this.#refusals,
-      grpc: socket => (this.#serving === undefined ? void socket.destroy() : this.#serving.grpc.accept(socket)),
-      http: socket =>
-        this.#serving === undefined ? refuseHttp(socket) : this.#serving.status.accept(socket, address, 'standard'),
+      ...this.#protocols(address, 'standard'),
       webSocket: {
         serve: socket => {
           ws.accept(socket)
@@ -104,29 +98,27 @@ export class PdPorts implements Pick<Network, 'listen'> {
     })
   }
 
-  /** @throws StartupError('addressInUse') */
-  async serve(member: ServingMember): Promise<void> {
-    const {
-      name,
-      node,
-      status,
-      clientAddresses: [nearAddress = ''],
-      grpcAddress,
-    } = member
-    this.#serving = { status, grpc: this.#grpc('standard', member) }
-    if (grpcAddress === '') return
-    const listener = this.#opened.keep(
-      await listenOrExplain(grpcAddress, '--grpc-addr', {
-        slots: this.#slots,
-        grpc: this.#grpc('extra', member).accept,
-        http: socket => {
-          status.accept(socket, grpcAddress, 'extra')
-        },
-        tls: this.#tls?.acceptor,
-        refusals: this.#refusals,
-      }),
-    )
+  /** Opens `--grpc-addr`. @param nearAddress  an advertised address of this member @throws StartupError('addressInUse') */
+  async listenExtra(address: string, nearAddress: string): Promise<void> {
+    const listener = this.#opened.keep(await listenOrExplain(address, '--grpc-addr', this.#protocols(address, 'extra')))
     this.extraAddress = reachableAddress(listener.address, nearAddress)
+  }
+
+  #protocols(address: string, port: Port): Protocols {
+    return {
+      slots: this.#slots,
+      tls: this.#tls?.acceptor,
+      refusals: this.#refusals,
+      grpc: socket => (this.#serving === undefined ? void socket.destroy() : this.#serving[port].accept(socket)),
+      http: socket =>
+        this.#serving === undefined ? refuseHttp(socket) : this.#serving.status.accept(socket, address, port),
+    }
+  }
+
+  serve(member: ServingMember): void {
+    const { name, node, status } = member
+    this.#serving = { status, standard: this.#grpc('standard', member), extra: this.#grpc('extra', member) }
+    if (this.extraAddress === '') return
     this.extraUrls = new MemberUrls({
       env: this.#env,
       metadata: new MetadataStore(this.#connect(member).client.raw),

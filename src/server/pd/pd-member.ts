@@ -224,6 +224,7 @@ export class PdProcess implements PdPageSource {
   /** @throws StartupError, after closing everything again */
   start(): Promise<void> {
     this.#starting = this.#assemble().catch(async (error: unknown) => {
+      await this.#stopNode(0)
       await this.#closers.run().catch((after: unknown) => {
         ignore(after, 'the start failed before')
       })
@@ -281,6 +282,12 @@ export class PdProcess implements PdPageSource {
     }
     if (isGroup)
       for (const address of peers!) await listening(this.#assembly.listenToPeers(address, { JoinMember: join }))
+    // Every port is opened before the member takes an identity, so that a taken one leaves the folder and the group unchanged.
+    const status = await this.#listenForStatus(isGroup)
+    this.#closers.add(() => {
+      this.#ports.close()
+    })
+    if (settings.grpcAddress !== '') await this.#ports.listenExtra(settings.grpcAddress, this.clientAddresses[0] ?? '')
     this.#goOn()
     const identity = known === undefined || known.memberId === 0 ? await bootstrap.run(known) : known
     this.#assembly.memberId = identity.memberId
@@ -302,25 +309,12 @@ export class PdProcess implements PdPageSource {
       ...(identity.founderIds !== undefined && { founderIds: identity.founderIds }),
       origin: { name: this.name, token: identity.token ?? 0, tokens: new Map(Object.entries(identity.tokens ?? {})) },
     })
-    const forwarded = await this.#openStatus(isGroup, storage.folder)
-    this.#goOn()
-    this.#assembly.serve(forwarded)
-    this.#closers.add(() => {
-      this.#ports.close()
-    })
+    this.#assembly.serve(this.#servePages(status, storage.folder))
     const { name, clientAddresses } = this
     const { handlers } = this.#assembly
     const logFile = (): string => this.#options.config?.ownLogFile ?? ''
     const diagnosed = { folder: storage.folder, adminHosts: settings.adminHosts, recentLog: this.#recentLog, logFile }
-    await this.#ports.serve({
-      name,
-      node,
-      handlers,
-      diagnosed,
-      status: this.#status!,
-      clientAddresses,
-      grpcAddress: settings.grpcAddress,
-    })
+    this.#ports.serve({ name, node, handlers, diagnosed, status, clientAddresses })
     this.#collectVersions(node)
     this.#followClusterLogLevel()
     this.#state = 'serving'
@@ -391,9 +385,7 @@ export class PdProcess implements PdPageSource {
   }
 
   /** @returns the handlers of the requests that go through the HTTP API */
-  async #openStatus(isGroup: boolean, folder: string | undefined): Promise<RpcHandlers> {
-    const { settings } = this.#options
-    const address = settings.statusAddress === '' ? defaultStatusAddress(settings, isGroup) : settings.statusAddress
+  #servePages(status: StatusServer, folder: string | undefined): RpcHandlers {
     const metrics = new NodeMetrics({ node: this.name })
     for (const server of this.#servers) metrics.add(() => server.metrics())
     metrics.add(() => this.#assembly.metrics())
@@ -404,11 +396,18 @@ export class PdProcess implements PdPageSource {
     })
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
     const { page, answer } = new LeaderPages(this.node, pages)
+    status.serve({ ...pages, page })
+    return { ForwardHttp: answer, Configure: configureHandler(this.node, page, this.config) }
+  }
+
+  async #listenForStatus(isGroup: boolean): Promise<StatusServer> {
+    const { settings } = this.#options
+    const address = settings.statusAddress === '' ? defaultStatusAddress(settings, isGroup) : settings.statusAddress
     const token =
       settings.statusTokenFile === '' ? undefined : readSecretFile(settings.statusTokenFile, 'the status token')
     const tls = this.#tls?.acceptor
     const { tidbHosts, adminHosts } = settings
-    const status = await StatusServer.listen(address, { ...pages, page }, token, tidbHosts, tls, adminHosts).catch(
+    const status = await StatusServer.listen(address, undefined, token, tidbHosts, tls, adminHosts).catch(
       (error: unknown) => {
         throw new StartupError(
           'addressInUse',
@@ -421,7 +420,7 @@ export class PdProcess implements PdPageSource {
     this.#closers.add(() => {
       status.close()
     })
-    return { ForwardHttp: answer, Configure: configureHandler(this.node, page, this.config) }
+    return status
   }
 
   /** Transfers leadership if another member can take it, and then closes everything. Idempotent. */
@@ -437,14 +436,18 @@ export class PdProcess implements PdPageSource {
       await this.#starting?.catch((error: unknown) => {
         ignore(error, 'start() tells its caller')
       })
-    const node = this.#node
     this.env.log('info', 'pd.stopping', { member: this.name })
-    if (isUp && node !== undefined)
-      await new Promise<void>(resolve => {
-        node.stop(handOverMs, resolve)
-      })
+    if (isUp) await this.#stopNode(handOverMs)
     this.env.log('info', 'pd.stopped', { member: this.name })
     await this.#closers.run()
+  }
+
+  async #stopNode(handOverMs: number): Promise<void> {
+    const node = this.#node
+    if (node === undefined) return
+    await new Promise<void>(resolve => {
+      node.stop(handOverMs, resolve)
+    })
   }
 
   /** Stops abruptly, as SIGKILL would. For clusters inside one process. */
