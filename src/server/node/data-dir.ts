@@ -1,12 +1,12 @@
 /** One data directory of a node. Its disk may fail or hang at any time, so it is accessed asynchronously and with a time limit. */
 import { constants } from 'node:fs'
-import { open, readFile, realpath, rename, rm, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { unusableFolder } from '../data/data-folder.js'
 import { isCode } from '../data/files.js'
 import { LockFile } from '../data/lock-file.js'
 import { StartupError } from '../process/startup-error.js'
+import type { DiskIo } from './disk-io.js'
 import { parseRecord, recordFile, recordText } from './record.js'
 import type { RecordCopy } from './record.js'
 
@@ -22,6 +22,7 @@ const { O_CREAT, O_NOFOLLOW, O_RDWR } = constants
 const isFullError = (error: unknown): boolean => isCode(error, 'ENOSPC') || isCode(error, 'EDQUOT')
 
 export class DataDir {
+  readonly #io: DiskIo
   readonly #responseMsMax: number
   #lock: LockFile | undefined
   realPath: string
@@ -33,15 +34,17 @@ export class DataDir {
   failure: StartupError | undefined
   /** The stores of a full disk still run, because they can free space. */
   isFull = false
-  /** True while an operation is past its time limit. It holds a thread of libuv's pool, so no other is started. */
+  /** True while an operation is past its time limit. It holds a thread, so no other is started. */
   isHung = false
   /** True from the claim of a directory without a record until it has one. */
   isUnwritten = false
 
   constructor(
     readonly path: string,
+    io: DiskIo,
     responseMsMax = responseMsDefault,
   ) {
+    this.#io = io
     this.realPath = path
     this.#responseMsMax = responseMsMax
   }
@@ -59,13 +62,13 @@ export class DataDir {
         this.copy = undefined
         this.isFull = false
         try {
-          this.realPath = await realpath(this.path)
-          this.copy = parseRecord(await readFile(file, 'utf8'), file)
+          this.realPath = await this.#io.call('realpath', this.path)
+          this.copy = parseRecord(await this.#io.call('readFile', file, 'utf8'), file)
         } catch (error) {
           if (isCode(error, 'ENOENT')) return
           throw error
         }
-        const { blocks, bavail, bsize } = await statfs(this.path)
+        const { blocks, bavail, bsize } = await this.#io.call('statfs', this.path)
         this.isFull = blocks > 0 && bavail * bsize < freeBytesMin
         await this.#touchLock()
       })
@@ -79,15 +82,25 @@ export class DataDir {
 
   /** A write that needs no space. */
   async #touchLock(): Promise<void> {
-    const file = await open(join(this.path, lockName), O_RDWR | O_CREAT | O_NOFOLLOW, 0o644)
+    const fd = await this.#io.call('open', join(this.path, lockName), O_RDWR | O_CREAT | O_NOFOLLOW, 0o644)
     try {
-      await file.utimes(new Date(), new Date()).catch((error: unknown) => {
+      await this.#io.call('futimes', fd, new Date(), new Date()).catch((error: unknown) => {
         if (!isCode(error, 'EPERM')) throw error
         ignore(error, 'only the owner of a file may set its times')
       })
-      await file.sync()
+      await this.#io.call('fsync', fd)
     } finally {
-      await file.close()
+      await this.#io.call('close', fd)
+    }
+  }
+
+  async #writeAndSync(path: string, flags: string, text?: string): Promise<void> {
+    const fd = await this.#io.call('open', path, flags, 0o644)
+    try {
+      if (text !== undefined) await this.#io.call('writeFile', fd, text)
+      await this.#io.call('fsync', fd)
+    } finally {
+      await this.#io.call('close', fd)
     }
   }
 
@@ -109,12 +122,12 @@ export class DataDir {
     try {
       await this.#run(async () => {
         // If the record has vanished, the disk is not mounted. Do not write into the empty mount point.
-        if (!this.isUnwritten) await stat(file)
-        await rm(temporary, { force: true })
-        await writeAndSync(temporary, 'wx', recordText(copy))
-        await rename(temporary, file)
-        await rm(join(this.path, newDiskFile), { force: true })
-        await writeAndSync(this.path, 'r')
+        if (!this.isUnwritten) await this.#io.call('stat', file)
+        await this.#io.call('rm', temporary, { force: true })
+        await this.#writeAndSync(temporary, 'wx', recordText(copy))
+        await this.#io.call('rename', temporary, file)
+        await this.#io.call('rm', join(this.path, newDiskFile), { force: true })
+        await this.#writeAndSync(this.path, 'r')
       })
     } catch (error) {
       this.#fail(error)
@@ -134,6 +147,11 @@ export class DataDir {
       ignore(error, 'a descriptor is closed even if its disk reports an error')
     }
     this.#lock = this.disk = undefined
+  }
+
+  close(): void {
+    this.release()
+    this.#io.close()
   }
 
   #fail(error: unknown): void {
@@ -159,15 +177,5 @@ export class DataDir {
         })
         .then(resolve, reject)
     })
-  }
-}
-
-async function writeAndSync(path: string, flags: string, text?: string): Promise<void> {
-  const file = await open(path, flags, 0o644)
-  try {
-    if (text !== undefined) await file.writeFile(text)
-    await file.sync()
-  } finally {
-    await file.close()
   }
 }

@@ -8,11 +8,15 @@ import { syncFolder } from '../data/files.js'
 import { LockFile } from '../data/lock-file.js'
 import { StartupError } from '../process/startup-error.js'
 import { DataDir, newDiskFile } from './data-dir.js'
+import { DiskIo } from './disk-io.js'
 import { compareCopies, recordFile, recordText, slotPattern } from './record.js'
 import type { NodeRecord, RecordCopy, StoreRecord } from './record.js'
 import { hasStoreData, identityIn } from './store-folder.js'
 
 export type Place = Pick<StoreRecord, 'disk' | 'folder'>
+
+/** This many directories use libuv's thread pool. Each further one has a thread of its own. */
+const pooledDirsMax = 2
 
 export const randomId = (): string => randomBytes(8).toString('hex')
 const hasRecord = (path: string): boolean => existsSync(join(path, recordFile))
@@ -25,7 +29,7 @@ export class DataDirs {
   #newest: RecordCopy | undefined
 
   constructor(paths: readonly string[], responseMsMax?: number) {
-    this.all = paths.map(path => new DataDir(resolve(path), responseMsMax))
+    this.all = paths.map((path, at) => new DataDir(resolve(path), new DiskIo(at >= pooledDirsMax), responseMsMax))
   }
 
   /** The paths of the claimed directories, by id. */
@@ -216,7 +220,7 @@ export class DataDirs {
   }
 
   close(): void {
-    for (const dir of this.all) dir.release()
+    for (const dir of this.all) dir.close()
   }
 
   #trying(dir: DataDir, isThrown: boolean, run: () => void): void {

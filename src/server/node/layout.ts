@@ -177,7 +177,7 @@ export class Layout {
   /** Checks the disks. It takes back those that have returned, and brings their copies of the record up to date. */
   async check(): Promise<void> {
     await this.#inTurn(async () => {
-      const claimed = this.#dirs.disks
+      const away = this.record.stores.filter(({ disk }) => this.#dirs.working(disk) === undefined)
       const newer = await this.#dirs.claimRecorded(false)
       if (newer !== undefined) {
         const { bases, statusAddress } = this.record
@@ -186,8 +186,7 @@ export class Layout {
       }
       this.#dirs.claimByStores(this.record)
       // An offline store whose disk is back runs again, because it may hold replicas that PD needs.
-      for (const { number, disk } of this.record.stores)
-        if (!(disk in claimed) && disk in this.#dirs.disks) this.#unusable.delete(number)
+      for (const { number, disk } of away) if (this.#dirs.working(disk) !== undefined) this.#unusable.delete(number)
       this.#dirs.claimNew(this.record, this.lost, false)
       if (this.#beforeStart !== undefined) return
       await this.#write(record => record).catch((error: unknown) => {

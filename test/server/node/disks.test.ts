@@ -1,8 +1,10 @@
 /** A node with a bad disk, on real folders and with a stand-in for PD. test/e2e/node.test.ts runs real stores beside one. */
 import { execFileSync } from 'node:child_process'
-import {
+import files, {
+  closeSync,
   existsSync,
   mkdirSync,
+  openSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -10,8 +12,6 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
-import files, { writeFile } from 'node:fs/promises'
-import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Layout } from '../../../src/server/node/layout.js'
@@ -82,21 +82,54 @@ for (const [name, fail, problem, repair] of faults) {
   })
 }
 
-t.test('a disk that hangs does not block the node', async t => {
-  const host = new Host(t)
-  await host.running(both, 2)
-  const file = recordIn(host.path('a'))
+/** Blocks the thread that reads a directory's record. @returns the function that ends the hang */
+function hang(dir: string): () => void {
+  const file = recordIn(dir)
   const text = readFileSync(file)
   rmSync(file)
   execFileSync('mkfifo', [file])
+  const pipe = openSync(file, 'r+')
+  return () => {
+    rmSync(file)
+    writeFileSync(file, text)
+    writeFileSync(pipe, text)
+    closeSync(pipe)
+  }
+}
+
+t.test('disks that hang do not block the node, even if they outnumber the threads of libuv', async t => {
+  const host = new Host(t)
+  const dirs = ['a', 'b', 'c', 'd', 'e']
+  await host.running(dirs, 5)
   host.diskMsMax = 3_500
-  const layout = await host.open(both)
-  t.match(problems(layout), [/disk of .*a has not responded/])
+  const layout = await host.open(dirs)
+  const repairs = dirs.slice(0, 4).map(dir => hang(host.path(dir)))
   await layout.check()
-  t.same([lost(layout), layout.hasHungDisk], [[101], true])
-  renameSync(file, `${file}.pipe`)
-  writeFileSync(file, text)
-  await writeFile(`${file}.pipe`, text)
+  await layout.check()
+  t.match(problems(layout)[0], /disk of .*a has not responded/)
+  t.same([lost(layout), layout.hasHungDisk], [[101, 102, 103, 104], true])
+  host.stores[0] = { ...host.stores[0]!, state: 'offline' }
+  await layout.dropRemoved(layout.lost)
+  t.equal(layout.usable.length, 4)
+  for (const repair of repairs) repair()
+  await waitFor('the disks', patienceMs, () => !layout.hasHungDisk || undefined)
+  await layout.check()
+  t.same([lost(layout), problems(layout)], [[], []])
+  t.equal(layout.usable.length, 5, 'an offline store runs again, because it may hold replicas that PD needs')
+
+  obstruct('NODE.json')(host.path('d'))
+  unmount(host.path('e'))
+  await layout.check()
+  t.match(problems(layout), [/d cannot be used: EISDIR/, /e has no NODE.json/], 'a thread passes on error codes')
+})
+
+t.test('a node starts beside a disk that hangs', async t => {
+  const host = new Host(t)
+  await (await host.running(both, 2)).close()
+  const repair = hang(host.path('a'))
+  host.diskMsMax = 3_500
+  const layout = await host.open(both).finally(repair)
+  t.same(lost(layout), [101])
   await waitFor('the disk', patienceMs, () => !layout.hasHungDisk || undefined)
   await layout.check()
   t.same([lost(layout), problems(layout)], [[], []])
@@ -108,12 +141,13 @@ t.test('a full disk is reported and gets no new store, but its stores may run', 
   const { statfs } = files
   const replace = (by: unknown): void => {
     Object.assign(files, { statfs: by })
-    syncBuiltinESMExports()
   }
   t.teardown(() => {
     replace(statfs)
   })
-  replace(async (path: string) => Object.assign(await statfs(path), path === host.path('a') && { bavail: 0 }))
+  replace((path: string, done: (error: null, stats: unknown) => void) => {
+    done(null, Object.assign(files.statfsSync(path), path === host.path('a') && { bavail: 0 }))
+  })
   await layout.check()
   t.same([lost(layout), problems(layout)], [[], [`the disk of ${host.path('a')} is full`]])
   await layout.resize(3)
