@@ -59,6 +59,8 @@ export class Supervisor implements NodeFace {
   readonly #closers = new Closers()
   readonly #abort = new AbortController()
   readonly #processes = new Map<number, StoreProcess>()
+  /** Processes that are no longer meant to run, until they have exited. */
+  readonly #leaving = new Set<StoreProcess>()
   readonly #drainer: Drainer
   /** The problem that was last logged for each data directory. */
   #loggedDisks = new Map<string, string>()
@@ -198,7 +200,7 @@ export class Supervisor implements NodeFace {
   async #start(): Promise<void> {
     const [layout, { values }] = [this.#layout, this.config]
     const watchdog = setInterval(() => {
-      for (const running of this.#processes.values()) running.watch()
+      for (const running of [...this.#processes.values(), ...this.#leaving]) running.watch()
     }, aliveMs)
     this.#closers.add(async () => {
       clearInterval(watchdog)
@@ -369,18 +371,26 @@ export class Supervisor implements NodeFace {
   async #onTombstone(number: number): Promise<void> {
     const [layout, store, running] = [this.#layout, this.#recordOf(number), this.#processes.get(number)]
     if (store === undefined || running === undefined) return
-    this.#processes.delete(number)
+    const exited = this.#dismiss(number, running)
     if (store.state === 'active') {
       this.#log('warn', 'node.store-removed', { store: store.storeId, folder: layout.folderOf(store) })
       void layout.note(withoutStore(layout.record, number))
     } else {
       layout.retire(number)
     }
-    await running.stop(0)
+    await exited
     if (this.state !== 'serving') return
     // The count was raised too late to keep this store.
     if (store.state === 'returning') this.#resize(layout.usable.filter(isCounted).length + 1)
     else if (layout.usable.length === 0) this.#options.onFatal(removedError())
+  }
+
+  /** Stops a store's process, and does not restart it. */
+  async #dismiss(number: number, running: StoreProcess): Promise<void> {
+    this.#processes.delete(number)
+    this.#leaving.add(running)
+    await running.stop(0)
+    this.#leaving.delete(running)
   }
 
   /** Applies a reloaded `config` to the store count and to the stores, which also reopen their log files. */
@@ -468,8 +478,7 @@ export class Supervisor implements NodeFace {
         const store = layout.usable.find(one => one.number === number)
         // A store is not restarted on a failed disk, where each attempt could leave a process that cannot exit.
         if (store !== undefined && !(running.state === 'restarting' && layout.lost.includes(store))) continue
-        this.#processes.delete(number)
-        await running.stop(0)
+        await this.#dismiss(number, running)
       }
       if (this.#abort.signal.aborted) return
       if (layout.record.stores.length === 0) this.#options.onFatal(removedError())
@@ -502,6 +511,7 @@ export class Supervisor implements NodeFace {
     const failed = (await Promise.all(stops)).find(
       ({ failure }) => failure !== undefined && failure.code !== 'storeTombstone',
     )
+    for (const running of this.#leaving) await running.stop(0)
     await this.#resizing
     await this.#checking
     await this.#closers.run()

@@ -85,8 +85,8 @@ class Join {
         `the data is of store ${known.storeId} of cluster ${known.clusterId}, but PD at ` +
           `${this.#options.pdAddresses.join(', ')} is of cluster ${pd.clusterId}. ` +
           `Check --pd and --data-dir; an empty directory joins this ` +
-          'cluster as a new store. If PD was started on an empty directory because it lost its data, stop it and run ' +
-          '`karst ctl recover-pd` to rebuild it from the stores.',
+          'cluster as a new store. If PD was started on an empty directory because it lost its data, stop it, move ' +
+          'its directory away, start the stores, and run `karst ctl recover-pd` to rebuild PD from them.',
       )
     }
     if (known !== undefined) await this.#checkForDuplicate(known)

@@ -2,6 +2,7 @@
 import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import type { Test } from 'tap'
 import { startCluster } from '../../../src/index.js'
@@ -21,7 +22,7 @@ import { noLog } from '../../../src/server/process/logging.js'
 import { StoreNode } from '../../../src/server/store/store-node.js'
 import { freePorts } from '../../../src/verify/free-ports.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
-import { folder, karst, karstProcess } from '../../cli/kit.js'
+import { folder, karst, karstProcess, karstUntil } from '../../cli/kit.js'
 import { useSteadyClock } from '../../steady-clock.js'
 
 useSteadyClock()
@@ -84,20 +85,20 @@ class Site {
     return { log: noLog, secret: openClusterSecret(this.path('secret')), onFatal }
   }
 
-  get #storeKeys(): Record<string, unknown> {
-    return { ...this.#keys, 'pd.endpoints': this.#cluster!.pdAddresses, 'storage.reserve-space': '0' }
+  #storeKeys({ pd }: Flags): Record<string, unknown> {
+    return { ...this.#keys, 'pd.endpoints': pd ? [pd] : this.#cluster!.pdAddresses, 'storage.reserve-space': '0' }
   }
 
   store(dir: string, more: Flags = {}): Promise<StoreNode> {
     const flags = { addr: anyPort, 'status-addr': anyPort, 'data-dir': this.path(dir), ...more }
-    const settings = storeSettings(mustLoadConfig(storeSchema, { flags, keys: this.#storeKeys }))
+    const settings = storeSettings(mustLoadConfig(storeSchema, { flags, keys: this.#storeKeys(more) }))
     const openStorage = (): ReturnType<typeof openStoreOnDisk> => openStoreOnDisk(settings.dataDir, settings, () => {})
     return this.#start(new StoreNode({ ...this.#common, name: 'store', settings, openStorage }))
   }
 
   node(dir: string, more: Flags = {}): Promise<Supervisor> {
     const flags = { 'data-dir': [this.path(dir)], 'log-level': 'error', 'log-file': this.path('log'), ...more }
-    const config = new LiveConfig(mustLoadConfig(nodeSchema, { flags, keys: this.#storeKeys }))
+    const config = new LiveConfig(mustLoadConfig(nodeSchema, { flags, keys: this.#storeKeys(more) }))
     return this.#start(new Supervisor({ ...this.#common, config, failpoints: [] }))
   }
 
@@ -117,6 +118,13 @@ class Site {
   async follow(message: string): Promise<void> {
     const words = /`karst (ctl store offline \d+)`/.exec(message)?.[1]?.split(' ') ?? [message]
     this.t.has(await karst([...words, '--pd', this.#cluster!.pdAddresses.join()]), { code: 0 })
+  }
+
+  async tombstone(storeId: number): Promise<void> {
+    const { pd } = this.#cluster!.connection()
+    const meta = (await pd.getStores()).find(store => store.storeId === storeId)!
+    await pd.putStore({ ...meta, state: 'offline' })
+    await pd.putStore({ ...meta, state: 'tombstone' }, true)
   }
 
   /** @returns the message of a start that must fail */
@@ -206,7 +214,8 @@ t.test('PD: taken ports, and damaged or foreign folders', async t => {
     }
     const words = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
     t.match(await karstProcess(['pd', ...words]), { code: 1, err: `another --${flag}` })
-    await (await site.pd(flag, { ...given, [flag]: anyPort })).stop(0)
+    t.notOk(existsSync(site.path(flag, 'PD.json')), 'a failed start founds no cluster')
+    await (await site.pd(flag, { ...given, [flag]: anyPort, name: 'renamed' })).stop(0)
   }
 
   const draft = await openLogOnDisk('pd', site.path('d'), {})
@@ -229,6 +238,60 @@ t.test('PD: taken ports, and damaged or foreign folders', async t => {
   rmSync(site.path('pd/raft'), { recursive: true })
   renameSync(site.path('raft'), site.path('pd/raft'))
   t.equal((await site.pd('pd', { name: 'one' })).memberId, member.memberId)
+})
+
+t.test('PD: a member that waits for the others responds at its status address', async t => {
+  const site = new Site(t)
+  const [one, two, status] = (await freePorts(3)).map(port => `http://127.0.0.1:${port}`) as [string, string, string]
+  const group = { 'initial-cluster': `one=${one},two=${two}` }
+  const first = site.pd('one', { ...group, name: 'one', 'peer-urls': one, 'status-addr': new URL(status).host })
+  const response = await waitFor('a response', patienceMs, () => fetch(`${status}/status`).catch(() => undefined))
+  t.same([response.status, await response.json()], [503, { error: 'the server is starting' }])
+  await Promise.all([first, site.pd('two', { ...group, name: 'two', 'peer-urls': two, 'status-addr': anyPort })])
+  t.equal((await fetch(`${status}/status`)).status, 200)
+})
+
+t.test('a store and a node: removed from the cluster', async t => {
+  const site = await Site.withCluster(t)
+  const store = await site.store('s')
+  const node = await site.node('n', { addr: anyPort, stores: '1' })
+  const removed = [store.storeId, node.stores[0]!.storeId]
+  await Promise.all([store.stop(0), node.stop(0)])
+  for (const storeId of removed) await site.tombstone(storeId)
+  await site.refusal(site.store('s'), /an empty --data-dir to join under a new id/)
+  await site.refusal(site.node('n'), /start the node with empty data directories/)
+  for (const dir of ['s', 'n']) rmSync(site.path(dir), { recursive: true })
+  t.notOk(removed.includes((await site.store('s')).storeId))
+  const [added] = (await site.node('n', { addr: anyPort, stores: '1' })).stores
+  t.same([added!.state, removed.includes(added!.storeId)], ['serving', false])
+})
+
+t.test('a store and a node: the PD of another cluster, and a PD that has lost its data', async t => {
+  const site = await Site.withCluster(t)
+  const [pdAddress, addr] = (await freePorts(2)).map(port => `127.0.0.1:${port}`) as [string, string]
+  const [pdFlags, own] = [{ 'client-urls': `http://${pdAddress}` }, { pd: pdAddress, addr }]
+  await (await site.store('s')).stop(0)
+  await (await site.node('n', { addr: anyPort, stores: '1' })).stop(0)
+  const pd = await site.pd('pd', pdFlags)
+  await site.refusal(site.node('n', { pd: pdAddress }), /Check --pd.*recover-pd/)
+  t.has((await site.node('n')).stores, [{ state: 'serving' }])
+  await site.refusal(site.store('s', own), /Check --pd and --data-dir; an empty directory joins this cluster/)
+  rmSync(site.path('s'), { recursive: true })
+  const store = await site.store('s', own)
+  t.equal(store.clusterId, pd.clusterId)
+  await store.stop(0)
+
+  await pd.stop(0)
+  rmSync(site.path('pd'), { recursive: true })
+  const empty = await site.pd('pd', pdFlags)
+  await site.refusal(site.store('s', own), /stop it, move its directory away, start the stores, and run .*recover-pd/)
+  await empty.stop(0)
+  renameSync(site.path('pd'), site.path('away'))
+  const waiting = site.store('s', own)
+  const flags = ['--stores', addr, '--data-dir', site.path('pd'), '--cluster-secret-file', site.path('secret')]
+  t.has(await karstUntil(['ctl', 'recover-pd', ...flags, '--yes'], run => run.code === 0), { code: 0 })
+  await site.pd('pd', pdFlags)
+  t.has(await waiting, { storeId: store.storeId, clusterId: store.clusterId })
 })
 
 t.test('a node: taken ports', async t => {
@@ -267,6 +330,12 @@ t.test('a node: a partly deleted store, and a damaged record', async t => {
   const detail = node.stores.find(store => store.storeId === damaged!.storeId)!.detail
   t.match(detail, /raft log beside it is empty.*the node then continues without this store/)
   t.notMatch(detail, /--data-dir/, 'another one would abandon the other store')
+  const pidOf = (): number | undefined => node.stores.find(one => one.storeId === damaged!.storeId)?.pid ?? undefined
+  const slow = await waitFor('a restart', patienceMs, () => {
+    const pid = pidOf()
+    if (pid !== undefined) process.kill(pid, 'SIGSTOP')
+    return pid
+  })
   await site.follow(detail)
   await waitFor('the node to give it up', patienceMs, () => node.statusLine === '1 of 1 stores serve' || undefined, 100)
   t.has(
@@ -274,4 +343,11 @@ t.test('a node: a partly deleted store, and a damaged record', async t => {
     { state: 'serving', restarts: 0 },
   )
   t.ok(existsSync(join(damaged!.dataDir, 'db')), 'its folder is kept')
+
+  const isAlive = (): boolean => existsSync(`/proc/${slow}`)
+  const wasAliveAtStop = node.stop(0).then(isAlive)
+  await waitFor('the other store', patienceMs, () => node.stores.every(one => one.pid === null) || undefined)
+  await Promise.race([wasAliveAtStop, sleep(300)])
+  if (isAlive()) process.kill(slow, 'SIGCONT')
+  t.notOk(await wasAliveAtStop, 'the node also waits for a process that it has given up')
 })
