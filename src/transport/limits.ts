@@ -82,7 +82,7 @@ export interface ServerBudgets {
   readonly unfinishedBytesMax: number
   /** How far an incomplete frame may fall behind the minimum rate. */
   readonly unfinishedMsMax: number
-  /** The time allowed for a connection's handshake, and the bytes that it may send until then. */
+  /** The time allowed for each step of a connection's handshake, and the bytes that it may send until the last. */
   readonly helloMsMax: number
   readonly helloBytesMax: number
 }

@@ -185,6 +185,18 @@ t.test('a silent connection is closed', async t => {
   t.same(polite.heard(), [], 'a client that said Hello may be quiet for an hour')
 })
 
+t.test('a node has the same time again for its proof, and no more', async t => {
+  const s = await new Setup().serve()
+  const raw = s.connect('nobody')
+  s.world.run(transportLimits.handshakeMsMax - 100)
+  raw.say(new Greeting(hello('store', 2, 7n)).frame)
+  t.same(raw.heard(), [['Hello']])
+  s.world.run(transportLimits.handshakeMsMax - 20)
+  t.same(raw.heard(), [])
+  s.world.run(20)
+  t.same(raw.heard(), [['ProtocolError: no Proof in time'], ['closed']])
+})
+
 t.test('another cluster is refused with a message, and counted', async t => {
   const s = await new Setup().serve()
   const raw = s.connect('nobody')

@@ -57,7 +57,7 @@ export const connectionFields = (table: string): readonly Field[] => [
     default: initial.helloMsMax,
     min: 100,
     max: 60_000,
-    doc: 'The server closes a connection that has not sent its Hello within this time.',
+    doc: 'The server closes a connection that has not sent its Hello within this time. A node then has as long for its proof.',
   },
   {
     key: `${table}hello-size`,

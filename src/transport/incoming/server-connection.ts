@@ -80,7 +80,14 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     this.#inbox = new Inbox(parts.held, this.#reader)
     this.#joiner = new FrameJoiner(parts, this, this.#inbox)
     this.#handshake = new AcceptorHandshake(parts.env.random, parts.hello, parts.secret, parts.incarnations)
-    this.#helloTimer = setDeadline(parts.env, parts.budgets.helloMsMax, () => this.#protocolError('no Hello in time'))
+    this.#awaitHandshake('Hello')
+  }
+
+  /** Each of the handshake's two steps takes a round trip, and so has its own timeout. */
+  #awaitHandshake(frame: 'Hello' | 'Proof'): void {
+    const { env, budgets } = this.#parts
+    this.#helloTimer?.cancel()
+    this.#helloTimer = setDeadline(env, budgets.helloMsMax, () => this.#protocolError(`no ${frame} in time`))
   }
 
   get inFlight(): number {
@@ -309,7 +316,8 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     }
     encodeHello(outcome.answer, this.#writer)
     this.#markDirty()
-    if (this.#peer !== undefined) this.#admitted()
+    if (this.#peer === undefined) this.#awaitHandshake('Proof')
+    else this.#admitted()
     return undefined
   }
 
