@@ -18,6 +18,7 @@ const store = {
   leaderBar: '',
   progress: { percent: 12.5, secondsLeft: -1 },
   silentMs: 1_500,
+  isInMaintenance: true,
 }
 
 export const load: StoreLoad = {
@@ -47,7 +48,8 @@ export const scheduleResponses: { readonly [N in keyof ScheduleResponses]: reado
       isPaused: true,
       unknown: '',
       schedulers: [{ name: 'balance-leader', isPaused: false, operators: 2, verdict: 'even' }],
-      stores: [store, { ...store, progress: undefined }],
+      stores: [store, { ...store, progress: undefined, isInMaintenance: false }],
+      hostParents: ['zone', 'rack'],
     },
   ],
   ChangeScheduling: [{}],
