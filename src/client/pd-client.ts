@@ -100,6 +100,7 @@ class RemotePdClient implements PdClient {
   async #call<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
     const deadlineMs = this.#nowMs + this.#deadlineMs
     let reason: string | undefined
+    let wasBusy = false
     // A leader that is far from its quorum needs one round trip to it for a read, and two for a write.
     let attemptMs = this.#attemptMs + this.#leader.lastResponseMs
     for (let failures = 0; !this.#isClosed; ) {
@@ -110,7 +111,10 @@ class RemotePdClient implements PdClient {
           : await this.#attempt(leader, name, request, attemptMs, deadlineMs)
       if (attempt.kind === 'answer') return attempt.value
       if (attempt.kind === 'refused') throw new PdRefusedError(name, attempt.error)
-      if (leader !== undefined) reason = attempt.reason
+      // The deadline usually cuts the last attempt to a distant leader short. That must not hide why the leader was busy.
+      const isCutShort = attempt.isLate === true && this.#nowMs >= deadlineMs
+      if (leader !== undefined && !(isCutShort && wasBusy)) reason = attempt.reason
+      wasBusy = leader !== undefined && !attempt.lostLeader
       if (attempt.isLate === true) attemptMs *= 2
       if (attempt.lostLeader) this.#leader.forget(leader)
       if (this.#isClosed || this.#nowMs >= deadlineMs) break

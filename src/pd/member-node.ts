@@ -1,5 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
+import type { Client } from '../common/quota.js'
 import type { Result } from '../common/result.js'
 import type { Member } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
@@ -47,7 +48,7 @@ export interface MemberNode {
   featuresOf(memberId: number): bigint | undefined
   members(): readonly Member[]
   notLeader(): ServerError
-  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void): void
+  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void, client?: Client): void
   propose(command: PdCommand, done: (result: Proposed) => void): void
   isOutdated(storeId: number, missing: string): void
 }

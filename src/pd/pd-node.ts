@@ -2,6 +2,7 @@ import type { Env } from '../common/env.js'
 import { OutdatedError } from '../common/errors.js'
 import type { ServerError } from '../common/errors.js'
 import type { StoreId } from '../common/ids.js'
+import type { Client } from '../common/quota.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import type { RaftLog } from '../engine/api.js'
@@ -74,6 +75,8 @@ const announceMs = 1_000
 /** A removed member keeps serving the member list for this long, because an idle client may not know another address yet. */
 const lingerMs = memberRefreshMs + 2_000
 
+/** Requests that come without a connection, such as those over HTTP, share one quota. */
+const localClient: Client = { remote: 'local' }
 const tooManyWaiting: ServerError = {
   kind: 'ServerIsBusy',
   reason: 'too many requests wait for a quorum of PD to confirm its leader',
@@ -140,6 +143,8 @@ export class PdNode implements MemberNode {
       memberId: deps.memberId,
       group: () => this.#group,
       priorityOf: id => this.#state.leaderPriorityOf(id),
+      // Serving without the lease has no feature of its own. It came in the same release as this one.
+      needsLease: id => !hasFeature(this.featuresOf(id) ?? ownFeatures, 'nodeState'),
     })
     this.#confirmations = new Confirmations({
       env: deps.env,
@@ -236,11 +241,11 @@ export class PdNode implements MemberNode {
    * Calls `done` with the leader's state once it is certain that no other member led at the time of this call. That is at once
    * under the lease, and otherwise after a round trip to a quorum.
    */
-  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void): void {
+  confirmLeadership(done: (result: Result<Leadership, ServerError>) => void, client = localClient): void {
     const leadership = this.#leadership
     if (leadership === undefined) return done(err(this.notLeader()))
     if (this.hasLease) return done(ok(leadership))
-    this.#confirmations.add(outcome => {
+    this.#confirmations.add(client, outcome => {
       if (outcome === 'confirmed' && leadership === this.#leadership) done(ok(leadership))
       else done(err(outcome === 'overloaded' ? tooManyWaiting : this.notLeader()))
     })

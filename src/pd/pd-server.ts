@@ -104,7 +104,7 @@ export class PdServer {
       node.confirmLeadership(result => {
         if (result.ok) handle(result.value, request, respond, context)
         else respond(result)
-      })
+      }, context)
     }
   }
 

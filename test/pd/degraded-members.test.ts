@@ -1,4 +1,5 @@
 // One PD member is degraded, in each way that leaves its process running. The other two must serve.
+import { putKey } from '../../src/pd/etcd/operations.js'
 import type { PdHost } from '../../src/sim/cluster/pd-host.js'
 import { isLong } from '../long.js'
 import { DegradedPd, staysMs } from './degraded-kit.js'
@@ -100,4 +101,19 @@ DegradedPd.test('a degraded leader whose transfer fails steps down', async (t, k
   world.links.cut(kit.host('a').node.name, target.node.name)
   await kit.zones.until('another member leads', () => /[bc]/.test(kit.zones.pdLeader()), 15_000)
   t.equal(world.logged.get('pd.leader-steps-down'), 1)
+})
+
+DegradedPd.test('one pause of the disk does not move the leader, however many syncs it delays', async (t, kit) => {
+  const { term, zones } = kit
+  const { pd, disk } = kit.host('a')
+  disk.stuckUntil = zones.cluster.nowMs + 800
+  const writes = []
+  for (let key = 1; key <= 5; key++, await zones.cluster.pause(10))
+    writes.push(putKey(pd!.etcd, { key: Uint8Array.of(key), value: Uint8Array.of(key) }))
+  await Promise.all(writes)
+  const seen = await zones.seen(
+    () => String(pd!.preference.metrics()['pd_raft_member_degraded']),
+    () => zones.cluster.pause(6_000),
+  )
+  t.same([seen, kit.term], ['0', term])
 })

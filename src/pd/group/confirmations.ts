@@ -1,4 +1,6 @@
 import type { Env } from '../../common/env.js'
+import { Quota } from '../../common/quota.js'
+import type { Client, Share } from '../../common/quota.js'
 import type { RaftGroup } from './raft-group.js'
 
 export interface ConfirmationPorts {
@@ -7,11 +9,12 @@ export interface ConfirmationPorts {
   readonly waitingMax: number
 }
 
-/** `deposed`: this member does not serve as the leader. `overloaded`: too many requests wait. */
+/** `deposed`: this member does not serve as the leader. `overloaded`: the client's quota of waiting requests is used up. */
 export type Confirmation = 'confirmed' | 'deposed' | 'overloaded'
 
 interface Waiting {
   readonly sinceMs: number
+  readonly share: Share
   readonly done: (outcome: Confirmation) => void
 }
 
@@ -21,6 +24,7 @@ interface Waiting {
  */
 export class Confirmations {
   readonly #ports: ConfirmationPorts
+  readonly #quota: Quota
   /** In order of arrival. */
   readonly #waiting: Waiting[] = []
   #isScheduled = false
@@ -29,13 +33,15 @@ export class Confirmations {
 
   constructor(ports: ConfirmationPorts) {
     this.#ports = ports
+    this.#quota = new Quota(ports.waitingMax)
   }
 
-  add(done: Waiting['done']): void {
-    const { group, env, waitingMax } = this.#ports
-    if (!group().isServing) done('deposed')
-    else if (this.#waiting.length >= waitingMax) done('overloaded')
-    else if (this.#waiting.push({ sinceMs: env.clock.monotonicMs(), done }) === 1) this.waits++
+  add(client: Client, done: Waiting['done']): void {
+    const { group, env } = this.#ports
+    if (!group().isServing) return done('deposed')
+    const share = this.#quota.take(client)
+    if (share === undefined) done('overloaded')
+    else if (this.#waiting.push({ sinceMs: env.clock.monotonicMs(), share, done }) === 1) this.waits++
   }
 
   /** Resumes the requests whose wait is over. They run outside the group's turn, in which an exception would stop the member. */
@@ -54,6 +60,7 @@ export class Confirmations {
       const { isServing } = group
       if (isServing && !group.hasLease && group.confirmedSinceMs <= next.sinceMs) return
       this.#waiting.shift()
+      next.share.change(-1)
       next.done(isServing ? 'confirmed' : 'deposed')
     }
   }

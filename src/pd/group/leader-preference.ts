@@ -17,6 +17,8 @@ export interface PreferencePorts {
     'voterIds' | 'leaderId' | 'isLeader' | 'transferee' | 'isStalled' | 'syncMs' | 'isInStep'
   >
   readonly priorityOf: (memberId: number) => number
+  /** Whether the member runs a release up to 0.4.0, whose leader serves only under its lease. */
+  readonly needsLease: (memberId: number) => boolean
 }
 
 type Report = Pick<Responses['GreetMember'], 'majorityRttMs' | 'isUnfit' | 'degradation'>
@@ -45,6 +47,8 @@ const slow = { syncMs: 500, iterationMs: 100 } as const
 const absentMs = 5_000
 /** A degraded leader waits this long, plus a round trip, for the others' reports: the same condition may affect all of them. */
 const reliefMs = 2_500
+/** Releases up to 0.4.0 give up on a greeting after this long, and go on reporting the distance that they measured before. */
+const olderGreetingMsMax = 1_000
 
 /** The degradation of a member that responds to the leader, but cannot acknowledge entries. */
 export const diskStalls = 'its disk stalls'
@@ -92,6 +96,10 @@ export class LeaderPreference implements Locality {
     }
     other.respondedAtMs = this.#nowMs
     if (other.rtts.push(rttMs) > samples.rankingMax) other.rtts.shift()
+    if (this.#ports.needsLease(id) && this.#mayLackLease(other.rtts, majorityRttMs)) {
+      isUnfit = true
+      degradation = 'it runs an older release, which may not serve at its distance'
+    }
     // Keep the previous distance while a restarted member has not measured its own again.
     other.report = {
       majorityRttMs: majorityRttMs > 0 ? majorityRttMs : other.report.majorityRttMs,
@@ -102,6 +110,18 @@ export class LeaderPreference implements Locality {
       if (isUnfit === true) one.failed(this.#nowMs)
       else one.responded(this.#nowMs)
     }
+  }
+
+  /**
+   * Older releases report their lowest round trip of `rankingMax` samples. That says nothing about a delay that began later,
+   * or one that they cannot measure. If this member's event loop is slow, the delay is its own.
+   * @param rtts  this member's round-trip times to the other one
+   */
+  #mayLackLease(rtts: readonly number[], reportedMs: number): boolean {
+    const [limitMs, recentMs] = [this.#leaseRttMs, recentMedian(rtts)]
+    if (reportedMs >= limitMs) return true
+    if (recentMs < limitMs || this.#iterations.median >= slow.iterationMs) return false
+    return Math.min(...rtts) < limitMs || recentMs >= olderGreetingMsMax
   }
 
   /** A greeting has failed, or the Raft connection has broken. */

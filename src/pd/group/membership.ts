@@ -1,5 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import type { Result } from '../../common/result.js'
+import type { Client } from '../../common/quota.js'
 import { err, ok } from '../../common/result.js'
 import type { Member, Requests, Responses } from '../../wire/messages.js'
 import { drawMemberId, MemberChanges } from './member-changes.js'
@@ -48,7 +49,7 @@ export class Membership {
   join(
     asked: JoinQuestion,
     respond: (answer: Result<JoinAnswer, ServerError>) => void,
-    from: { readonly features: bigint },
+    from: Client & { readonly features: bigint },
   ): void {
     const node = this.#node
     if (this.#tokens.get(asked.name) === asked.token) {
@@ -58,7 +59,7 @@ export class Membership {
     node.confirmLeadership(result => {
       if (result.ok) this.#admit(asked, respond, from)
       else respond(ok(this.#verdict('unsure', { members: this.#reachable() })))
-    })
+    }, from)
   }
 
   /** Decides on the leader whether the member may join. */

@@ -88,6 +88,8 @@ export class RaftGroup {
   #syncsPending = 0
   #stalledMs = 0
   readonly #syncs = new RecentSamples()
+  /** When the latest sampled sync ended. */
+  #sampledAtMs = -Infinity
   #tickedAtMs = 0
   /** The latest round that a quorum confirmed: when it began, and when it was confirmed. */
   #confirmed = { term: term(0), sinceMs: -Infinity, atMs: -Infinity }
@@ -530,7 +532,7 @@ export class RaftGroup {
     raftLog.append(batch, sync, () => {
       if (sync) {
         this.#syncsPending--
-        this.#syncs.add(this.#driver.now() - sinceMs)
+        this.#sampleSync(sinceMs)
       }
       this.#stalledMs = 0
       this.#guarded(() => {
@@ -538,6 +540,13 @@ export class RaftGroup {
         this.#deliver(work.responses)
       })
     })
+  }
+
+  /** Of syncs that overlap only the first counts, so that one pause of the disk or of this process is one sample. */
+  #sampleSync(sinceMs: number): void {
+    if (sinceMs < this.#sampledAtMs) return
+    this.#sampledAtMs = this.#driver.now()
+    this.#syncs.add(this.#sampledAtMs - sinceMs)
   }
 
   #deliver(responses: readonly Message[]): void {

@@ -35,11 +35,11 @@ export class GcRequests {
     this.#openCleaner = openCleaner
   }
 
-  readonly raise: RpcHandler<'RaiseSafePoint'> = (request, respond) => {
+  readonly raise: RpcHandler<'RaiseSafePoint'> = (request, respond, context) => {
     this.#node.confirmLeadership(result => {
       if (result.ok) this.#raise(result.value, request, respond)
       else respond(result)
-    })
+    }, context)
   }
 
   #raise(

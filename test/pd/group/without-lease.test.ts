@@ -20,11 +20,25 @@ void t.test('a request waits for a round of its own, and the queue has a limit',
   const { world, node } = startFarGroup()
   t.same([node.isLeader, node.hasLease], [true, false])
   const sinceMs = world.nowMs
-  const requests = Array.from({ length: 9 }, () => ask(node.server.handlers, 'Tso', { count: 1 }))
+  const requests = Array.from({ length: 9 }, (_, at) =>
+    ask(node.server.handlers, 'Tso', { count: 1 }, { remote: `client-${at}` }),
+  )
   t.match(requests.pop()!.result, { ok: false, error: { kind: 'ServerIsBusy' } })
   world.until(() => requests.some(({ result }) => result !== undefined))
   t.ok(world.nowMs - sinceMs >= 520, 'a round trip has passed')
   t.ok(world.until(() => requests.every(({ result }) => result?.ok === true)))
+})
+
+void t.test('one client cannot fill the queue for other clients, and no clients can for stores', async t => {
+  const { world, node } = startFarGroup()
+  const send = (from: Parameters<typeof ask>[3]): ReturnType<typeof ask> =>
+    ask(node.server.handlers, 'GetStores', {}, from)
+  for (let round = 0; round < 2; round++) {
+    const flood = Array.from({ length: 9 }, () => send({ remote: 'flood' }))
+    const others = [send({ remote: 'other' }), send({ remote: 'store', role: 'store', nodeId: 1 })]
+    t.ok(world.until(() => [...flood, ...others].every(({ result }) => result !== undefined)))
+    for (const { result } of [flood[0]!, ...others]) t.match(result, { ok: true })
+  }
 })
 
 void t.test('responses to rounds that began before a request do not confirm it', async t => {
