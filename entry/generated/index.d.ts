@@ -12,6 +12,7 @@ declare const LogStateKind: {
     readonly SafePoint: 3;
     readonly PdPosition: 4;
     readonly Checks: 5;
+    readonly VoteGuard: 9;
 };
 type LogStateKind = (typeof LogStateKind)[keyof typeof LogStateKind];
 /** The log's state for one region. It has the entries (truncatedIndex, lastIndex]. */
