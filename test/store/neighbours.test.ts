@@ -1,4 +1,5 @@
 import t from 'tap'
+import { storeId } from '../../src/common/ids.js'
 import { Neighbours } from '../../src/store/peer/neighbours.js'
 import type { NeighboursHolder } from '../../src/store/peer/neighbours.js'
 
@@ -22,7 +23,7 @@ t.test('a follower notices that another follower is back, although it sends it n
       neighbours.patrol()
     }
   }
-  for (const id of [2, 3]) neighbours.onLinkUp(id)
+  for (const id of [2, 3]) neighbours.onLinkUp(storeId(id))
   path.connections = 0
   patrolUntil(100_000)
   t.same(neighbours.unstable, [2])
