@@ -178,6 +178,18 @@ t.test('leaderships that follow one another do not add up their leads over the w
   t.ok(bound - now.wallMs <= 2 * config.saveIntervalMs, `${bound - now.wallMs} ms ahead`)
 })
 
+t.test('a leader with a short save interval works off the lead that a longer one left', async t => {
+  let now = { wallMs: 10_000_000, monotonicMs: 0 }
+  let bound = 0
+  for (const saveIntervalMs of [60_000, 3_000, 60_000, 3_000]) {
+    const oracle = new TsoOracle({ ...config, saveIntervalMs })
+    oracle.begin(bound, now, 100)
+    now = runOracle(oracle, now, 150_000)
+    t.ok(oracle.physicalMs - now.wallMs <= 100, `${oracle.physicalMs - now.wallMs} ms ahead`)
+    bound = oracle.boundMs
+  }
+})
+
 t.test(
   "a new leader trusts the bound, plus the time since the old leader's last message, plus a second; then its own clock",
   async t => {

@@ -24,6 +24,8 @@ export interface TsoNow {
 
 /** A lead over the wall clock of up to this many save intervals is reduced gradually. A larger one means the clock was set back. */
 const smallLeadWindows = 5
+/** The longest `tso-save-interval`. A previous leader may have had it, whatever this member's is. */
+export const saveIntervalMsMax = 60_000
 
 /**
  * How far a batch may push physical ahead of the oracle's clock: from 100 ms for one timestamp down to 15 ms for the largest batch.
@@ -47,7 +49,7 @@ export const logicalMax = (1 << 18) - 1
  * The physical part follows the oracle's own clock, which never goes back:
  * - If it is behind the wall clock, it jumps to it, unless the gap exceeds `forwardJumpMsMax`.
  * - If it is ahead, it advances by the monotonic clock, so TTLs still expire after the wall clock is set back by an hour.
- * - A lead of a few seconds, which comes from starting at the bound, shrinks by running at half speed. Otherwise the leads of
+ * - A lead that comes from starting at the bound shrinks by running at half speed. Otherwise the leads of
  *   successive leaders would add up.
  * - A new leader trusts its wall clock up to the durable bound, plus the time since it heard the old leader, plus
  *   `forwardJumpMsMax`. Beyond that, either its clock or the old leader's is wrong, and it cannot tell which.
@@ -69,6 +71,8 @@ export class TsoOracle {
   /** The wall clock was too far ahead when this leadership began. It is ignored until it is within range again. */
   #isWallRefused = false
   #forwardJumpMs = 0
+  /** The largest lead over the wall clock that is reduced gradually. */
+  #smallLeadMs = 0
 
   constructor(readonly config: TsoConfig) {
     assert(config.saveIntervalMs >= 2, 'tso-save-interval is too short')
@@ -110,6 +114,9 @@ export class TsoOracle {
     this.#isWallRefused = now.wallMs > believableMs
     this.#clockMs = Math.max(resumeMs, Math.min(now.wallMs, believableMs))
     this.#clockAtMs = now.monotonicMs
+    const ownLeadMs = smallLeadWindows * this.config.saveIntervalMs
+    const leadMs = this.#clockMs - now.wallMs
+    this.#smallLeadMs = leadMs <= ownLeadMs + saveIntervalMsMax ? ownLeadMs + Math.max(0, leadMs) : ownLeadMs
     this.#physicalMs = Math.floor(this.#clockMs)
     this.#logical = 0
     this.#boundMs = 0
@@ -198,7 +205,7 @@ export class TsoOracle {
     if (wallMs <= runningMs + this.config.forwardJumpMsMax) {
       this.#isWallRefused = false
       if (wallMs >= runningMs) return wallMs
-      const isSmallLead = runningMs - wallMs <= smallLeadWindows * this.config.saveIntervalMs
+      const isSmallLead = runningMs - wallMs <= this.#smallLeadMs
       return isSmallLead ? Math.max(wallMs, runningMs - passedMs / 2) : runningMs
     }
     const believedMs = this.#isWallRefused ? runningMs : runningMs + passedMs

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { defaultPdConfig, parseInitialCluster } from '../../pd/config.js'
 import type { PdConfig, PdMember } from '../../pd/config.js'
+import { saveIntervalMsMax } from '../../pd/core/tso.js'
 import type { ListenerLimits } from '../../transport/incoming/admission.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { isAnyHost } from '../network/advertise.js'
@@ -139,7 +140,7 @@ const stateFields: readonly Field[] = [
     kind: 'duration',
     default: initial.saveIntervalMs,
     min: 100,
-    max: minute,
+    max: saveIntervalMsMax,
     doc: 'How far the persisted upper bound of timestamps runs ahead of the clock.',
   },
   {
