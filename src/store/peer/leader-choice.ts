@@ -2,6 +2,7 @@ import { compareDistances } from '../../common/distance.js'
 import { keepsVote } from '../../common/region.js'
 import type { PeerRef, Region } from '../../common/region.js'
 import type { RawNode } from '../../raft/raw-node.js'
+import type { RaftTiming } from '../../raft/timing.js'
 import { DiskState } from '../health/disk-states.js'
 import type { DiskStates } from '../health/disk-states.js'
 import type { Neighbours, NeighboursHolder } from './neighbours.js'
@@ -10,6 +11,7 @@ import type { Neighbours, NeighboursHolder } from './neighbours.js'
 interface Holder extends NeighboursHolder {
   readonly neighbours: Neighbours
   readonly disks: DiskStates
+  readonly timing: RaftTiming
 }
 interface Replica {
   readonly region: Region | undefined
@@ -82,8 +84,8 @@ export class LeaderChoice {
    * and then campaigns too, because it may have the only complete log.
    */
   isHeldBack(peer: Replica, leaderlessTicks: number): boolean {
-    const { disks, config } = this.#shared
-    return disks.own !== DiskState.Healthy && leaderlessTicks < 4 * config.electionTicksMin && this.yields(peer)
+    const { disks, timing } = this.#shared
+    return disks.own !== DiskState.Healthy && leaderlessTicks < 4 * timing.electionTicks && this.yields(peer)
   }
 
   /** Implements `Locality.roundTripTicks`. Within one data center it returns 0 without examining the region. */

@@ -256,3 +256,21 @@ t.test('a leader removes no voter if the majority would then need a full disk', 
     await c.client().raw.put('a', '1')
   }),
 )
+
+t.test('with a long tick, a full store still leaves the others time for two elections', t =>
+  play(t, { ...shape, stores: 4, pd: { maxReplicas: 4 }, store: { tickMs: 1_000 } }, async c => {
+    await c.client().raw.put('a', '1', { timeoutMs: 60_000 })
+    const leader = await leaderOf(c)
+    const [full, other] = others(c, leader) as [string, string]
+    c.machine(full).disk.fill(belowReserve, 0)
+    await c.sleep(3_000)
+    // No election can succeed, so the full store's wait runs to its end.
+    for (const name of [leader, other]) c.kill(name)
+    const roles = new Set<string>()
+    for (let second = 0; second < 30; second++) {
+      await c.sleep(1_000)
+      for (const { role } of c.stores.get(full)!.peers(0)) roles.add(role)
+    }
+    t.same([...roles], ['follower'])
+  }),
+)

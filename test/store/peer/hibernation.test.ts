@@ -4,6 +4,7 @@ import type { Test } from 'tap'
 import { peerId, regionId } from '../../../src/common/ids.js'
 import { message } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
+import { DiskState } from '../../../src/store/health/disk-states.js'
 import type { Machine } from '../kit.js'
 import { StoreCluster } from '../kit.js'
 
@@ -139,6 +140,26 @@ t.test('a campaign in a hibernated region reaches all peers, and the leader firs
   cluster.world.runFor(3_000)
   t.equal(cluster.leader(), leader)
   t.equal(cluster.term(leader), term, 'the leader leads on, in its term')
+  t.end()
+})
+
+t.test('a follower that wakes its leader does not report a full disk as healthy', t => {
+  const cluster = new StoreCluster(3, 1, { reserveDiskBytes: 1e8 })
+  cluster.bootstrap(3)
+  cluster.link()
+  const [candidate, follower] = cluster.machines.filter(machine => machine !== cluster.elect()) as [Machine, Machine]
+  cluster.availableBytes = 0
+  cluster.world.runFor(3_000)
+  t.ok(fallAsleep(cluster, 3, 20_000))
+  const { region, term } = follower.store!.peers(regionId(1))[0]!
+  const [from, to] = [candidate, follower].map(({ id }) => region.peers.find(peer => peer.storeId === id)!)
+  const states: number[] = []
+  cluster.onSend = ({ message: { type, logTerm } }) => {
+    if (type === MessageType.HeartbeatResponse) states.push(logTerm)
+  }
+  const request = message({ type: MessageType.PreVote, from: from!.peerId, to: to!.peerId, term: term + 1 })
+  follower.store!.onRaft({ ...region, from: from!, to: to!, message: request, isTombstone: false })
+  t.same(states, [DiskState.Exhausted])
   t.end()
 })
 
