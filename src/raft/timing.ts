@@ -24,6 +24,9 @@ export interface RaftTiming extends TimingSettings {
 /** The margin for clock drift between two nodes, which is assumed to be below 5 %. */
 export const driftShare = 0.95
 
+/** No leader has a longer lease, whatever its settings. */
+export const leaseMsMax = 60_000
+
 /** A longer tick is divided, so that a leader can always send heartbeats as often as its followers need them. */
 const tickMsMax = 100
 
@@ -36,7 +39,7 @@ export function raftTiming(settings: TimingSettings): RaftTiming {
     heartbeatTicks: parts * heartbeatTicks,
     electionTicks: parts * electionTicks,
     leaseTicks: parts * leaseTicks,
-    leaseMs,
+    leaseMs: Math.min(leaseMs, leaseMsMax),
     ticksPerConfigured: parts,
     idleHeartbeatTicks: parts * Math.max(heartbeatTicks, leaseTicks - 2),
     guardMs: (parts * leaseTicks - 1) * tickMs,

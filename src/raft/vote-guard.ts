@@ -1,5 +1,5 @@
 import type { Env } from '../common/env.js'
-import { driftShare } from './timing.js'
+import { driftShare, leaseMsMax } from './timing.js'
 import type { RaftTiming } from './timing.js'
 import type { GuardRecord } from './types.js'
 
@@ -16,6 +16,8 @@ export class VoteGuard {
   readonly reportedMs: number
   readonly #env: Pick<Env, 'clock' | 'setTimer'>
   readonly #record: GuardRecord
+  /** The guard to record. It is capped at what the longest lease needs, so that a mistaken setting is soon undone. */
+  readonly #recordedMs: number
   readonly #earlierMs: number
   readonly #earlierEndsAtMs: number
   #isDurable: boolean
@@ -26,10 +28,11 @@ export class VoteGuard {
     this.reportedMs = Math.max(1, Math.floor(timing.guardMs * driftShare))
     this.#env = env
     this.#record = record
+    this.#recordedMs = Math.min(timing.guardMs, leaseMsMax / driftShare)
     this.#earlierMs =
       stored?.length === recordBytes ? new DataView(stored.buffer, stored.byteOffset).getFloat64(0, true) : 0
     this.#earlierEndsAtMs = env.clock.monotonicMs() + this.#earlierMs
-    this.#isDurable = this.#earlierMs >= timing.guardMs
+    this.#isDurable = this.#earlierMs >= this.#recordedMs
   }
 
   /** Whether the record covers the guard. Until it does, followers do not respond to their leaders. */
@@ -49,7 +52,7 @@ export class VoteGuard {
   /** Updates the record, if the guard has changed. @param guarded  wraps work that runs from a timer */
   start(guarded: (run: () => void) => void): void {
     if (!this.#isDurable) this.#write()
-    else if (this.#earlierMs > this.timing.guardMs) {
+    else if (this.#earlierMs > this.#recordedMs) {
       this.#env.setTimer(this.#earlierMs, () => {
         guarded(() => {
           this.#write()
@@ -60,7 +63,7 @@ export class VoteGuard {
 
   #write(): void {
     const bytes = new Uint8Array(recordBytes)
-    new DataView(bytes.buffer).setFloat64(0, this.timing.guardMs, true)
+    new DataView(bytes.buffer).setFloat64(0, this.#recordedMs, true)
     this.#record.write(bytes, () => {
       this.#isDurable = true
     })

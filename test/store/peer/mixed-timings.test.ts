@@ -123,6 +123,16 @@ t.test('voters that restart with a shorter guard keep the earlier one, also acro
   )
 })
 
+t.test('voters that had a guard of hours by mistake wait only for the longest lease that is possible', async t => {
+  const stores = new Stores(3)
+  for (const timing of [{ ...usual, tickMs: 10_000, electionTicksMin: 1_000, leaseTicks: 999 }, usual]) {
+    for (const store of [1, 2, 3]) restartWith(stores, store, timing)
+    stores.world.runFor(1_000)
+  }
+  t.notOk(stores.world.until(() => stores.leader() !== undefined, 60_000))
+  t.ok(stores.world.until(() => stores.leader() !== undefined, 10_000))
+})
+
 t.test('acknowledgements alone tell a leader that its voters have restarted with a shorter guard', async t => {
   const stores = mixed([slow, slow, slow])
   stores.mustPut('k', 'old')
