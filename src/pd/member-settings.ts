@@ -29,6 +29,12 @@ export function safestValues(own: Values, settings: Settings): Values {
   }
 }
 
+/** The values that apply instead of this member's own, because another member has recorded higher ones. */
+export function raisedValues(own: Values, settings: Settings): Partial<Values> {
+  const safest = safestValues(own, settings)
+  return Object.fromEntries(names.filter(name => safest[name] !== own[name]).map(name => [name, safest[name]]))
+}
+
 export interface RecordingMember {
   readonly memberId: number
   readonly config: Values

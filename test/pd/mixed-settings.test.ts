@@ -20,6 +20,7 @@ t.test('a member whose file asks for fewer replicas and a shorter GC life time a
     c.kill('pd-3')
     for (const name of ['pd-1', 'pd-2']) await restart(name)
     t.same(applied(), [5, 3_600_000], 'the values of a member that is down still count')
+    t.ok(c.logged.has(`${c.leader} pd.settings-differ`), 'and the leader says that its own do not apply')
     await restart('pd-3')
     t.same(applied(), [1, 60_000], 'the lower values apply once every member has them')
   })

@@ -17,7 +17,7 @@ import type { PlacementChange, PlacementState } from '../core/rules/placement-st
 import { defaultRule, ruleName } from '../core/rules/rule.js'
 import { settingsAt } from '../core/schedule/temporary-settings.js'
 import { changedLabels, validateLabels, validateStrictLabels } from '../core/store-labels.js'
-import { safestValues } from '../member-settings.js'
+import { raisedValues } from '../member-settings.js'
 
 export interface PlacementPorts {
   readonly env: Env
@@ -72,8 +72,19 @@ export class PlacementKeeper {
     this.#settings = settings
     this.#settingsUntilMs = untilMs
     const before = JSON.stringify(defaultRule(this.config))
-    Object.assign(this.config, this.#ports.config, safestValues(this.#ports.config, settings), values)
+    const raised = raisedValues(this.#ports.config, settings)
+    this.#warnOfRaised(Object.entries(raised).filter(([name]) => !(name in values)))
+    Object.assign(this.config, this.#ports.config, raised, values)
     if (JSON.stringify(defaultRule(this.config)) !== before) this.#known = undefined
+  }
+
+  /** Logs each value from another member's file when it takes effect. */
+  #warnOfRaised(raised: readonly (readonly [string, number])[]): void {
+    for (const [setting, value] of raised) {
+      if (this.config[setting as keyof PdConfig] === value) continue
+      const hint = "another member's file has this value: correct that file, remove the member, or set the key online"
+      this.#ports.env.log('warn', 'pd.settings-differ', { setting, value, hint })
+    }
   }
 
   get #state(): PlacementState {

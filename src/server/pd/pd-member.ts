@@ -3,6 +3,7 @@ import type { Env, LogLevel } from '../../common/env.js'
 import type { Playground } from '../../dashboard/api.js'
 import { parseInitialCluster } from '../../pd/config.js'
 import type { PdMember } from '../../pd/config.js'
+import { raisedValues } from '../../pd/member-settings.js'
 import { OutdatedPdError, RemovedMemberError } from '../../pd/pd-node.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
@@ -165,7 +166,10 @@ export class PdProcess implements PdPageSource {
   get grpcAddress(): string {
     return this.#ports.extraAddress
   }
-  readonly config: PdPageSource['config'] = () => ({ ...this.#options.config?.all(), ...runtimeValues(this.#tuning) })
+  readonly config: PdPageSource['config'] = () => {
+    const raised = this.#node && raisedValues(this.#node.config, this.#tuning)
+    return { ...this.#options.config?.all(), ...runtimeValues({ ...raised, ...this.#tuning }) }
+  }
   get #tuning(): Parameters<typeof runtimeValues>[0] {
     return this.#node?.state.scheduling.tuning.settings ?? {}
   }

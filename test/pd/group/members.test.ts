@@ -346,7 +346,7 @@ t.test('a sole member goes on routing while its disk hangs', t =>
 
 t.test('each cluster metric is reported by one member, and none for a tombstone store', t =>
   play(t, { members: 3, stores: 4 }, async c => {
-    const own = /^pd_(is_leader|has_lease|raft_|disk_|region_sync_)/
+    const own = /^pd_(is_leader|has_lease|has_leader|raft_|disk_|region_sync_)/
     const scrape = (): [string, number][] =>
       [...c.members.values()].flatMap(node => Object.entries(pdMetrics(node))).filter(([name]) => !own.test(name))
     const tombstoned = (await c.pd.getStores()).at(-1)!

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import type { Test } from 'tap'
+import { recordChanges } from '../../../src/pd/member-settings.js'
 import { openConnection } from '../../../src/server/connection.js'
 import type { Connection } from '../../../src/server/connection.js'
 import { drawClusterSecret } from '../../../src/server/network/cluster-secret.js'
@@ -310,3 +311,11 @@ t.test(
     })
   },
 )
+
+t.test("a member shows the value that applies when another member's file has a higher one", async t => {
+  const member = await (await Members.create(t, 1)).start('pd-1')
+  const { config, state } = member.node
+  const other = { memberId: 2, config: { ...config, maxReplicas: 5 }, memberIds: [1, 2], isLeader: false }
+  state.scheduling.tuning.configure(recordChanges(other, {})!)
+  t.same(member.config(), { 'replication.max-replicas': 5 })
+})
