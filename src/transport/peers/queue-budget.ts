@@ -18,26 +18,35 @@ export interface BudgetedQueue {
  * The queues together hold at most the budget, plus one message each.
  */
 export class QueueBudget {
-  readonly #queues: BudgetedQueue[] = []
+  /**
+   * For each queue, the size of the message that it last took beyond its reserved part while it was idle. A few such messages can exceed
+   * the whole budget, so they must not count against heartbeats and small entries.
+   */
+  readonly #queues = new Map<BudgetedQueue, number>()
 
   constructor(readonly bytesMax: number) {}
 
   add(queue: BudgetedQueue): void {
-    this.#queues.push(queue)
+    this.#queues.set(queue, 0)
   }
 
   /** The bytes that a queue may always hold. */
   get reservedBytes(): number {
-    return (reserved.share * this.bytesMax) / Math.max(this.#queues.length, reserved.peersMin)
+    return (reserved.share * this.bytesMax) / Math.max(this.#queues.size, reserved.peersMin)
   }
 
-  /** Whether a queue that holds `heldBytes` may take a message. */
-  allows(heldBytes: number, bytes: number, kind: MessageClass): boolean {
+  /** Whether a queue that holds `heldBytes` may take a message. It must then take it. */
+  allows(queue: BudgetedQueue, heldBytes: number, bytes: number, kind: MessageClass): boolean {
     const { reservedBytes } = this
     const ownBytes = heldBytes + bytes - reservedBytes
-    if (ownBytes <= 0 || heldBytes <= Math.min(idleBytesMax, reservedBytes)) return true
+    if (ownBytes <= 0) return true
+    if (heldBytes <= Math.min(idleBytesMax, reservedBytes)) {
+      this.#queues.set(queue, bytes)
+      return true
+    }
     let freeBytes = commonShare[kind] * this.bytesMax - Math.min(bytes, ownBytes)
-    for (const queue of this.#queues) freeBytes -= Math.max(0, queue.queuedBytes() - reservedBytes)
+    for (const [one, exemptBytes] of this.#queues)
+      freeBytes -= Math.max(0, one.queuedBytes() - reservedBytes - (kind === 'large' ? 0 : exemptBytes))
     return freeBytes >= (kind === 'large' ? ownBytes : 0)
   }
 }

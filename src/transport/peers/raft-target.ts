@@ -273,7 +273,7 @@ export class RaftTarget implements LinkOwner {
     this.#bufferedBytes = this.#link?.bufferedBytes() ?? 0
     const heldBytes = waitingBytes + this.#bufferedBytes
     const kind = !isBulk ? 'control' : bytes <= smallBytesMax ? 'small' : 'large'
-    return heldBytes + bytes <= max && budget.allows(heldBytes, bytes, kind)
+    return heldBytes + bytes <= max && budget.allows(this, heldBytes, bytes, kind)
   }
 
   #push(envelope: RaftEnvelope, bytes: number): void {

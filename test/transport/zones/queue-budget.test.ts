@@ -25,12 +25,32 @@ void t.test('16 slow peers share one budget, and each still takes small entries 
 
 void t.test('dead peers that fill the budget leave the others their reserved parts', async t => {
   const budget = new QueueBudget(budgetBytes)
-  const queues = Array.from({ length: 40 }, () => ({ bytes: 0 }))
-  for (const queue of queues) budget.add({ queuedBytes: () => queue.bytes })
+  const queues = Array.from({ length: 40 }, () => {
+    const queue = { bytes: 0, queuedBytes: (): number => queue.bytes }
+    return queue
+  })
+  for (const queue of queues) budget.add(queue)
   const [healthy, ...dead] = queues
   for (const kind of ['large', 'small', 'control'] as const)
-    for (const queue of dead) while (budget.allows(queue.bytes, 100e3, kind)) queue.bytes += 100e3
-  while (budget.allows(healthy!.bytes, 100e3, 'large')) healthy!.bytes += 100e3
+    for (const queue of dead) while (budget.allows(queue, queue.bytes, 100e3, kind)) queue.bytes += 100e3
+  while (budget.allows(healthy!, healthy!.bytes, 100e3, 'large')) healthy!.bytes += 100e3
   t.equal(healthy!.bytes, 800e3)
   t.ok(queues.reduce((sum, { bytes }) => sum + bytes, 0) <= budgetBytes)
+})
+
+void t.test('entries of the largest size, one for each slow peer, do not crowd out heartbeats', async t => {
+  const mesh = await Mesh.start(17, { rttMs: 60, mbitPerSecond: 8 })
+  const slow = mesh.pairs.filter(([from]) => from === 0)
+  mesh.connect(slow)
+  const data = new Uint8Array(8 * mib)
+  t.ok(slow.every(pair => mesh.send(pair, append(1, 1, data))))
+  t.ok(
+    slow.every(pair => mesh.send(pair, heartbeat(2))),
+    'heartbeats',
+  )
+  t.ok(
+    slow.every(pair => mesh.send(pair, append(2, 1, data.subarray(0, 100)))),
+    'small entries',
+  )
+  t.notOk(slow.some(pair => mesh.send(pair, append(1, 2, data))))
 })
