@@ -22,6 +22,8 @@ export const segmentBytesMax = (16 << 10) - 128
 
 /** The flags of a Receipt. `Replicating`: the server's Raft entries are queued for a slow link, and moving. */
 export const ReceiptFlag = { Replicating: 1 } as const
+/** The upper half of a Receipt's flags is the lag of the server's event loop, in ms. */
+export const receiptLagShift = 16
 
 /** @param plainBytes  the length of the payload before compression */
 export function encodeSegment(flags: number, plainBytes: number, payload: Uint8Array, w: FrameWriter): void {

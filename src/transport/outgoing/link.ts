@@ -7,7 +7,15 @@ import type { FrameError } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import { FrameKind, responseBit } from '../../wire/messages.js'
 import type { Hello } from '../../wire/messages.js'
-import { Framing, PacingKind, ReceiptFlag, encodeReceipt, hasSegments, hasZstd } from '../../wire/segments.js'
+import {
+  Framing,
+  PacingKind,
+  ReceiptFlag,
+  encodeReceipt,
+  hasSegments,
+  hasZstd,
+  receiptLagShift,
+} from '../../wire/segments.js'
 import { setDeadline } from '../deadline.js'
 import { DiallerHandshake } from '../auth/handshake.js'
 import type { ClusterSecret } from '../auth/handshake.js'
@@ -210,7 +218,7 @@ export class Link implements ConnectionHandler {
     if ((flags & ReceiptFlag.Replicating) !== 0) this.progressAtMs = nowMs
     if (this.#isBacklogged() && ++this.#lateReceipts >= lateReceiptsMin) this.#path.markSlow(nowMs)
     // A relaying node sends empty receipts even if the target does not support segments.
-    const isValid = this.segments?.onReceipt(count) ?? count === 0
+    const isValid = this.segments?.onReceipt(count, flags >>> receiptLagShift) ?? count === 0
     return isValid ? undefined : { kind: 'BadBody', path: `Receipt: ${count} segments were not sent` }
   }
 

@@ -46,10 +46,14 @@ export class BaseRtt {
     return true
   }
 
-  /** Follows a route that changed while the path was idle. A route gives the same delay twice, and a queue rarely does. */
-  restart(isLone: boolean): void {
+  /**
+   * Follows a route that changed while the path was idle. A route gives the same delay twice, and a queue rarely does. Busy event
+   * loops add noise, so a delay that several seconds of pings have all had counts too.
+   */
+  restart(isLone: boolean, pingRttMs: number): void {
     this.#fallenMs = 0
     if (isLone || Math.abs(this.latestMs - this.#previousMs) < this.targetMs / 2) this.ms = this.latestMs
+    else if (pingRttMs > this.ms + this.targetMs) this.ms = Math.min(pingRttMs, this.latestMs)
   }
 
   leaveFloor(): void {

@@ -42,8 +42,23 @@ const sharing = {
   urgentBurstBytes: 4 << 10,
 } as const
 
-/** One receipt for this many bytes shows a stalled event loop: for a window of up to `loneBytesMin`, and for any window. */
-const stall = { smallBatchBytes: 3 << 10, batchBytes: 32 << 10, decayPerRound: 0.9 } as const
+/** The rules for a delay that is caused by busy event loops. */
+const stall = {
+  /** One receipt for this many bytes shows a stall: if the window is small or mostly in that receipt, and for any window. */
+  smallBatchBytes: 3 << 10,
+  batchBytes: 32 << 10,
+  /** Receipts that arrive within this time were held up together, and count as one. */
+  batchMs: 0.05,
+  /** Receipts show that there was a stall, but not its length. They excuse at most this delay, because the rest may be a queue. */
+  inferredMsMax: 250,
+  decayPerRound: 0.9,
+  /**
+   * A window grows to this size while the measured lag explains the delay. The lag can hide a queue, so several busy paths to one zone
+   * get less, even together.
+   */
+  laggingBytesMax: 64 << 10,
+  gain: 1.5,
+} as const
 
 /** Bytes that were sent and are not confirmed yet. */
 export interface Flight {
@@ -86,6 +101,12 @@ export class SendWindow {
   senders: number | undefined
   /** The round-trip time of similar paths, while this one is so new that all its samples may include a queue. */
   expectedRttMs = Infinity
+  /** The lowest round-trip time of the path's latest pings. */
+  pingRttMs = 0
+  /** The measured lag of the event loops at both ends together. */
+  lagMs = 0
+  /** Returns the windows of this process's other paths that probably cross the same link. */
+  siblings = (): readonly SendWindow[] => []
   #bytes: number = windowLimits.initialBytes
   readonly #base = new BaseRtt()
   /** A lower bound for the link's bandwidth, in bytes per ms. */
@@ -106,8 +127,11 @@ export class SendWindow {
   /** The rounds without a queue that are still needed to end additive increase. */
   #sharedRounds = 0
   #drainRounds = 0
+  #congestedAtMs = -Infinity
   /** The recent delay that was caused by stalled event loops, which backing off does not shorten. */
   #stallMs = 0
+  #batchAtMs = -Infinity
+  #batchBytes = 0
 
   get bytes(): number {
     return this.#bytes
@@ -194,7 +218,7 @@ export class SendWindow {
     if (nowMs - this.#neededAtMs > windowLimits.validMs / 2) this.#peakBytes = Math.max(this.#peakBytes, wantedBytes)
     if (wantedBytes >= this.#bytes / 2) this.#needed(nowMs)
     this.#measureLink(newest, nowMs)
-    this.#noticeStall(bytes, rttMs)
+    this.#noticeStall(bytes, rttMs, nowMs)
     if (wantedBytes > this.#bytes && !this.#isShared) this.#resize(wantedBytes)
     if (newest.sentAtMs < round.startMs) return
     this.#endRound(round, nowMs)
@@ -225,10 +249,15 @@ export class SendWindow {
     this.#linkRate = Math.max(this.#linkRate, (this.#delivered - this.#deliveredWhenIdle) / burstMs)
   }
 
-  #noticeStall(batchBytes: number, rttMs: number): void {
-    const bytesMin = this.#bytes <= windowLimits.loneBytesMin ? stall.smallBatchBytes : stall.batchBytes
-    if (batchBytes >= Math.max(bytesMin, this.#bytes / 4))
-      this.#stallMs = Math.max(this.#stallMs, rttMs - this.#base.ms)
+  #noticeStall(bytes: number, rttMs: number, nowMs: number): void {
+    if (nowMs - this.#batchAtMs > stall.batchMs) {
+      this.#batchAtMs = nowMs
+      this.#batchBytes = 0
+    }
+    const batchBytes = (this.#batchBytes += bytes)
+    const needsLittle = this.#bytes <= windowLimits.loneBytesMin || batchBytes >= (3 / 4) * this.#bytes
+    if (batchBytes >= Math.max(needsLittle ? stall.smallBatchBytes : stall.batchBytes, this.#bytes / 4))
+      this.#stallMs = Math.max(this.#stallMs, Math.min(rttMs - this.#base.ms, stall.inferredMsMax))
   }
 
   #endRound({ rttMsMin, wantedBytes, batchBytes, isLimited }: Round, nowMs: number): void {
@@ -237,9 +266,12 @@ export class SendWindow {
     const isQueued = queueMs > base.targetMs
     // A large window has more samples, so its lowest one would let it overlook congestion that makes small windows back off.
     const delayMs = this.#isShared ? base.latestMs - base.ms : queueMs
-    const isCongested = isQueued && (isLone || delayMs > base.targetMs + sharing.extraMs + this.#stallMs)
-    const isStalling = !isLone && this.#stallMs > base.targetMs
+    const isLagging = !isLone && this.lagMs > base.targetMs && this.#bytes <= stall.laggingBytesMax
+    const stallMs = Math.max(this.#stallMs, isLagging ? this.lagMs : 0)
+    const isCongested = isQueued && (isLone || delayMs > base.targetMs + sharing.extraMs + stallMs)
+    const isStalling = !isLone && stallMs > base.targetMs
     const hasFallen = base.takeFall()
+    if (isCongested) this.#congestedAtMs = nowMs
     this.#stallMs *= stall.decayPerRound
     if (!isCongested || this.#bytes > Math.max(this.#bytesMin, sharing.floorBytes)) base.leaveFloor()
     else this.#stallMs = Math.max(this.#stallMs, base.stayAtFloor(rttMsMin, isLone, nowMs))
@@ -252,13 +284,32 @@ export class SendWindow {
     else if (isCongested && mustReact && !isBatched)
       return this.#backOff((sharing.drainGain * base.ms) / rttMsMin, sharing.calmRounds)
 
+    const stalledBytesMax = isStalling ? this.#fairBytes(stallMs, nowMs) : Infinity
+    const laggingBytesMax = isLagging ? this.#laggingBytesMax : 0
     if (this.#isShared) {
       this.#sharedRounds = isQueued ? sharing.calmRounds : this.#sharedRounds - 1
       if (!isQueued) this.#drainRounds = 0
       if (this.#drainRounds-- > 0) this.#resize(this.#bytes * sharing.drainShare)
       else if (isLimited) this.#resize(this.#bytes * (1 + sharing.stepShare) + sharing.stepBytes)
-    } else if (mustReact && isBatched) this.#resize(this.#bytes * windowLimits.paceGain)
+    } else if (this.#bytes < laggingBytesMax && isLimited && queueMs <= this.lagMs + base.targetMs)
+      this.#resize(Math.min(this.#bytes * stall.gain, laggingBytesMax))
+    else if (mustReact && isBatched)
+      this.#resize(this.#bytes * (isStalling && batchBytes >= (3 / 4) * this.#bytes ? 2 : windowLimits.paceGain))
     else if (mustReact && (isCongested || !isStalling)) this.#resize(Math.max(this.#bytes / 2, wantedBytes))
+    if (this.#bytes > stalledBytesMax) this.#resize(stalledBytesMax)
+  }
+
+  get #laggingBytesMax(): number {
+    const busyPaths = 1 + this.siblings().filter(other => other.#inFlight > other.#urgentInFlight).length
+    return stall.laggingBytesMax / busyPaths ** 2
+  }
+
+  /** Stalls hide a queue from this path, but not from the others. While they back off, it sends no faster than they do. */
+  #fairBytes(stallMs: number, nowMs: number): number {
+    const rates = this.siblings()
+      .filter(other => other.#isShared && nowMs - other.#congestedAtMs < windowLimits.validMs)
+      .map(other => other.#bytes / (other.#base.ms + other.#base.targetMs))
+    return rates.length === 0 ? Infinity : Math.max(...rates) * (this.#base.ms + stallMs)
   }
 
   #backOff(share: number, calmRounds: number): void {
@@ -280,7 +331,7 @@ export class SendWindow {
       (this.#linkRate * sharing.startQueueMs) / (this.senders ?? 1),
     )
     this.#resize(Math.min(this.#bytes, Math.max(startBytes, this.#peakBytes)))
-    base.restart(this.#isLone)
+    base.restart(this.#isLone, this.pingRttMs)
     if (!this.#isLone) base.ms = Math.min(base.ms, this.expectedRttMs)
     this.#sharedRounds = base.latestMs - base.ms > base.targetMs ? sharing.calmRounds : 0
     this.#needed(nowMs)

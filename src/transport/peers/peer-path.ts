@@ -33,11 +33,11 @@ export class PeerPath {
   #slowUntilMs = -Infinity
   #senders: number | undefined
   #pacer: Pacer | undefined
-  readonly #similarRttMs: () => number
+  readonly #siblings: () => readonly PeerPath[]
 
-  /** @param similarRttMs  returns the lowest round-trip time of the paths that probably take the same route */
-  constructor(similarRttMs = (): number => Infinity) {
-    this.#similarRttMs = similarRttMs
+  /** @param siblings  returns the other paths to the same zone */
+  constructor(siblings = (): readonly PeerPath[] => []) {
+    this.#siblings = siblings
   }
 
   /** The path's round-trip time; 0 until it has been measured. */
@@ -87,6 +87,7 @@ export class PeerPath {
   pacer(env: Env): Pacer {
     if (this.#pacer !== undefined) return this.#pacer
     this.#pacer = new Pacer(env)
+    this.#pacer.window.siblings = () => this.#siblings().flatMap(path => path.#pacer?.window ?? [])
     this.#updateWindow()
     this.#pacer.window.observeRtt(this.rttMs)
     return this.#pacer
@@ -98,6 +99,13 @@ export class PeerPath {
     if (window === undefined) return
     const isLocal = !this.isInOtherZone && this.#lowestRttMs < localRttMs.lowestMax && this.#slowUntilMs === -Infinity
     window.senders = isLocal ? 1 : this.#senders
-    window.expectedRttMs = this.#rtts.length <= newSamplesMax ? this.#similarRttMs() : Infinity
+    window.pingRttMs = this.#rttMs
+    window.expectedRttMs = this.#rtts.length <= newSamplesMax ? this.#siblingRttMs() : Infinity
+  }
+
+  /** Without labels, the siblings include local paths, which say nothing about a slow link. */
+  #siblingRttMs(): number {
+    const rtts = this.#siblings().map(path => path.#lowestRttMs)
+    return Math.min(...rtts.filter(ms => this.isInOtherZone || ms >= farRttMsMin))
   }
 }

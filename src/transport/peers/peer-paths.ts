@@ -36,7 +36,7 @@ export class PeerPaths {
     if (known !== undefined) return known.path
     this.#known.set(
       id,
-      (known = { path: new PeerPath(() => this.#zoneRttMs(id)), zone: '', sentBytes: 0, receivedBytes: 0 }),
+      (known = { path: new PeerPath(() => this.#siblingsOf(id)), zone: '', sentBytes: 0, receivedBytes: 0 }),
     )
     this.#place(id, known)
     return known.path
@@ -95,13 +95,10 @@ export class PeerPaths {
     known.path.shareAmong(this.#siteSize(this.#ownZone, known) * this.#siteSize(known.zone, known))
   }
 
-  /** The lowest round-trip time to the zone of a store, if that is another zone. */
-  #zoneRttMs(id: StoreId): number {
-    const zone = this.#zones.get(id)
-    let lowestMs = Infinity
-    for (const known of this.#known.values())
-      if (known.zone === zone && known.path.isInOtherZone) lowestMs = Math.min(lowestMs, known.path.lowestRttMs)
-    return lowestMs
+  /** The paths to the other stores in the zone of a store. */
+  #siblingsOf(id: StoreId): PeerPath[] {
+    const own = this.#known.get(id)!
+    return [...this.#known.values()].filter(known => known !== own && known.zone === own.zone).map(({ path }) => path)
   }
 
   /** The number of stores at one end of a path. Labels do not show where a slow link is unless they differ. */

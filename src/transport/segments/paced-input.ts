@@ -1,10 +1,11 @@
 import type { FrameError, FrameReader } from '../../wire/frame.js'
 import type { FrameWriter } from '../../wire/frame-writer.js'
-import { PacingKind, ReceiptFlag, SegmentFlag, encodeReceipt } from '../../wire/segments.js'
+import { PacingKind, ReceiptFlag, SegmentFlag, encodeReceipt, receiptLagShift } from '../../wire/segments.js'
 import { transportLimits } from '../limits.js'
 import type { ServerParts } from '../incoming/server-parts.js'
 import type { Stall } from '../memory/stall.js'
 import type { Unfinished } from '../memory/partial-frames.js'
+import { loopLagMs } from '../pacing/loop-lag.js'
 import { SegmentReceiver } from './segment-receiver.js'
 
 type Parts = Omit<ServerParts<never>, 'onDirty' | 'onClosed'>
@@ -59,7 +60,8 @@ export class PacedInput {
 
   writeReceipt(writer: FrameWriter): void {
     this.#parts.counters.add('transport_receipts_sent_total')
-    encodeReceipt(this.#due, this.#segments?.count ?? 0, writer)
+    const lagMs = this.#segments === undefined ? 0 : loopLagMs(this.#parts.env)
+    encodeReceipt(this.#due | (lagMs << receiptLagShift), this.#segments?.count ?? 0, writer)
     this.#due = -1
   }
 

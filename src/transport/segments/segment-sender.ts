@@ -2,6 +2,7 @@ import { emptyBytes } from '../../common/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import { SegmentFlag, encodeSegment, segmentBytesMax } from '../../wire/segments.js'
+import { loopLagMs } from '../pacing/loop-lag.js'
 import type { PacedStream, Pacer } from '../pacing/pacer.js'
 import type { Flight } from '../pacing/send-window.js'
 import type { PeerPath } from '../peers/peer-path.js'
@@ -107,8 +108,11 @@ export class SegmentSender {
     this.#pacer.pump()
   }
 
-  /** @returns false if it confirms more segments than were sent */
-  onReceipt(count: number): boolean {
+  /**
+   * @param remoteLagMs  the lag of the receiver's event loop
+   * @returns false if it confirms more segments than were sent
+   */
+  onReceipt(count: number, remoteLagMs: number): boolean {
     if (count > this.#sentCount) return false
     let done = 0
     while (done < this.#numbers.length && this.#numbers[done]! <= count) done++
@@ -118,6 +122,7 @@ export class SegmentSender {
     if (nowMs - Math.min(small.busySinceMs, medium.busySinceMs, large.busySinceMs) >= backlogMs)
       this.backloggedAtMs = nowMs
     this.#numbers.splice(0, done)
+    this.#pacer.window.lagMs = remoteLagMs + loopLagMs(this.#parts.env)
     this.#pacer.window.confirmed(this.#flights.splice(0, done), nowMs)
     this.#pacer.pump()
     return true

@@ -156,6 +156,18 @@ export class Pair {
     })
   }
 
+  /** From now on, one side runs nothing, not even timers, except at random intervals of up to `msMax`. */
+  stall(side: 'a' | 'b', msMax: number): void {
+    const { node } = side === 'a' ? this.near : this.far
+    node.pause()
+    this.#scheduler.after(this.#random.float() * msMax, () => {
+      node.resume()
+      this.#scheduler.after(0.2, () => {
+        this.stall(side, msMax)
+      })
+    })
+  }
+
   pass(ms: number): void {
     const end = { isReached: false }
     this.#scheduler.after(ms, () => {

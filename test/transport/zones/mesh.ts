@@ -102,6 +102,11 @@ export class Mesh {
     return Array.from({ length: this.size ** 2 }, (_, at) => [at % this.size, Math.floor(at / this.size)])
   }
 
+  /** Makes each event-loop iteration of one store take this long. */
+  slowDown(zone: 'a' | 'b', at: number, iterationMs: number): void {
+    this.#members[zones.indexOf(zone) * this.size + at]!.env.node.iterationMs = iterationMs
+  }
+
   /** The sum of one metric over the stores. */
   metric(name: string): number {
     return this.#members.reduce((sum, { links }) => sum + links.metrics()[name]!, 0)

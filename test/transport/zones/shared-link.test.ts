@@ -57,7 +57,7 @@ void t.test('one busy pair gets the whole link, also after the others have stopp
   isSettled(t, mesh.pass(2_000), 0.95)
 })
 
-// With labels, a new path is compared with the others to its zone. Without them, it has to wait until the queue is empty once.
+// A new path is compared with the others to its zone, or without labels, with all distant ones.
 for (const [hasLabels, settleMs] of [
   [true, 0],
   [false, 12_000],
