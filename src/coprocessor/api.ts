@@ -84,9 +84,15 @@ export interface CoprocessorSettings {
   /** Tasks that may be queued or running. */
   readonly tasksMax: number
   readonly taskMemoryBytesMax: number
+  /** The limit of the one task at a time that runs again with more memory, if that is above four times the usual limit. */
+  readonly oversizedBytesMax?: number
+  /** The limit on the plans and key ranges of all tasks together. */
+  readonly planBytesMax?: number
   /** The capacity of the column cache. 0 turns the cache off. */
   readonly cacheBytes: number
 }
+
+export const planBytesDefault = 128 << 20
 
 export const defaultCoprocessorSettings: CoprocessorSettings = {
   workers: 0,

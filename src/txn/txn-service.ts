@@ -80,6 +80,8 @@ export interface TxnPorts {
   readonly findDetector: FindDetector
   readonly channelTo: ChannelTo
   readonly leaderLocks?: LeaderLockLimits
+  /** The memory for watches. Absent: the default. */
+  readonly watchBytes?: number | undefined
   /** The interval at which followers get new safe timestamps. */
   readonly advanceMs?: () => number
 }
@@ -294,7 +296,14 @@ class TxnService {
     const resolved = new ResolvedTs(env, store, this.#concurrency)
     this.safe = new SafeTs(store)
     this.#resolved = resolved
-    this.hub = new WatchHub({ env, store, timestamps: this.#timestamps, resolved, safe: this.safe })
+    this.hub = new WatchHub({
+      env,
+      store,
+      timestamps: this.#timestamps,
+      resolved,
+      safe: this.safe,
+      memoryBytes: ports.watchBytes,
+    })
     this.#ingests = new IngestRecorder({ env, store, timestamps: this.#timestamps, resolved, hub: this.hub })
     this.rounds = new SafeTsRounds({
       env,

@@ -3,14 +3,13 @@ import type { Env, Timer } from '../../common/env.js'
 import { extend } from '../../common/extend.js'
 import { Quota } from '../../common/quota.js'
 import type { Client } from '../../common/quota.js'
+import { planBytesDefault } from '../api.js'
 import type { CoprocessorSettings } from '../api.js'
 import type { LaneName, TaskOutcome, TaskSpec } from './messages.js'
 import { PoolWorker } from './pool-worker.js'
 import type { WorkerTask } from './pool-worker.js'
 
 const defaultWorkersMax = 8
-/** The pool is full when the plans and key ranges of its tasks have this size together. */
-const taskBytesMax = 128 << 20
 /** The period of the idle check. An idle worker is stopped after one to two periods, which frees its heap. */
 const idleMs = 60_000
 /** A worker that is still executing a task this long after its cancellation is replaced. */
@@ -50,8 +49,8 @@ interface Lane {
  * The memory that a task counts for. It is capped, so that a task of any size fits and leaves capacity for others. The server's request
  * memory limits the very large ones.
  */
-const bytesOf = ({ spec }: PoolTask): number =>
-  Math.min(taskBytesMax / 2, spec.program.bytes.length + spec.ranges.length)
+const bytesOf = ({ spec }: PoolTask, { max }: Quota): number =>
+  Math.min(Math.floor(max / 2), spec.program.bytes.length + spec.ranges.length)
 const insider: Client = { remote: '', role: 'store' }
 
 /**
@@ -63,7 +62,8 @@ const insider: Client = { remote: '', role: 'store' }
 export class WorkerPool {
   readonly #env: Env
   readonly #tasks: Quota
-  readonly #bytes = new Quota(taskBytesMax)
+  readonly #bytes: Quota
+  readonly #oversizedBytesMax: number
   readonly #short: Lane
   readonly #long: Lane
   /** The tasks whose outcome is still wanted. */
@@ -78,12 +78,14 @@ export class WorkerPool {
 
   constructor(
     env: Env,
-    { workers, tasksMax }: CoprocessorSettings,
+    { workers, tasksMax, planBytesMax = planBytesDefault, oversizedBytesMax = 0 }: CoprocessorSettings,
     readonly programsUrl = new URL('./programs.js', import.meta.url).href,
   ) {
     const workersMax = workers || Math.min(availableParallelism(), defaultWorkersMax)
     this.#env = env
     this.#tasks = new Quota(tasksMax)
+    this.#bytes = new Quota(planBytesMax)
+    this.#oversizedBytesMax = oversizedBytesMax
     this.#short = {
       name: 'short',
       workersMax: Math.ceil(workersMax / 4),
@@ -103,7 +105,7 @@ export class WorkerPool {
   submit(task: PoolTask): (() => void) | undefined {
     const { client = insider } = task
     if (this.#tasks.take(client) === undefined) return undefined
-    if (this.#bytes.take(client, bytesOf(task)) === undefined) return void this.#tasks.release(client)
+    if (this.#bytes.take(client, bytesOf(task, this.#bytes)) === undefined) return void this.#tasks.release(client)
     const job: Job = extend(task, { lane: this.#short, worker: undefined, crashes: 0, watchdog: undefined })
     this.#jobs.add(job)
     this.#enqueue(job, this.#short)
@@ -178,7 +180,10 @@ export class WorkerPool {
       this.#longTasks++
       this.#enqueue(job, this.#long)
     } else if (outcome.kind === 'tooLarge' && job.spec.program.format === 'tipb' && !this.#oversized.has(job)) {
-      job.spec = { ...job.spec, memoryBytesMax: oversizedFactor * job.spec.memoryBytesMax }
+      job.spec = {
+        ...job.spec,
+        memoryBytesMax: Math.max(oversizedFactor * job.spec.memoryBytesMax, this.#oversizedBytesMax),
+      }
       job.worker = undefined
       if (this.#oversized.add(job).size === 1) this.#enqueue(job, this.#long)
     } else {
@@ -224,7 +229,7 @@ export class WorkerPool {
     this.#jobs.delete(job)
     job.lane.queue.delete(job)
     this.#tasks.release(job.client ?? insider)
-    this.#bytes.release(job.client ?? insider, bytesOf(job))
+    this.#bytes.release(job.client ?? insider, bytesOf(job, this.#bytes))
     const [running, next] = this.#oversized
     this.#oversized.delete(job)
     if (job === running && next !== undefined) this.#enqueue(next, this.#long)

@@ -3,9 +3,8 @@ import { keptRateUntil } from '../../common/minimum-rate.js'
 import { shareOf } from '../../common/quota.js'
 import type { Client, Share } from '../../common/quota.js'
 import { ResponseMemory } from '../../transport/memory/response-memory.js'
+import { defaultGrpcMemory } from './memory-limits.js'
 
-/** The default response budget, for all clients of a server together. */
-const bytesMaxDefault = 256 << 20
 /** The least that a response is counted as. */
 const smallResponseBytes = 1 << 10
 /** When memory runs out, a client whose reading is this far behind the minimum rate is disconnected. */
@@ -33,7 +32,7 @@ export class ResponseBudget {
 
   constructor(
     readonly env: Env,
-    bytesMax = bytesMaxDefault,
+    bytesMax = defaultGrpcMemory.responseBytesMax,
     usualBytesMax = 32 << 20,
   ) {
     this.memory = new ResponseMemory({ bytesMax, shareBytesMax: bytesMax / 2 })

@@ -15,12 +15,16 @@ export class RunningRequests {
   /** @returns false: there is no memory for the request or its response. Otherwise call `leave`. */
   enter(caller: Caller): boolean {
     return (
-      caller.claim?.isRefused !== true &&
-      this.#quota.take(caller.call ?? caller, caller.bytes + overheadBytes) !== undefined
+      caller.claim?.isRefused !== true && this.#quota.take(caller.call ?? caller, this.#bytesOf(caller)) !== undefined
     )
   }
 
   leave(caller: Caller): void {
-    this.#quota.release(caller.call ?? caller, caller.bytes + overheadBytes)
+    this.#quota.release(caller.call ?? caller, this.#bytesOf(caller))
+  }
+
+  /** TiKV's clients cannot send a smaller request, so one of any size must fit. */
+  #bytesOf(caller: Caller): number {
+    return Math.min(caller.bytes, Math.floor((3 / 4) * this.#quota.max)) + overheadBytes
   }
 }

@@ -11,6 +11,9 @@ import type { TikvService } from '../generated/tikvpb.js'
 import type { ForwarderTls } from '../grpc/forwarder.js'
 import { GrpcServer } from '../grpc/grpc-server.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
+import { defaultGrpcMemory } from '../grpc/memory-limits.js'
+import type { GrpcMemory } from '../grpc/memory-limits.js'
+import { ResponseBudget } from '../grpc/response-budget.js'
 import { addImportService } from '../import/import-service.js'
 import type { ImportPorts } from '../import/staging.js'
 import { withLargeBatches } from './large-batches.js'
@@ -41,12 +44,14 @@ export interface StoreGrpcOptions extends StoreCallsOptions, BackupServiceOption
   readonly imports?: ImportPorts
   /** The addresses at which the cluster's stores serve this port's key view. Calls are forwarded to these only. Default: none. */
   readonly storeAddresses?: () => Promise<readonly string[]>
+  readonly memory?: GrpcMemory
   readonly tls?: ForwarderTls | undefined
 }
 
 /** The gRPC services that a store offers to TiKV's clients. */
 export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const { env, storeAddresses = () => Promise.resolve([]) } = options
+  const { requestBytesMax, responseBytesMax } = options.memory ?? defaultGrpcMemory
   const calls = new StoreCalls(options)
   const whole = storeCommands(calls, options)
   const all = withDetails({ ...whole, ...withLargeBatches(whole) }, calls)
@@ -55,6 +60,7 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   const commands = bounded(checkedCommands(mapped, calls), running)
   const fastPath = new FastPath(options, calls, running)
   const server = new GrpcServer(env, {
+    responses: new ResponseBudget(env, responseBytesMax, responseBytesMax / 8),
     oversizedBytesMax: (batchBytesMax * 4) / 3,
     forwardTo: storeAddresses,
     tls: options.tls,
@@ -70,9 +76,6 @@ export function storeServices(options: StoreGrpcOptions): GrpcServer {
   addUnsupportedServices(server)
   return server
 }
-
-/** The limit on the running requests of all clients together. */
-const requestBytesMax = 256 << 20
 
 type Command = (request: unknown, caller: Caller) => Promise<WithRegionError>
 

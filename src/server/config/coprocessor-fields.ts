@@ -1,5 +1,5 @@
 /** A store's `coprocessor.*` settings for push-down requests. */
-import { defaultCoprocessorSettings as initial } from '../../coprocessor/api.js'
+import { defaultCoprocessorSettings as initial, planBytesDefault } from '../../coprocessor/api.js'
 import type { CoprocessorSettings } from '../../coprocessor/api.js'
 import { sizes } from './common-fields.js'
 import type { Field } from './fields.js'
@@ -34,6 +34,23 @@ export const coprocessorFields: readonly Field[] = [
     doc: 'Memory for the state and the response of one push-down request. At the limit, a paged request ends its page and any other fails.',
   },
   {
+    key: 'coprocessor.oversized-task-memory-limit',
+    kind: 'size',
+    default: 0,
+    min: 16 * sizes.mib,
+    max: 4 * sizes.gib,
+    mayBeZero: true,
+    doc: "TiDB's requests above task-memory-limit run again, one at a time, with four times that limit, or this if it is more.",
+  },
+  {
+    key: 'coprocessor.plan-memory-limit',
+    kind: 'size',
+    default: planBytesDefault,
+    min: 16 * sizes.mib,
+    max: 64 * sizes.gib,
+    doc: 'Memory for the plans and key ranges of queued and running push-down requests. Above it, they get ServerIsBusy.',
+  },
+  {
     key: 'coprocessor.column-cache-capacity',
     kind: 'size',
     default: initial.cacheBytes,
@@ -48,5 +65,7 @@ export const coprocessorSettings = (values: ConfigValues): CoprocessorSettings =
   workers: values.number('coprocessor.workers'),
   tasksMax: values.number('coprocessor.max-tasks'),
   taskMemoryBytesMax: values.number('coprocessor.task-memory-limit'),
+  oversizedBytesMax: values.number('coprocessor.oversized-task-memory-limit'),
+  planBytesMax: values.number('coprocessor.plan-memory-limit'),
   cacheBytes: values.number('coprocessor.column-cache-capacity'),
 })

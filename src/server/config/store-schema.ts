@@ -1,11 +1,11 @@
 import { join } from 'node:path'
 import type { CoprocessorSettings } from '../../coprocessor/api.js'
+import type { GrpcMemory } from '../../gateway/grpc/memory-limits.js'
 import type { V1Api } from '../../gateway/keys/v1-keys.js'
 import type { KeyView } from '../../gateway/keys/key-view.js'
 import type { StoreConfig } from '../../store/api.js'
 import { defaultStoreConfig } from '../../store/config.js'
 import type { ListenerLimits } from '../../transport/incoming/admission.js'
-import { transportLimits } from '../../transport/limits.js'
 import type { ServerBudgets } from '../../transport/limits.js'
 import { defaultLeaderLockLimits } from '../../txn/leader-locks.js'
 import type { LeaderLockLimits } from '../../txn/leader-locks.js'
@@ -20,6 +20,7 @@ import { tlsRules } from './security-fields.js'
 import { coprocessorFields, coprocessorSettings } from './coprocessor-fields.js'
 import type { Field, Schema } from './fields.js'
 import type { ConfigValues } from './load.js'
+import { memoryFields } from './memory-fields.js'
 import { raftFields } from './raft-fields.js'
 import { storeRules } from './store-rules.js'
 import { tikvUpstream } from './tikv-upstream.js'
@@ -448,16 +449,6 @@ const heartbeatFields: readonly Field[] = [
 
 const timingFields: readonly Field[] = [
   {
-    key: 'server.raft-queue-memory',
-    kind: 'size',
-    default: transportLimits.raftQueuesBytesMax,
-    min: 32 * mib,
-    max: 64 * gib,
-    doc:
-      'Memory limit for Raft messages that wait to be sent, to all other stores together. A quarter is reserved for them in equal ' +
-      'parts. Above it, messages are dropped, and Raft sends them again.',
-  },
-  {
     key: 'server.zone-compression',
     kind: 'boolean',
     default: true,
@@ -539,6 +530,7 @@ export const storeSchema: Schema = {
     ...heartbeatFields,
     ...coprocessorFields,
     ...backupFields,
+    ...memoryFields,
     ...timingFields,
     ...securityFields,
     ...logFields,
@@ -587,6 +579,8 @@ export interface StoreSettings {
   readonly logSegmentBytes: number
   readonly logCacheBytes: number
   readonly raftQueueBytes: number
+  readonly grpcMemory: GrpcMemory
+  readonly watchBytes: number
   readonly raft: StoreConfig
   readonly coprocessor: CoprocessorSettings
   readonly backup: BackupSettings
@@ -626,6 +620,11 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     logSegmentBytes: values.number('raft-engine.target-file-size'),
     logCacheBytes: values.number('raft-engine.cache-size'),
     raftQueueBytes: values.number('server.raft-queue-memory'),
+    grpcMemory: {
+      requestBytesMax: values.number('server.grpc-request-memory'),
+      responseBytesMax: values.number('server.grpc-response-memory'),
+    },
+    watchBytes: values.number('server.watch-memory'),
     raft: raftConfig(values),
     coprocessor: coprocessorSettings(values),
     advanceMs: values.number('resolved-ts.advance-ts-interval'),
@@ -637,7 +636,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
       isRedacted: values.boolean('security.redact-info-log'),
     },
     leaderLocks: values.boolean('pessimistic-txn.in-memory')
-      ? { ...defaultLeaderLockLimits }
+      ? { ...defaultLeaderLockLimits, storeBytesMax: values.number('pessimistic-txn.in-memory-instance-size-limit') }
       : { regionBytesMax: 0, storeBytesMax: 0 },
   }
 }

@@ -104,7 +104,7 @@ export const unusedTikvKeys: Readonly<Record<string, string>> = {
     old-value-cache-size sink-memory-quota tso-worker-threads`,
   'resolved-ts': `enable incremental-scan-concurrency memory-quota memory-quota-active-check-interval
     memory-quota-exceeded-backoff-duration scan-lock-pool-size`,
-  'pessimistic-txn': `in-memory-instance-size-limit in-memory-peer-size-limit pipelined wait-for-lock-timeout wake-up-delay-duration`,
+  'pessimistic-txn': `in-memory-peer-size-limit pipelined wait-for-lock-timeout wake-up-delay-duration`,
   gc: `batch-keys compaction-filter-skip-version-check enable-compaction-filter max-write-bytes-per-sec num-threads ratio-threshold`,
   'gc.auto-compaction': `bottommost-level-force check-interval mvcc-read-aware-enabled mvcc-read-weight mvcc-scan-threshold
     redundant-rows-percent-threshold redundant-rows-threshold tombstones-num-threshold tombstones-percent-threshold`,

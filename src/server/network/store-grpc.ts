@@ -186,6 +186,7 @@ export class StoreGrpc {
             destroyRange,
             storeAddresses,
             v1Keys,
+            memory: this.#host.settings.grpcMemory,
             ...(tls && {
               tls: { dialOptions: (host: string) => tls.credentials.dialOptions(host), problemOf: dialProblem },
             }),

@@ -1,7 +1,7 @@
 /** Fits the default memory limits of a store into its share of the node's memory. */
 
 const mib = 1 << 20
-/** The limits may take this part of a store's share. The rest is for its heap, its threads and the limits that have no setting. */
+/** The limits may take this part of a store's share. The rest is for its heap, its threads and oversized messages. */
 const budgetsShare = 3 / 4
 
 /** The keys whose defaults shrink with the share, and the least value with which a store still takes the largest request. */
@@ -11,6 +11,11 @@ const leastBytes: Readonly<Record<string, number>> = {
   'server.request-memory': 32 * mib,
   'server.answer-memory': 16 * mib,
   'server.raft-queue-memory': 32 * mib,
+  'server.grpc-request-memory': 32 * mib,
+  'server.grpc-response-memory': 64 * mib,
+  'server.watch-memory': 48 * mib,
+  'pessimistic-txn.in-memory-instance-size-limit': 4 * mib,
+  'coprocessor.plan-memory-limit': 16 * mib,
   'storage.scheduler-pending-write-threshold': 16 * mib,
   'raftstore.apply-pending-size-limit': 16 * mib,
   'raft-engine.cache-size': 4 * mib,
@@ -18,6 +23,8 @@ const leastBytes: Readonly<Record<string, number>> = {
   'coprocessor.column-cache-capacity': mib,
   'coprocessor.task-memory-limit': 16 * mib,
 }
+const taskKey = 'coprocessor.task-memory-limit'
+const oversizedKey = 'coprocessor.oversized-task-memory-limit'
 const writeBufferKey = 'rocksdb.write-buffer-size'
 const memtablesKey = 'storage.flow-control.memtables-size-limit'
 /** Memtables that wait for a flush count towards their limit, so it has to be a multiple of the write buffer. */
@@ -36,7 +43,7 @@ export function fittedLimits(limits: StoreLimits, memoryBytes: number): Record<s
     const needed =
       key === memtablesKey && limits.isGiven(writeBufferKey) ? writeBuffersPerLimit * limits.get(writeBufferKey) : 0
     // Each worker may run a task of the largest size.
-    const count = key === 'coprocessor.task-memory-limit' ? limits.get('coprocessor.workers') : 1
+    const count = key === taskKey ? limits.get('coprocessor.workers') : 1
     return { key, most, count, least: limits.isGiven(key) ? most : Math.min(most, Math.max(least, needed)) }
   })
   const total = (bound: 'least' | 'most'): number =>
@@ -50,5 +57,7 @@ export function fittedLimits(limits: StoreLimits, memoryBytes: number): Record<s
   const memtableBytes = fitted[memtablesKey]
   if (memtableBytes !== undefined && !limits.isGiven(writeBufferKey))
     fitted[writeBufferKey] = Math.min(limits.get(writeBufferKey), Math.floor(memtableBytes / writeBuffersPerLimit))
+  // TiDB may request a whole region in one response, and does not retry with less. So the oversized task keeps its limit.
+  if (taskKey in fitted && !limits.isGiven(oversizedKey)) fitted[oversizedKey] = 4 * limits.get(taskKey)
   return fitted
 }

@@ -58,6 +58,8 @@ export interface StorePlace
   readonly config: StoreConfig
   /** The limits of in-memory pessimistic locks. Absent: the defaults. */
   readonly leaderLocks?: LeaderLockLimits
+  /** The memory for watches. Absent: the default. */
+  readonly watchBytes?: number
   readonly advanceMs?: () => number
   readonly slowLog?: SlowLogSettings
   /** The features that this store announces. */
@@ -221,6 +223,7 @@ export class StoreAssembly {
         this.#findDetector(identity.storeId, directory, logging(env, done))
       },
       channelTo: to => directory.requestChannel(to),
+      watchBytes: this.#place.watchBytes,
       ...(leaderLocks !== undefined && { leaderLocks }),
       ...(advanceMs !== undefined && { advanceMs }),
     })

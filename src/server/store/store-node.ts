@@ -275,6 +275,7 @@ export class StoreNode implements StorePageSource {
       pdAddresses: settings.pdAddresses,
       config: settings.raft,
       leaderLocks: settings.leaderLocks,
+      watchBytes: settings.watchBytes,
       advanceMs: () => settings.advanceMs,
       features: features ?? ownFeatures,
       keeper,

@@ -1,10 +1,10 @@
 import type { Env, Timer } from '../../common/env.js'
 import type { Cursor } from '../../mvcc/changes.js'
 import type { Backlog } from '../../mvcc/past-changes.js'
+import { watchMemory } from './watch-memory.js'
 
 /** The size limit of one backlog: about 200,000 changes with short keys. */
 export const backlogBytesMax = 16 << 20
-const storeBytesMax = 64 << 20
 const backlogsMax = 1_024
 const idleMs = 30_000
 
@@ -21,7 +21,10 @@ export class WatchBacklogs {
   #kept: CachedBacklog[] = []
   #timer: Timer | undefined
 
-  constructor(env: Env) {
+  constructor(
+    env: Env,
+    readonly bytesMax = watchMemory().backlogs,
+  ) {
     this.#env = env
   }
 
@@ -39,7 +42,7 @@ export class WatchBacklogs {
     if (this.#kept.length >= backlogsMax) this.#kept.sort((left, right) => right.usedAtMs - left.usedAtMs).pop()
     this.#kept.push({ range, backlog, usedAtMs: this.#env.clock.monotonicMs() })
     // Over the memory limit, halve the largest backlog. With eviction, watches that alternate would evict each other's at every poll.
-    while (this.bytes > storeBytesMax) {
+    while (this.bytes > this.bytesMax) {
       this.#kept
         .reduce((largest, kept) => (kept.backlog.bytes > largest.backlog.bytes ? kept : largest))
         .backlog.halve()

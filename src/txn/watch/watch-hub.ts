@@ -28,12 +28,12 @@ import { responseBytesMax, watchResponse, WatchResponses } from './watch-respons
 import type { RespondToWatch, WatchResponse } from './watch-responses.js'
 import { ingestRefusal, positionOf, wireCursorOf } from './watch-ingests.js'
 import type { Position } from './watch-ingests.js'
+import { watchMemory } from './watch-memory.js'
 import { WatchPolls } from './watch-polls.js'
 import type { Poll } from './watch-polls.js'
 
-/** The size limits of one region's change log, and of all change logs of the store. */
+/** The size limit of one region's change log. */
 const regionBytesMax = 8 << 20
-const storeBytesMax = 64 << 20
 /** The delay that batches commits for watchers. It grows with the number of responses, which compete with other work for the CPU. */
 const gapMsMin = 4
 const gapMsMax = 80
@@ -78,6 +78,7 @@ export interface WatchPorts {
   readonly timestamps: Timestamps
   readonly resolved: ResolvedTs
   readonly safe: SafeTs
+  readonly memoryBytes?: number | undefined
 }
 
 interface WatchedRegion {
@@ -112,7 +113,7 @@ export class WatchHub implements RegionObserver {
 
   constructor(ports: WatchPorts) {
     this.#ports = ports
-    this.#responses = new WatchResponses(ports.env, ports.store)
+    this.#responses = new WatchResponses(ports.env, ports.store, ports.memoryBytes)
   }
 
   get #nowMs(): number {
@@ -369,6 +370,7 @@ export class WatchHub implements RegionObserver {
   #sweep(): void {
     const nowMs = this.#nowMs
     this.#recent.sweep(nowMs)
+    const bytesMax = watchMemory(this.#ports.memoryBytes).logs
     let bytes = 0
     for (const [regionId, region] of this.#regions) {
       if (region.polls.size === 0 && nowMs - region.usedAtMs > idleMs) {
@@ -381,7 +383,7 @@ export class WatchHub implements RegionObserver {
         region.polls.all.filter(({ untilMs }) => untilMs <= nowMs),
       )
       bytes += region.log.bytes
-      if (bytes > storeBytesMax) restartLog(region)
+      if (bytes > bytesMax) restartLog(region)
     }
   }
 

@@ -20,11 +20,11 @@ import { checkLostValues } from '../read/lost-values.js'
 import { readRecords, readValues } from '../read/records.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
 import { backlogBytesMax, WatchBacklogs } from './watch-backlogs.js'
+import { watchMemory } from './watch-memory.js'
 
 /** The size limit of one response. Its last value may exceed it. */
 export const responseBytesMax = 1 << 20
-/** The size and lifetime of the cache of recent responses, which other watchers are likely to request too. */
-const recentBytesMax = 16 << 20
+/** The lifetime of the cache of recent responses, which other watchers are likely to request too. */
 const recentMs = 100
 /** Building a response with fewer changes is cheaper than looking it up in the cache. */
 const fewChanges = 8
@@ -81,14 +81,17 @@ export class WatchResponses {
   readonly #reading = new Map<string, RespondToWatch[]>()
   readonly #recent = new Map<string, WatchResponse>()
   #recentBytes = 0
+  readonly #recentBytesMax: number
   readonly #searches: Search[] = []
   #searching = 0
   readonly backlogs: WatchBacklogs
 
-  constructor(env: Env, store: RegionStore) {
+  constructor(env: Env, store: RegionStore, memoryBytes?: number) {
+    const { backlogs, recent } = watchMemory(memoryBytes)
+    this.#recentBytesMax = recent
     this.#env = env
     this.#store = store
-    this.backlogs = new WatchBacklogs(env)
+    this.backlogs = new WatchBacklogs(env, backlogs)
   }
 
   /** Responds with changes from the region's change log, after reading any long values. */
@@ -137,7 +140,7 @@ export class WatchResponses {
   #remember(name: string, response: WatchResponse): void {
     if (!response.ok || response.value.changes.length === 0) return
     const { length: bytes } = response.value.changes.bytes
-    if (this.#recentBytes + bytes > recentBytesMax) this.#forget()
+    if (this.#recentBytes + bytes > this.#recentBytesMax) this.#forget()
     if (this.#recent.size === 0) this.#env.setTimer(recentMs, this.#forget)
     this.#recent.set(name, response)
     this.#recentBytes += bytes

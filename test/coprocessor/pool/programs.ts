@@ -1,13 +1,19 @@
 /** Tasks that behave, or misbehave, on request. A worker loads this module in place of the real plans. */
+import { TaskMemory } from '../../../src/coprocessor/executors/memory.js'
 import type { Task, TaskEnvironment } from '../../../src/coprocessor/plan/task.js'
 import type { Programs } from '../../../src/coprocessor/pool/programs.js'
 import { Context, selectSession } from '../../../src/coprocessor/types/context.js'
 
-export const TestProgram = { count: 1, yieldForever: 2, spin: 3, exit: 4, throw: 5, hang: 6 } as const
+export const TestProgram = { count: 1, yieldForever: 2, spin: 3, exit: 4, throw: 5, hang: 6, large: 7 } as const
 
-function* run(type: number, _bytes: Uint8Array, { openSource, host, pagingSize }: TaskEnvironment): Task {
+function* run(
+  type: number,
+  _bytes: Uint8Array,
+  { openSource, host, pagingSize, memoryBytesMax }: TaskEnvironment,
+): Task {
   if (type === TestProgram.exit) process.exit(1)
   if (type === TestProgram.throw) throw new TypeError('a bug')
+  if (type === TestProgram.large) new TaskMemory(memoryBytesMax, { batchRows: 1, bytes: 8 << 20 })
   while (type === TestProgram.spin || type === TestProgram.hang) if (type === TestProgram.spin) host.checkpoint()
   while (type === TestProgram.yieldForever) {
     host.checkpoint()

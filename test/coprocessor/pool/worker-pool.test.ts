@@ -23,7 +23,7 @@ const env = {
     return { cancel: () => timers.delete(run) }
   },
 } as unknown as Env
-const settings = { workers: 1, tasksMax: 20, cacheBytes: 0, taskMemoryBytesMax: 1 << 20 }
+const settings = { workers: 1, tasksMax: 20, cacheBytes: 0, taskMemoryBytesMax: 1 << 20, oversizedBytesMax: 16 << 20 }
 const pool = new WorkerPool(env, settings, new URL('./programs.js', import.meta.url).href)
 t.teardown(async () => {
   await pool.close()
@@ -70,6 +70,10 @@ void t.test('workers start on first use, and a long scan moves to the long lane'
   const before = figure('long_tasks_total')
   t.equal(await start(TestProgram.count, 20_000).outcome, '20000')
   t.equal(figure('long_tasks_total'), before + 1)
+})
+
+void t.test('a task that needs more than four times its memory runs again with the oversized limit', async t => {
+  t.equal(await start(TestProgram.large).outcome, '10')
 })
 
 void t.test('endless tasks block neither short nor long ones, and stop when cancelled', async t => {

@@ -1,5 +1,8 @@
 // The memory limits of a store, as its node sets them.
 import t from 'tap'
+import type { Caller } from '../../../src/gateway/grpc/call.js'
+import { largeRequestBytesMax } from '../../../src/gateway/kv/large-requests.js'
+import { RunningRequests } from '../../../src/gateway/kv/running-requests.js'
 import type { Value } from '../../../src/server/config/fields.js'
 import { loadConfig } from '../../../src/server/config/load.js'
 import { storeSchema, storeSettings } from '../../../src/server/config/store-schema.js'
@@ -27,6 +30,9 @@ function totalMib({
   blockCacheBytes,
   logCacheBytes,
   raftQueueBytes,
+  grpcMemory,
+  watchBytes,
+  leaderLocks,
 }: StoreSettings): number {
   const limits = [
     budgets.unfinishedBytesMax,
@@ -39,6 +45,11 @@ function totalMib({
     raft.memtableBytesMax,
     logCacheBytes,
     blockCacheBytes,
+    grpcMemory.requestBytesMax,
+    grpcMemory.responseBytesMax,
+    watchBytes,
+    leaderLocks.storeBytesMax,
+    coprocessor.planBytesMax!,
     coprocessor.cacheBytes,
     coprocessor.workers * coprocessor.taskMemoryBytesMax,
   ]
@@ -47,8 +58,8 @@ function totalMib({
 
 void t.test("a store's limits together fit three quarters of its share", async t => {
   for (const [shareMib, cores] of [
-    [384, 1],
-    [512, 2],
+    [640, 1],
+    [640, 2],
     [1_024, 0.5],
     [1_536, 2],
     [1_536, 8],
@@ -77,6 +88,16 @@ void t.test(
     t.has(settingsFor(64, 1).budgets, { requestBytesMax: 32 * mib, unfinishedBytesMax: 18 * mib })
   },
 )
+
+void t.test("the lowest limits still take TiDB's largest request, and a response of a whole region", async t => {
+  const { grpcMemory, coprocessor } = settingsFor(64, 1)
+  const running = new RunningRequests(grpcMemory.requestBytesMax)
+  const caller = { remote: 'tidb', bytes: largeRequestBytesMax } as Partial<Caller> as Caller
+  t.same([running.enter(caller), running.enter(caller)], [true, false])
+  running.leave(caller)
+  t.ok(running.enter(caller))
+  t.has(coprocessor, { taskMemoryBytesMax: 16 * mib, oversizedBytesMax: 1_024 * mib })
+})
 
 void t.test('given values are kept, and the other limits make space for them', async t => {
   const settings = settingsFor(1_536, 2, {
