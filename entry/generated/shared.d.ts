@@ -129,6 +129,8 @@ interface Clock {
     readonly cpuMs?: (() => number) | undefined;
     /** The total time in which this node's event loop could not have done more work. Absent if it is not measured. */
     readonly busyMs?: (() => number) | undefined;
+    /** The total time for which this thread's event loop has run code, for any of its nodes. Absent in simulation. */
+    readonly activeMs?: (() => number) | undefined;
     /** Whether the event loop has lately been busy, and has had to wait for a core. Absent if that is not measured. */
     readonly competesForCores?: (() => boolean) | undefined;
 }

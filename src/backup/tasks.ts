@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { TokenBucket } from '../common/token-bucket.js'
 
 export interface WorkOptions {
   readonly concurrency: number
@@ -48,7 +49,7 @@ export class Tasks {
   readonly lanes: number
   readonly #waiting: (() => void)[] = []
   #inCommand = 0
-  #nextMs = 0
+  readonly #bucket = new TokenBucket(() => this.#options.bytesPerSecond)
   #failure: { readonly error: unknown } | undefined
 
   /** @param stores  the number of stores that do the work, if they do */
@@ -115,16 +116,14 @@ export class Tasks {
 
   /** Counts bytes that were moved, and waits until the rate allows more. */
   async pace(bytes: number): Promise<void> {
-    const { bytesPerSecond, onProgress, signal } = this.#options
+    const { onProgress, signal } = this.#options
     this.#progress.bytes += bytes
     onProgress?.(this.#progress)
-    if (bytesPerSecond > 0) {
-      // Catch up on at most 100 ms of unused time, so that timer delays do not lower the rate.
-      const untilMs = (this.#nextMs =
-        Math.max(this.#nextMs, performance.now() - 100) + (bytes / bytesPerSecond) * 1_000)
-      while (untilMs > performance.now() && signal?.aborted !== true)
-        await sleep(Math.min(200, untilMs - performance.now()))
-    }
+    const nowMs = performance.now()
+    this.#bucket.take(bytes, nowMs)
+    const untilMs = nowMs + this.#bucket.waitMs(nowMs)
+    while (untilMs > performance.now() && signal?.aborted !== true)
+      await sleep(Math.min(200, untilMs - performance.now()))
     signal?.throwIfAborted()
     if (this.#failure !== undefined) throw this.#failure.error
   }

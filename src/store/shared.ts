@@ -24,6 +24,7 @@ import { LeaderChoice } from './peer/leader-choice.js'
 import { Neighbours } from './peer/neighbours.js'
 import type { Peer } from './peer/peer.js'
 import { BusyWatch } from './health/busy-watch.js'
+import { ForegroundLoad } from './health/foreground-load.js'
 import { DiskStates } from './health/disk-states.js'
 import { LatencyWatch } from './health/latency-watch.js'
 import { Observers } from './observers.js'
@@ -170,6 +171,7 @@ export class StoreShared {
   readonly warmedLogs = new Set<RegionId>()
   readonly traffic: TrafficMeter
   readonly busy = new BusyWatch()
+  readonly foreground: ForegroundLoad
   readonly disks: DiskStates
   readonly syncLatency: LatencyWatch
   readonly applyLatency: LatencyWatch
@@ -196,6 +198,7 @@ export class StoreShared {
     readonly deps: StoreDependencies,
     childAction: ApplierPorts['childAction'],
     resume: (peer: Peer) => void,
+    isOverloaded: () => boolean,
   ) {
     this.env = deps.env
     this.config = deps.config
@@ -210,6 +213,15 @@ export class StoreShared {
     this.disks = new DiskStates(deps.storeId)
     this.syncLatency = new LatencyWatch(deps.env.clock)
     this.applyLatency = new LatencyWatch(deps.env.clock)
+    this.foreground = new ForegroundLoad({
+      clock: deps.env.clock,
+      activeLeaders: () => this.asked.size,
+      work: () => {
+        const { writes, leaseReads, indexReads, replicaReads } = this.counters
+        return Math.max(writes, this.applier.entriesApplied) + leaseReads + indexReads + replicaReads
+      },
+      isOverloaded,
+    })
     this.pins = new Pins(this)
     this.reclaimer = new Reclaimer(engine, deps.config)
     this.backlog = new CompactionBacklog({

@@ -97,7 +97,12 @@ class Store implements StoreApi {
     const mistakes = validateStoreConfig(deps.config)
     if (mistakes.length > 0) throw new Error(`store configuration: ${mistakes.join('; ')}`)
     const markDirty = (peer: Peer): void => this.#turn.markDirty(peer)
-    const shared = new StoreShared(deps, (...asked) => this.#lifecycle.childAction(...asked), markDirty)
+    const shared = new StoreShared(
+      deps,
+      (...asked) => this.#lifecycle.childAction(...asked),
+      markDirty,
+      () => this.isBusy,
+    )
     this.#shared = shared
     this.#pressure = new WritePressure(deps.config)
     this.#context = {
@@ -206,9 +211,8 @@ class Store implements StoreApi {
       context: this.#context,
       installer: this.#installer,
     })
-    const ofSweeper = { markDirty, isBusy: () => this.isBusy }
-    this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, ofSweeper)
-    this.#versions = deps.versions && new VersionCollector(shared, deps.versions, () => this.isBusy)
+    this.#sweeper = deps.expiring && new ExpirySweeper(shared, deps.expiring, { markDirty })
+    this.#versions = deps.versions && new VersionCollector(shared, deps.versions, shared.foreground)
     this.#timers = this.#newTimers()
     this.snapshots = {
       begin: (id, envelope, bytes, done) => {
@@ -373,6 +377,9 @@ class Store implements StoreApi {
 
   get traffic(): StoreApi['traffic'] {
     return this.#shared.traffic
+  }
+  get foreground(): StoreApi['foreground'] {
+    return this.#shared.foreground
   }
   get isBusy(): boolean {
     return this.#tooMuchUnderWay(0, 1) !== undefined || this.#pressure.refusal !== undefined

@@ -120,6 +120,7 @@ export class StoreTimers {
     const now = env.clock.monotonicMs()
     const stats = engine.stats()
     shared.backlog.update(stats)
+    shared.foreground.sample(now)
     const isLoadNews = lookAtLatency(shared)
     const isShort = this.#diskPatrol.run(stats)
     const isNews = shared.neighbours.patrol()

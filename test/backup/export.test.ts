@@ -30,6 +30,7 @@ import { keyspaceMax, storedValue, wireKey } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import type { Cluster } from '../../src/server/cluster.js'
 import { ExportPacer } from '../../src/server/export/export-pacer.js'
+import { ForegroundLoad } from '../../src/store/health/foreground-load.js'
 import { tidbHostsOf } from '../../src/server/external/tidb-hosts.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { GrpcClient } from '../gateway/grpc-client.js'
@@ -413,11 +414,13 @@ await t.test("exports share the store's rate, and pause while its event loop is 
   const elapsedMs = async (bytesPerSecond: number, utilization: number): Promise<number> => {
     let nowMs = 0
     const sleep = (ms: number): Promise<void> => Promise.resolve(void (nowMs += ms))
-    const pacer = new ExportPacer(() => bytesPerSecond, {
-      nowMs: () => nowMs,
-      activeMs: () => nowMs * utilization,
-      sleep,
-    })
+    const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs, activeMs: () => nowMs * utilization }
+    const load = new ForegroundLoad({ clock, activeLeaders: () => 0, work: () => 0, isOverloaded: () => false })
+    const pacer = new ExportPacer(
+      () => bytesPerSecond,
+      () => load.isSaturated,
+      { nowMs: () => nowMs, sleep },
+    )
     for (let step = 0; step < 100; step++) await pacer.afterStep((nowMs += 10) - 10, 1_000, signal)
     return nowMs
   }

@@ -9,6 +9,7 @@ import type { EngineRange } from '../../common/key-codec.js'
 import type { KeyError } from '../../common/key-error.js'
 import { endWithin } from '../../common/region.js'
 import { tsMax } from '../../common/ts-codec.js'
+import { TokenBucket } from '../../common/token-bucket.js'
 import type { FileFormat } from '../../engine/sst-export.js'
 import { noExtras } from '../../wire/context.js'
 import type { PeerInfo } from '../../wire/messages.js'
@@ -136,8 +137,7 @@ const isBefore = (key: Uint8Array, end: Uint8Array): boolean => end.length === 0
 class BackupCall {
   readonly #keys: BackupKeys
   readonly #format: FileFormat
-  /** The monotonic time at which the request's rate allows the next file. */
-  #freeAtMs = 0
+  readonly #bucket = new TokenBucket(() => Number(this.request.rateLimit), 0)
   #hasFailed = false
 
   constructor(
@@ -288,10 +288,9 @@ class BackupCall {
   /** As in TiKV, the request's rate counts the bytes of the files. */
   async #pace(bytes: number): Promise<void> {
     const { env } = this.options
-    if (this.request.rateLimit === 0n) return
-    this.#freeAtMs =
-      Math.max(this.#freeAtMs, env.clock.monotonicMs()) + (1_000 * bytes) / Number(this.request.rateLimit)
-    for (const untilMs = this.#freeAtMs; !this.#isOver && env.clock.monotonicMs() < untilMs; ) {
+    const nowMs = env.clock.monotonicMs()
+    this.#bucket.take(bytes, nowMs)
+    for (const untilMs = nowMs + this.#bucket.waitMs(nowMs); !this.#isOver && env.clock.monotonicMs() < untilMs; ) {
       await new Promise<void>(resolve => {
         env.setTimer(Math.min(1_000, untilMs - env.clock.monotonicMs()), resolve)
       })

@@ -4,6 +4,7 @@ import type { Env } from '../../common/env.js'
 import { ExternalStorageError } from '../../common/external-storage.js'
 import { restoredValueBytesMax, stagedRowLimits } from '../../common/staged-rows.js'
 import type { TikvFile } from '../../common/tikv-file.js'
+import { TokenBucket } from '../../common/token-bucket.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { openBackend, refuseCipher } from '../backup/locations.js'
 import type { DownloadOptions, ExternalStorage } from '../backup/storage.js'
@@ -29,8 +30,8 @@ const keyspaceRequest = 1
 export class Downloads {
   readonly #waiting: (() => void)[] = []
   #running = 0
-  #freeAtMs = -Infinity
   #bytesPerSecond = 0
+  #bucket = new TokenBucket(() => 0)
 
   constructor(
     readonly env: Env,
@@ -203,7 +204,7 @@ export class Downloads {
 
   /** @param bytesPerSecond  0: unlimited */
   setSpeedLimit(bytesPerSecond: number): void {
-    if (bytesPerSecond !== this.#bytesPerSecond) this.#freeAtMs = -Infinity
+    if (bytesPerSecond !== this.#bytesPerSecond) this.#bucket = new TokenBucket(() => bytesPerSecond)
     this.#bytesPerSecond = bytesPerSecond
   }
 
@@ -211,9 +212,10 @@ export class Downloads {
   async #pace(bytes: number, upload: Upload, signal: AbortSignal): Promise<void> {
     const { clock } = this.env
     const rate = this.#bytesPerSecond
-    if (rate > 0) this.#freeAtMs = Math.max(this.#freeAtMs, clock.monotonicMs() - 100) + (1_000 * bytes) / rate
+    const nowMs = clock.monotonicMs()
+    this.#bucket.take(bytes, nowMs)
     // Wait in short steps, so that a new limit or a cancellation takes effect.
-    for (const untilMs = this.#freeAtMs; ; ) {
+    for (const untilMs = nowMs + this.#bucket.waitMs(nowMs); ; ) {
       const refusal = upload.touch()
       if (refusal !== undefined) throw new ExternalStorageError('unavailable', refusal)
       if (clock.monotonicMs() >= untilMs || this.#bytesPerSecond !== rate || signal.aborted) return

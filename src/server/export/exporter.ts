@@ -62,8 +62,9 @@ export class Exporter implements Exports {
 
   constructor(options: ExporterOptions) {
     this.#options = options
-    this.#pacer = new ExportPacer(() => options.settings.bytesPerSecond)
-    this.#digestPacer = new ExportPacer(options.importBytesPerSecond)
+    const isSaturated = (): boolean => options.store()?.foreground.isSaturated === true
+    this.#pacer = new ExportPacer(() => options.settings.bytesPerSecond, isSaturated)
+    this.#digestPacer = new ExportPacer(options.importBytesPerSecond, isSaturated)
   }
 
   peers(): readonly PeerInfo[] {

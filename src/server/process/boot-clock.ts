@@ -17,6 +17,7 @@ export function bootClock(): Clock {
     wallMs: Date.now,
     cpuMs: () => native.threadCpuMs(),
     busyMs: busyClock(),
+    activeMs: () => performance.eventLoopUtilization().active,
     competesForCores,
   }
 }

@@ -44,7 +44,11 @@ export class RealEnv implements Env {
 
   constructor(options: RealEnvOptions) {
     this.name = options.name
-    this.clock = options.clock ?? { monotonicMs: () => performance.now(), wallMs: Date.now }
+    this.clock = options.clock ?? {
+      monotonicMs: () => performance.now(),
+      wallMs: Date.now,
+      activeMs: () => performance.eventLoopUtilization().active,
+    }
     this.random = new SeededRandom()
     this.#log = options.log
     this.#failpoint = options.failpoint

@@ -12,8 +12,6 @@ import { WriteWatch } from '../write/write-watch.js'
 
 export interface SweeperPorts {
   readonly markDirty: (peer: Peer) => void
-  /** A sweep pauses while the store is busy, so that client requests have priority. */
-  readonly isBusy: () => boolean
 }
 
 interface Sweep {
@@ -158,7 +156,7 @@ export class ExpirySweeper {
   /** Reads the next page, as soon as all writes that were proposed before the watch began are visible. */
   #page(sweep: Sweep): void {
     const { peer } = sweep
-    if (this.#ports.isBusy())
+    if (this.#shared.foreground.isOverloaded)
       return this.#shared.later(storeLimits.sweepBusyMs, () => {
         this.#page(sweep)
       })

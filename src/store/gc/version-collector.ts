@@ -6,7 +6,7 @@ import { tsZero } from '../../common/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine, Row, ScanOptions, ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import type { VersionedRows } from '../api.js'
+import type { LoadSignal, VersionedRows } from '../api.js'
 import type { Applier, ReplicaState } from '../apply/applier.js'
 import { storeLimits } from '../config.js'
 import type { Pins } from '../read/pins.js'
@@ -55,7 +55,7 @@ const everything = { start: emptyBytes, end: emptyBytes }
 export class VersionCollector {
   readonly #shared: CollectorPorts
   readonly #rows: VersionedRows
-  readonly #isBusy: () => boolean
+  readonly #load: Pick<LoadSignal, 'isOverloaded'>
   #horizon = tsZero
   /** The next task is the last. */
   #tasks: Task[] = []
@@ -65,10 +65,10 @@ export class VersionCollector {
   #unflushed = 0
   #versions = 0
 
-  constructor(shared: CollectorPorts, rows: VersionedRows, isBusy: () => boolean) {
+  constructor(shared: CollectorPorts, rows: VersionedRows, load: Pick<LoadSignal, 'isOverloaded'>) {
     this.#shared = shared
     this.#rows = rows
-    this.#isBusy = isBusy
+    this.#load = load
   }
 
   metrics(): Readonly<Record<string, number>> {
@@ -102,7 +102,7 @@ export class VersionCollector {
   /** Processes one batch of garbage per turn, with pauses in between. */
   #collect(): void {
     const { engine } = this.#shared
-    if (this.#isBusy()) return this.#later(storeLimits.sweepBusyMs)
+    if (this.#load.isOverloaded) return this.#later(storeLimits.sweepBusyMs)
     if (this.#tasks.length === 0) this.#tasks = this.#postponed.splice(0).reverse()
     if (this.#tasks.length === 0)
       this.#tasks = engine

@@ -35,7 +35,6 @@ export interface IngestPorts extends Pick<IngestApplyPorts, 'takerOf' | 'onInges
 export class Ingests implements StoreIngests {
   readonly #ports: IngestPorts
   readonly #files: StagedFiles
-  readonly #pace: IngestPace
   readonly #uploads: Uploads
   readonly #fetches: FileFetches
   readonly snapshots: SnapshotRequests
@@ -46,8 +45,7 @@ export class Ingests implements StoreIngests {
   constructor(ports: IngestPorts) {
     const { shared, disk, markDirty } = (this.#ports = ports)
     const files = (this.#files = new StagedFiles(shared))
-    this.#pace = new IngestPace(shared)
-    this.#uploads = new Uploads(shared, files, this.#pace, disk)
+    this.#uploads = new Uploads(shared, files, new IngestPace(shared), disk)
     const fetches = (this.#fetches = new FileFetches(shared, files, this.#uploads))
     const snapshots = (this.snapshots = new SnapshotRequests(shared, markDirty))
     this.apply = new IngestApply({ ...ports, files, fetches, snapshots })
@@ -74,7 +72,7 @@ export class Ingests implements StoreIngests {
   }
 
   patrol(nowMs: number): void {
-    for (const part of [this.#pace, this.#uploads, this.#files, this.snapshots]) part.patrol(nowMs)
+    for (const part of [this.#uploads, this.#files, this.snapshots]) part.patrol(nowMs)
   }
 
   open(fileId: Uint8Array, target: FileTarget): Result<FileUpload, ServerError> {

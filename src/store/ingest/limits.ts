@@ -35,8 +35,7 @@ export const ingestLimits = {
   stragglersMs: 2_000,
   /** How long an ingest is delayed while compaction is behind. */
   backlogMsMax: 5_000,
-  /** With this many foreground requests and entries a second, staging gets 1/`busyShare` of its rate. */
-  busyPerSecond: 200,
+  /** While the store is serving (`LoadSignal`), staging gets 1/`busyShare` of its rate. */
   busyShare: 8,
   /** A replica that waits for a requested snapshot accepts no entries for this long after each response of the leader. */
   pauseMs: 1_500,

@@ -1,6 +1,6 @@
-import type { Clock } from '../../common/env.js'
 import type { PeerId } from '../../common/ids.js'
 import { votes } from '../../common/region.js'
+import { TokenBucket } from '../../common/token-bucket.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
@@ -20,33 +20,32 @@ interface Transfer {
 /** Rate-limits a store's outgoing Raft snapshots (`snap-io-max-bytes-per-sec`). Repairs get the full rate, and rebalancing a lower one. */
 export class SnapshotPace {
   readonly #shared: StoreShared
-  readonly #all: ByteBudget
-  readonly #leisurely: ByteBudget
+  readonly #all: TokenBucket
+  readonly #leisurely: TokenBucket
 
   constructor(shared: StoreShared) {
-    const {
-      env: { clock },
-      config,
-    } = (this.#shared = shared)
-    this.#all = new ByteBudget(clock, () => config.snapshotBytesPerSecond)
-    this.#leisurely = new ByteBudget(clock, () =>
+    const { config } = (this.#shared = shared)
+    this.#all = new TokenBucket(() => config.snapshotBytesPerSecond)
+    this.#leisurely = new TokenBucket(() =>
       Math.max(background.bytesMin, background.share * config.snapshotBytesPerSecond),
     )
   }
 
   /** The time until the transfer may read its next chunk. */
   waitMs(transfer: Transfer): number {
-    return Math.max(this.#all.waitMs, this.#hasLeisure(transfer) ? this.#leisurely.waitMs : 0)
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    return Math.ceil(Math.max(this.#all.waitMs(nowMs), this.#hasLeisure(transfer) ? this.#leisurely.waitMs(nowMs) : 0))
   }
 
   take(transfer: Transfer, bytes: number): void {
-    this.#all.take(bytes)
-    if (this.#hasLeisure(transfer)) this.#leisurely.take(bytes)
+    const nowMs = this.#shared.env.clock.monotonicMs()
+    this.#all.take(bytes, nowMs)
+    if (this.#hasLeisure(transfer)) this.#leisurely.take(bytes, nowMs)
   }
 
   /** A transfer is not urgent if the store has client load that a burst would disturb, and the region is fully replicated. */
   #hasLeisure(transfer: Transfer): boolean {
-    return this.#shared.asked.size > 0 && (transfer.hasLeisure ?? this.canWait(transfer))
+    return this.#shared.foreground.hasClients && (transfer.hasLeisure ?? this.canWait(transfer))
   }
 
   /** On the leader: whether the region could wait for a slow transfer. */
@@ -59,33 +58,5 @@ export class SnapshotPace {
       voters.length >= votersMin &&
       voters.every(({ peerId }) => peerId !== to && peer.answers(peerId, nowMs, silentMsMax))
     )
-  }
-}
-
-/** A token bucket that holds a tenth of a second. */
-class ByteBudget {
-  #bytes: number
-  #atMs: number
-
-  constructor(
-    readonly clock: Clock,
-    readonly bytesPerSecond: () => number,
-  ) {
-    this.#bytes = bytesPerSecond() / 10
-    this.#atMs = clock.monotonicMs()
-  }
-
-  /** The time until the bucket is out of debt. */
-  get waitMs(): number {
-    const perMs = this.bytesPerSecond() / 1_000
-    const now = this.clock.monotonicMs()
-    this.#bytes = Math.min(perMs * 100, this.#bytes + (now - this.#atMs) * perMs)
-    this.#atMs = now
-    return Math.max(0, Math.ceil(-this.#bytes / perMs))
-  }
-
-  /** A chunk may be larger than the bucket, which then goes into debt. */
-  take(bytes: number): void {
-    this.#bytes -= bytes
   }
 }

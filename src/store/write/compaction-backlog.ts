@@ -1,5 +1,6 @@
 import type { Clock } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
+import { TokenBucket } from '../../common/token-bucket.js'
 import type { EngineStats } from '../../engine/api.js'
 import type { StoreConfig } from '../api.js'
 
@@ -40,8 +41,8 @@ interface Ports<Peer> {
 export class CompactionBacklog<Peer> {
   readonly #ports: Ports<Peer>
   #level = 0
-  /** The earliest time at which the current rate limit admits more proposals. */
-  #paidAtMs = -Infinity
+  /** Its tokens are milliseconds, so that a proposal keeps the cost that it had at the level of its time. */
+  readonly #time = new TokenBucket(() => 1_000, backlogLimits.burstMs)
   #isPausing = false
   readonly #waiting = new Set<Peer>()
   #snapshotAtMs = -Infinity
@@ -85,19 +86,15 @@ export class CompactionBacklog<Peer> {
 
   onProposed(bytes: number): void {
     if (this.#level === 0) return
-    const { bytesPerSecondMax, bytesPerSecondMin, burstMs, pauseMsMax } = backlogLimits
+    const { bytesPerSecondMax, bytesPerSecondMin, pauseMsMax } = backlogLimits
     const bytesPerSecond = bytesPerSecondMax * (bytesPerSecondMin / bytesPerSecondMax) ** this.#level
-    const nowMs = this.#ports.clock.monotonicMs()
-    this.#paidAtMs = Math.min(
-      Math.max(this.#paidAtMs, nowMs - burstMs) + (1_000 * bytes) / bytesPerSecond,
-      nowMs + pauseMsMax,
-    )
+    this.#time.take((1_000 * bytes) / bytesPerSecond, this.#ports.clock.monotonicMs(), pauseMsMax)
   }
 
   /** Pauses proposals if they exceed the rate limit. Pauses begin only between turns, so every waiting region proposes after each one. */
   onTurnEnd(): void {
     if (this.#level === 0 || this.#isPausing) return
-    const pauseMs = Math.floor(this.#paidAtMs - this.#ports.clock.monotonicMs())
+    const pauseMs = Math.floor(this.#time.waitMs(this.#ports.clock.monotonicMs()))
     if (pauseMs < backlogLimits.pauseMsMin) return
     this.#isPausing = true
     this.pausedMs += pauseMs

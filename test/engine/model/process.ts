@@ -83,7 +83,7 @@ export class Process {
         this.#onCollectorIdle()
       },
     }
-    this.#collector = new VersionCollector(ports, rules, () => false)
+    this.#collector = new VersionCollector(ports, rules, { isOverloaded: false })
   }
 
   /** Notices the end of a collector's run, whose last call is `tidy`. */

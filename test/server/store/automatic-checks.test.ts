@@ -135,7 +135,10 @@ await t.test(
       const takeDue = (): object => ({ region: { regionId: 4 }, leader: 1 })
       automaticChecks({
         env: { clock: { monotonicMs: () => 0 } },
-        store: { checks: { takeDue, conclude: (...outcome: unknown[]) => outcomes.push(outcome) } },
+        store: {
+          foreground: { isOverloaded: false },
+          checks: { takeDue, conclude: (...outcome: unknown[]) => outcomes.push(outcome) },
+        },
         digests: { restedAtMs: 0 },
         channelTo: () => ({ send }),
       } as unknown as AutomaticChecksPorts)()
