@@ -1,7 +1,10 @@
 import type { Env } from '../common/env.js'
+import type { ServerError } from '../common/errors.js'
 import { ts } from '../common/ids.js'
 import type { RegionId, Term, Ts } from '../common/ids.js'
 import type { Region } from '../common/region.js'
+import { err } from '../common/result.js'
+import type { Result } from '../common/result.js'
 import { RoundTrip } from '../common/round-trip.js'
 import { laterTs, tsMax, tsZero } from '../common/ts-codec.js'
 import type { ConcurrencyManager } from '../mvcc/concurrency-manager.js'
@@ -103,6 +106,14 @@ export class Timestamps implements RegionObserver {
       else if (this.#led.get(regionId) === begun) this.#led.delete(regionId)
     })
     return false
+  }
+
+  /** Calls `then` once PD's time is known well enough to validate `latest`, the highest timestamp of a request. */
+  whenKnown(latest: Ts, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
+    this.confirm(latest, isKnown => {
+      if (isKnown) then()
+      else refuse(err({ kind: 'MaxTimestampNotSynced' }))
+    })
   }
 
   /**

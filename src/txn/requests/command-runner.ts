@@ -1,0 +1,81 @@
+import type { RequestError, ServerError } from '../../common/errors.js'
+import type { Ts } from '../../common/ids.js'
+import { err } from '../../common/result.js'
+import type { Result } from '../../common/result.js'
+import { laterTs, tsZero } from '../../common/ts-codec.js'
+import type { RegionView } from '../../store/api.js'
+import type { RpcHandlerContext } from '../../transport/api.js'
+import type { RequestContext } from '../../wire/messages.js'
+import type { Action } from '../actions/decide.js'
+import { checkKeys } from '../limits.js'
+import type { Scheduler } from '../scheduler.js'
+import type { Timestamps } from '../timestamps.js'
+import { deadlineOf, keysMaxOf } from './request-limits.js'
+import { replyErrors } from './responses.js'
+import type { Done, RespondErrors } from './responses.js'
+import type { DelayedCommits } from '../commit/delayed-commits.js'
+
+/** Adjusts or rejects a request according to the leadership under which its command runs. */
+export type Adapt<Request> = (request: Request, view: RegionView) => Result<Request, ServerError>
+
+export interface CommandRunnerPorts {
+  readonly timestamps: Timestamps
+  readonly delayed: DelayedCommits
+  readonly scheduler: Scheduler
+}
+
+/** Validates a command's keys and timestamps, starts the delayed commits of its keys, and schedules it. */
+export class CommandRunner {
+  readonly #timestamps: Timestamps
+  readonly #delayed: DelayedCommits
+  readonly #scheduler: Scheduler
+
+  constructor(ports: CommandRunnerPorts) {
+    this.#timestamps = ports.timestamps
+    this.#delayed = ports.delayed
+    this.#scheduler = ports.scheduler
+  }
+
+  run<Request extends { readonly context: RequestContext }, Value>(
+    action: Action<Request, Value>,
+    request: Request,
+    keys: readonly Uint8Array[],
+    rpc: RpcHandlerContext,
+    done: Done<Value>,
+    mayUseReserve = false,
+    adapt?: Adapt<Request>,
+    isWoken = false,
+  ): void {
+    const refusal: RequestError | undefined = checkKeys(keys, keysMaxOf(rpc))
+    if (refusal !== undefined) return done(err(refusal))
+    const { context } = request
+    this.#timestamps.whenKnown(latestTsOf(action, request), done, () => {
+      this.#delayed.beforeCommand(context.regionId, keys)
+      this.#scheduler.run({
+        action,
+        request,
+        context,
+        untilMs: deadlineOf(context, rpc),
+        mayUseReserve,
+        isWoken,
+        done,
+        adapt,
+      })
+    })
+  }
+
+  /** Runs a command whose response holds only key errors. */
+  plain<Request extends { readonly context: RequestContext }>(
+    action: Action<Request, undefined>,
+    request: Request,
+    keys: readonly Uint8Array[],
+    respond: RespondErrors,
+    rpc: RpcHandlerContext,
+    mayUseReserve = false,
+  ): void {
+    this.run(action, request, keys, rpc, replyErrors(respond), mayUseReserve)
+  }
+}
+
+const latestTsOf = <Request>({ latestTs, readTs }: Action<Request, unknown>, request: Request): Ts =>
+  laterTs(latestTs(request), readTs?.(request) ?? tsZero)

@@ -1,0 +1,142 @@
+import { emptyBytes } from '../../common/bytes.js'
+import type { ServerError } from '../../common/errors.js'
+import { ts } from '../../common/ids.js'
+import type { Ts } from '../../common/ids.js'
+import { afterKey } from '../../common/key-range.js'
+import type { Result } from '../../common/result.js'
+import { laterTs, tsMax, tsZero } from '../../common/ts-codec.js'
+import type { ReadAt } from '../../mvcc/read.js'
+import type { RpcHandlerContext } from '../../transport/api.js'
+import type { RequestContext, Requests } from '../../wire/messages.js'
+import type { RangeRead, RangeReadOutcomes } from '../api.js'
+import type { ReplicaRead } from '../read/leader-queries.js'
+import type { FreshReads } from '../read/fresh-reads.js'
+import { readWaitMsMax } from '../read/read-waits.js'
+import type { ReadWaits } from '../read/read-waits.js'
+import type { ReplicaReads } from '../read/replica-reads.js'
+import type { Timestamps } from '../timestamps.js'
+import type { TxnReads } from '../read/txn-reads.js'
+import { deadlineOf } from './request-limits.js'
+import type { Respond } from './responses.js'
+import type { DelayedCommits } from '../commit/delayed-commits.js'
+
+export interface ReadRequestPorts {
+  readonly timestamps: Timestamps
+  readonly delayed: DelayedCommits
+  readonly reads: TxnReads
+  readonly fresh: FreshReads
+  readonly replicaReads: ReplicaReads
+  readonly readWaits: ReadWaits
+}
+
+/** Routes reads to the leader or a replica, after the delayed commits of their keys and the check of their timestamp. */
+export class ReadRequests {
+  readonly #timestamps: Timestamps
+  readonly #delayed: DelayedCommits
+  readonly #reads: TxnReads
+  readonly #fresh: FreshReads
+  readonly #replicaReads: ReplicaReads
+  readonly #readWaits: ReadWaits
+
+  constructor(ports: ReadRequestPorts) {
+    this.#timestamps = ports.timestamps
+    this.#delayed = ports.delayed
+    this.#reads = ports.reads
+    this.#fresh = ports.fresh
+    this.#replicaReads = ports.replicaReads
+    this.#readWaits = ports.readWaits
+  }
+
+  get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
+    this.#delayed.beforeGet(request.context.regionId, request.keys, () => {
+      this.#get(request, respond, rpc)
+    })
+  }
+
+  #get(request: Requests['KvGet'], respond: Respond<'KvGet'>, rpc: RpcHandlerContext): void {
+    const reads = this.#readsOf(request)
+    if (request.obtainsTs === true) return (reads === this.#reads ? this.#fresh : reads).get(request, respond)
+    this.#read(request.at, respond, () => {
+      if (rpc.protocol !== 'kvproto' || reads !== this.#reads) return reads.get(request, respond)
+      const waitMs = Math.min(readWaitMsMax, (deadlineOf(request.context, rpc) - rpc.arrivedAtMs) / 2)
+      this.#readWaits.run(
+        done => {
+          reads.get(request, result => {
+            done(result)
+            // Start the locks' delayed commits, which may have arrived during the read.
+            if (result.ok && result.value.errors.length > 0)
+              this.#delayed.beforeCommand(request.context.regionId, request.keys)
+          })
+        },
+        respond,
+        rpc.arrivedAtMs + waitMs,
+      )
+    })
+  }
+
+  scan(request: Requests['KvScan'], respond: Respond<'KvScan'>): void {
+    const reads = this.#readsOf(request)
+    this.#delayed.beforeScan(
+      request.context.regionId,
+      () => [request],
+      () => {
+        if (request.obtainsTs === true) return (reads === this.#reads ? this.#fresh : reads).scan(request, respond)
+        this.#read(request.at, respond, () => {
+          reads.scan(request, respond)
+        })
+      },
+    )
+  }
+
+  openRanges(read: RangeRead, outcomes: RangeReadOutcomes): void {
+    this.#delayed.beforeScan(
+      read.context.regionId,
+      () => read.ranges,
+      () => {
+        this.#read(read.at, outcomes.refused, () => {
+          this.#readsOf(read).openRanges(read, outcomes)
+        })
+      },
+    )
+  }
+
+  readIndex(request: Requests['KvReadIndex'], respond: Respond<'KvReadIndex'>): void {
+    this.#delayed.beforeScan(
+      request.context.regionId,
+      () => request.reads.flatMap(rangesOf),
+      () => {
+        if (request.obtainsTs === true) return this.#fresh.readIndex(request, respond)
+        const latest = request.reads.reduce((ts, { at }) => laterTs(ts, latestOf(at)), tsZero)
+        this.#timestamps.whenKnown(latest, respond, () => {
+          this.#reads.readIndex(request, respond)
+        })
+      },
+    )
+  }
+
+  scanLock(request: Requests['KvScanLock'], respond: Respond<'KvScanLock'>): void {
+    this.#timestamps.whenKnown(request.maxTs, respond, () => {
+      this.#reads.scanLock(request, respond)
+    })
+  }
+
+  #read(at: ReadAt, refuse: (error: Result<never, ServerError>) => void, then: () => void): void {
+    this.#timestamps.whenKnown(latestOf(at), refuse, then)
+  }
+
+  #readsOf({
+    context: { extras },
+  }: {
+    readonly context: RequestContext
+  }): Pick<TxnReads, 'get' | 'scan' | 'openRanges'> {
+    return extras === undefined || extras.readMode === 'leader' ? this.#reads : this.#replicaReads
+  }
+}
+
+const rangesOf = ({ keys, isRange }: ReplicaRead): RangeRead['ranges'] =>
+  isRange
+    ? [{ start: keys[0] ?? emptyBytes, end: keys[1] ?? emptyBytes }]
+    : keys.map(key => ({ start: key, end: afterKey(key) }))
+
+/** Read committed and a read of the latest version do not raise max_ts. */
+const latestOf = ({ isolation, ts }: ReadAt): Ts => (isolation === 'RC' || ts === tsMax ? tsZero : ts)

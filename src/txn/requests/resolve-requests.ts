@@ -1,0 +1,166 @@
+import type { Env } from '../../common/env.js'
+import { err, ok } from '../../common/result.js'
+import { tsMax, tsZero } from '../../common/ts-codec.js'
+import type { RpcHandlerContext } from '../../transport/api.js'
+import type { RequestContext, Requests } from '../../wire/messages.js'
+import { checkSecondaryLocks } from '../actions/check-secondary-locks.js'
+import { checkTxnStatus } from '../actions/check-txn-status.js'
+import { batchRollback, cleanup } from '../actions/cleanup.js'
+import { pessimisticRollback } from '../actions/pessimistic-rollback.js'
+import { resolveLock, resolvedLocks } from '../actions/resolve-lock.js'
+import { txnHeartBeat } from '../actions/txn-heart-beat.js'
+import { locksPageMax } from '../limits.js'
+import type { LockRequests } from '../lock-wait/lock-requests.js'
+import type { TxnReads } from '../read/txn-reads.js'
+import type { CommandRunner } from './command-runner.js'
+import { reply, replyErrors } from './responses.js'
+import type { Done, Respond, RespondErrors } from './responses.js'
+
+export interface ResolveRequestPorts {
+  readonly env: Env
+  readonly commands: CommandRunner
+  readonly reads: TxnReads
+  readonly locks: LockRequests
+}
+
+/** The requests that keep a transaction alive, find its outcome, or clean up its locks. All may use the disk reserve. */
+export class ResolveRequests {
+  readonly #env: Env
+  readonly #commands: CommandRunner
+  readonly #reads: TxnReads
+  readonly #locks: LockRequests
+
+  constructor(ports: ResolveRequestPorts) {
+    this.#env = ports.env
+    this.#commands = ports.commands
+    this.#reads = ports.reads
+    this.#locks = ports.locks
+  }
+
+  heartBeat(request: Requests['KvTxnHeartBeat'], respond: Respond<'KvTxnHeartBeat'>, rpc: RpcHandlerContext): void {
+    this.#commands.run(
+      txnHeartBeat,
+      request,
+      [request.primary],
+      rpc,
+      reply(respond, { lockTtl: 0n }, lock => ({ lockTtl: lock.lockTtl })),
+      true,
+    )
+  }
+
+  checkTxnStatus(
+    request: Requests['KvCheckTxnStatus'],
+    respond: Respond<'KvCheckTxnStatus'>,
+    rpc: RpcHandlerContext,
+  ): void {
+    const nothing = { action: 'NoAction', lockTtl: 0n, commitTs: tsZero, lock: undefined } as const
+    this.#commands.run(
+      checkTxnStatus,
+      request,
+      [request.primary],
+      rpc,
+      reply(respond, nothing, status => status),
+      true,
+    )
+  }
+
+  checkSecondaryLocks(
+    request: Requests['KvCheckSecondaryLocks'],
+    respond: Respond<'KvCheckSecondaryLocks'>,
+    rpc: RpcHandlerContext,
+  ): void {
+    this.#commands.run(
+      checkSecondaryLocks,
+      request,
+      request.keys,
+      rpc,
+      reply(respond, { locks: [], commitTs: tsZero }, found => found),
+      true,
+    )
+  }
+
+  cleanup(request: Requests['KvCleanup'], respond: Respond<'KvCleanup'>, rpc: RpcHandlerContext): void {
+    this.#commands.plain(cleanup, request, [request.key], respond, rpc, true)
+  }
+
+  batchRollback(
+    request: Requests['KvBatchRollback'],
+    respond: Respond<'KvBatchRollback'>,
+    rpc: RpcHandlerContext,
+  ): void {
+    this.#commands.plain(batchRollback, request, request.keys, respond, rpc, true)
+  }
+
+  pessimisticRollback(
+    request: Requests['KvPessimisticRollback'],
+    respond: Respond<'KvPessimisticRollback'>,
+    rpc: RpcHandlerContext,
+  ): void {
+    const { context, startTs, forUpdateTs, keys: given } = request
+    if (given.length > 0) {
+      this.#locks.giveUp(startTs, given)
+      return this.#commands.plain(pessimisticRollback, request, given, respond, rpc, true)
+    }
+    this.#everyPage(context, { startTs: [startTs], forUpdateTsMax: forUpdateTs }, respond, (page, done) => {
+      const keys = page.map(({ key }) => key)
+      this.#commands.run(pessimisticRollback, { ...request, keys }, keys, rpc, done, true)
+    })
+  }
+
+  resolveLock(request: Requests['KvResolveLock'], respond: Respond<'KvResolveLock'>, rpc: RpcHandlerContext): void {
+    const { context, fates, keys } = request
+    if (fates.length === 0) return respond(err({ kind: 'InvalidArgument', reason: 'the request names no transaction' }))
+    if (keys.length > 0) {
+      const [fate] = fates
+      const locks = keys.map(key => ({ key, startTs: fate!.startTs, commitTs: fate!.commitTs }))
+      return this.#commands.run(resolveLock, { context, locks, isLite: true }, keys, rpc, replyErrors(respond), true)
+    }
+    this.#everyPage(
+      context,
+      { startTs: fates.map(({ startTs }) => startTs), forUpdateTsMax: undefined },
+      respond,
+      (page, done) => {
+        const locks = resolvedLocks(page, fates)
+        this.#commands.run(
+          resolveLock,
+          { context, locks, isLite: false },
+          page.map(({ key }) => key),
+          rpc,
+          done,
+          true,
+        )
+      },
+    )
+  }
+
+  /** Runs a command on all locks of the given transactions in a region, one page at a time. */
+  #everyPage(
+    context: RequestContext,
+    wanted: Pick<Parameters<TxnReads['locks']>[1], 'startTs' | 'forUpdateTsMax'>,
+    respond: RespondErrors,
+    each: (page: readonly LockFound[], done: Done<undefined>) => void,
+  ): void {
+    const next = (start: Uint8Array | undefined): void => {
+      this.#reads.locks(context, { ...wanted, start, maxTs: tsMax, locksMax: locksPageMax }, found => {
+        if (!found.ok) return respond(found)
+        const { locks, resume } = found.value
+        const nextPage = (): void => {
+          if (resume === undefined) respond(ok({ errors: [] }))
+          else
+            this.#env.defer(() => {
+              next(resume)
+            })
+        }
+        if (locks.length === 0) return nextPage()
+        each(locks, result => {
+          if (!result.ok) respond(result)
+          else if (!result.value.ok) respond(ok({ errors: result.value.error }))
+          else nextPage()
+        })
+      })
+    }
+    next(undefined)
+  }
+}
+
+type LockFound = Parameters<typeof resolvedLocks>[0][number]

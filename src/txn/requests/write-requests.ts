@@ -1,0 +1,149 @@
+import { ts } from '../../common/ids.js'
+import { err, ok } from '../../common/result.js'
+import { tsZero } from '../../common/ts-codec.js'
+import type { PrewriteRequest } from '../../mvcc/commands.js'
+import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
+import type { RpcHandlerContext } from '../../transport/api.js'
+import type { Requests } from '../../wire/messages.js'
+import { acquirePessimisticLock, conflictAfterWait } from '../actions/acquire-pessimistic-lock.js'
+import type { LockedKey } from '../actions/acquire-pessimistic-lock.js'
+import { commit } from '../actions/commit.js'
+import type { Action } from '../actions/decide.js'
+import { flush } from '../actions/flush.js'
+import { prewrite } from '../actions/prewrite.js'
+import type { Commits } from '../commit/commits.js'
+import { checkKeys } from '../limits.js'
+import type { LockRequests } from '../lock-wait/lock-requests.js'
+import type { ObtainedTimestamps } from '../obtained-timestamps.js'
+import type { Timestamps } from '../timestamps.js'
+import type { CommandRunner } from './command-runner.js'
+import { deadlineOf, keysMaxOf } from './request-limits.js'
+import { reply, replyErrors } from './responses.js'
+import type { Done, Respond } from './responses.js'
+import type { Adapt } from './command-runner.js'
+
+export interface WriteRequestPorts {
+  readonly commands: CommandRunner
+  readonly timestamps: Timestamps
+  readonly concurrency: ConcurrencyManager
+  readonly obtained: ObtainedTimestamps
+  readonly locks: LockRequests
+  readonly commits: Commits
+}
+
+/** The requests by which a transaction locks, writes and commits its keys. */
+export class WriteRequests {
+  readonly #commands: CommandRunner
+  readonly #timestamps: Timestamps
+  readonly #concurrency: ConcurrencyManager
+  readonly #obtained: ObtainedTimestamps
+  readonly #locks: LockRequests
+  readonly #commits: Commits
+
+  constructor(ports: WriteRequestPorts) {
+    this.#commands = ports.commands
+    this.#timestamps = ports.timestamps
+    this.#concurrency = ports.concurrency
+    this.#obtained = ports.obtained
+    this.#locks = ports.locks
+    this.#commits = ports.commits
+  }
+
+  prewrite(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
+    if (request.obtainsTs === true) return this.#prewriteFresh({ ...request, obtainsTs: false }, respond, rpc)
+    const nothing = { minCommitTs: tsZero, onePcCommitTs: tsZero }
+    const isCalculated = request.tryOnePc || request.secondaries !== undefined
+    const adapt: Adapt<typeof request> = (current, { region, term }) => {
+      if (!this.#concurrency.isAhead(current.minCommitTs)) this.#commits.prewritten.observe(current)
+      if (this.#timestamps.isInStep(region.regionId, term)) return ok(current)
+      return rpc.protocol === 'kvproto' ? err({ kind: 'MaxTimestampNotSynced' }) : ok(inTwoPhases(current))
+    }
+    this.#commits.delayed.onPrewrite(request.context.regionId)
+    this.#write(
+      prewrite,
+      request,
+      rpc,
+      reply(respond, nothing, value => {
+        const maxTs = value.minCommitTs === tsZero ? undefined : this.#concurrency.maxTs
+        if (value.onePcCommitTs === tsZero) this.#commits.prewritten.add(request, maxTs)
+        return value
+      }),
+      isCalculated ? adapt : undefined,
+    )
+  }
+
+  /**
+   * Prewrites after obtaining a timestamp from PD, which takes effect through max_ts. As `minCommitTs` it would give a repeated
+   * async-commit prewrite a higher commit timestamp than the one in its locks.
+   */
+  #prewriteFresh(request: Requests['KvPrewrite'], respond: Respond<'KvPrewrite'>, rpc: RpcHandlerContext): void {
+    this.#obtained.obtain(now => {
+      this.prewrite(now === undefined ? inTwoPhases(request) : { ...request, maxCommitTs: tsZero }, respond, rpc)
+    })
+  }
+
+  commit(request: Requests['KvCommit'], respond: Respond<'KvCommit'>, rpc: RpcHandlerContext): void {
+    const refusal = checkKeys(request.keys, keysMaxOf(rpc))
+    if (refusal !== undefined) return respond(err(refusal))
+    const one = { request, respond, untilMs: deadlineOf(request.context, rpc) }
+    this.#timestamps.whenKnown(commit.latestTs(request), respond, () => {
+      this.#commits.run(one)
+    })
+  }
+
+  lock(request: Requests['KvPessimisticLock'], respond: Respond<'KvPessimisticLock'>, rpc: RpcHandlerContext): void {
+    const onLocked = reply<readonly LockedKey[], { readonly locked: readonly ReturnType<typeof lockedKey>[] }>(
+      respond,
+      { locked: [] },
+      locked => ({ locked: locked.map(lockedKey) }),
+    )
+    const keys = request.keys.map(({ key }) => key)
+    this.#locks.run(
+      request,
+      (done, waitedFor) => {
+        const mustRetry = waitedFor !== undefined && rpc.protocol === 'kvproto' && !request.allowLockWithConflict
+        const action = mustRetry ? conflictAfterWait(waitedFor) : acquirePessimisticLock
+        this.#commands.run(action, request, keys, rpc, done, false, undefined, waitedFor !== undefined)
+      },
+      onLocked,
+    )
+  }
+
+  flush(request: Requests['KvFlush'], respond: Respond<'KvFlush'>, rpc: RpcHandlerContext): void {
+    this.#write(flush, request, rpc, replyErrors(respond))
+  }
+
+  #write<Request extends Requests['KvPrewrite' | 'KvFlush'], Value>(
+    action: Action<Request, Value>,
+    request: Request,
+    rpc: RpcHandlerContext,
+    done: Done<Value>,
+    adapt?: Adapt<Request>,
+  ): void {
+    const keys = request.mutations.map(({ key }) => key)
+    if (request.waitMs === undefined) return this.#commands.run(action, request, keys, rpc, done, false, adapt)
+    this.#locks.runWrite(
+      request,
+      (tried, isWoken) => {
+        this.#commands.run(action, request, keys, rpc, tried, false, adapt, isWoken)
+      },
+      done,
+    )
+  }
+}
+
+/** Forces the fallback to two-phase commit with a maxCommitTs that is too low. The result of an earlier duplicate is still reported. */
+const inTwoPhases = <Request extends PrewriteRequest>(request: Request): Request => ({
+  ...request,
+  maxCommitTs: ts(1n),
+})
+
+const lockedKey = ({
+  exists,
+  value,
+  lockedWithConflictTs,
+}: LockedKey): {
+  readonly exists: boolean
+  readonly value: Uint8Array | undefined
+  readonly lockedWithConflictTs: typeof tsZero
+} => ({ exists: exists === true, value, lockedWithConflictTs: lockedWithConflictTs ?? tsZero })
