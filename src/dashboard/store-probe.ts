@@ -124,7 +124,7 @@ export class StoreProbe {
     const [start, end] = [encodeBytes(key), encodeBytes(afterKey(key))]
     const region = leadership.tree.byKey(start)
     const maxTs = await new Promise<Ts | undefined>(resolve => {
-      leadership.tsoBatch(1, { remote: 'dashboard', role: 'pd' }, now => {
+      leadership.timestamps.request(1, { remote: 'dashboard', role: 'pd' }, now => {
         resolve(now.ok ? composeTs(now.value.physicalMs, now.value.logical) : undefined)
       })
     })

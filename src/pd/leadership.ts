@@ -3,12 +3,11 @@ import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { peerId, regionId } from '../common/ids.js'
 import type { StoreId, Term } from '../common/ids.js'
-import type { Client } from '../common/quota.js'
 import type { Region } from '../common/region.js'
 import { err, ok } from '../common/result.js'
 import type { Result } from '../common/result.js'
 import { describeFeatures, hasFeature } from '../wire/features.js'
-import type { Operator, Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
+import type { Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import { BoundaryRepair } from './scheduling/boundary-repair.js'
 import { Coordinator } from './scheduling/coordinator.js'
@@ -17,17 +16,13 @@ import type { PdCommand } from './core/commands.js'
 import { Flows } from './core/flows.js'
 import type { HeatHistory } from './core/heat/heat-history.js'
 import { HeatRecorder } from './core/heat/heat-recorder.js'
-import { IdAllocator } from './core/id-allocator.js'
 import { Lockout } from './core/lockout.js'
 import type { Nodes } from './core/nodes.js'
-import { newPeersOf, manualPlan } from './core/operator-steps.js'
-import type { OperatorPlan } from './core/operator-steps.js'
 import type { Operators } from './core/operators.js'
 import { RegionLabels } from './core/region-labels.js'
 import { RegionTree } from './core/region-tree.js'
 import { StoreLiveness } from './core/store-liveness.js'
-import { TsoOracle } from './core/tso.js'
-import type { TsoBatch, TsoNow } from './core/tso.js'
+import type { TsoOracle } from './core/tso.js'
 import { FeatureSurvey } from './feature-survey.js'
 import { GcKeeper } from './gc-keeper.js'
 import { Health } from './health.js'
@@ -38,8 +33,9 @@ import { ReplicaScheduler } from './scheduling/replica-scheduler.js'
 import { RestoreGuard } from './restore-guard.js'
 import { Routes } from './regions/routes.js'
 import { SilentRegions } from './regions/silent-regions.js'
-import { TsoQueue } from './tso-queue.js'
-import { WaitQueue } from './wait-queue.js'
+import { IdService } from './id-service.js'
+import { TsoService } from './tso-service.js'
+import { ManualOperators } from './scheduling/manual-operators.js'
 
 /** The result of a proposed command; undefined if the outcome is unknown, e.g. because leadership changed. */
 export type Proposed = CommandResult | undefined
@@ -59,12 +55,6 @@ export interface LeadershipPort {
   readonly memberFeatures: () => readonly (bigint | undefined)[]
   /** Proposes a command to PD's Raft group. `done` runs once, in a later event-loop iteration. */
   readonly propose: (command: PdCommand, done: (result: Proposed) => void) => void
-}
-
-interface Waiting<T> {
-  readonly count: number
-  readonly deadlineMs: number
-  readonly done: (result: Result<T, ServerError>) => void
 }
 
 const invalid = (reason: string): RequestError => ({ kind: 'InvalidArgument', reason })
@@ -89,17 +79,14 @@ export class Leadership {
   readonly guard: RestoreGuard
   readonly heat: HeatRecorder
   readonly placement: PlacementKeeper
+  readonly timestamps: TsoService
+  readonly ids: IdService
+  readonly manualOperators: ManualOperators
   readonly #port: LeadershipPort
   /** The member's configuration, overridden by run-time settings. */
   readonly config: PdConfig
   readonly #repair: BoundaryRepair
-  readonly #ids: IdAllocator
-  readonly #tso: TsoOracle
-  readonly #waitingTso: TsoQueue
-  readonly #waitingIds: WaitQueue<Waiting<number>>
   #patrolAtMs: number
-  #isOver = false
-  #warnedJump = false
 
   constructor(
     port: LeadershipPort,
@@ -128,7 +115,7 @@ export class Leadership {
       liveness,
       stores: () => state().stores,
       idBound: () => state().idBound,
-      takeId: () => this.#takeId(),
+      takeId: () => this.ids.take(),
       nodes: () => state().nodes,
       hasJointMembers: () => hasFeature(state().features, 'jointMembers'),
       settings: () => state().scheduling,
@@ -142,20 +129,7 @@ export class Leadership {
       () => state().etcd.history,
       () => env.clock.wallMs(),
     )
-    this.merger = new RegionMerger({
-      env,
-      config,
-      tree,
-      labels: this.labels,
-      operators: this.operators,
-      takeId: () => this.#takeId(),
-      requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
-      busyPercentOf: region => this.coordinator.cluster.heat.busyPercentOf(region),
-      isOverdue: store => liveness.isOverdue(store, this.#nowMs),
-      nodeOf: store => state().nodes.of(store),
-      bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
-      isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
-    })
+    this.merger = this.#newMerger()
     this.#repair = new BoundaryRepair({
       env,
       tree,
@@ -186,7 +160,7 @@ export class Leadership {
       notLeader,
       checker: this.scheduler,
       merger: this.merger,
-      takeId: () => this.#takeId(),
+      takeId: () => this.ids.take(),
       isLed: region => this.health.leaderOf(region) !== undefined,
       onChanged: () => {
         this.placement.reconfigure()
@@ -194,47 +168,51 @@ export class Leadership {
       labels: this.labels,
     })
     this.features = new FeatureSurvey(port.ownFeatures)
-    this.#ids = new IdAllocator(port.config.idWindowIds)
-    this.#tso = new TsoOracle(port.config)
-    this.#waitingTso = new TsoQueue({
-      env,
-      notLeader,
-      waitingMax: port.config.waitingMax,
-      waitMsMax: () => this.#waitMsMax,
-      issue: count => this.#issue(count),
-      waitsForClock: () => this.#tso.hasWindow,
-    })
-    this.#waitingIds = new WaitQueue('pd.ids', port.config.waitingMax)
+    const waitMsMax = (): number => port.config.waitMsMax + port.slackMs()
+    const windowPorts = { env, config: port.config, notLeader, propose, waitMsMax }
+    this.ids = new IdService(windowPorts)
+    this.timestamps = new TsoService(windowPorts, state(), port.sinceHeardMs)
+    this.manualOperators = new ManualOperators(this)
     this.#patrolAtMs = this.#nowMs + port.config.patrolMs
-    this.#tso.begin(port.state().tsoBoundMs, this.#now(), port.sinceHeardMs, port.state().tsoResumeMs)
     this.gc = new GcKeeper({
       config,
       state,
-      notLeader: port.notLeader,
-      propose: port.propose,
-      tsoMs: () => this.#tso.clockMs(this.#now()),
+      notLeader,
+      propose,
+      tsoMs: () => this.timestamps.clockMs,
       monotonicMs: () => this.#nowMs,
     })
     this.heat = new HeatRecorder(port.heatHistory, {
       tree: () => this.routes.tree,
       storeCount: () => state().stores.size,
-      nowMs: () => this.#tso.clockMs(this.#now()),
+      nowMs: () => this.timestamps.clockMs,
     })
-    this.#warnOfJump()
     this.#nameCluster()
-    this.#saveTsoWindow()
-    this.#askIds(0)
+    this.timestamps.saveWindow()
+    this.ids.reserve(0)
+  }
+
+  #newMerger(): RegionMerger {
+    const { env, state } = this.#port
+    const { config, tree, liveness } = this
+    return new RegionMerger({
+      env,
+      config,
+      tree,
+      labels: this.labels,
+      operators: this.operators,
+      takeId: () => this.ids.take(),
+      requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
+      busyPercentOf: region => this.coordinator.cluster.heat.busyPercentOf(region),
+      isOverdue: store => liveness.isOverdue(store, this.#nowMs),
+      nodeOf: store => state().nodes.of(store),
+      bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
+      isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),
+    })
   }
 
   get #nowMs(): number {
     return this.#port.env.clock.monotonicMs()
-  }
-  get #waitMsMax(): number {
-    return this.#port.config.waitMsMax + this.#port.slackMs()
-  }
-  #now(): TsoNow {
-    const { clock } = this.#port.env
-    return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
   }
 
   get operators(): Operators {
@@ -244,7 +222,7 @@ export class Leadership {
     return this.#port.state().nodes
   }
   get tso(): TsoOracle {
-    return this.#tso
+    return this.timestamps.oracle
   }
 
   /** Why the data that the cluster holds now rules out a new boundary at this engine key. */
@@ -259,22 +237,16 @@ export class Leadership {
   }
 
   end(): void {
-    this.#isOver = true
-    this.#tso.end()
     this.guard.end()
-    const failure = err(this.#port.notLeader())
-    this.#waitingTso.end()
-    for (let one = this.#waitingIds.shift(); one; one = this.#waitingIds.shift()) one.done(failure)
+    this.timestamps.end()
+    this.ids.end()
   }
 
   onTick(): void {
     this.guard.onTick()
-    this.#saveTsoWindow()
-    this.#warnOfJump()
-    this.#waitingTso.serve()
+    this.timestamps.onTick()
     const nowMs = this.#nowMs
-    this.#expire(this.#waitingIds, nowMs)
-    if (this.#waitingIds.length > 0) this.#askIds(0)
+    this.ids.onTick(nowMs)
     this.placement.reconfigure()
     this.health.onTick()
     this.silent.onTick(nowMs, this.#circumstances)
@@ -306,92 +278,7 @@ export class Leadership {
     })
   }
 
-  // --- timestamps --------------------------------------------------------------------------------------------------
-
-  /**
-   * Calls `done` synchronously if the TSO window allows it. The caller must have confirmed this leadership since the request arrived.
-   * The timestamps are then above all that were returned before that, and below those of any later leader, however long they wait.
-   */
-  tsoBatch(count: number, client: Client, done: (result: Result<TsoBatch, ServerError>) => void): void {
-    if (!this.#waitingTso.add(count, client, done)) this.#saveTsoWindow()
-  }
-
-  #issue(count: number): TsoBatch | undefined {
-    const batch = this.#tso.issue(count, this.#now())
-    this.#warnOfJump()
-    return batch
-  }
-
-  #warnOfJump(): void {
-    if (this.#tso.forwardJumpMs > 0 === this.#warnedJump) return
-    this.#warnedJump = !this.#warnedJump
-    const { forwardJumpMs, isWallRefused } = this.#tso
-    const follows = isWallRefused ? 'the monotonic clock' : 'at twice the speed of time'
-    if (this.#warnedJump)
-      this.#port.env.log('warn', 'pd.tso.clock-jumped-forward', { aheadMs: Math.round(forwardJumpMs), follows })
-    else this.#port.env.log('info', 'pd.tso.clock-believed-again')
-  }
-
-  /** Fails the waiting requests whose deadline has passed. The queue is in deadline order. */
-  #expire<T>(queue: WaitQueue<Waiting<T>>, nowMs: number): void {
-    for (let next = queue.peek(); next !== undefined && next.deadlineMs <= nowMs; next = queue.peek()) {
-      queue.shift()
-      next.done(err(this.#port.notLeader()))
-    }
-  }
-
-  #saveTsoWindow(): void {
-    if (this.#isOver) return
-    const boundMs = this.#tso.windowToSave(this.#now())
-    if (boundMs === undefined) return
-    this.#port.propose({ kind: 'tsoWindow', boundMs }, result => {
-      if (result?.ok === true) {
-        this.#tso.saved(boundMs)
-        this.#waitingTso.serve()
-      } else {
-        this.#tso.saveFailed()
-      }
-    })
-  }
-
-  // --- ids ---------------------------------------------------------------------------------------------------------
-
-  allocIds(count: number, done: (result: Result<number, ServerError>) => void): void {
-    const first = this.#waitingIds.length === 0 ? this.#ids.take(count) : undefined
-    const deadlineMs = this.#nowMs + this.#waitMsMax
-    if (first !== undefined) {
-      done(ok(first))
-    } else if (!this.#waitingIds.push({ count, deadlineMs, done })) {
-      done(err({ kind: 'ServerIsBusy', reason: 'too many requests wait for ids', backoffMs: 50 }))
-    }
-    this.#askIds(count)
-  }
-
-  #askIds(wanted: number): void {
-    if (this.#isOver) return
-    const count = this.#ids.windowToAsk(Math.max(wanted, this.#waitingIds.peek()?.count ?? 0))
-    if (count === undefined) return
-    this.#port.propose({ kind: 'allocIds', count }, result => {
-      if (result?.ok !== true) {
-        this.#ids.failed()
-        return
-      }
-      this.#ids.granted(result.value, count)
-      this.#serveIds()
-    })
-  }
-
-  #serveIds(): void {
-    for (let next = this.#waitingIds.peek(); next !== undefined; next = this.#waitingIds.peek()) {
-      const first = this.#ids.take(next.count)
-      if (first === undefined) {
-        this.#askIds(next.count)
-        return
-      }
-      this.#waitingIds.shift()
-      next.done(ok(first))
-    }
-  }
+  // --- regions and stores ------------------------------------------------------------------------------------------
 
   askSplit(region: Region, count: number, done: (result: Result<readonly SplitIds[], ServerError>) => void): void {
     const known = this.tree.byId(region.regionId)
@@ -400,7 +287,7 @@ export class Leadership {
       return
     }
     const each = 1 + region.peers.length
-    this.allocIds(count * each, result => {
+    this.ids.allocate(count * each, result => {
       if (!result.ok) {
         done(result)
         return
@@ -416,8 +303,6 @@ export class Leadership {
       )
     })
   }
-
-  // --- regions and stores ------------------------------------------------------------------------------------------
 
   /** Records the new regions before their first heartbeats, assuming that their leaders are on the same store as the parent's. */
   reportSplit(regions: readonly Region[], isAutomatic = false): void {
@@ -446,7 +331,7 @@ export class Leadership {
           'of this folder',
       )
     }
-    const { wallMs, monotonicMs } = this.#now()
+    const [wallMs, monotonicMs] = [this.#port.env.clock.wallMs(), this.#nowMs]
     const { load, traffic, ...rest } = stats
     this.flows.heard(stats.storeId, traffic)
     if (traffic !== undefined) this.heat.heard(stats.storeId, incarnation, traffic)
@@ -466,68 +351,6 @@ export class Leadership {
     const all = knowsAll ? [...operators, ...this.silent.operatorsFor(led.storeId, beats)] : operators
     this.dispatch.sent(all)
     return { operators: all, knowsAll }
-  }
-
-  #takeId(): number | undefined {
-    const id = this.#ids.take(1)
-    this.#askIds(1)
-    return id
-  }
-
-  /**
-   * Adds a manual operator. An epoch of 0:0 means the current epoch. A peer with id 0 is new and gets an id. An operator that
-   * would cost the region its quorum requires `isForced`.
-   */
-  addOperator(asked: Operator, done: (result: Result<undefined, ServerError>) => void): void {
-    const record = this.tree.byId(asked.regionId)
-    if (record === undefined) {
-      done(
-        err(
-          this.routes.tree.byId(asked.regionId) === undefined
-            ? { kind: 'RegionNotFound', regionId: asked.regionId }
-            : {
-                kind: 'ServerIsBusy',
-                reason: `no store has confirmed region ${asked.regionId} to this PD leader yet`,
-                backoffMs: 100,
-              },
-        ),
-      )
-      return
-    }
-    const epoch = { confVer: record.confVer, version: record.version }
-    const isCurrent =
-      (asked.epoch.confVer === epoch.confVer && asked.epoch.version === epoch.version) ||
-      (asked.epoch.confVer === 0 && asked.epoch.version === 0)
-    const isForced = 'isForced' in asked && asked.isForced === true
-    const refusal = !isCurrent
-      ? undefined
-      : asked.kind === 'mergeRegion'
-        ? this.merger.refusal(record, asked)
-        : this.scheduler.refusal(asked, record, isForced)
-    const mistake =
-      asked.kind === 'splitRegion' ? asked.keys.map(this.validateKey).find(text => text !== undefined) : undefined
-    if (!isCurrent) done(err({ kind: 'EpochNotMatch', currentRegions: [record.region()] }))
-    else if (mistake !== undefined) done(err(invalid(`a split key is not a valid region boundary: ${mistake}`)))
-    else if (refusal !== undefined) done(err(refusal))
-    else {
-      const isMerge = asked.kind === 'mergeRegion'
-      const added = isMerge ? this.merger.newPeersOf(record, asked) : newPeersOf(asked)
-      const add = (firstId: number): void => {
-        const ids = Array.from({ length: added }, (_, at) => firstId + at)
-        this.#addManual(isMerge ? this.merger.planFor(asked, ids) : manualPlan(asked, epoch, firstId), done)
-      }
-      if (added === 0) add(0)
-      else
-        this.allocIds(added, id => {
-          if (id.ok) add(id.value)
-          else done(id)
-        })
-    }
-  }
-
-  #addManual(plan: OperatorPlan | undefined, done: (result: Result<undefined, ServerError>) => void): void {
-    const refusal = plan === undefined ? ({ kind: 'StaleCommand' } as const) : this.scheduler.addManual(plan)
-    done(refusal === undefined ? ok(undefined) : err(refusal))
   }
 
   /** Why the store cannot be made a tombstone without force. */

@@ -230,7 +230,7 @@ export class PdServer {
         const refusal = outside(count, 'idsPerRequestMax', idsPerRequestMax)
         if (refusal !== undefined) respond(err(refusal))
         else
-          leadership.allocIds(count, result => {
+          leadership.ids.allocate(count, result => {
             respond(result.ok ? ok({ first: result.value }) : result)
           })
       }),
@@ -240,7 +240,7 @@ export class PdServer {
           respond(err(refusal))
           return
         }
-        leadership.tsoBatch(count, context, result => {
+        leadership.timestamps.request(count, context, result => {
           respond(
             result.ok ? ok({ physicalMs: result.value.physicalMs, logical: result.value.logical, count }) : result,
           )
@@ -366,7 +366,7 @@ export class PdServer {
         if (operator.kind === 'other') respond(err(unknownOperator))
         else if (refusal) respond(err(refusal))
         else
-          leadership.addOperator(operator, result => {
+          leadership.manualOperators.add(operator, result => {
             respond(result.ok ? ok(empty) : result)
           })
       }),

@@ -97,7 +97,7 @@ class NodeModel extends Model {
   byHand(region: ModelRegion, step: object): string | undefined {
     let reason: string | undefined
     this.run(2_000)
-    this.pd.leadership.addOperator(
+    this.pd.leadership.manualOperators.add(
       { regionId: region.regionId, epoch: region, ...step } as unknown as Operator,
       result => {
         if (!result.ok) reason = 'reason' in result.error ? result.error.reason : result.error.kind

@@ -186,7 +186,7 @@ t.test('a merge that cannot succeed any more gives its slot back', async t => {
     model.run(minute)
     const [source, target] = model.regions as [ModelRegion, ModelRegion]
     const { leadership } = model.pd
-    leadership.addOperator(
+    leadership.manualOperators.add(
       { kind: 'mergeRegion', regionId: source.regionId, epoch: source, target: target.regionId },
       result => {
         t.ok(result.ok)
