@@ -1,20 +1,14 @@
-import { assert } from '../../common/assert.js'
-import { copyBytes } from '../../common/bytes.js'
 import type { Connection, ConnectionHandler, Timer } from '../../common/env.js'
 import { isLimited } from '../../common/quota.js'
-import { err, ok } from '../../common/result.js'
-import { encodeErrorOfKind, encodeHello, encodeProtocolError, encodeResponse, rpcNameOf } from '../../wire/codec.js'
-import { FrameReader, describeFrameError, frameHeaderBytes } from '../../wire/frame.js'
+import { encodeHello, encodeProtocolError } from '../../wire/codec.js'
+import { FrameReader, describeFrameError } from '../../wire/frame.js'
 import type { FrameError } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import { FrameKind, responseBit } from '../../wire/messages.js'
-import type { Hello, Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import type { Hello } from '../../wire/messages.js'
 import { hasSegments } from '../../wire/segments.js'
 import { steadyFrameKind } from '../../wire/steady-frame.js'
-import { accessRefusal, nodeRefusal } from '../auth/access.js'
-import { busyBackoffMs, reservedBytes, unreservedBytes, withoutValues } from '../memory/response-memory.js'
-import type { RpcHandler, RpcHandlerContext } from '../api.js'
-import { CancelledRequests } from './cancelled-requests.js'
+import { nodeRefusal } from '../auth/access.js'
 import { ConnectionMemory } from '../memory/connection-memory.js'
 import { setDeadline } from '../deadline.js'
 import { FrameJoiner } from '../frame-joiner.js'
@@ -29,17 +23,18 @@ import type { ServerParts } from './server-parts.js'
 import { Stall } from '../memory/stall.js'
 import { callerOf } from './tunnel.js'
 import type { Caller, Tunnel } from './tunnel.js'
-import { frameUnits, framesPerLook, unitsOfBytes, unitsPerLook } from './turns.js'
+import { frameUnits, framesPerLook, unitsPerLook } from './turns.js'
 import type { Schedulable } from './turns.js'
 import type { Unfinished } from '../memory/partial-frames.js'
-import { WaitingReads } from '../memory/waiting-reads.js'
+import { Outbox } from './outbox.js'
+import { RequestDispatcher } from './request-dispatcher.js'
 
 /** Frame kinds from this up to the response bit are requests. Lower ones are control frames. */
 const requestKindMin = 16
 
 /**
- * One accepted connection. After the handshake it receives requests and Raft messages, and sends the responses of each
- * event-loop iteration as one message. `Turns` decides when and how much of its input is served.
+ * One accepted connection: its handshake, the routing of its frames, its flow control and its end. `RequestDispatcher`
+ * runs its requests, and `Outbox` collects its output. `Turns` decides when and how much of its input is served.
  */
 // Hot path: measure changes with bench/micro/transport.ts.
 export class ServerConnection implements ConnectionHandler, Schedulable, Unfinished {
@@ -50,33 +45,29 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   /** Set if this server only relays the connection. */
   #tunnel: Tunnel | undefined
   readonly #reader = new FrameReader()
-  /** The responses of the current event-loop iteration. */
-  #written: FrameWriter | undefined
-  readonly #cancelled = new CancelledRequests()
+  readonly #outbox: Outbox<ServerConnection>
   readonly #inbox: Inbox
   readonly #joiner: FrameJoiner
   /** Set if both sides have negotiated segments. */
   #paced: PacedInput | undefined
-  readonly #large = new WaitingReads()
+  /** Set once the handshake is complete. */
+  #requests: RequestDispatcher | undefined
   deficit = 0
   /** The work units spent in the current call of `serve`. */
   #cost = 0
   readonly #memory: ConnectionMemory
-  #sentBytes = 0
   readonly #stall = new Stall()
   readonly #handshake: AcceptorHandshake
   #isPaused = false
-  #context: RpcHandlerContext | undefined
   #helloTimer: Timer | undefined
   #leave: (() => void) | undefined
-  #inFlight = 0
-  #isDirty = false
   #isClosed = false
 
   constructor(parts: ServerParts<ServerConnection>, connection: Connection) {
     this.#parts = parts
     this.#connection = this.#caller = connection
     this.#memory = new ConnectionMemory(parts)
+    this.#outbox = new Outbox<ServerConnection>(parts, this)
     this.#inbox = new Inbox(parts.held, this.#reader)
     this.#joiner = new FrameJoiner(parts, this, this.#inbox)
     this.#handshake = new AcceptorHandshake(parts.env.random, parts.hello, parts.secret, parts.incarnations)
@@ -91,13 +82,10 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   }
 
   get inFlight(): number {
-    return this.#inFlight
+    return this.#requests?.inFlight ?? 0
   }
   get waitingReads(): number {
-    return this.#large.size
-  }
-  get #writer(): FrameWriter {
-    return (this.#written ??= this.#parts.writers.take())
+    return this.#requests?.waitingReads ?? 0
   }
   get #peer(): Hello | undefined {
     return this.#handshake.peer
@@ -161,14 +149,17 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     const startMs = isPeer ? 0 : work.now()
     let lookedAt = 0
     this.#cost = 0
+    // Responses that were written since the last call are not charged.
+    this.#requests?.takeCost()
     for (let frames = 1; !this.#isClosed && !this.#isHeld; frames++) {
       const next = this.#reader.next()
       if (next === 'end') {
-        this.#context = undefined
+        this.#requests?.endMessage()
         if (!this.#inbox.advance()) break
         continue
       }
       const error = next === 'damaged' ? this.#reader.error : this.#onFrame(this.#reader)
+      this.#cost += this.#requests?.takeCost() ?? 0
       if (error !== undefined) {
         this.#onDamage(error)
         break
@@ -180,7 +171,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     }
     // Release a message that ended exactly at the limit.
     if (!this.#isClosed && this.#inbox.isEmpty) this.#inbox.advance()
-    if (this.#inbox.isEmpty) this.#context = undefined
+    if (this.#inbox.isEmpty) this.#requests?.endMessage()
     if (this.#isPaused && this.#inbox.bytes < transportLimits.inboxPauseBytes / 2) this.#pause(false)
     return isPeer ? 0 : Math.max(this.#cost, (work.now() - startMs) * 1_000)
   }
@@ -194,28 +185,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   }
 
   beginLarge(): 'begun' | 'noRoom' | 'none' {
-    const read = this.#large.first()
-    if (read === undefined || this.#isClosed) return 'none'
-    if (!this.#memory.reserve(read.reserveBytes)) return 'noRoom'
-    this.#large.delete(read.id)
-    this.#inFlight++
-    // Use a new reader, because the inbox's may be in the middle of a message.
-    const reader = new FrameReader()
-    reader.reset(read.frame)
-    reader.next()
-    const decoded = this.#parts.decoder.decodeRequest(reader)
-    assert(decoded.ok, 'it was decoded before')
-    if (decoded.ok) {
-      this.#dispatch(
-        read.name,
-        read.id,
-        decoded.value.request,
-        read.frame.length,
-        read.reserveBytes,
-        this.#contextAt(read.arrivedAtMs),
-      )
-    }
-    return 'begun'
+    return this.#requests?.beginLarge() ?? 'none'
   }
 
   onDrain(): void {
@@ -238,7 +208,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     if (this.#isClosed) return
     // Skip the call for connections with nothing unread, of which there may be ten thousand.
     if (this.#memory.unreadBytes > 0) this.#accountUnread()
-    const stalledMs = this.#stall.look(this.#sentBytes, this.#memory.unreadBytes)
+    const stalledMs = this.#stall.look(this.#outbox.sentBytes, this.#memory.unreadBytes)
     if (areOthersWaiting && stalledMs >= transportLimits.stalledMsMax)
       this.#dropSlow('responses are unread while others wait')
     else if (this.#isPaused && stalledMs >= transportLimits.pausedMsMax) this.#dropSlow('responses are not being read')
@@ -256,16 +226,9 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
 
   /** Sends all responses of this event-loop iteration as one message. */
   flush(): void {
-    this.#isDirty = false
-    if (!this.#isClosed && this.#paced?.onFlush() === true) this.#paced.writeReceipt(this.#writer)
-    const writer = this.#written
-    if (this.#isClosed || writer === undefined) return
-    this.#written = undefined
-    const { counters, writers } = this.#parts
-    counters.add('transport_sent_bytes_total', writer.length)
-    this.#sentBytes += writer.length
-    if (writer.length > 0) this.#connection.send(writer.view())
-    writers.give(writer)
+    this.#outbox.markClean()
+    if (!this.#isClosed && this.#paced?.onFlush() === true) this.#paced.writeReceipt(this.#outbox.writer)
+    if (this.#isClosed || !this.#outbox.sendTo(this.#connection)) return
     this.#accountUnread()
     if (this.#memory.unreadBytes > transportLimits.unreadBytesMax) this.#dropSlow('responses are not being read')
   }
@@ -273,14 +236,15 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   #onFrame(frame: FrameReader): FrameError | undefined {
     const { kind } = frame
     this.#cost += frameUnits
-    if (this.#peer === undefined) return this.#onHandshakeFrame(frame)
-    if (kind >= requestKindMin && kind < responseBit) return this.#onRequest(frame)
+    const requests = this.#requests
+    if (requests === undefined) return this.#onHandshakeFrame(frame)
+    if (kind >= requestKindMin && kind < responseBit) return requests.onRequest(frame)
     switch (kind) {
       case FrameKind.Raft:
       case steadyFrameKind:
-        return deliverRaft(this.#parts, frame, this.#peer, this.#handshake.ownRole)
+        return deliverRaft(this.#parts, frame, this.#peer!, this.#handshake.ownRole)
       case FrameKind.Cancel:
-        return this.#onCancel(frame)
+        return requests.onCancel(frame)
       case FrameKind.ProtocolError:
         return this.#onProtocolError(frame)
     }
@@ -314,8 +278,8 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
       this.#refuse(outcome)
       return undefined
     }
-    encodeHello(outcome.answer, this.#writer)
-    this.#markDirty()
+    encodeHello(outcome.answer, this.#outbox.writer)
+    this.#outbox.markDirty()
     if (this.#peer === undefined) this.#awaitHandshake('Proof')
     else this.#admitted()
     return undefined
@@ -334,7 +298,6 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
 
   #admitted(): void {
     this.#helloTimer?.cancel()
-    this.#connection.admit?.(this.isPeer)
     const peer = this.#peer!
     this.#paced =
       !hasSegments(peer) || !hasSegments(this.#parts.hello())
@@ -343,10 +306,20 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
             connection: this,
             stall: this.#stall,
             onDue: () => {
-              if (!this.#isHeld) this.#markDirty()
+              if (!this.#isHeld) this.#outbox.markDirty()
             },
             onFrame: frame => this.#onFrame(frame),
           })
+    this.#requests = new RequestDispatcher(this.#parts, {
+      owner: this,
+      peer,
+      caller: this.#caller,
+      inbox: this.#inbox,
+      outbox: this.#outbox,
+      memory: this.#memory,
+      paced: this.#paced,
+    })
+    this.#connection.admit?.(this.isPeer)
     this.#memory.admit({ remote: this.#connection.remote, identity: this.#caller.identity, role: peer.role })
     if (peer.role === this.#handshake.ownRole)
       this.#leave = this.#parts.incarnations?.enter(peer, () => {
@@ -359,167 +332,8 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     this.#protocolError(reason, 'transport.refuses')
   }
 
-  #onRequest(frame: FrameReader): FrameError | undefined {
-    const { counters } = this.#parts
-    counters.add('transport_requests_total')
-    const name = rpcNameOf(frame.kind)
-    if (name === undefined) {
-      this.#ensureRoom()
-      encodeErrorOfKind(
-        frame.kind,
-        frame.requestId,
-        { kind: 'Unimplemented', what: `frame kind ${frame.kind}` },
-        this.#writer,
-      )
-      this.#markDirty()
-      return undefined
-    }
-    const read = this.#parts.decoder.decodeRequest(frame)
-    if (!read.ok) return read.error
-    const { request } = read.value
-    if (name === 'Ping') this.#paced?.onPing()
-    const frameBytes = frame.bodyEnd - frame.bodyStart + frameHeaderBytes
-    this.#cost += unitsOfBytes(frameBytes)
-    this.#inFlight++
-    const busy =
-      this.#inFlight + this.#large.size > transportLimits.requestsInFlightMax
-        ? 'too many requests in flight'
-        : this.#memory.busyReason(frameBytes, this.#written?.length ?? 0)
-    this.#memory.changeRequests(frameBytes)
-    if (busy !== undefined) {
-      this.#answerBusy(name, frame.requestId, frameBytes, busy)
-      return undefined
-    }
-    const refusal = accessRefusal(name, request, this.#peer!, this.#caller)
-    if (refusal !== undefined) {
-      counters.add('transport_denied_requests_total')
-      this.#answer(name, frame.requestId, err(refusal), frameBytes, 0)
-      return undefined
-    }
-    const reserveBytes = this.isPeer ? 0 : reservedBytes(name, request)
-    if (
-      reserveBytes > 0 &&
-      !(this.#large.size === 0 && this.#parts.turns.mayBeginLarge && this.#memory.reserve(reserveBytes))
-    ) {
-      this.#wait(name, frame, frameBytes, reserveBytes)
-      return undefined
-    }
-    this.#dispatch(
-      name,
-      frame.requestId,
-      request,
-      frameBytes,
-      reserveBytes,
-      (this.#context ??= this.#contextAt(this.#inbox.arrivedAtMs)),
-    )
-    return undefined
-  }
-
-  #answerBusy(name: RpcName, id: number, frameBytes: number, reason: string): void {
-    this.#parts.counters.add('transport_busy_answers_total')
-    this.#answer(name, id, err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs }), frameBytes, 0)
-  }
-
-  /** Queues a large read until its response fits. The requests after it continue. */
-  #wait(name: RpcName, frame: FrameReader, frameBytes: number, reserveBytes: number): void {
-    const copy = copyBytes(frame.bytes.subarray(frame.bodyStart - frameHeaderBytes, frame.bodyEnd))
-    const isTaken = this.#large.push({
-      name,
-      id: frame.requestId,
-      frame: copy,
-      reserveBytes,
-      arrivedAtMs: this.#inbox.arrivedAtMs,
-    })
-    if (!isTaken) return this.#answerBusy(name, frame.requestId, frameBytes, 'too many large reads are waiting')
-    this.#inFlight--
-    this.#parts.turns.addLarge(this)
-  }
-
-  #dispatch(
-    name: RpcName,
-    id: number,
-    request: Requests[RpcName],
-    frameBytes: number,
-    reserveBytes: number,
-    context: RpcHandlerContext,
-  ): void {
-    const handler = this.#parts.handlers[name] as RpcHandler<RpcName> | undefined
-    if (handler !== undefined) {
-      // An exception from a handler means a broken invariant. It is not caught here, so the process exits.
-      const isStoppable = name === 'Query' || name === 'Export' || name === 'StageBackup'
-      const own = isStoppable ? this.#cancelled.stoppable(id, context) : context
-      handler(request, this.#responder(name, id, frameBytes, reserveBytes), own)
-      return
-    }
-    if (name === 'Ping') this.#answer(name, id, ok(request as Requests['Ping']), frameBytes, reserveBytes)
-    else this.#answer(name, id, err({ kind: 'Unimplemented', what: name }), frameBytes, reserveBytes)
-  }
-
-  #responder(
-    name: RpcName,
-    id: number,
-    frameBytes: number,
-    reserveBytes: number,
-  ): (result: RpcResult<RpcName>) => void {
-    let isAnswered = false
-    return result => {
-      assert(!isAnswered, () => `${name} was answered twice`)
-      isAnswered = true
-      this.#answer(name, id, result, frameBytes, reserveBytes)
-    }
-  }
-
-  /** Creates the context that all requests of one message share. */
-  #contextAt(arrivedAtMs: number): RpcHandlerContext {
-    const [{ role, nodeId, features, forwardedFor }, { remote, identity }] = [this.#peer!, this.#caller]
-    const isForwarded = forwardedFor !== undefined
-    return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true, isForwarded }
-  }
-
-  #answer(name: RpcName, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {
-    this.#inFlight--
-    this.#memory.changeRequests(-frameBytes)
-    if (this.#isClosed) return
-    if (!this.#cancelled.take(id, this.#inFlight === 0)) {
-      const isOver = !this.isPeer && this.#memory.isOutOfMemory(reserveBytes > 0 ? 0 : unreservedBytes(name, result))
-      this.#write(name, id, isOver ? withoutValues(name, result) : result)
-    }
-    if (reserveBytes > 0) this.#giveBack(reserveBytes)
-  }
-
-  #write(name: RpcName, id: number, result: RpcResult<RpcName>): void {
-    this.#ensureRoom()
-    const writer = this.#writer
-    const before = writer.length
-    const excess = encodeResponse(name, id, result, writer)
-    if (excess !== undefined) encodeResponse(name, id, err(excess), writer)
-    this.#cost += unitsOfBytes(writer.length - before)
-    this.#markDirty()
-  }
-
-  /** Releases a reservation once the response has been sent or has turned out to be small. */
-  #giveBack(reserveBytes: number): void {
-    this.#ensureRoom()
-    this.#memory.unreserve(reserveBytes)
-    this.#parts.turns.memoryFreed()
-  }
-
   #accountUnread(): void {
     this.#memory.setUnread(this.#connection.bufferedBytes())
-  }
-
-  #onCancel(frame: FrameReader): FrameError | undefined {
-    const read = this.#parts.decoder.decodeCancel(frame)
-    if (!read.ok) return read.error
-    const waitingBytes = this.#large.bytes
-    if (this.#large.delete(frame.requestId)) {
-      this.#memory.changeRequests(this.#large.bytes - waitingBytes)
-      this.#parts.counters.add('transport_cancelled_requests_total')
-      return undefined
-    }
-    if (this.#inFlight > 0 && this.#cancelled.add(frame.requestId))
-      this.#parts.counters.add('transport_cancelled_requests_total')
-    return undefined
   }
 
   #onProtocolError(frame: FrameReader): FrameError | undefined {
@@ -561,31 +375,19 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     this.#sayWhy(reason)
   }
 
-  #ensureRoom(): void {
-    if (this.#written !== undefined && this.#written.length >= transportLimits.messageBytesSoft) this.flush()
-  }
-
-  #markDirty(): void {
-    if (this.#isDirty) return
-    this.#isDirty = true
-    this.#parts.onDirty(this)
-  }
-
   #end(): void {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#tunnel?.end()
-    this.#cancelled.stopAll()
+    this.#requests?.stop()
     this.#helloTimer?.cancel()
     this.#leave?.()
     this.#joiner.clear()
     this.#paced?.close()
     this.#inbox.clear()
-    this.#memory.changeRequests(-this.#large.bytes)
-    this.#large.clear()
-    const { turns, writers } = this.#parts
-    if (this.#written !== undefined) writers.give(this.#written)
-    this.#written = undefined
+    this.#requests?.dropWaitingReads()
+    this.#outbox.discard()
+    const { turns } = this.#parts
     this.#memory.close()
     turns.forget(this)
     turns.memoryFreed()

@@ -1,0 +1,283 @@
+import { assert } from '../../common/assert.js'
+import { copyBytes } from '../../common/bytes.js'
+import { err, ok } from '../../common/result.js'
+import { encodeErrorOfKind, encodeResponse, rpcNameOf } from '../../wire/codec.js'
+import { FrameReader, frameHeaderBytes } from '../../wire/frame.js'
+import type { FrameError } from '../../wire/frame.js'
+import type { Hello, Requests, RpcName, RpcResult } from '../../wire/messages.js'
+import { accessRefusal } from '../auth/access.js'
+import { busyBackoffMs, reservedBytes, unreservedBytes, withoutValues } from '../memory/response-memory.js'
+import type { RpcHandler, RpcHandlerContext } from '../api.js'
+import { CancelledRequests } from './cancelled-requests.js'
+import type { ConnectionMemory } from '../memory/connection-memory.js'
+import type { Inbox } from './inbox.js'
+import { transportLimits } from '../limits.js'
+import type { PacedInput } from '../segments/paced-input.js'
+import type { ServerParts } from './server-parts.js'
+import type { Caller } from './tunnel.js'
+import { unitsOfBytes } from './turns.js'
+import type { Schedulable } from './turns.js'
+import { WaitingReads } from '../memory/waiting-reads.js'
+import type { Outbox } from './outbox.js'
+
+type Parts = Pick<ServerParts<never>, 'counters' | 'decoder' | 'handlers' | 'turns'>
+type Output = Pick<Outbox<never>, 'writer' | 'unsentBytes' | 'markDirty' | 'flushIfFull'>
+
+/** The connection whose requests are dispatched. */
+export interface DispatcherPorts {
+  readonly owner: Schedulable
+  readonly peer: Hello
+  readonly caller: Caller
+  readonly inbox: Pick<Inbox, 'arrivedAtMs'>
+  readonly outbox: Output
+  readonly memory: ConnectionMemory
+  readonly paced: Pick<PacedInput, 'onPing'> | undefined
+}
+
+/**
+ * The requests of one connection, after its handshake. It admits each within the limits and the caller's role, queues
+ * large reads until their responses fit, calls the handler, and writes the response unless the request was cancelled.
+ */
+export class RequestDispatcher {
+  readonly #parts: Parts
+  readonly #owner: Schedulable
+  readonly #peer: Hello
+  readonly #caller: Caller
+  readonly #inbox: Pick<Inbox, 'arrivedAtMs'>
+  readonly #outbox: Output
+  readonly #memory: ConnectionMemory
+  readonly #paced: Pick<PacedInput, 'onPing'> | undefined
+  readonly #isPeer: boolean
+  readonly #cancelled = new CancelledRequests()
+  readonly #large = new WaitingReads()
+  #context: RpcHandlerContext | undefined
+  #cost = 0
+  #inFlight = 0
+  #isClosed = false
+
+  constructor(parts: Parts, ports: DispatcherPorts) {
+    this.#parts = parts
+    this.#owner = ports.owner
+    this.#peer = ports.peer
+    this.#caller = ports.caller
+    this.#inbox = ports.inbox
+    this.#outbox = ports.outbox
+    this.#memory = ports.memory
+    this.#paced = ports.paced
+    this.#isPeer = ports.owner.isPeer
+  }
+
+  get inFlight(): number {
+    return this.#inFlight
+  }
+  get waitingReads(): number {
+    return this.#large.size
+  }
+
+  /** The work units for the bytes of requests and responses since the last call. */
+  takeCost(): number {
+    const cost = this.#cost
+    this.#cost = 0
+    return cost
+  }
+
+  /** The next request belongs to another message, with its own arrival time. */
+  endMessage(): void {
+    this.#context = undefined
+  }
+
+  onRequest(frame: FrameReader): FrameError | undefined {
+    const { counters } = this.#parts
+    counters.add('transport_requests_total')
+    const name = rpcNameOf(frame.kind)
+    if (name === undefined) {
+      this.#outbox.flushIfFull()
+      encodeErrorOfKind(
+        frame.kind,
+        frame.requestId,
+        { kind: 'Unimplemented', what: `frame kind ${frame.kind}` },
+        this.#outbox.writer,
+      )
+      this.#outbox.markDirty()
+      return undefined
+    }
+    const read = this.#parts.decoder.decodeRequest(frame)
+    if (!read.ok) return read.error
+    const { request } = read.value
+    if (name === 'Ping') this.#paced?.onPing()
+    const frameBytes = frame.bodyEnd - frame.bodyStart + frameHeaderBytes
+    this.#cost += unitsOfBytes(frameBytes)
+    this.#inFlight++
+    const busy =
+      this.#inFlight + this.#large.size > transportLimits.requestsInFlightMax
+        ? 'too many requests in flight'
+        : this.#memory.busyReason(frameBytes, this.#outbox.unsentBytes)
+    this.#memory.changeRequests(frameBytes)
+    if (busy !== undefined) {
+      this.#respondBusy(name, frame.requestId, frameBytes, busy)
+      return undefined
+    }
+    const refusal = accessRefusal(name, request, this.#peer, this.#caller)
+    if (refusal !== undefined) {
+      counters.add('transport_denied_requests_total')
+      this.#respond(name, frame.requestId, err(refusal), frameBytes, 0)
+      return undefined
+    }
+    const reserveBytes = this.#isPeer ? 0 : reservedBytes(name, request)
+    if (
+      reserveBytes > 0 &&
+      !(this.#large.size === 0 && this.#parts.turns.mayBeginLarge && this.#memory.reserve(reserveBytes))
+    ) {
+      this.#wait(name, frame, frameBytes, reserveBytes)
+      return undefined
+    }
+    this.#dispatch(
+      name,
+      frame.requestId,
+      request,
+      frameBytes,
+      reserveBytes,
+      (this.#context ??= this.#contextAt(this.#inbox.arrivedAtMs)),
+    )
+    return undefined
+  }
+
+  beginLarge(): 'begun' | 'noRoom' | 'none' {
+    const read = this.#large.first()
+    if (read === undefined || this.#isClosed) return 'none'
+    if (!this.#memory.reserve(read.reserveBytes)) return 'noRoom'
+    this.#large.delete(read.id)
+    this.#inFlight++
+    // Use a new reader, because the inbox's may be in the middle of a message.
+    const reader = new FrameReader()
+    reader.reset(read.frame)
+    reader.next()
+    const decoded = this.#parts.decoder.decodeRequest(reader)
+    assert(decoded.ok, 'it was decoded before')
+    if (decoded.ok) {
+      this.#dispatch(
+        read.name,
+        read.id,
+        decoded.value.request,
+        read.frame.length,
+        read.reserveBytes,
+        this.#contextAt(read.arrivedAtMs),
+      )
+    }
+    return 'begun'
+  }
+
+  onCancel(frame: FrameReader): FrameError | undefined {
+    const read = this.#parts.decoder.decodeCancel(frame)
+    if (!read.ok) return read.error
+    const waitingBytes = this.#large.bytes
+    if (this.#large.delete(frame.requestId)) {
+      this.#memory.changeRequests(this.#large.bytes - waitingBytes)
+      this.#parts.counters.add('transport_cancelled_requests_total')
+      return undefined
+    }
+    if (this.#inFlight > 0 && this.#cancelled.add(frame.requestId))
+      this.#parts.counters.add('transport_cancelled_requests_total')
+    return undefined
+  }
+
+  /** Stops the requests that can be stopped. The others run on, and their responses are dropped. */
+  stop(): void {
+    this.#isClosed = true
+    this.#cancelled.stopAll()
+  }
+
+  dropWaitingReads(): void {
+    this.#memory.changeRequests(-this.#large.bytes)
+    this.#large.clear()
+  }
+
+  #respondBusy(name: RpcName, id: number, frameBytes: number, reason: string): void {
+    this.#parts.counters.add('transport_busy_answers_total')
+    this.#respond(name, id, err({ kind: 'ServerIsBusy', reason, backoffMs: busyBackoffMs }), frameBytes, 0)
+  }
+
+  /** Queues a large read until its response fits. The requests after it continue. */
+  #wait(name: RpcName, frame: FrameReader, frameBytes: number, reserveBytes: number): void {
+    const copy = copyBytes(frame.bytes.subarray(frame.bodyStart - frameHeaderBytes, frame.bodyEnd))
+    const isTaken = this.#large.push({
+      name,
+      id: frame.requestId,
+      frame: copy,
+      reserveBytes,
+      arrivedAtMs: this.#inbox.arrivedAtMs,
+    })
+    if (!isTaken) return this.#respondBusy(name, frame.requestId, frameBytes, 'too many large reads are waiting')
+    this.#inFlight--
+    this.#parts.turns.addLarge(this.#owner)
+  }
+
+  #dispatch(
+    name: RpcName,
+    id: number,
+    request: Requests[RpcName],
+    frameBytes: number,
+    reserveBytes: number,
+    context: RpcHandlerContext,
+  ): void {
+    const handler = this.#parts.handlers[name] as RpcHandler<RpcName> | undefined
+    if (handler !== undefined) {
+      // An exception from a handler means a broken invariant. It is not caught here, so the process exits.
+      const isStoppable = name === 'Query' || name === 'Export' || name === 'StageBackup'
+      const own = isStoppable ? this.#cancelled.stoppable(id, context) : context
+      handler(request, this.#responder(name, id, frameBytes, reserveBytes), own)
+      return
+    }
+    if (name === 'Ping') this.#respond(name, id, ok(request as Requests['Ping']), frameBytes, reserveBytes)
+    else this.#respond(name, id, err({ kind: 'Unimplemented', what: name }), frameBytes, reserveBytes)
+  }
+
+  #responder(
+    name: RpcName,
+    id: number,
+    frameBytes: number,
+    reserveBytes: number,
+  ): (result: RpcResult<RpcName>) => void {
+    let hasResponded = false
+    return result => {
+      assert(!hasResponded, () => `${name} got two responses`)
+      hasResponded = true
+      this.#respond(name, id, result, frameBytes, reserveBytes)
+    }
+  }
+
+  /** Creates the context that all requests of one message share. */
+  #contextAt(arrivedAtMs: number): RpcHandlerContext {
+    const [{ role, nodeId, features, forwardedFor }, { remote, identity }] = [this.#peer, this.#caller]
+    const isForwarded = forwardedFor !== undefined
+    return { remote, identity, role, nodeId, features: features ?? 0n, arrivedAtMs, isWrittenAtOnce: true, isForwarded }
+  }
+
+  #respond(name: RpcName, id: number, result: RpcResult<RpcName>, frameBytes: number, reserveBytes: number): void {
+    this.#inFlight--
+    this.#memory.changeRequests(-frameBytes)
+    if (this.#isClosed) return
+    if (!this.#cancelled.take(id, this.#inFlight === 0)) {
+      const isOver = !this.#isPeer && this.#memory.isOutOfMemory(reserveBytes > 0 ? 0 : unreservedBytes(name, result))
+      this.#write(name, id, isOver ? withoutValues(name, result) : result)
+    }
+    if (reserveBytes > 0) this.#unreserve(reserveBytes)
+  }
+
+  #write(name: RpcName, id: number, result: RpcResult<RpcName>): void {
+    this.#outbox.flushIfFull()
+    const writer = this.#outbox.writer
+    const before = writer.length
+    const excess = encodeResponse(name, id, result, writer)
+    if (excess !== undefined) encodeResponse(name, id, err(excess), writer)
+    this.#cost += unitsOfBytes(writer.length - before)
+    this.#outbox.markDirty()
+  }
+
+  /** Releases a reservation once the response has been sent or has turned out to be small. */
+  #unreserve(reserveBytes: number): void {
+    this.#outbox.flushIfFull()
+    this.#memory.unreserve(reserveBytes)
+    this.#parts.turns.memoryFreed()
+  }
+}
