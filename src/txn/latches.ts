@@ -1,3 +1,4 @@
+import { assert } from '../common/assert.js'
 import { hashBytes } from '../common/bytes.js'
 
 /** A command's claim on its keys, held from before it reads until its changes are visible. */
@@ -48,7 +49,9 @@ export class Latches {
 
   release(latch: Latch): void {
     for (const slot of latch.slots) {
-      const queue = this.#queues.get(slot)!
+      const queue = this.#queues.get(slot)
+      // A second release would let two commands work on the key at once.
+      assert(queue?.[0] === latch, 'only its holder releases a latch')
       queue.shift()
       const next = queue[0]
       if (next === undefined) this.#queues.delete(slot)

@@ -1,3 +1,4 @@
+import { assert } from '../common/assert.js'
 import { ByteSlab } from '../common/byte-slab.js'
 import { compareBytes } from '../common/bytes.js'
 import { contain, failed, logging, reportException, undetermined } from '../common/containment.js'
@@ -156,6 +157,7 @@ export class Scheduler {
       if (!adapted.ok) return this.#end(command, held, adapted)
       readPacked(viewed.value, packedPrefetch(reads), fetched => {
         if (!fetched.ok) return this.#end(command, held, fetched)
+        assert(!held.isDecided, 'a command decides once, while it holds its latches')
         const { safePoint: safeTs } = store
         const beganAt = command.action.beganAt?.(command.request) ?? safeTs
         if (beganAt < safeTs) return this.#end(command, held, err({ kind: 'BelowSafePoint', safeTs }))

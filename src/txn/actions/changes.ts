@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import type { Ts } from '../../common/ids.js'
 import { Cf } from '../../engine/api.js'
 import type { MemoryLock } from '../../mvcc/concurrency-manager.js'
@@ -41,12 +42,14 @@ export class Changes {
   constructor(readonly shortValueBytes: number) {}
 
   putLock(view: KeyView, lock: Lock): void {
+    assert(view.lock === undefined || view.lock.startTs === lock.startTs, "a lock never replaces another transaction's")
     if (view.lock === undefined) this.acquired.push({ key: view.key, startTs: lock.startTs })
     this.modifies.push({ cf: Cf.Lock, key: view.engineKey, value: encodeLock(lock) })
   }
 
   /** @param commitTs  0 for a rollback */
   unlock(view: KeyView, startTs: Ts, commitTs: Ts): void {
+    assert(view.lock?.startTs === startTs, 'a key is unlocked only for the transaction that holds its lock')
     this.released.push({ key: view.key, startTs, commitTs })
     this.modifies.push({ cf: Cf.Lock, key: view.engineKey, value: undefined })
   }

@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import type { Ts } from '../../common/ids.js'
 import { compareBytes, equalBytes } from '../../common/bytes.js'
 import type { KeyError } from '../../common/key-error.js'
@@ -33,6 +34,7 @@ export const prewrite: Action<PrewriteRequest, PrewriteResult> = {
       return error?.kind === 'Committed' ? ok(resultOf(request, error.commitTs)) : checked
     }
     const commitTs = calculatedCommitTs(request, keys, checked.value, concurrency)
+    assert(commitTs === tsZero || commitTs > request.startTs, 'a transaction commits after it starts')
     const superseded = supersededIn(request.mutations)
     for (let at = 0; at < keys.length; at++) {
       const mutation = request.mutations[at]!
