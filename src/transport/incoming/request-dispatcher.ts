@@ -240,7 +240,7 @@ export class RequestDispatcher {
   ): (result: RpcResult<RpcName>) => void {
     let hasResponded = false
     return result => {
-      assert(!hasResponded, () => `${name} got two responses`)
+      assert(!hasResponded, () => `${name} was answered twice`)
       hasResponded = true
       this.#respond(name, id, result, frameBytes, reserveBytes)
     }
