@@ -161,7 +161,7 @@ export function peerInfo(peer: Peer, log: RaftLog): PeerInfo {
   }
   const known = log.region(peer.regionId)
   // A merge catches its source up by writing to the log directly, so the raft node's indexes are out of date.
-  const stored = peer.isTaken ? known : undefined
+  const stored = peer.isClaimed ? known : undefined
   const committed = Math.max(node.committed, stored?.hardState?.commit ?? 0)
   return {
     region: peer.region ?? emptyRegion,

@@ -278,9 +278,7 @@ export class StoreShared {
   stableReplicaAt(key: Uint8Array): ReplicaState | undefined {
     const region = this.table.at(key)
     const peer = region && this.peers.get(region.regionId)
-    return peer === undefined || peer.isInstalling || peer.isRemoved || this.ingests.isIngesting(peer)
-      ? undefined
-      : peer.state
+    return peer === undefined || !peer.hasRowsInPlace || this.ingests.isIngesting(peer) ? undefined : peer.state
   }
 
   /** Whether every node of the cluster supports the feature. */

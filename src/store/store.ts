@@ -348,7 +348,7 @@ class Store implements StoreApi {
 
   /** Pending proposals fail with `Undetermined`: they may be committed, and the next leader would then apply them. */
   #onStuck(peer: Peer, error: StorageError): void {
-    this.#quarantine.take(peer, `a committed entry cannot be applied: ${error.message}`)
+    this.#quarantine.takeStuck(peer, `a committed entry cannot be applied: ${error.message}`)
     peer.pending.timeOut('rows of this replica are damaged', this.#turn.answers, Infinity)
     this.#turn.refuseReads(peer)
     this.#shared.timetable.plan(peer)
@@ -598,7 +598,7 @@ class Store implements StoreApi {
   #onInstalled(peer: Peer): void {
     this.#shared.table.set(peer.region!)
     peer.onMembers()
-    peer.isDamaged = peer.isStuck = false
+    peer.markIntact()
     peer.pending.giveUp('a Raft snapshot replaced the log', this.#turn.answers)
     this.#shared.observers.installed(peer.region!)
     this.#lifecycle.onAbsorbed(peer)

@@ -119,7 +119,7 @@ export class Turn {
     const shared = this.#shared
     const { regionId, to, message } = envelope
     const peer = shared.peers.get(regionId)
-    if (peer === undefined || peer.peerId !== message.to || peer.isTaken || to.storeId !== shared.deps.storeId)
+    if (peer === undefined || peer.peerId !== message.to || !peer.runsRaft || to.storeId !== shared.deps.storeId)
       return true
     if (this.#arrivalMs === 0) {
       this.#arrivalMs = shared.env.clock.monotonicMs()
@@ -166,7 +166,7 @@ export class Turn {
     for (const peer of dirty) peer.isDirty = false
     this.#isGathering = true
     const work: Gathered = { batch: shared.log.batch(), sync: false, after: [], now: [] }
-    for (const peer of dirty) if (!peer.isRemoved && !peer.isTaken) this.#gather(peer, work)
+    for (const peer of dirty) if (peer.runsRaft) this.#gather(peer, work)
     this.#append(work)
     for (const responses of work.now) this.#deliver(responses)
     shared.deps.links.flush()
@@ -417,7 +417,7 @@ export class Turn {
    */
   saveCommit(peer: Peer): void {
     // The merge has stored its commit index and term. Raft's older values must not overwrite them.
-    if (peer.isTaken) return
+    if (peer.isClaimed) return
     const batch = this.#shared.log.batch()
     const { hardState } = peer
     // The commit index may cover entries that this turn has not written yet. The stored one must never exceed the end of the log.

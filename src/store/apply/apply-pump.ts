@@ -24,7 +24,7 @@ export interface PumpEvents {
   onConfChange(peer: Peer, applied: Extract<Applied, { kind: 'conf' }>): void
   /** Persists the commit index, because the effects of the next entry must not be durable before its commit is. */
   saveCommit(peer: Peer): void
-  /** An entry needs rows that cannot be read, so this replica stops applying. */
+  /** An entry needs rows that cannot be read, so this replica stops applying. The handler marks it as stuck. */
   onUnreadable(peer: Peer, error: StorageError): void
   /** The entries of one StorageApply are visible, and its responses can be delivered. */
   onVisible(peer: Peer, responses: readonly Message[]): void
@@ -175,7 +175,6 @@ export class ApplyPump {
 
   /** Stops applying. The entries remain in the log, and Raft gets their responses when a snapshot has replaced the rows. */
   #giveUp(peer: Peer, error: StorageError): false {
-    peer.isStuck = true
     const responses = this.drop(peer)
     peer.applying.push({ entries: [], responses, bytes: 0, at: 0 })
     this.#events.onUnreadable(peer, error)

@@ -128,7 +128,7 @@ export class ExpirySweeper {
   /** Checks one region, and requests a compaction if that pays. @returns the sweep to run, if any */
   #look(peer: Peer, nowMs: number): Sweep | undefined {
     const { region } = peer
-    if (region === undefined || peer.isRemoved || peer.isInstalling) return undefined
+    if (region === undefined || !peer.hasRowsInPlace) return undefined
     const { start, end } = this.#clip(region)
     const isEmpty = end.length > 0 && compareBytes(start, end) >= 0
     const sinceMs = peer.isLeader ? (this.#sweptMs.get(peer) ?? 0) : nowMs

@@ -127,7 +127,18 @@ export class Quarantine {
 
   take(peer: Peer | undefined, reason: string): void {
     if (peer === undefined || peer.isRemoved || peer.isDamaged) return
-    peer.isDamaged = true
+    peer.markDamaged()
+    this.#onDamaged(peer, reason)
+  }
+
+  /** Like `take`, for a replica that cannot apply its next entry. */
+  takeStuck(peer: Peer, reason: string): void {
+    const wasDamaged = peer.isDamaged
+    peer.markStuck()
+    if (!wasDamaged) this.#onDamaged(peer, reason)
+  }
+
+  #onDamaged(peer: Peer, reason: string): void {
     this.#damaged.add(peer)
     const copies = peer.region?.peers.filter(votes).length ?? 0
     const advice =

@@ -66,8 +66,7 @@ export class Operators {
     const deadlineMs = this.#shared.env.clock.monotonicMs() + this.#tools.handOver.silentMsMax
     const look = (): void => {
       const { region } = peer
-      const isOver =
-        region === undefined || peer.isRemoved || !peer.isLeader || !sameEpoch(region.epoch, operator.epoch)
+      const isOver = region === undefined || !peer.isLiveLeader || !sameEpoch(region.epoch, operator.epoch)
       const mistake = isOver ? undefined : validateMembers(peer, operator, one => peer.hasEntry(one.peerId, mark))
       const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
       if (mistake !== undefined && !isLate) return this.#shared.later(storeLimits.votesPollMs, look)

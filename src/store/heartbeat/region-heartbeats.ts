@@ -190,8 +190,7 @@ export class RegionHeartbeats {
   #heartbeatOf(peer: Peer): RegionBeat | undefined {
     const { region, state } = peer
     // A leader that has not applied an entry of its own term may report an outdated region.
-    if (peer.isRemoved || !peer.isLeader || region === undefined || state?.visibleTerm !== peer.node.term)
-      return undefined
+    if (!peer.isLiveLeader || region === undefined || state?.visibleTerm !== peer.node.term) return undefined
     const now = this.#shared.env.clock.monotonicMs()
     const known = this.#ifUnchanged(peer, now)
     if (known !== undefined) return known

@@ -290,4 +290,4 @@ export class IngestApply {
 }
 
 /** False once the replica is destroyed, or a Raft snapshot is replacing it. */
-const isCurrent = ({ peer, state }: Job): boolean => !peer.isRemoved && !peer.isInstalling && peer.state === state
+const isCurrent = ({ peer, state }: Job): boolean => peer.hasRowsInPlace && peer.state === state

@@ -241,8 +241,7 @@ export class IngestProposal implements PreparedIngest {
     }
     const index = peer.node.lastIndex + 1
     const awaitOutcome = (): void => {
-      const isOpen =
-        !peer.isRemoved && peer.isLeader && peer.node.term === this.#term && peer.state!.visibleIndex < index
+      const isOpen = peer.isLiveLeader && peer.node.term === this.#term && peer.state!.visibleIndex < index
       if (isOpen) shared.later(pollMs, awaitOutcome)
       else settle()
     }

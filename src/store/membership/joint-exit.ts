@@ -29,7 +29,7 @@ export class JointExit {
   }
 
   #isOpen(peer: Peer): boolean {
-    return peer.isLeader && !peer.isRemoved && isJoint(peer.region?.peers ?? [])
+    return peer.isLiveLeader && isJoint(peer.region?.peers ?? [])
   }
 
   /** Retries periodically: a transfer may fail, and no change can be proposed during a transfer or before the previous one is visible. */

@@ -87,7 +87,7 @@ export class Lifecycle {
     if (this.#shared.lost.has(regionId)) return this.#succeedLost(envelope)
     if (peer === undefined)
       return leaving.has(regionId) ? this.#hurryDestruction(envelope) : this.#birth(envelope, isFree)
-    if (peer.isTaken) return undefined
+    if (!peer.runsRaft) return undefined
     if (to.peerId === peer.peerId) return this.#isFromNonMember(peer, envelope) ? undefined : peer
     // The region has a newer peer on this store, so the local one was removed, even if it never learned of that.
     if (to.peerId > peer.peerId && !peer.isInstalling && creatingTypes.has(envelope.message.type)) {
@@ -310,7 +310,7 @@ export class Lifecycle {
       uninitialized.state === undefined && !uninitialized.isInstalling,
       () => `region ${id} exists before its split`,
     )
-    uninitialized.isRemoved = true
+    uninitialized.markRemoved()
     this.#shared.peers.delete(id)
     this.abandon(uninitialized, 'replaced')
     return uninitialized.node.guardTicksLeft > 0
@@ -345,7 +345,7 @@ export class Lifecycle {
   dissolve(id: RegionId): Peer {
     const { peers, leaving, table, observers } = this.#shared
     const peer = peers.get(id)!
-    peer.isRemoved = true
+    peer.markRemoved()
     peers.delete(id)
     leaving.add(id)
     table.delete(id)
@@ -410,7 +410,7 @@ export class Lifecycle {
   }
 
   #onVerdict(peer: Peer, current: Region | undefined): void {
-    if (peer.isRemoved || peer.isInstalling) return
+    if (!peer.hasRowsInPlace) return
     if (current === undefined) return this.#stalePeers.ask(peer)
     const isMember = current.peers.some(one => one.peerId === peer.peerId)
     // PD's view may be older than the peer's own.
@@ -428,12 +428,14 @@ export class Lifecycle {
     if (peer.isRemoved) return
     const { peers, leaving, env } = this.#shared
     env.log('info', 'peer.destroyed', { region: peer.regionId, peer: peer.peerId, reason })
-    peer.isRemoved = true
+    // A merge has stored the commit index and term of the source that it claimed; see Turn.saveCommit.
+    const ownsLog = peer.runsRaft
+    peer.markRemoved()
     peers.delete(peer.regionId)
     leaving.add(peer.regionId)
     this.abandon(peer, 'this peer was removed')
     this.#shared.observers.destroyed(peer.regionId)
-    if (peer.commitUnsaved && peer.state !== undefined) this.#turn.saveCommit(peer)
+    if (ownsLog && peer.commitUnsaved && peer.state !== undefined) this.#turn.saveCommit(peer)
     this.tombstone(peer)
     // Also destroy the merged peers that a snapshot was about to replace, since it will not be installed.
     for (const one of peer.absorbed) this.tombstone(one)

@@ -119,7 +119,7 @@ export class StalePeers {
     const id = context.length === tsBytes ? Number(readTs(context, 0)) : NaN
     if (!Number.isSafeInteger(id)) return false
     const heir = this.#shared.peers.get(idOfRegion(id))
-    peer.isOver = true
+    peer.markReportedMerged()
     return heir === undefined || (heir.state !== undefined && hasTaken(heir.state.merge, peer.regionId))
   }
 }

@@ -88,7 +88,7 @@ export class Merges {
     const { shared } = this.#ports
     const target = shared.peers.get(targetId)
     if (!shared.supports('merge')) return 'not every node supports merges'
-    if (source.isRemoved || !source.isLeader || !sameEpoch(source.region!.epoch, epoch)) return 'the region has changed'
+    if (!source.isLiveLeader || !sameEpoch(source.region!.epoch, epoch)) return 'the region has changed'
     if (target?.region === undefined || target.isInstalling) return `region ${targetId} has no replica on this store`
     if (source.isMerging || target.isMerging) return 'one of the two regions is already being merged'
     if (this.isAwaited(source)) return 'the region is the target of another merge'
@@ -101,7 +101,7 @@ export class Merges {
   #freeze(source: Peer, target: RegionId, epoch: Epoch, done: Begun): void {
     const { shared } = this.#ports
     const deadlineMs = this.#nowMs + storeLimits.mergeFreezeMsMax + source.driver.slackTicks * shared.timing.tickMs
-    source.isFreezing = true
+    source.beginFreeze()
     const look = (): void => {
       const mistake = this.#mistake(source, target, epoch)
       const isLate = this.#nowMs >= deadlineMs
@@ -135,7 +135,7 @@ export class Merges {
 
   /** Unblocks the queued writes, which are then proposed or fail with the new epoch. */
   #thaw(source: Peer): void {
-    source.isFreezing = false
+    source.endFreeze()
     if (!source.isRemoved) this.#ports.turn.markDirty(source)
   }
 
@@ -193,7 +193,7 @@ export class Merges {
     if (source?.isInstalling === true) return 'wait'
     if (source?.state === undefined || source.state.appliedIndex >= commit.prepare.index || source.isStuck)
       return source?.state
-    return source.isTaken || this.#bring(source, target, commit) ? 'wait' : undefined
+    return source.isClaimed || this.#bring(source, target, commit) ? 'wait' : undefined
   }
 
   /** Starts to catch the source up to its PrepareMerge. @returns false if its log lacks entries that it had when the merge began */
@@ -204,7 +204,7 @@ export class Merges {
     const known = log.region(regionId)
     if (known === undefined || known.truncatedIndex > handedOutIndex || known.lastIndex + 1 < prepare.index)
       return false
-    source.isTaken = true
+    source.claimForMerge()
     this.#taken.set(source, target)
     this.#watch()
     env.log('info', 'merge.catch-up', { region: regionId, from: handedOutIndex, to: prepare.index })
@@ -257,7 +257,7 @@ export class Merges {
       const merging = mergingOf(source)
       if (merging === undefined) this.#frozen.delete(source)
       else if (merging.index !== frozen.index) this.look(source)
-      else if (!source.isTaken) this.#drive(source, merging, frozen)
+      else if (!source.isClaimed) this.#drive(source, merging, frozen)
     }
     for (const [source, target] of this.#taken) {
       if (source.isRemoved) this.#taken.delete(source)
@@ -337,8 +337,7 @@ export class Merges {
       shared: { env },
       turn,
     } = this.#ports
-    if (source.isRemoved || source.isTaken || target.isRemoved || mergingOf(source)?.index !== merging.index)
-      return false
+    if (!source.runsRaft || target.isRemoved || mergingOf(source)?.index !== merging.index) return false
     const prepare = prepareOf(merging, source.region!.epoch)
     const data = encodeCommitMerge({ source: source.regionId, prepare }, merging.epoch, Math.floor(env.clock.wallMs()))
     if (

@@ -89,13 +89,13 @@ export class HandOver {
       !isUrgent &&
       this.warming.ask(peer, to, this.silentMsMax, () => {
         peer.isPreparing = false
-        if (peer.isLeader && !peer.isRemoved && peer.node.term === term) this.handOver(peer, to, { isUrgent: true })
+        if (peer.isLiveLeader && peer.node.term === term) this.handOver(peer, to, { isUrgent: true })
       })
     if (isWarming) return true
     let isAccepted = true
     this.#shared.observers.before('transfer', peer, () => {
       peer.isPreparing = false
-      isAccepted = peer.isLeader && !peer.isRemoved && peer.node.transferLeader(to.peerId) === 'ok'
+      isAccepted = peer.isLiveLeader && peer.node.transferLeader(to.peerId) === 'ok'
       this.#turn.markDirty(peer)
     })
     return isAccepted

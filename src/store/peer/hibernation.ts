@@ -65,12 +65,9 @@ export class Hibernation {
     const { config, elections } = this.#shared
     const isReady =
       peer.idleMs(nowMs) * (elections.waiting > 0 ? 5 : 1) > config.hibernateAfterMs && this.#isSettled(peer)
-    if (!isReady) peer.restIndex = 0
-    else if (peer.restIndex !== peer.node.lastIndex) {
-      peer.restIndex = peer.node.lastIndex
-      peer.resting.clear()
-    }
-    if (isReady && peer.region!.peers.length === 1) peer.isAsleep = true
+    if (!isReady) return peer.withdrawSleep()
+    peer.proposeSleep(peer.node.lastIndex)
+    if (peer.region!.peers.length === 1) peer.sleepAsLeader()
   }
 
   /** Whether every member is connected and has the whole log, and no work is pending. */
@@ -100,22 +97,22 @@ export class Hibernation {
   /** Processes a hibernation request or confirmation. Call it after the message is stepped. */
   heard(peer: Peer, { from, message }: RaftEnvelope): void {
     if (peer.isLeader) {
-      if (peer.restIndex > 0 && message.type === MessageType.HeartbeatResponse) this.#count(peer, from.peerId, message)
+      if (peer.sleepIndex > 0 && message.type === MessageType.HeartbeatResponse) this.#count(peer, from.peerId, message)
     } else if (
       message.type === MessageType.Heartbeat &&
       message.index > 0 &&
       this.#maySleep(peer, from.storeId, message)
     ) {
-      peer.restIndex = message.index
-      peer.isAsleep = true
+      peer.sleepAsFollower(message.index)
     }
   }
 
   #count(peer: Peer, id: PeerId, message: Message): void {
-    if (!isSleepRequest(peer, message)) return void peer.resting.delete(id)
-    peer.resting.add(id)
-    const isAgreed = peer.region!.peers.every(one => one.peerId === peer.peerId || peer.resting.has(one.peerId))
-    if (isAgreed && peer.restIndex === peer.node.lastIndex) peer.isAsleep = true
+    const hasConfirmed = isSleepRequest(peer, message)
+    peer.countSleeper(id, hasConfirmed)
+    if (!hasConfirmed) return
+    const isAgreed = peer.region!.peers.every(one => one.peerId === peer.peerId || peer.hasConfirmedSleep(one.peerId))
+    if (isAgreed && peer.sleepIndex === peer.node.lastIndex) peer.sleepAsLeader()
   }
 
   #maySleep(peer: Peer, leaderStore: StoreId, message: Message): boolean {
@@ -131,15 +128,15 @@ export class Hibernation {
   }
 }
 
-const isSleepRequest = (peer: Peer, message: Message): boolean => isSleepRequestAt(peer, message, peer.restIndex)
+const isSleepRequest = (peer: Peer, message: Message): boolean => isSleepRequestAt(peer, message, peer.sleepIndex)
 
 /** A heartbeat's `index` proposes to sleep at that index, and a response's `index` confirms it. Peer.worded sets them. */
-function isSleepRequestAt({ node }: Peer, { type, term, index, context }: Message, restIndex: number): boolean {
+function isSleepRequestAt({ node }: Peer, { type, term, index, context }: Message, sleepIndex: number): boolean {
   return (
     (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) &&
     term === node.term &&
     context.length === 0 &&
-    index === restIndex &&
-    restIndex > 0
+    index === sleepIndex &&
+    sleepIndex > 0
   )
 }

@@ -23,6 +23,7 @@ import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
 import type { LeaderChoice } from './leader-choice.js'
 import { LeaderPace, type PaceContext } from './leader-pace.js'
+import { PeerStatus } from './peer-status.js'
 import { PeerStorage } from './peer-storage.js'
 import { encodeData, PendingProposals, takeEntry } from './proposals.js'
 import type { AdminDone } from './proposals.js'
@@ -59,8 +60,11 @@ export interface PeerContext extends PaceContext {
   readonly makeSnapshot: (peer: Peer, requestIndex: LogIndex, to: NodeId) => RaftSnapshot | 'temporarilyUnavailable'
 }
 
-/** One replica: its Raft node, and the requests that wait for it. It does no I/O; the store's Turn does that for it. */
-export class Peer implements Locality {
+/**
+ * One replica: its Raft node, and the requests that wait for it. It does no I/O; the store's Turn does that for it.
+ * peer-status.ts lists its states.
+ */
+export class Peer extends PeerStatus implements Locality {
   readonly regionId: RegionId
   readonly peerId: PeerId
   readonly driver: Driver
@@ -75,8 +79,7 @@ export class Peer implements Locality {
   knownTerm: Term | undefined
   queue: QueuedWrite[] = []
   awaitsGroup = false
-  /** A Raft snapshot is being installed. Raft's later log writes wait in `held`, in order. */
-  isInstalling = false
+  /** Raft's log writes that wait, in order, while a Raft snapshot is being installed. */
   readonly held: { readonly asked: Message; readonly mustSync: boolean }[] = []
   /** The last heartbeat reported pending replicas, so PD is waiting to learn that they have caught up. */
   hasPendingReplicas = false
@@ -86,17 +89,6 @@ export class Peer implements Locality {
   isCountingVotes = false
   /** PD sent an operator that this version does not support. The next heartbeat reports that. */
   hasUnknownOperator = false
-  isRemoved = false
-  /** This replica has damaged rows. It reports that to the leader and so to PD, which replaces it. */
-  isDamaged = false
-  /** Damage prevents applying a committed entry. The replica still votes and keeps its log, but serves no requests. */
-  isStuck = false
-  /** The replica is hibernating, with the agreement of all members, and gets no ticks (hibernation.ts). */
-  isAsleep = false
-  /** The index at which the group hibernates or proposes to; 0 if neither. */
-  restIndex = 0
-  /** On a leader: the members that have confirmed hibernation at `restIndex`. */
-  readonly resting = new Set<PeerId>()
   /** The other members that have reported damaged rows. */
   readonly damaged = new Set<PeerId>()
   /** The latest term that was reported to the observers. */
@@ -117,12 +109,6 @@ export class Peer implements Locality {
   shapeIndex = logIndex(0)
   /** The index of the last CommitMerge or ingest. Until it is visible, some of its rows may be missing here, so reads wait. */
   grownIndex = logIndex(0)
-  /** A merge of this region is being prepared. Writes wait until it has begun or failed. */
-  isFreezing = false
-  /** A CommitMerge has claimed this region. Its Raft node is no longer driven, because the remaining entries are known. */
-  isTaken = false
-  /** Another peer reported that this region was merged. The local target replica may not have applied that yet. */
-  isOver = false
   /** The peers of merged regions whose rows the incoming Raft snapshot replaces, along with this peer's. */
   absorbed: readonly DestroyedPeer[] = []
   /** The tick of the last message from a leader, or of the last membership check with PD. */
@@ -149,6 +135,7 @@ export class Peer implements Locality {
   readonly #createdAs: PeerRef
 
   constructor(context: PeerContext, start: PeerStart) {
+    super()
     const { config, env } = context
     this.#context = context
     this.pending = new PendingProposals(context.ledger)
@@ -204,6 +191,10 @@ export class Peer implements Locality {
   get isLeader(): boolean {
     return this.node.role === 'leader'
   }
+  /** Whether this peer leads and is not removed. Use it after a wait: the Raft node of a removed peer keeps its last role. */
+  get isLiveLeader(): boolean {
+    return this.isLeader && !this.isRemoved
+  }
   /** Whether a leader transfer or the preparation of a merge is blocking proposals. */
   get isHandingOver(): boolean {
     return this.isLeader && (this.node.leadTransferee !== 0 || this.isFreezing)
@@ -221,7 +212,7 @@ export class Peer implements Locality {
     return voters?.length === 1 && voters[0]?.peerId === this.peerId
   }
   get hasWork(): boolean {
-    if (this.isRemoved || this.isTaken) return false
+    if (!this.runsRaft) return false
     return (
       (this.queue.length > 0 && !this.awaitsGroup && !this.isHandingOver && !this.#context.backlog.isWaiting(this)) ||
       this.driver.rounds.hasQueued ||
@@ -286,7 +277,7 @@ export class Peer implements Locality {
 
   /** The next tick that this peer needs (timetable.ts): 0 if it needs every tick, Infinity if it needs none. */
   get dueTick(): number {
-    if (this.isRemoved || this.isTaken) return Infinity
+    if (!this.runsRaft) return Infinity
     if (this.#isBusy) return 0
     if (this.isAsleep) return Infinity
     return this.isLeader ? this.driver.dueTick : Math.min(this.driver.dueTick, this.#staleTick)
@@ -314,10 +305,8 @@ export class Peer implements Locality {
   get isUnsettled(): boolean {
     return (
       this.#hasRequests ||
-      this.isRemoved ||
-      this.isInstalling ||
+      !this.hasRowsInPlace ||
       this.isDamaged ||
-      this.isStuck ||
       this.damaged.size > 0 ||
       this.isPreparing ||
       this.isFreezing ||
@@ -336,8 +325,7 @@ export class Peer implements Locality {
   /** Ends hibernation, as if all members had just sent a message. Call `Timetable.plan` afterwards. */
   wake(): void {
     if (!this.isAsleep) return
-    this.isAsleep = false
-    this.restIndex = 0
+    this.endSleep()
     this.node.resume()
     this.heardTick = this.#context.ticks.now
     const now = this.#context.env.clock.monotonicMs()
@@ -356,10 +344,10 @@ export class Peer implements Locality {
   proposeQueued(answers: (() => void)[]): void {
     if (this.isHandingOver && !this.isRemoved) return
     const { ledger, backlog } = this.#context
-    if (this.isLeader && !this.isRemoved && backlog.delays(this)) return
+    if (this.isLiveLeader && backlog.delays(this)) return
     for (let bytes = 0; this.queue.length > 0 && bytes < storeLimits.proposeTurnBytes; ) {
       const region = this.region
-      if (!this.isLeader || region === undefined || this.isRemoved) return this.#refuseQueue(answers)
+      if (!this.isLiveLeader || region === undefined) return this.#refuseQueue(answers)
       const { writes: taken, isConditional } = takeEntry(this.queue)
       const writes = withoutStale(this, taken, ledger, answers)
       if (writes.length === 0) continue
@@ -562,9 +550,9 @@ export class Peer implements Locality {
     if (type === MessageType.HeartbeatResponse && this.isDamaged) return { ...message, reject: true }
     const isSleepRequest =
       context.length === 0 &&
-      this.restIndex > 0 &&
+      this.sleepIndex > 0 &&
       (this.isLeader ? type === MessageType.Heartbeat : type === MessageType.HeartbeatResponse && this.isAsleep)
-    return isSleepRequest ? { ...message, index: logIndex(this.restIndex) } : message
+    return isSleepRequest ? { ...message, index: logIndex(this.sleepIndex) } : message
   }
 
   isOn(storeId: StoreId, id: PeerId): boolean {

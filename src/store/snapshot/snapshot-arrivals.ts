@@ -49,7 +49,7 @@ export class SnapshotArrivals {
     merge: MergeFacts,
   ): { there: readonly Region[]; inTheWay: Region | undefined } {
     const there = this.#ports.shared.table.overlapping(startKey, endKey).filter(one => one.regionId !== regionId)
-    return { there, inTheWay: there.find(one => !this.#isOver(one, regionId, merge, there)) }
+    return { there, inTheWay: there.find(one => !this.#isReplaceable(one, regionId, merge, there)) }
   }
 
   arrived(envelope: RaftEnvelope): void {
@@ -86,12 +86,12 @@ export class SnapshotArrivals {
    * offline. Its rows are still needed if a local replica of the merge target has yet to apply the merge, unless that replica
    * belongs to the sender's region or is replaced too.
    */
-  #isOver({ regionId }: Region, sender: RegionId, merge: MergeFacts, going: readonly Region[]): boolean {
+  #isReplaceable({ regionId }: Region, sender: RegionId, merge: MergeFacts, going: readonly Region[]): boolean {
     const { peers } = this.#ports.shared
     const peer = peers.get(regionId)
     if (peer?.state === undefined || peer.isInstalling) return false
     const by = mergedInto(merge, regionId)
-    if (by === undefined) return peer.isOver && merge.takenSince > 0
+    if (by === undefined) return peer.isReportedMerged && merge.takenSince > 0
     const heir = by === sender || going.some(one => one.regionId === by) ? undefined : peers.get(by)
     // An uninitialized target may still receive a snapshot from before the merge.
     return heir === undefined || (heir.state !== undefined && hasTaken(heir.state.merge, regionId))

@@ -139,8 +139,8 @@ export class SnapshotDelegate {
 
   #lapse({ peer, envelope, polledAtMs }: Task): string | undefined {
     if (this.#nowMs - polledAtMs > unpolledMsMax) return 'the leader has stopped polling'
-    if (peer.isRemoved || peer.isTaken || peer.isOver) return 'the replica was removed or merged'
-    if (peer.isDamaged || peer.isStuck || peer.isInstalling) return 'the replica is damaged or being replaced'
+    if (peer.isObsolete) return 'the replica was removed or merged'
+    if (peer.isDamaged || peer.isInstalling) return 'the replica is damaged or being replaced'
     return peer.node.term === envelope.message.term && peer.node.lead === envelope.from.peerId
       ? undefined
       : 'the leader has changed'

@@ -79,7 +79,7 @@ export class SnapshotInstaller {
       snapshot !== undefined && data !== undefined && rows !== undefined,
       'raft accepts only snapshots that have arrived',
     )
-    peer.isInstalling = true
+    peer.beginInstall()
     this.#shared.applier.flush()
     const { index, term } = snapshot.meta
     // Persist the sender's safe point before the rows, so that this store also rejects reads of the versions that they lack.
@@ -114,14 +114,14 @@ export class SnapshotInstaller {
     this.#isWiping = true
     const batch = log.batch()
     for (const peer of peers) {
-      peer.isInstalling = true
+      peer.beginInstall()
       const record = { state: 'invited', peerId: peer.peerId, confVer: peer.confVerKnown } as const
       batch.state(peer.regionId, LogStateKind.Region, encodeLogRecord(record))
     }
     const settled = (): void => {
       this.#isWiping = false
       for (const peer of peers) {
-        peer.isInstalling = false
+        peer.endInstall()
         this.#events.finish(peer, [])
       }
     }
@@ -250,7 +250,7 @@ export class SnapshotInstaller {
     log.append(batch, true, () => {
       this.#shared.guarded(() => {
         peer.state = visibleState(rows.region, index, term, merge, ingests)
-        peer.isInstalling = false
+        peer.endInstall()
         this.#events.onInstalled(peer)
         this.#events.finish(peer, work.responses)
       })

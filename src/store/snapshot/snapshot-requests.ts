@@ -90,7 +90,7 @@ export class SnapshotRequests {
   readonly serve: RpcHandler<'RequestSnapshot'> = ({ regionId, peerId, lastIndex, isPaused }, respond) => {
     const { peers, config, timetable } = this.#shared
     const peer = peers.get(regionId)
-    if (peer?.state === undefined || !peer.isLeader || peer.isTaken)
+    if (peer?.state === undefined || !peer.isLeader || !peer.runsRaft)
       return respond(err({ kind: 'NotLeader', regionId, leader: undefined }))
     peer.wake()
     timetable.plan(peer)

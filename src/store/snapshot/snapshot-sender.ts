@@ -210,11 +210,7 @@ export class SnapshotSender {
     for (const job of this.#jobs) {
       const { delegation, peer } = job
       const lapse =
-        delegation !== undefined
-          ? delegation.lapse()
-          : peer.isRemoved || !peer.isLeader
-            ? 'leadership was lost'
-            : undefined
+        delegation !== undefined ? delegation.lapse() : !peer.isLiveLeader ? 'leadership was lost' : undefined
       if (lapse !== undefined) job.abort(lapse)
       else job.keepAlive()
     }

@@ -86,7 +86,7 @@ export class LoadSplits {
       const key = peer.load?.endSecond(splitRequestsMin, detectSeconds, seconds)
       this.#paceCommits(peer)
       if (key !== undefined && !this.#dividers.has(peer)) this.#cut(peer, key)
-      if (peer.load?.isIdle !== false || !peer.isLeader || peer.isRemoved) {
+      if (peer.load?.isIdle !== false || !peer.isLiveLeader) {
         peer.load = undefined
         this.#shared.asked.delete(peer)
       }
@@ -95,7 +95,7 @@ export class LoadSplits {
 
   #runDividers(): void {
     for (const [peer, { region, divider }] of this.#dividers) {
-      const isCurrent = peer.isLeader && !peer.isRemoved && peer.region === region
+      const isCurrent = peer.isLiveLeader && peer.region === region
       const keys = isCurrent ? divider.endSecond() : []
       if (keys === undefined) continue
       this.#dividers.delete(peer)
@@ -127,7 +127,7 @@ export class LoadSplits {
     // Split only if both sides have rows. Reads of absent keys would otherwise create an unlimited number of empty regions.
     this.#ifAnyRow(region.startKey, key, () => {
       this.#ifAnyRow(key, region.endKey, () => {
-        if (peer.isRemoved || !peer.isLeader || peer.region !== region) return
+        if (!peer.isLiveLeader || peer.region !== region) return
         this.#shared.env.log('info', 'region.too-busy', { region: region.regionId, perSecond })
         this.#splits.splitSeen(peer, region, [key], () => {})
       })

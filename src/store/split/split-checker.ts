@@ -41,7 +41,7 @@ export class SplitChecker {
       if (looks++ === storeLimits.splitLooksPerRun) return
       this.#due.delete(peer)
       const { region } = peer
-      if (peer.isLeader && !peer.isRemoved && region !== undefined)
+      if (peer.isLiveLeader && region !== undefined)
         readOf(this.#shared, peer.regionId, () => {
           this.#look(peer, region)
         })

@@ -95,7 +95,7 @@ export class Splits {
     done: SplitDone,
   ): void {
     const { region } = peer
-    if (peer.isRemoved || region === undefined || !peer.isLeader) return done(err(peer.notLeader()))
+    if (region === undefined || !peer.isLiveLeader) return done(err(peer.notLeader()))
     if (!sameEpoch(region.epoch, asked.epoch))
       return done(err(epochNotMatch(this.#shared, region, asked.epoch.version)))
     const parts = keys.map((endKey, at) => ({ endKey, ids: ids[at]! }))

@@ -1,0 +1,232 @@
+/**
+ * The four state machines of a replica. Each state is a private string, so a replica pays for no extra objects, and only
+ * the transitions below can change it. A transition asserts the state that it comes from, unless every state is allowed.
+ * invariants.ts has the rules that hold between them.
+ */
+import { assert } from '../../common/assert.js'
+import type { PeerId, RegionId } from '../../common/ids.js'
+
+/**
+ * What controls the replica's log and rows.
+ *
+ *   installing ◄──► running ──► claimed        any of them ──► removed
+ *
+ * - `running`: its Raft node does. The replica may still be uninitialized, which means that it has no region yet.
+ * - `installing`: a Raft snapshot is replacing the rows (SnapshotInstaller). They are incomplete, so nothing may read them.
+ *   Raft still runs, but its log writes wait, because the installation ends by resetting the log.
+ * - `claimed`: a CommitMerge of the target region has claimed this source (Merges). The remaining entries are known and are
+ *   written to the log directly, so the Raft node is out of date and must never run again.
+ * - `removed`: the store no longer has this peer (Lifecycle). The state exists for the callbacks that still refer to it.
+ */
+export type LifecycleStatus = 'running' | 'installing' | 'claimed' | 'removed'
+
+/**
+ * What a merge source knows beyond its log. That a PrepareMerge was applied is replicated state: see `Peer.isMerging`.
+ *
+ * - `none`: nothing.
+ * - `freezing`: as the leader, it holds back proposals so that all replicas get the whole log. This lasts until its
+ *   PrepareMerge has an outcome, even if it loses the leadership.
+ * - `merged`: another store reported that the region was merged (StalePeers). The replica stays while the local target may
+ *   need its rows, but a Raft snapshot may replace it. This is never undone.
+ * - `mergedWhileFreezing`: both. The report can reach a deposed leader before its proposal times out.
+ */
+export type MergeStatus = 'none' | 'freezing' | 'merged' | 'mergedWhileFreezing'
+
+/**
+ * Whether the replica's rows can be read (Quarantine). The Raft log is intact in every state, so the replica keeps voting.
+ *
+ *   intact ──► damaged ──► stuck        intact ──► stuck        a Raft snapshot makes any of them intact
+ *
+ * - `intact`: no damage is known.
+ * - `damaged`: some rows are unreadable. The replica serves the others, and reports the damage so that PD replaces it.
+ * - `stuck`: a committed entry needs unreadable rows. The replica applies nothing more, and accepts no request that needs that.
+ */
+export type HealthStatus = 'intact' | 'damaged' | 'stuck'
+
+/**
+ * Whether the replica needs ticks (Hibernation).
+ *
+ *   leader:  awake ◄──► proposing ──► asleep ──► awake        follower:  awake ◄──► asleep
+ *
+ * - `awake`: it gets ticks.
+ * - `proposing`: a leader's heartbeats propose to sleep at `sleepIndex`. It ticks until all members have confirmed, because
+ *   a member that is awake would campaign without heartbeats. A deposed leader keeps this state until it next sleeps or leads.
+ * - `asleep`: it gets no ticks, until a message, a request or a lost connection wakes it.
+ */
+export type HibernationStatus = 'awake' | 'proposing' | 'asleep'
+
+/** The base class of Peer, which holds its states and answers the questions about them. */
+export abstract class PeerStatus {
+  abstract readonly regionId: RegionId
+  #lifecycle: LifecycleStatus = 'running'
+  #merge: MergeStatus = 'none'
+  #health: HealthStatus = 'intact'
+  #hibernation: HibernationStatus = 'awake'
+  #sleepIndex = 0
+  /** On a leader: the members that have confirmed hibernation at `sleepIndex`. */
+  #sleepers: Set<PeerId> | undefined
+
+  /** All four states, for error messages. */
+  get statusText(): string {
+    return `${this.#lifecycle}, merge ${this.#merge}, ${this.#health}, ${this.#hibernation}`
+  }
+
+  #assertMay(transition: string, isAllowed: boolean): void {
+    assert(isAllowed, () => `region ${this.regionId}: a peer cannot ${transition} when it is ${this.statusText}`)
+  }
+
+  // --- lifecycle ----------------------------------------------------------------------------------------------------
+
+  get isRunning(): boolean {
+    return this.#lifecycle === 'running'
+  }
+  get isInstalling(): boolean {
+    return this.#lifecycle === 'installing'
+  }
+  get isClaimed(): boolean {
+    return this.#lifecycle === 'claimed'
+  }
+  get isRemoved(): boolean {
+    return this.#lifecycle === 'removed'
+  }
+  /** Whether the Raft node gets messages, ticks and turns. */
+  get runsRaft(): boolean {
+    return this.#lifecycle === 'running' || this.#lifecycle === 'installing'
+  }
+  /** Whether the replica's rows, if it has any, are neither being replaced nor deleted. */
+  get hasRowsInPlace(): boolean {
+    return this.#lifecycle === 'running' || this.#lifecycle === 'claimed'
+  }
+
+  beginInstall(): void {
+    this.#assertMay('begin to install a snapshot', this.isRunning)
+    this.#lifecycle = 'installing'
+  }
+
+  /** An installation cannot be cancelled, so it also ends for a peer that was removed meanwhile. That peer stays removed. */
+  endInstall(): void {
+    if (this.isRemoved) return
+    this.#assertMay('finish installing a snapshot', this.isInstalling)
+    this.#lifecycle = 'running'
+  }
+
+  claimForMerge(): void {
+    this.#assertMay('be claimed by a merge', this.isRunning)
+    this.#lifecycle = 'claimed'
+  }
+
+  markRemoved(): void {
+    this.#assertMay('be removed', !this.isRemoved)
+    this.#lifecycle = 'removed'
+  }
+
+  // --- merge --------------------------------------------------------------------------------------------------------
+
+  get isFreezing(): boolean {
+    return this.#merge === 'freezing' || this.#merge === 'mergedWhileFreezing'
+  }
+  get isReportedMerged(): boolean {
+    return this.#merge === 'merged' || this.#merge === 'mergedWhileFreezing'
+  }
+  /** Whether the replica is removed, or will be because its region was merged. */
+  get isObsolete(): boolean {
+    return !this.runsRaft || this.isReportedMerged
+  }
+
+  /** Allowed in every state: PD may repeat its operator while an earlier attempt is freezing the region. */
+  beginFreeze(): void {
+    this.#merge = this.isReportedMerged ? 'mergedWhileFreezing' : 'freezing'
+  }
+
+  /** Allowed in every state: each replica calls it when it applies a PrepareMerge or RollbackMerge. */
+  endFreeze(): void {
+    this.#merge = this.isReportedMerged ? 'merged' : 'none'
+  }
+
+  /** Allowed in every state: the report is a message from another store. */
+  markReportedMerged(): void {
+    this.#merge = this.isFreezing ? 'mergedWhileFreezing' : 'merged'
+  }
+
+  // --- health -------------------------------------------------------------------------------------------------------
+
+  /** Whether some rows are unreadable. This includes a replica that is stuck. */
+  get isDamaged(): boolean {
+    return this.#health !== 'intact'
+  }
+  get isStuck(): boolean {
+    return this.#health === 'stuck'
+  }
+
+  markDamaged(): void {
+    this.#assertMay('become damaged', !this.isDamaged)
+    this.#health = 'damaged'
+  }
+
+  markStuck(): void {
+    this.#assertMay('become stuck', !this.isStuck)
+    this.#health = 'stuck'
+  }
+
+  /** Allowed in every state: a Raft snapshot has replaced all rows. */
+  markIntact(): void {
+    this.#health = 'intact'
+  }
+
+  // --- hibernation --------------------------------------------------------------------------------------------------
+
+  get isAsleep(): boolean {
+    return this.#hibernation === 'asleep'
+  }
+  /** The log index at which the group sleeps or proposes to; 0 while the replica is `awake`. */
+  get sleepIndex(): number {
+    return this.#sleepIndex
+  }
+
+  /** A leader proposes to sleep at `index`. Confirmations of another index no longer count. */
+  proposeSleep(index: number): void {
+    this.#assertMay('propose to sleep', !this.isAsleep)
+    this.#hibernation = 'proposing'
+    if (index !== this.#sleepIndex) this.#sleepers = undefined
+    this.#sleepIndex = index
+  }
+
+  withdrawSleep(): void {
+    this.#assertMay('withdraw a proposal to sleep', !this.isAsleep)
+    this.#becomeAwake()
+  }
+
+  /** Records whether a member's latest heartbeat response confirmed the proposal. */
+  countSleeper(id: PeerId, hasConfirmed: boolean): void {
+    if (hasConfirmed) (this.#sleepers ??= new Set()).add(id)
+    else this.#sleepers?.delete(id)
+  }
+
+  hasConfirmedSleep(id: PeerId): boolean {
+    return this.#sleepers?.has(id) === true
+  }
+
+  /** All members have confirmed. A repeated confirmation may find the leader asleep already. */
+  sleepAsLeader(): void {
+    this.#assertMay('sleep as a leader', this.#hibernation !== 'awake')
+    this.#hibernation = 'asleep'
+  }
+
+  /** Allowed in every state: the leader repeats its proposal, and may have deposed this replica during one of its own. */
+  sleepAsFollower(index: number): void {
+    this.#hibernation = 'asleep'
+    this.#sleepIndex = index
+  }
+
+  /** Use `Peer.wake`, which also restarts the timers. */
+  protected endSleep(): void {
+    this.#assertMay('wake', this.isAsleep)
+    this.#becomeAwake()
+  }
+
+  #becomeAwake(): void {
+    this.#hibernation = 'awake'
+    this.#sleepIndex = 0
+    this.#sleepers = undefined
+  }
+}
