@@ -90,7 +90,7 @@ export function leave(
     const isQuiet = now - since.quietMs >= stopQuietMs || now - (since.idleMs ?? now) >= lingerMsMax
     if (isIdle && isQuiet) return finish()
     if (preparing === 0)
-      for (const peer of leaders) if (peer.node.leadTransferee === 0 && !peer.isPreparing) bequeath(peer)
+      for (const peer of leaders) if (peer.node.leadTransferee === 0 && !peer.isPreparingTransfer) bequeath(peer)
     env.setTimer(20, look)
   }
   env.defer(look)

@@ -461,7 +461,7 @@ class Store implements StoreApi {
     const peer = found.value
     const now = this.#shared.env.clock.monotonicMs()
     context.trace?.enter(Stage.confirm, now)
-    peer.lastReadMs = now
+    peer.noteRead(now)
     this.#loads.countRead(peer, range)
     if (peer.canReadLocally()) {
       this.#shared.counters.leaseReads++
@@ -580,14 +580,14 @@ class Store implements StoreApi {
 
   /** Drops messages that no correct peer could have sent. Stepping one could crash the process, now or at the next start. */
   #step(peer: Peer, envelope: RaftEnvelope): void {
-    const damaged = peer.damaged.size
+    const damaged = peer.damagedMembers.size
     this.#hibernation.disturb(peer, envelope.message)
     const mistake = peer.step(envelope)
     if (mistake !== undefined) return countRefused(this.#shared, envelope, mistake)
     this.#hibernation.heard(peer, envelope)
     this.#shared.disks.onMessage(envelope.from.storeId, envelope.message)
     this.#turn.lazyFollowers.onMessage(peer, envelope.message)
-    if (peer.damaged.size > damaged) this.#heartbeats.changed(peer)
+    if (peer.damagedMembers.size > damaged) this.#heartbeats.changed(peer)
   }
 
   #onIngested(peer: Peer): void {

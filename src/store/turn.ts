@@ -1,5 +1,4 @@
 import type { StorageError } from '../common/errors.js'
-import { logIndex } from '../common/ids.js'
 import type { LogIndex } from '../common/ids.js'
 import { Stage } from '../common/request-trace.js'
 import type { LogBatch } from '../engine/api.js'
@@ -29,9 +28,6 @@ export interface TurnEvents extends Pick<PumpEvents, 'sourceOf' | 'onMerge'> {
   onUnreadable(peer: Peer, error: StorageError): void
   onSnapshotMessage(peer: Peer, message: Message): void
 }
-
-/** Steady replication stores the commit index once it has advanced by this much. A restart replays entries only up to the stored one. */
-const unsavedCommitsMax = 16
 
 interface Responses {
   readonly peer: Peer
@@ -106,7 +102,7 @@ export class Turn {
 
   markDirty(peer: Peer): void {
     if (!peer.isDirty) this.#dirty.push(peer)
-    peer.isDirty = true
+    setDirty(peer, true)
     this.schedule()
   }
 
@@ -163,7 +159,7 @@ export class Turn {
     this.#arrivalMs = 0
     const dirty = this.#dirty
     this.#dirty = []
-    for (const peer of dirty) peer.isDirty = false
+    for (const peer of dirty) setDirty(peer, false)
     this.#isGathering = true
     const work: Gathered = { batch: shared.log.batch(), sync: false, after: [], now: [] }
     for (const peer of dirty) if (peer.runsRaft) this.#gather(peer, work)
@@ -222,16 +218,12 @@ export class Turn {
   // Hot path: measure changes with bench targets put-100.
   #carryOutSteady(peer: Peer, { messages, entries, responses, isCommitNew, apply }: SteadyReady, work: Gathered): void {
     for (let at = 0; at < messages.length; at++) this.#send(peer, messages[at]!)
-    if (isCommitNew) peer.commitUnsaved = true
+    if (isCommitNew) peer.logProgress.onCommitAdvanced()
     if (entries.length > 0) {
       work.batch.entries(peer.regionId, entries)
       this.#shared.grown.add(peer)
-      if (peer.node.committed - peer.savedCommit >= unsavedCommitsMax) {
-        work.batch.hardState(peer.regionId, peer.hardState)
-        peer.savedCommit = peer.node.committed
-        peer.commitUnsaved = false
-      }
-      peer.syncsPending++
+      if (peer.logProgress.takeSteadySave(peer.node.committed)) work.batch.hardState(peer.regionId, peer.hardState)
+      peer.logProgress.beginSync()
       work.sync = true
       work.after.push({ peer, messages: responses })
     }
@@ -273,10 +265,7 @@ export class Turn {
    *   that the log does not have yet, so its current commit index must not be stored.
    */
   #store(peer: Peer, asked: Message, mustSync: boolean, commit: LogIndex, work: Gathered): void {
-    if (asked.term > peer.notifiedTerm) {
-      peer.notifiedTerm = asked.term
-      this.#shared.observers.term(peer.regionId, asked.term)
-    }
+    if (peer.takeNewTerm(asked.term)) this.#shared.observers.term(peer.regionId, asked.term)
     if (peer.isInstalling) {
       peer.held.push({ asked: { ...asked, commit }, mustSync })
       return
@@ -286,15 +275,15 @@ export class Turn {
       this.#events.onInstall(peer, asked)
       return
     }
-    if (asked.term !== 0) peer.commitUnsaved = true
+    if (asked.term !== 0) peer.logProgress.onCommitAdvanced()
     if (asked.entries.length > 0) {
       work.batch.entries(peer.regionId, asked.entries)
       this.#shared.grown.add(peer)
     }
     if (mustSync) {
-      if (peer.commitUnsaved) work.batch.hardState(peer.regionId, { ...peer.hardState, commit })
-      peer.commitUnsaved = false
-      peer.syncsPending++
+      if (peer.logProgress.isCommitUnsaved) work.batch.hardState(peer.regionId, { ...peer.hardState, commit })
+      peer.logProgress.onCommitSaved()
+      peer.logProgress.beginSync()
       work.sync = true
       work.after.push({ peer, messages: asked.responses })
       return
@@ -303,8 +292,8 @@ export class Turn {
     // Nothing new is written, but the responses may depend on an earlier write that is still syncing or is part of this turn's batch.
     const isWriting = work.after[work.after.length - 1]?.peer === peer
     const last = isWriting ? work.after : this.#syncing[this.#syncing.length - 1]
-    if (peer.syncsPending > 0 && last !== undefined) {
-      peer.syncsPending++
+    if (peer.logProgress.isSyncing && last !== undefined) {
+      peer.logProgress.beginSync()
       last.push({ peer, messages: asked.responses })
     } else {
       work.now.push({ peer, messages: asked.responses })
@@ -341,7 +330,7 @@ export class Turn {
       })
     })
     return peer => {
-      peer.syncsPending++
+      peer.logProgress.beginSync()
       after.push({ peer, messages: [] })
     }
   }
@@ -354,7 +343,7 @@ export class Turn {
     shared.deps.diskTimes?.onLogSynced(syncMs, syncMs >= slowMsMin.syncMs && shared.syncLatency.ms >= slowMsMin.syncMs)
     this.#syncing.splice(this.#syncing.indexOf(after), 1)
     for (const responses of after) {
-      responses.peer.syncsPending--
+      responses.peer.logProgress.endSync()
       this.#deliver(responses)
     }
     this.schedule()
@@ -401,11 +390,7 @@ export class Turn {
     for (const response of responses) peer.node.step(response)
     // Evict applied entries from the cache early, so that they never reach the old generation of V8's heap.
     if (!this.#shared.warmedLogs.has(peer.regionId)) this.#shared.log.uncache(peer.regionId, peer.node.unneededIndex)
-    const { term } = peer.node
-    if (peer.isLeader && peer.state?.visibleTerm === term && peer.knownTerm !== term) {
-      peer.knownTerm = term
-      this.#events.onLeading(peer)
-    }
+    if (peer.establishLeader()) this.#events.onLeading(peer)
     this.#serveReads(peer)
     if (peer.hasWork) this.markDirty(peer)
   }
@@ -424,11 +409,9 @@ export class Turn {
     const last = this.#shared.log.region(peer.regionId)?.lastIndex ?? hardState.commit
     const commit = hardState.commit < last ? hardState.commit : last
     batch.hardState(peer.regionId, { ...hardState, commit })
-    peer.commitUnsaved = commit < hardState.commit
-    peer.isProving = true
+    peer.logProgress.beginProof(commit < hardState.commit)
     this.#shared.log.append(batch, true, () => {
-      peer.provenIndex = logIndex(Math.max(commit, peer.provenIndex))
-      peer.isProving = false
+      peer.logProgress.endProof(commit)
       this.schedule()
     })
   }
@@ -443,6 +426,11 @@ export class Turn {
       })
     if (ready.length > 0) this.schedule()
   }
+}
+
+/** The only writer of `Peer.isDirty`. */
+function setDirty(peer: { isDirty: boolean }, isDirty: boolean): void {
+  peer.isDirty = isDirty
 }
 
 /** Whether an outgoing message qualifies for `RaftEnvelope.isSteady`. */

@@ -158,7 +158,7 @@ export class ApplyPump {
   #admits(peer: Peer, entry: Entry, isMerge: boolean): boolean {
     if ((entry.type !== EntryType.Normal || isMerge || isIngest(entry)) && !this.#isProven(peer, entry)) return false
     if (!this.#shared.ingests.admits(peer, entry)) return false
-    if (peer.commitUnsaved) this.#events.saveCommit(peer)
+    if (peer.logProgress.isCommitUnsaved) this.#events.saveCommit(peer)
     return true
   }
 
@@ -168,8 +168,8 @@ export class ApplyPump {
    * for an ingest, whose rows are durable at once.
    */
   #isProven(peer: Peer, { index }: Entry): boolean {
-    if (peer.provenIndex >= index) return true
-    if (!peer.isProving) this.#events.saveCommit(peer)
+    if (peer.logProgress.isProven(index)) return true
+    if (!peer.logProgress.isProving) this.#events.saveCommit(peer)
     return false
   }
 

@@ -8,7 +8,7 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { noOptions } from '../write/write-ledger.js'
-import { WriteWatch } from '../write/write-watch.js'
+import { endWatch, WriteWatch } from '../write/write-watch.js'
 
 export interface SweeperPorts {
   readonly markDirty: (peer: Peer) => void
@@ -218,7 +218,7 @@ export class ExpirySweeper {
 
   /** Schedules the next page after a pause, which leaves most of the time to other work. */
   #rest(sweep: Sweep, page: ScanPage, sinceMs: number): void {
-    sweep.peer.watch = undefined
+    endWatch(sweep.peer)
     const last = page.rows[page.rows.length - 1]
     if (page.resume !== undefined) sweep.start = page.resume
     else if (page.more && last !== undefined) sweep.start = new Uint8Array([...last.key, 0])
@@ -235,7 +235,7 @@ export class ExpirySweeper {
 
   /** Ends a sweep. A later round, or another leader, deletes any remaining rows. */
   #end({ peer }: Sweep): void {
-    peer.watch = undefined
+    endWatch(peer)
     this.#next()
   }
 }

@@ -80,7 +80,7 @@ export class LeaderEviction {
   /** After 'done', the next patrol queues the peer again if it still leads. */
   #evict(peer: Peer): 'done' | 'retry' {
     const { disks } = this.#shared
-    if (!peer.isLeader || !peer.runsRaft || peer.isPreparing || peer.node.leadTransferee !== 0) return 'done'
+    if (!peer.isLeader || !peer.runsRaft || peer.isPreparingTransfer || peer.node.leadTransferee !== 0) return 'done'
     const voters = otherVoters(peer)
     const better = voters.filter(one => disks.of(one.storeId) < this.#state && this.#couldCommit(peer, one))
     if (better.length === 0) return 'done'

@@ -38,7 +38,7 @@ export class Operators {
       this.#shared.env.log('warn', 'operator.refused', { region: operator.regionId, reason })
       const asked = this.#shared.peers.get(operator.regionId)
       if (asked !== undefined) {
-        asked.hasUnknownOperator = true
+        asked.onUnknownOperator()
         this.#tools.changed(asked)
       }
       return
@@ -58,10 +58,10 @@ export class Operators {
    * could not be undone. The voters must therefore acknowledge an entry that was proposed after the operator arrived.
    */
   #whenAnswered(peer: Peer, operator: Operator): void {
-    if (peer.isCountingVotes) return
+    if (peer.isProbingVoters) return
     const mark = peer.proposeMark()
     if (mark === undefined) return this.#refused(operator, 'the leader is not accepting proposals')
-    peer.isCountingVotes = true
+    peer.beginVoterProbe()
     this.#tools.turn.markDirty(peer)
     const deadlineMs = this.#shared.env.clock.monotonicMs() + this.#tools.handOver.silentMsMax
     const look = (): void => {
@@ -70,7 +70,7 @@ export class Operators {
       const mistake = isOver ? undefined : validateMembers(peer, operator, one => peer.hasEntry(one.peerId, mark))
       const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
       if (mistake !== undefined && !isLate) return this.#shared.later(storeLimits.votesPollMs, look)
-      peer.isCountingVotes = false
+      peer.endVoterProbe()
       if (mistake !== undefined) this.#refused(operator, mistake)
       else if (!isOver) this.#do(peer, region, operator)
     }

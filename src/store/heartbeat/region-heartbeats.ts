@@ -195,10 +195,9 @@ export class RegionHeartbeats {
     const known = this.#ifUnchanged(peer, now)
     if (known !== undefined) return known
     const pendingPeers = pendingPeersOf(peer)
-    peer.hasPendingReplicas = pendingPeers.length > 0
-    this.#shared.timetable.plan(peer)
     const unknownOperator = peer.hasUnknownOperator
-    peer.hasUnknownOperator = false
+    peer.onReportedToPd(pendingPeers.length > 0)
+    this.#shared.timetable.plan(peer)
     const size = sizeOf(this.#shared.engine, region)
     const heartbeat: RegionBeat = {
       region,

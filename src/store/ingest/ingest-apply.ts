@@ -240,7 +240,7 @@ export class IngestApply {
       const waiting: (() => void)[] = (this.#afterRunning = [])
       // Rows without a sequence number would appear in an engine snapshot that is taken meanwhile, so the region's reads wait.
       const { grownIndex } = job.peer
-      job.peer.grownIndex = job.index
+      job.peer.holdReadsUntil(job.index)
       this.#endReads(held)
       shared.env.failpoint('ingest.flushed')
       shared.engine.ingestFiles.ingest(
@@ -255,7 +255,7 @@ export class IngestApply {
               for (const { file } of held) this.counts.bytes += file.bytes
               markDirty(job.peer)
             } else {
-              job.peer.grownIndex = grownIndex
+              job.peer.holdReadsUntil(grownIndex)
               this.#onFailed(job, held, result.error)
             }
             for (const run of waiting) run()

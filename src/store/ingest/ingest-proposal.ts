@@ -13,6 +13,7 @@ import type { RequestContext, Requests } from '../../wire/messages.js'
 import type { RegionStore } from '../api.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
+import { overtakeAll } from '../write/write-watch.js'
 import { epochNotMatch, leaderFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
 import type { Done, PreparedIngest, ProposeOptions } from './api.js'
@@ -254,8 +255,7 @@ export class IngestProposal implements PreparedIngest {
     })
     if (!isProposed) return peer.dropReason()
     // Invalidate the expiry sweeper's watch and pending raw range deletes, which must have seen every write since their read.
-    peer.watch = undefined
-    peer.lastTxnIndex = index
+    overtakeAll(peer, index)
     shared.env.failpoint('ingest.proposed')
     markDirty(peer)
     return undefined

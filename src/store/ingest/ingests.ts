@@ -93,8 +93,7 @@ export class Ingests implements StoreIngests {
     if (!found.ok) return done(found)
     const peer = found.value
     // A new leader may not have applied an earlier leader's entry for the same files, or know yet whether the cluster has the feature.
-    if (peer.knownTerm !== peer.node.term || shared.features === 0n)
-      return done(err(busy('the leader has only just started')))
+    if (!peer.isEstablishedLeader || shared.features === 0n) return done(err(busy('the leader has only just started')))
     const held = this.#find(context, fileIds)
     if (!held.ok) return done(held)
     const inRange = leaderFor(shared, context, rangeOfFiles(held.value.map(({ file }) => file)))

@@ -42,7 +42,7 @@ export class JointExit {
   }
 
   #leave(peer: Peer): void {
-    if (peer.isPreparing || peer.node.leadTransferee !== 0) return
+    if (peer.isPreparingTransfer || peer.node.leadTransferee !== 0) return
     if (peer.self.role === 'demotingVoter') this.#handOver.handOverToAny(peer)
     else if (peer.proposeMembers([])) this.#turn.markDirty(peer)
   }

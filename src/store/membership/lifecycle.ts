@@ -356,8 +356,7 @@ export class Lifecycle {
 
   /** Deletes the logs of the peers that a snapshot replaced. The snapshot is flushed, and their tombstones are durable. */
   onAbsorbed(peer: Peer): void {
-    for (const { regionId } of peer.absorbed) this.#forgetLog(regionId)
-    peer.absorbed = []
+    for (const { regionId } of peer.takeAbsorbed()) this.#forgetLog(regionId)
   }
 
   // --- members ------------------------------------------------------------------------------------------------------
@@ -380,7 +379,7 @@ export class Lifecycle {
     this.#shared.timetable.plan(peer)
     for (const [at, { type }] of change.changes.entries()) {
       if (type === 'removeNode') this.#onRemoved(peer, peers[at]!, wasLeader)
-      else peer.heardFrom.set(peers[at]!.peerId, this.#shared.env.clock.monotonicMs())
+      else peer.noteAlive(peers[at]!.peerId, this.#shared.env.clock.monotonicMs())
     }
     this.#onChanged(peer)
   }
@@ -435,7 +434,7 @@ export class Lifecycle {
     leaving.add(peer.regionId)
     this.abandon(peer, 'this peer was removed')
     this.#shared.observers.destroyed(peer.regionId)
-    if (ownsLog && peer.commitUnsaved && peer.state !== undefined) this.#turn.saveCommit(peer)
+    if (ownsLog && peer.logProgress.isCommitUnsaved && peer.state !== undefined) this.#turn.saveCommit(peer)
     this.tombstone(peer)
     // Also destroy the merged peers that a snapshot was about to replace, since it will not be installed.
     for (const one of peer.absorbed) this.tombstone(one)
@@ -491,11 +490,10 @@ export class Lifecycle {
   abandon(peer: Peer, reason: string): void {
     peer.pending.giveUp(reason, this.#turn.answers)
     const error = { kind: 'RegionNotFound', regionId: peer.regionId } as const
-    for (const write of peer.queue)
+    for (const write of peer.queue.splice(0))
       this.#turn.answer(() => {
         this.#shared.ledger.end(write, { ok: false, error })
       })
-    peer.queue = []
     this.#turn.refuseReads(peer)
   }
 }

@@ -92,7 +92,7 @@ export class Merges {
     if (target?.region === undefined || target.isInstalling) return `region ${targetId} has no replica on this store`
     if (source.isMerging || target.isMerging) return 'one of the two regions is already being merged'
     if (this.isAwaited(source)) return 'the region is the target of another merge'
-    if (source.isDamaged || target.isDamaged || source.damaged.size > 0) return 'rows of a replica are damaged'
+    if (source.isDamaged || target.isDamaged || source.damagedMembers.size > 0) return 'rows of a replica are damaged'
     if (source.isChanging) return 'a split, merge or membership change is in progress'
     return unequalText(source.region!, target.region)
   }
@@ -153,7 +153,7 @@ export class Merges {
     observers.following(region.regionId)
     if (applied.kind === 'grown') {
       counters.merges++
-      peer.grownIndex = peer.state!.appliedIndex
+      peer.holdReadsUntil(peer.state!.appliedIndex)
       lifecycle.onTaken(applied.taken, peer)
     } else {
       table.set(region)
@@ -161,7 +161,7 @@ export class Merges {
     }
     // Observers see a new leadership begin, with the region's new range and epoch.
     applier.whenVisible(() => {
-      if (peer.isLeader && peer.knownTerm === peer.node.term) observers.leading(peer)
+      if (peer.isEstablishedLeader) observers.leading(peer)
     })
     this.look(peer)
     changed(peer)
@@ -226,7 +226,7 @@ export class Merges {
       turn,
     } = this.#ports
     if (source.isRemoved) return
-    source.provenIndex = to
+    source.logProgress.onProvenByMerge(to)
     if (from < to)
       turn.pump.take(source, {
         entries: log.entries(source.regionId, plus(from, 1), plus(to, 1), Infinity),

@@ -15,23 +15,21 @@ export function pendingPeersOf({ node, region, peerId }: Peer): PeerRef[] {
 }
 
 /** The peers that are not responding or have damaged rows, for the leader's heartbeat to PD. */
-export function downPeersOf(
-  { region, peerId, heardFrom, damaged, isAsleep }: Peer,
-  nowMs: number,
-): { peer: PeerRef; downSeconds: number }[] {
+export function downPeersOf(leader: Peer, nowMs: number): { peer: PeerRef; downSeconds: number }[] {
+  const { region, peerId, heardFrom, damagedMembers, isAsleep } = leader
   return (region?.peers ?? [])
     .filter(peer => peer.peerId !== peerId)
     .flatMap(peer => {
       const heard = heardFrom.get(peer.peerId)
-      if (heard === undefined) heardFrom.set(peer.peerId, nowMs)
-      if (damaged.has(peer.peerId)) return [{ peer, downSeconds: damagedDownSeconds }]
+      if (heard === undefined) leader.noteAlive(peer.peerId, nowMs)
+      if (damagedMembers.has(peer.peerId)) return [{ peer, downSeconds: damagedDownSeconds }]
       const silentMs = isAsleep ? 0 : nowMs - (heard ?? nowMs)
       return silentMs > storeLimits.peerDownMs ? [{ peer, downSeconds: Math.floor(silentMs / 1_000) }] : []
     })
 }
 
-export function hasDownPeers({ peerId, heardFrom, damaged, isAsleep }: Peer, nowMs: number): boolean {
-  if (damaged.size > 0) return true
+export function hasDownPeers({ peerId, heardFrom, damagedMembers, isAsleep }: Peer, nowMs: number): boolean {
+  if (damagedMembers.size > 0) return true
   if (isAsleep) return false
   for (const [id, heardMs] of heardFrom) if (id !== peerId && nowMs - heardMs > storeLimits.peerDownMs) return true
   return false

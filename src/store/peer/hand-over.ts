@@ -82,19 +82,19 @@ export class HandOver {
       return false
     // Even a few entries can be many bytes, in which case flow control has kept them from being sent.
     if (progress.next + storeLimits.transferUnsentEntriesMax < peer.node.committed) return false
-    if (peer.isPreparing) return true
-    peer.isPreparing = true
+    if (peer.isPreparingTransfer) return true
+    peer.beginTransferPreparation()
     const { term } = peer.node
     const isWarming =
       !isUrgent &&
       this.warming.ask(peer, to, this.silentMsMax, () => {
-        peer.isPreparing = false
+        peer.endTransferPreparation()
         if (peer.isLiveLeader && peer.node.term === term) this.handOver(peer, to, { isUrgent: true })
       })
     if (isWarming) return true
     let isAccepted = true
     this.#shared.observers.before('transfer', peer, () => {
-      peer.isPreparing = false
+      peer.endTransferPreparation()
       isAccepted = peer.isLiveLeader && peer.node.transferLeader(to.peerId) === 'ok'
       this.#turn.markDirty(peer)
     })
@@ -111,7 +111,7 @@ export class HandOver {
       one => keepsVote(one) && one.peerId !== peer.peerId && !but.has(one.peerId),
     )
     const { progress } = peer.node.status()
-    const isDamaged = (one: PeerRef): number => (peer.damaged.has(one.peerId) ? 1 : 0)
+    const isDamaged = (one: PeerRef): number => (peer.damagedMembers.has(one.peerId) ? 1 : 0)
     const order = this.#shared.leaderChoice.order(peer)
     const compare: PeerOrder = (left, right) => isDamaged(left) - isDamaged(right) || order(left, right)
     const able = voters.filter(one => orAny || isDamaged(one) === 0)
@@ -136,9 +136,13 @@ export class HandOver {
 }
 
 /** A transfer has failed for certain once the old leader leads the next term, which invalidates its TimeoutNow (renewTerm in raft/). */
-function transferOutcome({ node, isPreparing }: Peer, target: PeerId, askedIn: Term): 'done' | 'failed' | 'open' {
+function transferOutcome(
+  { node, isPreparingTransfer }: Peer,
+  target: PeerId,
+  askedIn: Term,
+): 'done' | 'failed' | 'open' {
   if (node.lead === target && node.term > askedIn) return 'done'
-  if (node.role !== 'leader' || isPreparing) return 'open'
+  if (node.role !== 'leader' || isPreparingTransfer) return 'open'
   const isGivenUp = node.term === askedIn && node.leadTransferee !== target && !node.timeoutNowSent
   return isGivenUp || node.term === askedIn + 1 ? 'failed' : 'open'
 }

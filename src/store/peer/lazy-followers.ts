@@ -36,7 +36,7 @@ export class LazyFollowers {
   beforeProposing(peer: Peer): void {
     const { node, region, queue } = peer
     const { lazyAppendMs } = this.#shared.config
-    if (!node.defersCommits || lazyAppendMs === 0 || region === undefined || peer.isPreparing) return
+    if (!node.defersCommits || lazyAppendMs === 0 || region === undefined || peer.isPreparingTransfer) return
     let choice = peer.followers
     if (
       choice === undefined ||
@@ -44,7 +44,8 @@ export class LazyFollowers {
       choice.demotions !== this.#shared.counters.followersDemoted
     ) {
       node.sendWithheld()
-      peer.followers = choice = this.#choose(peer, region)
+      choice = this.#choose(peer, region)
+      setChoice(peer, choice)
     }
     if (choice.lazy.length === 0) return
     for (let at = 0; at < queue.length; at++) choice.bytes += queue[at]!.bytes
@@ -128,4 +129,9 @@ function release({ node, followers }: Peer): void {
   if (followers === undefined) return
   followers.proposals = followers.bytes = 0
   followers.releasedIndex = node.lastIndex
+}
+
+/** The only writer of `Peer.followers`. */
+function setChoice(peer: { followers: FollowerChoice | undefined }, choice: FollowerChoice): void {
+  peer.followers = choice
 }

@@ -50,23 +50,21 @@ export class PeerTicks {
     if (peer.isStuck) quarantine.treat(peer)
     // The pending replicas have caught up. Report that at once, because PD's next operator step waits for it.
     if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) heartbeats.changed(peer)
-    if (now - peer.lastPatrolMs >= storeLimits.patrolMs) this.#patrolPeer(peer, now)
+    if (peer.takePatrol(now)) this.#patrolPeer(peer, now)
     if (peer.hasWork) turn.markDirty(peer)
   }
 
   /** Times out waiting requests. A peer that has had no leader for a long time checks with PD whether it is still a member. */
   #patrolPeer(peer: Peer, now: number): void {
     const { shared, turn, lifecycle } = this.#ports
-    const { deps, timetable } = shared
-    peer.lastPatrolMs = now
-    const isUnderWay = peer.isLeader && !peer.pending.isEmpty && deps.links.isReplicating?.() === true
+    const isUnderWay = peer.isLeader && !peer.pending.isEmpty && shared.deps.links.isReplicating?.() === true
     if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.answers, now - storeLimits.requestTimeoutMs)
     peer.pending.forget(peer.isLeader ? peer.node.term : undefined)
     if (!peer.driver.rounds.isEmpty) turn.refuseReads(peer, now - storeLimits.requestTimeoutMs)
     else if (!peer.awaiting.isEmpty) turn.refuseReads(peer, now - storeLimits.replicaWaitMsMax)
     if (turn.answers.length > 0) turn.schedule()
     if (!peer.isStale) return
-    peer.heardTick = timetable.ticks.now
+    peer.restartStaleTimer()
     lifecycle.checkMembership(peer)
   }
 }

@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import { emptyBytes } from '../../common/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { RegionError, ServerError } from '../../common/errors.js'
@@ -23,6 +24,7 @@ import type { MemberChange } from '../membership/members.js'
 import type { FollowerChoice } from './follower-choice.js'
 import type { LeaderChoice } from './leader-choice.js'
 import { LeaderPace, type PaceContext } from './leader-pace.js'
+import { LogProgress } from './log-progress.js'
 import { PeerStatus } from './peer-status.js'
 import { PeerStorage } from './peer-storage.js'
 import { encodeData, PendingProposals, takeEntry } from './proposals.js'
@@ -34,6 +36,9 @@ import type { CompactionBacklog } from '../write/compaction-backlog.js'
 import type { QueuedWrite, WriteLedger } from '../write/write-ledger.js'
 import { failWrites, withoutStale } from '../write/stale-writes.js'
 import type { WriteWatch } from '../write/write-watch.js'
+
+const noPeers: readonly DestroyedPeer[] = []
+const noIds: ReadonlySet<PeerId> = new Set()
 
 export interface PeerStart {
   readonly regionId: RegionId
@@ -72,61 +77,52 @@ export class Peer extends PeerStatus implements Locality {
   readonly pending: PendingProposals
   readonly deferral: ApplyDeferral
   readonly awaiting = new AwaitingReads()
-  state: ReplicaState | undefined
+  readonly logProgress: LogProgress
+  readonly removals: Removals
   /** Committed entries that raft handed out and the applier has not got yet. */
   readonly applying: ApplyWork[] = []
-  /** The term in which this leader saw an entry of its own become visible. From then on its view of the region is current. */
-  knownTerm: Term | undefined
-  queue: QueuedWrite[] = []
-  awaitsGroup = false
+  /** The writes that are not proposed yet. */
+  readonly queue: QueuedWrite[] = []
   /** Raft's log writes that wait, in order, while a Raft snapshot is being installed. */
   readonly held: { readonly asked: Message; readonly mustSync: boolean }[] = []
-  /** The last heartbeat reported pending replicas, so PD is waiting to learn that they have caught up. */
-  hasPendingReplicas = false
-  /** A leader transfer will start as soon as the target's log is warm and the observers are ready. */
-  isPreparing = false
-  /** A change of voters is waiting for the voters to prove that they are alive. */
-  isCountingVotes = false
-  /** PD sent an operator that this version does not support. The next heartbeat reports that. */
-  hasUnknownOperator = false
-  /** The other members that have reported damaged rows. */
-  readonly damaged = new Set<PeerId>()
+
+  // Each of these fields belongs to the component that its comment names, and is stored here to save a lookup. The owner
+  // writes it through an interface of its own. For all other code it is read-only.
+  /** Turn: the peer is queued for the next turn. */
+  readonly isDirty: boolean = false
+  /** Timetable: the tick for which the peer is scheduled. */
+  readonly plannedTick: number = 0
+  /** GroupCommit: the queued writes wait for others to share their log sync. */
+  readonly awaitsGroup: boolean = false
+  /** LoadSplits: the region's request load; undefined if it had no recent requests. */
+  readonly load: RegionLoad | undefined
+  /** LazyFollowers: which followers get new entries at once. */
+  readonly followers: FollowerChoice | undefined
+  /** write-watch.ts: set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
+  readonly watch: WriteWatch | undefined
+  /** write-watch.ts: the index of the last transactional write or ingest that was proposed here. */
+  readonly lastTxnIndex: number = 0
+
+  #state: ReplicaState | undefined
+  /** The term in which this leader saw an entry of its own become visible. */
+  #knownTerm: Term | undefined
   /** The latest term that was reported to the observers. */
-  notifiedTerm: Term
-  /** The commit index has advanced and is not yet written to the log. */
-  commitUnsaved = false
-  /** The commit index that steady replication last wrote to the log. */
-  savedCommit = 0
-  /** Set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
-  watch: WriteWatch | undefined
-  /** A lower bound of the commit index that is durable in the log. */
-  provenIndex: LogIndex
-  isProving = false
-  /** This peer's log appends that are not synced yet. */
-  syncsPending = 0
-  readonly removals: Removals
-  /** The index of the last split or PrepareMerge proposed here. Until it is applied, another region may own part of this range. */
-  shapeIndex = logIndex(0)
-  /** The index of the last CommitMerge or ingest. Until it is visible, some of its rows may be missing here, so reads wait. */
-  grownIndex = logIndex(0)
-  /** The peers of merged regions whose rows the incoming Raft snapshot replaces, along with this peer's. */
-  absorbed: readonly DestroyedPeer[] = []
-  /** The tick of the last message from a leader, or of the last membership check with PD. */
-  heardTick: number
-  lastReadMs = -Infinity
-  /** The region's request load; undefined if it had no recent requests. */
-  load: RegionLoad | undefined
-  followers: FollowerChoice | undefined
+  #notifiedTerm: Term
+  #hasPendingReplicas = false
+  #isPreparingTransfer = false
+  #isProbingVoters = false
+  #hasUnknownOperator = false
+  #shapeIndex = logIndex(0)
+  #grownIndex = logIndex(0)
+  #absorbed: readonly DestroyedPeer[] = noPeers
+  #heardTick: number
+  #lastReadMs = -Infinity
+  #lastPatrolMs = -Infinity
   /** Bytes proposed here since the last size check. */
-  writtenBytes = 0
-  lastPatrolMs = -Infinity
-  plannedTick = 0
-  /** Whether the peer is queued for the next turn. */
-  isDirty = false
-  lastTxnIndex = 0
-  readonly heardFrom = new Map<PeerId, number>()
-  /** Recent senders that are not known members, so that responses can be routed before the region is known. */
-  readonly nonMembers = new Map<PeerId, PeerRef>()
+  #writtenBytes = 0
+  #damagedMembers: Set<PeerId> | undefined
+  readonly #heardFrom = new Map<PeerId, number>()
+  readonly #nonMembers = new Map<PeerId, PeerRef>()
   /** The index of the last committed entry that may change the epoch. */
   #epochEnds = logIndex(0)
   readonly #pace: LeaderPace
@@ -142,12 +138,12 @@ export class Peer extends PeerStatus implements Locality {
     this.regionId = start.regionId
     this.peerId = start.self.peerId
     this.#createdAs = start.self
-    this.state = start.state
+    this.#state = start.state
     this.#invitedAt = start.invitedAt ?? 0
-    this.provenIndex = start.hardState.commit
-    this.notifiedTerm = start.hardState.term
+    this.logProgress = new LogProgress(start.hardState.commit)
+    this.#notifiedTerm = start.hardState.term
     this.removals = new Removals(context.log)
-    this.heardTick = context.ticks.now
+    this.#heardTick = context.ticks.now
     const confState = confStateOf(start.state?.region)
     const storage = new PeerStorage(
       start.regionId,
@@ -176,8 +172,12 @@ export class Peer extends PeerStatus implements Locality {
     this.deferral = new ApplyDeferral(this.node)
   }
 
+  /** undefined while the peer is uninitialized. */
+  get state(): ReplicaState | undefined {
+    return this.#state
+  }
   get region(): Region | undefined {
-    return this.state?.region
+    return this.#state?.region
   }
   /** This peer with its current role: a learner may have been promoted since it was created. */
   get self(): PeerRef {
@@ -201,11 +201,11 @@ export class Peer extends PeerStatus implements Locality {
   }
   /** Whether the region is frozen for a merge. It serves no reads or writes, because the target may already own its rows. */
   get isMerging(): boolean {
-    return this.state?.merge.merging !== undefined
+    return this.#state?.merge.merging !== undefined
   }
   /** Whether an entry that changes the region's range or members is proposed but not applied. */
   get isChanging(): boolean {
-    return Math.max(this.shapeIndex, this.node.pendingConfIndex) > (this.state?.appliedIndex ?? 0)
+    return Math.max(this.#shapeIndex, this.node.pendingConfIndex) > (this.#state?.appliedIndex ?? 0)
   }
   get isSoleVoter(): boolean {
     const voters = this.region?.peers.filter(votes)
@@ -226,18 +226,18 @@ export class Peer extends PeerStatus implements Locality {
 
   /** The index of the last committed entry that Raft has handed out for applying. */
   get handedOutIndex(): LogIndex {
-    let last = this.state?.appliedIndex ?? logIndex(0)
+    let last = this.#state?.appliedIndex ?? logIndex(0)
     for (const { entries } of this.applying) last = entries[entries.length - 1]?.index ?? last
     return last
   }
 
   peerRef(id: PeerId): PeerRef | undefined {
-    return this.#member(id) ?? this.nonMembers.get(id)
+    return this.#member(id) ?? this.#nonMembers.get(id)
   }
 
   #member(id: PeerId): PeerRef | undefined {
-    if (this.state === undefined) return undefined
-    const { peers } = this.state.region
+    if (this.#state === undefined) return undefined
+    const { peers } = this.#state.region
     for (let at = 0; at < peers.length; at++) if (peers[at]!.peerId === id) return peers[at]
     return undefined
   }
@@ -266,6 +266,96 @@ export class Peer extends PeerStatus implements Locality {
     }
   }
 
+  // --- leadership ---------------------------------------------------------------------------------------------------
+
+  /** Whether this peer leads and an entry of its own term is visible. From then on its view of the region is current. */
+  get isEstablishedLeader(): boolean {
+    return this.isLeader && this.#knownTerm === this.node.term
+  }
+
+  /** Call it when entries have become visible. @returns whether they have established this leader */
+  establishLeader(): boolean {
+    const { term } = this.node
+    if (!this.isLeader || this.#state?.visibleTerm !== term || this.#knownTerm === term) return false
+    this.#knownTerm = term
+    return true
+  }
+
+  /** @returns whether the observers have yet to learn of this term. It then counts as reported. */
+  takeNewTerm(term: Term): boolean {
+    if (term <= this.#notifiedTerm) return false
+    this.#notifiedTerm = term
+    return true
+  }
+
+  /** Starts a new leader's timers, as if all members had just sent a message and a client had just read. */
+  onElected(nowMs: number): void {
+    for (const one of this.region?.peers ?? []) this.noteAlive(one.peerId, nowMs)
+    this.noteRead(nowMs)
+  }
+
+  /** A leader transfer will start as soon as the target's log is warm and the observers are ready (HandOver). */
+  get isPreparingTransfer(): boolean {
+    return this.#isPreparingTransfer
+  }
+  beginTransferPreparation(): void {
+    assert(!this.#isPreparingTransfer, 'a leader prepares one transfer at a time')
+    this.#isPreparingTransfer = true
+  }
+  endTransferPreparation(): void {
+    this.#isPreparingTransfer = false
+  }
+
+  /** A change of voters is waiting for the voters to prove that they are alive (Operators). */
+  get isProbingVoters(): boolean {
+    return this.#isProbingVoters
+  }
+  beginVoterProbe(): void {
+    assert(!this.#isProbingVoters, 'a leader probes its voters for one operator at a time')
+    this.#isProbingVoters = true
+  }
+  endVoterProbe(): void {
+    this.#isProbingVoters = false
+  }
+
+  /** The last heartbeat reported pending replicas, so PD is waiting to learn that they have caught up. */
+  get hasPendingReplicas(): boolean {
+    return this.#hasPendingReplicas
+  }
+  /** PD sent an operator that this version does not support. The next heartbeat reports that. */
+  get hasUnknownOperator(): boolean {
+    return this.#hasUnknownOperator
+  }
+  onUnknownOperator(): void {
+    this.#hasUnknownOperator = true
+  }
+  /** Call it when a full region heartbeat is built for PD. */
+  onReportedToPd(hasPendingReplicas: boolean): void {
+    this.#hasPendingReplicas = hasPendingReplicas
+    this.#hasUnknownOperator = false
+  }
+
+  // --- snapshots ----------------------------------------------------------------------------------------------------
+
+  /** The peers of merged regions whose rows the incoming Raft snapshot replaces, along with this peer's. */
+  get absorbed(): readonly DestroyedPeer[] {
+    return this.#absorbed
+  }
+  absorb(peers: readonly DestroyedPeer[]): void {
+    this.#absorbed = [...this.#absorbed, ...peers]
+  }
+  takeAbsorbed(): readonly DestroyedPeer[] {
+    const absorbed = this.#absorbed
+    this.#absorbed = noPeers
+    return absorbed
+  }
+
+  /** Ends the installation of a Raft snapshot, whose state replaces this peer's. */
+  onInstalled(state: ReplicaState): void {
+    this.endInstall()
+    this.#state = state
+  }
+
   // --- time ---------------------------------------------------------------------------------------------------------
 
   roundTripTicks(): number {
@@ -283,8 +373,23 @@ export class Peer extends PeerStatus implements Locality {
     return this.isLeader ? this.driver.dueTick : Math.min(this.driver.dueTick, this.#staleTick)
   }
 
+  /** The tick of the last message from a leader, or of the last membership check with PD. */
+  get heardTick(): number {
+    return this.#heardTick
+  }
+  restartStaleTimer(): void {
+    this.#heardTick = this.#context.ticks.now
+  }
+
+  /** @returns whether the periodic check of the waiting requests is due. It then counts as done. */
+  takePatrol(nowMs: number): boolean {
+    if (nowMs - this.#lastPatrolMs < storeLimits.patrolMs) return false
+    this.#lastPatrolMs = nowMs
+    return true
+  }
+
   get #staleTick(): number {
-    return this.heardTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.voteGuard.timing.tickMs)
+    return this.#heardTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.voteGuard.timing.tickMs)
   }
   /** Whether the peer has had no leader for so long that it may have been removed without noticing. */
   get isStale(): boolean {
@@ -298,7 +403,7 @@ export class Peer extends PeerStatus implements Locality {
   get #isBusy(): boolean {
     if (this.#hasRequests || this.isStuck || (this.isDamaged && this.isAsleep)) return true
     if (!this.isLeader) return false
-    return this.#pace.isActive(this.lastReadMs) || this.hasPendingReplicas || this.node.leadTransferee !== 0
+    return this.#pace.isActive(this.#lastReadMs) || this.#hasPendingReplicas || this.node.leadTransferee !== 0
   }
 
   /** Whether the peer has pending work that rules out hibernation. */
@@ -307,19 +412,19 @@ export class Peer extends PeerStatus implements Locality {
       this.#hasRequests ||
       !this.hasRowsInPlace ||
       this.isDamaged ||
-      this.damaged.size > 0 ||
-      this.isPreparing ||
+      this.damagedMembers.size > 0 ||
+      this.#isPreparingTransfer ||
       this.isFreezing ||
       this.isMerging ||
-      this.isCountingVotes ||
-      this.hasPendingReplicas ||
+      this.#isProbingVoters ||
+      this.#hasPendingReplicas ||
       this.node.leadTransferee !== 0
     )
   }
 
   /** The time since this leader's last read or write; 0 if it is active or does not lead. */
   idleMs(now: number): number {
-    return this.#pace.idleMs(now, this.lastReadMs)
+    return this.#pace.idleMs(now, this.#lastReadMs)
   }
 
   /** Ends hibernation, as if all members had just sent a message. Call `Timetable.plan` afterwards. */
@@ -327,14 +432,14 @@ export class Peer extends PeerStatus implements Locality {
     if (!this.isAsleep) return
     this.endSleep()
     this.node.resume()
-    this.heardTick = this.#context.ticks.now
+    this.#heardTick = this.#context.ticks.now
     const now = this.#context.env.clock.monotonicMs()
-    for (const id of this.heardFrom.keys()) this.heardFrom.set(id, now)
+    for (const id of this.#heardFrom.keys()) this.#heardFrom.set(id, now)
   }
 
   tick(now: number): void {
     this.wake()
-    this.#pace.tick(now, this.lastReadMs)
+    this.#pace.tick(now, this.#lastReadMs)
     this.driver.tick(this.isDamaged)
   }
 
@@ -364,9 +469,9 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   #count(bytes: number): void {
-    this.writtenBytes += bytes
-    if (this.writtenBytes < this.#context.config.regionSplitBytes / storeLimits.splitCheckShare) return
-    this.writtenBytes = 0
+    this.#writtenBytes += bytes
+    if (this.#writtenBytes < this.#context.config.regionSplitBytes / storeLimits.splitCheckShare) return
+    this.#writtenBytes = 0
     this.#context.onGrown(this)
   }
 
@@ -389,10 +494,15 @@ export class Peer extends PeerStatus implements Locality {
     return this.#propose(() => this.node.propose(data), [], done)
   }
 
+  /** The index of the last split or PrepareMerge proposed here. Until it is applied, another region may own part of this range. */
+  get shapeIndex(): LogIndex {
+    return this.#shapeIndex
+  }
+
   /** Proposes an admin entry that takes away part or all of the range: a split or a PrepareMerge. */
   proposeShape(data: Uint8Array, done: AdminDone): boolean {
     if (!this.proposeAdmin(data, done)) return false
-    this.shapeIndex = this.node.lastIndex
+    this.#shapeIndex = this.node.lastIndex
     return true
   }
 
@@ -447,11 +557,23 @@ export class Peer extends PeerStatus implements Locality {
 
   // --- reads --------------------------------------------------------------------------------------------------------
 
+  noteRead(nowMs: number): void {
+    this.#lastReadMs = nowMs
+  }
+
+  /** The index of the last CommitMerge or ingest. Until it is visible, some of its rows may be missing here, so reads wait. */
+  get grownIndex(): LogIndex {
+    return this.#grownIndex
+  }
+  holdReadsUntil(index: LogIndex): void {
+    this.#grownIndex = index
+  }
+
   /** Whether this leader may serve a linearizable read from its engine without a ReadIndex round. */
   canReadLocally(): boolean {
-    if (!this.isLeader || this.state === undefined || this.isMerging) return false
-    if (this.state.visibleTerm !== this.node.term) return false
-    if (this.state.visibleIndex < Math.max(this.shapeIndex, this.grownIndex)) return false
+    if (!this.isLeader || this.#state === undefined || this.isMerging) return false
+    if (this.#state.visibleTerm !== this.node.term) return false
+    if (this.#state.visibleIndex < Math.max(this.#shapeIndex, this.#grownIndex)) return false
     return this.driver.leadsAlone(this.isSoleVoter)
   }
 
@@ -461,14 +583,15 @@ export class Peer extends PeerStatus implements Locality {
    */
   onHandedOut(entry: Entry): void {
     if (endsEpoch(entry)) this.#epochEnds = entry.index
-    else if (this.pending.isWatched && this.#epochEnds <= (this.state?.appliedIndex ?? 0)) this.pending.committed(entry)
+    else if (this.pending.isWatched && this.#epochEnds <= (this.#state?.appliedIndex ?? 0))
+      this.pending.committed(entry)
   }
 
   /** Clears leader-only state, which would otherwise prevent hibernation: this peer's proposals may be overwritten. */
   onDeposed(): void {
     this.driver.endLease()
-    this.shapeIndex = logIndex(0)
-    this.hasPendingReplicas = false
+    this.#shapeIndex = logIndex(0)
+    this.#hasPendingReplicas = false
   }
 
   /** Renews the lease when an entry of this term commits: a quorum acknowledged a message sent after the entry was proposed. */
@@ -480,6 +603,23 @@ export class Peer extends PeerStatus implements Locality {
 
   // --- messages -----------------------------------------------------------------------------------------------------
 
+  /** The time of each member's last message. */
+  get heardFrom(): ReadonlyMap<PeerId, number> {
+    return this.#heardFrom
+  }
+  /** Counts a member's silence from now on, as for one that has just joined. */
+  noteAlive(id: PeerId, nowMs: number): void {
+    this.#heardFrom.set(id, nowMs)
+  }
+  /** The other members that have reported damaged rows. */
+  get damagedMembers(): ReadonlySet<PeerId> {
+    return this.#damagedMembers ?? noIds
+  }
+  /** Recent senders that are not known members, so that responses can be routed before the region is known. */
+  get nonMembers(): ReadonlyMap<PeerId, PeerRef> {
+    return this.#nonMembers
+  }
+
   /** Steps a message from another store. @returns the reason if no correct peer could have sent it, in which case it has no effect */
   step(envelope: RaftEnvelope): string | undefined {
     const now = this.#context.env.clock.monotonicMs()
@@ -488,10 +628,10 @@ export class Peer extends PeerStatus implements Locality {
     if (mistake !== undefined) return mistake
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
     if (message.type === MessageType.HeartbeatResponse) this.#onHealth(from.peerId, message.reject)
-    if (this.#member(from.peerId) !== undefined) this.heardFrom.set(from.peerId, now)
+    if (this.#member(from.peerId) !== undefined) this.#heardFrom.set(from.peerId, now)
     else this.#meet(from)
     if (message.type === MessageType.Append || message.type === MessageType.Heartbeat)
-      this.heardTick = this.#context.ticks.now
+      this.#heardTick = this.#context.ticks.now
     return undefined
   }
 
@@ -500,35 +640,35 @@ export class Peer extends PeerStatus implements Locality {
   stepSteady({ from, message }: RaftEnvelope, nowMs: number): boolean {
     if (this.isAsleep || this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message))
       return false
-    this.heardFrom.set(message.from, nowMs)
+    this.#heardFrom.set(message.from, nowMs)
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
-    if (message.type === MessageType.Append) this.heardTick = this.#context.ticks.now
+    if (message.type === MessageType.Append) this.#heardTick = this.#context.ticks.now
     return true
   }
 
   /** Raft never rejects a heartbeat, so the reject flag of a heartbeat response signals damaged rows. */
   #onHealth(id: PeerId, isDamaged: boolean): void {
-    if (isDamaged) this.damaged.add(id)
-    else if (this.damaged.size > 0) this.damaged.delete(id)
+    if (isDamaged) (this.#damagedMembers ??= new Set()).add(id)
+    else this.#damagedMembers?.delete(id)
   }
 
   /** Remembers a non-member's store, for responses. Only the last few are kept; an evicted sender will retry. */
   #meet(from: PeerRef): void {
-    this.nonMembers.delete(from.peerId)
-    this.nonMembers.set(from.peerId, from)
-    if (this.nonMembers.size <= storeLimits.nonMembersMax) return
-    for (const id of this.nonMembers.keys()) {
-      if (id !== this.node.lead) this.nonMembers.delete(id)
-      if (this.nonMembers.size <= storeLimits.nonMembersMax) return
+    this.#nonMembers.delete(from.peerId)
+    this.#nonMembers.set(from.peerId, from)
+    if (this.#nonMembers.size <= storeLimits.nonMembersMax) return
+    for (const id of this.#nonMembers.keys()) {
+      if (id !== this.node.lead) this.#nonMembers.delete(id)
+      if (this.#nonMembers.size <= storeLimits.nonMembersMax) return
     }
   }
 
   /** Drops the state kept for former members after a membership change. */
   onMembers(): void {
     const isMember = (id: PeerId): boolean => this.region?.peers.some(peer => peer.peerId === id) === true
-    for (const id of this.heardFrom.keys()) if (!isMember(id)) this.heardFrom.delete(id)
-    for (const id of this.damaged) if (!isMember(id)) this.damaged.delete(id)
-    for (const id of this.nonMembers.keys()) if (isMember(id)) this.nonMembers.delete(id)
+    for (const id of this.#heardFrom.keys()) if (!isMember(id)) this.#heardFrom.delete(id)
+    for (const id of this.damagedMembers) if (!isMember(id)) this.#damagedMembers?.delete(id)
+    for (const id of this.#nonMembers.keys()) if (isMember(id)) this.#nonMembers.delete(id)
   }
 
   /**
@@ -536,12 +676,12 @@ export class Peer extends PeerStatus implements Locality {
    * log (recovery.ts). The leader will notice and send another snapshot.
    */
   #isAmnesic(message: Message): boolean {
-    return this.state === undefined && message.type === MessageType.Heartbeat && message.commit > this.node.lastIndex
+    return this.#state === undefined && message.type === MessageType.Heartbeat && message.commit > this.node.lastIndex
   }
 
   /** Whether a member has sent a message within silentMsMax. The leader itself and the members of a sleeping group always count. */
   answers(id: PeerId, nowMs: number, silentMsMax: number): boolean {
-    return id === this.peerId || this.isAsleep || nowMs - (this.heardFrom.get(id) ?? -Infinity) <= silentMsMax
+    return id === this.peerId || this.isAsleep || nowMs - (this.#heardFrom.get(id) ?? -Infinity) <= silentMsMax
   }
 
   /** Adds the store's signals to an outgoing heartbeat or heartbeat response: damaged rows, and the index at which to hibernate. */

@@ -8,9 +8,7 @@ export function onRoleChange(shared: StoreShared, turn: Turn, peer: Peer): void 
   shared.env.log('info', 'peer.role', { region: peer.regionId, role: node.role, term: node.term, leader: node.lead })
   if (peer.isLeader) {
     shared.counters.elections++
-    const now = shared.env.clock.monotonicMs()
-    for (const one of peer.region?.peers ?? []) peer.heardFrom.set(one.peerId, now)
-    peer.lastReadMs = now
+    peer.onElected(shared.env.clock.monotonicMs())
   } else {
     peer.onDeposed()
     turn.refuseReads(peer)

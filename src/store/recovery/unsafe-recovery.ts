@@ -85,7 +85,7 @@ export class UnsafeRecovery {
       lastTerm: node.termAt(lastIndex) ?? 0,
       lastIndex,
       hasTail: state !== undefined && !isStuck && state.visibleIndex < end,
-      isLeader: peer.isLeader && peer.knownTerm === node.term,
+      isLeader: peer.isEstablishedLeader,
       isDamaged: peer.isDamaged || isStuck,
       mergesInto: state?.merge.merging?.target ?? 0,
     }
@@ -163,7 +163,7 @@ export class UnsafeRecovery {
     // A frozen merge source is eligible even with a leader: it serves no requests, and cannot roll back without its target.
     if (this.#hasLeader(peer) && (!peer.isMerging || step.action === 'replay'))
       return busy(`region ${peer.regionId} has a leader`)
-    if (!peer.isRunning || peer.syncsPending > 0) return busy(`region ${peer.regionId} is being written`)
+    if (!peer.isRunning || peer.logProgress.isSyncing) return busy(`region ${peer.regionId} is being written`)
     const { region } = peer
     const fits = (one: Region): boolean =>
       region !== undefined &&

@@ -75,7 +75,7 @@ export class SnapshotArrivals {
     if (peer.node.pendingSnapshotIndex !== snapshot.meta.index) receiver.discard(snapshotId)
     else if (peer.region === undefined || there.length > 0) {
       // Reserve the range now, because Raft cannot undo its acceptance of the snapshot.
-      peer.absorbed = [...peer.absorbed, ...there.map(one => lifecycle.swallow(one.regionId, regionId))]
+      peer.absorb(there.map(one => lifecycle.swallow(one.regionId, regionId)))
       table.set(region)
     }
     turn.markDirty(peer)

@@ -40,7 +40,7 @@ export function delegateFor(shared: StoreShared, peer: Peer, to: PeerRef): PeerR
     return (
       peerId !== to.peerId &&
       topology.zoneOf(storeId) === topology.zoneOf(to.storeId) &&
-      !peer.damaged.has(peerId) &&
+      !peer.damagedMembers.has(peerId) &&
       own?.state === 'replicate' &&
       own.match + storeLimits.pendingLagEntries >= commit &&
       peer.answers(peerId, env.clock.monotonicMs(), 2 * config.electionTicksMin * config.tickMs)

@@ -249,8 +249,7 @@ export class SnapshotInstaller {
     }
     log.append(batch, true, () => {
       this.#shared.guarded(() => {
-        peer.state = visibleState(rows.region, index, term, merge, ingests)
-        peer.endInstall()
+        peer.onInstalled(visibleState(rows.region, index, term, merge, ingests))
         this.#events.onInstalled(peer)
         this.#events.finish(peer, work.responses)
       })

@@ -51,7 +51,8 @@ export class SnapshotPace {
   /** On the leader: whether the region could wait for a slow transfer. */
   canWait({ peer, to }: Transfer): boolean {
     const { env, config } = this.#shared
-    if ((peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damaged.size > 0) return false
+    if ((peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damagedMembers.size > 0)
+      return false
     const voters = peer.region?.peers.filter(votes) ?? []
     const [nowMs, silentMsMax] = [env.clock.monotonicMs(), config.electionTicksMin * config.tickMs]
     return (

@@ -38,7 +38,8 @@ export class LoadSplits {
   count(peer: Peer, range: KeyRange, writtenBytes = 0): void {
     let { load } = peer
     if (load === undefined) {
-      peer.load = load = new RegionLoad()
+      load = new RegionLoad()
+      setLoad(peer, load)
       this.#shared.asked.add(peer)
     }
     const wasStreaming = load.isStreaming(this.#regionWritesMin)
@@ -87,7 +88,7 @@ export class LoadSplits {
       this.#paceCommits(peer)
       if (key !== undefined && !this.#dividers.has(peer)) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLiveLeader) {
-        peer.load = undefined
+        setLoad(peer, undefined)
         this.#shared.asked.delete(peer)
       }
     }
@@ -150,4 +151,9 @@ export class LoadSplits {
       },
     )
   }
+}
+
+/** The only writer of `Peer.load`. */
+function setLoad(peer: { load: RegionLoad | undefined }, load: RegionLoad | undefined): void {
+  peer.load = load
 }

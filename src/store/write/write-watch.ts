@@ -65,6 +65,16 @@ export class WriteWatch {
   }
 }
 
+export function endWatch(peer: Watched): void {
+  peer.watch = undefined
+}
+
+/** Invalidates the watch and every view that predates the entry at `index`, which may change any row. */
+export function overtakeAll(peer: Watched & { lastTxnIndex: number }, index: number): void {
+  endWatch(peer)
+  peer.lastTxnIndex = index
+}
+
 /** Whether the view on which a write was decided is out of date. Call it for each write, in the order of proposal. */
 export function isOvertaken(
   peer: Pick<Watched, 'node'> & { lastTxnIndex: number },
