@@ -58,6 +58,7 @@ export function validateStoreConfig(config: StoreConfig): readonly string[] {
   }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
   for (const [name, value] of Object.entries(config) as [string, number][]) {
+    if (name === 'checksInvariants') continue
     const least = mayBeZero.includes(name) ? 0 : 1
     check(Number.isFinite(value) && value >= least, `${name} must be at least ${least}, not ${value}`)
   }

@@ -85,7 +85,10 @@ export class StoreTimers {
   }
 
   /** @param interval  in ms; or a function or the name of a setting, if it may change while the store runs */
-  #every(interval: number | (() => number) | Exclude<keyof StoreConfig, 'stableMs'>, run: () => void): void {
+  #every(
+    interval: number | (() => number) | Exclude<keyof StoreConfig, 'stableMs' | 'checksInvariants'>,
+    run: () => void,
+  ): void {
     const { shared } = this.#ports
     const given = typeof interval === 'string' ? shared.config[interval] : interval
     shared.later(

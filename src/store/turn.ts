@@ -11,6 +11,7 @@ import { slowMsMin } from '../wire/schedule-messages.js'
 import type { Applied } from './apply/applier.js'
 import { ApplyPump } from './apply/apply-pump.js'
 import type { PumpEvents } from './apply/apply-pump.js'
+import { checkInvariants } from './peer/invariants.js'
 import { LazyFollowers } from './peer/lazy-followers.js'
 import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
@@ -177,6 +178,7 @@ export class Turn {
     if (this.pump.hasBacklog) this.schedule()
     shared.backlog.onTurnEnd()
     shared.group.onTurnEnd()
+    if (shared.config.checksInvariants === true) for (const peer of dirty) checkInvariants(shared, peer)
   }
 
   #release(): void {

@@ -54,6 +54,7 @@ export function swap(key: string, expected: string, value: string): Uint8Array {
 }
 
 const small: Partial<StoreConfig> = {
+  checksInvariants: true,
   reserveDiskBytes: 0,
   regionHeartbeatMs: 1_000,
   storeHeartbeatMs: 1_000,

@@ -324,6 +324,7 @@ function drawSplitSizes(random: SimRandom): Pick<StoreConfig, 'regionSplitBytes'
 function drawStoreConfig(random: SimRandom): StoreConfig {
   return {
     ...defaultStoreConfig,
+    checksInvariants: true,
     raftMessageBytesMax: random.pick([60, 400, 1 << 20])!,
     raftInflightMessagesMax: random.pick([1, 4, 256])!,
     logGcTickMs: random.pick([100, 1_000])!,

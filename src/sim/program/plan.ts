@@ -48,7 +48,7 @@ export function drawProgramPlan(
     pds: pd ?? drawn.pd,
     safetyMs: settings.faultsMs,
     faults: only(drawFaults(random.fork('faults')), may),
-    store: { ...defaultStoreConfig, regionHeartbeatMs: 1_000, storeHeartbeatMs: 700 },
+    store: { ...defaultStoreConfig, checksInvariants: true, regionHeartbeatMs: 1_000, storeHeartbeatMs: 700 },
     pd: { storeDisconnectMs: 3_000, maxStoreDownMs: 10_000, operatorTimeoutMs: 5_000 },
     disk: {
       inlineBytesMax: 16 << 10,

@@ -344,7 +344,9 @@ export class Lifecycle {
   /** Removes a peer from memory. The caller deals with its rows and its log. */
   dissolve(id: RegionId): Peer {
     const { peers, leaving, table, observers } = this.#shared
-    const peer = peers.get(id)!
+    const peer = peers.get(id)
+    // The caller gives the rows to another region. An installation in progress would delete or overwrite them afterwards.
+    assert(peer?.hasRowsInPlace === true, () => `region ${id} gives away rows that it does not have in place`)
     peer.markRemoved()
     peers.delete(id)
     leaving.add(id)

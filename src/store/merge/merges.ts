@@ -1,3 +1,4 @@
+import { assert } from '../../common/assert.js'
 import type { LogIndex, RegionId } from '../../common/ids.js'
 import { logIndex, plus } from '../../common/ids.js'
 import { sameEpoch } from '../../common/region.js'
@@ -226,6 +227,8 @@ export class Merges {
       turn,
     } = this.#ports
     if (source.isRemoved) return
+    // If Raft were still running, it would hand out the same entries again.
+    assert(source.isClaimed, 'only a claimed source is given entries that bypass its Raft node')
     source.logProgress.onProvenByMerge(to)
     if (from < to)
       turn.pump.take(source, {

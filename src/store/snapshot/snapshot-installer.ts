@@ -79,9 +79,14 @@ export class SnapshotInstaller {
       snapshot !== undefined && data !== undefined && rows !== undefined,
       'raft accepts only snapshots that have arrived',
     )
+    const { index, term } = snapshot.meta
+    // Raft accepts only a snapshot beyond its commit index. An older one would undo writes that clients have seen.
+    assert(
+      peer.state === undefined || index > peer.state.appliedIndex,
+      () => `region ${peer.regionId}: the snapshot at ${index} is not newer than the applied state`,
+    )
     peer.beginInstall()
     this.#shared.applier.flush()
-    const { index, term } = snapshot.meta
     // Persist the sender's safe point before the rows, so that this store also rejects reads of the versions that they lack.
     this.#shared.learnSafePoint(data.safePoint)
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
