@@ -15,7 +15,7 @@ const lineCharsMax = 140
 const lineCharsMaxOutside = 160
 const functionLinesMax = 105
 /** Files with one longer function, which only wires components together. These numbers may shrink, but not grow. */
-const longFunctions = { 'store/store.ts': 150, 'server/store/store-node.ts': 114, 'verify/verify-command.ts': 112 }
+const longFunctions = { 'server/store/store-node.ts': 114, 'verify/verify-command.ts': 112 }
 const findings = []
 const find = (path, line, text) => findings.push(`${relative(root, path)}:${line}  ${text}`)
 

@@ -7,8 +7,6 @@ import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
 export interface Leaving {
-  /** The number of requests redirected to other stores. While it grows, some clients still have stale routes. */
-  readonly sentElsewhere: () => number
   /** The store heartbeat that makes PD stop moving leaders to this store. */
   readonly stats: () => StoreStats
   /** Starts a leader transfer to a voter that is not in `but`. @returns the target */
@@ -24,7 +22,7 @@ export interface Leaving {
 export function leave(
   shared: StoreShared,
   timeoutMs: number,
-  { sentElsewhere, handOver, end, stats }: Leaving,
+  { handOver, end, stats }: Leaving,
   done: () => void,
 ): void {
   const { env, peers, ledger, applier, observers } = shared
@@ -48,7 +46,7 @@ export function leave(
   const since = {
     quietMs: env.clock.monotonicMs(),
     idleMs: undefined as number | undefined,
-    elsewhere: sentElsewhere(),
+    redirects: shared.counters.redirects,
   }
   // A target that is also stopping transfers leadership straight back. Try each only a few times, then give up on the region.
   const asked = new Map<Peer, PeerId[]>()
@@ -85,8 +83,8 @@ export function leave(
     if (now >= deadlineMs || shared.isStopped) return finish()
     const isIdle = leaders.length === 0 && ledger.count === 0 && preparing === 0 && applier.isDrained
     since.idleMs = isIdle ? (since.idleMs ?? now) : undefined
-    if (!isIdle || since.elsewhere !== sentElsewhere()) since.quietMs = now
-    since.elsewhere = sentElsewhere()
+    if (!isIdle || since.redirects !== shared.counters.redirects) since.quietMs = now
+    since.redirects = shared.counters.redirects
     const isQuiet = now - since.quietMs >= stopQuietMs || now - (since.idleMs ?? now) >= lingerMsMax
     if (isIdle && isQuiet) return finish()
     if (preparing === 0)

@@ -22,7 +22,7 @@ import type { WritePressure } from './write/write-pressure.js'
 /** The components of a store that report metrics. */
 export interface CountedParts {
   readonly shared: StoreShared
-  readonly pump: ApplyPump
+  readonly turn: { readonly pump: ApplyPump }
   readonly ingests: Ingests
   readonly lifecycle: Lifecycle
   readonly quarantine: Quarantine
@@ -30,9 +30,8 @@ export interface CountedParts {
   readonly sweeper: ExpirySweeper | undefined
   readonly versions: VersionCollector | undefined
   readonly disk: DiskWatch
-  readonly checks: CheckSchedule
-  readonly sender: SnapshotSender
-  readonly receiver: SnapshotReceiver
+  readonly checks: { readonly schedule: CheckSchedule }
+  readonly snapshots: { readonly sender: SnapshotSender; readonly receiver: SnapshotReceiver }
   readonly pressure: WritePressure
 }
 
@@ -44,7 +43,9 @@ function countOf(peers: StoreShared['peers'], isCounted: (peer: Peer) => boolean
 
 /** The store's counters and gauges for /metrics. */
 export function storeMetrics(parts: CountedParts): Readonly<Record<string, number>> {
-  const { shared, pump, lifecycle, quarantine, sweeper, versions, disk, sender, receiver, pressure } = parts
+  const { shared, lifecycle, quarantine, sweeper, versions, disk, pressure } = parts
+  const { pump } = parts.turn
+  const { sender, receiver } = parts.snapshots
   const { counters, peers, engine, log, applier, ledger } = shared
   const stats = engine.stats()
   const { space } = log
@@ -116,7 +117,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
     snapshots_refused_disk_full_total: counters.snapshotsRefused,
     snapshots_sending: sender.count,
     ...parts.ingests.metrics(),
-    ...parts.checks.metrics(),
+    ...parts.checks.schedule.metrics(),
     snapshots_receiving: receiver.count,
     store_writes_refused_engine_behind: pressure.refusal === undefined ? 0 : 1,
   }

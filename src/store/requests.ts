@@ -17,16 +17,19 @@ const neighboursMax = 16
 /** The key format that this cluster stores: kvproto's API V2, with key modes and keyspaces. */
 const apiVersion = 2
 
+/** What it takes to find and check the peer of a request. */
+export type PeerLookup = Pick<StoreShared, 'deps' | 'elections' | 'peers' | 'table'>
+
 /** Finds the leader peer for a request. It runs the checks of TiKV's `check_region_epoch` and related functions, in the same order. */
-export const leaderFor = (shared: StoreShared, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
+export const leaderFor = (shared: PeerLookup, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
   peerFor(shared, context, range, true)
 
 /** Like leaderFor, for a read that any replica may serve. */
-export const replicaFor = (shared: StoreShared, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
+export const replicaFor = (shared: PeerLookup, context: RequestContext, range: KeyRange): Result<Peer, ServerError> =>
   peerFor(shared, context, range, false)
 
 function peerFor(
-  shared: StoreShared,
+  shared: PeerLookup,
   context: RequestContext,
   range: KeyRange,
   mustLead: boolean,
@@ -71,7 +74,7 @@ export function staleReadRefusal({ regionId, peerId, extras }: RequestContext): 
   return extras?.readMode === 'stale' ? { kind: 'DataIsNotReady', regionId, peerId, safeTs: tsZero } : undefined
 }
 
-export function epochNotMatch(shared: StoreShared, region: Region, askedVersion: number): RegionError {
+export function epochNotMatch(shared: Pick<StoreShared, 'table'>, region: Region, askedVersion: number): RegionError {
   const splits = Math.min(neighboursMax, Math.max(0, region.epoch.version - askedVersion))
   return { kind: 'EpochNotMatch', currentRegions: [region, ...shared.table.leftNeighbours(region, splits)] }
 }
@@ -84,6 +87,8 @@ function keyOutside(region: Region, range: KeyRange): RegionError | undefined {
   const key = range.single || compareBytes(range.start, startKey) < 0 ? range.start : (range.last ?? range.end)
   return { kind: 'KeyNotInRegion', regionId, key, startKey, endKey }
 }
+
+export const stoppedError: ServerError = { kind: 'ServerIsBusy', reason: 'the store is shutting down', backoffMs: 100 }
 
 export const stuckError: ServerError = {
   kind: 'ServerIsBusy',

@@ -52,6 +52,8 @@ export interface StoreCounters {
   /** How long a log sync has been in progress without any completing. */
   diskHungMs: number
   writes: number
+  /** Reads and writes that got a routing error. While it grows, some clients still have stale routes. */
+  redirects: number
   leaseReads: number
   indexReads: number
   /** Reads served by a replica other than the leader. */
@@ -142,6 +144,7 @@ export class StoreShared {
     appends: 0,
     syncs: 0,
     writes: 0,
+    redirects: 0,
     leaseReads: 0,
     indexReads: 0,
     replicaReads: 0,

@@ -26,20 +26,27 @@ export interface TimerPorts extends TickPorts {
   readonly loads: LoadSplits
   readonly sweeper: ExpirySweeper | undefined
   readonly versions: VersionCollector | undefined
-  /** Components that only need a call every `patrolMs`. They are called in this order. */
-  readonly patrolled: readonly { patrol(nowMs: number): void }[]
-  readonly stats: () => StoreStats
+}
+
+/** A component that only needs a call every `patrolMs`. */
+interface Patrolled {
+  patrol(nowMs: number): void
 }
 
 /** Runs a store's periodic work: Raft ticks, health checks, heartbeats to PD, and the background jobs. */
 export class StoreTimers {
   readonly #ports: TimerPorts
+  readonly #patrolled: readonly Patrolled[]
+  readonly #stats: () => StoreStats
   readonly #ticks: PeerTicks
   readonly #logGc: LogGc
   readonly #diskPatrol: DiskPatrol
 
-  constructor(ports: TimerPorts) {
+  /** @param patrolled  they are called in this order */
+  constructor(ports: TimerPorts, patrolled: readonly Patrolled[], stats: () => StoreStats) {
     this.#ports = ports
+    this.#patrolled = patrolled
+    this.#stats = stats
     this.#ticks = new PeerTicks(ports)
     this.#logGc = new LogGc(ports.shared)
     this.#diskPatrol = new DiskPatrol(ports)
@@ -102,7 +109,7 @@ export class StoreTimers {
   }
 
   #sendStoreHeartbeat(): void {
-    this.#ports.shared.deps.pd.storeHeartbeat(this.#ports.stats())
+    this.#ports.shared.deps.pd.storeHeartbeat(this.#stats())
   }
 
   /** @returns whether another tick is needed even if no replica is due */
@@ -118,7 +125,7 @@ export class StoreTimers {
   }
 
   #patrol(): void {
-    const { shared, turn, applyWatch, quarantine, patrolled } = this.#ports
+    const { shared, turn, applyWatch, quarantine } = this.#ports
     const { env, engine } = shared
     const now = env.clock.monotonicMs()
     const stats = engine.stats()
@@ -131,7 +138,7 @@ export class StoreTimers {
     if (isLoadNews || isShort || isNews || isStallNews) this.#sendStoreHeartbeat()
     shared.pins.patrol(now)
     quarantine.patrol()
-    for (const part of patrolled) part.patrol(now)
+    for (const part of this.#patrolled) part.patrol(now)
     turn.schedule()
   }
 }

@@ -1,0 +1,88 @@
+import type { StoreId } from '../common/ids.js'
+import { MessageType } from '../raft/types.js'
+import type { RaftEnvelope } from '../wire/messages.js'
+import type { DiskWatch } from './health/disk-watch.js'
+import type { RegionHeartbeats } from './heartbeat/region-heartbeats.js'
+import type { Ingests } from './ingest/ingests.js'
+import type { Lifecycle } from './membership/lifecycle.js'
+import type { Hibernation } from './peer/hibernation.js'
+import type { Peer } from './peer/peer.js'
+import type { StoreShared } from './shared.js'
+import type { Turn } from './turn.js'
+
+/** Only one in this many invalid messages is logged, because a faulty peer may send them without pause. */
+const logEach = 1_000
+
+export interface RouterPorts {
+  readonly shared: Pick<StoreShared, 'counters' | 'disks' | 'env' | 'guarded' | 'neighbours'>
+  readonly turn: Turn
+  readonly lifecycle: Lifecycle
+  readonly hibernation: Hibernation
+  readonly heartbeats: RegionHeartbeats
+  readonly ingests: Ingests
+  readonly disk: DiskWatch
+}
+
+/** Delivers incoming Raft messages, and changes of the connections that carry them, to the peers. */
+export class RaftRouter {
+  readonly #ports: RouterPorts
+
+  constructor(ports: RouterPorts) {
+    this.#ports = ports
+  }
+
+  onRaft(envelope: RaftEnvelope): void {
+    this.#ports.shared.guarded(() => {
+      const { shared, turn, lifecycle, ingests, disk } = this.#ports
+      shared.counters.messagesIn++
+      // Snapshot messages arrive only through the snapshot RPCs, together with their rows.
+      if (envelope.message.type === MessageType.Snapshot) return
+      // Drop the append as if it were lost. Heartbeats continue, and the leader resends it until there is space.
+      if (disk.refusesAppend(envelope.message)) {
+        shared.counters.appendsRefused++
+        return
+      }
+      const admitted = ingests.snapshots.admits(envelope) ? ingests.gate.admitted(envelope) : undefined
+      if (admitted === undefined) return
+      const peer = lifecycle.receiver(admitted)
+      if (peer === undefined) return
+      this.step(peer, admitted)
+      if (peer.hasWork) turn.markDirty(peer)
+    })
+  }
+
+  /** Drops messages that no correct peer could have sent. Stepping one could crash the process, now or at the next start. */
+  step(peer: Peer, envelope: RaftEnvelope): void {
+    const { shared, turn, hibernation, heartbeats } = this.#ports
+    const damaged = peer.damagedMembers.size
+    hibernation.disturb(peer, envelope.message)
+    const mistake = peer.step(envelope)
+    if (mistake !== undefined) return this.#countRefused(envelope, mistake)
+    hibernation.heard(peer, envelope)
+    shared.disks.onMessage(envelope.from.storeId, envelope.message)
+    turn.lazyFollowers.onMessage(peer, envelope.message)
+    if (peer.damagedMembers.size > damaged) heartbeats.changed(peer)
+  }
+
+  #countRefused({ regionId, from, message }: RaftEnvelope, mistake: string): void {
+    const { counters, env } = this.#ports.shared
+    if (counters.messagesRefused++ % logEach > 0) return
+    const { type, term } = message
+    env.log('warn', 'raft.refused', { region: regionId, from: from.peerId, store: from.storeId, type, term, mistake })
+  }
+
+  onLinkDown(storeId: StoreId): void {
+    const { shared, turn, hibernation } = this.#ports
+    shared.neighbours.onLinkDown(storeId)
+    shared.guarded(() => {
+      hibernation.onLinkDown(storeId, peer => {
+        turn.markDirty(peer)
+      })
+    })
+  }
+
+  onLinkUp(storeId: StoreId): void {
+    this.#ports.shared.neighbours.onLinkUp(storeId)
+    this.#ports.hibernation.onLinkUp(storeId)
+  }
+}
