@@ -205,6 +205,7 @@ export class Leadership {
       requestsOf: region => this.coordinator.cluster.heat.requestsOf(region) + this.flows.followerReadsOf(region),
       busyPercentOf: region => this.coordinator.cluster.heat.busyPercentOf(region),
       isOverdue: store => liveness.isOverdue(store, this.#nowMs),
+      troubleOf: store => this.coordinator.cluster.conditions.troubleOf(store),
       nodeOf: store => state().nodes.of(store),
       bounds: () => ({ ...liveness.splitSizes(), rules: this.placement.rules }),
       isPossible: () => hasFeature(state().features, 'jointMembers') && hasFeature(state().features, 'merge'),

@@ -29,6 +29,8 @@ export interface MergerPort {
   readonly busyPercentOf: (region: RegionRecord) => number
   /** True if the store has missed a heartbeat. */
   readonly isOverdue: (store: StoreId) => boolean
+  /** Why the store's replicas would not catch up in time for a merge, if it is slow, full or stopping. */
+  readonly troubleOf: (store: StoreId) => string | undefined
   readonly nodeOf: NodeOf
   /** True if every node supports merges and joint membership changes. */
   readonly isPossible: () => boolean
@@ -126,7 +128,7 @@ export class RegionMerger {
     if (nowMs - this.#begunAtMs < config.splitMergeIntervalMs)
       return 'the PD leader was elected less than split-merge-interval ago'
     if (this.#splitAtMs.has(source.regionId)) return 'it was split less than split-merge-interval ago'
-    const load = this.#loadRefusal(source)
+    const load = this.#loadRefusal(source) ?? this.#trouble(source)
     if (load !== undefined) return load
     if (operators.of(source.regionId) !== undefined) return 'another operator is under way'
     const target = targetFor(source, this.#neighbours(source, new Set()), config, this.#port.bounds())
@@ -224,10 +226,18 @@ export class RegionMerger {
     return percent === 0 ? undefined : `its requests take ${percent}% of its leader's time`
   }
 
+  /** An automatic merge with a degraded store would move replicas and block writes at each attempt, and then fail. */
+  #trouble(region: RegionRecord): string | undefined {
+    return region
+      .peers()
+      .map(peer => this.#port.troubleOf(peer.storeId))
+      .find(reason => reason !== undefined)
+  }
+
   #isFree(region: RegionRecord, merging: ReadonlySet<RegionId>): boolean {
     const { regionId } = region
     if (this.#port.labels.mergeRefusal(region) !== undefined) return false
-    if ((this.#loadRefusal(region) ?? this.#silence(region)) !== undefined) return false
+    if ((this.#loadRefusal(region) ?? this.#silence(region) ?? this.#trouble(region)) !== undefined) return false
     return !merging.has(regionId) && !this.#splitAtMs.has(regionId) && this.#port.operators.of(regionId) === undefined
   }
 

@@ -44,6 +44,7 @@ class Model {
   readonly tree = new RegionTree()
   readonly operators = new Operators(defaultPdConfig)
   readonly requests = new Map<number, number>()
+  readonly troubles = new Map<number, string>()
   #id = 500
   readonly merger = new RegionMerger({
     labels: new RegionLabels(
@@ -60,6 +61,7 @@ class Model {
     bounds: () => anySize,
     isPossible: () => true,
     isOverdue: () => false,
+    troubleOf: store => this.troubles.get(store),
     nodeOf: () => undefined,
   })
 
@@ -107,6 +109,17 @@ t.test('a busy region is neither the source nor the target of a merge, so load s
   t.same(model.patrol(hour), [])
   t.match(model.merger.explain(model.tree.byId(regionId(2))!), /requests a second/)
   model.requests.set(2, 5)
+  t.same(model.patrol(), ['1>2'])
+  t.end()
+})
+
+t.test('regions with a replica on a degraded store are not merged until it has recovered', t => {
+  const model = new Model()
+  model.tell(...side([1, 1], [2, 1]))
+  model.troubles.set(3, 'store 3 is slow')
+  t.same(model.patrol(hour), [])
+  t.equal(model.merger.explain(model.tree.byId(regionId(1))!), 'store 3 is slow')
+  model.troubles.clear()
   t.same(model.patrol(), ['1>2'])
   t.end()
 })

@@ -51,12 +51,13 @@ t.test('a store that reaches PD but not the leader loses its new replica', t =>
   play(t, { members: 1, stores: 4 }, async c => {
     const { place, layout, leader, follower, other, free } = await onlyRegion(c)
     const name = c.nameOf(follower.storeId)
-    await c.pd.addOperator({ kind: 'removePeer', ...place, peer: follower })
-    await c.until('the removal', async () => !(await layout()).includes(`${follower.storeId} voter`), 15_000)
+    // Cut first: over working links, PD replaces the replica within milliseconds.
     c.cut(
       name,
       [leader, other].map(id => c.nameOf(id)),
     )
+    await c.pd.addOperator({ kind: 'removePeer', ...place, peer: follower })
+    await c.until('its new replica', async () => (await layout()).includes(`${follower.storeId} learner`), 15_000)
     await c.until(
       'three reachable voters',
       async () => (await layout()) === votersOn(leader, other, free[0]!),

@@ -60,6 +60,11 @@ export class StoreConditions {
   /** Why the store should receive no leaders. */
   leaderBar(store: StoreId): string | undefined {
     if (this.#settings().isOn(`evict-leader-${store}`)) return `the leaders of store ${store} are evicted`
+    return this.troubleOf(store)
+  }
+
+  /** Why the store is unhealthy, or that its disk is full. */
+  troubleOf(store: StoreId): string | undefined {
     return this.unhealthyReason(store) ?? (this.#full.has(store) ? `store ${store} has a full disk` : undefined)
   }
 
