@@ -1,6 +1,5 @@
 import { emptyBytes } from '../../common/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/key-range.js'
 import type { Result } from '../../common/result.js'
