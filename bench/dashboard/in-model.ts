@@ -36,7 +36,7 @@ function recordAnHour({
   const fromMs = cpuMs()
   for (let sequence = 1; sequence <= minutesKeptMs / ms; sequence++) {
     nowMs += ms
-    for (const { store, rows } of reports) recorder.heard(store, 0, { sequence, ms, rows })
+    for (const { store, rows } of reports) recorder.onHeartbeat(store, 0, { sequence, ms, rows })
   }
   return cpuMs() - fromMs
 }

@@ -3746,7 +3746,7 @@ declare class WatchFeed {
     close(): void;
 }
 
-interface Heard {
+interface Received {
     readonly batch: Batch;
     readonly bytes: number;
 }
@@ -3761,7 +3761,7 @@ declare class Listener {
     /** Called when `poll` has a new result. */
     onNews: (() => void) | undefined;
     constructor(from: Ts, leave: () => void);
-    onPoll(heard: Heard): void;
+    onPoll(received: Received): void;
     /** Leaves the feed. After the queued batches, the watch continues with a feed of its own. */
     fallBehind(): void;
     /** `poll` returns the error after the batches that are waiting. The first error stays. */

@@ -39,8 +39,8 @@ export class LocalStores {
       let left = channels.length
       if (left === 0) resolve(undefined)
       for (const channel of channels) {
-        channel.send(name, request, { timeoutMs }, answer => {
-          const found = answer.answered && answer.result.ok ? pick(answer.result.value) : undefined
+        channel.send(name, request, { timeoutMs }, response => {
+          const found = response.answered && response.result.ok ? pick(response.result.value) : undefined
           if (--left === 0 || found !== undefined) resolve(found)
         })
       }

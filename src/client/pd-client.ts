@@ -154,15 +154,15 @@ class RemotePdClient implements PdClient {
   ): Promise<Attempt<N>> {
     const timeoutMs = Math.max(1, Math.min(attemptMs, deadlineMs - this.#nowMs))
     const sentAtMs = this.#nowMs
-    const answer = await this.#leader
+    const response = await this.#leader
       .begin(address)
       .call(name, request, { timeoutMs, limitMs: deadlineMs - this.#nowMs })
-    this.#leader.end(answer.answered, sentAtMs)
-    if (!answer.answered) {
-      const { kind, reason } = answer.failure
+    this.#leader.end(response.answered, sentAtMs)
+    if (!response.answered) {
+      const { kind, reason } = response.failure
       return { kind: 'retry', reason: `${address}: ${kind} ${reason}`, lostLeader: true, isLate: kind === 'Timeout' }
     }
-    const { result } = answer
+    const { result } = response
     if (result.ok) return { kind: 'answer', value: result.value as Responses[N] }
     return classify(address, result.error)
   }
@@ -224,9 +224,10 @@ class RemotePdClient implements PdClient {
 
   async #tsoBatch(batch: readonly TsoWaiter[], count: number): Promise<void> {
     const above = this.#lastTs
-    const answer = await this.#call('Tso', { count })
-    if (answer.count !== count) throw new PdUnavailableError(`Tso: requested ${count} timestamps, got ${answer.count}`)
-    let next = composeTs(answer.physicalMs, answer.logical - count + 1)
+    const response = await this.#call('Tso', { count })
+    if (response.count !== count)
+      throw new PdUnavailableError(`Tso: requested ${count} timestamps, got ${response.count}`)
+    let next = composeTs(response.physicalMs, response.logical - count + 1)
     if (next <= above) {
       // Reject timestamps that go back: a caller would read stale data with them, and could not detect it.
       this.#env.log('error', 'pd-client.tso-went-back', { before: above, now: next })
@@ -305,7 +306,7 @@ class RemotePdClient implements PdClient {
       end: copyBytes(end),
       limit,
     })
-    return routes.map((route, at) => withHeard(route, heardStoreIds[at] ?? 0, heardMsAgo[at] ?? 0))
+    return routes.map((route, at) => withLastReport(route, heardStoreIds[at] ?? 0, heardMsAgo[at] ?? 0))
   }
 
   async replaceMember(name: string, peerUrls: readonly string[]): Promise<number> {
@@ -403,9 +404,9 @@ class RemotePdClient implements PdClient {
 }
 
 const routeOf = ({ route, heardStoreId, heardMsAgo }: RouteAnswer): RegionRoute | undefined =>
-  route && withHeard(route, heardStoreId, heardMsAgo)
+  route && withLastReport(route, heardStoreId, heardMsAgo)
 
-function withHeard(route: RegionRoute, storeId: StoreId | 0, msAgo: number): RegionRoute {
+function withLastReport(route: RegionRoute, storeId: StoreId | 0, msAgo: number): RegionRoute {
   return storeId === 0 ? route : { ...route, heard: { storeId, msAgo } }
 }
 

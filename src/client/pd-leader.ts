@@ -38,9 +38,9 @@ export interface PdLeaderOptions {
 }
 
 /** The timeout of a request to one member, and its limit if the dial or the distance extends it. */
-const askMs = 1_000
+const requestMs = 1_000
 export const searchMsMax = 3_000
-const askOptions = { timeoutMs: askMs, limitMs: searchMsMax }
+const requestOptions = { timeoutMs: requestMs, limitMs: searchMsMax }
 /**
  * How long a search waits for the other members after the first response, so that a dead one does not delay it. Later responses
  * still count.
@@ -82,7 +82,7 @@ export class PdLeader {
   #authFailure: string | undefined
   #hasSearched = false
   #requestsOpen = 0
-  #requestsAnswered = 0
+  #responseCount = 0
   #silenceTimer: Timer | undefined
   #refreshTimer: Timer | undefined
   #reconnectTimer: Timer | undefined
@@ -161,10 +161,10 @@ export class PdLeader {
     return this.#channel(address)
   }
 
-  end(isAnswered: boolean, sentAtMs: number): void {
+  end(hasResponded: boolean, sentAtMs: number): void {
     this.#requestsOpen--
-    if (!isAnswered) return
-    this.#requestsAnswered++
+    if (!hasResponded) return
+    this.#responseCount++
     this.lastResponseMs = this.#nowMs - sentAtMs
     this.#sample(sentAtMs)
   }
@@ -176,23 +176,23 @@ export class PdLeader {
 
   /** A paused or partitioned leader keeps its connections open, so pending requests are failed as soon as another member leads. */
   #watchSilence(afterMs = silentMsMax): void {
-    const answered = this.#requestsAnswered
+    const responseCount = this.#responseCount
     this.#silenceTimer = this.#env.setTimer(
       afterMs,
       () => {
         this.#silenceTimer = undefined
         if (this.#requestsOpen === 0) return
-        this.#watchSilence(answered === this.#requestsAnswered ? silentAgainMs : silentMsMax)
+        this.#watchSilence(responseCount === this.#responseCount ? silentAgainMs : silentMsMax)
         const silent = this.#leader
-        if (silent === undefined || answered !== this.#requestsAnswered) return
+        if (silent === undefined || responseCount !== this.#responseCount) return
         for (const address of this.#addresses) {
-          this.#ask(address, named => {
+          this.#requestMembers(address, named => {
             if (named === address && named !== silent && this.#leader === silent) {
               this.forget(silent)
               this.#follow(named)
               this.#channel(silent).breakOff?.('another member leads')
             }
-            if (named === silent && address !== silent && answered === this.#requestsAnswered) this.#goAround(silent)
+            if (named === silent && address !== silent && responseCount === this.#responseCount) this.#goAround(silent)
           })
         }
       },
@@ -209,7 +209,7 @@ export class PdLeader {
         const leader = this.#leader
         if (leader === undefined) return void this.find()
         const sentAtMs = this.#nowMs
-        this.#ask(leader, named => {
+        this.#requestMembers(leader, named => {
           if (named === leader) this.#sample(sentAtMs)
           if (named === leader || this.#isClosed) return
           this.forget(leader)
@@ -237,12 +237,17 @@ export class PdLeader {
   }
 
   /** @param done  receives the leader's address according to that member */
-  #ask(address: string, done: (named: string | undefined, answer: CallResult<'GetMembers'>) => void): void {
-    const timeoutMs = Math.min(this.#options.attemptMs ?? askMs, askMs)
-    this.#channel(address).send('GetMembers', {}, { timeoutMs, limitMs: searchMsMax }, answer => {
+  #requestMembers(
+    address: string,
+    done: (named: string | undefined, response: CallResult<'GetMembers'>) => void,
+  ): void {
+    const timeoutMs = Math.min(this.#options.attemptMs ?? requestMs, requestMs)
+    this.#channel(address).send('GetMembers', {}, { timeoutMs, limitMs: searchMsMax }, response => {
       done(
-        !this.#isClosed && answer.answered && answer.result.ok ? this.#learn(address, answer.result.value) : undefined,
-        answer,
+        !this.#isClosed && response.answered && response.result.ok
+          ? this.#learn(address, response.result.value)
+          : undefined,
+        response,
       )
     })
   }
@@ -265,24 +270,24 @@ export class PdLeader {
   /** Asks all known members at once, and follows the first leader that is named, subject to `#failedLeader`. */
   async #searchLeader(): Promise<boolean> {
     const remembered = this.#hasSearched && this.#clusterId === 0n ? (this.#options.remembered?.addresses ?? []) : []
-    const asked = [...new Set([...this.#addresses, ...remembered])]
+    const candidates = [...new Set([...this.#addresses, ...remembered])]
     const answering = (this.#answering = new Set())
     return await new Promise<boolean>(resolve => {
-      let left = asked.length
+      let left = candidates.length
       let grace: Timer | undefined
-      for (const address of asked) {
-        this.#ask(address, (named, answer) => {
-          if (answer.answered) answering.add(address)
-          if (answer.answered) this.#authFailure = undefined
-          else if (/cluster secret|TLS/.test(answer.failure.reason))
-            this.#authFailure = `${address}: ${answer.failure.reason}`
+      for (const address of candidates) {
+        this.#requestMembers(address, (named, response) => {
+          if (response.answered) answering.add(address)
+          if (response.answered) this.#authFailure = undefined
+          else if (/cluster secret|TLS/.test(response.failure.reason))
+            this.#authFailure = `${address}: ${response.failure.reason}`
           if (named !== undefined && (named !== this.#failedLeader || named === address)) this.#follow(named)
           else if (named !== undefined && this.#leader === undefined) this.#goAround(named)
           if (--left === 0) this.#hasSearched = true
           if (this.#leader !== undefined || left === 0) {
             grace?.cancel()
             resolve(this.#leader !== undefined)
-          } else if (answer.answered)
+          } else if (response.answered)
             grace ??= this.#env.setTimer(searchGraceMs, () => {
               resolve(false)
             })
@@ -302,27 +307,27 @@ export class PdLeader {
   }
 
   /** @returns the leader's address, if the response names one */
-  #learn(from: string, answer: Responses['GetMembers']): string | undefined {
+  #learn(from: string, response: Responses['GetMembers']): string | undefined {
     // A group without an id has not had a leader yet.
-    if (answer.clusterId === 0n) return undefined
+    if (response.clusterId === 0n) return undefined
     const ours =
       this.#clusterId !== 0n || this.#addresses.includes(from) ? this.#clusterId : this.#options.remembered?.clusterId
-    if (ours !== 0n && ours !== answer.clusterId) {
-      this.#warnOther(from, 'pd-client.other-cluster', { ours, theirs: answer.clusterId })
+    if (ours !== 0n && ours !== response.clusterId) {
+      this.#warnOther(from, 'pd-client.other-cluster', { ours, theirs: response.clusterId })
       return undefined
     }
-    if (answer.generation < this.#generation) {
-      this.#warnOther(from, 'pd-client.older-pd', { ours: this.#generation, theirs: answer.generation })
+    if (response.generation < this.#generation) {
+      this.#warnOther(from, 'pd-client.older-pd', { ours: this.#generation, theirs: response.generation })
       return undefined
     }
-    this.#clusterId = answer.clusterId
-    this.obey(answer.generation)
-    this.#learnAddresses(from, answer.members)
-    const leader = answer.members.find(member => member.isLeader)
+    this.#clusterId = response.clusterId
+    this.obey(response.generation)
+    this.#learnAddresses(from, response.members)
+    const leader = response.members.find(member => member.isLeader)
     if (leader === undefined) return undefined
     const urls = leader.clientUrls.map(addressOf)
     // A sole member without a recorded address is at the address that responded.
-    return urls.includes(from) ? from : (urls[0] ?? (answer.members.length === 1 ? from : undefined))
+    return urls.includes(from) ? from : (urls[0] ?? (response.members.length === 1 ? from : undefined))
   }
 
   /** Any member's list adds addresses. Only the leader's list removes some, and never the configured ones. */
@@ -351,20 +356,20 @@ export class PdLeader {
   }
 
   async answering(clusterId: bigint): Promise<readonly string[]> {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       this.#addresses.map(async address => {
-        const answer = await this.#channel(address).call('GetMembers', {}, askOptions)
-        const found = answer.answered && answer.result.ok ? answer.result.value : undefined
+        const response = await this.#channel(address).call('GetMembers', {}, requestOptions)
+        const found = response.answered && response.result.ok ? response.result.value : undefined
         return found?.clusterId === clusterId && found.generation >= this.#generation ? [address] : []
       }),
     )
-    return answers.flat()
+    return responses.flat()
   }
 
   async storesOfAnyMember(): Promise<readonly StoreMeta[] | undefined> {
     for (const address of await this.answering(this.#clusterId)) {
-      const answer = await this.#channel(address).call('GetStores', { allowsFollower: true }, askOptions)
-      if (answer.answered && answer.result.ok) return answer.result.value.stores
+      const response = await this.#channel(address).call('GetStores', { allowsFollower: true }, requestOptions)
+      if (response.answered && response.result.ok) return response.result.value.stores
     }
     return undefined
   }

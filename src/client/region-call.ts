@@ -271,9 +271,9 @@ export class RegionCall<N extends RpcName> {
 
   #take(result: CallResult<N>, route: Route, peer: PeerRef): void {
     if (!result.answered) return this.#onFailure(result.failure, route, peer)
-    const answer = result.result
-    if (answer.ok) this.#finish({ kind: 'done', value: answer.value, route })
-    else this.#onError(answer.error, route, peer)
+    const response = result.result
+    if (response.ok) this.#finish({ kind: 'done', value: response.value, route })
+    else this.#onError(response.error, route, peer)
   }
 
   #onFailure(failure: CallFailure, route: Route, peer: PeerRef): void {

@@ -22,7 +22,7 @@ interface Search {
 }
 
 /** The most concurrent requests to PD. A queued search checks the cache again before it sends one. */
-const questionsMax = 8
+const lookupsMax = 8
 /** How often a route in use is fetched again while a nearer store might have a replica. */
 const reviewMs = 3_000
 
@@ -34,7 +34,7 @@ export class RouteFinder {
   readonly #refreshing = new Set<RegionId>()
   readonly #local: (place: Place) => Promise<RegionRoute | undefined>
   readonly #counts: Counts
-  #asking = 0
+  #inFlight = 0
   #reviewing = 0
 
   /** @param local  looks a route up in the stores of the client's zone */
@@ -61,7 +61,7 @@ export class RouteFinder {
   load(place: Place, done: Search['done'], isLocalFirst = false): void {
     if (isLocalFirst) return this.#loadLocally(place, done)
     this.#waiting.push({ place, done })
-    this.#ask()
+    this.#lookUp()
   }
 
   #loadLocally(place: Place, done: Search['done']): void {
@@ -84,12 +84,12 @@ export class RouteFinder {
     const take = (found: RegionRoute | undefined): void => {
       if (found !== undefined && !sameEpoch(found.region.epoch, epoch)) this.#cache.insert(found.region, found.leader)
     }
-    const asksPd = this.#reviewing < questionsMax
-    if (!asksPd && !isLocalToo) return
+    const mayQueryPd = this.#reviewing < lookupsMax
+    if (!mayQueryPd && !isLocalToo) return
     route.reviewedAtMs = nowMs
     this.#counts.add('client_route_reviews_total')
     if (isLocalToo) this.#local({ key, isBefore: false }).then(take).catch(this.#broken)
-    if (!asksPd) return
+    if (!mayQueryPd) return
     this.#reviewing++
     this.#pd
       .getRegion(key)
@@ -127,31 +127,31 @@ export class RouteFinder {
     this.#cache.insert(found.region, found.leader)
   }
 
-  #ask(): void {
-    while (this.#asking < questionsMax) {
+  #lookUp(): void {
+    while (this.#inFlight < lookupsMax) {
       const search = this.#waiting.shift()
       if (search === undefined) return
       const { place, done } = search
       const known = this.find(place)
-      this.#asking++
+      this.#inFlight++
       if (known !== undefined) {
-        Promise.resolve().then(() => this.#answer(() => done(known, undefined)), this.#broken)
+        Promise.resolve().then(() => this.#complete(() => done(known, undefined)), this.#broken)
         continue
       }
-      const answer = place.isBefore ? this.#pd.getPreviousRegion(place.key) : this.#pd.getRegion(place.key)
-      answer
+      const response = place.isBefore ? this.#pd.getPreviousRegion(place.key) : this.#pd.getRegion(place.key)
+      response
         .then(
-          route => this.#answer(() => done(this.#take(place, route), undefined)),
-          error => this.#answer(() => done(undefined, error)),
+          route => this.#complete(() => done(this.#take(place, route), undefined)),
+          error => this.#complete(() => done(undefined, error)),
         )
         .catch(this.#broken)
     }
   }
 
-  #answer(run: () => void): void {
-    this.#asking--
+  #complete(run: () => void): void {
+    this.#inFlight--
     run()
-    this.#ask()
+    this.#lookUp()
   }
 
   /** Rethrows an exception from a callback. It is a bug in the client, and must not be swallowed. */

@@ -178,9 +178,9 @@ export class StorePool {
 
   #ping(link: Link, channel: RpcChannel, done: (isUp: boolean) => void): void {
     link.pingedAtMs = this.#nowMs
-    channel.send('Ping', { sentAtMs: link.pingedAtMs }, attemptOf(dialMsMax), answer => {
-      if (answer.answered && answer.result.ok) link.pdRoundTripMs = answer.result.value.pdRoundTripMs ?? Infinity
-      done(answer.answered)
+    channel.send('Ping', { sentAtMs: link.pingedAtMs }, attemptOf(dialMsMax), response => {
+      if (response.answered && response.result.ok) link.pdRoundTripMs = response.result.value.pdRoundTripMs ?? Infinity
+      done(response.answered)
     })
   }
 
@@ -328,16 +328,16 @@ export class StorePool {
 
   #open({ storeId, address }: StoreMeta): RpcChannel {
     const channel = this.#options.openChannel(address)
-    let isLookedAfter = false
+    let isMonitored = false
     channel.onSilent = () => {
       const link = this.#links.get(storeId)
       if (link !== undefined) this.#goAround(link)
-      if (isLookedAfter) return
-      isLookedAfter = true
-      const look = this.#whenSilent(storeId, channel).finally(() => {
-        isLookedAfter = false
+      if (isMonitored) return
+      isMonitored = true
+      const check = this.#whenSilent(storeId, channel).finally(() => {
+        isMonitored = false
       })
-      look.catch(error => ignore(error, 'the next silent second asks again'))
+      check.catch(error => ignore(error, 'the next silent second asks again'))
     }
     return channel
   }

@@ -10,7 +10,7 @@ export class FeatureSurvey {
   readonly #own: bigint
   readonly #stores = new Map<StoreId, bigint>()
   /** Features that this leader has proposed, which may not be applied yet. */
-  #asked = 0n
+  #proposed = 0n
   #registering = 0
 
   /** @param own  the features that this build supports */
@@ -18,7 +18,7 @@ export class FeatureSurvey {
     this.#own = own
   }
 
-  heard(storeId: StoreId, features: bigint): void {
+  onReport(storeId: StoreId, features: bigint): void {
     this.#stores.set(storeId, features)
   }
   forget(storeId: StoreId): void {
@@ -35,7 +35,7 @@ export class FeatureSurvey {
 
   /** @returns why a node with these features is refused, if it is */
   refusal(node: string, features: bigint, state: ClusterState): string | undefined {
-    const lacking = (state.features | this.#asked) & ~features
+    const lacking = (state.features | this.#proposed) & ~features
     return lacking === 0n
       ? undefined
       : `${node} runs a version of karst that is too old for this cluster, which uses ` +
@@ -44,7 +44,7 @@ export class FeatureSurvey {
 
   /** @param members  the features of each PD member, undefined if not reported @returns the features to enable now */
   next(state: ClusterState, members: readonly (bigint | undefined)[]): bigint {
-    const on = state.features | this.#asked
+    const on = state.features | this.#proposed
     let common = this.#own & ~on
     if (common === 0n || !state.isBootstrapped || this.#registering > 0) return 0n
     for (const features of members) common &= features ?? 0n
@@ -52,12 +52,12 @@ export class FeatureSurvey {
       if (storeState !== 'tombstone') common &= this.#stores.get(storeId) ?? 0n
     }
     if (!hasFeature(on | common, 'clusterFeatures')) return 0n
-    this.#asked |= common
+    this.#proposed |= common
     return common
   }
 
   /** Records that a proposal to enable features has an unknown outcome, so that `next` returns them again. */
   failed(features: bigint): void {
-    this.#asked &= ~features
+    this.#proposed &= ~features
   }
 }

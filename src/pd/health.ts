@@ -83,7 +83,7 @@ export class Health {
       this.#port.config.storeDisconnectMs,
       heartbeatsMissedMax * (intervalMs === 0 ? regionHeartbeatMsDefault : intervalMs),
     )
-    return this.#port.nowMs() - this.#port.tree.heardAtMs(region) < msMax ? leader : undefined
+    return this.#port.nowMs() - this.#port.tree.contactAtMs(region) < msMax ? leader : undefined
   }
 
   #isThere(storeId: StoreId): boolean {
@@ -99,7 +99,7 @@ export class Health {
     const isReportedDown = (peer: PeerRef): boolean => region.down.some(down => down.peerId === peer.peerId)
     const down = peers.filter(peer => !this.#isThere(peer.storeId) || isReportedDown(peer))
     const last = region.leader
-    const agoMs = this.#port.nowMs() - this.#port.tree.heardAtMs(region)
+    const agoMs = this.#port.nowMs() - this.#port.tree.contactAtMs(region)
     const rules = rulesOf(this.#port.config, peers.length)
     return {
       votersWanted: rules.at(region.start).voters,
@@ -163,7 +163,7 @@ export class Health {
     const stores: StoreHealth[] = []
     for (const { storeId, state } of this.#port.state().stores.values()) {
       if (state === 'tombstone') continue
-      const stats = liveness.statsOf(storeId) ?? neverHeard(storeId)
+      const stats = liveness.statsOf(storeId) ?? emptyStats(storeId)
       stores.push({
         storeId,
         liveness: liveness.of(storeId, nowMs),
@@ -227,7 +227,7 @@ export class Health {
   }
 }
 
-const neverHeard = (storeId: StoreId): StoreStats => ({
+const emptyStats = (storeId: StoreId): StoreStats => ({
   storeId,
   capacityBytes: 0,
   availableBytes: 0,

@@ -77,7 +77,7 @@ export class IdService {
   /** Proposes the next window, if the current one is short of `wanted` ids or runs low. */
   reserve(wanted: number): void {
     if (this.#isOver) return
-    const count = this.#ids.windowToAsk(Math.max(wanted, this.#waiting.peek()?.count ?? 0))
+    const count = this.#ids.windowToRequest(Math.max(wanted, this.#waiting.peek()?.count ?? 0))
     if (count === undefined) return
     this.#port.propose({ kind: 'allocIds', count }, result => {
       if (result?.ok !== true) {

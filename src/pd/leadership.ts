@@ -48,7 +48,7 @@ export interface LeadershipPort {
   /** The time that requests may wait longer for a command to commit, because the other members are far away. */
   readonly slackMs: () => number
   /** Monotonic time since this member last heard a leader or led, as of the election; undefined if not since the process started. */
-  readonly sinceHeardMs: number | undefined
+  readonly sinceContactMs: number | undefined
   readonly notLeader: () => ServerError
   /** The features of this build, and those that the members have reported (undefined if a member has not). */
   readonly ownFeatures: bigint
@@ -96,7 +96,7 @@ export class Leadership {
     this.routes = new Routes(port.env, term, { confirmed: this.tree, inherited })
     this.#port = port
     const { env, state, notLeader, propose } = port
-    this.guard = new RestoreGuard({ env, state, propose }, port.sinceHeardMs === undefined)
+    this.guard = new RestoreGuard({ env, state, propose }, port.sinceContactMs === undefined)
     this.placement = new PlacementKeeper({
       env,
       config: port.config,
@@ -171,7 +171,7 @@ export class Leadership {
     const waitMsMax = (): number => port.config.waitMsMax + port.slackMs()
     const windowPorts = { env, config: port.config, notLeader, propose, waitMsMax }
     this.ids = new IdService(windowPorts)
-    this.timestamps = new TsoService(windowPorts, state(), port.sinceHeardMs)
+    this.timestamps = new TsoService(windowPorts, state(), port.sinceContactMs)
     this.manualOperators = new ManualOperators(this)
     this.#patrolAtMs = this.#nowMs + port.config.patrolMs
     this.gc = new GcKeeper({
@@ -334,9 +334,9 @@ export class Leadership {
     }
     const [wallMs, monotonicMs] = [this.#port.env.clock.wallMs(), this.#nowMs]
     const { load, traffic, ...rest } = stats
-    this.flows.heard(stats.storeId, traffic)
-    if (traffic !== undefined) this.heat.heard(stats.storeId, incarnation, traffic)
-    this.liveness.heard({ ...rest, load: load && { ...load, busiest: [] } }, monotonicMs, wallMs)
+    this.flows.onHeartbeat(stats.storeId, traffic)
+    if (traffic !== undefined) this.heat.onHeartbeat(stats.storeId, incarnation, traffic)
+    this.liveness.onHeartbeat({ ...rest, load: load && { ...load, busiest: [] } }, monotonicMs, wallMs)
     this.coordinator.onStoreHeartbeat(stats.storeId, load, stats.isDiskFull)
     return undefined
   }

@@ -27,8 +27,8 @@ export interface MemberNode {
   readonly hasLease: boolean
   readonly group: Pick<
     RaftGroup,
-    | 'isHeard'
-    | 'answers'
+    | 'isRecentlyActive'
+    | 'isAlive'
     | 'isInStep'
     | 'handOver'
     | 'resign'
@@ -38,7 +38,7 @@ export interface MemberNode {
     | 'slackMs'
     | 'voterIds'
     | 'leaderId'
-    | 'sinceHeardMs'
+    | 'sinceContactMs'
     | 'transferee'
   >
   readonly preference: LeaderPreference
@@ -60,6 +60,6 @@ export const votersOf = ({ group, directory, state, preference }: MemberNode): r
     .map(id => {
       const { name, peerUrls, clientUrls } = directory.describe(id)
       const machineNames = directory.machineNames.get(id) ?? []
-      const isResponding = group.answers(id) && preference.degradationOf(id) !== diskStalls
+      const isResponding = group.isAlive(id) && preference.degradationOf(id) !== diskStalls
       return { name, urls: [...peerUrls, ...clientUrls], machineNames, isResponding }
     })

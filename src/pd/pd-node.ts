@@ -267,11 +267,11 @@ export class PdNode implements MemberNode {
       return
     }
     this.#endLeadership()
-    const look = (): void => {
+    const check = (): void => {
       if (!this.#group.isLeader || this.#env.clock.monotonicMs() >= deadlineMs) finish()
-      else this.#env.setTimer(this.config.tickMs / 4, look)
+      else this.#env.setTimer(this.config.tickMs / 4, check)
     }
-    look()
+    check()
   }
 
   /**
@@ -405,7 +405,7 @@ export class PdNode implements MemberNode {
         state: () => this.#state,
         heatHistory: this.heat.history,
         slackMs: () => this.#group.slackMs,
-        sinceHeardMs: this.#group.sinceHeardMs,
+        sinceContactMs: this.#group.sinceContactMs,
         notLeader: () => this.notLeader(),
         ownFeatures: this.#features,
         memberFeatures: () => this.#membersFeatures(),

@@ -59,7 +59,7 @@ function routeOf(leadership: Leadership, record: RegionRecord | undefined, nowMs
     region: record.region(),
     leader: confirmed ? health.leaderOf(confirmed) : isEarly ? record.leader : undefined,
   }
-  const heardMsAgo = Math.max(0, Math.round(nowMs - (confirmed ? tree.heardAtMs(confirmed) : record.heardAtMs)))
+  const heardMsAgo = Math.max(0, Math.round(nowMs - (confirmed ? tree.contactAtMs(confirmed) : record.contactAtMs)))
   return { route, heardStoreId: record.leaderStore ?? 0, heardMsAgo }
 }
 
@@ -100,7 +100,7 @@ export class PdServer {
       // Nothing is served before the cluster has an id, because a caller could not tell which cluster had responded.
       if (node.clusterId === 0n) return respond(err(node.notLeader()))
       if (context.role === 'store')
-        node.leadership?.lockout.heard(context.nodeId as StoreId, context.arrivedAtMs, context.isForwarded)
+        node.leadership?.lockout.onContact(context.nodeId as StoreId, context.arrivedAtMs, context.isForwarded)
       node.confirmLeadership(result => {
         if (result.ok) handle(result.value, request, respond, context)
         else respond(result)
@@ -190,12 +190,12 @@ export class PdServer {
       SetLeaderPriority: this.#asLeader<'SetLeaderPriority'>((_leadership, request, respond) => {
         changes.setPriority(request, respond)
       }),
-      GreetMember: greetings.answer,
+      GreetMember: greetings.handler,
       SyncHeat: this.#asLeader<'SyncHeat'>(({ heat }, { untilMs }, respond) => {
         respond(ok({ column: heat.history.after(untilMs)?.encode() }))
       }),
-      SyncRegions: this.#asLeader<'SyncRegions'>(({ routes }, asked, respond) => {
-        respond(ok(routes.feed.read(routes.tree, asked)))
+      SyncRegions: this.#asLeader<'SyncRegions'>(({ routes }, request, respond) => {
+        respond(ok(routes.feed.read(routes.tree, request)))
       }),
     }
   }
@@ -285,8 +285,8 @@ export class PdServer {
           },
           () => {
             const refusal = leadership.storeHeartbeat(stats, incarnation)
-            if (refusal === undefined) leadership.features.heard(stats.storeId, features)
-            respond(refusal === undefined ? ok(this.#storeAnswer(leadership)) : err(refusal))
+            if (refusal === undefined) leadership.features.onReport(stats.storeId, features)
+            respond(refusal === undefined ? ok(this.#storeResponse(leadership)) : err(refusal))
           },
         )
       }),
@@ -314,10 +314,10 @@ export class PdServer {
   #regionHandlers(): RpcHandlers {
     const { config } = this.#node
     return {
-      RegionHeartbeat: this.#asVerifiedLeader<'RegionHeartbeat'>((leadership, asked, respond) => {
-        const answer = leadership.regionHeartbeat(asked)
-        const isInherited = asked.led !== undefined && leadership.routes.onDigest(asked.led, answer.knowsAll)
-        respond(ok({ operators: answer.operators, knowsAll: answer.knowsAll || isInherited }))
+      RegionHeartbeat: this.#asVerifiedLeader<'RegionHeartbeat'>((leadership, request, respond) => {
+        const response = leadership.regionHeartbeat(request)
+        const isInherited = request.led !== undefined && leadership.routes.onDigest(request.led, response.knowsAll)
+        respond(ok({ operators: response.operators, knowsAll: response.knowsAll || isInherited }))
       }),
       AskSplit: this.#asVerifiedLeader<'AskSplit'>((leadership, { region, count }, respond) => {
         const refusal =
@@ -409,7 +409,7 @@ export class PdServer {
     return this.#node.env.clock.monotonicMs()
   }
 
-  #storeAnswer({ liveness, dispatch, gc, placement, coordinator }: Leadership): Responses['StoreHeartbeat'] {
+  #storeResponse({ liveness, dispatch, gc, placement, coordinator }: Leadership): Responses['StoreHeartbeat'] {
     const { full, low } = liveness.shortOfSpace()
     const { features, tsoBoundMs, position, hostParents } = this.#node.state
     return {
@@ -446,7 +446,7 @@ export class PdServer {
       leadership.features.refusal(`store ${storeId}`, from.features, this.#node.state) ??
       (state === 'up' ? leadership.placement.validateStrictLabels(store.labels) : undefined)
     if (reason !== undefined) return invalid(reason)
-    leadership.features.heard(storeId, from.features)
+    leadership.features.onReport(storeId, from.features)
     return undefined
   }
 

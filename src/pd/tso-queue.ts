@@ -79,11 +79,11 @@ export class TsoQueue {
       const { count } = line[0]!
       const batch = count < failedCount ? issue(count) : undefined
       if (batch === undefined) failedCount = Math.min(failedCount, count)
-      else this.#answer(holder, line, ok(batch))
+      else this.#respond(holder, line, ok(batch))
     }
     const nowMs = env.clock.monotonicMs()
     for (const [holder, line] of this.#lines)
-      if (line[0]!.deadlineMs <= nowMs) this.#answer(holder, line, err(this.#lateError()))
+      if (line[0]!.deadlineMs <= nowMs) this.#respond(holder, line, err(this.#lateError()))
     this.#leastCount = Infinity
     for (const [first] of this.#lines.values()) this.#leastCount = Math.min(this.#leastCount, first!.count)
     this.#isServing = false
@@ -92,7 +92,7 @@ export class TsoQueue {
 
   end(): void {
     this.#timer?.cancel()
-    for (const [holder, line] of this.#lines) this.#answer(holder, line, err(this.#ports.notLeader()))
+    for (const [holder, line] of this.#lines) this.#respond(holder, line, err(this.#ports.notLeader()))
   }
 
   #lateError(): ServerError {
@@ -101,7 +101,7 @@ export class TsoQueue {
       : this.#ports.notLeader()
   }
 
-  #answer(holder: string, line: Waiting[], result: Parameters<Done>[0]): void {
+  #respond(holder: string, line: Waiting[], result: Parameters<Done>[0]): void {
     const { share, done } = line.shift()!
     share.change(-1)
     this.#lines.delete(holder)

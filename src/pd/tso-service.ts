@@ -27,11 +27,11 @@ export class TsoService {
   #isOver = false
   #warnedJump = false
 
-  /** @param sinceHeardMs  see `LeadershipPort` */
+  /** @param sinceContactMs  see `LeadershipPort` */
   constructor(
     port: TsoPorts,
     saved: Pick<ClusterState, 'tsoBoundMs' | 'tsoResumeMs'>,
-    sinceHeardMs: number | undefined,
+    sinceContactMs: number | undefined,
   ) {
     const { env, config, notLeader, waitMsMax } = (this.#port = port)
     this.oracle = new TsoOracle(config)
@@ -43,7 +43,7 @@ export class TsoService {
       issue: count => this.#issue(count),
       waitsForClock: () => this.oracle.hasWindow,
     })
-    this.oracle.begin(saved.tsoBoundMs, this.#now(), sinceHeardMs, saved.tsoResumeMs)
+    this.oracle.begin(saved.tsoBoundMs, this.#now(), sinceContactMs, saved.tsoResumeMs)
     this.#warnOfJump()
   }
 

@@ -2,8 +2,8 @@ import type { PdClient } from '../pd/api.js'
 import type { RegionRoute } from '../wire/messages.js'
 import { StartupError } from './process/startup-error.js'
 
-const lookMs = 20
-const featureLooksMax = 100
+const checkMs = 20
+const featureChecksMax = 100
 
 function isSettled({ region, leader }: RegionRoute, replicas: number): boolean {
   const voters = region.peers.filter(peer => peer.role === 'voter').length
@@ -27,7 +27,7 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
       )
     }
     await new Promise(resolve => {
-      setTimeout(resolve, lookMs)
+      setTimeout(resolve, checkMs)
     })
   }
 }
@@ -37,8 +37,8 @@ export async function untilSettled(pd: PdClient, replicas: number, timeoutMs: nu
  * bounded, because an absent store of an older release delays them until it is removed.
  */
 export async function untilFeatures(areEnabled: () => boolean): Promise<void> {
-  for (let looks = 0; looks < featureLooksMax && !areEnabled(); looks++)
+  for (let checks = 0; checks < featureChecksMax && !areEnabled(); checks++)
     await new Promise(resolve => {
-      setTimeout(resolve, lookMs)
+      setTimeout(resolve, checkMs)
     })
 }

@@ -90,10 +90,10 @@ async function one(simulator: Simulator, at: Level, seed: number, flags: Flags, 
   if (outcome.failure !== undefined || otherHash !== undefined) totals.failed++
   print?.('')
   if (flags.json === true) process.stdout.write(`${JSON.stringify(asJson(outcome, otherHash))}\n`)
-  else say(simulator, outcome, otherHash, flags)
+  else printOutcome(simulator, outcome, otherHash, flags)
 }
 
-function say({ report }: Simulator, outcome: Outcome, otherHash: string | undefined, flags: Flags): void {
+function printOutcome({ report }: Simulator, outcome: Outcome, otherHash: string | undefined, flags: Flags): void {
   if (outcome.failure !== undefined) {
     process.stdout.write(`${report(outcome, commitId())}\n`)
   } else if (flags.seed !== undefined || flags.twice === true) {

@@ -15,7 +15,7 @@ const dialMs = 3_000
 /** The delay that a lost segment adds. */
 const retransmitMs = 200
 /** How often a blocked stream checks whether its link is open again. */
-const blockedLookMs = 40
+const blockedCheckMs = 40
 /** Like the real network, this one cuts what a dialler sends into pieces, though only between zones. */
 const { pieceBytesMax } = transportLimits
 /** Overwrites a borrowed message after delivery, to expose handlers that keep it. */
@@ -313,7 +313,7 @@ class Stream {
     from.isPumping = true
     const { scheduler } = from.env.node.world
     const to = this.#other(from)
-    const look = (): void => {
+    const check = (): void => {
       from.isPumping = false
       if (this.isBroken || from.queue[0] !== next) return
       if (this.network.links.isCut(from.env.node.name, this.#nameOf(to))) {
@@ -323,7 +323,7 @@ class Stream {
           return
         }
         from.isPumping = true
-        scheduler.after(blockedLookMs, look)
+        scheduler.after(blockedCheckMs, check)
         return
       }
       from.blockedSince = undefined
@@ -333,7 +333,7 @@ class Stream {
       if (from.hasUnsent) from.pipe?.offer(from)
       this.#pump(from)
     }
-    scheduler.at(Math.max(next.at, scheduler.now), look)
+    scheduler.at(Math.max(next.at, scheduler.now), check)
   }
 
   #deliver(from: End, to: End | undefined, { bytes, message }: Segment): void {
@@ -373,7 +373,7 @@ class Stream {
     if (end.isClosed) return
     if (end.bufferedBytes() > 0) end.dropUnsent()
     end.isClosed = true
-    this.#say(end, reason)
+    this.#reportClose(end, reason)
     const other = this.#other(end)
     this.#farewell(end, other, reason)
   }
@@ -385,19 +385,19 @@ class Stream {
       this.network.forget(this)
       return
     }
-    const look = (): void => {
+    const check = (): void => {
       if (this.isBroken) return
       const from = end.env.node.name
       const isBehindData = end.pipe !== undefined && (end.hasUnsent || (end.isPumping && end.queue.length > 0))
       if (isBehindData || this.network.links.isCut(from, other.env.node.name)) {
-        scheduler.after(blockedLookMs * 5, look)
+        scheduler.after(blockedCheckMs * 5, check)
         return
       }
       this.#lose(other, reason)
     }
     const names = [end.env.node.name, other.env.node.name] as const
     const at = this.network.arrival(...names, scheduler.now + this.network.distanceMs(...names))
-    scheduler.at(Math.max(at, end.lastArrival + 0.0001), look)
+    scheduler.at(Math.max(at, end.lastArrival + 0.0001), check)
   }
 
   /** Called when the process at this end has ended. */
@@ -420,7 +420,7 @@ class Stream {
     end.dropUnsent()
     if (!end.isClosed) {
       end.isClosed = true
-      this.#say(end, reason)
+      this.#reportClose(end, reason)
     }
     if (other === undefined || other.isClosed || other.env !== other.env.node.env) {
       this.isBroken = true
@@ -438,12 +438,12 @@ class Stream {
     for (const end of [this.left, this.right]) {
       if (end === undefined || end.isClosed) continue
       end.isClosed = true
-      this.#say(end, reason)
+      this.#reportClose(end, reason)
     }
   }
 
   /** Reports a close. It is deferred, so that `close()` does not call back into its caller. */
-  #say(end: End, reason: string): void {
+  #reportClose(end: End, reason: string): void {
     end.env.post(0.01, () => {
       end.handler?.onClose(reason)
     })

@@ -51,7 +51,7 @@ export class Trace {
   }
 
   /** Prints an event for `--log full` without adding it to the hash. */
-  say(event: TraceEvent): void {
+  printEvent(event: TraceEvent): void {
     this.print?.(formatEvent(event))
   }
 

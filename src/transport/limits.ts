@@ -73,7 +73,7 @@ export const transportLimits = {
 /** Memory and time limits for all clients of one server together. They are configured under `server.…`, or by PD's own keys. */
 export interface ServerBudgets {
   /** The budget for reserved and unread responses. Large reads wait until their response fits. */
-  readonly answerBytesMax: number
+  readonly responseBytesMax: number
   /** Requests that are being processed. Above it, new ones get ServerIsBusy. */
   readonly requestBytesMax: number
   /** Queued requests. Above it, a connection that has more than 1 MiB queued and sends more is closed. */
@@ -88,7 +88,7 @@ export interface ServerBudgets {
 }
 
 export const defaultBudgets: ServerBudgets = {
-  answerBytesMax: 48 << 20,
+  responseBytesMax: 48 << 20,
   requestBytesMax: 256 << 20,
   inboxBytesMax: 128 << 20,
   unfinishedBytesMax: 64 << 20,

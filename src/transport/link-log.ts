@@ -10,9 +10,9 @@ const againMs = 60_000
 export class LinkLog {
   readonly #env: Env
   #reason = ''
-  #saidAtMs = Number.NEGATIVE_INFINITY
+  #loggedAtMs = Number.NEGATIVE_INFINITY
   #failures = 0
-  #isSaid = false
+  #isLogged = false
 
   constructor(
     env: Env,
@@ -23,23 +23,23 @@ export class LinkLog {
 
   failed(event: string, reason: string): void {
     const nowMs = this.#env.clock.monotonicMs()
-    const isDue = reason !== this.#reason || nowMs - this.#saidAtMs >= againMs
+    const isDue = reason !== this.#reason || nowMs - this.#loggedAtMs >= againMs
     this.#failures++
     if (isDue) {
       this.#reason = reason
-      this.#saidAtMs = nowMs
-      this.#isSaid = true
+      this.#loggedAtMs = nowMs
+      this.#isLogged = true
     }
     this.#env.log(isDue ? 'warn' : 'debug', event, { remote: this.address, reason, failures: this.#failures })
   }
 
   ready(): void {
     if (this.#failures === 0) return
-    this.#env.log(this.#isSaid ? 'info' : 'debug', 'transport.connects-again', {
+    this.#env.log(this.#isLogged ? 'info' : 'debug', 'transport.connects-again', {
       remote: this.address,
       failures: this.#failures,
     })
     this.#failures = 0
-    this.#isSaid = false
+    this.#isLogged = false
   }
 }

@@ -217,9 +217,9 @@ export class Cluster implements SimWorld {
         this.logged.add(`${name} level ${level}`)
       },
     })
-    const pages = new LeaderPages(assembly.node!, { page: request => api.answer(request) })
+    const pages = new LeaderPages(assembly.node!, { page: request => api.handle(request) })
     this.pages.set(name, pages)
-    assembly.serve({ ForwardHttp: pages.answer })
+    assembly.serve({ ForwardHttp: pages.handler })
     return assembly.node!
   }
 

@@ -227,7 +227,7 @@ t.test('ids are never given twice, over two proposers and lost windows', async t
     const who = Math.floor(random() * 2)
     const allocator = allocators[who]!
     const wanted = 1 + Math.floor(random() * (random() < 0.1 ? 40 : 3))
-    const count = allocator.windowToAsk(wanted)
+    const count = allocator.windowToRequest(wanted)
     if (count !== undefined) {
       const result = state.apply({ kind: 'allocIds', count })
       if (random() < 0.2) allocator.failed()

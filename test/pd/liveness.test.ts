@@ -8,7 +8,7 @@ t.test('one delayed heartbeat does not indicate clock skew; three that agree do'
   const liveness = new StoreLiveness({ storeDisconnectMs: 20_000, maxStoreDownMs: 1_800_000 }, 0)
   const id = storeId(1)
   const beat = (clockMs: number, delayMs: number): number => {
-    liveness.heard({ storeId: id, wallMs: 1_000_000 + clockMs } as StoreStats, 0, 1_000_000 + delayMs)
+    liveness.onHeartbeat({ storeId: id, wallMs: 1_000_000 + clockMs } as StoreStats, 0, 1_000_000 + delayMs)
     return liveness.clockAheadMs(id)
   }
   t.equal(beat(0, 2_100), 0, 'a busy start')

@@ -68,9 +68,9 @@ t.test('a feature stays off until the last store is upgraded, and the old versio
   await today.start()
   const client = cluster.client()
   await client.raw.put('before', 'x', { timeoutMs: 60_000 })
-  await until('both are heard of by PD', () => old.pdHeardAtMs > 0 && today.pdHeardAtMs > 0)
-  const heardAtMs = today.pdHeardAtMs
-  await until('PD answers again', () => today.pdHeardAtMs > heardAtMs + 1_000)
+  await until('both are heard of by PD', () => old.pdContactAtMs > 0 && today.pdContactAtMs > 0)
+  const contactAtMs = today.pdContactAtMs
+  await until('PD answers again', () => today.pdContactAtMs > contactAtMs + 1_000)
   t.notOk(today.store!.supports('clusterFeatures'))
   await old.stop(0)
 

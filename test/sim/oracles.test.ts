@@ -375,35 +375,35 @@ t.test('regions', async t => {
   const whole = regionOf(1, ['', ''], 1, peers)
   await t.test('replicas are equal at every index', async t => {
     const audit = new RegionAudit()
-    audit.look('a', engineWith([[whole, 7]], { rx: '1' }))
-    audit.look('b', engineWith([[whole, 8]], { rx: '2' }))
-    audit.look('b', engineWith([[whole, 7]], { rx: '1' }))
+    audit.check('a', engineWith([[whole, 7]], { rx: '1' }))
+    audit.check('b', engineWith([[whole, 8]], { rx: '2' }))
+    audit.check('b', engineWith([[whole, 7]], { rx: '1' }))
     for (const rows of [{ rx: '2' }, {}, { rx: '1', ry: '1' }] as Record<string, string>[]) {
       breaks(t, 'replicas are equal at every applied index', () => {
-        audit.look('c', engineWith([[whole, 7]], rows))
+        audit.check('c', engineWith([[whole, 7]], rows))
       })
     }
   })
   await t.test('each epoch has one range and membership; peer ids are used once', async t => {
     const audit = new RegionAudit()
-    audit.look('a', engineWith([[whole, 7]]))
+    audit.check('a', engineWith([[whole, 7]]))
     const rule = 'a region has one shape and one membership per epoch'
     breaks(t, rule, () => {
-      audit.look('b', engineWith([[regionOf(1, ['', 'm'], 1, peers), 7]]))
+      audit.check('b', engineWith([[regionOf(1, ['', 'm'], 1, peers), 7]]))
     })
     breaks(t, rule, () => {
-      audit.look('b', engineWith([[regionOf(1, ['', ''], 1, [[11, 1]]), 7]]))
+      audit.check('b', engineWith([[regionOf(1, ['', ''], 1, [[11, 1]]), 7]]))
     })
     breaks(t, 'a peer id is used once', () => {
-      audit.look('b', engineWith([[regionOf(2, ['', 'a'], 9, [[11, 2]]), 7]]))
+      audit.check('b', engineWith([[regionOf(2, ['', 'a'], 9, [[11, 2]]), 7]]))
     })
   })
   await t.test('epochs grow with the log', async t => {
     const audit = new RegionAudit()
-    audit.look('a', engineWith([[regionOf(1, ['m', ''], 2, peers), 9]]))
-    audit.look('b', engineWith([[whole, 7]]))
+    audit.check('a', engineWith([[regionOf(1, ['m', ''], 2, peers), 9]]))
+    audit.check('b', engineWith([[whole, 7]]))
     breaks(t, 'the epoch of a region only grows', () => {
-      audit.look('b', engineWith([[whole, 10]]))
+      audit.check('b', engineWith([[whole, 10]]))
     })
   })
   await t.test('PD routes to the leaders', async t => {
@@ -418,19 +418,19 @@ t.test('regions', async t => {
   await t.test('ranges do not overlap', async t => {
     const audit = new RegionAudit()
     const left = regionOf(2, ['', 'm'], 2, [[21, 1]])
-    audit.look(
+    audit.check(
       'a',
       engineWith([
         [left, 6],
         [regionOf(1, ['m', ''], 2, peers), 9],
       ]),
     )
-    audit.look('b', engineWith([[whole, 7]]))
+    audit.check('b', engineWith([[whole, 7]]))
     breaks(t, 'regions of one version do not overlap', () => {
-      audit.look('c', engineWith([[regionOf(3, ['l', 'n'], 2, [[31, 3]]), 6]]))
+      audit.check('c', engineWith([[regionOf(3, ['l', 'n'], 2, [[31, 3]]), 6]]))
     })
     breaks(t, 'ranges on one store do not overlap', () => {
-      audit.look(
+      audit.check(
         'c',
         engineWith([
           [whole, 7],

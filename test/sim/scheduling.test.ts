@@ -48,7 +48,7 @@ async function cluster(stores: number, pd = 1) {
   await form(world, runUntil, () => false)
   await run(500)
   const { regionId, epoch } = world.leaders()[0]!.region
-  world.askPd({
+  world.addOperator({
     kind: 'splitRegion',
     regionId,
     epoch,
@@ -147,9 +147,9 @@ t.test(
     await run(8_000)
     const { regionId, epoch, peers } = hot().region()
     const peer = peers.find(one => one.peerId !== hot().leaderId)!
-    world.askPd({ kind: 'transferLeader', regionId, epoch, peer })
+    world.addOperator({ kind: 'transferLeader', regionId, epoch, peer })
     t.ok(await within(10_000, () => hot().leaderId === peer.peerId))
-    world.askPd({ kind: 'splitRegion', regionId, epoch, keys: [engineKeyOf(wireKeyOfText(0, 'k05m'))] })
+    world.addOperator({ kind: 'splitRegion', regionId, epoch, keys: [engineKeyOf(wireKeyOfText(0, 'k05m'))] })
     t.ok(await within(10_000, () => hot().version > epoch.version))
     await run(55_000)
     await worked

@@ -33,10 +33,10 @@ function meet(
   const dial = new DiallerHandshake(random, () => dialler, keys.dialler)
   const accept = new AcceptorHandshake(random, () => acceptor, keys.acceptor)
   const outcome = accept.onHello(dial.greeting)
-  if (!('answer' in outcome)) throw new Error(outcome.reason)
-  const back = dial.onHello(outcome.answer)
+  if (!('response' in outcome)) throw new Error(outcome.reason)
+  const back = dial.onHello(outcome.response)
   if (!('proof' in back)) throw new Error(back.reason)
-  return { greeting: dial.greeting, answer: outcome.answer, proof: back.proof ?? new Uint8Array(0), accept }
+  return { greeting: dial.greeting, answer: outcome.response, proof: back.proof ?? new Uint8Array(0), accept }
 }
 
 t.test('a proof is the MAC that docs/wire-protocol.md describes', async t => {
@@ -73,13 +73,13 @@ t.test('a recorded handshake cannot be replayed, for or by another node', async 
   )
   const victim = new AcceptorHandshake(random, () => store(2), secret)
   const ask = victim.onHello({ ...heard.greeting })
-  t.ok('answer' in ask)
+  t.ok('response' in ask)
   for (const [what, proof] of Object.entries({
     'its own': heard.answer.proof!,
     'that of whoever dialled another': heard.proof,
     none: new Uint8Array(0),
     zeroes: new Uint8Array(32),
-    "the victim's": 'answer' in ask ? ask.answer.proof! : new Uint8Array(0),
+    "the victim's": 'response' in ask ? ask.response.proof! : new Uint8Array(0),
   }))
     t.match(victim.onProof(proof), { isForged: true }, what)
   t.notOk(victim.peer)
@@ -87,11 +87,11 @@ t.test('a recorded handshake cannot be replayed, for or by another node', async 
   const dial = new DiallerHandshake(random, () => store(3), secret)
   const second = new AcceptorHandshake(random, () => store(2), secret)
   const answer = second.onHello(dial.greeting)
-  if ('answer' in answer) {
-    t.match(dial.onHello({ ...answer.answer, nodeId: 1 }), { isForged: true })
-    t.match(dial.onHello({ ...answer.answer, role: 'pd' }), { isForged: true })
+  if ('response' in answer) {
+    t.match(dial.onHello({ ...answer.response, nodeId: 1 }), { isForged: true })
+    t.match(dial.onHello({ ...answer.response, role: 'pd' }), { isForged: true })
     t.match(
-      dial.onHello({ ...answer.answer, features: 1n }),
+      dial.onHello({ ...answer.response, features: 1n }),
       { isForged: true },
       'nobody takes features away or adds them',
     )
@@ -114,7 +114,7 @@ t.test('nodes without a challenge are of an older version; clients need none', a
   const client = accept()
   t.match(
     client.onHello(hello('client')),
-    { answer: { nonce: undefined, proof: undefined } },
+    { response: { nonce: undefined, proof: undefined } },
     'one Hello each way, as ever',
   )
   t.equal(client.peer?.role, 'client')

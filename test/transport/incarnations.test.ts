@@ -129,8 +129,8 @@ t.test(
     const answerTo = (greeting: Hello): { readonly accept: AcceptorHandshake; readonly answer: Hello } => {
       const accept = new AcceptorHandshake(random, () => life(2, 1), secret, incarnations)
       const outcome = accept.onHello(greeting)
-      if (!('answer' in outcome)) throw new Error(outcome.reason)
-      return { accept, answer: outcome.answer }
+      if (!('response' in outcome)) throw new Error(outcome.reason)
+      return { accept, answer: outcome.response }
     }
     const old = dial(19)
     const { accept, answer } = answerTo(old.greeting)
@@ -166,7 +166,7 @@ t.test('a store that has followed a newer PD refuses an older one, whichever sid
     const dial = new DiallerHandshake(random, () => dialler, secret)
     const outcome = new AcceptorHandshake(random, () => acceptor, secret).onHello(dial.greeting)
     if ('reason' in outcome) return outcome.reason
-    const back = dial.onHello(outcome.answer)
+    const back = dial.onHello(outcome.response)
     return 'reason' in back ? back.reason : 'ok'
   }
   for (const [store, old] of [

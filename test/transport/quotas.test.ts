@@ -122,7 +122,7 @@ t.test('unread pages, and the reads that wait behind them', async t => {
 
 t.test('unread values, for which nothing is reserved', async t => {
   const value = new Uint8Array(mib / 2)
-  const budgets = { ...defaultBudgets, answerBytesMax: 4 * mib }
+  const budgets = { ...defaultBudgets, responseBytesMax: 4 * mib }
   for (const [role, heldMax] of [
     ['read-only', 4 * mib],
     [undefined, 17 * mib],

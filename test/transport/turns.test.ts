@@ -236,7 +236,7 @@ t.test('however many clients do not read, the next one gets memory, and all stay
     hog.say(...Array.from({ length: 100 }, (unused, i) => scan(i)))
   }
   s.world.run(100)
-  t.ok(s.metric('transport_answer_bytes') <= defaultBudgets.answerBytesMax)
+  t.ok(s.metric('transport_answer_bytes') <= defaultBudgets.responseBytesMax)
   const healthy = s.connect()
   for (let i = 0; i < 20; i++) {
     healthy.say(scan(i), get(1_000 + i))

@@ -79,7 +79,7 @@ export class Committer {
   #isAsync: boolean
   /** The region split after a one-phase request was sent. That request may have committed although its response was lost. */
   #isCut = false
-  #askedOnePc = false
+  #triedOnePc = false
   /** Set once a prewrite has met a lock. */
   #hotKeys: HotKeys | undefined
 
@@ -169,16 +169,16 @@ export class Committer {
             part.map(at => round[at]!),
             deadline,
           ),
-        take: (part: readonly number[], answer: Responses['KvPrewrite']): number => {
-          for (const error of answer.errors) {
+        take: (part: readonly number[], response: Responses['KvPrewrite']): number => {
+          for (const error of response.errors) {
             const lock = lockOf(error)
             if (lock === undefined) refusal ??= error
             else locks.push(lock)
           }
-          if (answer.errors.length > 0) left.push(...part.map(at => round[at]!))
+          if (response.errors.length > 0) left.push(...part.map(at => round[at]!))
           else {
             for (const at of part) granted.push(round[at]!.key)
-            this.#granted(answer)
+            this.#granted(response)
           }
           return part.length
         },
@@ -228,8 +228,8 @@ export class Committer {
   #request(context: RequestContext, mutations: readonly Mutation[], deadline: Deadline): Requests['KvPrewrite'] {
     const { startTs, startedAtMs, ttlMs, primary, forUpdateTs } = this.#plan
     const tryOnePc = this.#tryOnePc && mutations.length === this.#plan.mutations.length
-    if (tryOnePc) this.#askedOnePc = true
-    else if (this.#askedOnePc) this.#isCut = true
+    if (tryOnePc) this.#triedOnePc = true
+    else if (this.#triedOnePc) this.#isCut = true
     const hasPrimary = this.#secondaries !== undefined && mutations.some(({ key }) => equalBytes(key, primary))
     return {
       context,

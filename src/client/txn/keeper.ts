@@ -34,7 +34,7 @@ export const committing: LockUser = {
   onClosed: () => undefined,
 }
 
-const lookMs = 500
+const checkMs = 500
 const heartbeatMsMax = 5_000
 
 /** A lock's TTL counts from the start timestamp, so the time since then is added. */
@@ -60,14 +60,14 @@ export class Keeper {
   keep(txn: LockHolder): void {
     if (this.#isClosed) return txn.user.onClosed()
     this.#kept.set(txn, this.#calls.nowMs)
-    this.#timer ??= this.#calls.env.setTimer(lookMs, this.#look)
+    this.#timer ??= this.#calls.env.setTimer(checkMs, this.#check)
   }
 
   leave(txn: LockHolder): void {
     this.#kept.delete(txn)
   }
 
-  readonly #look = (): void => {
+  readonly #check = (): void => {
     this.#timer = undefined
     const { nowMs } = this.#calls
     for (const [txn, heartbeatAtMs] of this.#kept) {
@@ -83,7 +83,7 @@ export class Keeper {
         })
       }
     }
-    if (this.#kept.size > 0) this.#timer = this.#calls.env.setTimer(lookMs, this.#look)
+    if (this.#kept.size > 0) this.#timer = this.#calls.env.setTimer(checkMs, this.#check)
   }
 
   async #heartbeat(txn: LockHolder): Promise<void> {

@@ -174,10 +174,10 @@ export class LargeTransaction {
     const open = (): Promise<AsyncIterable<Row[]>> =>
       this.#use(async () => {
         const runs = [...this.#buffer.runs(), ...(this.#sending?.runs() ?? [])]
-        const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
+        const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
         const first = deadline()
         return this.#activity.pages(
-          overlaid((await this.#at(first)).pages(asked, pageDeadlines(first, deadline)), runs, scan),
+          overlaid((await this.#at(first)).pages(requested, pageDeadlines(first, deadline)), runs, scan),
         )
       })
     return new TxnScan(

@@ -82,14 +82,14 @@ export class LockCleaner {
   /** The ranges that stores report as free of old locks. The regions of a store that does not respond are scanned instead. */
   async #survey(maxTs: Ts): Promise<Stretch[]> {
     const stores = (await this.#parts.pd.getStores()).filter(store => store.state !== 'tombstone')
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       stores.map(async ({ storeId }) => {
         const channel = await this.#connected(storeId)
-        const answer = await channel?.call('SurveyLocks', { maxTs }, { timeoutMs: surveyMsMax })
-        return answer?.answered === true && answer.result.ok ? answer.result.value.clean : []
+        const response = await channel?.call('SurveyLocks', { maxTs }, { timeoutMs: surveyMsMax })
+        return response?.answered === true && response.result.ok ? response.result.value.clean : []
       }),
     )
-    return answers.flatMap(keys =>
+    return responses.flatMap(keys =>
       Array.from({ length: keys.length >>> 1 }, (_, i) => ({ start: keys[2 * i]!, end: keys[2 * i + 1]! })),
     )
   }

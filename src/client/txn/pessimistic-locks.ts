@@ -134,7 +134,7 @@ export class PessimisticLocks {
           const how = { deadline, waitMs: 0, forUpdateTs, unchangedSince: forUpdateTs, withValues: false }
           const {
             errors: [error],
-          } = await this.#ask(keyLocks, primary, how, [])
+          } = await this.#request(keyLocks, primary, how, [])
           if (error === undefined) return
           const key = error.kind === 'WriteConflict' ? error.key : lockOf(error)?.key
           if (key === undefined) throw txnErrorOf(error, this.#owner.startTs)
@@ -164,8 +164,8 @@ export class PessimisticLocks {
       const forUpdateTs = wait.unchangedSince ?? (isFair ? this.#owner.startTs : await this.#now(wait.deadline))
       const how = extend(wait, { waitMs, forUpdateTs })
       const round = await (conflicts < conflictsMax
-        ? this.#ask(wanted, primary, how, taken)
-        : this.#askEach(wanted, primary, how, taken))
+        ? this.#request(wanted, primary, how, taken)
+        : this.#requestEach(wanted, primary, how, taken))
       const locks: LockInfo[] = []
       for (const error of round.errors) {
         const lock = lockOf(error)
@@ -206,11 +206,16 @@ export class PessimisticLocks {
     return await this.#calls.timestamp(deadline)
   }
 
-  async #askEach(keyLocks: readonly LockRequest[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
+  async #requestEach(
+    keyLocks: readonly LockRequest[],
+    primary: Uint8Array,
+    how: How,
+    taken: TakenLock[],
+  ): Promise<Round> {
     for (let at = 0; at < keyLocks.length; ) {
       this.#checkEnd()
       const rounds = await allEnded(
-        keyLocks.slice(at, (at += requestsAtOnceMax)).map(lock => this.#ask([lock], primary, how, taken)),
+        keyLocks.slice(at, (at += requestsAtOnceMax)).map(lock => this.#request([lock], primary, how, taken)),
       )
       const errors = rounds.flatMap(round => round.errors)
       if (errors.length > 0) return { errors, left: rounds.flatMap(round => round.left).concat(keyLocks.slice(at)) }
@@ -218,15 +223,15 @@ export class PessimisticLocks {
     return { errors: [], left: [] }
   }
 
-  async #ask(keyLocks: readonly LockRequest[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
+  async #request(keyLocks: readonly LockRequest[], primary: Uint8Array, how: How, taken: TakenLock[]): Promise<Round> {
     const errors: KeyError[] = []
     const left: LockRequest[] = []
-    const take = (part: readonly LockRequest[], answer: Responses['KvPessimisticLock']): void => {
-      errors.push(...answer.errors)
-      if (answer.errors.length > 0) left.push(...part)
+    const take = (part: readonly LockRequest[], response: Responses['KvPessimisticLock']): void => {
+      errors.push(...response.errors)
+      if (response.errors.length > 0) left.push(...part)
       else
         part.forEach(({ key }, at) => {
-          const { value, exists, lockedWithConflictTs } = answer.locked[at]!
+          const { value, exists, lockedWithConflictTs } = response.locked[at]!
           const forUpdateTs = laterTs(how.forUpdateTs, lockedWithConflictTs)
           taken.push({
             key,
@@ -268,10 +273,10 @@ export class PessimisticLocks {
           keys: keyLocks.map(lock => lock.key),
           valueBytes: () => 0,
           request: (context, part) => ({ context, ...request(part.map(at => keyLocks[at]!)) }),
-          take: (part, answer) => {
+          take: (part, response) => {
             take(
               part.map(at => keyLocks[at]!),
-              answer,
+              response,
             )
             return part.length
           },

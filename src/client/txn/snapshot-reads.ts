@@ -87,15 +87,15 @@ export class SnapshotReads implements Passes {
   // Hot path: measure changes with bench txn.
   async get(key: Uint8Array, deadline: Deadline, isExplained = false): Promise<Explained<Uint8Array | undefined>> {
     for (let backoff: Backoff | undefined; ; backoff ??= this.calls.backoff()) {
-      const answer = await this.calls.ask(
+      const response = await this.calls.ask(
         'KvGet',
         key,
         context => ({ context: isExplained ? explaining(context) : context, at: this.readAt(), keys: [key] }),
         deadline,
         this.#from,
       )
-      if (answer.errors.length === 0) return foundIn(answer)
-      await this.#resolver.pass(answer.errors, this, deadline, backoff ?? this.calls.backoff())
+      if (response.errors.length === 0) return foundIn(response)
+      await this.#resolver.pass(response.errors, this, deadline, backoff ?? this.calls.backoff())
     }
   }
 
@@ -114,12 +114,12 @@ export class SnapshotReads implements Passes {
         keys,
         valueBytes: noBytes,
         request: (context, part) => ({ context, at: this.readAt(), keys: part.map(at => keys[at]!) }),
-        take: (part, answer) => {
-          if (answer.errors.length === 0) {
-            fill(values, keys, part, answer.rows)
-            return answer.keysRead
+        take: (part, response) => {
+          if (response.errors.length === 0) {
+            fill(values, keys, part, response.rows)
+            return response.keysRead
           }
-          errors.push(...answer.errors)
+          errors.push(...response.errors)
           blocked.push(...part)
           return part.length
         },
@@ -231,12 +231,12 @@ export const pageOf = ({ rows, resume }: Responses['KvScan'], route: Route): Pag
 function fill(
   values: (Uint8Array | undefined)[],
   keys: readonly Uint8Array[],
-  asked: readonly number[],
+  requested: readonly number[],
   { bytes }: PackedRows,
 ): void {
   const { buffer, byteOffset } = bytes
   let row = 0
-  for (const at of asked) {
+  for (const at of requested) {
     if (row === bytes.length) return
     const key = keys[at]!
     const keyAt = row + rowHeaderBytes

@@ -136,10 +136,15 @@ export class Snapshot {
   #scan(range: KeyRangeInput<TxnKeyInput>, options: TxnScanOptions, isReverse: boolean): TxnScan {
     const settings = toScanSettings(options)
     const { limit, keysOnly, pageRows } = settings
-    const asked = pageRange(toTxnRange(this.#context.keyspace, range), isReverse, keysOnly, Math.min(limit, pageRows))
+    const requested = pageRange(
+      toTxnRange(this.#context.keyspace, range),
+      isReverse,
+      keysOnly,
+      Math.min(limit, pageRows),
+    )
     const deadline = (): Deadline => deadlineOf(this.#context, settings)
     const open = async (first: Deadline): Promise<AsyncIterable<Row[]>> =>
-      (await this.#reader(first)).pages(asked, pageDeadlines(first, deadline))
+      (await this.#reader(first)).pages(requested, pageDeadlines(first, deadline))
     return new TxnScan(async function* pages() {
       yield* await open(deadline())
     }, limit)

@@ -92,7 +92,7 @@ export class Transaction {
   #kept: LockHolder | undefined
   #choosing: Promise<void> | undefined
   /** Keys whose lock request is pending or has failed. They are released too, because a delayed copy may still lock them. */
-  readonly #asked = new Set<readonly Uint8Array[]>()
+  readonly #requested = new Set<readonly Uint8Array[]>()
   /** The calls to `lock` that are running. These promises never reject. */
   readonly #locking = new Set<Promise<void>>()
   /** Set when a heartbeat finds that the transaction has lost its locks. The next operation throws it. */
@@ -163,8 +163,8 @@ export class Transaction {
       checkList(keys, 'keys')
       const wire = keys.map(key => this.#key(key))
       const own = wire.map(key => this.#buffer.get(key))
-      const asked = wire.filter((_, at) => !own[at]?.isKnown)
-      const values = asked.length === 0 ? [] : await (await this.#reader(deadline)).batchGet(asked, deadline)
+      const requested = wire.filter((_, at) => !own[at]?.isKnown)
+      const values = requested.length === 0 ? [] : await (await this.#reader(deadline)).batchGet(requested, deadline)
       let next = 0
       return own.map(entry => (entry?.isKnown ? valueOf(entry) : values[next++]))
     })
@@ -186,9 +186,9 @@ export class Transaction {
       this.#use(settings, async first => {
         const runs = this.#buffer.runs()
         const { scan, onFirstRow } = this.#buffer.scanStarts.narrow(whole)
-        const asked = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
+        const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan))
         const pages = (await this.#reader(first)).pages(
-          asked,
+          requested,
           pageDeadlines(first, () => this.#deadline(settings)),
         )
         if (runs.length === 0) return this.#activity.pages(pages)
@@ -337,7 +337,7 @@ export class Transaction {
     primary: Uint8Array,
     wait: LockWait,
   ): Promise<void> {
-    this.#asked.add(keys)
+    this.#requested.add(keys)
     let taken: TakenLock[]
     try {
       taken = await locks.take(
@@ -350,7 +350,7 @@ export class Transaction {
       throw error instanceof TxnEndedError ? (this.#attempt.interruption ?? error) : error
     }
     for (const lock of taken) this.#buffer.locked(lock)
-    this.#asked.delete(keys)
+    this.#requested.delete(keys)
   }
 
   #keep(startTs: Ts, primary: Uint8Array, ttlMs: number, user: LockUser): void {
@@ -518,7 +518,7 @@ export class Transaction {
         .all()
         .filter(entry => entry.forUpdateTs !== undefined)
         .map(({ key }) => key)
-    const keys = [...all, ...[...this.#asked].flat()]
+    const keys = [...all, ...[...this.#requested].flat()]
     if (keys.length > 0)
       await this.#services.background.run(() => locks.giveBack(keys, Math.max(releaseMsMin, this.#services.timeoutMs)))
   }

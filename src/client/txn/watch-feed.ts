@@ -48,7 +48,7 @@ interface Stretch {
   /** Changes received but not delivered, because other stretches are still behind. */
   found: Found[]
   bytes: number
-  asking: { readonly wanted: Ts; readonly abort: AbortController } | undefined
+  poll: { readonly wanted: Ts; readonly abort: AbortController } | undefined
   backoff: Backoff | undefined
   /** The timer for retrying a failed poll. */
   pause: Timer | undefined
@@ -58,7 +58,7 @@ interface Stretch {
 
 /** How long a store may hold a poll that has nothing to return. */
 const waitMs = 1_000
-const answerMs = 5_000
+const responseMs = 5_000
 /** A poll that makes progress has the time for the largest response. */
 const pollMsMax = Math.ceil(waitMs + msAtMinimumRate(limits.responseBytesMax))
 /** A stretch is not polled while it buffers this many bytes ahead of the others. */
@@ -108,7 +108,7 @@ export class WatchFeed {
         return batch
       }
       if (this.#failure !== undefined) throw this.#failure
-      this.#askAll()
+      this.#pollAll()
       await new Promise<void>(resolve => {
         this.#wake = resolve
       })
@@ -117,8 +117,8 @@ export class WatchFeed {
 
   close(): void {
     this.#isClosed = true
-    for (const { asking, pause } of this.#stretches) {
-      asking?.abort.abort()
+    for (const { poll, pause } of this.#stretches) {
+      poll?.abort.abort()
       pause?.cancel()
     }
     this.#clearing?.abort()
@@ -149,7 +149,7 @@ export class WatchFeed {
 
   // --- polling -----------------------------------------------------------------------------------------------------
 
-  #askAll(): void {
+  #pollAll(): void {
     // Stretches that are behind are asked to confirm the timestamp that buffered changes are waiting for.
     const wanted = this.#stretches.reduce(
       (latest, { found }) => (found.length > 0 && found[0]!.ts > latest ? found[0]!.ts : latest),
@@ -158,26 +158,26 @@ export class WatchFeed {
     for (const stretch of this.#stretches) {
       if (stretch.pause !== undefined) continue
       const isLate = markOf(stretch) < wanted
-      if (stretch.asking === undefined) {
-        if (stretch.bytes < aheadBytesMax || isLate) this.#ask(stretch, isLate ? wanted : tsZero)
-      } else if ((isLate && stretch.asking.wanted === tsZero) || stretch.bounds !== undefined) {
-        const { abort } = stretch.asking
-        this.#ask(stretch, isLate ? wanted : tsZero)
+      if (stretch.poll === undefined) {
+        if (stretch.bytes < aheadBytesMax || isLate) this.#poll(stretch, isLate ? wanted : tsZero)
+      } else if ((isLate && stretch.poll.wanted === tsZero) || stretch.bounds !== undefined) {
+        const { abort } = stretch.poll
+        this.#poll(stretch, isLate ? wanted : tsZero)
         abort.abort()
       }
     }
   }
 
-  #ask(stretch: Stretch, wanted: Ts): void {
-    const asking = (stretch.asking = { wanted, abort: new AbortController() })
+  #poll(stretch: Stretch, wanted: Ts): void {
+    const poll = (stretch.poll = { wanted, abort: new AbortController() })
     const { start, end, cursor, bounds } = stretch
     stretch.bounds = undefined
-    const isOurs = (): boolean => stretch.asking === asking && !this.#isClosed
+    const isOurs = (): boolean => stretch.poll === poll && !this.#isClosed
     const settings = {
       kind: 'read',
       timeoutMs: pollMsMax,
-      attemptMs: waitMs + answerMs / 2,
-      signal: asking.abort.signal,
+      attemptMs: waitMs + responseMs / 2,
+      signal: poll.abort.signal,
     } as const
     this.#calls.router.request(
       'KvWatch',
@@ -189,7 +189,7 @@ export class WatchFeed {
       settings,
       outcome => {
         if (!isOurs()) return
-        stretch.asking = undefined
+        stretch.poll = undefined
         if (outcome.kind === 'done') this.#learn(stretch, outcome.route.region.regionId, outcome.value)
         else if (outcome.kind === 'reroute') this.#cut(stretch)
         else this.#trouble(stretch, outcomeError(outcome))
@@ -273,7 +273,7 @@ const newStretch = (start: Uint8Array, end: Uint8Array, cursor: Cursor): Stretch
   cursor,
   found: [],
   bytes: 0,
-  asking: undefined,
+  poll: undefined,
   backoff: undefined,
   pause: undefined,
   bounds: undefined,

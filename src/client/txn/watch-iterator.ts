@@ -8,7 +8,7 @@ import { Listener } from './watch-shared.js'
 export type Batches = AsyncGenerator<Batch | Listener, void, undefined>
 
 type Next = IteratorResult<Change, undefined>
-interface Asked {
+interface PendingNext {
   readonly resolve: (next: Next) => void
   readonly reject: (error: unknown) => void
 }
@@ -22,7 +22,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #taken: (resolvedTs: Ts) => void
   readonly #stop: () => void
   /** Pending calls of `next`, in order. */
-  readonly #asked: Asked[] = []
+  readonly #pending: PendingNext[] = []
   #batch: Batch = { changes: [], resolvedTs: tsZero }
   #at = 0
   #listener: Listener | undefined
@@ -47,7 +47,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     if (this.#at < this.#batch.changes.length) return Promise.resolve(this.#take())
     if (this.#isOver) return Promise.resolve(over)
     return new Promise((resolve, reject) => {
-      this.#asked.push({ resolve, reject })
+      this.#pending.push({ resolve, reject })
       this.#serve()
     })
   }
@@ -66,9 +66,9 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   }
 
   readonly #serve = (): void => {
-    while (this.#asked.length > 0 && !this.#isFetching) {
+    while (this.#pending.length > 0 && !this.#isFetching) {
       if (this.#at < this.#batch.changes.length) {
-        this.#asked.shift()!.resolve(this.#take())
+        this.#pending.shift()!.resolve(this.#take())
         continue
       }
       this.#taken(this.#batch.resolvedTs)
@@ -85,18 +85,18 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     this.#at = 0
   }
 
-  async #fetch(asked: ReturnType<Batches['next']>): Promise<void> {
+  async #fetch(pending: ReturnType<Batches['next']>): Promise<void> {
     this.#listener = undefined
     this.#isFetching = true
     try {
-      const { value } = await asked
+      const { value } = await pending
       if (value === undefined || this.#isOver) this.#finish()
       else if (value instanceof Listener) {
         this.#listener = value
         value.onNews = this.#serve
       } else this.#begin(value)
     } catch (error) {
-      this.#asked.shift()?.reject(error)
+      this.#pending.shift()?.reject(error)
       this.#finish()
     }
     this.#isFetching = false
@@ -107,7 +107,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     this.#isOver = true
     this.#listener = undefined
     this.#begin({ changes: [], resolvedTs: tsZero })
-    for (const { resolve } of this.#asked.splice(0)) resolve(over)
+    for (const { resolve } of this.#pending.splice(0)) resolve(over)
     this.#stop()
   }
 }

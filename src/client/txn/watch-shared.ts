@@ -3,7 +3,7 @@ import { laterTs, tsZero } from '../../common/ts-codec.js'
 import { MissedIngestError } from '../errors.js'
 import type { Batch, WatchFeed } from './watch-feed.js'
 
-interface Heard {
+interface Received {
   readonly batch: Batch
   readonly bytes: number
 }
@@ -55,8 +55,8 @@ export class SharedFeed {
       for (;;) {
         const batch = await this.feed.next()
         this.#deliveredTs = laterTs(batch.resolvedTs, (batch.changes.at(-1)?.commitTs ?? tsZero) as Ts)
-        const heard = { batch, bytes: bytesOf(batch) }
-        for (const listener of this.#listeners) listener.onPoll(heard)
+        const received = { batch, bytes: bytesOf(batch) }
+        for (const listener of this.#listeners) listener.onPoll(received)
       }
     } catch (error) {
       this.#end()
@@ -72,7 +72,7 @@ export class SharedFeed {
 /** The batches that one consumer has not taken yet. It is polled instead of awaited, because each batch may go to many listeners. */
 // Hot path: measure changes with bench watch.
 export class Listener {
-  #waiting: Heard[] = []
+  #waiting: Received[] = []
   #bytes = 0
   #error: Error | undefined
   /** The listener has missed a batch. After the queued ones, its watch must fetch the rest itself. */
@@ -88,10 +88,10 @@ export class Listener {
     readonly leave: () => void,
   ) {}
 
-  onPoll(heard: Heard): void {
-    if (this.#bytes + heard.bytes > waitingBytesMax && this.#waiting.length > 0) return this.fallBehind()
-    this.#waiting.push(heard)
-    this.#bytes += heard.bytes
+  onPoll(received: Received): void {
+    if (this.#bytes + received.bytes > waitingBytesMax && this.#waiting.length > 0) return this.fallBehind()
+    this.#waiting.push(received)
+    this.#bytes += received.bytes
     this.onNews?.()
   }
 
@@ -115,15 +115,15 @@ export class Listener {
 
   /** Takes the next queued batch. With none queued, returns the error, 'behind' if a batch was missed, or else undefined. */
   poll(): Batch | Error | 'behind' | undefined {
-    const heard = this.#waiting.shift()
-    if (heard === undefined) return this.#error ?? (this.#isBehind ? 'behind' : undefined)
-    this.#bytes -= heard.bytes
-    const { changes, resolvedTs } = heard.batch
+    const received = this.#waiting.shift()
+    if (received === undefined) return this.#error ?? (this.#isBehind ? 'behind' : undefined)
+    this.#bytes -= received.bytes
+    const { changes, resolvedTs } = received.batch
     // Filter out changes from before this watch began, which the shared feed may still be delivering.
     const { from } = this
     const hasOlder = resolvedTs < from || (changes.length > 0 && changes[0]!.commitTs <= from)
     this.last = !hasOlder
-      ? heard.batch
+      ? received.batch
       : { changes: changes.filter(({ commitTs }) => commitTs > from), resolvedTs: laterTs(resolvedTs, from) }
     if (this.last.changes.length > 0) this.lastChanged = this.last
     return this.last

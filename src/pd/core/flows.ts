@@ -25,7 +25,7 @@ export class Flows {
     this.#isUp = isUp
   }
 
-  heard(store: StoreId, traffic: Traffic | undefined): void {
+  onHeartbeat(store: StoreId, traffic: Traffic | undefined): void {
     this.#reports.set(store, traffic === undefined ? idle : reportOf(traffic))
     const led = this.#formerlyLed.get(store)
     for (const [region, reports] of led ?? []) {

@@ -7,7 +7,7 @@ import { assert } from '../../common/assert.js'
 export class IdAllocator {
   #next = 0
   #end = 0
-  #isAsked = false
+  #isRequested = false
 
   constructor(readonly windowIds: number) {
     assert(windowIds > 0, 'the id window must not be empty')
@@ -30,21 +30,21 @@ export class IdAllocator {
    * How many ids to request now; undefined if there are enough or a request is in progress.
    * @param wanted the number of ids that callers are waiting for
    */
-  windowToAsk(wanted: number): number | undefined {
-    if (this.#isAsked) return undefined
+  windowToRequest(wanted: number): number | undefined {
+    if (this.#isRequested) return undefined
     if (this.remaining >= Math.max(wanted, Math.ceil(this.windowIds / 2))) return undefined
-    this.#isAsked = true
+    this.#isRequested = true
     return Math.max(this.windowIds, wanted)
   }
 
   /** Adds the window [first, first + count). It replaces the current one unless it is contiguous with it. */
   granted(first: number, count: number): void {
-    this.#isAsked = false
+    this.#isRequested = false
     if (first !== this.#end) this.#next = first
     this.#end = first + count
   }
 
   failed(): void {
-    this.#isAsked = false
+    this.#isRequested = false
   }
 }

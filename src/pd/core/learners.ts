@@ -19,7 +19,7 @@ interface Joining {
   /** The learner's highest progress so far, and when that last increased. */
   progress: number
   movedAtMs: number
-  heardAtMs: number
+  contactAtMs: number
 }
 
 /**
@@ -70,7 +70,7 @@ export class Learners {
     if (known?.peerId !== learner.peerId) this.#begin(region.regionId, learner, true, nowMs)
     const joining = this.#joining.get(region.regionId)!
     joining.isSeen = true
-    joining.heardAtMs = nowMs
+    joining.contactAtMs = nowMs
     const isDown = region.down.some(down => down.peerId === learner.peerId)
     const isWaiting = !isDown && !region.pending.includes(learner.peerId)
     // A failed snapshot starts again from zero, so only a new maximum counts as progress.
@@ -86,14 +86,14 @@ export class Learners {
 
   /** Frees the slots of regions that no longer exist or have not reported for `silentMsMax`. */
   expire(nowMs: number, silentMsMax: number): void {
-    for (const [region, { heardAtMs }] of this.#joining) if (nowMs - heardAtMs >= silentMsMax) this.#end(region)
+    for (const [region, { contactAtMs }] of this.#joining) if (nowMs - contactAtMs >= silentMsMax) this.#end(region)
   }
 
   #begin(region: RegionId, peer: PeerRef, isSeen: boolean, nowMs: number): void {
     const { storeId, peerId } = peer
     const isNew = !isSeen || this.newOn(region) === storeId
     this.#end(region)
-    this.#joining.set(region, { storeId, peerId, isSeen, isNew, progress: 0, movedAtMs: nowMs, heardAtMs: nowMs })
+    this.#joining.set(region, { storeId, peerId, isSeen, isNew, progress: 0, movedAtMs: nowMs, contactAtMs: nowMs })
     this.#perStore.set(storeId, this.on(storeId) + 1)
   }
 

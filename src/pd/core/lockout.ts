@@ -14,19 +14,19 @@ interface Search {
 
 /** Detects stores that look for this leader at other members but cannot reach it. It covers one leadership; times are monotonic ms. */
 export class Lockout {
-  readonly #heardAtMs = new Map<StoreId, number>()
+  readonly #contactAtMs = new Map<StoreId, number>()
   readonly #searches = new Map<StoreId, Search>()
 
   /** Records that a request from the store reached the leader. One that came through another member counts as a search. */
-  heard(store: StoreId, nowMs: number, isForwarded = false): void {
+  onContact(store: StoreId, nowMs: number, isForwarded = false): void {
     if (isForwarded) return this.searches(store, nowMs, true)
-    this.#heardAtMs.set(store, nowMs)
+    this.#contactAtMs.set(store, nowMs)
     this.#searches.delete(store)
   }
 
   /** Records another member's report that the store asked it for the leader. */
   searches(store: StoreId, nowMs: number, isForwarded = false): void {
-    if (nowMs - (this.#heardAtMs.get(store) ?? -Infinity) < searchMs) return
+    if (nowMs - (this.#contactAtMs.get(store) ?? -Infinity) < searchMs) return
     const known = this.#searches.get(store)
     isForwarded ||= known?.isForwarded === true
     this.#searches.set(store, { firstMs: known?.firstMs ?? nowMs, lastMs: nowMs, isForwarded })
@@ -46,7 +46,7 @@ export class Lockout {
     return (
       count > 0 &&
       count >
-        [...this.#heardAtMs].filter(([store, atMs]) => nowMs - atMs < recentMs && !this.#searches.has(store)).length
+        [...this.#contactAtMs].filter(([store, atMs]) => nowMs - atMs < recentMs && !this.#searches.has(store)).length
     )
   }
 }

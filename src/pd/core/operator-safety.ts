@@ -29,25 +29,27 @@ const noPeer = (peer: PeerRef, views: readonly PeerView[], region = 'the region'
  * region's quorum needs force, and an invalid one is always rejected.
  */
 export function operatorRefusal(
-  asked: Operator,
+  operator: Operator,
   region: RegionRecord,
   stores: Stores,
   config: ReplicaConfig,
   idBound: number,
   isForced: boolean,
 ): ServerError | undefined {
-  if (asked.kind === 'splitRegion') {
-    return asked.keys.length === 0 && asked.loadShares !== undefined ? undefined : splitRefusal(asked.keys, region)
+  if (operator.kind === 'splitRegion') {
+    return operator.keys.length === 0 && operator.loadShares !== undefined
+      ? undefined
+      : splitRefusal(operator.keys, region)
   }
   // A merge involves two regions; merge-checker.ts validates it.
-  if (asked.kind === 'mergeRegion') return undefined
+  if (operator.kind === 'mergeRegion') return undefined
   const views = region.peers().map(peer => peerViewOf(peer, region, stores, config, false))
   const refusalOfNew = (peer: PeerRef): ServerError | undefined => addRefusal(peer, region, stores, config, idBound)
-  if (asked.kind === 'addLearner') return refusalOfNew(asked.peer)
-  if (asked.kind === 'changePeers') return jointRefusal(asked.peers, views, isForced, refusalOfNew)
-  const subject = viewOf(asked.peer, views)
-  if (subject === undefined) return noPeer(asked.peer, views, `region ${region.regionId}`)
-  switch (asked.kind) {
+  if (operator.kind === 'addLearner') return refusalOfNew(operator.peer)
+  if (operator.kind === 'changePeers') return jointRefusal(operator.peers, views, isForced, refusalOfNew)
+  const subject = viewOf(operator.peer, views)
+  if (subject === undefined) return noPeer(operator.peer, views, `region ${region.regionId}`)
+  switch (operator.kind) {
     case 'promoteLearner':
       return promotionRefusal(subject, views, isForced)
     case 'transferLeader':

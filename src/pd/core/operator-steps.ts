@@ -20,39 +20,40 @@ type MembersStep = Exclude<Operator, { kind: 'splitRegion' | 'mergeRegion' }>
 
 /**
  * Replaces peers in one joint change. New peers are added as learners first, and demoted ones are removed afterwards.
- * @param asked  the change, which lists each peer with its new role
+ * @param operator  the change, which lists each peer with its new role
  * @param added  the peers that are not in the region yet
  */
-export function replacePlan(asked: JointChange, added: readonly PeerRef[] = []): OperatorPlan {
-  const { regionId, epoch, peers } = asked
-  const place = { regionId, epoch, ...(asked.isForced === true && { isForced: true }) }
+export function replacePlan(operator: JointChange, added: readonly PeerRef[] = []): OperatorPlan {
+  const { regionId, epoch, peers } = operator
+  const place = { regionId, epoch, ...(operator.isForced === true && { isForced: true }) }
   const learn = added.map((peer): Operator => ({ kind: 'addLearner', ...place, peer: { ...peer, role: 'learner' } }))
   const leave = peers
     .filter(peer => peer.role === 'learner')
     .map((peer): Operator => ({ kind: 'removePeer', ...place, peer }))
-  const [first = asked, ...rest] = [...learn, asked, ...leave]
-  return { name: leave.length > 0 ? 'replacePeers' : asked.kind, steps: [first, ...rest] }
+  const [first = operator, ...rest] = [...learn, operator, ...leave]
+  return { name: leave.length > 0 ? 'replacePeers' : operator.kind, steps: [first, ...rest] }
 }
 
 /** A manual operator uses peer id 0 for a peer that does not exist yet. */
 const isNew = ({ peerId }: PeerRef): boolean => peerId === 0
 
 /** The number of peer ids that a manual operator needs. */
-export function newPeersOf(asked: Operator): number {
-  if (asked.kind === 'changePeers') return asked.peers.filter(isNew).length
-  return asked.kind === 'addLearner' && isNew(asked.peer) ? 1 : 0
+export function newPeersOf(operator: Operator): number {
+  if (operator.kind === 'changePeers') return operator.peers.filter(isNew).length
+  return operator.kind === 'addLearner' && isNew(operator.peer) ? 1 : 0
 }
 
 /** Builds the plan of a manual operator. @param firstId  the first of the `newPeersOf` ids allocated for it */
-export function manualPlan(asked: Operator, epoch: Epoch, firstId: number): OperatorPlan {
+export function manualPlan(operator: Operator, epoch: Epoch, firstId: number): OperatorPlan {
   let next = firstId
   const named = (peer: PeerRef): PeerRef => (isNew(peer) ? { ...peer, peerId: peerId(next++) } : peer)
-  if (asked.kind === 'addLearner') return planOf({ ...asked, epoch, peer: { ...named(asked.peer), role: 'learner' } })
-  if (asked.kind !== 'changePeers') return planOf({ ...asked, epoch })
-  const peers = asked.peers.map(named)
+  if (operator.kind === 'addLearner')
+    return planOf({ ...operator, epoch, peer: { ...named(operator.peer), role: 'learner' } })
+  if (operator.kind !== 'changePeers') return planOf({ ...operator, epoch })
+  const peers = operator.peers.map(named)
   return replacePlan(
-    { ...asked, epoch, peers },
-    peers.filter((_peer, at) => isNew(asked.peers[at]!)),
+    { ...operator, epoch, peers },
+    peers.filter((_peer, at) => isNew(operator.peers[at]!)),
   )
 }
 

@@ -10,7 +10,7 @@ const restRegionsPerStep = 1_000
  * nothing new, and repeats slowly, only for conditions that depend on time.
  */
 export class PatrolPace {
-  #askedAtMs = -Infinity
+  #sampledAtMs = -Infinity
   #begunAtMs = -Infinity
   #seen = ''
   #hasNews = false
@@ -24,21 +24,21 @@ export class PatrolPace {
    * @returns how many regions to check now
    */
   step(nowMs: number, regions: number, isUnderWay: boolean, circumstances: () => string): number {
-    const isAsking = nowMs - this.#askedAtMs >= roundMsMin
-    if (isAsking) {
+    const isSampling = nowMs - this.#sampledAtMs >= roundMsMin
+    if (isSampling) {
       const seen = circumstances()
       this.#hasNews ||= seen !== this.#seen
       this.#seen = seen
-      this.#askedAtMs = nowMs
+      this.#sampledAtMs = nowMs
     }
     if (!isUnderWay) {
       const isDue = this.#hasNews || nowMs - this.#begunAtMs >= Math.min(restMsMax, restMsPerRegion * regions)
-      if (!isAsking || !isDue) return 0
+      if (!isSampling || !isDue) return 0
       this.#begunAtMs = nowMs
       this.#isUrgent = this.#hasNews
       this.#hasNews = false
     }
     if (this.#isUrgent || this.#hasNews || regions <= this.regionsPerStep) return this.regionsPerStep
-    return isAsking ? restRegionsPerStep : 0
+    return isSampling ? restRegionsPerStep : 0
   }
 }

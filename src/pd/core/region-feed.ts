@@ -37,11 +37,13 @@ export class RegionFeed {
   }
 
   /** Returns recent changes first, then the next part of the full copy. An unknown position starts a new copy. */
-  read(tree: RegionTree, asked: SyncPosition): Responses['SyncRegions'] {
+  read(tree: RegionTree, requested: SyncPosition): Responses['SyncRegions'] {
     const { changesMax, pageRegionsMax, pageKeyBytesMax } = this.#limits
     const isKnown =
-      asked.term === this.#term && asked.sequence <= this.#sequence && this.#sequence - asked.sequence <= changesMax
-    let { sequence, copyFrom } = isKnown ? asked : { sequence: this.#sequence, copyFrom: emptyBytes }
+      requested.term === this.#term &&
+      requested.sequence <= this.#sequence &&
+      this.#sequence - requested.sequence <= changesMax
+    let { sequence, copyFrom } = isKnown ? requested : { sequence: this.#sequence, copyFrom: emptyBytes }
     const page: RegionRecord[] = []
     let bytes = 0
     const hasCapacity = (): boolean => page.length < pageRegionsMax && bytes < pageKeyBytesMax

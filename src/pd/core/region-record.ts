@@ -33,7 +33,7 @@ export class RegionRecord {
     readonly down: readonly DownPeer[],
     readonly pendingProgress: number,
     /** When its leader last reported, on the monotonic clock of PD's leader. */
-    readonly heardAtMs: number,
+    readonly contactAtMs: number,
   ) {}
 
   static fromHeartbeat(heartbeat: RegionBeat, nowMs = 0): RegionRecord {

@@ -139,10 +139,10 @@ export class RegionTree {
   }
 
   /** When the record was last confirmed, by its leader's heartbeat or by its store's digest. */
-  heardAtMs(record: RegionRecord): number {
+  contactAtMs(record: RegionRecord): number {
     const store = record.leaderStore
     return Math.max(
-      record.heardAtMs,
+      record.contactAtMs,
       store === undefined ? -Infinity : (this.#counts.get(store)?.knownAtMs ?? -Infinity),
     )
   }

@@ -25,7 +25,7 @@ const clockSamples = 3
 const overdueIntervals = 1.5
 const overdueMsMin = 7_500
 
-interface Heard {
+interface LastHeartbeat {
   readonly atMs: number
   /** Time since the previous heartbeat. */
   readonly intervalMs: number
@@ -36,7 +36,7 @@ interface Heard {
 
 /** Tracks each store's last heartbeat on the leader's monotonic clock. Starts empty in each leadership. */
 export class StoreLiveness {
-  readonly #heard = new Map<StoreId, Heard>()
+  readonly #lastHeartbeats = new Map<StoreId, LastHeartbeat>()
 
   constructor(
     readonly config: LivenessConfig,
@@ -44,11 +44,11 @@ export class StoreLiveness {
   ) {}
 
   /** @param wallMs  PD's wall clock, to measure the store's clock offset */
-  heard(stats: StoreStats, nowMs: number, wallMs = 0): void {
+  onHeartbeat(stats: StoreStats, nowMs: number, wallMs = 0): void {
     const aheadMs = stats.wallMs === 0 || wallMs === 0 ? 0 : stats.wallMs - wallMs
-    const before = this.#heard.get(stats.storeId)?.aheadMs ?? []
+    const before = this.#lastHeartbeats.get(stats.storeId)?.aheadMs ?? []
     const intervalMs = this.silentMs(stats.storeId, nowMs)
-    this.#heard.set(stats.storeId, {
+    this.#lastHeartbeats.set(stats.storeId, {
       atMs: nowMs,
       intervalMs,
       stats,
@@ -57,11 +57,11 @@ export class StoreLiveness {
   }
 
   forget(storeId: StoreId): void {
-    this.#heard.delete(storeId)
+    this.#lastHeartbeats.delete(storeId)
   }
 
   statsOf(storeId: StoreId): StoreStats | undefined {
-    return this.#heard.get(storeId)?.stats
+    return this.#lastHeartbeats.get(storeId)?.stats
   }
 
   /** Why no leader should move between these stores yet. Only the source can tell: PD may be on either side of a partition. */
@@ -80,19 +80,19 @@ export class StoreLiveness {
 
   /** Whether any store's last report says that the V1 key view holds transactional data. */
   get hasV1Transactions(): boolean {
-    for (const { stats } of this.#heard.values()) if (stats.hasV1Transactions === true) return true
+    for (const { stats } of this.#lastHeartbeats.values()) if (stats.hasV1Transactions === true) return true
     return false
   }
 
   /** How far the store's clock is ahead of PD's. A negative offset is reported only after `clockSamples` heartbeats. */
   clockAheadMs(storeId: StoreId): number {
-    const aheadMs = this.#heard.get(storeId)?.aheadMs ?? []
+    const aheadMs = this.#lastHeartbeats.get(storeId)?.aheadMs ?? []
     return aheadMs.length < clockSamples ? Math.max(0, ...aheadMs) : Math.max(...aheadMs)
   }
 
   /** The smallest split sizes among the stores; Infinity if no store has reported one. */
   splitSizes(): { readonly bytes: number; readonly keys: number } {
-    const reports = [...this.#heard.values()].map(({ stats }) => stats)
+    const reports = [...this.#lastHeartbeats.values()].map(({ stats }) => stats)
     const least = (sizes: readonly number[]): number => Math.min(...sizes.filter(size => size > 0))
     return {
       bytes: least(reports.map(one => one.regionSplitBytes)),
@@ -104,7 +104,7 @@ export class StoreLiveness {
   shortOfSpace(): { readonly full: readonly StoreId[]; readonly low: readonly StoreId[] } {
     const full: StoreId[] = []
     const low: StoreId[] = []
-    for (const [id, { stats }] of this.#heard) {
+    for (const [id, { stats }] of this.#lastHeartbeats) {
       if (stats.isDiskFull) full.push(id)
       if (stats.isDiskFull || (stats.capacityBytes > 0 && stats.availableBytes < nearReserves * stats.reserveBytes))
         low.push(id)
@@ -113,21 +113,21 @@ export class StoreLiveness {
   }
 
   silentMs(storeId: StoreId, nowMs: number): number {
-    return nowMs - (this.#heard.get(storeId)?.atMs ?? this.sinceMs)
+    return nowMs - (this.#lastHeartbeats.get(storeId)?.atMs ?? this.sinceMs)
   }
 
   /** True if the store has missed a heartbeat. That is enough to cancel work that can be retried, but not to move replicas. */
   isOverdue(storeId: StoreId, nowMs: number): boolean {
     return (
       this.silentMs(storeId, nowMs) >
-      Math.max(overdueMsMin, overdueIntervals * (this.#heard.get(storeId)?.intervalMs ?? 0))
+      Math.max(overdueMsMin, overdueIntervals * (this.#lastHeartbeats.get(storeId)?.intervalMs ?? 0))
     )
   }
 
   of(storeId: StoreId, nowMs: number): Liveness {
     const silentMs = this.silentMs(storeId, nowMs)
     if (silentMs >= this.config.maxStoreDownMs) return 'down'
-    if (!this.#heard.has(storeId)) return 'unheard'
+    if (!this.#lastHeartbeats.has(storeId)) return 'unheard'
     return silentMs >= this.config.storeDisconnectMs ? 'disconnected' : 'up'
   }
 }

@@ -100,16 +100,16 @@ export class TsoOracle {
 
   /**
    * Starts a leadership. All earlier entries must be applied, so that `durableBoundMs` is final. Nothing is issued before `saved()`.
-   * @param sinceHeardMs  monotonic time since this member last heard a leader or led; undefined if it has not since it started,
+   * @param sinceContactMs  monotonic time since this member last heard a leader or led; undefined if it has not since it started,
    * in which case the length of the outage is unknown
    * @param resumeMs  what `release()` returned on the previous leader
    */
-  begin(durableBoundMs: number, now: TsoNow, sinceHeardMs?: number, resumeMs = durableBoundMs): void {
+  begin(durableBoundMs: number, now: TsoNow, sinceContactMs?: number, resumeMs = durableBoundMs): void {
     const isFirst = durableBoundMs === 0
     const believableMs =
-      isFirst || sinceHeardMs === undefined
+      isFirst || sinceContactMs === undefined
         ? Number.POSITIVE_INFINITY
-        : durableBoundMs + sinceHeardMs + this.config.forwardJumpMsMax
+        : durableBoundMs + sinceContactMs + this.config.forwardJumpMsMax
     this.#isLeading = true
     this.#isWallRefused = now.wallMs > believableMs
     this.#clockMs = Math.max(resumeMs, Math.min(now.wallMs, believableMs))

@@ -41,10 +41,10 @@ export class Greetings {
     const { leadership, state } = this.#node
     if (!state.stores.has(storeId(nodeId))) return
     if (leadership === undefined) this.#searching.add(storeId(nodeId))
-    else leadership.lockout.heard(storeId(nodeId), this.#nowMs, isForwarded)
+    else leadership.lockout.onContact(storeId(nodeId), this.#nowMs, isForwarded)
   }
 
-  readonly answer: RpcHandler<'GreetMember'> = ({ peerUrls, searchingStoreIds }, respond, { nodeId }) => {
+  readonly handler: RpcHandler<'GreetMember'> = ({ peerUrls, searchingStoreIds }, respond, { nodeId }) => {
     const { memberId, state, group, directory, isLeader, preference } = this.#node
     const members = this.#node.members()
     const isRetired = state.retiredMembers.has(nodeId)
@@ -97,18 +97,18 @@ export class Greetings {
     const late = env.setTimer(greetMs + group.slackMs, () => {
       preference.onLost(id)
     })
-    channel.send('GreetMember', request, { timeoutMs: roundTripMsMax }, answer => {
+    channel.send('GreetMember', request, { timeoutMs: roundTripMsMax }, response => {
       late.cancel()
-      const value = answer.answered && answer.result.ok ? answer.result.value : undefined
+      const value = response.answered && response.result.ok ? response.result.value : undefined
       if (value?.memberId === id) preference.onResponse(id, this.#nowMs - sentAtMs, value)
       else preference.onLost(id)
-      if (!answer.answered) return directory.failed(id, url)
+      if (!response.answered) return directory.failed(id, url)
       // The member is reachable, but it is still starting or runs an older version.
-      if (!answer.result.ok) return
-      const { memberId, members, isRemoved } = answer.result.value
+      if (!response.result.ok) return
+      const { memberId, members, isRemoved } = response.result.value
       // A later member may have taken the address. Its list still counts: it may be our only way to find the current members.
       if (memberId !== id) directory.failed(id, url)
-      else directory.machineNames.set(id, answer.result.value.machineNames ?? [])
+      else directory.machineNames.set(id, response.result.value.machineNames ?? [])
       if (members.some(member => member.isLeader)) directory.listed(members)
       else directory.mentioned(members)
       if (isRemoved) this.removedAtMs ??= this.#nowMs

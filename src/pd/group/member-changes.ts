@@ -17,7 +17,7 @@ export const drawMemberId = (random: Random): number =>
 const membersMax = 7
 const namePattern = /^[^\s,=\p{C}]{1,128}$/u
 
-type Respond<T> = (answer: Result<T, ServerError>) => void
+type Respond<T> = (response: Result<T, ServerError>) => void
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 100 })
 const namesOf = (members: readonly Member[]): string => members.map(member => member.name).join(', ')
@@ -87,7 +87,7 @@ export class MemberChanges {
     const degradation = node.preference.degradationOf(memberId)
     if (degradation !== undefined && node.preference.degradationOf(node.memberId) === undefined)
       return busy(`${member.name} cannot lead PD now: ${degradation}`)
-    return node.group.answers(memberId)
+    return node.group.isAlive(memberId)
       ? this.#handOver(id => id === memberId)
       : busy(`${member.name} does not respond to the leader`)
   }
@@ -152,7 +152,7 @@ export class MemberChanges {
   /** @param voters  the voters that would remain */
   #quorumRefusal({ name }: Member, voters: readonly Member[]): ServerError | undefined {
     if (voters.length === 0) return invalid(`${name} is the last voter of PD: let another member join first`)
-    const silent = voters.filter(one => !this.#node.group.answers(one.memberId))
+    const silent = voters.filter(one => !this.#node.group.isAlive(one.memberId))
     if (2 * silent.length < voters.length) return undefined
     // Retryable: a new leader may not have heard from every member yet.
     return busy(`without ${name} no majority of PD would be reachable: start or remove ${namesOf(silent)} first`)

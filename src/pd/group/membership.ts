@@ -15,10 +15,10 @@ import type { MemberNode } from '../member-node.js'
  *   unsure    the responder has a history but cannot decide now; `members` may name the leader
  */
 export type JoinVerdict = 'fresh' | 'founder' | 'granted' | 'refused' | 'unsure'
-export type JoinAnswer = Responses['JoinMember']
-export type JoinQuestion = Requests['JoinMember']
+export type JoinResponse = Responses['JoinMember']
+export type JoinRequest = Requests['JoinMember']
 
-const heardBackoffMs = 500
+const activeBackoffMs = 500
 
 const quoted = (urls: readonly string[]): string => urls.map(url => url.replace(/^[a-z]+:\/\//, '')).join(',')
 
@@ -41,37 +41,37 @@ export class Membership {
     this.#tokens = tokens
   }
 
-  #verdict(verdict: JoinVerdict, more: Partial<JoinAnswer> = {}): JoinAnswer {
+  #verdict(verdict: JoinVerdict, more: Partial<JoinResponse> = {}): JoinResponse {
     return { verdict, reason: '', ...this.#own, memberId: 0, members: [], founders: [], ...more }
   }
 
   /** @param from  the caller, as described by its Hello */
   join(
-    asked: JoinQuestion,
-    respond: (answer: Result<JoinAnswer, ServerError>) => void,
+    request: JoinRequest,
+    respond: (response: Result<JoinResponse, ServerError>) => void,
     from: Client & { readonly features: bigint },
   ): void {
     const node = this.#node
-    if (this.#tokens.get(asked.name) === asked.token) {
+    if (this.#tokens.get(request.name) === request.token) {
       respond(ok(this.#verdict('founder')))
       return
     }
     node.confirmLeadership(result => {
-      if (result.ok) this.#admit(asked, respond, from)
+      if (result.ok) this.#admit(request, respond, from)
       else respond(ok(this.#verdict('unsure', { members: this.#reachable() })))
     }, from)
   }
 
   /** Decides on the leader whether the member may join. */
-  #admit(...[asked, respond, from]: Parameters<Membership['join']>): void {
+  #admit(...[request, respond, from]: Parameters<Membership['join']>): void {
     const node = this.#node
-    const tooOld = node.leadership?.features.refusal(`member ${asked.name}`, from.features, node.state)
+    const tooOld = node.leadership?.features.refusal(`member ${request.name}`, from.features, node.state)
     if (tooOld !== undefined) return respond(ok(this.#verdict('refused', { reason: tooOld })))
-    const awaited = [...node.state.awaitedMembers.keys()].find(id => node.state.members.get(id)?.name === asked.name)
+    const awaited = [...node.state.awaitedMembers.keys()].find(id => node.state.members.get(id)?.name === request.name)
     const member = awaited === undefined ? undefined : node.state.members.get(awaited)
-    if (asked.isJoining && !node.members().some(one => one.name === asked.name)) {
-      this.changes.add(asked.name, added => {
-        if (added.ok) return this.#admit(asked, respond, from)
+    if (request.isJoining && !node.members().some(one => one.name === request.name)) {
+      this.changes.add(request.name, added => {
+        if (added.ok) return this.#admit(request, respond, from)
         const { error } = added
         const reason = 'reason' in error ? error.reason : ''
         respond(ok(this.#verdict(error.kind === 'InvalidArgument' ? 'refused' : 'unsure', { reason })))
@@ -79,16 +79,16 @@ export class Membership {
       return
     }
     if (member === undefined) {
-      respond(ok(this.#refusal(asked.name)))
+      respond(ok(this.#refusal(request.name)))
       return
     }
-    const peerUrls = asked.peerUrls.length > 0 ? asked.peerUrls : member.peerUrls
+    const peerUrls = request.peerUrls.length > 0 ? request.peerUrls : member.peerUrls
     node.propose(
-      { kind: 'claimMember', token: asked.token, member: { ...member, peerUrls, clientUrls: asked.clientUrls } },
+      { kind: 'claimMember', token: request.token, member: { ...member, peerUrls, clientUrls: request.clientUrls } },
       result => {
         if (result === undefined) respond(ok(this.#verdict('unsure')))
         else if (!result.ok) respond(result)
-        else if (result.value === 0) respond(ok(this.#refusal(asked.name)))
+        else if (result.value === 0) respond(ok(this.#refusal(request.name)))
         else
           respond(
             ok(
@@ -108,7 +108,7 @@ export class Membership {
     return this.#node.members().filter(member => !this.#node.state.retiredMembers.has(member.memberId))
   }
 
-  #refusal(name: string): JoinAnswer {
+  #refusal(name: string): JoinResponse {
     const members = this.#node.members()
     const pd = quoted(members.filter(member => member.name !== name).flatMap(member => member.clientUrls))
     const isKnown = members.some(member => member.name === name)
@@ -124,7 +124,7 @@ export class Membership {
   /** The leader's part of `karst ctl member replace`. Until the replacement starts, repeating the request returns the same id. */
   replace(
     { name, peerUrls }: Requests['ReplaceMember'],
-    respond: (answer: Result<{ memberId: number }, ServerError>) => void,
+    respond: (response: Result<{ memberId: number }, ServerError>) => void,
   ): void {
     const node = this.#node
     const members = node.members().filter(member => !node.state.retiredMembers.has(member.memberId))
@@ -143,9 +143,9 @@ export class Membership {
     }
     if (old.memberId === node.memberId)
       return refuse(`${name} is the PD leader and has its data. To replace it, stop it first.`)
-    if (node.group.isHeard(old.memberId)) {
+    if (node.group.isRecentlyActive(old.memberId)) {
       const reason = `${name} is running, or was a moment ago. Stop it first; replacing it discards its Raft state`
-      return respond(err({ kind: 'ServerIsBusy', reason, backoffMs: heardBackoffMs }))
+      return respond(err({ kind: 'ServerIsBusy', reason, backoffMs: activeBackoffMs }))
     }
     const memberId = drawMemberId(node.env.random)
     const member = { name, memberId, clientUrls: [], peerUrls: peerUrls.length > 0 ? peerUrls : old.peerUrls }

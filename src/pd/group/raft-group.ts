@@ -76,11 +76,11 @@ export class RaftGroup {
   readonly #incoming = new SnapshotAssembly()
   #seen = { leader: peerId(0), term: term(0), isReady: false }
   /** When this member last heard from a leader or held the lease. */
-  #heardAtMs: number | undefined
+  #contactAtMs: number | undefined
   /** The number of invalid messages received. */
   #refused = 0
   /** When each other member last sent a message. Cleared when its link goes down. */
-  readonly #answeredAtMs = new Map<number, number>()
+  readonly #respondedAtMs = new Map<number, number>()
   /** The last log index at the time the latest membership change was applied. */
   #changedAtIndex = 0
   /** The last term in which a leader was known. */
@@ -206,8 +206,8 @@ export class RaftGroup {
     return this.#applied > Math.max(this.#changedAtIndex, this.#node.pendingConfIndex)
   }
   /** The time since this member last heard from a leader or held the lease; undefined if it has not since it started. */
-  get sinceHeardMs(): number | undefined {
-    return this.#heardAtMs === undefined ? undefined : this.#env.clock.monotonicMs() - this.#heardAtMs
+  get sinceContactMs(): number | undefined {
+    return this.#contactAtMs === undefined ? undefined : this.#env.clock.monotonicMs() - this.#contactAtMs
   }
   get #isSole(): boolean {
     const { voters, votersOutgoing } = this.#node.confState
@@ -221,20 +221,20 @@ export class RaftGroup {
   }
 
   /** True if the member has responded to this leader recently. */
-  isHeard(memberId: number): boolean {
+  isRecentlyActive(memberId: number): boolean {
     return this.#node.status().progress.get(peerId(memberId))?.recentActive === true
   }
 
   /** On the leader: true for itself, and for a member heard from within an election timeout over a link that is still up. */
-  answers(memberId: number, ticks = this.#deps.config.electionTicks): boolean {
-    const silentMs = this.#driver.now() - (this.#answeredAtMs.get(memberId) ?? -Infinity)
+  isAlive(memberId: number, ticks = this.#deps.config.electionTicks): boolean {
+    const silentMs = this.#driver.now() - (this.#respondedAtMs.get(memberId) ?? -Infinity)
     return memberId === this.#node.id || silentMs < ticks * this.#deps.config.tickMs + this.slackMs
   }
 
   /** On the leader: whether a transfer to this member would complete at once. */
   isInStep(memberId: number): boolean {
     const match = this.#node.matchOf(peerId(memberId))
-    return this.answers(memberId, lateTicks) && match > 0 && match + lagEntriesMax >= this.#node.committed
+    return this.isAlive(memberId, lateTicks) && match > 0 && match + lagEntriesMax >= this.#node.committed
   }
 
   /**
@@ -377,8 +377,8 @@ export class RaftGroup {
       const message = this.#incoming.receive(envelope.message)
       const mistake = message && this.#node.receive(message)
       if (mistake !== undefined) return this.#refuse(envelope, mistake)
-      this.#answeredAtMs.set(envelope.message.from, this.#driver.now())
-      if (envelope.message.from === this.#node.lead) this.#heardAtMs = this.#env.clock.monotonicMs()
+      this.#respondedAtMs.set(envelope.message.from, this.#driver.now())
+      if (envelope.message.from === this.#node.lead) this.#contactAtMs = this.#env.clock.monotonicMs()
     })
   }
 
@@ -390,7 +390,7 @@ export class RaftGroup {
   onLinkDown(memberId: number): void {
     if (this.#isStopped) return
     this.#guarded(() => {
-      this.#answeredAtMs.delete(memberId)
+      this.#respondedAtMs.delete(memberId)
       this.#incoming.onLinkDown(memberId)
       this.#outgoing.end(peerId(memberId))
       this.#node.reportUnreachable(peerId(memberId))
@@ -402,7 +402,7 @@ export class RaftGroup {
   handOver(isWanted: (memberId: number) => boolean = () => true): boolean {
     if (!this.isLeader || this.#isSole) return false
     const others = [...this.#node.status().progress.values()].filter(
-      one => one.id !== this.#node.id && !one.isLearner && this.answers(one.id) && isWanted(one.id),
+      one => one.id !== this.#node.id && !one.isLearner && this.isAlive(one.id) && isWanted(one.id),
     )
     const transferee = others.sort(
       (left, right) =>
@@ -470,8 +470,8 @@ export class RaftGroup {
     this.#driver.confirm(states)
     const round = this.#driver.rounds.confirmed(states.at(-1)!)
     if (!this.isLeader || round?.term !== this.term) return
-    this.#heardAtMs = this.#driver.now()
-    this.#confirmed = { term: round.term, sinceMs: round.askedAtMs, atMs: this.#heardAtMs }
+    this.#contactAtMs = this.#driver.now()
+    this.#confirmed = { term: round.term, sinceMs: round.askedAtMs, atMs: this.#contactAtMs }
     this.#unconfirmedMs = 0
   }
 

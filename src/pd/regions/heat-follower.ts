@@ -7,7 +7,7 @@ import { HeatHistory, stepMs } from '../core/heat/heat-history.js'
 
 /** The polling interval of a follower that is up to date. One that is behind fetches a column every tick. */
 const pauseMs = stepMs / 2
-const answerMsMax = 5_000
+const responseMsMax = 5_000
 
 /** Keeps a follower's copy of the heat map up to date, so that the history survives when it becomes the leader. */
 export class HeatFollower {
@@ -24,8 +24,8 @@ export class HeatFollower {
     const { clock } = this.#env
     if (leader === undefined || clock.monotonicMs() < this.#dueMs) return
     this.#dueMs = Infinity
-    leader.send('SyncHeat', { untilMs: this.history.untilMs }, attemptOf(answerMsMax), answer => {
-      const column = answer.answered && answer.result.ok ? answer.result.value.column : undefined
+    leader.send('SyncHeat', { untilMs: this.history.untilMs }, attemptOf(responseMsMax), response => {
+      const column = response.answered && response.result.ok ? response.result.value.column : undefined
       this.#dueMs = clock.monotonicMs() + (column !== undefined && this.#take(column) ? 0 : pauseMs)
     })
   }

@@ -7,7 +7,7 @@ import { RegionTree } from '../core/region-tree.js'
 
 /** The polling interval of a follower that is up to date. One that is behind fetches a page every tick. */
 const pauseMs = 250
-const answerMsMax = 2_000
+const responseMsMax = 2_000
 
 /** A follower's in-memory copy of the leader's regions (core/region-feed.ts), so that it can serve routes as soon as it is elected. */
 export class RegionFollower {
@@ -46,11 +46,11 @@ export class RegionFollower {
   onTick(leader: RpcChannel | undefined): void {
     if (leader === undefined || this.#clock.monotonicMs() < this.#dueMs) return
     this.#dueMs = Infinity
-    leader.send('SyncRegions', this.#position, attemptOf(answerMsMax), answer => {
+    leader.send('SyncRegions', this.#position, attemptOf(responseMsMax), response => {
       const nowMs = this.#clock.monotonicMs()
       this.#dueMs = nowMs + pauseMs
-      if (!answer.answered || !answer.result.ok || this.#tree === undefined) return
-      const { term, sequence, copyFrom, behind, beats } = answer.result.value
+      if (!response.answered || !response.result.ok || this.#tree === undefined) return
+      const { term, sequence, copyFrom, behind, beats } = response.result.value
       for (const heartbeat of beats) this.#tree.putHeartbeat(heartbeat, nowMs)
       this.#position = { term, sequence, copyFrom: copyFrom && copyBytes(copyFrom) }
       if (behind > 0 || copyFrom !== undefined) this.#dueMs = nowMs

@@ -46,7 +46,7 @@ export class SilentRegions {
 
   /** @param but  regions whose operators are already in the response */
   operatorsFor(store: StoreId, but: readonly RegionBeat[]): readonly Operator[] {
-    const answered = new Set<RegionId>(but.map(heartbeat => heartbeat.region.regionId))
+    const reported = new Set<RegionId>(but.map(heartbeat => heartbeat.region.regionId))
     const views = new Lazy(() => this.#scheduler.storeViews())
     const operators: Operator[] = []
     for (const {
@@ -54,7 +54,7 @@ export class SilentRegions {
     } of this.#scheduler.operators.all()) {
       if (operators.length === operatorsMax) break
       const region = this.#tree.byId(regionId)
-      if (region?.leaderStore !== store || answered.has(regionId)) continue
+      if (region?.leaderStore !== store || reported.has(regionId)) continue
       const operator = this.#scheduler.operatorFor(region, views)
       if (operator !== undefined) operators.push(operator)
     }

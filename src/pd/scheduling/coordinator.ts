@@ -288,8 +288,8 @@ export class Coordinator {
 
   onStoreHeartbeat(store: StoreId, load: StoreLoad | undefined, isDiskFull: boolean): void {
     if (this.#knowsAll) this.#reportedWeights.set(store, this.#port.tree.byStore.weightOn(store))
-    this.cluster.conditions.heard(store, load, this.nowMs, isDiskFull)
-    if (load !== undefined) this.cluster.heat.heard(store, load, this.nowMs)
+    this.cluster.conditions.onHeartbeat(store, load, this.nowMs, isDiskFull)
+    if (load !== undefined) this.cluster.heat.onHeartbeat(store, load, this.nowMs)
   }
 
   /** After a mismatch, the store reports all its regions. Later digests may keep differing while some region has no leader. */

@@ -170,7 +170,7 @@ export class RegionMerger {
     const isByHand = config.mergeScheduleLimit === 0 || config.maxMergeRegionBytes === 0
     const isOff = !config.enableRegionMerge || isByHand || !this.#port.isPossible()
     if (isOff || isPaused || nowMs - this.#begunAtMs < config.splitMergeIntervalMs) return
-    this.#look(config.mergeScheduleLimit - merging.size / 2, merging, nowMs)
+    this.#findMerges(config.mergeScheduleLimit - merging.size / 2, merging, nowMs)
   }
 
   /** Cancels merges that are no longer possible. @returns the sources and targets of the remaining ones */
@@ -196,7 +196,7 @@ export class RegionMerger {
     return merging
   }
 
-  #look(room: number, merging: Set<RegionId>, nowMs: number): void {
+  #findMerges(slots: number, merging: Set<RegionId>, nowMs: number): void {
     let left = regionsPerPatrol
     const from = this.#after
     this.#after = undefined
@@ -209,14 +209,14 @@ export class RegionMerger {
       return false
     })
     for (const source of small) {
-      if (room <= 0) return
+      if (slots <= 0) return
       if (!this.#isFree(source, merging) || this.#triedAtMs.has(source.regionId)) continue
       const target = targetFor(source, this.#neighbours(source, merging), this.#port.config, bounds)
       const reason = `it holds ${Math.round(source.approximateBytes / 1024)} KiB`
       if (typeof target === 'string' || !this.#merge(source, target, nowMs, reason)) continue
       merging.add(source.regionId).add(target.regionId)
       this.#triedAtMs.set(source.regionId, nowMs)
-      room--
+      slots--
     }
   }
 

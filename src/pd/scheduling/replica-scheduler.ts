@@ -50,7 +50,7 @@ export interface SchedulerPort {
 
 /** The most operators for waiting regions that are added to one response, and the most regions examined for them. */
 const extraOperatorsMax = 128
-const waitingLookedAtMax = 512
+const waitingCheckedMax = 512
 
 /**
  * Turns region heartbeats into operators: at most one per region, and at most `replicaScheduleLimit` new replicas at a time.
@@ -361,10 +361,10 @@ export class ReplicaScheduler {
   ): void {
     const waiting = this.#waiting.get(store)
     if (waiting === undefined || !this.#mayAdd) return
-    let looked = 0
+    let checked = 0
     let added = 0
     for (const regionId of [...waiting]) {
-      if (!this.#mayAdd || added >= extraOperatorsMax || ++looked > waitingLookedAtMax) break
+      if (!this.#mayAdd || added >= extraOperatorsMax || ++checked > waitingCheckedMax) break
       waiting.delete(regionId)
       const record = this.#port.tree.byId(regionId)
       if (record?.leader?.storeId !== store || this.operators.of(regionId) !== undefined) continue
@@ -428,13 +428,13 @@ export class ReplicaScheduler {
   }
 
   /** Why a manual operator is refused. The caller has found the region and checked its epoch. */
-  refusal(asked: Operator, record: RegionRecord, isForced: boolean): ServerError | undefined {
+  refusal(operator: Operator, record: RegionRecord, isForced: boolean): ServerError | undefined {
     const refusal =
-      asked.kind === 'changePeers' && !this.#port.hasJointMembers()
+      operator.kind === 'changePeers' && !this.#port.hasJointMembers()
         ? ({ kind: 'Unimplemented', what: 'joint membership changes, until every node is upgraded' } as const)
-        : (operatorRefusal(asked, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced) ??
-          this.#nodeRefusal(asked, record))
-    if (refusal !== undefined) this.operators.count(asked.kind, 'refused')
+        : (operatorRefusal(operator, record, this.storeViews(), this.#port.config, this.#port.idBound(), isForced) ??
+          this.#nodeRefusal(operator, record))
+    if (refusal !== undefined) this.operators.count(operator.kind, 'refused')
     return refusal
   }
 
@@ -442,19 +442,19 @@ export class ReplicaScheduler {
    * Refuses a manual operator, even a forced one, that would put a second voter of the region on a node.
    * A learner that could never be promoted is refused too, unless the rules have learners.
    */
-  #nodeRefusal(asked: Operator, record: RegionRecord): ServerError | undefined {
+  #nodeRefusal(operator: Operator, record: RegionRecord): ServerError | undefined {
     const { config } = this.#port
     const views = this.storeViews()
     const isRival = (peer: PeerRef): boolean =>
-      asked.kind === 'addLearner' &&
+      operator.kind === 'addLearner' &&
       peer.role === 'voter' &&
-      areRivals(nodesIn(views), asked.peer.storeId, peer.storeId) &&
+      areRivals(nodesIn(views), operator.peer.storeId, peer.storeId) &&
       !peerViewOf(peer, record, views, config, false).isLost
     const rival =
       rulesOf(config, record.peerCount).at(record.start).learners > 0 ? undefined : record.peers().find(isRival)
     const reason =
       rival === undefined
-        ? stepRefusal(nodesIn(views), asked, record.peers())
+        ? stepRefusal(nodesIn(views), operator, record.peers())
         : secondVoterText(views.get(rival.storeId)!.node!, rival.storeId)
     return reason === undefined
       ? undefined

@@ -14,7 +14,7 @@ import { isNodeAction, nodeCommands } from './node-requests.js'
 import { explain, hotRegions, operatorRecords, schedulingStatus } from './schedule-views.js'
 
 type AsLeader = <N extends RpcName>(
-  handle: (leadership: Leadership, ...asked: Parameters<RpcHandler<N>>) => void,
+  handle: (leadership: Leadership, ...request: Parameters<RpcHandler<N>>) => void,
 ) => RpcHandler<N>
 
 const groupLengthMax = 256
@@ -24,20 +24,20 @@ const beyond = (limit: string, actual: number, max: number): ServerError | undef
 
 /** PD's handlers for the scheduling RPCs. */
 export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVoter[]): RpcHandlers => ({
-  PollOperators: asLeader<'PollOperators'>(({ dispatch }, _asked, respond, { nodeId }) => {
+  PollOperators: asLeader<'PollOperators'>(({ dispatch }, _request, respond, { nodeId }) => {
     respond(ok(dispatch.poll(storeId(nodeId))))
   }),
-  GetScheduling: asLeader<'GetScheduling'>((leadership, _asked, respond) => {
+  GetScheduling: asLeader<'GetScheduling'>((leadership, _request, respond) => {
     respond(ok(schedulingStatus(leadership)))
   }),
-  GetHotRegions: asLeader<'GetHotRegions'>((leadership, _asked, respond) => {
+  GetHotRegions: asLeader<'GetHotRegions'>((leadership, _request, respond) => {
     respond(ok({ regions: hotRegions(leadership) }))
   }),
   Explain: asLeader<'Explain'>((leadership, { subject, name }, respond) => {
     respond(explain(leadership, subject, name, voters()))
   }),
-  ScatterRegions: asLeader<'ScatterRegions'>((leadership, asked, respond, client) => {
-    respond(scatter(leadership, { ...asked, holder: isLimited(client) ? holderOf(client) : asked.holder }))
+  ScatterRegions: asLeader<'ScatterRegions'>((leadership, request, respond, client) => {
+    respond(scatter(leadership, { ...request, holder: isLimited(client) ? holderOf(client) : request.holder }))
   }),
   GetOperators: asLeader<'GetOperators'>((leadership, { regionIds }, respond) => {
     const refusal = beyond('regionIdsMax', regionIds.length, scatterQueueMax)
@@ -56,8 +56,8 @@ export const scheduleHandlers = (asLeader: AsLeader, voters: () => readonly PdVo
   }),
 })
 
-function scatter({ coordinator, tree }: Leadership, asked: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
-  const [{ regionIds, group, holder }, { scatterer }] = [asked, coordinator]
+function scatter({ coordinator, tree }: Leadership, request: Requests['ScatterRegions']): RpcResult<'ScatterRegions'> {
+  const [{ regionIds, group, holder }, { scatterer }] = [request, coordinator]
   const refusal =
     beyond('regionIdsMax', regionIds.length, scatterQueueMax) ?? beyond('groupLengthMax', group.length, groupLengthMax)
   if (refusal !== undefined || !coordinator.isPossible) return err(refusal ?? schedulingOff)

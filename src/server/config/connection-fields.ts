@@ -108,7 +108,7 @@ export const connectionFields = (table: string): readonly Field[] => [
   {
     key: `${table}answer-memory`,
     kind: 'size',
-    default: initial.answerBytesMax,
+    default: initial.responseBytesMax,
     min: 16 * mib,
     max: 64 * gib,
     doc:
@@ -129,7 +129,7 @@ export function connectionSettings(values: Values, table: string): ListenerLimit
 }
 
 export const budgetSettings = (values: Values, table: string): ServerBudgets => ({
-  answerBytesMax: values.number(`${table}answer-memory`),
+  responseBytesMax: values.number(`${table}answer-memory`),
   requestBytesMax: values.number(`${table}request-memory`),
   inboxBytesMax: values.number(`${table}waiting-request-memory`),
   unfinishedBytesMax: values.number(`${table}unfinished-frame-memory`),

@@ -1,12 +1,12 @@
 import { formatBytes } from './units.js'
-import { bareNumber, encryptionSettings, logAliases, logTranslations, zeroMeans } from './upstream.js'
+import { plainNumber, encryptionSettings, logAliases, logTranslations, zeroMeans } from './upstream.js'
 import type { FixedSetting, Translation, Upstream } from './upstream.js'
 
 /** The key's upper bound in MiB. Older releases read a bare number as bytes, and a number above this can only have meant bytes. */
 const mergeMibMax = 65_536
 
 function mergeSize(raw: unknown): Translation | undefined {
-  const size = bareNumber(raw)
+  const size = plainNumber(raw)
   if (size === undefined || !Number.isSafeInteger(size) || size < 0) return undefined
   if (size <= mergeMibMax) return { raw: `${size}MiB` }
   return {
@@ -86,11 +86,11 @@ export const pdUpstream: Upstream = {
     name: raw => (raw === '' ? 'default' : undefined),
     // In TiKV's PD, `lease` is the number of seconds until a dead leader is replaced. In karst it bounds local reads, and a value that
     // large is unsafe.
-    lease: raw => (Number.isInteger(bareNumber(raw)) && bareNumber(raw)! >= 0 ? 'unused' : undefined),
+    lease: raw => (Number.isInteger(plainNumber(raw)) && plainNumber(raw)! >= 0 ? 'unused' : undefined),
     'schedule.max-merge-region-size': mergeSize,
     'schedule.max-pending-peer-count': zeroMeans(10_000),
     'schedule.tolerant-size-ratio': raw => {
-      const ratio = bareNumber(raw)
+      const ratio = plainNumber(raw)
       return ratio === undefined ? undefined : ratio === 0 ? 'default' : { raw: Math.ceil(ratio) }
     },
   },

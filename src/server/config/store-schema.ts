@@ -560,7 +560,7 @@ export interface StoreSettings {
   /** The id of the `karst node` that the store belongs to; '' for none. */
   readonly nodeId: string
   /** The API V1 mode; undefined for API V2. */
-  readonly bareApi: V1Api | undefined
+  readonly v1Api: V1Api | undefined
   readonly pdAddresses: readonly string[]
   readonly registerAfter: number
   readonly serveAfter: number
@@ -601,8 +601,7 @@ export function storeSettings(values: ConfigValues): StoreSettings {
     grpcAddress: values.text('server.grpc-addr'),
     labels: values.labels('server.labels'),
     nodeId: values.text('server.node-id'),
-    bareApi:
-      values.number('storage.api-version') === 2 ? undefined : values.boolean('storage.enable-ttl') ? '1ttl' : '1',
+    v1Api: values.number('storage.api-version') === 2 ? undefined : values.boolean('storage.enable-ttl') ? '1ttl' : '1',
     standardGrpc: standardGrpcSettings(values),
     pdAddresses: values.list('pd.endpoints'),
     registerAfter: values.number('pd.register-after'),

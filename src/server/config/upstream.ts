@@ -36,7 +36,7 @@ export const isListed = (names: readonly string[], key: string): boolean =>
   names.some(name => name === key || (name.endsWith('.*') && `${key}.`.startsWith(name.slice(0, -1))))
 
 /** A number without a unit: in a file a number, in a flag its digits. */
-export const bareNumber = (raw: unknown): number | undefined =>
+export const plainNumber = (raw: unknown): number | undefined =>
   typeof raw === 'number' ? raw : typeof raw === 'string' && /^\d+(\.\d+)?$/.test(raw.trim()) ? Number(raw) : undefined
 
 /** A translation for a limit that 0 turns off upstream. */

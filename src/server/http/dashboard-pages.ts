@@ -20,7 +20,7 @@ import { withoutScheme } from '../config/fields.js'
 import { diskSpace } from '../data/files.js'
 import { processLoad } from '../metrics/node-load.js'
 import { karstVersion } from '../version.js'
-import { askLeader } from './leader-pages.js'
+import { forwardToLeader } from './leader-pages.js'
 import type { RequestTimings } from '../metrics/request-timings.js'
 import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 
@@ -63,8 +63,8 @@ export class MemberDashboard extends Dashboard {
 
 async function sampleFrom(channel: RpcChannel | undefined): Promise<MemberSample | undefined> {
   const request = { method: 'GET', path: samplePath, search: '', body: '', trust: 'token', cursor: '' }
-  const answer = await channel?.call('ForwardHttp', request, { timeoutMs: answerMsMax })
-  const page = answer?.answered === true && answer.result.ok ? answer.result.value : undefined
+  const response = await channel?.call('ForwardHttp', request, { timeoutMs: answerMsMax })
+  const page = response?.answered === true && response.result.ok ? response.result.value : undefined
   return page?.code === 200 ? (JSON.parse(fromUtf8(page.body)) as MemberSample) : undefined
 }
 
@@ -90,7 +90,7 @@ export function openDashboard(node: PdNode, timings: RequestTimings, host: Dashb
           name,
           address: withoutScheme(clientUrls[0] ?? ''),
           role: isLeader ? 'leader' : role,
-          answers: node.group.answers(memberId),
+          answers: node.group.isAlive(memberId),
         })),
       sampleMember: async name => {
         const member = node.members().find(one => one.name === name)
@@ -160,5 +160,5 @@ async function data(
   if (path === 'playground') return { kind: 'json', body: (await playground?.state()) ?? null }
   if (request.path === samplePath) return { kind: 'json', body: dashboard.sample() }
   const body = await dashboard.answer(path, query)
-  return body === undefined ? askLeader : { kind: 'bytes', body, contentType: 'application/json; charset=utf-8' }
+  return body === undefined ? forwardToLeader : { kind: 'bytes', body, contentType: 'application/json; charset=utf-8' }
 }

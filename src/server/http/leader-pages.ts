@@ -10,15 +10,15 @@ import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
 const unavailable = (error: string): StatusPage => ({ kind: 'json', code: 503, body: { code: 'Unavailable', error } })
 
 /** What a handler returns if only PD's leader can serve the page and this member does not lead. The request is then forwarded. */
-export const askLeader = unavailable(
+export const forwardToLeader = unavailable(
   'this member cannot reach a PD leader: more than half of the members must be up and connected',
 )
 
 /** How long a request waits for an election, which this member may win. The HTTP server limits the number of waiting requests. */
 const electionMsMax = 5_000
-const askAgainMs = 100
-const answerMsMax = 30_000
-/** The status code that stands for `askLeader` in a response to another member. */
+const retryMs = 100
+const responseMsMax = 30_000
+/** The status code that stands for `forwardToLeader` in a response to another member. */
 const notLeader = 0
 /** The limit on forwarded requests in progress. The senders' own limits do not bound them, because senders time out and send more. */
 const forwardedMax = 512
@@ -50,50 +50,63 @@ export class LeaderPages {
     const untilMs = env.clock.monotonicMs() + electionMsMax
     for (;;) {
       const own = await this.#own.page?.(request)
-      const page = own === askLeader ? await this.#forward(request) : own
-      if (page !== askLeader || env.clock.monotonicMs() >= untilMs) return page
+      const page = own === forwardToLeader ? await this.#forward(request) : own
+      if (page !== forwardToLeader || env.clock.monotonicMs() >= untilMs) return page
       await new Promise<void>(resolve => {
-        env.setTimer(askAgainMs, resolve)
+        env.setTimer(retryMs, resolve)
       })
     }
   }
 
-  async #forward({ method, path: asked, port, search, body, trust, cursor = '' }: StatusRequest): Promise<StatusPage> {
-    const path = port === 'standard' && asked.startsWith('/pd/') ? standardPrefix + asked : asked
+  async #forward({
+    method,
+    path: requestedPath,
+    port,
+    search,
+    body,
+    trust,
+    cursor = '',
+  }: StatusRequest): Promise<StatusPage> {
+    const path =
+      port === 'standard' && requestedPath.startsWith('/pd/') ? standardPrefix + requestedPath : requestedPath
     const { env } = this.#member
     const channel = this.#member.channelToLeader()
-    if (channel === undefined) return askLeader
+    if (channel === undefined) return forwardToLeader
     // A hung leader keeps its connections open. A read stops waiting for it once another member leads.
     const deposed = new AbortController()
     const watch = (): void => {
       if (method === 'GET' && this.#member.channelToLeader() !== channel) deposed.abort()
-      else timer = env.setTimer(askAgainMs, watch)
+      else timer = env.setTimer(retryMs, watch)
     }
-    let timer = env.setTimer(askAgainMs, watch)
-    const options = { timeoutMs: answerMsMax, signal: deposed.signal }
-    const answer = await channel.call('ForwardHttp', { method, path, search, body, trust, cursor }, options)
+    let timer = env.setTimer(retryMs, watch)
+    const options = { timeoutMs: responseMsMax, signal: deposed.signal }
+    const response = await channel.call('ForwardHttp', { method, path, search, body, trust, cursor }, options)
     timer.cancel()
-    if (!answer.answered) {
-      return method === 'GET' || !answer.failure.sent
-        ? askLeader
+    if (!response.answered) {
+      return method === 'GET' || !response.failure.sent
+        ? forwardToLeader
         : unavailable(
-            `the PD leader did not respond (${answer.failure.reason}): the change may or may not have been made`,
+            `the PD leader did not respond (${response.failure.reason}): the change may or may not have been made`,
           )
     }
-    if (!answer.result.ok)
-      return unavailable(`the PD leader rejected forwarding (${answer.result.error.kind}): contact it directly`)
-    const { value } = answer.result
+    if (!response.result.ok)
+      return unavailable(`the PD leader rejected forwarding (${response.result.error.kind}): contact it directly`)
+    const { value } = response.result
     // TiDB would treat the 404 as success.
-    if (path !== asked && value.code === 404 && Buffer.from(value.body).includes(`has no page ${standardPrefix}`)) {
+    if (
+      path !== requestedPath &&
+      value.code === 404 &&
+      Buffer.from(value.body).includes(`has no page ${standardPrefix}`)
+    ) {
       return unavailable(
         'the PD leader runs an older version, which has no HTTP API for the client port: finish the upgrade',
       )
     }
-    return value.code === notLeader ? askLeader : { kind: 'bytes', ...value }
+    return value.code === notLeader ? forwardToLeader : { kind: 'bytes', ...value }
   }
 
   /** The leader's side. It never forwards again. */
-  readonly answer: RpcHandler<'ForwardHttp'> = ({ trust, cursor, path, ...rest }, respond) => {
+  readonly handler: RpcHandler<'ForwardHttp'> = ({ trust, cursor, path, ...rest }, respond) => {
     const request: StatusRequest = {
       ...rest,
       query: new URLSearchParams(rest.search),
@@ -132,5 +145,5 @@ function responseOf(page: StatusPage): Responses['ForwardHttp'] {
   const { code = 200, contentType, body, cursor = '' } = bytesPage(page)
   if (body.length > limits.entryBytesMax)
     return responseOf(unavailable('the response is too large to forward: contact the PD leader'))
-  return { code: page === askLeader ? notLeader : code, contentType, body, cursor }
+  return { code: page === forwardToLeader ? notLeader : code, contentType, body, cursor }
 }

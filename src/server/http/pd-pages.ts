@@ -35,7 +35,7 @@ export function pdPages(source: PdPageSource, metrics: NodeMetrics): StatusPages
     config: () => withSections(source.config()),
     page: async request => {
       const path = request.path === '/config' ? '/pd/api/v1/config' : request.path
-      return path.startsWith('/pd/') ? await (await loadApi()).answer({ ...request, path }) : undefined
+      return path.startsWith('/pd/') ? await (await loadApi()).handle({ ...request, path }) : undefined
     },
   }
 }
@@ -78,7 +78,7 @@ export function pdMetrics(node: PdNode): Record<string, number> {
   return {
     pd_is_leader: node.isLeader ? 1 : 0,
     pd_has_lease: node.hasLease ? 1 : 0,
-    pd_has_leader: Number(node.hasLease || (node.group.sinceHeardMs ?? Infinity) < leaderSilenceMsMax),
+    pd_has_leader: Number(node.hasLease || (node.group.sinceContactMs ?? Infinity) < leaderSilenceMsMax),
     pd_raft_term: raft.term,
     pd_raft_committed_index: raft.committed,
     pd_raft_applied_index: raft.applied,
@@ -114,7 +114,7 @@ function memberMetrics(node: PdNode, { lockout }: Leadership): Record<string, nu
         members.filter(member => member.role === role).length,
       ]),
     ),
-    pd_members_silent: members.filter(member => !node.group.answers(member.memberId)).length,
+    pd_members_silent: members.filter(member => !node.group.isAlive(member.memberId)).length,
     pd_stores_locked_out: lockout.count(node.env.clock.monotonicMs()),
   }
 }

@@ -131,7 +131,7 @@ export class StatusServer {
     this.#server = createServer(
       { requestTimeout: requestMsMax, headersTimeout: requestMsMax, keepAliveTimeout: 5_000 },
       (request, response) => {
-        this.#answer(request, response)
+        this.#respond(request, response)
       },
     )
     this.#server.timeout = stallMsMax
@@ -196,7 +196,7 @@ export class StatusServer {
     this.#server.closeAllConnections()
   }
 
-  #answer(request: IncomingMessage, response: ServerResponse): void {
+  #respond(request: IncomingMessage, response: ServerResponse): void {
     const earlier = this.#connections.begin(request, response)
     if (earlier === undefined) return
     for (const [name, value] of Object.entries(hardening)) response.setHeader(name, value)
@@ -239,12 +239,12 @@ export class StatusServer {
       const advice = 'use 127.0.0.1 or localhost, or have the reverse proxy send this address as the Host'
       return sendJson(response, 421, { error: `Host "${headers.host ?? ''}" is not a loopback name: ${advice}` })
     }
-    const asked = { path, search, query, headers, trust, port: this.#accepted.get(request.socket)?.port ?? 'extra' }
+    const parsed = { path, search, query, headers, trust, port: this.#accepted.get(request.socket)?.port ?? 'extra' }
     // PD's client sends the ids of region label rules in the body of a GET.
     const hasBody =
       method === 'GET' && trust !== 'none' && path.startsWith('/pd/') && path.endsWith('/region-label/rules/ids')
     if (!hasBody && (method === 'GET' || method === 'HEAD'))
-      return this.#route({ ...asked, method: 'GET', body: '' }, response)
+      return this.#route({ ...parsed, method: 'GET', body: '' }, response)
     if (commonPaths.includes(path) && !(method === 'POST' && path === '/config')) {
       const allowed = path === '/config' ? 'GET, HEAD, POST' : 'GET, HEAD'
       return sendJson(response.setHeader('allow', allowed), 405, { error: `${path} accepts ${allowed}, not ${method}` })
@@ -263,7 +263,7 @@ export class StatusServer {
     const body = await readBody(request)
     if (body === undefined)
       return sendJson(response, 413, { error: `the request body exceeds the limit of ${bodyBytesMax} bytes` })
-    return this.#route({ ...asked, method, body }, response)
+    return this.#route({ ...parsed, method, body }, response)
   }
 
   async #route(request: StatusRequest, response: ServerResponse): Promise<void> {

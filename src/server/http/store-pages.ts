@@ -32,7 +32,7 @@ export interface StorePageSource {
   readonly startedAtMs: number
   /** The running store; undefined until it has recovered. */
   readonly store: StoreApi | undefined
-  readonly pdHeardAtMs: number
+  readonly pdContactAtMs: number
   readonly freeBytes: number | undefined
   readonly config: LiveConfig | undefined
 }
@@ -127,10 +127,12 @@ function storeStatus(source: StorePageSource): Record<string, unknown> {
 
 function storeReady(source: StorePageSource): readonly ReadyCheck[] {
   const { env, settings, store } = source
-  const silentMs = env.clock.monotonicMs() - source.pdHeardAtMs
-  const isHeard = silentMs < settings.raft.storeHeartbeatMs * heartbeatsMissedMax
-  const heardText = Number.isFinite(silentMs) ? `responded ${Math.round(silentMs / 100) / 10} s ago` : 'no response yet'
-  const pdDetail = isHeard ? heardText : `${heardText}; the store still serves the regions that it leads`
+  const silentMs = env.clock.monotonicMs() - source.pdContactAtMs
+  const isInContact = silentMs < settings.raft.storeHeartbeatMs * heartbeatsMissedMax
+  const contactText = Number.isFinite(silentMs)
+    ? `responded ${Math.round(silentMs / 100) / 10} s ago`
+    : 'no response yet'
+  const pdDetail = isInContact ? contactText : `${contactText}; the store still serves the regions that it leads`
   const checks: ReadyCheck[] = [
     { name: 'state', ok: source.state === 'serving', detail: source.state },
     // Always ok: leaders keep serving without PD, and marking all stores unready would turn a PD outage into a full one.

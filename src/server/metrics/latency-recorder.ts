@@ -60,12 +60,12 @@ export class LatencyRecorder implements DiskTimes {
     const record = this.#timings.recorder(name)
     return (request, respond, rpc) => {
       if (!this.isOn) return handler(request, respond, rpc)
-      const asked = request as { context: RequestContext }
+      const withContext = request as { context: RequestContext }
       const party =
         name === 'RawPut'
-          ? this.#partyOfPut(asked.context, rpc)
-          : new RequestGroup(this.#clock, asked.context, rpc.arrivedAtMs)
-      asked.context = party.context
+          ? this.#partyOfPut(withContext.context, rpc)
+          : new RequestGroup(this.#clock, withContext.context, rpc.arrivedAtMs)
+      withContext.context = party.context
       handler(
         request,
         result => {
@@ -145,7 +145,7 @@ export class LatencyRecorder implements DiskTimes {
     }))
   }
 
-  readonly answer: RpcHandler<'StoreVitals'> = ({ slowMax, slowWithinMs }, respond) => {
+  readonly handler: RpcHandler<'StoreVitals'> = ({ slowMax, slowWithinMs }, respond) => {
     // Keep only one slow append, which is enough to point to the disk. More would displace the requests that waited for them.
     const slow = [...this.#slow.within(slowWithinMs), ...worstOf(this.#slowAppends.within(slowWithinMs), 1)]
     respond(

@@ -8,8 +8,8 @@ import type { RpcName, RpcResult } from '../../wire/messages.js'
 import type { RequestLatencies } from '../../wire/latency-messages.js'
 
 /** The first transactional error in a response. */
-export const keyErrorOf = (answer: object): KeyError | undefined =>
-  (answer as { readonly errors?: readonly KeyError[] }).errors?.[0]
+export const keyErrorOf = (response: object): KeyError | undefined =>
+  (response as { readonly errors?: readonly KeyError[] }).errors?.[0]
 
 const byError = (name: string, counters: Counters): Record<string, number> =>
   Object.fromEntries(Object.entries(counters.read()).map(([kind, count]) => [`${name}{error="${kind}"}`, count]))

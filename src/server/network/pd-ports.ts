@@ -72,9 +72,10 @@ export class PdPorts implements Pick<Network, 'listen'> {
 
   /** Opens a client port. */
   readonly listen: Network['listen'] = async (address, accept) => {
-    const asked = parseAddress(address)
-    if (asked === undefined) throw new Error(`cannot listen on '${address}': an address is host:port, IPv6 in brackets`)
-    const place = { ...asked, port: await probe(asked, this.#env.random) }
+    const requested = parseAddress(address)
+    if (requested === undefined)
+      throw new Error(`cannot listen on '${address}': an address is host:port, IPv6 in brackets`)
+    const place = { ...requested, port: await probe(requested, this.#env.random) }
     const ws: WsListener = new WsListener(this.#env, this.#limits, place, accept, () => {
       this.#webSockets.delete(ws)
     })

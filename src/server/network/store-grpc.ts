@@ -75,7 +75,7 @@ export class StoreGrpc {
     const { standard, extra } = this.addresses
     const labels = {
       [grpcAddressLabel]: extra,
-      [apiLabel]: this.#host.settings.bareApi,
+      [apiLabel]: this.#host.settings.v1Api,
       [standardAddressLabel]: standard,
       [standardApiLabel]: this.recordedView,
     }
@@ -103,10 +103,10 @@ export class StoreGrpc {
    */
   async prepare(stores: readonly StoreMeta[]): Promise<void> {
     const {
-      settings: { standardGrpc, bareApi },
+      settings: { standardGrpc, v1Api },
       address,
     } = this.#host
-    this.recordedView = stores.length === 0 ? (standardGrpc.initialView ?? bareApi ?? '1') : recordedView(stores)
+    this.recordedView = stores.length === 0 ? (standardGrpc.initialView ?? v1Api ?? '1') : recordedView(stores)
     if (!standardGrpc.isEnabled || this.addresses.standard !== '') return
     const protocols = this.#protocols('standard')
     const isDefault = standardGrpc.address === ''

@@ -30,7 +30,7 @@ export const surveyLocks =
       if (isClean) clean.push(region)
       if (--left === 0) respond(ok({ clean: stretchesOf(clean) }))
     }
-    const ask = (region: Region): void => {
+    const requestSurvey = (region: Region): void => {
       const { regionId, epoch, startKey, endKey } = region
       const context = { regionId, epoch, peerId: peerId(0), timeoutMs, extras: undefined }
       txns.handlers.KvScanLock!(
@@ -44,14 +44,14 @@ export const surveyLocks =
         rpc,
       )
     }
-    const look = (region: Region): void => {
+    const surveyLocally = (region: Region): void => {
       txns.isFree(region, maxTs, isFree => {
         if (isFree) end(region, true)
-        else ask(region)
+        else requestSurvey(region)
       })
     }
     const turn = (): void => {
-      for (const region of led.splice(0, regionsPerTurn)) look(region)
+      for (const region of led.splice(0, regionsPerTurn)) surveyLocally(region)
       if (led.length > 0) env.defer(turn)
     }
     if (left === 0) respond(ok({ clean: [] }))

@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { ok } from '../../common/result.js'
 import { memberIdOf } from '../../pd/config.js'
-import type { JoinAnswer } from '../../pd/group/membership.js'
+import type { JoinResponse } from '../../pd/group/membership.js'
 import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import { isSecretMismatch, wrongSecretHint } from '../../transport/auth/handshake.js'
@@ -25,8 +25,8 @@ export interface BootstrapOptions {
   readonly isStopped: () => boolean
 }
 
-const askAgainMs = 200
-const answerMsMax = 1_000
+const retryMs = 200
+const responseMsMax = 1_000
 const logAgainMs = 10_000
 
 /**
@@ -48,19 +48,19 @@ const logAgainMs = 10_000
  */
 export class MemberBootstrap {
   readonly #options: BootstrapOptions
-  readonly #heard = new Map<string, number>()
+  readonly #tokens = new Map<string, number>()
   #token = 0
   /** A connection failed over the cluster secret since the last warning. */
   #isSecretWrong = false
-  #saidAtMs = Number.NEGATIVE_INFINITY
+  #loggedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: BootstrapOptions) {
     this.#options = options
   }
 
   /** The response to JoinMember while this member has no history. The request also reveals the sender's token. */
-  readonly answer: RpcHandler<'JoinMember'> = ({ name, token }, respond) => {
-    if (this.#token !== 0) this.#heard.set(name, token)
+  readonly handler: RpcHandler<'JoinMember'> = ({ name, token }, respond) => {
+    if (this.#token !== 0) this.#tokens.set(name, token)
     respond(
       ok({
         verdict: this.#token === 0 ? 'unsure' : 'fresh',
@@ -86,12 +86,12 @@ export class MemberBootstrap {
     const channels = others.map(address => this.#options.openChannel(address))
     try {
       for (;;) {
-        const answers = await this.#ask(channels)
-        const identity = this.#decide(fresh, answers)
+        const responses = await this.#requestJoin(channels)
+        const identity = this.#decide(fresh, responses)
         if (identity !== undefined) return await this.#born(identity)
         // Only the leader can admit this member, and it may not be among the configured addresses.
-        const leader = answers
-          .flatMap(answer => answer?.members ?? [])
+        const leader = responses
+          .flatMap(response => response?.members ?? [])
           .find(member => member.isLeader)
           ?.clientUrls.map(withoutScheme)[0]
         const isNew = isJoining && leader !== undefined && !channels.some(channel => channel.address === leader)
@@ -99,7 +99,7 @@ export class MemberBootstrap {
         if (this.#options.isStopped())
           throw new StartupError('stopped', 'stopped while waiting for the other PD members')
         await new Promise<void>(resolve => {
-          env.setTimer(askAgainMs, resolve)
+          env.setTimer(retryMs, resolve)
         })
       }
     } finally {
@@ -113,60 +113,60 @@ export class MemberBootstrap {
     return identity
   }
 
-  async #ask(channels: readonly RpcChannel[]): Promise<readonly (JoinAnswer | undefined)[]> {
+  async #requestJoin(channels: readonly RpcChannel[]): Promise<readonly (JoinResponse | undefined)[]> {
     const { name, peerUrls, clientUrls, isJoining } = this.#options
-    const question = { name, token: this.#token, peerUrls, clientUrls: clientUrls(), isJoining }
+    const request = { name, token: this.#token, peerUrls, clientUrls: clientUrls(), isJoining }
     return await Promise.all(
       channels.map(async channel => {
-        const answer = await channel.call('JoinMember', question, attemptOf(answerMsMax))
-        if (!answer.answered && isSecretMismatch(answer.failure.reason)) this.#isSecretWrong = true
-        return answer.answered && answer.result.ok ? answer.result.value : undefined
+        const response = await channel.call('JoinMember', request, attemptOf(responseMsMax))
+        if (!response.answered && isSecretMismatch(response.failure.reason)) this.#isSecretWrong = true
+        return response.answered && response.result.ok ? response.result.value : undefined
       }),
     )
   }
 
-  #decide(fresh: PdIdentity, answers: readonly (JoinAnswer | undefined)[]): PdIdentity | undefined {
+  #decide(fresh: PdIdentity, responses: readonly (JoinResponse | undefined)[]): PdIdentity | undefined {
     const { isJoining, members, name } = this.#options
-    for (const answer of answers) {
-      if (answer?.verdict === 'granted') {
+    for (const response of responses) {
+      if (response?.verdict === 'granted') {
         return {
           ...fresh,
-          memberId: answer.memberId,
-          founderIds: answer.founders,
-          peers: answer.members.map(({ name: other, memberId, peerUrls }) => ({ name: other, memberId, peerUrls })),
+          memberId: response.memberId,
+          founderIds: response.founders,
+          peers: response.members.map(({ name: other, memberId, peerUrls }) => ({ name: other, memberId, peerUrls })),
         }
       }
-      if (answer?.verdict === 'refused') throw new StartupError('memberRefused', answer.reason)
+      if (response?.verdict === 'refused') throw new StartupError('memberRefused', response.reason)
     }
-    for (const answer of answers)
-      if (answer !== undefined && answer.token !== 0) this.#heard.set(answer.name, answer.token)
-    const isAgreed = answers.every(answer => answer?.verdict === 'fresh' || answer?.verdict === 'founder')
-    const isEverybodyHeard = members.every(other => other === name || this.#heard.has(other))
-    if (!isJoining && isAgreed && isEverybodyHeard) {
+    for (const response of responses)
+      if (response !== undefined && response.token !== 0) this.#tokens.set(response.name, response.token)
+    const isAgreed = responses.every(response => response?.verdict === 'fresh' || response?.verdict === 'founder')
+    const haveAllResponded = members.every(other => other === name || this.#tokens.has(other))
+    if (!isJoining && isAgreed && haveAllResponded) {
       return {
         ...fresh,
         memberId: memberIdOf(name),
-        tokens: { ...Object.fromEntries(this.#heard), [name]: this.#token },
+        tokens: { ...Object.fromEntries(this.#tokens), [name]: this.#token },
       }
     }
-    this.#sayWhatIsMissing(answers)
+    this.#logWhatIsMissing(responses)
     return undefined
   }
 
-  #sayWhatIsMissing(answers: readonly (JoinAnswer | undefined)[]): void {
+  #logWhatIsMissing(responses: readonly (JoinResponse | undefined)[]): void {
     const { env, others } = this.#options
     const nowMs = env.clock.monotonicMs()
-    if (nowMs - this.#saidAtMs < logAgainMs) return
+    if (nowMs - this.#loggedAtMs < logAgainMs) return
     // Members are usually started one after another, so the first attempt is not worth a warning.
-    const isFirst = this.#saidAtMs === Number.NEGATIVE_INFINITY
-    this.#saidAtMs = isFirst ? nowMs - logAgainMs + answerMsMax : nowMs
+    const isFirst = this.#loggedAtMs === Number.NEGATIVE_INFINITY
+    this.#loggedAtMs = isFirst ? nowMs - logAgainMs + responseMsMax : nowMs
     if (isFirst) return
-    const silent = others.filter((_address, at) => answers[at] === undefined)
+    const silent = others.filter((_address, at) => responses[at] === undefined)
     const hint = this.#isSecretWrong
       ? wrongSecretHint
       : silent.length > 0
         ? 'a member with an empty data folder waits until every other member has responded: start them'
-        : (answers.find(answer => answer !== undefined && answer.reason !== '')?.reason ??
+        : (responses.find(response => response !== undefined && response.reason !== '')?.reason ??
           'the PD cluster already exists, but has no leader to admit this member')
     this.#isSecretWrong = false
     env.log('warn', 'pd.waits-for-members', { silent: silent.join(','), hint })

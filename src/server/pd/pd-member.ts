@@ -273,7 +273,7 @@ export class PdProcess implements PdPageSource {
       openChannel: address => openChannel({ env, address, hello: this.#assembly.hello, secret: this.#options.secret }),
     })
     const join: RpcHandler<'JoinMember'> = (request, respond, context) => {
-      const handler = this.#node?.server.handlers.JoinMember ?? bootstrap.answer
+      const handler = this.#node?.server.handlers.JoinMember ?? bootstrap.handler
       handler(request, respond, context)
     }
     const [clients, peers] = [settings.clientUrls, settings.peerUrls].map(urls => urls.map(withoutScheme))
@@ -399,9 +399,9 @@ export class PdProcess implements PdPageSource {
       dashboard.close()
     })
     const pages = withDashboard(pdPages(this, metrics), dashboard, this.#options.playground)
-    const { page, answer } = new LeaderPages(this.node, pages)
+    const { page, handler } = new LeaderPages(this.node, pages)
     status.serve({ ...pages, page })
-    return { ForwardHttp: answer, Configure: configureHandler(this.node, page, this.config) }
+    return { ForwardHttp: handler, Configure: configureHandler(this.node, page, this.config) }
   }
 
   async #listenForStatus(isGroup: boolean): Promise<StatusServer> {

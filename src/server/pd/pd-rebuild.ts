@@ -36,16 +36,16 @@ export async function surveyStores(
 ): Promise<Surveyed> {
   const surveys: StoreSurvey[] = []
   const silent = new Map<string, string>()
-  const asked = new Set<string>()
+  const surveyed = new Set<string>()
   for (let left = [...addresses]; left.length > 0; ) {
-    for (const address of left) asked.add(address)
-    const answers = await Promise.all(left.map(address => surveyOne(open(address), generation)))
-    answers.forEach((answer, at) => {
-      if (typeof answer === 'string') silent.set(left[at]!, answer)
-      else surveys.push(answer)
+    for (const address of left) surveyed.add(address)
+    const responses = await Promise.all(left.map(address => surveyOne(open(address), generation)))
+    responses.forEach((response, at) => {
+      if (typeof response === 'string') silent.set(left[at]!, response)
+      else surveys.push(response)
     })
     left = [...new Set(surveys.flatMap(survey => survey.knownStores.map(store => store.address)))].filter(
-      address => !asked.has(address),
+      address => !surveyed.has(address),
     )
   }
   return { surveys, silent }
@@ -55,11 +55,11 @@ async function surveyOne(channel: RpcChannel, generation: number): Promise<Store
   let whole: StoreSurvey | undefined
   for (;;) {
     const afterRegionId = whole?.regions.at(-1)?.regionId ?? 0
-    const answer = await channel.call('SurveyStore', { generation, afterRegionId }, attemptOf(surveyMsMax))
-    if (!answer.answered) return answer.failure.reason
-    if (!answer.result.ok)
-      return 'reason' in answer.result.error ? answer.result.error.reason : answer.result.error.kind
-    const page: StoreSurvey = answer.result.value
+    const response = await channel.call('SurveyStore', { generation, afterRegionId }, attemptOf(surveyMsMax))
+    if (!response.answered) return response.failure.reason
+    if (!response.result.ok)
+      return 'reason' in response.result.error ? response.result.error.reason : response.result.error.kind
+    const page: StoreSurvey = response.result.value
     whole =
       whole === undefined
         ? page

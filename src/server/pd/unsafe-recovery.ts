@@ -68,7 +68,7 @@ export class UnsafeRecovery {
    * Requested repairs that have not been observed yet, by start key. A response may be lost, and the region may split before
    * the next survey.
    */
-  readonly #asked = new Map<string, { readonly loss: Loss; readonly version: number }>()
+  readonly #requested = new Map<string, { readonly loss: Loss; readonly version: number }>()
   readonly #recovered: RecoveredLoss[] = []
   #obstacles: string[] = []
 
@@ -79,14 +79,14 @@ export class UnsafeRecovery {
   /** Reports what recovery would do, without changing anything. @throws RecoveryRefusedError, PdUnavailableError */
   async plan(): Promise<RecoveryReport> {
     await this.#failedStores()
-    return this.#report('planned', await this.#look())
+    return this.#report('planned', await this.#plan())
   }
 
   /** @throws RecoveryRefusedError, PdUnavailableError, but only before any replica has been changed */
   async run(): Promise<RecoveryReport> {
     const { env, pd, isAborted } = this.#options
     const failed = await this.#failedStores()
-    let plan = await this.#look()
+    let plan = await this.#plan()
     if (isAborted?.() === true) return this.#report('aborted', plan)
     // Tombstone the lost stores first, so that one that returns cannot serve alongside its replacement.
     for (const store of failed.filter(one => one.state !== 'tombstone')) {
@@ -98,7 +98,7 @@ export class UnsafeRecovery {
       })
       const before = new Set(plan.steps.map(nameOf))
       this.#obstacles = []
-      const next = await this.#look().catch((error: unknown) => {
+      const next = await this.#plan().catch((error: unknown) => {
         this.#noteObstacle(error)
       })
       plan = next ?? plan
@@ -121,24 +121,25 @@ export class UnsafeRecovery {
         const store = stores.find(one => one.storeId === id)
         if (store === undefined)
           throw new RecoveryRefusedError(`there is no store ${id}; there are ${stores.map(one => one.storeId).join()}`)
-        const answer =
+        const response =
           store.address === ''
             ? undefined
             : await channel(store.address).call('SurveyReplicas', { afterRegionId: 0 }, attemptOf(knockMsMax))
         // Check who responded, because a new store may have been given the lost store's address.
-        if (answer?.answered === true && (!answer.result.ok || answer.result.value.storeId === id)) {
+        if (response?.answered === true && (!response.result.ok || response.result.value.storeId === id)) {
           throw new RecoveryRefusedError(`store ${id} responds at ${store.address}: it is not lost`)
         }
-        const heard = health.stores.find(one => one.storeId === id)
-        if (heard?.liveness !== 'up') return store
+        const reported = health.stores.find(one => one.storeId === id)
+        if (reported?.liveness !== 'up') return store
         throw new RecoveryRefusedError(
-          `store ${id} reported to PD ${Math.round(heard.silentMs / 1_000)} s ago: ` + 'wait until it is disconnected',
+          `store ${id} reported to PD ${Math.round(reported.silentMs / 1_000)} s ago: ` +
+            'wait until it is disconnected',
         )
       }),
     )
   }
 
-  async #look(): Promise<RecoveryPlan> {
+  async #plan(): Promise<RecoveryPlan> {
     const stores = await this.#options.pd.getStores()
     const failed = new Set([
       ...this.#options.failed,
@@ -180,7 +181,7 @@ export class UnsafeRecovery {
       await Promise.all(
         steps.slice(at, at + stepsAtOnce).map(async ({ action, replica, losses }) => {
           for (const loss of losses)
-            this.#asked.set(toHex(loss.startKey), { version, ...this.#asked.get(toHex(loss.startKey)), loss })
+            this.#requested.set(toHex(loss.startKey), { version, ...this.#requested.get(toHex(loss.startKey)), loss })
           await this.#call(this.#living.find(store => store.storeId === replica?.storeId) ?? filler, 'Salvage', {
             action,
             regionId: replica?.region.regionId ?? regionId(0),
@@ -202,9 +203,9 @@ export class UnsafeRecovery {
 
   #onSeen({ regionId: id, epoch, startKey }: Region): void {
     const key = toHex(startKey)
-    const { loss, version = 0 } = this.#asked.get(key) ?? {}
+    const { loss, version = 0 } = this.#requested.get(key) ?? {}
     if (loss === undefined || epoch.version < version) return
-    this.#asked.delete(key)
+    this.#requested.delete(key)
     this.#recovered.push({ ...loss, regionId: id })
     this.#options.onRecovered?.({ ...loss, regionId: id })
   }
@@ -214,12 +215,14 @@ export class UnsafeRecovery {
     name: N,
     request: Requests[N],
   ): Promise<Responses[N]> {
-    const answer = await this.#options.channel(store.address).call(name, request, attemptOf(callMsMax))
+    const response = await this.#options.channel(store.address).call(name, request, attemptOf(callMsMax))
     const who = `store ${store.storeId} at ${store.address}`
-    if (!answer.answered)
-      throw new RecoveryRefusedError(`${who} does not respond (${answer.failure.reason}): start it, or name it as lost`)
-    if (answer.result.ok) return answer.result.value as Responses[N]
-    const { error } = answer.result
+    if (!response.answered)
+      throw new RecoveryRefusedError(
+        `${who} does not respond (${response.failure.reason}): start it, or name it as lost`,
+      )
+    if (response.result.ok) return response.result.value as Responses[N]
+    const { error } = response.result
     throw new RecoveryRefusedError(`${who}: ${'reason' in error ? error.reason : error.kind}`)
   }
 

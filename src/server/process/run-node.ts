@@ -58,7 +58,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
   const die = (error: unknown): never => {
     const isWanted = error instanceof StartupError
     const reason = onFailed(error)
-    if (reason !== undefined) sayFatal(log, node.name, reason)
+    if (reason !== undefined) reportFatal(log, node.name, reason)
     manager?.failed(reasonOf(error))
     // Use SIGKILL, because a normal exit would wait for the hung thread.
     if (error instanceof HungDiskError) process.kill(process.pid, 'SIGKILL')
@@ -144,7 +144,7 @@ export async function runNode<T extends Runnable>(options: RunOptions<T>): Promi
 }
 
 /** Logs the error, and also writes it to standard error if the log is a file. */
-function sayFatal(log: NodeLog, name: string, reason: string): void {
+function reportFatal(log: NodeLog, name: string, reason: string): void {
   const fields = { reason }
   log(name, 'error', 'node.fatal', fields)
   if (log.isFile())

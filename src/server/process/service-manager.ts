@@ -41,7 +41,7 @@ export class ServiceManager {
   #status = ''
   /** The last notification that could not be sent. It is retried with the next ping. */
   #owed: readonly string[] = []
-  #isUnheard = false
+  #isUnreachable = false
   #recoveryReporter: Worker | undefined
 
   /** @param watchMs  the watchdog timeout; 0 if there is no watchdog */
@@ -130,10 +130,10 @@ export class ServiceManager {
   #notify(lines: readonly string[]): boolean {
     if (lines.length === 0) return true
     const error = this.#native.notify(this.#address, lines.join('\n'))
-    if (error !== 0 && !this.#isUnheard) {
+    if (error !== 0 && !this.#isUnreachable) {
       this.#log(this.#node?.name ?? 'node', 'warn', 'node.manager-unheard', { socket: this.#address, errno: error })
     }
-    this.#isUnheard = error !== 0
+    this.#isUnreachable = error !== 0
     return error === 0
   }
 }

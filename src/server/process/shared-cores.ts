@@ -12,12 +12,12 @@ export interface CpuTimes {
   readonly processMs: number
 }
 
-const lookMs = 1_000
+const sampleMs = 1_000
 /** Shares of the wall time from which the event loop counts as busy, and as waiting for a core. */
 const shareMin = { run: 0.15, wait: 0.1 }
 /** Cores stop counting as shared after this many consecutive checks without contention, so that a short pause in the load is ignored. */
-const quietLooksMin = 5
-const competitionLookMs = 200
+const quietSamplesMin = 5
+const competitionCheckMs = 200
 
 function isContended(before: CpuTimes, now: CpuTimes): boolean {
   const wallMs = now.wallMs - before.wallMs
@@ -31,13 +31,13 @@ function isContended(before: CpuTimes, now: CpuTimes): boolean {
 export class CoreContention {
   isShared = false
   #before: CpuTimes
-  #quietLooks = 0
+  #quietSamples = 0
 
   constructor(start: CpuTimes) {
     this.#before = start
   }
 
-  look(now: CpuTimes): void {
+  sample(now: CpuTimes): void {
     const before = this.#before
     const passed = (name: keyof CpuTimes): number => now[name] - before[name]
     this.#before = now
@@ -45,8 +45,9 @@ export class CoreContention {
     // them.
     const ownThreadsMs = passed('processMs') - passed('runMs')
     const hasOwnRivals = ownThreadsMs > Math.max(passed('runMs'), shareMin.run * passed('wallMs'))
-    this.#quietLooks = isContended(before, now) ? 0 : this.#quietLooks + 1
-    this.isShared = !hasOwnRivals && (this.#quietLooks === 0 || (this.isShared && this.#quietLooks < quietLooksMin))
+    this.#quietSamples = isContended(before, now) ? 0 : this.#quietSamples + 1
+    this.isShared =
+      !hasOwnRivals && (this.#quietSamples === 0 || (this.isShared && this.#quietSamples < quietSamplesMin))
   }
 }
 
@@ -57,23 +58,23 @@ export class CoreContention {
 export class Competition {
   readonly #read: () => CpuTimes | undefined
   #before: CpuTimes
-  #lookedAtMs: number
-  #quietLooks = quietLooksMin
+  #sampledAtMs: number
+  #quietSamples = quietSamplesMin
 
   constructor(start: CpuTimes, read: () => CpuTimes | undefined) {
     this.#read = read
     this.#before = start
-    this.#lookedAtMs = start.wallMs
+    this.#sampledAtMs = start.wallMs
   }
 
   isOn(wallMs: number): boolean {
-    if (wallMs - this.#lookedAtMs >= competitionLookMs) {
-      this.#lookedAtMs = wallMs
+    if (wallMs - this.#sampledAtMs >= competitionCheckMs) {
+      this.#sampledAtMs = wallMs
       const now = this.#read()
-      this.#quietLooks = now !== undefined && isContended(this.#before, now) ? 0 : this.#quietLooks + 1
+      this.#quietSamples = now !== undefined && isContended(this.#before, now) ? 0 : this.#quietSamples + 1
       this.#before = now ?? this.#before
     }
-    return this.#quietLooks < quietLooksMin
+    return this.#quietSamples < quietSamplesMin
   }
 }
 
@@ -100,9 +101,9 @@ export function yieldOnSharedCores(): void {
   const contention = new CoreContention(start)
   setInterval(() => {
     const [wasShared, now] = [contention.isShared, cpuTimes()]
-    if (now !== undefined) contention.look(now)
+    if (now !== undefined) contention.sample(now)
     if (contention.isShared !== wasShared) (loadAddon() as Addon).setBatchScheduling(contention.isShared ? 1 : 0)
-  }, lookMs).unref()
+  }, sampleMs).unref()
   const competition = new Competition(start, cpuTimes)
   competes = () => competition.isOn(performance.now())
 }

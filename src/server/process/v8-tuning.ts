@@ -30,14 +30,14 @@ export function collectYoungGarbageInline(): void {
   setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge --no-concurrent-array-buffer-sweeping')
 }
 
-const lookMs = 2_000
+const checkMs = 2_000
 /** A process counts as idle up to this event-loop utilization. */
 const idleShareMax = 0.05
 /** Consecutive idle checks before shrinking. It discards optimized code and halves throughput for seconds, so short pauses are ignored. */
-const idleLooksMin = 18
+const idleChecksMin = 18
 const grownBytesMin = 16 << 20
 /** For how many checks heap shrinking stays on: long enough for V8's memory reducer, which decides every 8 s whether to start. */
-const shrinkLooks = 6
+const shrinkChecks = 6
 
 /** @returns a function that tells whether the event loop was busy since its last call */
 export function busyCheck(): () => boolean {
@@ -67,7 +67,7 @@ function setInlining(which: 'usual' | 'raised'): void {
  * Compiling then takes longer. A CPU quota below one core would stall the event loop meanwhile, so such a quota restores the limits for
  * good. It can be set at any time, as when a container is resized.
  */
-export function inlineMore(cores: () => number = usableCores, intervalMs = lookMs): void {
+export function inlineMore(cores: () => number = usableCores, intervalMs = checkMs): void {
   if (!process.versions.node.startsWith('20.') || cores() < 1) return
   setInlining('raised')
   const isBusy = busyCheck()
@@ -85,21 +85,21 @@ export function inlineMore(cores: () => number = usableCores, intervalMs = lookM
 export function shrinkHeapWhenIdle(): void {
   const heapBytes = (): number => getHeapStatistics().total_heap_size
   let settledBytes = heapBytes()
-  let idleLooks = 0
-  let looksLeft = 0
+  let idleChecks = 0
+  let checksLeft = 0
   const isBusy = busyCheck()
   setInterval(() => {
-    const wasShrinking = looksLeft > 0
-    idleLooks = isBusy() ? 0 : idleLooks + 1
-    if (idleLooks < idleLooksMin) looksLeft = 0
+    const wasShrinking = checksLeft > 0
+    idleChecks = isBusy() ? 0 : idleChecks + 1
+    if (idleChecks < idleChecksMin) checksLeft = 0
     else if (!wasShrinking) {
       const bytes = heapBytes()
       settledBytes = Math.min(settledBytes, bytes)
-      if (bytes > settledBytes + grownBytesMin) looksLeft = shrinkLooks
-    } else if (--looksLeft === 0) settledBytes = heapBytes()
-    if (looksLeft > 0 !== wasShrinking)
+      if (bytes > settledBytes + grownBytesMin) checksLeft = shrinkChecks
+    } else if (--checksLeft === 0) settledBytes = heapBytes()
+    if (checksLeft > 0 !== wasShrinking)
       setFlagsFromString(wasShrinking ? '--no-optimize-for-size' : '--optimize-for-size')
-  }, lookMs).unref()
+  }, checkMs).unref()
 }
 
 /** V8's memory reducer begins by itself 100 s after the last full collection, however busy the process is. */
@@ -115,16 +115,16 @@ const earlyMsMax = 100
  * together: a client that uses all of them would otherwise wait for each in turn. For the whole process.
  */
 export function collectWhileBusy(intervalMs = collectionIntervalMs): void {
-  let [collectedAtMs, isAsked] = [performance.now(), false]
-  const ask = (isWanted: boolean): void => {
+  let [collectedAtMs, isRequested] = [performance.now(), false]
+  const setWanted = (isWanted: boolean): void => {
     // The flag is the heap's growth towards its limit, in percent, at which marking begins.
-    if (isWanted !== isAsked) setFlagsFromString(`--incremental-marking-hard-trigger=${isWanted ? 1 : 0}`)
-    isAsked = isWanted
+    if (isWanted !== isRequested) setFlagsFromString(`--incremental-marking-hard-trigger=${isWanted ? 1 : 0}`)
+    isRequested = isWanted
   }
   // Detects full collections, because only they run finalizers.
   const sentinels = new FinalizationRegistry<undefined>(() => {
     collectedAtMs = performance.now()
-    ask(false)
+    setWanted(false)
     sentinels.register({}, undefined)
   })
   sentinels.register({}, undefined)
@@ -132,7 +132,7 @@ export function collectWhileBusy(intervalMs = collectionIntervalMs): void {
   const awaitEnd = (): void => {
     setTimeout(
       () => {
-        ask(isBusy() && performance.now() - collectedAtMs > recentShare * intervalMs)
+        setWanted(isBusy() && performance.now() - collectedAtMs > recentShare * intervalMs)
         awaitEnd()
       },
       intervalMs + earlyMsMax - ((Date.now() + earlyMsMax) % intervalMs),

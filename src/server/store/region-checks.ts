@@ -62,9 +62,9 @@ export class RegionChecks {
   }
 
   readonly handlers: RpcHandlers = {
-    GetDigest: (asked, respond) => {
-      if (asked.outcome !== undefined) this.#place.checks.conclude(asked.regionId, asked.index, asked.outcome)
-      respond(ok(this.#own(asked)))
+    GetDigest: (request, respond) => {
+      if (request.outcome !== undefined) this.#place.checks.conclude(request.regionId, request.index, request.outcome)
+      respond(ok(this.#own(request)))
     },
     CheckRegion: ({ context, safePoint }, respond, { arrivedAtMs }) => {
       if (this.#comparing >= runningMax)
@@ -87,8 +87,8 @@ export class RegionChecks {
     },
   }
 
-  #own(asked: Requests['GetDigest']): Digest {
-    return this.#digests.get(keyOf(asked)) ?? without('unknown')
+  #own(request: Requests['GetDigest']): Digest {
+    return this.#digests.get(keyOf(request)) ?? without('unknown')
   }
 
   #onPoint(point: CheckPoint): void {
@@ -160,11 +160,11 @@ export class RegionChecks {
     }
   }
 
-  async #await(store: StoreId, asked: Requests['GetDigest'], deadlineMs: number): Promise<Digest> {
+  async #await(store: StoreId, request: Requests['GetDigest'], deadlineMs: number): Promise<Digest> {
     const { env, storeId } = this.#place
     const lateMs = env.clock.monotonicMs() + lagMsMax
     for (;;) {
-      const digest = store === storeId ? this.#own(asked) : await this.#fetch(store, asked)
+      const digest = store === storeId ? this.#own(request) : await this.#fetch(store, request)
       const nowMs = env.clock.monotonicMs()
       if (digest.state !== 'unknown' && digest.state !== 'running') return digest
       if (digest.state === 'unknown' && nowMs > lateMs)
@@ -176,10 +176,10 @@ export class RegionChecks {
     }
   }
 
-  async #fetch(store: StoreId, asked: Requests['GetDigest']): Promise<Digest> {
-    const answer = await this.#place.channelTo(store)?.call('GetDigest', asked, { timeoutMs: lagMsMax })
-    return answer?.answered === true && answer.result.ok
-      ? answer.result.value
+  async #fetch(store: StoreId, request: Requests['GetDigest']): Promise<Digest> {
+    const response = await this.#place.channelTo(store)?.call('GetDigest', request, { timeoutMs: lagMsMax })
+    return response?.answered === true && response.result.ok
+      ? response.result.value
       : without('skipped', 'its store does not respond')
   }
 

@@ -114,7 +114,7 @@ export class StoreAssembly {
   /** The stores from PD's latest heartbeat response. */
   knownStores: readonly StoreMeta[] = []
   clusterFeatures = 0n
-  pdHeardAtMs = Number.NEGATIVE_INFINITY
+  pdContactAtMs = Number.NEGATIVE_INFINITY
 
   /** @throws StartupError if the folder's parts do not belong to one store */
   constructor(place: StorePlace) {
@@ -252,7 +252,7 @@ export class StoreAssembly {
       ...storeHandlers(store, serviceEnv, this.txns, clock),
       ...this.#v1.watching(this.txns.handlers),
       ...checks.handlers,
-      StoreVitals: this.latencies.answer,
+      StoreVitals: this.latencies.handler,
       CompactRange: compactRange(this.#place.engine),
     })
     onServing?.()
@@ -339,7 +339,7 @@ export class StoreAssembly {
         this.store?.onPdForgot()
       },
       onStores: stores => {
-        this.pdHeardAtMs = env.clock.monotonicMs()
+        this.pdContactAtMs = env.clock.monotonicMs()
         directory.learn(stores)
         if (stores.length !== this.knownStores.length) clock.refresh()
         this.knownStores = stores

@@ -6,7 +6,7 @@ import type { RpcChannel } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 
 /** The minimum interval between requests to PD for an unknown store. */
-const askMsMin = 100
+const refreshMsMin = 100
 
 export interface DirectoryOptions {
   readonly env: Env
@@ -23,7 +23,7 @@ export class StoreDirectory {
   readonly #addresses = new Map<StoreId, string>()
   readonly #bulk = new Map<StoreId, RpcChannel>()
   readonly #requests = new Map<StoreId, RpcChannel>()
-  #askedAtMs = Number.NEGATIVE_INFINITY
+  #requestedAtMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
   constructor(options: DirectoryOptions) {
@@ -53,7 +53,7 @@ export class StoreDirectory {
 
   addressOf(storeId: StoreId): string | undefined {
     const address = this.#addresses.get(storeId)
-    if (address === undefined) this.#ask()
+    if (address === undefined) this.#refresh()
     return address
   }
 
@@ -88,10 +88,10 @@ export class StoreDirectory {
     }
   }
 
-  #ask(): void {
+  #refresh(): void {
     const nowMs = this.#options.env.clock.monotonicMs()
-    if (this.#isClosed || nowMs - this.#askedAtMs < askMsMin) return
-    this.#askedAtMs = nowMs
+    if (this.#isClosed || nowMs - this.#requestedAtMs < refreshMsMin) return
+    this.#requestedAtMs = nowMs
     this.#options.pd.getStores().then(
       stores => {
         if (!this.#isClosed) this.learn(stores)

@@ -78,7 +78,7 @@ class Join {
   async run(): Promise<Joined> {
     const { env, pd, keeper, serveAfter = 0 } = this.#options
     const known = keeper.load()
-    await this.#ask(() => pd.getMembers())
+    await this.#request(() => pd.getMembers())
     if (known !== undefined && known.clusterId !== pd.clusterId) {
       throw new StartupError(
         'clusterMismatch',
@@ -90,7 +90,7 @@ class Join {
       )
     }
     if (known !== undefined) await this.#checkForDuplicate(known)
-    await this.#options.prepare?.(await this.#ask(() => pd.getStores()))
+    await this.#options.prepare?.(await this.#request(() => pd.getStores()))
     const identity = known ?? (await this.#takeIdentity())
     const { intent } = keeper
     const firstRegion = intent && (await this.#offer(identity, intent))
@@ -108,7 +108,7 @@ class Join {
    */
   async #checkForDuplicate({ clusterId, storeId: id }: StoreIdentity): Promise<void> {
     const { pd, metaOf, probeIdentity } = this.#options
-    const address = (await this.#ask(() => pd.getStores())).find(store => store.storeId === id)?.address
+    const address = (await this.#request(() => pd.getStores())).find(store => store.storeId === id)?.address
     if (address === undefined || address === '' || address === metaOf(id).address) return
     const found = await probeIdentity?.(address)
     if (
@@ -129,8 +129,8 @@ class Join {
     const { env, pd, keeper, registerAfter = 0 } = this.#options
     await this.#waitForOthers(registerAfter)
     // One id per store, so that the stores of a new cluster are numbered 1, 2, 3.
-    const identity = { clusterId: pd.clusterId, storeId: storeId(await this.#ask(() => pd.allocIds(1))) }
-    const isBootstrapped = await this.#ask(() => pd.isBootstrapped())
+    const identity = { clusterId: pd.clusterId, storeId: storeId(await this.#request(() => pd.allocIds(1))) }
+    const isBootstrapped = await this.#request(() => pd.isBootstrapped())
     env.failpoint('join.before-identity')
     // The id is unique, so it also serves as the id of the first region and of its replica.
     await keeper.save(identity, isBootstrapped ? undefined : { regionId: identity.storeId, peerId: identity.storeId })
@@ -142,7 +142,11 @@ class Join {
   async #waitForOthers(stores: number): Promise<void> {
     const { env, pd } = this.#options
     const untilMs = env.clock.monotonicMs() + othersMsMax
-    while (stores > 0 && env.clock.monotonicMs() < untilMs && (await this.#ask(() => pd.getStores())).length < stores) {
+    while (
+      stores > 0 &&
+      env.clock.monotonicMs() < untilMs &&
+      (await this.#request(() => pd.getStores())).length < stores
+    ) {
       await new Promise<void>(resolve => {
         env.setTimer(othersPollMs, resolve)
       })
@@ -173,7 +177,7 @@ class Join {
   /** Registers the store's current address and a new incarnation. Nothing is served before that. */
   async #register(identity: StoreIdentity): Promise<number> {
     const { env, pd, metaOf, keeper, raftLog } = this.#options
-    const stores = await this.#ask(() => pd.getStores())
+    const stores = await this.#request(() => pd.getStores())
     checkApi(metaOf(identity.storeId), stores)
     await this.#options.prepare?.(stores)
     const instance = { ...(await keeper.beginIncarnation(env.random)), position: loadPdPosition(raftLog) }
@@ -185,10 +189,10 @@ class Join {
   async #registering<T>(identity: StoreIdentity, call: () => Promise<T>): Promise<T> {
     const { pd } = this.#options
     try {
-      return await this.#ask(call)
+      return await this.#request(call)
     } catch (error) {
       if (!(error instanceof PdRefusedError)) throw error
-      const stores = await this.#ask(() => pd.getStores())
+      const stores = await this.#request(() => pd.getStores())
       const own = stores.find(store => store.storeId === identity.storeId)
       if (own?.state !== 'tombstone' && error.message.includes('this copy is outdated'))
         throw new OutdatedCopyError(identity.storeId, error)
@@ -199,9 +203,9 @@ class Join {
   }
 
   /** Retries until PD responds, and logs a warning meanwhile. */
-  async #ask<T>(call: () => Promise<T>): Promise<T> {
+  async #request<T>(call: () => Promise<T>): Promise<T> {
     const { env, pdAddresses, signal } = this.#options
-    let saidAtMs = Number.NEGATIVE_INFINITY
+    let loggedAtMs = Number.NEGATIVE_INFINITY
     for (;;) {
       try {
         return await call()
@@ -209,8 +213,8 @@ class Join {
         if (signal.aborted) throw new StartupError('stopped', 'stopped while waiting for PD', { cause: error })
         if (!(error instanceof PdUnavailableError)) throw error
         const nowMs = env.clock.monotonicMs()
-        if (nowMs - saidAtMs < logAgainMs) continue
-        saidAtMs = nowMs
+        if (nowMs - loggedAtMs < logAgainMs) continue
+        loggedAtMs = nowMs
         const hint = isSecretMismatch(error.message) ? wrongSecretHint : 'is `karst pd` running there?'
         env.log('warn', 'store.waits-for-pd', { pd: pdAddresses.join(','), reason: error.message, hint })
       }

@@ -159,8 +159,8 @@ export class StoreNode implements StorePageSource {
   get store(): StoreApi | undefined {
     return this.#assembly?.store
   }
-  get pdHeardAtMs(): number {
-    return this.#assembly?.pdHeardAtMs ?? Number.NEGATIVE_INFINITY
+  get pdContactAtMs(): number {
+    return this.#assembly?.pdContactAtMs ?? Number.NEGATIVE_INFINITY
   }
   /** The advertised address. */
   get address(): string {
@@ -436,9 +436,9 @@ export class StoreNode implements StorePageSource {
   }
 
   /** The disk's space. It is cached, because querying the file system can be slow. */
-  #diskSpace(ask: NonNullable<StoreStorage['diskSpace']>, isFresh = false): ReturnType<typeof ask> {
+  #diskSpace(read: NonNullable<StoreStorage['diskSpace']>, isFresh = false): ReturnType<typeof read> {
     const nowMs = this.env.clock.monotonicMs()
-    if (isFresh || nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...ask(this.#storesOnDisk()) }
+    if (isFresh || nowMs - this.#space.atMs >= diskSpaceMs) this.#space = { atMs: nowMs, ...read(this.#storesOnDisk()) }
     return this.#space
   }
 

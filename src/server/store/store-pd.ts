@@ -67,7 +67,7 @@ export class StorePdAdapter implements StorePd {
   /** Set when a digest of all led regions is due after `#beats`. */
   #led: (() => LedSummary) | undefined
   /** The latest caller's callback. Operators name their region, so it can receive all of them. */
-  #answer: HeartbeatsDone | undefined
+  #onResponse: HeartbeatsDone | undefined
   #isSending = false
   #stats: StoreStats | undefined
   #lastStats: StoreStats | undefined
@@ -79,8 +79,8 @@ export class StorePdAdapter implements StorePd {
   #isPolling = false
   #isClosed = false
   #awaySinceMs: number | undefined
-  #saidAwayAtMs = Number.NEGATIVE_INFINITY
-  readonly #saidRefusedAtMs = new Map<string, number>()
+  #loggedAwayAtMs = Number.NEGATIVE_INFINITY
+  readonly #loggedRefusedAtMs = new Map<string, number>()
 
   constructor(options: StorePdOptions) {
     this.#options = options
@@ -103,30 +103,30 @@ export class StorePdAdapter implements StorePd {
   close(): void {
     this.#isClosed = true
     this.#beats.clear()
-    this.#answer = undefined
+    this.#onResponse = undefined
     this.#led = undefined
   }
 
   allocIds(count: number, done: (first: number | undefined) => void): void {
-    this.#ask('AllocId', this.#pd.allocIds(count), done)
+    this.#request('AllocId', this.#pd.allocIds(count), done)
   }
 
   askSplit(region: Region, count: number, done: (ids: readonly SplitIds[] | undefined) => void): void {
-    this.#ask('AskSplit', this.#pd.askSplit(region, count), done)
+    this.#request('AskSplit', this.#pd.askSplit(region, count), done)
   }
 
   reportSplit(regions: readonly Region[], isAutomatic: boolean): void {
-    this.#ask('ReportSplit', this.#pd.reportSplit(regions, isAutomatic), () => {})
+    this.#request('ReportSplit', this.#pd.reportSplit(regions, isAutomatic), () => {})
   }
 
   getRegionById(regionId: RegionId, done: (region: Region | undefined) => void): void {
-    this.#ask('GetRegionById', this.#pd.getRegionById(regionId), route => {
+    this.#request('GetRegionById', this.#pd.getRegionById(regionId), route => {
       done(route?.region)
     })
   }
 
   getRegion(engineKey: Uint8Array, done: (region: Region | undefined) => void): void {
-    this.#ask('GetRegion', this.#pd.getRegion(engineKey), route => {
+    this.#request('GetRegion', this.#pd.getRegion(engineKey), route => {
       done(route?.region)
     })
   }
@@ -137,12 +137,12 @@ export class StorePdAdapter implements StorePd {
 
   /** A timestamp for transactions; undefined if PD is unreachable. */
   timestamp(done: (now: Ts | undefined) => void): void {
-    this.#ask('Tso', this.#pd.tso(1), done)
+    this.#request('Tso', this.#pd.tso(1), done)
   }
 
   /** The route of the region at the start of the key space. */
   firstRegion(done: (route: RegionRoute | undefined) => void): void {
-    this.#ask<RegionRoute | undefined>('GetRegion', this.#pd.getRegion(emptyBytes), done)
+    this.#request<RegionRoute | undefined>('GetRegion', this.#pd.getRegion(emptyBytes), done)
   }
 
   regionHeartbeat(beats: readonly RegionBeat[], done: HeartbeatsDone, led?: () => LedSummary): void {
@@ -152,7 +152,7 @@ export class StorePdAdapter implements StorePd {
       this.#beats.set(heartbeat.region.regionId, heartbeat)
     }
     this.#led = led ?? this.#led
-    this.#answer = done
+    this.#onResponse = done
     this.#sendHeartbeats()
   }
 
@@ -169,9 +169,9 @@ export class StorePdAdapter implements StorePd {
     const isAll = this.#led !== undefined && this.#beats.size === 0
     const from = isAll ? { storeId: this.#options.storeId, ...this.#led!() } : undefined
     if (isAll) this.#led = undefined
-    this.#ask('RegionHeartbeat', this.#pd.regionHeartbeat(beats, from), answer => {
+    this.#request('RegionHeartbeat', this.#pd.regionHeartbeat(beats, from), response => {
       this.#isSending = false
-      this.#answer?.(answer?.operators ?? [], isAll ? answer?.knowsAll : undefined)
+      this.#onResponse?.(response?.operators ?? [], isAll ? response?.knowsAll : undefined)
       this.#sendHeartbeats()
     })
   }
@@ -207,24 +207,24 @@ export class StorePdAdapter implements StorePd {
       wallMs: this.#options.env.clock.wallMs(),
     }
     const position = raftLog && loadPdPosition(raftLog)
-    this.#ask(
+    this.#request(
       'StoreHeartbeat',
       this.#pd.storeHeartbeat(report, incarnation, this.#tsoBound?.boundMs ?? 0, position),
-      answer => {
+      response => {
         this.#isReporting = false
-        if (answer !== undefined) {
-          if (raftLog !== undefined && answer.position !== undefined) savePdPosition(raftLog, answer.position)
+        if (response !== undefined) {
+          if (raftLog !== undefined && response.position !== undefined) savePdPosition(raftLog, response.position)
           this.#tsoBound = {
-            boundMs: Math.max(answer.tsoBoundMs, this.#tsoBound?.boundMs ?? 0),
+            boundMs: Math.max(response.tsoBoundMs, this.#tsoBound?.boundMs ?? 0),
             atMs: this.#options.env.clock.monotonicMs(),
           }
-          this.#options.onResponse?.(answer)
-          this.#learn(answer.stores)
-          this.#options.onShortOfSpace(answer.fullStoreIds, answer.lowStoreIds)
-          this.#options.onSafePoint(answer.safePoint)
-          this.#options.onFeatures(answer.features)
-          if (v1Transactions !== undefined) v1Transactions.isInCluster = answer.hasV1Transactions === true
-          this.#poll(answer.pollMs)
+          this.#options.onResponse?.(response)
+          this.#learn(response.stores)
+          this.#options.onShortOfSpace(response.fullStoreIds, response.lowStoreIds)
+          this.#options.onSafePoint(response.safePoint)
+          this.#options.onFeatures(response.features)
+          if (v1Transactions !== undefined) v1Transactions.isInCluster = response.hasV1Transactions === true
+          this.#poll(response.pollMs)
         }
         const newer = this.#stats
         if (newer !== undefined) this.storeHeartbeat(newer)
@@ -238,10 +238,10 @@ export class StorePdAdapter implements StorePd {
     this.#isPolling = true
     this.#options.env.setTimer(Math.min(Math.max(afterMs, pollMsMin), pollMsMax), () => {
       if (this.#isClosed) return
-      this.#ask('PollOperators', this.#pd.pollOperators(), answer => {
+      this.#request('PollOperators', this.#pd.pollOperators(), response => {
         this.#isPolling = false
-        this.#answer?.(answer?.operators ?? [], undefined)
-        this.#poll(answer?.pollMs ?? 0)
+        this.#onResponse?.(response?.operators ?? [], undefined)
+        this.#poll(response?.pollMs ?? 0)
       })
     })
   }
@@ -264,8 +264,8 @@ export class StorePdAdapter implements StorePd {
     })
   }
 
-  #ask<T>(request: string, answer: Promise<T>, done: (value: T | undefined) => void): void {
-    answer.then(
+  #request<T>(request: string, response: Promise<T>, done: (value: T | undefined) => void): void {
+    response.then(
       value => {
         if (this.#isClosed) return
         this.#isReached()
@@ -290,8 +290,8 @@ export class StorePdAdapter implements StorePd {
     const { env } = this.#options
     const nowMs = env.clock.monotonicMs()
     this.#awaySinceMs ??= nowMs
-    const isDue = nowMs - this.#saidAwayAtMs >= againMs
-    if (isDue) this.#saidAwayAtMs = nowMs
+    const isDue = nowMs - this.#loggedAwayAtMs >= againMs
+    if (isDue) this.#loggedAwayAtMs = nowMs
     const seconds = Math.round((nowMs - this.#awaySinceMs) / 1_000)
     env.log(isDue ? 'warn' : 'debug', 'store.pd-away', {
       request,
@@ -305,14 +305,14 @@ export class StorePdAdapter implements StorePd {
     const { env } = this.#options
     env.log('info', 'store.pd-is-back', { seconds: Math.round((env.clock.monotonicMs() - this.#awaySinceMs) / 1_000) })
     this.#awaySinceMs = undefined
-    this.#saidAwayAtMs = Number.NEGATIVE_INFINITY
+    this.#loggedAwayAtMs = Number.NEGATIVE_INFINITY
   }
 
   #warnRefused(request: string, error: PdRefusedError): void {
     const { env } = this.#options
     const nowMs = env.clock.monotonicMs()
-    const isDue = nowMs - (this.#saidRefusedAtMs.get(request) ?? Number.NEGATIVE_INFINITY) >= againMs
-    if (isDue) this.#saidRefusedAtMs.set(request, nowMs)
+    const isDue = nowMs - (this.#loggedRefusedAtMs.get(request) ?? Number.NEGATIVE_INFINITY) >= againMs
+    if (isDue) this.#loggedRefusedAtMs.set(request, nowMs)
     env.log(isDue ? 'warn' : 'debug', 'store.pd-refused', { request, reason: error.message })
   }
 }

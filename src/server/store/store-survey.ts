@@ -35,22 +35,22 @@ export interface SurveyedStore {
   readonly features: bigint
 }
 
-const rowsPerAnswer = 4_096
+const rowsPerResponse = 4_096
 
 /**
  * Serves the survey for rebuilding PD. Given a generation, the store first durably promises to reject older PDs, so that it
  * cannot later accept anything from one that the survey does not cover.
  */
 export const surveyHandler =
-  (look: () => SurveyedStore | undefined): RpcHandler<'SurveyStore'> =>
+  (survey: () => SurveyedStore | undefined): RpcHandler<'SurveyStore'> =>
   (request, respond) => {
-    const store = look()
+    const store = survey()
     if (store?.identity === undefined) {
       respond(err({ kind: 'InvalidArgument', reason: 'this store has not joined a cluster yet' }))
       return
     }
     const { identity, keeper, pd } = store
-    const answer = async (): Promise<void> => {
+    const sendResponse = async (): Promise<void> => {
       // Check for a live PD first. Otherwise a caller could cut the store off from it by claiming a higher generation.
       const pdAnswers = await pd.answering(identity.clusterId)
       if (request.generation > 0 && pdAnswers.length === 0) {
@@ -81,7 +81,7 @@ export const surveyHandler =
         }),
       )
     }
-    answer().catch((error: unknown) => {
+    sendResponse().catch((error: unknown) => {
       if (!(error instanceof StorageError)) throw error
       respond(
         err({ kind: 'InvalidArgument', reason: `the region metadata of this store cannot be read: ${error.message}` }),
@@ -98,7 +98,7 @@ function regionsAfter(
     cf: Cf.Raft,
     start,
     end: raftKeysEnd,
-    rowsMax: rowsPerAnswer,
+    rowsMax: rowsPerResponse,
     bytesMax: limits.responseBytesMax / 4,
   })
   const rows = page.rows.filter(row => !decodeRaftKey(row.key).isApply)

@@ -12,7 +12,7 @@ interface Flags {
   readonly json?: boolean
 }
 
-const say = (text: string): void => {
+const print = (text: string): void => {
   process.stdout.write(`${text}\n`)
 }
 
@@ -34,15 +34,15 @@ async function runCases(names: readonly CaseName[], flags: Flags): Promise<numbe
   let failed = 0
   for (let seed = first; seed < first + count; seed++) {
     for (const name of names) {
-      const outcome = await simulateCase(name, seed, flags.log === 'full' && flags.json !== true ? say : undefined)
+      const outcome = await simulateCase(name, seed, flags.log === 'full' && flags.json !== true ? print : undefined)
       const { failure } = outcome
       if (failure !== undefined) failed++
-      if (flags.json === true) say(JSON.stringify({ case: name, seed, ok: failure === undefined, ...outcome }))
+      if (flags.json === true) print(JSON.stringify({ case: name, seed, ok: failure === undefined, ...outcome }))
       else if (failure !== undefined)
-        say(`✗ ${name}  ${failure}\n  replay   npm run sim -- cases ${name} --seed ${seed} --log full`)
+        print(`✗ ${name}  ${failure}\n  replay   npm run sim -- cases ${name} --seed ${seed} --log full`)
     }
   }
   if (flags.json !== true)
-    say(`${failed === 0 ? '✓' : '✗'} sim  ${names.length} cases, ${count} seeds each, ${failed} failed`)
+    print(`${failed === 0 ? '✓' : '✗'} sim  ${names.length} cases, ${count} seeds each, ${failed} failed`)
   return failed === 0 ? 0 : 1
 }

@@ -190,7 +190,7 @@ export class ClusterAdmin {
   }
 
   #operator(operator: Operator): void {
-    this.world.askPd(operator)
+    this.world.addOperator(operator)
   }
 }
 

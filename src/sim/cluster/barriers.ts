@@ -88,7 +88,7 @@ export class Barriers {
     })
   }
 
-  look(): void {
+  check(): void {
     const { safePoint } = this.#book
     for (const [owner, { ts: from, untilMs }] of this.#held) {
       if (this.#scene.scheduler.now >= untilMs) this.#held.delete(owner)

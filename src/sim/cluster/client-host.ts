@@ -100,7 +100,7 @@ export class ClientHost {
   #thinkOfTime(): void {
     this.#later(
       200,
-      () => this.#askTime(),
+      () => this.#requestTime(),
       () => {
         this.#thinkOfTime()
       },
@@ -140,7 +140,7 @@ export class ClientHost {
     )
   }
 
-  async #askTime(): Promise<void> {
+  async #requestTime(): Promise<void> {
     const { times } = this.world
     const above = times.highest
     const count = 1 + this.world.random.below(20)
@@ -177,7 +177,7 @@ export class ClientHost {
     on: string | readonly string[],
     value: unknown,
     run: () => Promise<T>,
-    said?: (result: T) => unknown,
+    describe?: (result: T) => unknown,
   ): Promise<T | undefined> {
     const end = this.world.history.invoke(f, on, value)
     const { clock } = this.node
@@ -194,7 +194,7 @@ export class ClientHost {
     }
     try {
       const result = await run()
-      end('ok', said?.(result))
+      end('ok', describe?.(result))
       checkTime()
       return result
     } catch (error) {

@@ -7,7 +7,7 @@ import type { Scene } from './scene.js'
 const keptPerKind = 12
 const ageMsMin = 400
 
-interface Letter {
+interface DelayedMessage {
   readonly to: StoreId
   readonly envelope: RaftEnvelope
   readonly atMs: number
@@ -24,7 +24,7 @@ export interface Sender {
  * each message type, so that rare types are covered too. One instance serves the stores, another PD's members.
  */
 export class DelayedMessages {
-  readonly #kept = new Map<number, Letter[]>()
+  readonly #kept = new Map<number, DelayedMessage[]>()
   #isStopped = true
 
   constructor(
@@ -46,10 +46,10 @@ export class DelayedMessages {
     const { random, scheduler } = this.world
     const kind = envelope.isTombstone ? -1 : envelope.message.type
     const kept = this.#kept.get(kind)
-    const letter = { to, envelope, atMs: scheduler.now }
-    if (kept === undefined) this.#kept.set(kind, [letter])
-    else if (kept.length < keptPerKind) kept.push(letter)
-    else if (random.chance(0.05)) kept[random.below(keptPerKind)] = letter
+    const delayed = { to, envelope, atMs: scheduler.now }
+    if (kept === undefined) this.#kept.set(kind, [delayed])
+    else if (kept.length < keptPerKind) kept.push(delayed)
+    else if (random.chance(0.05)) kept[random.below(keptPerKind)] = delayed
   }
 
   #deliverLater(): void {
@@ -63,9 +63,9 @@ export class DelayedMessages {
 
   #deliver(): void {
     const { random, scheduler } = this.world
-    const letter = random.pick(random.pick([...this.#kept.values()]) ?? [])
-    if (this.#isStopped || letter === undefined || scheduler.now - letter.atMs < ageMsMin) return
-    const { to, envelope, atMs } = letter
+    const delayed = random.pick(random.pick([...this.#kept.values()]) ?? [])
+    if (this.#isStopped || delayed === undefined || scheduler.now - delayed.atMs < ageMsMin) return
+    const { to, envelope, atMs } = delayed
     const sender = this.senderOf(envelope.from.storeId)
     const env = sender?.node.env
     if (sender?.links === undefined || env === undefined) return

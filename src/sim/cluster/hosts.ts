@@ -56,7 +56,7 @@ export class Hosts {
     this.#failLater()
   }
 
-  look(): void {
+  check(): void {
     for (const { region } of this.#scene.leaders()) {
       const host = region.epoch.confVer < this.#fromConfVer ? undefined : this.#sharedHost(region)
       if (host === undefined) continue

@@ -118,7 +118,7 @@ export class ClusterOracles {
   /** Ingested rows are durable at once. A restart must not replay earlier entries over them, or show them at an earlier index. */
   beforeIngest({ name, engine }: SimDisk, key: Uint8Array): void {
     const replica = this.audit
-      .look(name, engine, this.view.safePoint())
+      .check(name, engine, this.view.safePoint())
       .find(({ region }) => regionContains(region, key))
     if (replica === undefined) throw new OracleFailure('a file is ingested into a replica', file, name)
     const {
@@ -225,10 +225,10 @@ export class ClusterOracles {
   }
 
   /** Runs periodically: checks what a store reports about its peers against its log and its engine. */
-  look(host: StoreMachine): readonly Replica[] {
+  check(host: StoreMachine): readonly Replica[] {
     const { store, node, disk } = host
     if (store === undefined) return []
-    const replicas = this.audit.look(node.name, disk.engine, this.view.safePoint())
+    const replicas = this.audit.check(node.name, disk.engine, this.view.safePoint())
     for (const info of store.peers(0)) {
       this.#onInfo(host, info)
       if (info.leaseValid) checkReadable(node.name, info.region, replicas)

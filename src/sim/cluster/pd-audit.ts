@@ -17,7 +17,7 @@ export class PdAudit {
   /** The last record seen of each region under each PD leader, keyed by `leadership:region`. */
   readonly #seen = new Map<string, Known>()
 
-  look({ node, pd }: PdHost): void {
+  check({ node, pd }: PdHost): void {
     const { leadership } = pd ?? {}
     if (leadership === undefined) return
     for (const { regionId, confVer, version, term } of leadership.tree.scan(

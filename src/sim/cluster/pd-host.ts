@@ -85,7 +85,7 @@ export class PdHost {
           (this.links = links),
           world.plan.raft,
           (envelope, to) => {
-            world.pdLetters.keep(to, envelope)
+            world.delayedPdMessages.keep(to, envelope)
             world.guarded(() => {
               world.oracles.onPdSent(node.name, envelope, disk)
             })

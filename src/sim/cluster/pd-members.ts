@@ -7,7 +7,7 @@ import type { Scene } from './scene.js'
 /** Changes PD's membership at random: starts members on spare machines, removes members and transfers leadership. */
 export class PdMembers {
   readonly #random: SimRandom
-  #asking = 0
+  #inFlight = 0
 
   constructor(
     readonly world: Scene,
@@ -34,10 +34,10 @@ export class PdMembers {
     const { memberId } = host
     if (host.isSpare) return host.join()
     if (memberId === 0) return
-    if (this.#random.chance(0.4)) return this.#ask(host, 'to lead', this.pd.transferPdLeader(memberId))
+    if (this.#random.chance(0.4)) return this.#request(host, 'to lead', this.pd.transferPdLeader(memberId))
     // Whether the simulator stops the removed member. If not, the member must exit by itself.
     const isStopped = this.#random.chance(0.5)
-    this.#ask(
+    this.#request(
       host,
       'to leave',
       this.pd.removeMember(memberId).then(() => {
@@ -46,21 +46,21 @@ export class PdMembers {
     )
   }
 
-  #ask({ node }: PdHost, what: string, answer: Promise<void>): void {
+  #request({ node }: PdHost, what: string, response: Promise<void>): void {
     node.note('asked', what)
-    this.#asking++
-    void answer
+    this.#inFlight++
+    void response
       .catch((error: unknown) => {
         node.note('refused', String(error))
       })
       .then(() => {
-        this.#asking--
+        this.#inFlight--
       })
   }
 
   /** Checks that every running member lists exactly the running members, as voters. @returns the first mismatch */
   mistake(leader: PdNode): string | undefined {
-    if (this.#asking > 0) return 'PD has not answered about its members'
+    if (this.#inFlight > 0) return 'PD has not answered about its members'
     const running = this.hosts.filter(host => !host.isSpare && !isStranded(host, leader))
     const wanted = running
       .map(host => `${host.memberId} voter`)

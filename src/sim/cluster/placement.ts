@@ -64,7 +64,7 @@ export class Placement {
     if (placement === undefined || this.#isStopped) return
     this.#set = this.#random.pick(placement.sets)!
     this.#count++
-    this.#ask(this.#set, this.#name)
+    this.#request(this.#set, this.#name)
     this.#scene.scheduler.after(this.#random.exponential(placement.everyMs), () => {
       this.start()
     })
@@ -75,13 +75,13 @@ export class Placement {
   }
 
   /** Retries until PD accepts the rules or a newer set replaces them. */
-  #ask(set: RuleSet, name: string): void {
+  #request(set: RuleSet, name: string): void {
     const { scheduler, trace } = this.#scene
     trace.event({ time: scheduler.now, node: 'operator', region: 0, kind: 'rules', detail: `${set} ${name}` })
     this.#pd.setPlacement(rulesOf(set, name)).catch((error: unknown) => {
       trace.event({ time: scheduler.now, node: 'operator', region: 0, kind: 'refused', detail: String(error) })
       scheduler.after(againMs, () => {
-        if (this.#name === name) this.#ask(set, name)
+        if (this.#name === name) this.#request(set, name)
       })
     })
   }
@@ -94,7 +94,7 @@ export class Placement {
     const set = this.#set
     if (set === undefined) return undefined
     if (!known.includes(`"${this.#name}-`)) {
-      this.#ask(set, this.#name)
+      this.#request(set, this.#name)
       return `PD has not taken the rules ${this.#name}`
     }
     for (const leader of leaders) {

@@ -47,7 +47,7 @@ export interface ClusterPlan {
   /** Mean ms between consistency checks; 0 for none. */
   readonly checksMs: number
   /** Mean ms between Raft messages that are redelivered seconds late. */
-  readonly oldLettersMs: number
+  readonly oldMessagesMs: number
   /** The number of processes that are killed at some step of the cluster's bootstrap. */
   readonly bootstrapKills: number
   readonly admin: AdminPlan
@@ -253,7 +253,7 @@ function drawSwarm(random: SimRandom, disksFail: boolean): ClusterPlan {
     probeMs: random.pick([0, 15, 40, 120])!,
     pdProbeMs: later.pick([0, 60, 250])!,
     barrierMs: gc.pick([0, 600, 2_000])!,
-    oldLettersMs: later.pick([0, 0, 60, 400])!,
+    oldMessagesMs: later.pick([0, 0, 60, 400])!,
     bootstrapKills: later.pick([0, 0, 0, 1, 3])!,
     admin: {
       split: mean(0.6, 1_500, 8_000),
@@ -358,7 +358,7 @@ export function describeCluster(plan: ClusterPlan): string {
     `${plan.clients}x${plan.loops} clients ${plan.keys} keys think=${plan.thinkMs}ms fleeting=${plan.fleetingMs}ms ` +
     `probe=${plan.probeMs}ms pd=${plan.pdProbeMs}ms/${plan.pd.compactEntries} life=${plan.pd.gcLifeTimeMs}ms ` +
     `merges=${plan.pd.mergeScheduleLimit} barriers=${plan.barrierMs}ms ` +
-    `old-letters=${plan.oldLettersMs}ms birth-kills=${plan.bootstrapKills} schedulers=${plan.schedulersMs}ms ` +
+    `old-letters=${plan.oldMessagesMs}ms birth-kills=${plan.bootstrapKills} schedulers=${plan.schedulersMs}ms ` +
     `pd-members=${plan.pdMembersMs}ms checks=${plan.checksMs}ms sleep=${store.hibernateAfterMs}ms; ` +
     `${kinds.join(' ') || 'no admin'}; ${describeTransactions(plan.transactions)}; ` +
     describePlacement(plan)

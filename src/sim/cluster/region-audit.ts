@@ -40,7 +40,7 @@ const shapeOf = (region: Region): string =>
     .join(' ')
 export const epochOf = (region: Region): string => `${region.epoch.confVer}:${region.epoch.version}`
 
-interface Look {
+interface Audit {
   readonly engine: MemEngine
   readonly changes: number
   readonly safePoint: Ts
@@ -62,7 +62,7 @@ export class RegionAudit {
   readonly #contents = new Map<string, { readonly hash: number; readonly node: string }>()
 
   /** The last result per node, reused while its engine is unchanged. */
-  readonly #looks = new Map<string, Look>()
+  readonly #audits = new Map<string, Audit>()
 
   /** `region:index` of the entries before an ingest. */
   readonly #beforeIngest = new Set<string>()
@@ -76,16 +76,16 @@ export class RegionAudit {
   }
 
   /** Checks one store's engine. @returns its replicas */
-  look(node: string, engine: MemEngine, safePoint = tsZero): readonly Replica[] {
-    const before = this.#looks.get(node)
+  check(node: string, engine: MemEngine, safePoint = tsZero): readonly Replica[] {
+    const before = this.#audits.get(node)
     if (before?.engine === engine && before.changes === engine.changes && before.safePoint === safePoint)
       return before.replicas
-    const replicas = this.#lookAnew(node, engine, safePoint)
-    this.#looks.set(node, { engine, changes: engine.changes, safePoint, replicas })
+    const replicas = this.#audit(node, engine, safePoint)
+    this.#audits.set(node, { engine, changes: engine.changes, safePoint, replicas })
     return replicas
   }
 
-  #lookAnew(node: string, engine: MemEngine, safePoint: Ts): readonly Replica[] {
+  #audit(node: string, engine: MemEngine, safePoint: Ts): readonly Replica[] {
     const replicas: Replica[] = []
     const { rows } = engine.scan({
       cf: Cf.Raft,

@@ -49,9 +49,9 @@ export class RegionChecker {
       peerId,
     } = leader.info
     const request = { context: { regionId, epoch, peerId, timeoutMs }, safePoint: this.book.safePoint }
-    this.#channel(leader.host.address).send('CheckRegion', request, { timeoutMs }, answer => {
-      if (!answer.answered || !answer.result.ok) return
-      for (const { storeId, verdict, detail } of answer.result.value.replicas) {
+    this.#channel(leader.host.address).send('CheckRegion', request, { timeoutMs }, response => {
+      if (!response.answered || !response.result.ok) return
+      for (const { storeId, verdict, detail } of response.result.value.replicas) {
         this.env.log('info', `check.${verdict}`, { region: regionId, store: storeId })
         if (verdict === 'differs') this.#fail(regionId, storeId, detail)
       }

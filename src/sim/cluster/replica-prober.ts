@@ -156,9 +156,9 @@ export class ReplicaProber {
         sampleStep: 0,
       },
       { timeoutMs },
-      answer => {
-        if (!answer.answered || !answer.result.ok || answer.result.value.errors.length > 0) return
-        const { rows, resume = range.end } = answer.result.value
+      response => {
+        if (!response.answered || !response.result.ok || response.result.value.errors.length > 0) return
+        const { rows, resume = range.end } = response.result.value
         const texts = rows.unpack().map(({ key, value }) => `${textOfKey(key)}=${fromUtf8(value)}`)
         this.#scanned.push({ who, regionId, ts, start: range.start, end: resume, rows: texts })
       },

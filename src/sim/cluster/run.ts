@@ -319,7 +319,7 @@ function unconverged(world: ClusterWorld): string | undefined {
       return `region ${id}: peer ${peer.peerId} on store ${peer.storeId} is at ${info?.applied ?? 'nothing'} of ${applied}`
     }
   }
-  world.look()
+  world.check()
   for (const host of world.storeHosts) {
     const left = leftoversOf(host)
     if (left !== undefined) return left

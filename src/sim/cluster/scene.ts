@@ -14,7 +14,7 @@ import type { ClusterOracles, StoreMachine } from './oracles.js'
 import type { ClusterPlan } from './plan.js'
 import type { Times } from './times.js'
 
-export interface LetterBox {
+export interface MessageSink {
   keep(to: StoreId, envelope: RaftEnvelope): void
 }
 
@@ -44,14 +44,14 @@ export interface Scene {
   readonly expiringValues: { act(client: KarstClient): Promise<void> }
   readonly splitFaults: { onSplitRequested(regionId: RegionId): void; isLost(regionId: RegionId, to: StoreId): boolean }
   /** Messages sent by stores and by PD members, kept for late redelivery. */
-  readonly letters: LetterBox
-  readonly pdLetters: LetterBox
+  readonly delayedMessages: MessageSink
+  readonly delayedPdMessages: MessageSink
   nextValue(): number
   leaders(): readonly PeerInfo[]
   infos(): readonly { readonly host: StoreMachine; readonly info: PeerInfo }[]
   storeIds(): readonly StoreId[]
   onLeaderOf(regionId: RegionId, run: (store: StoreApi, info: PeerInfo, node: SimNode) => void): void
-  askPd(operator: Operator): void
+  addOperator(operator: Operator): void
   watch(node: SimNode, env: SimEnv, work: Promise<unknown>): void
   fatal(node: SimNode, env: SimEnv, error: unknown): void
   guarded(run: () => void): void

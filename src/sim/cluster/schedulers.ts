@@ -14,7 +14,7 @@ export class Schedulers {
   readonly #random: SimRandom
   readonly #leaders: () => readonly PeerInfo[]
   #isStopped = false
-  #asking = 0
+  #inFlight = 0
 
   constructor(scene: Scene, pd: PdClient, leaders: () => readonly PeerInfo[]) {
     this.#scene = scene
@@ -30,7 +30,8 @@ export class Schedulers {
     } = this.#scene
     if (schedulersMs === 0 || this.#isStopped) return
     const regions = this.#leaders().map(({ region }) => region)
-    if (this.#random.chance(0.15)) this.#ask('scatter', this.#pd.scatterRegions(regions.map(region => region.regionId)))
+    if (this.#random.chance(0.15))
+      this.#request('scatter', this.#pd.scatterRegions(regions.map(region => region.regionId)))
     else this.#change(this.#draw(this.#random.pick(regions.flatMap(region => region.peers))?.storeId ?? 1))
     scheduler.after(this.#random.exponential(schedulersMs), () => {
       this.start()
@@ -58,29 +59,29 @@ export class Schedulers {
   }
 
   #change([action, scheduler]: Change): void {
-    this.#ask(`${action} ${scheduler}`, this.#pd.changeScheduling({ action, scheduler }))
+    this.#request(`${action} ${scheduler}`, this.#pd.changeScheduling({ action, scheduler }))
   }
 
-  #ask(what: string, answer: Promise<unknown>): void {
+  #request(what: string, response: Promise<unknown>): void {
     const { scheduler, trace } = this.#scene
     const note = (kind: string, detail: string): void => {
       trace.event({ time: scheduler.now, node: 'operator', region: 0, kind, detail })
     }
     note('schedulers', what)
-    this.#asking++
-    void answer
+    this.#inFlight++
+    void response
       .catch((error: unknown) => {
         note('refused', String(error))
       })
       .then(() => {
-        this.#asking--
+        this.#inFlight--
       })
   }
 
   /** Requests a return to the default schedulers, and describes what is still missing. @param state  the PD leader's */
   mistake(state: SchedulingState): string | undefined {
     if (this.#scene.plan.schedulersMs === 0) return undefined
-    if (this.#asking > 0) return 'PD has not answered about its schedulers'
+    if (this.#inFlight > 0) return 'PD has not answered about its schedulers'
     const changes: readonly Change[] = [
       ...state.schedulers
         .filter(({ kind }) => !defaultSchedulers.includes(kind))

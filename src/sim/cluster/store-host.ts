@@ -152,10 +152,10 @@ export class StoreHost {
 
   #onSent(envelope: RaftEnvelope, to: StoreId): void {
     const { world, node } = this
-    world.letters.keep(to, envelope)
+    world.delayedMessages.keep(to, envelope)
     const { regionId, message } = envelope
     if (world.trace.print !== undefined) {
-      world.trace.say({
+      world.trace.printEvent({
         time: world.scheduler.now,
         node: node.name,
         region: regionId,

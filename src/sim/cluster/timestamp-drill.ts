@@ -313,10 +313,10 @@ class Drill {
       },
     } = this.#leader
     const context = { regionId, epoch, peerId, timeoutMs: 5_000 }
-    const answer = await this.#channel(host.address).call(name, { ...request, context } as unknown as Requests[N], {
+    const response = await this.#channel(host.address).call(name, { ...request, context } as unknown as Requests[N], {
       timeoutMs: 5_000,
     })
-    if (answer.answered && answer.result.ok) return answer.result.value
+    if (response.answered && response.result.ok) return response.result.value
     throw new Error(`${name} failed`)
   }
 

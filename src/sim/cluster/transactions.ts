@@ -178,7 +178,7 @@ export class Transactions {
     const key = engineKeyOf(txnKeys[txnKeys.length >>> 1]!)
     const region = this.world.leaders().find(info => regionContains(info.region, key))?.region
     if (region === undefined) return
-    this.world.askPd({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: [key] })
+    this.world.addOperator({ kind: 'splitRegion', regionId: region.regionId, epoch: region.epoch, keys: [key] })
   }
 
   /** Rolls a transaction back from outside, and sends its prewrite when the rollback record may have been collected. */

@@ -65,7 +65,7 @@ import { ZoneActivity } from './zones.js'
 
 const wallClocksAgreeMs = 1_000
 const file = 'sim/cluster/world.ts'
-const lookMs = 120
+const checkMs = 120
 const sparePds = 2
 /** Bounds that detect leaks. A cluster of this size needs a tenth of them. */
 const pendingEventsMax = 200_000
@@ -113,8 +113,8 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   readonly watchedIngests: WatchedIngests | undefined
   readonly zoneActivity: ZoneActivity | undefined
   readonly hosts: Hosts | undefined
-  readonly letters: DelayedMessages
-  readonly pdLetters: DelayedMessages
+  readonly delayedMessages: DelayedMessages
+  readonly delayedPdMessages: DelayedMessages
   readonly #operatorPd: PdClient
   readonly secret = clusterSecretOf('the secret of the simulated cluster')
   isHealed = true
@@ -217,10 +217,12 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.hosts = plan.hosts && new Hosts(this, plan.hosts, this.storeHosts)
     this.zoneActivity =
       plan.zoneEvents && new ZoneActivity(this, this.geography, plan.zoneEvents, this.#machine('large-client'))
-    this.letters = new DelayedMessages(this, plan.oldLettersMs, id =>
+    this.delayedMessages = new DelayedMessages(this, plan.oldMessagesMs, id =>
       this.storeHosts.find(host => host.identity?.storeId === id),
     )
-    this.pdLetters = new DelayedMessages(this, plan.oldLettersMs, id => this.pdHosts.find(host => host.memberId === id))
+    this.delayedPdMessages = new DelayedMessages(this, plan.oldMessagesMs, id =>
+      this.pdHosts.find(host => host.memberId === id),
+    )
   }
 
   get txnKeys(): readonly string[] {
@@ -289,7 +291,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
   boot(): void {
     this.nemesis.duringBootstrap(this.plan.bootstrapKills)
     for (const host of [...this.pdHosts, ...this.storeHosts]) host.boot()
-    this.#lookLater()
+    this.#checkLater()
   }
 
   /** Starts the faults and the workloads. */
@@ -306,7 +308,14 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.#ingester.start()
     this.zoneActivity?.start()
     this.hosts?.start()
-    for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement])
+    for (const one of [
+      this.prober,
+      this.pdProber,
+      this.delayedMessages,
+      this.delayedPdMessages,
+      this.barriers,
+      this.placement,
+    ])
       one.start()
     for (const client of this.clients) client.start()
     if (this.clients.length > 0) this.replicaProber.start()
@@ -322,7 +331,14 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.isHealed = true
     this.admin.stop()
     this.schedulers.stop()
-    for (const one of [this.prober, this.pdProber, this.letters, this.pdLetters, this.barriers, this.placement])
+    for (const one of [
+      this.prober,
+      this.pdProber,
+      this.delayedMessages,
+      this.delayedPdMessages,
+      this.barriers,
+      this.placement,
+    ])
       one.stop()
     for (const client of this.clients) client.stop()
     this.transactions.stop()
@@ -332,10 +348,10 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     this.nemesis.heal()
   }
 
-  #lookLater(): void {
-    this.scheduler.after(lookMs, () => {
-      this.look()
-      this.#lookLater()
+  #checkLater(): void {
+    this.scheduler.after(checkMs, () => {
+      this.check()
+      this.#checkLater()
     })
   }
 
@@ -347,14 +363,14 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     )
   }
 
-  look(): void {
+  check(): void {
     this.book.safePoint = this.#latestSafePoint()
     if (this.pdHosts.some(({ pd }) => pd?.state.scheduling.slowStore !== undefined))
       this.slowStoreAtMs = this.scheduler.now
-    this.barriers.look()
-    this.hosts?.look()
-    for (const host of this.storeHosts) if (host.node.isAlive) this.oracles.look(host)
-    for (const host of this.pdHosts) if (host.node.isAlive) this.#pdAudit.look(host)
+    this.barriers.check()
+    this.hosts?.check()
+    for (const host of this.storeHosts) if (host.node.isAlive) this.oracles.check(host)
+    for (const host of this.pdHosts) if (host.node.isAlive) this.#pdAudit.check(host)
     const { pending } = this.scheduler
     const { openStreams } = this.network
     if (pending <= pendingEventsMax && openStreams <= openStreamsMax) return
@@ -406,7 +422,7 @@ export class ClusterWorld implements SimWorld, FaultTargets, Scene {
     })
   }
 
-  askPd(operator: Operator): void {
+  addOperator(operator: Operator): void {
     this.#operatorPd.addOperator(operator).catch((error: unknown) => {
       this.trace.event({
         time: this.scheduler.now,

@@ -267,17 +267,17 @@ export class RaftSafety {
 
   /** Checks that a peer does not vote for a log that is older than its own (Ongaro §3.6.1). */
   #checkUpToDate(node: string, regionId: RegionId, { from, to, term }: Message, log: LogView): void {
-    const asked = this.of(regionId).candidates.get(`${to}:${term}`)
+    const candidacy = this.of(regionId).candidates.get(`${to}:${term}`)
     const last = log.region(regionId)?.lastIndex ?? 0
     const lastTerm = log.term(regionId, last as LogIndex) ?? 0
     // The candidate may have won in the meantime and appended to this log.
-    if (asked === undefined || lastTerm >= term) return
-    if (asked.logTerm > lastTerm || (asked.logTerm === lastTerm && asked.index >= last)) return
+    if (candidacy === undefined || lastTerm >= term) return
+    if (candidacy.logTerm > lastTerm || (candidacy.logTerm === lastTerm && candidacy.index >= last)) return
     throw new OracleFailure(
       'nobody votes for a log that is older than its own',
       file,
       `region ${regionId} term ${term}: peer ${from} ` +
-        `(${node}, log up to ${last} of term ${lastTerm}) votes for peer ${to} (up to ${asked.index} of term ${asked.logTerm})`,
+        `(${node}, log up to ${last} of term ${lastTerm}) votes for peer ${to} (up to ${candidacy.index} of term ${candidacy.logTerm})`,
       [regionId],
     )
   }

@@ -54,16 +54,16 @@ export function addPdModel(sim: Command): void {
 
 function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLimit, add, json }: Flags): void {
   const size = { seed, stores, regions, storeLimit }
-  const say = (facts: object, text: string): void => {
+  const print = (facts: object, text: string): void => {
     process.stdout.write(`${json ? JSON.stringify({ case: name ?? 'scale', size, ...facts }) : text}\n`)
   }
   try {
     if (name === undefined) {
       const result = measureScale(size, add)
-      say({ ok: true, ...result }, scaleText(size, result))
+      print({ ok: true, ...result }, scaleText(size, result))
     } else {
       const result = runCase(name, size)
-      say({ ok: true, ...result }, `✓ ${name.padEnd(18)} ${caseText(result)}`)
+      print({ ok: true, ...result }, `✓ ${name.padEnd(18)} ${caseText(result)}`)
     }
   } catch (error) {
     if (!(error instanceof OracleFailure)) throw error
@@ -71,7 +71,7 @@ function runOne(name: CaseName | undefined, { seed = 1, stores, regions, storeLi
     const { rule, facts } = error
     const replay = `karst sim pd --seed ${seed} --stores ${stores} --regions ${regions} --store-limit ${storeLimit}`
     const which = name !== undefined ? ` --case ${name}` : add !== undefined ? ` --add ${add}` : ''
-    say({ ok: false, rule, facts }, `✗ ${rule}: ${facts}\n  replay   ${replay}${which}`)
+    print({ ok: false, rule, facts }, `✗ ${rule}: ${facts}\n  replay   ${replay}${which}`)
   }
 }
 

@@ -73,7 +73,7 @@ export class ModelPd {
         config: this.config,
         state: () => this.state,
         slackMs: () => 0,
-        sinceHeardMs: 0,
+        sinceContactMs: 0,
         ownFeatures,
         heatHistory: this.#heatHistory,
         memberFeatures: () => [],

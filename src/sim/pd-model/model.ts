@@ -182,8 +182,8 @@ export class PdModel {
     store.changed.clear()
     for (;;) {
       const beats = all.splice(0, heartbeatsPerRequest)
-      const asked = { beats, led: all.length === 0 ? led : undefined }
-      const { operators, knowsAll } = this.meter('beats', () => this.pd.leadership.regionHeartbeat(asked))
+      const request = { beats, led: all.length === 0 ? led : undefined }
+      const { operators, knowsAll } = this.meter('beats', () => this.pd.leadership.regionHeartbeat(request))
       this.#carryOut(store, operators)
       if (all.length === 0) return knowsAll
     }

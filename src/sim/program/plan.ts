@@ -76,7 +76,7 @@ export function drawProgramPlan(
     fleetingMs: 0,
     probeMs: 0,
     pdProbeMs: 0,
-    oldLettersMs: 0,
+    oldMessagesMs: 0,
     bootstrapKills: 0,
     barrierMs: 0,
     transactions: {

@@ -25,7 +25,7 @@ function cut(world: ClusterWorld, key: Uint8Array | undefined): void {
   if (key === undefined || region === undefined) return
   const { regionId, epoch } = region
   world.trace.event({ time: world.scheduler.now, node: 'admin', region: regionId, kind: 'ask', detail: 'split' })
-  world.askPd({ kind: 'splitRegion', regionId, epoch, keys: [key] })
+  world.addOperator({ kind: 'splitRegion', regionId, epoch, keys: [key] })
 }
 
 /** Written keys that are valid region boundaries. */

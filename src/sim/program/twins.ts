@@ -105,7 +105,7 @@ function hrtime({ clock }: TwinSource): unknown {
 }
 
 /** The real `Date`, except that the current time comes from `now`. */
-export function dateThatAsks(now: () => number): DateConstructor {
+export function dateOnClock(now: () => number): DateConstructor {
   return new Proxy(Date, {
     construct: (target, args: unknown[], newTarget) =>
       Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget) as object,
@@ -132,7 +132,7 @@ export function twinsOf(source: TwinSource): Readonly<Record<string, unknown>> {
   }
   return {
     ...timers(source),
-    Date: dateThatAsks(() => clock.now()),
+    Date: dateOnClock(() => clock.now()),
     'performance.now': () => clock.monotonic(),
     'process.hrtime': hrtime(source),
     'Math.random': () => random.float(),

@@ -1,7 +1,7 @@
 import nodeCrypto from 'node:crypto'
 import timersPromises from 'node:timers/promises'
 import type { Leak } from '../guard.js'
-import { dateThatAsks } from './twins.js'
+import { dateOnClock } from './twins.js'
 
 interface WayOut {
   /** The name that a program uses, and the key of its replacement in twins.ts. */
@@ -60,7 +60,7 @@ export function leaksOf(twins: Readonly<Record<string, unknown>>, report: (what:
         {
           owner,
           name: key,
-          standIn: dateThatAsks(() => {
+          standIn: dateOnClock(() => {
             reportUse('Date.now() or new Date()')
             return now()
           }),

@@ -64,21 +64,21 @@ export class Clients {
 
   /** @param done  receives undefined if the write failed or its outcome is unknown */
   write(
-    asked: { f: 'write' | 'cas' | 'delete'; key: string; value: string | readonly [string | null, string] | null },
+    request: { f: 'write' | 'cas' | 'delete'; key: string; value: string | readonly [string | null, string] | null },
     done: (result: CommandResult | undefined) => void,
   ): void {
-    const { f, key, value } = asked
+    const { f, key, value } = request
     const end = this.world.history.invoke(f, key, value ?? undefined)
     const id = ++this.#id
     const finish = once((type: 'ok' | 'fail' | 'info', result?: CommandResult): void => {
       this.#waiting.delete(id)
-      const said =
+      const observed =
         f !== 'cas' || result === undefined
           ? undefined
           : result.swapped
             ? { succeed: true }
             : { succeed: false, previous: result.previous }
-      end(type, said)
+      end(type, observed)
       done(result)
     })
     const target = this.#target()
@@ -112,16 +112,16 @@ export class Clients {
       finish('fail')
       return
     }
-    const asked = {
+    const request = {
       key,
       floor: 0,
       done: (value: string | null): void => {
         finish('ok', value)
       },
     }
-    this.#reading.set(id, asked)
+    this.#reading.set(id, request)
     this.world.onPeer(target, () => {
-      asked.floor = this.world.oracles.safety.committed(theRegion)
+      request.floor = this.world.oracles.safety.committed(theRegion)
       if (!target.read(id)) finish('fail')
     })
     this.world.scheduler.after(this.world.clientTimeoutMs, () => {
@@ -133,12 +133,12 @@ export class Clients {
     this.#waiting.get(id)?.done(result)
   }
   readReady(id: number, peer: RaftPeer): void {
-    const asked = this.#reading.get(id)
-    if (asked === undefined) return
+    const request = this.#reading.get(id)
+    if (request === undefined) return
     this.world.guarded(() => {
-      this.world.oracles.checkRead(peer, asked.floor)
+      this.world.oracles.checkRead(peer, request.floor)
     })
-    asked.done(peer.machine.read(asked.key))
+    request.done(peer.machine.read(request.key))
   }
 }
 

@@ -5,8 +5,8 @@ import type { RaftPeer } from './peer.js'
 import type { Scene } from './scene.js'
 
 const entries = 25
-const answersMax = 5
-const lookMs = 2
+const responsesMax = 5
+const checkMs = 2
 const patienceMs = 8_000
 
 /**
@@ -17,7 +17,7 @@ export class Comeback {
   #isStopped = false
   /** The leader that was partitioned, its term, and its companion. */
   #story: { readonly hero: RaftPeer; readonly term: number; readonly companion: number } | undefined
-  #answers: Message[] = []
+  #responses: Message[] = []
 
   constructor(
     readonly world: Scene,
@@ -49,8 +49,8 @@ export class Comeback {
       index === 0
     )
       return
-    this.#answers.push(message)
-    if (this.#answers.length > answersMax) this.#answers.shift()
+    this.#responses.push(message)
+    if (this.#responses.length > responsesMax) this.#responses.shift()
   }
 
   #exile(): void {
@@ -66,7 +66,7 @@ export class Comeback {
       return
     const companion = this.world.random.pick(voters.filter(id => id !== hero.peerId))!
     this.#story = { hero, term: hero.node.term, companion }
-    this.#answers = []
+    this.#responses = []
     this.#separate([hero.peerId, companion])
     this.world.onPeer(hero, () => {
       for (let i = 0; i < entries; i++) hero.append(emptyBytes)
@@ -88,7 +88,7 @@ export class Comeback {
     this.#when(
       () => hero.node.role === 'leader' && hero.node.term > term,
       () => {
-        for (const answer of this.#answers) this.world.deliver(answer)
+        for (const response of this.#responses) this.world.deliver(response)
         this.world.scheduler.after(500, () => {
           this.#end()
         })
@@ -112,11 +112,11 @@ export class Comeback {
   #when(isSo: () => boolean, then: () => void): void {
     const { scheduler } = this.world
     const deadline = scheduler.now + patienceMs
-    const look = (): void => {
+    const check = (): void => {
       if (this.#isStopped || scheduler.now > deadline || !this.world.peers().includes(this.#story!.hero)) this.#end()
       else if (isSo()) then()
-      else scheduler.after(lookMs, look)
+      else scheduler.after(checkMs, check)
     }
-    look()
+    check()
   }
 }

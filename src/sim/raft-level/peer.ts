@@ -64,7 +64,7 @@ export class RaftPeer implements RaftStorage {
   readonly #applies: Message[] = []
   #reads: { readonly index: number; readonly id: number }[] = []
   /** When each read started. A quorum's response grants a lease from that time. */
-  readonly #askedAt = new Map<number, number>()
+  readonly #requestedAt = new Map<number, number>()
   readonly #lease = new Lease()
 
   constructor(
@@ -215,15 +215,15 @@ export class RaftPeer implements RaftStorage {
     const context = new Uint8Array(8)
     new DataView(context.buffer).setFloat64(0, id)
     const result = this.node.readIndex(context)
-    if (result === 'ok') this.#askedAt.set(id, this.#env.clock.monotonicMs())
+    if (result === 'ok') this.#requestedAt.set(id, this.#env.clock.monotonicMs())
     this.markDirty()
     return result === 'ok'
   }
 
   #renewLease(id: number): void {
-    const askedAt = this.#askedAt.get(id)
-    this.#askedAt.delete(id)
-    if (askedAt !== undefined) this.#lease.renew(this.node.term, askedAt)
+    const requestedAt = this.#requestedAt.get(id)
+    this.#requestedAt.delete(id)
+    if (requestedAt !== undefined) this.#lease.renew(this.node.term, requestedAt)
   }
 
   /** True if a store would serve a lease read now. No client reads that way at this level; only the lease oracle uses it. */
@@ -270,21 +270,21 @@ export class RaftPeer implements RaftStorage {
     })
   }
 
-  #store(asked: Message): void {
+  #store(message: Message): void {
     const batch = this.log.batch()
-    if (asked.snapshot !== undefined) {
-      this.machine = Machine.decode(asked.snapshot.data)
+    if (message.snapshot !== undefined) {
+      this.machine = Machine.decode(message.snapshot.data)
       this.#stored.flushed = this.machine.copy()
-      batch.reset(theRegion, asked.snapshot.meta.index, asked.snapshot.meta.term)
+      batch.reset(theRegion, message.snapshot.meta.index, message.snapshot.meta.term)
     }
-    const hasHard = asked.term !== 0 || asked.vote !== 0 || asked.commit !== 0
-    if (asked.entries.length > 0) batch.entries(theRegion, asked.entries)
-    if (hasHard) batch.hardState(theRegion, { term: asked.term, vote: asked.vote, commit: asked.commit })
+    const hasHard = message.term !== 0 || message.vote !== 0 || message.commit !== 0
+    if (message.entries.length > 0) batch.entries(theRegion, message.entries)
+    if (hasHard) batch.hardState(theRegion, { term: message.term, vote: message.vote, commit: message.commit })
     const done = (): void => {
-      for (const response of asked.responses) this.#deliver(response)
+      for (const response of message.responses) this.#deliver(response)
       if (!this.#isStarting) this.markDirty()
     }
-    const mustWait = asked.responses.length > 0
+    const mustWait = message.responses.length > 0
     this.log.append(batch, mustWait, done)
   }
 
@@ -293,12 +293,12 @@ export class RaftPeer implements RaftStorage {
     else this.#events.send(this, response)
   }
 
-  #applyLater(asked: Message): void {
+  #applyLater(message: Message): void {
     if (this.#isStarting) {
-      this.#apply(asked)
+      this.#apply(message)
       return
     }
-    this.#applies.push(asked)
+    this.#applies.push(message)
     if (this.#applies.length === 1) this.#scheduleApply()
   }
 
@@ -311,8 +311,8 @@ export class RaftPeer implements RaftStorage {
     })
   }
 
-  #apply(asked: Message): void {
-    for (const entry of asked.entries) {
+  #apply(message: Message): void {
+    for (const entry of message.entries) {
       if (entry.index <= this.machine.index) continue
       this.machine.index = entry.index
       this.machine.term = entry.term
@@ -326,7 +326,7 @@ export class RaftPeer implements RaftStorage {
       }
       this.#events.applied(this, entry)
     }
-    for (const response of asked.responses) this.node.step(response)
+    for (const response of message.responses) this.node.step(response)
     this.#serveReads()
     if (!this.#isStarting && this.machine.conf.voters.length > 0 && !isMember(this.machine.conf, this.peerId))
       this.#events.removed(this)

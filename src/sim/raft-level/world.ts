@@ -242,7 +242,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     const to = this.#slotOf.get(message.to)
     this.trace.mix(message.type * 65_599 + message.term * 31 + message.index)
     if (this.trace.print !== undefined) {
-      this.trace.say({
+      this.trace.printEvent({
         time: this.scheduler.now,
         node: from.node.name,
         region: theRegion,
@@ -289,7 +289,7 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
     if (slot === undefined || slot.peer !== peer || this.#gone.has(peer.peerId)) return
     this.#gone.add(peer.peerId)
     slot.node.note('removed', `peer ${peer.peerId}`, theRegion)
-    const look = (): void => {
+    const check = (): void => {
       if (slot.peerId !== peer.peerId) return
       const leader = this.leader()
       const isSettled =
@@ -298,9 +298,9 @@ export class RaftLevel implements SimWorld, FaultTargets, PeerEvents, Scene {
         leader.machine.term === leader.node.term &&
         !hasPendingChange([leader])
       if (isSettled) this.#retire(slot)
-      else this.scheduler.after(300, look)
+      else this.scheduler.after(300, check)
     }
-    this.scheduler.after(300, look)
+    this.scheduler.after(300, check)
   }
 
   #retire(slot: Slot): void {

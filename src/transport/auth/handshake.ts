@@ -140,7 +140,7 @@ export class AcceptorHandshake {
   }
 
   /** @returns the Hello to respond with, or the reason to refuse */
-  onHello(theirs: Hello): { readonly answer: Hello } | Refusal {
+  onHello(theirs: Hello): { readonly response: Hello } | Refusal {
     const ours =
       theirs.forwardedFor === undefined ? this.#hello() : { ...this.#hello(), forwardedFor: theirs.forwardedFor }
     const mismatch = helloMismatch(ours, theirs)
@@ -149,7 +149,7 @@ export class AcceptorHandshake {
     this.#ours = ours
     if (theirs.role === 'client') {
       this.#isDone = true
-      return { answer: ours }
+      return { response: ours }
     }
     if (!hasNonce(theirs)) return refuse(noProof(theirs))
     const newerIncarnation = this.#newerThan(theirs)
@@ -159,7 +159,7 @@ export class AcceptorHandshake {
       ...(newerIncarnation !== undefined && { newerIncarnation }),
     }
     this.#ours = greeting
-    return { answer: { ...greeting, proof: this.#secret.sign(statement('acceptor', theirs, greeting)) } }
+    return { response: { ...greeting, proof: this.#secret.sign(statement('acceptor', theirs, greeting)) } }
   }
 
   onProof(proof: Uint8Array): Refusal | undefined {

@@ -19,7 +19,7 @@ export function probeIdentity(parts: Omit<LinkParts, 'log' | 'path'>): Promise<H
         onDown: () => {
           resolve(undefined)
         },
-        expectsAnswers: () => false,
+        expectsResponses: () => false,
       },
     )
   })

@@ -115,7 +115,7 @@ class Server implements RpcServer {
     this.#env = options.env
     const budgets = options.budgets ?? defaultBudgets
     this.#responseMemory = new ResponseMemory({
-      bytesMax: budgets.answerBytesMax,
+      bytesMax: budgets.responseBytesMax,
       shareBytesMax: transportLimits.unreadBytesBusy,
     })
     this.#unfinished = new UnfinishedFrames({ bytesMax: budgets.unfinishedBytesMax, msMax: budgets.unfinishedMsMax })
@@ -151,7 +151,7 @@ class Server implements RpcServer {
       work: new WorkClock(options.env.clock),
       warn: (event, fields) => this.#warn(event, fields),
       awaitRest: () => {
-        this.#unfinished.makeRoom()
+        this.#unfinished.makeSpace()
         this.#armTick()
       },
       watch: () => {
@@ -204,7 +204,7 @@ class Server implements RpcServer {
       transport_inbox_bytes: this.#held.inboxBytes,
       transport_request_bytes: this.#parts.requests.total,
       transport_unfinished_bytes: this.#unfinished.bytes,
-      'memory_budget_bytes{of="transport_answer_bytes"}': budgets.answerBytesMax,
+      'memory_budget_bytes{of="transport_answer_bytes"}': budgets.responseBytesMax,
       'memory_budget_bytes{of="transport_inbox_bytes"}': budgets.inboxBytesMax,
       'memory_budget_bytes{of="transport_request_bytes"}': budgets.requestBytesMax,
       'memory_budget_bytes{of="transport_unfinished_bytes"}': budgets.unfinishedBytesMax,
@@ -226,7 +226,7 @@ class Server implements RpcServer {
   /** Logs at most one line a second, because unauthenticated clients can send damaged frames at any rate. Counters record the rest. */
   #warn(event: string, fields: LogFields): void {
     const nowMs = this.#env.clock.monotonicMs()
-    if (event.startsWith('transport.refuse') && this.#wasSaid(`${event} ${String(fields.reason)}`, nowMs)) return
+    if (event.startsWith('transport.refuse') && this.#wasLogged(`${event} ${String(fields.reason)}`, nowMs)) return
     if (nowMs - this.#warnedAtMs < warningMsMin) {
       this.#suppressed++
       return
@@ -237,7 +237,7 @@ class Server implements RpcServer {
   }
 
   /** Suppresses repeats of one refusal, because incompatible nodes keep redialling. */
-  #wasSaid(words: string, nowMs: number): boolean {
+  #wasLogged(words: string, nowMs: number): boolean {
     if (nowMs - (this.#refusals.get(words) ?? -Infinity) < refusalAgainMs) return true
     if (this.#refusals.size >= refusalsMax) this.#refusals.clear()
     this.#refusals.set(words, nowMs)

@@ -23,7 +23,7 @@ import type { ServerParts } from './server-parts.js'
 import { Stall } from '../memory/stall.js'
 import { callerOf } from './tunnel.js'
 import type { Caller, Tunnel } from './tunnel.js'
-import { frameUnits, framesPerLook, unitsPerLook } from './turns.js'
+import { frameUnits, framesPerClockRead, unitsPerClockRead } from './turns.js'
 import type { Schedulable } from './turns.js'
 import type { Unfinished } from '../memory/partial-frames.js'
 import { Outbox } from './outbox.js'
@@ -147,7 +147,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     const { work } = this.#parts
     const isPeer = limit === Infinity
     const startMs = isPeer ? 0 : work.now()
-    let lookedAt = 0
+    let costAtClockRead = 0
     this.#cost = 0
     // Responses that were written since the last call are not charged.
     this.#requests?.takeCost()
@@ -165,8 +165,8 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
         break
       }
       if (this.#cost >= limit) break
-      if (isPeer || (frames % framesPerLook !== 0 && this.#cost - lookedAt < unitsPerLook)) continue
-      lookedAt = this.#cost
+      if (isPeer || (frames % framesPerClockRead !== 0 && this.#cost - costAtClockRead < unitsPerClockRead)) continue
+      costAtClockRead = this.#cost
       if ((work.now() - startMs) * 1_000 >= limit) break
     }
     // Release a message that ended exactly at the limit.
@@ -208,7 +208,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     if (this.#isClosed) return
     // Skip the call for connections with nothing unread, of which there may be ten thousand.
     if (this.#memory.unreadBytes > 0) this.#accountUnread()
-    const stalledMs = this.#stall.look(this.#outbox.sentBytes, this.#memory.unreadBytes)
+    const stalledMs = this.#stall.sample(this.#outbox.sentBytes, this.#memory.unreadBytes)
     if (areOthersWaiting && stalledMs >= transportLimits.stalledMsMax)
       this.#dropSlow('responses are unread while others wait')
     else if (this.#isPaused && stalledMs >= transportLimits.pausedMsMax) this.#dropSlow('responses are not being read')
@@ -278,7 +278,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
       this.#refuse(outcome)
       return undefined
     }
-    encodeHello(outcome.answer, this.#outbox.writer)
+    encodeHello(outcome.response, this.#outbox.writer)
     this.#outbox.markDirty()
     if (this.#peer === undefined) this.#awaitHandshake('Proof')
     else this.#admitted()
@@ -290,7 +290,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
       this.close(reason)
     })
     // No warning: clients also try nodes that do not know the target yet.
-    if (typeof tunnel === 'string') return this.#sayWhy(tunnel)
+    if (typeof tunnel === 'string') return this.#closeWithReason(tunnel)
     this.#tunnel = tunnel
     this.#helloTimer?.cancel()
     this.#connection.admit?.(false)
@@ -337,9 +337,9 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
   }
 
   #onProtocolError(frame: FrameReader): FrameError | undefined {
-    const said = this.#parts.decoder.decodeProtocolError(frame)
-    if (!said.ok) return said.error
-    this.#parts.warn('transport.refused', { remote: this.#connection.remote, reason: said.value.reason })
+    const received = this.#parts.decoder.decodeProtocolError(frame)
+    if (!received.ok) return received.error
+    this.#parts.warn('transport.refused', { remote: this.#connection.remote, reason: received.value.reason })
     this.close('refused by the other side')
     return undefined
   }
@@ -348,10 +348,10 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
     if (this.#isClosed) return
     this.#parts.warn(event, { remote: this.#connection.remote, reason })
     this.flush()
-    this.#sayWhy(reason)
+    this.#closeWithReason(reason)
   }
 
-  #sayWhy(reason: string): void {
+  #closeWithReason(reason: string): void {
     if (this.#isClosed) return
     const w = new FrameWriter()
     encodeProtocolError(reason, w)
@@ -372,7 +372,7 @@ export class ServerConnection implements ConnectionHandler, Schedulable, Unfinis
       reason,
       unreadBytes: this.#memory.unreadBytes,
     })
-    this.#sayWhy(reason)
+    this.#closeWithReason(reason)
   }
 
   #end(): void {

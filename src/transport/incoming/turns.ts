@@ -16,8 +16,8 @@ export interface Schedulable {
 /** A unit is a microsecond of work. Frames and bytes have fixed prices, so a turn can be bounded without reading a clock. */
 export const frameUnits = 2
 /** While serving a connection, the clock is read after this many frames or work units. */
-export const framesPerLook = 8
-export const unitsPerLook = 64
+export const framesPerClockRead = 8
+export const unitsPerClockRead = 64
 export const unitsOfBytes = (bytes: number): number => bytes >> 8
 
 /** The budget for requests in one event-loop iteration. After that, sockets, timers and Raft get to run. */

@@ -13,8 +13,8 @@ export class WorkClock {
   readonly #clock: Clock
   #atMs = -Infinity
   #workMs = 0
-  #askedWorkMs = 0
-  #askedCpuMs = 0
+  #sampledWorkMs = 0
+  #sampledCpuMs = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -31,9 +31,9 @@ export class WorkClock {
       return this.#workMs
     }
     const usedMs = clock.cpuMs()
-    this.#workMs += Math.min(passedMs, Math.max(0, this.#askedWorkMs + usedMs - this.#askedCpuMs - this.#workMs))
-    this.#askedWorkMs = this.#workMs
-    this.#askedCpuMs = usedMs
+    this.#workMs += Math.min(passedMs, Math.max(0, this.#sampledWorkMs + usedMs - this.#sampledCpuMs - this.#workMs))
+    this.#sampledWorkMs = this.#workMs
+    this.#sampledCpuMs = usedMs
     return this.#workMs
   }
 }

@@ -57,7 +57,7 @@ export class UnfinishedFrames {
   }
 
   /** Closes connections until usage is within the limit, starting with those of non-admin certificates. */
-  makeRoom(): void {
+  makeSpace(): void {
     while (this.#bytes > this.#limits.bytesMax) {
       const all = [...this.#sinceMs].sort(([, left], [, right]) => left - right).map(([one]) => one)
       const slowest = all.find(one => one.isLimited === true) ?? all[0]

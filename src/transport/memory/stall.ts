@@ -15,7 +15,7 @@ export class Stall {
   #behindMs = 0
 
   /** Call it once per check interval. @returns the length of the stall in ms */
-  look(sentBytes: number, unreadBytes: number): number {
+  sample(sentBytes: number, unreadBytes: number): number {
     const [takenBytes, reportedBytes] = [sentBytes - unreadBytes, Math.min(this.reportedBytes, sentBytes)]
     // Add both measures of progress. They advance separately, because the kernel accepts far more than the client has read.
     const readBytes = takenBytes + reportedBytes

@@ -35,7 +35,7 @@ export interface LinkOwner {
   /** Called last, and exactly once unless the owner closed the link. `aliveMs` counts from onReady; 0 if it was never ready. */
   onDown(reason: string, aliveMs: number): void
   /** Whether the owner is waiting for responses. If so, the link sends pings and treats silence as a failure. */
-  expectsAnswers(): boolean
+  expectsResponses(): boolean
   /** Called when a ping has had no response for half an interval, and again at each interval. */
   onSilent?: (() => void) | undefined
 }
@@ -83,7 +83,7 @@ export class Link implements ConnectionHandler {
   #timer: Timer | undefined
   #greetedAtMs = 0
   #readyAtMs = 0
-  #wasHeard = false
+  #hasReceived = false
   #isPingLate = false
   #isPinged = false
   #silentTicks = 0
@@ -116,7 +116,7 @@ export class Link implements ConnectionHandler {
     return this.#pendingBytes > 0
   }
   get isSilent(): boolean {
-    return (this.#silentTicks > 0 || this.#isPingLate) && !this.#wasHeard
+    return (this.#silentTicks > 0 || this.#isPingLate) && !this.#hasReceived
   }
 
   /** @returns false if the connection is lost, in which case onDown follows */
@@ -163,7 +163,7 @@ export class Link implements ConnectionHandler {
 
   /** Input that arrives ahead of a late pong shows a backlog that is moving. */
   #onInput(): void {
-    this.#wasHeard = true
+    this.#hasReceived = true
     if (this.#pingTimes.length > 0 && this.#isBacklogged()) this.progressAtMs = this.#env.clock.monotonicMs()
   }
 
@@ -270,10 +270,10 @@ export class Link implements ConnectionHandler {
   }
 
   #onProtocolError(frame: FrameReader): FrameError | undefined {
-    const said = this.#decoder.decodeProtocolError(frame)
-    if (!said.ok) return said.error
-    this.#log.failed('transport.refused', said.value.reason)
-    this.#fail(`refused: ${said.value.reason}`)
+    const received = this.#decoder.decodeProtocolError(frame)
+    if (!received.ok) return received.error
+    this.#log.failed('transport.refused', received.value.reason)
+    this.#fail(`refused: ${received.value.reason}`)
     return undefined
   }
 
@@ -290,10 +290,10 @@ export class Link implements ConnectionHandler {
   readonly #tick = (): void => {
     if (this.#state !== 'ready') return
     const isDraining = this.#isDraining()
-    this.#silentTicks = this.#wasHeard || !this.#isPinged || isDraining ? 0 : this.#silentTicks + 1
-    this.#wasHeard = this.#isPingLate = false
+    this.#silentTicks = this.#hasReceived || !this.#isPinged || isDraining ? 0 : this.#silentTicks + 1
+    this.#hasReceived = this.#isPingLate = false
     if (this.#silentTicks >= transportLimits.silentTicksMax) return this.#fail('no response to pings')
-    this.#isPinged = this.#owner.expectsAnswers() || this.segments?.awaitsReceipt === true
+    this.#isPinged = this.#owner.expectsResponses() || this.segments?.awaitsReceipt === true
     if (this.#isPinged) this.#ping()
     if (this.#silentTicks > 0) this.#owner.onSilent?.()
     const isWatched = this.#isPinged && this.#backlogBytes === 0 && this.#owner.onSilent !== undefined
@@ -305,7 +305,7 @@ export class Link implements ConnectionHandler {
   /** Reports silence early, at about the time when another store has been elected and the owner could use that instead. */
   readonly #halfTick = (): void => {
     this.#timer = this.#env.setTimer(transportLimits.tickMs / 2, this.#tick)
-    this.#isPingLate = !this.#wasHeard
+    this.#isPingLate = !this.#hasReceived
     if (this.#isPingLate && this.#silentTicks === 0) this.#owner.onSilent?.()
   }
 

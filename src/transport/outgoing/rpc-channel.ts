@@ -126,16 +126,16 @@ class Channel implements RpcChannel, LinkOwner {
     options: CallOptions,
     done: (result: CallResult<N>) => void,
   ): void {
-    const answer = done as (result: CallResult<RpcName>) => void
+    const onResult = done as (result: CallResult<RpcName>) => void
     const obstacle = this.#obstacle(options)
-    if (obstacle !== undefined) return this.#later(answer, { answered: false, failure: obstacle })
+    if (obstacle !== undefined) return this.#later(onResult, { answered: false, failure: obstacle })
     const writer = this.#writer
     const isConnected = this.isConnected
     if (isConnected && writer.length >= transportLimits.messageBytesSoft) this.#flush()
     const id = this.#nextId
     const start = writer.length
     const excess = encodeRequest(name, id, request, writer)
-    if (excess !== undefined) return this.#later(answer, { answered: true, result: err(excess) })
+    if (excess !== undefined) return this.#later(onResult, { answered: true, result: err(excess) })
     this.#nextId++
     const { timeoutMs, limitMs } = options
     const sinceMs = this.#env.clock.monotonicMs()
@@ -148,7 +148,7 @@ class Channel implements RpcChannel, LinkOwner {
       spareMs: limitMs === undefined ? 0 : limitMs - timeoutMs,
       hadGrace: false,
       isBulk: options.isBulk === true,
-      done: answer,
+      done: onResult,
       frame: undefined,
       outgoing: undefined,
       signal: undefined,
@@ -241,7 +241,7 @@ class Channel implements RpcChannel, LinkOwner {
     }
   }
 
-  expectsAnswers(): boolean {
+  expectsResponses(): boolean {
     return this.#calls.size > 0
   }
 

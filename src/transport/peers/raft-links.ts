@@ -64,9 +64,9 @@ class Links implements RaftLinksHandle {
 
   constructor(options: RaftLinksOptions) {
     const { env } = options
-    const later = (tell: () => void): void => {
+    const later = (notify: () => void): void => {
       env.defer(() => {
-        if (!this.#isClosed) tell()
+        if (!this.#isClosed) notify()
       })
     }
     this.#parts = {

@@ -224,7 +224,7 @@ export class RaftTarget implements LinkOwner {
     this.#dialWhenDue()
   }
 
-  expectsAnswers(): boolean {
+  expectsResponses(): boolean {
     return true
   }
 

@@ -27,7 +27,7 @@ export class PacedInput {
   /** The flags of the Receipt that the next flush sends; -1: none is due. */
   #due = -1
   /** When the first bytes since the last flush arrived. */
-  #unansweredSinceMs = Infinity
+  #unacknowledgedSinceMs = Infinity
 
   constructor(parts: Parts, ports: InputPorts) {
     this.#parts = parts
@@ -36,8 +36,8 @@ export class PacedInput {
 
   /** Schedules periodic Receipts while bytes arrive. The sender needs that sign of progress, because its pings queue behind its data. */
   onBytes(nowMs: number): void {
-    if (this.#unansweredSinceMs > nowMs) this.#unansweredSinceMs = nowMs
-    else if (nowMs - this.#unansweredSinceMs >= transportLimits.receiptMs) this.#request(0)
+    if (this.#unacknowledgedSinceMs > nowMs) this.#unacknowledgedSinceMs = nowMs
+    else if (nowMs - this.#unacknowledgedSinceMs >= transportLimits.receiptMs) this.#request(0)
   }
 
   onPing(): void {
@@ -54,7 +54,7 @@ export class PacedInput {
 
   /** Call it at each flush. @returns whether a Receipt is to be written */
   onFlush(): boolean {
-    this.#unansweredSinceMs = Infinity
+    this.#unacknowledgedSinceMs = Infinity
     return this.#due >= 0
   }
 

@@ -19,7 +19,7 @@ import type { MessageSink } from './ws-reader.js'
 const closeMsMax = 500
 /** A WebSocket close reason holds at most 123 bytes. */
 const reasonCharsMax = 40
-const answerBytesMax = 16 << 10
+const handshakeBytesMax = 16 << 10
 const refusalPattern = new RegExp(`^${refusalHeader}: *([ -~]+)`, 'im')
 const websocketGuid = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 
@@ -114,16 +114,16 @@ export class DialledSocket implements Connection, MessageSink {
     const unread = Buffer.from(this.#reader.unread)
     const end = unread.indexOf('\r\n\r\n')
     if (end < 0) {
-      if (unread.length > answerBytesMax) this.#fail('not a WebSocket handshake')
+      if (unread.length > handshakeBytesMax) this.#fail('not a WebSocket handshake')
       return false
     }
-    const answer = unread.toString('latin1', 0, end)
-    const status = /^HTTP\/1\.1 (\d{3})/.exec(answer)?.[1]
-    const refusal = refusalPattern.exec(answer)?.[1]
+    const response = unread.toString('latin1', 0, end)
+    const status = /^HTTP\/1\.1 (\d{3})/.exec(response)?.[1]
+    const refusal = refusalPattern.exec(response)?.[1]
     if (refusal !== undefined) this.#fail(refusal)
     else if (status !== '101')
       this.#fail(status === undefined ? 'not a WebSocket handshake' : `Unexpected server response: ${status}`)
-    else if (/^sec-websocket-accept: *(\S+)/im.exec(answer)?.[1] !== accept)
+    else if (/^sec-websocket-accept: *(\S+)/im.exec(response)?.[1] !== accept)
       this.#fail('Invalid Sec-WebSocket-Accept header')
     else {
       this.#reader.skip(end + 4)
@@ -172,7 +172,7 @@ export class DialledSocket implements Connection, MessageSink {
   close(reason: string): void {
     if (this.#isEnded) return
     this.#endLater(reason)
-    if (this.#isOpen) this.#sayGoodbye(1000, reason.substring(0, reasonCharsMax))
+    if (this.#isOpen) this.#sendClose(1000, reason.substring(0, reasonCharsMax))
     else this.#tcp?.destroy()
   }
 
@@ -201,10 +201,10 @@ export class DialledSocket implements Connection, MessageSink {
 
   onCloseFrame(code: number, reason: string): void {
     this.#lastError ||= reason || `closed with code ${code}`
-    this.#sayGoodbye(code === 1005 ? 1000 : code, '')
+    this.#sendClose(code === 1005 ? 1000 : code, '')
   }
 
-  #sayGoodbye(code: number, reason: string): void {
+  #sendClose(code: number, reason: string): void {
     const tcp = this.#tcp
     if (this.#isClosing || tcp === undefined) return
     this.#isClosing = true

@@ -20,7 +20,7 @@ type App = TemplatedApp & {
 }
 
 /** The interval for counting open files: short enough that, at `files` new connections per ms, the limit cannot be passed unnoticed. */
-const filesLookMs = { min: 50, max: 1_000, files: 50 } as const
+const filesCheckMs = { min: 50, max: 1_000, files: 50 } as const
 /** After this many event-loop iterations in one interval, a timer is cheaper than reading the clock in each. */
 const idleIterationsMax = 16
 /** Listening resumes when the open files fall below this share of the limit. */
@@ -50,7 +50,7 @@ export class UwsListener implements Listener {
   #accepted = 0
   #isClosed = false
   #listening: us_listen_socket | undefined
-  #look: NodeJS.Timeout | undefined
+  #checkTimer: NodeJS.Timeout | undefined
 
   constructor(
     env: Env,
@@ -106,11 +106,11 @@ export class UwsListener implements Listener {
         max: this.#limits.filesMax,
       })
     } else if (this.#listening === undefined && count < this.#limits.filesMax * filesFreeShare) this.#open()
-    const lookMs = Math.min(
-      Math.max((this.#limits.filesMax - count) / filesLookMs.files, filesLookMs.min),
-      filesLookMs.max,
+    const checkMs = Math.min(
+      Math.max((this.#limits.filesMax - count) / filesCheckMs.files, filesCheckMs.min),
+      filesCheckMs.max,
     )
-    this.#watchFilesAt(performance.now() + lookMs, this.#listening === undefined ? 0 : idleIterationsMax)
+    this.#watchFilesAt(performance.now() + checkMs, this.#listening === undefined ? 0 : idleIterationsMax)
   }
 
   /** Each new connection wakes the event loop, so an idle process needs no timer. An unreferenced immediate waits for the next wake-up. */
@@ -123,7 +123,7 @@ export class UwsListener implements Listener {
         this.#watchFilesAt(dueMs, iterationsLeft - 1)
       }).unref()
     else
-      this.#look = setTimeout(() => {
+      this.#checkTimer = setTimeout(() => {
         this.#watchFiles()
       }, leftMs).unref()
   }
@@ -135,7 +135,7 @@ export class UwsListener implements Listener {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    clearTimeout(this.#look)
+    clearTimeout(this.#checkTimer)
     this.#app.close()
     this.#onGone()
   }

@@ -77,7 +77,7 @@ export class MessageReader {
       if (this.#at === at) break
     }
     if (this.#sink.isDiscarding) this.#start = this.#at = this.#to
-    this.#makeRoom()
+    this.#makeSpace()
     return undefined
   }
 
@@ -143,7 +143,7 @@ export class MessageReader {
   }
 
   /** Makes space for the next read and for the rest of an incomplete frame, so that the frame is moved once and not at every read. */
-  #makeRoom(): void {
+  #makeSpace(): void {
     const hereBytes = this.#to - this.#start
     if (hereBytes === 0) this.#start = this.#at = this.#to = this.#given
     const pending = this.#slab.subarray(this.#start, this.#at)

@@ -159,7 +159,7 @@ t.test('a report that comes twice counts once; unknown regions and half rows cou
   const { leadership } = model.pd
   const { regionId } = model.regions[0]!
   for (const life of [1, 1, 2])
-    leadership.heat.heard(storeId(1), life, {
+    leadership.heat.onHeartbeat(storeId(1), life, {
       sequence: 1,
       ms: 0,
       rows: [regionId, 10, 0, 0, 0, 999, 5, 0, 0, 0, regionId, 7],
@@ -188,7 +188,7 @@ t.test(
       const rows: number[] = []
       regions.forEach(({ regionId }, at) => rows.push(regionId, 10 * rateOf(at, nowMs), 9, 9, 9))
       nowMs += stepMs
-      recorder.heard(storeId(1), 1, { sequence: nowMs, ms: stepMs, rows })
+      recorder.onHeartbeat(storeId(1), 1, { sequence: nowMs, ms: stepMs, rows })
       if (nowMs % (10 * minute) === 0) for (const region of regions) tree.putHeartbeat(model.groups.heartbeatOf(region))
     }
     const bytes = memoryBytes() - before

@@ -180,7 +180,7 @@ t.test('from any start the checker reaches three good replicas and never breaks 
 t.test('liveness: up, disconnected after 20 s, down after 30 min of this leadership', async t => {
   const liveness = new StoreLiveness(config, 1_000)
   t.equal(liveness.of(storeId(1), 1_000), 'unheard')
-  liveness.heard(stats(1), 5_000)
+  liveness.onHeartbeat(stats(1), 5_000)
   t.equal(liveness.of(storeId(1), 24_999), 'up')
   t.equal(liveness.of(storeId(1), 25_000), 'disconnected')
   t.equal(liveness.of(storeId(1), 5_000 + 30 * 60_000), 'down')

@@ -77,7 +77,7 @@ t.test('limits for unauthenticated clients are configurable, on stores and on PD
   )
   if (store.ok) {
     t.match(storeSettings(store.values), {
-      budgets: { answerBytesMax: 32 << 20, unfinishedMsMax: 5_000 },
+      budgets: { responseBytesMax: 32 << 20, unfinishedMsMax: 5_000 },
       connections: { sockets: 'ws' },
     })
   }

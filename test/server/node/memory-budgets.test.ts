@@ -38,7 +38,7 @@ function totalMib({
     budgets.unfinishedBytesMax,
     budgets.inboxBytesMax,
     budgets.requestBytesMax,
-    budgets.answerBytesMax,
+    budgets.responseBytesMax,
     raftQueueBytes,
     raft.writesPendingBytesMax,
     raft.applyPendingBytesMax,

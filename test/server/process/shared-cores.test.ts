@@ -17,7 +17,7 @@ function verdicts(...seconds: readonly Second[]): boolean[] {
       waitMs: times.waitMs + wait,
       processMs: times.processMs + run + others,
     }
-    contention.look(times)
+    contention.sample(times)
     return contention.isShared
   })
 }

@@ -272,7 +272,7 @@ t.test(
         if (!cluster.world.until(() => write.result !== undefined)) return 'no answer'
         cluster.world.runFor(150)
         try {
-          for (const machine of cluster.machines) audit.look(`store-${machine.id}`, machine.engine!)
+          for (const machine of cluster.machines) audit.check(`store-${machine.id}`, machine.engine!)
         } catch (error) {
           return (error as OracleFailure).rule
         }

@@ -129,7 +129,7 @@ void t.test('a bad segment closes only its connection', async t => {
           link.send(bytes)
         },
         onFrame: () => undefined,
-        expectsAnswers: () => false,
+        expectsResponses: () => false,
         onDown: why => {
           reasons.push(why)
         },

@@ -136,7 +136,7 @@ void t.test('a reader counts as stalled below the minimum rate, by its socket or
     let stalledMs = 0
     for (let second = 1; second <= 20; second++) {
       stall.reportedBytes = second * reportedPerS
-      stalledMs = stall.look(6e6, 6e6 - second * takenPerS)
+      stalledMs = stall.sample(6e6, 6e6 - second * takenPerS)
     }
     return stalledMs
   }

@@ -78,7 +78,7 @@ export class HeatRecorder {
   }
 
   /** Records a report, spread evenly over its period. The part before this leadership is dropped. */
-  heard(store: StoreId, incarnation: number, traffic: Traffic): void {
+  onHeartbeat(store: StoreId, incarnation: number, traffic: Traffic): void {
     const id = `${incarnation}/${traffic.sequence}`
     if (this.#lastReports.get(store)?.id === id) return
     const { nowMs } = this

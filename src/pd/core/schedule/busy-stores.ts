@@ -62,7 +62,7 @@ export class BusyStores {
     this.#tree = tree
   }
 
-  heard(store: StoreId, load: StoreLoad, nowMs: number): void {
+  onHeartbeat(store: StoreId, load: StoreLoad, nowMs: number): void {
     if (load.busyPercent === undefined) return this.forget(store)
     const earlier = this.#stores.get(store)?.anchors.findLast(anchor => nowMs - anchor.atMs >= settleMs)
     const report: Report = {

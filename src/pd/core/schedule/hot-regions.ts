@@ -14,7 +14,7 @@ const loadedMin = { percent: 2, requests: 5 }
 
 interface Heat {
   readonly flow: RegionFlow
-  readonly heardAtMs: number
+  readonly contactAtMs: number
   readonly movedAtMs: number
 }
 
@@ -35,15 +35,15 @@ export class HotRegions {
     this.busy = new BusyStores(tree)
   }
 
-  heard(store: StoreId, load: StoreLoad, nowMs: number): void {
-    this.busy.heard(store, load, nowMs)
+  onHeartbeat(store: StoreId, load: StoreLoad, nowMs: number): void {
+    this.busy.onHeartbeat(store, load, nowMs)
     const named = load.busiest.slice(0, busiestMax)
     const heat = new Map([...(this.#heat.get(store) ?? [])].filter(([, { movedAtMs }]) => nowMs - movedAtMs < settleMs))
     let rest = named.reduce((sum, flow) => sum - requestsOf(flow), requestsOf(load))
     for (const [id, { flow }] of heat) if (!named.some(one => one.regionId === id)) rest -= requestsOf(flow)
     for (const flow of named) {
       if (heat.has(flow.regionId) || this.#tree.byId(flow.regionId)?.leaderStore !== store) continue
-      heat.set(flow.regionId, { flow, heardAtMs: nowMs, movedAtMs: -Infinity })
+      heat.set(flow.regionId, { flow, contactAtMs: nowMs, movedAtMs: -Infinity })
     }
     this.#heat.set(store, heat)
     this.#rest.set(store, Math.max(0, rest))
@@ -86,9 +86,9 @@ export class HotRegions {
 
   each(nowMs: number, visit: (region: RegionRecord, flow: RegionFlow, leader: StoreId) => void): void {
     for (const [store, heat] of this.#heat) {
-      for (const { flow, heardAtMs } of heat.values()) {
+      for (const { flow, contactAtMs } of heat.values()) {
         const region = this.#tree.byId(flow.regionId)
-        if (region?.leaderStore === store && nowMs - heardAtMs < staleMs) visit(region, flow, store)
+        if (region?.leaderStore === store && nowMs - contactAtMs < staleMs) visit(region, flow, store)
       }
     }
   }

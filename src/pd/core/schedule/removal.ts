@@ -139,10 +139,14 @@ function lackOfSpace(
       ? Infinity
       : freed + (belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes)
   }
-  const rooms = new Map<object, number>()
-  for (const store of others) rooms.set(voterPlaceOf(store), (rooms.get(voterPlaceOf(store)) ?? 0) + freeBytesOf(store))
+  const freeByPlace = new Map<object, number>()
+  for (const store of others)
+    freeByPlace.set(voterPlaceOf(store), (freeByPlace.get(voterPlaceOf(store)) ?? 0) + freeBytesOf(store))
   const bytes = bytesOn(leaving)
-  const freeBytes = [...rooms].reduce((sum, [place, free]) => sum + Math.min(free, bytes - (shared.get(place) ?? 0)), 0)
+  const freeBytes = [...freeByPlace].reduce(
+    (sum, [place, free]) => sum + Math.min(free, bytes - (shared.get(place) ?? 0)),
+    0,
+  )
   const mib = (count: number): string => `${Math.round(count / 2 ** 20)} MiB`
   return bytes <= freeBytes
     ? []

@@ -25,7 +25,7 @@ interface Job {
   readonly tally: Tally
   /** The non-admin client whose quota the job counts against. */
   readonly holder: string | undefined
-  readonly askedAtMs: number
+  readonly requestedAtMs: number
   readyAtMs: number
   attempts: number
   /** Why the job is waiting. */
@@ -75,7 +75,7 @@ export class Scatterer {
     this.#jobs.set(regionId, {
       tally,
       holder,
-      askedAtMs: nowMs,
+      requestedAtMs: nowMs,
       readyAtMs: nowMs,
       attempts: 0,
       detail: '',
@@ -145,7 +145,7 @@ function count({ voters, leaders }: Tally, layout: ScatterLayout, by: 1 | -1): v
   leaders.set(layout.leader, (leaders.get(layout.leader) ?? 0) + by)
 }
 
-const noteOf = (regionId: RegionId, { detail, askedAtMs }: Job, status: string): OperatorNote => ({
+const noteOf = (regionId: RegionId, { detail, requestedAtMs }: Job, status: string): OperatorNote => ({
   regionId,
   name: scatterName,
   by: scatterName,
@@ -154,5 +154,5 @@ const noteOf = (regionId: RegionId, { detail, askedAtMs }: Job, status: string):
   stepsDone: 0,
   status,
   detail,
-  startedAtMs: askedAtMs,
+  startedAtMs: requestedAtMs,
 })

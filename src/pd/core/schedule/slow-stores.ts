@@ -35,7 +35,7 @@ export class SlowStores {
     readonly nodes: () => Nodes,
   ) {}
 
-  heard(store: StoreId, load: StoreLoad, atMs: number): void {
+  onHeartbeat(store: StoreId, load: StoreLoad, atMs: number): void {
     const [syncMs, applyMs] = [measured(load.syncMs), measured(load.applyMs)]
     const ratio = Math.max(this.#ratio(store, 'syncMs', syncMs), this.#ratio(store, 'applyMs', applyMs))
     const score = ratio === 0 ? 0 : Math.max(1, Math.min(slowScore, Math.floor(slowScore * ratio)))

@@ -29,13 +29,13 @@ export class StoreConditions {
     return slowStore === undefined ? [] : this.#nodes().storesWith(slowStore)
   }
 
-  heard(store: StoreId, load: StoreLoad | undefined, nowMs: number, isDiskFull: boolean): void {
+  onHeartbeat(store: StoreId, load: StoreLoad | undefined, nowMs: number, isDiskFull: boolean): void {
     this.#doubts.delete(store)
     if (isDiskFull) this.#full.add(store)
     else this.#full.delete(store)
     if (load?.isStopping === true) this.#stopping.add(store)
     else this.#stopping.delete(store)
-    if (load !== undefined) this.slow.heard(store, load, nowMs)
+    if (load !== undefined) this.slow.onHeartbeat(store, load, nowMs)
   }
 
   /** Marks a store as suspect until its next heartbeat. A dead store looks alive for a while, and emptier than all the others. */

@@ -1,4 +1,4 @@
-import { askLeader } from '../leader-pages.js'
+import { forwardToLeader } from '../leader-pages.js'
 import { jsonContentType } from '../status-http.js'
 import type { StatusPage, StatusRequest } from '../status-http.js'
 import { Call, Piece } from './call.js'
@@ -44,15 +44,15 @@ export class PdApi {
     })
   }
 
-  async answer(request: StatusRequest): Promise<StatusPage> {
+  async handle(request: StatusRequest): Promise<StatusPage> {
     const { method, path, search, body } = request
     try {
       const { route, params } = routeFor(request)
       refuseFlashback(request, route)
       if (route.role === 'admin') checkChange(request, route)
       await this.#turn()
-      if (route.isLocal !== true && !(await this.#isLeader())) return askLeader
-      const answer = await route.handler(new Call(this.#host, request, params, this.#turn))
+      if (route.isLocal !== true && !(await this.#isLeader())) return forwardToLeader
+      const response = await route.handler(new Call(this.#host, request, params, this.#turn))
       if (route.role === 'admin') {
         this.#host.env.log('info', 'pd.http-change', {
           method,
@@ -60,12 +60,12 @@ export class PdApi {
           body: body.substring(0, loggedLengthMax),
         })
       }
-      const { text, cursor } = answer instanceof Piece ? answer : new Piece(`${goJson(answer)}\n`, '')
+      const { text, cursor } = response instanceof Piece ? response : new Piece(`${goJson(response)}\n`, '')
       return { kind: 'bytes', contentType: jsonContentType, body: Buffer.from(text), cursor }
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
       return error.code === 'NotLeader'
-        ? askLeader
+        ? forwardToLeader
         : { kind: 'json', code: error.status, body: { code: error.code, error: error.message } }
     }
   }

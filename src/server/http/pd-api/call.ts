@@ -197,7 +197,7 @@ export class Call {
     }
   }
 
-  async ask<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
+  async rpc<N extends RpcName>(name: N, request: Requests[N]): Promise<Responses[N]> {
     const result = await this.attempt(name, request)
     if (!result.ok) throw apiErrorOf(result.error)
     return result.value

@@ -81,6 +81,6 @@ export const removeSafePoint: Handler = async call => {
   const [owner, owners] = [call.param('service').text(), call.leader.gc.status().barriers.map(barrier => barrier.owner)]
   if (!owners.includes(owner))
     throw notFound(`${quoted(owner)} has no service safe point; services that have one: ${listText(owners)}`)
-  await call.ask('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
+  await call.rpc('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })
   return 'The safe point is removed.'
 }

@@ -116,7 +116,7 @@ async function followWithDefaultRule(call: Call, next: PdConfig): Promise<void> 
     rule => rule && JSON.stringify(ruleJson(rule)),
   )
   if (before === after || own === after) return
-  if (own === before) return void (await call.ask('SetPlacement', { rules: after }))
+  if (own === before) return void (await call.rpc('SetPlacement', { rules: after }))
   if (saved !== undefined || placement.isDefaultRemoved) {
     throw invalid(
       'the rule pd/default was edited or removed, so this setting would have no effect: change the rules (config/rule)',

@@ -21,17 +21,17 @@ export const hexOf = (text: string): string => Buffer.from(text, 'latin1').toStr
 
 /** Region boundaries as TiKV's clients see them over gRPC: engine keys, except with API version 1 (gateway/keys/v1-keys.ts). */
 export class ClientKeys {
-  readonly #bare: V1Keys | undefined
+  readonly #v1Keys: V1Keys | undefined
   /** All keys of the view. */
   readonly view: KeyRange
 
   constructor(stores: ReadonlyMap<StoreId, StoreMeta>, port: Port = 'extra') {
-    this.#bare = v1KeysOf(viewOf(port, [...stores.values()]))
+    this.#v1Keys = v1KeysOf(viewOf(port, [...stores.values()]))
     this.view = this.range(emptyBytes, emptyBytes)
   }
 
   get isTranslated(): boolean {
-    return this.#bare !== undefined
+    return this.#v1Keys !== undefined
   }
 
   isVisible(range: KeyRange): boolean {
@@ -39,16 +39,16 @@ export class ClientKeys {
   }
 
   engineKey(key: Uint8Array): Uint8Array {
-    return this.#bare?.boundary(key) ?? key
+    return this.#v1Keys?.boundary(key) ?? key
   }
 
   range(start: Uint8Array, end: Uint8Array): KeyRange {
-    return { start: keyText(this.engineKey(start)), end: keyText(this.#bare?.endBoundary(end) ?? end) }
+    return { start: keyText(this.engineKey(start)), end: keyText(this.#v1Keys?.endBoundary(end) ?? end) }
   }
 
   /** A range that is invisible to clients keeps its engine keys. */
   hex({ start, end }: KeyRange): readonly [start: string, end: string] {
-    const { startKey, endKey } = this.#bare?.region({ startKey: keyBytes(start), endKey: keyBytes(end) }) ?? {}
+    const { startKey, endKey } = this.#v1Keys?.region({ startKey: keyBytes(start), endKey: keyBytes(end) }) ?? {}
     return [hexOf(startKey ? keyText(startKey) : start), hexOf(endKey ? keyText(endKey) : end)]
   }
 }

@@ -32,7 +32,7 @@ export const leader: Handler = async call =>
   (await membersOf(call)).filter(one => one.memberId === call.node.memberId).map(memberJson)[0]
 
 export const health: Handler = async call =>
-  (await membersOf(call)).map(member => ({ ...memberJson(member), health: call.node.group.answers(member.memberId) }))
+  (await membersOf(call)).map(member => ({ ...memberJson(member), health: call.node.group.isAlive(member.memberId) }))
 
 function idOf(call: Call): number {
   if (call.param('id').isGiven) return call.param('id').id()
@@ -44,19 +44,19 @@ function idOf(call: Call): number {
 }
 
 export const remove: Handler = async call => {
-  await call.ask('RemoveMember', { memberId: idOf(call) })
+  await call.rpc('RemoveMember', { memberId: idOf(call) })
   return 'The member is removed.'
 }
 
 export const setProperties: Handler = async call => {
   const [memberId, priority] = [idOf(call), call.body.field('leader-priority')]
   if (!priority.isGiven) throw invalid('the body must have a leader-priority, such as {"leader-priority": 5}')
-  await call.ask('SetLeaderPriority', { memberId, priority: priority.integer(priorityMin, priorityMax) })
+  await call.rpc('SetLeaderPriority', { memberId, priority: priority.integer(priorityMin, priorityMax) })
   return 'success'
 }
 
 export const transfer: Handler = async call => {
-  await call.ask('TransferPdLeader', { memberId: idOf(call) })
+  await call.rpc('TransferPdLeader', { memberId: idOf(call) })
   return 'The member is now the leader.'
 }
 
@@ -64,7 +64,7 @@ export const resign: Handler = async call => {
   const { node } = call
   const [transferee] = node
     .members()
-    .filter(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.answers(memberId))
+    .filter(({ isLeader, role, memberId }) => !isLeader && role === 'voter' && node.group.isAlive(memberId))
     .sort((left, right) => node.preference.compare(left.memberId, right.memberId))
   if (transferee === undefined) throw invalid('no other voter of PD is responding: start or add one first')
   const result = await call.attempt('TransferPdLeader', { memberId: transferee.memberId })

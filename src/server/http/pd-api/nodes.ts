@@ -40,7 +40,7 @@ export const list: Handler = call => {
 export const one: Handler = async call => {
   const node = named(call)
   const status = statuses(call, [node])[0]!
-  const { obstacles } = await call.ask('Explain', { subject: 'node-stop', name: node.name })
+  const { obstacles } = await call.rpc('Explain', { subject: 'node-stop', name: node.name })
   return { ...nodeJson(status), is_safe_to_stop: obstacles.length === 0, stop_obstacles: obstacles }
 }
 

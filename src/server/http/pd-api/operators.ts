@@ -135,13 +135,13 @@ async function scatter(call: Call, region: RegionRecord): Promise<void> {
   const group = call.body.field('group').or('').text()
   const {
     refused: [refusal],
-  } = await call.ask('ScatterRegions', { regionIds: [region.regionId], group })
+  } = await call.rpc('ScatterRegions', { regionIds: [region.regionId], group })
   if (refusal !== undefined) throw invalid(refusal.reason)
 }
 
 export const add: Handler = async call => {
   const field = (name: string): Input => call.body.field(name)
-  const start = (operator: Operator): Promise<unknown> => call.ask('AddOperator', { operator })
+  const start = (operator: Operator): Promise<unknown> => call.rpc('AddOperator', { operator })
   const change = (region: RegionRecord, peers: readonly PeerRef[]): Promise<unknown> =>
     start({ kind: 'changePeers', ...placeOf(region), peers })
   const carryOut = field('name').pick<(region: RegionRecord) => Promise<unknown>>({

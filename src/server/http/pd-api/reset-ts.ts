@@ -7,7 +7,7 @@ import type { Call, Handler } from './call.js'
 const [pollMs, waitMsMax] = [20, 5_000]
 
 async function nextTs(call: Call): Promise<bigint> {
-  const { physicalMs, logical } = await call.ask('Tso', { count: 1 })
+  const { physicalMs, logical } = await call.rpc('Tso', { count: 1 })
   return (BigInt(physicalMs) << 18n) | BigInt(logical)
 }
 
@@ -21,7 +21,7 @@ export const resetTs: Handler = async call => {
     if (call.body.field('force-use-larger').value === true) return 'The timestamps are already larger.'
     throw invalid(`timestamps never go back, and PD has passed ${afterTs}: send a larger one, or set force-use-larger`)
   }
-  await call.ask('PdIngest', { afterTs, rows: PackedRows.of([]) })
+  await call.rpc('PdIngest', { afterTs, rows: PackedRows.of([]) })
   // The leader first has to save a new bound. A timestamp above `afterTs` shows that it has.
   for (let waitedMs = 0; waitedMs < waitMsMax; waitedMs += pollMs) {
     if ((await nextTs(call)) > afterTs) return 'The timestamps are advanced.'

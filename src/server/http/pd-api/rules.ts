@@ -61,7 +61,7 @@ async function apply(call: Call, changes: readonly object[]): Promise<string> {
     .filter(rule => replaced.has(rule.group) && !call.shows(rule))
     .map(ruleJson)
   const rules = JSON.stringify([...changes.map(one => withEngineKeys(call, one)), ...kept])
-  if (changes.length > 0) await call.ask('SetPlacement', { rules })
+  if (changes.length > 0) await call.rpc('SetPlacement', { rules })
   return 'The rules are updated.'
 }
 

@@ -53,7 +53,7 @@ async function addKind(call: Call, kind: SchedulerKind): Promise<string> {
     : isOfStores(kind)
       ? `-${body.field('store_id').id()}`
       : ''
-  await call.ask('ChangeScheduling', {
+  await call.rpc('ChangeScheduling', {
     action: 'add',
     scheduler: kind + suffix,
     start: keyBytes(start),
@@ -123,4 +123,4 @@ export const diagnostic: Handler = call => {
 }
 
 export const explain: Handler = call =>
-  call.ask('Explain', { subject: call.param('subject').text(), name: call.param('name').text() })
+  call.rpc('Explain', { subject: call.param('subject').text(), name: call.param('name').text() })

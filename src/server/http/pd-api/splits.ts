@@ -54,11 +54,11 @@ export async function splitRegion(
     hello: () => ({ protocolVersion, clusterId, role: 'client', nodeId: 0 }),
   })
   const context = { ...placeOf(region), peerId: region.leaderId, timeoutMs }
-  const answer = await channel.call('SplitRegion', { context, keys: keys.map(keyBytes) }, { timeoutMs })
+  const response = await channel.call('SplitRegion', { context, keys: keys.map(keyBytes) }, { timeoutMs })
   channel.close()
-  if (!answer.answered) return later(answer.failure.reason)
-  if (answer.result.ok) return answer.result.value.regions
-  const { error } = answer.result
+  if (!response.answered) return later(response.failure.reason)
+  if (response.result.ok) return response.result.value.regions
+  const { error } = response.result
   if (error.kind === 'InvalidArgument' || error.kind === 'KeyNotInRegion') throw invalid(errorText(error))
   return later(errorText(error))
 }
@@ -97,7 +97,7 @@ export const scatter: Handler = async call => {
   const shown = regionIds.filter(id => call.showsRegion(id))
   // A request that a follower has forwarded carries only its sender's role, so all read-write certificates share one quota.
   const holder = call.request.trust === 'read-write' ? 'HTTP' : undefined
-  const { refused } = await call.ask('ScatterRegions', {
+  const { refused } = await call.rpc('ScatterRegions', {
     regionIds: shown,
     group: call.body.field('group').or('').text(),
     holder,

@@ -43,12 +43,12 @@ export function timesOf(
   { leader: { liveness, coordinator }, wallMs }: Call,
   { storeId, startedAtWallMs }: StoreMeta,
 ): object {
-  const heardAtMs = wallMs - liveness.silentMs(storeId, coordinator.nowMs)
+  const contactAtMs = wallMs - liveness.silentMs(storeId, coordinator.nowMs)
   return {
     start_ts: timeText(startedAtWallMs),
     ...(liveness.statsOf(storeId) && {
-      last_heartbeat_ts: timeText(heardAtMs),
-      uptime: durationText(heardAtMs - startedAtWallMs),
+      last_heartbeat_ts: timeText(contactAtMs),
+      uptime: durationText(contactAtMs - startedAtWallMs),
     }),
   }
 }
@@ -156,14 +156,14 @@ export const remove: Handler = async call => {
       reason => `the store cannot be drained: ${reason}. With ?force=true PD moves what it can`,
     )
   } else {
-    await call.ask('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] })
+    await call.rpc('PutStore', { store: { ...store, state: 'offline' }, force: false, incarnation: 0, previous: [] })
   }
   return 'The store is offline and is being drained.'
 }
 
 export const setState: Handler = async call => {
   if (call.query('state').choice(['Up', 'Offline']) === 'Offline') return await remove(call)
-  await call.ask('PutStore', { store: { ...call.store(), state: 'up' }, force: true, incarnation: 0, previous: [] })
+  await call.rpc('PutStore', { store: { ...call.store(), state: 'up' }, force: true, incarnation: 0, previous: [] })
   return 'The store is up.'
 }
 
@@ -171,7 +171,7 @@ export const setLabels: Handler = async call => {
   const store = call.store()
   const dropped = call.flag('force') ? labelsOf(store).map(({ key }) => [key, ''] as const) : []
   const given = call.body.fields().map(field => [field.name, field.text()] as const)
-  await call.ask('SetStoreLabels', { storeId: store.storeId, labels: Object.fromEntries([...dropped, ...given]) })
+  await call.rpc('SetStoreLabels', { storeId: store.storeId, labels: Object.fromEntries([...dropped, ...given]) })
   return 'The labels are set.'
 }
 
@@ -179,7 +179,7 @@ export const removeLabel: Handler = async call => {
   const [store, name] = [call.store(), call.body.text()]
   const names = labelsOf(store).map(({ key }) => key)
   if (!names.includes(name)) throw call.body.wrong(`the name of one of its labels (${listText(names)})`)
-  await call.ask('SetStoreLabels', { storeId: store.storeId, labels: { [name]: '' } })
+  await call.rpc('SetStoreLabels', { storeId: store.storeId, labels: { [name]: '' } })
   return 'The label is removed.'
 }
 
