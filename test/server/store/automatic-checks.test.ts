@@ -67,10 +67,17 @@ await t.test(
       t.match(await problems(c), named, 'after a restart')
       t.same([total(c, 'store_regions_inconsistent'), total(c, 'store_peers_damaged')], [3, 0])
       t.same((await c.pd.getRegion(engineKey('k')))!.region.peers, region.peers, 'nothing is rebuilt')
+      const place = { regionId: region.regionId, epoch: region.epoch }
+      // Any replica may have won the election after the restart, and PD does not remove a leader.
+      const isLeader = async (): Promise<boolean> => (await c.pd.getRegion(engineKey('k')))!.leader?.storeId === storeId
+      if (await isLeader()) {
+        const peer = region.peers.find(one => one.storeId !== storeId)!
+        await c.pd.addOperator({ kind: 'transferLeader', ...place, peer })
+        await c.until('another leader', async () => !(await isLeader()))
+      }
       await c.pd.addOperator({
         kind: 'removePeer',
-        regionId: region.regionId,
-        epoch: region.epoch,
+        ...place,
         peer: region.peers.find(peer => peer.storeId === storeId)!,
       })
       await c.until('the end of the problem', async () => (await problems(c)).length === 0, 30_000)
