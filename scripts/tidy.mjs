@@ -14,8 +14,6 @@ const nativeLinesMax = 500
 const lineCharsMax = 140
 const lineCharsMaxOutside = 160
 const functionLinesMax = 105
-/** Files with one longer function, which only wires components together. These numbers may shrink, but not grow. */
-const longFunctions = { 'server/store/store-node.ts': 114, 'verify/verify-command.ts': 112 }
 const findings = []
 const find = (path, line, text) => findings.push(`${relative(root, path)}:${line}  ${text}`)
 
@@ -155,12 +153,11 @@ function checkSizes(path, text, source, isSource) {
   if (isSource && lines.length - 1 > fileLinesMax) find(path, 1, `${lines.length - 1} lines; a file is one idea, at most ${fileLinesMax} lines`)
   lines.forEach((line, at) => { if (line.length > (isSource ? lineCharsMax : lineCharsMaxOutside)) find(path, at + 1, `${line.length} characters`) })
   if (!isSource) return
-  const linesMax = longFunctions[relative(join(root, 'src'), path)] ?? functionLinesMax
   const visit = node => {
     if (ts.isFunctionLike(node) && node.body) {
       const from = source.getLineAndCharacterOfPosition(node.getStart()).line
       const to = source.getLineAndCharacterOfPosition(node.end).line
-      if (to - from + 1 > linesMax) find(path, from + 1, `function of ${to - from + 1} lines; the wall is ${linesMax}`)
+      if (to - from + 1 > functionLinesMax) find(path, from + 1, `function of ${to - from + 1} lines; the wall is ${functionLinesMax}`)
     }
     ts.forEachChild(node, visit)
   }

@@ -186,6 +186,11 @@ export function register(program: Command): void {
     .action(async (names: readonly CaseName[], flags: CommonFlags) => {
       process.exitCode = await casesCommand(names, flags)
     })
+  registerCheck(verify)
+}
+
+/** The only subcommand that runs no cluster. */
+function registerCheck(verify: Command): void {
   verify
     .command('check')
     .description('check a recorded register, append or bank history')

@@ -420,15 +420,13 @@ export class StoreNode implements StorePageSource {
     metrics.add(() => coprocessor.metrics())
     metrics.add(() => exports.metrics())
     metrics.addCoresQuota(this.#options.cores)
-    const pages = (this.pages = storePages(this, metrics, () => grpc.view('standard')))
-    const status = await StatusServer.listen(
-      settings.statusAddress,
-      pages,
-      undefined,
-      [],
-      this.#tls?.acceptor,
-      settings.adminHosts,
-    )
+    await this.#listenStatus(storePages(this, metrics, () => grpc.view('standard')))
+  }
+
+  async #listenStatus(pages: ReturnType<typeof storePages>): Promise<void> {
+    const { statusAddress, adminHosts } = this.settings
+    this.pages = pages
+    const status = await StatusServer.listen(statusAddress, pages, undefined, [], this.#tls?.acceptor, adminHosts)
     this.#status = status
     this.#closers.add(() => {
       status.close()
