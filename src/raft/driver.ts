@@ -53,7 +53,7 @@ export class Driver {
   readonly #random: Random
   readonly #timing: RaftTiming
   readonly #locality: Locality
-  #askedAtMs = -Infinity
+  #roundStartedAtMs = -Infinity
   /** Ticks until an early campaign, which does not wait for the election timeout; undefined if none is scheduled. */
   #hurryTicks: number | undefined
   #hurryTries = 0
@@ -132,7 +132,7 @@ export class Driver {
     this.node.tick()
     if (this.#hurryTicks === undefined || this.isLeader) return false
     // Messages from a dead leader can arrive for a short time. A later one proves that the leader is alive, even if it is slow.
-    const isSettled = isPatient || (++this.#hurrySince > lastWordsTicks && this.node.hasHeardLeader)
+    const isSettled = isPatient || (++this.#hurrySince > lastWordsTicks && this.node.hasRecentLeaderContact)
     if (isSettled || this.#hurryTries === 0 || !this.node.promotable) {
       this.#hurryTicks = undefined
       return false
@@ -171,8 +171,8 @@ export class Driver {
 
   /** Starts a ReadIndex round for the queued reads. Without any, the round only renews the lease. */
   askQuorum(): void {
-    this.#askedAtMs = this.now()
-    this.node.readIndex(this.rounds.begin(this.node.term, this.#askedAtMs))
+    this.#roundStartedAtMs = this.now()
+    this.node.readIndex(this.rounds.begin(this.node.term, this.#roundStartedAtMs))
   }
 
   /**
@@ -183,8 +183,8 @@ export class Driver {
   keepLease(lagTicks: number): void {
     const isFar = this.slackTicks > 0
     const marginMs = this.#timing.tickMs * (2 + lagTicks + (isFar ? this.#roundTripTicks : 0))
-    const isAsked = isFar ? this.now() - this.#askedAtMs < this.leaseMs - marginMs : !this.rounds.isEmpty
-    if (!isAsked && !this.hasLease(marginMs)) this.askQuorum()
+    const isRenewing = isFar ? this.now() - this.#roundStartedAtMs < this.leaseMs - marginMs : !this.rounds.isEmpty
+    if (!isRenewing && !this.hasLease(marginMs)) this.askQuorum()
   }
 
   /** Marks the rounds that a Ready's read states confirm, and renews the lease. */

@@ -132,8 +132,8 @@ export function promisesDurability(type: MessageType): boolean {
   )
 }
 
-export function isTransferCampaign(asked: Message): boolean {
-  return asked.context.length !== 0 && equalBytes(asked.context, campaignTransferContext)
+export function isTransferCampaign(candidacy: Message): boolean {
+  return candidacy.context.length !== 0 && equalBytes(candidacy.context, campaignTransferContext)
 }
 
 /** Bytes counted for an entry in addition to its data: index, term, type and lengths. */

@@ -34,26 +34,26 @@ const forwarded: ReadonlySet<MessageType> = new Set<MessageType>([
  * so a message that no correct node could have sent must not be stepped.
  * @returns the reason if the message is invalid
  */
-export function implausibility(raft: Raft, asked: Message): string | undefined {
-  const { type, from, to } = asked
+export function implausibility(raft: Raft, message: Message): string | undefined {
+  const { type, from, to } = message
   const isForwarded = forwarded.has(type) && raft.config.forwardProposals !== false
   if (!travelling.has(type) && !isForwarded) return 'of a type that stays inside of a node'
   if (to !== raft.id || from === raft.id || from <= 0 || isLocalTarget(from)) return 'not from another node to this one'
-  if (!areNumbers(asked)) return 'with numbers that no node counts to'
+  if (!areNumbers(message)) return 'with numbers that no node counts to'
   const isTermless = type === MessageType.Propose || type === MessageType.ReadIndex
-  if ((asked.term === 0) !== isTermless) return 'with a term where there is none, or none where there is one'
-  if (asked.term > raft.term + termJumpMax) return 'of a term that is out of reach'
-  return mistakeOf(raft, asked)
+  if ((message.term === 0) !== isTermless) return 'with a term where there is none, or none where there is one'
+  if (message.term > raft.term + termJumpMax) return 'of a term that is out of reach'
+  return defectOf(raft, message)
 }
 
 /**
  * Whether an append or acknowledgement continues the current leader's replication, so that `implausibility` would accept it. The caller
  * must have checked its form: numbers in range, and consecutive entries that have the message's term, as the entry before them does.
  */
-export function isPlausibleSteady({ id, term, role, lead, log }: Raft, asked: Message): boolean {
-  if (asked.term !== term || asked.to !== id || asked.from === id || asked.index > log.lastIndex()) return false
-  if (asked.type === MessageType.Append) return role === 'follower' && asked.from === lead
-  return asked.type === MessageType.AppendResponse && role === 'leader'
+export function isPlausibleSteady({ id, term, role, lead, log }: Raft, message: Message): boolean {
+  if (message.term !== term || message.to !== id || message.from === id || message.index > log.lastIndex()) return false
+  if (message.type === MessageType.Append) return role === 'follower' && message.from === lead
+  return message.type === MessageType.AppendResponse && role === 'leader'
 }
 
 function areNumbers({ from, term, logTerm, index, commit, vote, rejectHint }: Message): boolean {
@@ -70,22 +70,22 @@ function areNumbers({ from, term, logTerm, index, commit, vote, rejectHint }: Me
 
 const isCount = (value: number): boolean => Number.isInteger(value) && value >= 0 && value <= numberMax
 
-function mistakeOf(raft: Raft, asked: Message): string | undefined {
-  const isNow = asked.term === raft.term
-  switch (asked.type) {
+function defectOf(raft: Raft, message: Message): string | undefined {
+  const isNow = message.term === raft.term
+  switch (message.type) {
     case MessageType.Append:
-      return validateLeader(raft, asked) ?? validateEntries(asked)
+      return validateLeader(raft, message) ?? validateEntries(message)
     case MessageType.Heartbeat:
       // A heartbeat from an older term is exempt: Raft ignores its contents and responds with the current term.
-      if (asked.term >= raft.term && asked.commit > raft.log.lastIndex())
+      if (message.term >= raft.term && message.commit > raft.log.lastIndex())
         return 'that commits what is not in our log: was it lost?'
-      return validateLeader(raft, asked)
+      return validateLeader(raft, message)
     case MessageType.Snapshot:
-      return validateLeader(raft, asked) ?? validateSnapshot(asked.snapshot, asked.term)
+      return validateLeader(raft, message) ?? validateSnapshot(message.snapshot, message.term)
     case MessageType.TimeoutNow:
-      return raft.lead !== 0 && isNow && raft.lead !== asked.from ? 'from somebody who does not lead' : undefined
+      return raft.lead !== 0 && isNow && raft.lead !== message.from ? 'from somebody who does not lead' : undefined
     case MessageType.AppendResponse:
-      if (!isNow || raft.role !== 'leader' || asked.reject || asked.index <= raft.log.lastIndex()) return undefined
+      if (!isNow || raft.role !== 'leader' || message.reject || message.index <= raft.log.lastIndex()) return undefined
       return 'that acknowledges what was never sent'
     default:
       return undefined

@@ -9,32 +9,32 @@ import type { ConfState, Message, NodeId, RaftSnapshot } from './types.js'
 // Handlers for appends, heartbeats and snapshots from the current leader. Used by followers, and by candidates that step down.
 
 /** Records a message from the current leader, which restarts the election timer and the vote guard. */
-export function followLeader(raft: Raft, asked: Message): void {
+export function followLeader(raft: Raft, message: Message): void {
   raft.electionSince = raft.ticks.now
-  raft.lead = asked.from
-  raft.timing?.onLeader(asked)
+  raft.lead = message.from
+  raft.timing?.onLeader(message)
   raft.restartGuard()
 }
 
-export function handleAppend(raft: Raft, asked: Message): StepResult {
+export function handleAppend(raft: Raft, message: Message): StepResult {
   const { log } = raft
-  if (asked.index < log.committed) {
+  if (message.index < log.committed) {
     // A late or duplicate append: the logs are known to match up to the commit index.
-    raft.acknowledge(asked.from, log.committed)
+    raft.acknowledge(message.from, log.committed)
     return 'ok'
   }
-  const last = log.maybeAppend(asked.index, asked.logTerm, asked.entries, asked.commit)
+  const last = log.maybeAppend(message.index, message.logTerm, message.entries, message.commit)
   if (last !== undefined) {
-    raft.acknowledge(asked.from, last)
+    raft.acknowledge(message.from, last)
     return 'ok'
   }
   // Hint where the logs may still match: the last index whose term is not above the one that the leader expected.
-  const hint = log.findConflictByTerm(Math.min(asked.index, log.lastIndex()), asked.logTerm)
-  raft.trace?.({ kind: 'rejected', from: asked.from, index: asked.index, hint })
+  const hint = log.findConflictByTerm(Math.min(message.index, log.lastIndex()), message.logTerm)
+  raft.trace?.({ kind: 'rejected', from: message.from, index: message.index, hint })
   raft.send({
     type: MessageType.AppendResponse,
-    to: asked.from,
-    index: asked.index,
+    to: message.from,
+    index: message.index,
     reject: true,
     rejectHint: hint,
     logTerm: log.termOrZero(hint),
@@ -42,25 +42,25 @@ export function handleAppend(raft: Raft, asked: Message): StepResult {
   return 'ok'
 }
 
-export function handleHeartbeat(raft: Raft, asked: Message): StepResult {
-  raft.log.commitTo(asked.commit)
-  const answer = draft(MessageType.HeartbeatResponse, raft.id, asked.from, raft.term)
-  answer.context = asked.context
-  if (raft.timing?.report(answer) !== false) raft.post(answer)
+export function handleHeartbeat(raft: Raft, message: Message): StepResult {
+  raft.log.commitTo(message.commit)
+  const response = draft(MessageType.HeartbeatResponse, raft.id, message.from, raft.term)
+  response.context = message.context
+  if (raft.timing?.report(response) !== false) raft.post(response)
   return 'ok'
 }
 
 /** Always sends an append response: with the snapshot's index if it was restored, otherwise with the commit index. */
-export function handleSnapshot(raft: Raft, asked: Message): StepResult {
-  const { snapshot } = asked
+export function handleSnapshot(raft: Raft, message: Message): StepResult {
+  const { snapshot } = message
   const restored = snapshot !== undefined && restore(raft, snapshot)
   raft.trace?.({
     kind: restored ? 'snapshotRestored' : 'snapshotIgnored',
-    peer: asked.from,
+    peer: message.from,
     index: snapshot?.meta.index ?? 0,
   })
   const index = restored ? raft.log.lastIndex() : raft.log.committed
-  raft.acknowledge(asked.from, index)
+  raft.acknowledge(message.from, index)
   return 'ok'
 }
 

@@ -27,10 +27,10 @@ export function guardsVotes(raft: Raft): boolean {
  * new term may have overtaken the request, and the old leader's lease still relies on this node. Two requests are exempt: one from a
  * transfer target, because the leader has given up its lease, and a repeat from the candidate that already has this node's vote.
  */
-export function isGuardedAgainst(raft: Raft, asked: Message): boolean {
-  if (isTransferCampaign(asked)) return false
-  if (asked.term > raft.term) return guardsVotes(raft)
-  return raft.guardTicksLeft > 0 && !(asked.type === MessageType.Vote && raft.vote === asked.from)
+export function isGuardedAgainst(raft: Raft, request: Message): boolean {
+  if (isTransferCampaign(request)) return false
+  if (request.term > raft.term) return guardsVotes(raft)
+  return raft.guardTicksLeft > 0 && !(request.type === MessageType.Vote && raft.vote === request.from)
 }
 
 /** Called when the election timeout expires. */
@@ -110,22 +110,22 @@ function campaign(raft: Raft, kind: CampaignKind): void {
  * Handles a (pre-)vote request in any role. Learners vote too: this node may be a voter in a configuration that it has not seen
  * yet, and without its vote the group could be stuck forever.
  */
-export function handleVoteRequest(raft: Raft, asked: Message): StepResult {
-  const pre = asked.type === MessageType.PreVote
+export function handleVoteRequest(raft: Raft, request: Message): StepResult {
+  const pre = request.type === MessageType.PreVote
   const type = pre ? MessageType.PreVoteResponse : MessageType.VoteResponse
   const free =
-    raft.vote === asked.from || (raft.vote === noNode && raft.lead === noNode) || (pre && asked.term > raft.term)
-  const granted = free && raft.log.isUpToDate(asked.index, asked.logTerm)
-  raft.trace?.({ kind: 'vote', pre, to: asked.from, term: asked.term, granted })
+    raft.vote === request.from || (raft.vote === noNode && raft.lead === noNode) || (pre && request.term > raft.term)
+  const granted = free && raft.log.isUpToDate(request.index, request.logTerm)
+  raft.trace?.({ kind: 'vote', pre, to: request.from, term: request.term, granted })
   if (!granted) {
-    raft.send({ type, to: asked.from, term: raft.term, reject: true, ...commitHint(raft, asked) })
+    raft.send({ type, to: request.from, term: raft.term, reject: true, ...commitHint(raft, request) })
     return 'ok'
   }
   // A grant carries the requested term, because a pre-candidate would ignore a response with this node's older term.
-  raft.send({ type, to: asked.from, term: asked.term })
+  raft.send({ type, to: request.from, term: request.term })
   if (!pre) {
     raft.electionSince = raft.ticks.now
-    raft.vote = asked.from
+    raft.vote = request.from
   }
   return 'ok'
 }
@@ -135,22 +135,22 @@ export function handleVoteRequest(raft: Raft, asked: Message): StepResult {
  * demotion is committed. The others then still need its vote, which it refuses because its log is longer, and it cannot lead
  * itself. Only applied entries are reported, because a restart cannot forget that they are committed.
  */
-function commitHint(raft: Raft, asked: Message): { readonly commit: number; readonly logTerm: number } | undefined {
+function commitHint(raft: Raft, request: Message): { readonly commit: number; readonly logTerm: number } | undefined {
   if (raft.promotable()) return undefined
-  const commit = Math.min(raft.log.applied, asked.index)
+  const commit = Math.min(raft.log.applied, request.index)
   return { commit, logTerm: raft.log.termOrZero(commit) }
 }
 
-function onVoteResponse(raft: Raft, answer: Message): StepResult {
+function onVoteResponse(raft: Raft, response: Message): StepResult {
   // A candidate may still receive responses to its pre-vote, and a pre-candidate responses to an earlier vote.
   const mine = raft.role === 'preCandidate' ? MessageType.PreVoteResponse : MessageType.VoteResponse
-  if (answer.type !== mine) return 'ok'
-  if (answer.reject && raft.log.maybeCommit(answer.commit, answer.logTerm) && hasUnappliedConfChange(raft)) {
+  if (response.type !== mine) return 'ok'
+  if (response.reject && raft.log.maybeCommit(response.commit, response.logTerm) && hasUnappliedConfChange(raft)) {
     // The rejection revealed a committed configuration change, so this election would count an obsolete set of voters.
     raft.becomeFollower(raft.term, noNode)
     return 'ok'
   }
-  raft.tracker.recordVote(answer.from, !answer.reject)
+  raft.tracker.recordVote(response.from, !response.reject)
   const result = raft.tracker.voteResult()
   if (result === 'lost') {
     // Keep the current term: a pre-vote response may carry the next one.
@@ -173,9 +173,9 @@ export function startLeading(raft: Raft): void {
 }
 
 /** Steps down because another node has won this term. */
-function concede(raft: Raft, asked: Message): void {
-  raft.becomeFollower(asked.term, asked.from)
-  followLeader(raft, asked)
+function concede(raft: Raft, request: Message): void {
+  raft.becomeFollower(request.term, request.from)
+  followLeader(raft, request)
 }
 
 /** Handlers of candidates and pre-candidates, which ignore TimeoutNow, TransferLeader and ForgetLeader, and drop ReadIndex. */
@@ -189,17 +189,17 @@ export const candidateHandlers: HandlerTable = {
     return 'dropped'
   },
   [MessageType.ReadIndex]: () => 'dropped',
-  [MessageType.Append]: (raft, asked) => {
-    concede(raft, asked)
-    return handleAppend(raft, asked)
+  [MessageType.Append]: (raft, request) => {
+    concede(raft, request)
+    return handleAppend(raft, request)
   },
-  [MessageType.Heartbeat]: (raft, asked) => {
-    concede(raft, asked)
-    return handleHeartbeat(raft, asked)
+  [MessageType.Heartbeat]: (raft, request) => {
+    concede(raft, request)
+    return handleHeartbeat(raft, request)
   },
-  [MessageType.Snapshot]: (raft, asked) => {
-    concede(raft, asked)
-    return handleSnapshot(raft, asked)
+  [MessageType.Snapshot]: (raft, request) => {
+    concede(raft, request)
+    return handleSnapshot(raft, request)
   },
   [MessageType.VoteResponse]: onVoteResponse,
   [MessageType.PreVoteResponse]: onVoteResponse,

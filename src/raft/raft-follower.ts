@@ -7,15 +7,15 @@ import { MessageType } from './types.js'
 import type { Message } from './types.js'
 
 /** Forwards a request to the leader. */
-function forward(raft: Raft, asked: Message): StepResult {
+function forward(raft: Raft, message: Message): StepResult {
   if (raft.lead === noNode) return 'dropped'
-  const { type, from, entries, context } = asked
+  const { type, from, entries, context } = message
   raft.send({ type, to: raft.lead, from, entries, context })
   return 'ok'
 }
 
-function onPropose(raft: Raft, asked: Message): StepResult {
-  if (raft.lead !== noNode && raft.config.forwardProposals !== false) return forward(raft, asked)
+function onPropose(raft: Raft, message: Message): StepResult {
+  if (raft.lead !== noNode && raft.config.forwardProposals !== false) return forward(raft, message)
   raft.trace?.({ kind: 'proposalDropped', reason: raft.lead === noNode ? 'noLeader' : 'notForwarding' })
   return 'dropped'
 }
@@ -27,8 +27,8 @@ function onForgetLeader(raft: Raft): StepResult {
   return 'ok'
 }
 
-function onReadIndexResponse(raft: Raft, answer: Message): StepResult {
-  raft.readStates.push({ index: answer.index, context: answer.context })
+function onReadIndexResponse(raft: Raft, response: Message): StepResult {
+  raft.readStates.push({ index: response.index, context: response.context })
   return 'ok'
 }
 
@@ -38,17 +38,17 @@ export const followerHandlers: HandlerTable = {
     return 'ok'
   },
   [MessageType.Propose]: onPropose,
-  [MessageType.Append]: (raft, asked) => {
-    followLeader(raft, asked)
-    return handleAppend(raft, asked)
+  [MessageType.Append]: (raft, message) => {
+    followLeader(raft, message)
+    return handleAppend(raft, message)
   },
-  [MessageType.Heartbeat]: (raft, asked) => {
-    followLeader(raft, asked)
-    return handleHeartbeat(raft, asked)
+  [MessageType.Heartbeat]: (raft, message) => {
+    followLeader(raft, message)
+    return handleHeartbeat(raft, message)
   },
-  [MessageType.Snapshot]: (raft, asked) => {
-    followLeader(raft, asked)
-    return handleSnapshot(raft, asked)
+  [MessageType.Snapshot]: (raft, message) => {
+    followLeader(raft, message)
+    return handleSnapshot(raft, message)
   },
   [MessageType.TransferLeader]: forward,
   [MessageType.ForgetLeader]: onForgetLeader,

@@ -7,7 +7,7 @@ import type { DropReason } from './trace.js'
 import type { Progress } from './tracker/progress.js'
 import { renewTerm } from './raft-election.js'
 import { withCheckedConfChanges } from './raft-confchange.js'
-import { answerRead, answerConfirmedReads, onReadIndex } from './raft-reads.js'
+import { serveRead, serveConfirmedReads, onReadIndex } from './raft-reads.js'
 import {
   appendEntries,
   broadcastAppend,
@@ -46,10 +46,10 @@ function dropReason(raft: Raft): DropReason | undefined {
   return raft.leadTransferee === noNode ? undefined : 'transferring'
 }
 
-function onPropose(raft: Raft, asked: Message): StepResult {
+function onPropose(raft: Raft, request: Message): StepResult {
   const reason = dropReason(raft)
   if (reason !== undefined) return dropped(raft, reason)
-  const { entries, refused } = withCheckedConfChanges(raft, asked.entries)
+  const { entries, refused } = withCheckedConfChanges(raft, request.entries)
   const result = replicate(raft, entries)
   return refused && result === 'ok' ? 'refused' : result
 }
@@ -75,39 +75,39 @@ function dropped(raft: Raft, reason: DropReason): 'dropped' {
 }
 
 /** Looks up the sender's Progress for a handler. Messages from non-members are ignored. */
-function withProgress(handle: (raft: Raft, answer: Message, from: Progress) => void): Handler {
-  return (raft, answer) => {
-    const from = raft.tracker.get(answer.from)
-    if (from !== undefined) handle(raft, answer, from)
+function withProgress(handle: (raft: Raft, response: Message, from: Progress) => void): Handler {
+  return (raft, response) => {
+    const from = raft.tracker.get(response.from)
+    if (from !== undefined) handle(raft, response, from)
     return 'ok'
   }
 }
 
-function recordGuard(raft: Raft, answer: Message, from: Progress): void {
-  if (raft.timing?.onResponse(from, answer) === true) raft.reviewTiming()
+function recordGuard(raft: Raft, response: Message, from: Progress): void {
+  if (raft.timing?.onResponse(from, response) === true) raft.reviewTiming()
 }
 
-function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
+function onAppendResponse(raft: Raft, response: Message, from: Progress): void {
   from.recentActive = true
-  if (answer.reject) {
-    onAppendRejected(raft, answer, from)
+  if (response.reject) {
+    onAppendRejected(raft, response, from)
     return
   }
-  recordGuard(raft, answer, from)
+  recordGuard(raft, response, from)
   // A probed follower may acknowledge an index that is already matched. That still shows that it is reachable again.
-  const confirmsProbe = from.state === 'probe' && from.match === answer.index
-  if (!from.maybeUpdate(answer.index) && !confirmsProbe) return
+  const confirmsProbe = from.state === 'probe' && from.match === response.index
+  if (!from.maybeUpdate(response.index) && !confirmsProbe) return
   if (from.state === 'probe') {
     from.becomeReplicate()
   } else if (from.state === 'replicate') {
-    from.inflights.freeUpTo(answer.index)
+    from.inflights.freeUpTo(response.index)
   } else if (from.match + 1 >= raft.log.firstIndex()) {
     // The follower's log now connects to the leader's, whichever snapshot it installed, so replication can resume.
     from.becomeProbe()
     from.becomeReplicate()
   }
   const other = from.id !== raft.id
-  if (answer.index > raft.log.committed && maybeCommit(raft)) {
+  if (response.index > raft.log.committed && maybeCommit(raft)) {
     releasePendingReads(raft)
     if (!raft.defersCommits) broadcastAppend(raft)
   } else if (other && !raft.defersCommits && from.canBumpCommit(raft.log.committed)) {
@@ -127,28 +127,29 @@ function onAppendResponse(raft: Raft, answer: Message, from: Progress): void {
  *   leader terms    1 3 3 3 5 5 5 5 5      rejected at 9, hint (6, term 2): entries 6 … 2 have terms > 2,
  *   follower terms  1 1 1 1 2 2            so the next probe is at 1: one round trip per term, not per entry
  */
-function onAppendRejected(raft: Raft, answer: Message, from: Progress): void {
-  const probe = answer.logTerm > 0 ? raft.log.findConflictByTerm(answer.rejectHint, answer.logTerm) : answer.rejectHint
-  if (!from.maybeDecrease(answer.index, probe)) return
+function onAppendRejected(raft: Raft, response: Message, from: Progress): void {
+  const probe =
+    response.logTerm > 0 ? raft.log.findConflictByTerm(response.rejectHint, response.logTerm) : response.rejectHint
+  if (!from.maybeDecrease(response.index, probe)) return
   if (from.state === 'replicate') from.becomeProbe()
   sendAppend(raft, from)
 }
 
-function onHeartbeatResponse(raft: Raft, answer: Message, from: Progress): void {
+function onHeartbeatResponse(raft: Raft, response: Message, from: Progress): void {
   from.recentActive = true
   from.flowPaused = false
-  recordGuard(raft, answer, from)
+  recordGuard(raft, response, from)
   // This append also detects lost appends, and returns a probed follower that has caught up to the replicate state.
   if (from.match < raft.log.lastIndex() || from.state === 'probe') sendAppend(raft, from)
   // Writes wait during a transfer. The target may have missed TimeoutNow, or ignored it until it had applied a configuration change.
   else if (from.id === raft.leadTransferee) sendTimeoutNow(raft, from)
-  if (answer.context.length > 0) answerConfirmedReads(raft, answer)
+  if (response.context.length > 0) serveConfirmedReads(raft, response)
 }
 
-function onSnapshotStatus(_raft: Raft, answer: Message, from: Progress): void {
+function onSnapshotStatus(_raft: Raft, response: Message, from: Progress): void {
   if (from.state !== 'snapshot') return
   // The snapshot failed, so probing must not start from its index.
-  if (answer.reject) from.pendingSnapshot = 0
+  if (response.reject) from.pendingSnapshot = 0
   from.becomeProbe()
   // After a success, wait for the follower's append response. After a failure, retry after the next heartbeat.
   from.flowPaused = true
@@ -181,7 +182,7 @@ function releasePendingReads(raft: Raft): void {
   if (raft.pendingReads.length === 0) return
   const released = raft.pendingReads
   raft.pendingReads = []
-  for (const asked of released) answerRead(raft, asked)
+  for (const request of released) serveRead(raft, request)
 }
 
 /** A leader ignores ForgetLeader and Hup. */

@@ -15,37 +15,37 @@ function hasCommittedInTerm(raft: Raft): boolean {
 }
 
 /** Handles a ReadIndex request from the leader itself (`from` is 0 or its own id) or from a follower. */
-export function onReadIndex(raft: Raft, asked: Message): StepResult {
+export function onReadIndex(raft: Raft, request: Message): StepResult {
   if (raft.pendingReads.length + raft.readOnly.waiting >= readsWaitingMax) {
     raft.trace?.({ kind: 'proposalDropped', reason: 'readLimit' })
     return 'dropped'
   }
-  if (hasCommittedInTerm(raft)) answerRead(raft, asked)
-  else raft.pendingReads.push(asked)
+  if (hasCommittedInTerm(raft)) serveRead(raft, request)
+  else raft.pendingReads.push(request)
   return 'ok'
 }
 
-export function answerRead(raft: Raft, asked: Message): void {
+export function serveRead(raft: Raft, request: Message): void {
   if (raft.config.readOnly === 'leaseBased' || raft.tracker.isSingleton()) {
-    respond(raft, asked, raft.log.committed)
+    respond(raft, request, raft.log.committed)
     return
   }
-  raft.readOnly.add(asked, raft.log.committed)
+  raft.readOnly.add(request, raft.log.committed)
   raft.readOnly.acknowledgeOwn(raft.id)
   if (raft.countsReadRounds) raft.heartbeatSince = raft.clockTick
   broadcastHeartbeat(raft)
 }
 
-export function answerConfirmedReads(raft: Raft, answer: Message): void {
+export function serveConfirmedReads(raft: Raft, response: Message): void {
   if (raft.config.readOnly !== 'safe') return
-  raft.readOnly.acknowledge(answer.from, answer.context)
-  for (const read of raft.readOnly.takeConfirmed(raft.tracker.config)) respond(raft, read.asked, read.index)
+  raft.readOnly.acknowledge(response.from, response.context)
+  for (const read of raft.readOnly.takeConfirmed(raft.tracker.config)) respond(raft, read.request, read.index)
 }
 
-function respond(raft: Raft, asked: Message, index: number): void {
-  if (asked.from === noNode || asked.from === raft.id) {
-    raft.readStates.push({ index: asIndex(index), context: asked.context })
+function respond(raft: Raft, request: Message, index: number): void {
+  if (request.from === noNode || request.from === raft.id) {
+    raft.readStates.push({ index: asIndex(index), context: request.context })
   } else {
-    raft.send({ type: MessageType.ReadIndexResponse, to: asked.from, index, context: asked.context })
+    raft.send({ type: MessageType.ReadIndexResponse, to: request.from, index, context: request.context })
   }
 }

@@ -40,57 +40,57 @@ export function resume(raft: Raft): void {
 }
 
 /** Handles any message. One from an older term is not processed, and one from a newer term makes this node a follower. */
-export function step(raft: Raft, asked: Message): StepResult {
-  if (asked.term !== 0 && asked.term < raft.term) return stepOldTerm(raft, asked)
-  const isVote = asked.type === MessageType.Vote || asked.type === MessageType.PreVote
-  if (isVote && isGuardedAgainst(raft, asked)) {
-    const { from, term } = asked
+export function step(raft: Raft, received: Message): StepResult {
+  if (received.term !== 0 && received.term < raft.term) return stepOldTerm(raft, received)
+  const isVote = received.type === MessageType.Vote || received.type === MessageType.PreVote
+  if (isVote && isGuardedAgainst(raft, received)) {
+    const { from, term } = received
     raft.trace?.({ kind: 'voteGuarded', from, term, ticksLeft: raft.guardTicksLeft })
     return 'ok'
   }
-  if (asked.term > raft.term) acceptNewTerm(raft, asked)
-  switch (asked.type) {
+  if (received.term > raft.term) acceptNewTerm(raft, received)
+  switch (received.type) {
     case MessageType.Vote:
     case MessageType.PreVote:
-      return handleVoteRequest(raft, asked)
+      return handleVoteRequest(raft, received)
     case MessageType.StorageAppendResponse:
-      if (asked.index !== 0) raft.log.unstable.stableTo(asked.index, asked.logTerm)
-      if (asked.snapshot !== undefined) appliedSnapshot(raft, asked.snapshot)
+      if (received.index !== 0) raft.log.unstable.stableTo(received.index, received.logTerm)
+      if (received.snapshot !== undefined) appliedSnapshot(raft, received.snapshot)
       return 'ok'
     case MessageType.StorageApplyResponse:
-      applied(raft, asked)
+      applied(raft, received)
       return 'ok'
     default: {
-      const handler = handlers[raft.role][asked.type]
-      return handler === undefined ? 'ok' : handler(raft, asked)
+      const handler = handlers[raft.role][received.type]
+      return handler === undefined ? 'ok' : handler(raft, received)
     }
   }
 }
 
-function acceptNewTerm(raft: Raft, asked: Message): void {
-  const { type } = asked
+function acceptNewTerm(raft: Raft, received: Message): void {
+  const { type } = received
   // A pre-vote changes no term. A granted pre-vote carries the requested term, which this node has not entered yet.
-  if (type === MessageType.PreVote || (type === MessageType.PreVoteResponse && !asked.reject)) return
+  if (type === MessageType.PreVote || (type === MessageType.PreVoteResponse && !received.reject)) return
   const fromLeader = type === MessageType.Append || type === MessageType.Heartbeat || type === MessageType.Snapshot
-  raft.becomeFollower(asked.term, fromLeader ? asked.from : noNode)
+  raft.becomeFollower(received.term, fromLeader ? received.from : noNode)
 }
 
-function stepOldTerm(raft: Raft, asked: Message): StepResult {
-  const { type } = asked
+function stepOldTerm(raft: Raft, received: Message): StepResult {
+  const { type } = received
   if (type === MessageType.Append || type === MessageType.Heartbeat) {
     // With checkQuorum or preVote, a vote request may not depose a stale leader. Respond with the newer term so that it steps
     // down. Otherwise a node that returns from a partition with a higher term could never rejoin.
     const { checkQuorum, preVote } = raft.config
-    if (checkQuorum || preVote) raft.send({ type: MessageType.AppendResponse, to: asked.from })
+    if (checkQuorum || preVote) raft.send({ type: MessageType.AppendResponse, to: received.from })
   } else if (type === MessageType.PreVote) {
     // Reject with the current term. Ignoring the request could deadlock a group in which only some nodes use pre-vote.
-    raft.send({ type: MessageType.PreVoteResponse, to: asked.from, term: raft.term, reject: true })
+    raft.send({ type: MessageType.PreVoteResponse, to: received.from, term: raft.term, reject: true })
   } else if (type === MessageType.StorageAppendResponse) {
     // A write that is still in progress may replace these entries, so they are not stable. A snapshot is committed state, which
     // is valid in any term.
-    if (asked.snapshot !== undefined) appliedSnapshot(raft, asked.snapshot)
+    if (received.snapshot !== undefined) appliedSnapshot(raft, received.snapshot)
   } else {
-    raft.trace?.({ kind: 'ignored', type, from: asked.from, term: asked.term })
+    raft.trace?.({ kind: 'ignored', type, from: received.from, term: received.term })
   }
   return 'ok'
 }

@@ -28,7 +28,7 @@ export type StepResult =
   /** A local-only message type came from another node. */
   | 'localMessage'
 
-export type Handler = (raft: Raft, asked: Message) => StepResult
+export type Handler = (raft: Raft, message: Message) => StepResult
 /** One role's handlers, by message type. The role ignores types that have no handler. */
 export type HandlerTable = Readonly<Partial<Record<MessageType, Handler>>>
 
@@ -93,7 +93,7 @@ export class Raft {
   /** Strict guard only: (pre-)votes are refused before this tick. */
   guardUntil = 0
   /** The tick of the last message from a leader. */
-  heardLeaderAt = -1
+  leaderContactAt = -1
 
   constructor(config: RaftConfig) {
     checkConfig(config)
@@ -149,7 +149,7 @@ export class Raft {
   /** Restarts the vote guard. That never shortens one that is running, which may stem from an earlier process. */
   restartGuard(): void {
     if (!this.strictGuard) return
-    this.heardLeaderAt = this.ticks.now
+    this.leaderContactAt = this.ticks.now
     this.guardUntil = Math.max(this.guardUntil, this.ticks.now + (this.timing?.guardTicks ?? this.leaseTicks))
   }
 
@@ -193,9 +193,9 @@ export class Raft {
 
   /** Acknowledges to the leader, which may be this node, that the logs match up to `index`. */
   acknowledge(leader: NodeId, index: number): void {
-    const answer = draft(MessageType.AppendResponse, this.id, leader, this.term)
-    answer.index = asIndex(index)
-    if (leader === this.id || this.timing?.report(answer) !== false) this.post(answer)
+    const response = draft(MessageType.AppendResponse, this.id, leader, this.term)
+    response.index = asIndex(index)
+    if (leader === this.id || this.timing?.report(response) !== false) this.post(response)
   }
 
   /** Queues a complete message for sending. */

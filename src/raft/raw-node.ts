@@ -174,8 +174,8 @@ export class RawNode {
     return this.#raft.guardTicksLeft
   }
   /** Whether a message from a leader arrived since the previous tick. Valid only right after a tick, and with leaseTicks. */
-  get hasHeardLeader(): boolean {
-    return this.#raft.lead !== noNode && this.#raft.ticks.now - this.#raft.heardLeaderAt <= 1
+  get hasRecentLeaderContact(): boolean {
+    return this.#raft.lead !== noNode && this.#raft.ticks.now - this.#raft.leaderContactAt <= 1
   }
   /** On a leader: the longest lease that all vote guards reported in this term protect; Infinity if there are none. */
   get shortestGuardMs(): number {
@@ -235,9 +235,9 @@ export class RawNode {
   }
 
   #propose(type: EntryType, data: Uint8Array): ProposeResult {
-    const asked = draft(MessageType.Propose, this.#raft.id, noNode, 0)
-    asked.entries = [entry({ term: 0, index: 0 }, type, data)]
-    const result = step(this.#raft, asked)
+    const proposal = draft(MessageType.Propose, this.#raft.id, noNode, 0)
+    proposal.entries = [entry({ term: 0, index: 0 }, type, data)]
+    const result = step(this.#raft, proposal)
     return result === 'notFound' || result === 'localMessage' ? 'dropped' : result
   }
 
@@ -255,29 +255,29 @@ export class RawNode {
    * Validates and steps an untrusted message from another process.
    * @returns the reason if no correct node could have sent the message, which is then not stepped
    */
-  receive(asked: Message): string | undefined {
-    const mistake = implausibility(this.#raft, asked)
-    if (mistake === undefined) this.step(asked)
-    return mistake
+  receive(received: Message): string | undefined {
+    const defect = implausibility(this.#raft, received)
+    if (defect === undefined) this.step(received)
+    return defect
   }
 
   /**
    * Like `receive`, for an append or acknowledgement whose form the caller has checked (see `isPlausibleSteady`).
    * @returns false, without stepping it, if it needs the checks of `receive`
    */
-  receiveSteady(asked: Message): boolean {
-    if (!isPlausibleSteady(this.#raft, asked)) return false
-    step(this.#raft, asked)
+  receiveSteady(received: Message): boolean {
+    if (!isPlausibleSteady(this.#raft, received)) return false
+    step(this.#raft, received)
     return true
   }
 
   /** Steps a message from local storage or from a trusted node, without validating its contents. */
-  step(asked: Message): StepResult {
-    if (!isLocalTarget(asked.from)) {
-      if (isLocalMessage(asked.type)) return 'localMessage'
-      if (isResponse(asked.type) && this.#raft.tracker.get(asked.from) === undefined) return 'notFound'
+  step(received: Message): StepResult {
+    if (!isLocalTarget(received.from)) {
+      if (isLocalMessage(received.type)) return 'localMessage'
+      if (isResponse(received.type) && this.#raft.tracker.get(received.from) === undefined) return 'notFound'
     }
-    return step(this.#raft, asked)
+    return step(this.#raft, received)
   }
 
   /** Requests a read index, which arrives as a ReadState with this context. `dropped`: no leader is known, or too many reads wait. */

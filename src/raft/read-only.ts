@@ -5,7 +5,7 @@ import type { Message } from './types.js'
 import { emptyBytes } from '../common/bytes.js'
 
 export interface ReadIndexRequest {
-  readonly asked: Message
+  readonly request: Message
   readonly index: number
 }
 
@@ -23,9 +23,9 @@ export class ReadOnly implements AckedIndexes {
     return this.#waiting.length
   }
 
-  add(asked: Message, commit: number): void {
+  add(request: Message, commit: number): void {
     this.#acked ??= new Map()
-    this.#waiting.push({ asked, index: commit })
+    this.#waiting.push({ request, index: commit })
   }
 
   /** The number of the newest waiting read, encoded for a heartbeat; empty if no read is waiting. */

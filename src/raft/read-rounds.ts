@@ -70,15 +70,15 @@ export class ReadRounds {
   }
 
   /** Removes and returns the reads that have waited since before `askedBeforeMs`; by default all. */
-  drop(askedBeforeMs = Infinity): WaitingRead[] {
+  drop(startedBeforeMs = Infinity): WaitingRead[] {
     const dropped: WaitingRead[] = []
     this.#rounds = this.#rounds.filter(round => {
-      if (round.askedAtMs >= askedBeforeMs) return true
+      if (round.askedAtMs >= startedBeforeMs) return true
       dropped.push(...round.reads)
       return false
     })
     this.#queued = this.#queued.filter(read => {
-      if (read.sinceMs >= askedBeforeMs) return true
+      if (read.sinceMs >= startedBeforeMs) return true
       dropped.push(read)
       return false
     })

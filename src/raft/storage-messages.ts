@@ -30,16 +30,16 @@ export function storageAppend(raft: Raft, write: StorageWrite): Message {
   const done = storageAppendResponse(raft, write.snapshot)
   if (done !== undefined) raft.messagesAfterAppend.push(done)
   const { hardState } = write
-  const asked = draft(MessageType.StorageAppend, raft.id, localAppendThread, hardState?.term ?? 0)
+  const request = draft(MessageType.StorageAppend, raft.id, localAppendThread, hardState?.term ?? 0)
   if (hardState !== undefined) {
-    asked.vote = hardState.vote
-    asked.commit = hardState.commit
+    request.vote = hardState.vote
+    request.commit = hardState.commit
   }
-  asked.entries = write.entries
-  asked.snapshot = write.snapshot
+  request.entries = write.entries
+  request.snapshot = write.snapshot
   // No copy is needed: ready() gives the node a new list.
-  if (raft.messagesAfterAppend.length > 0) asked.responses = raft.messagesAfterAppend
-  return asked
+  if (raft.messagesAfterAppend.length > 0) request.responses = raft.messagesAfterAppend
+  return request
 }
 
 /**
@@ -69,10 +69,10 @@ export function storageAppendResponse(raft: Raft, snapshot: RaftSnapshot | undef
 
 /** Builds a StorageApply message. Its term is 0, because committed entries are valid in every term. */
 export function storageApply(raft: Raft, entries: readonly Entry[]): Message {
-  const asked = draft(MessageType.StorageApply, raft.id, localApplyThread, 0)
-  asked.entries = entries
-  asked.responses = [storageApplyResponse(raft, entries)]
-  return asked
+  const request = draft(MessageType.StorageApply, raft.id, localApplyThread, 0)
+  request.entries = entries
+  request.responses = [storageApplyResponse(raft, entries)]
+  return request
 }
 
 export function storageApplyResponse(raft: Raft, entries: readonly Entry[]): Message {

@@ -52,9 +52,9 @@ const mayBeZero = ['reserveDiskBytes', 'lazyAppendMs', 'groupCommitMs', 'groupCo
 
 /** @returns a message for each invalid setting, naming the fields; empty if the configuration is valid */
 export function validateStoreConfig(config: StoreConfig): readonly string[] {
-  const mistakes: string[] = []
+  const problems: string[] = []
   const check = (good: boolean, text: string): void => {
-    if (!good) mistakes.push(text)
+    if (!good) problems.push(text)
   }
   const { tickMs, heartbeatTicks, electionTicksMin, leaseTicks, leaseMs } = config
   for (const [name, value] of Object.entries(config) as [string, number][]) {
@@ -84,7 +84,7 @@ export function validateStoreConfig(config: StoreConfig): readonly string[] {
     )
   }
   check(config.snapshotChunkBytes <= 8 * mebibyte, 'snapshotChunkBytes must fit into a frame (8 MiB)')
-  return mistakes
+  return problems
 }
 
 /** Limits that are not configurable. */
@@ -135,10 +135,10 @@ export const storeLimits = {
   logGcFlushShare: 8,
   /** Log GC visits regions in slices: the regions per slice, the engine reads per slice, and the pause between slices. */
   logGcSliceRegions: 4096,
-  logGcSliceLooks: 128,
+  logGcSliceChecks: 128,
   logGcSlicePauseMs: 20,
   /** A region with nothing to truncate is checked again after this time, unless a flush or new entries prompt it sooner. */
-  logGcLookAgainMs: 5_000,
+  logGcRecheckMs: 5_000,
   /** Truncating fewer entries is not worth a log record. */
   compactEntriesMin: 256,
   /** The default time for which a store must respond after an outage before leaders are transferred to it. */
@@ -166,7 +166,7 @@ export const storeLimits = {
   /** The pause before an ingest is retried on a full disk, or while compaction is behind. */
   ingestRetryMs: 500,
   /** The minimum interval between engine flushes whose only purpose is to free the logs of destroyed replicas. */
-  flushRestMs: 5_000,
+  flushPauseMs: 5_000,
   snapshotStallMs: 30_000,
   /** The initial and maximum backoff for a store or replica that did not accept a snapshot. */
   snapshotBackoffMs: [500, 30_000],
@@ -181,7 +181,7 @@ export const storeLimits = {
   /** Unacknowledged append bytes per follower of a region. A stalled follower must not fill the leader's memory. */
   inflightBytesMax: 16 << 20,
   /** The split checker: regions measured per run, parts per split, and the initial and maximum backoff after a failure. */
-  splitLooksPerRun: 32,
+  splitChecksPerRun: 32,
   splitPartsMax: 4,
   splitBackoffMs: [500, 120_000],
   /** A region's size is checked whenever 1/n of the split size has been written to it. */
@@ -200,9 +200,9 @@ export const storeLimits = {
   sweepRows: 1024,
   sweepKeyBytes: 256 << 10,
   sweepReadBytes: 8 << 20,
-  /** After each page, a sweep pauses for this multiple of the page's duration, and for at least `sweepRestMsMin`. */
-  sweepRest: 4,
-  sweepRestMsMin: 10,
+  /** After each page, a sweep pauses for this multiple of the page's duration, and for at least `sweepPauseMsMin`. */
+  sweepPauseFactor: 4,
+  sweepPauseMsMin: 10,
   /** How long a sweep waits if the store is busy. */
   sweepBusyMs: 1_000,
   /** Regions whose expiry statistics are checked in one turn. */
@@ -213,11 +213,11 @@ export const storeLimits = {
   gcKeys: 64,
   gcRows: 256,
   gcBytes: 256 << 10,
-  gcRestMs: 5,
+  gcPauseMs: 5,
   /** A key whose region changes during this many reads is left for a later compaction to report. */
   gcTriesMax: 64,
   /** GC rewrites a file only if it is older than this many check intervals. */
-  gcFileRestChecks: 6,
+  gcFileAgeChecks: 6,
   /** How many times a stopping store tries to transfer a region's leadership to each replica. */
   transferTriesMax: 2,
   /** How long a transfer, stop, split or merge waits for observers to replicate their in-memory state. */

@@ -38,7 +38,7 @@ export function leave(
       end()
       // Applied entries are committed, and closing the engine waits for them, so they can be acknowledged.
       applier.flush()
-      for (const answer of applier.takeOwed()) answer()
+      for (const respond of applier.takeOwed()) respond()
     })
     shared.isStopped = true
     done()
@@ -49,24 +49,24 @@ export function leave(
     redirects: shared.counters.redirects,
   }
   // A target that is also stopping transfers leadership straight back. Try each only a few times, then give up on the region.
-  const asked = new Map<Peer, PeerId[]>()
+  const tried = new Map<Peer, PeerId[]>()
   // The other stores of this node are stopping too, even if they have not reported it yet.
   const { topology, storeId: ownId } = shared.deps
   const isOnOwnNode = ({ storeId }: PeerRef): boolean =>
     storeId === ownId || topology?.stopsWith(ownId, storeId) === true
   const isRefused = (peer: Peer): boolean => {
-    const ids = asked.get(peer) ?? []
+    const ids = tried.get(peer) ?? []
     return (
       ids.length >=
       storeLimits.transferTriesMax * (peer.region?.peers.filter(one => keepsVote(one) && !isOnOwnNode(one)).length ?? 0)
     )
   }
-  const bequeath = (peer: Peer): void => {
-    const ids = asked.get(peer) ?? []
+  const transferLeader = (peer: Peer): void => {
+    const ids = tried.get(peer) ?? []
     const spent = new Set(ids.filter(id => ids.filter(other => other === id).length >= storeLimits.transferTriesMax))
     for (const one of peer.region?.peers ?? []) if (isOnOwnNode(one)) spent.add(one.peerId)
     const transferee = handOver(peer, spent)
-    if (transferee !== undefined) asked.set(peer, [...ids, transferee])
+    if (transferee !== undefined) tried.set(peer, [...ids, transferee])
   }
   // Observers also replicate their state for regions that keep their leader, which recovers it from the log after the restart.
   let preparing = 0
@@ -77,7 +77,7 @@ export function leave(
       preparing--
     })
   }
-  const look = (): void => {
+  const poll = (): void => {
     const leaders = [...peers.values()].filter(peer => peer.isLeader && !peer.isSoleVoter && !isRefused(peer))
     const now = env.clock.monotonicMs()
     if (now >= deadlineMs || shared.isStopped) return finish()
@@ -88,8 +88,8 @@ export function leave(
     const isQuiet = now - since.quietMs >= stopQuietMs || now - (since.idleMs ?? now) >= lingerMsMax
     if (isIdle && isQuiet) return finish()
     if (preparing === 0)
-      for (const peer of leaders) if (peer.node.leadTransferee === 0 && !peer.isPreparingTransfer) bequeath(peer)
-    env.setTimer(20, look)
+      for (const peer of leaders) if (peer.node.leadTransferee === 0 && !peer.isPreparingTransfer) transferLeader(peer)
+    env.setTimer(20, poll)
   }
-  env.defer(look)
+  env.defer(poll)
 }

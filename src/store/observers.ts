@@ -117,14 +117,14 @@ export class Observers {
     end()
   }
 
-  #once(end: () => void, ask: (ready: () => void) => void): void {
+  #once(end: () => void, prepare: (ready: () => void) => void): void {
     let isReady = false
     const ready = (): void => {
       if (isReady) return
       isReady = true
       this.#store.guarded(end)
     }
-    ask(ready)
+    prepare(ready)
     if (!isReady) this.#store.later(storeLimits.observersMsMax, ready)
   }
 }

@@ -122,7 +122,7 @@ export class StoreParts {
       shared,
       disk,
       markDirty,
-      takerOf: peer => merges.takerOf(peer),
+      mergeTargetOf: peer => merges.mergeTargetOf(peer),
       onIngested: peer => this.#onIngested(peer),
       write: (...call) => this.writes.write(...call),
     }))
@@ -158,7 +158,7 @@ export class StoreParts {
       },
       onLeading: peer => {
         this.heartbeats.changed(peer)
-        this.#jointExit.look(peer)
+        this.#jointExit.track(peer)
         this.splitChecker.note(peer)
         this.shared.observers.leading(peer)
       },
@@ -172,7 +172,7 @@ export class StoreParts {
       },
       onConfChange: (peer, applied) => {
         this.lifecycle.onConfChange(peer, applied)
-        this.#jointExit.look(peer)
+        this.#jointExit.track(peer)
         if (peer.region !== undefined) this.shared.observers.members(peer.region)
       },
       sourceOf: (peer, entry) => this.merges.sourceOf(peer, entry),
@@ -197,7 +197,7 @@ export class StoreParts {
   /** Pending proposals fail with `Undetermined`: they may be committed, and the next leader would then apply them. */
   #onStuck(peer: Peer, error: StorageError): void {
     this.quarantine.takeStuck(peer, `a committed entry cannot be applied: ${error.message}`)
-    peer.pending.timeOut('rows of this replica are damaged', this.turn.answers, Infinity)
+    peer.pending.timeOut('rows of this replica are damaged', this.turn.callbacks, Infinity)
     this.turn.refuseReads(peer)
     this.shared.timetable.plan(peer)
   }
@@ -211,9 +211,9 @@ export class StoreParts {
     this.shared.table.set(peer.region!)
     peer.onMembers()
     peer.markIntact()
-    peer.pending.giveUp('a Raft snapshot replaced the log', this.turn.answers)
+    peer.pending.giveUp('a Raft snapshot replaced the log', this.turn.callbacks)
     this.shared.observers.installed(peer.region!)
     this.lifecycle.onAbsorbed(peer)
-    this.merges.look(peer)
+    this.merges.track(peer)
   }
 }

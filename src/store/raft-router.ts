@@ -55,20 +55,27 @@ export class RaftRouter {
   step(peer: Peer, envelope: RaftEnvelope): void {
     const { shared, turn, hibernation, heartbeats } = this.#ports
     const damaged = peer.damagedMembers.size
-    hibernation.disturb(peer, envelope.message)
-    const mistake = peer.step(envelope)
-    if (mistake !== undefined) return this.#countRefused(envelope, mistake)
-    hibernation.heard(peer, envelope)
+    hibernation.beforeStep(peer, envelope.message)
+    const defect = peer.step(envelope)
+    if (defect !== undefined) return this.#countRefused(envelope, defect)
+    hibernation.afterStep(peer, envelope)
     shared.disks.onMessage(envelope.from.storeId, envelope.message)
     turn.lazyFollowers.onMessage(peer, envelope.message)
     if (peer.damagedMembers.size > damaged) heartbeats.changed(peer)
   }
 
-  #countRefused({ regionId, from, message }: RaftEnvelope, mistake: string): void {
+  #countRefused({ regionId, from, message }: RaftEnvelope, defect: string): void {
     const { counters, env } = this.#ports.shared
     if (counters.messagesRefused++ % logEach > 0) return
     const { type, term } = message
-    env.log('warn', 'raft.refused', { region: regionId, from: from.peerId, store: from.storeId, type, term, mistake })
+    env.log('warn', 'raft.refused', {
+      region: regionId,
+      from: from.peerId,
+      store: from.storeId,
+      type,
+      term,
+      mistake: defect,
+    })
   }
 
   onLinkDown(storeId: StoreId): void {

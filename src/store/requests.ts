@@ -35,8 +35,8 @@ function peerFor(
   mustLead: boolean,
 ): Result<Peer, ServerError> {
   const { extras } = context
-  const mistaken = extras === undefined ? undefined : validateAddress(extras, shared.deps.storeId)
-  if (mistaken !== undefined) return err(mistaken)
+  const misaddressed = extras === undefined ? undefined : validateAddress(extras, shared.deps.storeId)
+  if (misaddressed !== undefined) return err(misaddressed)
   const peer = shared.peers.get(context.regionId)
   if (peer === undefined) return err({ kind: 'RegionNotFound', regionId: context.regionId })
   const { region } = peer
@@ -44,7 +44,7 @@ function peerFor(
     return err({ kind: 'MismatchPeerId', requestPeerId: context.peerId, storePeerId: peer.peerId })
   }
   if (mustLead && !peer.isLeader) {
-    shared.elections.askedFor(peer)
+    shared.elections.prioritize(peer)
     return err(peer.notLeader())
   }
   // While a Raft snapshot is being installed, the rows are incomplete.
@@ -60,13 +60,13 @@ function peerFor(
 
 /** Checks that the request's store id and API version match this store. */
 function validateAddress(
-  { storeId, apiVersion: asked }: RequestExtras,
+  { storeId, apiVersion: requested }: RequestExtras,
   actualStoreId: StoreId,
 ): ServerError | undefined {
   if (storeId !== 0 && storeId !== actualStoreId)
     return { kind: 'StoreNotMatch', requestStoreId: storeId, actualStoreId }
-  if (asked === 0 || asked === apiVersion) return undefined
-  return { kind: 'InvalidArgument', reason: `this store uses API version ${apiVersion}, not ${asked}` }
+  if (requested === 0 || requested === apiVersion) return undefined
+  return { kind: 'InvalidArgument', reason: `this store uses API version ${apiVersion}, not ${requested}` }
 }
 
 /** Rejects a stale read with DataIsNotReady. The store tracks no safe timestamp, so it cannot know that an old state is complete. */
@@ -74,8 +74,8 @@ export function staleReadRefusal({ regionId, peerId, extras }: RequestContext): 
   return extras?.readMode === 'stale' ? { kind: 'DataIsNotReady', regionId, peerId, safeTs: tsZero } : undefined
 }
 
-export function epochNotMatch(shared: Pick<StoreShared, 'table'>, region: Region, askedVersion: number): RegionError {
-  const splits = Math.min(neighboursMax, Math.max(0, region.epoch.version - askedVersion))
+export function epochNotMatch(shared: Pick<StoreShared, 'table'>, region: Region, requestVersion: number): RegionError {
+  const splits = Math.min(neighboursMax, Math.max(0, region.epoch.version - requestVersion))
   return { kind: 'EpochNotMatch', currentRegions: [region, ...shared.table.leftNeighbours(region, splits)] }
 }
 

@@ -121,7 +121,7 @@ export class StoreShared {
   /** Destroyed peers whose data is still being deleted. Their ranges stay reserved until the rows are deleted. */
   readonly leaving = new Set<RegionId>()
   readonly elections: Elections = new Elections(peer =>
-    this.leaderChoice.isHeldBack(peer, this.timetable.ticks.now - peer.heardTick),
+    this.leaderChoice.isHeldBack(peer, this.timetable.ticks.now - peer.leaderContactTick),
   )
   readonly neighbours: Neighbours = new Neighbours(this)
   readonly leaderChoice: LeaderChoice = new LeaderChoice(this)
@@ -169,7 +169,7 @@ export class StoreShared {
   /** Replicas with unreadable metadata. They send nothing, so that they cannot break an earlier promise, until they are replaced. */
   readonly lost = new Map<RegionId, PeerId>()
   /** The leaders that had recent requests, and so have a `load`. */
-  readonly asked = new Set<Peer>()
+  readonly activeLeaders = new Set<Peer>()
   /** Regions whose old entries were cached for a leader transfer to this store; see LogWarming. */
   readonly warmedLogs = new Set<RegionId>()
   readonly traffic: TrafficMeter
@@ -218,7 +218,7 @@ export class StoreShared {
     this.applyLatency = new LatencyWatch(deps.env.clock)
     this.foreground = new ForegroundLoad({
       clock: deps.env.clock,
-      activeLeaders: () => this.asked.size,
+      activeLeaders: () => this.activeLeaders.size,
       work: () => {
         const { writes, leaseReads, indexReads, replicaReads } = this.counters
         return Math.max(writes, this.applier.entriesApplied) + leaseReads + indexReads + replicaReads

@@ -42,8 +42,8 @@ class Store implements StoreApi {
   readonly snapshots: StoreApi['snapshots']
 
   constructor(deps: StoreDependencies) {
-    const mistakes = validateStoreConfig(deps.config)
-    if (mistakes.length > 0) throw new Error(`store configuration: ${mistakes.join('; ')}`)
+    const problems = validateStoreConfig(deps.config)
+    if (problems.length > 0) throw new Error(`store configuration: ${problems.join('; ')}`)
     const parts = (this.#parts = new StoreParts(deps))
     this.#shared = parts.shared
     this.checks = parts.checks
@@ -85,7 +85,7 @@ class Store implements StoreApi {
       if (peer.isSoleVoter) peer.node.campaign()
       else peer.driver.hurry(env.random.below(5))
       this.#shared.adopt(peer)
-      this.#parts.merges.look(peer)
+      this.#parts.merges.track(peer)
       if (peer.hasWork) this.#parts.turn.markDirty(peer)
     }
     this.#isStarted = true
@@ -111,7 +111,7 @@ class Store implements StoreApi {
           this.#parts.snapshots.receiver.stop()
           for (const peer of this.#shared.peers.values())
             this.#parts.lifecycle.abandon(peer, 'the store is shutting down')
-          for (const answer of this.#parts.turn.answers.splice(0)) answer()
+          for (const respond of this.#parts.turn.callbacks.splice(0)) respond()
         },
       },
       done,
@@ -254,7 +254,7 @@ class Store implements StoreApi {
 
   stats(): StoreStats {
     const { disk, applyWatch, snapshots } = this.#parts
-    if (disk.space.capacityBytes === 0) disk.look(this.#shared.deps.diskSpace?.())
+    if (disk.space.capacityBytes === 0) disk.update(this.#shared.deps.diskSpace?.())
     const { inconsistentReplicas } = this.checks.schedule
     const now = { isBusy: this.isBusy, receiving: snapshots.receiver.count, sending: snapshots.sender.count }
     return { ...storeStats(this.#shared, disk, now), ...applyWatch.stats(), inconsistentReplicas }

@@ -7,7 +7,7 @@ import type { VersionCollector } from './gc/version-collector.js'
 import type { ApplyWatch } from './health/apply-watch.js'
 import { DiskPatrol } from './health/disk-patrol.js'
 import type { DiskWatch } from './health/disk-watch.js'
-import { lookAtLatency } from './heartbeat/load-report.js'
+import { sampleLatency } from './heartbeat/load-report.js'
 import type { HandOver } from './peer/hand-over.js'
 import { PeerTicks } from './peer/peer-ticks.js'
 import type { TickPorts } from './peer/peer-ticks.js'
@@ -117,7 +117,7 @@ export class StoreTimers {
     const { shared, turn, pressure } = this.#ports
     if (shared.ledger.count > 0 || pressure.refusal !== undefined || turn.pump.pendingBytes > 0) {
       const stats = shared.engine.stats()
-      pressure.look(turn.pump.pendingBytes, stats)
+      pressure.update(turn.pump.pendingBytes, stats)
       shared.backlog.update(stats)
     }
     this.#ticks.next(lateness)
@@ -131,7 +131,7 @@ export class StoreTimers {
     const stats = engine.stats()
     shared.backlog.update(stats)
     shared.foreground.sample(now)
-    const isLoadNews = lookAtLatency(shared)
+    const isLoadNews = sampleLatency(shared)
     const isShort = this.#diskPatrol.run(stats)
     const isNews = shared.neighbours.patrol()
     const isStallNews = applyWatch.patrol(now)

@@ -59,7 +59,7 @@ export class Turn {
   #isScheduled = false
   /** The responses that wait for each log sync in progress, oldest first. */
   readonly #syncing: Responses[][] = []
-  #answers: (() => void)[] = []
+  #callbacks: (() => void)[] = []
   /** While set, the current turn will itself respond to whatever becomes visible, so no other needs to be scheduled. */
   #isGathering = false
   readonly pump: ApplyPump
@@ -130,16 +130,16 @@ export class Turn {
   }
 
   /** Schedules a callback for the end of a turn. */
-  answer(run: () => void): void {
-    this.#answers.push(run)
+  atEnd(run: () => void): void {
+    this.#callbacks.push(run)
     this.schedule()
   }
 
   get isSyncing(): boolean {
     return this.#syncing.length > 0
   }
-  get answers(): (() => void)[] {
-    return this.#answers
+  get callbacks(): (() => void)[] {
+    return this.#callbacks
   }
 
   schedule(): void {
@@ -169,7 +169,7 @@ export class Turn {
     shared.deps.links.flush()
     this.pump.run()
     this.#isGathering = false
-    this.#answer()
+    this.#runCallbacks()
     if (this.#held.size > 0 && !this.pump.isFull) this.#release()
     for (const peer of dirty) {
       if (peer.hasWork) this.markDirty(peer)
@@ -189,23 +189,23 @@ export class Turn {
     this.#held.clear()
   }
 
-  #answer(): void {
+  #runCallbacks(): void {
     for (const run of this.#shared.applier.takeVisible()) run()
-    if (this.#answers.length === 0) return
-    const answers = this.#answers
-    this.#answers = []
-    for (let at = 0; at < answers.length; at++) answers[at]!()
+    if (this.#callbacks.length === 0) return
+    const callbacks = this.#callbacks
+    this.#callbacks = []
+    for (let at = 0; at < callbacks.length; at++) callbacks[at]!()
   }
 
   #gather(peer: Peer, work: Gathered): void {
     if (peer.queue.length > 0 && !peer.awaitsGroup) {
       this.lazyFollowers.beforeProposing(peer)
-      peer.proposeQueued(this.#answers)
+      peer.proposeQueued(this.#callbacks)
     }
     if (peer.driver.rounds.hasQueued) this.#startReads(peer)
     while (peer.held.length > 0 && !peer.isInstalling) {
-      const { asked, mustSync } = peer.held.shift()!
-      this.#store(peer, asked, mustSync, asked.commit, work)
+      const { request, mustSync } = peer.held.shift()!
+      this.#store(peer, request, mustSync, request.commit, work)
     }
     if (this.pump.isFull) {
       peer.node.holdApply(true)
@@ -246,9 +246,9 @@ export class Turn {
   }
 
   /** Fails the waiting reads that this peer cannot serve. Their callers repeat the checks, and so learn the new leader. */
-  refuseReads(peer: Peer, askedBeforeMs?: number): void {
-    for (const read of [...peer.driver.rounds.drop(askedBeforeMs), ...peer.awaiting.drop(askedBeforeMs)]) {
-      this.#answers.push(() => {
+  refuseReads(peer: Peer, startedBeforeMs?: number): void {
+    for (const read of [...peer.driver.rounds.drop(startedBeforeMs), ...peer.awaiting.drop(startedBeforeMs)]) {
+      this.#callbacks.push(() => {
         read.resume(false)
       })
     }
@@ -266,20 +266,20 @@ export class Turn {
    * @param commit the commit index when raft asked for this write. After a held write, raft may have accepted entries or a snapshot
    *   that the log does not have yet, so its current commit index must not be stored.
    */
-  #store(peer: Peer, asked: Message, mustSync: boolean, commit: LogIndex, work: Gathered): void {
-    if (peer.takeNewTerm(asked.term)) this.#shared.observers.term(peer.regionId, asked.term)
+  #store(peer: Peer, request: Message, mustSync: boolean, commit: LogIndex, work: Gathered): void {
+    if (peer.takeNewTerm(request.term)) this.#shared.observers.term(peer.regionId, request.term)
     if (peer.isInstalling) {
-      peer.held.push({ asked: { ...asked, commit }, mustSync })
+      peer.held.push({ request: { ...request, commit }, mustSync })
       return
     }
-    if (asked.snapshot !== undefined) {
+    if (request.snapshot !== undefined) {
       for (const response of this.pump.drop(peer)) peer.node.step(response)
-      this.#events.onInstall(peer, asked)
+      this.#events.onInstall(peer, request)
       return
     }
-    if (asked.term !== 0) peer.logProgress.onCommitAdvanced()
-    if (asked.entries.length > 0) {
-      work.batch.entries(peer.regionId, asked.entries)
+    if (request.term !== 0) peer.logProgress.onCommitAdvanced()
+    if (request.entries.length > 0) {
+      work.batch.entries(peer.regionId, request.entries)
       this.#shared.grown.add(peer)
     }
     if (mustSync) {
@@ -287,18 +287,18 @@ export class Turn {
       peer.logProgress.onCommitSaved()
       peer.logProgress.beginSync()
       work.sync = true
-      work.after.push({ peer, messages: asked.responses })
+      work.after.push({ peer, messages: request.responses })
       return
     }
-    if (asked.responses.length === 0) return
+    if (request.responses.length === 0) return
     // Nothing new is written, but the responses may depend on an earlier write that is still syncing or is part of this turn's batch.
     const isWriting = work.after[work.after.length - 1]?.peer === peer
     const last = isWriting ? work.after : this.#syncing[this.#syncing.length - 1]
     if (peer.logProgress.isSyncing && last !== undefined) {
       peer.logProgress.beginSync()
-      last.push({ peer, messages: asked.responses })
+      last.push({ peer, messages: request.responses })
     } else {
-      work.now.push({ peer, messages: asked.responses })
+      work.now.push({ peer, messages: request.responses })
     }
   }
 
@@ -380,7 +380,7 @@ export class Turn {
     if (to === undefined) return
     this.#shared.counters.messagesOut++
     const isSteady = isSteadyMessage(peer, message)
-    const sent = peer.removals.withheld(peer, isSteady ? message : this.#shared.disks.marked(peer.worded(message)))
+    const sent = peer.removals.withheld(peer, isSteady ? message : this.#shared.disks.marked(peer.withSignals(message)))
     this.#shared.deps.links.send(to.storeId, peer.envelope(sent, to, isSteady))
   }
 
@@ -423,7 +423,7 @@ export class Turn {
     const { visibleIndex } = peer.state
     const ready = [...peer.driver.rounds.ready(visibleIndex), ...peer.awaiting.ready(visibleIndex)]
     for (const read of ready)
-      this.#answers.push(() => {
+      this.#callbacks.push(() => {
         read.resume(true)
       })
     if (ready.length > 0) this.schedule()

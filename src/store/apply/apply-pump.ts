@@ -198,8 +198,8 @@ export class ApplyPump {
     else if (applied.kind === 'ingest') this.#shared.ingests.onApplied(peer)
     if (peer.pending.isEmpty) return
     const refusal = applied.kind === 'stale' ? this.#refusal(peer) : staleCommand
-    const answer = peer.pending.applied(entry.index, entry.term, applied, refusal)
-    if (answer !== undefined) this.#shared.applier.whenVisible(answer)
+    const respond = peer.pending.applied(entry.index, entry.term, applied, refusal)
+    if (respond !== undefined) this.#shared.applier.whenVisible(respond)
   }
 
   #refusal(peer: Peer): ServerError {

@@ -16,7 +16,7 @@ interface Holder {
 export class Flushes {
   readonly #holder: Holder
   #waiting: (() => void)[] = []
-  #isResting = false
+  #isPausing = false
   /** `Applier.rangesCleared` as of the last completed flush. -1 at first, because no flush has covered recovery's deletes. */
   #rangesFlushed = -1
 
@@ -32,17 +32,17 @@ export class Flushes {
   /** Flushes at once. `done` runs when everything applied so far is durable. */
   now(done: () => void): void {
     this.#waiting.push(done)
-    this.hurry()
+    this.expedite()
   }
 
   /** Like `now`, but the flush may be delayed by up to `flushRestMs`. */
   soon(done: () => void): void {
     this.#waiting.push(done)
-    if (!this.#isResting) this.#flushAndRest()
+    if (!this.#isPausing) this.#flushAndPause()
   }
 
   /** Starts the delayed flush now, if any caller is waiting for one. */
-  hurry(): void {
+  expedite(): void {
     if (this.#waiting.length === 0) return
     const { applier, engine } = this.#holder
     const waiting = this.#waiting
@@ -55,12 +55,12 @@ export class Flushes {
     })
   }
 
-  #flushAndRest(): void {
-    this.#isResting = this.#waiting.length > 0
-    if (this.#isResting)
-      this.#holder.later(storeLimits.flushRestMs, () => {
-        this.#flushAndRest()
+  #flushAndPause(): void {
+    this.#isPausing = this.#waiting.length > 0
+    if (this.#isPausing)
+      this.#holder.later(storeLimits.flushPauseMs, () => {
+        this.#flushAndPause()
       })
-    this.hurry()
+    this.expedite()
   }
 }

@@ -105,7 +105,7 @@ export class ExpirySweeper {
   }
 
   #slice(nowMs: number): void {
-    for (let looked = 0; looked < storeLimits.sweepSliceRegions; looked++) {
+    for (let checked = 0; checked < storeLimits.sweepSliceRegions; checked++) {
       const next = this.#round!.next()
       if (next.done === true) {
         this.#round = undefined
@@ -113,20 +113,20 @@ export class ExpirySweeper {
         this.#expiredBytes = this.#sums.expired
         return
       }
-      const sweep = this.#look(next.value, nowMs)
+      const sweep = this.#planSweep(next.value, nowMs)
       if (sweep !== undefined) return this.#page(sweep)
     }
     this.#next()
   }
 
   #next(): void {
-    this.#shared.later(storeLimits.sweepRestMsMin, () => {
+    this.#shared.later(storeLimits.sweepPauseMsMin, () => {
       this.#slice(this.#nowMs())
     })
   }
 
   /** Checks one region, and requests a compaction if that pays. @returns the sweep to run, if any */
-  #look(peer: Peer, nowMs: number): Sweep | undefined {
+  #planSweep(peer: Peer, nowMs: number): Sweep | undefined {
     const { region } = peer
     if (region === undefined || !peer.hasRowsInPlace) return undefined
     const { start, end } = this.#clip(region)
@@ -165,7 +165,7 @@ export class ExpirySweeper {
     const read = (): void => {
       if (peer.isRemoved || !watch.isGoodFor(peer)) return this.#end(sweep)
       if ((peer.state?.visibleIndex ?? 0) < watch.floor) return this.#shared.later(1, read)
-      const asked = this.#shared.engine.scanLater(
+      const scan = this.#shared.engine.scanLater(
         {
           cf: Cf.Default,
           start: sweep.start,
@@ -183,7 +183,7 @@ export class ExpirySweeper {
           })
         },
       )
-      if (asked === undefined) this.#end(sweep)
+      if (scan === undefined) this.#end(sweep)
     }
     read()
   }
@@ -194,7 +194,7 @@ export class ExpirySweeper {
     const expired = page.rows.filter(row => this.#rows.isExpired(row, nowMs)).map(({ key }) => key)
     const keys = watch.untouched(expired)
     const goOn = (): void => {
-      this.#rest(sweep, page, sinceMs)
+      this.#pause(sweep, page, sinceMs)
     }
     if (keys.length === 0) return goOn()
     const writer = new BatchWriter()
@@ -217,7 +217,7 @@ export class ExpirySweeper {
   }
 
   /** Schedules the next page after a pause, which leaves most of the time to other work. */
-  #rest(sweep: Sweep, page: ScanPage, sinceMs: number): void {
+  #pause(sweep: Sweep, page: ScanPage, sinceMs: number): void {
     endWatch(sweep.peer)
     const last = page.rows[page.rows.length - 1]
     if (page.resume !== undefined) sweep.start = page.resume
@@ -227,8 +227,8 @@ export class ExpirySweeper {
       return this.#end(sweep)
     }
     const tookMs = this.#shared.env.clock.monotonicMs() - sinceMs
-    const restMs = Math.max(storeLimits.sweepRestMsMin, storeLimits.sweepRest * tookMs)
-    this.#shared.later(restMs, () => {
+    const pauseMs = Math.max(storeLimits.sweepPauseMsMin, storeLimits.sweepPauseFactor * tookMs)
+    this.#shared.later(pauseMs, () => {
       this.#page(sweep)
     })
   }

@@ -21,7 +21,7 @@ type Pins = 'no' | 'for followers' | 'for the living' | 'for all'
 const oldestMax = 64
 
 /** The state at a region's last check, used to decide when another check is worthwhile. */
-interface Look {
+interface Check {
   readonly flushes: number
   readonly lastIndex: number
   readonly atMs: number
@@ -36,7 +36,7 @@ interface Look {
  */
 export class LogGc {
   readonly #shared: StoreShared
-  readonly #looks = new WeakMap<Peer, Look>()
+  readonly #lastChecks = new WeakMap<Peer, Check>()
   /** The peers with grown logs that the current round has not visited yet. */
   #round: Iterator<Peer> | undefined
   #flushes = 0
@@ -82,8 +82,8 @@ export class LogGc {
   #slice(): void {
     const { log, grown } = this.#shared
     const batch = log.batch()
-    let looked = 0
-    for (let seen = 0; seen < storeLimits.logGcSliceRegions && looked < storeLimits.logGcSliceLooks; seen++) {
+    let checked = 0
+    for (let seen = 0; seen < storeLimits.logGcSliceRegions && checked < storeLimits.logGcSliceChecks; seen++) {
       const next = this.#round!.next()
       if (next.done === true) {
         this.#round = undefined
@@ -91,7 +91,7 @@ export class LogGc {
       }
       const peer = next.value
       if (!this.#isLong(peer)) grown.delete(peer)
-      else if (this.#cut(peer.regionId, batch, 'no')) looked++
+      else if (this.#cut(peer.regionId, batch, 'no')) checked++
     }
     this.#append(batch)
     if (this.#round !== undefined)
@@ -124,7 +124,7 @@ export class LogGc {
     const known = log.region(regionId)
     const least = pins === 'no' ? this.#leastEntries : 1
     if (known === undefined || known.lastIndex - known.truncatedIndex < least) return false
-    if (pins === 'no' && !this.#isWorthALook(peer, known.lastIndex, least)) return false
+    if (pins === 'no' && !this.#isCheckDue(peer, known.lastIndex, least)) return false
     const bytes = readOf(this.#shared, regionId, () => engine.getPersisted(Cf.Raft, applyKey(regionId)))
     if (bytes === undefined) return true
     // The engine may be ahead of Raft's applied index, which advances once per batch. Raft still needs the entries after that index.
@@ -139,15 +139,15 @@ export class LogGc {
   }
 
   /** A region is checked again after a flush, after many new entries, or when its followers have had time to catch up. */
-  #isWorthALook(peer: Peer, lastIndex: LogIndex, least: number): boolean {
-    const last = this.#looks.get(peer)
+  #isCheckDue(peer: Peer, lastIndex: LogIndex, least: number): boolean {
+    const last = this.#lastChecks.get(peer)
     const now = this.#shared.env.clock.monotonicMs()
     const isWorth =
       last === undefined ||
       last.flushes !== this.#flushes ||
       lastIndex - last.lastIndex >= least ||
-      now - last.atMs >= storeLimits.logGcLookAgainMs
-    if (isWorth) this.#looks.set(peer, { flushes: this.#flushes, lastIndex, atMs: now })
+      now - last.atMs >= storeLimits.logGcRecheckMs
+    if (isWorth) this.#lastChecks.set(peer, { flushes: this.#flushes, lastIndex, atMs: now })
     return isWorth
   }
 
@@ -167,8 +167,8 @@ export class LogGc {
   }
 
   #isSilent(peer: Peer, id: PeerId): boolean {
-    const heard = peer.heardFrom.get(id)
-    return heard !== undefined && this.#shared.env.clock.monotonicMs() - heard > storeLimits.peerDownMs
+    const contactMs = peer.lastContactMs.get(id)
+    return contactMs !== undefined && this.#shared.env.clock.monotonicMs() - contactMs > storeLimits.peerDownMs
   }
 
   /**

@@ -132,7 +132,7 @@ export class VersionCollector {
     const { engine, config } = this.#shared
     const tidy = (): void => {
       this.#isCollecting = false
-      engine.tidy(config.gcCheckMs * storeLimits.gcFileRestChecks)
+      engine.tidy(config.gcCheckMs * storeLimits.gcFileAgeChecks)
     }
     if (this.#unflushed === 0) return tidy()
     engine.flush(() => {
@@ -164,7 +164,7 @@ export class VersionCollector {
   /** Reads the keys that missed the cache on a read thread, one at a time. */
   #fetch(tasks: readonly Task[]): void {
     const [task, ...others] = tasks
-    if (task === undefined) return this.#later(storeLimits.gcRestMs)
+    if (task === undefined) return this.#later(storeLimits.gcPauseMs)
     const replica = this.#shared.stableReplicaAt(task.key)
     if (replica === undefined) return this.#fetch(others)
     const { visibleIndex } = replica

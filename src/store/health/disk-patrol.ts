@@ -58,7 +58,7 @@ export class DiskPatrol {
    */
   run(stats: EngineStats): boolean {
     const { shared, disk, handOver } = this.#ports
-    const hasChanged = disk.look(shared.deps.diskSpace?.(), stats.isOutOfSpace)
+    const hasChanged = disk.update(shared.deps.diskSpace?.(), stats.isOutOfSpace)
     this.#logSpace()
     const isHung = this.#checkHung()
     // A sync that is overdue counts only while it lasts. It warns leaders whose own syncs are about to count as hung.
@@ -93,8 +93,8 @@ export class DiskPatrol {
     const reason = "the store's disk is degraded, and it no longer leads"
     for (const { isLeader, pending } of shared.peers.values()) {
       if (isLeader) continue
-      pending.giveUpInvisible(reason, turn.answers, beforeMs)
-      pending.timeOut(reason, turn.answers, beforeMs)
+      pending.giveUpInvisible(reason, turn.callbacks, beforeMs)
+      pending.timeOut(reason, turn.callbacks, beforeMs)
     }
   }
 

@@ -188,7 +188,7 @@ export class DiskWatch {
   }
 
   /** Records the local disk's space. @returns whether `isFull` changed */
-  look(space: DiskSpace | undefined, isEngineFull = false): boolean {
+  update(space: DiskSpace | undefined, isEngineFull = false): boolean {
     const before = this.isFull
     this.#isEngineFull = isEngineFull
     this.#own = space

@@ -35,12 +35,12 @@ export class LeaderEviction {
 
   /** Call it once per patrol. @param state  leaders move to stores whose disks are better than this */
   patrol(state: DiskState): void {
-    const { disks, asked, peers } = this.#shared
+    const { disks, activeLeaders, peers } = this.#shared
     this.#state = state
     if (disks.own !== DiskState.Healthy || disks.isAnyReportedDegraded) this.#probe()
     if (state === DiskState.Healthy) return this.#queue.clear()
     // Regions with recent requests go first.
-    for (const peer of [...asked, ...peers.values()]) if (peer.isLeader) this.#queue.add(peer)
+    for (const peer of [...activeLeaders, ...peers.values()]) if (peer.isLeader) this.#queue.add(peer)
     if (!this.#isRoundScheduled) this.#round()
   }
 

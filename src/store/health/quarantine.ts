@@ -88,7 +88,7 @@ export class Quarantine {
   patrol(): void {
     for (const damage of this.#shared.engine.damages()) this.#found(damage)
     this.#forgetHealed()
-    for (const peer of this.#damaged) this.treat(peer)
+    for (const peer of this.#damaged) this.evictLeader(peer)
     this.#dropUnused()
   }
 
@@ -146,7 +146,7 @@ export class Quarantine {
         ? 'PD replaces it with a copy of an intact replica'
         : 'it is the only copy: readable rows are still served; copy them out with `karst kv scan`, or restore a backup'
     this.#shared.env.log('error', 'peer.damaged', { region: peer.regionId, peer: peer.peerId, reason, advice })
-    this.treat(peer)
+    this.evictLeader(peer)
     this.#shared.timetable.plan(peer)
   }
 
@@ -157,7 +157,7 @@ export class Quarantine {
   }
 
   /** Transfers leadership away from a damaged replica. */
-  treat(peer: Peer): void {
+  evictLeader(peer: Peer): void {
     if (peer.isLeader && !peer.isSoleVoter && peer.node.leadTransferee === 0) this.#ports.handOver(peer, peer.isStuck)
   }
 

@@ -11,7 +11,7 @@ export const diskMsOf = ({ ms }: LatencyWatch, { wasBusy }: BusyWatch): number =
   wasBusy && ms < busyLatencyMsMin ? 0 : ms
 
 /** Call it once a second. @returns whether the store is so busy, or its disk so slow, that PD should be informed at once */
-export function lookAtLatency({ syncLatency, applyLatency, applier, busy, env }: StoreShared): boolean {
+export function sampleLatency({ syncLatency, applyLatency, applier, busy, env }: StoreShared): boolean {
   const isNewlyBusy = busy.endSecond(env.clock)
   syncLatency.endSecond()
   applyLatency.endSecond()
@@ -27,9 +27,9 @@ export function lookAtLatency({ syncLatency, applyLatency, applier, busy, env }:
 }
 
 /** The store's load and its busiest regions, for PD's schedulers. */
-export function storeLoad({ asked, busy, syncLatency, applyLatency, isStopping }: StoreShared): StoreLoad {
+export function storeLoad({ activeLeaders, busy, syncLatency, applyLatency, isStopping }: StoreShared): StoreLoad {
   const flows: RegionFlow[] = []
-  for (const { regionId, load, isLeader } of asked)
+  for (const { regionId, load, isLeader } of activeLeaders)
     if (isLeader && load !== undefined) flows.push({ regionId, ...load.flow })
   const sum = (of: (flow: RegionFlow) => number): number => flows.reduce((total, flow) => total + of(flow), 0)
   const [reads, writes, writtenBytes] = [

@@ -25,7 +25,7 @@ export function validateOperator(
   return validateMembers(
     peer,
     operator,
-    one => peer.answers(one.peerId, nowMs, silentMsMax) && isCaughtUp(peer, one.peerId),
+    one => peer.isAlive(one.peerId, nowMs, silentMsMax) && isCaughtUp(peer, one.peerId),
   )
 }
 
@@ -48,8 +48,8 @@ export function validateMembers(peer: Peer, operator: Operator, isReady: IsReady
         : 'the region already has this peer, or a peer on that store'
     }
     case 'promoteLearner': {
-      const mistake = validatePromotion(subject, isReady)
-      return mistake ?? (isForced ? undefined : minorityText([...voters, subject!], isReady))
+      const refusal = validatePromotion(subject, isReady)
+      return refusal ?? (isForced ? undefined : minorityText([...voters, subject!], isReady))
     }
     case 'removePeer': {
       if (subject === undefined || !votes(subject)) return undefined
@@ -89,13 +89,13 @@ function validateJoint(
   const next = new Set(peers.filter(votes))
   for (const { peerId, role } of wanted) {
     const subject = peers.find(one => one.peerId === peerId)
-    const mistake =
+    const refusal =
       role === 'voter'
         ? validatePromotion(subject, isReady)
         : subject?.role === 'voter'
           ? undefined
           : 'the peer to demote is not a voter'
-    if (mistake !== undefined) return mistake
+    if (refusal !== undefined) return refusal
     if (role === 'voter') next.add(subject!)
     else next.delete(subject!)
   }
@@ -120,7 +120,7 @@ function minorityText(voters: readonly PeerRef[], isReady: IsReady): string | un
 export function validateTransfer(peer: Peer, to: PeerId, nowMs: number, silentMsMax: number): string | undefined {
   const target = peer.region?.peers.find(one => one.peerId === to)
   if (target === undefined || !keepsVote(target)) return 'the target is not a voter, or is being demoted'
-  return peer.answers(to, nowMs, silentMsMax) ? undefined : 'the target is not responding'
+  return peer.isAlive(to, nowMs, silentMsMax) ? undefined : 'the target is not responding'
 }
 
 /** An operator, or a leader transfer that a client has requested. */

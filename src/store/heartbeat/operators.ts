@@ -36,20 +36,20 @@ export class Operators {
     if (operator.kind === 'other') {
       const reason = 'this version of karst does not support this kind of operator'
       this.#shared.env.log('warn', 'operator.refused', { region: operator.regionId, reason })
-      const asked = this.#shared.peers.get(operator.regionId)
-      if (asked !== undefined) {
-        asked.onUnknownOperator()
-        this.#tools.changed(asked)
+      const addressed = this.#shared.peers.get(operator.regionId)
+      if (addressed !== undefined) {
+        addressed.onUnknownOperator()
+        this.#tools.changed(addressed)
       }
       return
     }
     const peer = this.#shared.peers.get(operator.regionId)
     const { region } = peer ?? {}
     if (peer === undefined || region === undefined || !peer.isLeader || !sameEpoch(region.epoch, operator.epoch)) return
-    const mistake = this.#mistake(peer, operator)
-    if (mistake !== undefined) return this.#refused(operator, mistake)
+    const refusal = this.#validate(peer, operator)
+    if (refusal !== undefined) return this.#refused(operator, refusal)
     this.#shared.env.log('info', 'operator', { region: operator.regionId, kind: operator.kind })
-    if (changesVoters(peer, operator)) this.#whenAnswered(peer, operator)
+    if (changesVoters(peer, operator)) this.#afterVoterProbe(peer, operator)
     else this.#do(peer, region, operator)
   }
 
@@ -57,24 +57,24 @@ export class Operators {
    * Changes voters only after they prove to be alive. A peer that responded a second ago may have died, and without its vote the change
    * could not be undone. The voters must therefore acknowledge an entry that was proposed after the operator arrived.
    */
-  #whenAnswered(peer: Peer, operator: Operator): void {
+  #afterVoterProbe(peer: Peer, operator: Operator): void {
     if (peer.isProbingVoters) return
     const mark = peer.proposeMark()
     if (mark === undefined) return this.#refused(operator, 'the leader is not accepting proposals')
     peer.beginVoterProbe()
     this.#tools.turn.markDirty(peer)
     const deadlineMs = this.#shared.env.clock.monotonicMs() + this.#tools.handOver.silentMsMax
-    const look = (): void => {
+    const poll = (): void => {
       const { region } = peer
-      const isOver = region === undefined || !peer.isLiveLeader || !sameEpoch(region.epoch, operator.epoch)
-      const mistake = isOver ? undefined : validateMembers(peer, operator, one => peer.hasEntry(one.peerId, mark))
+      const isCancelled = region === undefined || !peer.isLiveLeader || !sameEpoch(region.epoch, operator.epoch)
+      const refusal = isCancelled ? undefined : validateMembers(peer, operator, one => peer.hasEntry(one.peerId, mark))
       const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
-      if (mistake !== undefined && !isLate) return this.#shared.later(storeLimits.votesPollMs, look)
+      if (refusal !== undefined && !isLate) return this.#shared.later(storeLimits.votesPollMs, poll)
       peer.endVoterProbe()
-      if (mistake !== undefined) this.#refused(operator, mistake)
-      else if (!isOver) this.#do(peer, region, operator)
+      if (refusal !== undefined) this.#refused(operator, refusal)
+      else if (!isCancelled) this.#do(peer, region, operator)
     }
-    this.#shared.later(storeLimits.votesPollMs, look)
+    this.#shared.later(storeLimits.votesPollMs, poll)
   }
 
   #do(peer: Peer, region: Region, operator: Operator): void {
@@ -95,8 +95,8 @@ export class Operators {
         else this.#tools.handOver.handOver(peer, operator.peer)
         return
       case 'mergeRegion':
-        return this.#tools.merges.begin(peer, operator.target, mistake => {
-          if (mistake !== undefined) this.#refused(operator, mistake)
+        return this.#tools.merges.begin(peer, operator.target, refusal => {
+          if (refusal !== undefined) this.#refused(operator, refusal)
         })
       case 'splitRegion':
         if (operator.loadShares !== undefined) return this.#tools.loads.divide(peer, region, operator.loadShares)
@@ -120,7 +120,7 @@ export class Operators {
     this.#shared.env.log('warn', 'operator.refused', { region: operator.regionId, kind: operator.kind, reason })
   }
 
-  #mistake(peer: Peer, operator: Operator): string | undefined {
+  #validate(peer: Peer, operator: Operator): string | undefined {
     // PD schedules joint changes only when all nodes support them, but a manual operator may come earlier.
     if (operator.kind === 'changePeers' && !this.#shared.supports('jointMembers'))
       return 'not every node supports joint consensus'
@@ -144,8 +144,8 @@ export class Operators {
     const coming = changes.filter(({ type }) => type === 'addNode').map(one => one.peer)
     const byPlacement = this.#shared.leaderChoice.byPlacement(peer, [...staying, ...coming])
     const stays = staying.some(one => coming.every(other => byPlacement(one, other) <= 0))
-    const isGoing = leaving.has(peer.peerId)
-    if (isGoing && (stays || changes.length === 1)) this.#tools.handOver.handOverToAny(peer, true, leaving)
+    const isLeaving = leaving.has(peer.peerId)
+    if (isLeaving && (stays || changes.length === 1)) this.#tools.handOver.handOverToAny(peer, true, leaving)
     else if (peer.proposeMembers(changes)) this.#tools.turn.markDirty(peer)
   }
 }

@@ -163,9 +163,9 @@ export class RegionHeartbeats {
   /** Sends a limited number of heartbeats per turn, because each needs a size estimate from the engine. */
   readonly #send = (): void => {
     const beats: RegionBeat[] = []
-    let looked = 0
+    let checked = 0
     for (const peer of this.#due) {
-      if (looked++ === storeLimits.heartbeatsPerTurn) break
+      if (checked++ === storeLimits.heartbeatsPerTurn) break
       this.#due.delete(peer)
       const heartbeat = this.#heartbeatOf(peer)
       if (heartbeat !== undefined) beats.push(heartbeat)

@@ -81,7 +81,7 @@ export class AppendGate {
       if (this.#logged.get(peer) !== index)
         shared.env.log('warn', 'ingest.file-missing', { region: regionId, index, advice })
       this.#logged.set(peer, index)
-      snapshots.ask(peer, logIndex(index - 1))
+      snapshots.request(peer, logIndex(index - 1))
       shared.later(ingestLimits.retryMs, () => {
         this.#fetching.delete(peer)
       })

@@ -22,7 +22,7 @@ export interface IngestApplyPorts {
   readonly snapshots: SnapshotRequests
   readonly markDirty: (peer: Peer) => void
   /** The replica whose CommitMerge waits for this one to catch up. */
-  readonly takerOf: (source: Peer) => Peer | undefined
+  readonly mergeTargetOf: (source: Peer) => Peer | undefined
   readonly onIngested: (peer: Peer) => void
 }
 
@@ -63,7 +63,7 @@ export class IngestApply {
   /** Whether the peer's next entry, which is not a client write, can be applied now. If not, a turn is scheduled once it can. */
   admits(peer: Peer, entry: Entry): boolean {
     if (this.#unflushed.has(peer)) {
-      this.#ports.shared.flushes.hurry()
+      this.#ports.shared.flushes.expedite()
       return false
     }
     const state = peer.state!
@@ -208,19 +208,19 @@ export class IngestApply {
    * cannot receive a snapshot, so it transfers leadership.
    */
   #onMissing(job: Job): void {
-    const { shared, snapshots, takerOf, markDirty } = this.#ports
+    const { shared, snapshots, mergeTargetOf, markDirty } = this.#ports
     if (job.misses++ === 0) {
       const advice = 'it keeps asking the other replicas, and requests a Raft snapshot'
       shared.env.log('warn', 'ingest.file-missing', { region: job.peer.regionId, index: job.index, advice })
     }
     // A region that is being merged has no Raft group any more. A snapshot of the target replaces both.
     let { peer } = job
-    for (let taker = takerOf(peer); taker !== undefined; taker = takerOf(peer)) peer = taker
-    const heirs = peer.region?.peers.filter(one => keepsVote(one) && one.peerId !== peer.peerId) ?? []
-    if (!peer.isLeader) snapshots.ask(peer)
-    else if (heirs.length > 0 && peer.node.leadTransferee === 0) {
+    for (let target = mergeTargetOf(peer); target !== undefined; target = mergeTargetOf(peer)) peer = target
+    const transferees = peer.region?.peers.filter(one => keepsVote(one) && one.peerId !== peer.peerId) ?? []
+    if (!peer.isLeader) snapshots.request(peer)
+    else if (transferees.length > 0 && peer.node.leadTransferee === 0) {
       peer.wake()
-      peer.node.transferLeader(heirs[shared.env.random.below(heirs.length)]!.peerId)
+      peer.node.transferLeader(transferees[shared.env.random.below(transferees.length)]!.peerId)
       markDirty(peer)
     }
     shared.later(ingestLimits.retryMs, () => {

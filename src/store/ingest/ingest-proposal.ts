@@ -103,17 +103,17 @@ export class IngestProposal implements PreparedIngest {
     }
     if (!shared.supports('sstIngest')) return this.#end(undefined)
     this.#ready.add(this.#peer.peerId)
-    for (const replica of peers) if (replica.peerId !== this.#peer.peerId) this.#ask(replica, request)
+    for (const replica of peers) if (replica.peerId !== this.#peer.peerId) this.#sendPrepare(replica, request)
     this.#poll()
   }
 
-  #ask(replica: PeerRef, request: Requests['PrepareIngest']): void {
+  #sendPrepare(replica: PeerRef, request: Requests['PrepareIngest']): void {
     const { shared } = this.#ports
     if (this.#onPrepared === undefined) return
     const fail = (reason: string): void => {
       this.#failed.set(replica.peerId, `store ${replica.storeId}: ${reason}`)
       shared.later(ingestLimits.retryMs, () => {
-        this.#ask(replica, request)
+        this.#sendPrepare(replica, request)
       })
     }
     const channel = shared.deps.bulkChannel(replica.storeId)
@@ -153,7 +153,7 @@ export class IngestProposal implements PreparedIngest {
     const isAwaited = ({ peerId }: PeerRef): boolean =>
       !this.#ready.has(peerId) &&
       !this.#failed.has(peerId) &&
-      this.#peer.answers(peerId, nowMs, config.electionTicksMin * config.tickMs)
+      this.#peer.isAlive(peerId, nowMs, config.electionTicksMin * config.tickMs)
     const isDelayed =
       (waitedMs < ingestLimits.stragglersMs && peers.some(isAwaited)) ||
       (waitedMs < ingestLimits.backlogMsMax && backlog.isBehind)

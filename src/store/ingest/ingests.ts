@@ -27,7 +27,9 @@ import { StagedFiles } from './staged-files.js'
 import type { HeldFile } from './staged-files.js'
 import { Uploads } from './uploads.js'
 
-export interface IngestPorts extends Pick<IngestApplyPorts, 'takerOf' | 'onIngested'>, Omit<ProposalPorts, 'files'> {
+export interface IngestPorts
+  extends Pick<IngestApplyPorts, 'mergeTargetOf' | 'onIngested'>,
+    Omit<ProposalPorts, 'files'> {
   readonly disk: DiskWatch
 }
 

@@ -22,7 +22,7 @@ export class JointExit {
   }
 
   /** Call it when a region's members have changed or it has a new leader. */
-  look(peer: Peer): void {
+  track(peer: Peer): void {
     if (!this.#isOpen(peer) || this.#open.has(peer)) return
     this.#open.add(peer)
     if (this.#open.size === 1) this.#shared.later(0, this.#run)

@@ -86,7 +86,7 @@ export class Lifecycle {
     }
     if (this.#shared.lost.has(regionId)) return this.#succeedLost(envelope)
     if (peer === undefined)
-      return leaving.has(regionId) ? this.#hurryDestruction(envelope) : this.#birth(envelope, isFree)
+      return leaving.has(regionId) ? this.#expediteDestruction(envelope) : this.#createUninitialized(envelope, isFree)
     if (!peer.runsRaft) return undefined
     if (to.peerId === peer.peerId) return this.#isFromNonMember(peer, envelope) ? undefined : peer
     // The region has a newer peer on this store, so the local one was removed, even if it never learned of that.
@@ -97,8 +97,9 @@ export class Lifecycle {
   }
 
   /** Speeds up a destruction if a newer peer is waiting for it, or a candidate that needs to learn the region's fate. */
-  #hurryDestruction({ regionId, to, message }: RaftEnvelope): undefined {
-    if (votes.has(message.type) || to.peerId > (this.#tombstoneOf(regionId)?.peerId ?? 0)) this.#shared.flushes.hurry()
+  #expediteDestruction({ regionId, to, message }: RaftEnvelope): undefined {
+    if (votes.has(message.type) || to.peerId > (this.#tombstoneOf(regionId)?.peerId ?? 0))
+      this.#shared.flushes.expedite()
   }
 
   /** If the message is for a newer peer, destroys the remains of the replica with unreadable metadata, so that it can be replaced. */
@@ -125,14 +126,14 @@ export class Lifecycle {
   #notifyRemoved(
     peer: Peer,
     to: PeerRef,
-    asked = raftMessage({
+    message = raftMessage({
       type: MessageType.Heartbeat,
       from: peer.peerId,
       to: to.peerId,
       term: peer.node.term,
     }),
   ): void {
-    this.#shared.deps.links.send(to.storeId, { ...peer.envelope(asked, to), isTombstone: true })
+    this.#shared.deps.links.send(to.storeId, { ...peer.envelope(message, to), isTombstone: true })
     this.#turn.schedule()
   }
 
@@ -146,7 +147,7 @@ export class Lifecycle {
       this.destroy(peer, 'another peer reported that its region was merged')
   }
 
-  #birth(envelope: RaftEnvelope, isFree: boolean): Peer | undefined {
+  #createUninitialized(envelope: RaftEnvelope, isFree: boolean): Peer | undefined {
     const {
       regionId,
       to,
@@ -157,7 +158,7 @@ export class Lifecycle {
     } = envelope
     const tombstone = this.#tombstoneOf(regionId)
     const inTheWay = this.#shared.table.overlapping(startKey, endKey)
-    if (this.#stalePeers.answer(envelope, tombstone?.into, inTheWay)) return undefined
+    if (this.#stalePeers.reportMerge(envelope, tombstone?.into, inTheWay)) return undefined
     if (tombstone !== undefined && to.peerId <= tombstone.peerId) return undefined
     if (!creatingTypes.has(message.type)) return undefined
     if (!isFree && (inTheWay.length > 0 || this.#shared.arrivingIn(envelope) !== undefined)) {
@@ -192,7 +193,7 @@ export class Lifecycle {
       timetable: { ticks },
       timing,
     } = this.#shared
-    const sinceTick = Math.max(peer.heardTick, this.#checkedTicks.get(peer) ?? -Infinity)
+    const sinceTick = Math.max(peer.leaderContactTick, this.#checkedTicks.get(peer) ?? -Infinity)
     if ((ticks.now - sinceTick) * timing.tickMs < storeLimits.obstacleMs) return
     this.#checkedTicks.set(peer, ticks.now)
     this.checkMembership(peer)
@@ -272,8 +273,8 @@ export class Lifecycle {
     if (isReplay && tombstone?.peerId === self.peerId && hasLogSinceSplit(this.#shared.log, child.regionId))
       return 'create'
     // A peer that was merged must be created again: a replay of this split will also replay the merge, which needs its rows.
-    const goneId = tombstone === undefined || tombstone.into !== undefined ? 0 : tombstone.peerId
-    const later = Math.max(goneId, (this.#shared.peers.get(child.regionId)?.peerId ?? 1) - 1)
+    const destroyedId = tombstone === undefined || tombstone.into !== undefined ? 0 : tombstone.peerId
+    const later = Math.max(destroyedId, (this.#shared.peers.get(child.regionId)?.peerId ?? 1) - 1)
     return self.peerId <= later ? 'gone' : 'create'
   }
 
@@ -324,7 +325,7 @@ export class Lifecycle {
    */
   onTaken(id: RegionId, by: Peer): void {
     const { table, applier, log } = this.#shared
-    const { peerId } = this.dissolve(id)
+    const { peerId } = this.detach(id)
     table.set(by.region!)
     const batch = log.batch()
     batch.state(id, LogStateKind.Region, encodeLogRecord({ state: 'tombstone', peerId, into: by.regionId }))
@@ -336,13 +337,13 @@ export class Lifecycle {
   }
 
   /** Removes the peer of a merged region, whose range a Raft snapshot of `into` is about to replace; see SnapshotInstaller. */
-  swallow(id: RegionId, into: RegionId): DestroyedPeer {
-    const { peerId, region } = this.dissolve(id)
+  absorb(id: RegionId, into: RegionId): DestroyedPeer {
+    const { peerId, region } = this.detach(id)
     return { regionId: id, peerId, region, into }
   }
 
   /** Removes a peer from memory. The caller deals with its rows and its log. */
-  dissolve(id: RegionId): Peer {
+  detach(id: RegionId): Peer {
     const { peers, leaving, table, observers } = this.#shared
     const peer = peers.get(id)
     // The caller gives the rows to another region. An installation in progress would delete or overwrite them afterwards.
@@ -390,29 +391,29 @@ export class Lifecycle {
    * A leader that applies its own removal, which an earlier leader proposed, may be the only peer that knows of the commit. The
    * others still need its vote, so it stays until the next leader or PD reports that it was removed.
    */
-  #onRemoved(peer: Peer, gone: PeerRef, wasLeader: boolean): void {
-    if (gone.peerId === peer.peerId) {
+  #onRemoved(peer: Peer, removed: PeerRef, wasLeader: boolean): void {
+    if (removed.peerId === peer.peerId) {
       if (wasLeader) this.#shared.env.log('info', 'peer.removed-itself', { region: peer.regionId, peer: peer.peerId })
       else
         this.#shared.applier.whenVisible(() => {
           this.destroy(peer, 'removed')
         })
       // Raft sends nothing more to a removed peer, so notify it explicitly.
-    } else if (peer.isLeader) this.#notifyRemoved(peer, gone)
+    } else if (peer.isLeader) this.#notifyRemoved(peer, removed)
   }
 
   /** Asks PD whether a peer that has not had a leader for a long time is still a member, and destroys it if not. */
   checkMembership(peer: Peer): void {
     this.#shared.deps.pd.getRegionById(peer.regionId, region => {
       this.#shared.guarded(() => {
-        this.#onVerdict(peer, region)
+        this.#onPdRegion(peer, region)
       })
     })
   }
 
-  #onVerdict(peer: Peer, current: Region | undefined): void {
+  #onPdRegion(peer: Peer, current: Region | undefined): void {
     if (!peer.hasRowsInPlace) return
-    if (current === undefined) return this.#stalePeers.ask(peer)
+    if (current === undefined) return this.#stalePeers.probe(peer)
     const isMember = current.peers.some(one => one.peerId === peer.peerId)
     // PD's view may be older than the peer's own.
     if (!isMember && current.epoch.confVer > peer.confVerKnown)
@@ -490,10 +491,10 @@ export class Lifecycle {
 
   /** Fails all requests that are waiting for this peer. */
   abandon(peer: Peer, reason: string): void {
-    peer.pending.giveUp(reason, this.#turn.answers)
+    peer.pending.giveUp(reason, this.#turn.callbacks)
     const error = { kind: 'RegionNotFound', regionId: peer.regionId } as const
     for (const write of peer.queue.splice(0))
-      this.#turn.answer(() => {
+      this.#turn.atEnd(() => {
         this.#shared.ledger.end(write, { ok: false, error })
       })
     this.#turn.refuseReads(peer)

@@ -35,13 +35,13 @@ export class Removals {
     // A leader that has just stepped down has reset pendingConfIndex, but may still have messages to send.
     const isPending = !peer.isLeader || peer.node.pendingConfIndex > applied
     if (!isPending || message.commit <= applied) return message
-    this.#look(peer, applied, message.commit)
+    this.#scan(peer, applied, message.commit)
     const own = this.#found.find(one => one.peerId === message.to && one.index <= message.commit)
     return own === undefined ? message : { ...message, commit: logIndex(own.index - 1) }
   }
 
   /** Finds the removals that are committed but not applied yet. */
-  #look(peer: Sender, applied: LogIndex, commit: LogIndex): void {
+  #scan(peer: Sender, applied: LogIndex, commit: LogIndex): void {
     this.#found = this.#found.filter(one => one.index > applied)
     let low = plus(logIndex(Math.max(applied, this.#seenTo)), 1)
     while (low <= commit) {

@@ -26,13 +26,13 @@ export class StalePeers {
   }
 
   /** Asks other stores whether the region was merged. That PD does not know the region is no proof, because PD's view may be incomplete. */
-  ask(peer: Peer): void {
+  probe(peer: Peer): void {
     const { region, nonMembers } = peer
-    this.#askThem(peer, region?.peers ?? this.#allStores([...nonMembers.values()]))
+    this.#sendProbes(peer, region?.peers ?? this.#allStores([...nonMembers.values()]))
     if (region === undefined) return
-    this.#shared.deps.pd.getRegion(region.startKey, heir => {
+    this.#shared.deps.pd.getRegion(region.startKey, target => {
       this.#shared.guarded(() => {
-        if (heir !== undefined && !peer.isRemoved) this.#askThem(peer, heir.peers)
+        if (target !== undefined && !peer.isRemoved) this.#sendProbes(peer, target.peers)
       })
     })
   }
@@ -47,11 +47,11 @@ export class StalePeers {
     return [...senders, ...others.map((storeId): PeerRef => ({ peerId: peerId(1), storeId, role: 'voter' }))]
   }
 
-  #askThem(peer: Peer, others: readonly PeerRef[]): void {
+  #sendProbes(peer: Peer, others: readonly PeerRef[]): void {
     for (const to of others) {
       if (to.storeId === this.#shared.deps.storeId) continue
       // A live peer ignores this message because of its term, and its type never creates a peer.
-      const asked = raftMessage({
+      const request = raftMessage({
         type: MessageType.PreVoteResponse,
         from: peer.peerId,
         to: to.peerId,
@@ -59,7 +59,7 @@ export class StalePeers {
         reject: true,
       })
       this.#shared.deps.links.send(to.storeId, {
-        ...peer.envelope(asked, to),
+        ...peer.envelope(request, to),
         epoch: { confVer: peer.confVerKnown, version: 0 },
       })
     }
@@ -72,15 +72,15 @@ export class StalePeers {
    * @param there  the local regions that overlap it
    * @returns whether the sender was notified of the merge
    */
-  answer(
+  reportMerge(
     { regionId, from, to, epoch, message }: RaftEnvelope,
     into: RegionId | undefined,
     there: readonly Region[],
   ): boolean {
-    const heir = into ?? this.#successorAmong(there, regionId)
-    if (heir === undefined) return false
+    const target = into ?? this.#successorAmong(there, regionId)
+    if (target === undefined) return false
     const context = new Uint8Array(tsBytes)
-    writeTs(context, 0, ts(BigInt(heir)))
+    writeTs(context, 0, ts(BigInt(target)))
     this.#shared.deps.links.send(from.storeId, {
       regionId,
       epoch: { ...epoch, confVer: epoch.confVer + 1 },
@@ -104,8 +104,8 @@ export class StalePeers {
   #successorAmong(there: readonly Region[], id: RegionId): RegionId | undefined {
     for (const { regionId } of there) {
       const state = this.#shared.peers.get(regionId)?.state
-      const taker = state === undefined ? undefined : mergedInto(state.merge, id)
-      if (taker !== undefined) return taker
+      const target = state === undefined ? undefined : mergedInto(state.merge, id)
+      if (target !== undefined) return target
     }
     return undefined
   }
@@ -118,8 +118,8 @@ export class StalePeers {
   isFree(peer: Peer, context: Uint8Array): boolean {
     const id = context.length === tsBytes ? Number(readTs(context, 0)) : NaN
     if (!Number.isSafeInteger(id)) return false
-    const heir = this.#shared.peers.get(idOfRegion(id))
+    const target = this.#shared.peers.get(idOfRegion(id))
     peer.markReportedMerged()
-    return heir === undefined || (heir.state !== undefined && hasTaken(heir.state.merge, peer.regionId))
+    return target === undefined || (target.state !== undefined && hasTaken(target.state.merge, peer.regionId))
   }
 }

@@ -34,14 +34,14 @@ export interface MergePorts {
 }
 
 /** Receives the reason why a merge was not started, or undefined if PrepareMerge was proposed. The merge may still be rolled back. */
-type Begun = (mistake: string | undefined) => void
+type Begun = (reason: string | undefined) => void
 
 interface Frozen {
   /** The log index of the attempt's PrepareMerge. */
   readonly index: LogIndex
   readonly sinceMs: number
   /** The term in which a local leader proposed the next step (commit or rollback); 0 if none is pending. */
-  askedIn: number
+  proposedIn: number
   /** This replica's term when it first saw that the attempt was decided with an unknown outcome. */
   decidedIn?: number
 }
@@ -59,7 +59,7 @@ export class Merges {
   /** Frozen replicas on this store. */
   readonly #frozen = new Map<Peer, Frozen>()
   /** Source replicas that are catching up for a CommitMerge, mapped to their targets. */
-  readonly #taken = new Map<Peer, Peer>()
+  readonly #claimed = new Map<Peer, Peer>()
   #isWatching = false
 
   constructor(ports: MergePorts) {
@@ -76,16 +76,16 @@ export class Merges {
     const { epoch } = source.region!
     // Do not block writes to wait for a replica that is not responding.
     const isSilent = source.region!.peers.some(
-      one => !source.answers(one.peerId, this.#nowMs, this.#ports.handOver.silentMsMax),
+      one => !source.isAlive(one.peerId, this.#nowMs, this.#ports.handOver.silentMsMax),
     )
-    const mistake = isSilent ? 'a replica is not responding' : this.#mistake(source, target, epoch)
-    if (mistake !== undefined) return done(mistake)
+    const reason = isSilent ? 'a replica is not responding' : this.#validate(source, target, epoch)
+    if (reason !== undefined) return done(reason)
     this.#ports.shared.observers.before('merge', source, () => {
       this.#freeze(source, target, epoch, done)
     })
   }
 
-  #mistake(source: Peer, targetId: RegionId, epoch: Epoch): string | undefined {
+  #validate(source: Peer, targetId: RegionId, epoch: Epoch): string | undefined {
     const { shared } = this.#ports
     const target = shared.peers.get(targetId)
     if (!shared.supports('merge')) return 'not every node supports merges'
@@ -103,16 +103,16 @@ export class Merges {
     const { shared } = this.#ports
     const deadlineMs = this.#nowMs + storeLimits.mergeFreezeMsMax + source.driver.slackTicks * shared.timing.tickMs
     source.beginFreeze()
-    const look = (): void => {
-      const mistake = this.#mistake(source, target, epoch)
+    const poll = (): void => {
+      const reason = this.#validate(source, target, epoch)
       const isLate = this.#nowMs >= deadlineMs
-      if (mistake === undefined && !isLate && !hasAllEverywhere(source))
-        return shared.later(storeLimits.mergePollMs, look)
-      const refusal = mistake ?? (isLate ? 'a replica is lagging' : this.#prepare(source, target))
+      if (reason === undefined && !isLate && !hasAllEverywhere(source))
+        return shared.later(storeLimits.mergePollMs, poll)
+      const refusal = reason ?? (isLate ? 'a replica is lagging' : this.#prepare(source, target))
       if (refusal !== undefined) this.#thaw(source)
       done(refusal)
     }
-    look()
+    poll()
   }
 
   #prepare(source: Peer, targetId: RegionId): string | undefined {
@@ -164,7 +164,7 @@ export class Merges {
     applier.whenVisible(() => {
       if (peer.isEstablishedLeader) observers.leading(peer)
     })
-    this.look(peer)
+    this.track(peer)
     changed(peer)
     // A target that is waiting for this source can continue.
     turn.schedule()
@@ -182,8 +182,8 @@ export class Merges {
   }
 
   /** The replica whose CommitMerge waits for `source` to catch up. */
-  takerOf(source: Peer): Peer | undefined {
-    return this.#taken.get(source)
+  mergeTargetOf(source: Peer): Peer | undefined {
+    return this.#claimed.get(source)
   }
 
   /** Implements PumpEvents.sourceOf. The CommitMerge is final by now, so the local source will be destroyed, however far it lags. */
@@ -194,11 +194,11 @@ export class Merges {
     if (source?.isInstalling === true) return 'wait'
     if (source?.state === undefined || source.state.appliedIndex >= commit.prepare.index || source.isStuck)
       return source?.state
-    return source.isClaimed || this.#bring(source, target, commit) ? 'wait' : undefined
+    return source.isClaimed || this.#catchUp(source, target, commit) ? 'wait' : undefined
   }
 
   /** Starts to catch the source up to its PrepareMerge. @returns false if its log lacks entries that it had when the merge began */
-  #bring(source: Peer, target: Peer, { prepare }: CommitMerge): boolean {
+  #catchUp(source: Peer, target: Peer, { prepare }: CommitMerge): boolean {
     const { shared } = this.#ports
     const { log, env } = shared
     const { regionId, handedOutIndex } = source
@@ -206,7 +206,7 @@ export class Merges {
     if (known === undefined || known.truncatedIndex > handedOutIndex || known.lastIndex + 1 < prepare.index)
       return false
     source.claimForMerge()
-    this.#taken.set(source, target)
+    this.#claimed.set(source, target)
     this.#watch()
     env.log('info', 'merge.catch-up', { region: regionId, from: handedOutIndex, to: prepare.index })
     const batch = log.batch()
@@ -241,10 +241,10 @@ export class Merges {
   // --- driving merges to their end ----------------------------------------------------------------------------------
 
   /** Call it for every replica that may have become frozen. */
-  look(peer: Peer): void {
+  track(peer: Peer): void {
     const index = mergingOf(peer)?.index
     if (index === undefined || this.#frozen.get(peer)?.index === index) return
-    this.#frozen.set(peer, { index, sinceMs: this.#nowMs, askedIn: 0 })
+    this.#frozen.set(peer, { index, sinceMs: this.#nowMs, proposedIn: 0 })
     this.#watch()
   }
 
@@ -259,16 +259,16 @@ export class Merges {
     for (const [source, frozen] of this.#frozen) {
       const merging = mergingOf(source)
       if (merging === undefined) this.#frozen.delete(source)
-      else if (merging.index !== frozen.index) this.look(source)
+      else if (merging.index !== frozen.index) this.track(source)
       else if (!source.isClaimed) this.#drive(source, merging, frozen)
     }
-    for (const [source, target] of this.#taken) {
-      if (source.isRemoved) this.#taken.delete(source)
+    for (const [source, target] of this.#claimed) {
+      if (source.isRemoved) this.#claimed.delete(source)
       // The target was destroyed, or a Raft snapshot took it past the merge.
       else if (target.isRemoved || (target.state !== undefined && hasTaken(target.state.merge, source.regionId)))
         this.#destroy(source)
     }
-    if (this.#frozen.size + this.#taken.size === 0) return
+    if (this.#frozen.size + this.#claimed.size === 0) return
     const isFresh = [...this.#frozen.values()].some(({ sinceMs }) => this.#nowMs - sinceMs < storeLimits.mergeFreshMs)
     this.#isWatching = true
     this.#ports.shared.later(isFresh ? storeLimits.mergePollMs : storeLimits.mergeFreshMs, this.#run)
@@ -324,14 +324,14 @@ export class Merges {
     const target = peers.get(merging.target)
     if (
       target?.isLeader !== true ||
-      frozen.askedIn === target.node.term ||
+      frozen.proposedIn === target.node.term ||
       !sameEpoch(target.region!.epoch, merging.epoch)
     )
       return
-    frozen.askedIn = target.node.term
+    frozen.proposedIn = target.node.term
     // The merge resets leader-only state, so observers replicate theirs first.
     observers.before('merge', target, () => {
-      if (!this.#proposeCommit(source, target, merging, frozen)) frozen.askedIn = 0
+      if (!this.#proposeCommit(source, target, merging, frozen)) frozen.proposedIn = 0
     })
   }
 
@@ -345,7 +345,7 @@ export class Merges {
     const data = encodeCommitMerge({ source: source.regionId, prepare }, merging.epoch, Math.floor(env.clock.wallMs()))
     if (
       !target.proposeAdmin(data, () => {
-        frozen.askedIn = 0
+        frozen.proposedIn = 0
       })
     )
       return false
@@ -359,15 +359,15 @@ export class Merges {
       shared: { env },
       turn,
     } = this.#ports
-    if (!source.isLeader || frozen.askedIn === source.node.term) return
+    if (!source.isLeader || frozen.proposedIn === source.node.term) return
     const data = encodeRollbackMerge(index, source.region!.epoch, Math.floor(env.clock.wallMs()))
     if (
       !source.proposeAdmin(data, () => {
-        frozen.askedIn = 0
+        frozen.proposedIn = 0
       })
     )
       return
-    frozen.askedIn = source.node.term
+    frozen.proposedIn = source.node.term
     env.log('info', 'merge.rollback', { region: source.regionId })
     turn.markDirty(source)
   }

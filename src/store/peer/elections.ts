@@ -16,7 +16,7 @@ const rankTicks = 100
 export class Elections {
   /** Each replica that may campaign, with the tick at which it was admitted. */
   readonly #running = new Map<Peer, number>()
-  readonly #waiting = new Map<Peer, { rank: number; isAskedFor: boolean }>()
+  readonly #waiting = new Map<Peer, { rank: number; hasClient: boolean }>()
 
   readonly #isHeldBack: (peer: Peer) => boolean
 
@@ -39,16 +39,16 @@ export class Elections {
     if (this.#waiting.has(peer)) return false
     this.#waiting.set(peer, {
       rank: tick + (isFirstChoice(peer) && !peer.yields() ? 0 : 2 * rankTicks),
-      isAskedFor: false,
+      hasClient: false,
     })
     return false
   }
 
   /** Raises a waiting replica's priority, because a client's request for its region was rejected. */
-  askedFor(peer: Peer): void {
+  prioritize(peer: Peer): void {
     const waiting = this.#waiting.get(peer)
-    if (waiting === undefined || waiting.isAskedFor) return
-    waiting.isAskedFor = true
+    if (waiting === undefined || waiting.hasClient) return
+    waiting.hasClient = true
     waiting.rank -= rankTicks
   }
 

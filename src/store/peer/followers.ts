@@ -16,21 +16,22 @@ export function pendingPeersOf({ node, region, peerId }: Peer): PeerRef[] {
 
 /** The peers that are not responding or have damaged rows, for the leader's heartbeat to PD. */
 export function downPeersOf(leader: Peer, nowMs: number): { peer: PeerRef; downSeconds: number }[] {
-  const { region, peerId, heardFrom, damagedMembers, isAsleep } = leader
+  const { region, peerId, lastContactMs, damagedMembers, isAsleep } = leader
   return (region?.peers ?? [])
     .filter(peer => peer.peerId !== peerId)
     .flatMap(peer => {
-      const heard = heardFrom.get(peer.peerId)
-      if (heard === undefined) leader.noteAlive(peer.peerId, nowMs)
+      const contactMs = lastContactMs.get(peer.peerId)
+      if (contactMs === undefined) leader.noteAlive(peer.peerId, nowMs)
       if (damagedMembers.has(peer.peerId)) return [{ peer, downSeconds: damagedDownSeconds }]
-      const silentMs = isAsleep ? 0 : nowMs - (heard ?? nowMs)
+      const silentMs = isAsleep ? 0 : nowMs - (contactMs ?? nowMs)
       return silentMs > storeLimits.peerDownMs ? [{ peer, downSeconds: Math.floor(silentMs / 1_000) }] : []
     })
 }
 
-export function hasDownPeers({ peerId, heardFrom, damagedMembers, isAsleep }: Peer, nowMs: number): boolean {
+export function hasDownPeers({ peerId, lastContactMs, damagedMembers, isAsleep }: Peer, nowMs: number): boolean {
   if (damagedMembers.size > 0) return true
   if (isAsleep) return false
-  for (const [id, heardMs] of heardFrom) if (id !== peerId && nowMs - heardMs > storeLimits.peerDownMs) return true
+  for (const [id, contactMs] of lastContactMs)
+    if (id !== peerId && nowMs - contactMs > storeLimits.peerDownMs) return true
   return false
 }

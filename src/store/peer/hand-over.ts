@@ -45,25 +45,25 @@ export class HandOver {
     if (target === undefined || !keepsVote(target))
       return done(invalid(`region ${context.regionId} has no voter on store ${to}`))
     if (target.peerId === peer.peerId) return done(undefined)
-    const mistake =
+    const refusal =
       validateTransfer(peer, target.peerId, this.#shared.env.clock.monotonicMs(), this.silentMsMax) ??
       validateDisks(peer, { kind: 'transferLeader', peer: target }, this.#shared.disks)
-    if (mistake !== undefined) return done({ kind: 'ServerIsBusy', reason: mistake, backoffMs: 1_000 })
+    if (refusal !== undefined) return done({ kind: 'ServerIsBusy', reason: refusal, backoffMs: 1_000 })
     if (!this.handOver(peer, target))
       return done({ kind: 'ServerIsBusy', reason: 'the target lags too far behind', backoffMs: 100 })
-    const askedIn = peer.node.term
+    const startTerm = peer.node.term
     const deadlineMs = this.#shared.env.clock.monotonicMs() + storeLimits.transferTimeoutMs
-    const look = (): void => {
-      const outcome = transferOutcome(peer, target.peerId, askedIn)
+    const poll = (): void => {
+      const outcome = transferOutcome(peer, target.peerId, startTerm)
       if (outcome === 'done') return done(undefined)
       if (outcome === 'failed')
         return done({ kind: 'ServerIsBusy', reason: 'the target did not become the leader', backoffMs: 100 })
       const isLate = this.#shared.env.clock.monotonicMs() >= deadlineMs
       if (isLate || peer.isRemoved)
         return done({ kind: 'Undetermined', reason: 'the outcome of the leader transfer is not known yet' })
-      this.#shared.later(5, look)
+      this.#shared.later(5, poll)
     }
-    this.#shared.later(5, look)
+    this.#shared.later(5, poll)
   }
 
   /**
@@ -87,7 +87,7 @@ export class HandOver {
     const { term } = peer.node
     const isWarming =
       !isUrgent &&
-      this.warming.ask(peer, to, this.silentMsMax, () => {
+      this.warming.request(peer, to, this.silentMsMax, () => {
         peer.endTransferPreparation()
         if (peer.isLiveLeader && peer.node.term === term) this.handOver(peer, to, { isUrgent: true })
       })
@@ -128,7 +128,7 @@ export class HandOver {
     } = this.#shared
     const isAwaited = (one: PeerRef): boolean =>
       compare(one, transferees[0]!) < 0 &&
-      peer.answers(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs) &&
+      peer.isAlive(one.peerId, env.clock.monotonicMs(), electionTicksMin * tickMs) &&
       !peer.isAsleep
     if (transferees.length === 0 || able.some(isAwaited)) return undefined
     return transferees.find(transferee => this.handOver(peer, transferee, { isUrgent: true }))?.peerId
@@ -139,10 +139,10 @@ export class HandOver {
 function transferOutcome(
   { node, isPreparingTransfer }: Peer,
   target: PeerId,
-  askedIn: Term,
+  startTerm: Term,
 ): 'done' | 'failed' | 'open' {
-  if (node.lead === target && node.term > askedIn) return 'done'
+  if (node.lead === target && node.term > startTerm) return 'done'
   if (node.role !== 'leader' || isPreparingTransfer) return 'open'
-  const isGivenUp = node.term === askedIn && node.leadTransferee !== target && !node.timeoutNowSent
-  return isGivenUp || node.term === askedIn + 1 ? 'failed' : 'open'
+  const isGivenUp = node.term === startTerm && node.leadTransferee !== target && !node.timeoutNowSent
+  return isGivenUp || node.term === startTerm + 1 ? 'failed' : 'open'
 }

@@ -61,7 +61,7 @@ export class Hibernation {
    * Decides after each tick whether a leader proposes to hibernate. While elections are queued, groups hibernate sooner, so that their
    * heartbeats do not delay the elections.
    */
-  look(peer: Peer, nowMs: number): void {
+  afterTick(peer: Peer, nowMs: number): void {
     const { config, elections } = this.#shared
     const isReady =
       peer.idleMs(nowMs) * (elections.waiting > 0 ? 5 : 1) > config.hibernateAfterMs && this.#isSettled(peer)
@@ -82,7 +82,7 @@ export class Hibernation {
   // --- messages -----------------------------------------------------------------------------------------------------
 
   /** Wakes the replica for any message but a hibernation heartbeat. Call it before the message is stepped. */
-  disturb(peer: Peer, message: Message): void {
+  beforeStep(peer: Peer, message: Message): void {
     if (!peer.isAsleep || isSleepRequest(peer, message)) return
     this.#wake(peer)
     const { leaderRef: leader, isLeader, peerId, node } = peer
@@ -95,7 +95,7 @@ export class Hibernation {
   }
 
   /** Processes a hibernation request or confirmation. Call it after the message is stepped. */
-  heard(peer: Peer, { from, message }: RaftEnvelope): void {
+  afterStep(peer: Peer, { from, message }: RaftEnvelope): void {
     if (peer.isLeader) {
       if (peer.sleepIndex > 0 && message.type === MessageType.HeartbeatResponse) this.#count(peer, from.peerId, message)
     } else if (
@@ -130,7 +130,7 @@ export class Hibernation {
 
 const isSleepRequest = (peer: Peer, message: Message): boolean => isSleepRequestAt(peer, message, peer.sleepIndex)
 
-/** A heartbeat's `index` proposes to sleep at that index, and a response's `index` confirms it. Peer.worded sets them. */
+/** A heartbeat's `index` proposes to sleep at that index, and a response's `index` confirms it. Peer.withSignals sets them. */
 function isSleepRequestAt({ node }: Peer, { type, term, index, context }: Message, sleepIndex: number): boolean {
   return (
     (type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse) &&

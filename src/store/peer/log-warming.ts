@@ -33,11 +33,11 @@ export class LogWarming {
    * @param silentMsMax  followers that have sent nothing for longer are ignored
    * @returns false if no warming is needed, in which case `done` never runs
    */
-  ask(peer: Peer, to: PeerRef, silentMsMax: number, done: () => void): boolean {
+  request(peer: Peer, to: PeerRef, silentMsMax: number, done: () => void): boolean {
     const { node, regionId } = peer
     const nowMs = this.#shared.env.clock.monotonicMs()
     const needed = [...node.status().progress].filter(
-      ([id, { match }]) => id !== to.peerId && match + 1 >= node.firstIndex && peer.answers(id, nowMs, silentMsMax),
+      ([id, { match }]) => id !== to.peerId && match + 1 >= node.firstIndex && peer.isAlive(id, nowMs, silentMsMax),
     )
     const fromIndex = Math.min(...needed.map(([, { match }]) => match + 1))
     const channel = fromIndex + lagEntriesMin > node.committed ? undefined : this.#shared.deps.bulkChannel(to.storeId)

@@ -97,11 +97,11 @@ export class Neighbours {
 
   #measure(id: StoreId, one: Neighbour): void {
     const { rttMs, receivedBytes, connections } = this.#shared.deps.topology!.pathTo(id)
-    const isHeard = connections > 0 && receivedBytes !== one.receivedBytes
+    const isResponsive = connections > 0 && receivedBytes !== one.receivedBytes
     one.rttMs = rttMs
     one.receivedBytes = receivedBytes
-    one.silentPatrols = isHeard ? 0 : one.silentPatrols + 1
-    if (isHeard) one.stability.responded(this.#nowMs)
+    one.silentPatrols = isResponsive ? 0 : one.silentPatrols + 1
+    if (isResponsive) one.stability.responded(this.#nowMs)
   }
 
   #sharesRegion(id: StoreId): boolean {

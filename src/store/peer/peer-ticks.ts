@@ -31,11 +31,11 @@ export class PeerTicks {
     const now = env.clock.monotonicMs()
     elections.admit(timetable.ticks.now)
     timetable.next(peer => {
-      this.#look(peer, now)
+      this.#tick(peer, now)
     }, lateness)
   }
 
-  #look(peer: Peer, now: number): void {
+  #tick(peer: Peer, now: number): void {
     const {
       shared: { counters, elections, timetable },
       turn,
@@ -46,8 +46,8 @@ export class PeerTicks {
     counters.regionTicks++
     peer.deferral.end()
     if (elections.mayTick(peer, timetable.ticks.now)) peer.tick(now)
-    if (peer.isLeader) hibernation.look(peer, now)
-    if (peer.isStuck) quarantine.treat(peer)
+    if (peer.isLeader) hibernation.afterTick(peer, now)
+    if (peer.isStuck) quarantine.evictLeader(peer)
     // The pending replicas have caught up. Report that at once, because PD's next operator step waits for it.
     if (peer.hasPendingReplicas && peer.isLeader && pendingPeersOf(peer).length === 0) heartbeats.changed(peer)
     if (peer.takePatrol(now)) this.#patrolPeer(peer, now)
@@ -58,11 +58,11 @@ export class PeerTicks {
   #patrolPeer(peer: Peer, now: number): void {
     const { shared, turn, lifecycle } = this.#ports
     const isUnderWay = peer.isLeader && !peer.pending.isEmpty && shared.deps.links.isReplicating?.() === true
-    if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.answers, now - storeLimits.requestTimeoutMs)
+    if (!isUnderWay) peer.pending.timeOut('not applied in time', turn.callbacks, now - storeLimits.requestTimeoutMs)
     peer.pending.forget(peer.isLeader ? peer.node.term : undefined)
     if (!peer.driver.rounds.isEmpty) turn.refuseReads(peer, now - storeLimits.requestTimeoutMs)
     else if (!peer.awaiting.isEmpty) turn.refuseReads(peer, now - storeLimits.replicaWaitMsMax)
-    if (turn.answers.length > 0) turn.schedule()
+    if (turn.callbacks.length > 0) turn.schedule()
     if (!peer.isStale) return
     peer.restartStaleTimer()
     lifecycle.checkMembership(peer)

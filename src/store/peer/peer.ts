@@ -84,7 +84,7 @@ export class Peer extends PeerStatus implements Locality {
   /** The writes that are not proposed yet. */
   readonly queue: QueuedWrite[] = []
   /** Raft's log writes that wait, in order, while a Raft snapshot is being installed. */
-  readonly held: { readonly asked: Message; readonly mustSync: boolean }[] = []
+  readonly held: { readonly request: Message; readonly mustSync: boolean }[] = []
 
   // Each of these fields belongs to the component that its comment names, and is stored here to save a lookup. The owner
   // writes it through an interface of its own. For all other code it is read-only.
@@ -115,13 +115,13 @@ export class Peer extends PeerStatus implements Locality {
   #shapeIndex = logIndex(0)
   #grownIndex = logIndex(0)
   #absorbed: readonly DestroyedPeer[] = noPeers
-  #heardTick: number
+  #leaderContactTick: number
   #lastReadMs = -Infinity
   #lastPatrolMs = -Infinity
   /** Bytes proposed here since the last size check. */
   #writtenBytes = 0
   #damagedMembers: Set<PeerId> | undefined
-  readonly #heardFrom = new Map<PeerId, number>()
+  readonly #lastContactMs = new Map<PeerId, number>()
   readonly #nonMembers = new Map<PeerId, PeerRef>()
   /** The index of the last committed entry that may change the epoch. */
   #epochEnds = logIndex(0)
@@ -143,7 +143,7 @@ export class Peer extends PeerStatus implements Locality {
     this.logProgress = new LogProgress(start.hardState.commit)
     this.#notifiedTerm = start.hardState.term
     this.removals = new Removals(context.log)
-    this.#heardTick = context.ticks.now
+    this.#leaderContactTick = context.ticks.now
     const confState = confStateOf(start.state?.region)
     const storage = new PeerStorage(
       start.regionId,
@@ -374,11 +374,11 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   /** The tick of the last message from a leader, or of the last membership check with PD. */
-  get heardTick(): number {
-    return this.#heardTick
+  get leaderContactTick(): number {
+    return this.#leaderContactTick
   }
   restartStaleTimer(): void {
-    this.#heardTick = this.#context.ticks.now
+    this.#leaderContactTick = this.#context.ticks.now
   }
 
   /** @returns whether the periodic check of the waiting requests is due. It then counts as done. */
@@ -389,7 +389,7 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   get #staleTick(): number {
-    return this.#heardTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.voteGuard.timing.tickMs)
+    return this.#leaderContactTick + Math.ceil(this.#context.config.peerStaleMs / this.#context.voteGuard.timing.tickMs)
   }
   /** Whether the peer has had no leader for so long that it may have been removed without noticing. */
   get isStale(): boolean {
@@ -432,9 +432,9 @@ export class Peer extends PeerStatus implements Locality {
     if (!this.isAsleep) return
     this.endSleep()
     this.node.resume()
-    this.#heardTick = this.#context.ticks.now
+    this.#leaderContactTick = this.#context.ticks.now
     const now = this.#context.env.clock.monotonicMs()
-    for (const id of this.#heardFrom.keys()) this.#heardFrom.set(id, now)
+    for (const id of this.#lastContactMs.keys()) this.#lastContactMs.set(id, now)
   }
 
   tick(now: number): void {
@@ -446,15 +446,15 @@ export class Peer extends PeerStatus implements Locality {
   // --- writes -------------------------------------------------------------------------------------------------------
 
   /** Proposes the queued writes. During a leader transfer they wait: usually for milliseconds, at most for an election timeout. */
-  proposeQueued(answers: (() => void)[]): void {
+  proposeQueued(callbacks: (() => void)[]): void {
     if (this.isHandingOver && !this.isRemoved) return
     const { ledger, backlog } = this.#context
     if (this.isLiveLeader && backlog.delays(this)) return
     for (let bytes = 0; this.queue.length > 0 && bytes < storeLimits.proposeTurnBytes; ) {
       const region = this.region
-      if (!this.isLiveLeader || region === undefined) return this.#refuseQueue(answers)
+      if (!this.isLiveLeader || region === undefined) return this.#refuseQueue(callbacks)
       const { writes: taken, isConditional } = takeEntry(this.queue)
-      const writes = withoutStale(this, taken, ledger, answers)
+      const writes = withoutStale(this, taken, ledger, callbacks)
       if (writes.length === 0) continue
       this.watch?.note(writes)
       const isShortLived = this.node.lastIndex - this.node.unneededIndex <= storeLimits.withheldProposalsMax
@@ -464,7 +464,7 @@ export class Peer extends PeerStatus implements Locality {
       backlog.onProposed(data.length)
       for (let at = 0; at < writes.length; at++) writes[at]!.records = emptyBytes
       if (this.node.propose(data) === 'ok') this.#track(writes, undefined)
-      else failWrites(writes, this.dropReason(), ledger, answers)
+      else failWrites(writes, this.dropReason(), ledger, callbacks)
     }
   }
 
@@ -551,8 +551,8 @@ export class Peer extends PeerStatus implements Locality {
     for (let at = 0; at < writes.length; at++) writes[at]!.options.onProposed?.({ index, term })
   }
 
-  #refuseQueue(answers: (() => void)[]): void {
-    failWrites(this.queue.splice(0), this.notLeader(), this.#context.ledger, answers)
+  #refuseQueue(callbacks: (() => void)[]): void {
+    failWrites(this.queue.splice(0), this.notLeader(), this.#context.ledger, callbacks)
   }
 
   // --- reads --------------------------------------------------------------------------------------------------------
@@ -604,12 +604,12 @@ export class Peer extends PeerStatus implements Locality {
   // --- messages -----------------------------------------------------------------------------------------------------
 
   /** The time of each member's last message. */
-  get heardFrom(): ReadonlyMap<PeerId, number> {
-    return this.#heardFrom
+  get lastContactMs(): ReadonlyMap<PeerId, number> {
+    return this.#lastContactMs
   }
   /** Counts a member's silence from now on, as for one that has just joined. */
   noteAlive(id: PeerId, nowMs: number): void {
-    this.#heardFrom.set(id, nowMs)
+    this.#lastContactMs.set(id, nowMs)
   }
   /** The other members that have reported damaged rows. */
   get damagedMembers(): ReadonlySet<PeerId> {
@@ -624,14 +624,14 @@ export class Peer extends PeerStatus implements Locality {
   step(envelope: RaftEnvelope): string | undefined {
     const now = this.#context.env.clock.monotonicMs()
     const { from, message } = envelope
-    const mistake = this.node.receive(this.#isAmnesic(message) ? { ...message, commit: logIndex(0) } : message)
-    if (mistake !== undefined) return mistake
+    const defect = this.node.receive(this.#hasLostLog(message) ? { ...message, commit: logIndex(0) } : message)
+    if (defect !== undefined) return defect
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
     if (message.type === MessageType.HeartbeatResponse) this.#onHealth(from.peerId, message.reject)
-    if (this.#member(from.peerId) !== undefined) this.#heardFrom.set(from.peerId, now)
-    else this.#meet(from)
+    if (this.#member(from.peerId) !== undefined) this.#lastContactMs.set(from.peerId, now)
+    else this.#rememberNonMember(from)
     if (message.type === MessageType.Append || message.type === MessageType.Heartbeat)
-      this.#heardTick = this.#context.ticks.now
+      this.#leaderContactTick = this.#context.ticks.now
     return undefined
   }
 
@@ -640,9 +640,9 @@ export class Peer extends PeerStatus implements Locality {
   stepSteady({ from, message }: RaftEnvelope, nowMs: number): boolean {
     if (this.isAsleep || this.#member(message.from)?.storeId !== from.storeId || !this.node.receiveSteady(message))
       return false
-    this.#heardFrom.set(message.from, nowMs)
+    this.#lastContactMs.set(message.from, nowMs)
     this.deferral.onMessage(message, !this.awaiting.isEmpty)
-    if (message.type === MessageType.Append) this.#heardTick = this.#context.ticks.now
+    if (message.type === MessageType.Append) this.#leaderContactTick = this.#context.ticks.now
     return true
   }
 
@@ -653,7 +653,7 @@ export class Peer extends PeerStatus implements Locality {
   }
 
   /** Remembers a non-member's store, for responses. Only the last few are kept; an evicted sender will retry. */
-  #meet(from: PeerRef): void {
+  #rememberNonMember(from: PeerRef): void {
     this.#nonMembers.delete(from.peerId)
     this.#nonMembers.set(from.peerId, from)
     if (this.#nonMembers.size <= storeLimits.nonMembersMax) return
@@ -666,7 +666,7 @@ export class Peer extends PeerStatus implements Locality {
   /** Drops the state kept for former members after a membership change. */
   onMembers(): void {
     const isMember = (id: PeerId): boolean => this.region?.peers.some(peer => peer.peerId === id) === true
-    for (const id of this.#heardFrom.keys()) if (!isMember(id)) this.#heardFrom.delete(id)
+    for (const id of this.#lastContactMs.keys()) if (!isMember(id)) this.#lastContactMs.delete(id)
     for (const id of this.damagedMembers) if (!isMember(id)) this.#damagedMembers?.delete(id)
     for (const id of this.#nonMembers.keys()) if (isMember(id)) this.#nonMembers.delete(id)
   }
@@ -675,17 +675,17 @@ export class Peer extends PeerStatus implements Locality {
    * Whether a heartbeat commits entries that this peer acknowledged but lost: recovery from an interrupted snapshot deletes the
    * log (recovery.ts). The leader will notice and send another snapshot.
    */
-  #isAmnesic(message: Message): boolean {
+  #hasLostLog(message: Message): boolean {
     return this.#state === undefined && message.type === MessageType.Heartbeat && message.commit > this.node.lastIndex
   }
 
   /** Whether a member has sent a message within silentMsMax. The leader itself and the members of a sleeping group always count. */
-  answers(id: PeerId, nowMs: number, silentMsMax: number): boolean {
-    return id === this.peerId || this.isAsleep || nowMs - (this.#heardFrom.get(id) ?? -Infinity) <= silentMsMax
+  isAlive(id: PeerId, nowMs: number, silentMsMax: number): boolean {
+    return id === this.peerId || this.isAsleep || nowMs - (this.#lastContactMs.get(id) ?? -Infinity) <= silentMsMax
   }
 
   /** Adds the store's signals to an outgoing heartbeat or heartbeat response: damaged rows, and the index at which to hibernate. */
-  worded(message: Message): Message {
+  withSignals(message: Message): Message {
     const { type, context } = message
     if (type === MessageType.HeartbeatResponse && this.isDamaged) return { ...message, reject: true }
     const isSleepRequest =

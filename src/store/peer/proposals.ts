@@ -39,7 +39,7 @@ interface Pending extends Proposal {
   /** `onCommitted` has been called for its writes. */
   isCommitted: boolean
   /** The entry's requests have already got `Undetermined`. The real outcome only releases their resources. */
-  isAnswered: boolean
+  hasResponded: boolean
 }
 
 /** The slab is small, because an idle region keeps its last entry, and so the slab, in the log's cache until the log is truncated. */
@@ -166,7 +166,7 @@ export class PendingProposals {
       admin,
       stage: Stage.propose,
       isCommitted: false,
-      isAnswered: false,
+      hasResponded: false,
     }
     enter(pending, Stage.append, pending.proposedAtMs)
     if (!this.#isWatched) this.#isWatched = pending.writes.some(({ options }) => options.onCommitted !== undefined)
@@ -220,13 +220,13 @@ export class PendingProposals {
     return () => {
       this.#invisible.shift()
       for (const pending of done) {
-        this.#answer(pending, pending.index === index && pending.term === term ? applied : undefined, refusal)
+        this.#respond(pending, pending.index === index && pending.term === term ? applied : undefined, refusal)
       }
     }
   }
 
-  #answer(pending: Pending, applied: Applied | undefined, refusal: ServerError): void {
-    if (pending.isAnswered) return this.#settle(pending)
+  #respond(pending: Pending, applied: Applied | undefined, refusal: ServerError): void {
+    if (pending.hasResponded) return this.#settle(pending)
     pending.admin?.(applied === undefined ? stale : ok(applied))
     const { writes } = pending
     if (applied?.kind === 'data') {
@@ -245,27 +245,27 @@ export class PendingProposals {
   }
 
   /** Fails all proposals with `Undetermined` when their outcome will never be known: after a Raft snapshot, removal or shutdown. */
-  giveUp(reason: string, answers: (() => void)[]): void {
-    this.#giveUp(this.#list, reason, answers)
+  giveUp(reason: string, callbacks: (() => void)[]): void {
+    this.#giveUp(this.#list, reason, callbacks)
   }
 
-  #giveUp(list: Pending[], reason: string, answers: (() => void)[]): void {
+  #giveUp(list: Pending[], reason: string, callbacks: (() => void)[]): void {
     const error: ServerError = { kind: 'Undetermined', reason }
     for (const pending of list.splice(0)) {
-      answers.push(() => {
-        if (!pending.isAnswered) notifyUndetermined(pending, error)
+      callbacks.push(() => {
+        if (!pending.hasResponded) notifyUndetermined(pending, error)
         this.#settle(pending)
       })
     }
   }
 
   /** Fails old proposals with `Undetermined`. They may still be applied, so they are not settled yet. */
-  timeOut(reason: string, answers: (() => void)[], proposedBeforeMs: number): void {
+  timeOut(reason: string, callbacks: (() => void)[], proposedBeforeMs: number): void {
     const error: ServerError = { kind: 'Undetermined', reason }
     for (const pending of this.#list) {
-      if (pending.isAnswered || pending.proposedAtMs >= proposedBeforeMs) continue
-      pending.isAnswered = true
-      answers.push(() => {
+      if (pending.hasResponded || pending.proposedAtMs >= proposedBeforeMs) continue
+      pending.hasResponded = true
+      callbacks.push(() => {
         notifyUndetermined(pending, error)
       })
     }
@@ -275,14 +275,14 @@ export class PendingProposals {
    * Like `giveUp`, for old proposals that are applied but wait for a stalled engine. Only a former leader may call it, because it
    * releases their latches. If that peer leads again, it serves nothing until all earlier entries are visible.
    */
-  giveUpInvisible(reason: string, answers: (() => void)[], proposedBeforeMs: number): void {
+  giveUpInvisible(reason: string, callbacks: (() => void)[], proposedBeforeMs: number): void {
     for (const list of this.#invisible)
-      if (list.every(pending => pending.proposedAtMs < proposedBeforeMs)) this.#giveUp(list, reason, answers)
+      if (list.every(pending => pending.proposedAtMs < proposedBeforeMs)) this.#giveUp(list, reason, callbacks)
   }
 
   /** Settles the timed-out proposals of terms that this peer no longer leads. Their outcome is up to the current leader. */
   forget(leadingTerm: Term | undefined): void {
-    const isOver = (pending: Pending): boolean => pending.isAnswered && pending.term !== leadingTerm
+    const isOver = (pending: Pending): boolean => pending.hasResponded && pending.term !== leadingTerm
     const over = this.#list.filter(isOver)
     if (over.length === 0) return
     this.#list = this.#list.filter(pending => !isOver(pending))
@@ -303,7 +303,7 @@ function enter(pending: Pending, stage: Stage, nowMs: number): void {
 }
 
 function notifyCommitted(pending: Pending): void {
-  if (pending.isCommitted || pending.isAnswered) return
+  if (pending.isCommitted || pending.hasResponded) return
   pending.isCommitted = true
   for (const { options } of pending.writes) options.onCommitted?.({ index: pending.index, term: pending.term })
 }

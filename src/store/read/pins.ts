@@ -31,16 +31,16 @@ interface Range {
 }
 
 /** Rows that are about to be removed in a way that ignores engine snapshots: by deleting files, or by a compaction filter. */
-export interface Going extends Range {
+export interface Deletion extends Range {
   /** If set, only versions that no read at or above this timestamp needs are removed. Otherwise all rows are. */
   readonly belowTs?: Ts
   /** If set, only versions that a new version at this timestamp hides are removed. Reads below it keep theirs. */
   readonly fromTs?: Ts
 }
 
-interface Gone {
+interface PastDeletion {
   readonly era: number
-  readonly going: Going
+  readonly deletion: Deletion
   readonly refusal: ServerError
 }
 
@@ -59,16 +59,16 @@ const late: ServerError = { kind: 'DeadlineExceeded' }
 /** The error for a read that cannot be validated, because the row removals since its start are no longer all recorded. It is retried. */
 const forgotten: ServerError = { kind: 'StaleCommand' }
 /** The number of recent removals that are kept, to validate the reads that were in progress. */
-const goneMax = 256
+const deletionsMax = 256
 
 const overlap = (left: Range, right: Range): boolean =>
   (right.end.length === 0 || compareBytes(left.start, right.end) < 0) &&
   (left.end.length === 0 || compareBytes(right.start, left.end) < 0)
 
-const concerns = (going: Going, range: Range, readTs: Ts | undefined): boolean =>
-  (going.belowTs === undefined || (readTs !== undefined && readTs < going.belowTs)) &&
-  (going.fromTs === undefined || (readTs !== undefined && readTs >= going.fromTs)) &&
-  overlap(going, range)
+const concerns = (deletion: Deletion, range: Range, readTs: Ts | undefined): boolean =>
+  (deletion.belowTs === undefined || (readTs !== undefined && readTs < deletion.belowTs)) &&
+  (deletion.fromTs === undefined || (readTs !== undefined && readTs >= deletion.fromTs)) &&
+  overlap(deletion, range)
 
 /**
  * Tracks the reads that use an engine snapshot across turns. A snapshot protects against writes, but not against deleted files
@@ -78,7 +78,7 @@ const concerns = (going: Going, range: Range, readTs: Ts | undefined): boolean =
 export class Pins {
   readonly #holder: Holder
   readonly #pins = new Set<PinnedState>()
-  #gone: Gone[] = []
+  #deletions: PastDeletion[] = []
   /** The number of removals so far. */
   #era = 0
   #expired = 0
@@ -122,11 +122,11 @@ export class Pins {
   }
 
   /** Call it before rows are removed. The affected pins are released, and their reads fail with `refusal`. */
-  end(going: Going, refusal: ServerError): void {
-    this.#gone.push({ era: ++this.#era, going, refusal })
-    if (this.#gone.length > goneMax) this.#gone = this.#gone.slice(goneMax / 2)
+  end(deletion: Deletion, refusal: ServerError): void {
+    this.#deletions.push({ era: ++this.#era, deletion, refusal })
+    if (this.#deletions.length > deletionsMax) this.#deletions = this.#deletions.slice(deletionsMax / 2)
     for (const pin of this.#pins) {
-      if (!concerns(going, pin.range, pin.readTs)) continue
+      if (!concerns(deletion, pin.range, pin.readTs)) continue
       this.#ended++
       pin.end(refusal)
     }
@@ -135,8 +135,8 @@ export class Pins {
   /** The error for a read that began in `era`, if rows that it may need have been removed since. */
   endedSince(era: number, { startKey: start, endKey: end }: Region, readTs?: Ts): ServerError | undefined {
     if (era === this.#era) return undefined
-    if (era + 1 < (this.#gone[0]?.era ?? 0)) return forgotten
-    return this.#gone.find(one => one.era > era && concerns(one.going, { start, end }, readTs))?.refusal
+    if (era + 1 < (this.#deletions[0]?.era ?? 0)) return forgotten
+    return this.#deletions.find(one => one.era > era && concerns(one.deletion, { start, end }, readTs))?.refusal
   }
 
   /** Whether any pin overlaps the range. For removals that can wait. */
@@ -297,13 +297,13 @@ class PinnedState implements Pin {
     tailBytes: number,
     done: ReadDone<Uint8Array | undefined>,
   ): PendingRead | undefined {
-    return this.#later((state, answer) => state.getLater(cf, key, tailBytes, answer), done)
+    return this.#later((state, respond) => state.getLater(cf, key, tailBytes, respond), done)
   }
   multiGetLater(cf: Cf, keys: PackedKeys, bytesMax: number, done: ReadDone<ValuesPage>): PendingRead | undefined {
-    return this.#later((state, answer) => state.multiGetLater(cf, keys, bytesMax, answer), done)
+    return this.#later((state, respond) => state.multiGetLater(cf, keys, bytesMax, respond), done)
   }
   scanLater(options: ScanOptions, done: ReadDone<ScanPage>): PendingRead | undefined {
-    return this.#later((state, answer) => state.scanLater(options, answer), done)
+    return this.#later((state, respond) => state.scanLater(options, respond), done)
   }
 
   get records(): RecordReader | undefined {
@@ -311,7 +311,7 @@ class PinnedState implements Pin {
     return {
       read: request => this.#state.records!.read(request),
       tryRead: request => this.#state.records!.tryRead(request),
-      readLater: (request, done) => this.#later((state, answer) => state.records!.readLater(request, answer), done),
+      readLater: (request, done) => this.#later((state, respond) => state.records!.readLater(request, respond), done),
     }
   }
 }

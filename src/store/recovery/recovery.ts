@@ -324,7 +324,7 @@ export class Recovery {
       for (const entry of this.#entriesOf(state, commit)) {
         // The target's replay has merged this region in the meantime.
         if (this.#states.get(id) !== state) return true
-        const source = takes(state, entry) ? this.#bring(decodeCommitMerge(entry.data), open) : undefined
+        const source = takes(state, entry) ? this.#catchUp(decodeCommitMerge(entry.data), open) : undefined
         if (source === 'wait') return false
         // Stop before an ingest, which the running peer applies. Only client writes can have been applied after it (IngestApply).
         if (takesIngest(state, entry)) return true
@@ -365,13 +365,13 @@ export class Recovery {
    * Replays a merge source up to its PrepareMerge. Its log has every entry except perhaps that one, which CommitMerge includes
    * (merges.ts). The merge proves that they are committed, whatever the source's own HardState says.
    */
-  #bring({ source: id, prepare }: CommitMerge, open: Set<ReplicaState>): ReplicaState | 'wait' {
+  #catchUp({ source: id, prepare }: CommitMerge, open: Set<ReplicaState>): ReplicaState | 'wait' {
     const source = this.#states.get(id)
     if (source === undefined) return 'wait'
     while (source.appliedIndex < prepare.index - 1) {
       const page = this.#entriesOf(source, logIndex(prepare.index - 1))
       for (const entry of page) {
-        const other = takes(source, entry) ? this.#bring(decodeCommitMerge(entry.data), open) : undefined
+        const other = takes(source, entry) ? this.#catchUp(decodeCommitMerge(entry.data), open) : undefined
         if (other === 'wait' || takesIngest(source, entry)) return 'wait'
         if (!this.#apply(source, entry, open, other)) return source
       }
@@ -392,12 +392,12 @@ export class Recovery {
       const self = peerOnStore(region, deps.storeId)
       if (self === undefined) continue
       const record = this.#records.get(region.regionId)
-      const isGone = record?.state === 'tombstone' && record.peerId >= self.peerId
+      const isDestroyed = record?.state === 'tombstone' && record.peerId >= self.peerId
       // Skip a peer that was destroyed before this split. Recreate a merged one: the target's replay absorbs it again, or it is
       // destroyed afterwards.
       const hasRun = record?.peerId === self.peerId && hasLogSinceSplit(log, region.regionId)
-      if (isGone && record.into === undefined && !hasRun) continue
-      if (!isGone) this.#writeInitialState(region, self.peerId)
+      if (isDestroyed && record.into === undefined && !hasRun) continue
+      if (!isDestroyed) this.#writeInitialState(region, self.peerId)
       const state = this.#shared.applier.createRegion(region, parent, ingests)
       this.#states.set(region.regionId, state)
       open.add(state)
@@ -419,8 +419,8 @@ export class Recovery {
       // Keep a removed peer that has no tombstone, because the others may still need its vote (Lifecycle.#onRemoved).
       const self =
         state && (peerOnStore(state.region, deps.storeId) ?? (record?.state === 'tombstone' ? undefined : known))
-      const isGone = record?.state === 'tombstone' && (self === undefined || self.peerId <= record.peerId)
-      if (isGone || (state !== undefined && self === undefined)) {
+      const isDestroyed = record?.state === 'tombstone' && (self === undefined || self.peerId <= record.peerId)
+      if (isDestroyed || (state !== undefined && self === undefined)) {
         const isThere = state !== undefined || log.region(id)?.hardState !== undefined
         const into = record?.state === 'tombstone' ? record.into : undefined
         if (isThere && record !== undefined)
@@ -454,8 +454,8 @@ export class Recovery {
 
   #successorOf(id: RegionId): RegionId | undefined {
     for (const { merge } of this.#states.values()) {
-      const taker = mergedInto(merge, id)
-      if (taker !== undefined) return taker
+      const target = mergedInto(merge, id)
+      if (target !== undefined) return target
     }
     return undefined
   }

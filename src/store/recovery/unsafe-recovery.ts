@@ -42,7 +42,7 @@ type Step = Requests['Salvage']
 type Done = (result: RpcResult<'Salvage'>) => void
 
 const actions = ['replay', 'drop', 'refound', 'fill']
-const reportsPerAnswer = 2_048
+const reportsPerResponse = 2_048
 const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, backoffMs: 200 })
 
 /** A store's part of unsafe recovery (docs/design/recovery.md): reports its replicas, and runs single steps on leaderless ones. */
@@ -51,7 +51,7 @@ export class UnsafeRecovery {
   readonly #shared: StoreShared
   /** Each replayed peer's last log index at the time of the replay. */
   readonly #replayed = new WeakMap<Peer, LogIndex>()
-  #founding = 0
+  #creating = 0
 
   constructor(ports: UnsafeRecoveryPorts) {
     this.#ports = ports
@@ -61,7 +61,7 @@ export class UnsafeRecovery {
   readonly survey: RpcHandler<'SurveyReplicas'> = ({ afterRegionId }, respond) => {
     const peers = [...this.#shared.peers.values()].filter(peer => peer.regionId > afterRegionId)
     // Rows that are being installed appear in no report, and would be considered lost.
-    if (this.#founding > 0 || peers.some(peer => peer.isInstalling && !this.#hasLeader(peer))) {
+    if (this.#creating > 0 || peers.some(peer => peer.isInstalling && !this.#hasLeader(peer))) {
       return respond(err(busy('a replica is being written')))
     }
     const replicas: ReplicaReport[] = []
@@ -69,7 +69,7 @@ export class UnsafeRecovery {
     for (const peer of peers.sort((left, right) => left.regionId - right.regionId)) {
       const report = this.#report(peer)
       bytes += report.region.startKey.length + report.region.endKey.length
-      if (replicas.push(report) === reportsPerAnswer || bytes > limits.responseBytesMax / 4) break
+      if (replicas.push(report) === reportsPerResponse || bytes > limits.responseBytesMax / 4) break
     }
     respond(ok({ storeId: this.#shared.deps.storeId, replicas }))
   }
@@ -91,13 +91,15 @@ export class UnsafeRecovery {
     }
   }
 
-  #hasLeader({ isLeader, isAsleep, heardTick }: Peer): boolean {
-    return isLeader || isAsleep || this.#shared.timetable.ticks.now - heardTick < this.#shared.timing.electionTicks
+  #hasLeader({ isLeader, isAsleep, leaderContactTick }: Peer): boolean {
+    return (
+      isLeader || isAsleep || this.#shared.timetable.ticks.now - leaderContactTick < this.#shared.timing.electionTicks
+    )
   }
 
   readonly carryOut: RpcHandler<'Salvage'> = (step, respond) => {
     const shared = this.#shared
-    const reason = this.#mistake(step)
+    const reason = this.#validate(step)
     if (reason !== undefined) return respond(err({ kind: 'InvalidArgument', reason }))
     if (step.bounds.length === 0)
       return shared.guarded(() => {
@@ -122,7 +124,7 @@ export class UnsafeRecovery {
     })
   }
 
-  #mistake({ action, bounds, version }: Step): string | undefined {
+  #validate({ action, bounds, version }: Step): string | undefined {
     if (!actions.includes(action)) return `the action is one of ${actions.join(', ')}`
     if (action === 'replay' || action === 'drop') return bounds.length === 0 ? undefined : `${action} takes no bounds`
     const closed = bounds.at(-1)?.length === 0 ? bounds.slice(0, -1) : bounds
@@ -152,7 +154,7 @@ export class UnsafeRecovery {
       action: step.action,
       new: regions.map(one => one.regionId).join(),
     })
-    if (peer === undefined || step.action === 'refound') return this.#found(regions, peer, done)
+    if (peer === undefined || step.action === 'refound') return this.#createRegions(regions, peer, done)
     if (step.action === 'drop') this.#ports.lifecycle.destroy(peer, 'unsafe recovery')
     else this.#replay(peer)
     done(ok({ regions }))
@@ -216,7 +218,7 @@ export class UnsafeRecovery {
    *
    *   flush ─► `ending` is durable ─► batch: replace the metadata ─► flush ─► create the new logs, tombstone the old peer
    */
-  #found(regions: readonly Region[], old: Peer | undefined, done: Done): void {
+  #createRegions(regions: readonly Region[], old: Peer | undefined, done: Done): void {
     const { table, log, engine, applier, env, pins } = this.#shared
     const { lifecycle } = this.#ports
     const ingests = old?.state?.ingests ?? noIngests
@@ -229,22 +231,22 @@ export class UnsafeRecovery {
     const serve = after('salvage.flushed', () => {
       if (old !== undefined) lifecycle.tombstone({ regionId: old.regionId, peerId: old.peerId, region: undefined })
       for (const region of regions) this.#createRegion(region, historyWithin(ingests, region))
-      this.#founding--
+      this.#creating--
       done(ok({ regions }))
     })
     const write = after('salvage.before-batch', () => {
       if (old !== undefined) table.delete(old.regionId)
       for (const region of regions) table.set(region)
       applier.write(
-        foundingBatch(applier, regions, old?.region, ingests),
+        creationBatch(applier, regions, old?.region, ingests),
         after('salvage.written', () => {
           engine.flush(serve)
         }),
       )
     })
-    this.#founding++
+    this.#creating++
     if (old?.region === undefined) return write()
-    lifecycle.dissolve(old.regionId)
+    lifecycle.detach(old.regionId)
     // Keep the range reserved until the batch is submitted.
     table.set(old.region)
     pins.end({ start: old.region.startKey, end: old.region.endKey }, { kind: 'RegionNotFound', regionId: old.regionId })
@@ -274,7 +276,7 @@ export class UnsafeRecovery {
 }
 
 /** Keeps the rows of `old` that the new regions cover. Without `old` they start empty, whatever a damaged replica left in their range. */
-function foundingBatch(
+function creationBatch(
   applier: Applier,
   regions: readonly Region[],
   old: Region | undefined,

@@ -75,7 +75,7 @@ export class SnapshotArrivals {
     if (peer.node.pendingSnapshotIndex !== snapshot.meta.index) receiver.discard(snapshotId)
     else if (peer.region === undefined || there.length > 0) {
       // Reserve the range now, because Raft cannot undo its acceptance of the snapshot.
-      peer.absorb(there.map(one => lifecycle.swallow(one.regionId, regionId)))
+      peer.absorb(there.map(one => lifecycle.absorb(one.regionId, regionId)))
       table.set(region)
     }
     turn.markDirty(peer)
@@ -86,14 +86,14 @@ export class SnapshotArrivals {
    * offline. Its rows are still needed if a local replica of the merge target has yet to apply the merge, unless that replica
    * belongs to the sender's region or is replaced too.
    */
-  #isReplaceable({ regionId }: Region, sender: RegionId, merge: MergeFacts, going: readonly Region[]): boolean {
+  #isReplaceable({ regionId }: Region, sender: RegionId, merge: MergeFacts, replaced: readonly Region[]): boolean {
     const { peers } = this.#ports.shared
     const peer = peers.get(regionId)
     if (peer?.state === undefined || peer.isInstalling) return false
     const by = mergedInto(merge, regionId)
     if (by === undefined) return peer.isReportedMerged && merge.takenSince > 0
-    const heir = by === sender || going.some(one => one.regionId === by) ? undefined : peers.get(by)
+    const target = by === sender || replaced.some(one => one.regionId === by) ? undefined : peers.get(by)
     // An uninitialized target may still receive a snapshot from before the merge.
-    return heir === undefined || (heir.state !== undefined && hasTaken(heir.state.merge, regionId))
+    return target === undefined || (target.state !== undefined && hasTaken(target.state.merge, regionId))
   }
 }

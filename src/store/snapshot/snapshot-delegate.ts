@@ -113,19 +113,19 @@ export class SnapshotDelegate {
       this.#start(task)
     }
     const polled = task
-    this.#answer(polled)
+    this.#respond(polled)
     polled.polledAtMs = this.#nowMs
     if (polled.outcome !== undefined) respond(polled.outcome)
     else
       polled.poll = {
         respond,
         timer: this.#shared.env.setTimer(progressMs, () => {
-          this.#answer(polled)
+          this.#respond(polled)
         }),
       }
   }
 
-  #answer(task: Task): void {
+  #respond(task: Task): void {
     const { poll, peer, envelope, outcome } = task
     task.poll = undefined
     poll?.timer.cancel()
@@ -134,7 +134,7 @@ export class SnapshotDelegate {
 
   #end(task: Task, outcome: Outcome): void {
     task.outcome = outcome
-    this.#answer(task)
+    this.#respond(task)
   }
 
   #lapse({ peer, envelope, polledAtMs }: Task): string | undefined {
@@ -155,7 +155,7 @@ export class SnapshotDelegate {
     const { index } = message.snapshot!.meta
     const waitedMs = this.#nowMs - task.sinceMs
     const isBehind = (peer.state?.visibleIndex ?? 0) < index
-    const mistake =
+    const defect =
       this.#lapse(task) ??
       (isBehind && waitedMs > catchUpMsMax
         ? `the replica has not applied entry ${index}`
@@ -164,7 +164,7 @@ export class SnapshotDelegate {
           : !isBehind && !peer.region!.peers.some(one => one.peerId === to.peerId)
             ? `peer ${to.peerId} is no longer a member`
             : undefined)
-    if (mistake !== undefined) return this.#end(task, declined(mistake))
+    if (defect !== undefined) return this.#end(task, declined(defect))
     const snapshot = this.#sender.make(peer, index, to.peerId)
     if (snapshot === 'temporarilyUnavailable')
       return this.#shared.later(retryMs, () => {

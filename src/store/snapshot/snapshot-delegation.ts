@@ -43,7 +43,7 @@ export function delegateFor(shared: StoreShared, peer: Peer, to: PeerRef): PeerR
       !peer.damagedMembers.has(peerId) &&
       own?.state === 'replicate' &&
       own.match + storeLimits.pendingLagEntries >= commit &&
-      peer.answers(peerId, env.clock.monotonicMs(), 2 * config.electionTicksMin * config.tickMs)
+      peer.isAlive(peerId, env.clock.monotonicMs(), 2 * config.electionTicksMin * config.tickMs)
     )
   }
   return peer.region?.peers
@@ -69,18 +69,18 @@ export function delegate(
     if (job.isOver) return
     const channel = deps.bulkChannel(by.storeId)
     if (channel === undefined) return fallBack('its address is not known')
-    channel.send('DelegateSnapshot', { ...request, isFirst }, attemptOf(pollMsMax), answer => {
+    channel.send('DelegateSnapshot', { ...request, isFirst }, attemptOf(pollMsMax), call => {
       shared.guarded(() => {
         if (job.isOver) return
-        if (!answer.answered) {
-          const pauseMs = answer.failure.kind === 'Timeout' ? undefined : storeLimits.snapshotResumeMs[breaks]
+        if (!call.answered) {
+          const pauseMs = call.failure.kind === 'Timeout' ? undefined : storeLimits.snapshotResumeMs[breaks]
           return pauseMs === undefined
-            ? fallBack(answer.failure.kind)
+            ? fallBack(call.failure.kind)
             : shared.later(pauseMs, () => {
                 poll(isFirst, breaks + 1)
               })
         }
-        const { result } = answer
+        const { result } = call
         if (!result.ok) {
           const { error } = result
           return isRecipientsRefusal(error)

@@ -90,11 +90,11 @@ export class SnapshotInstaller {
     // Persist the sender's safe point before the rows, so that this store also rejects reads of the versions that they lack.
     this.#shared.learnSafePoint(data.safePoint)
     for (const region of this.#ownOf(peer)) this.#clearing.add(region)
-    const makeRoom = (): void => {
-      this.#makeRoom({ peer, work, snapshot, rows, merge: data.merge, ingests: data.ingests })
+    const vacate = (): void => {
+      this.#vacate({ peer, work, snapshot, rows, merge: data.merge, ingests: data.ingests })
     }
     const install = (): void => {
-      this.#shared.ingests.whenIdle(makeRoom)
+      this.#shared.ingests.whenIdle(vacate)
     }
     const batch = this.#shared.log.batch()
     const { peerId, absorbed } = peer
@@ -140,7 +140,7 @@ export class SnapshotInstaller {
   }
 
   /** Clears the range unless it is empty. Even a range without a replica may hold rows, left by one whose metadata was damaged. */
-  #makeRoom(install: Install, [cf, ...others]: readonly Cf[] = rowFamilies): void {
+  #vacate(install: Install, [cf, ...others]: readonly Cf[] = rowFamilies): void {
     const { engine, flushes } = this.#shared
     if (this.#ownOf(install.peer).length > 0 || flushes.isClearingUnflushed) return this.#clear(install)
     if (cf === undefined) return this.#awaitCompaction(install)
@@ -149,7 +149,7 @@ export class SnapshotInstaller {
       { cf, start, end, rowsMax: 1, bytesMax: 1, valueTailBytes: 0, isOnce: true },
       found => {
         this.#shared.guarded(() => {
-          if (found.ok && found.value.rows.length === 0 && !found.value.more) this.#makeRoom(install, others)
+          if (found.ok && found.value.rows.length === 0 && !found.value.more) this.#vacate(install, others)
           else this.#clear(install)
         })
       },

@@ -57,7 +57,7 @@ export class SnapshotPace {
     const [nowMs, silentMsMax] = [env.clock.monotonicMs(), config.electionTicksMin * config.tickMs]
     return (
       voters.length >= votersMin &&
-      voters.every(({ peerId }) => peerId !== to && peer.answers(peerId, nowMs, silentMsMax))
+      voters.every(({ peerId }) => peerId !== to && peer.isAlive(peerId, nowMs, silentMsMax))
     )
   }
 }

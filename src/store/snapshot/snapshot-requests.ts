@@ -18,7 +18,7 @@ export class SnapshotRequests {
   readonly #markDirty: (peer: Peer) => void
   /** The replicas that drop appends, until a time or until a snapshot has replaced their state. */
   readonly #paused = new Map<Peer, { readonly untilMs: number; readonly state: Peer['state'] }>()
-  readonly #asking = new WeakSet<Peer>()
+  readonly #requesting = new WeakSet<Peer>()
   /** When each replica noticed that it has lost its log, or last asked because of that. */
   readonly #wipedAtMs = new WeakMap<Peer, number>()
   /** On a leader: the followers that it has allowed to pause, and until when. */
@@ -60,16 +60,16 @@ export class SnapshotRequests {
    * Requests a snapshot from the leader. Call it repeatedly while the replica needs one.
    * @param stopsAt  the last entry that the replica can accept. If set, appends need not be paused.
    */
-  ask(peer: Peer, stopsAt?: LogIndex): void {
+  request(peer: Peer, stopsAt?: LogIndex): void {
     const { regionId, peerId, leaderRef, node } = peer
     const lastIndex = Math.min(node.lastIndex, stopsAt ?? Infinity) as LogIndex
     const state = stopsAt === undefined ? peer.state : undefined
     const channel = leaderRef && this.#shared.deps.bulkChannel(leaderRef.storeId)
-    if (channel === undefined || peer.isInstalling || this.#asking.has(peer)) return
-    this.#asking.add(peer)
+    if (channel === undefined || peer.isInstalling || this.#requesting.has(peer)) return
+    this.#requesting.add(peer)
     const request = { regionId, peerId, lastIndex, isPaused: state === undefined || this.#isPaused(peer) }
     channel.send('RequestSnapshot', request, { timeoutMs: ingestLimits.pauseMs }, call => {
-      this.#asking.delete(peer)
+      this.#requesting.delete(peer)
       const untilMs = this.#nowMs + ingestLimits.pauseMs
       if (state !== undefined && call.answered && call.result.ok) this.#paused.set(peer, { untilMs, state })
       else this.#paused.delete(peer)
@@ -84,7 +84,7 @@ export class SnapshotRequests {
     const sinceMs = this.#wipedAtMs.get(peer)
     if (sinceMs !== undefined && this.#nowMs - sinceMs < ingestLimits.pauseMs) return
     this.#wipedAtMs.set(peer, this.#nowMs)
-    if (sinceMs !== undefined && this.#shared.supports('sstIngest')) this.ask(peer)
+    if (sinceMs !== undefined && this.#shared.supports('sstIngest')) this.request(peer)
   }
 
   readonly serve: RpcHandler<'RequestSnapshot'> = ({ regionId, peerId, lastIndex, isPaused }, respond) => {
@@ -100,7 +100,7 @@ export class SnapshotRequests {
     for (const [id, untilMs] of allowed) if (untilMs <= nowMs) allowed.delete(id)
     const silentMsMax = config.electionTicksMin * config.tickMs
     const takesEntries = ({ peerId: id }: { readonly peerId: PeerId }): boolean =>
-      id !== peerId && !allowed.has(id) && peer.answers(id, nowMs, silentMsMax)
+      id !== peerId && !allowed.has(id) && peer.isAlive(id, nowMs, silentMsMax)
     const isBeyond = peer.state.visibleIndex > lastIndex
     if (!isBeyond && !haveMajority(peer.state.region.peers, takesEntries)) {
       return respond(err(busy('the region cannot commit without this replica')))

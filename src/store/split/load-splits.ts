@@ -40,7 +40,7 @@ export class LoadSplits {
     if (load === undefined) {
       load = new RegionLoad()
       setLoad(peer, load)
-      this.#shared.asked.add(peer)
+      this.#shared.activeLeaders.add(peer)
     }
     const wasStreaming = load.isStreaming(this.#regionWritesMin)
     load.count(range.start, this.#shared.env.random, writtenBytes)
@@ -50,7 +50,7 @@ export class LoadSplits {
     this.#shared.traffic.write(peer.regionId, writtenBytes)
     if (++this.#writes === streamWritesMin.store && this.#regionWritesMin > 1) {
       this.#regionWritesMin = 1
-      for (const one of this.#shared.asked) this.#paceCommits(one)
+      for (const one of this.#shared.activeLeaders) this.#paceCommits(one)
     } else if (!wasStreaming && load.isStreaming(this.#regionWritesMin)) this.#paceCommits(peer)
   }
 
@@ -82,14 +82,14 @@ export class LoadSplits {
     this.#writes = 0
     this.#runDividers()
     const detectSeconds = splitDetectSeconds * ((this.#shared.busy.percent ?? 0) >= busyPercentMin ? busyPatience : 1)
-    for (const peer of this.#shared.asked) {
+    for (const peer of this.#shared.activeLeaders) {
       peer.load?.average(nowMs, peer.region?.epoch.version ?? 0)
       const key = peer.load?.endSecond(splitRequestsMin, detectSeconds, seconds)
       this.#paceCommits(peer)
       if (key !== undefined && !this.#dividers.has(peer)) this.#cut(peer, key)
       if (peer.load?.isIdle !== false || !peer.isLiveLeader) {
         setLoad(peer, undefined)
-        this.#shared.asked.delete(peer)
+        this.#shared.activeLeaders.delete(peer)
       }
     }
   }
@@ -110,7 +110,7 @@ export class LoadSplits {
 
   /** A sampled key may not be a valid boundary, because a scan can start anywhere. */
   #boundaryIn(region: Region, sampled: Uint8Array): Uint8Array | undefined {
-    const { boundaryOf = asked => asked } = this.#shared.deps
+    const { boundaryOf = row => row } = this.#shared.deps
     const key = boundaryOf(sampled)
     return key !== undefined && regionContains(region, key) ? key : undefined
   }

@@ -33,22 +33,22 @@ export class SplitChecker {
 
   /** Checks a limited number of regions per run, because each check queries the engine on the event loop. */
   run(): void {
-    let looks = 0
+    let checks = 0
     const nowMs = this.#shared.env.clock.monotonicMs()
     this.#backoffs.expire(nowMs)
     for (const peer of this.#due) {
       if (this.#splitting.has(peer) || this.#backoffs.isPaused(peer, nowMs)) continue
-      if (looks++ === storeLimits.splitLooksPerRun) return
+      if (checks++ === storeLimits.splitChecksPerRun) return
       this.#due.delete(peer)
       const { region } = peer
       if (peer.isLiveLeader && region !== undefined)
         readOf(this.#shared, peer.regionId, () => {
-          this.#look(peer, region)
+          this.#check(peer, region)
         })
     }
   }
 
-  #look(peer: Peer, region: Region): void {
+  #check(peer: Peer, region: Region): void {
     const { config, engine, env, deps } = this.#shared
     const size = sizeOf(engine, region)
     if (size.bytes <= config.regionMaxBytes && size.keys <= config.regionMaxKeys) return

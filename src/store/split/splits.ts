@@ -37,18 +37,18 @@ export class Splits {
     this.#turn = turn
   }
 
-  /** @param asked  the split keys. If empty, the region is split roughly in half, by the engine's file statistics. */
-  split(context: RequestContext, asked: readonly Uint8Array[], done: SplitDone, isAutomatic = false): void {
-    const start = asked[0] ?? this.#shared.peers.get(context.regionId)?.region?.startKey ?? emptyBytes
+  /** @param requested  the split keys. If empty, the region is split roughly in half, by the engine's file statistics. */
+  split(context: RequestContext, requested: readonly Uint8Array[], done: SplitDone, isAutomatic = false): void {
+    const start = requested[0] ?? this.#shared.peers.get(context.regionId)?.region?.startKey ?? emptyBytes
     const found = leaderFor(this.#shared, context, { start, end: emptyBytes, single: true })
     if (!found.ok) return done(found)
     const peer = found.value
     const region = peer.region!
-    const keys = asked.length === 0 ? bordersOf(this.#shared.deps, region, 2) : asked
+    const keys = requested.length === 0 ? bordersOf(this.#shared.deps, region, 2) : requested
     if (keys.length === 0)
       return done(err(invalid('the region holds too little data to be split in half; specify a split key')))
-    const mistake = validateSplit(region, keys) ?? this.#validateBoundary(keys)
-    if (mistake !== undefined) return done(err(mistake))
+    const refusal = validateSplit(region, keys) ?? this.#validateBoundary(keys)
+    if (refusal !== undefined) return done(err(refusal))
     const report: SplitDone = result => {
       if (result.ok) this.#shared.deps.pd.reportSplit(result.value, isAutomatic)
       done(result)
@@ -81,23 +81,23 @@ export class Splits {
   /** Validates the split keys, whether PD or a user chose them, because a boundary may last forever. */
   #validateBoundary(keys: readonly Uint8Array[]): ServerError | undefined {
     for (const key of keys) {
-      const mistake = this.#shared.deps.validateBoundary?.(key) ?? this.#shared.deps.validateSplitKey?.(key)
-      if (mistake !== undefined) return invalid(`invalid split key ${toHex(key.subarray(0, 32))}: ${mistake}`)
+      const refusal = this.#shared.deps.validateBoundary?.(key) ?? this.#shared.deps.validateSplitKey?.(key)
+      if (refusal !== undefined) return invalid(`invalid split key ${toHex(key.subarray(0, 32))}: ${refusal}`)
     }
     return undefined
   }
 
   #proposeSplit(
     peer: Peer,
-    asked: Region,
+    requested: Region,
     keys: readonly Uint8Array[],
     ids: readonly SplitIds[],
     done: SplitDone,
   ): void {
     const { region } = peer
     if (region === undefined || !peer.isLiveLeader) return done(err(peer.notLeader()))
-    if (!sameEpoch(region.epoch, asked.epoch))
-      return done(err(epochNotMatch(this.#shared, region, asked.epoch.version)))
+    if (!sameEpoch(region.epoch, requested.epoch))
+      return done(err(epochNotMatch(this.#shared, region, requested.epoch.version)))
     const parts = keys.map((endKey, at) => ({ endKey, ids: ids[at]! }))
     const data = encodeSplit(parts, region.epoch, this.#shared.env.clock.wallMs())
     const isProposed = peer.proposeShape(data, outcome => {
@@ -107,7 +107,7 @@ export class Splits {
       const { region: now } = peer
       if (applied.kind !== 'split') {
         return done(
-          err(now === undefined ? { kind: 'StaleCommand' } : epochNotMatch(this.#shared, now, asked.epoch.version)),
+          err(now === undefined ? { kind: 'StaleCommand' } : epochNotMatch(this.#shared, now, requested.epoch.version)),
         )
       }
       done(ok(applied.regions))

@@ -6,15 +6,15 @@ import { isOvertaken } from './write-watch.js'
 
 type Leader = Parameters<typeof isOvertaken>[0] & { readonly region: Region | undefined }
 
-/** Fails writes that were not proposed. @param answers  the callbacks that run at the end of the turn */
+/** Fails writes that were not proposed. @param callbacks  the callbacks that run at the end of the turn */
 export function failWrites(
   writes: readonly QueuedWrite[],
   error: ServerError,
   ledger: WriteLedger,
-  answers: (() => void)[],
+  callbacks: (() => void)[],
 ): void {
   for (const write of writes)
-    answers.push(() => {
+    callbacks.push(() => {
       ledger.end(write, err(error))
     })
 }
@@ -25,7 +25,7 @@ export function withoutStale(
   leader: Leader,
   writes: QueuedWrite[],
   ledger: WriteLedger,
-  answers: (() => void)[],
+  callbacks: (() => void)[],
 ): QueuedWrite[] {
   const region = leader.region!
   let kept = 0
@@ -38,7 +38,7 @@ export function withoutStale(
         [write],
         isStale ? { kind: 'StaleCommand' } : { kind: 'EpochNotMatch', currentRegions: [region] },
         ledger,
-        answers,
+        callbacks,
       )
   }
   if (kept < writes.length) writes.length = kept

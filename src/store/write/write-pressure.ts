@@ -29,7 +29,7 @@ export class WritePressure {
   }
 
   /** Updates `refusal`. @param pendingBytes committed bytes that are not in the engine yet */
-  look(pendingBytes: number, load: EngineLoad): void {
+  update(pendingBytes: number, load: EngineLoad): void {
     const { applyPendingBytesMax, memtableBytesMax, compactionBytesMax } = this.#config
     const share = this.#refusal === undefined ? 1 : reliefShare
     const waiting = applyPendingBytesMax * (load.stalled ? stalledShare : 0.5)

@@ -236,7 +236,7 @@ t.test('a Raft volume has its own reserve, which is at most half of the volume',
   const watch = new DiskWatch(storeId(1), 256 * mib)
   const data = { capacityBytes: 1e12, availableBytes: 1e11 }
   const stateAt = (capacity: number, available: number): unknown[] => {
-    watch.look({ ...data, raftLog: { capacityBytes: capacity * mib, availableBytes: available * mib } })
+    watch.update({ ...data, raftLog: { capacityBytes: capacity * mib, availableBytes: available * mib } })
     return [watch.isFull, watch.isCritical, watch.space.availableBytes, watch.snapshotRefusal(1e10)]
   }
   t.same(stateAt(4_096, 300), [false, false, 1e11, undefined], 'PD and snapshots go by the data volume')

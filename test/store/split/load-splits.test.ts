@@ -211,7 +211,7 @@ t.test('a store reports that it is busy at once, and does not take its own delay
     return busy.endSecond({ monotonicMs: () => clock.atMs, wallMs: () => 0, busyMs: () => clock.usedMs })
   }
   const report = (): StoreLoad =>
-    storeLoad({ asked: new Set(), busy, syncLatency, applyLatency: { ms: 0 } } as unknown as StoreShared)
+    storeLoad({ activeLeaders: new Set(), busy, syncLatency, applyLatency: { ms: 0 } } as unknown as StoreShared)
   t.same([0, 0, 1_000].map(second), [false, false, false])
   t.match(report(), { busyPercent: 20, syncMs: 300 })
   t.same(
