@@ -6,6 +6,21 @@ import { storeLimits } from './config.js'
 import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'applier'
+  | 'config'
+  | 'counters'
+  | 'deps'
+  | 'env'
+  | 'guarded'
+  | 'isStopped'
+  | 'isStopping'
+  | 'ledger'
+  | 'observers'
+  | 'peers'
+>
+
 export interface Leaving {
   /** The store heartbeat that makes PD stop moving leaders to this store. */
   readonly stats: () => StoreStats
@@ -19,12 +34,7 @@ export interface Leaving {
  * Shuts a store down gracefully: transfers its leaders, completes the requests in progress, and then waits until clients stop
  * sending requests that it must redirect. A client whose connection closes during a write cannot know the write's outcome.
  */
-export function leave(
-  shared: StoreShared,
-  timeoutMs: number,
-  { handOver, end, stats }: Leaving,
-  done: () => void,
-): void {
+export function leave(shared: Shared, timeoutMs: number, { handOver, end, stats }: Leaving, done: () => void): void {
   const { env, peers, ledger, applier, observers } = shared
   const deadlineMs = env.clock.monotonicMs() + timeoutMs
   const { stopQuietMs } = shared.config

@@ -19,9 +19,34 @@ import type { SnapshotSender } from './snapshot/snapshot-sender.js'
 import type { VersionCollector } from './gc/version-collector.js'
 import type { WritePressure } from './write/write-pressure.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'activeLeaders'
+  | 'applier'
+  | 'applyLatency'
+  | 'backlog'
+  | 'busy'
+  | 'config'
+  | 'counters'
+  | 'deps'
+  | 'elections'
+  | 'engine'
+  | 'env'
+  | 'group'
+  | 'isStopping'
+  | 'ledger'
+  | 'log'
+  | 'neighbours'
+  | 'peers'
+  | 'pins'
+  | 'snapshotTimes'
+  | 'syncLatency'
+  | 'traffic'
+>
+
 /** The components of a store that report metrics. */
 export interface CountedParts {
-  readonly shared: StoreShared
+  readonly shared: Shared
   readonly turn: { readonly pump: ApplyPump }
   readonly ingests: Ingests
   readonly lifecycle: Lifecycle
@@ -125,7 +150,7 @@ export function storeMetrics(parts: CountedParts): Readonly<Record<string, numbe
 
 /** The statistics for a store heartbeat to PD. */
 export function storeStats(
-  shared: StoreShared,
+  shared: Shared,
   disk: DiskWatch,
   now: { readonly isBusy: boolean; readonly receiving: number; readonly sending: number },
 ): StoreStats {

@@ -102,7 +102,10 @@ export function readOf<T>(shared: Pick<StoreShared, 'onReadFailed'>, regionId: R
   }
 }
 
-/** The state that all components of a store share. Only shutdown and a fatal error set `isStopped`. */
+/**
+ * The state that the components of a store share. Each declares the members that it uses with `Pick`, and only code that wires
+ * components together takes all of it. Only shutdown and a fatal error set `isStopped`.
+ */
 export class StoreShared {
   readonly env: Env
   readonly config: StoreConfig

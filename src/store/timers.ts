@@ -12,12 +12,14 @@ import type { HandOver } from './peer/hand-over.js'
 import { PeerTicks } from './peer/peer-ticks.js'
 import type { TickPorts } from './peer/peer-ticks.js'
 import type { Lateness } from './peer/timetable.js'
+import type { StoreShared } from './shared.js'
 import type { LoadSplits } from './split/load-splits.js'
 import type { SplitChecker } from './split/split-checker.js'
 import type { WritePressure } from './write/write-pressure.js'
 
 /** The components of a store that have periodic work. */
 export interface TimerPorts extends TickPorts {
+  readonly shared: StoreShared
   readonly handOver: HandOver
   readonly pressure: WritePressure
   readonly disk: DiskWatch

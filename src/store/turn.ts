@@ -16,6 +16,32 @@ import { LazyFollowers } from './peer/lazy-followers.js'
 import type { Peer } from './peer/peer.js'
 import type { StoreShared } from './shared.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'applier'
+  | 'backlog'
+  | 'config'
+  | 'counters'
+  | 'deps'
+  | 'disks'
+  | 'env'
+  | 'group'
+  | 'grown'
+  | 'guarded'
+  | 'ingests'
+  | 'later'
+  | 'log'
+  | 'neighbours'
+  | 'observers'
+  | 'onCheckPoint'
+  | 'peers'
+  | 'reclaimer'
+  | 'syncLatency'
+  | 'table'
+  | 'timetable'
+  | 'warmedLogs'
+>
+
 /** The events that a turn reports to the rest of the store. All calls come from inside the turn. */
 export interface TurnEvents extends Pick<PumpEvents, 'sourceOf' | 'onMerge'> {
   onRole(peer: Peer): void
@@ -53,7 +79,7 @@ interface Gathered {
  *                    └─ committed entries of all peers ─► ApplyPump ─► engine batches ─► visible: responses, reads
  */
 export class Turn {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #events: TurnEvents
   #dirty: Peer[] = []
   #isScheduled = false
@@ -69,7 +95,7 @@ export class Turn {
   /** The time of the first steady message since the last turn; 0 if there was none. */
   #arrivalMs = 0
 
-  constructor(shared: StoreShared, events: TurnEvents) {
+  constructor(shared: Shared, events: TurnEvents) {
     this.#shared = shared
     this.#events = events
     this.pump = new ApplyPump(shared, {

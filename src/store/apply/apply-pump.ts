@@ -11,6 +11,11 @@ import type { Peer } from '../peer/peer.js'
 import { epochNotMatch } from '../requests.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<
+  StoreShared,
+  'applier' | 'config' | 'env' | 'ingests' | 'observers' | 'onCheckPoint' | 'reclaimer' | 'table'
+>
+
 const staleCommand: ServerError = { kind: 'StaleCommand' }
 
 /** The outcome of a merge entry that took effect. */
@@ -35,13 +40,13 @@ export interface PumpEvents {
  * that wait for the engine. A conditional entry waits until the earlier entries of its region are visible, and blocks only that region.
  */
 export class ApplyPump {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #events: PumpEvents
   readonly #peers = new Set<Peer>()
   #waitingBytes = 0
   #hasBacklog = false
 
-  constructor(shared: StoreShared, events: PumpEvents) {
+  constructor(shared: Shared, events: PumpEvents) {
     this.#shared = shared
     this.#events = events
   }

@@ -10,6 +10,8 @@ import type { StoreShared } from '../shared.js'
 import { noOptions } from '../write/write-ledger.js'
 import { endWatch, WriteWatch } from '../write/write-watch.js'
 
+type Shared = Pick<StoreShared, 'engine' | 'env' | 'foreground' | 'guarded' | 'later' | 'peers' | 'ttlClock'>
+
 export interface SweeperPorts {
   readonly markDirty: (peer: Peer) => void
 }
@@ -38,7 +40,7 @@ const never: ExpiryEstimate = { rows: 0, bytes: 0, deletions: 0, expiredRows: 0,
  * One page of one region is in progress at a time. A region is scanned only if its file statistics show that it is worthwhile.
  */
 export class ExpirySweeper {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #rows: ExpiringRows
   readonly #ports: SweeperPorts
   /** For each local leader, the wall time up to which its expired rows have been swept. */
@@ -51,7 +53,7 @@ export class ExpirySweeper {
   #rowsSwept = 0
   #bytesSwept = 0
 
-  constructor(shared: StoreShared, rows: ExpiringRows, ports: SweeperPorts) {
+  constructor(shared: Shared, rows: ExpiringRows, ports: SweeperPorts) {
     this.#shared = shared
     this.#rows = rows
     this.#ports = ports

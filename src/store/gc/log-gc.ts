@@ -8,6 +8,11 @@ import { readOf } from '../shared.js'
 import type { StoreShared } from '../shared.js'
 import { applyKey, decodeApplyState } from '../apply/state-records.js'
 
+type Shared = Pick<
+  StoreShared,
+  'applier' | 'config' | 'engine' | 'env' | 'grown' | 'later' | 'log' | 'onReadFailed' | 'peers'
+>
+
 /**
  * How aggressively to truncate the regions that pin the oldest segments of an oversized log.
  * - `no`: the log is within its limit.
@@ -35,7 +40,7 @@ interface Check {
  * region with nothing to truncate is skipped until something relevant changes, and one with a short log until it grows.
  */
 export class LogGc {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #lastChecks = new WeakMap<Peer, Check>()
   /** The peers with grown logs that the current round has not visited yet. */
   #round: Iterator<Peer> | undefined
@@ -46,7 +51,7 @@ export class LogGc {
   #isFlushing = false
   #largeSinceMs: number | undefined
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     this.#shared = shared
     this.#flushedAtMs = shared.env.clock.monotonicMs()
   }

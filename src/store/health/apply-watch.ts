@@ -6,6 +6,8 @@ import { isCommitMerge } from '../merge/merge-records.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'engine' | 'env' | 'ingests' | 'peers'>
+
 /** A replica is stalled when it has committed entries to apply, and has applied none for this long. */
 const stalledAfterMs = 30_000
 /** The interval between two passes over all replicas. */
@@ -26,12 +28,12 @@ const isWaitingAt = ({ isRemoved, state, node }: Peer, index: LogIndex): boolean
  * stall whose cause it cannot name.
  */
 export class ApplyWatch {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   /** The replicas that were behind their commit index at a sample, and have applied nothing since. Oldest first. */
   readonly #waiting = new Map<Peer, Waiting>()
   #sampledAtMs = -Infinity
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     this.#shared = shared
   }
 

@@ -11,15 +11,35 @@ import { leaderFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'config'
+  | 'deps'
+  | 'elections'
+  | 'env'
+  | 'guarded'
+  | 'isStopped'
+  | 'isStopping'
+  | 'log'
+  | 'onBadRecord'
+  | 'onCheckPoint'
+  | 'peers'
+  | 'pins'
+  | 'safePoint'
+  | 'supports'
+  | 'table'
+  | 'ttlClock'
+>
+
 /** The store's part of a consistency check: it proposes a no-op entry, at which each replica pins its rows for comparison. */
 export class CheckPoints implements StoreChecks {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #turn: Turn
   readonly #quarantine: Quarantine
   #onPending: () => void = () => {}
   readonly schedule: CheckSchedule
 
-  constructor(shared: StoreShared, turn: Turn, quarantine: Quarantine) {
+  constructor(shared: Shared, turn: Turn, quarantine: Quarantine) {
     this.#shared = shared
     this.#turn = turn
     this.#quarantine = quarantine

@@ -8,6 +8,8 @@ import type { DueCheck } from '../api.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'env' | 'log' | 'peers'>
+
 const storeRecord = regionId(0)
 const recordVersion = 1
 /** How long after an ingest its region is checked, unless that is more than a tenth of the period. */
@@ -44,7 +46,7 @@ const phaseOf = (id: RegionId): number => (id * 0.618_033_988_749_895) % 1
  * complete check is reported.
  */
 export class CheckSchedule {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #pending = new Map<RegionId, Pending>()
   readonly #differences = new Map<RegionId, Difference>()
   /** The wall time up to which the regions' turns have been noted. */
@@ -52,7 +54,7 @@ export class CheckSchedule {
   #isChanged = false
   #nextSaveMs = -Infinity
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     this.#shared = shared
     this.#scannedWallMs = Math.floor(shared.env.clock.wallMs())
     const record = shared.log.state(storeRecord, LogStateKind.Checks)

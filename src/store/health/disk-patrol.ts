@@ -9,6 +9,22 @@ import { DiskState } from './disk-states.js'
 import type { DiskWatch } from './disk-watch.js'
 import { LeaderEviction } from './leader-eviction.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'activeLeaders'
+  | 'applyLatency'
+  | 'busy'
+  | 'config'
+  | 'counters'
+  | 'deps'
+  | 'disks'
+  | 'env'
+  | 'later'
+  | 'peers'
+  | 'syncLatency'
+  | 'timetable'
+>
+
 /** A log sync that takes this long means a hung disk. The store exits after `exitMs`. */
 const hungMs = 3_000
 const exitMs = 45_000
@@ -25,7 +41,7 @@ const evictAfterMs = 2_000
 const longHungMs = 10_000
 
 interface DiskPatrolPorts {
-  readonly shared: StoreShared
+  readonly shared: Shared
   readonly turn: Turn
   readonly handOver: HandOver
   readonly disk: DiskWatch

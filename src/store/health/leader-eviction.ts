@@ -6,6 +6,8 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { DiskState } from './disk-states.js'
 
+type Shared = Pick<StoreShared, 'activeLeaders' | 'disks' | 'later' | 'peers' | 'timetable'>
+
 /**
  * A round starts at most this many transfers. The target may not be connected to the other voters yet, and the transport
  * queues only a few vote requests until it is.
@@ -22,13 +24,13 @@ const probeAge = 2
  * circles, and they stay where they are if all disks are equally bad.
  */
 export class LeaderEviction {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #handOver: HandOver
   readonly #queue = new Set<Peer>()
   #isRoundScheduled = false
   #state: DiskState = DiskState.Healthy
 
-  constructor(shared: StoreShared, handOver: HandOver) {
+  constructor(shared: Shared, handOver: HandOver) {
     this.#shared = shared
     this.#handOver = handOver
   }

@@ -10,6 +10,8 @@ import type { EngineDamage } from '../../engine/api.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'engine' | 'env' | 'leaving' | 'onBadRecord' | 'peers' | 'pins' | 'timetable'>
+
 /** The shortest interval between two log lines about bad records. */
 const badRecordLogMs = 1_000
 /** How long Raft snapshots wait for the removal of a damaged file. After that, the missing replica matters more. */
@@ -27,7 +29,7 @@ export interface QuarantinePorts {
  * otherwise in place. The only copy of a region is kept, and a log message says so.
  */
 export class Quarantine {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #ports: QuarantinePorts
   #files: readonly EngineDamage[] = []
   /** Files whose failed removal has been logged. */
@@ -39,7 +41,7 @@ export class Quarantine {
   #badRecords = 0
   #badRecordLoggedAtMs = -Infinity
 
-  constructor(shared: StoreShared, ports: QuarantinePorts) {
+  constructor(shared: Shared, ports: QuarantinePorts) {
     this.#shared = shared
     this.#ports = ports
   }

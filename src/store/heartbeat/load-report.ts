@@ -4,6 +4,11 @@ import type { BusyWatch } from '../health/busy-watch.js'
 import type { LatencyWatch } from '../health/latency-watch.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<
+  StoreShared,
+  'activeLeaders' | 'applier' | 'applyLatency' | 'busy' | 'env' | 'isStopping' | 'syncLatency'
+>
+
 /** On a busy store, a latency below this may be the event loop's and not the disk's, so it counts as unmeasured. */
 const busyLatencyMsMin = 2_000
 
@@ -11,7 +16,7 @@ export const diskMsOf = ({ ms }: LatencyWatch, { wasBusy }: BusyWatch): number =
   wasBusy && ms < busyLatencyMsMin ? 0 : ms
 
 /** Call it once a second. @returns whether the store is so busy, or its disk so slow, that PD should be informed at once */
-export function sampleLatency({ syncLatency, applyLatency, applier, busy, env }: StoreShared): boolean {
+export function sampleLatency({ syncLatency, applyLatency, applier, busy, env }: Shared): boolean {
   const isNewlyBusy = busy.endSecond(env.clock)
   syncLatency.endSecond()
   applyLatency.endSecond()
@@ -27,7 +32,7 @@ export function sampleLatency({ syncLatency, applyLatency, applier, busy, env }:
 }
 
 /** The store's load and its busiest regions, for PD's schedulers. */
-export function storeLoad({ activeLeaders, busy, syncLatency, applyLatency, isStopping }: StoreShared): StoreLoad {
+export function storeLoad({ activeLeaders, busy, syncLatency, applyLatency, isStopping }: Shared): StoreLoad {
   const flows: RegionFlow[] = []
   for (const { regionId, load, isLeader } of activeLeaders)
     if (isLeader && load !== undefined) flows.push({ regionId, ...load.flow })

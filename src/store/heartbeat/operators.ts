@@ -12,6 +12,11 @@ import type { LoadSplits } from '../split/load-splits.js'
 import type { Splits } from '../split/splits.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<
+  StoreShared,
+  'counters' | 'deps' | 'disks' | 'env' | 'isStopping' | 'later' | 'leaderChoice' | 'neighbours' | 'peers' | 'supports'
+>
+
 export interface OperatorTools {
   readonly turn: Turn
   readonly splits: Splits
@@ -24,10 +29,10 @@ export interface OperatorTools {
 
 /** Executes PD's operators on region leaders, after checking that they are safe. */
 export class Operators {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #tools: OperatorTools
 
-  constructor(shared: StoreShared, tools: OperatorTools) {
+  constructor(shared: Shared, tools: OperatorTools) {
     this.#shared = shared
     this.#tools = tools
   }

@@ -9,6 +9,8 @@ import type { Peer } from '../peer/peer.js'
 import { bytesOf, sizeOf } from '../split/region-size.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'timetable'>
+
 /** A region counts as busy, and is reported for load balancing, at 1/n of the request rate that triggers a split. */
 const busyShare = 30
 
@@ -39,7 +41,7 @@ interface Reported {
  * regions send nothing as long as PD confirms the digest. If it does not, all regions are sent.
  */
 export class RegionHeartbeats {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #events: HeartbeatEvents
   readonly #due = new Set<Peer>()
   readonly #reported = new WeakMap<Peer, Reported>()
@@ -50,7 +52,7 @@ export class RegionHeartbeats {
   /** The regions still to be resent to a new PD leader. The most recently reported are last, and are sent first. */
   #toResend: Peer[] = []
 
-  constructor(shared: StoreShared, events: HeartbeatEvents) {
+  constructor(shared: Shared, events: HeartbeatEvents) {
     this.#shared = shared
     this.#events = events
   }

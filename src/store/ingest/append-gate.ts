@@ -7,11 +7,14 @@ import type { Entry } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import { readEntryHeader } from '../apply/entry.js'
 import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
 import type { IngestApplyPorts } from './ingest-apply.js'
 import { decodeIngest, isIngest } from './ingest-entry.js'
 import { ingestLimits } from './limits.js'
 
-type Ports = Pick<IngestApplyPorts, 'shared' | 'files' | 'fetches' | 'snapshots'>
+interface Ports extends Pick<IngestApplyPorts, 'files' | 'fetches' | 'snapshots'> {
+  readonly shared: Pick<StoreShared, 'deps' | 'env' | 'later' | 'log' | 'peers'>
+}
 
 /**
  * Makes a follower accept an ingest entry only when it has the files. A log that it cannot apply could otherwise become the longest, or

@@ -11,6 +11,8 @@ import type { StagedFiles } from './staged-files.js'
 import type { Upload } from './upload.js'
 import type { Uploads } from './uploads.js'
 
+type Shared = Pick<StoreShared, 'deps' | 'engine' | 'guarded'>
+
 export interface Fetch {
   readonly names: readonly Uint8Array[]
   readonly target: FileTarget
@@ -41,7 +43,7 @@ function sizeOf(name: Uint8Array): number {
 
 /** Copies staged files between stores, as pages of rows. The copy is checked against the checksum in the file's name. */
 export class FileFetches {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #files: StagedFiles
   readonly #uploads: Uploads
   readonly #running = new Map<string, Transfer>()
@@ -49,7 +51,7 @@ export class FileFetches {
   readonly #slots = new Map<StoreId, { used: number; readonly queue: Set<Transfer> }>()
   fetched = 0
 
-  constructor(shared: StoreShared, files: StagedFiles, uploads: Uploads) {
+  constructor(shared: Shared, files: StagedFiles, uploads: Uploads) {
     this.#shared = shared
     this.#files = files
     this.#uploads = uploads

@@ -15,8 +15,24 @@ import { spanOf } from './key-walk.js'
 import { busy, ingestLimits } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'applier'
+  | 'deps'
+  | 'engine'
+  | 'env'
+  | 'flushes'
+  | 'guarded'
+  | 'later'
+  | 'learnSafePoint'
+  | 'observers'
+  | 'onUnreadable'
+  | 'pins'
+  | 'safePoint'
+>
+
 export interface IngestApplyPorts {
-  readonly shared: StoreShared
+  readonly shared: Shared
   readonly files: StagedFiles
   readonly fetches: FileFetches
   readonly snapshots: SnapshotRequests

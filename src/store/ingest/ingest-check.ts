@@ -10,7 +10,7 @@ import { busy, invalid } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
 export interface IngestCheckPorts {
-  readonly shared: StoreShared
+  readonly shared: Pick<StoreShared, 'deps' | 'engine' | 'env' | 'guarded' | 'onUnreadable'>
   readonly files: StagedFiles
   readonly disk: DiskWatch
 }

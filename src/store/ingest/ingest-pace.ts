@@ -3,6 +3,8 @@ import type { StoreShared } from '../shared.js'
 import { ingestLimits } from './limits.js'
 import type { Priority } from './limits.js'
 
+type Shared = Pick<StoreShared, 'backlog' | 'config' | 'env' | 'foreground' | 'later'>
+
 /** The longest wait between two payments. It is below the bucket's burst, so that a late timer loses no tokens. */
 const paymentMs = 50
 
@@ -19,13 +21,13 @@ interface Debt {
  * Foreground requests and a compaction backlog lower the rate.
  */
 export class IngestPace {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #debts: Debt[] = []
   readonly #bucket = new TokenBucket(() => this.bytesPerSecond)
   /** The number of the only timer that is still wanted. */
   #timer = 0
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     this.#shared = shared
   }
 

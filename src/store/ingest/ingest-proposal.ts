@@ -25,8 +25,24 @@ import type { Visit, WalkDone } from './key-walk.js'
 import { busy, ingestLimits } from './limits.js'
 import type { HeldFile, StagedFiles } from './staged-files.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'backlog'
+  | 'config'
+  | 'deps'
+  | 'elections'
+  | 'engine'
+  | 'env'
+  | 'guarded'
+  | 'later'
+  | 'peers'
+  | 'safePoint'
+  | 'supports'
+  | 'table'
+>
+
 export interface ProposalPorts {
-  readonly shared: StoreShared
+  readonly shared: Shared
   readonly files: StagedFiles
   readonly markDirty: (peer: Peer) => void
   readonly write: RegionStore['write']

@@ -10,6 +10,7 @@ import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 import { leaderFor } from '../requests.js'
+import type { StoreShared } from '../shared.js'
 import { SnapshotRequests } from '../snapshot/snapshot-requests.js'
 import type { Done, FileTarget, FileUpload, PreparedIngest, StoreIngests } from './api.js'
 import { AppendGate } from './append-gate.js'
@@ -30,6 +31,7 @@ import { Uploads } from './uploads.js'
 export interface IngestPorts
   extends Pick<IngestApplyPorts, 'mergeTargetOf' | 'onIngested'>,
     Omit<ProposalPorts, 'files'> {
+  readonly shared: StoreShared
   readonly disk: DiskWatch
 }
 

@@ -7,6 +7,8 @@ import type { StoreShared } from '../shared.js'
 import type { FileTarget } from './api.js'
 import { fileNameOf } from './ingest-entry.js'
 
+type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'flushes' | 'peers'>
+
 const labelVersion = 1
 
 export const encodeLabel = (id: Uint8Array, target: FileTarget): Uint8Array =>
@@ -38,7 +40,7 @@ export interface HeldFile {
  * because until then a crash could bring back an applied index from before its entry.
  */
 export class StagedFiles {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #byName = new Map<string, HeldFile>()
   /** The files with each id, the latest last. */
   readonly #byId = new Map<string, readonly HeldFile[]>()
@@ -46,7 +48,7 @@ export class StagedFiles {
   #spentBytes = 0
   onDropped: () => void = () => {}
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     this.#shared = shared
   }
 

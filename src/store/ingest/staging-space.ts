@@ -4,6 +4,8 @@ import type { StoreShared } from '../shared.js'
 import { ingestLimits, Priority, startAgain } from './limits.js'
 import type { StagedFiles } from './staged-files.js'
 
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'env'>
+
 /** An upload, as far as its space is concerned. */
 export interface SpaceHolder {
   readonly priority: Priority
@@ -34,7 +36,7 @@ const claimed = (holders: readonly SpaceHolder[]): number => holders.reduce((sum
  * fail.
  */
 export class StagingSpace {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #files: StagedFiles
   readonly #disk: DiskWatch
   /** Oldest first. */
@@ -42,7 +44,7 @@ export class StagingSpace {
   readonly #requests = new Map<SpaceHolder, Request>()
   #isServing = false
 
-  constructor(shared: StoreShared, files: StagedFiles, disk: DiskWatch) {
+  constructor(shared: Shared, files: StagedFiles, disk: DiskWatch) {
     this.#shared = shared
     this.#files = files
     this.#disk = disk

@@ -13,8 +13,10 @@ import type { Priority } from './limits.js'
 import type { StagedFiles } from './staged-files.js'
 import type { SpaceHolder, StagingSpace } from './staging-space.js'
 
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'supports'>
+
 export interface UploadPorts {
-  readonly shared: StoreShared
+  readonly shared: Shared
   readonly files: StagedFiles
   readonly pace: IngestPace
   readonly space: StagingSpace

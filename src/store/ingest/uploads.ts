@@ -12,13 +12,15 @@ import { StagingSpace } from './staging-space.js'
 import { Upload } from './upload.js'
 import type { UploadPorts } from './upload.js'
 
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'supports'>
+
 /** The files that a store is writing, and the limits on their number. */
 export class Uploads {
   readonly #ports: UploadPorts
   readonly #disk: DiskWatch
   readonly #open = new Set<Upload>()
 
-  constructor(shared: StoreShared, files: StagedFiles, pace: IngestPace, disk: DiskWatch) {
+  constructor(shared: Shared, files: StagedFiles, pace: IngestPace, disk: DiskWatch) {
     const space = new StagingSpace(shared, files, disk)
     this.#ports = { shared, files, pace, space, onClosed: upload => void this.#open.delete(upload) }
     this.#disk = disk

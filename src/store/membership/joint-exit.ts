@@ -5,17 +5,19 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<StoreShared, 'later'>
+
 /**
  * Takes regions out of joint configurations. The current leader does so without PD, whichever leader entered the configuration.
  * A leader that is being demoted first transfers leadership to a remaining voter, which continues from there.
  */
 export class JointExit {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #turn: Turn
   readonly #handOver: HandOver
   readonly #open = new Set<Peer>()
 
-  constructor(shared: StoreShared, turn: Turn, handOver: HandOver) {
+  constructor(shared: Shared, turn: Turn, handOver: HandOver) {
     this.#shared = shared
     this.#turn = turn
     this.#handOver = handOver

@@ -22,6 +22,29 @@ import { decodeLogRecord, encodeLogRecord } from '../apply/state-records.js'
 import type { DestroyedPeer, LogRecord } from '../apply/state-records.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'adopt'
+  | 'applier'
+  | 'arrivingIn'
+  | 'counters'
+  | 'deps'
+  | 'env'
+  | 'flushes'
+  | 'guarded'
+  | 'ingests'
+  | 'leaving'
+  | 'ledger'
+  | 'log'
+  | 'lost'
+  | 'observers'
+  | 'peers'
+  | 'pins'
+  | 'table'
+  | 'timetable'
+  | 'timing'
+>
+
 /** The message types that create a peer when they arrive for a region that this store does not have. */
 const creatingTypes: ReadonlySet<MessageType> = new Set<MessageType>([
   MessageType.Append,
@@ -36,7 +59,7 @@ const votes: ReadonlySet<MessageType> = new Set<MessageType>([MessageType.Vote, 
 
 /** Creates and destroys peers. A split or a message from a leader or candidate creates one; a removal or a merge destroys it. */
 export class Lifecycle {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #context: PeerContext
   readonly #turn: Turn
   readonly #onChanged: (peer: Peer) => void
@@ -49,7 +72,7 @@ export class Lifecycle {
   /** When PD was last asked about each replica that is in the way of a new one. */
   readonly #checkedTicks = new WeakMap<Peer, number>()
 
-  constructor(shared: StoreShared, context: PeerContext, turn: Turn, onChanged: (peer: Peer) => void) {
+  constructor(shared: Shared, context: PeerContext, turn: Turn, onChanged: (peer: Peer) => void) {
     this.#shared = shared
     this.#context = context
     this.#turn = turn

@@ -11,16 +11,18 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<StoreShared, 'deps' | 'guarded' | 'peers'>
+
 /**
  * Cleans up peers that were offline while their region was merged, so that no member of their group is left to notify them.
  * Such a peer queries its former members and the region that now holds its start key. A store responds if it has a tombstone
  * for the region, or a region whose merge history lists it.
  */
 export class StalePeers {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #turn: Turn
 
-  constructor(shared: StoreShared, turn: Turn) {
+  constructor(shared: Shared, turn: Turn) {
     this.#shared = shared
     this.#turn = turn
   }

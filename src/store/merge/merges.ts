@@ -24,8 +24,13 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<
+  StoreShared,
+  'applier' | 'counters' | 'env' | 'guarded' | 'later' | 'log' | 'observers' | 'peers' | 'supports' | 'table' | 'timing'
+>
+
 export interface MergePorts {
-  readonly shared: StoreShared
+  readonly shared: Shared
   readonly turn: Turn
   readonly lifecycle: Lifecycle
   readonly handOver: HandOver

@@ -13,16 +13,31 @@ import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'config'
+  | 'deps'
+  | 'disks'
+  | 'env'
+  | 'guarded'
+  | 'later'
+  | 'leaderChoice'
+  | 'log'
+  | 'observers'
+  | 'peers'
+  | 'warmedLogs'
+>
+
 const noPeers: ReadonlySet<PeerId> = new Set()
 const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', reason })
 
 /** Transfers leadership, either to a requested peer or to the best available one. */
 export class HandOver {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #turn: Turn
   readonly warming: LogWarming
 
-  constructor(shared: StoreShared, turn: Turn) {
+  constructor(shared: Shared, turn: Turn) {
     this.#shared = shared
     this.#turn = turn
     this.warming = new LogWarming(shared)

@@ -7,6 +7,8 @@ import type { RaftEnvelope } from '../../wire/messages.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'disks' | 'elections' | 'env' | 'peers' | 'timetable'>
+
 /**
  * Lets idle groups hibernate, as in TiKV: the leader sends no heartbeats, and the followers expect none.
  *
@@ -18,10 +20,10 @@ import type { StoreShared } from '../shared.js'
  * restarts its timers: a leader sends heartbeats at once, and the followers allow time for that.
  */
 export class Hibernation {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #linked = new Set<StoreId>()
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     this.#shared = shared
   }
 

@@ -8,6 +8,8 @@ import type { StoreShared } from '../shared.js'
 import type { FollowerChoice } from './follower-choice.js'
 import type { Peer } from './peer.js'
 
+type Shared = Pick<StoreShared, 'config' | 'counters' | 'deps' | 'later' | 'neighbours'>
+
 /** A follower becomes lazy once a lazy one has overtaken it in this many consecutive intervals. Less is normal on a busy machine. */
 const overtakesMin = 3
 
@@ -17,7 +19,7 @@ const overtakesMin = 3
  * as before. A follower that a lazy one keeps overtaking becomes lazy itself. Until then it delays each write by at most one interval.
  */
 export class LazyFollowers {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #markDirty: (peer: Peer) => void
   readonly #withholding: Peer[] = []
   /** For each store that was demoted to a lazy follower, the sequence number of its last demotion. */
@@ -26,7 +28,7 @@ export class LazyFollowers {
   #intervals = 0
   #isTimerSet = false
 
-  constructor(shared: StoreShared, markDirty: (peer: Peer) => void) {
+  constructor(shared: Shared, markDirty: (peer: Peer) => void) {
     this.#shared = shared
     this.#markDirty = markDirty
   }

@@ -10,6 +10,8 @@ import { storeLimits } from '../config.js'
 import type { Peer } from './peer.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'deps' | 'env' | 'guarded' | 'later' | 'log' | 'warmedLogs'>
+
 /** With a smaller lag no warming is needed: the entries are recent, and quick to read from the page cache. */
 const lagEntriesMin = 64
 /** How long a transfer waits for the warming. */
@@ -20,11 +22,11 @@ const heldBytesMax = 8 << 20
 const entryOverheadBytes = 96
 
 export class LogWarming {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #regions = new Set<RegionId>()
   #heldBytes = 0
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     this.#shared = shared
   }
 

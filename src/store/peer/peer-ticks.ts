@@ -10,7 +10,7 @@ import type { Lateness } from './timetable.js'
 import type { Turn } from '../turn.js'
 
 export interface TickPorts {
-  readonly shared: StoreShared
+  readonly shared: Pick<StoreShared, 'counters' | 'deps' | 'elections' | 'env' | 'timetable'>
   readonly turn: Turn
   readonly hibernation: Hibernation
   readonly quarantine: Quarantine

@@ -3,7 +3,11 @@ import type { Turn } from '../turn.js'
 import type { Peer } from './peer.js'
 
 /** Called from a turn, when a peer's role or leader has changed. */
-export function onRoleChange(shared: StoreShared, turn: Turn, peer: Peer): void {
+export function onRoleChange(
+  shared: Pick<StoreShared, 'counters' | 'env' | 'observers'>,
+  turn: Turn,
+  peer: Peer,
+): void {
   const { node } = peer
   shared.env.log('info', 'peer.role', { region: peer.regionId, role: node.role, term: node.term, leader: node.lead })
   if (peer.isLeader) {

@@ -13,17 +13,19 @@ import { replicaFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<StoreShared, 'counters' | 'deps' | 'elections' | 'env' | 'peers' | 'table' | 'timetable'>
+
 type Done = (result: Result<RegionView, ServerError>) => void
 
 /** Serves reads on any replica. The caller supplies the index, obtained from the leader, that the replica must have applied. */
 export class ReplicaReads {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #turn: Turn
   readonly #loads: LoadSplits
   readonly #viewOf: (peer: Peer, context: RequestContext) => RegionView
 
   constructor(
-    shared: StoreShared,
+    shared: Shared,
     turn: Turn,
     loads: LoadSplits,
     viewOf: (peer: Peer, context: RequestContext) => RegionView,

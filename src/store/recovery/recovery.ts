@@ -41,6 +41,8 @@ import {
 } from '../apply/state-records.js'
 import type { ApplyState, DestroyedPeer, LogRecord, AbsorbedPeer } from '../apply/state-records.js'
 
+type Shared = Pick<StoreShared, 'applier' | 'deps' | 'engine' | 'env' | 'log'>
+
 export interface Recovered {
   readonly peers: readonly PeerStart[]
   /** Destroyed peers whose rows, metadata or log still need to be deleted. */
@@ -100,7 +102,7 @@ function writeInitialState(engine: Engine, region: Region): void {
 }
 
 /** Writes a new cluster's first region to the log and the engine. @throws Error if it has no peer on this store */
-export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Region): void {
+export function writeFirstRegion({ log, engine, deps }: Shared, region: Region): void {
   const self = peerOnStore(region, deps.storeId)
   if (self === undefined) throw new Error('the first region has no peer on this store')
   const batch = log.batch()
@@ -116,7 +118,7 @@ export function writeFirstRegion({ log, engine, deps }: StoreShared, region: Reg
  * recreate their children, which are replayed in turn. Finally it deletes partly installed snapshots.
  */
 export class Recovery {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #states = new Map<RegionId, ReplicaState>()
   readonly #records = new Map<RegionId, LogRecord>()
   /** The regions whose metadata, or that of the region that they were split from, is unreadable. */
@@ -124,7 +126,7 @@ export class Recovery {
   #isDamaged = false
   #replayed = 0
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     this.#shared = shared
   }
 

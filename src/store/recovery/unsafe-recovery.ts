@@ -30,8 +30,26 @@ import type { SnapshotInstaller } from '../snapshot/snapshot-installer.js'
 import { encodeLogRecord } from '../apply/state-records.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'adopt'
+  | 'applier'
+  | 'counters'
+  | 'deps'
+  | 'engine'
+  | 'env'
+  | 'guarded'
+  | 'ingests'
+  | 'log'
+  | 'peers'
+  | 'pins'
+  | 'table'
+  | 'timetable'
+  | 'timing'
+>
+
 interface UnsafeRecoveryPorts {
-  readonly shared: StoreShared
+  readonly shared: Shared
   readonly turn: Turn
   readonly lifecycle: Lifecycle
   readonly context: PeerContext
@@ -48,7 +66,7 @@ const busy = (reason: string): ServerError => ({ kind: 'ServerIsBusy', reason, b
 /** A store's part of unsafe recovery (docs/design/recovery.md): reports its replicas, and runs single steps on leaderless ones. */
 export class UnsafeRecovery {
   readonly #ports: UnsafeRecoveryPorts
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   /** Each replayed peer's last log index at the time of the replay. */
   readonly #replayed = new WeakMap<Peer, LogIndex>()
   #creating = 0

@@ -15,7 +15,7 @@ import { decodeSnapshotData } from '../apply/state-records.js'
 import type { Turn } from '../turn.js'
 
 export interface ArrivalPorts {
-  readonly shared: StoreShared
+  readonly shared: Pick<StoreShared, 'backlog' | 'env' | 'peers' | 'table'>
   readonly turn: Turn
   readonly lifecycle: Lifecycle
   readonly receiver: SnapshotReceiver

@@ -10,6 +10,8 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'env' | 'later' | 'peers'>
+
 /** A snapshot transfer that this replica performs on behalf of the region's leader. */
 export interface Delegation {
   readonly leader: PeerRef
@@ -70,12 +72,12 @@ function failureOf(failure: string, refusal: ServerError | undefined): Outcome {
  * GC safe point are the replica's own, which match its rows. Nothing is stored: after a restart the leader sends its own snapshot.
  */
 export class SnapshotDelegate {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #sender: Sender
   /** The tasks, by the id of the leader's snapshot. */
   readonly #tasks = new Map<string, Task>()
 
-  constructor(shared: StoreShared, sender: Sender) {
+  constructor(shared: Shared, sender: Sender) {
     this.#shared = shared
     this.#sender = sender
   }

@@ -12,6 +12,11 @@ import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 import { isRecipientsRefusal } from './snapshot-delegate.js'
 
+type Shared = Pick<
+  StoreShared,
+  'config' | 'counters' | 'deps' | 'env' | 'guarded' | 'later' | 'neighbours' | 'supports'
+>
+
 /** The leader's own snapshot transfer, which starts only if the delegate fails. */
 export interface StandbyJob {
   readonly isOver: boolean
@@ -25,7 +30,7 @@ export interface StandbyJob {
 const pollMsMax = 5_000
 
 /** The most up-to-date healthy replica in the recipient's zone, unless the leader is there too. */
-export function delegateFor(shared: StoreShared, peer: Peer, to: PeerRef): PeerRef | undefined {
+export function delegateFor(shared: Shared, peer: Peer, to: PeerRef): PeerRef | undefined {
   const {
     deps: { topology },
     neighbours,
@@ -53,7 +58,7 @@ export function delegateFor(shared: StoreShared, peer: Peer, to: PeerRef): PeerR
 
 /** Requests the snapshot from the replica `by`, and polls until it has been sent. */
 export function delegate(
-  shared: StoreShared,
+  shared: Shared,
   by: PeerRef,
   request: Omit<Requests['DelegateSnapshot'], 'isFirst'>,
   job: StandbyJob,

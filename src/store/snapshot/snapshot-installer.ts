@@ -15,6 +15,22 @@ import { backlogLimits } from '../write/compaction-backlog.js'
 import type { ArrivedSnapshot, SnapshotReceiver } from './snapshot-receiver.js'
 import { applyKey, decodeSnapshotData, encodeApplyState, encodeLogRecord } from '../apply/state-records.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'applier'
+  | 'backlog'
+  | 'clearedRanges'
+  | 'engine'
+  | 'env'
+  | 'flushes'
+  | 'guarded'
+  | 'ingests'
+  | 'later'
+  | 'learnSafePoint'
+  | 'log'
+  | 'pins'
+>
+
 /** The installer's calls into the store; see Turn and Lifecycle. */
 export interface InstallEvents {
   finish(peer: Peer, responses: readonly Message[]): void
@@ -48,7 +64,7 @@ interface Install {
  * 5. Their logs are deleted last.
  */
 export class SnapshotInstaller {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #receiver: SnapshotReceiver
   readonly #events: InstallEvents
   #isWiping = false
@@ -56,7 +72,7 @@ export class SnapshotInstaller {
   /** Ranges whose rows are about to be deleted, even if the region table no longer lists them. */
   readonly #clearing = new Set<Region>()
 
-  constructor(shared: StoreShared, receiver: SnapshotReceiver, events: InstallEvents) {
+  constructor(shared: Shared, receiver: SnapshotReceiver, events: InstallEvents) {
     this.#shared = shared
     this.#receiver = receiver
     this.#events = events

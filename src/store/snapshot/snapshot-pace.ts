@@ -4,6 +4,8 @@ import { TokenBucket } from '../../common/token-bucket.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'config' | 'env' | 'foreground'>
+
 /** The bandwidth that non-urgent snapshots share: a fraction of the limit, but at least `bytesMin` bytes per second. */
 const background = { share: 1 / 10, bytesMin: 10 << 20 } as const
 /** Above this many written bytes per second, a region's log might outrun a slow snapshot, so the snapshot is urgent. */
@@ -19,11 +21,11 @@ interface Transfer {
 
 /** Rate-limits a store's outgoing Raft snapshots (`snap-io-max-bytes-per-sec`). Repairs get the full rate, and rebalancing a lower one. */
 export class SnapshotPace {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #all: TokenBucket
   readonly #leisurely: TokenBucket
 
-  constructor(shared: StoreShared) {
+  constructor(shared: Shared) {
     const { config } = (this.#shared = shared)
     this.#all = new TokenBucket(() => config.snapshotBytesPerSecond)
     this.#leisurely = new TokenBucket(() =>

@@ -10,6 +10,8 @@ import type { SpaceClaim } from '../health/disk-watch.js'
 import type { StoreShared } from '../shared.js'
 import { decodeSnapshotData } from '../apply/state-records.js'
 
+type Shared = Pick<StoreShared, 'arrivingIn' | 'checksum' | 'config' | 'counters' | 'deps' | 'env' | 'guarded'>
+
 type Done = (error: ServerError | undefined) => void
 /** The reason why the store cannot accept this many more bytes, or the range of this snapshot message. */
 type Refusal = (bytes: number, envelope?: RaftEnvelope) => ServerError | undefined
@@ -39,7 +41,7 @@ const unknown = invalid('no such snapshot is in progress')
 
 /** Receives Raft snapshots. Their rows are staged outside the engine until the snapshot is complete and Raft accepts it. */
 export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | 'chunk' | 'end'> {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #refusal: Refusal
   readonly #onComplete: (envelope: RaftEnvelope) => void
   readonly #newClaim: () => SpaceClaim
@@ -48,7 +50,7 @@ export class SnapshotReceiver implements Pick<StoreApi['snapshots'], 'begin' | '
   #unwritten = 0
 
   constructor(
-    shared: StoreShared,
+    shared: Shared,
     refusal: Refusal,
     onComplete: (envelope: RaftEnvelope) => void,
     newClaim: () => SpaceClaim,

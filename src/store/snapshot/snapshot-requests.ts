@@ -8,13 +8,15 @@ import { busy, ingestLimits } from '../ingest/limits.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'env' | 'peers' | 'supports' | 'timetable'>
+
 /**
  * Lets a follower that cannot apply its log request a Raft snapshot. It stops accepting entries, and the leader sends a snapshot from
  * beyond the follower's last entry. The others have then committed that index without the follower, so nothing depends on its log, which
  * the installation deletes. If the region cannot commit without it, the follower keeps accepting entries and asks again later.
  */
 export class SnapshotRequests {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #markDirty: (peer: Peer) => void
   /** The replicas that drop appends, until a time or until a snapshot has replaced their state. */
   readonly #paused = new Map<Peer, { readonly untilMs: number; readonly state: Peer['state'] }>()
@@ -25,7 +27,7 @@ export class SnapshotRequests {
   readonly #allowed = new WeakMap<Peer, Map<PeerId, number>>()
   sent = 0
 
-  constructor(shared: StoreShared, markDirty: (peer: Peer) => void) {
+  constructor(shared: Shared, markDirty: (peer: Peer) => void) {
     this.#shared = shared
     this.#markDirty = markDirty
   }

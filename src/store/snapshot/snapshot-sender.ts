@@ -39,6 +39,27 @@ import {
 } from '../apply/state-records.js'
 import type { ApplyState, SnapshotData } from '../apply/state-records.js'
 
+type Shared = Pick<
+  StoreShared,
+  | 'checksum'
+  | 'config'
+  | 'counters'
+  | 'deps'
+  | 'engine'
+  | 'env'
+  | 'foreground'
+  | 'guarded'
+  | 'later'
+  | 'neighbours'
+  | 'onReadFailed'
+  | 'onUnreadable'
+  | 'peers'
+  | 'pins'
+  | 'safePoint'
+  | 'snapshotTimes'
+  | 'supports'
+>
+
 const chunkOptions = { timeoutMs: storeLimits.snapshotStallMs, limitMs: Infinity, isBulk: true }
 
 interface Prepared {
@@ -51,7 +72,7 @@ interface Prepared {
 
 /** Sends Raft snapshots. Each is a pinned view of the engine, read chunk by chunk at the receiver's pace. */
 export class SnapshotSender {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #onEnd: (peer: Peer) => void
   readonly #prepared = new Map<string, Prepared>()
   readonly #jobs = new Set<SendJob>()
@@ -64,7 +85,7 @@ export class SnapshotSender {
   readonly delegate: SnapshotDelegate
   #counter = 0
 
-  constructor(shared: StoreShared, onEnd: (peer: Peer) => void) {
+  constructor(shared: Shared, onEnd: (peer: Peer) => void) {
     this.#shared = shared
     this.#onEnd = onEnd
     this.#pace = new SnapshotPace(shared)
@@ -237,7 +258,7 @@ interface JobParts {
 
 /** One transfer: begin, a window of chunks, end. After a broken connection it resumes at the first unacknowledged chunk. */
 class SendJob implements StandbyJob {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #parts: JobParts
   readonly #pace: SnapshotPace
   readonly #done: (failure: string | undefined) => void
@@ -263,7 +284,7 @@ class SendJob implements StandbyJob {
   /** Another replica has sent the snapshot instead. */
   isDelegated = false
 
-  constructor(shared: StoreShared, parts: JobParts, pace: SnapshotPace, done: (failure: string | undefined) => void) {
+  constructor(shared: Shared, parts: JobParts, pace: SnapshotPace, done: (failure: string | undefined) => void) {
     this.#shared = shared
     this.#parts = parts
     this.#pace = pace

@@ -1,5 +1,6 @@
 import type { StoreApi } from '../api.js'
 import type { Peer } from '../peer/peer.js'
+import type { StoreShared } from '../shared.js'
 import { SnapshotArrivals } from './snapshot-arrivals.js'
 import type { ArrivalPorts } from './snapshot-arrivals.js'
 import { SnapshotInstaller } from './snapshot-installer.js'
@@ -7,6 +8,7 @@ import { SnapshotReceiver } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
 
 export interface SnapshotPorts extends Omit<ArrivalPorts, 'receiver' | 'installer'> {
+  readonly shared: StoreShared
   readonly onInstalled: (peer: Peer) => void
 }
 

@@ -9,6 +9,8 @@ import { dataFamilies } from './region-size.js'
 import type { StoreShared } from '../shared.js'
 import type { Splits } from './splits.js'
 
+type Shared = Pick<StoreShared, 'activeLeaders' | 'busy' | 'config' | 'deps' | 'engine' | 'env' | 'guarded' | 'traffic'>
+
 /** The writes per second that count as a stream: to one region, or to all regions of a store. */
 const streamWritesMin = { region: 20, store: 200 }
 /** The largest `split.qps-threshold`. It turns all splitting by load off. */
@@ -20,7 +22,7 @@ const dividersMax = 64
 
 /** Tracks the load of leaders and splits hot regions, so that other stores can lead a part of them. */
 export class LoadSplits {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #splits: Splits
   readonly #dividers = new Map<Peer, { readonly region: Region; readonly divider: LoadDivider }>()
   /** Writes to the store in the current second. */
@@ -28,7 +30,7 @@ export class LoadSplits {
   #ranAtMs: number | undefined
   #regionWritesMin = streamWritesMin.region
 
-  constructor(shared: StoreShared, splits: Splits) {
+  constructor(shared: Shared, splits: Splits) {
     this.#shared = shared
     this.#splits = splits
   }

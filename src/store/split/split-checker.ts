@@ -8,20 +8,22 @@ import type { StoreShared } from '../shared.js'
 import { noIds } from './splits.js'
 import type { Splits } from './splits.js'
 
+type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'onReadFailed'>
+
 /**
  * Splits regions that have grown too large (TiKV: coprocessor.region-max-size, region-max-keys). The parts are equal, so that
  * no small remainder gets merged again. A leader checks its region when it is elected, and whenever a share of the split size
  * has been written to it.
  */
 export class SplitChecker {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #splits: Splits
   readonly #due = new Set<Peer>()
   readonly #splitting = new Set<Peer>()
   /** Failed splits back off, because each attempt consumes ids. */
   readonly #backoffs = new Backoffs<Peer>(...storeLimits.splitBackoffMs)
 
-  constructor(shared: StoreShared, splits: Splits) {
+  constructor(shared: Shared, splits: Splits) {
     this.#shared = shared
     this.#splits = splits
   }

@@ -14,6 +14,8 @@ import { epochNotMatch, leaderFor } from '../requests.js'
 import type { StoreShared } from '../shared.js'
 import type { Turn } from '../turn.js'
 
+type Shared = Pick<StoreShared, 'deps' | 'elections' | 'env' | 'guarded' | 'log' | 'observers' | 'peers' | 'table'>
+
 type SplitDone = (result: Result<readonly Region[], ServerError>) => void
 
 export const noIds: ServerError = {
@@ -29,10 +31,10 @@ const invalid = (reason: string): ServerError => ({ kind: 'InvalidArgument', rea
 
 /** Splits regions that this store leads, with ids from PD. */
 export class Splits {
-  readonly #shared: StoreShared
+  readonly #shared: Shared
   readonly #turn: Turn
 
-  constructor(shared: StoreShared, turn: Turn) {
+  constructor(shared: Shared, turn: Turn) {
     this.#shared = shared
     this.#turn = turn
   }
