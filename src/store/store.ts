@@ -62,7 +62,7 @@ class Store implements StoreApi {
   }
 
   start(): void {
-    const { env, peers, table, deps, leaving } = this.#shared
+    const { env, peers, table, leaving } = this.#shared
     const startedMs = env.clock.monotonicMs()
     this.ingests.start()
     const recovered = new Recovery(this.#shared).run()
