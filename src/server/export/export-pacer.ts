@@ -19,7 +19,9 @@ const realWorld: PacerWorld = {
 
 /** Keeps all exports of a store within its rate, and slows them while the store is busy. */
 export class ExportPacer {
-  readonly #bucket: TokenBucket
+  readonly #bytesPerSecond: () => number
+  /** Its tokens are milliseconds, so that a step keeps its cost when the rate is changed. */
+  readonly #time: TokenBucket
   readonly #isSaturated: () => boolean
   readonly #world: PacerWorld
 
@@ -28,7 +30,8 @@ export class ExportPacer {
    * @param isSaturated  see `LoadSignal`
    */
   constructor(bytesPerSecond: () => number, isSaturated: () => boolean, world = realWorld) {
-    this.#bucket = new TokenBucket(bytesPerSecond)
+    this.#bytesPerSecond = bytesPerSecond
+    this.#time = new TokenBucket(() => (bytesPerSecond() === 0 ? 0 : 1_000))
     this.#isSaturated = isSaturated
     this.#world = world
   }
@@ -39,10 +42,10 @@ export class ExportPacer {
 
   /** Waits for as long as the rate requires after a step that began at `startMs` and read `bytes`. */
   async afterStep(startMs: number, bytes: number, signal: AbortSignal): Promise<void> {
-    const { nowMs } = this
-    this.#bucket.take(bytes, startMs)
+    const [nowMs, rate] = [this.nowMs, this.#bytesPerSecond()]
+    this.#time.take(rate === 0 ? 0 : (1_000 * bytes) / rate, startMs)
     const waitMs = Math.max(
-      this.#bucket.waitMs(nowMs),
+      this.#time.waitMs(nowMs),
       this.#isSaturated() ? Math.min(pauseMsMax, pauseFactor * (nowMs - startMs)) : 0,
     )
     if (waitMs >= 1) await this.#world.sleep(waitMs, signal)

@@ -1,16 +1,16 @@
-import { TokenBucket } from '../../common/token-bucket.js'
+import { burstMsDefault, TokenBucket } from '../../common/token-bucket.js'
 import type { StoreShared } from '../shared.js'
 import { ingestLimits } from './limits.js'
 import type { Priority } from './limits.js'
 
 type Shared = Pick<StoreShared, 'backlog' | 'config' | 'env' | 'foreground' | 'later'>
 
-/** The longest wait between two payments. It is below the bucket's burst, so that a late timer loses no tokens. */
-const paymentMs = 50
+/** The longest wait between two payments. */
+const paymentMs = 100
 
 interface Debt {
-  /** The bytes that are not paid for yet. */
-  bytes: number
+  /** The time that its bytes take at the rate of its arrival, less what is paid. */
+  ms: number
   /** Its priority may rise while it waits. */
   readonly owner: { readonly priority: Priority }
   readonly go: () => void
@@ -23,7 +23,12 @@ interface Debt {
 export class IngestPace {
   readonly #shared: Shared
   readonly #debts: Debt[] = []
-  readonly #bucket = new TokenBucket(() => this.bytesPerSecond)
+  /** Its tokens are milliseconds. While a debt waits, all time counts, so that a late timer does not lower the rate. */
+  readonly #time = new TokenBucket(
+    () => 1_000,
+    () => (this.#isWaiting ? Infinity : burstMsDefault),
+  )
+  #isWaiting = false
   /** The number of the only timer that is still wanted. */
   #timer = 0
 
@@ -40,7 +45,7 @@ export class IngestPace {
 
   /** Runs `go` once the rate allows for `bytes` more. */
   take(bytes: number, owner: Debt['owner'], go: () => void): void {
-    this.#debts.push({ bytes, owner, go })
+    this.#debts.push({ ms: (1_000 * bytes) / this.bytesPerSecond, owner, go })
     this.#pay()
   }
 
@@ -48,22 +53,23 @@ export class IngestPace {
     const [debts, timer] = [this.#debts, ++this.#timer]
     debts.sort((left, right) => right.owner.priority - left.owner.priority)
     const paid: Debt[] = []
-    const [bucket, nowMs, perMs] = [this.#bucket, this.#shared.env.clock.monotonicMs(), this.bytesPerSecond / 1_000]
+    const [time, nowMs] = [this.#time, this.#shared.env.clock.monotonicMs()]
     // A timer cannot wait for less than a millisecond, so that much is lent.
-    while (debts.length > 0 && debts[0]!.bytes <= bucket.tokens(nowMs) + perMs) {
-      bucket.take(debts[0]!.bytes, nowMs)
+    while (debts.length > 0 && debts[0]!.ms <= time.tokens(nowMs) + 1) {
+      time.take(debts[0]!.ms, nowMs)
       paid.push(debts.shift()!)
     }
     const [next] = debts
     if (next !== undefined) {
-      const part = bucket.tokens(nowMs)
-      bucket.take(part, nowMs)
-      next.bytes -= part
+      const paidMs = time.tokens(nowMs)
+      time.take(paidMs, nowMs)
+      next.ms -= paidMs
       // Wake up at intervals, because the priority of another debt may rise.
-      this.#shared.later(Math.min(paymentMs, next.bytes / perMs), () => {
+      this.#shared.later(Math.min(paymentMs, next.ms), () => {
         if (timer === this.#timer) this.#pay()
       })
     }
+    this.#isWaiting = next !== undefined
     for (const { go } of paid) go()
   }
 }

@@ -1,6 +1,9 @@
 import t from 'tap'
 import { TokenBucket } from '../../../src/common/token-bucket.js'
+import { ExportPacer } from '../../../src/server/export/export-pacer.js'
 import { ForegroundLoad } from '../../../src/store/health/foreground-load.js'
+import { IngestPace } from '../../../src/store/ingest/ingest-pace.js'
+import { Priority } from '../../../src/store/ingest/limits.js'
 
 await t.test('a token bucket saves one burst, and repays a debt at the current rate', async t => {
   let perSecond = 1_000
@@ -29,4 +32,43 @@ await t.test('a store is serving from 200 requests a second', async t => {
     return load.isServing
   })
   t.same(isServing, [false, false, true, false])
+})
+
+await t.test('a waiting upload keeps the cost of its arrival, and late timers do not lower the rate', async t => {
+  const stagedAtMs = (lateMs: number, servingUntilMs: number): number => {
+    let [nowMs, isStaged] = [0, false]
+    const timers: (() => void)[] = []
+    const foreground = { isServing: servingUntilMs > 0 }
+    const pace = new IngestPace({
+      env: { clock: { monotonicMs: () => nowMs } },
+      config: { ingestBytesPerSecond: 1_000 },
+      backlog: { level: 0 },
+      foreground,
+      later: (ms: number, run: () => void) =>
+        timers.push(() => {
+          nowMs += ms + lateMs
+          foreground.isServing = nowMs < servingUntilMs
+          run()
+        }),
+    } as unknown as ConstructorParameters<typeof IngestPace>[0])
+    pace.take(1_000, { priority: Priority.Committed }, () => (isStaged = true))
+    while (timers.length > 0) timers.shift()!()
+    t.ok(isStaged)
+    return nowMs
+  }
+  t.same([stagedAtMs(0, 0), stagedAtMs(0, 500), stagedAtMs(200, 0)], [900, 7_900, 900])
+})
+
+await t.test('a new export rate applies only to the bytes that are read after the change', async t => {
+  const { signal } = new AbortController()
+  const waits: number[] = []
+  let perSecond = 0
+  const sleep = (ms: number): Promise<void> => Promise.resolve(void waits.push(ms))
+  const pacer = new ExportPacer(
+    () => perSecond,
+    () => false,
+    { nowMs: () => 0, sleep },
+  )
+  for (perSecond of [1_000, 100, 10_000, 0, 1_000]) await pacer.afterStep(0, 1_000, signal)
+  t.same(waits, [900, 10_900, 11_000, 900])
 })
