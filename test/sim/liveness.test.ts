@@ -5,6 +5,7 @@ import type { Machine } from '../../src/sim/cluster/degradations.js'
 import { holdsQuorums } from '../../src/sim/cluster/healthy-part.js'
 import { drawPlan } from '../../src/sim/cluster/run.js'
 import { degradations } from '../../src/sim/cluster/plan.js'
+import { Calls } from '../../src/sim/cluster/steady-client.js'
 import type { ClusterWorld } from '../../src/sim/cluster/world.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { Scheduler } from '../../src/sim/scheduler.js'
@@ -29,6 +30,18 @@ t.test('the healthy machines hold a quorum in both halves of a joint configurati
   t.ok(isHeld(joint, [3, 4]))
   t.notOk(isHeld(joint, [1, 3]), 'the outgoing half')
   t.notOk(isHeld(joint, [1, 4]), 'the incoming half')
+})
+
+t.test('a call that failed while the cluster settled, or that hangs, leaves progress unproven', async t => {
+  const calls = new Calls()
+  calls.begin('a put', 0)
+  t.same([calls.areInDoubt(9_000), calls.areInDoubt(11_000)], [false, true])
+  calls.end('a put', false)
+  calls.begin('a put', 12_000)
+  t.ok(calls.areInDoubt(13_000), 'the next attempt decides')
+  t.same([calls.hanging(71_000), calls.hanging(73_000)], [undefined, 'a put, begun at 12000, never ended'])
+  calls.end('a put', true)
+  t.same([calls.areInDoubt(99_000), calls.hanging(99_000)], [false, undefined])
 })
 
 t.test('seeds draw every degradation, mixed timings, and shared hosts in distant zones', async t => {

@@ -77,7 +77,8 @@ async function observe(
   const terms = new Map<string, string>()
   const changes: string[] = []
   client.start(startedAt + settlingMs)
-  for (let stableSince = 0; scheduler.now < Math.max(stableSince, client.settledAt) + stableMs; ) {
+  let stableSince = 0
+  while (scheduler.now < Math.max(stableSince, client.settledAt) + stableMs || client.calls.areInDoubt(scheduler.now)) {
     await runUntil(scheduler.now + stepMs)
     // A service manager restarts a process that exits because of its disk.
     for (const { node } of degraded) if (scheduler.now > (node.endedAt ?? Infinity) + restartMs) world.restart(node)
@@ -92,8 +93,9 @@ async function observe(
       nemesis.note('quorum-degraded', describe())
       return
     }
-    if (client.failure !== undefined)
-      throw new OracleFailure('a healthy majority keeps serving', file, `${client.failure}; ${describe()}`)
+    const failure = client.failure ?? client.calls.hanging(scheduler.now)
+    if (failure !== undefined)
+      throw new OracleFailure('a healthy majority keeps serving', file, `${failure}; ${describe()}`)
     for (const [group, term] of termsOf(world)) {
       const before = terms.get(group) ?? term
       terms.set(group, term)

@@ -16,11 +16,45 @@ const thinkMs = 400
 /** In some seeds the cluster is idle until this long before the settling time ends, so that its regions hibernate. */
 const lateStartMs = 10_000
 
+/** Longer than the time limit of any call, including a transaction's retries. */
+const hangingMs = 60_000
+
+/** The running call of each kind, and the kinds whose last call failed. */
+export class Calls {
+  readonly #startedAt = new Map<string, number>()
+  readonly #failing = new Set<string>()
+
+  begin(what: string, nowMs: number): void {
+    this.#startedAt.set(what, nowMs)
+  }
+
+  end(what: string, isOk: boolean): void {
+    this.#startedAt.delete(what)
+    if (isOk) this.#failing.delete(what)
+    else this.#failing.add(what)
+  }
+
+  /**
+   * Whether some kind of call may be failing unnoticed. In an outage each call lasts until its time limit, so the first
+   * one that begins after the settling time can fail later than leadership is found stable.
+   */
+  areInDoubt(nowMs: number): boolean {
+    return this.#failing.size > 0 || [...this.#startedAt.values()].some(atMs => nowMs - atMs > timeoutMs)
+  }
+
+  /** Describes a call that has outlived its time limit. */
+  hanging(nowMs: number): string | undefined {
+    const call = [...this.#startedAt].find(([, atMs]) => nowMs - atMs > hangingMs)
+    return call && `${call[0]}, begun at ${call[1].toFixed(0)}, never ended`
+  }
+}
+
 /** The client of the liveness phase: a light load of writes, reads, timestamps and transactions, which records the first failure. */
 export class SteadyClient {
   /** The first call that began after the settling time and failed. */
   failure: string | undefined
   settledAt = Infinity
+  readonly calls = new Calls()
   readonly #world: ClusterWorld
   readonly #random: SimRandom
   readonly #env: SimEnv
@@ -53,8 +87,10 @@ export class SteadyClient {
     const { scheduler } = this.#world
     const attempt = async (): Promise<void> => {
       const startedAt = scheduler.now
+      this.calls.begin(what, startedAt)
       try {
         await call()
+        this.calls.end(what, true)
       } catch (error) {
         if (!(error instanceof KarstError || error instanceof PdUnavailableError)) throw error
         const text = `${what}, begun at ${startedAt.toFixed(0)}, failed: ${error.message}`
@@ -62,6 +98,7 @@ export class SteadyClient {
         // Some seeds have a GC life time of a few round trips.
         const isExpected =
           error instanceof TooOldError && (this.#world.plan.pd.gcLifeTimeMs ?? 0) < scheduler.now - startedAt
+        this.calls.end(what, isExpected)
         if (startedAt >= this.settledAt && !isExpected) this.failure ??= text
       }
       this.#repeat(0, what, call, meanMs)
