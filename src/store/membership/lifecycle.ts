@@ -71,6 +71,8 @@ export class Lifecycle {
   readonly #stalePeers: StalePeers
   /** When PD was last asked about each replica that is in the way of a new one. */
   readonly #checkedTicks = new WeakMap<Peer, number>()
+  /** The peers that are destroyed when their Raft snapshot is installed, with the reasons. */
+  readonly #deferredDestroys = new WeakMap<Peer, string>()
 
   constructor(shared: Shared, context: PeerContext, turn: Turn, onChanged: (peer: Peer) => void) {
     this.#shared = shared
@@ -448,9 +450,16 @@ export class Lifecycle {
   /**
    * Destroys a peer. The tombstone is made durable first. The log is deleted last, after an engine flush: after an earlier
    * crash, replaying it must recreate the children of its splits, whose own logs start from there.
+   *
+   * A peer that is installing a Raft snapshot is destroyed afterwards. The installation cannot be cancelled, and would overwrite
+   * the tombstone and write rows to a range that has been released. After a crash the peer finds out again that it is stale.
    */
   destroy(peer: Peer, reason: string): void {
     if (peer.isRemoved) return
+    if (peer.isInstalling) {
+      this.#deferredDestroys.set(peer, reason)
+      return
+    }
     const { peers, leaving, env } = this.#shared
     env.log('info', 'peer.destroyed', { region: peer.regionId, peer: peer.peerId, reason })
     // A merge has stored the commit index and term of the source that it claimed; see Turn.saveCommit.
@@ -464,6 +473,12 @@ export class Lifecycle {
     this.tombstone(peer)
     // Also destroy the merged peers that a snapshot was about to replace, since it will not be installed.
     for (const one of peer.absorbed) this.tombstone(one)
+  }
+
+  /** Call it when an installation has ended, before the peer sends its responses. */
+  onInstallEnded(peer: Peer): void {
+    const reason = this.#deferredDestroys.get(peer)
+    if (reason !== undefined) this.destroy(peer, reason)
   }
 
   /** Writes a tombstone and then deletes the rows. Also used after a restart, to finish an interrupted destruction. */

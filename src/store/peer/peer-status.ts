@@ -9,7 +9,7 @@ import type { PeerId, RegionId } from '../../common/ids.js'
 /**
  * What controls the replica's log and rows.
  *
- *   installing ◄──► running ──► claimed        any of them ──► removed
+ *   installing ◄──► running ──► claimed        running or claimed ──► removed
  *
  * - `running`: its Raft node does. The replica may still be uninitialized, which means that it has no region yet.
  * - `installing`: a Raft snapshot is replacing the rows (SnapshotInstaller). They are incomplete, so nothing may read them.
@@ -103,9 +103,7 @@ export abstract class PeerStatus {
     this.#lifecycle = 'installing'
   }
 
-  /** An installation cannot be cancelled, so it also ends for a peer that was removed meanwhile. That peer stays removed. */
   endInstall(): void {
-    if (this.isRemoved) return
     this.#assertMay('finish installing a snapshot', this.isInstalling)
     this.#lifecycle = 'running'
   }
@@ -115,8 +113,9 @@ export abstract class PeerStatus {
     this.#lifecycle = 'claimed'
   }
 
+  /** An installation cannot be cancelled, so `Lifecycle.destroy` waits for it. */
   markRemoved(): void {
-    this.#assertMay('be removed', !this.isRemoved)
+    this.#assertMay('be removed', this.hasRowsInPlace)
     this.#lifecycle = 'removed'
   }
 

@@ -430,7 +430,7 @@ export class Recovery {
       } else if (state !== undefined && self !== undefined) {
         const hardState = { ...hard, commit: Math.max(hard.commit, state.appliedIndex) as LogIndex }
         peers.push({ regionId: id, self, state, hardState, guardVotes: true })
-      } else if (record !== undefined && (record.state === 'ending' || this.#successorOf(id) !== undefined)) {
+      } else if (record !== undefined && this.#hasEnded(id, record)) {
         // The engine flushed the merge or the unsafe recovery before the log synced the tombstone.
         destroyed.push({ regionId: id, peerId: record.peerId, region: undefined, into: this.#successorOf(id) })
       } else if (record !== undefined) {
@@ -452,6 +452,11 @@ export class Recovery {
       }
     }
     return { peers, destroyed, lost }
+  }
+
+  /** A wiped peer starts even if its region was merged, because a tombstone must not replace `applying` until the wipe is flushed. */
+  #hasEnded(id: RegionId, { state }: LogRecord): boolean {
+    return state === 'ending' || (state !== 'applying' && this.#successorOf(id) !== undefined)
   }
 
   #successorOf(id: RegionId): RegionId | undefined {

@@ -89,7 +89,8 @@ export class SnapshotArrivals {
   #isReplaceable({ regionId }: Region, sender: RegionId, merge: MergeFacts, replaced: readonly Region[]): boolean {
     const { peers } = this.#ports.shared
     const peer = peers.get(regionId)
-    if (peer?.state === undefined || peer.isInstalling) return false
+    // A replica that has accepted a snapshot may have absorbed others, which only its own installation or destruction cleans up.
+    if (peer?.state === undefined || peer.isInstalling || peer.absorbed.length > 0) return false
     const by = mergedInto(merge, regionId)
     if (by === undefined) return peer.isReportedMerged && merge.takenSince > 0
     const target = by === sender || replaced.some(one => one.regionId === by) ? undefined : peers.get(by)

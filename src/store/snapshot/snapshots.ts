@@ -22,7 +22,7 @@ export interface Snapshots {
 
 /** Connects the components that send, receive, admit and install Raft snapshots. */
 export function createSnapshots(ports: SnapshotPorts): Snapshots {
-  const { shared, turn, disk, onInstalled } = ports
+  const { shared, turn, lifecycle, disk, onInstalled } = ports
   const sender = new SnapshotSender(shared, peer => turn.markDirty(peer))
   const receiver = new SnapshotReceiver(
     shared,
@@ -31,7 +31,10 @@ export function createSnapshots(ports: SnapshotPorts): Snapshots {
     () => disk.claim(),
   )
   const installer = new SnapshotInstaller(shared, receiver, {
-    finish: (peer, responses) => turn.finish(peer, responses),
+    finish: (peer, responses) => {
+      lifecycle.onInstallEnded(peer)
+      turn.finish(peer, responses)
+    },
     onInstalled,
   })
   const arrivals: SnapshotArrivals = new SnapshotArrivals({ ...ports, receiver, installer })

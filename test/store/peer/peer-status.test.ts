@@ -23,11 +23,12 @@ t.test('a snapshot and a merge never control a replica together', t => {
   t.end()
 })
 
-t.test('a removal is final, even during an installation', t => {
+t.test('a removal is final, and must wait for an installation', t => {
   const peer = new Status()
   peer.beginInstall()
-  peer.markRemoved()
+  t.throws(() => peer.markRemoved(), /cannot be removed when it is installing/)
   peer.endInstall()
+  peer.markRemoved()
   t.ok(peer.isRemoved)
   t.throws(() => peer.markRemoved(), /when it is removed/)
   t.end()
