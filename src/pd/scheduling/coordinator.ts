@@ -253,6 +253,7 @@ export class Coordinator {
     )
     if (change === undefined) return
     if (change.kind === 'recovered') slow.recovered(change.storeId, this.nowMs)
+    else slow.evicted(change.storeId, this.nowMs)
     env.log(change.kind === 'slow' ? 'warn' : 'info', `pd.store-${change.kind}`, { store: change.storeId })
     this.#isJudging = true
     this.change(change, () => {

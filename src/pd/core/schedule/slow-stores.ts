@@ -11,6 +11,13 @@ const wellScore = 50
 const slowFactor = 4
 /** A store counts as slow only once all its reports for this long have been slow. */
 const confirmMs = 2_500
+/**
+ * Some stores are slow only while they lead. An eviction within `relapsePeriods` recovery periods of the last recovery
+ * is a relapse, which multiplies the time that the next recovery takes.
+ */
+const relapsePeriods = 30
+const relapseFactor = 4
+const recoveryPeriodsMax = 16
 
 type SlowVerdict = Extract<SchedulingChange, { kind: 'slow' | 'recovered' }>
 
@@ -29,6 +36,8 @@ interface Pace extends Pick<StoreLoad, 'syncMs' | 'applyMs'> {
 export class SlowStores {
   readonly #paces = new Map<StoreId, Pace>()
   readonly #recoveredAtMs = new Map<StoreId, number>()
+  /** For how many recovery periods an evicted store must be healthy; 1 if absent. */
+  readonly #periods = new Map<StoreId, number>()
 
   constructor(
     readonly recoveryMs: number,
@@ -85,9 +94,10 @@ export class SlowStores {
    */
   next(evicted: StoreId | undefined, isGone: (store: StoreId) => boolean): SlowVerdict | undefined {
     if (evicted !== undefined) {
+      const waitMs = this.recoveryMs * (this.#periods.get(evicted) ?? 1)
       const isOver = (store: StoreId): boolean => {
         const pace = this.#paces.get(store)
-        return isGone(store) || (pace !== undefined && pace.atMs - pace.wellSinceMs >= this.recoveryMs)
+        return isGone(store) || (pace !== undefined && pace.atMs - pace.wellSinceMs >= waitMs)
       }
       return this.nodes().storesWith(evicted).every(isOver) ? { kind: 'recovered', storeId: evicted } : undefined
     }
@@ -95,6 +105,18 @@ export class SlowStores {
       if (this.isConfirmed(storeId) && !isGone(storeId)) return { kind: 'slow', storeId }
     }
     return undefined
+  }
+
+  evicted(store: StoreId, nowMs: number): void {
+    const recoveredAtMs = this.#recoveredAtMs.get(store)
+    // PD may propose an eviction again before it has been applied.
+    if (recoveredAtMs === undefined) return
+    const isRelapse = nowMs - recoveredAtMs < relapsePeriods * this.recoveryMs
+    const periods = isRelapse ? Math.min(recoveryPeriodsMax, relapseFactor * (this.#periods.get(store) ?? 1)) : 1
+    for (const id of this.nodes().storesWith(store)) {
+      this.#periods.set(id, periods)
+      this.#recoveredAtMs.delete(id)
+    }
   }
 
   recovered(store: StoreId, nowMs: number): void {
@@ -109,6 +131,7 @@ export class SlowStores {
   forget(store: StoreId): void {
     this.#paces.delete(store)
     this.#recoveredAtMs.delete(store)
+    this.#periods.delete(store)
   }
 }
 

@@ -1,0 +1,30 @@
+import t from 'tap'
+import { storeId } from '../../../src/common/ids.js'
+import type { Nodes } from '../../../src/pd/core/nodes.js'
+import { SlowStores } from '../../../src/pd/core/schedule/slow-stores.js'
+import type { StoreLoad } from '../../../src/wire/schedule-messages.js'
+
+t.test('a store that is slow again soon after its recovery stays evicted for longer', async t => {
+  const store = storeId(1)
+  const other = storeId(2)
+  const nodes = { all: [{ stores: [{ storeId: other }] }], of: () => undefined, storesWith: () => [store] }
+  const slow = new SlowStores(1_000, () => nodes as unknown as Nodes)
+  slow.onHeartbeat(other, { syncMs: 1, applyMs: 0 } as StoreLoad, 0)
+  let nowMs = 0
+  const report = (syncMs: number): void => {
+    slow.onHeartbeat(store, { syncMs, applyMs: 0 } as StoreLoad, nowMs)
+  }
+  /** Evicts the store. @returns how long it must then be healthy */
+  const recoveryMs = (): number => {
+    report(1_000)
+    slow.evicted(store, nowMs)
+    slow.evicted(store, nowMs)
+    const fromMs = nowMs
+    for (report(1); slow.next(store, () => false) === undefined; report(1)) nowMs += 100
+    slow.recovered(store, nowMs)
+    return nowMs - fromMs
+  }
+  t.same([recoveryMs(), recoveryMs(), recoveryMs(), recoveryMs()], [1_000, 4_000, 16_000, 16_000])
+  nowMs += 30_000
+  t.equal(recoveryMs(), 1_000, 'a long healthy time resets it')
+})
