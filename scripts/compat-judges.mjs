@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import grpc from '@grpc/grpc-js'
-import { encodeBytes } from '../dist/src/common/memcomparable.js'
+import { encodeBytes } from '../dist/src/common/encoding/memcomparable.js'
 import { codecOf } from '../dist/src/gateway/grpc/proto-codec.js'
 import { defaultClients } from './compat/default-clients.mjs'
 

@@ -1,5 +1,5 @@
 import { toTxnKey } from '../../src/client/txn/keys.js'
-import { compareBytes } from '../../src/common/bytes.js'
+import { compareBytes } from '../../src/common/encoding/bytes.js'
 import type { StoreId } from '../../src/common/ids.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import { until } from '../harness/processes.js'

@@ -1,6 +1,6 @@
 /** The dashboard on the model of PD, in its time. Stores answer at once, without sockets. */
-import { fromUtf8 } from '../../src/common/bytes.js'
-import { Histogram } from '../../src/common/histogram.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import { Histogram } from '../../src/common/metrics/histogram.js'
 import { ok } from '../../src/common/result.js'
 import type { Answers } from '../../src/dashboard/api.js'
 import { Dashboard } from '../../src/dashboard/dashboard.js'

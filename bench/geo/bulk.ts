@@ -2,7 +2,7 @@
 import { fork } from 'node:child_process'
 import type { Serializable } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { farRttMs } from '../../src/verify/zones/three-zones.js'
 import { BenchError, median } from '../harness/figures.js'
 import type { BulkPut } from './bulk-writer-main.js'

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { InvalidArgumentError } from 'commander'
-import { limits } from '../../src/common/limits.js'
+import { limits } from '../../src/common/flow/limits.js'
 import { keyspaceMax } from '../../src/rawkv/codec.js'
 import { stampBytes } from '../workloads/templates.js'
 

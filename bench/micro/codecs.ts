@@ -1,5 +1,5 @@
-import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
-import { compareBytes } from '../../src/common/bytes.js'
+import { decodeBytes, encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { compareBytes } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import { engineKeyOf, wireKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

@@ -1,9 +1,9 @@
 // Reads of transactions' records on RocksDB: in one native call, and by the reference, which makes a call a record.
 import { join } from 'node:path'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { Cf } from '../../src/engine/api.js'
 import type { Hot } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

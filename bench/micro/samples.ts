@@ -1,5 +1,5 @@
 /** The messages that the micro-benchmarks encode and send. */
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../src/common/ids.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { RaftEnvelope, RequestContext } from '../../src/wire/messages.js'

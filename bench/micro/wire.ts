@@ -1,7 +1,7 @@
 /** Cost of one encode and one decode (FrameReader, verifier and all) per hot frame. */
-import { copyBytes } from '../../src/common/bytes.js'
+import { copyBytes } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import { FrameDecoder, encodeRaft, encodeRequest, encodeResponse } from '../../src/wire/codec.js'
 import { crc32c } from '../../src/wire/crc32c.js'
 import { FrameReader } from '../../src/wire/frame.js'

@@ -1,6 +1,6 @@
 import { DeadlockError } from '../../src/client/txn/errors.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
-import { emptyBytes, fromUtf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { BenchError, median } from '../harness/figures.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
 import type { BenchOptions } from '../harness/options.js'

@@ -10,7 +10,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import type { Engine, FileDone, StagedFile } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

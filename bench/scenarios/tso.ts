@@ -1,5 +1,5 @@
 import type { Ts } from '../../src/common/ids.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { BenchError, figuresOf, median } from '../harness/figures.js'
 import type { LoadFigures } from '../harness/figures.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'

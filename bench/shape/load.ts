@@ -2,9 +2,9 @@
  * Loads rows into the engine of a stopped store. An ingested file lands directly above the highest level that it
  * overlaps, so loading the levels from the bottom up builds the whole tree without a compaction.
  */
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import { Cf, type Engine, type StageDone } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'

@@ -1,10 +1,10 @@
 /** What each row does. It changes the same amount of data at both sizes, and checks that the store did its part. */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { emptyBytes, equalBytes, toHex } from '../../src/common/bytes.js'
+import { emptyBytes, equalBytes, toHex } from '../../src/common/encoding/bytes.js'
 import { peerId, type StoreId } from '../../src/common/ids.js'
-import { PackedRows } from '../../src/common/rows.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { storedValue } from '../../src/rawkv/codec.js'
 import { inParallel } from '../harness/processes.js'
 import type { Cost } from './bounds.js'

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ClientProcess, jobOf } from './client-process.js'
 import { EtcdCluster, gateway } from './etcd.js'
 import { BenchError, figuresOf, type LoadFigures } from '../harness/figures.js'

@@ -1,6 +1,6 @@
 import { connect, constants } from 'node:http2'
 import type { ClientHttp2Session } from 'node:http2'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { LoadTarget } from '../workloads/load.js'
 import { bytesField, fieldsOf, frame, message, numberField } from './protobuf.js'
 import { etcdPut, etcdRange } from '../workloads/templates.js'

@@ -1,4 +1,4 @@
-import { equalBytes, utf8 } from '../../src/common/bytes.js'
+import { equalBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { commandTls } from '../../src/server/network/command-tls.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { ClientProcess, jobOf } from './client-process.js'

@@ -1,6 +1,6 @@
 import { FrameWriter } from '../../src/wire/frame-writer.js'
-import { copyBytes, utf8 } from '../../src/common/bytes.js'
-import { PackedKeys } from '../../src/common/packed-keys.js'
+import { copyBytes, utf8 } from '../../src/common/encoding/bytes.js'
+import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { encodeHello, encodeRequest } from '../../src/wire/codec.js'
 import { keyspaceEnd, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { protocolVersion, type Requests, type RpcName, type RequestContext } from '../../src/wire/messages.js'

@@ -1968,7 +1968,7 @@ interface RegionBeat {
     /** The requests that its leader served in the last second. */
     readonly requestsPerSecond: number;
 }
-/** A count and a digest of the regions that a store leads (common/led-regions.ts). */
+/** A count and a digest of the regions that a store leads (common/cluster/led-regions.ts). */
 interface LedRegions extends LedSummary {
     readonly storeId: StoreId;
 }

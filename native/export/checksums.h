@@ -10,7 +10,7 @@
 
 namespace karst::exporting {
 
-/** The reflected CRC-64 of ECMA-182, as in src/common/crc64.ts. It takes eight bytes at a time. */
+/** The reflected CRC-64 of ECMA-182, as in src/common/encoding/crc64.ts. It takes eight bytes at a time. */
 class Crc64 {
  public:
   static uint64_t Of(const rocksdb::Slice& key, const rocksdb::Slice& value) {

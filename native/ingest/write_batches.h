@@ -7,7 +7,7 @@
 
 namespace karst::ingest {
 
-/** KeyLayout in src/common/key-codec.ts. An empty prefix stands for TiDB's unprefixed keys. */
+/** KeyLayout in src/common/keys/key-codec.ts. An empty prefix stands for TiDB's unprefixed keys. */
 struct KeyLayout {
   std::string prefix;
   bool isEncoded = false;

@@ -96,7 +96,7 @@ class LockRecord {
   Slice primary_;
 };
 
-// ---- Memcomparable keys (common/memcomparable.ts): groups of eight bytes, each with 0xff minus its padding behind it.
+// ---- Memcomparable keys (common/encoding/memcomparable.ts): groups of eight bytes, each with 0xff minus its padding behind it.
 
 constexpr size_t kKeyGroup = 8;
 

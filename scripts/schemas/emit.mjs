@@ -130,9 +130,9 @@ export function emitCodec(schema) {
   const layouts = [...text.matchAll(/\blayouts\.\w+/g)].length > 0
   return [header,
     `import type { ${only(types.errors)} } from '../../common/errors.js'`,
-    `import type { ${only(types.keyErrors)} } from '../../common/key-error.js'`,
-    `import type { ${only(types.region)} } from '../../common/region.js'`,
-    "import type { Waterfall } from '../../common/request-trace.js'",
+    `import type { ${only(types.keyErrors)} } from '../../common/keys/key-error.js'`,
+    `import type { ${only(types.region)} } from '../../common/cluster/region.js'`,
+    "import type { Waterfall } from '../../common/metrics/request-trace.js'",
     `import type { ${only(types.reads)} } from '../../mvcc/read.js'`,
     "import type { BodyReader } from '../body-reader.js'",
     "import * as blocks from '../blocks.js'",

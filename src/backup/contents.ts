@@ -1,6 +1,6 @@
 /** What the restore of a chain of backups puts into a cluster. */
-import { startsWith } from '../common/bytes.js'
-import type { EngineRange } from '../common/key-codec.js'
+import { startsWith } from '../common/encoding/bytes.js'
+import type { EngineRange } from '../common/keys/key-codec.js'
 import type { Backup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { spaceOfFile } from './format.js'

@@ -1,7 +1,7 @@
 /** Copies a range into files through the command, for stores that cannot write to the location. */
-import { compareBytes, copyBytes, emptyBytes } from '../common/bytes.js'
+import { compareBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/key-codec.js'
+import type { EngineRange } from '../common/keys/key-codec.js'
 import type { ClusterLink, Page } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import { FileWriter } from './format.js'

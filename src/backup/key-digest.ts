@@ -1,5 +1,5 @@
 import type { Ts } from '../common/ids.js'
-import { tsBytes, writeTs } from '../common/ts-codec.js'
+import { tsBytes, writeTs } from '../common/keys/ts-codec.js'
 
 /** The number of keys and the sum of their hashes. It identifies a set of keys, however that was divided. */
 export interface KeyDigest {

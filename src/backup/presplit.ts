@@ -1,10 +1,10 @@
 /** Splits the target's empty regions at the backup's keys and spreads them, so that all stores take part in a restore. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KarstError } from '../client/errors.js'
-import { compareBytes } from '../common/bytes.js'
+import { compareBytes } from '../common/encoding/bytes.js'
 import type { RegionId } from '../common/ids.js'
-import { encodeBytes } from '../common/memcomparable.js'
-import { isInSharedSpace } from '../common/row-kinds.js'
+import { encodeBytes } from '../common/encoding/memcomparable.js'
+import { isInSharedSpace } from '../common/keys/row-kinds.js'
 import { PdRefusedError } from '../pd/api.js'
 import type { ClusterLink } from './cluster-link.js'
 import { fileBytes } from './format.js'

@@ -1,8 +1,8 @@
 /** Which keys a backup holds. A *space* is one keyspace of one kind, or TiDB's unprefixed `m` or `t` keys. */
-import { compareBytes, prefixEnd, startsWith, toHex, utf8 } from '../common/bytes.js'
-import type { EngineRange } from '../common/key-codec.js'
-import { encodeBytes } from '../common/memcomparable.js'
-import { sharedSpace } from '../common/row-kinds.js'
+import { compareBytes, prefixEnd, startsWith, toHex, utf8 } from '../common/encoding/bytes.js'
+import type { EngineRange } from '../common/keys/key-codec.js'
+import { encodeBytes } from '../common/encoding/memcomparable.js'
+import { sharedSpace } from '../common/keys/row-kinds.js'
 import { metadataPrefixes } from '../gateway/pd/metadata-store.js'
 import { keyspaceMax, wireKey } from '../rawkv/codec.js'
 

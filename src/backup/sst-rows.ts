@@ -1,7 +1,7 @@
 /** Reads the SST files that stores have exported (docs/design/export.md). */
 import { BadRecordError } from '../common/errors.js'
-import { PackedRows, rowHeaderBytes } from '../common/rows.js'
-import { tsBytes } from '../common/ts-codec.js'
+import { PackedRows, rowHeaderBytes } from '../common/encoding/rows.js'
+import { tsBytes } from '../common/keys/ts-codec.js'
 import { wireKeyLength, writeWireKey } from '../rawkv/codec.js'
 
 /** What encoding adds to a row: its prefix, timestamp and commit record, and the padding of its key. */

@@ -1,6 +1,6 @@
 /** Whether the stores share a location with the command. Each proves it by reading a random token that the command wrote there. */
 import { randomUUID } from 'node:crypto'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import type { ExportTarget } from '../wire/bulk-messages.js'
 import type { StoreMeta } from '../wire/messages.js'

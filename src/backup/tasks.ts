@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { TokenBucket } from '../common/token-bucket.js'
+import { TokenBucket } from '../common/flow/token-bucket.js'
 
 export interface WorkOptions {
   readonly concurrency: number

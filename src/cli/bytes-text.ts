@@ -1,6 +1,6 @@
 /** How the CLI spells keys and values, and reads them back. */
 import { isUtf8 } from 'node:buffer'
-import { fromHex, utf8 } from '../common/bytes.js'
+import { fromHex, utf8 } from '../common/encoding/bytes.js'
 import { printable } from '../dashboard/format.js'
 import { bytesArgument } from './arguments.js'
 

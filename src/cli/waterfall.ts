@@ -1,4 +1,4 @@
-import type { Waterfall } from '../common/request-trace.js'
+import type { Waterfall } from '../common/metrics/request-trace.js'
 
 const barWidth = 40
 

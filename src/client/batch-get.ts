@@ -1,5 +1,5 @@
-import { regionContains } from '../common/region.js'
-import { PackedKeys } from '../common/packed-keys.js'
+import { regionContains } from '../common/cluster/region.js'
+import { PackedKeys } from '../common/encoding/packed-keys.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import { Batch, requestBytesMax, requestKeysMax } from './batch.js'
 import { outcomeError } from './raw-scan.js'

@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
-import { compareBytes } from '../common/bytes.js'
-import type { LimitName } from '../common/limits.js'
+import { compareBytes } from '../common/encoding/bytes.js'
+import type { LimitName } from '../common/flow/limits.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import type { RequestContext, RpcName, Requests, Responses } from '../wire/messages.js'
 import { KarstError, LimitExceededError, PartialWriteError, TimeoutError, UndeterminedError } from './errors.js'

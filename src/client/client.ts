@@ -1,5 +1,5 @@
 import type { Env } from '../common/env.js'
-import type { Labels } from '../common/labels.js'
+import type { Labels } from '../common/cluster/labels.js'
 import type { PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'

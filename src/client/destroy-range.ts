@@ -1,6 +1,6 @@
 import { ignore } from '../common/assert.js'
-import { compareBytes } from '../common/bytes.js'
-import { limits } from '../common/limits.js'
+import { compareBytes } from '../common/encoding/bytes.js'
+import { limits } from '../common/flow/limits.js'
 import type { PdClient } from '../pd/api.js'
 import { wirePrefixBytes } from '../rawkv/codec.js'
 import { checkOptions, toBytes } from './arguments.js'

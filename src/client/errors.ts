@@ -1,4 +1,4 @@
-import { fromUtf8, toHex } from '../common/bytes.js'
+import { fromUtf8, toHex } from '../common/encoding/bytes.js'
 
 /**
  * The `code` of a KarstError. Branch on it or on the error's class. After a failed write, check `isUndetermined`:

@@ -1,4 +1,4 @@
-import type { Waterfall } from '../common/request-trace.js'
+import type { Waterfall } from '../common/metrics/request-trace.js'
 import { noExtras } from '../wire/context.js'
 import type { RequestContext } from '../wire/context.js'
 import { InvalidArgumentError } from './errors.js'

@@ -1,4 +1,4 @@
-import { fromUtf8 } from '../common/bytes.js'
+import { fromUtf8 } from '../common/encoding/bytes.js'
 import { toBytes } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 

@@ -1,5 +1,5 @@
 import type { Env, LogFields, Timer } from '../common/env.js'
-import { RoundTrip } from '../common/round-trip.js'
+import { RoundTrip } from '../common/cluster/round-trip.js'
 import { memberRefreshMs } from '../pd/api.js'
 import type { CallResult, RpcChannel } from '../transport/api.js'
 import type { Member, Responses, StoreMeta } from '../wire/messages.js'

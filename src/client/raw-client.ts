@@ -1,5 +1,5 @@
-import { ByteSlab } from '../common/byte-slab.js'
-import { compareBytes, equalBytes } from '../common/bytes.js'
+import { ByteSlab } from '../common/encoding/byte-slab.js'
+import { compareBytes, equalBytes } from '../common/encoding/bytes.js'
 import { extend } from '../common/extend.js'
 import { engineKeyOf, sharedKeyspace } from '../rawkv/codec.js'
 import type { RawPair, RpcName } from '../wire/messages.js'

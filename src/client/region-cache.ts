@@ -1,8 +1,8 @@
-import { compareBytes } from '../common/bytes.js'
+import { compareBytes } from '../common/encoding/bytes.js'
 import type { RegionId, StoreId } from '../common/ids.js'
-import { ceilDecoded } from '../common/memcomparable.js'
-import { epochIsStale, peerOnStore, regionContains, regionsOverlap, sameEpoch } from '../common/region.js'
-import type { Epoch, PeerRef, Region } from '../common/region.js'
+import { ceilDecoded } from '../common/encoding/memcomparable.js'
+import { epochIsStale, peerOnStore, regionContains, regionsOverlap, sameEpoch } from '../common/cluster/region.js'
+import type { Epoch, PeerRef, Region } from '../common/cluster/region.js'
 import type { RequestContext } from '../wire/messages.js'
 
 const missRoundsMax = 8

@@ -1,5 +1,5 @@
-import { mergeMetrics } from '../common/merge-metrics.js'
-import { Histogram } from '../common/histogram.js'
+import { mergeMetrics } from '../common/metrics/merge-metrics.js'
+import { Histogram } from '../common/metrics/histogram.js'
 
 /** A histogram of one client's back-off delays for each cause of a retry. */
 export class RetryPauses {

@@ -1,5 +1,5 @@
 import type { Env, Timer } from '../common/env.js'
-import type { Labels } from '../common/labels.js'
+import type { Labels } from '../common/cluster/labels.js'
 import type { PdClient } from '../pd/api.js'
 import type { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'

@@ -1,4 +1,4 @@
-import { concatBytes, equalBytes } from '../common/bytes.js'
+import { concatBytes, equalBytes } from '../common/encoding/bytes.js'
 import type { RawKey, TxnKey } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 import { text } from './key-elements.js'

@@ -1,6 +1,6 @@
-import { toHex } from './bytes.js'
+import { toHex } from './encoding/bytes.js'
 import type { ServerError } from './errors.js'
-import type { Region } from './region.js'
+import type { Region } from './cluster/region.js'
 
 const namedMax = 20
 

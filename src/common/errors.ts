@@ -1,4 +1,4 @@
-import type { PeerRef, Region } from './region.js'
+import type { PeerRef, Region } from './cluster/region.js'
 import type { PeerId, RegionId, StoreId, Ts } from './ids.js'
 
 /**

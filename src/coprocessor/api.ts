@@ -1,9 +1,9 @@
 import type { ServerError } from '../common/errors.js'
-import type { EngineRange, KeyCodec } from '../common/key-codec.js'
-import type { KeyError } from '../common/key-error.js'
-import type { Client } from '../common/quota.js'
+import type { EngineRange, KeyCodec } from '../common/keys/key-codec.js'
+import type { KeyError } from '../common/keys/key-error.js'
+import type { Client } from '../common/flow/quota.js'
 import type { Result } from '../common/result.js'
-import type { PackedRows } from '../common/rows.js'
+import type { PackedRows } from '../common/encoding/rows.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { RequestContext } from '../wire/messages.js'
 

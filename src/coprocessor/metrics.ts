@@ -1,4 +1,4 @@
-import { Histogram } from '../common/histogram.js'
+import { Histogram } from '../common/metrics/histogram.js'
 import type { CoprocessorResult } from './api.js'
 
 type Outcome = 'ok' | 'cache_hit' | 'locked' | 'busy' | 'deadline' | 'error'

@@ -1,6 +1,6 @@
 /** The JSON that PD serves under /dashboard/api/ to the web page and `karst top`. Absolute times are Unix ms on PD's timestamp clock. */
-import type { Waterfall } from '../common/request-trace.js'
-import type { Measure } from '../common/traffic.js'
+import type { Waterfall } from '../common/metrics/request-trace.js'
+import type { Measure } from '../common/cluster/traffic.js'
 import type { NodeStatus } from '../pd/core/node-status.js'
 import type { Explanation, HotRegion, OperatorRecord, SchedulerStatus, StoreStatus } from '../wire/schedule-messages.js'
 

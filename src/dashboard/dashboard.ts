@@ -1,4 +1,4 @@
-import { utf8 } from '../common/bytes.js'
+import { utf8 } from '../common/encoding/bytes.js'
 import { notFound } from '../common/http/api-error.js'
 import type { Timer } from '../common/env.js'
 import { stepMs } from '../pd/core/heat/heat-history.js'

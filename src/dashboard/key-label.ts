@@ -1,5 +1,5 @@
-import { equalBytes, fromHex, toHex } from '../common/bytes.js'
-import { ceilDecoded, decodeBytes, encodeBytes } from '../common/memcomparable.js'
+import { equalBytes, fromHex, toHex } from '../common/encoding/bytes.js'
+import { ceilDecoded, decodeBytes, encodeBytes } from '../common/encoding/memcomparable.js'
 import { afterAllKeys, keyBytes } from '../pd/core/key-text.js'
 import type { RegionRecord } from '../pd/core/region-record.js'
 import { ceilWireKey, rawMode, sharedSpace, wirePrefixBytes } from '../rawkv/codec.js'
@@ -44,7 +44,7 @@ export const keyLabel = (key: Uint8Array): KeyLabel =>
 
 function decode(key: Uint8Array, spell: Spell): Omit<KeyLabel, 'hex'> {
   const [mode, high = 0, middle = 0, low] = key
-  // Without a keyspace, TiDB's keys are stored as they are (common/key-codec.ts).
+  // Without a keyspace, TiDB's keys are stored as they are (common/keys/key-codec.ts).
   const unprefixed = tableText(key, spell) ?? metaText(key, spell)
   if (unprefixed !== undefined) return { space: 'TiDB', text: unprefixed }
   if (low === undefined || (mode !== rawMode && mode !== txnMode)) return { space: '', text: spell(key) }

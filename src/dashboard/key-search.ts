@@ -1,9 +1,9 @@
 /** Converts a search query to an engine key. It accepts the spellings that key-label.ts prints. */
-import { concatBytes, emptyBytes, fromHex, utf8 } from '../common/bytes.js'
+import { concatBytes, emptyBytes, fromHex, utf8 } from '../common/encoding/bytes.js'
 import { invalid } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'
-import { KeyCodec } from '../common/key-codec.js'
-import { encodeBytes } from '../common/memcomparable.js'
+import { KeyCodec } from '../common/keys/key-codec.js'
+import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { keyspaceMax, sharedSpace, wireKey } from '../rawkv/codec.js'
 import type { KeyKind } from './api.js'
 

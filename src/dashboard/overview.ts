@@ -1,4 +1,4 @@
-import { zoneNameOf } from '../common/nodes.js'
+import { zoneNameOf } from '../common/cluster/nodes.js'
 import { nodeStatuses } from '../pd/core/node-status.js'
 import { noteOf, recordOf } from '../pd/core/operator-history.js'
 import type { Leadership } from '../pd/leadership.js'

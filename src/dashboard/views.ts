@@ -2,7 +2,7 @@
 import { invalid, notFound } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'
 import { regionId } from '../common/ids.js'
-import { measures } from '../common/traffic.js'
+import { measures } from '../common/cluster/traffic.js'
 import { floorTo, minutesKeptMs, stepMs, stepsKeptMs } from '../pd/core/heat/heat-history.js'
 import { heatMatrix } from '../pd/core/heat/heat-matrix.js'
 import { afterAllKeys, keyBytes, keyText } from '../pd/core/key-text.js'

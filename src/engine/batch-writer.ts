@@ -1,7 +1,7 @@
 import { assert } from '../common/assert.js'
-import { emptyBytes } from '../common/bytes.js'
-import { rowHeaderBytes } from '../common/rows.js'
-import type { PackedRows } from '../common/rows.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
+import { rowHeaderBytes } from '../common/encoding/rows.js'
+import type { PackedRows } from '../common/encoding/rows.js'
 import { BatchOp, batchRecordHeaderBytes } from './api.js'
 import type { Cf } from './api.js'
 

@@ -1,4 +1,4 @@
-import { compareBytes } from '../common/bytes.js'
+import { compareBytes } from '../common/encoding/bytes.js'
 
 /**
  * A copy-on-write B+tree of bytes. A node belongs to the version that created it, and later versions copy it before a change,

@@ -1,5 +1,5 @@
 import { assert } from '../common/assert.js'
-import { copyBytes } from '../common/bytes.js'
+import { copyBytes } from '../common/encoding/bytes.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry, HardState } from '../raft/types.js'
 import type { LogBatch, LogStateKind } from './api.js'

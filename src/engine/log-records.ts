@@ -1,5 +1,5 @@
 import { assert } from '../common/assert.js'
-import { copyBytes, emptyBytes } from '../common/bytes.js'
+import { copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import { unboxed } from '../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry, EntryType, HardState } from '../raft/types.js'

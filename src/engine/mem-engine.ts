@@ -1,8 +1,8 @@
-import { concatBytes, copyBytes, emptyBytes } from '../common/bytes.js'
+import { concatBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import { tsZero } from '../common/ts-codec.js'
+import { tsZero } from '../common/keys/ts-codec.js'
 import { StorageError } from '../common/errors.js'
-import type { PackedKeys } from '../common/packed-keys.js'
+import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err, ok } from '../common/result.js'
 import { BatchOp, Cf, wholeValue } from './api.js'
 import type {

@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
-import { compareBytes, copyBytes, emptyBytes } from '../common/bytes.js'
-import type { PackedKeys } from '../common/packed-keys.js'
+import { compareBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
+import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { wholeValue } from './api.js'
 import { Page } from './pages.js'
 import type { Cf, EngineSnapshot, Hot, PendingRead, ReadDone, Row, ScanOptions, ScanPage, ValuesPage } from './api.js'

@@ -1,4 +1,4 @@
-import { compareBytes, copyBytes } from '../common/bytes.js'
+import { compareBytes, copyBytes } from '../common/encoding/bytes.js'
 import { StorageError } from '../common/errors.js'
 import { BatchOp, Cf } from './api.js'
 import type { StagedRows, StageDone } from './api.js'

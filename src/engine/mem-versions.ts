@@ -1,6 +1,6 @@
 import type { Ts } from '../common/ids.js'
-import { compareBytes, emptyBytes } from '../common/bytes.js'
-import { tsBytes, tsZero } from '../common/ts-codec.js'
+import { compareBytes, emptyBytes } from '../common/encoding/bytes.js'
+import { tsBytes, tsZero } from '../common/keys/ts-codec.js'
 import type { Row } from './api.js'
 import { CowTree } from './cow-tree.js'
 import type { TreeView } from './cow-tree.js'

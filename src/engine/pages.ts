@@ -1,5 +1,5 @@
-import { copyBytes } from '../common/bytes.js'
-import { PackedRows, rowHeaderBytes } from '../common/rows.js'
+import { copyBytes } from '../common/encoding/bytes.js'
+import { PackedRows, rowHeaderBytes } from '../common/encoding/rows.js'
 import type { Row, ScanPage, ValuesPage } from './api.js'
 
 const flagMore = 1

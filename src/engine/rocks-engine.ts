@@ -1,9 +1,9 @@
 import { assert } from '../common/assert.js'
 import { physicalOf } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { tsBytes, tsZero, writeTs } from '../common/ts-codec.js'
+import { tsBytes, tsZero, writeTs } from '../common/keys/ts-codec.js'
 import { StorageError } from '../common/errors.js'
-import type { PackedKeys } from '../common/packed-keys.js'
+import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { Cf, cfNames, wholeValue } from './api.js'
 import type {
   Engine,

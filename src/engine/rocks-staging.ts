@@ -1,4 +1,4 @@
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import type { StorageError } from '../common/errors.js'
 import type { StagedRows, StageDone } from './api.js'
 import { addon, storageError } from './native.js'

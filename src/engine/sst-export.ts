@@ -1,7 +1,7 @@
 /** Builds and reads backup files in the addon (native/export). docs/design/export.md describes them. */
 import type { Ts } from '../common/ids.js'
-import type { EngineRange } from '../common/key-codec.js'
-import { tsBytes, tsZero, writeTs } from '../common/ts-codec.js'
+import type { EngineRange } from '../common/keys/key-codec.js'
+import { tsBytes, tsZero, writeTs } from '../common/keys/ts-codec.js'
 import type { SharedSnapshot } from './api.js'
 import { addon, storageError } from './native.js'
 

@@ -1,4 +1,4 @@
-import type { PeerRef, PeerRole, Region } from '../common/region.js'
+import type { PeerRef, PeerRole, Region } from '../common/cluster/region.js'
 import { PeerRole as RoleNumber } from './generated/metapb.js'
 import type * as metapb from './generated/metapb.js'
 import type { Sent } from './grpc/proto-codec.js'

@@ -1,6 +1,6 @@
 /** The requests and results of transactional commands. src/txn/actions carries them out, and src/wire encodes them. */
 import type { Ts } from '../common/ids.js'
-import type { Assertion, LockInfo } from '../common/key-error.js'
+import type { Assertion, LockInfo } from '../common/keys/key-error.js'
 
 export interface Mutation {
   /** Insert is a Put that requires the key to be absent. CheckNotExists requires the same and writes nothing. */

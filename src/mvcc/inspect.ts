@@ -1,6 +1,6 @@
 import type { Ts } from '../common/ids.js'
-import { encodeBytes } from '../common/memcomparable.js'
-import { readTs, tsBytes, tsMax } from '../common/ts-codec.js'
+import { encodeBytes } from '../common/encoding/memcomparable.js'
+import { readTs, tsBytes, tsMax } from '../common/keys/ts-codec.js'
 import { Cf } from '../engine/api.js'
 import type { Row } from '../engine/api.js'
 import { afterVersions, versionKey } from './keys.js'

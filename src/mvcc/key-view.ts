@@ -1,5 +1,5 @@
 import type { Ts } from '../common/ids.js'
-import { readTs, tsMax, tsZero } from '../common/ts-codec.js'
+import { readTs, tsMax, tsZero } from '../common/keys/ts-codec.js'
 import type { Row } from '../engine/api.js'
 import { changeAt, noChange } from './last-change.js'
 import type { LastChange } from './last-change.js'

@@ -1,4 +1,4 @@
-import { compareBytes } from '../common/bytes.js'
+import { compareBytes } from '../common/encoding/bytes.js'
 import { Cf, wholeValue } from '../engine/api.js'
 import type { Row } from '../engine/api.js'
 import { afterVersions, engineKeyOfVersion } from './keys.js'

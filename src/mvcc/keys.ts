@@ -1,7 +1,7 @@
-import { toHex } from '../common/bytes.js'
+import { toHex } from '../common/encoding/bytes.js'
 import { BadRecordError } from '../common/errors.js'
-import { decodeBytes } from '../common/memcomparable.js'
-import { tsBytes, writeTs } from '../common/ts-codec.js'
+import { decodeBytes } from '../common/encoding/memcomparable.js'
+import { tsBytes, writeTs } from '../common/keys/ts-codec.js'
 import type { Ts } from '../common/ids.js'
 import { recordBytes } from './record-bytes.js'
 

@@ -1,6 +1,6 @@
 import { ts } from '../common/ids.js'
 import type { Ts } from '../common/ids.js'
-import { tsZero } from '../common/ts-codec.js'
+import { tsZero } from '../common/keys/ts-codec.js'
 
 /**
  * Points from a Lock or Rollback record to the newest older Put or Delete, so that a reader can skip thousands of records that

@@ -1,6 +1,6 @@
-import { rowHeaderBytes } from '../common/rows.js'
-import { tsBytes, writeTs } from '../common/ts-codec.js'
-import { readU32, writeSized, writeU32 } from '../common/u32.js'
+import { rowHeaderBytes } from '../common/encoding/rows.js'
+import { tsBytes, writeTs } from '../common/keys/ts-codec.js'
+import { readU32, writeSized, writeU32 } from '../common/encoding/u32.js'
 import type { Row } from '../engine/api.js'
 import type { KeyMemory, KeyRead, KeyVersions } from './prefetch.js'
 

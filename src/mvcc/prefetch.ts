@@ -1,6 +1,6 @@
-import { compareBytes } from '../common/bytes.js'
+import { compareBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import { isTsZeroAt, tsBytes, tsMax } from '../common/ts-codec.js'
+import { isTsZeroAt, tsBytes, tsMax } from '../common/keys/ts-codec.js'
 import { Cf } from '../engine/api.js'
 import type { Row } from '../engine/api.js'
 import { afterVersions, versionKey, versionKeyOfBytes } from './keys.js'

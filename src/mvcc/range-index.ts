@@ -1,4 +1,4 @@
-import { compareBytes, textKey } from '../common/bytes.js'
+import { compareBytes, textKey } from '../common/encoding/bytes.js'
 
 /** [start, end) of engine keys; an empty end is no bound. */
 interface Range {

@@ -1,5 +1,5 @@
 import type { Ts } from '../common/ids.js'
-import type { KeyError } from '../common/key-error.js'
+import type { KeyError } from '../common/keys/key-error.js'
 
 /**
  * The requests and results of MVCC reads. The reference reader (reader.ts) and the native one must return identical results,

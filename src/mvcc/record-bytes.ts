@@ -1,4 +1,4 @@
-import { ByteSlab } from '../common/byte-slab.js'
+import { ByteSlab } from '../common/encoding/byte-slab.js'
 
 /** V8 allocates typed arrays up to this size on its own heap, which is as fast as a slab. */
 const onHeapBytesMax = 64

@@ -1,7 +1,7 @@
 import { errorText } from '../common/error-text.js'
 import type { ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
-import type { Region } from '../common/region.js'
+import type { Region } from '../common/cluster/region.js'
 import type {
   ClusterHealth,
   GcStatus,

@@ -1,10 +1,10 @@
 /** PD's part of backup and restore: the etcd keys that outlive a cluster, and moving timestamps forward. */
-import { textKey } from '../common/bytes.js'
+import { textKey } from '../common/encoding/bytes.js'
 import type { ServerError } from '../common/errors.js'
 import { physicalOf } from '../common/ids.js'
-import { restoreRecordKey } from '../common/restore-record.js'
+import { restoreRecordKey } from '../common/files/restore-record.js'
 import { err, ok } from '../common/result.js'
-import { PackedRows } from '../common/rows.js'
+import { PackedRows } from '../common/encoding/rows.js'
 import type { RpcHandler } from '../transport/api.js'
 import type { RpcName } from '../wire/messages.js'
 import type { KeyValue } from './core/etcd/types.js'

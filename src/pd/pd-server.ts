@@ -1,5 +1,5 @@
 import type { RequestError, ServerError } from '../common/errors.js'
-import { limits } from '../common/limits.js'
+import { limits } from '../common/flow/limits.js'
 import { err, ok } from '../common/result.js'
 import type { StoreId } from '../common/ids.js'
 import type { RpcHandler, RpcHandlerContext, RpcHandlers } from '../transport/api.js'

@@ -1,6 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
-import type { Client } from '../common/quota.js'
+import type { Client } from '../common/flow/quota.js'
 import type { Result } from '../common/result.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'

@@ -1,4 +1,4 @@
-import { BoundedQueue } from '../common/bounded-queue.js'
+import { BoundedQueue } from '../common/flow/bounded-queue.js'
 
 /** A BoundedQueue with `peek`. */
 export class WaitQueue<T> {

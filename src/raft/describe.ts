@@ -1,5 +1,5 @@
 // Text forms of Raft's types, for traces and data-driven tests.
-import { fromUtf8 } from '../common/bytes.js'
+import { fromUtf8 } from '../common/encoding/bytes.js'
 import { decodeConfChange, describeChanges } from './confchange/conf-change.js'
 import { localAppendThread, localApplyThread, noNode } from './message.js'
 import type { Ready } from './raw-node.js'

@@ -1,5 +1,5 @@
 import { assert } from '../common/assert.js'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import type { LogIndex, Term } from '../common/ids.js'
 import { countWithin } from './message.js'
 import { asIndex, asTerm } from './numbers.js'

@@ -1,4 +1,4 @@
-import { emptyBytes, equalBytes, utf8 } from '../common/bytes.js'
+import { emptyBytes, equalBytes, utf8 } from '../common/encoding/bytes.js'
 import type { LogIndex, Term } from '../common/ids.js'
 import type { Entry, EntryType, Message, NodeId, RaftSnapshot } from './types.js'
 import { MessageType } from './types.js'

@@ -1,6 +1,6 @@
 // Validates proposed configuration changes and applies committed ones.
 import { assert } from '../common/assert.js'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import { Changer } from './confchange/changer.js'
 import type { ChangeResult, ConfChangeError, Membership } from './confchange/changer.js'
 import { decodeConfChange, leavesJoint } from './confchange/conf-change.js'

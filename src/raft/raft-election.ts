@@ -1,6 +1,6 @@
 // Elections: campaigns, votes, the vote guard that protects leader leases, and a candidate's message handlers.
 import { campaignTransferContext, entry, isTransferCampaign, noNode } from './message.js'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import { assert } from '../common/assert.js'
 import { EntryType, MessageType } from './types.js'
 import type { Message } from './types.js'

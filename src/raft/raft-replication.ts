@@ -1,6 +1,6 @@
 // The sending side of log replication: appends, snapshots and heartbeats.
 import { assert } from '../common/assert.js'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import { draft, entry, noEntries, payloadBytes } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import { MessageType } from './types.js'

@@ -1,5 +1,5 @@
 // The entry points for ticks and messages: term handling, then dispatch by role and message type.
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import { entriesBytes, entry, message, noNode, payloadBytes } from './message.js'
 import { candidateHandlers, campaignByTimeout, handleVoteRequest, isGuardedAgainst } from './raft-election.js'
 import { followerHandlers } from './raft-follower.js'

@@ -2,7 +2,7 @@ import { jointCommittedIndex } from './quorum/joint.js'
 import type { JointVoters } from './quorum/joint.js'
 import type { AckedIndexes } from './quorum/majority.js'
 import type { Message } from './types.js'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 
 export interface ReadIndexRequest {
   readonly request: Message

@@ -1,9 +1,9 @@
 import { assert } from '../common/assert.js'
-import { emptyBytes, toHex } from '../common/bytes.js'
+import { emptyBytes, toHex } from '../common/encoding/bytes.js'
 import { BadRecordError } from '../common/errors.js'
-import { ceilDecoded, encodedLength } from '../common/memcomparable.js'
-import { PackedKeys, keyHeaderBytes, keyLengthAt, writeKeyLength } from '../common/packed-keys.js'
-import { isInSharedSpace, isTxnValueKey, sharedSpace } from '../common/row-kinds.js'
+import { ceilDecoded, encodedLength } from '../common/encoding/memcomparable.js'
+import { PackedKeys, keyHeaderBytes, keyLengthAt, writeKeyLength } from '../common/encoding/packed-keys.js'
+import { isInSharedSpace, isTxnValueKey, sharedSpace } from '../common/keys/row-kinds.js'
 import type { ExpiringRows } from '../store/api.js'
 
 /**

@@ -1,5 +1,5 @@
 import { assert } from '../common/assert.js'
-import { emptyBytes, equalBytes } from '../common/bytes.js'
+import { emptyBytes, equalBytes } from '../common/encoding/bytes.js'
 import { StorageError } from '../common/errors.js'
 import { ApplyOp } from '../store/api.js'
 import type { ApplyEvaluator } from '../store/api.js'

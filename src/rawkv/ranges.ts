@@ -1,5 +1,5 @@
-import { compareBytes } from '../common/bytes.js'
-import type { Region } from '../common/region.js'
+import { compareBytes } from '../common/encoding/bytes.js'
+import type { Region } from '../common/cluster/region.js'
 import { engineKeyOf, spaceEnd } from './codec.js'
 
 /** The engine key of a validated range's end. An empty `end` means the end of the keyspace, so the result is never empty. */

@@ -1,5 +1,5 @@
 import { assert } from '../common/assert.js'
-import { encodedLength } from '../common/memcomparable.js'
+import { encodedLength } from '../common/encoding/memcomparable.js'
 import { BatchOp, Cf, batchRecordHeaderBytes } from '../engine/api.js'
 import { ApplyOp } from '../store/api.js'
 import { storedLength, writeEngineKey, writeStored } from './codec.js'

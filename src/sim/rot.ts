@@ -1,6 +1,6 @@
-import { compareBytes, copyBytes, emptyBytes, toHex } from '../common/bytes.js'
+import { compareBytes, copyBytes, emptyBytes, toHex } from '../common/encoding/bytes.js'
 import { StorageError } from '../common/errors.js'
-import type { PackedKeys } from '../common/packed-keys.js'
+import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err } from '../common/result.js'
 import { Cf } from '../engine/api.js'
 import type {

@@ -1,6 +1,6 @@
 import type { Clock, Env, LogFields, LogLevel, Network, Timer } from '../common/env.js'
 import { NodeKilled } from './failure.js'
-import { hashText, type SimRandom } from './random.js'
+import type { SimRandom } from './random.js'
 import type { Scheduler } from './scheduler.js'
 import type { Trace } from './trace.js'
 
@@ -292,6 +292,3 @@ function describeFields(fields: LogFields | undefined): string {
     .map(([name, value]) => `${name}=${String(value)}`)
     .join(' ')
 }
-
-/** A hash of a name, for trace hashes. */
-export const nameHash = (name: string): number => hashText(name)

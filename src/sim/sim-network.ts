@@ -1,5 +1,5 @@
 import { assert } from '../common/assert.js'
-import { copyBytes } from '../common/bytes.js'
+import { copyBytes } from '../common/encoding/bytes.js'
 import type { Connection, ConnectionHandler, Listener, Network } from '../common/env.js'
 import { transportLimits } from '../transport/limits.js'
 import { sendBufferBytesMin } from './geography.js'

@@ -1,7 +1,7 @@
 import { contain, failed, logging } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { StorageError } from '../common/errors.js'
-import type { PackedKeys } from '../common/packed-keys.js'
+import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import type {
   Cf,
   EngineReader,

@@ -1,6 +1,6 @@
 import type { PeerId } from '../common/ids.js'
-import { keepsVote } from '../common/region.js'
-import type { PeerRef } from '../common/region.js'
+import { keepsVote } from '../common/cluster/region.js'
+import type { PeerRef } from '../common/cluster/region.js'
 import type { StoreStats } from '../wire/messages.js'
 import { storeLimits } from './config.js'
 import type { Peer } from './peer/peer.js'

@@ -1,5 +1,5 @@
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
-import type { Region } from '../common/region.js'
+import type { Region } from '../common/cluster/region.js'
 import type { Entry } from '../raft/types.js'
 import type { BeforeEvent, RegionObserver } from './api.js'
 import { storeLimits } from './config.js'

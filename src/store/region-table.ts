@@ -1,7 +1,7 @@
 import { assert } from '../common/assert.js'
-import { compareBytes } from '../common/bytes.js'
+import { compareBytes } from '../common/encoding/bytes.js'
 import type { RegionId } from '../common/ids.js'
-import type { Region } from '../common/region.js'
+import type { Region } from '../common/cluster/region.js'
 
 /** The most regions in one block of the table. A larger block is split in two. */
 const blockMax = 256

@@ -1,5 +1,5 @@
 import type { StoreId } from '../common/ids.js'
-import type { PeerRef } from '../common/region.js'
+import type { PeerRef } from '../common/cluster/region.js'
 
 /** Where the other stores are, and which of them should lead. */
 export interface Topology {

@@ -1,6 +1,6 @@
 import type { StorageError } from '../common/errors.js'
 import type { LogIndex } from '../common/ids.js'
-import { Stage } from '../common/request-trace.js'
+import { Stage } from '../common/metrics/request-trace.js'
 import type { LogBatch } from '../engine/api.js'
 import { localAppendThread, localApplyThread } from '../raft/message.js'
 import { MessageType } from '../raft/types.js'

@@ -1,5 +1,5 @@
-import type { ByteSlab } from '../common/byte-slab.js'
-import { copyBytes, emptyBytes } from '../common/bytes.js'
+import type { ByteSlab } from '../common/encoding/byte-slab.js'
+import { copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import { FrameReader, frameHeaderBytes } from '../wire/frame.js'
 import { FrameKind } from '../wire/messages.js'
 import type { Hello } from '../wire/messages.js'

@@ -1,4 +1,4 @@
-import { limits } from '../common/limits.js'
+import { limits } from '../common/flow/limits.js'
 
 /** The transport's fixed limits. Times are in ms and sizes in bytes. */
 export const transportLimits = {

@@ -1,6 +1,6 @@
 import type { ServerError } from '../common/errors.js'
-import type { EngineRange } from '../common/key-codec.js'
-import type { KeyError } from '../common/key-error.js'
+import type { EngineRange } from '../common/keys/key-codec.js'
+import type { KeyError } from '../common/keys/key-error.js'
 import type { Result } from '../common/result.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { RegionView } from '../store/api.js'

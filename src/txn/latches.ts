@@ -1,5 +1,5 @@
 import { assert } from '../common/assert.js'
-import { hashBytes } from '../common/bytes.js'
+import { hashBytes } from '../common/encoding/bytes.js'
 
 /** A command's claim on its keys, held from before it reads until its changes are visible. */
 export interface Latch {

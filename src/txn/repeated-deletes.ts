@@ -1,5 +1,5 @@
-import { toHex } from '../common/bytes.js'
-import type { KeyRange } from '../common/key-range.js'
+import { toHex } from '../common/encoding/bytes.js'
+import type { KeyRange } from '../common/keys/key-range.js'
 import { ok } from '../common/result.js'
 import type { RegionView } from '../store/api.js'
 import type { WriteEnds } from './term-write.js'

@@ -1,4 +1,4 @@
-import { utf8 } from '../common/bytes.js'
+import { utf8 } from '../common/encoding/bytes.js'
 import type { RegionId, StoreId } from '../common/ids.js'
 import { engineKeyOf, wireKey } from '../rawkv/codec.js'
 import { openConnection } from '../server/connection.js'

@@ -1,6 +1,6 @@
 import { KarstError } from '../client/errors.js'
 import type { Change } from '../client/txn/watch-feed.js'
-import { fromUtf8 } from '../common/bytes.js'
+import { fromUtf8 } from '../common/encoding/bytes.js'
 import type { Connection } from '../server/connection.js'
 import { sleep } from './waiting.js'
 

@@ -1,4 +1,4 @@
-import { emptyBytes, fromUtf8 } from '../common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../common/encoding/bytes.js'
 
 /** Thrown while a verified body is read (blocks, variants); caught by the codec's decode functions only. */
 export class BodyDamage extends Error {

@@ -1,6 +1,6 @@
 import type { Ts } from '../common/ids.js'
-import type { KeyError } from '../common/key-error.js'
-import type { PackedRows } from '../common/rows.js'
+import type { KeyError } from '../common/keys/key-error.js'
+import type { PackedRows } from '../common/encoding/rows.js'
 import type { RequestContext } from './context.js'
 import type { IngestRequests, IngestResponses } from './ingest-messages.js'
 

@@ -1,6 +1,6 @@
 import type { PeerId, RegionId, StoreId, Term } from '../common/ids.js'
-import type { Epoch } from '../common/region.js'
-import type { RequestTrace, Waterfall } from '../common/request-trace.js'
+import type { Epoch } from '../common/cluster/region.js'
+import type { RequestTrace, Waterfall } from '../common/metrics/request-trace.js'
 
 /**
  * The region that a request is for, and its time limit. It corresponds to kvproto's Context, except that a read's timestamp and the

@@ -1,6 +1,6 @@
 import { assert } from '../common/assert.js'
 import type { RequestError } from '../common/errors.js'
-import { limits } from '../common/limits.js'
+import { limits } from '../common/flow/limits.js'
 import { crc32c } from './crc32c.js'
 import { frameHeaderBytes, frameMagic } from './frame.js'
 import type { Layout } from './layout.js'

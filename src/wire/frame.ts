@@ -1,6 +1,6 @@
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import { unboxed } from '../common/ids.js'
-import { limits } from '../common/limits.js'
+import { limits } from '../common/flow/limits.js'
 import { crc32c } from './crc32c.js'
 import { protocolVersion } from './messages.js'
 

@@ -1,5 +1,5 @@
 import type { LogIndex, PeerId, RegionId, Ts } from '../common/ids.js'
-import type { PackedRows } from '../common/rows.js'
+import type { PackedRows } from '../common/encoding/rows.js'
 import type { RequestContext } from './context.js'
 
 /** Staged files, and their ingestion into a region. schemas/ingest.fbs describes the fields. */

@@ -1,7 +1,7 @@
 /** A store's request latencies. schemas/vitals.fbs describes each field. */
-import type { Latencies } from '../common/histogram.js'
+import type { Latencies } from '../common/metrics/histogram.js'
 import type { RegionId, StoreId } from '../common/ids.js'
-import type { Waterfall } from '../common/request-trace.js'
+import type { Waterfall } from '../common/metrics/request-trace.js'
 
 /** The most slow requests in one response, and how long they are kept. */
 export const slowRequestsMax = 32

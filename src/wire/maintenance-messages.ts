@@ -1,6 +1,6 @@
 /** Administrative requests about the replicas of a region. schemas/upkeep.fbs describes each field. */
 import type { LogIndex, PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
-import type { Region } from '../common/region.js'
+import type { Region } from '../common/cluster/region.js'
 import type { RequestContext } from './context.js'
 
 export interface ReplicaVerdict {

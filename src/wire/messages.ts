@@ -4,12 +4,12 @@
  */
 import type { ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
-import type { LedSummary } from '../common/led-regions.js'
-import type { PackedKeys } from '../common/packed-keys.js'
-import type { Epoch, PeerRef, Region } from '../common/region.js'
+import type { LedSummary } from '../common/cluster/led-regions.js'
+import type { PackedKeys } from '../common/encoding/packed-keys.js'
+import type { Epoch, PeerRef, Region } from '../common/cluster/region.js'
 import type { Result } from '../common/result.js'
-import type { PackedRows } from '../common/rows.js'
-import type { Traffic } from '../common/traffic.js'
+import type { PackedRows } from '../common/encoding/rows.js'
+import type { Traffic } from '../common/cluster/traffic.js'
 import type { Explainable, RequestContext, RequestExtras } from './context.js'
 import type { Member, MemberRequests, MemberResponses, SyncPosition } from './member-messages.js'
 import type { GcBarrier, GcStatus, PdPosition } from './pd-state-messages.js'
@@ -158,7 +158,7 @@ export interface RegionBeat {
   readonly requestsPerSecond: number
 }
 
-/** A count and a digest of the regions that a store leads (common/led-regions.ts). */
+/** A count and a digest of the regions that a store leads (common/cluster/led-regions.ts). */
 export interface LedRegions extends LedSummary {
   readonly storeId: StoreId
 }

@@ -1,6 +1,6 @@
 /** Push-down queries. schemas/query.fbs describes the fields. */
-import type { KeyError } from '../common/key-error.js'
-import type { PackedRows } from '../common/rows.js'
+import type { KeyError } from '../common/keys/key-error.js'
+import type { PackedRows } from '../common/encoding/rows.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { RequestContext } from './context.js'
 

@@ -1,6 +1,6 @@
 /** Raft messages between stores, and the requests that carry Raft snapshots on a connection of their own. */
 import type { RegionId } from '../common/ids.js'
-import type { Epoch, PeerRef } from '../common/region.js'
+import type { Epoch, PeerRef } from '../common/cluster/region.js'
 import type { Message } from '../raft/types.js'
 
 /** A Raft message with its routing information, or a notice that the receiving peer was removed. */

@@ -3,7 +3,7 @@
  * know each other, so it omits the region's epoch and keys (docs/wire-protocol.md, "Steady frames"). It has no FlatBuffers body.
  */
 import { assert } from '../common/assert.js'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import { unboxed } from '../common/ids.js'
 import type { LogIndex, PeerId, RegionId, StoreId, Term } from '../common/ids.js'
 import { err, ok } from '../common/result.js'

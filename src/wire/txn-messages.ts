@@ -1,6 +1,6 @@
-import type { KeyError, LockInfo, WaitForEntry } from '../common/key-error.js'
+import type { KeyError, LockInfo, WaitForEntry } from '../common/keys/key-error.js'
 import type { RegionId, Ts } from '../common/ids.js'
-import type { PackedRows } from '../common/rows.js'
+import type { PackedRows } from '../common/encoding/rows.js'
 import type {
   AcquirePessimisticLockRequest,
   BatchRollbackRequest,

@@ -1,8 +1,8 @@
 import { unreachable } from '../common/assert.js'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { KeyError, LockInfo } from '../common/key-error.js'
-import { tsZero } from '../common/ts-codec.js'
+import type { KeyError, LockInfo } from '../common/keys/key-error.js'
+import { tsZero } from '../common/keys/ts-codec.js'
 import type { FlatKeyError } from './generated/codec.js'
 
 /** Flattens KeyError into one table and back, as variants.ts does for other unions. */

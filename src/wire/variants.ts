@@ -1,5 +1,5 @@
 import { unreachable } from '../common/assert.js'
-import { emptyBytes } from '../common/bytes.js'
+import { emptyBytes } from '../common/encoding/bytes.js'
 import type { RefusalCode, ServerError } from '../common/errors.js'
 import type { PeerId, RegionId, StoreId, Ts } from '../common/ids.js'
 import { BodyDamage } from './body-reader.js'

@@ -3,7 +3,7 @@ import type { ClusterLink } from '../../src/backup/cluster-link.js'
 import { dataRanges } from '../../src/backup/spaces.js'
 import { withLink } from '../../src/cli/backup/link.js'
 import type { Ts } from '../../src/common/ids.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 
 interface Addressed {
   readonly pdAddresses: readonly string[]

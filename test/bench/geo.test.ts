@@ -4,7 +4,7 @@ import { isServed } from '../../bench/geo/reads.js'
 import { problemsOf, roundTripRows } from '../../bench/geo/run.js'
 import { expectValue, longRoundTrips } from '../../bench/geo/trial.js'
 import { ClosedError } from '../../src/client/errors.js'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 
 t.test('round trips come from the median latency, so a few fast or slow requests do not change them', async t => {
   t.same(

@@ -1,6 +1,6 @@
 /** No call starts while `close()` waits for commits and rollbacks. */
 import { RawClient } from '../../src/client/raw-client.js'
-import { emptyBytes, fromUtf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { ObservedClient } from './observed-client.js'
 import { TxnWorld } from './txn-kit.js'
 

@@ -1,5 +1,5 @@
 import type { ClientOptions, KarstClient } from '../../src/client/client.js'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { SimCluster, threeZones } from './sim-cluster.js'
 import { TxnWorld } from './txn-kit.js'

@@ -1,6 +1,6 @@
 /** Transactions whose writes go to the stores before they are committed. */
-import { fromUtf8 } from '../../src/common/bytes.js'
-import type { Row } from '../../src/common/rows.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import type { Row } from '../../src/common/encoding/rows.js'
 import { InvalidArgumentError } from '../../src/client/errors.js'
 import { TxnEndedError, WriteConflictError } from '../../src/client/txn/errors.js'
 import type { LargeTransaction } from '../../src/client/txn/large-transaction.js'

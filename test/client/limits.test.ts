@@ -1,9 +1,9 @@
 /** The client applies the stores' size limits before it sends anything, and splits requests whose size it cannot know. */
 import t from 'tap'
 import type { KarstError } from '../../src/client/errors.js'
-import { emptyBytes } from '../../src/common/bytes.js'
-import { limits } from '../../src/common/limits.js'
-import { encodedLength } from '../../src/common/memcomparable.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
+import { limits } from '../../src/common/flow/limits.js'
+import { encodedLength } from '../../src/common/encoding/memcomparable.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { useSteadyClock } from '../steady-clock.js'
 

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { takeStretchAt } from '../../src/client/txn/lock-cleaner.js'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 
 t.test('clean stretches that overlap or leave gaps are passed once', async t => {
   const stretches = ['x-', 'g-h', 'c-f', 'b-c', '-d']

@@ -1,8 +1,8 @@
 /** Every mix of locks that a dead client can leave, met by every resolver: the outcome is the transaction's, and no lock remains. */
 import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
-import { emptyBytes, fromUtf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { tsMax, tsNext } from '../../src/common/ts-codec.js'
+import { tsMax, tsNext } from '../../src/common/keys/ts-codec.js'
 import type { Responses } from '../../src/wire/messages.js'
 import { key, put } from '../txn/stores.js'
 import { TestClient } from '../txn/test-client.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { userKeyOf } from '../../src/rawkv/codec.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { fc } from '../fast-check.js'

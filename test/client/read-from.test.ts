@@ -1,8 +1,8 @@
 /** Reads by followers, with the real client and over real sockets: from the library, and as TiKV's clients ask for them. */
 import t from 'tap'
-import { emptyBytes, fromUtf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, storeId } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
 import type { Sent } from '../../src/gateway/grpc/proto-codec.js'

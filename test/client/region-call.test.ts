@@ -1,5 +1,5 @@
 import t from 'tap'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { RegionError, ServerError } from '../../src/common/errors.js'
 import { peerId, regionId, storeId, ts } from '../../src/common/ids.js'
 import { FakeCluster, failure, makeRegion } from './kit.js'

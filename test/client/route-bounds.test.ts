@@ -1,7 +1,7 @@
 import t from 'tap'
 import { Route } from '../../src/client/region-cache.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { regionContains } from '../../src/common/region.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { regionContains } from '../../src/common/cluster/region.js'
 import { fc } from '../fast-check.js'
 import { makeRegion } from './kit.js'
 

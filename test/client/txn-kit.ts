@@ -1,5 +1,5 @@
 import { KarstClient } from '../../src/client/client.js'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Env } from '../../src/common/env.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import type { Connection } from '../../src/server/connection.js'

@@ -1,7 +1,7 @@
 /** Every kind of writer gets its turn on keys that pessimistic transactions pass among themselves. */
 import type { KarstError } from '../../src/client/errors.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start()

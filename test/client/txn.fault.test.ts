@@ -3,7 +3,7 @@ import type { KarstClient } from '../../src/client/client.js'
 import { KarstError } from '../../src/client/errors.js'
 import { CommitUndeterminedError, TxnEndedError } from '../../src/client/txn/errors.js'
 import type { TxnOptions } from '../../src/client/txn/transaction.js'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { TxnWorld } from './txn-kit.js'
 import type { Fate } from './txn-kit.js'
 

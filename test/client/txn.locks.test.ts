@@ -1,7 +1,7 @@
 /** Pessimistic locks: they protect for as long as their owner lives and wants them, and not a moment longer. */
 import { CommitUndeterminedError, DeadlockError, LockTimeoutError, TxnEndedError } from '../../src/client/txn/errors.js'
 import type { Transaction, TxnOptions } from '../../src/client/txn/transaction.js'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { TxnWorld } from './txn-kit.js'
 import type { Fate } from './txn-kit.js'
 

@@ -1,8 +1,8 @@
 /** What clients of any kind leave behind when they die, as the next visitor finds it: all of it or nothing, and nobody is in the way for long. */
 import t from 'tap'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { put } from '../txn/stores.js'
 import { key, TestClient } from '../txn/test-client.js'
 import { TxnWorld } from './txn-kit.js'

@@ -2,7 +2,7 @@
 import { CommitUndeterminedError, TxnLostError } from '../../src/client/txn/errors.js'
 import type { LargeTransaction } from '../../src/client/txn/large-transaction.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
-import { fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { ObservedClient } from './observed-client.js'
 import { engineKey, TxnWorld } from './txn-kit.js'
 

@@ -1,6 +1,6 @@
 /** Transactions and what PD does meanwhile: its leader changes, and old versions are let go. */
 import { TooOldError } from '../../src/client/errors.js'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start({ members: 3, store: { storeHeartbeatMs: 200 } })

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { overlaid, pageRowsOf } from '../../src/client/txn/own-writes.js'
 import { WriteBuffer } from '../../src/client/txn/write-buffer.js'
-import { fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { transportLimits } from '../../src/transport/limits.js'
 import { ObservedClient } from './observed-client.js'
 import { TxnWorld } from './txn-kit.js'

@@ -1,7 +1,7 @@
 /** Every exit path releases locks and timers, and a timeout bounds the whole call. */
 import type { KarstError } from '../../src/client/errors.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { LockLister, ObservedClient } from './observed-client.js'
 import { TxnWorld } from './txn-kit.js'
 

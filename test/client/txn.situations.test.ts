@@ -1,9 +1,9 @@
 /** Situations that have gone wrong in databases of this kind, each with what is right. */
 import { TimeoutError } from '../../src/client/errors.js'
 import { LockTimeoutError } from '../../src/client/txn/errors.js'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import type { Row } from '../../src/common/rows.js'
+import type { Row } from '../../src/common/encoding/rows.js'
 import { rounds } from '../long.js'
 import { put } from '../txn/stores.js'
 import { key, TestClient } from '../txn/test-client.js'

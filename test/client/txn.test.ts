@@ -1,5 +1,5 @@
 /** The transactional client on a cluster: what one transaction sees, and what two do to each other. */
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import {
   DeadlockError,
   KeyExistsError,
@@ -7,7 +7,7 @@ import {
   TxnEndedError,
   WriteConflictError,
 } from '../../src/client/txn/errors.js'
-import type { Row } from '../../src/common/rows.js'
+import type { Row } from '../../src/common/encoding/rows.js'
 import { SimCluster } from './sim-cluster.js'
 
 const cluster = await SimCluster.start()

@@ -6,7 +6,7 @@ import type { Transaction } from '../../src/client/txn/transaction.js'
 import { bigInteger, boolean, bytes, double, integer, text } from '../../src/client/key-elements.js'
 import type { KeyElement } from '../../src/client/key-elements.js'
 import { rawKeys, txnKeys } from '../../src/client/typed-keys.js'
-import { compareBytes, toHex, utf8 } from '../../src/common/bytes.js'
+import { compareBytes, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { fc } from '../fast-check.js'
 
 const encoded = <T>(element: KeyElement<T>, value: T): string => {

@@ -1,5 +1,5 @@
 /** Watches keep delivering beside dead and long transactions, and start exactly where they were created. */
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Change, Watch } from '../../src/index.js'
 import { key, put } from '../txn/stores.js'
 import { TestClient } from '../txn/test-client.js'

@@ -1,5 +1,5 @@
 /** A watch beside what others do to its regions and to the keys next to it. */
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { rounds } from '../long.js'
 import { TxnWorld } from './txn-kit.js'
 

@@ -1,6 +1,6 @@
 /** A watch as programs use it, against a simulated cluster. */
-import { fromUtf8 } from '../../src/common/bytes.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Change, Watch } from '../../src/index.js'
 import { SimCluster } from './sim-cluster.js'
 

@@ -1,7 +1,7 @@
 /** The service and TiKV's request envelope, over gRPC, on RocksDB. */
 import t from 'tap'
 import { ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Step } from '../../src/coprocessor/plan/plan.js'
 import { RequestType } from '../../src/coprocessor/tipb/request.js'
 import type { KeyRange, Request, Response } from '../../src/gateway/generated/coprocessor.js'

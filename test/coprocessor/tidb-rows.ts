@@ -1,5 +1,5 @@
 /** TiDB's keys and row formats, written independently of the decoders under test. */
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 
 /** A number is a signed integer, and a string is its Latin-1 bytes. */
 export type Cell =

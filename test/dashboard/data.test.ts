@@ -1,8 +1,8 @@
 /** What the dashboard answers, what that costs, and how it is put into words. */
 import t from 'tap'
 import { screenOf } from '../../src/cli/top/top-screen.js'
-import { concatBytes, fromHex, utf8 } from '../../src/common/bytes.js'
-import { Histogram } from '../../src/common/histogram.js'
+import { concatBytes, fromHex, utf8 } from '../../src/common/encoding/bytes.js'
+import { Histogram } from '../../src/common/metrics/histogram.js'
 import { labelText, movingText, troubledFirst } from '../../src/dashboard/format.js'
 import { borderLabel, keyLabel } from '../../src/dashboard/key-label.js'
 import { Readings } from '../../src/dashboard/readings.js'

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { showKey } from '../../src/cli/bytes-text.js'
-import { fromHex, toHex, utf8 } from '../../src/common/bytes.js'
+import { fromHex, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { labelText } from '../../src/dashboard/format.js'
 import { keyLabel, respelled } from '../../src/dashboard/key-label.js'
 import { engineKeyOfQuery } from '../../src/dashboard/key-search.js'

@@ -1,8 +1,8 @@
 /** Annotated frames for docs/wire-protocol.md: encoded by src/wire, taken apart by its layouts. */
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import type { ServerError } from '../../src/common/errors.js'
-import type { PeerRef, Region } from '../../src/common/region.js'
+import type { PeerRef, Region } from '../../src/common/cluster/region.js'
 import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import { encodeHello, encodeRequest, encodeResponse } from '../../src/wire/codec.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { limits } from '../../src/common/limits.js'
+import { limits } from '../../src/common/flow/limits.js'
 import { errorKindNumbers } from '../../src/wire/generated/layouts.js'
 import { FrameKind } from '../../src/wire/messages.js'
 import { pagePath, renewed, sections } from './sections.js'

@@ -1,7 +1,7 @@
 /** The generated parts of docs/wire-protocol.md: from the schemas, the limits and the real encoders. */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { limits } from '../../src/common/limits.js'
+import { limits } from '../../src/common/flow/limits.js'
 import { logicalMax } from '../../src/pd/core/tso.js'
 import { defaultPdConfig } from '../../src/pd/config.js'
 import { ttlSecondsMax } from '../../src/rawkv/limits.js'
@@ -66,7 +66,7 @@ function kinds(): string {
 }
 
 function limitRows(): string {
-  const source = readFileSync(`${root}src/common/limits.ts`, 'utf8')
+  const source = readFileSync(`${root}src/common/flow/limits.ts`, 'utf8')
   const rows = [...source.matchAll(/\/\*\* (.+?) \*\/\n {2}(\w+):/g)].map(
     ([, doc, name = '']) => `| \`${name}\` | ${limits[name as keyof typeof limits].toLocaleString('en')} | ${doc} |`,
   )

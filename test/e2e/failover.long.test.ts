@@ -1,6 +1,6 @@
 /** Writes go on after the leader's process was killed. How soon is reported here, and bounded in virtual time: test/client/failover. */
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import { leaderNode, peersOn, transferTo, waitCaughtUp, waitServing } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'

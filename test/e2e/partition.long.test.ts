@@ -1,6 +1,6 @@
 /** A leader that no other store hears, and that clients still reach. */
 import t from 'tap'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import {
   connectTo,
   leaderNode,

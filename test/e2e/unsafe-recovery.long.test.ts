@@ -1,6 +1,6 @@
 /** `karst ctl region check` and `karst ctl unsafe-recover` against real processes and disks. */
 import t from 'tap'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { waitServing } from '../../src/verify/cluster-access.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'

@@ -2,7 +2,7 @@
 import { readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf, wholeValue } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine, releaseCancelToken, takeCancelToken } from '../../src/engine/rocks-engine.js'

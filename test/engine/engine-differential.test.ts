@@ -2,8 +2,8 @@
 // batches, gets, multi-gets, scans, snapshots, ranges, and what a crash leaves.
 import t from 'tap'
 import type { Test } from 'tap'
-import { compareBytes, emptyBytes, toHex } from '../../src/common/bytes.js'
-import { PackedKeys } from '../../src/common/packed-keys.js'
+import { compareBytes, emptyBytes, toHex } from '../../src/common/encoding/bytes.js'
+import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { Cf } from '../../src/engine/api.js'
 import type { Engine, EngineReader, EngineSnapshot, ScanOptions } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

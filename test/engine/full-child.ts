@@ -1,6 +1,6 @@
 // An engine whose disk is full for a while; full-disk.test.ts preloads the shim and looks at what this prints.
 import { writeFileSync } from 'node:fs'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'

@@ -1,7 +1,7 @@
 // Makes more table files and log segments than it may open, restarts, and reads them all. open-files.test.ts sets the limit.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { logIndex } from '../../src/common/ids.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

@@ -1,7 +1,7 @@
 /** The engine's background work follows the size of a change, not that of the store. */
 import t from 'tap'
 import type { Test } from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { WriteType } from '../../src/mvcc/write.js'

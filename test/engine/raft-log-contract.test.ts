@@ -1,7 +1,7 @@
 // What every RaftLog promises. One text, run on both.
 import { randomBytes } from 'node:crypto'
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
 import { logIndex, regionId, term } from '../../src/common/ids.js'
 import { LogStateKind } from '../../src/engine/api.js'

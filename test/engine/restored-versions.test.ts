@@ -1,8 +1,8 @@
 // RocksDB shows deleted records to the compaction filter. They must not hide a version that was restored afterwards.
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'

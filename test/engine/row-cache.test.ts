@@ -1,8 +1,8 @@
 // Rows read lately are answered from memory of their own: never after they were written over, whichever way, also by another thread.
 import { join } from 'node:path'
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
-import { PackedKeys } from '../../src/common/packed-keys.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
+import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'

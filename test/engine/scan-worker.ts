@@ -1,6 +1,6 @@
 // A worker thread of workers.test.ts: attaches to an engine by path and does what it is told.
 import { parentPort, workerData } from 'node:worker_threads'
-import { compareBytes, emptyBytes } from '../../src/common/bytes.js'
+import { compareBytes, emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { addon } from '../../src/engine/native.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'

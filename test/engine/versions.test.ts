@@ -1,9 +1,9 @@
 // Compactions of both engines leave out what the reference (mvcc/gc.ts) lets go, and nothing else.
 import t from 'tap'
-import { toHex } from '../../src/common/bytes.js'
+import { toHex } from '../../src/common/encoding/bytes.js'
 import { composeTs, ts } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { Cf } from '../../src/engine/api.js'
 import type { Engine, Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

@@ -1,8 +1,8 @@
 /** What TiKV's clients see of regions on the standard port of a default cluster. The tests build on each other. */
 import t from 'tap'
-import { validateBoundary, validateTxnBoundary, txnBoundaryOf } from '../../src/common/boundary.js'
-import { compareBytes, emptyBytes } from '../../src/common/bytes.js'
-import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
+import { validateBoundary, validateTxnBoundary, txnBoundaryOf } from '../../src/common/keys/boundary.js'
+import { compareBytes, emptyBytes } from '../../src/common/encoding/bytes.js'
+import { decodeBytes, encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import type { PDService, QueryRegionRequest, QueryRegionResponse } from '../../src/gateway/generated/pdpb.js'

@@ -1,6 +1,6 @@
 import protobuf from 'protobufjs/light.js'
 import t from 'tap'
-import { crc64 } from '../../src/common/crc64.js'
+import { crc64 } from '../../src/common/encoding/crc64.js'
 import { definitions } from '../../src/gateway/generated/definitions.js'
 import type * as kvrpcpb from '../../src/gateway/generated/kvrpcpb.js'
 import type { Timestamp } from '../../src/gateway/generated/pdpb.js'

@@ -1,4 +1,4 @@
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import type { PDService } from '../../src/gateway/generated/pdpb.js'
 import type { TikvService } from '../../src/gateway/generated/tikvpb.js'

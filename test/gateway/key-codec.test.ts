@@ -1,7 +1,7 @@
 import t from 'tap'
-import { compareBytes, concatBytes, emptyBytes } from '../../src/common/bytes.js'
-import { KeyCodec } from '../../src/common/key-codec.js'
-import { afterKey } from '../../src/common/key-range.js'
+import { compareBytes, concatBytes, emptyBytes } from '../../src/common/encoding/bytes.js'
+import { KeyCodec } from '../../src/common/keys/key-codec.js'
+import { afterKey } from '../../src/common/keys/key-range.js'
 
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'latin1'))
 const logicalKeys = ['m', 't', 't\0', 't123456', 't1234567', 't1234567\0', 't12345678', 't\xff\xff'].map(bytes)

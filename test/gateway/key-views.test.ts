@@ -1,5 +1,5 @@
 import t from 'tap'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { PDService } from '../../src/gateway/generated/pdpb.js'
 import type { TikvService } from '../../src/gateway/generated/tikvpb.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'

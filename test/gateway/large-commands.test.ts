@@ -1,6 +1,6 @@
 /** TiDB batches by rows, so its commands may be far larger than a page of the store. `npm run compat -- tidb limits` has the SQL. */
 import t from 'tap'
-import { limits } from '../../src/common/limits.js'
+import { limits } from '../../src/common/flow/limits.js'
 import type { Expression } from '../../src/coprocessor/plan/expression.js'
 import { Op } from '../../src/gateway/generated/kvrpcpb.js'
 import { call, column, int, types } from '../coprocessor/evaluate.js'

@@ -1,4 +1,4 @@
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import type { Store } from '../../src/gateway/generated/metapb.js'
 import type { GetMembersResponse, PDService, TsoRequest, TsoResponse } from '../../src/gateway/generated/pdpb.js'

@@ -1,7 +1,7 @@
 /** What TiDB and client-rust need of a store beyond reads and writes, in both API versions. */
 import protobuf from 'protobufjs'
 import t from 'tap'
-import { limits } from '../../src/common/limits.js'
+import { limits } from '../../src/common/flow/limits.js'
 import type { BackupResponse } from '../../src/gateway/generated/backup.js'
 import type { ChangeDataEvent } from '../../src/gateway/generated/cdcpb.js'
 import { ConflictReason, Op } from '../../src/gateway/generated/kvrpcpb.js'

@@ -1,7 +1,7 @@
 /** Responses have TiKV's shape and content, in clusters of both API versions. */
 import t from 'tap'
 import type { Test } from 'tap'
-import { limits } from '../../src/common/limits.js'
+import { limits } from '../../src/common/flow/limits.js'
 import { Op } from '../../src/gateway/generated/kvrpcpb.js'
 import type { KvPair } from '../../src/gateway/generated/kvrpcpb.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'

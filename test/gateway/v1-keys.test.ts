@@ -1,8 +1,8 @@
 /** Clusters of API version 1 as TiKV's clients see them: bare raw keys and boundaries, transactional keys without a prefix. */
 import t from 'tap'
 import type { Test } from 'tap'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { crc64 } from '../../src/common/crc64.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { crc64 } from '../../src/common/encoding/crc64.js'
 import type { KeyspaceService } from '../../src/gateway/generated/keyspacepb.js'
 import type { Context } from '../../src/gateway/generated/kvrpcpb.js'
 import type { PDService, TsoResponse } from '../../src/gateway/generated/pdpb.js'

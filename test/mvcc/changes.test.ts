@@ -1,9 +1,9 @@
 /** What watchers are told of versions: each once, in the order of commits, out of memory or out of the engine. */
 import t from 'tap'
-import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { readU64 } from '../../src/common/ts-codec.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { readU64 } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'

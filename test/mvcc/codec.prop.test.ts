@@ -1,9 +1,18 @@
 import t from 'tap'
-import { compareBytes, emptyBytes, fromHex, toHex } from '../../src/common/bytes.js'
+import { compareBytes, emptyBytes, fromHex, toHex } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
-import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
-import { readTs, readU64, tsMax, tsNext, tsPrevious, tsZero, writeTs, writeU64 } from '../../src/common/ts-codec.js'
+import { decodeBytes, encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import {
+  readTs,
+  readU64,
+  tsMax,
+  tsNext,
+  tsPrevious,
+  tsZero,
+  writeTs,
+  writeU64,
+} from '../../src/common/keys/ts-codec.js'
 import { afterVersions, engineKeyOfVersion, versionKey } from '../../src/mvcc/keys.js'
 import { noChange, unknownChange } from '../../src/mvcc/last-change.js'
 import { decodeLock, encodeLock, LockType } from '../../src/mvcc/lock.js'

@@ -1,10 +1,10 @@
 // What one call may cost and where it runs; and what native code makes of bytes that are no request and no record.
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import type { StorageError } from '../../src/common/errors.js'
 import { ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { tsMax } from '../../src/common/ts-codec.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { tsMax } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import type { EngineReader, RecordReader } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

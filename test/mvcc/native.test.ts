@@ -1,8 +1,8 @@
 // The native reader answers what the reference answers, to the text, on histories that nobody thought of.
 //   node dist/test/mvcc/native.test.js --histories=10000000 [--seed=N]    many more, or one again
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ts } from '../../src/common/ids.js'
 import { Cf } from '../../src/engine/api.js'
 import type { EngineReader, Row } from '../../src/engine/api.js'

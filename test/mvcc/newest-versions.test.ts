@@ -1,9 +1,9 @@
 // The addon caches each key's newest commit record. Reads must match the reference after every kind of write, also at older snapshots.
 import { join } from 'node:path'
 import t from 'tap'
-import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { Cf } from '../../src/engine/api.js'
 import type { EngineReader, EngineSnapshot } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { createPdClient } from '../../src/client/pd-client.js'
 import { PdRefusedError, PdUnavailableError } from '../../src/pd/api.js'

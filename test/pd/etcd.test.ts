@@ -1,8 +1,8 @@
 /** The replicated etcd store, in virtual time. */
 import t from 'tap'
-import { ByteReader, ByteWriter } from '../../src/common/byte-codec.js'
-import { utf8 } from '../../src/common/bytes.js'
-import { limits } from '../../src/common/limits.js'
+import { ByteReader, ByteWriter } from '../../src/common/encoding/byte-codec.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import { limits } from '../../src/common/flow/limits.js'
 import { compareOf, deleteOp, etcdLimits, putKey, putOp, rangeOp, readKeys } from '../../src/pd/api.js'
 import type { EtcdMember, RequestOp, TxnRequest } from '../../src/pd/api.js'
 import { EtcdState } from '../../src/pd/core/etcd/etcd-state.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId, storeId } from '../../src/common/ids.js'
 import { decodeProposal, encodeProposal } from '../../src/pd/core/commands.js'
 import { features, ownFeatures } from '../../src/wire/features.js'

@@ -1,10 +1,10 @@
 /** Safe points that clients move, holds without a time limit, and GC after a clock jump. Real nodes in virtual time. */
 import t from 'tap'
 import { LockCleaner } from '../../src/client/txn/lock-cleaner.js'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { composeTs, physicalOf } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { savedSafePoint } from '../../src/gateway/pd/pd-safe-points.js'
 import { publishMs, SafePointDelay } from '../../src/pd/core/safe-point-delay.js'
 import type { PdNode } from '../../src/pd/pd-node.js'

@@ -1,7 +1,7 @@
 /** Is all well? What PD answers is of now: a leader that no store confirms is none. */
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
-import type { PeerRef } from '../../src/common/region.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import type { PeerRef } from '../../src/common/cluster/region.js'
 import type { StoreStats } from '../../src/wire/messages.js'
 import { Group, mustOk, World } from './kit.js'
 import { beat, peer, region, stats, store } from './samples.js'

@@ -1,5 +1,5 @@
 /** The model of sim/pd-model, asked as people ask PD. */
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import type { PdConfig } from '../../src/pd/config.js'
 import type { PdVoter } from '../../src/pd/core/member-hosts.js'
 import { scheduleHandlers } from '../../src/pd/scheduling/schedule-handlers.js'

@@ -1,6 +1,6 @@
 import t from 'tap'
-import type { Region } from '../../src/common/region.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import type { Region } from '../../src/common/cluster/region.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { ClusterState, idsPerCommandMax } from '../../src/pd/core/cluster-state.js'
 import { rebuildPd } from '../../src/pd/core/rebuild.js'
 import type { Rebuild } from '../../src/pd/core/rebuild.js'

@@ -1,8 +1,8 @@
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
 import { err } from '../../src/common/result.js'
-import { PackedRows } from '../../src/common/rows.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { storedValue, wireKey } from '../../src/rawkv/codec.js'
 import type { Cluster } from './cluster-kit.js'
 

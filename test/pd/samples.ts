@@ -1,7 +1,7 @@
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
-import type { PeerRef, PeerRole, Region } from '../../src/common/region.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import type { PeerRef, PeerRole, Region } from '../../src/common/cluster/region.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { RegionBeat, StoreMeta, StoreStats } from '../../src/wire/messages.js'
 
 export const store = (id: number, more: Partial<StoreMeta> = {}): StoreMeta => ({

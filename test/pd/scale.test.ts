@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { RegionTree } from '../../src/pd/core/region-tree.js'
 import { rounds } from '../long.js'
 import { Group, World } from './kit.js'

@@ -1,6 +1,6 @@
 /** A replica that cannot apply is a problem in PD's health report, which `ctl status` and the dashboard show. */
 import t from 'tap'
-import { fromUtf8 } from '../../src/common/bytes.js'
+import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
 import { regionId, storeId } from '../../src/common/ids.js'
 import { stalledReplicaProblems } from '../../src/pd/stalled-replicas.js'

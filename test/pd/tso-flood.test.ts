@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { Client } from '../../src/common/quota.js'
+import type { Client } from '../../src/common/flow/quota.js'
 import { logicalMax } from '../../src/pd/core/tso.js'
 import { certified } from '../clients.js'
 import { ask, Group, World } from './kit.js'

@@ -1,6 +1,6 @@
 // Laws of membership: one by one equals jointly, and what was restored is what was saved.
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Changer, membershipHolds } from '../../src/raft/confchange/changer.js'
 import type { ChangeResult, Membership } from '../../src/raft/confchange/changer.js'
 import {

@@ -1,6 +1,6 @@
 // Limits: in flight, uncommitted, being applied.
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { entryBytes, message } from '../../src/raft/message.js'
 import { RawNode } from '../../src/raft/raw-node.js'
 import { TestNode, hardState, proposal, type } from './node.js'

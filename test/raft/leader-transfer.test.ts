@@ -2,7 +2,7 @@
 import t from 'tap'
 import { TestNetwork, TestNode, confState, snapshotAt, type } from './node.js'
 import type { NodeOptions } from './node.js'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { encodeConfChange } from '../../src/raft/confchange/conf-change.js'
 import { campaignTransferContext, entry, noNode } from '../../src/raft/message.js'
 import { asNode } from '../../src/raft/numbers.js'

@@ -1,4 +1,4 @@
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import type { ConfChangeSingle } from '../../src/raft/confchange/conf-change.js'
 import { MemoryStorage } from '../../src/raft/memory-storage.js'
 import { entry, entriesBytes, message } from '../../src/raft/message.js'

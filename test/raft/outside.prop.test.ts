@@ -1,6 +1,6 @@
 // Messages from outside may be anything: no node ends by one, and none leaves a log behind from which it cannot start.
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { entry, localAppendThread, message } from '../../src/raft/message.js'
 import type { MessageFields } from '../../src/raft/message.js'
 import { RawNode } from '../../src/raft/raw-node.js'

@@ -1,6 +1,6 @@
 // The public interface: Ready and advance, storage messages, results.
 import t from 'tap'
-import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import {
   decodeConfChange,
   encodeConfChange,

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { validateBoundary } from '../../src/common/boundary.js'
-import { compareBytes, emptyBytes, equalBytes, toHex, utf8 } from '../../src/common/bytes.js'
-import { decodeBytes, encodeBytes } from '../../src/common/memcomparable.js'
-import { afterKey } from '../../src/common/key-range.js'
+import { validateBoundary } from '../../src/common/keys/boundary.js'
+import { compareBytes, emptyBytes, equalBytes, toHex, utf8 } from '../../src/common/encoding/bytes.js'
+import { decodeBytes, encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { afterKey } from '../../src/common/keys/key-range.js'
 import {
   ceilWireKey,
   engineKeyOf,

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { equalBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { equalBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { liveValue, storedValue } from '../../src/rawkv/codec.js'
 import {
   casOperandLength,

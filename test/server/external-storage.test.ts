@@ -12,7 +12,7 @@ import {
 import { dirname, join } from 'node:path'
 import { inspect } from 'node:util'
 import t from 'tap'
-import type { S3Location } from '../../src/common/external-storage.js'
+import type { S3Location } from '../../src/common/files/external-storage.js'
 import { Identity } from '../../src/common/roles.js'
 import type { Role } from '../../src/common/roles.js'
 import { openBackend } from '../../src/gateway/backup/locations.js'

@@ -1,6 +1,6 @@
 // One seed of the cases with a story of their own, and of the one with all traits. `karst sim cases` runs the table.
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { simulateCase } from '../../src/sim/cases/run.js'
 import type { CaseCluster } from '../../src/verify/cases/api.js'
 import { CaseDriver } from '../../src/verify/cases/driver.js'

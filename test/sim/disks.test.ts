@@ -1,7 +1,7 @@
 // The simulator's disks fail as real ones do: what is damaged cannot be read, and nothing else is touched.
 import t from 'tap'
-import { emptyBytes, fromUtf8, utf8 } from '../../src/common/bytes.js'
-import { PackedKeys } from '../../src/common/packed-keys.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
+import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { Cf } from '../../src/engine/api.js'
 import type { ReadDone } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

@@ -1,8 +1,8 @@
 // Tests of the oracles: each deliberate violation of a rule is detected, and allowed behaviour passes.
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../src/common/ids.js'
-import type { Region } from '../../src/common/region.js'
+import type { Region } from '../../src/common/cluster/region.js'
 import { Cf } from '../../src/engine/api.js'
 import type { LogBatch } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'

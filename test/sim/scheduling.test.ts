@@ -1,6 +1,6 @@
 /** Schedulers with real stores and their default intervals, in simulated time and under the simulator's oracles. */
 import t from 'tap'
-import type { Measure } from '../../src/common/traffic.js'
+import type { Measure } from '../../src/common/cluster/traffic.js'
 import { keyText } from '../../src/pd/core/key-text.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'

@@ -1,10 +1,10 @@
 // What operators ask of a store: which boundaries regions may have, and what an answer promises.
 import t from 'tap'
-import { validateBoundary } from '../../src/common/boundary.js'
-import { utf8 } from '../../src/common/bytes.js'
+import { validateBoundary } from '../../src/common/keys/boundary.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
 import { peerId, regionId } from '../../src/common/ids.js'
-import type { Region } from '../../src/common/region.js'
+import type { Region } from '../../src/common/cluster/region.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { Result } from '../../src/common/result.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'

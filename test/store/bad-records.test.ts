@@ -1,8 +1,8 @@
 /** The background work of a store passes every kind of bad record. server/store/read-paths.test.ts has the requests. */
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { versionKey } from '../../src/mvcc/keys.js'

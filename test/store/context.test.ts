@@ -1,6 +1,6 @@
 // What a request may say beside its region: whom it means, how urgent it is, who may answer. The store validates all of it.
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
 import { storeId, term, ts } from '../../src/common/ids.js'
 import { BatchOp, Cf } from '../../src/engine/api.js'

@@ -1,6 +1,6 @@
 // Stores whose size limits and intervals differ keep equal replicas.
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { StoreConfig } from '../../src/store/api.js'
 import { RegionLoad } from '../../src/store/split/region-load.js'
 import { Stores } from './situation-kit.js'

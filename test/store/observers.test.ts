@@ -1,9 +1,9 @@
 // What an observer hears of its store's regions: the seam on which locks in memory, timestamps and waits hang.
 import t from 'tap'
-import { fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, storeId } from '../../src/common/ids.js'
 import type { ServerError } from '../../src/common/errors.js'
-import type { Region } from '../../src/common/region.js'
+import type { Region } from '../../src/common/cluster/region.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter, readBatch } from '../../src/engine/batch-writer.js'
 import { casOperandLength, writeCasOperand } from '../../src/rawkv/evaluator.js'

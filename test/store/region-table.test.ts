@@ -1,9 +1,9 @@
 // The table of ranges: equal to a sorted list, and no slower per region when there are many.
 import t from 'tap'
-import { compareBytes } from '../../src/common/bytes.js'
+import { compareBytes } from '../../src/common/encoding/bytes.js'
 import { regionId } from '../../src/common/ids.js'
-import { regionsOverlap } from '../../src/common/region.js'
-import type { Region } from '../../src/common/region.js'
+import { regionsOverlap } from '../../src/common/cluster/region.js'
+import type { Region } from '../../src/common/cluster/region.js'
 import { RegionTable } from '../../src/store/region-table.js'
 import { fc } from '../fast-check.js'
 import { rounds } from '../long.js'

@@ -1,10 +1,10 @@
 /** What has gone wrong with regions in other databases (SITUATIONS.md): merges, stale peers, hibernation, joint changes, transfers, mass starts. */
 import t from 'tap'
 import type { Test } from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId } from '../../src/common/ids.js'
-import { isJoint } from '../../src/common/region.js'
-import type { Region } from '../../src/common/region.js'
+import { isJoint } from '../../src/common/cluster/region.js'
+import type { Region } from '../../src/common/cluster/region.js'
 import { LogStateKind } from '../../src/engine/api.js'
 import { campaignTransferContext, message as raftMessage } from '../../src/raft/message.js'
 import { MessageType } from '../../src/raft/types.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
 import { regionId } from '../../src/common/ids.js'
 import type { Result } from '../../src/common/result.js'

@@ -1,9 +1,9 @@
 /** Access control: unauthenticated clients, stores that use another's id, and invalid Raft messages. */
 import t from 'tap'
-import { copyBytes, emptyBytes } from '../../src/common/bytes.js'
+import { copyBytes, emptyBytes } from '../../src/common/encoding/bytes.js'
 import { logIndex, peerId, storeId, term } from '../../src/common/ids.js'
 import { err } from '../../src/common/result.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'

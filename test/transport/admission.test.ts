@@ -1,6 +1,6 @@
 /** How many may connect, whoever speaks WebSocket with them. */
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
 import { Admission } from '../../src/transport/incoming/admission.js'
 import type { ListenerLimits } from '../../src/transport/incoming/admission.js'

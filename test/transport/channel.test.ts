@@ -1,5 +1,5 @@
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
 import type { CallResult, RpcChannel, RpcHandlers } from '../../src/transport/api.js'
 import { transportLimits } from '../../src/transport/limits.js'

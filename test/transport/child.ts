@@ -1,5 +1,5 @@
 /** A process of its own for test/transport/process.test.ts: serves on argv[2] as argv[3] says, or plays both sides and ends. */
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { storeId } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
 import { createRaftLinks } from '../../src/transport/peers/raft-links.js'

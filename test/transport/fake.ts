@@ -1,4 +1,4 @@
-import { copyBytes } from '../../src/common/bytes.js'
+import { copyBytes } from '../../src/common/encoding/bytes.js'
 import type {
   Connection,
   ConnectionHandler,

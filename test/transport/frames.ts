@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { copyBytes } from '../../src/common/bytes.js'
+import { copyBytes } from '../../src/common/encoding/bytes.js'
 import type { Random } from '../../src/common/env.js'
 import { DiallerHandshake } from '../../src/transport/auth/handshake.js'
 import {

@@ -2,7 +2,7 @@
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
 import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
 import type { ListenerLimits } from '../../src/transport/incoming/admission.js'

@@ -1,6 +1,6 @@
 /** Mutated frames to a server that lives: before its Hello is understood, as a client, as a store. Shared by a test and by `npm run fuzz`. */
 import { ok } from '../../src/common/result.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import { defaultBudgets } from '../../src/transport/limits.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { Quota } from '../../src/common/quota.js'
-import type { Client } from '../../src/common/quota.js'
+import { Quota } from '../../src/common/flow/quota.js'
+import type { Client } from '../../src/common/flow/quota.js'
 import { certified } from '../clients.js'
 
 /** @returns how many the client got */

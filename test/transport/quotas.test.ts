@@ -1,10 +1,10 @@
 /** One certificate, however many connections it opens, leaves memory for the others. */
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Network } from '../../src/common/env.js'
 import { ok } from '../../src/common/result.js'
 import type { Role } from '../../src/common/roles.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { LargeMessageSlots } from '../../src/transport/memory/large-messages.js'
 import { defaultBudgets, transportLimits } from '../../src/transport/limits.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { copyBytes } from '../../src/common/bytes.js'
+import { copyBytes } from '../../src/common/encoding/bytes.js'
 import { logIndex, storeId, term } from '../../src/common/ids.js'
 import type { StoreId } from '../../src/common/ids.js'
 import { transportLimits } from '../../src/transport/limits.js'

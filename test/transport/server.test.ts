@@ -1,5 +1,5 @@
 import t from 'tap'
-import { copyBytes, utf8 } from '../../src/common/bytes.js'
+import { copyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { err, ok } from '../../src/common/result.js'
 import type { RpcHandlerContext, RpcHandlers } from '../../src/transport/api.js'
 import { transportLimits } from '../../src/transport/limits.js'

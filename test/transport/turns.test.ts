@@ -1,8 +1,8 @@
 /** A turn has a budget and a connection no more than its share of it, whatever arrives. */
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import { defaultBudgets, transportLimits } from '../../src/transport/limits.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'

@@ -1,6 +1,6 @@
 /** What a server sends, however the kernel cuts it: whole frames, given away where they lie. */
 import t from 'tap'
-import { concatBytes, copyBytes, equalBytes, toHex } from '../../src/common/bytes.js'
+import { concatBytes, copyBytes, equalBytes, toHex } from '../../src/common/encoding/bytes.js'
 import { MessageReader } from '../../src/transport/sockets/ws-reader.js'
 import { fc } from '../fast-check.js'
 import { context } from '../wire/samples.js'

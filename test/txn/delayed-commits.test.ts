@@ -1,9 +1,9 @@
 // In a busy region, commits that no client waits for run as one command and share the Raft entry of a later prewrite.
 import t from 'tap'
-import { emptyBytes, fromUtf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { tsMax, tsNext, tsPrevious, tsZero } from '../../src/common/ts-codec.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { tsMax, tsNext, tsPrevious, tsZero } from '../../src/common/keys/ts-codec.js'
 import { commitDelays } from '../../src/txn/commit/delayed-commits.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { key, put, TxnStores } from './stores.js'

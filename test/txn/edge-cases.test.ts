@@ -1,7 +1,7 @@
 /** What may happen to a store between a command's beginning and its end, and must not be noticed by anybody else. */
 import t from 'tap'
 import { ts } from '../../src/common/ids.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import type { RegionStore } from '../../src/store/api.js'
 import { around, key, put, TxnStores } from './stores.js'

@@ -1,9 +1,9 @@
 /** No request field can move max_ts, or a commit timestamp, ahead of PD. */
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { tsMax, tsZero } from '../../src/common/ts-codec.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import { noExtras } from '../../src/wire/context.js'
 import { key, put, TxnStores } from './stores.js'

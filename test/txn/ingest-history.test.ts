@@ -1,5 +1,5 @@
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
 import {
   decodeIngestHistory,
@@ -12,9 +12,9 @@ import {
   joinedHistory,
   noIngests,
   withNote,
-} from '../../src/common/ingest-history.js'
-import type { IngestHistory } from '../../src/common/ingest-history.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+} from '../../src/common/files/ingest-history.js'
+import type { IngestHistory } from '../../src/common/files/ingest-history.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { fc } from '../fast-check.js'
 
 const spanOf = (name: string): { readonly start: Uint8Array; readonly end: Uint8Array } => ({

@@ -1,8 +1,8 @@
 /** KvIngest has the same result on every replica, however far each has collected old versions. */
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import { Cf } from '../../src/engine/api.js'
 import { tsOf } from '../../src/store/ingest/key-walk.js'
 import { features, ownFeatures } from '../../src/wire/features.js'

@@ -1,10 +1,10 @@
 // The entry of an ingest of long values may carry commit records. A range delete must not come between their read and the proposal.
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId, ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ok } from '../../src/common/result.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import type { ProposeOptions } from '../../src/store/ingest/api.js'
 import { ingestFiles } from '../../src/txn/ingest/ingest-files.js'

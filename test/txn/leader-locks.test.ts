@@ -1,9 +1,9 @@
 /** Pessimistic locks that only the leader knows: who must see them does, and they stand in the engine before another one leads. */
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { tsMax, tsNext } from '../../src/common/ts-codec.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { tsMax, tsNext } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { Machine } from '../store/kit.js'

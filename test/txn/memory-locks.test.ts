@@ -1,8 +1,8 @@
 // An async commit or 1PC under way is a lock in memory, before the engine has it. Of several keys it blocks one.
 import t from 'tap'
-import { fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ok } from '../../src/common/result.js'
 
 import { BatchWriter } from '../../src/engine/batch-writer.js'

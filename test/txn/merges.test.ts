@@ -1,10 +1,10 @@
 /** What leaders and followers know of transactions, when two regions become one. */
 import t from 'tap'
-import { emptyBytes, fromUtf8 } from '../../src/common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { regionId } from '../../src/common/ids.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { noExtras } from '../../src/wire/context.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
 import { key, put, TxnStores } from './stores.js'

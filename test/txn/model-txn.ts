@@ -1,6 +1,6 @@
 import type { Ts } from '../../src/common/ids.js'
-import type { KeyError } from '../../src/common/key-error.js'
-import { laterTs, tsZero } from '../../src/common/ts-codec.js'
+import type { KeyError } from '../../src/common/keys/key-error.js'
+import { laterTs, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../src/mvcc/commands.js'
 import { bytesText, parseBytes } from '../../src/mvcc/text.js'
 import { acquirePessimisticLock } from '../../src/txn/actions/acquire-pessimistic-lock.js'

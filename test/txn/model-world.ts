@@ -1,6 +1,6 @@
 import type { Random } from '../../src/common/env.js'
 import type { Ts } from '../../src/common/ids.js'
-import type { KeyError } from '../../src/common/key-error.js'
+import type { KeyError } from '../../src/common/keys/key-error.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import { bytesText } from '../../src/mvcc/text.js'
 import type { Action, Decision, Outcome } from '../../src/txn/actions/decide.js'

@@ -1,7 +1,7 @@
 /** Ranges that go without a look at them: what else is under way there neither brings parts of them back nor points to what is gone. */
 import t from 'tap'
-import { emptyBytes } from '../../src/common/bytes.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
+import { emptyBytes } from '../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
 import { regionId } from '../../src/common/ids.js'

@@ -1,8 +1,8 @@
 /** Commands of transactions over the wire, on a cluster: what they find, what they wait for, and what they are told. */
-import { fromUtf8, utf8 } from '../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { encodeBytes } from '../../src/common/memcomparable.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../src/mvcc/commands.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'

@@ -1,7 +1,7 @@
 /** Transactions on stores in virtual time: what a wait, a stall or a lost leader does to them can be tried to the millisecond. */
-import { utf8 } from '../../src/common/bytes.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { StoreId, Ts } from '../../src/common/ids.js'
-import { tsNext, tsZero } from '../../src/common/ts-codec.js'
+import { tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../src/mvcc/commands.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { RegionStore, StoreConfig } from '../../src/store/api.js'

@@ -1,6 +1,6 @@
 // Transactions of all kinds against a cluster in this process. The history is checked.
 import t from 'tap'
-import { equalBytes } from '../../src/common/bytes.js'
+import { equalBytes } from '../../src/common/encoding/bytes.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { runTxnCheck } from '../../src/verify/txn-run.js'
 import { runRegisterCheck } from '../../src/verify/register-run.js'

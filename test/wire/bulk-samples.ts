@@ -1,6 +1,6 @@
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, ts } from '../../src/common/ids.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { BulkRequests, BulkResponses } from '../../src/wire/bulk-messages.js'
 import { ingestRequests, ingestResponses } from './ingest-samples.js'
 

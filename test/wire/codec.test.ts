@@ -1,6 +1,6 @@
 import t from 'tap'
-import { utf8 } from '../../src/common/bytes.js'
-import { PackedKeys } from '../../src/common/packed-keys.js'
+import { utf8 } from '../../src/common/encoding/bytes.js'
+import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { err, ok } from '../../src/common/result.js'
 import {
   FrameDecoder,

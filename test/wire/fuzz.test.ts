@@ -1,5 +1,5 @@
 import t from 'tap'
-import { copyBytes } from '../../src/common/bytes.js'
+import { copyBytes } from '../../src/common/encoding/bytes.js'
 import { FrameDecoder } from '../../src/wire/codec.js'
 import { FrameReader, frameErrorKinds } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'

@@ -1,5 +1,5 @@
 /** Mutated frames through FrameReader and FrameDecoder. Shared by the test, by `npm run fuzz` and by the tests of transport. */
-import { copyBytes } from '../../src/common/bytes.js'
+import { copyBytes } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
 import type { Result } from '../../src/common/result.js'
 import {

@@ -4,7 +4,7 @@ import { runInThisContext } from 'node:vm'
 import t from 'tap'
 import { extend } from '../../src/common/extend.js'
 import { regionId } from '../../src/common/ids.js'
-import { tsZero } from '../../src/common/ts-codec.js'
+import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { flattenKeyError } from '../../src/wire/txn-variants.js'
 import { flattenServerError } from '../../src/wire/variants.js'
 

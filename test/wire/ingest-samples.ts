@@ -1,6 +1,6 @@
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { logIndex, peerId, regionId, ts } from '../../src/common/ids.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { IngestRequests, IngestResponses } from '../../src/wire/ingest-messages.js'
 
 const context = {

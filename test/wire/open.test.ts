@@ -1,8 +1,8 @@
 /** Numbers that this version does not know: what each enumeration makes of them, wherever it occurs. */
 import t from 'tap'
 import type { Test } from 'tap'
-import { copyBytes } from '../../src/common/bytes.js'
-import { peerOnStore } from '../../src/common/region.js'
+import { copyBytes } from '../../src/common/encoding/bytes.js'
+import { peerOnStore } from '../../src/common/cluster/region.js'
 import { err, ok } from '../../src/common/result.js'
 import { FrameDecoder, encodeHello, encodeRequest, encodeResponse } from '../../src/wire/codec.js'
 import { FrameReader } from '../../src/wire/frame.js'

@@ -1,5 +1,5 @@
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
-import { PackedRows } from '../../src/common/rows.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { QueryRequests, QueryResponses } from '../../src/wire/query-messages.js'
 import { keyErrors, txnRequests } from './txn-samples.js'
 

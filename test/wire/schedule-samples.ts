@@ -1,5 +1,5 @@
 /** Requests and responses about scheduling, for samples.ts. */
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId, storeId } from '../../src/common/ids.js'
 import type { ScheduleRequests, ScheduleResponses, StoreLoad } from '../../src/wire/schedule-messages.js'
 

@@ -1,9 +1,9 @@
 /** Samples of transactions for samples.ts. */
-import { emptyBytes, utf8 } from '../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, ts } from '../../src/common/ids.js'
-import type { KeyError, LockInfo } from '../../src/common/key-error.js'
-import { PackedRows } from '../../src/common/rows.js'
-import { tsMax, tsZero } from '../../src/common/ts-codec.js'
+import type { KeyError, LockInfo } from '../../src/common/keys/key-error.js'
+import { PackedRows } from '../../src/common/encoding/rows.js'
+import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../src/mvcc/commands.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import type { RequestContext } from '../../src/wire/messages.js'

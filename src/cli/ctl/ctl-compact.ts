@@ -1,6 +1,6 @@
 /** `karst ctl compact`: compacts a key range on one store at a time, to reclaim space. */
 import type { Command } from 'commander'
-import { compareBytes, emptyBytes, prefixEnd } from '../../common/bytes.js'
+import { compareBytes, emptyBytes, prefixEnd } from '../../common/encoding/bytes.js'
 import { errorText } from '../../common/error-text.js'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { fromHex } from '../../common/bytes.js'
-import type { KeyCodec } from '../../common/key-codec.js'
+import { fromHex } from '../../common/encoding/bytes.js'
+import type { KeyCodec } from '../../common/keys/key-codec.js'
 import { decodeInspection, describeInspection } from '../../mvcc/inspect.js'
 import type { KeyInspection } from '../../mvcc/inspect.js'
 import { engineKeyOf } from '../../rawkv/codec.js'

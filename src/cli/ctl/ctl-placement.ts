@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { fromHex } from '../../common/bytes.js'
+import { fromHex } from '../../common/encoding/bytes.js'
 import { storeId } from '../../common/ids.js'
 import type { BundleJson, RuleJson } from '../../pd/core/rules/placement-json.js'
 import { idOption, onCluster } from './ctl-cluster.js'

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { compareBytes, equalBytes } from '../../common/bytes.js'
+import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import type { RegionId } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'

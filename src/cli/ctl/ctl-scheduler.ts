@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import { schedulerNamesText } from '../../pd/core/schedule/scheduler-names.js'
 import type { HotRegion } from '../../wire/schedule-messages.js'

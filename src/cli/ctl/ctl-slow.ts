@@ -1,7 +1,7 @@
 /** `karst ctl slow`: lists the slowest recent requests of all stores. */
 import type { Command } from 'commander'
 import { userKey } from '../../client/txn/errors.js'
-import { toHex } from '../../common/bytes.js'
+import { toHex } from '../../common/encoding/bytes.js'
 import type { Connection } from '../../server/connection.js'
 import type { Requests, StoreMeta } from '../../wire/messages.js'
 import { slowKeptMs, slowRequestsMax, worstOf } from '../../wire/latency-messages.js'

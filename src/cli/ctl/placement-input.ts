@@ -1,5 +1,5 @@
 /** Reads the input of `ctl placement set`, and converts the formats of pd-ctl and `placement show --json` to the one that PD accepts. */
-import { isObject } from '../../common/json.js'
+import { isObject } from '../../common/encoding/json.js'
 import type { BundleJson } from '../../pd/core/rules/placement-json.js'
 import { joinLines, nameOfFile, pastedTextHint, streamLines, textBytesMax } from '../../server/data/text-file.js'
 import type { TextLine } from '../../server/data/text-file.js'

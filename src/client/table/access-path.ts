@@ -1,5 +1,5 @@
 /** Chooses the index and the key ranges of a query. The ranges only have to cover its rows: the stores still apply every condition. */
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import { prefixEnd } from './keys.js'
 import type { KeyOrder, KeyRange } from './keys.js'
 import type { Column } from './schema.js'

@@ -1,5 +1,5 @@
 /** The stored definition of each table. It keeps programs that disagree about a table from reading wrong rows or breaking its indexes. */
-import { fromUtf8 } from '../../common/bytes.js'
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { Transaction } from '../txn/transaction.js'
 import { catalogKey, firstTableId, lastTableIdKey } from './keys.js'

@@ -5,7 +5,7 @@
  *   t <table id> _i <index id> <columns> <primary key>      an index entry
  *   t <table id> _u <index id> <columns>                    the claim on a value of a unique index
  */
-import { encodeBytes } from '../../common/memcomparable.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Column, Index, Schema } from './schema.js'
 import { bytesOf, latin1Of } from './values.js'
 import type { Cell } from './values.js'

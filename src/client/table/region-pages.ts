@@ -1,8 +1,8 @@
 /** Runs a plan over key ranges, one request at a time. Each response covers a part of the ranges, and only that part is then dropped. */
-import { compareBytes } from '../../common/bytes.js'
-import type { EngineRange } from '../../common/key-codec.js'
-import type { Region } from '../../common/region.js'
-import { PackedRows } from '../../common/rows.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
+import type { EngineRange } from '../../common/keys/key-codec.js'
+import type { Region } from '../../common/cluster/region.js'
+import { PackedRows } from '../../common/encoding/rows.js'
 import { decodeResult, encodePlan } from '../../wire/query-codec.js'
 import { resultBytesMax } from '../../wire/query-messages.js'
 import type { QueryPlan, QueryResult, ResultChunk } from '../../wire/query-messages.js'

@@ -1,4 +1,4 @@
-import { readU32 } from '../../common/u32.js'
+import { readU32 } from '../../common/encoding/u32.js'
 import { nullEndBit } from '../../wire/query-messages.js'
 import type { ResultChunk, ResultColumn } from '../../wire/query-messages.js'
 import { isString, latin1Of, narrowed } from './values.js'

@@ -1,5 +1,5 @@
 /** Changes rows together with their index entries. A change is checked in full before any of it is buffered. */
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { LimitExceededError } from '../errors.js'
 import { checkPut } from '../txn/entry-size.js'
 import { KeyExistsError } from '../txn/errors.js'

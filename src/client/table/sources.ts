@@ -1,8 +1,8 @@
 /** Where the partial results of a query come from: key ranges, rows found through an index, and a transaction's own rows. */
-import { compareBytes } from '../../common/bytes.js'
-import type { EngineRange } from '../../common/key-codec.js'
-import { PackedRows } from '../../common/rows.js'
-import type { Row } from '../../common/rows.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
+import type { EngineRange } from '../../common/keys/key-codec.js'
+import { PackedRows } from '../../common/encoding/rows.js'
+import type { Row } from '../../common/encoding/rows.js'
 import { engineKeyOf, wireKey } from '../../rawkv/codec.js'
 import type { QueryPlan, ResultChunk } from '../../wire/query-messages.js'
 import { nextKey } from '../arguments.js'

@@ -1,7 +1,7 @@
 import type { Env } from '../../common/env.js'
 import { tsLogicalBits } from '../../common/ids.js'
 import type { StoreId, Ts } from '../../common/ids.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import type { PdClient } from '../../pd/api.js'
 import { engineKeyOf } from '../../rawkv/codec.js'

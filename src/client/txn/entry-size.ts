@@ -1,5 +1,5 @@
-import { limits } from '../../common/limits.js'
-import { encodedLength } from '../../common/memcomparable.js'
+import { limits } from '../../common/flow/limits.js'
+import { encodedLength } from '../../common/encoding/memcomparable.js'
 import { LimitExceededError } from '../errors.js'
 import { userKey } from './errors.js'
 

@@ -1,6 +1,6 @@
-import { copyBytes } from '../../common/bytes.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyError, LockInfo } from '../../common/key-error.js'
+import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
 import { InvalidArgumentError, KarstError, keyText, UndeterminedError } from '../errors.js'
 

@@ -1,5 +1,5 @@
-import { textKey } from '../../common/bytes.js'
-import type { LockInfo } from '../../common/key-error.js'
+import { textKey } from '../../common/encoding/bytes.js'
+import type { LockInfo } from '../../common/keys/key-error.js'
 import type { Deadline } from './calls.js'
 
 /** How long a store queues one prewrite or flush. The client then checks whether the lock's holder is still alive. */

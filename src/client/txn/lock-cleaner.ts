@@ -1,6 +1,6 @@
-import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { StoreId, Ts } from '../../common/ids.js'
-import type { KeyError, LockInfo } from '../../common/key-error.js'
+import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'

@@ -1,5 +1,5 @@
-import { compareBytes, copyBytes, emptyBytes } from '../../common/bytes.js'
-import type { Row } from '../../common/rows.js'
+import { compareBytes, copyBytes, emptyBytes } from '../../common/encoding/bytes.js'
+import type { Row } from '../../common/encoding/rows.js'
 import { userKey } from './errors.js'
 
 /** What a transaction reads at a wire key instead of the snapshot; no value: the key is absent. */

@@ -1,5 +1,5 @@
-import { compareBytes, concatBytes, textKey } from '../../common/bytes.js'
-import type { Row } from '../../common/rows.js'
+import { compareBytes, concatBytes, textKey } from '../../common/encoding/bytes.js'
+import type { Row } from '../../common/encoding/rows.js'
 import { wirePrefixBytes } from '../../rawkv/codec.js'
 import { nextKey } from '../arguments.js'
 import type { OwnScan } from './own-writes.js'

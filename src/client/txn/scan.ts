@@ -1,6 +1,6 @@
 import { extend } from '../../common/extend.js'
-import { limits } from '../../common/limits.js'
-import type { Row } from '../../common/rows.js'
+import { limits } from '../../common/flow/limits.js'
+import type { Row } from '../../common/encoding/rows.js'
 import { checkOptions } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
 import { allRows, RowIterator } from '../raw-scan.js'

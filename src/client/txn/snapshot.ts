@@ -1,6 +1,6 @@
 import type { Ts } from '../../common/ids.js'
-import type { Labels } from '../../common/labels.js'
-import type { Row } from '../../common/rows.js'
+import type { Labels } from '../../common/cluster/labels.js'
+import type { Row } from '../../common/encoding/rows.js'
 import { checkList, checkOptions, checkSignal, toTimeoutMs } from '../arguments.js'
 import type { KeyRangeInput, Priority, ReadFrom, TxnKeyInput } from '../arguments.js'
 import { ClosedError } from '../errors.js'

@@ -1,4 +1,4 @@
-import { compareBytes } from '../../common/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import { timeoutMsMax, toTimeoutMs } from '../arguments.js'
 import { ClosedError } from '../errors.js'
 import type { KarstError } from '../errors.js'

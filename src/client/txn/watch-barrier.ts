@@ -1,5 +1,5 @@
 import type { Env, Timer } from '../../common/env.js'
-import { toHex } from '../../common/bytes.js'
+import { toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'
 

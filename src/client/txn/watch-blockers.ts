@@ -1,5 +1,5 @@
 import type { RegionId, Ts } from '../../common/ids.js'
-import type { LockInfo } from '../../common/key-error.js'
+import type { LockInfo } from '../../common/keys/key-error.js'
 import { KarstError } from '../errors.js'
 import type { TxnCalls } from './calls.js'
 import type { LockResolver } from './lock-resolver.js'

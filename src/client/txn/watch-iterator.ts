@@ -1,6 +1,6 @@
-import { copyBytes } from '../../common/bytes.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Batch, Change } from './watch-feed.js'
 import { Listener } from './watch-shared.js'
 

@@ -1,5 +1,5 @@
 import type { Ts } from '../../common/ids.js'
-import { laterTs, tsZero } from '../../common/ts-codec.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { MissedIngestError } from '../errors.js'
 import type { Batch, WatchFeed } from './watch-feed.js'
 

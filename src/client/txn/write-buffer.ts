@@ -1,4 +1,4 @@
-import { compareBytes, copyBytes, emptyBytes, textKey } from '../../common/bytes.js'
+import { compareBytes, copyBytes, emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { Requests } from '../../wire/messages.js'
 import { LimitExceededError } from '../errors.js'

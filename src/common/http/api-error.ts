@@ -1,5 +1,5 @@
-import { errorText } from '../../common/error-text.js'
-import type { ServerError } from '../../common/errors.js'
+import { errorText } from '../error-text.js'
+import type { ServerError } from '../errors.js'
 
 const statusCodes = {
   InvalidArgument: 400,

@@ -1,5 +1,5 @@
-import { fromHex } from '../../common/bytes.js'
-import { isObject } from '../../common/json.js'
+import { fromHex } from '../encoding/bytes.js'
+import { isObject } from '../encoding/json.js'
 import { invalid } from './api-error.js'
 import type { ApiError } from './api-error.js'
 

@@ -1,8 +1,8 @@
 /** What passes between the store's thread and a worker. It is all plain data. */
 import type { MessagePort } from 'node:worker_threads'
 import type { StorageError } from '../../common/errors.js'
-import type { KeyLayout } from '../../common/key-codec.js'
-import type { KeyError } from '../../common/key-error.js'
+import type { KeyLayout } from '../../common/keys/key-codec.js'
+import type { KeyError } from '../../common/keys/key-error.js'
 import type { SharedSnapshot } from '../../engine/api.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { Program, Resume } from '../api.js'

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { nullEndBit } from '../../wire/query-messages.js'
 import type { ResultChunk, ResultColumn } from '../../wire/query-messages.js'
 import type { Rows } from '../executors/executor.js'

@@ -1,5 +1,5 @@
 /** Tells the native decoder where each column of a scan is stored (native/LAYOUT.md). */
-import type { KeyLayout } from '../../common/key-codec.js'
+import type { KeyLayout } from '../../common/keys/key-codec.js'
 import { PseudoColumn } from '../plan/scan.js'
 import type { IndexScan, Scan, ScanColumn, TableScan } from '../plan/scan.js'
 import { PlanError } from '../types/errors.js'

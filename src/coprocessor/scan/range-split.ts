@@ -1,7 +1,7 @@
 /** Divides a key range into parts of similar size, so that several workers can scan it. It reads no rows. */
-import { compareBytes, fromHex, toHex } from '../../common/bytes.js'
-import type { EngineRange } from '../../common/key-codec.js'
-import { decodeBytes, encodeBytes } from '../../common/memcomparable.js'
+import { compareBytes, fromHex, toHex } from '../../common/encoding/bytes.js'
+import type { EngineRange } from '../../common/keys/key-codec.js'
+import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 
 /** The smallest part of a divided range. Scanning a smaller one would take less time than the request for it. */
 export const partBytesMin = 512 << 10

@@ -1,7 +1,7 @@
-import { compareBytes } from '../../common/bytes.js'
-import type { EngineRange, KeyCodec } from '../../common/key-codec.js'
-import type { Region } from '../../common/region.js'
-import { readU32, writeU32 } from '../../common/u32.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
+import type { EngineRange, KeyCodec } from '../../common/keys/key-codec.js'
+import type { Region } from '../../common/cluster/region.js'
+import { readU32, writeU32 } from '../../common/encoding/u32.js'
 
 const isEmpty = ({ start, end }: EngineRange): boolean => compareBytes(start, end) >= 0
 

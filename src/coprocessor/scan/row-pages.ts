@@ -1,7 +1,7 @@
 /** Only the store's own thread can read the in-memory engine. It reads the visible rows a page at a time, and a worker decodes them. */
-import type { EngineRange } from '../../common/key-codec.js'
-import type { KeyError } from '../../common/key-error.js'
-import { PackedRows } from '../../common/rows.js'
+import type { EngineRange } from '../../common/keys/key-codec.js'
+import type { KeyError } from '../../common/keys/key-error.js'
+import { PackedRows } from '../../common/encoding/rows.js'
 import type { ReadAt, ReadRow } from '../../mvcc/read.js'
 import { scanKeys } from '../../mvcc/reader.js'
 import type { RecordSource } from '../../mvcc/source.js'

@@ -1,4 +1,4 @@
-import { readU32 } from '../../common/u32.js'
+import { readU32 } from '../../common/encoding/u32.js'
 
 export const BatchStatus = { more: 0, done: 1, locked: 2, newer: 3, corrupt: 4, heapTooSmall: 5 } as const
 

@@ -1,4 +1,4 @@
-import { crc64 } from '../../common/crc64.js'
+import { crc64 } from '../../common/encoding/crc64.js'
 import { MessageReader } from '../tipb/message-reader.js'
 import { enumOf, skipField } from '../tipb/unread-fields.js'
 import { PlanError } from '../types/errors.js'

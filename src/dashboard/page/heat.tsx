@@ -1,5 +1,5 @@
 import { useMemo, useRef, useState } from 'preact/hooks'
-import { measures } from '../../common/traffic.js'
+import { measures } from '../../common/cluster/traffic.js'
 import type { HeatMap } from '../api.js'
 import { bytesText, countText } from '../format.js'
 import { useAnswer } from './data.js'

@@ -1,6 +1,6 @@
 /** The panels that show tables. */
 import { useState } from 'preact/hooks'
-import { stageNames } from '../../common/request-trace.js'
+import { stageNames } from '../../common/metrics/request-trace.js'
 import type { Disk, SlowRow } from '../api.js'
 import {
   agoText,

@@ -1,6 +1,6 @@
 /** The storage locations in BR's requests, and who may name one. */
-import { ExternalStorageError } from '../../common/external-storage.js'
-import type { S3Location, StorageLocation } from '../../common/external-storage.js'
+import { ExternalStorageError } from '../../common/files/external-storage.js'
+import type { S3Location, StorageLocation } from '../../common/files/external-storage.js'
 import { isFromLoopback, isProxied } from '../../transport/auth/loopback.js'
 import type { CipherInfo, S3, StorageBackend } from '../generated/backup.js'
 import type { CallContext } from '../grpc/call.js'

@@ -1,5 +1,5 @@
 /** A store's external storage. src/server/external implements it. */
-import type { StorageLocation } from '../../common/external-storage.js'
+import type { StorageLocation } from '../../common/files/external-storage.js'
 
 export interface DownloadOptions {
   readonly signal: AbortSignal

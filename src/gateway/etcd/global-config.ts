@@ -1,5 +1,5 @@
 /** PD's global config: named values under a path of the etcd store. */
-import { prefixEnd, utf8 } from '../../common/bytes.js'
+import { prefixEnd, utf8 } from '../../common/encoding/bytes.js'
 import { deleteOp, etcdFailures, putOp, readKeys, spanOf } from '../../pd/api.js'
 import { EventType as EtcdEvent } from '../generated/etcdserverpb.js'
 import { ErrorType, EventType } from '../generated/pdpb.js'

@@ -1,4 +1,4 @@
-import { equalBytes, utf8 } from '../../common/bytes.js'
+import { equalBytes, utf8 } from '../../common/encoding/bytes.js'
 import { deleteKeys, putKey, readKeys, sizeOf } from '../../pd/api.js'
 import type { KeyValue, RangeResponse, ResponseOp, TxnResponse } from '../../pd/api.js'
 import type { KVService, RangeRequest, TxnRequest } from '../generated/etcdserverpb.js'

@@ -2,8 +2,8 @@
  * Earlier releases served Range and Put of single keys from raw keys in the stores. That continues during a rolling upgrade, until the
  * keys are imported. A stored value starts with its revision, which is a timestamp.
  */
-import { copyBytes } from '../../common/bytes.js'
-import { readU64, writeU64 } from '../../common/ts-codec.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
+import { readU64, writeU64 } from '../../common/keys/ts-codec.js'
 import { etcdLimits, sizeOf } from '../../pd/api.js'
 import type {
   EtcdMember,

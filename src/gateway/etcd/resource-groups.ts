@@ -1,5 +1,5 @@
 /** TiDB's resource groups. They are stored under the keys that its controller watches, and are not enforced. */
-import { prefixEnd, utf8 } from '../../common/bytes.js'
+import { prefixEnd, utf8 } from '../../common/encoding/bytes.js'
 import { deleteKeys, putKey, putKeyIfPresent, readKeys } from '../../pd/api.js'
 import { GroupMode } from '../generated/resource_manager.js'
 import type {

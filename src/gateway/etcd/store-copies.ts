@@ -2,8 +2,8 @@
  * Earlier releases kept the keys that were put through `--grpc-addr` in the stores, where they survived the loss of PD. Such keys still
  * have a copy there, in the same format, which a rebuilt PD imports (legacy-keys.ts).
  */
-import { equalBytes } from '../../common/bytes.js'
-import { readU64 } from '../../common/ts-codec.js'
+import { equalBytes } from '../../common/encoding/bytes.js'
+import { readU64 } from '../../common/keys/ts-codec.js'
 import { spanOf } from '../../pd/api.js'
 import type { EtcdOptions } from './etcd-access.js'
 import { revisionBytes, storedValue } from './legacy-keys.js'

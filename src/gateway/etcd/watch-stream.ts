@@ -1,4 +1,4 @@
-import { overQuota, Quota } from '../../common/quota.js'
+import { overQuota, Quota } from '../../common/flow/quota.js'
 import { spanOf } from '../../pd/api.js'
 import { EventType, FilterType } from '../generated/etcdserverpb.js'
 import type { WatchCreateRequest, WatchRequest, WatchResponse, WatchService } from '../generated/etcdserverpb.js'

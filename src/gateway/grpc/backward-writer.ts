@@ -1,4 +1,4 @@
-import { ByteSlab } from '../../common/byte-slab.js'
+import { ByteSlab } from '../../common/encoding/byte-slab.js'
 
 const slab = new ByteSlab()
 const word = new BigUint64Array(1)

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { Env } from '../../common/env.js'
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import { identityOf } from '../../common/roles.js'
 import { ServingStatus } from '../generated/grpc.js'
 import type { HealthService } from '../generated/grpc.js'

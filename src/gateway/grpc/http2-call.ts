@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import type { Env, Timer } from '../../common/env.js'
-import { keptRateUntil, msAtMinimumRate } from '../../common/minimum-rate.js'
+import { keptRateUntil, msAtMinimumRate } from '../../common/flow/minimum-rate.js'
 import type { Identity } from '../../common/roles.js'
 import { CallError, Status, statusOf } from './call.js'
 import type { MessageReceiver, MessageStream } from './call.js'

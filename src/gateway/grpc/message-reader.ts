@@ -1,6 +1,6 @@
 import { createGunzip, createInflate, gunzipSync, inflateSync } from 'node:zlib'
 import type { Gunzip, Inflate } from 'node:zlib'
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import { CallError, Status } from './call.js'
 import { smallMessageBytes } from './request-budget.js'
 import type { BudgetedCall, RequestBudget } from './request-budget.js'

@@ -1,5 +1,5 @@
 import protobuf from 'protobufjs/light.js'
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { definitions } from '../generated/definitions.js'
 import { encoderOf } from './message-encoder.js'
 

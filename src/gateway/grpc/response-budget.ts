@@ -1,7 +1,7 @@
 import type { Env, Timer } from '../../common/env.js'
-import { keptRateUntil } from '../../common/minimum-rate.js'
-import { shareOf } from '../../common/quota.js'
-import type { Client, Share } from '../../common/quota.js'
+import { keptRateUntil } from '../../common/flow/minimum-rate.js'
+import { shareOf } from '../../common/flow/quota.js'
+import type { Client, Share } from '../../common/flow/quota.js'
 import { ResponseMemory } from '../../transport/memory/response-memory.js'
 import { defaultGrpcMemory } from './memory-limits.js'
 

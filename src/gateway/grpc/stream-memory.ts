@@ -1,6 +1,6 @@
 import type { Clock } from '../../common/env.js'
-import { isLimited, overQuota, Quota } from '../../common/quota.js'
-import type { Client, Share } from '../../common/quota.js'
+import { isLimited, overQuota, Quota } from '../../common/flow/quota.js'
+import type { Client, Share } from '../../common/flow/quota.js'
 import type { Identity } from '../../common/roles.js'
 import { CallError, Status } from './call.js'
 import type { Http2Stream, StreamAccount } from './http2-stream.js'

@@ -1,5 +1,5 @@
 /** What Download needs to know about a request and the backup's other files before it stages one. */
-import { ExternalStorageError } from '../../common/external-storage.js'
+import { ExternalStorageError } from '../../common/files/external-storage.js'
 import type { ExternalStorage } from '../backup/storage.js'
 import type { DownloadRequest } from '../generated/import_sstpb.js'
 

@@ -1,8 +1,8 @@
 /** DuplicateDetect: TiDB checks a new unique index by looking for keys that were ingested more than once. */
-import { emptyBytes, equalBytes } from '../../common/bytes.js'
+import { emptyBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import type { Row } from '../../common/rows.js'
-import { tsMax, tsPrevious } from '../../common/ts-codec.js'
+import type { Row } from '../../common/encoding/rows.js'
+import { tsMax, tsPrevious } from '../../common/keys/ts-codec.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { DuplicateDetectRequest, KvPair } from '../generated/import_sstpb.js'

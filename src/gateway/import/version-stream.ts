@@ -1,6 +1,6 @@
 /** The batches of a Write stream, on their way to the native thread that decodes, checks and stages their rows. */
-import type { KeyCodec } from '../../common/key-codec.js'
-import type { WrittenRows } from '../../common/staged-rows.js'
+import type { KeyCodec } from '../../common/keys/key-codec.js'
+import type { WrittenRows } from '../../common/files/staged-rows.js'
 import type * as pb from '../generated/import_sstpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import { codecOf } from '../grpc/proto-codec.js'

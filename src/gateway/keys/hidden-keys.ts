@@ -1,6 +1,6 @@
-import { compareBytes, emptyBytes, startsWith } from '../../common/bytes.js'
+import { compareBytes, emptyBytes, startsWith } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import type { EngineRange } from '../../common/key-codec.js'
+import type { EngineRange } from '../../common/keys/key-codec.js'
 import { err } from '../../common/result.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'

@@ -1,4 +1,4 @@
-import { KeyCodec } from '../../common/key-codec.js'
+import { KeyCodec } from '../../common/keys/key-codec.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
 import type { V1Keys } from './v1-keys.js'
 import { APIVersion } from '../generated/kvrpcpb.js'

@@ -1,5 +1,5 @@
-import { compareBytes, emptyBytes } from '../../common/bytes.js'
-import { decodeBytes, encodeBytes } from '../../common/memcomparable.js'
+import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
+import { decodeBytes, encodeBytes } from '../../common/encoding/memcomparable.js'
 import { ceilWireKey, keyspaceMax, sharedSpace, spaceEnd, wireKey } from '../../rawkv/codec.js'
 import type * as metapb from '../generated/metapb.js'
 import type { Sent } from '../grpc/proto-codec.js'

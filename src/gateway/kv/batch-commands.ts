@@ -1,5 +1,5 @@
 import type { Env } from '../../common/env.js'
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import { commandsOf, encodeResponses, undeclaredResponse } from './batch-message.js'
 import type { CommandId, CommandResponse, UnparsedCommand } from './batch-message.js'
 import type { BatchedRequest, TikvService } from '../generated/tikvpb.js'

@@ -1,7 +1,7 @@
 /** TiDB's push-down requests. This file handles the kvproto envelope; the plan inside it is opaque here. */
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { extend } from '../../common/extend.js'
-import type { KeyCodec } from '../../common/key-codec.js'
+import type { KeyCodec } from '../../common/keys/key-codec.js'
 import { rangesMax } from '../../coprocessor/api.js'
 import type {
   Coprocessor,

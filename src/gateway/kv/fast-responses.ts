@@ -1,6 +1,6 @@
 /** Encodes the responses of the fast path, each as a BatchCommandsResponse without an id. */
-import { rowHeaderBytes } from '../../common/rows.js'
-import { readU32 } from '../../common/u32.js'
+import { rowHeaderBytes } from '../../common/encoding/rows.js'
+import { readU32 } from '../../common/encoding/u32.js'
 import type { ReadStatistics } from '../../mvcc/read.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import {

@@ -1,5 +1,5 @@
 import { unreachable } from '../../common/assert.js'
-import type { Assertion, KeyError, LockInfo, WriteConflictReason } from '../../common/key-error.js'
+import type { Assertion, KeyError, LockInfo, WriteConflictReason } from '../../common/keys/key-error.js'
 import { Assertion as AssertionNumber, ConflictReason, Op } from '../generated/kvrpcpb.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { Sent } from '../grpc/proto-codec.js'

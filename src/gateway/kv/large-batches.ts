@@ -1,5 +1,5 @@
 /** client-rust sends all keys of a region in one request, however many. Commands that need not be atomic are run in parts. */
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/call.js'
 import { refuse } from './region-errors.js'

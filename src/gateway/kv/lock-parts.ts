@@ -1,6 +1,6 @@
 /** TiDB locks rows by their number, and gets their values back. The store reads at most 16 MiB for one command. */
 import type { ServerError } from '../../common/errors.js'
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { Caller } from '../grpc/call.js'
 import { Refused } from './region-errors.js'

@@ -1,5 +1,5 @@
-import type { KeyError } from '../../common/key-error.js'
-import type { KeyCodec } from '../../common/key-codec.js'
+import type { KeyError } from '../../common/keys/key-error.js'
+import type { KeyCodec } from '../../common/keys/key-codec.js'
 import type * as kvrpcpb from '../generated/kvrpcpb.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/call.js'

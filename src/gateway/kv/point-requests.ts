@@ -3,7 +3,7 @@
  * field that could change the meaning of a request, and anything unknown or malformed, leaves the command to the general
  * path. The functions then return undefined or false, or throw `unusual`.
  */
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { PeerId, RegionId, Ts } from '../../common/ids.js'
 import type { ReadAt } from '../../mvcc/read.js'
 import type { RequestContext } from '../../wire/messages.js'

@@ -1,5 +1,5 @@
 import { KarstError } from '../../client/errors.js'
-import { compareBytes } from '../../common/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import type { TikvService } from '../generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { refuse } from './region-errors.js'

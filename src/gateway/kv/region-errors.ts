@@ -1,6 +1,6 @@
 import { unreachable } from '../../common/assert.js'
 import type { RegionError, RequestError, ServerError } from '../../common/errors.js'
-import type { KeyError } from '../../common/key-error.js'
+import type { KeyError } from '../../common/keys/key-error.js'
 import type * as errorpb from '../generated/errorpb.js'
 import type { Sent } from '../grpc/proto-codec.js'
 import { peerOut, regionOut } from '../regions.js'

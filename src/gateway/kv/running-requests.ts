@@ -1,4 +1,4 @@
-import { Quota } from '../../common/quota.js'
+import { Quota } from '../../common/flow/quota.js'
 import type { Caller } from '../grpc/call.js'
 
 /** The memory that a running request counts for, in addition to its encoded size. */

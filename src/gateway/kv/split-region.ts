@@ -1,4 +1,4 @@
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { Caller } from '../grpc/call.js'
 import type { StoreCalls } from './store-calls.js'

@@ -1,6 +1,6 @@
-import { compareBytes, emptyBytes } from '../../common/bytes.js'
+import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import { extend } from '../../common/extend.js'
-import { encodeBytes } from '../../common/memcomparable.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Coprocessor } from '../../coprocessor/api.js'
 import { v1Commands } from '../keys/v1-calls.js'
 import { addBackupService } from '../backup/backup-service.js'

@@ -2,9 +2,9 @@
  * Parses the frequent transactional commands of a batch straight into the store's requests, under the rules of point-requests.ts:
  * anything unusual, unknown or malformed leaves the command to the general path.
  */
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import type { Mutation } from '../../mvcc/commands.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import {

@@ -1,6 +1,6 @@
 import type { RawClient } from '../../client/raw-client.js'
-import { copyBytes } from '../../common/bytes.js'
-import { limits } from '../../common/limits.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
+import { limits } from '../../common/flow/limits.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
 
 /**

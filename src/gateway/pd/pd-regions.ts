@@ -1,5 +1,5 @@
 import { ignore } from '../../common/assert.js'
-import { compareBytes } from '../../common/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Clock } from '../../common/env.js'
 import type { RegionId } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'

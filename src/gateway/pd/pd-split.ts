@@ -1,6 +1,6 @@
-import { compareBytes, equalBytes } from '../../common/bytes.js'
+import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import type { KarstClient } from '../../client/client.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { RegionRoute } from '../../wire/messages.js'

@@ -1,7 +1,7 @@
 /** QueryRegion: batches of GetRegion, GetPrevRegion and GetRegionByID on one stream. Current PD clients use nothing else for these. */
-import { compareBytes } from '../../common/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
-import { regionContains } from '../../common/region.js'
+import { regionContains } from '../../common/cluster/region.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type { V1Keys } from '../keys/v1-keys.js'

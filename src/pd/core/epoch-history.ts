@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import type { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import type { PdPosition } from '../../wire/messages.js'
 
 type Bounds = Pick<PdPosition, 'idBound' | 'tsoBoundMs'>

@@ -1,6 +1,6 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { measures, rowLength, trafficRowsMax } from '../../common/traffic.js'
-import type { Measure, Traffic } from '../../common/traffic.js'
+import { measures, rowLength, trafficRowsMax } from '../../common/cluster/traffic.js'
+import type { Measure, Traffic } from '../../common/cluster/traffic.js'
 import { busiestMax } from '../../wire/schedule-messages.js'
 import type { RegionRecord } from './region-record.js'
 

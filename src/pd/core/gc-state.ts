@@ -1,10 +1,10 @@
-import type { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import type { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import type { RequestError } from '../../common/errors.js'
 import { ts as toTs } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { laterTs, tsZero } from '../../common/ts-codec.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { GcBarrier } from '../../wire/messages.js'
 
 /** The barrier owner that external collectors use (TiDB's, or TiKV's clients). While it holds a barrier, PD's own collector is idle. */

@@ -1,4 +1,4 @@
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import { keyBytes, keyText } from './key-text.js'
 
 export type Span = Pick<Region, 'startKey' | 'endKey'>

@@ -1,5 +1,5 @@
 import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
-import type { PeerRef } from '../../common/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import type { RegionRecord } from './region-record.js'
 
 /** The learner that is being added to the region, preferring the one that is already tracked. */

@@ -1,7 +1,7 @@
 /** Which of PD's members run on the hosts of which nodes, and whether PD keeps its quorum when such a host stops. */
 import { listText } from '../../common/error-text.js'
-import { labelOf } from '../../common/labels.js'
-import { diskLabel } from '../../common/nodes.js'
+import { labelOf } from '../../common/cluster/labels.js'
+import { diskLabel } from '../../common/cluster/nodes.js'
 import type { NodeView } from './nodes.js'
 
 /** A voter of PD's Raft group, as the leader sees it. */

@@ -1,5 +1,5 @@
 import { peerId } from '../../common/ids.js'
-import type { PeerRef } from '../../common/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import type { Operator } from '../../wire/messages.js'
 import type { OperatorPlan } from './operator-steps.js'
 import { borderRefusal } from './placement.js'

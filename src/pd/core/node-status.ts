@@ -1,6 +1,6 @@
 /** The status of each node, summed from that of its stores. `karst ctl node`, the HTTP API, the metrics and the dashboard share it. */
-import { labelOf } from '../../common/labels.js'
-import { nodeLabel } from '../../common/nodes.js'
+import { labelOf } from '../../common/cluster/labels.js'
+import { nodeLabel } from '../../common/cluster/nodes.js'
 import type { StoreHealth } from '../../wire/messages.js'
 import type { SchedulingStatus, StoreStatus } from '../../wire/schedule-messages.js'
 import type { NodeView } from './nodes.js'

@@ -1,10 +1,10 @@
 /** The nodes of a cluster as PD sees them, and the rule that a node holds at most one voter of a region. */
 import { listText } from '../../common/error-text.js'
 import type { StoreId } from '../../common/ids.js'
-import { labelOf } from '../../common/labels.js'
-import { diskLabel, groupByNode, hasNodeIds, nodeLabel } from '../../common/nodes.js'
-import { keepsVote } from '../../common/region.js'
-import type { PeerRef } from '../../common/region.js'
+import { labelOf } from '../../common/cluster/labels.js'
+import { diskLabel, groupByNode, hasNodeIds, nodeLabel } from '../../common/cluster/nodes.js'
+import { keepsVote } from '../../common/cluster/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import type { Operator, StoreMeta } from '../../wire/messages.js'
 import type { StoreSpace } from './store-space.js'
 

@@ -1,6 +1,6 @@
 import { peerId } from '../../common/ids.js'
-import { isJoint } from '../../common/region.js'
-import type { Epoch, PeerRef } from '../../common/region.js'
+import { isJoint } from '../../common/cluster/region.js'
+import type { Epoch, PeerRef } from '../../common/cluster/region.js'
 import type { Operator } from '../../wire/messages.js'
 import type { RegionRecord } from './region-record.js'
 

@@ -1,5 +1,5 @@
 import type { RegionId } from '../../common/ids.js'
-import { sameEpoch } from '../../common/region.js'
+import { sameEpoch } from '../../common/cluster/region.js'
 import type { Operator } from '../../wire/messages.js'
 import { isBegun, isDone, isSamePlan } from './operator-steps.js'
 import type { OperatorPlan } from './operator-steps.js'

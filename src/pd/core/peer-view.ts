@@ -1,6 +1,6 @@
 import type { StoreId } from '../../common/ids.js'
-import { damagedDownSeconds } from '../../common/region.js'
-import type { PeerRef } from '../../common/region.js'
+import { damagedDownSeconds } from '../../common/cluster/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import type { RegionRecord } from './region-record.js'
 import type { StoreView } from './store-view.js'
 

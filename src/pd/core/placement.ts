@@ -1,6 +1,6 @@
 import type { PeerId, StoreId } from '../../common/ids.js'
-import { keepsVote } from '../../common/region.js'
-import type { PeerRef } from '../../common/region.js'
+import { keepsVote } from '../../common/cluster/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import { assert } from '../../common/assert.js'
 import { secondVoterRefusal } from './nodes.js'
 import { peerViewOf } from './peer-view.js'

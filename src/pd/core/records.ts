@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import type { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { storeId } from '../../common/ids.js'
 import type { StoreMeta } from '../../wire/messages.js'
 

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
 import type { SyncPosition } from '../../wire/member-messages.js'
 import type { RegionBeat, Responses } from '../../wire/messages.js'

@@ -1,6 +1,6 @@
 /** Region label rules: labels on key ranges. Each rule is a JSON value in the etcd store. */
-import { utf8 } from '../../common/bytes.js'
-import { isObject, parseJson } from '../../common/json.js'
+import { utf8 } from '../../common/encoding/bytes.js'
+import { isObject, parseJson } from '../../common/encoding/json.js'
 import type { KeyHistory } from './etcd/key-history.js'
 import type { KeyValue } from './etcd/types.js'
 import { afterAllKeys, keyText } from './key-text.js'

@@ -1,5 +1,5 @@
 import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
-import type { PeerRef, PeerRole, Region } from '../../common/region.js'
+import type { PeerRef, PeerRole, Region } from '../../common/cluster/region.js'
 import type { RegionBeat } from '../../wire/messages.js'
 import { keyBytes, keyText } from './key-text.js'
 

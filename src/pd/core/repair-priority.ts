@@ -1,5 +1,5 @@
 import type { StoreId } from '../../common/ids.js'
-import { votes } from '../../common/region.js'
+import { votes } from '../../common/cluster/region.js'
 import { peerViewOf } from './peer-view.js'
 import { rulesOf } from './placement.js'
 import type { RegionRecord } from './region-record.js'

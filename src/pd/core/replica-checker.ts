@@ -1,5 +1,5 @@
 import type { StoreId } from '../../common/ids.js'
-import type { PeerRef } from '../../common/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import { keyBytes } from './key-text.js'
 import { majorityOf, peerViewOf, silenceOf } from './peer-view.js'
 import type { PeerView } from './peer-view.js'

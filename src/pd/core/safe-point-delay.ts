@@ -1,5 +1,5 @@
 import type { Ts } from '../../common/ids.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 
 /** client-go refuses all reads once its copy of the safe point is 90 s old, so after this long every such client knows the new one. */
 export const publishMs = 100_000

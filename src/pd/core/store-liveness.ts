@@ -1,4 +1,4 @@
-import { compareDistances } from '../../common/distance.js'
+import { compareDistances } from '../../common/cluster/distance.js'
 import type { StoreId } from '../../common/ids.js'
 import type { StoreStats } from '../../wire/messages.js'
 

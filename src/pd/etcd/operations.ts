@@ -1,5 +1,5 @@
 /** Single operations on the etcd store, with etcd's defaults for the fields that are left out. */
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { CompareResult, CompareTarget } from '../core/etcd/types.js'
 import type {
   Compare,

@@ -1,6 +1,6 @@
 import type { Env } from '../../common/env.js'
-import { Quota } from '../../common/quota.js'
-import type { Client, Share } from '../../common/quota.js'
+import { Quota } from '../../common/flow/quota.js'
+import type { Client, Share } from '../../common/flow/quota.js'
 import type { RaftGroup } from './raft-group.js'
 
 export interface ConfirmationPorts {

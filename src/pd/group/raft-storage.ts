@@ -1,5 +1,5 @@
 import { assert } from '../../common/assert.js'
-import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { logIndex, peerId, regionId, term } from '../../common/ids.js'
 import type { LogIndex, PeerId, Term } from '../../common/ids.js'
 import { LogStateKind } from '../../engine/api.js'

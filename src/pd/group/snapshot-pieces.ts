@@ -2,8 +2,8 @@
  * A Raft snapshot that exceeds one frame travels as several Snapshot messages, each with its offset and the total size as its context.
  * Only the etcd store makes the state that large, so members without that feature never receive a piece.
  */
-import { emptyBytes } from '../../common/bytes.js'
-import { limits } from '../../common/limits.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
+import { limits } from '../../common/flow/limits.js'
 import type { Message } from '../../raft/types.js'
 
 const wholeBytesMax = limits.frameBytesMax - (64 << 10)

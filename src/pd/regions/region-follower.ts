@@ -1,4 +1,4 @@
-import { copyBytes } from '../../common/bytes.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Clock } from '../../common/env.js'
 import { attemptOf } from '../../transport/api.js'
 import type { RpcChannel } from '../../transport/api.js'

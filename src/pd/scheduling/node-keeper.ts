@@ -1,5 +1,5 @@
 import type { ServerError } from '../../common/errors.js'
-import { defaultHostParents } from '../../common/nodes.js'
+import { defaultHostParents } from '../../common/cluster/nodes.js'
 import { hasFeature } from '../../wire/features.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'

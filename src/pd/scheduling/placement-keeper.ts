@@ -1,5 +1,5 @@
 import { assert } from '../../common/assert.js'
-import { txnBoundaryOf } from '../../common/boundary.js'
+import { txnBoundaryOf } from '../../common/keys/boundary.js'
 import type { Env } from '../../common/env.js'
 import { listText, noStoreText } from '../../common/error-text.js'
 import type { RequestError, ServerError } from '../../common/errors.js'

@@ -1,6 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import { storeId } from '../../common/ids.js'
-import { holderOf, isLimited } from '../../common/quota.js'
+import { holderOf, isLimited } from '../../common/flow/quota.js'
 import { err, ok } from '../../common/result.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { Requests, RpcName, RpcResult } from '../../wire/messages.js'

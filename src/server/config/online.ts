@@ -1,6 +1,6 @@
 /** Settings that are changed while a store runs, and saved in its data folder. */
 import { invalid } from '../../common/http/api-error.js'
-import { isObject } from '../../common/json.js'
+import { isObject } from '../../common/encoding/json.js'
 import { ConfigReader } from './config-reader.js'
 import { isOnline } from './fields.js'
 import type { Schema, Value } from './fields.js'

@@ -1,5 +1,5 @@
 /** Constraints between a store's configuration keys. */
-import { isNodeId } from '../../common/nodes.js'
+import { isNodeId } from '../../common/cluster/nodes.js'
 import { isAnyHost } from '../network/advertise.js'
 import { reachableRule } from './advertised-addresses.js'
 import type { Rule } from './fields.js'

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ignore } from '../../common/assert.js'
-import { NewerFormatError } from '../../common/byte-codec.js'
-import { parseJson } from '../../common/json.js'
+import { NewerFormatError } from '../../common/encoding/byte-codec.js'
+import { parseJson } from '../../common/encoding/json.js'
 import { StartupError } from '../process/startup-error.js'
 
 /** `format` in STORE.json and PD.json. A release raises it before it stores anything that older releases could misread. */

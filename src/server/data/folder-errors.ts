@@ -1,4 +1,4 @@
-import { NewerFormatError } from '../../common/byte-codec.js'
+import { NewerFormatError } from '../../common/encoding/byte-codec.js'
 import { StorageError } from '../../common/errors.js'
 import { StartupError } from '../process/startup-error.js'
 import { tooNewError } from './data-version.js'

@@ -1,9 +1,9 @@
 /** The request Export, with which `karst backup` has a store write the files of a range. */
-import { copyBytes, toHex, utf8 } from '../../common/bytes.js'
+import { copyBytes, toHex, utf8 } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { ExportedFile, ExportedSet, Exports } from '../../gateway/backup/api.js'
 import type { ExternalStorage, ExternalStorages } from '../../gateway/backup/storage.js'
 import { storeLimits } from '../../store/config.js'

@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { TokenBucket } from '../../common/token-bucket.js'
+import { TokenBucket } from '../../common/flow/token-bucket.js'
 
 /** While the event loop is saturated, an export pauses for this many times as long as its last step took. */
 const pauseFactor = 3

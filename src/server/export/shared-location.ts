@@ -1,7 +1,7 @@
 /** What the requests of `karst backup` that name a location have in common. */
 import type { Env } from '../../common/env.js'
-import { ExternalStorageError } from '../../common/external-storage.js'
-import type { StorageLocation } from '../../common/external-storage.js'
+import { ExternalStorageError } from '../../common/files/external-storage.js'
+import type { StorageLocation } from '../../common/files/external-storage.js'
 import { err, ok } from '../../common/result.js'
 import type { ExternalStorage, ExternalStorages } from '../../gateway/backup/storage.js'
 import type { RpcHandler } from '../../transport/api.js'

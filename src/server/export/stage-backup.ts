@@ -1,8 +1,8 @@
 /** The request StageBackup, with which `karst backup restore` has a store download a file and stage its rows. */
-import { copyBytes, toHex } from '../../common/bytes.js'
+import { copyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { ExternalStorageError } from '../../common/external-storage.js'
+import { ExternalStorageError } from '../../common/files/external-storage.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { ExternalStorages } from '../../gateway/backup/storage.js'

@@ -2,7 +2,7 @@ import type { BigIntStats } from 'node:fs'
 import { lstat, readdir, realpath, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
-import { ExternalStorageError } from '../../common/external-storage.js'
+import { ExternalStorageError } from '../../common/files/external-storage.js'
 import { folderNames } from '../data/data-folder.js'
 import type { PathCheck } from './directory-backend.js'
 

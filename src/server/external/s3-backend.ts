@@ -1,8 +1,8 @@
 import type { BackupError } from '../../backup/errors.js'
 import { isEndpoint } from '../../backup/storage/open.js'
 import type { S3Storage } from '../../backup/storage/s3.js'
-import { ExternalStorageError } from '../../common/external-storage.js'
-import type { ExternalStorageErrorCode, S3Location } from '../../common/external-storage.js'
+import { ExternalStorageError } from '../../common/files/external-storage.js'
+import type { ExternalStorageErrorCode, S3Location } from '../../common/files/external-storage.js'
 import { s3Url } from './allowed-locations.js'
 import type { Backend, Consumer } from './backend.js'
 

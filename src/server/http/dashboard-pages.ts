@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { packageRoot } from '#package'
-import { fromUtf8 } from '../../common/bytes.js'
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { ApiError } from '../../common/http/api-error.js'
 import { parameter } from '../../common/http/input.js'
 import { isRole } from '../../common/roles.js'

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { holderOf } from '../../common/quota.js'
+import { holderOf } from '../../common/flow/quota.js'
 import { identityOf } from '../../common/roles.js'
 import { endsOf } from '../../transport/tls/acceptor.js'
 

@@ -1,5 +1,5 @@
 import type { Env } from '../../common/env.js'
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import { ok } from '../../common/result.js'
 import type { RpcChannel, RpcHandler } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'

@@ -1,4 +1,4 @@
-import { fromHex, toHex } from '../../common/bytes.js'
+import { fromHex, toHex } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { ApiError } from '../../common/http/api-error.js'
 import { Input } from '../../common/http/input.js'

@@ -1,6 +1,6 @@
-import { emptyBytes } from '../../common/bytes.js'
-import { decodeBytes } from '../../common/memcomparable.js'
-import { keyHeaderBytes, keyLengthAt, PackedKeys } from '../../common/packed-keys.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
+import { decodeBytes } from '../../common/encoding/memcomparable.js'
+import { keyHeaderBytes, keyLengthAt, PackedKeys } from '../../common/encoding/packed-keys.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
 
 /** The API v2 key that identifies a request: its first key, or the start of its range. @returns a view; empty if it has none */

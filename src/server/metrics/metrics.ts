@@ -1,4 +1,4 @@
-import { mergeMetrics } from '../../common/merge-metrics.js'
+import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import { turnCpu } from '../process/boot-clock.js'
 import { usableCores } from '../process/cpu-limit.js'
 import { exposition } from './exposition.js'

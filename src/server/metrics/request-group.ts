@@ -1,5 +1,5 @@
 import type { Clock } from '../../common/env.js'
-import { RequestTrace, Stage } from '../../common/request-trace.js'
+import { RequestTrace, Stage } from '../../common/metrics/request-trace.js'
 import type { RequestContext } from '../../wire/messages.js'
 
 /** The largest gap between the arrivals in a group, and so the largest error in a put's stage times. */

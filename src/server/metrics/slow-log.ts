@@ -1,4 +1,4 @@
-import { copyBytes, emptyBytes, toHex } from '../../common/bytes.js'
+import { copyBytes, emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { slowKeptMs, slowRequestsMax } from '../../wire/latency-messages.js'
 import type { SlowRequest } from '../../wire/latency-messages.js'

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Coprocessor } from '../../coprocessor/api.js'

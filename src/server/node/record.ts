@@ -1,6 +1,6 @@
 /** NODE.json: what a node has decided once and must find again. Every data directory has a copy. */
-import { isObject, parseJson } from '../../common/json.js'
-import type { Labels } from '../../common/labels.js'
+import { isObject, parseJson } from '../../common/encoding/json.js'
+import type { Labels } from '../../common/cluster/labels.js'
 import { refuseNewerIdentity } from '../data/data-version.js'
 import { StartupError } from '../process/startup-error.js'
 

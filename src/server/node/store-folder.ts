@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../../common/json.js'
+import { isObject, parseJson } from '../../common/encoding/json.js'
 import { folderNames } from '../data/data-folder.js'
 import { refuseNewerIdentity } from '../data/data-version.js'
 import { readFileIfThere } from '../data/files.js'

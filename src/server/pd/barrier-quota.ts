@@ -1,5 +1,5 @@
-import { holderOf, overQuota, Quota } from '../../common/quota.js'
-import type { Client } from '../../common/quota.js'
+import { holderOf, overQuota, Quota } from '../../common/flow/quota.js'
+import type { Client } from '../../common/flow/quota.js'
 import { err } from '../../common/result.js'
 import { Identity } from '../../common/roles.js'
 import { gcLimits } from '../../pd/core/gc-state.js'

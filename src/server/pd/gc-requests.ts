@@ -1,7 +1,7 @@
 import type { LockCleaner } from '../../client/txn/lock-cleaner.js'
 import type { Ts } from '../../common/ids.js'
 import { err } from '../../common/result.js'
-import { laterTs, tsZero } from '../../common/ts-codec.js'
+import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcHandler } from '../../transport/api.js'

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { NewerFormatError } from '../../common/byte-codec.js'
-import { fromUtf8, utf8 } from '../../common/bytes.js'
+import { NewerFormatError } from '../../common/encoding/byte-codec.js'
+import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { LogBatch, RaftLog } from '../../engine/api.js'

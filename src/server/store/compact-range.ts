@@ -1,4 +1,4 @@
-import { compareBytes } from '../../common/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import { err, ok } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { fromUtf8, utf8 } from '../../common/bytes.js'
+import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
 import { regionId, storeId } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'

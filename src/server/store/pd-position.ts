@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
+import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { regionId } from '../../common/ids.js'
 import { LogStateKind } from '../../engine/api.js'
 import type { RaftLog } from '../../engine/api.js'

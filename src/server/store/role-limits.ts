@@ -1,7 +1,7 @@
 /** What a store requires of certificates below admin beyond the route table (common/roles.ts), on both protocols. */
-import { compareBytes, prefixEnd, startsWith, utf8 } from '../../common/bytes.js'
+import { compareBytes, prefixEnd, startsWith, utf8 } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { isLimited, overQuota, Quota } from '../../common/quota.js'
+import { isLimited, overQuota, Quota } from '../../common/flow/quota.js'
 import { err } from '../../common/result.js'
 import { metadataKeyspace, metadataPrefixes } from '../../gateway/pd/metadata-store.js'
 import { keyspaceOf, wireKey } from '../../rawkv/codec.js'

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import type { Env } from '../../common/env.js'
 import { ApiError, invalid } from '../../common/http/api-error.js'
-import { isObject, parseJson } from '../../common/json.js'
+import { isObject, parseJson } from '../../common/encoding/json.js'
 import { err, ok } from '../../common/result.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { LiveConfig } from '../config/live.js'

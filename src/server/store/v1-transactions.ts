@@ -1,5 +1,5 @@
-import { KeyCodec } from '../../common/key-codec.js'
-import { isInSharedSpace } from '../../common/row-kinds.js'
+import { KeyCodec } from '../../common/keys/key-codec.js'
+import { isInSharedSpace } from '../../common/keys/row-kinds.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
 import type { RpcHandlers } from '../../transport/api.js'

@@ -1,5 +1,5 @@
 import type { PeerId } from '../../common/ids.js'
-import type { PeerRef, Region } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { MergeOperator } from '../../pd/core/merge-checker.js'
 import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'
 import { engineKeyOf as engineKeyOfTxn } from '../../verify/transactions/txn-keys.js'

@@ -1,4 +1,4 @@
-import { fromUtf8 } from '../../common/bytes.js'
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import type { KarstClient } from '../../client/client.js'
 import { KarstError } from '../../client/errors.js'
 import { OracleFailure } from '../failure.js'

@@ -1,5 +1,5 @@
 /** Decides which machines may be degraded: the others must hold a quorum of PD and of every region. */
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import type { PeerInfo } from '../../wire/messages.js'
 import type { SimRandom } from '../random.js'
 import type { Machine } from './degradations.js'

@@ -1,6 +1,6 @@
 /** Hosts with several stores: failures of a whole host, and the checker for one voter of a region on each. */
 import type { StoreId } from '../../common/ids.js'
-import type { PeerRole, Region } from '../../common/region.js'
+import type { PeerRole, Region } from '../../common/cluster/region.js'
 import { OracleFailure } from '../failure.js'
 import type { SimRandom } from '../random.js'
 import type { ClusterPlan, HostPlan } from './plan.js'

@@ -1,4 +1,4 @@
-import { compareBytes } from '../../common/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import {
   decodeLogRecord,

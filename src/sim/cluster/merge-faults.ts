@@ -1,6 +1,6 @@
-import { concatBytes, utf8 } from '../../common/bytes.js'
+import { concatBytes, utf8 } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
-import { encodeBytes } from '../../common/memcomparable.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { Cf } from '../../engine/api.js'
 import { userKey } from '../../mvcc/keys.js'
 import type { MergeOperator } from '../../pd/core/merge-checker.js'

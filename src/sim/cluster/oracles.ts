@@ -1,6 +1,6 @@
 import type { RegionId, StoreId, Ts } from '../../common/ids.js'
-import { regionContains } from '../../common/region.js'
-import type { PeerRef, PeerRole } from '../../common/region.js'
+import { regionContains } from '../../common/cluster/region.js'
+import type { PeerRef, PeerRole } from '../../common/cluster/region.js'
 import type { LogOp } from '../../engine/log-records.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import { MessageType } from '../../raft/types.js'

@@ -1,4 +1,4 @@
-import { sameEpoch } from '../../common/region.js'
+import { sameEpoch } from '../../common/cluster/region.js'
 import type { RegionTree } from '../../pd/core/region-tree.js'
 import type { PeerInfo } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'

@@ -1,4 +1,4 @@
-import { compareBytes, toHex } from '../../common/bytes.js'
+import { compareBytes, toHex } from '../../common/encoding/bytes.js'
 import type { StoreId } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'
 import { engineKeyOf, wireKeyOfText } from '../../rawkv/codec.js'

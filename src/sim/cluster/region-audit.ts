@@ -1,8 +1,8 @@
-import { compareBytes, emptyBytes, toHex } from '../../common/bytes.js'
+import { compareBytes, emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { epochIsStale, regionsOverlap } from '../../common/region.js'
-import type { Region } from '../../common/region.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { epochIsStale, regionsOverlap } from '../../common/cluster/region.js'
+import type { Region } from '../../common/cluster/region.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { MemEngine } from '../../engine/mem-engine.js'
 import {

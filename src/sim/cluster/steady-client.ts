@@ -1,6 +1,6 @@
 import type { KarstClient } from '../../client/client.js'
 import { KarstError, TooOldError } from '../../client/errors.js'
-import { fromUtf8 } from '../../common/bytes.js'
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import { OracleFailure } from '../failure.js'
 import type { SimRandom } from '../random.js'

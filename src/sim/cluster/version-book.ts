@@ -1,6 +1,6 @@
-import { compareBytes, toHex } from '../../common/bytes.js'
+import { compareBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { readTs, tsBytes, tsZero } from '../../common/ts-codec.js'
+import { readTs, tsBytes, tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { EngineReader, Row } from '../../engine/api.js'
 import type { MemEngine } from '../../engine/mem-engine.js'

@@ -1,5 +1,5 @@
-import { equalBytes } from '../../common/bytes.js'
-import { limits } from '../../common/limits.js'
+import { equalBytes } from '../../common/encoding/bytes.js'
+import { limits } from '../../common/flow/limits.js'
 import type { KarstClient } from '../../client/client.js'
 import { KarstError } from '../../client/errors.js'
 import { OracleFailure } from '../failure.js'

@@ -1,6 +1,6 @@
-import { emptyBytes, fromUtf8, utf8 } from '../../common/bytes.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
-import type { PeerRef, Region } from '../../common/region.js'
+import type { PeerRef, Region } from '../../common/cluster/region.js'
 
 /** A region without Raft or data. Keys are integers. */
 export interface ModelRegion {

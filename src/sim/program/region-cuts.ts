@@ -1,5 +1,5 @@
-import { validateBoundary } from '../../common/boundary.js'
-import { regionContains } from '../../common/region.js'
+import { validateBoundary } from '../../common/keys/boundary.js'
+import { regionContains } from '../../common/cluster/region.js'
 import { Cf } from '../../engine/api.js'
 import { engineKeyOfVersion } from '../../mvcc/keys.js'
 import type { ClusterWorld } from '../cluster/world.js'

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { leaveJoint } from '../../raft/confchange/conf-change.js'
 import type { ConfChangeSingle, ConfChangeV2 } from '../../raft/raw-node.js'
 import { EntryType } from '../../raft/types.js'

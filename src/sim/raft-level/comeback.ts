@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
 import type { RaftPeer } from './peer.js'

@@ -1,4 +1,4 @@
-import { fromUtf8, utf8 } from '../../common/bytes.js'
+import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
 import type { ConfState } from '../../raft/types.js'
 
 /** A client operation as it is stored in an entry. */

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { LogIndex, RegionId, Term } from '../../common/ids.js'
 import type { RaftLog } from '../../engine/api.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'

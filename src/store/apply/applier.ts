@@ -1,5 +1,5 @@
 import { assert } from '../../common/assert.js'
-import { compareBytes } from '../../common/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
 import { logIndex, term } from '../../common/ids.js'
 import type { LogIndex, RegionId, Term } from '../../common/ids.js'
@@ -10,9 +10,9 @@ import {
   joinedHistory,
   noIngests,
   withNote,
-} from '../../common/ingest-history.js'
-import type { IngestHistory } from '../../common/ingest-history.js'
-import type { PeerRef, Region } from '../../common/region.js'
+} from '../../common/files/ingest-history.js'
+import type { IngestHistory } from '../../common/files/ingest-history.js'
+import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { BatchOp, Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
 import { BatchWriter, readBatch } from '../../engine/batch-writer.js'

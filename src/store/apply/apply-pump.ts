@@ -1,5 +1,5 @@
 import type { ServerError, StorageError } from '../../common/errors.js'
-import { Stage } from '../../common/request-trace.js'
+import { Stage } from '../../common/metrics/request-trace.js'
 import { EntryType } from '../../raft/types.js'
 import type { Entry, Message } from '../../raft/types.js'
 import type { Applied, ApplyWork, ReplicaState } from './applier.js'

@@ -1,5 +1,5 @@
 import type { LogIndex } from '../../common/ids.js'
-import { keepsVote } from '../../common/region.js'
+import { keepsVote } from '../../common/cluster/region.js'
 import { stalledReplicasMax } from '../../wire/messages.js'
 import type { StalledReplica, StoreStats } from '../../wire/messages.js'
 import { isCommitMerge } from '../merge/merge-records.js'

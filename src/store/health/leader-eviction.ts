@@ -1,6 +1,6 @@
 import type { StoreId } from '../../common/ids.js'
-import { haveMajority, keepsVote } from '../../common/region.js'
-import type { PeerRef } from '../../common/region.js'
+import { haveMajority, keepsVote } from '../../common/cluster/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import type { HandOver } from '../peer/hand-over.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'

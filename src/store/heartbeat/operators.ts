@@ -1,5 +1,5 @@
-import { keepsVote, sameEpoch, votes } from '../../common/region.js'
-import type { PeerRef, Region } from '../../common/region.js'
+import { keepsVote, sameEpoch, votes } from '../../common/cluster/region.js'
+import type { PeerRef, Region } from '../../common/cluster/region.js'
 import type { Operator, ReceivedOperator } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
 import type { HandOver } from '../peer/hand-over.js'

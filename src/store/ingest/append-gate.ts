@@ -1,7 +1,7 @@
 import { StorageError } from '../../common/errors.js'
 import { logIndex } from '../../common/ids.js'
 import type { StoreId } from '../../common/ids.js'
-import { epochIsStale } from '../../common/region.js'
+import { epochIsStale } from '../../common/cluster/region.js'
 import { MessageType } from '../../raft/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'

@@ -1,4 +1,4 @@
-import { copyBytes, emptyBytes, toHex } from '../../common/bytes.js'
+import { copyBytes, emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { StoreId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { RpcHandler } from '../../transport/api.js'

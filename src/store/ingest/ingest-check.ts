@@ -1,4 +1,4 @@
-import { emptyBytes, toHex } from '../../common/bytes.js'
+import { emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { Cf } from '../../engine/api.js'
 import type { IngestFailure } from '../../engine/api.js'

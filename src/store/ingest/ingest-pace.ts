@@ -1,4 +1,4 @@
-import { burstMsDefault, TokenBucket } from '../../common/token-bucket.js'
+import { burstMsDefault, TokenBucket } from '../../common/flow/token-bucket.js'
 import type { StoreShared } from '../shared.js'
 import { ingestLimits } from './limits.js'
 import type { Priority } from './limits.js'

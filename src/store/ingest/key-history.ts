@@ -10,13 +10,13 @@
  * A long value is likewise removed together with its commit record, and stays if it is ingested afterwards. So an entry of long values
  * alone also carries their commit records, if a replica with a later safe point may have collected them.
  */
-import { compareBytes, toHex } from '../../common/bytes.js'
+import { compareBytes, toHex } from '../../common/encoding/bytes.js'
 import { isUnreadable } from '../../common/errors.js'
 import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { tsBytes, tsMax, tsZero } from '../../common/ts-codec.js'
+import { tsBytes, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import type { StagedFile } from '../../engine/api.js'
 import { BatchWriter, readBatch } from '../../engine/batch-writer.js'

@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter } from '../../common/byte-codec.js'
-import { toHex } from '../../common/bytes.js'
+import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
+import { toHex } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import type { LogIndex } from '../../common/ids.js'
 import type { StagedFile } from '../../engine/api.js'

@@ -1,4 +1,4 @@
-import { isJoint } from '../../common/region.js'
+import { isJoint } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
 import type { HandOver } from '../peer/hand-over.js'
 import type { Peer } from '../peer/peer.js'

@@ -1,5 +1,5 @@
-import { isJoint, keepsVote } from '../../common/region.js'
-import type { PeerRef, PeerRole, Region } from '../../common/region.js'
+import { isJoint, keepsVote } from '../../common/cluster/region.js'
+import type { PeerRef, PeerRole, Region } from '../../common/cluster/region.js'
 import { entersJoint, leavesJoint } from '../../raft/confchange/conf-change.js'
 import type { ConfChange, ConfChangeType, ConfChangeV2 } from '../../raft/confchange/conf-change.js'
 import type { ConfState } from '../../raft/types.js'

@@ -1,4 +1,4 @@
-import { votes } from '../../common/region.js'
+import { votes } from '../../common/cluster/region.js'
 import type { Peer } from './peer.js'
 
 const placesMax = 256

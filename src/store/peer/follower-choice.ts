@@ -1,5 +1,5 @@
 import type { PeerId } from '../../common/ids.js'
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 
 /** How a leader has divided its voting followers; see LazyFollowers. */
 export interface FollowerChoice {

@@ -1,5 +1,5 @@
-import { damagedDownSeconds } from '../../common/region.js'
-import type { PeerRef } from '../../common/region.js'
+import { damagedDownSeconds } from '../../common/cluster/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from './peer.js'
 

@@ -1,5 +1,5 @@
 import type { PeerId, StoreId } from '../../common/ids.js'
-import { isJoint } from '../../common/region.js'
+import { isJoint } from '../../common/cluster/region.js'
 import { draft } from '../../raft/message.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'

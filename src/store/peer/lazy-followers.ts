@@ -1,6 +1,6 @@
-import { compareDistances } from '../../common/distance.js'
+import { compareDistances } from '../../common/cluster/distance.js'
 import type { StoreId } from '../../common/ids.js'
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message } from '../../raft/types.js'
 import { storeLimits } from '../config.js'

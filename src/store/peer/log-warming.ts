@@ -4,7 +4,7 @@
  */
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, RegionId } from '../../common/ids.js'
-import type { PeerRef } from '../../common/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import type { Entry } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from './peer.js'

@@ -1,6 +1,6 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
-import type { Region } from '../../common/region.js'
-import { Stability } from '../../common/stability.js'
+import type { Region } from '../../common/cluster/region.js'
+import { Stability } from '../../common/cluster/stability.js'
 import type { StoreDependencies } from '../api.js'
 import { storeLimits } from '../config.js'
 

@@ -1,6 +1,6 @@
 import { contain, failed } from '../../common/containment.js'
 import type { ServerError } from '../../common/errors.js'
-import { Stage } from '../../common/request-trace.js'
+import { Stage } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { RequestContext } from '../../wire/messages.js'

@@ -1,9 +1,9 @@
-import { compareBytes, copyBytes } from '../../common/bytes.js'
+import { compareBytes, copyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex, Ts } from '../../common/ids.js'
-import type { PackedKeys } from '../../common/packed-keys.js'
-import type { Region } from '../../common/region.js'
+import type { PackedKeys } from '../../common/encoding/packed-keys.js'
+import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type {

@@ -1,6 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 import type { Quarantine } from '../health/quarantine.js'

@@ -1,7 +1,7 @@
 import type { Timer } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { LogIndex } from '../../common/ids.js'
-import type { PeerRef } from '../../common/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import { MessageType } from '../../raft/types.js'
 import type { Message, NodeId, RaftSnapshot } from '../../raft/types.js'

@@ -4,7 +4,7 @@
  * delegate fails.
  */
 import type { ServerError } from '../../common/errors.js'
-import type { PeerRef } from '../../common/region.js'
+import type { PeerRef } from '../../common/cluster/region.js'
 import { attemptOf } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'

@@ -1,6 +1,6 @@
 import type { PeerId } from '../../common/ids.js'
-import { votes } from '../../common/region.js'
-import { TokenBucket } from '../../common/token-bucket.js'
+import { votes } from '../../common/cluster/region.js'
+import { TokenBucket } from '../../common/flow/token-bucket.js'
 import type { Peer } from '../peer/peer.js'
 import type { StoreShared } from '../shared.js'
 

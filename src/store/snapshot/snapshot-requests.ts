@@ -1,5 +1,5 @@
 import type { LogIndex, PeerId } from '../../common/ids.js'
-import { haveMajority } from '../../common/region.js'
+import { haveMajority } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import { MessageType } from '../../raft/types.js'
 import type { RpcHandler } from '../../transport/api.js'

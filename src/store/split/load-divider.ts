@@ -1,6 +1,6 @@
-import { compareBytes, copyBytes, equalBytes } from '../../common/bytes.js'
+import { compareBytes, copyBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
-import type { KeyRange } from '../../common/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
 import { loadSharesMax, loadSplitSecondsMax } from '../../wire/schedule-messages.js'
 
 /** Candidate split keys are collected in whole seconds, until there are `enough` or `secondsMax` have passed. */

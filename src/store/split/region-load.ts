@@ -1,4 +1,4 @@
-import { compareBytes, copyBytes } from '../../common/bytes.js'
+import { compareBytes, copyBytes } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
 import { extend } from '../../common/extend.js'
 import type { Flow } from '../../wire/schedule-messages.js'

@@ -1,5 +1,5 @@
-import { compareBytes } from '../../common/bytes.js'
-import type { Region } from '../../common/region.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
+import type { Region } from '../../common/cluster/region.js'
 import { Cf } from '../../engine/api.js'
 import type { Engine } from '../../engine/api.js'
 import type { StoreDependencies } from '../api.js'

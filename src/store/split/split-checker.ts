@@ -1,5 +1,5 @@
-import { Backoffs } from '../../common/backoffs.js'
-import type { Region } from '../../common/region.js'
+import { Backoffs } from '../../common/flow/backoffs.js'
+import type { Region } from '../../common/cluster/region.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../peer/peer.js'
 import { bordersOf, sizeOf } from './region-size.js'

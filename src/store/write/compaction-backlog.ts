@@ -1,6 +1,6 @@
 import type { Clock } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { TokenBucket } from '../../common/token-bucket.js'
+import { TokenBucket } from '../../common/flow/token-bucket.js'
 import type { EngineStats } from '../../engine/api.js'
 import type { StoreConfig } from '../api.js'
 

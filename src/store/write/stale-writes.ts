@@ -1,5 +1,5 @@
 import type { ServerError } from '../../common/errors.js'
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import { err } from '../../common/result.js'
 import type { QueuedWrite, WriteLedger } from './write-ledger.js'
 import { isOvertaken } from './write-watch.js'

@@ -1,6 +1,6 @@
 import { contain, undetermined } from '../../common/containment.js'
 import type { ServerError } from '../../common/errors.js'
-import { Stage } from '../../common/request-trace.js'
+import { Stage } from '../../common/metrics/request-trace.js'
 import { err } from '../../common/result.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { KeyRange } from '../api.js'

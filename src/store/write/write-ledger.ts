@@ -1,5 +1,5 @@
 import type { ServerError } from '../../common/errors.js'
-import type { RequestTrace } from '../../common/request-trace.js'
+import type { RequestTrace } from '../../common/metrics/request-trace.js'
 import type { Result } from '../../common/result.js'
 import type { WriteOptions } from '../api.js'
 

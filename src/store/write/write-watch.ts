@@ -1,4 +1,4 @@
-import { toHex } from '../../common/bytes.js'
+import { toHex } from '../../common/encoding/bytes.js'
 import type { LogIndex, Term } from '../../common/ids.js'
 import { BatchOp, Cf } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'

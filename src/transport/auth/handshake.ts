@@ -1,4 +1,4 @@
-import { utf8 } from '../../common/bytes.js'
+import { utf8 } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
 import { commonVersion, features, versionsOf } from '../../wire/features.js'
 import type { Hello } from '../../wire/messages.js'

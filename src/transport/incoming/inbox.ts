@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { FrameReader } from '../../wire/frame.js'
 
 /** The request bytes that all connections of a server hold in memory. */

@@ -1,5 +1,5 @@
 import { assert } from '../../common/assert.js'
-import { copyBytes } from '../../common/bytes.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
 import { err, ok } from '../../common/result.js'
 import { encodeErrorOfKind, encodeResponse, rpcNameOf } from '../../wire/codec.js'
 import { FrameReader, frameHeaderBytes } from '../../wire/frame.js'

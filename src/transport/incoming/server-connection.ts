@@ -1,5 +1,5 @@
 import type { Connection, ConnectionHandler, Timer } from '../../common/env.js'
-import { isLimited } from '../../common/quota.js'
+import { isLimited } from '../../common/flow/quota.js'
 import { encodeHello, encodeProtocolError } from '../../wire/codec.js'
 import { FrameReader, describeFrameError } from '../../wire/frame.js'
 import type { FrameError } from '../../wire/frame.js'

@@ -1,6 +1,6 @@
-import type { ByteSlab } from '../../common/byte-slab.js'
+import type { ByteSlab } from '../../common/encoding/byte-slab.js'
 import type { Env, LogFields } from '../../common/env.js'
-import type { Quota } from '../../common/quota.js'
+import type { Quota } from '../../common/flow/quota.js'
 import type { FrameDecoder } from '../../wire/codec.js'
 import type { FrameError } from '../../wire/frame.js'
 import type { Hello, RaftEnvelope } from '../../wire/messages.js'

@@ -8,8 +8,8 @@
  * closed, and the client treats what it has sent as after any lost connection. A node can be the client: its proof goes to the target.
  */
 import type { Connection, ConnectionHandler, Env, Timer } from '../../common/env.js'
-import { overQuota, Quota } from '../../common/quota.js'
-import type { Share } from '../../common/quota.js'
+import { overQuota, Quota } from '../../common/flow/quota.js'
+import type { Share } from '../../common/flow/quota.js'
 import { isRole } from '../../common/roles.js'
 import { FrameDecoder, encodeHello } from '../../wire/codec.js'
 import { FrameReader } from '../../wire/frame.js'

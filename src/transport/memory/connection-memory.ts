@@ -1,4 +1,4 @@
-import type { Client, Share } from '../../common/quota.js'
+import type { Client, Share } from '../../common/flow/quota.js'
 import { transportLimits } from '../limits.js'
 import type { ServerParts } from '../incoming/server-parts.js'
 

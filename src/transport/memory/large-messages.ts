@@ -1,5 +1,5 @@
 import type { Env } from '../../common/env.js'
-import { isLimited, Quota } from '../../common/quota.js'
+import { isLimited, Quota } from '../../common/flow/quota.js'
 import type { Identity } from '../../common/roles.js'
 import { transportLimits } from '../limits.js'
 

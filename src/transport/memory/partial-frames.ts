@@ -1,4 +1,4 @@
-import { bytesPerSecondMin, keptRateUntil } from '../../common/minimum-rate.js'
+import { bytesPerSecondMin, keptRateUntil } from '../../common/flow/minimum-rate.js'
 
 /** A connection that has sent part of a frame. */
 export interface Unfinished {

@@ -1,6 +1,6 @@
-import { limits } from '../../common/limits.js'
-import { isLimited, Quota, shareOf } from '../../common/quota.js'
-import type { Client, Share } from '../../common/quota.js'
+import { limits } from '../../common/flow/limits.js'
+import { isLimited, Quota, shareOf } from '../../common/flow/quota.js'
+import type { Client, Share } from '../../common/flow/quota.js'
 import { err } from '../../common/result.js'
 import type { Requests, Responses, RpcName, RpcResult } from '../../wire/messages.js'
 

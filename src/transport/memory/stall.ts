@@ -1,4 +1,4 @@
-import { msAtMinimumRate } from '../../common/minimum-rate.js'
+import { msAtMinimumRate } from '../../common/flow/minimum-rate.js'
 import { transportLimits } from '../limits.js'
 
 /**

@@ -1,4 +1,4 @@
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 
 /** The total size of idle buffers: enough for a few that held a page of rows, and many small ones. */

@@ -1,5 +1,5 @@
 import type { Connection, ConnectionHandler, Env, Timer } from '../../common/env.js'
-import { copyBytes } from '../../common/bytes.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
 import { FrameDecoder, encodeHello, encodeProof, encodeProtocolError, encodeRequest } from '../../wire/codec.js'
 import { hasFeature } from '../../wire/features.js'
 import { FrameReader, describeFrameError } from '../../wire/frame.js'

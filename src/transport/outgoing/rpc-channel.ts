@@ -1,4 +1,4 @@
-import { copyBytes } from '../../common/bytes.js'
+import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import { err } from '../../common/result.js'
 import { FrameDecoder, encodeCancel, encodeRequest } from '../../wire/codec.js'

@@ -1,6 +1,6 @@
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
-import { limits } from '../../common/limits.js'
+import { limits } from '../../common/flow/limits.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import type { Hello, RaftEnvelope } from '../../wire/messages.js'
 import type { RaftLinks } from '../api.js'

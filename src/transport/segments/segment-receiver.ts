@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import { FrameReader } from '../../wire/frame.js'
 import type { FrameError } from '../../wire/frame.js'
 import { PacingKind, SegmentFlag, segmentBytesMax } from '../../wire/segments.js'

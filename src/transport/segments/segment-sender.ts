@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
 import { SegmentFlag, encodeSegment, segmentBytesMax } from '../../wire/segments.js'

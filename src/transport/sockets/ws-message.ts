@@ -1,4 +1,4 @@
-import { writeU32 } from '../../common/u32.js'
+import { writeU32 } from '../../common/encoding/u32.js'
 import { transportLimits } from '../limits.js'
 
 /** FIN and "binary" (RFC 6455 §5.2). */

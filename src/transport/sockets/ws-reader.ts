@@ -1,4 +1,4 @@
-import { copyBytes, fromUtf8 } from '../../common/bytes.js'
+import { copyBytes, fromUtf8 } from '../../common/encoding/bytes.js'
 import { endOfFrames, frameBytesAt } from '../frame-joiner.js'
 import { transportLimits } from '../limits.js'
 

@@ -1,5 +1,5 @@
 import { err, ok } from '../../common/result.js'
-import { laterTs, tsNext, tsZero } from '../../common/ts-codec.js'
+import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import type { FlushRequest, Mutation, PrewriteTxn } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { LockType, longerTtl } from '../../mvcc/lock.js'

@@ -1,6 +1,6 @@
 import type { Ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
-import { tsNext } from '../../common/ts-codec.js'
+import { tsNext } from '../../common/keys/ts-codec.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { unknownChange } from '../../mvcc/last-change.js'
 import { newWrite, WriteType } from '../../mvcc/write.js'

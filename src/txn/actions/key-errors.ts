@@ -1,5 +1,5 @@
 import type { Ts } from '../../common/ids.js'
-import type { AbortReason, KeyError, WriteConflictReason } from '../../common/key-error.js'
+import type { AbortReason, KeyError, WriteConflictReason } from '../../common/keys/key-error.js'
 import type { KeyView, Version } from '../../mvcc/key-view.js'
 
 export const abort = (reason: AbortReason, startTs: Ts, key: Uint8Array, detail: string): KeyError => ({

@@ -1,5 +1,5 @@
 import { ok } from '../../common/result.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { PessimisticRollbackRequest } from '../../mvcc/commands.js'
 import { LockType } from '../../mvcc/lock.js'
 import { readLock } from './decide.js'

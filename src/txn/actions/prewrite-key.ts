@@ -1,5 +1,5 @@
-import type { KeyError } from '../../common/key-error.js'
-import { tsZero } from '../../common/ts-codec.js'
+import type { KeyError } from '../../common/keys/key-error.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Mutation, PrewriteTxn } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { unknownChange } from '../../mvcc/last-change.js'

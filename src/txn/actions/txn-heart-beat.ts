@@ -1,6 +1,6 @@
-import type { LockInfo } from '../../common/key-error.js'
+import type { LockInfo } from '../../common/keys/key-error.js'
 import { err, ok } from '../../common/result.js'
-import { laterTs } from '../../common/ts-codec.js'
+import { laterTs } from '../../common/keys/ts-codec.js'
 import type { TxnHeartBeatRequest } from '../../mvcc/commands.js'
 import { lockInfo, longerTtl } from '../../mvcc/lock.js'
 import { readLock } from './decide.js'

@@ -1,6 +1,6 @@
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { Stage } from '../../common/request-trace.js'
+import { Stage } from '../../common/metrics/request-trace.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { RegionStore } from '../../store/api.js'

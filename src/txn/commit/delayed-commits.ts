@@ -1,8 +1,8 @@
-import { compareBytes, hashBytes } from '../../common/bytes.js'
+import { compareBytes, hashBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { RegionId, Term } from '../../common/ids.js'
-import { encodeBytes } from '../../common/memcomparable.js'
-import type { Region } from '../../common/region.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
+import type { Region } from '../../common/cluster/region.js'
 import type { BeforeEvent, RegionObserver } from '../../store/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
 

@@ -1,6 +1,6 @@
-import { equalBytes, hashBytes } from '../../common/bytes.js'
+import { equalBytes, hashBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { laterTs, tsPrevious, tsZero } from '../../common/ts-codec.js'
+import { laterTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import type { CommitRequest, PrewriteRequest } from '../../mvcc/commands.js'
 
 /** The most transactions tracked. Beyond it all are forgotten, which is safe: their commits just run without a delay. */

@@ -1,14 +1,14 @@
-import { emptyBytes, textKey } from '../../common/bytes.js'
+import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { peerId } from '../../common/ids.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
-import { encodeIngestNote, isOpen } from '../../common/ingest-history.js'
-import type { IngestNote, Span } from '../../common/ingest-history.js'
-import { afterKey, singleKey } from '../../common/key-range.js'
-import type { KeyRange } from '../../common/key-range.js'
-import { regionContains } from '../../common/region.js'
-import type { Region } from '../../common/region.js'
+import { encodeIngestNote, isOpen } from '../../common/files/ingest-history.js'
+import type { IngestNote, Span } from '../../common/files/ingest-history.js'
+import { afterKey, singleKey } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { regionContains } from '../../common/cluster/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
@@ -58,7 +58,7 @@ const recordsOf = (note: IngestNote): Uint8Array =>
   new BatchWriter().add(ApplyOp.NoteIngest, Cf.Default, emptyBytes, encodeIngestNote(note)).finish()
 
 /**
- * The only writer of the regions' ingest histories (common/ingest-history.ts). A region's ingests run in rounds:
+ * The only writer of the regions' ingest histories (common/files/ingest-history.ts). A region's ingests run in rounds:
  *
  *   open their ranges ─► write the versions ─► all are visible ─► get a timestamp from PD ─► close the ranges ─► respond
  *

@@ -1,9 +1,9 @@
 /** KvIngest: writes committed versions through the Raft log. */
 import type { ServerError } from '../../common/errors.js'
 import type { Term, Ts } from '../../common/ids.js'
-import { rangeOfKeys, wholeRegion } from '../../common/key-range.js'
-import type { KeyRange } from '../../common/key-range.js'
-import { encodeBytes } from '../../common/memcomparable.js'
+import { rangeOfKeys, wholeRegion } from '../../common/keys/key-range.js'
+import type { KeyRange } from '../../common/keys/key-range.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'

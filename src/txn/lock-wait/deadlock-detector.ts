@@ -1,7 +1,7 @@
 import type { Clock } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { RegionObserver } from '../../store/api.js'

@@ -1,7 +1,7 @@
-import { compareBytes } from '../../common/bytes.js'
+import { compareBytes } from '../../common/encoding/bytes.js'
 import { extend } from '../../common/extend.js'
 import type { StoreId, Ts } from '../../common/ids.js'
-import type { WaitForEntry } from '../../common/key-error.js'
+import type { WaitForEntry } from '../../common/keys/key-error.js'
 
 interface Edge extends WaitForEntry {
   readonly storeId: StoreId

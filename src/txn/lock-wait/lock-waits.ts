@@ -1,7 +1,7 @@
-import { textKey } from '../../common/bytes.js'
+import { textKey } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import type { RegionId, Ts } from '../../common/ids.js'
-import type { LockInfo } from '../../common/key-error.js'
+import type { LockInfo } from '../../common/keys/key-error.js'
 import type { LockQueue } from '../../wire/messages.js'
 
 /** A request that waits for another transaction's lock. */

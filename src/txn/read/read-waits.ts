@@ -1,7 +1,7 @@
-import { textKey } from '../../common/bytes.js'
+import { textKey } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyError } from '../../common/key-error.js'
+import type { KeyError } from '../../common/keys/key-error.js'
 import type { RpcResult } from '../../wire/messages.js'
 
 type Respond = (result: RpcResult<'KvGet'>) => void

@@ -1,6 +1,6 @@
 import type { Env } from '../../common/env.js'
 import { err, ok } from '../../common/result.js'
-import { tsMax, tsZero } from '../../common/ts-codec.js'
+import { tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import { checkSecondaryLocks } from '../actions/check-secondary-locks.js'

@@ -1,5 +1,5 @@
 import type { ServerError } from '../../common/errors.js'
-import type { KeyError } from '../../common/key-error.js'
+import type { KeyError } from '../../common/keys/key-error.js'
 import { ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
 import type { RpcName, RpcResult } from '../../wire/messages.js'

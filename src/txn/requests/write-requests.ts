@@ -1,6 +1,6 @@
 import { ts } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { PrewriteRequest } from '../../mvcc/commands.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
 import type { RpcHandlerContext } from '../../transport/api.js'

@@ -1,10 +1,10 @@
 import type { ServerError } from '../../common/errors.js'
 import { logIndex } from '../../common/ids.js'
 import type { LogIndex, RegionId, StoreId, Term, Ts } from '../../common/ids.js'
-import type { Region } from '../../common/region.js'
+import type { Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import type { Result } from '../../common/result.js'
-import { tsZero } from '../../common/ts-codec.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 

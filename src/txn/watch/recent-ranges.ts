@@ -1,4 +1,4 @@
-import { textKey } from '../../common/bytes.js'
+import { textKey } from '../../common/encoding/bytes.js'
 
 /** A watched key range. An empty end is unbounded. */
 export interface WatchedRange {

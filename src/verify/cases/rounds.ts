@@ -1,4 +1,4 @@
-import { fromUtf8 } from '../../common/bytes.js'
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { expect } from './api.js'
 import type { CaseDriver } from './driver.js'
 import { has } from './table.js'

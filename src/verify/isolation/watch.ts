@@ -1,4 +1,4 @@
-import { fromUtf8 } from '../../common/bytes.js'
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import type { Finding } from './history.js'
 import type { StoredVersion } from './stored-versions.js'
 

@@ -1,7 +1,7 @@
 import type { KarstClient } from '../../client/client.js'
 import { KarstError } from '../../client/errors.js'
 import type { Transaction } from '../../client/txn/transaction.js'
-import { fromUtf8 } from '../../common/bytes.js'
+import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { ts } from '../../common/ids.js'
 import type { Ts } from '../../common/ids.js'
 import type { CheckedTxn, Fate, TxnSource } from './api.js'

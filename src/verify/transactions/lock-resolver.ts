@@ -1,6 +1,6 @@
 import type { Ts } from '../../common/ids.js'
-import type { KeyError, LockInfo } from '../../common/key-error.js'
-import { laterTs, tsMax, tsZero } from '../../common/ts-codec.js'
+import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
+import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
 import type { Responses } from '../../wire/messages.js'
 import type { TxnRequests } from '../../wire/txn-messages.js'

@@ -1,4 +1,4 @@
-import { utf8 } from '../../common/bytes.js'
+import { utf8 } from '../../common/encoding/bytes.js'
 import type { RegisterClient } from '../register-workload.js'
 import { commitModes, TxnFailed } from './api.js'
 import type { CheckedTxn, TxnSource } from './api.js'

@@ -1,5 +1,5 @@
-import { fromUtf8, utf8 } from '../../common/bytes.js'
-import { encodeBytes } from '../../common/memcomparable.js'
+import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
+import { encodeBytes } from '../../common/encoding/memcomparable.js'
 
 /** The wire prefix of transactional keys: mode `x`, keyspace 0. */
 const prefix = 'x\0\0\0'

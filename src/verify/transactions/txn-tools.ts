@@ -1,6 +1,6 @@
 import { KarstError } from '../../client/errors.js'
 import type { Ts } from '../../common/ids.js'
-import type { KeyError, LockInfo } from '../../common/key-error.js'
+import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { PdUnavailableError } from '../../pd/api.js'
 import { TxnFailed } from './api.js'
 import { describeError } from './lock-resolver.js'

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../common/bytes.js'
+import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import { waitFor } from '../waiting.js'

@@ -1,9 +1,9 @@
 // Generated from schemas/*.fbs by scripts/generate-schemas.mjs. Do not edit.
 
 import type { ServerError } from '../../common/errors.js'
-import type { KeyError, LockInfo, WaitForEntry } from '../../common/key-error.js'
-import type { Epoch, PeerRef, Region } from '../../common/region.js'
-import type { Waterfall } from '../../common/request-trace.js'
+import type { KeyError, LockInfo, WaitForEntry } from '../../common/keys/key-error.js'
+import type { Epoch, PeerRef, Region } from '../../common/cluster/region.js'
+import type { Waterfall } from '../../common/metrics/request-trace.js'
 import type { ReadAt, ReadStatistics } from '../../mvcc/read.js'
 import type { BodyReader } from '../body-reader.js'
 import * as blocks from '../blocks.js'

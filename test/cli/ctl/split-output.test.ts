@@ -1,8 +1,8 @@
 import t from 'tap'
 import { routesOf } from '../../../src/cli/ctl/ctl-region.js'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
-import type { PeerRef, Region } from '../../../src/common/region.js'
+import type { PeerRef, Region } from '../../../src/common/cluster/region.js'
 
 t.test('a split is not shown with the range that PD had before it', async t => {
   const leader: PeerRef = { peerId: peerId(2), storeId: storeId(1), role: 'voter' }

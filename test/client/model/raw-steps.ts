@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { toWireKey } from '../../../src/client/arguments.js'
-import { limits } from '../../../src/common/limits.js'
+import { limits } from '../../../src/common/flow/limits.js'
 import type { RawClient, ReadOptions, Swap } from '../../../src/index.js'
 import { engineKeyOf } from '../../../src/rawkv/codec.js'
 import type { Value } from './history.js'

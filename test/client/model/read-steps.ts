@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import type { Change, WatchOptions } from '../../../src/index.js'
 import type { Version } from './history.js'
 import { keys } from './programs.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { KeyRangeInput, ReadOptions, ScanOptions, TxnScan } from '../../../src/index.js'
-import type { Row } from '../../../src/common/rows.js'
+import type { Row } from '../../../src/common/encoding/rows.js'
 import type { Value } from './history.js'
 import { keys } from './programs.js'
 import type { Fault, Range, ReadOp, ScanOp } from './programs.js'

@@ -1,9 +1,9 @@
 /** Queries while regions, locks and rows change, and what the column cache does then. */
 import t from 'tap'
 import { wireKeyOf } from '../../../src/client/table/sources.js'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { ts } from '../../../src/common/ids.js'
-import { tsZero } from '../../../src/common/ts-codec.js'
+import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { count, openTable, startCluster } from '../../../src/index.js'
 import type { QueryOptions, Snapshot } from '../../../src/index.js'
 import { wireKeyOf as storedKeyOf } from '../../../src/rawkv/codec.js'

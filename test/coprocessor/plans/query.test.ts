@@ -1,6 +1,6 @@
 /** The binary protocol's plans are untrusted input. */
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { runQuery } from '../../../src/coprocessor/query/run.js'
 import { PlanError } from '../../../src/coprocessor/types/errors.js'
 import { decodeResult, encodePlan } from '../../../src/wire/query-codec.js'

@@ -1,6 +1,6 @@
 // Whole plans over rows in RocksDB, for the situations in which the stored form matters. Numbers refer to ../SITUATIONS.md.
 import t from 'tap'
-import { KeyCodec } from '../../../src/common/key-codec.js'
+import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import type { Expression } from '../../../src/coprocessor/plan/expression.js'
 import type { Aggregate, Step } from '../../../src/coprocessor/plan/plan.js'
 import type { Scan, ScanColumn } from '../../../src/coprocessor/plan/scan.js'

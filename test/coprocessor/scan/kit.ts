@@ -1,7 +1,7 @@
 /** Runs a scan on the test's own thread, through both readers. */
 import { ts } from '../../../src/common/ids.js'
-import { KeyCodec } from '../../../src/common/key-codec.js'
-import type { EngineRange } from '../../../src/common/key-codec.js'
+import { KeyCodec } from '../../../src/common/keys/key-codec.js'
+import type { EngineRange } from '../../../src/common/keys/key-codec.js'
 import { firstRows, valueAt } from '../../../src/coprocessor/expr/vector.js'
 import type { Scan, ScanBatch } from '../../../src/coprocessor/plan/scan.js'
 import { BatchMemoryPool } from '../../../src/coprocessor/scan/batch-memory.js'

@@ -1,6 +1,6 @@
 // Row formats, handles, index entries, defaults and corrupt input.
 import t from 'tap'
-import { KeyCodec } from '../../../src/common/key-codec.js'
+import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import type { Scan, ScanColumn, TableScan } from '../../../src/coprocessor/plan/scan.js'
 import { selectSession } from '../../../src/coprocessor/types/context.js'
 import { encodeDecimal } from '../../../src/coprocessor/types/decimal-codec.js'

@@ -1,8 +1,8 @@
 // The columnar scan sees the rows, locks and conflicts that the reference reader sees.
 import t from 'tap'
 import type { Random } from '../../../src/common/env.js'
-import type { EngineRange } from '../../../src/common/key-codec.js'
-import { encodeBytes } from '../../../src/common/memcomparable.js'
+import type { EngineRange } from '../../../src/common/keys/key-codec.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import type { Scan } from '../../../src/coprocessor/plan/scan.js'
 import { normalizeRanges } from '../../../src/coprocessor/scan/ranges.js'
 import { BlockedError } from '../../../src/coprocessor/scan/row-source.js'

@@ -1,9 +1,9 @@
 /** Exports a replica as BR's files, compares them with the model, and converts them back to staged rows. */
 import { writeFileSync } from 'node:fs'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { physicalOf } from '../../../src/common/ids.js'
-import { stagedRowLimits } from '../../../src/common/staged-rows.js'
-import { readTs, tsBytes } from '../../../src/common/ts-codec.js'
+import { stagedRowLimits } from '../../../src/common/files/staged-rows.js'
+import { readTs, tsBytes } from '../../../src/common/keys/ts-codec.js'
 import type { StagedFile } from '../../../src/engine/api.js'
 import { readBatch } from '../../../src/engine/batch-writer.js'
 import type { BatchRecord } from '../../../src/engine/batch-writer.js'

@@ -1,5 +1,5 @@
 /** The product's version collector and ingest code, on a bare engine. One instance lasts from a store's start to its crash. */
-import { compareBytes, emptyBytes } from '../../../src/common/bytes.js'
+import { compareBytes, emptyBytes } from '../../../src/common/encoding/bytes.js'
 import type { ServerError } from '../../../src/common/errors.js'
 import { physicalOf } from '../../../src/common/ids.js'
 import type { Ts } from '../../../src/common/ids.js'

@@ -4,7 +4,7 @@
  */
 import type { Ts } from '../../../src/common/ids.js'
 import { composeTs } from '../../../src/common/ids.js'
-import { encodeBytes } from '../../../src/common/memcomparable.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { seededRandom } from '../../raft/random.js'
 
 export const regionCount = 3

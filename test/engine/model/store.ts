@@ -1,7 +1,7 @@
 /** One store of the model test: a real engine and version collector, with the replicas' states and the order of their writes. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { Cf } from '../../../src/engine/api.js'
 import type { StagedFile } from '../../../src/engine/api.js'
 import { BatchWriter, putsOf, readBatch } from '../../../src/engine/batch-writer.js'

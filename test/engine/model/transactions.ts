@@ -1,6 +1,6 @@
 /** Runs the product's transactional commands on a leader's engine, to get the records that it would propose. */
-import { emptyBytes } from '../../../src/common/bytes.js'
-import { tsZero } from '../../../src/common/ts-codec.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
+import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import type { RocksEngine } from '../../../src/engine/rocks-engine.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { Mutation } from '../../../src/mvcc/commands.js'

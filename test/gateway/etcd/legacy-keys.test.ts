@@ -1,7 +1,7 @@
 /** The import of the keys that release 290b2f5 kept in the stores. `npm run upgrade` does the same with that release's processes. */
 import t from 'tap'
 import type { KarstClient } from '../../../src/client/client.js'
-import { readU64 } from '../../../src/common/ts-codec.js'
+import { readU64 } from '../../../src/common/keys/ts-codec.js'
 import { EtcdAccess } from '../../../src/gateway/etcd/etcd-access.js'
 import { kvCalls } from '../../../src/gateway/etcd/kv-calls.js'
 import { legacyPut, revisionBytes, storedValue } from '../../../src/gateway/etcd/legacy-keys.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { memberRef } from '../../../src/pd/group/raft-group.js'
 import { pdRegionId } from '../../../src/pd/group/raft-storage.js'

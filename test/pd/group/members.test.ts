@@ -1,5 +1,5 @@
 import t from 'tap'
-import { fromUtf8 } from '../../../src/common/bytes.js'
+import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
 import type { PdNode } from '../../../src/pd/pd-node.js'
 import { pdMetrics } from '../../../src/server/http/pd-pages.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { SnapshotAssembly, SnapshotSender } from '../../../src/pd/group/snapshot-pieces.js'
 import type { Message } from '../../../src/raft/types.js'
 

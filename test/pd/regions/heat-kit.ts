@@ -1,4 +1,4 @@
-import type { Measure } from '../../../src/common/traffic.js'
+import type { Measure } from '../../../src/common/cluster/traffic.js'
 import { heatMatrix } from '../../../src/pd/core/heat/heat-matrix.js'
 import type { HeatMatrix, HeatWindow } from '../../../src/pd/core/heat/heat-matrix.js'
 import { afterAllKeys } from '../../../src/pd/core/key-text.js'

@@ -1,9 +1,9 @@
 // A region in which nothing happens is not reported again and again: its store sends a digest of all that it leads. PD's views stay right.
 import t from 'tap'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
-import { markOf } from '../../../src/common/led-regions.js'
-import type { PeerRef } from '../../../src/common/region.js'
+import { markOf } from '../../../src/common/cluster/led-regions.js'
+import type { PeerRef } from '../../../src/common/cluster/region.js'
 import type { RegionBeat, Responses } from '../../../src/wire/messages.js'
 import { Group, mustOk, World } from '../kit.js'
 import { beat, peer, region, stats, store } from '../samples.js'

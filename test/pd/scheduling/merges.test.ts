@@ -1,7 +1,7 @@
 /** PD makes small regions part of their neighbours, and lets go of a merge as soon as anything else matters more. */
 import t from 'tap'
 import { regionId } from '../../../src/common/ids.js'
-import type { PeerRef } from '../../../src/common/region.js'
+import type { PeerRef } from '../../../src/common/cluster/region.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
 import { validateMerge, mergePlan, targetFor } from '../../../src/pd/core/merge-checker.js'
 import { planOf } from '../../../src/pd/core/operator-steps.js'

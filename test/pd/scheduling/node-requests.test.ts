@@ -1,8 +1,8 @@
 /** PD's leader and nodes: repairs with repeated host labels, PD's own quorum, and two administrators at once. */
 import t from 'tap'
 import { ModelBoard } from '../../../bench/dashboard/model-board.js'
-import type { Labels } from '../../../src/common/labels.js'
-import { diskLabel, nodeLabel } from '../../../src/common/nodes.js'
+import type { Labels } from '../../../src/common/cluster/labels.js'
+import { diskLabel, nodeLabel } from '../../../src/common/cluster/nodes.js'
 import { hostNameOf, pdQuorumObstacles } from '../../../src/pd/core/member-hosts.js'
 import type { PdVoter } from '../../../src/pd/core/member-hosts.js'
 import { Nodes } from '../../../src/pd/core/nodes.js'

@@ -1,8 +1,8 @@
 /** Manual operators: one that would cost the quorum or the last copy is refused, or needs force and says what would be lost. */
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { regionId, storeId } from '../../../src/common/ids.js'
-import type { PeerRef } from '../../../src/common/region.js'
+import type { PeerRef } from '../../../src/common/cluster/region.js'
 import type { ReceivedOperator } from '../../../src/wire/messages.js'
 import { engineKeyOf, wireKey } from '../../../src/rawkv/codec.js'
 import { ownFeatures } from '../../../src/wire/features.js'

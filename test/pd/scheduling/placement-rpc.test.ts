@@ -1,7 +1,7 @@
 /** Rules and labels over RPC: what PD's leader takes, what it refuses and in which words, and that nothing is lost with a leader. */
 import t from 'tap'
 import { storeId } from '../../../src/common/ids.js'
-import type { PeerRef } from '../../../src/common/region.js'
+import type { PeerRef } from '../../../src/common/cluster/region.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import { Group, must, mustOk, World } from '../kit.js'
 import { beat, peer, region, stats, store } from '../samples.js'

@@ -1,5 +1,5 @@
 import type { storeId } from '../../../src/common/ids.js'
-import type { PeerRef } from '../../../src/common/region.js'
+import type { PeerRef } from '../../../src/common/cluster/region.js'
 import { RegionRecord } from '../../../src/pd/core/region-record.js'
 import type { ReplicaStep } from '../../../src/pd/core/replica-checker.js'
 import { noSpaceKnown } from '../../../src/pd/core/store-space.js'

@@ -1,6 +1,6 @@
 /** Random rules, stores and replicas: the checker brings each region to the best possible placement, and never below a live majority. */
 import t from 'tap'
-import type { PeerRef } from '../../../src/common/region.js'
+import type { PeerRef } from '../../../src/common/cluster/region.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
 import { peerViewOf } from '../../../src/pd/core/peer-view.js'
 import { checkReplicas, emptyContext } from '../../../src/pd/core/replica-checker.js'

@@ -1,6 +1,6 @@
 /** What placement rules mean: the semantics of TiKV's PD, case by case. */
 import t from 'tap'
-import { emptyBytes, toHex } from '../../../src/common/bytes.js'
+import { emptyBytes, toHex } from '../../../src/common/encoding/bytes.js'
 import { peerId, storeId } from '../../../src/common/ids.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'

@@ -1,7 +1,7 @@
 /** Stores that leave or die, and the checker beside the schedulers; in the model. */
 import t from 'tap'
 import { peerId } from '../../../src/common/ids.js'
-import type { PeerRole } from '../../../src/common/region.js'
+import type { PeerRole } from '../../../src/common/cluster/region.js'
 import type { ModelRegion } from '../../../src/sim/pd-model/model-region.js'
 import type { ModelStore } from '../../../src/sim/pd-model/model-store.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'

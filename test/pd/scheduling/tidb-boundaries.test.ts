@@ -1,7 +1,7 @@
 /** Region boundaries among TiDB's unprefixed keys, which start with `m` or `t`. */
 import t from 'tap'
-import { toHex, utf8 } from '../../../src/common/bytes.js'
-import { encodeBytes } from '../../../src/common/memcomparable.js'
+import { toHex, utf8 } from '../../../src/common/encoding/bytes.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { features, ownFeatures } from '../../../src/wire/features.js'
 import { http, informed } from '../../server/http/pd-api/kit.js'
 import { play } from '../cluster-kit.js'

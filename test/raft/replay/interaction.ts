@@ -1,4 +1,4 @@
-import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import { logIndex, peerId, term } from '../../../src/common/ids.js'
 import { decodeConfChange, parseChanges } from '../../../src/raft/confchange/conf-change.js'
 import type { ConfChangeTransition } from '../../../src/raft/confchange/conf-change.js'

@@ -1,5 +1,11 @@
 import t from 'tap'
-import { bucketBoundsMs, bucketsSince, Histogram, mergeBuckets, quantileMs } from '../../../src/common/histogram.js'
+import {
+  bucketBoundsMs,
+  bucketsSince,
+  Histogram,
+  mergeBuckets,
+  quantileMs,
+} from '../../../src/common/metrics/histogram.js'
 import { fc } from '../../fast-check.js'
 
 function bucketsOf(...durationsMs: number[]): readonly number[] {

@@ -1,8 +1,8 @@
 /** Puts that share a trace are counted one by one, and none is served under what another one said of itself. */
 import t from 'tap'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
-import { Stage } from '../../../src/common/request-trace.js'
+import { Stage } from '../../../src/common/metrics/request-trace.js'
 import { ok } from '../../../src/common/result.js'
 import { defaultSlowLogSettings } from '../../../src/server/metrics/slow-log.js'
 import { LatencyRecorder } from '../../../src/server/metrics/latency-recorder.js'

@@ -1,8 +1,8 @@
 /** A request is held up in one stage at a time, and its waterfall must blame that one. */
 import t from 'tap'
-import { fromUtf8 } from '../../../src/common/bytes.js'
+import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import type { Env, LogFields } from '../../../src/common/env.js'
-import { quantileMs } from '../../../src/common/histogram.js'
+import { quantileMs } from '../../../src/common/metrics/histogram.js'
 import { regionId } from '../../../src/common/ids.js'
 import { SlowLog } from '../../../src/server/metrics/slow-log.js'
 import type { SlowRequest, StoreVitals } from '../../../src/wire/latency-messages.js'

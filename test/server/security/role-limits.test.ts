@@ -1,6 +1,6 @@
 import t from 'tap'
 import { PermissionDeniedError } from '../../../src/client/errors.js'
-import { fromUtf8, utf8 } from '../../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import type * as kvrpcpb from '../../../src/gateway/generated/kvrpcpb.js'
 import { APIVersion } from '../../../src/gateway/generated/kvrpcpb.js'
 import type * as pdpb from '../../../src/gateway/generated/pdpb.js'

@@ -1,7 +1,7 @@
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { fromUtf8 } from '../../../src/common/bytes.js'
+import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { startCluster } from '../../../src/server/cluster.js'
 import { connect } from '../../../src/server/connection.js'
 import { TestAuthority } from '../../../src/server/network/test-authority.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { Client } from '../../../src/common/quota.js'
+import type { Client } from '../../../src/common/flow/quota.js'
 import { ok } from '../../../src/common/result.js'
 import type { EtcdAccess } from '../../../src/gateway/etcd/etcd-access.js'
 import { watchStreams } from '../../../src/gateway/etcd/watch-stream.js'

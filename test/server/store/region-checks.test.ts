@@ -1,5 +1,5 @@
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { peerId, ts } from '../../../src/common/ids.js'
 import { Cf } from '../../../src/engine/api.js'
 import type { Row } from '../../../src/engine/api.js'

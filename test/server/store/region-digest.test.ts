@@ -1,6 +1,6 @@
 // Replicas of two builds compare their digests. So these texts stay as they are, or the new ones need a feature.
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { ts } from '../../../src/common/ids.js'
 import { Cf } from '../../../src/engine/api.js'
 import type { Engine } from '../../../src/engine/api.js'

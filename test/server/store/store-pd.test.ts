@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Env, Timer } from '../../../src/common/env.js'
 import { regionId, storeId } from '../../../src/common/ids.js'
-import { tsZero } from '../../../src/common/ts-codec.js'
+import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../../../src/pd/api.js'
 import type { PdClient } from '../../../src/pd/api.js'
 import { StorePdAdapter } from '../../../src/server/store/store-pd.js'

@@ -1,6 +1,6 @@
 /** One wrong wall clock, of a store or of PD, ahead or behind, never ends a TTL early. */
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { ClusterClock } from '../../../src/server/store/cluster-clock.js'
 import { isLong } from '../../long.js'
 import { play } from '../../pd/cluster-kit.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { TokenBucket } from '../../../src/common/token-bucket.js'
+import { TokenBucket } from '../../../src/common/flow/token-bucket.js'
 import { ExportPacer } from '../../../src/server/export/export-pacer.js'
 import { ForegroundLoad } from '../../../src/store/health/foreground-load.js'
 import { IngestPace } from '../../../src/store/ingest/ingest-pace.js'

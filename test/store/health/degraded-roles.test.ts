@@ -1,6 +1,6 @@
 /** A disk degrades while its store takes part in a transfer, a membership change or a merge. The region keeps serving. */
 import t from 'tap'
-import type { PeerRef } from '../../../src/common/region.js'
+import type { PeerRef } from '../../../src/common/cluster/region.js'
 import type { RegionRoute } from '../../../src/wire/messages.js'
 import { rounds } from '../../long.js'
 import { engineKey, play } from '../../pd/cluster-kit.js'

@@ -1,9 +1,9 @@
 /** A block of the engine that cannot be read costs one replica: the store, and the region, go on. */
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { StorageError } from '../../../src/common/errors.js'
 import { peerId, regionId } from '../../../src/common/ids.js'
-import { damagedDownSeconds } from '../../../src/common/region.js'
+import { damagedDownSeconds } from '../../../src/common/cluster/region.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { MemEngine } from '../../../src/engine/mem-engine.js'

@@ -1,8 +1,8 @@
 /** Changes of members: who goes, goes for ever, so nobody else may forget why. */
 import t from 'tap'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
-import { isJoint } from '../../../src/common/region.js'
-import type { PeerRef, Region } from '../../../src/common/region.js'
+import { isJoint } from '../../../src/common/cluster/region.js'
+import type { PeerRef, Region } from '../../../src/common/cluster/region.js'
 import type { Operator } from '../../../src/wire/messages.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import { StoreCluster } from '../kit.js'

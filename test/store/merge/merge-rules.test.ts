@@ -1,8 +1,8 @@
 /** The state machine of a merge: whoever applies the same logs, in whatever order of the two, decides alike. */
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../../src/common/ids.js'
-import type { Epoch, Region } from '../../../src/common/region.js'
+import type { Epoch, Region } from '../../../src/common/cluster/region.js'
 import { EntryType } from '../../../src/raft/types.js'
 import type { Entry } from '../../../src/raft/types.js'
 import { readEntryHeader } from '../../../src/store/apply/entry.js'

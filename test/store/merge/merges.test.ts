@@ -1,8 +1,8 @@
 /** Two neighbours become one region: with replicas that are not equally far, with ends in between, by entry and by raft snapshot. */
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId } from '../../../src/common/ids.js'
-import type { Region } from '../../../src/common/region.js'
+import type { Region } from '../../../src/common/cluster/region.js'
 import { MessageType } from '../../../src/raft/types.js'
 import type { Operator } from '../../../src/wire/messages.js'
 import { StoreCluster } from '../kit.js'

@@ -1,6 +1,6 @@
 // Where writes follow each other closely, followers learn of a commit with the next one, and apply in batches.
 import t from 'tap'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { logIndex } from '../../../src/common/ids.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { storeLimits } from '../../../src/store/config.js'

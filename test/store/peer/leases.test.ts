@@ -1,6 +1,6 @@
 // Leases and elections of a store: who keeps quiet, who does not campaign, and when a leader may read alone again.
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { message } from '../../../src/raft/message.js'
 import type { MessageFields } from '../../../src/raft/message.js'

@@ -1,6 +1,6 @@
 // Raft messages from elsewhere: what no peer could have sent ends no store, now or at its next start, and nothing is kept for ever.
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { localAppendThread, message } from '../../../src/raft/message.js'
 import type { MessageFields } from '../../../src/raft/message.js'

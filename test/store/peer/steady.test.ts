@@ -1,6 +1,6 @@
 // The steady path: its frame, its negotiation, and the cases in which a store must leave it.
 import t from 'tap'
-import { concatBytes, copyBytes, emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { concatBytes, copyBytes, emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../../src/common/ids.js'
 import { message } from '../../../src/raft/message.js'
 import type { MessageFields } from '../../../src/raft/message.js'

@@ -1,9 +1,9 @@
 // Who reads a state of the engine for longer than a turn of the loop: it stays as it was, and when it cannot, the reader hears so.
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import type { ServerError, StorageError } from '../../../src/common/errors.js'
 import { logIndex, ts } from '../../../src/common/ids.js'
-import { wholeRegion } from '../../../src/common/key-range.js'
+import { wholeRegion } from '../../../src/common/keys/key-range.js'
 import type { Result } from '../../../src/common/result.js'
 import { Cf, wholeValue } from '../../../src/engine/api.js'
 import { MemEngine } from '../../../src/engine/mem-engine.js'

@@ -1,7 +1,7 @@
 /** The first region's description is in the log only until its replica is removed. Regions split from it must not depend on that. */
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
-import type { Region } from '../../../src/common/region.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
+import type { Region } from '../../../src/common/cluster/region.js'
 import { play } from '../../pd/cluster-kit.js'
 import { StoreCluster } from '../kit.js'
 

@@ -1,8 +1,8 @@
 // A new replica in zone c gets its Raft snapshot from the replica that is already there, or from the leader in a if that one fails.
-import { equalBytes } from '../../../src/common/bytes.js'
+import { equalBytes } from '../../../src/common/encoding/bytes.js'
 import { peerId } from '../../../src/common/ids.js'
 import type { StoreId } from '../../../src/common/ids.js'
-import type { Region } from '../../../src/common/region.js'
+import type { Region } from '../../../src/common/cluster/region.js'
 import { Cf } from '../../../src/engine/api.js'
 import { engineKeyOf, wireKeyOfText } from '../../../src/rawkv/codec.js'
 import { SimRandom } from '../../../src/sim/random.js'

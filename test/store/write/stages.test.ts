@@ -1,6 +1,6 @@
 // A write is proposed, committed, visible. Most wait for the last; who need not is told of each.
 import t from 'tap'
-import { emptyBytes, utf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { BatchOp, Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { EntryPlace } from '../../../src/store/api.js'

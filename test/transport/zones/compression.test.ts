@@ -1,6 +1,6 @@
 // zstd between zones: what it saves, when it is skipped, and what a receiver refuses.
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { ok } from '../../../src/common/result.js'
 import { zstd } from '../../../src/server/network/zstd.js'
 import { attemptOf } from '../../../src/transport/api.js'

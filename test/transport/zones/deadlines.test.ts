@@ -1,6 +1,6 @@
 // Calls on slow and distant paths: progress extends an attempt, and never the caller's limit.
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { ok } from '../../../src/common/result.js'
 import type { PathQuality } from '../../../src/sim/geography.js'
 import { attemptOf } from '../../../src/transport/api.js'

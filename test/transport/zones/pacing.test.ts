@@ -1,6 +1,6 @@
 // Raft messages and snapshots on slow and distant paths, in virtual time.
 import t from 'tap'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { ok } from '../../../src/common/result.js'
 import type { PathQuality } from '../../../src/sim/geography.js'
 import { SendWindow } from '../../../src/transport/pacing/send-window.js'

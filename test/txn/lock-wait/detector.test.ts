@@ -1,9 +1,9 @@
 /** The detector of deadlocks and the stores that report to it, without a network: what it believes, whom, and for how long. */
 import t from 'tap'
-import { utf8 } from '../../../src/common/bytes.js'
+import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { regionId, storeId, ts } from '../../../src/common/ids.js'
-import type { WaitForEntry } from '../../../src/common/key-error.js'
-import type { Region } from '../../../src/common/region.js'
+import type { WaitForEntry } from '../../../src/common/keys/key-error.js'
+import type { Region } from '../../../src/common/cluster/region.js'
 import type { RpcChannel } from '../../../src/transport/api.js'
 import { DeadlockDetector } from '../../../src/txn/lock-wait/deadlock-detector.js'
 import { WaitReports } from '../../../src/txn/lock-wait/wait-reports.js'

@@ -1,9 +1,9 @@
 /** How long a store lets somebody wait for a lock. */
 import t from 'tap'
-import { fromUtf8, utf8 } from '../../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import type { Env } from '../../../src/common/env.js'
 import { regionId, ts } from '../../../src/common/ids.js'
-import type { KeyError, LockInfo } from '../../../src/common/key-error.js'
+import type { KeyError, LockInfo } from '../../../src/common/keys/key-error.js'
 import { err, ok } from '../../../src/common/result.js'
 import { LockRequests } from '../../../src/txn/lock-wait/lock-requests.js'
 import { LockWaits } from '../../../src/txn/lock-wait/lock-waits.js'

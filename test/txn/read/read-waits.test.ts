@@ -1,6 +1,6 @@
 // A get from the gateway waits for an async commit in progress, instead of sending the client to resolve its lock.
 import t from 'tap'
-import { fromUtf8 } from '../../../src/common/bytes.js'
+import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import type { Ts } from '../../../src/common/ids.js'
 import { readWaitMsMax, waitingReadsMax } from '../../../src/txn/read/read-waits.js'
 import type { Requests } from '../../../src/wire/messages.js'

@@ -1,10 +1,10 @@
 /** What a reader is told while an async commit is on its way into the engine. */
 import t from 'tap'
-import { fromUtf8, utf8 } from '../../../src/common/bytes.js'
+import { fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import { regionId, ts } from '../../../src/common/ids.js'
-import { encodeBytes } from '../../../src/common/memcomparable.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { ok } from '../../../src/common/result.js'
-import { tsZero } from '../../../src/common/ts-codec.js'
+import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { ConcurrencyManager } from '../../../src/mvcc/concurrency-manager.js'
 import { unknownChange } from '../../../src/mvcc/last-change.js'
 import { LockType } from '../../../src/mvcc/lock.js'

@@ -1,9 +1,9 @@
 /** Reads that followers answer show what the leader would, whatever lags, moves or is only in the leader's memory. */
 import t from 'tap'
-import { emptyBytes, fromUtf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import type { Ts } from '../../../src/common/ids.js'
-import { encodeBytes } from '../../../src/common/memcomparable.js'
-import { tsMax } from '../../../src/common/ts-codec.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
+import { tsMax } from '../../../src/common/keys/ts-codec.js'
 import type { ReadAt } from '../../../src/mvcc/read.js'
 import { noExtras } from '../../../src/wire/context.js'
 import type { RequestExtras, Responses } from '../../../src/wire/messages.js'

@@ -1,8 +1,8 @@
 /** The scan of each region's locks when its leadership begins. */
 import t from 'tap'
-import { emptyBytes } from '../../../src/common/bytes.js'
+import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { logIndex, regionId, term } from '../../../src/common/ids.js'
-import type { Region } from '../../../src/common/region.js'
+import type { Region } from '../../../src/common/cluster/region.js'
 import { ok } from '../../../src/common/result.js'
 import { ResolvedTs } from '../../../src/txn/resolved-ts/resolved-ts.js'
 

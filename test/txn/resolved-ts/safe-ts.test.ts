@@ -1,9 +1,9 @@
 /** Up to when replicas answer by themselves: exact or not at all, whoever leads, dies, or holds a lock. */
 import t from 'tap'
-import { fromUtf8 } from '../../../src/common/bytes.js'
+import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { regionId, storeId, term } from '../../../src/common/ids.js'
 import type { Ts } from '../../../src/common/ids.js'
-import { tsZero } from '../../../src/common/ts-codec.js'
+import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { SafeTs } from '../../../src/txn/resolved-ts/safe-ts.js'
 import { noExtras } from '../../../src/wire/context.js'
 import type { RequestExtras } from '../../../src/wire/messages.js'

@@ -1,9 +1,9 @@
 /** The work that a store does for watches is linear in what they receive. */
 import t from 'tap'
-import { emptyBytes, fromUtf8 } from '../../../src/common/bytes.js'
+import { emptyBytes, fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import type { Ts } from '../../../src/common/ids.js'
-import { encodeBytes } from '../../../src/common/memcomparable.js'
-import { tsZero } from '../../../src/common/ts-codec.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
+import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { afterAll, changeHeaderBytes, ChangeLog } from '../../../src/mvcc/changes.js'
 import { Backlog, PastChanges } from '../../../src/mvcc/past-changes.js'
 import { RangeIndex } from '../../../src/mvcc/range-index.js'

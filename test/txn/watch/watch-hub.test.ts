@@ -1,10 +1,10 @@
 /** What a store tells watchers, in virtual time: when, how much, and where somebody else has to go on. */
 import t from 'tap'
-import { compareBytes, emptyBytes, fromUtf8 } from '../../../src/common/bytes.js'
+import { compareBytes, emptyBytes, fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { regionId } from '../../../src/common/ids.js'
 import type { Ts } from '../../../src/common/ids.js'
-import { encodeBytes } from '../../../src/common/memcomparable.js'
-import { tsNext, tsPrevious, tsZero } from '../../../src/common/ts-codec.js'
+import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
+import { tsNext, tsPrevious, tsZero } from '../../../src/common/keys/ts-codec.js'
 import { changeHeaderBytes } from '../../../src/mvcc/changes.js'
 import type { Requests, Responses } from '../../../src/wire/messages.js'
 import { key, put, TxnStores } from '../stores.js'

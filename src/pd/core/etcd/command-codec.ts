@@ -1,5 +1,5 @@
 import { unreachable } from '../../../common/assert.js'
-import type { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
+import type { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
 import type { EtcdCommand, RequestOp, TxnRequest } from './types.js'
 
 const kinds: readonly EtcdCommand['kind'][] = [

@@ -1,5 +1,5 @@
 import { unreachable } from '../../../common/assert.js'
-import type { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
+import type { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
 import { err, ok } from '../../../common/result.js'
 import type { Result } from '../../../common/result.js'
 import { afterAllKeys, keyText } from '../key-text.js'

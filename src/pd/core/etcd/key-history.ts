@@ -1,5 +1,5 @@
-import type { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
-import { emptyBytes } from '../../../common/bytes.js'
+import type { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
+import { emptyBytes } from '../../../common/encoding/bytes.js'
 import { afterAllKeys, keyText } from '../key-text.js'
 import { etcdLimits } from './types.js'
 import type { KeyRange, KeyValue } from './types.js'

@@ -1,4 +1,4 @@
-import { compareBytes, emptyBytes } from '../../../common/bytes.js'
+import { compareBytes, emptyBytes } from '../../../common/encoding/bytes.js'
 import { spanOf } from './key-history.js'
 import type { KeyHistory } from './key-history.js'
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from './types.js'

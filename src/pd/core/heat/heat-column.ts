@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
+import { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
 import { StorageError } from '../../../common/errors.js'
-import { measures } from '../../../common/traffic.js'
+import { measures } from '../../../common/cluster/traffic.js'
 import { afterAllKeys, keyBytes, keyText } from '../key-text.js'
 
 /** A period on the clock of timestamps, which all PD leaders share. */

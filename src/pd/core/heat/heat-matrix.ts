@@ -1,5 +1,5 @@
-import { measures } from '../../../common/traffic.js'
-import type { Measure } from '../../../common/traffic.js'
+import { measures } from '../../../common/cluster/traffic.js'
+import type { Measure } from '../../../common/cluster/traffic.js'
 import type { RegionTree } from '../region-tree.js'
 import type { HeatColumn } from './heat-column.js'
 import { coveredMsOf, floorTo, minuteMs, stepMs, stepsKeptMs } from './heat-history.js'

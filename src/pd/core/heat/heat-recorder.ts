@@ -1,6 +1,6 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { rowLength, sampleRows } from '../../../common/traffic.js'
-import type { Counts, Traffic } from '../../../common/traffic.js'
+import { rowLength, sampleRows } from '../../../common/cluster/traffic.js'
+import type { Counts, Traffic } from '../../../common/cluster/traffic.js'
 import { afterAllKeys } from '../key-text.js'
 import type { RegionRecord } from '../region-record.js'
 import type { RegionTree } from '../region-tree.js'

@@ -1,5 +1,5 @@
 import type { PeerId, StoreId } from '../../../common/ids.js'
-import { sharedLevels } from '../../../common/labels.js'
+import { sharedLevels } from '../../../common/cluster/labels.js'
 import { areRivals } from '../nodes.js'
 import type { PeerView } from '../peer-view.js'
 import { isLowSpace } from '../store-space.js'

@@ -1,4 +1,4 @@
-import { toHex } from '../../../common/bytes.js'
+import { toHex } from '../../../common/encoding/bytes.js'
 import type { StoreId } from '../../../common/ids.js'
 import { err, ok } from '../../../common/result.js'
 import type { Result } from '../../../common/result.js'

@@ -1,5 +1,5 @@
-import { ByteWriter } from '../../../common/byte-codec.js'
-import type { ByteReader } from '../../../common/byte-codec.js'
+import { ByteWriter } from '../../../common/encoding/byte-codec.js'
+import type { ByteReader } from '../../../common/encoding/byte-codec.js'
 import type { RequestError } from '../../../common/errors.js'
 import { err, ok } from '../../../common/result.js'
 import type { Result } from '../../../common/result.js'

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../common/ids.js'
-import { placeOf } from '../../../common/labels.js'
-import type { Labels } from '../../../common/labels.js'
+import { placeOf } from '../../../common/cluster/labels.js'
+import type { Labels } from '../../../common/cluster/labels.js'
 import type { StoreView } from '../store-view.js'
 import { matches } from './constraints.js'
 import type { LabelConstraint } from './rule.js'

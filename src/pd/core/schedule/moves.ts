@@ -1,5 +1,5 @@
 import { peerId } from '../../../common/ids.js'
-import type { PeerRef } from '../../../common/region.js'
+import type { PeerRef } from '../../../common/cluster/region.js'
 import type { Operator } from '../../../wire/messages.js'
 import { areRivals } from '../nodes.js'
 import { planOf, replacePlan } from '../operator-steps.js'

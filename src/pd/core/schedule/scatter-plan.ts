@@ -1,6 +1,6 @@
 import { peerId } from '../../../common/ids.js'
 import type { StoreId } from '../../../common/ids.js'
-import type { PeerRef } from '../../../common/region.js'
+import type { PeerRef } from '../../../common/cluster/region.js'
 import type { Operator } from '../../../wire/messages.js'
 import { replacePlan } from '../operator-steps.js'
 import { leaderRefusal, moveRefusal } from '../placement.js'

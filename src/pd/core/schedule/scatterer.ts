@@ -1,5 +1,5 @@
 import type { RegionId } from '../../../common/ids.js'
-import { shareOf } from '../../../common/quota.js'
+import { shareOf } from '../../../common/flow/quota.js'
 import { scatterName } from '../../../wire/schedule-messages.js'
 import { historyMax } from '../operator-history.js'
 import type { OperatorHistory, OperatorNote } from '../operator-history.js'

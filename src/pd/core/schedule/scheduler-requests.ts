@@ -1,5 +1,5 @@
 import { storeId } from '../../../common/ids.js'
-import { limits } from '../../../common/limits.js'
+import { limits } from '../../../common/flow/limits.js'
 import { err, ok } from '../../../common/result.js'
 import type { Result } from '../../../common/result.js'
 import type { SchedulingRequest } from '../../../wire/schedule-messages.js'

@@ -1,5 +1,5 @@
 import { assert } from '../../../common/assert.js'
-import type { ByteReader, ByteWriter } from '../../../common/byte-codec.js'
+import type { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
 import { noStoreText } from '../../../common/error-text.js'
 import type { RequestError } from '../../../common/errors.js'
 import { storeId } from '../../../common/ids.js'

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../common/ids.js'
-import { haveMajority, votes } from '../../../common/region.js'
-import type { PeerRef } from '../../../common/region.js'
+import { haveMajority, votes } from '../../../common/cluster/region.js'
+import type { PeerRef } from '../../../common/cluster/region.js'
 import type { NodeView } from '../nodes.js'
 import type { Round } from './round.js'
 import { evictionOf } from './scheduler-names.js'

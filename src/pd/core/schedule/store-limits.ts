@@ -1,5 +1,5 @@
 import type { StoreId } from '../../../common/ids.js'
-import { TokenBucket } from '../../../common/token-bucket.js'
+import { TokenBucket } from '../../../common/flow/token-bucket.js'
 
 /** A region of this size or more costs one token. A smaller one costs proportionally less, but at least `costMin`. */
 const wholeRegionBytes = 96 << 20

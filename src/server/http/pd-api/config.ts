@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { isObject } from '../../../common/json.js'
+import { isObject } from '../../../common/encoding/json.js'
 import { checkPdConfig, defaultPdConfig } from '../../../pd/config.js'
 import type { PdConfig } from '../../../pd/config.js'
 import { Layout } from '../../../pd/core/rules/layout.js'

@@ -1,5 +1,5 @@
 /** Routes and fields that the first release served and TiKV's PD does not have. They are kept for the programs that read them. */
-import { toHex } from '../../../common/bytes.js'
+import { toHex } from '../../../common/encoding/bytes.js'
 import { keyText } from '../../../pd/core/key-text.js'
 import type { Operator } from '../../../wire/messages.js'
 import type { Call, Handler, Piece } from './call.js'

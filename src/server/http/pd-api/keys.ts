@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../common/bytes.js'
+import { emptyBytes } from '../../../common/encoding/bytes.js'
 import type { StoreId } from '../../../common/ids.js'
 import type { V1Keys } from '../../../gateway/keys/v1-keys.js'
 import { v1KeysOf, viewOf } from '../../../gateway/keys/key-view.js'

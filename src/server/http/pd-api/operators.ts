@@ -1,6 +1,6 @@
 import { listText } from '../../../common/error-text.js'
 import { peerId, regionId } from '../../../common/ids.js'
-import type { PeerRef } from '../../../common/region.js'
+import type { PeerRef } from '../../../common/cluster/region.js'
 import { noteOf, recordOf } from '../../../pd/core/operator-history.js'
 import type { PendingOperator } from '../../../pd/core/operators.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'

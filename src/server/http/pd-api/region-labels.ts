@@ -1,5 +1,5 @@
 /** Region label rules in PD's JSON. They are stored with engine keys (pd/core/region-labels.ts). */
-import { utf8 } from '../../../common/bytes.js'
+import { utf8 } from '../../../common/encoding/bytes.js'
 import { ApiError, invalid, notFound } from '../../../common/http/api-error.js'
 import type { Input } from '../../../common/http/input.js'
 import { deleteOp, EtcdError, etcdLimits, putOp } from '../../../pd/api.js'

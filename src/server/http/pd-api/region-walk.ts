@@ -1,5 +1,5 @@
 /** Walks up to a million regions, one slice per event-loop turn, without holding more than one slice in memory. */
-import type { PeerRef } from '../../../common/region.js'
+import type { PeerRef } from '../../../common/cluster/region.js'
 import { keyBytes } from '../../../pd/core/key-text.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'
 import { Piece } from './call.js'

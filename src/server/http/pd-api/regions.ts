@@ -1,4 +1,4 @@
-import { keepsVote } from '../../../common/region.js'
+import { keepsVote } from '../../../common/cluster/region.js'
 import { regionViolations } from '../../../pd/core/placement.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'
 import type { Leadership } from '../../../pd/leadership.js'

@@ -1,7 +1,7 @@
 import { ApiError, invalid } from '../../../common/http/api-error.js'
 import type { Ts } from '../../../common/ids.js'
-import { PackedRows } from '../../../common/rows.js'
-import { tsMax } from '../../../common/ts-codec.js'
+import { PackedRows } from '../../../common/encoding/rows.js'
+import { tsMax } from '../../../common/keys/ts-codec.js'
 import type { Call, Handler } from './call.js'
 
 const [pollMs, waitMsMax] = [20, 5_000]

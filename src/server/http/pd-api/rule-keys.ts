@@ -1,6 +1,6 @@
 /** The keys of placement rules. The standard port uses its key view. The other ports use engine keys, as they always have. */
-import { fromHex } from '../../../common/bytes.js'
-import { isObject } from '../../../common/json.js'
+import { fromHex } from '../../../common/encoding/bytes.js'
+import { isObject } from '../../../common/encoding/json.js'
 import { keyText } from '../../../pd/core/key-text.js'
 import type { RuleJson } from '../../../pd/core/rules/placement-json.js'
 import { defaultGroup } from '../../../pd/core/rules/rule.js'

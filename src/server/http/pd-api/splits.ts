@@ -1,9 +1,9 @@
 /** Splitting and scattering. Splits are sent directly to the region's leader, whose response shows whether they happened. */
-import { validateBoundary } from '../../../common/boundary.js'
+import { validateBoundary } from '../../../common/keys/boundary.js'
 import { errorText } from '../../../common/error-text.js'
 import { regionId } from '../../../common/ids.js'
 import type { RegionId } from '../../../common/ids.js'
-import type { Region } from '../../../common/region.js'
+import type { Region } from '../../../common/cluster/region.js'
 import { keyBytes, keyText } from '../../../pd/core/key-text.js'
 import type { RegionRecord } from '../../../pd/core/region-record.js'
 import { placeOf } from '../../../pd/core/schedule/moves.js'

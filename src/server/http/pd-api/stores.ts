@@ -1,5 +1,5 @@
 import { listText } from '../../../common/error-text.js'
-import { labelOf } from '../../../common/labels.js'
+import { labelOf } from '../../../common/cluster/labels.js'
 import { addressOn } from '../../../gateway/keys/key-view.js'
 import { storeLimitMax } from '../../../pd/core/schedule/config.js'
 import { isOwnLabel } from '../../../pd/core/store-labels.js'

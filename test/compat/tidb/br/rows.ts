@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { encodeBytes } from '../../../../src/common/memcomparable.js'
+import { encodeBytes } from '../../../../src/common/encoding/memcomparable.js'
 import type { Context } from '../../../../src/gateway/generated/kvrpcpb.js'
 import type { Peer } from '../../../../src/gateway/generated/metapb.js'
 import type { PDService } from '../../../../src/gateway/generated/pdpb.js'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { decodeBytes, encodeBytes } from '../../../../src/common/memcomparable.js'
+import { decodeBytes, encodeBytes } from '../../../../src/common/encoding/memcomparable.js'
 import { waitFor } from '../../../../src/verify/waiting.js'
 import { connectSql, rows, scalar, Testbed } from '../kit.js'
 import type { Check } from '../main.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { nodeLabel } from '../../../../src/common/nodes.js'
+import { nodeLabel } from '../../../../src/common/cluster/nodes.js'
 import type { Connection } from '../../../../src/server/connection.js'
 import type { StoreSummary } from '../../../../src/server/node/node-pages.js'
 import { tidbProgram } from '../../../../src/server/tidb/tidb-process.js'

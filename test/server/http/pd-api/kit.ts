@@ -1,5 +1,5 @@
 /** PD's HTTP API of a scripted cluster, without sockets. */
-import { toHex } from '../../../../src/common/bytes.js'
+import { toHex } from '../../../../src/common/encoding/bytes.js'
 import type { Trust } from '../../../../src/server/http/http-trust.js'
 import { bytesPage } from '../../../../src/server/http/status-http.js'
 import type { StatusRequest } from '../../../../src/server/http/status-http.js'

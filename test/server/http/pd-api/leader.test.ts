@@ -1,6 +1,6 @@
 /** The API while PD's leader changes, and over many regions. */
 import t from 'tap'
-import { utf8 } from '../../../../src/common/bytes.js'
+import { utf8 } from '../../../../src/common/encoding/bytes.js'
 import { storeId } from '../../../../src/common/ids.js'
 import { apiLabel } from '../../../../src/gateway/store-labels.js'
 import { allKeys, ClientKeys } from '../../../../src/server/http/pd-api/keys.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { toHex, utf8 } from '../../../../src/common/bytes.js'
+import { toHex, utf8 } from '../../../../src/common/encoding/bytes.js'
 import { putKey } from '../../../../src/pd/api.js'
 import { play } from '../../../pd/cluster-kit.js'
 import type { Cluster } from '../../../pd/cluster-kit.js'

@@ -1,5 +1,5 @@
-import { compareBytes, emptyBytes } from './bytes.js'
-import type { PackedKeys } from './packed-keys.js'
+import { compareBytes, emptyBytes } from '../encoding/bytes.js'
+import type { PackedKeys } from '../encoding/packed-keys.js'
 
 /** A range of engine keys, [start, end). An empty `end` is unbounded. With `single`, it is only the key `start`. */
 export interface KeyRange {

@@ -1,4 +1,4 @@
-import type { RegionId } from './ids.js'
+import type { RegionId } from '../ids.js'
 
 /** The traffic counters of a region, in the order that all packed forms use. */
 export const measures = ['reads', 'readBytes', 'writes', 'writtenBytes'] as const

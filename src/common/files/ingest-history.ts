@@ -2,11 +2,11 @@
  * A region's replicated record of where versions were ingested (docs/design/resolved-ts.md). An ingest adds versions at timestamps
  * that a change stream may already have passed, and this record lets the stream find out. All functions are pure.
  */
-import { ByteReader, ByteWriter } from './byte-codec.js'
-import { compareBytes } from './bytes.js'
-import { ts } from './ids.js'
-import type { Ts } from './ids.js'
-import { laterTs, tsMax, tsZero } from './ts-codec.js'
+import { ByteReader, ByteWriter } from '../encoding/byte-codec.js'
+import { compareBytes } from '../encoding/bytes.js'
+import { ts } from '../ids.js'
+import type { Ts } from '../ids.js'
+import { laterTs, tsMax, tsZero } from '../keys/ts-codec.js'
 
 /** A range of engine keys, [start, end). */
 export interface Span {

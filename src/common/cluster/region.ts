@@ -1,5 +1,5 @@
-import { compareBytes, equalBytes } from './bytes.js'
-import type { PeerId, RegionId, StoreId } from './ids.js'
+import { compareBytes, equalBytes } from '../encoding/bytes.js'
+import type { PeerId, RegionId, StoreId } from '../ids.js'
 
 /** The role of a replica. `incomingVoter` and `demotingVoter` exist only in a joint configuration. */
 export type PeerRole = 'voter' | 'learner' | 'incomingVoter' | 'demotingVoter'

@@ -1,7 +1,7 @@
 /** Input that a native thread converts to the rows of a staged file. native/ingest mirrors these types. */
-import type { Ts } from './ids.js'
-import type { KeyLayout } from './key-codec.js'
-import { limits } from './limits.js'
+import type { Ts } from '../ids.js'
+import type { KeyLayout } from '../keys/key-codec.js'
+import { limits } from '../flow/limits.js'
 
 export const stagedRowLimits = {
   /** The key limit includes the key's mode and keyspace. */

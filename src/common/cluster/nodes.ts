@@ -1,5 +1,5 @@
 /** Nodes: the hosts that stores run on. A node is the unit of failure and of capacity (docs/design/pd.md). */
-import type { StoreId } from './ids.js'
+import type { StoreId } from '../ids.js'
 import { labelOf, placeOf } from './labels.js'
 import type { Labels } from './labels.js'
 

@@ -1,5 +1,5 @@
 /** How clients share a table or a memory budget. docs/security.md lists the tables. */
-import type { Identity } from './roles.js'
+import type { Identity } from '../roles.js'
 
 export interface Client {
   /** The remote address, which distinguishes connections. */

@@ -1,7 +1,7 @@
 /** The record of an unfinished restore. `karst backup` writes it (backup/restore-state.ts), and PD reports it as a health problem. */
-import { fromUtf8 } from './bytes.js'
-import { isObject, parseJson } from './json.js'
-import { shellWord } from './shell.js'
+import { fromUtf8 } from '../encoding/bytes.js'
+import { isObject, parseJson } from '../encoding/json.js'
+import { shellWord } from '../shell.js'
 
 /** The key of the restore record in PD's etcd store. An empty value means that there is none. */
 export const restoreRecordKey = '/karst/unfinished-restore'

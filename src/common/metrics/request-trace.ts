@@ -1,4 +1,4 @@
-import type { Clock } from './env.js'
+import type { Clock } from '../env.js'
 
 /** The stages of a request between its arrival at a store and its response. docs/metrics-and-alerts.md explains each. */
 export const Stage = {

@@ -1,4 +1,4 @@
-import { assert } from './assert.js'
+import { assert } from '../assert.js'
 
 /** A FIFO queue with limits on items and bytes. When it is full, `push` fails instead of waiting. */
 export class BoundedQueue<T> {

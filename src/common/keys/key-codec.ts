@@ -1,6 +1,6 @@
-import { compareBytes, concatBytes, emptyBytes, startsWith } from './bytes.js'
+import { compareBytes, concatBytes, emptyBytes, startsWith } from '../encoding/bytes.js'
 import type { LockInfo } from './key-error.js'
-import { ceilDecoded, decodeBytes, encodeBytes } from './memcomparable.js'
+import { ceilDecoded, decodeBytes, encodeBytes } from '../encoding/memcomparable.js'
 import { sharedSpace } from './row-kinds.js'
 
 /**

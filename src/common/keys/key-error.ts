@@ -1,4 +1,4 @@
-import type { Ts } from './ids.js'
+import type { Ts } from '../ids.js'
 
 /** A lock as reported to a client. The fields are TiKV's (kvproto kvrpcpb.LockInfo). */
 export interface LockInfo {

@@ -1,6 +1,6 @@
 /** Encodes regions and peers for persistent records. */
-import type { ByteReader, ByteWriter } from './byte-codec.js'
-import { peerId, regionId, storeId } from './ids.js'
+import type { ByteReader, ByteWriter } from '../encoding/byte-codec.js'
+import { peerId, regionId, storeId } from '../ids.js'
 import type { PeerRef, PeerRole, Region } from './region.js'
 
 const roles: readonly PeerRole[] = ['voter', 'learner', 'incomingVoter', 'demotingVoter']

@@ -1,7 +1,7 @@
-import { assert } from './assert.js'
+import { assert } from '../assert.js'
 import { copyBytes, fromUtf8, utf8 } from './bytes.js'
-import { StorageError } from './errors.js'
-import { unboxed } from './ids.js'
+import { StorageError } from '../errors.js'
+import { unboxed } from '../ids.js'
 
 /** Data whose format version is above the newest one that this release reads. */
 export class NewerFormatError extends StorageError {

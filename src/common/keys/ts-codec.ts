@@ -1,7 +1,7 @@
-import { assert } from './assert.js'
-import { ts } from './ids.js'
-import type { Ts } from './ids.js'
-import { readBigU32, writeBigU32 } from './u32.js'
+import { assert } from '../assert.js'
+import { ts } from '../ids.js'
+import type { Ts } from '../ids.js'
+import { readBigU32, writeBigU32 } from '../encoding/u32.js'
 
 /**
  * Encodes 64-bit numbers, ten times as fast as DataView's BigInt methods.

@@ -1,6 +1,6 @@
-import { concatBytes } from './bytes.js'
-import { limits } from './limits.js'
-import { ceilDecoded, decodeBytes, encodeBytes } from './memcomparable.js'
+import { concatBytes } from '../encoding/bytes.js'
+import { limits } from '../flow/limits.js'
+import { ceilDecoded, decodeBytes, encodeBytes } from '../encoding/memcomparable.js'
 import { isInSharedSpace, sharedSpace } from './row-kinds.js'
 
 /** Mode bytes of API v2: `r` raw keys, `x` keys of transactions; a keyspace of 3 bytes follows. */

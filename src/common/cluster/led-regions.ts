@@ -1,4 +1,4 @@
-import type { PeerId, RegionId } from './ids.js'
+import type { PeerId, RegionId } from '../ids.js'
 import type { Epoch } from './region.js'
 
 /**
