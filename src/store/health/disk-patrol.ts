@@ -20,6 +20,7 @@ type Shared = Pick<
   | 'disks'
   | 'env'
   | 'later'
+  | 'neighbours'
   | 'peers'
   | 'syncLatency'
   | 'timetable'
@@ -62,6 +63,7 @@ export class DiskPatrol {
   /** How long the disk has been slow, in whole patrols. */
   #slowForMs = 0
   #wasFull = false
+  #wasRemote = false
 
   constructor(ports: DiskPatrolPorts) {
     this.#ports = ports
@@ -79,11 +81,12 @@ export class DiskPatrol {
     const isHung = this.#checkHung()
     // A sync that is overdue counts only while it lasts. It warns leaders whose own syncs are about to count as hung.
     const isSlow = this.#checkSlow(stats, isHung) || shared.counters.diskHungMs > 0
+    const isRemote = this.#checkRemote()
     this.#slowForMs = isSlow ? this.#slowForMs + storeLimits.patrolMs : 0
     if (isHung) shared.disks.own = DiskState.Hung
     else if (disk.isCritical) shared.disks.own = DiskState.Exhausted
     else if (disk.isFull) shared.disks.own = DiskState.Full
-    else shared.disks.own = isSlow ? DiskState.Slow : DiskState.Healthy
+    else shared.disks.own = isSlow || isRemote ? DiskState.Slow : DiskState.Healthy
     shared.disks.expire(Math.max(3, (2 * handOver.silentMsMax) / storeLimits.patrolMs))
     this.#eviction.patrol(this.#evictionState)
     if (shared.disks.own !== DiskState.Healthy) this.#failOrphanedWrites()
@@ -99,6 +102,7 @@ export class DiskPatrol {
     if (shared.counters.diskHungMs >= longHungMs) return DiskState.Hung
     if (disk.isCritical) return DiskState.Exhausted
     if (disk.isFull) return DiskState.Full
+    if (this.#wasRemote) return DiskState.Slow
     return this.#slowForMs > evictAfterMs && this.#slowMsLeft > slowHoldMs / 2 ? DiskState.Slow : DiskState.Healthy
   }
 
@@ -112,6 +116,17 @@ export class DiskPatrol {
       pending.giveUpInvisible(reason, turn.callbacks, beforeMs)
       pending.timeOut(reason, turn.callbacks, beforeMs)
     }
+  }
+
+  /** Slow links cost a leader's clients as much as a slow disk, so they get the same rating. */
+  #checkRemote(): boolean {
+    const { env, neighbours } = this.#ports.shared
+    const { isRemote } = neighbours
+    const advice = 'the store transfers its leaders to stores that are nearer to their quorums; check its network'
+    if (isRemote && !this.#wasRemote)
+      env.log('warn', 'store.links-slow', { rttMs: Math.round(neighbours.farthestMs), advice })
+    this.#wasRemote = isRemote
+    return isRemote
   }
 
   #logSpace(): void {

@@ -6,7 +6,7 @@ import type { Message } from '../../raft/types.js'
 /** The condition of a store's disk, from best to worst. The numbers are part of the protocol between stores. */
 export const DiskState = {
   Healthy: 0,
-  /** Log syncs or engine writes take far too long. */
+  /** Log syncs or engine writes take far too long, or the store is very far from its regions' quorums. */
   Slow: 1,
   /** The free space is below the reserve, so the store rejects client writes that store a value. */
   Full: 2,
@@ -18,7 +18,7 @@ export const DiskState = {
 export type DiskState = (typeof DiskState)[keyof typeof DiskState]
 
 /** Completes "its disk …" for each state. */
-export const diskStateText = ['is healthy', 'is slow', 'is full', 'is full', 'hangs'] as const
+export const diskStateText = ['is healthy', 'is slow, or its links are', 'is full', 'is full', 'hangs'] as const
 
 /**
  * What this store knows about its own disk and those of other stores.

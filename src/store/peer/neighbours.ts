@@ -1,4 +1,5 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { haveMajority } from '../../common/cluster/region.js'
 import type { Region } from '../../common/cluster/region.js'
 import { Stability } from '../../common/cluster/stability.js'
 import type { StoreDependencies } from '../api.js'
@@ -10,6 +11,9 @@ const silentPatrolsMax = 2
 const forgottenPatrols = 60
 /** Followers send each other nothing, so only a redial at this interval shows that a store with a common region is back. */
 const redialPatrols = 20
+/** A leader that is this far from its quorum needs several seconds for each transaction. */
+const remoteMs = 1_000
+const sampledRegionsMax = 16
 
 /** The parts of StoreShared that `Neighbours` needs. */
 export interface NeighboursHolder extends Pick<StoreDependencies, 'env' | 'config'> {
@@ -50,6 +54,18 @@ export class Neighbours {
   }
   isFailing(id: StoreId): boolean {
     return this.#known.get(id)?.stability.isFailing === true
+  }
+
+  /** Whether most of a sample of this store's regions have no quorum near it. A store that was never measured is near. */
+  get isRemote(): boolean {
+    if (this.farthestMs < remoteMs) return false
+    let [sampled, remote] = [0, 0]
+    for (const { region } of this.#shared.peers.values()) {
+      if (region === undefined) continue
+      if (!haveMajority(region.peers, one => this.rttMs(one.storeId) < remoteMs)) remote++
+      if (++sampled === sampledRegionsMax) break
+    }
+    return 2 * remote > sampled
   }
 
   /** Whether a store is in another zone than this one. False if either has no `zone` label. */
