@@ -25,3 +25,24 @@ cluster.test(
     await zones.until('a leads again', () => leaders() === 'a', 120_000)
   },
 )
+
+cluster.test('a distant store that transfers a leader is not taken for a hung one', async t => {
+  await zones.pd.setPlacement(zoneRules(['a', 'voter'], ['b', 'voter'], ['c', 'voter']))
+  await zones.pd.changeScheduling({ action: 'pause', scheduler: 'all' })
+  for (const other of ['b', 'c']) setRtt('a', other, 900)
+  // The client learns the distance from its pings.
+  for (let left = 15; left > 0; left--) await zones.client.raw.put('key', 'value')
+  const failures: string[] = []
+  for (const zone of ['b', 'a', 'b', 'a', 'b', 'a', 'b']) {
+    const { region } = cluster.world.leaders()[0]!
+    const peer = region.peers.find(one => one.storeId === zones.storeId(zone))!
+    await zones.pd.addOperator({ kind: 'transferLeader', regionId: region.regionId, epoch: region.epoch, peer })
+    const puts = []
+    for (let left = 40; left > 0; left--, await cluster.pause(200))
+      puts.push(zones.client.raw.put('key', 'value').catch((error: unknown) => failures.push(String(error))))
+    await Promise.all(puts)
+    t.equal(leaders(), zone)
+    await cluster.pause(2_300)
+  }
+  t.same(failures, [])
+})

@@ -115,8 +115,9 @@ export class Link implements ConnectionHandler {
   get isMidFrame(): boolean {
     return this.#pendingBytes > 0
   }
+  /** On a long path, a ping is not late until it has taken longer than the distance explains. */
   get isSilent(): boolean {
-    return (this.#silentTicks > 0 || this.#isPingLate) && !this.#hasReceived
+    return (this.#silentTicks > 0 || this.#isPingLate) && !this.#hasReceived && this.#isBacklogged()
   }
 
   /** @returns false if the connection is lost, in which case onDown follows */
