@@ -24,6 +24,8 @@ const refusal = (text: string): StartupError => new StartupError('dataDirForeign
 
 /** Calls of the asynchronous methods must not overlap. */
 export class DataDirs {
+  /** The failures of directories that no longer exist, and whose stores the operator has taken offline. */
+  readonly #abandoned = new WeakSet<Error>()
   readonly all: readonly DataDir[]
   /** The newest copy that was read or saved. */
   #newest: RecordCopy | undefined
@@ -35,6 +37,11 @@ export class DataDirs {
   /** The paths of the claimed directories, by id. */
   get disks(): Readonly<Record<string, string>> {
     return Object.fromEntries(this.all.flatMap(({ disk, path }) => (disk === undefined ? [] : [[disk, path]])))
+  }
+
+  /** Whether a directory has failed, other than one that no longer exists and that no store needs. */
+  get hasFailure(): boolean {
+    return this.all.some(({ failure }) => failure !== undefined && !this.#abandoned.has(failure))
   }
 
   /** The directory of a disk; undefined unless it is claimed and works. */
@@ -142,6 +149,7 @@ export class DataDirs {
           'dataDirMissing',
           `${path} has no ${recordFile}: mount its disk. If that is a new disk, ${first}create the file ${join(path, newDiskFile)}`,
         )
+        if (lost.length === 0 && !existsSync(path)) this.#abandoned.add(dir.failure)
         continue
       }
       this.#trying(dir, isStart, () => {

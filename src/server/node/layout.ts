@@ -115,7 +115,7 @@ export class Layout {
 
   /** True while a disk is missing or has failed. It may hold a newer record, so the count must not change. */
   get isDegraded(): boolean {
-    return this.lost.length > 0 || this.#dirs.all.some(dir => dir.failure !== undefined)
+    return this.lost.length > 0 || this.#dirs.hasFailure
   }
 
   folderOf(store: StoreRecord): string {
