@@ -134,6 +134,11 @@ export class Nemesis {
     readonly note: (kind: string, detail: string) => void,
   ) {}
 
+  /** Counts an injected fault for the run's outcome. */
+  count(kind: string): void {
+    this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1)
+  }
+
   duringBootstrap(kills: number): void {
     this.#bootstrapKills = kills
   }
@@ -184,7 +189,7 @@ export class Nemesis {
       if (this.#isStopped) return
       const what = this.#strike(kind)
       if (what !== undefined) {
-        this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1)
+        this.count(kind)
         this.note(kind, what)
       }
       this.#scheduleNext(kind, rate)
@@ -257,7 +262,7 @@ export class Nemesis {
       this.targets.diskOf(node)?.crash(power)
       this.#restartAfter(node, downMs)
     }
-    this.counts.set('host', (this.counts.get('host') ?? 0) + 1)
+    this.count('host')
     this.note(
       'host',
       `${power ? 'power loss' : 'kill'} of ${nodes.map(node => node.name).join(' ')} for ${downMs.toFixed(0)} ms`,
@@ -284,7 +289,7 @@ export class Nemesis {
             ? this.#partition(node)
             : this.kill(node, strike === 'powerLoss')
       if (what === undefined) return
-      this.counts.set('churn', (this.counts.get('churn') ?? 0) + 1)
+      this.count('churn')
       this.note('churn', `${strike} ${what}`)
     })
   }
@@ -306,7 +311,7 @@ export class Nemesis {
       if (this.random.chance(0.4)) this.targets.diskOf(node)?.persist()
       const what = this.kill(node, this.random.chance(0.6), this.random.chance(0.5) ? 50 : undefined)
       if (what === undefined) return
-      this.counts.set('step', (this.counts.get('step') ?? 0) + 1)
+      this.count('step')
       this.note('step', `${step}: ${what}`)
     })
   }
@@ -432,7 +437,7 @@ export class Nemesis {
   onHandOver(node: SimNode): void {
     if (this.#isStopped || this.plan.churn === 0 || !this.random.chance(this.plan.churn)) return
     this.scheduler.after(this.random.exponential(this.random.pick([0.5, 3, 20])!), () => {
-      this.counts.set('handOver', (this.counts.get('handOver') ?? 0) + 1)
+      this.count('handOver')
       this.note('handOver', `cut off ${node.name}`)
       this.#cutOff(node, this.random.between(100, 1_500))
     })

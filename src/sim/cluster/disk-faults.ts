@@ -80,7 +80,7 @@ export class DiskFaults {
       const host = this.random.pick(storeHosts)!
       const what = strike(host)
       if (what !== undefined) {
-        nemesis.counts.set(kind, (nemesis.counts.get(kind) ?? 0) + 1)
+        nemesis.count(kind)
         nemesis.note(kind, `${host.node.name}: ${what}`)
       }
       this.#every(kind, meanMs, strike, what === undefined && !host.disk.isFull)

@@ -55,7 +55,7 @@ export async function demandProgress(world: ClusterWorld, runUntil: RunUntil, de
   const causes = groups.map((group, at) => {
     const kind = plan.degraded![at]!
     const cause = `${group.map(({ node }) => node.name).join(' ')}: ${degrade(world, group, kind, random)}`
-    nemesis.counts.set(kind, (nemesis.counts.get(kind) ?? 0) + 1)
+    nemesis.count(kind)
     nemesis.note('degraded', cause)
     return cause
   })
@@ -89,7 +89,7 @@ async function observe(
     if (!holdsQuorums(world, degraded)) {
       client.settledAt = scheduler.now + settlingMs
       if (scheduler.now < startedAt + settleMs) continue
-      nemesis.counts.set('quorumDegraded', 1)
+      nemesis.count('quorumDegraded')
       nemesis.note('quorum-degraded', describe())
       return
     }
