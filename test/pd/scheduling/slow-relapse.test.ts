@@ -28,3 +28,21 @@ t.test('a store that is slow again soon after its recovery stays evicted for lon
   nowMs += 30_000
   t.equal(recoveryMs(), 1_000, 'a long healthy time resets it')
 })
+
+t.test("a relapsed store's longer wait does not delay the eviction of another store", async t => {
+  const [first, second, healthy] = [storeId(1), storeId(2), storeId(3)]
+  const nodes = { all: [{ stores: [{ storeId: healthy }] }], of: () => undefined, storesWith: (id: number) => [id] }
+  const slow = new SlowStores(1_000, () => nodes as unknown as Nodes)
+  const report = (store: typeof first, syncMs: number, atMs: number): void => {
+    slow.onHeartbeat(store, { syncMs, applyMs: 0 } as StoreLoad, atMs)
+  }
+  report(healthy, 1, 0)
+  slow.recovered(first, 0)
+  slow.evicted(first, 0)
+  for (const atMs of [0, 3_000]) report(first, 1, atMs)
+  const next = (evicted?: typeof first): unknown => slow.next(evicted, () => false)
+  t.equal(next(first), undefined)
+  for (const atMs of [0, 3_000]) report(second, 1_000, atMs)
+  t.same(next(first), { kind: 'recovered', storeId: first })
+  t.same(next(), { kind: 'slow', storeId: second })
+})

@@ -93,18 +93,15 @@ export class SlowStores {
    * @param isGone  true for an unreachable store, which leads nothing and must not block the eviction of another
    */
   next(evicted: StoreId | undefined, isGone: (store: StoreId) => boolean): SlowVerdict | undefined {
-    if (evicted !== undefined) {
-      const waitMs = this.recoveryMs * (this.#periods.get(evicted) ?? 1)
-      const isOver = (store: StoreId): boolean => {
-        const pace = this.#paces.get(store)
-        return isGone(store) || (pace !== undefined && pace.atMs - pace.wellSinceMs >= waitMs)
-      }
-      return this.nodes().storesWith(evicted).every(isOver) ? { kind: 'recovered', storeId: evicted } : undefined
+    const slow = [...this.#paces.keys()].find(store => this.isConfirmed(store) && !isGone(store))
+    if (evicted === undefined) return slow === undefined ? undefined : { kind: 'slow', storeId: slow }
+    // Only one node is evicted at a time, so the longer wait after a relapse must not keep a slower store leading.
+    const waitMs = this.recoveryMs * (slow === undefined ? (this.#periods.get(evicted) ?? 1) : 1)
+    const isOver = (store: StoreId): boolean => {
+      const pace = this.#paces.get(store)
+      return isGone(store) || (pace !== undefined && pace.atMs - pace.wellSinceMs >= waitMs)
     }
-    for (const storeId of this.#paces.keys()) {
-      if (this.isConfirmed(storeId) && !isGone(storeId)) return { kind: 'slow', storeId }
-    }
-    return undefined
+    return this.nodes().storesWith(evicted).every(isOver) ? { kind: 'recovered', storeId: evicted } : undefined
   }
 
   evicted(store: StoreId, nowMs: number): void {
