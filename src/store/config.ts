@@ -12,7 +12,7 @@ export const defaultStoreConfig: StoreConfig = {
   raftMessageBytesMax: mebibyte,
   raftInflightMessagesMax: 256,
   lazyAppendMs: 50,
-  groupCommitMs: 40,
+  groupCommitMs: 5,
   groupCommitMargin: 4,
   uncommittedBytesMax: 64 * mebibyte,
   proposalsPendingMax: 65_536,

@@ -11,7 +11,7 @@ export const groupLimits = {
   patience: 1.6,
   /** The estimate of the writes in flight shrinks by this factor with each write that does not reach it. */
   decay: 0.995,
-  /** Earlier writes are slow if they outlast a wait of this length. */
+  /** Earlier writes are slow if they outlast a wait of this length, or the longest wait that the setting allows. */
   slowMs: 10,
   /** Writes wait only if another leader has sent entries within this time. Otherwise the cores would have little else to do. */
   othersMs: 100,
@@ -47,6 +47,8 @@ export class GroupCommit<Peer extends Member> {
   #bytes = 0
   #sinceMs = 0
   #meanWaitMs = 0
+  /** The timer is set to the longest wait that the setting allows. */
+  #isLongestWait = false
   /** The recent maximum of unsettled writes, without the slow ones. */
   #inFlight = 0
   /** The number of slow writes, such as those of a distant or stuck region. Their clients are not about to send more. */
@@ -82,6 +84,7 @@ export class GroupCommit<Peer extends Member> {
     if (this.#timer !== undefined) return
     this.#sinceMs = ports.clock.monotonicMs()
     const waitMs = Math.max(1, groupLimits.patience * this.#meanWaitMs)
+    this.#isLongestWait = waitMs >= ports.config.groupCommitMs
     this.#timer = ports.later(Math.min(waitMs, ports.config.groupCommitMs), this.#onTimeout)
   }
 
@@ -99,7 +102,8 @@ export class GroupCommit<Peer extends Member> {
 
   readonly #onTimeout = (): void => {
     const { clock, ledger } = this.#ports
-    if (clock.monotonicMs() - this.#sinceMs >= groupLimits.slowMs) this.#slow = ledger.count - this.#writes
+    if (this.#isLongestWait || clock.monotonicMs() - this.#sinceMs >= groupLimits.slowMs)
+      this.#slow = ledger.count - this.#writes
     this.#inFlight = ledger.count - this.#slow
     this.#close()
   }

@@ -102,14 +102,14 @@ t.test(
 )
 
 /** One client writes 200 times, and each time waits for the group's timer, if any. @returns those waits */
-function waitsBeside(othersAt: (write: number) => number): number[] {
+function waitsBeside(othersAt: (write: number) => number, groupCommitMs = defaultStoreConfig.groupCommitMs): number[] {
   let nowMs = 0
   let expire = (): void => {}
   const waits: number[] = []
   const [peer, ledger] = [{ queue: [1], awaitsGroup: false }, { count: 0 }]
   const group = new GroupCommit({
     clock: { monotonicMs: () => nowMs, competesForCores: () => true },
-    config: defaultStoreConfig,
+    config: { ...defaultStoreConfig, groupCommitMs },
     ledger,
     resume: () => {},
     later: (delayMs, run) => {
@@ -133,15 +133,18 @@ function waitsBeside(othersAt: (write: number) => number): number[] {
 
 t.test('the wait for groups that never fill grows from 1 ms to the setting, and no further', async t => {
   const waits = waitsBeside(write => 100 * write)
-  t.same([waits[0], Math.max(...waits)], [1, defaultStoreConfig.groupCommitMs])
+  t.same([waits[0], Math.max(...waits)], [1, 5])
 })
 
 t.test('writes that are stuck in another region are not waited for once they count as slow', async t => {
-  const waits = waitsBeside(() => 100)
-  t.same(
-    waits.filter(ms => ms >= groupLimits.slowMs),
-    [waits.at(-1)],
-  )
+  for (const settingMs of [1, defaultStoreConfig.groupCommitMs, 40]) {
+    const waits = waitsBeside(() => 100, settingMs)
+    t.same(
+      waits.filter(ms => ms >= Math.min(groupLimits.slowMs, settingMs)),
+      [waits.at(-1)],
+      `with a setting of ${settingMs} ms`,
+    )
+  }
 })
 
 t.test('an idle store does not check its cores, so the verdict on one burst holds for the next', async t => {
