@@ -251,6 +251,8 @@ rocksdb::Status Engine::Ingest(const std::vector<rocksdb::IngestExternalFileArg>
   rows.ForgetRange(start, end);
   RowCache::Writing newestVersions(*newestVersions_);
   newestVersions.ForgetAll();
+  WriteTracker::Writing written(*writes_);
+  written.Range(start, end);
   std::optional<LiveLocks::Writing> locks;
   for (const auto& one : files) {
     if (one.column_family == families_[kFamilyLock]) locks.emplace(locks_).Anything();
@@ -274,8 +276,9 @@ rocksdb::Status Engine::Write(const rocksdb::Slice& lead, const uint8_t* data, s
   RowCache::Writing rows(*rows_);
   NewestVersions::Writing newestVersions(*newestVersions_);
   LiveLocks::Writing locks(locks_);
+  WriteTracker::Writing written(*writes_);
   const auto parse = [&](const uint8_t* records, size_t bytes) {
-    return ParseBatch(*this, records, bytes, &batch, &rows, &newestVersions, &locks, &tombstones);
+    return ParseBatch(*this, records, bytes, &batch, &rows, &newestVersions, &locks, &written, &tombstones);
   };
   rocksdb::Status status;
   if (!lead.empty()) status = parse(reinterpret_cast<const uint8_t*>(lead.data()), lead.size());

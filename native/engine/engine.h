@@ -23,6 +23,7 @@
 #include "../mvcc/live_locks.h"
 #include "row_cache.h"
 #include "table_counters.h"
+#include "write_tracker.h"
 
 namespace karst {
 
@@ -52,9 +53,12 @@ struct EngineOptions {
 
 /** Released when the last holder lets go, whichever thread that is; never after the DB (see Engine::Close). */
 struct EngineSnapshot {
-  EngineSnapshot(rocksdb::DB* db) : db(db), snapshot(db->GetSnapshot()) {}
+  EngineSnapshot(rocksdb::DB* db, const WriteTracker& writes)
+      : finishedWrites(writes.finished()), db(db), snapshot(db->GetSnapshot()) {}
   ~EngineSnapshot() { db->ReleaseSnapshot(snapshot); }
   EngineSnapshot(const EngineSnapshot&) = delete;
+  /** The snapshot includes all writes up to this number (WriteTracker). It must be read before the snapshot is taken. */
+  const uint64_t finishedWrites;
   rocksdb::DB* db;
   const rocksdb::Snapshot* snapshot;
 };
@@ -122,6 +126,8 @@ class Engine {
   RowCache& rows() const { return *rows_; }
   /** The same for CF write, by key without timestamp: mvcc/newest_versions.h. */
   RowCache& newestVersions() const { return *newestVersions_; }
+  /** Code that changes rows of CF default, CF lock or CF write reports them there. */
+  const std::shared_ptr<WriteTracker>& writes() const { return writes_; }
 
   /** Of CF lock. Whoever changes it says so there. */
   LiveLocks& locks() const { return locks_; }
@@ -154,6 +160,7 @@ class Engine {
   const std::shared_ptr<DamageListener> damage_ = std::make_shared<DamageListener>();
   const std::shared_ptr<TableCounters> counters_ = std::make_shared<TableCounters>();
   const std::shared_ptr<FileTrees> files_ = std::make_shared<FileTrees>();
+  const std::shared_ptr<WriteTracker> writes_ = std::make_shared<WriteTracker>();
   uint64_t scale_ = 1;
   std::unique_ptr<Healer> healer_;
   std::unique_ptr<RowCache> rows_;

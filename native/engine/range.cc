@@ -277,6 +277,8 @@ napi_value DropFiles(napi_env env, napi_callback_info info) {
   newestVersions.ForgetAll();
   LiveLocks::Writing locks(reader.engine->locks());
   locks.Anything();
+  WriteTracker::Writing written(*reader.engine->writes());
+  written.Range(start, end + '\0');
   const rocksdb::Status status = discard::DropFiles(*reader.engine, reader.family, start, end);
   if (!status.ok()) return Throw(env, Failure::Of(status));
   return nullptr;

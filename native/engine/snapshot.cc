@@ -3,7 +3,7 @@
 namespace karst {
 
 uint32_t Engine::TakeSnapshot(const void* owner) {
-  auto snapshot = std::make_shared<EngineSnapshot>(db_.get());
+  auto snapshot = std::make_shared<EngineSnapshot>(db_.get(), *writes_);
   const std::unique_lock<std::shared_mutex> lock(snapshotsMutex_);
   do {
     lastSnapshot_ = lastSnapshot_ == 0x7fffffff ? 1 : lastSnapshot_ + 1;  // 0 means "now"

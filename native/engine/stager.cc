@@ -43,8 +43,10 @@ Status ForEachRow(Slice rest, Visit visit) {
   return Status::OK();
 }
 
-/** The caches stay valid, because a range tombstone has emptied the range, and another one precedes its next use. */
+/** The row caches stay valid, because a range tombstone has emptied the range, and another one precedes its next use. */
 Status DropRowFiles(const Engine& engine, const Slice& start, const Slice& end) {
+  WriteTracker::Writing written(*engine.writes());
+  written.Range(start, end);
   for (const int family : {kFamilyDefault, kFamilyWrite}) {
     Status status = rocksdb::DeleteFilesInRange(engine.db(), engine.Family(family), &start, end.empty() ? nullptr : &end, false);
     if (!status.ok()) return status;

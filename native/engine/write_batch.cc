@@ -102,7 +102,8 @@ std::vector<bool> ShortLivedLocks(const Engine& engine, const uint8_t* data, siz
 }  // namespace
 
 rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t size, rocksdb::WriteBatch* batch, RowCache::Writing* rowCache,
-                           NewestVersions::Writing* newestVersions, LiveLocks::Writing* locks, uint32_t* tombstones) {
+                           NewestVersions::Writing* newestVersions, LiveLocks::Writing* locks, WriteTracker::Writing* written,
+                           uint32_t* tombstones) {
   // Of the puts so far: views of `data`.
   rocksdb::Slice first[kFamilies];
   rocksdb::Slice last[kFamilies];
@@ -133,6 +134,10 @@ rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t siz
     }
     const bool isLock = cf == kFamilyLock;
     if (isLock && !isLockSkipped.empty() && isLockSkipped[lockRecords++]) continue;
+    if (cf != kFamilyRaft) {
+      if (op == kDeleteRange) written->Range(key, value);
+      else written->Key(key);
+    }
     if (op == kPut) {
       if (isLock) locks->Put(key);
       status = batch->Put(family, key, value);

@@ -17,11 +17,12 @@ enum BatchOp : uint8_t { kPut = 1, kDelete = 2, kDeleteRange = 3 };
  *
  * @param rowCache    forgets what the batch changes in CF default; `newestVersions` follows CF write
  * @param locks       hears what changes in CF lock
+ * @param written     receives the keys and ranges of all families but CF raft
  * @param tombstones  is increased by the range tombstones in the batch
  * Malformed bytes give InvalidArgument and leave nothing written.
  */
 rocksdb::Status ParseBatch(const Engine& engine, const uint8_t* data, size_t size, rocksdb::WriteBatch* batch,
                            RowCache::Writing* rowCache, NewestVersions::Writing* newestVersions, LiveLocks::Writing* locks,
-                           uint32_t* tombstones);
+                           WriteTracker::Writing* written, uint32_t* tombstones);
 
 }  // namespace karst

@@ -22,7 +22,7 @@ napi_value RecordsRead(napi_env env, napi_callback_info info) {
   const size_t requestBytes = static_cast<size_t>(args.Int(2));
   if (requestBytes > state.arenaBytes) return Throw(env, Failure::Of(Code::invalid, "request is longer than the arena"));
   if (reader.snapshot == nullptr) {
-    reader.snapshot = std::make_shared<EngineSnapshot>(reader.engine->db());
+    reader.snapshot = std::make_shared<EngineSnapshot>(reader.engine->db(), *reader.engine->writes());
     reader.options.snapshot = reader.snapshot->snapshot;
   }
   if (!LookIn(args.Int(3), &reader)) return Int(env, kCold);
